@@ -15,9 +15,9 @@ bool GetFixed(ByteView* in, T* value) {
 
 template <typename T>
 void PutBigEndian(Bytes* out, T value) {
-  for (int shift = static_cast<int>(sizeof(T)) * 8 - 8; shift >= 0; shift -= 8) {
-    out->push_back(static_cast<char>((value >> shift) & 0xff));
-  }
+  char bytes[sizeof(uint64_t)];
+  EncodeFixed64(bytes, __builtin_bswap64(value));
+  out->append(bytes + sizeof(bytes) - sizeof(T), sizeof(T));
 }
 
 template <typename T>

@@ -26,7 +26,7 @@ class BlobFileCache {
   env::FileSystem* const files_;
   const std::string directory_;
   const std::shared_ptr<const Cipher> cipher_;
-  LruCache<BlobFile> blob_files_;  // each charged 1
+  ClockCache<BlobFile> blob_files_;  // each charged 1
 };
 
 }  // namespace kvfs::engine

@@ -11,7 +11,12 @@ namespace kvfs::engine {
 namespace {
 
 constexpr uint32_t kLineBytes = 64;
-constexpr uint32_t kPrefetchBytes = 512;
+// Blocks up to this size are fetched whole: one line after the other would be waited for.
+constexpr size_t kSmallBlockBytes = 3u << 10;
+
+void Prefetch(ByteView block, size_t offset) {
+  __builtin_prefetch(block.data() + std::min(offset, block.size()));
+}
 
 struct EntryHead {
   uint32_t shared = 0;
@@ -21,7 +26,7 @@ struct EntryHead {
 
 // Decodes the head of an entry and checks that key suffix and value lie within `in`, which then
 // begins with the suffix.
-bool ParseHead(ByteView* in, EntryHead* head) {
+inline bool ParseHead(ByteView* in, EntryHead* head) {
   if (in->size() < 3) {
     return false;
   }
@@ -58,6 +63,9 @@ void BlockIterator::Reset(std::shared_ptr<const Bytes> contents, BlockOrigin ori
   if (size < 4 || size > UINT32_MAX) {
     Fail("block has no restart points");
     return;
+  }
+  for (size_t at = 0; size <= kSmallBlockBytes && at < size; at += kLineBytes) {
+    Prefetch(*contents_, at);
   }
   const uint32_t count = DecodeFixed32(contents_->data() + size - 4);
   if (count == 0 || count > (size - 4) / 4) {
@@ -101,7 +109,6 @@ bool BlockIterator::ParseNext() {
     Fail("bad entry in block");
     return false;
   }
-  __builtin_prefetch(contents_->data() + std::min(next_ + kPrefetchBytes, restarts_));
   entry_key_.Extend(head.shared, in.substr(0, head.unshared));
   if (!IsInternalKey(entry_key_)) {
     Fail("bad key in block");
@@ -162,6 +169,9 @@ void BlockIterator::Seek(ByteView target) {
   uint32_t high = restart_count_ - 1;
   while (low < high) {
     const uint32_t middle = low + (high - low + 1) / 2;
+    // Whichever way it goes on, that key is on its way while this one is waited for.
+    Prefetch(*contents_, RestartOffset(low + (middle - low) / 2));
+    Prefetch(*contents_, RestartOffset(middle + (high - middle + 1) / 2));
     ByteView whole;
     if (!KeyAtRestart(middle, &whole)) {
       return;
@@ -173,10 +183,6 @@ void BlockIterator::Seek(ByteView target) {
     }
   }
   GoToRestart(low);
-  // What is walked over next, all at once: one line after the other would be waited for.
-  for (uint32_t ahead = kLineBytes; ahead < kPrefetchBytes; ahead += kLineBytes) {
-    __builtin_prefetch(contents_->data() + std::min(next_ + ahead, restarts_));
-  }
   while (ParseNext() && CompareInternalKeys(key(), target) < 0) {
   }
 }

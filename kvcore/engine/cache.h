@@ -1,14 +1,19 @@
-// LruCache: a sharded cache, least recently used out first, with a strict bound on
-// the charges it holds. Thread-safe; one short mutex per shard.
+// ClockCache: a sharded cache with a strict bound on the charges it holds. The oldest goes first,
+// but what was used since it was last the oldest gets a second chance (CLOCK): so a hit touches
+// nothing but its slot of the hash table. Thread-safe; one short mutex per shard.
 //
 // A value is pinned as long as somebody holds the shared_ptr that Lookup or Insert
 // gave: it then stays in the cache and counts. If everything is pinned, Insert gives
 // back its value uncached, so the bound holds whatever happens.
+//
+// A value that is only offered displaces others the second time it comes: the doorkeeper of
+// TinyLFU (Einziger, Friedman, Manes 2017), here a table of the hashes last turned away.
 #pragma once
 
 #include <bit>
 #include <cassert>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <mutex>
 #include <utility>
@@ -33,18 +38,22 @@ struct CacheStats {
 };
 
 template <typename V>
-class LruCache {
+class ClockCache {
  public:
   using Pin = std::shared_ptr<const V>;
 
   // The bound is divided evenly among `shards` (a power of two): what is larger than a shard is
   // never held.
-  explicit LruCache(uint64_t capacity, size_t shards = 16);
+  explicit ClockCache(uint64_t capacity, size_t shards = 16);
 
   // Null if absent.
   Pin Lookup(const CacheKey& key);
   // If the key is there already, that value is kept and returned.
   Pin Insert(const CacheKey& key, Pin value, uint64_t charge);
+  // Insert, if there is room or the key was offered not long ago: what is read once then pushes
+  // nothing out, and its memory serves the next read while the processor still has it at hand.
+  Pin Offer(const CacheKey& key, Pin value, uint64_t charge);
+  // Walks a shard.
   void Erase(const CacheKey& key);
   // Everything of one file that is not pinned. Walks the whole cache.
   void EraseFile(uint64_t file);
@@ -53,17 +62,18 @@ class LruCache {
   uint64_t capacity() const { return capacity_; }
 
  private:
-  // One allocation for each value: in a ring by age, and in a chain of the hash table.
-  struct Item {
-    Item* newer = nullptr;  // the ring's neighbours; in the ring itself: the oldest
-    Item* older = nullptr;  // in the ring itself: the newest
-    Item* chain = nullptr;
-    size_t hash = 0;
+  struct Slot {
     CacheKey key;
-    Pin value;
-    uint64_t charge = 0;
-    uint64_t linked = 0;  // when it last became the newest; at most so many are newer
+    Pin value;  // null: the slot is free
+    uint64_t charge : 63 = 0;
+    uint64_t was_used : 1 = 0;
+
+    // Only under the shard's mutex can one that is not pinned become so.
+    bool IsPinned() const { return value.use_count() > 1; }
   };
+  // What has left the cache; destroyed after the mutex is released, so declare it before the lock.
+  using Dropped = std::vector<Pin>;
+
   static size_t Hash(const CacheKey& key) {
     uint64_t h = (key.file * 0x9e3779b97f4a7c15u) ^ (key.offset * 0xc2b2ae3d27d4eb4fu);
     h ^= h >> 32;
@@ -71,112 +81,92 @@ class LruCache {
     return static_cast<size_t>(h ^ (h >> 32));
   }
 
-  // The items of one shard; its mutex is its user's to take.
+  // A hash table with linear probing; its mutex is its user's to take.
   class Shard {
    public:
-    Shard() : buckets_(16) { ring_.newer = ring_.older = &ring_; }
-    ~Shard() {
-      while (Item* item = Oldest()) {
-        delete Remove(item);
+    // That of the key, or the free one where it would go.
+    Slot& Find(const CacheKey& key) {
+      size_t at = Wrap(Hash(key));
+      while (slots_[at].value != nullptr && slots_[at].key != key) {
+        at = Wrap(at + 1);
       }
+      return slots_[at];
     }
-    Shard(const Shard&) = delete;
-    Shard& operator=(const Shard&) = delete;
-
-    Item* Find(const CacheKey& key, size_t hash) const {
-      Item* item = buckets_[hash & (buckets_.size() - 1)];
-      while (item != nullptr && !(item->hash == hash && item->key == key)) {
-        item = item->chain;
-      }
-      return item;
-    }
-    void Add(Item* item) {
-      if (2 * stats.entries >= buckets_.size()) {  // chains are seldom longer than one
+    void Add(const CacheKey& key, Pin value, uint64_t charge) {
+      if (3 * stats.entries >= 2 * slots_.size()) {
         Grow();
       }
-      Chain(item);
-      Link(item);
+      Find(key) = Slot{key, std::move(value), charge};
+      by_age_.push_back(key);
       ++stats.entries;
-      stats.bytes += item->charge;
+      stats.bytes += charge;
     }
-    // Its owner is the caller from now on.
-    Item* Remove(Item* item) {
-      Item** at = &buckets_[item->hash & (buckets_.size() - 1)];
-      while (*at != item) {
-        at = &(*at)->chain;
+    // Evicts until at most `bytes` are held; false if more than that is pinned.
+    bool ShrinkTo(uint64_t bytes, Dropped* dropped) {
+      // The first round uses up every second chance.
+      for (size_t left = 2 * by_age_.size(); left > 0 && stats.bytes > bytes; --left) {
+        Slot& oldest = Find(by_age_.front());
+        by_age_.pop_front();
+        if (oldest.was_used || oldest.IsPinned()) {
+          oldest.was_used = false;
+          by_age_.push_back(oldest.key);
+        } else {
+          ++stats.evictions;
+          Free(&oldest, dropped);
+        }
       }
-      *at = item->chain;
-      Unlink(item);
-      --stats.entries;
-      stats.bytes -= item->charge;
-      return item;
+      return stats.bytes <= bytes;
     }
-    // It counts as the newest. What is among the newer part anyway stays where it is: moving it
-    // would touch its neighbours too, which are seldom in the processor's cache.
-    void Touch(Item* item) {
-      if (linked_ - item->linked >= stats.entries / kNewerPart) {
-        Unlink(item);
-        Link(item);
-      }
+    template <typename Predicate>
+    void EraseIf(const Predicate& goes, Dropped* dropped) {
+      std::erase_if(by_age_, [&](const CacheKey& key) {
+        if (!goes(key)) {
+          return false;
+        }
+        Free(&Find(key), dropped);
+        return true;
+      });
     }
-    // From the oldest on: null after the newest.
-    Item* Oldest() { return NewerThan(&ring_); }
-    Item* NewerThan(const Item* item) { return item->newer == &ring_ ? nullptr : item->newer; }
+    // Whether it was offered before; remembered while a quarter as many others are as are held.
+    bool NoteOffer(const CacheKey& key) {
+      const size_t hash = Hash(key);
+      const auto mark = static_cast<uint16_t>(hash >> 48);
+      return std::exchange(offered_[Wrap(hash) / 8], mark) == mark;
+    }
 
     mutable std::mutex mutex;
     CacheStats stats;
 
    private:
-    void Link(Item* item) {  // as the newest
-      item->older = ring_.older;
-      item->newer = &ring_;
-      ring_.older->newer = item;
-      ring_.older = item;
-      item->linked = ++linked_;
-    }
-    static void Unlink(Item* item) {
-      item->newer->older = item->older;
-      item->older->newer = item->newer;
-    }
-    void Chain(Item* item) {
-      Item*& bucket = buckets_[item->hash & (buckets_.size() - 1)];
-      item->chain = bucket;
-      bucket = item;
+    size_t Wrap(size_t at) const { return at & (slots_.size() - 1); }
+    // Those behind it that a search would no longer reach move up (Knuth, algorithm 6.4 R).
+    void Free(Slot* slot, Dropped* dropped) {
+      --stats.entries;
+      stats.bytes -= slot->charge;
+      dropped->push_back(std::move(slot->value));
+      auto hole = static_cast<size_t>(slot - slots_.data());
+      for (size_t at = Wrap(hole + 1); slots_[at].value != nullptr; at = Wrap(at + 1)) {
+        if (Wrap(at - Hash(slots_[at].key)) >= Wrap(at - hole)) {
+          slots_[std::exchange(hole, at)] = std::move(slots_[at]);
+        }
+      }
     }
     void Grow() {
-      buckets_.assign(2 * buckets_.size(), nullptr);
-      for (Item* item = Oldest(); item != nullptr; item = NewerThan(item)) {
-        Chain(item);
+      for (Slot& slot : std::exchange(slots_, std::vector<Slot>(2 * slots_.size()))) {
+        if (slot.value != nullptr) {
+          Slot& place = Find(slot.key);
+          place = std::move(slot);
+        }
       }
+      offered_.assign(slots_.size() / 8, 0);
     }
 
-    static constexpr uint64_t kNewerPart = 4;
-
-    uint64_t linked_ = 0;         // how often an item has become the newest
-    std::vector<Item*> buckets_;  // a power of two
-    Item ring_;
+    std::vector<Slot> slots_ = std::vector<Slot>(16);  // a power of two
+    std::vector<uint16_t> offered_ = std::vector<uint16_t>(slots_.size() / 8);
+    std::deque<CacheKey> by_age_;  // of all values, the oldest first
   };
 
-  // What has left the cache; destroyed after the mutex is released, so declare it before the lock.
-  class Dropped {
-   public:
-    Dropped() = default;
-    ~Dropped() {
-      while (first_ != nullptr) {
-        delete std::exchange(first_, first_->chain);
-      }
-    }
-    Dropped(const Dropped&) = delete;
-    Dropped& operator=(const Dropped&) = delete;
-    void Add(Item* item) { item->chain = std::exchange(first_, item); }
-
-   private:
-    Item* first_ = nullptr;
-  };
-
-  Shard& ShardOf(size_t hash) { return shards_[(hash >> 40) & (shard_count_ - 1)]; }
-  // Makes room for `charge`, passing over what is pinned; false if there is not enough.
-  bool MakeRoom(Shard* shard, uint64_t charge, Dropped* dropped);
+  Shard& ShardOf(const CacheKey& key) { return shards_[(Hash(key) >> 40) & (shard_count_ - 1)]; }
 
   const uint64_t capacity_;
   const size_t shard_count_;
@@ -185,7 +175,7 @@ class LruCache {
 };
 
 template <typename V>
-LruCache<V>::LruCache(uint64_t capacity, size_t shards)
+ClockCache<V>::ClockCache(uint64_t capacity, size_t shards)
     : capacity_(capacity),
       shard_count_(shards),
       shard_capacity_(capacity / shards),
@@ -194,89 +184,70 @@ LruCache<V>::LruCache(uint64_t capacity, size_t shards)
 }
 
 template <typename V>
-typename LruCache<V>::Pin LruCache<V>::Lookup(const CacheKey& key) {
-  const size_t hash = Hash(key);
-  Shard& shard = ShardOf(hash);
+auto ClockCache<V>::Lookup(const CacheKey& key) -> Pin {
+  Shard& shard = ShardOf(key);
   const std::lock_guard lock(shard.mutex);
-  Item* item = shard.Find(key, hash);
-  if (item == nullptr) {
+  Slot& slot = shard.Find(key);
+  if (slot.value == nullptr) {
     ++shard.stats.misses;
     return nullptr;
   }
   ++shard.stats.hits;
-  shard.Touch(item);
-  return item->value;
+  slot.was_used = true;
+  return slot.value;
 }
 
 template <typename V>
-bool LruCache<V>::MakeRoom(Shard* shard, uint64_t charge, Dropped* dropped) {
-  if (charge > shard_capacity_) {
-    return false;
-  }
-  for (Item* item = shard->Oldest();
-       item != nullptr && shard->stats.bytes + charge > shard_capacity_;) {
-    Item* next = shard->NewerThan(item);
-    // Pinned ones stay; only under this mutex can an unpinned one become pinned.
-    if (item->value.use_count() == 1) {
-      ++shard->stats.evictions;
-      dropped->Add(shard->Remove(item));
-    }
-    item = next;
-  }
-  return shard->stats.bytes + charge <= shard_capacity_;
-}
-
-template <typename V>
-typename LruCache<V>::Pin LruCache<V>::Insert(const CacheKey& key, Pin value, uint64_t charge) {
-  const size_t hash = Hash(key);
-  Shard& shard = ShardOf(hash);
+auto ClockCache<V>::Insert(const CacheKey& key, Pin value, uint64_t charge) -> Pin {
+  assert(value != nullptr);
+  Shard& shard = ShardOf(key);
   Dropped dropped;
   const std::lock_guard lock(shard.mutex);
-  if (const Item* item = shard.Find(key, hash)) {
-    return item->value;
+  if (const Slot& slot = shard.Find(key); slot.value != nullptr) {
+    return slot.value;
   }
-  if (!MakeRoom(&shard, charge, &dropped)) {
+  if (charge <= shard_capacity_ && shard.ShrinkTo(shard_capacity_ - charge, &dropped)) {
+    shard.Add(key, value, charge);
+  } else {
     ++shard.stats.uncached;
-    return value;
   }
-  auto item = std::make_unique<Item>();
-  item->hash = hash;
-  item->key = key;
-  item->value = value;
-  item->charge = charge;
-  shard.Add(item.release());
   return value;
 }
 
 template <typename V>
-void LruCache<V>::Erase(const CacheKey& key) {
-  const size_t hash = Hash(key);
-  Shard& shard = ShardOf(hash);
-  Dropped dropped;
-  const std::lock_guard lock(shard.mutex);
-  if (Item* item = shard.Find(key, hash)) {
-    dropped.Add(shard.Remove(item));
-  }
-}
-
-template <typename V>
-void LruCache<V>::EraseFile(uint64_t file) {
-  for (size_t i = 0; i < shard_count_; ++i) {
-    Dropped dropped;
-    Shard& shard = shards_[i];
+auto ClockCache<V>::Offer(const CacheKey& key, Pin value, uint64_t charge) -> Pin {
+  Shard& shard = ShardOf(key);
+  {
     const std::lock_guard lock(shard.mutex);
-    for (Item* item = shard.Oldest(); item != nullptr;) {
-      Item* next = shard.NewerThan(item);
-      if (item->key.file == file && item->value.use_count() == 1) {
-        dropped.Add(shard.Remove(item));
-      }
-      item = next;
+    if (shard.stats.bytes + charge > shard_capacity_ && !shard.NoteOffer(key)) {
+      return value;
     }
   }
+  return Insert(key, std::move(value), charge);
 }
 
 template <typename V>
-CacheStats LruCache<V>::GetStats() const {
+void ClockCache<V>::Erase(const CacheKey& key) {
+  Shard& shard = ShardOf(key);
+  Dropped dropped;
+  const std::lock_guard lock(shard.mutex);
+  shard.EraseIf([&](const CacheKey& held) { return held == key; }, &dropped);
+}
+
+template <typename V>
+void ClockCache<V>::EraseFile(uint64_t file) {
+  for (size_t i = 0; i < shard_count_; ++i) {
+    Shard& shard = shards_[i];
+    Dropped dropped;
+    const std::lock_guard lock(shard.mutex);
+    shard.EraseIf(
+        [&](const CacheKey& held) { return held.file == file && !shard.Find(held).IsPinned(); },
+        &dropped);
+  }
+}
+
+template <typename V>
+CacheStats ClockCache<V>::GetStats() const {
   CacheStats sum;
   for (size_t i = 0; i < shard_count_; ++i) {
     const Shard& shard = shards_[i];

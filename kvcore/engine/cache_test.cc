@@ -10,11 +10,11 @@
 namespace kvfs::engine {
 namespace {
 
-using Cache = LruCache<std::string>;
+using Cache = ClockCache<std::string>;
 
 Cache::Pin Value(const std::string& text) { return std::make_shared<const std::string>(text); }
 
-TEST(LruCache, KeepsWhatFitsAndDropsTheLeastRecentlyUsed) {
+TEST(ClockCache, KeepsWhatFitsAndDropsTheOldestThatWasNotUsed) {
   Cache cache(3, 1);
   for (uint64_t i = 1; i <= 3; ++i) {
     cache.Insert({i, 0}, Value(std::to_string(i)), 1);
@@ -33,7 +33,7 @@ TEST(LruCache, KeepsWhatFitsAndDropsTheLeastRecentlyUsed) {
   EXPECT_EQ(stats.bytes, 3u);
 }
 
-TEST(LruCache, WhatIsUsedAgainAndAgainStays) {
+TEST(ClockCache, WhatIsUsedAgainAndAgainStays) {
   constexpr uint64_t kEntries = 1000;
   Cache cache(kEntries, 1);
   for (uint64_t i = 0; i < 20 * kEntries; ++i) {
@@ -51,7 +51,36 @@ TEST(LruCache, WhatIsUsedAgainAndAgainStays) {
   EXPECT_EQ(cache.GetStats().entries, kEntries);
 }
 
-TEST(LruCache, PinnedValuesStayAndCount) {
+TEST(ClockCache, WhatIsOfferedDisplacesOthersTheSecondTime) {
+  Cache cache(1, 1);
+  cache.Offer({1, 0}, Value("finds room"), 1);
+  EXPECT_EQ(*cache.Offer({2, 0}, Value("finds none"), 1), "finds none");
+  EXPECT_EQ(cache.Lookup({2, 0}), nullptr);
+  EXPECT_NE(cache.Lookup({1, 0}), nullptr);
+  cache.Offer({2, 0}, Value("comes again"), 1);
+  EXPECT_NE(cache.Lookup({2, 0}), nullptr);
+  EXPECT_EQ(cache.Lookup({1, 0}), nullptr);
+}
+
+TEST(ClockCache, FindsAllThatIsLeftWhileOthersComeAndGo) {
+  constexpr uint64_t kKeys = 300;
+  Cache cache(kKeys, 1);
+  std::vector<bool> is_held(kKeys);
+  std::mt19937_64 random(1);
+  for (int step = 0; step < 50'000; ++step) {
+    const uint64_t key = random() % kKeys;
+    const auto found = cache.Lookup({1, key});
+    ASSERT_EQ(found != nullptr ? *found : "", is_held[key] ? std::to_string(key) : "");
+    if (is_held[key]) {
+      cache.Erase({1, key});
+    } else {
+      cache.Insert({1, key}, Value(std::to_string(key)), 1);
+    }
+    is_held[key].flip();
+  }
+}
+
+TEST(ClockCache, PinnedValuesStayAndCount) {
   Cache cache(10, 1);
   const auto pinned = cache.Insert({1, 0}, Value("pinned"), 6);
   cache.Insert({2, 0}, Value("b"), 4);
@@ -65,7 +94,7 @@ TEST(LruCache, PinnedValuesStayAndCount) {
   EXPECT_LE(cache.GetStats().bytes, 10u);
 }
 
-TEST(LruCache, AValueLargerThanTheCacheIsNotKept) {
+TEST(ClockCache, AValueLargerThanTheCacheIsNotKept) {
   Cache cache(10, 1);
   cache.Insert({1, 0}, Value("a"), 10);
   EXPECT_EQ(*cache.Insert({2, 0}, Value("b"), 11), "b");
@@ -73,14 +102,14 @@ TEST(LruCache, AValueLargerThanTheCacheIsNotKept) {
   EXPECT_EQ(cache.Lookup({2, 0}), nullptr);
 }
 
-TEST(LruCache, TheFirstValueOfAKeyWins) {
+TEST(ClockCache, TheFirstValueOfAKeyWins) {
   Cache cache(10, 1);
   cache.Insert({1, 0}, Value("first"), 1);
   EXPECT_EQ(*cache.Insert({1, 0}, Value("second"), 1), "first");
   EXPECT_EQ(cache.GetStats().bytes, 1u);
 }
 
-TEST(LruCache, ErasesOneOrAllOfAFile) {
+TEST(ClockCache, ErasesOneOrAllOfAFile) {
   Cache cache(1000, 4);
   for (uint64_t offset = 0; offset < 20; ++offset) {
     cache.Insert({1, offset}, Value("one"), 2);
@@ -98,7 +127,7 @@ TEST(LruCache, ErasesOneOrAllOfAFile) {
   EXPECT_EQ(cache.GetStats().bytes, 38u);
 }
 
-TEST(LruCache, TheBoundHoldsUnderThreads) {
+TEST(ClockCache, TheBoundHoldsUnderThreads) {
   Cache cache(1600, 16);
   std::vector<std::thread> threads;
   for (uint64_t seed = 0; seed < 4; ++seed) {

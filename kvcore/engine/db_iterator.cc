@@ -9,6 +9,16 @@ namespace kvfs::engine {
 
 namespace {
 
+// Over the older entries of one key; a key that every transaction writes has thousands.
+constexpr int kStepsWorthASeek = 16;
+
+// The last of all possible entries of the key.
+Bytes LastEntryOf(ByteView user_key) {
+  Bytes last;
+  AppendInternalKey(user_key, 0, EntryType::kDelete, &last);
+  return last;
+}
+
 // Forward: input_ stands on the entry that is shown. Backward: on the entry before all
 // entries of the key that is shown, which is in key_, stored_ and type_.
 class DbIterator final : public Iterator {
@@ -56,10 +66,7 @@ class DbIterator final : public Iterator {
     if (!upper_.empty() && target >= upper_) {
       SeekBefore(upper_);
     } else {
-      // The last of all possible entries of the key.
-      Bytes last;
-      AppendInternalKey(target, 0, EntryType::kDelete, &last);
-      input_->SeekForPrev(last);
+      input_->SeekForPrev(LastEntryOf(target));
     }
     FindBackward();
   }
@@ -142,22 +149,27 @@ class DbIterator final : public Iterator {
   void FindForward(bool skipping) {
     blob_read_ = false;
     valid_ = false;
-    for (; input_->Valid(); input_->Next()) {
+    for (int hidden = 0; input_->Valid();) {
       const ByteView internal = input_->key();
       const ByteView user_key = UserKey(internal);
       if (!upper_.empty() && user_key >= upper_) {
         return;
       }
-      if (Sequence(internal) > sequence_ || (skipping && SameBytes(user_key, key_))) {
-        continue;
-      }
-      if (TypeOf(internal) == EntryType::kDelete) {
+      if (skipping && SameBytes(user_key, key_)) {
+        if (++hidden == kStepsWorthASeek) {
+          input_->Seek(LastEntryOf(key_));
+          continue;
+        }
+      } else if (Sequence(internal) <= sequence_) {
+        if (TypeOf(internal) != EntryType::kDelete) {
+          valid_ = true;
+          return;
+        }
         key_.Assign(user_key);
         skipping = true;
-        continue;
+        hidden = 0;
       }
-      valid_ = true;
-      return;
+      input_->Next();
     }
   }
 

@@ -189,7 +189,7 @@ Result<Position> DbImpl::Write(const WriteBatch& batch) {
 Status DbImpl::Rotate() {
   KVFS_ASSIGN_OR_RETURN(auto log, OpenLog());
   auto next = std::make_shared<MemLog>();
-  next->memtable = std::make_shared<MemTable>(arena_pool_);
+  next->memtable = std::make_shared<MemTable>(options_.memtable_bytes, arena_pool_);
   next->log = std::move(log);
   const std::lock_guard lock(mutex_);
   active_->last_sequence = last_sequence_.load(std::memory_order_relaxed);

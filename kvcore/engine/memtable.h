@@ -1,4 +1,6 @@
-// MemTable: the newest entries, ordered, in memory: a skip list in an arena.
+// MemTable: the newest entries, ordered, in memory: a skip list of user keys in an arena, each
+// with its entries, and a hash table over the same nodes. Only a new key and a seek search the
+// list; a lookup does not, nor does a key that is written again (doc/decisions/0106).
 //
 // One writer at a time (the caller serialises Add); any number of readers beside it,
 // without locks. Nothing is ever removed. Held by shared_ptr by the Db and by every
@@ -9,6 +11,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/engine/arena.h"
@@ -19,13 +22,14 @@ namespace kvfs::engine {
 
 class MemTable {
  public:
-  // `pool`: where its memory comes from and goes to; null for one of its own.
-  explicit MemTable(std::shared_ptr<ArenaPool> pool = nullptr);
+  // `expected_bytes` sizes the hash table; more may be added. `pool`: where its memory comes from
+  // and goes to; null for one of its own.
+  explicit MemTable(uint64_t expected_bytes, std::shared_ptr<ArenaPool> pool = nullptr);
   ~MemTable();
   MemTable(const MemTable&) = delete;
   MemTable& operator=(const MemTable&) = delete;
 
-  // REQUIRES: no equal (user key, sequence, type) in the table.
+  // REQUIRES: `sequence` is above that of every entry of `user_key` in the table.
   void Add(uint64_t sequence, EntryType type, ByteView user_key, ByteView value);
 
   // The newest entry of `user_key` at or below `sequence`.
@@ -42,19 +46,26 @@ class MemTable {
 
  private:
   class Iter;
+  struct Entry;
   struct Node;
   static constexpr int kMaxHeight = 12;
 
-  Node* NewNode(size_t key_bytes, size_t value_bytes, int height);
+  std::span<std::atomic<Node*>> NewBuckets(uint64_t expected_bytes);
+  // With room behind it for the key and value of its first entry.
+  Node* NewNode(size_t entry_bytes, int height);
   int RandomHeight();
+  void Link(Node* node, int height);
+  std::atomic<Node*>& BucketOf(ByteView user_key) const;
+  static Node* FindIn(const std::atomic<Node*>& bucket, ByteView user_key);  // null: none
   // The first node >= key, null if there is none; fills prev[level] with the last node < key on
   // every level, unless null.
-  Node* FindGreaterOrEqual(ByteView internal_key, Node** prev) const;
-  Node* FindLessThan(ByteView internal_key) const;  // head_ if there is none
-  Node* FindLast() const;                           // head_ if empty
-  bool FollowsLast(ByteView internal_key) const;
+  Node* FindGreaterOrEqual(ByteView user_key, Node** prev) const;
+  Node* FindLessThan(ByteView user_key) const;  // head_ if there is none
+  Node* FindLast() const;                       // head_ if empty
+  bool FollowsLast(ByteView user_key) const;
 
   Arena arena_;
+  const std::span<std::atomic<Node*>> buckets_;  // a power of two
   Node* head_;
   size_t empty_bytes_;  // used by an empty table
   std::atomic<int> max_height_{1};

@@ -10,6 +10,9 @@
 namespace kvfs::engine {
 namespace {
 
+// Less than most tests add, so that keys share buckets.
+constexpr uint64_t kExpectedBytes = 64u << 10;
+
 Bytes Key(ByteView user_key, uint64_t sequence, EntryType type = EntryType::kValue) {
   Bytes key;
   AppendInternalKey(user_key, sequence, type, &key);
@@ -17,7 +20,7 @@ Bytes Key(ByteView user_key, uint64_t sequence, EntryType type = EntryType::kVal
 }
 
 TEST(MemTable, EmptyHasNothing) {
-  MemTable table;
+  MemTable table(kExpectedBytes);
   EXPECT_EQ(table.ApproximateBytes(), 0u);
   EXPECT_EQ(table.EntryCount(), 0u);
   EXPECT_FALSE(table.Get("a", kMaxSequence).has_value());
@@ -33,7 +36,7 @@ TEST(MemTable, EmptyHasNothing) {
 }
 
 TEST(MemTable, GetSeesTheNewestEntryAtOrBelowTheSequence) {
-  MemTable table;
+  MemTable table(kExpectedBytes);
   table.Add(5, EntryType::kValue, "k", "five");
   table.Add(7, EntryType::kDelete, "k", "");
   table.Add(9, EntryType::kBlobPointer, "k", "pointer");
@@ -54,7 +57,7 @@ TEST(MemTable, GetSeesTheNewestEntryAtOrBelowTheSequence) {
 
 TEST(MemTable, WalksLikeAnOrderedMap) {
   std::mt19937_64 random(1);
-  MemTable table;
+  MemTable table(kExpectedBytes);
   std::map<Bytes, Bytes, InternalKeyLess> model;
   for (uint64_t sequence = 1; sequence <= 3000; ++sequence) {
     const Bytes user_key = std::to_string(random() % 500);
@@ -100,7 +103,7 @@ TEST(MemTable, WalksLikeAnOrderedMap) {
 // Runs of keys in order, which need no search, between keys that are not.
 TEST(MemTable, KeysInOrderAndOutOfIt) {
   std::mt19937_64 random(3);
-  MemTable table;
+  MemTable table(kExpectedBytes);
   std::map<Bytes, Bytes, InternalKeyLess> model;
   const auto user_key = [](uint64_t number) {
     Bytes key;
@@ -134,7 +137,7 @@ TEST(MemTable, KeysInOrderAndOutOfIt) {
 }
 
 TEST(MemTable, ReadersRunBesideTheWriter) {
-  MemTable table;
+  MemTable table(kExpectedBytes);
   std::atomic<uint64_t> written{0};
   constexpr uint64_t kEntries = 20000;
   auto user_key = [](uint64_t i) { return std::to_string(i * 7919 % kEntries); };
@@ -166,8 +169,31 @@ TEST(MemTable, ReadersRunBesideTheWriter) {
   EXPECT_EQ(table.EntryCount(), kEntries);
 }
 
+TEST(MemTable, ReadersKeepTheirEntryOfAKeyThatIsWrittenAgain) {
+  MemTable table(kExpectedBytes);
+  constexpr uint64_t kEntries = 20000;
+  table.Add(1, EntryType::kValue, "k", "1");
+  std::atomic<uint64_t> written{1};
+  std::thread reader([&] {
+    for (uint64_t sequence = 0; sequence < kEntries;) {
+      sequence = written.load(std::memory_order_acquire);
+      ASSERT_EQ(table.Get("k", sequence)->value, std::to_string(sequence));
+      auto it = table.NewIterator();
+      it->SeekForPrev(Key("k", sequence));
+      ASSERT_EQ(it->value(), std::to_string(sequence));
+      it->Prev();
+      ASSERT_TRUE(!it->Valid() || it->value() == std::to_string(sequence + 1));
+    }
+  });
+  for (uint64_t sequence = 2; sequence <= kEntries; ++sequence) {
+    table.Add(sequence, EntryType::kValue, "k", std::to_string(sequence));
+    written.store(sequence, std::memory_order_release);
+  }
+  reader.join();
+}
+
 TEST(MemTable, TakesLargeValues) {
-  MemTable table;
+  MemTable table(kExpectedBytes);
   const Bytes large(300'000, 'x');
   table.Add(1, EntryType::kValue, "a", large);
   table.Add(2, EntryType::kValue, "b", "small");

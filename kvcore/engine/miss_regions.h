@@ -14,7 +14,7 @@ namespace kvfs::engine {
 class MissRegions {
  public:
   static constexpr uint64_t kRegionBytes = 256u << 10;
-  // Of the some sixty blocks of a region.
+  // Of the some two hundred blocks of a region.
   static constexpr uint8_t kMissesToFetch = 2;
 
   explicit MissRegions(uint64_t file_bytes)

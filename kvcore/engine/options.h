@@ -19,7 +19,7 @@ struct Options {
   // Bound on the block cache, index and filter blocks included. 64 KiB .. 1 TiB.
   uint64_t block_cache_bytes = 64u << 20;
   // Uncompressed size at which a data block ends. 16 B .. 1 MiB.
-  uint32_t block_bytes = 4096;
+  uint32_t block_bytes = 2048;
   // Entries between restart points of a block. 1 .. 1024.
   uint32_t block_restart_interval = 16;
   // Bits of Bloom filter per key; 0 = none. 0 .. 32.

@@ -9,6 +9,8 @@ namespace kvfs::engine {
 namespace {
 
 constexpr size_t kWriteBytes = 256u << 10;
+// Few, since every lookup walks them; more than one, since the index then takes a third less.
+constexpr uint32_t kIndexRestartInterval = 4;
 
 // A short internal key k with last <= k < next, for the index: where the user keys differ, the
 // shortest prefix of next's that still sorts after last's.
@@ -34,7 +36,7 @@ TableBuilder::TableBuilder(const Options& options, uint64_t file_number, env::Wr
       file_number_(file_number),
       file_(file),
       data_(options.block_restart_interval),
-      index_(1),
+      index_(kIndexRestartInterval),
       bloom_(options.bloom_bits_per_key) {}
 
 Status TableBuilder::Add(ByteView internal_key, ByteView value) {

@@ -28,7 +28,7 @@ class TableCache {
   const std::string directory_;
   BlockCache* const block_cache_;
   const std::shared_ptr<const Cipher> cipher_;
-  LruCache<Table> tables_;  // each charged 1
+  ClockCache<Table> tables_;  // each charged 1
 };
 
 }  // namespace kvfs::engine

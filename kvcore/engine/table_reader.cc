@@ -9,7 +9,7 @@
 namespace kvfs::engine {
 namespace {
 
-// What a cached block costs beyond its bytes: list and hash nodes, the shared_ptr's counts.
+// What a cached block costs beyond its bytes: its slot and place by age, the shared_ptr's counts.
 constexpr uint64_t kBlockOverhead = 160;
 
 }  // namespace
@@ -92,7 +92,12 @@ Result<std::shared_ptr<const Bytes>> Table::GetBlock(const BlockHandle& handle, 
   KVFS_ASSIGN_OR_RETURN(Bytes contents, read());
   const uint64_t charge = contents.capacity() + kBlockOverhead;
   auto block = std::make_shared<const Bytes>(std::move(contents));
-  return fill_cache ? cache_->Insert(key, std::move(block), charge) : block;
+  if (!fill_cache) {
+    return block;
+  }
+  const bool is_data = handle.offset < properties_.data_bytes;
+  return is_data ? cache_->Offer(key, std::move(block), charge)
+                 : cache_->Insert(key, std::move(block), charge);
 }
 
 Result<std::shared_ptr<const Bytes>> Table::GetBlock(const BlockHandle& handle,

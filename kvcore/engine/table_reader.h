@@ -20,7 +20,7 @@
 namespace kvfs::engine {
 
 // Decompressed blocks by (file number, offset).
-using BlockCache = LruCache<Bytes>;
+using BlockCache = ClockCache<Bytes>;
 
 class Table : public std::enable_shared_from_this<Table> {
  public:

@@ -9,14 +9,16 @@ namespace kvfs::engine {
 namespace {
 
 bool Holds(const TableFile& table, ByteView user_key) {
-  return UserKey(table.meta.smallest) <= user_key && user_key <= UserKey(table.meta.largest);
+  return CompareBytes(UserKey(table.meta.smallest), user_key) <= 0 &&
+         CompareBytes(user_key, UserKey(table.meta.largest)) <= 0;
 }
 
 // The first table of a sorted level whose largest user key is >= user_key.
 TableList::const_iterator FindTable(const TableList& tables, ByteView user_key) {
-  return std::lower_bound(
-      tables.begin(), tables.end(), user_key,
-      [](const auto& table, ByteView key) { return UserKey(table->meta.largest) < key; });
+  return std::lower_bound(tables.begin(), tables.end(), user_key,
+                          [](const auto& table, ByteView key) {
+                            return CompareBytes(UserKey(table->meta.largest), key) < 0;
+                          });
 }
 
 }  // namespace
