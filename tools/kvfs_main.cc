@@ -47,6 +47,8 @@ constexpr char kMountFooter[] = R"(Options of -o, separated by commas:
   writeback             let the kernel hold written pages back (doc/mount.md)
   cache_readdir         let the kernel keep directory listings
   threads=N             threads that read requests (4)
+  poll_micros=N         look so long for the next request before sleeping (100;
+                        0 saves processor time; small operations get slower)
   entry_timeout=S, attr_timeout=S, negative_timeout=S
                         how long the kernel may keep names, attributes and
                         absent names (86400; of a cluster 1, 1, 0)

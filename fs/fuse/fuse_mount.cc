@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cassert>
 #include <cerrno>
 #include <chrono>
@@ -24,11 +25,6 @@ namespace kvfs::fs {
 namespace {
 
 using std::chrono::milliseconds;
-
-// Interrupts a thread that waits in read(2) for the next request.
-constexpr int kWakeSignal = SIGUSR1;
-
-void IgnoreSignal(int) {}
 
 int64_t NowMicros() {
   return std::chrono::duration_cast<std::chrono::microseconds>(
@@ -150,15 +146,14 @@ FuseMount::~FuseMount() {
 }
 
 Status FuseMount::Start() {
-  struct sigaction action {};
-  action.sa_handler = IgnoreSignal;  // without SA_RESTART: read(2) returns EINTR
-  sigaction(kWakeSignal, &action, nullptr);
-
+  // The other half of the processors is for the programs that ask.
+  const RequestLoopOptions loop{.turns = std::max(1u, std::thread::hardware_concurrency() / 2),
+                                .poll_micros = server_->options().poll_micros};
+  KVFS_ASSIGN_OR_RETURN(loop_, RequestLoop::Create(loop, fuse_session_fd(session_), ended_fd_));
   notifier_ = std::make_unique<Notifier>(session_, server_->options().max_notifications);
   notifier_->Start();
   server_->vfs().SetKernelCache(notifier_.get());
   const uint32_t count = server_->options().threads;
-  serving_ = count;
   for (uint32_t i = 0; i < count; ++i) {
     threads_.emplace_back([this] { Serve(); });
   }
@@ -197,39 +192,37 @@ void FuseMount::Serve() {
   pthread_setname_np(pthread_self(), "fuse");
   sigset_t signals;
   sigfillset(&signals);  // signals are the main thread's
-  sigdelset(&signals, kWakeSignal);
   pthread_sigmask(SIG_SETMASK, &signals, nullptr);
 
   fuse_buf buffer{};
-  while (!fuse_session_exited(session_)) {
-    const int size = fuse_session_receive_buf(session_, &buffer);
-    if (size == -EINTR || size == -EAGAIN) {
-      continue;
-    }
+  ByteView request;
+  const auto read = [&] {
+    using Found = RequestLoop::Found;
+    const int size =
+        fuse_session_exited(session_) ? 0 : fuse_session_receive_buf(session_, &buffer);
     if (size <= 0) {
-      break;  // the connection has ended
+      return size == -EAGAIN || size == -EINTR ? Found::kNothing : Found::kEnd;
     }
-    const env::RequestScope scope(server_->operations().RequestOf(
-        static_cast<const char*>(buffer.mem), static_cast<size_t>(size)));
+    request = {static_cast<const char*>(buffer.mem), static_cast<size_t>(size)};
+    return lengths_.IsLong(request) ? Found::kLong : Found::kBrief;
+  };
+  const auto serve = [&] {
+    const env::RequestScope scope(server_->operations().RequestOf(request.data(), request.size()));
     fuse_session_process_buf(session_, &buffer);
-  }
+  };
+  loop_->Run({.read = read, .serve = serve, .may_poll = [this] { return InFlightCount() == 0; }});
   std::free(buffer.mem);
+  EndServing();
+}
+
+void FuseMount::EndServing() {
   fuse_session_exit(session_);
   const uint64_t one = 1;
   [[maybe_unused]] ssize_t written = write(ended_fd_, &one, sizeof(one));
-  serving_.fetch_sub(1, std::memory_order_release);
 }
 
 void FuseMount::EndThreads() {
-  fuse_session_exit(session_);
-  // Repeated, because a thread may have looked at the exit flag just before the signal came and
-  // only then have gone to wait.
-  while (serving_.load(std::memory_order_acquire) != 0) {
-    for (std::thread& thread : threads_) {
-      pthread_kill(thread.native_handle(), kWakeSignal);
-    }
-    std::this_thread::sleep_for(milliseconds(2));
-  }
+  EndServing();
   for (std::thread& thread : threads_) {
     thread.join();
   }

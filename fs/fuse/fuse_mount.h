@@ -7,7 +7,6 @@
 
 #include <sys/types.h>
 
-#include <atomic>
 #include <memory>
 #include <string>
 #include <thread>
@@ -17,6 +16,8 @@
 #include "fs/fuse/kernel_mount.h"
 #include "fs/fuse/notifier.h"
 #include "fs/fuse/operation_meters.h"
+#include "fs/fuse/request_lengths.h"
+#include "fs/fuse/request_loop.h"
 #include "fs/vfs/vfs.h"
 #include "kvcore/base/status.h"
 
@@ -63,6 +64,7 @@ class FuseMount {
   Status Appear();
   void TakeAway();
   void Serve();
+  void EndServing();
   void EndThreads();
 
   const std::unique_ptr<FuseServer> server_;
@@ -72,8 +74,9 @@ class FuseMount {
   const std::string mountpoint_;
   const std::unique_ptr<KernelMount> kernel_mount_;  // null: libfuse mounted
   dev_t device_number_ = 0;
+  std::unique_ptr<RequestLoop> loop_;
+  RequestLengths lengths_;
   std::vector<std::thread> threads_;
-  std::atomic<size_t> serving_{0};  // threads that have not left Serve
 };
 
 }  // namespace kvfs::fs

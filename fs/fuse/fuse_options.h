@@ -32,6 +32,9 @@ struct FuseOptions {
   bool cache_readdir = false;
   // Threads that read requests; each serves one at a time unless the request has to wait. 1 .. 256.
   uint32_t threads = 4;
+  // How long a thread that has answered looks for the next request before it sleeps, microseconds.
+  // 0 .. 1,000.
+  uint32_t poll_micros = 100;
   // Operations that take at least so long are remembered for `kvfs-admin profile`, microseconds. 1
   // .. 10^9.
   int64_t slow_micros = 10'000;

@@ -34,6 +34,17 @@ Status WithoutMeaning(std::string_view word) {
                                  "'; `kvfs mount --help` lists them");
 }
 
+Status ParseCount(std::string_view word, std::string_view value, const char* what, uint32_t least,
+                  uint32_t most, uint32_t* count) {
+  const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), *count);
+  if (error != std::errc() || end != value.data() + value.size() || *count < least ||
+      *count > most) {
+    return Status::InvalidArgument("'" + std::string(word) + "': " + what + " are " +
+                                   std::to_string(least) + " .. " + std::to_string(most));
+  }
+  return Status::Ok();
+}
+
 Status ParseSeconds(std::string_view word, std::string_view value, double* seconds) {
   double parsed = 0;
   const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), parsed);
@@ -140,14 +151,10 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     return Status::Ok();
   }
   if (key == "threads") {
-    uint32_t threads = 0;
-    const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), threads);
-    if (error != std::errc() || end != value.data() + value.size() || threads < 1 ||
-        threads > 256) {
-      return Status::InvalidArgument("'" + std::string(word) + "': threads are 1 .. 256");
-    }
-    options->fuse.threads = threads;
-    return Status::Ok();
+    return ParseCount(word, value, "threads", 1, 256, &options->fuse.threads);
+  }
+  if (key == "poll_micros") {
+    return ParseCount(word, value, "microseconds", 0, 1000, &options->fuse.poll_micros);
   }
   if (OneOf(kKernelValues, key)) {
     options->kernel.emplace_back(word);

@@ -87,6 +87,8 @@ TEST(MountOptions, NamesTheWordItDoesNotKnow) {
   EXPECT_THAT(Refusal("ro,frobnicate"), HasSubstr("'frobnicate'"));
   EXPECT_THAT(Refusal("speed=9"), HasSubstr("'speed=9'"));
   EXPECT_THAT(Refusal("capacity=lots"), HasSubstr("lots"));
+  EXPECT_EQ(Parsed("poll_micros=0").fuse.poll_micros, 0u);
+  EXPECT_THAT(Refusal("poll_micros=1001"), HasSubstr("0 .. 1000"));
   EXPECT_THAT(Refusal("threads=0"), HasSubstr("threads=0"));
   EXPECT_THAT(Refusal("attr_timeout=-1"), HasSubstr("attr_timeout=-1"));
   EXPECT_THAT(Refusal("data="), HasSubstr("data="));

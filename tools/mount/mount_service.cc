@@ -126,6 +126,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
       {"data", places.data_directory},
       {"memory", FormatSize(options.memory_bytes)},
       {"threads", std::to_string(options.fuse.threads)},
+      {"poll_micros", std::to_string(options.fuse.poll_micros)},
       {"writeback", options.fuse.writeback ? "true" : "false"},
       {"entry_timeout", std::to_string(options.fuse.entry_seconds)},
       {"attr_timeout", std::to_string(options.fuse.attr_seconds)},
