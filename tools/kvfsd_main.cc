@@ -235,7 +235,6 @@ Result<NodeServiceOptions> Settle(Given given) {
 
 Status Serve(const NodeServiceOptions& options) {
   InstallCrashTrace();
-  KeepFreedMemory();
   LogToStderr(options.log_format);
   signal(SIGPIPE, SIG_IGN);
   sigset_t signals;

@@ -1,7 +1,6 @@
 #include "tools/common/process.h"
 
 #include <fcntl.h>
-#include <malloc.h>
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -14,7 +13,6 @@
 #include <fstream>
 #include <optional>
 #include <sstream>
-#include <thread>
 
 #include "tools/common/paths.h"
 
@@ -84,14 +82,6 @@ uint64_t StartTicks(pid_t pid) {
   }
   in >> start;
   return state == "Z" || state == "X" ? 0 : start;
-}
-
-void KeepFreedMemory() {
-  constexpr int kMappedBytes = 32 << 20;  // the most that glibc takes for this
-  constexpr int kKeptBytes = 64 << 20;
-  mallopt(M_MMAP_THRESHOLD, kMappedBytes);
-  mallopt(M_TRIM_THRESHOLD, kKeptBytes);
-  mallopt(M_ARENA_MAX, static_cast<int>(std::clamp(std::thread::hardware_concurrency(), 2u, 8u)));
 }
 
 std::vector<Holder> FindHolders(const std::string& mountpoint, size_t limit) {

@@ -13,12 +13,6 @@ namespace kvfs::tools {
 // ended and only waits for its parent. With the pid it names a process for ever.
 uint64_t StartTicks(pid_t pid);
 
-// For a daemon, before it has threads. Messages and chunks are buffers of some 100 KiB that come
-// and go all the time; where glibc gives each back to the kernel, page faults cost more than all
-// that is done with the bytes. What is kept instead is bounded: 64 MiB, in each of as many arenas
-// as there are processors, up to 8.
-void KeepFreedMemory();
-
 struct Holder {
   pid_t pid = 0;
   std::string command;

@@ -20,7 +20,6 @@ namespace {
 
 void PrepareProcess() {
   InstallCrashTrace();
-  KeepFreedMemory();
   signal(SIGPIPE, SIG_IGN);
   sigset_t signals;
   sigemptyset(&signals);
