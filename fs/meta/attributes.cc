@@ -57,6 +57,13 @@ bool ChangeAttributes(const SetAttrRequest& request, TimeSpec now, client::Hybri
   return true;
 }
 
+void ApplyHeld(const HeldAttributes& held, client::HybridTime set_at, pb::Inode* record) {
+  const TimeSpec changed = GetTime(record->ctime());
+  if (ChangeAttributes(held.request, held.now, set_at, record) && held.now < changed) {
+    SetTime(record->mutable_ctime(), changed, set_at);
+  }
+}
+
 bool HasXattrOfRights(const pb::Inode& record) {
   return (record.xattr_bits() & (kXattrCapability | kXattrAclAccess)) != 0;
 }

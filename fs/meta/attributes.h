@@ -18,4 +18,8 @@ bool ChangeAttributes(const SetAttrRequest& request, TimeSpec now, client::Hybri
 // Whether the record has such an xattr.
 bool HasXattrOfRights(const pb::Inode& record);
 
+// ChangeAttributes for a record that may have been changed since, by a link say: its ctime does not
+// go back.
+void ApplyHeld(const HeldAttributes& held, client::HybridTime set_at, pb::Inode* record);
+
 }  // namespace kvfs::fs

@@ -173,8 +173,13 @@ Task<std::optional<Attr>> FileManagerImpl::HoldAttributes(InodeRef ref, SetAttrR
   }
   auto ops = co_await pin->ops.Lock();
   auto guard = co_await pin->publishing.Lock();  // nothing that is buffered is on its way
+  if (std::lock_guard lock(pin->mutex); pin->dirty.empty() || pin->gone) {
+    co_return std::nullopt;
+  }
+  // The namespace changes records beside what is remembered here.
+  const Errno reloaded = co_await publisher_.Reload(pin.get(), Freshness::kRecent);
   std::lock_guard lock(pin->mutex);
-  if (pin->dirty.empty() || pin->gone || pin->inode.in_conflict || pin->lost.has_value() ||
+  if (!reloaded.ok() || pin->inode.in_conflict || pin->lost.has_value() ||
       HasXattrOfRights(pin->inode.record)) {
     co_return std::nullopt;
   }
@@ -190,7 +195,7 @@ void FileManagerImpl::OverlayHeld(const FileState& state, Attr* attr) const {
     SetTime(record.mutable_mtime(), generation->mtime, 0);
     SetTime(record.mutable_ctime(), generation->mtime, 0);
     for (const HeldAttributes& held : generation->attributes) {
-      (void)ChangeAttributes(held.request, held.now, 0, &record);
+      ApplyHeld(held, 0, &record);
     }
   }
   const Attr changed = AttrOf(record);
@@ -199,7 +204,7 @@ void FileManagerImpl::OverlayHeld(const FileState& state, Attr* attr) const {
   attr->gid = changed.gid;
   attr->atime = changed.atime;
   attr->mtime = changed.mtime;
-  attr->ctime = changed.ctime;
+  attr->ctime = std::max(attr->ctime, changed.ctime);
 }
 
 void FileManagerImpl::Overlay(Attr* attr, uint64_t released_before) const {

@@ -247,7 +247,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
             set_at);
   }
   for (const HeldAttributes& held : options->attributes) {
-    (void)ChangeAttributes(held.request, held.now, client_->Now(), &inode.record);
+    ApplyHeld(held, client_->Now(), &inode.record);
   }
   if (!RecordFits(inode.record)) {
     co_return Errno(EIO);

@@ -4,6 +4,7 @@
 
 #include "fs/meta/names.h"
 #include "fs/meta/posix.h"
+#include "fs/meta/xattr_names.h"
 #include "fs/vfs/vfs_impl.h"
 
 namespace kvfs::fs {
@@ -99,8 +100,8 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
   }
   const bool sets_times =
       request.set_atime || request.set_mtime || request.atime_now || request.mtime_now;
-  if (sets_times && ref->ino != ref->home) {
-    // What is buffered was written before; its time must not come out on top later.
+  if ((sets_times || options_.is_shared) && ref->ino != ref->home) {
+    // What is buffered came before: its time, or attributes held with it, must not end up on top.
     const Errno published = co_await files_->Publish(*ref);
     if (!published.ok()) {
       co_return published;
@@ -133,6 +134,13 @@ Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool 
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();
+  }
+  if (options_.is_shared && name == kAclAccessName) {
+    // It sets the mode, and so may attributes that are held with what is buffered.
+    const Errno published = co_await files_->Publish(*ref);
+    if (!published.ok()) {
+      co_return published;
+    }
   }
   const bool is_consistency = name == kConsistencyName;
   const Errno done = co_await namespace_.SetXattr(*ref, std::move(name), std::move(value),

@@ -1,7 +1,10 @@
 // What one mount sees of the other's changes, and what its kernel is told of them.
 #include <gtest/gtest.h>
 
+#include "fs/meta/names.h"
+#include "fs/meta/xattr_names.h"
 #include "fs/vfs/two_mounts_test_support.h"
+#include "kvcore/base/coding.h"
 
 namespace kvfs::fs {
 namespace {
@@ -45,6 +48,75 @@ TEST(VfsForeign, AttributesChangedBeforeAFileIsEmptiedStay) {
   ASSERT_TRUE(attr.ok());
   EXPECT_EQ(attr->size, 0u);
   EXPECT_EQ(attr->mode & 0777, 0600u);
+}
+
+// On shared mounts attributes that are changed after a write go to the store with it.
+class HeldAttributesTest : public ::testing::Test {
+ protected:
+  void Write() { ASSERT_TRUE(mounts_.Write(0, ino_, handle_, 0, "more content")); }
+  void Flush() { ASSERT_TRUE(mounts_.Flush(0, ino_, handle_)); }
+  void Chmod(uint32_t mode) {
+    SetAttrRequest change;
+    change.set_mode = true;
+    change.mode = mode;
+    ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, change, mounts_.who)).ok());
+  }
+  void Touch() {
+    SetAttrRequest change;
+    change.mtime_now = true;
+    ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, change, mounts_.who)).ok());
+  }
+  void SetXattr(ByteView name, Bytes value) {
+    ASSERT_TRUE(
+        mounts_.Await(mounts_[0]->SetXattr(ino_, Bytes(name), std::move(value), 0, false)).ok());
+  }
+  Attr Stat() { return *mounts_.Await(mounts_[0]->GetAttr(ino_)); }
+
+  TwoMounts mounts_;
+  const Ino ino_ = mounts_.MakeFile("a", "content");
+  const uint64_t handle_ = mounts_.Open(0, ino_);
+};
+
+TEST_F(HeldAttributesTest, LieOverWhatWasChangedSinceTheFileWasOpened) {
+  Chmod(0600);
+  Write();
+  Touch();
+  EXPECT_EQ(Stat().mode & 0777, 0600u);
+}
+
+TEST_F(HeldAttributesTest, DoNotKeepCapabilitiesForANewOwner) {
+  Write();
+  SetXattr(kCapabilityName, "capabilities");
+  SetAttrRequest change;
+  change.set_uid = true;
+  change.uid = 7;
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, change, mounts_.who)).ok());
+  Flush();
+  EXPECT_FALSE(mounts_.Await(mounts_[0]->GetXattr(ino_, Bytes(kCapabilityName))).ok());
+}
+
+TEST_F(HeldAttributesTest, DoNotUndoALaterAcl) {
+  Write();
+  Chmod(0666);
+  // u::rw-,g::---,o::--- as the kernel has it: a version, then (tag, rights, id) for each.
+  Bytes acl;
+  for (const uint32_t word : {2u, 0x6'0001u, ~0u, 0x4u, ~0u, 0x20u, ~0u}) {
+    PutFixed32(&acl, word);
+  }
+  SetXattr(kAclAccessName, acl);
+  Flush();
+  EXPECT_EQ(Stat().mode & 0777, 0600u);
+}
+
+TEST_F(HeldAttributesTest, DoNotSetTheTimeOfALaterChangeBack) {
+  Write();
+  Touch();
+  const TimeSpec touched = Stat().ctime;
+  mounts_.Advance(1'000);
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->Link(ino_, kRootIno, "b")).ok());
+  EXPECT_GT(Stat().ctime, touched);
+  Flush();
+  EXPECT_GT(Stat().ctime, touched);
 }
 
 TEST(VfsForeign, WhatTheKernelDoesNotKnowItIsNotToldOf) {

@@ -30,7 +30,7 @@ kvfs_cluster_test(upgrade 3600)
 # Needs network namespaces; skipped where there are none.
 kvfs_cluster_test(partition 600)
 # Tests of tests/fuse, on mounts of a cluster.
-foreach(name syscalls)
+foreach(name syscalls model)
   add_test(NAME cluster.suite_${name}
            COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/run_suite.py ${name})
   set_tests_properties(cluster.suite_${name} PROPERTIES

@@ -10,6 +10,8 @@ SEEDS = range(1, 9) if harness.LONG else (1,)
 
 class Model(harness.MountedTest):
     def model(self, operations, *arguments):
+        if "--peers" in harness.MOUNT_OPTIONS:  # each takes ten times as long there
+            operations //= 10
         for seed in SEEDS:
             command = [harness.binary("fs_model_test"), self.dir, "--reference", self.mount.base,
                        "--seed", str(seed), "--ops", str(operations), *arguments]
