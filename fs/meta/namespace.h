@@ -253,7 +253,8 @@ class Namespace {
   void MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef dir, ByteView name,
                 Moment moment, ChangeSet* changes);
   // Adds to the number of subdirectories in the record of a directory.
-  Task<Errno> CountSubdirectories(InodeRef dir, int64_t delta, ChangeSet* changes);
+  Task<Errno> CountSubdirectories(InodeRef dir, int64_t delta, ChangeSet* changes,
+                                  Freshness freshness = Freshness::kNow);
   // EXDEV: an inode that counts for another quota, or would leave its realm or come into another,
   // as tools that move files then copy them.
   Task<Errno> CheckBorders(const LoadedInode* inode, InodeRef new_dir);

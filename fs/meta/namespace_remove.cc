@@ -149,7 +149,7 @@ Task<FsResult<Removed>> Namespace::TryRemoveDirectory(InodeRef dir, Bytes name,
   if (!removed.ok()) {
     co_return removed.error();
   }
-  const Errno counted = co_await CountSubdirectories(dir, -1, &removal->changes);
+  const Errno counted = co_await CountSubdirectories(dir, -1, &removal->changes, freshness);
   if (!counted.ok()) {
     co_return counted;
   }
@@ -203,17 +203,18 @@ Task<Errno> Namespace::EraseXattrs(const LoadedInode* inode, ChangeSet* changes)
   co_return 0;
 }
 
-Task<Errno> Namespace::CountSubdirectories(InodeRef dir, int64_t delta, ChangeSet* changes) {
+Task<Errno> Namespace::CountSubdirectories(InodeRef dir, int64_t delta, ChangeSet* changes,
+                                           Freshness freshness) {
   if (delta == 0) {
     co_return 0;
   }
-  auto parent = co_await Load(dir);
+  auto parent = co_await Load(dir, freshness);
   if (!parent.ok()) {
     co_return parent.error();
   }
   const int64_t count = static_cast<int64_t>(parent->record.subdirectories()) + delta;
   if (count < 0) {
-    co_return EIO;
+    co_return freshness == Freshness::kRecent ? kRetry : Errno(EIO);
   }
   if (count + 2 > int64_t{kMaxLinks}) {
     co_return EMLINK;

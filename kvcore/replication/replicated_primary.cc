@@ -305,6 +305,7 @@ Task<Status> ReplicatedPrimary::Replicate(const Hold& hold, pb::ApplyRequest req
   const auto entry = std::make_shared<const pb::ApplyRequest>(std::move(request));
   // Here first: what cannot be written here is refused before anybody has it.
   pb::ApplyRequest own = *entry;
+  own.set_sync(false);  // below, while the others do
   const auto applied = co_await parts_.home->Apply(std::move(own));
   if (!applied.ok()) {
     const auto state = parts_.home->LocalState(entry->pk());
@@ -323,9 +324,14 @@ Task<Status> ReplicatedPrimary::Replicate(const Hold& hold, pb::ApplyRequest req
   auto groups = SiteRelay::Groups(electorate, electorate.SiteOf(options_.self));
   const auto round =
       std::make_shared<Round>(std::move(electorate), parts_.placement, parts_.scheduler);
-  const Verdict verdict =
-      co_await pusher_.Push(std::move(groups), hold.reign, entry, hold.key->tail, round);
-  if (verdict != Verdict::kReached) {
+  const Position position = parts_.store->LastPosition();
+  Task<Verdict> pushing = pusher_.Push(std::move(groups), hold.reign, entry, hold.key->tail, round);
+  Status synced;
+  if (entry->sync()) {
+    synced = co_await parts_.store->Sync(position);
+  }
+  const Verdict verdict = co_await pushing;
+  if (verdict != Verdict::kReached || !synced.ok()) {  // the majority counts this home
     co_return Unknown();
   }
   hold.key->settled = FromProto(entry->next());
