@@ -20,6 +20,8 @@ from cluster_bench import NODES, KvfsCluster, free_ports
 from side_by_side import BINARIES
 
 SMALL, LARGE = b"s" * 4096, os.urandom(20_000)
+# For what goes on behind the last operations; and a node gives the same metrics for a second.
+SETTLE_SECONDS = 1.1
 
 
 class Counted(KvfsCluster):
@@ -127,12 +129,12 @@ def main():
         for name, operation, prepare, finish in rows(cluster.mount):
             if prepare:
                 prepare()
-            time.sleep(0.2)  # what goes on behind the last ones
+            time.sleep(SETTLE_SECONDS)
             before, began = cluster.count(), time.monotonic()
             for i in range(arguments.count):
                 operation(i)
             took = time.monotonic() - began
-            time.sleep(0.2)
+            time.sleep(SETTLE_SECONDS)
             counts = {key: (value - before[key]) / arguments.count
                       for key, value in cluster.count().items() if value != before[key]}
             woken, cpu, syncs = (counts.pop(key, 0) for key in ("woken", "cpu", "syncs"))

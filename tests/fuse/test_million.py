@@ -1,5 +1,6 @@
 """A directory of a million entries: made, listed, looked into, found again after a remount and
-after a kill, and removed. Prints rates, and holds the last against the first.
+after a kill, and removed. Prints rates, and holds the last against the first. And as many files
+in a tree.
 
 Takes a quarter of an hour, so it runs only with KVFS_LONG=1, or with KVFS_ENTRIES=N for a
 directory of another size."""
@@ -39,8 +40,8 @@ class Million(harness.MountedTest):
             os.close(os.open(self.path(name_of(number)), os.O_CREAT | os.O_EXCL | os.O_WRONLY))
 
     def look(self, choose, count, among):
-        for _ in range(count):
-            os.stat(self.path(name_of(choose.randrange(among))))
+        for number in choose.sample(range(among), count):  # a name that came before the kernel knows
+            os.stat(self.path(name_of(number)))
 
     def list(self, count):
         names = set()
@@ -48,6 +49,10 @@ class Million(harness.MountedTest):
             for entry in entries:
                 names.add(entry.name)
         self.assertEqual(len(names), count)
+
+    def remove(self):
+        subprocess.run(["rm", "-rf", self.dir], check=True)
+        os.mkdir(self.dir)
 
     def timed(self, what, function):
         started = time.monotonic()
@@ -61,6 +66,8 @@ class Million(harness.MountedTest):
         self.timed("stop", self.mount.stop)
         self.timed("mount", self.mount.start)
         self.rate("stat, cold", FIRST, lambda: self.look(choose, FIRST, FIRST))
+        self.rate("rm -rf", FIRST, self.remove)
+        self.make(0, FIRST)
         last = first
         for begin in range(FIRST, ENTRIES, STEP):
             end = min(begin + STEP, ENTRIES)
@@ -76,12 +83,30 @@ class Million(harness.MountedTest):
         self.list(ENTRIES + 1)
         self.rate("ls -l", ENTRIES, lambda: subprocess.run(
             ["ls", "-lU", self.dir], stdout=subprocess.DEVNULL, check=True))
-        self.rate("rm -rf", ENTRIES, lambda: subprocess.run(["rm", "-rf", self.dir], check=True))
-        self.assertFalse(os.path.exists(self.dir))
-        os.mkdir(self.dir)
+        self.rate("rm -rf", ENTRIES, self.remove)
         self.assertGreater(last, first / 4, "creating has become much slower")
         if not harness.LOCAL:
             self.assertLess(harness.peak_memory(self.mount.pid()), MEMORY)
+
+    def test_a_tree_of_a_million_files(self):
+        def make():
+            for number in range(ENTRIES):
+                directory = self.path(f"{number // 10_000}/{number // 100}")
+                if number % 100 == 0:
+                    os.makedirs(directory)
+                os.mknod(f"{directory}/{name_of(number)}")
+
+        def count():
+            return sum(len(files) for _, _, files in os.walk(self.dir))
+
+        self.mount.remount()  # for a peak of memory of its own
+        self.rate("make the tree", ENTRIES, make)
+        if not harness.LOCAL:
+            self.assertLess(harness.peak_memory(self.mount.pid()), MEMORY)
+        self.timed("kill and mount", self.mount.crash)
+        self.assertEqual(self.rate("walk", ENTRIES, count)[0], ENTRIES)
+        self.timed("stop", self.mount.stop)
+        self.timed("mount after a clean stop", self.mount.start)
 
 
 if __name__ == "__main__":
