@@ -110,7 +110,7 @@ Figures ReadRandom(const Job& job) {
   const auto engine = Filled(job);
   std::mt19937_64 random(2);
   const uint64_t keys = job.Scaled(kSmall);
-  const uint64_t count = job.Scaled(500'000);
+  const uint64_t count = job.Scaled(1'000'000);
   std::string value;
   return Reads(count, [&](uint64_t) { (void)engine->Get(Key(random() % keys), &value); });
 }
@@ -119,7 +119,7 @@ Figures Seek(const Job& job) {
   const auto engine = Filled(job);
   std::mt19937_64 random(3);
   const uint64_t keys = job.Scaled(kSmall);
-  const uint64_t count = job.Scaled(50'000);
+  const uint64_t count = job.Scaled(150'000);
   return Reads(count, [&](uint64_t) { (void)engine->Scan(Key(random() % keys), 100); });
 }
 
@@ -170,7 +170,7 @@ Figures LargeRead(const Job& job) {
   FillLarge(keys, engine.get());
   engine->Settle();
   std::mt19937_64 random(6);
-  const uint64_t count = job.Scaled(kLarge);
+  const uint64_t count = job.Scaled(5 * kLarge);
   std::string value;
   return Reads(count, [&](uint64_t) {
     if (!engine->Get(Key(keys[random() % keys.size()]), &value)) Fail("a value is gone");
