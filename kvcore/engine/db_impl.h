@@ -118,7 +118,12 @@ class DbImpl final : public Db {
 
   // db_recovery.cc
   Status ReplayLogs();
-  Status ReplayLog(uint64_t number, bool* ended);
+  // How far the prefix of the writes has been found.
+  struct Prefix {
+    bool has_ended = false;  // at a gap: whatever follows is not part of it
+    std::string end;         // where, or where the last log did: the damage, if more was durable
+  };
+  Status ReplayLog(uint64_t number, Prefix* prefix);
   Status ApplyRecovered(const struct LogPayload& payload);
   Status FinishRecovery();
   Status FinishBlobFiles();

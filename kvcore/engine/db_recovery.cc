@@ -26,9 +26,9 @@ Status DbImpl::ReplayLogs() {
   if (versions_.log_number() != 0 && (logs.empty() || logs.front() != versions_.log_number())) {
     return Status::Corruption(Path(FileKind::kLog, versions_.log_number()) + " is missing");
   }
-  bool ended = false;  // after a gap, whatever follows is not part of the prefix
+  Prefix prefix{.end = "no log precedes it"};
   for (const uint64_t number : logs) {
-    const Status replayed = ReplayLog(number, &ended);
+    const Status replayed = ReplayLog(number, &prefix);
     if (!replayed.ok()) {
       if (!(options_.read_only && replayed.code() == Code::kCorruption)) {
         return replayed;
@@ -52,16 +52,17 @@ Status DbImpl::ReplayLogs() {
   return Status::Ok();
 }
 
-Status DbImpl::ReplayLog(uint64_t number, bool* ended) {
+Status DbImpl::ReplayLog(uint64_t number, Prefix* prefix) {
   const std::string path = Path(FileKind::kLog, number);
   auto scanned = ScanLog(env_.files, path, number, options_.cipher);
   if (!scanned.ok() && options_.read_only && scanned.error().code() == Code::kCorruption) {
     scanned = LogSummary{};  // what precedes the damage is wanted; its pointers are verified
   }
   KVFS_ASSIGN_OR_RETURN(const LogSummary summary, std::move(scanned));
-  if (*ended) {
+  if (prefix->has_ended) {
     if (summary.synced_up_to > 0) {
-      return Status::Corruption(path + " at 0: was made durable, but what precedes it is missing");
+      return Status::Corruption(
+          path + " at 0: was made durable, but what precedes it is missing: " + prefix->end);
     }
     return Status::Ok();
   }
@@ -74,6 +75,7 @@ Status DbImpl::ReplayLog(uint64_t number, bool* ended) {
     if (!more) {
       // Torn or not: if writes are missing at its end, the next log begins after a gap. A write
       // that failed just before the logs were switched leaves a torn end and no gap.
+      prefix->end = path + " can be read up to " + std::to_string(reader.EndOffset());
       return Status::Ok();
     }
     if (record.empty()) {
@@ -92,9 +94,10 @@ Status DbImpl::ReplayLog(uint64_t number, bool* ended) {
     if (payload.first_sequence != LastPosition() + 1) {
       if (promised) {
         return Status::Corruption(place + ": sequence " + std::to_string(payload.first_sequence) +
-                                  " follows " + std::to_string(LastPosition()));
+                                  " follows " + std::to_string(LastPosition()) + ": " +
+                                  prefix->end);
       }
-      *ended = true;
+      prefix->has_ended = true;
       return Status::Ok();
     }
     if (!promised) {
@@ -109,7 +112,7 @@ Status DbImpl::ReplayLog(uint64_t number, bool* ended) {
           if (whole.code() != Code::kCorruption) {
             return whole;
           }
-          *ended = true;
+          *prefix = {.has_ended = true, .end = whole.message()};
           return Status::Ok();
         }
       }

@@ -66,7 +66,7 @@ class EngineDamage : public ::testing::Test {
     last_ = *position;
   }
 
-  // Tables on several levels, blob files finished and growing, a log with writes in it.
+  // Tables on several levels, blob files finished and growing, two logs with writes in them.
   void Build() {
     auto db = std::move(*Db::Open(SmallOptions(), world_.env(), kDirectory));
     for (int i = 0; i < 400; ++i) {
