@@ -22,7 +22,8 @@ Task<Errno> SpaceBudget::Take(uint64_t bytes) {
   const int64_t available =
       static_cast<int64_t>(std::min<uint64_t>(space->available_bytes, INT64_MAX / 4));
   const int64_t left = available - buffered - buffered / 100 - kMarginBytes - wanted;
-  left_.store(left, std::memory_order_relaxed);
+  // What is stored takes more than its bytes, which adds up over all that one answer is good for.
+  left_.store(left / 2, std::memory_order_relaxed);
   refreshed_at_.store(now, std::memory_order_relaxed);
   co_return left < 0 ? Errno(ENOSPC) : Errno();
 }

@@ -1,6 +1,6 @@
 // SpaceBudget: whether the store has room for bytes that are only buffered yet, so that
-// write(2) can say ENOSPC itself. An estimate, refreshed from the store when it runs
-// low and once a second. Owned by the FileManager; thread-safe.
+// write(2) can say ENOSPC itself. An estimate, refreshed from the store when half of it
+// is taken, and once a second. Owned by the FileManager; thread-safe.
 #pragma once
 
 #include <atomic>
