@@ -311,10 +311,12 @@ class Supervisor(unittest.TestCase):
     # ---- it hangs ----
 
     def callers(self):
-        """Processes that each have a call under way in the mount."""
+        """Processes that each have a call under way in the mount. Making a name locks its directory,
+        so that is done apart: else one waits for the other, and not for the daemon."""
         commands = (["stat", os.path.join(self.mnt, "unknown")],
-                    ["touch", os.path.join(self.mnt, "new")],
-                    ["dd", "if=/dev/zero", f"of={self.mnt}/marker", "bs=1M", "count=8", "conv=fsync"])
+                    ["touch", os.path.join(self.mnt, "apart/new")],
+                    ["dd", "if=/dev/zero", f"of={self.mnt}/marker", "bs=1M", "count=8",
+                     "conv=fsync,nocreat"])
         waiting = [subprocess.Popen(command, stderr=subprocess.DEVNULL) for command in commands]
         for child in waiting:
             wait_for(f"{child.args} to wait", lambda: state_of(child.pid) in "DS"
@@ -344,6 +346,7 @@ class Supervisor(unittest.TestCase):
     def test_a_stopped_daemon(self):
         self.mount()
         daemon = self.daemon()
+        os.mkdir(os.path.join(self.mnt, "apart"))
         os.kill(daemon, signal.SIGSTOP)
         done = self.force(self.callers())
         self.assertEqual(done.returncode, 0, done.stdout)
