@@ -11,7 +11,6 @@
 #include "tools/common/exit_code.h"
 #include "tools/common/help.h"
 #include "tools/common/log.h"
-#include "tools/common/process.h"
 #include "tools/common/self_description.h"
 #include "tools/common/size.h"
 #include "tools/common/version.h"

@@ -8,7 +8,6 @@
 #include "tools/common/exit_code.h"
 #include "tools/common/log.h"
 #include "tools/common/paths.h"
-#include "tools/common/process.h"
 #include "tools/mount/launcher.h"
 #include "tools/mount/mount_checks.h"
 #include "tools/mount/mount_service.h"
