@@ -114,7 +114,9 @@ std::unique_ptr<Iterator> DbImpl::NewIterator(const ReadOptions& options) {
   uint64_t sequence = 0;
   PinView(options, &view, &sequence);
   std::vector<std::unique_ptr<InternalIterator>> children;
-  children.push_back(view->memtable->NewIterator());
+  if (view->memtable->EntryCount() > 0) {  // what it gets from now on is beyond the sequence
+    children.push_back(view->memtable->NewIterator());
+  }
   for (const auto& memtable : view->immutable) {
     children.push_back(memtable->NewIterator());
   }
