@@ -9,7 +9,7 @@ namespace kvfs::engine {
 namespace {
 
 constexpr size_t kWriteBytes = 256u << 10;
-// Few, since every lookup walks them; more than one, since the index then takes a third less.
+// Few, since every lookup walks them; more than one, so that its keys share prefixes.
 constexpr uint32_t kIndexRestartInterval = 4;
 
 // A short internal key k with last <= k < next, for the index: where the user keys differ, the
