@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <sys/epoll.h>
 #include <sys/timerfd.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cassert>
@@ -37,23 +36,15 @@ Result<std::unique_ptr<RequestLoop>> RequestLoop::Create(const RequestLoopOption
                                                          int device, int ended_fd) {
   assert(options.turns > 0 && options.stall_micros > 0);
   std::unique_ptr<RequestLoop> loop(new RequestLoop(options, device));
-  if (loop->epoll_fd_ < 0 || loop->timer_fd_ < 0 ||
+  if (!loop->epoll_fd_.valid() || !loop->timer_fd_.valid() ||
       fcntl(device, F_SETFL, fcntl(device, F_GETFL) | O_NONBLOCK) != 0 ||
-      !Watch(loop->epoll_fd_, EPOLL_CTL_ADD, device, EPOLLIN | EPOLLONESHOT) ||
-      !Watch(loop->epoll_fd_, EPOLL_CTL_ADD, loop->timer_fd_, EPOLLIN | EPOLLET) ||
-      !Watch(loop->epoll_fd_, EPOLL_CTL_ADD, ended_fd, EPOLLIN)) {
+      !Watch(loop->epoll_fd_.get(), EPOLL_CTL_ADD, device, EPOLLIN | EPOLLONESHOT) ||
+      !Watch(loop->epoll_fd_.get(), EPOLL_CTL_ADD, loop->timer_fd_.get(), EPOLLIN | EPOLLET) ||
+      !Watch(loop->epoll_fd_.get(), EPOLL_CTL_ADD, ended_fd, EPOLLIN)) {
     return Status::IoError(std::string("cannot wait for the kernel's requests: ") +
                            std::strerror(errno));
   }
   return loop;
-}
-
-RequestLoop::~RequestLoop() {
-  for (const int fd : {epoll_fd_, timer_fd_}) {
-    if (fd >= 0) {
-      close(fd);
-    }
-  }
 }
 
 void RequestLoop::Run(const Worker& worker) {
@@ -69,11 +60,11 @@ void RequestLoop::Run(const Worker& worker) {
 bool RequestLoop::Sleep() {
   while (true) {
     epoll_event event{};
-    if (epoll_wait(epoll_fd_, &event, 1, -1) != 1) {
+    if (epoll_wait(epoll_fd_.get(), &event, 1, -1) != 1) {
       continue;  // the process was stopped, and goes on
     }
     const std::lock_guard lock(mutex_);
-    if (event.data.fd != timer_fd_) {
+    if (event.data.fd != timer_fd_.get()) {
       is_waking_ = false;  // EPOLLONESHOT
       return event.data.fd == device_;
     }
@@ -153,7 +144,7 @@ void RequestLoop::StartTimer() {
   const itimerspec once{.it_interval = {},
                         .it_value = {.tv_sec = options_.stall_micros / kMicrosPerSecond,
                                      .tv_nsec = options_.stall_micros % kMicrosPerSecond * 1000}};
-  [[maybe_unused]] const int set = timerfd_settime(timer_fd_, 0, &once, nullptr);
+  [[maybe_unused]] const int set = timerfd_settime(timer_fd_.get(), 0, &once, nullptr);
   assert(set == 0);
   is_timer_running_ = true;
   has_moved_ = false;
@@ -164,7 +155,7 @@ void RequestLoop::UpdateWaking() {
   const bool wakes = !is_polling_ && turns_taken_ < options_.turns;
   if (std::exchange(is_waking_, wakes) != wakes) {
     [[maybe_unused]] const bool is_changed =
-        Watch(epoll_fd_, EPOLL_CTL_MOD, device_, (wakes ? EPOLLIN : 0u) | EPOLLONESHOT);
+        Watch(epoll_fd_.get(), EPOLL_CTL_MOD, device_, (wakes ? EPOLLIN : 0u) | EPOLLONESHOT);
     assert(is_changed);
   }
   if (!wakes && !is_timer_running_) {

@@ -14,6 +14,7 @@
 #include <mutex>
 
 #include "kvcore/base/status.h"
+#include "kvcore/env/posix/unique_fd.h"
 
 namespace kvfs::fs {
 
@@ -40,9 +41,6 @@ class RequestLoop {
   // good by becoming readable. kIoError: out of descriptors.
   static Result<std::unique_ptr<RequestLoop>> Create(const RequestLoopOptions& options, int device,
                                                      int ended_fd);
-  ~RequestLoop();
-  RequestLoop(const RequestLoop&) = delete;
-  RequestLoop& operator=(const RequestLoop&) = delete;
 
   // Serves on the calling thread until the end is read, or said by `ended_fd`.
   void Run(const Worker& worker);
@@ -63,8 +61,8 @@ class RequestLoop {
 
   const RequestLoopOptions options_;
   const int device_;
-  const int epoll_fd_;
-  const int timer_fd_;
+  const env::posix::UniqueFd epoll_fd_;
+  const env::posix::UniqueFd timer_fd_;
 
   std::mutex mutex_;  // guards the rest; not held while a worker is called
   uint32_t turns_taken_ = 0;
