@@ -317,6 +317,12 @@ class Commands {
       sub->add_option("PATH", path_, "The file, or a conflict copy of it")->required();
       return Run([this] { return ConflictsCommand(flags_, path_, admin::ConflictsRequest::LIST); });
     });
+    Add(conflicts, "ancestor", "Print what a file held before two sides wrote it",
+        [this](CLI::App* sub) {
+          sub->add_option("PATH", path_, "A conflict copy; or the file, for its latest conflict")
+              ->required();
+          return Run([this] { return AncestorCommand(path_); });
+        });
     Add(conflicts, "resolve", "Settle those of one file", [this](CLI::App* sub) {
       sub->add_option("PATH", path_, "The file, or a conflict copy of it")->required();
       auto* which = sub->add_option_group("which");

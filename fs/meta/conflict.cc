@@ -210,6 +210,7 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   } else {
     record.clear_content();
   }
+  *record.mutable_lineage() = best.record->lineage();
   merged.content_stamp = best.stamp;
   merged.inline_content = best.inline_content;
   if (!merged.inline_content.has_value() && !contents.empty() && record.content().is_chunked()) {

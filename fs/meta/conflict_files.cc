@@ -394,6 +394,10 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     }
   }
   if (!merged.lost.empty()) {
+    const Errno kept = co_await PutAncestor(ref, &merged, &note, &changes);
+    if (!kept.ok()) {
+      co_return kept;
+    }
     note.set_kind(pb::ConflictNote::CONTENT);
     AddNote(std::move(note), &changes);
   } else if (touch || needs_name) {

@@ -52,6 +52,10 @@ Task<FsResult<bool>> ConflictResolver::RunLine(client::WorkItem line) {
       auto done = co_await RunGrave(std::move(line));
       co_return done;
     }
+    case static_cast<uint8_t>(keys::WorkKind::kAncestors): {
+      auto done = co_await RunAncestors(std::move(line));
+      co_return done;
+    }
     default:
       co_return false;
   }

@@ -142,6 +142,7 @@ Task<Errno> ConflictResolver::PutCopy(InodeRef original, const LostContent* lost
   record.set_size(lost->record.size());
   record.set_allocated_bytes(lost->record.allocated_bytes());
   *record.mutable_content() = lost->record.content();
+  *record.mutable_lineage() = lost->record.lineage();
   *record.mutable_mtime() = lost->record.mtime();
   record.clear_orphan_due_millis();
   pb::ConflictOrigin* origin = record.mutable_conflict();

@@ -50,6 +50,7 @@ class ConflictResolver final : public ConflictHandler {
   Task<FsResult<bool>> ResolveItems(Ino home, std::vector<Bytes> cks, Hints hints = {});
 
   // A line of the work index, if it is one of ours. False: it is not, or is left for later.
+  // REQUIRES of one of kind kAncestors: its partition key has just been found whole.
   Task<FsResult<bool>> RunLine(client::WorkItem line);
 
  private:
@@ -113,6 +114,12 @@ class ConflictResolver final : public ConflictHandler {
   Task<Errno> PutCopy(InodeRef original, const LostContent* lost, const MergedInode* merged,
                       const std::vector<std::pair<Bytes, Bytes>>* xattrs, const Place* beside,
                       pb::ConflictNote* note, ChangeSet* changes);
+
+  // ---- common ancestors (conflict_ancestors.cc)
+  // Gives what all contents were made from an inode, if it was kept. REQUIRES: some have lost.
+  Task<Errno> PutAncestor(InodeRef original, const MergedInode* merged, pb::ConflictNote* note,
+                          ChangeSet* changes);
+  Task<FsResult<bool>> RunAncestors(client::WorkItem line);
 
   // ---- directories (conflict_directories.cc)
   // `hints`: names it was found under.

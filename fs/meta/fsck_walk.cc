@@ -211,6 +211,7 @@ Task<Errno> FsckWalk::ReadHome(Ino home, std::string path, HomeFacts* facts) {
         case keys::Tag::kSelf:
         case keys::Tag::kTimes:
         case keys::Tag::kGrave:
+        case keys::Tag::kAncestor:  // may outlive its file; its line of work takes it
         case keys::Tag::kQuota:
         case keys::Tag::kMoves:
         case keys::Tag::kRealm:

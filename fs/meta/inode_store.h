@@ -17,7 +17,7 @@
 namespace kvfs::fs {
 
 // An encoded record is never larger; a change that would make it so is EIO, not a bigger record.
-inline constexpr size_t kMaxRecordBytes = 768;
+inline constexpr size_t kMaxRecordBytes = 1024;
 
 // Protobuf <-> value of an item. Decoding takes hostile bytes: kCorruption.
 Result<pb::Inode> DecodeInode(ByteView value);

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "fs/meta/keys.h"
+#include "fs/meta/lineage.h"
 #include "fs/meta/names.h"
 #include "fs/meta/posix.h"
 #include "tests/support/local_fs_store.h"
@@ -58,6 +59,14 @@ TEST_F(InodeStoreTest, TheLargestRecordFits) {
   record.set_xattr_name_bytes(65536);
   record.set_gc_gen(UINT64_MAX);
   record.set_orphan_due_millis(INT64_MAX);
+  record.set_project(UINT64_MAX);
+  record.set_realm(UINT64_MAX);
+  record.set_content_conflicts(UINT32_MAX);
+  record.mutable_conflict()->set_ino(UINT64_MAX);
+  record.mutable_conflict()->set_dot_epoch(UINT64_MAX);
+  record.mutable_conflict()->set_dot_counter(UINT64_MAX);
+  record.mutable_conflict()->set_time(UINT64_MAX);
+  record.mutable_lineage()->Resize(kMaxLineage, UINT64_MAX);
   EXPECT_LE(record.ByteSizeLong(), kMaxRecordBytes);
   EXPECT_TRUE(RecordFits(record));
 }

@@ -89,6 +89,13 @@ Bytes Inline(Ino ino) { return Tagged(Tag::kInline, ino); }
 
 Bytes Lock(Ino ino) { return Tagged(Tag::kLock, ino); }
 
+Bytes Ancestor(Ino ino, uint64_t revision) {
+  Bytes key = AncestorPrefix(ino);
+  PutBigEndian64(&key, revision);
+  return key;
+}
+Bytes AncestorPrefix(Ino ino) { return Tagged(Tag::kAncestor, ino); }
+
 Bytes Link(Ino ino, uint64_t link_id) {
   Bytes key = Tagged(Tag::kLink, ino);
   PutBigEndian64(&key, link_id);

@@ -34,9 +34,10 @@ enum class Tag : uint8_t {
   kXattr = 0x23,    // x/<ino>/<name>: value
   kBlock = 0x24,    // p/<ino>/<overlay>/<block>: 4 KiB of an overlay
   kLock = 0x25,     // k/<ino>: pb::FileLocks
-  kIntent = 0x30,   // t/<session>/<sequence>: an operation over two directories
-  kHold = 0x40,     // hold/<ino>/<session>: a mount has an unlinked file open
-  kNote = 0x50,     // <hybrid time><hash>, under ConflictsPk: pb::ConflictNote
+  kAncestor = 0x26,  // a/<ino>/<revision>: pb::Ancestor
+  kIntent = 0x30,    // t/<session>/<sequence>: an operation over two directories
+  kHold = 0x40,      // hold/<ino>/<session>: a mount has an unlinked file open
+  kNote = 0x50,      // <hybrid time><hash>, under ConflictsPk: pb::ConflictNote
 };
 
 Bytes DirectoryPk(Ino home);
@@ -78,6 +79,8 @@ std::optional<Ino> ParseOwner(ByteView ck);
 
 Bytes Inline(Ino ino);
 Bytes Lock(Ino ino);
+Bytes Ancestor(Ino ino, uint64_t revision);
+Bytes AncestorPrefix(Ino ino);
 
 Bytes Link(Ino ino, uint64_t link_id);
 Bytes LinkPrefix(Ino ino);
@@ -106,9 +109,10 @@ enum class WorkKind : uint8_t {
   kDrop = 2,    // chunks that a publish displaced: drop those that no version names
   kFold = 3,    // an overlay to be folded into chunks
   // The store's kMergedWork comes with a pk as its id: items that a merge has left in conflict.
-  kSettle = 4,  // items of a directory to be looked at again after a merge (pb::SettleWork)
-  kUnite = 5,   // id is UniteId: the entries of one directory are to move into another
-  kGrave = 6,   // what was kept of a removed directory may go
+  kSettle = 4,     // items of a directory to be looked at again after a merge (pb::SettleWork)
+  kUnite = 5,      // id is UniteId: the entries of one directory are to move into another
+  kGrave = 6,      // what was kept of a removed directory may go
+  kAncestors = 7,  // those that were kept of a file may go
 };
 Bytes WorkId(InodeRef ref);
 std::optional<InodeRef> ParseWorkId(ByteView id);  // longer ids are cut

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "fs/meta/change_set.h"
 #include "fs/meta/item_pages.h"
 #include "fs/meta/keys.h"
 #include "fs/meta/namespace.h"
 #include "fs/meta/paths.h"
 #include "fs/meta/records.pb.h"
+#include "fs/vfs/content_reader.h"
 
 namespace kvfs::fs {
 namespace {
@@ -51,6 +53,17 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
   listed.id = item->ck;
   listed.kind = KindName(note.kind());
   listed.time = note.noted_at();
+  if (note.ancestor() != 0) {
+    const InodeRef ref{.ino = note.ancestor(), .home = note.home()};
+    auto ancestor = co_await LoadInode(client, ref);
+    if (!ancestor.ok() && ancestor.error() != Errno(ENOENT)) {
+      co_return ancestor.error();
+    }
+    if (ancestor.ok() && ancestor->record.nlink() == 0 &&
+        ancestor->record.conflict().ino() == note.ino()) {
+      listed.ancestor = std::move(*ancestor);
+    }
+  }
   for (const auto& version : note.versions()) {
     ListedVersion& one = listed.versions.emplace_back();
     one.dot = {version.dot_epoch(), version.dot_counter()};
@@ -73,6 +86,18 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     }
   }
   co_return listed;
+}
+
+// It becomes an orphan like any other.
+Task<Errno> ReleaseAncestor(client::Client* client, env::Clock* clock, LoadedInode* ancestor) {
+  ChangeSet changes;
+  changes.AllowReserve();
+  changes.EraseWork(ancestor->ref.home, OrphanWork(ancestor->record));
+  ancestor->record.clear_conflict();
+  ancestor->record.set_orphan_due_millis(clock->WallNanos() / 1'000'000);
+  changes.PutWork(ancestor->ref.home, OrphanWork(ancestor->record));
+  changes.Update(*ancestor);
+  co_return co_await changes.Commit(client);
 }
 
 }  // namespace
@@ -117,6 +142,39 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
   co_return found;
 }
 
+Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
+                                   const LoadedInode* ancestor, uint64_t offset, uint32_t size) {
+  constexpr uint64_t kCacheBytes = 1u << 20;  // for the nodes of its tree
+  Geometry geometry;
+  geometry.chunk_bytes = client->info().chunk_bytes;
+  auto content = ParseContent(ancestor->record, geometry);
+  if (!content.ok()) {
+    co_return ToErrno(content.error());
+  }
+  if (offset >= content->size) {
+    co_return Bytes();
+  }
+  const uint64_t end = std::min(offset + size, content->size);
+  FileState state(ancestor->ref, env.scheduler);
+  state.content = std::make_shared<const Content>(std::move(*content));
+  if (!state.content->chunked) {
+    const auto item =
+        co_await client->Get({keys::DirectoryPk(state.ref.home), keys::Inline(state.ref.ino)});
+    if (!item.ok() || !item->has_value()) {
+      co_return item.ok() ? Errno(ENOENT) : ToErrno(item.error());
+    }
+    state.inline_bytes = std::make_shared<const Bytes>((*item)->value());
+  }
+  ChunkReader chunks(client, env.scheduler, geometry, kCacheBytes);
+  ContentReader reader(client, &chunks);
+  const Snapshot snapshot = state.TakeSnapshot();
+  const auto pieces = co_await reader.Read(&state, snapshot, offset, end, true);
+  if (!pieces.ok()) {
+    co_return pieces.error();
+  }
+  co_return JoinPieces(*pieces);
+}
+
 Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict conflict,
                            bool newest) {
   Namespace names({.is_shared = true}, client, env, nullptr);
@@ -137,6 +195,12 @@ Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict 
       if (!gone.ok()) {
         co_return gone.error();
       }
+    }
+  }
+  if (conflict.ancestor.has_value()) {
+    const Errno released = co_await ReleaseAncestor(client, env.clock, &*conflict.ancestor);
+    if (!released.ok()) {
+      co_return released;
     }
   }
   client::Commit commit;

@@ -4,9 +4,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "fs/meta/inode_store.h"
 #include "fs/meta/types.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
@@ -28,6 +30,7 @@ struct ListedConflict {
   std::string kind;
   client::HybridTime time = 0;
   std::vector<ListedVersion> versions;  // the winner first
+  std::optional<LoadedInode> ancestor;  // what they were made from; it has no name
 };
 
 // All of them, oldest first, at most `limit`; with `path` those of which one version is, or was, at
@@ -35,8 +38,13 @@ struct ListedConflict {
 Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client, env::Env env,
                                                           Bytes path, size_t limit);
 
-// Forgets the note; with `newest` the copies that it names are unlinked before, if they are where
-// they were put.
+// Bytes [offset, offset + size) of the ancestor of a listed conflict, cut at its end. ENOENT: the
+// conflict has been settled since.
+Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
+                                   const LoadedInode* ancestor, uint64_t offset, uint32_t size);
+
+// Forgets the note and the ancestor; with `newest` the copies that it names are unlinked before, if
+// they are where they were put.
 Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict conflict,
                            bool newest);
 

@@ -224,9 +224,16 @@ Task<FsResult<bool>> FileManagerImpl::RunDueWork() {
 
 // One line of the work index. False: it is to be left for later.
 Task<FsResult<bool>> FileManagerImpl::DoLine(const client::WorkItem* line, Wholeness* wholeness) {
-  const bool is_of_file = line->key.kind == static_cast<uint8_t>(keys::WorkKind::kFold) ||
-                          line->key.kind == static_cast<uint8_t>(keys::WorkKind::kOrphan);
-  if (!is_of_file) {
+  const auto kind = static_cast<keys::WorkKind>(line->key.kind);
+  const auto ref = keys::ParseWorkId(line->key.id);
+  if (ref && (kind == keys::WorkKind::kAncestors ||
+              (kind == keys::WorkKind::kOrphan && !IsHeld(ref->ino)))) {
+    const bool is_whole = co_await IsWhole(ref->home, wholeness);
+    if (!is_whole) {
+      co_return false;
+    }
+  }
+  if (kind != keys::WorkKind::kFold && kind != keys::WorkKind::kOrphan) {
     if (run_line_ == nullptr) {
       co_return false;
     }
@@ -234,15 +241,8 @@ Task<FsResult<bool>> FileManagerImpl::DoLine(const client::WorkItem* line, Whole
     auto ran = co_await run_line_(std::move(copy));
     co_return ran;
   }
-  const auto ref = keys::ParseWorkId(line->key.id);
   if (!ref) {
     co_return false;
-  }
-  if (line->key.kind == static_cast<uint8_t>(keys::WorkKind::kOrphan) && !IsHeld(ref->ino)) {
-    const bool is_whole = co_await IsWhole(ref->home, wholeness);
-    if (!is_whole) {
-      co_return false;
-    }
   }
   client::WorkKey key = line->key;
   auto worked = co_await DoWork(*ref, std::move(key));

@@ -5,6 +5,7 @@
 #include "fs/meta/change_set.h"
 #include "fs/meta/conflict.h"
 #include "fs/meta/keys.h"
+#include "fs/meta/lineage.h"
 #include "fs/meta/posix.h"
 
 namespace kvfs::fs {
@@ -240,6 +241,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
     inode = state->inode;
   }
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
+  if (is_shared_) {
+    AddRevision(static_cast<uint32_t>(client_->info().storage_epoch), &inode.record);
+  }
   if (options->mtime) {
     const client::HybridTime set_at = client_->Now();
     SetTime(inode.record.mutable_mtime(), *options->mtime, set_at);
@@ -277,17 +281,11 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {
     inode.version = result.versions[0];
+    if (result.degraded) {  // `publishing` keeps what was before as it is
+      co_await ancestors_.Keep(&state->inode.record, state->inline_bytes, &inode);
+    }
     std::lock_guard lock(state->mutex);
-    if (quotas_ != nullptr && inode.record.project() != 0 && inode.record.nlink() != 0) {
-      quotas_->Note(inode.record.project(),
-                    ChargeOf(AttrOf(inode.record)) - ChargeOf(AttrOf(state->inode.record)), 0);
-    }
-    if (!result.degraded) {
-      state->unmerged.reset();
-    } else if (!state->unmerged.has_value()) {
-      state->unmerged = Unmerged{state->content, state->inline_bytes};
-    }
-    Take(state, std::move(inode), plan);
+    Take(state, std::move(inode), plan, result.degraded);
     (*published)();
     co_return Errno();
   }
@@ -303,7 +301,16 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   co_return is_outrun ? kUnresolved : Errno(EAGAIN);
 }
 
-void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan) {
+void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan, bool degraded) {
+  if (quotas_ != nullptr && inode.record.project() != 0 && inode.record.nlink() != 0) {
+    quotas_->Note(inode.record.project(),
+                  ChargeOf(AttrOf(inode.record)) - ChargeOf(AttrOf(state->inode.record)), 0);
+  }
+  if (!degraded) {
+    state->unmerged.reset();
+  } else if (!state->unmerged.has_value()) {
+    state->unmerged = Unmerged{state->content, state->inline_bytes};
+  }
   const bool is_changed = !(*state->content == plan->content) || !plan->blocks.empty();
   state->written_here = true;
   state->inode = std::move(inode);

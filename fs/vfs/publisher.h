@@ -7,6 +7,7 @@
 
 #include "fs/meta/attributes.h"
 #include "fs/meta/namespace.h"
+#include "fs/vfs/ancestor_keeper.h"
 #include "fs/vfs/content_planner.h"
 
 namespace kvfs::fs {
@@ -33,7 +34,8 @@ class Publisher {
         planner_(planner),
         chunks_(chunks),
         fold_after_micros_(fold_after_micros),
-        is_shared_(is_shared) {}
+        is_shared_(is_shared),
+        ancestors_(client, clock) {}
 
   void SetConflictHandler(ConflictHandler* handler) { conflicts_ = handler; }
   void SetQuotaMeter(QuotaMeter* quotas) { quotas_ = quotas; }
@@ -57,7 +59,8 @@ class Publisher {
   Task<FsResult<std::shared_ptr<FileState>>> CopyFor(FileState* state);
   Task<Errno> Commit(FileState* state, ContentPlan* plan, const PublishOptions* options,
                      const std::function<void()>* published);
-  void Take(FileState* state, LoadedInode inode, ContentPlan* plan);
+  // The plan has been committed. REQUIRES: state->mutex held.
+  void Take(FileState* state, LoadedInode inode, ContentPlan* plan, bool degraded);
 
   client::Client* const client_;
   env::Clock* const clock_;
@@ -66,6 +69,7 @@ class Publisher {
   ChunkReader* const chunks_;
   const int64_t fold_after_micros_;
   const bool is_shared_;
+  AncestorKeeper ancestors_;
   ConflictHandler* conflicts_ = nullptr;
   QuotaMeter* quotas_ = nullptr;
 };

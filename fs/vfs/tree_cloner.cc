@@ -51,7 +51,7 @@ LoadedInode TreeCloner::CopyRecord(const pb::Inode& source, InodeRef copy, Ino p
   record.set_realm(realm_);
   record.clear_snapshot_of();
   record.clear_gc_gen();
-  record.clear_base_root();
+  record.clear_lineage();
   record.clear_orphan_due_millis();
   record.clear_conflict();
   record.clear_content_conflicts();

@@ -15,6 +15,7 @@ Task<Drops::Held> Drops::HeldAt(env::NodeId home, Bytes pk, replication::PkState
   pb::ReadRequest request;
   request.set_pk(std::move(pk));
   request.set_state_only(true);
+  request.set_merged_work(true);
   Bytes body = request.SerializeAsString();
   const auto answer =
       co_await peers_->Call(home, replication::Method::kRead, std::move(body), options_.ask_micros);
@@ -25,8 +26,9 @@ Task<Drops::Held> Drops::HeldAt(env::NodeId home, Bytes pk, replication::PkState
   if (!reply.ok() || !reply->ok()) {
     co_return Held::kUnknown;
   }
-  co_return replication::FromProto(reply->state()) >= state && !reply->branch() ? Held::kByAll
-                                                                                : Held::kNotYet;
+  const bool is_held =
+      replication::FromProto(reply->state()) >= state && !reply->branch() && !reply->merged_work();
+  co_return is_held ? Held::kByAll : Held::kNotYet;
 }
 
 Task<Drops::HeldPks> Drops::HeldByAll(const Jobs* jobs) {

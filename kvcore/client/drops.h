@@ -2,6 +2,8 @@
 // copy of a pk is older than the commit that dropped them, or that holds a branch of it, may yet
 // answer without a majority, and show, or let somebody build on, what refers to them: so they go
 // only once every home of the commit's pks is at or beyond what the commit left, without a branch.
+// And only once what a merge has left was looked at: who does that may want what both sides began
+// with.
 //
 // Nobody waits for it: what several commits have dropped goes together a moment later. What cannot
 // go yet is tried again, up to a bound and as long as this client lives; what is beyond that stays

@@ -330,4 +330,14 @@ Result<BranchCounts> MergedOf(ItemSource* trunk, ByteView pk) {
   return stored.has_value() ? DecodeCounts(*stored) : BranchCounts();
 }
 
+Result<bool> HasMergedWork(ItemSource* trunk, ByteView pk) {
+  // They are due at 0, 1, ...: long before any that goes by a clock.
+  const Bytes lines = PkPrefix(pk) + kPkWorkCk;
+  const WorkKey beyond{.due_millis = INT32_MAX, .kind = 0, .id = {}};
+  return trunk->AnyKey(lines, lines + WorkCk(beyond), [&](ByteView key) {
+    const auto line = DecodeWorkCk(key.substr(lines.size()));
+    return line.ok() && line->kind == kMergedWork;
+  });
+}
+
 }  // namespace kvfs::replication

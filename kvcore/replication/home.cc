@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/replication/branch_merge.h"
 #include "kvcore/replication/keys.h"
 #include "kvcore/replication/messages.h"
 #include "kvcore/replication/pk_items.h"
@@ -384,6 +385,11 @@ Task<Result<pb::ReadReply>> Home::Read(pb::ReadRequest request, Realm realm) {
   reply.set_state_only(request.state_only());
   KVFS_CO_ASSIGN_OR_RETURN(const bool branch, HoldsBranch(request.pk()));
   reply.set_branch(branch);
+  if (request.merged_work()) {
+    StoreItems items(store_);
+    KVFS_CO_ASSIGN_OR_RETURN(const bool merged_work, HasMergedWork(&items, request.pk()));
+    reply.set_merged_work(merged_work);
+  }
   if (request.state_only()) {
     request.clear_cks();
     request.clear_ranges();

@@ -195,15 +195,13 @@ class Sides(unittest.TestCase):
 class Merging(Sides):
     def test_a_command_merges_what_both_sides_wrote(self):
         name = "shared/plan.txt"
-        lines = [f"line {number}\n" for number in range(9)]
+        lines = [f"line {number}\n" for number in range(150_000)]  # more than one answer holds
 
         def write(mount, changed):
             with open(os.path.join(mount.path, name), "w") as file:
                 file.writelines(changed.get(number, line) for number, line in enumerate(lines))
 
         write(self.left, {})
-        run([binary("kvfs"), "snapshot", self.left.path])
-        time.sleep(1.1)  # versions are told from snapshots by the second
         self.network.partition([1], [2, 3])
         write(self.left, {0: "from the left\n"})
         write(self.right, {8: "from the right\n"})
@@ -217,6 +215,10 @@ class Merging(Sides):
         told = run([*self.network.on(1), binary("kvfs-admin"), "status", "--data", self.left.path],
                    check=False).stdout
         self.assertIn("two sides have changed the same", " ".join(told.split()))
+        for mount in self.left, self.right:
+            conflicts, path = [binary("kvfs-admin"), "conflicts"], os.path.join(mount.path, name)
+            self.assertIn("  ancestor  ", run([*conflicts, "show", path]).stdout)
+            self.assertTrue(run([*conflicts, "ancestor", path]).stdout == "".join(lines))
         # No command at all merges nothing, and takes nothing away.
         failed = run([binary("kvfs-admin"), "conflicts", "resolve", os.path.join(self.left.path, name),
                       "--merge", ""], check=False)
@@ -224,10 +226,10 @@ class Merging(Sides):
         self.assertEqual(len(copies()), 1)
         merged = run([binary("kvfs-admin"), "conflicts", "resolve",
                       os.path.join(self.left.path, name), "--merge", "git merge-file"]).stdout
-        self.assertIn("from the snapshot", merged)
+        self.assertIn("from their common ancestor", merged)
         with open(os.path.join(self.left.path, name)) as file:
             self.assertEqual(file.readlines(),
-                             ["from the left\n", *lines[1:8], "from the right\n"])
+                             ["from the left\n", *lines[1:8], "from the right\n", *lines[9:]])
         self.assertEqual(copies(), [])
         self.check()
 

@@ -55,6 +55,7 @@ constexpr CommandHelp kHelp[] = {
     {"conflicts", kCare, Asks::kDaemon, ""},
     {"conflicts list", "", Asks::kDaemon, "conflicts list ~/kvfs"},
     {"conflicts show", "", Asks::kDaemon, "conflicts show ~/kvfs/plan.txt"},
+    {"conflicts ancestor", "", Asks::kDaemon, "conflicts ancestor ~/kvfs/plan.txt"},
     {"conflicts resolve", "", Asks::kDaemon,
      "conflicts resolve --newest ~/kvfs/plan.txt\n"
      "conflicts resolve --merge 'git merge-file' ~/kvfs/plan.txt"},

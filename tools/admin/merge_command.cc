@@ -1,10 +1,9 @@
 #include "tools/admin/merge_command.h"
 
-#include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
-#include <optional>
+#include <iostream>
 #include <vector>
 
 #include "tools/admin/ask.h"
@@ -17,8 +16,6 @@ namespace kvfs::tools {
 namespace {
 
 namespace stdfs = std::filesystem;
-
-constexpr int kMillisBits = 16;  // of a hybrid time
 
 // Removed with all that is in it.
 class WorkDirectory {
@@ -49,53 +46,76 @@ Status Copy(const std::string& from, const std::string& to) {
   return in.bad() || !out ? Status::IoError("cannot copy " + from + " to " + to) : Status::Ok();
 }
 
-// The file at `inside` as the latest snapshot shows it that is older than `before_seconds`.
-Result<std::optional<std::string>> FindBase(const std::string& data, const std::string& mountpoint,
-                                            const std::string& inside, int64_t before_seconds) {
+// The conflicts of contents of one file, oldest first, and whom to ask about them.
+struct FileConflicts {
+  std::string data;
+  std::string mountpoint;
   ops::AdminRequest request;
-  request.mutable_snapshots()->set_action(admin::SnapshotsRequest::LIST);
-  KVFS_ASSIGN_OR_RETURN(const auto response, Ask(data, request));
-  std::optional<std::string> base;
-  for (const auto& snapshot : response.snapshots().snapshots()) {  // oldest first
-    const std::string& of = snapshot.of();
-    if (of.empty() || !IsWithin(inside, of) || snapshot.taken_seconds() >= before_seconds) {
-      continue;
-    }
-    const std::string path = mountpoint + "/.snapshots/" + snapshot.name() +
-                             (of == "/" ? inside : inside.substr(of.size()));
-    std::error_code error;
-    if (stdfs::is_regular_file(path, error)) {
-      base = path;
+  std::vector<admin::Conflict> conflicts;
+};
+
+Result<FileConflicts> ConflictsOf(const std::string& path) {
+  FileConflicts file;
+  KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
+  KVFS_ASSIGN_OR_RETURN(file.data, StoreOfFile(canonical));
+  file.mountpoint = MountPointOf(canonical);
+  file.request.mutable_conflicts()->set_path(PathInMount(canonical));
+  KVFS_ASSIGN_OR_RETURN(const auto found, Ask(file.data, file.request));
+  for (const auto& conflict : found.conflicts().conflicts()) {
+    if (conflict.kind() == "content" && !conflict.versions().empty()) {
+      file.conflicts.push_back(conflict);
     }
   }
-  return base;
+  return file;
+}
+
+Status WriteAncestor(const FileConflicts& file, const admin::ConflictAncestor& ancestor,
+                     std::ostream* out) {
+  ops::AdminRequest request = file.request;
+  request.mutable_conflicts()->set_ancestor(ancestor.ino());
+  for (uint64_t offset = 0; offset < ancestor.size() && *out;) {
+    request.mutable_conflicts()->set_offset(offset);
+    KVFS_ASSIGN_OR_RETURN(const auto response, Ask(file.data, request));
+    const std::string& bytes = response.conflicts().ancestor_bytes();
+    if (bytes.empty()) {
+      return Status::NotFound(request.conflicts().path() + ": its conflict has just been resolved");
+    }
+    *out << bytes;
+    offset += bytes.size();
+  }
+  return out->flush() ? Status::Ok() : Status::IoError("cannot write the common ancestor out");
 }
 
 }  // namespace
 
+Result<int> AncestorCommand(const std::string& path) {
+  KVFS_ASSIGN_OR_RETURN(const FileConflicts file, ConflictsOf(path));
+  if (file.conflicts.empty()) {
+    return Status::NotFound(path + ": nothing is known of two versions of its content");
+  }
+  if (!file.conflicts.back().has_ancestor()) {
+    return Status::NotFound(
+        path + ": it was empty before both sides wrote it, or what it held was not kept");
+  }
+  KVFS_RETURN_IF_ERROR(WriteAncestor(file, file.conflicts.back().ancestor(), &std::cout));
+  return kExitOk;
+}
+
 Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
                          const std::string& command) {
-  KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
-  KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfFile(canonical));
-  const std::string mountpoint = MountPointOf(canonical);
-  ops::AdminRequest request;
-  request.mutable_conflicts()->set_path(PathInMount(canonical));
-  KVFS_ASSIGN_OR_RETURN(const auto found, Ask(data, request));
-
+  KVFS_ASSIGN_OR_RETURN(FileConflicts file, ConflictsOf(path));
   std::string target;
-  std::vector<std::string> copies;
-  int64_t oldest_seconds = INT64_MAX;
-  for (const auto& conflict : found.conflicts().conflicts()) {
-    if (conflict.kind() != "content" || conflict.versions().empty() ||
-        !conflict.versions(0).is_there()) {
+  std::vector<std::pair<std::string, admin::ConflictAncestor>> copies;
+  bool is_three_way = true;
+  for (const auto& conflict : file.conflicts) {
+    if (!conflict.versions(0).is_there()) {
       continue;
     }
-    target = conflict.versions(0).path();
+    target = file.mountpoint + conflict.versions(0).path();
     for (const auto& version : conflict.versions()) {
-      oldest_seconds =
-          std::min(oldest_seconds, static_cast<int64_t>((version.time() >> kMillisBits) / 1000));
-      if (version.is_there() && version.path() != target) {
-        copies.push_back(version.path());
+      if (version.is_there() && file.mountpoint + version.path() != target) {
+        copies.emplace_back(file.mountpoint + version.path(), conflict.ancestor());
+        is_three_way = is_three_way && conflict.has_ancestor();
       }
     }
   }
@@ -107,33 +127,33 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
   if (work.path().empty()) {
     return Status::IoError("cannot make a directory for temporary files");
   }
-  KVFS_ASSIGN_OR_RETURN(const auto base, FindBase(data, mountpoint, target, oldest_seconds));
   const std::string extension = stdfs::path(target).extension().string();
   const std::string mine = work.path() + "/mine" + extension;
-  const std::string before = work.path() + "/base" + extension;
+  const std::string base = work.path() + "/base" + extension;
   const std::string theirs = work.path() + "/theirs" + extension;
-  KVFS_RETURN_IF_ERROR(Copy(mountpoint + target, mine));
-  for (const std::string& copy : copies) {
-    KVFS_RETURN_IF_ERROR(Copy(base.value_or("/dev/null"), before));
-    KVFS_RETURN_IF_ERROR(Copy(mountpoint + copy, theirs));
+  KVFS_RETURN_IF_ERROR(Copy(target, mine));
+  for (const auto& [copy, ancestor] : copies) {
+    std::ofstream base_file(base, std::ios::binary | std::ios::trunc);
+    KVFS_RETURN_IF_ERROR(WriteAncestor(file, ancestor, &base_file));
+    KVFS_RETURN_IF_ERROR(Copy(copy, theirs));
     const Outcome outcome =
-        RunCommand({"sh", "-c", command + " \"$@\"", "merge", mine, before, theirs});
+        RunCommand({"sh", "-c", command + " \"$@\"", "merge", mine, base, theirs});
     if (outcome.exit_code != 0) {
       std::fprintf(stderr, "%s%s: the command ended with %d; nothing is changed\n",
-                   outcome.output.c_str(), (mountpoint + copy).c_str(), outcome.exit_code);
+                   outcome.output.c_str(), copy.c_str(), outcome.exit_code);
       return kExitProblems;
     }
   }
-  KVFS_RETURN_IF_ERROR(Copy(mine, mountpoint + target));
-  request.mutable_conflicts()->set_action(admin::ConflictsRequest::NEWEST);
-  KVFS_RETURN_IF_ERROR(Ask(data, request).status());
+  KVFS_RETURN_IF_ERROR(Copy(mine, target));
+  file.request.mutable_conflicts()->set_action(admin::ConflictsRequest::NEWEST);
+  KVFS_RETURN_IF_ERROR(Ask(file.data, file.request).status());
   if (flags.json) {
     PrintJson(
-        {{"merged", mountpoint + target}, {"copies", copies.size()}, {"base", base.value_or("")}});
+        {{"merged", target}, {"copies", copies.size()}, {"base", is_three_way ? "ancestor" : ""}});
   } else {
-    std::printf("%s: merged with %zu other %s, %s\n", (mountpoint + target).c_str(), copies.size(),
+    std::printf("%s: merged with %zu other %s, %s\n", target.c_str(), copies.size(),
                 copies.size() == 1 ? "version" : "versions",
-                base ? ("from the snapshot " + *base).c_str() : "without a common ancestor");
+                is_three_way ? "from their common ancestor" : "without a common ancestor");
   }
   return kExitOk;
 }

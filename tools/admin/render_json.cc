@@ -195,9 +195,16 @@ json ToJson(const admin::ConflictsResponse& conflicts) {
                           {"size", version.size()},
                           {"there", version.is_there()}});
     }
+    json ancestor;
+    if (conflict.has_ancestor()) {
+      ancestor = {{"inode", conflict.ancestor().ino()},
+                  {"size", conflict.ancestor().size()},
+                  {"mtime_seconds", conflict.ancestor().mtime_seconds()}};
+    }
     out.push_back({{"kind", conflict.kind()},
                    {"time_millis", conflict.time() >> 16},
-                   {"versions", versions}});
+                   {"versions", versions},
+                   {"ancestor", ancestor}});
   }
   return {{"conflicts", out}};
 }

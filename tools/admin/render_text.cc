@@ -81,6 +81,13 @@ void AddEngine(const admin::EngineStats& stats, Facts* facts) {
   }
 }
 
+std::string UtcTime(std::time_t seconds) {
+  std::tm utc{};
+  gmtime_r(&seconds, &utc);
+  char text[48];
+  return {text, std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", &utc)};
+}
+
 }  // namespace
 
 std::string ToText(const admin::EngineStats& stats) {
@@ -279,17 +286,19 @@ std::string ToText(const admin::ConflictsResponse& conflicts) {
     out += conflict.kind() + "\n";
     for (int i = 0; i < conflict.versions_size(); ++i) {
       const auto& version = conflict.versions(i);
-      const auto seconds = static_cast<std::time_t>((version.time() >> kMillisBits) / 1000);
-      std::tm utc{};
-      gmtime_r(&seconds, &utc);
-      char when[32];
-      std::strftime(when, sizeof when, "%Y-%m-%d %H:%M:%S", &utc);
+      const std::string when =
+          UtcTime(static_cast<int64_t>((version.time() >> kMillisBits) / 1000));
       char dot[48];
       std::snprintf(dot, sizeof dot, "%016lx:%lu", version.epoch(), version.counter());
-      out += std::string("  ") + (i == 0 ? "stays " : "other ") + " " + when + " UTC  " +
+      out += std::string("  ") + (i == 0 ? "stays     " : "other     ") + when + "  " +
              (version.path().empty() ? "-" : version.path()) + "  (inode " + Count(version.ino()) +
              ", " + Count(version.size()) + " bytes, version " + dot +
              (version.is_there() || version.path().empty() ? ")" : ", no longer there)") + "\n";
+    }
+    if (conflict.has_ancestor()) {
+      out += "  ancestor  " + UtcTime(conflict.ancestor().mtime_seconds()) + "  (" +
+             Count(conflict.ancestor().size()) +
+             " bytes; `kvfs-admin conflicts ancestor` prints it)\n";
     }
   }
   return out.empty() ? "no conflicts\n" : out;

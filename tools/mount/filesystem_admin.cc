@@ -84,6 +84,27 @@ void Fill(const fs::Explanation& found, admin::ExplainResponse* out) {
   }
 }
 
+void Describe(const fs::ListedConflict& conflict, admin::Conflict* out) {
+  out->set_kind(conflict.kind);
+  out->set_time(conflict.time);
+  for (const fs::ListedVersion& version : conflict.versions) {
+    admin::ConflictVersion* one = out->add_versions();
+    one->set_epoch(version.dot.epoch);
+    one->set_counter(version.dot.counter);
+    one->set_time(version.time);
+    one->set_ino(version.ino);
+    one->set_path(version.path);
+    one->set_size(version.size);
+    one->set_is_there(version.is_there);
+  }
+  if (conflict.ancestor.has_value()) {
+    const fs::pb::Inode& record = conflict.ancestor->record;
+    out->mutable_ancestor()->set_ino(record.ino());
+    out->mutable_ancestor()->set_size(record.size());
+    out->mutable_ancestor()->set_mtime_seconds(record.mtime().seconds());
+  }
+}
+
 }  // namespace
 
 Status FromErrno(fs::Errno error) {
@@ -184,24 +205,22 @@ Task<AdminResponse> FilesystemAdmin::Check(AdminRequest request) {
 
 Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) {
   constexpr size_t kMostListed = 1000;
+  constexpr uint32_t kMostBytes = 1u << 20;
   auto found = co_await fs::ListConflicts(client_, env_, request.path(), kMostListed);
   if (!found.ok()) {
     co_return ops::ErrorResponse(FromErrno(found.error()).Annotate(request.path()));
   }
   AdminResponse response;
   for (fs::ListedConflict& conflict : *found) {
-    admin::Conflict* out = response.mutable_conflicts()->add_conflicts();
-    out->set_kind(conflict.kind);
-    out->set_time(conflict.time);
-    for (const fs::ListedVersion& version : conflict.versions) {
-      admin::ConflictVersion* one = out->add_versions();
-      one->set_epoch(version.dot.epoch);
-      one->set_counter(version.dot.counter);
-      one->set_time(version.time);
-      one->set_ino(version.ino);
-      one->set_path(version.path);
-      one->set_size(version.size);
-      one->set_is_there(version.is_there);
+    Describe(conflict, response.mutable_conflicts()->add_conflicts());
+    if (conflict.ancestor.has_value() && conflict.ancestor->ref.ino == request.ancestor()) {
+      auto bytes = co_await fs::ReadAncestor(client_, env_, &*conflict.ancestor, request.offset(),
+                                             kMostBytes);
+      if (!bytes.ok()) {
+        co_return ops::ErrorResponse(
+            FromErrno(bytes.error()).Annotate("the ancestor of " + request.path()));
+      }
+      response.mutable_conflicts()->set_ancestor_bytes(std::move(*bytes));
     }
     if (request.action() != admin::ConflictsRequest::LIST) {
       const bool newest = request.action() == admin::ConflictsRequest::NEWEST;

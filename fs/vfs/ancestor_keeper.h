@@ -1,0 +1,43 @@
+// AncestorKeeper: writes down what a file held when it was first published without a majority,
+// which is the common ancestor if the other side writes it too (doc/conflicts.md). Owned by the
+// Publisher; borrows client and clock; thread-safe.
+#pragma once
+
+#include <array>
+#include <memory>
+#include <mutex>
+
+#include "fs/meta/inode_store.h"
+#include "fs/meta/lineage.h"
+#include "kvcore/env/clock.h"
+
+namespace kvfs::fs {
+
+class AncestorKeeper {
+ public:
+  AncestorKeeper(client::Client* client, env::Clock* clock) : client_(client), clock_(clock) {}
+
+  // `after` has taken the place of `before` without a majority. That publish stands whatever
+  // becomes of this: a conflict whose ancestor could not be kept is listed without one.
+  Task<void> Keep(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
+                  const LoadedInode* after);
+
+ private:
+  struct Published {
+    Ino ino = 0;
+    Revision revision = 0;
+    uint64_t branch = 0;  // the actor of its dot
+
+    bool operator==(const Published&) const = default;
+  };
+  // Whether `before` was published into the same branch, so that no other side has seen it.
+  bool GoesOn(const pb::Inode& before, const LoadedInode& after);
+
+  client::Client* const client_;
+  env::Clock* const clock_;
+  std::mutex mutex_;  // guards latest_
+  // By inode number. Of a file that another has displaced, one revision more is kept.
+  std::array<Published, 1021> latest_;
+};
+
+}  // namespace kvfs::fs
