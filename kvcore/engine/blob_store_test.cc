@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "kvcore/env/posix/posix_env.h"
+#include "kvcore/env/sim/sim_file_system.h"
 #include "tests/support/temp_directory.h"
 
 namespace kvfs::engine {
@@ -68,6 +69,30 @@ TEST(BlobStoreTest, AFinishedFileIsNotCountedTwice) {
   ASSERT_TRUE(store.FinishFull().ok());
   EXPECT_GT(versions.FileBytes(), 0u);
   EXPECT_EQ(counted_twice, 0u);
+}
+
+// The kernel tells of a failure once. If it tells a flush, a sync that has been waiting behind that
+// one is past the look at the background error, and would acknowledge what is lost.
+TEST(BlobStoreTest, AFailedSyncFailsAllAfterIt) {
+  env::posix::PosixEnv posix(2);
+  env::sim::SimFileSystem files;
+  env::Env env = posix.env();
+  env.files = &files;
+  ASSERT_TRUE(files.CreateDirectory("/db").ok());
+  std::mutex state_mutex;
+  VersionSet versions(env.files, "/db", &state_mutex, [] {});
+  ASSERT_TRUE(versions.StartManifest().ok());
+  BlobStore store(Options(), env, "/db", &versions, &state_mutex);
+  const auto pointer = store.Put("value");
+  ASSERT_TRUE(pointer.ok());
+  store.MarkReferred(pointer->file);
+
+  files.Inject({.kinds = env::sim::KindSet(env::sim::OpKind::kSync)});
+  EXPECT_FALSE(store.SyncFiles({pointer->file}).ok());
+  std::atomic<uint64_t> syncs = 0;
+  EXPECT_FALSE(store.SyncReferred(&syncs).ok());
+  store.CloseCurrent();
+  EXPECT_FALSE(store.FinishFull().ok());
 }
 
 }  // namespace

@@ -46,12 +46,19 @@ Status BlobFileWriter::CopyRecord(uint32_t ordinal, ByteView record) {
   return {};
 }
 
+Status BlobFileWriter::Sync() {
+  if (synced_.ok()) {
+    synced_ = SyncFile(file_.get());
+  }
+  return synced_;
+}
+
 Status BlobFileWriter::Finish() {
   Bytes tail;
   EncodeBlobTail(id_, *index_, Size(), &tail);
   KVFS_RETURN_IF_ERROR(file_->WriteAt(Size(), tail));
   next_offset_.fetch_add(tail.size(), std::memory_order_relaxed);
-  KVFS_RETURN_IF_ERROR(SyncFile(file_.get()));
+  KVFS_RETURN_IF_ERROR(Sync());
   return file_->Close();
 }
 

@@ -37,8 +37,9 @@ class BlobFileWriter {
   // ascend, and are not mixed with Append.
   Status CopyRecord(uint32_t ordinal, ByteView record);
 
-  // Every Put that returned before this call is durable when it returns OK.
-  Status Sync() { return SyncFile(file_.get()); }
+  // Every Put that returned before this call is durable when it returns OK. One at a time. After a
+  // failure all further ones fail, and Finish: the kernel tells of lost bytes only once.
+  Status Sync();
   // Starts the write-out of a range without waiting, so that a later Sync finds little to do.
   void StartWriteback(uint64_t offset, uint64_t size) { file_->StartWriteback(offset, size); }
   // Writes index and footer, syncs and closes. REQUIRES: no call beside or after it, but Size, id
@@ -58,6 +59,7 @@ class BlobFileWriter {
   const std::unique_ptr<env::WritableFile> file_;
   const BlobFileId id_;
   const std::shared_ptr<BlobIndex> index_ = std::make_shared<BlobIndex>();
+  Status synced_;
   std::mutex mutex_;  // next_ordinal_ and next_offset_ move together
   uint32_t next_ordinal_ = 0;
   std::atomic<uint64_t> next_offset_{0};
