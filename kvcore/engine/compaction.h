@@ -36,6 +36,8 @@ using Compactions = std::vector<std::shared_ptr<const Compaction>>;
 bool Conflict(const Compaction& a, const Compaction& b);
 
 struct CompactionNeeds {
+  // Nothing is compacted for its deletes now, unless `everything` is.
+  bool deletes_wait = false;
   // Deletes that hide blobs should meet them, not only where deletes are dense.
   bool shed_hidden = false;
   // All tables into one level, without deletes: CompactAll.

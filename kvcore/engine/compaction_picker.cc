@@ -322,6 +322,9 @@ std::optional<Compaction> PickCompaction(const std::shared_ptr<const Version>& v
   if (auto by_size = picker.BySize()) {
     return by_size;
   }
+  if (needs.deletes_wait && !needs.everything) {
+    return std::nullopt;
+  }
   if (auto by_deletes = picker.ByDeletes()) {
     return by_deletes;
   }

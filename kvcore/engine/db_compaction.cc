@@ -19,8 +19,9 @@ void DbImpl::PickTask() {
   while (StartCompaction()) {
   }
   const std::lock_guard lock(mutex_);
-  if (compactions_.empty() && immutable_.empty()) {
+  if (compactions_.empty() && immutable_.empty() && !work_wanted_) {
     shed_hidden_ = false;
+    tidying_ = false;
   }
   picking_ = false;
   if (!collecting_) {
@@ -47,6 +48,7 @@ bool DbImpl::StartCompaction() {
     for (const auto& job : compactions_) {
       under_way.push_back(job->compaction());
     }
+    needs.deletes_wait = tidy_put_off_ && !tidying_;
     needs.shed_hidden = shed_hidden_ || HidesMuch(version->HiddenBytes());
     needs.everything = compact_all_ > 0;
     needs.oldest_visible = snapshots_.empty() ? kMaxSequence : *snapshots_.begin();

@@ -191,7 +191,9 @@ class DbImpl final : public Db {
 
   // db_tidy.cc
   void ArmTidy();
+  void TidyUnlessBusy(Position armed_at);
   void Tidy(bool aged);
+  bool TidyPays() const;                  // [mutex_] though it may write all tables anew
   uint64_t HiddenBytes() const;           // [mutex_] by all deletes
   uint64_t NeededBlobBytes() const;       // [mutex_]
   bool HidesMuch(uint64_t hidden) const;  // [mutex_] it is time to see to it
@@ -226,13 +228,15 @@ class DbImpl final : public Db {
   bool collecting_ = false;               // [mutex_] a CollectTask is posted or runs
   bool work_wanted_ = false;              // [mutex_] something changed since the last pick
   std::atomic<bool> retry_armed_{false};  // set with mutex_: out of space, waiting to try again
-  bool space_short_ = false;  // [mutex_] since the last work for which there was no room
-  bool tidy_armed_ = false;   // [mutex_]
-  bool tidy_posted_ = false;  // [mutex_]
-  bool tidy_aging_ = false;   // [mutex_]
-  bool shed_hidden_ = false;  // [mutex_] however little deletes hide
-  int compact_all_ = 0;       // [mutex_] callers of CompactAll
-  uint64_t debt_bytes_ = 0;   // [mutex_] of the version, for the write delay
+  bool space_short_ = false;   // [mutex_] since the last work for which there was no room
+  bool tidy_armed_ = false;    // [mutex_]
+  bool tidy_posted_ = false;   // [mutex_]
+  bool tidy_aging_ = false;    // [mutex_]
+  bool tidy_put_off_ = false;  // [mutex_] for the sake of writers; it is armed then
+  bool tidying_ = false;       // [mutex_] what has begun is not put off
+  bool shed_hidden_ = false;   // [mutex_] however little deletes hide
+  int compact_all_ = 0;        // [mutex_] callers of CompactAll
+  uint64_t debt_bytes_ = 0;    // [mutex_] of the version, for the write delay
   // Set with mutex_, with the view: no memtable waits for its flush and nothing for compaction, so
   // that no writer has to wait.
   std::atomic<bool> at_ease_{false};
