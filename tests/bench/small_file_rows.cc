@@ -39,11 +39,12 @@ double List(Workload& w) {
 }
 
 double Stat(Workload& w) {
-  for (uint64_t i = 0; i < w.small_files(); ++i) {
+  constexpr uint64_t kRounds = 40;  // one is over in some milliseconds
+  for (uint64_t i = 0; i < kRounds * w.small_files(); ++i) {
     struct stat st;
-    Check(stat(w.SmallFile(i).c_str(), &st), "stat");
+    Check(stat(w.SmallFile(i % w.small_files()).c_str(), &st), "stat");
   }
-  return static_cast<double>(w.small_files());
+  return static_cast<double>(kRounds * w.small_files());
 }
 
 double Read(Workload& w) {
