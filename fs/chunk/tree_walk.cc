@@ -148,6 +148,25 @@ std::optional<std::vector<ChunkId>> FindChunks(const Geometry& geometry, const C
   return out;
 }
 
+std::optional<ChunkId> FindAt(const Geometry& geometry, const ChunkTree& tree, uint32_t level,
+                              uint64_t position, NodeSet* nodes) {
+  if (tree.depth == 0) {
+    return level == 0 && position < tree.list.size() ? tree.list[position] : kHole;
+  }
+  if (level > tree.depth || position >= geometry.Span(tree.depth - level)) {
+    return kHole;
+  }
+  ChunkId id = tree.root;
+  for (uint32_t above = tree.depth - level; above > 0 && id != kHole; --above) {
+    const Bytes* node = nodes->Find(id);
+    if (node == nullptr) {
+      return std::nullopt;
+    }
+    id = NodeEntry(*node, position / geometry.Span(above - 1) % geometry.fan_out);
+  }
+  return id;
+}
+
 std::optional<uint64_t> NextData(const Geometry& geometry, const ChunkTree& tree, uint64_t from,
                                  NodeSet* nodes) {
   if (from >= tree.limit) {

@@ -15,6 +15,10 @@ namespace kvfs::fs {
 std::optional<std::vector<ChunkId>> FindChunks(const Geometry& geometry, const ChunkTree& tree,
                                                uint64_t first, uint64_t count, NodeSet* nodes);
 
+// The name of the chunk or node at a place; kHole also where the tree has no such place.
+std::optional<ChunkId> FindAt(const Geometry& geometry, const ChunkTree& tree, uint32_t level,
+                              uint64_t position, NodeSet* nodes);
+
 inline constexpr uint64_t kNoChunk = ~uint64_t{0};
 
 // The first chunk >= `from` that is not a hole; kNoChunk if there is none.

@@ -212,6 +212,8 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   }
   *record.mutable_lineage() = best.record->lineage();
   merged.content_stamp = best.stamp;
+  merged.may_lose_references = !merged.is_deleted && record.content().is_chunked() &&
+                               (contents.size() > 1 || best.record->gc_gen() != record.gc_gen());
   merged.inline_content = best.inline_content;
   if (!merged.inline_content.has_value() && !contents.empty() && record.content().is_chunked()) {
     merged.inline_content = ContentMark(record);

@@ -55,6 +55,7 @@ struct MergedInode {
   std::vector<LostContent> lost;        // the latest first
   bool is_deleted = false;              // on all sides: nlink 0
   bool was_deleted = false;             // on one side
+  bool may_lose_references = false;     // another side has dropped some, perhaps of this content
   bool owner_conflict = false;          // permissions were set on several sides
 };
 // REQUIRES: at least one record; all say the same inode and type.

@@ -378,6 +378,12 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     co_return 0;
   }
 
+  if (merged.may_lose_references && contents_ != nullptr) {
+    const Errno renewed = co_await contents_->RenewReferences(ref, inode.record);
+    if (!renewed.ok()) {
+      co_return renewed;
+    }
+  }
   pb::ConflictNote note;
   note.set_ino(ref.ino);
   note.set_home(ref.home);

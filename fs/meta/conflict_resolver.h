@@ -31,6 +31,9 @@ class ContentKeeper {
   // References of `copy` to all that `content` (its record's) consists of, in commits of their own.
   // What is missing in the store is left out: reading it will fail, as it did before.
   virtual Task<Errno> AddReferences(InodeRef copy, pb::Inode content) = 0;
+  // The same for a file that is there, with the stamp of now: no drop that is still waiting takes
+  // them.
+  virtual Task<Errno> RenewReferences(InodeRef file, pb::Inode content) = 0;
   // References of `original` to what only `lost` consists of, and `kept` does not, to be dropped.
   virtual Task<FsResult<std::vector<client::ChunkDrop>>> Surplus(InodeRef original, pb::Inode lost,
                                                                  pb::Inode kept) = 0;

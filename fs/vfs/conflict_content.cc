@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "fs/meta/keys.h"
 #include "fs/vfs/content_planner.h"
 
 namespace kvfs::fs {
@@ -45,6 +46,17 @@ Task<FsResult<std::vector<PlacedChunk>>> ConflictContent::PlacesOf(const pb::Ino
 }
 
 Task<Errno> ConflictContent::AddReferences(InodeRef copy, pb::Inode content) {
+  return PutReferences(copy, std::move(content), {});
+}
+
+Task<Errno> ConflictContent::RenewReferences(InodeRef file, pb::Inode content) {
+  client::Txn stamping;
+  stamping.pk = keys::DirectoryPk(file.home);
+  return PutReferences(file, std::move(content), {stamping});
+}
+
+Task<Errno> ConflictContent::PutReferences(InodeRef file, pb::Inode content,
+                                           std::vector<client::Txn> txns) {
   auto places = co_await PlacesOf(&content);
   if (!places.ok()) {
     co_return places.error();
@@ -53,9 +65,10 @@ Task<Errno> ConflictContent::AddReferences(InodeRef copy, pb::Inode content) {
   for (size_t at = 0; at < places->size();) {
     const size_t end = std::min(at + batch, places->size());
     client::Commit commit;
+    commit.txns = txns;
     for (size_t i = at; i < end; ++i) {
       commit.chunks.push_back(
-          {.id = (*places)[i].id, .ref = ReferenceOf(copy, (*places)[i]), .data = {}});
+          {.id = (*places)[i].id, .ref = ReferenceOf(file, (*places)[i]), .data = {}});
     }
     auto result = co_await client_->Submit(std::move(commit));
     if (result.status.code() == Code::kNotFound) {

@@ -2,131 +2,15 @@
 // breaks: strong directories, and files that are being written when it is whole again.
 #include <gtest/gtest.h>
 
-#include <algorithm>
-#include <memory>
-#include <set>
-#include <string>
-
-#include "fs/meta/keys.h"
-#include "fs/meta/posix.h"
-#include "fs/vfs/conflict_list.h"
-#include "fs/vfs/vfs.h"
-#include "kvcore/node/sim_nodes_test_support.h"
+#include "fs/vfs/sides_test_support.h"
 
 namespace kvfs::fs {
 namespace {
 
-constexpr int64_t kSecond = 1'000'000;
 const Bytes kConsistency = "user.kvfs.consistency";
 
-class VfsPartitionTest : public ::testing::Test {
+class VfsPartitionTest : public SidesTest {
  protected:
-  enum Side : size_t { kNear, kFar };  // far: with one node, and without a majority
-
-  VfsPartitionTest() : nodes_(7) {
-    client::ClusterClientOptions client_options = nodes_.ClientOptions();
-    client_options.inode_block = 1 << 20;  // more than one side uses up alone
-    client::ClusterClient* const clients[] = {nodes_.AnotherClient(0, client_options),
-                                              nodes_.AnotherClient(1, client_options)};
-    client_ = clients[kNear];
-    for (const Side side : {kNear, kFar}) {
-      VfsOptions options;
-      options.is_shared = true;
-      options.orphan_grace_micros = 60 * kSecond;
-      vfs_[side] =
-          Vfs::Create(options, clients[side], nodes_.world().machine(nodes_.nodes() + side).env());
-      EXPECT_TRUE(nodes_.Run(vfs_[side]->Start(who_)).ok());
-    }
-    Sleep(2 * kSecond);
-  }
-  ~VfsPartitionTest() override {
-    for (auto& vfs : vfs_) {
-      (void)nodes_.Run(vfs->Stop());
-    }
-  }
-
-  void Sleep(int64_t micros) { nodes_.Run(env::SleepFor(&nodes_.world().scheduler(), micros)); }
-  void Cut() { (void)nodes_.world().bus().Partition({3, nodes_.ClientId(1)}); }
-  void Mend() { nodes_.world().bus().MendAll(); }
-  int64_t Now() { return nodes_.world().scheduler().NowMicros(); }
-
-  Ino Walk(Side side, const std::string& path) {
-    Ino ino = kRootIno;
-    for (size_t begin = 1; begin < path.size();) {
-      const size_t end = std::min(path.find('/', begin), path.size());
-      const auto found = nodes_.Run(vfs_[side]->Lookup(ino, path.substr(begin, end - begin)));
-      if (!found.ok()) {
-        return 0;
-      }
-      ino = found->attr.ino;
-      begin = end + 1;
-    }
-    return ino;
-  }
-  std::set<std::string> Names(Side side) { return NamesIn(side, kRootIno); }
-  std::set<std::string> NamesIn(Side side, Ino directory) {
-    std::set<std::string> names;
-    const auto handle = nodes_.Run(vfs_[side]->OpenDirectory(directory));
-    EXPECT_TRUE(handle.ok());
-    const Errno listed = nodes_.Run(vfs_[side]->ReadDirectory(
-        directory, *handle, 0, false, [&](const DirEntry& entry, const Attr*) {
-          if (!entry.name.starts_with(".") && entry.name != "lost+found") {
-            names.insert(entry.name);
-          }
-          return true;
-        }));
-    EXPECT_TRUE(listed.ok());
-    (void)nodes_.Run(vfs_[side]->ReleaseDirectory(directory, *handle));
-    return names;
-  }
-  struct Open {
-    Ino ino = 0;
-    uint64_t handle = 0;
-  };
-  int Create(Side side, Ino parent, const std::string& name, Open* open) {
-    const auto created =
-        nodes_.Run(vfs_[side]->CreateFile(parent, name, 0644, O_RDWR | O_TRUNC, who_));
-    if (!created.ok()) {
-      return created.error().value();
-    }
-    *open = {created->attr.ino, created->open.handle};
-    return 0;
-  }
-  void Write(Side side, const Open& open, uint64_t offset, const Bytes& data) {
-    const auto written = nodes_.Run(vfs_[side]->Write(open.ino, open.handle, offset, data));
-    EXPECT_TRUE(written.ok()) << "errno " << written.error().value();
-  }
-  void Publish(Side side, const Open& open) {
-    EXPECT_TRUE(nodes_.Run(vfs_[side]->Flush(open.ino, open.handle)).ok());
-  }
-  void Close(Side side, const Open& open) {
-    Publish(side, open);
-    EXPECT_TRUE(nodes_.Run(vfs_[side]->Release(open.ino, open.handle)).ok());
-  }
-  int WriteFile(Side side, Ino parent, const std::string& name, const Bytes& content) {
-    Open open;
-    const int error = Create(side, parent, name, &open);
-    if (error == 0) {
-      Write(side, open, 0, content);
-      Close(side, open);
-    }
-    return error;
-  }
-  Bytes ReadFile(Side side, const std::string& path) {
-    const Ino ino = Walk(side, path);
-    const auto open = nodes_.Run(vfs_[side]->Open(ino, O_RDONLY));
-    if (!open.ok()) {
-      return "E" + std::to_string(open.error().value());
-    }
-    const auto pieces = nodes_.Run(vfs_[side]->Read(ino, open->handle, 0, 1 << 20));
-    Bytes bytes;
-    for (const ReadPiece& piece : pieces.ok() ? *pieces : ReadPieces()) {
-      bytes += piece.buffer == nullptr ? Bytes(piece.size, '\0')
-                                       : piece.buffer->substr(piece.offset, piece.size);
-    }
-    (void)nodes_.Run(vfs_[side]->Release(ino, open->handle));
-    return bytes;
-  }
   Bytes Consistency(Side side, const std::string& path) {
     const auto value = nodes_.Run(vfs_[side]->GetXattr(Walk(side, path), kConsistency));
     return value.ok() ? *value : "E" + std::to_string(value.error().value());
@@ -193,11 +77,6 @@ class VfsPartitionTest : public ::testing::Test {
     Sleep(2 * kSecond);
     EXPECT_EQ(ReadFile(quick, "/file"), "again");
   }
-
-  node::test::SimNodes nodes_;
-  client::Client* client_ = nullptr;  // of the near side
-  Credentials who_{.uid = 1000, .gid = 1000, .umask = 022, .pid = 1};
-  std::unique_ptr<Vfs> vfs_[2];
 };
 
 TEST_F(VfsPartitionTest, AFileThatIsWrittenAcrossTheHealingIsNoMixture) {
@@ -366,114 +245,23 @@ TEST_F(VfsPartitionTest, AStrongDirectoryWaitsForAMajority) {
   EXPECT_EQ(Create(kFar, inner, "x", &open), ETIMEDOUT);
 }
 
-// With content that is inline, in chunks, and in a tree of them.
-class AncestorTest : public VfsPartitionTest, public ::testing::WithParamInterface<size_t> {
- protected:
-  AncestorTest() {
-    Fill(kNear, 'o');
-    Sleep(kSecond);
-  }
-
-  static Bytes Text(char letter) { return Bytes(GetParam(), letter); }
-  void Fill(Side side, char letter) {
-    EXPECT_EQ(WriteFile(side, kRootIno, "file", Text(letter)), 0);
-  }
-  // Long enough for all that is due to be done.
-  void Heal() {
-    Mend();
-    Sleep(30 * kSecond);
-  }
-  env::Env Env() { return nodes_.world().machine(nodes_.nodes()).env(); }
-  std::vector<ListedConflict> Conflicts() {
-    return *nodes_.Run(ListConflicts(client_, Env(), "/file", 10));
-  }
-  void ExpectAncestor(char letter) {
-    const auto conflicts = Conflicts();
-    ASSERT_FALSE(conflicts.empty());
-    ASSERT_TRUE(conflicts.back().ancestor.has_value());
-    const auto bytes =
-        nodes_.Run(ReadAncestor(client_, Env(), &*conflicts.back().ancestor, 0, 4 << 20));
-    ASSERT_TRUE(bytes.ok()) << bytes.error().value();
-    EXPECT_TRUE(*bytes == Text(letter)) << bytes->size() << " of " << bytes->substr(0, 1);
-  }
-  size_t Count(keys::Tag tag) {
-    const Bytes prefix(1, static_cast<char>(tag));
-    return nodes_
-        .Run(client_->Scan(keys::DirectoryPk(kRootIno), prefix, keys::PrefixEnd(prefix), 100))
-        ->items.size();
-  }
-};
-
-TEST_P(AncestorTest, StaysUntilTheConflictIsSettled) {
+TEST_F(VfsPartitionTest, WhatTheLoserHasOverwrittenStaysForTheWinner) {
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("ab")), 0);
+  Sleep(kSecond);
   Cut();
-  for (const char letter : {'a', 'b', 'c'}) {
-    Fill(kFar, letter);
-  }
-  Fill(kNear, 'm');
-  Fill(kNear, 'n');
+  const Open near = OpenFile(kNear, "/file");
+  Write(kNear, near, 0, Chunks("n"));
+  Close(kNear, near);
+  const Open far = OpenFile(kFar, "/file");
+  Write(kFar, far, Chunks("a").size(), Chunks("f"));
+  Close(kFar, far);
   Heal();
-  Sleep(100 * kSecond);  // other orphans are gone by now
-  ASSERT_NO_FATAL_FAILURE(ExpectAncestor('o'));
-  EXPECT_EQ(Count(keys::Tag::kAncestor), 0u);
-  EXPECT_EQ(Names(kFar).size(), 2u);
-
+  ASSERT_EQ(Conflicts().size(), 1u);
   ASSERT_TRUE(nodes_.Run(SettleConflict(client_, Env(), Conflicts().back(), false)).ok());
-  Sleep(30 * kSecond);
-  EXPECT_EQ(Count(keys::Tag::kInode), 2u);
-  const auto chunk =
-      nodes_.Run(client_->GetChunkInfo(Sha256(Text('o').substr(0, client_->info().chunk_bytes))));
-  EXPECT_FALSE(chunk->present);
+  Sleep(30 * kSecond);  // the ancestor has gone, which had it too
+  EXPECT_EQ(Holders('a').size(), 3u);
+  ExpectBothSee({Chunks("nb"), Chunks("af")});
 }
-
-TEST_P(AncestorTest, IsWhatBothSidesHadLast) {
-  Cut();
-  Fill(kFar, 'a');
-  Heal();
-  EXPECT_TRUE(Conflicts().empty());
-  EXPECT_EQ(Count(keys::Tag::kAncestor), 0u);
-  Cut();
-  Fill(kNear, 'n');
-  Fill(kFar, 'b');
-  Heal();
-  ExpectAncestor('a');
-  Cut();
-  Fill(kFar, 'c');
-  Fill(kNear, 'm');
-  Heal();
-  ExpectAncestor('b');
-}
-
-TEST_P(AncestorTest, IsKeptByAWriteThatFindsTheMajorityGone) {
-  Open open{.ino = Walk(kFar, "/file")};
-  open.handle = nodes_.Run(vfs_[kFar]->Open(open.ino, O_RDWR))->handle;
-  Write(kFar, open, 0, "far");
-  Cut();
-  Close(kFar, open);
-  Fill(kNear, 'n');
-  Heal();
-  ExpectAncestor('o');
-}
-
-TEST_P(AncestorTest, WaitsForSomebodyToResolveTheFile) {
-  Cut();
-  for (const char letter : {'a', 'b', 'c'}) {
-    Fill(kFar, letter);
-  }
-  Fill(kNear, 'n');
-  for (auto& vfs : vfs_) {  // their clients go on, and have references to drop
-    (void)nodes_.Run(vfs->Stop());
-  }
-  Heal();
-  EXPECT_EQ(Count(keys::Tag::kAncestor), 1u);
-  VfsOptions options;
-  options.is_shared = true;
-  vfs_[kNear] = Vfs::Create(options, client_, Env());
-  ASSERT_TRUE(nodes_.Run(vfs_[kNear]->Start(who_)).ok());
-  Heal();
-  ExpectAncestor('o');
-}
-
-INSTANTIATE_TEST_SUITE_P(Sizes, AncestorTest, ::testing::Values(3000, 20'000, 1'100'000));
 
 }  // namespace
 }  // namespace kvfs::fs

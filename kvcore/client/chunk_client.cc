@@ -180,23 +180,38 @@ Task<std::shared_ptr<ChunkClient::Round>> ChunkClient::PutOnce(replication::Elec
   co_return round;
 }
 
-Task<Status> ChunkClient::Hint(std::vector<env::NodeId> homes, pb::PutChunkRequest request) {
-  request.set_hint(true);
-  request.clear_data();  // they have it
-  request.set_has_data(false);
-  const auto body = std::make_shared<const Bytes>(request.SerializeAsString());
-  Status last = Status::Unavailable("no home keeps the chunk for the others");
-  bool any = false;
-  for (const env::NodeId home : homes) {
-    const auto answer = co_await CallAgain(home, Method::kPutChunk, body, options_.put_micros);
-    pb::PutChunkReply reply;
-    if (answer.ok() && reply.ParseFromString(*answer) && reply.stored()) {
-      any = true;
-    } else if (!answer.ok()) {
-      last = answer.status();
-    }
+Task<Status> ChunkClient::HintAt(env::NodeId node, std::shared_ptr<const Bytes> body) {
+  const auto answer = co_await CallAgain(node, Method::kPutChunk, body, options_.put_micros);
+  pb::PutChunkReply reply;
+  if (answer.ok() && !(reply.ParseFromString(*answer) && reply.stored())) {
+    co_return Status::Unavailable("node " + std::to_string(node) + " does not have the chunk");
   }
-  co_return any ? Status::Ok() : last;
+  co_return answer.status();
+}
+
+Task<Status> ChunkClient::Hint(std::vector<env::NodeId> homes, pb::PutChunkRequest request) {
+  KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, replication::ChunkIdOf(request.id()));
+  const ChunkCopies fallbacks = co_await CopiesAt(placement_->FallbacksOf(PartitionOf(id)), id);
+  std::vector<env::NodeId> nodes = homes;
+  nodes.insert(nodes.end(), fallbacks.holders.begin(), fallbacks.holders.end());
+  if (request.has_data()) {
+    nodes.insert(nodes.end(), fallbacks.lacking.begin(), fallbacks.lacking.end());
+  }
+  request.set_hint(true);
+  const auto whole = std::make_shared<const Bytes>(request.SerializeAsString());
+  request.clear_data();
+  request.set_has_data(false);
+  const auto bare = std::make_shared<const Bytes>(request.SerializeAsString());
+
+  const size_t wanted = std::max(homes.size(), HomesOf(id).size() / 2 + 1);
+  Status last = Status::Unavailable("nobody keeps the chunk for its homes");
+  size_t kept = 0;
+  for (size_t i = 0; i < nodes.size() && kept < wanted; ++i) {
+    const auto& body = i < homes.size() ? bare : whole;
+    last = co_await HintAt(nodes[i], body);
+    kept += last.ok() ? 1 : 0;
+  }
+  co_return kept > 0 ? Status::Ok() : last;
 }
 
 Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest request, int64_t deadline,
@@ -219,7 +234,7 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
       co_return round->last_error();
     }
     // Not at the first attempt: a lost message is no silence.
-    if (available && attempt > 0 && !round->holders().empty()) {
+    if (available && attempt > 0) {
       Status hinted = co_await Hint(round->holders(), request);
       if (hinted.ok()) {
         co_return Stored{.degraded = true, .everywhere = false};
@@ -233,8 +248,9 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
                                     round->last_error().message());
     }
     if (round->lacks_bytes()) {
-      // A home that missed them gets them with the reference.
-      auto bytes = co_await Read(id, deadline);
+      // A home that missed them gets them with the reference. Who is told that there are none
+      // goes on without the reference, so that has to be sure.
+      auto bytes = co_await Find(id, deadline, Absence::kAtFallbacksToo);
       if (!bytes.ok()) {
         co_return bytes.status();
       }
@@ -324,92 +340,6 @@ Task<void> ChunkClient::Drop(std::vector<ChunkDrop> drops, replication::PkState 
       co_await task;
     }
   }
-}
-
-Task<Result<Bytes>> ChunkClient::Read(ChunkId id, int64_t deadline) {
-  pb::ReadChunkRequest request;
-  request.set_id(Bytes(AsBytes(id)));
-  while (true) {
-    const std::vector<env::NodeId> homes = HomesOf(id);
-    size_t answered = 0;
-    Status damage;
-    Status last;
-    for (const env::NodeId home : homes) {
-      Bytes body = request.SerializeAsString();
-      const auto answer =
-          co_await peers_->Call(home, Method::kReadChunk, std::move(body), options_.read_micros);
-      pb::ReadChunkReply reply;
-      if (!answer.ok()) {
-        last = answer.status();
-      } else if (!reply.ParseFromString(*answer)) {
-        last = Status::InvalidArgument("reply of a peer: cannot be read");
-      } else if (!reply.present()) {
-        ++answered;
-      } else if (Sha256(reply.data()) != id) {
-        ++answered;
-        damage = Status::Corruption("chunk " + ToHex(AsBytes(id)) + " is damaged at node " +
-                                    std::to_string(home));
-      } else {
-        co_return std::move(*reply.mutable_data());
-      }
-    }
-    if (answered == homes.size()) {
-      co_return !damage.ok() ? damage : Status::NotFound("no home has chunk " + ToHex(AsBytes(id)));
-    }
-    if (clock_->MonotonicMicros() >= deadline) {
-      co_return Status::Unavailable("no home that has chunk " + ToHex(AsBytes(id)) +
-                                    " can be reached: " + last.message());
-    }
-    co_await env::SleepFor(scheduler_, options_.retry_micros);
-  }
-}
-
-Task<Result<ChunkInfo>> ChunkClient::Info(ChunkId id) {
-  pb::ReadChunkRequest request;
-  request.set_id(Bytes(AsBytes(id)));
-  const std::vector<env::NodeId> homes = HomesOf(id);
-  ChunkInfo found;
-  Status last = Status::Unavailable("no home of the chunk can be reached");
-  bool any = false;
-  for (const env::NodeId home : homes) {
-    Bytes body = request.SerializeAsString();
-    const auto answer =
-        co_await peers_->Call(home, Method::kChunkInfo, std::move(body), options_.read_micros);
-    pb::ChunkInfoReply reply;
-    if (!answer.ok()) {
-      last = answer.status();
-      continue;
-    }
-    if (!reply.ParseFromString(*answer)) {
-      continue;
-    }
-    any = true;
-    if (reply.present() && !found.present) {
-      found = {true, reply.raw_bytes(), reply.stored_bytes(), reply.references()};
-    }
-  }
-  if (!any) {
-    co_return last;
-  }
-  co_return found;
-}
-
-Task<Result<ChunkCopies>> ChunkClient::Copies(ChunkId id) {
-  pb::ReadChunkRequest request;
-  request.set_id(Bytes(AsBytes(id)));
-  ChunkCopies copies;
-  for (const env::NodeId home : HomesOf(id)) {
-    Bytes body = request.SerializeAsString();
-    const auto answer =
-        co_await peers_->Call(home, Method::kChunkInfo, std::move(body), options_.read_micros);
-    pb::ChunkInfoReply reply;
-    if (!answer.ok() || !reply.ParseFromString(*answer)) {
-      copies.silent.push_back(home);
-    } else {
-      (reply.present() ? copies.holders : copies.lacking).push_back(home);
-    }
-  }
-  co_return copies;
 }
 
 }  // namespace kvfs::client

@@ -1,6 +1,7 @@
 // ChunkClient: chunks at their homes. A put is done when a majority of a chunk's homes, or as many
 // as its level asks for, has the bytes and the reference; a read takes the bytes from any home and
-// checks their hash.
+// checks their hash. Where no majority answers fallbacks stand in for the homes, until they have
+// handed the chunk over: a sloppy quorum (DeCandia et al., "Dynamo", 2007, section 4.6).
 //
 // Owned by the ClusterClient; borrowed parts. Thread-safe.
 #pragma once
@@ -58,7 +59,7 @@ class ChunkClient {
   };
   // Every put with this stamp (replication/chunk_home.h). kNotFound: one without bytes, of a chunk
   // that nobody has. kUnavailable: no majority by `deadline`; some may have happened. `available`:
-  // what fewer homes have is enough, if they see to it that the others get it.
+  // what fewer homes have, or fallbacks, is enough, if they see to it that the others get it.
   Task<Result<Stored>> Put(std::vector<ChunkPut> puts, replication::PkState stamp, bool sync,
                            int64_t deadline, bool available = false);
   // Whether all these chunks have the same homes as the partition.
@@ -66,20 +67,28 @@ class ChunkClient {
   // What cannot be reached keeps its references, and the bytes with them.
   Task<void> Drop(std::vector<ChunkDrop> drops, replication::PkState stamp);
   // The whole chunk, verified. kNotFound; kUnavailable; kCorruption: nobody reached has it whole.
-  Task<Result<Bytes>> Read(ChunkId id, int64_t deadline);
+  Task<Result<Bytes>> Read(ChunkId id, int64_t deadline) {
+    return Find(id, deadline, Absence::kAtHomes);
+  }
   Task<Result<ChunkInfo>> Info(ChunkId id);
   Task<Result<ChunkCopies>> Copies(ChunkId id);
+  // As Client::ListReferences.
+  Task<Result<ReferencePage>> List(ReferenceCursor cursor);
 
   // Returns when nothing runs. No call may come afterwards.
   Task<void> Close() { return tasks_.Drain(); }
 
  private:
   class Round;
+  // Who must have said that he has no such chunk before it counts as not found.
+  enum class Absence : uint8_t { kAtHomes, kAtFallbacksToo };
+
   uint32_t PartitionOf(const ChunkId& id) const;
   std::vector<env::NodeId> HomesOf(const ChunkId& id) const;
   Task<Result<Stored>> PutOne(replication::pb::PutChunkRequest request, int64_t deadline,
                               bool available);
-  // Has homes that have stored it hand it to the others. OK: one of them does.
+  // Has `homes`, which have stored it, hand it to the others, and fallbacks with them until they
+  // are as many as a majority. OK: at least one does.
   Task<Status> Hint(std::vector<env::NodeId> homes, replication::pb::PutChunkRequest request);
   // `available`: ends before all have answered, where the others are silent for long.
   Task<std::shared_ptr<Round>> PutOnce(replication::Electorate electorate, Bytes body,
@@ -94,6 +103,12 @@ class ChunkClient {
                        std::shared_ptr<Round> round, bool available);
   void TakeAnswer(env::NodeId home, const Result<Bytes>& answer,
                   const std::shared_ptr<Round>& round, bool available);
+  Task<Status> HintAt(env::NodeId node, std::shared_ptr<const Bytes> body);
+  // The next three: chunk_reads.cc.
+  Task<Result<Bytes>> Find(ChunkId id, int64_t deadline, Absence absence);
+  // From the first that has it whole. kNotFound, kCorruption: all of them have answered.
+  Task<Result<Bytes>> ReadAt(std::vector<env::NodeId> nodes, ChunkId id);
+  Task<ChunkCopies> CopiesAt(std::vector<env::NodeId> nodes, ChunkId id);
   Task<void> DropAt(env::NodeId home, std::shared_ptr<const Bytes> body);
 
   const ChunkClientOptions options_;

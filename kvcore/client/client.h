@@ -52,6 +52,17 @@ class Client {
     (void)id;
     co_return ChunkCopies();
   }
+  // The references that any home has, to find those that were left over. kUnavailable: a home does
+  // not answer. None where they come and go in one batch with their transaction.
+  virtual Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) {
+    (void)cursor;
+    co_return ReferencePage();
+  }
+  // Whether any of the homes of pk answers.
+  virtual Task<bool> IsInReach(Bytes pk) {
+    (void)pk;
+    co_return true;
+  }
   // How many nodes are to keep the pk.
   virtual uint32_t ReplicasOf(ByteView /*pk*/) const { return 1; }
 

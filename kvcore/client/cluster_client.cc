@@ -206,6 +206,21 @@ Task<Result<bool>> ClusterClient::IsWhole(Bytes pk) {
   co_return read.ok();
 }
 
+Task<bool> ClusterClient::IsInReach(Bytes pk) {
+  const std::vector<env::NodeId> homes =
+      peers_.HomesOf(replication::PartitionOf(replication::PlaceOf(pk), options_.partition_bits));
+  const auto is_heard = [this](env::NodeId home) { return peers_.HasAnsweredLately(home); };
+  for (const env::NodeId home : homes) {
+    if (std::ranges::none_of(homes, is_heard)) {
+      pb::ReadRequest request;
+      request.set_pk(pk);
+      request.set_state_only(true);
+      (void)(co_await Ask(home, Method::kRead, request.SerializeAsString())).ok();
+    }
+  }
+  co_return std::ranges::any_of(homes, is_heard);
+}
+
 Task<env::NodeId> ClusterClient::MergeIfBranched(Bytes pk, int64_t deadline) {
   if (!branched_.Has(pk)) {
     co_return 0;
@@ -508,8 +523,8 @@ Task<Result<Bytes>> ClusterClient::Ask(env::NodeId node, Method method, Bytes bo
   return peers_.Call(node, method, std::move(body), kAskMicros);
 }
 
-Task<std::vector<std::pair<env::NodeId, Result<Bytes>>>> ClusterClient::AskAll(Method method) {
-  const std::vector<env::NodeId> nodes = parts_.nodes();
+Task<std::vector<std::pair<env::NodeId, Result<Bytes>>>> ClusterClient::AskAll(
+    std::vector<env::NodeId> nodes, Method method) {
   std::vector<Task<Result<Bytes>>> asked;
   asked.reserve(nodes.size());
   for (const env::NodeId node : nodes) {
@@ -523,55 +538,6 @@ Task<std::vector<std::pair<env::NodeId, Result<Bytes>>>> ClusterClient::AskAll(M
     answers.emplace_back(nodes[i], std::move(answer));
   }
   co_return answers;
-}
-
-Task<Status> ClusterClient::Sync() {
-  has_unsynced_chunks_ = false;  // what is put from here on is of the next
-  const int64_t deadline = Deadline();
-  std::vector<env::NodeId> synced;
-  Status last;
-  bool again = true;
-  while (again) {
-    const uint64_t version = parts_.placement->Version();
-    const auto answers = co_await AskAll(Method::kSync);
-    again = false;
-    synced.clear();
-    last = Status::Ok();
-    for (const auto& [node, answer] : answers) {
-      if (answer.ok()) {
-        synced.push_back(node);
-      } else {
-        again = again || answer.status().code() == Code::kBusy;
-        last = answer.status();
-      }
-    }
-    // Others keep what was written, as soon as the layouts change.
-    again = (again || parts_.placement->Version() != version) && Left(deadline) > 0;
-    if (again) {
-      co_await env::SleepFor(parts_.scheduler, options_.retry_micros);
-    }
-  }
-  if (last.ok()) {
-    co_return last;
-  }
-  if (WritesWithout() && !synced.empty()) {
-    // What was taken in without a majority is where it was taken in. What the others have comes to
-    // their disks when they are there again, or a moment after it was written.
-    has_unsynced_chunks_ = true;
-    co_return Status::Ok();
-  }
-  for (uint32_t partition = 0; partition >> options_.partition_bits == 0; ++partition) {
-    const auto has_synced = [&](env::NodeId home) {
-      return std::find(synced.begin(), synced.end(), home) != synced.end();
-    };
-    const auto electorate = ElectorateAt(std::max(options_.write_level, Level::kQuorum), {},
-                                         parts_.placement->ElectorateOf(partition));
-    if (!electorate.HasMajority(has_synced)) {
-      has_unsynced_chunks_ = true;
-      co_return last.Annotate("not on enough disks");
-    }
-  }
-  co_return Status::Ok();
 }
 
 Task<Result<std::vector<WorkItem>>> ClusterClient::DueWork(int64_t now_millis, uint32_t limit) {
@@ -617,7 +583,7 @@ Task<Result<std::vector<WorkItem>>> ClusterClient::DueWork(int64_t now_millis, u
 }
 
 Task<Result<SpaceInfo>> ClusterClient::Space() {
-  const auto answers = co_await AskAll(Method::kSpace);
+  const auto answers = co_await AskAll(parts_.nodes(), Method::kSpace);
   SpaceInfo space;
   Status last;
   uint64_t answered = 0;

@@ -25,6 +25,7 @@
 #include "kvcore/client/intent.h"
 #include "kvcore/client/item_cache.h"
 #include "kvcore/client/seen_states.h"
+#include "kvcore/client/unsynced_chunks.h"
 #include "kvcore/client/watcher.h"
 #include "kvcore/client/wide_writes.h"
 #include "kvcore/env/async_mutex.h"
@@ -95,6 +96,10 @@ class ClusterClient final : public Client {
   Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) override;
   Task<Result<ChunkInfo>> GetChunkInfo(ChunkId id) override;
   Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override { return chunks_.Copies(id); }
+  Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) override {
+    return chunks_.List(std::move(cursor));
+  }
+  Task<bool> IsInReach(Bytes pk) override;
   uint32_t ReplicasOf(ByteView pk) const override;
   Task<Status> Sync() override;
   Task<Result<uint64_t>> AllocateInode() override;
@@ -196,7 +201,11 @@ class ClusterClient final : public Client {
   Task<Status> CarryFor(Bytes pk, const Intent* intent, int64_t deadline);
 
   Task<Result<Bytes>> Ask(env::NodeId node, replication::Method method, Bytes body);
-  Task<std::vector<std::pair<env::NodeId, Result<Bytes>>>> AskAll(replication::Method method);
+  Task<std::vector<std::pair<env::NodeId, Result<Bytes>>>> AskAll(std::vector<env::NodeId> nodes,
+                                                                  replication::Method method);
+  // Makes the chunks durable that this client has put; only their homes are asked, if all of them
+  // answer.
+  Task<Status> SyncChunks();
 
   const ClusterClientOptions options_;
   const Parts parts_;
@@ -213,7 +222,7 @@ class ClusterClient final : public Client {
   BranchedPks branched_;
   ItemCache recent_;
   SeenStates seen_;
-  std::atomic<bool> has_unsynced_chunks_{false};
+  UnsyncedChunks unsynced_;
   versioning::HybridClock hybrid_clock_;
   GuardedPeers peers_;
   replication::Coordinator coordinator_;

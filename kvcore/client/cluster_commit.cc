@@ -89,12 +89,16 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
     }
     chunks_degraded = put->degraded;
     if (with_txn ? !put->everywhere : !commit.sync) {
-      has_unsynced_chunks_ = true;
+      for (const ChunkPut& chunk : commit.chunks) {
+        unsynced_.Add(put->degraded ? UnsyncedChunks::kAnywhere
+                                    : replication::PartitionOf(replication::PlaceOf(chunk.id),
+                                                               options_.partition_bits));
+      }
     }
   }
-  if (commit.sync && has_unsynced_chunks_) {
-    // They are of earlier commits, and this one may be about them.
-    Status synced = co_await Sync();
+  if (commit.sync) {
+    // Those of earlier commits: this one may be about them.
+    Status synced = co_await SyncChunks();
     if (!synced.ok()) {
       co_return Failed(std::move(synced));
     }
@@ -119,6 +123,7 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
     job.states = result.states;
     job.drops = std::move(commit.drops);
     job.stamp = drop_stamp;
+    job.is_awaited = commit.awaits_drops;
     co_await drops_.Do(std::move(job));
   }
   co_return result;

@@ -96,11 +96,11 @@ Task<void> Drops::Do(DropJob job) {
     co_return;
   }
   bool is_first = false;
-  Jobs beyond;  // the bound
+  Jobs at_once;
   {
     std::lock_guard lock(mutex_);
-    if (new_drops_ >= options_.max_waiting) {
-      beyond.push_back(std::move(job));
+    if (job.is_awaited || new_drops_ >= options_.max_waiting) {
+      at_once.push_back(std::move(job));
     } else {
       new_drops_ += job.drops.size();
       new_.push_back(std::move(job));
@@ -110,8 +110,8 @@ Task<void> Drops::Do(DropJob job) {
   if (is_first) {
     tasks_.Start(TrySoon());
   }
-  if (!beyond.empty()) {
-    Jobs left = co_await Try(std::move(beyond), options_.patience_micros);
+  if (!at_once.empty()) {
+    Jobs left = co_await Try(std::move(at_once), options_.patience_micros);
     for (DropJob& one : left) {
       Later(std::move(one));
     }

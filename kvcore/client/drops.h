@@ -40,6 +40,7 @@ struct DropJob {
   std::vector<replication::PkState> states;  // what it left, one per pk
   std::vector<ChunkDrop> drops;
   replication::PkState stamp;
+  bool is_awaited = false;  // the first attempt is made before Do returns
 };
 
 class Drops {

@@ -34,6 +34,10 @@ class ForwardingClient : public Client {
   Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override {
     return base_->GetChunkCopies(id);
   }
+  Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) override {
+    return base_->ListReferences(std::move(cursor));
+  }
+  Task<bool> IsInReach(Bytes pk) override { return base_->IsInReach(std::move(pk)); }
   uint32_t ReplicasOf(ByteView pk) const override { return base_->ReplicasOf(pk); }
   Task<Status> Sync() override { return base_->Sync(); }
   Task<Result<uint64_t>> AllocateInode() override { return base_->AllocateInode(); }

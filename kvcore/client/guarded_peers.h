@@ -48,6 +48,9 @@ class GuardedPeers final : public replication::Peers, public replication::Placem
   // Those that answer first; among equals in order of preference.
   std::vector<env::NodeId> HomesOf(uint32_t partition) const override;
   replication::Electorate ElectorateOf(uint32_t partition) const override;
+  std::vector<env::NodeId> FallbacksOf(uint32_t partition) const override {
+    return placement_->FallbacksOf(partition);
+  }
   uint64_t Version() const override { return placement_->Version(); }
   // Within the time after which a node that is waited for counts as silent.
   bool HasAnsweredLately(env::NodeId node) const;

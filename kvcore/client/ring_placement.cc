@@ -37,6 +37,15 @@ replication::Electorate RingPlacement::ElectorateOf(uint32_t partition) const {
   return electorate;
 }
 
+std::vector<env::NodeId> RingPlacement::FallbacksOf(uint32_t partition) const {
+  const auto layouts = view();
+  const std::vector<env::NodeId> keepers = layouts->Keepers();  // whom a client's sync reaches
+  std::vector<env::NodeId> fallbacks = layouts->Fallbacks(partition, SIZE_MAX);
+  std::erase_if(fallbacks,
+                [&](env::NodeId node) { return !std::ranges::binary_search(keepers, node); });
+  return fallbacks;
+}
+
 bool RingPlacement::Replace(ring::RingView view) {
   auto next = std::make_shared<const ring::RingView>(std::move(view));
   std::lock_guard lock(mutex_);

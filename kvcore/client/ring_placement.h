@@ -20,6 +20,7 @@ class RingPlacement final : public replication::Placement {
     return view()->PreferenceList(partition);
   }
   replication::Electorate ElectorateOf(uint32_t partition) const override;
+  std::vector<env::NodeId> FallbacksOf(uint32_t partition) const override;
   uint64_t Version() const override { return view()->stage().version(); }
 
   std::shared_ptr<const ring::RingView> view() const {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "kvcore/base/bytes.h"
@@ -68,6 +69,21 @@ struct ChunkCopies {
   std::vector<uint64_t> holders;
   std::vector<uint64_t> lacking;
   std::vector<uint64_t> silent;
+};
+
+// Where a listing of all references goes on.
+struct ReferenceCursor {
+  uint32_t partition = 0;
+  Bytes after;  // the name of a chunk; empty: from the first
+};
+struct ListedReference {
+  ChunkId id{};
+  ChunkRef ref;
+  bool is_stamped = false;  // it was put by a commit with a transaction
+};
+struct ReferencePage {
+  std::vector<ListedReference> references;
+  std::optional<ReferenceCursor> next;  // nothing: that was all
 };
 
 struct SpaceInfo {

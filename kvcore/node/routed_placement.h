@@ -31,6 +31,9 @@ class RoutedPlacement final : public replication::Placement {
     PutLivingFirst(&electorate.homes);
     return electorate;
   }
+  std::vector<env::NodeId> FallbacksOf(uint32_t partition) const override {
+    return placement_->FallbacksOf(partition);
+  }
   uint64_t Version() const override { return placement_->Version(); }
 
  private:

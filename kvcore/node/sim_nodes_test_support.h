@@ -65,7 +65,8 @@ class SimNodes {
   // node.
   explicit SimNodes(uint64_t seed, size_t nodes = 3, bool shuffle = true, bool gossip = false,
                     size_t members = 0, size_t sites = 1,
-                    std::function<void(ClusterNodeOptions*)> adjust = {})
+                    std::function<void(ClusterNodeOptions*)> adjust = {},
+                    uint32_t partition_bits = kPartitionBits)
       : world_({.seed = seed, .machines = static_cast<int>(nodes) + 2, .shuffle = shuffle}),
         boots_(&world_.scheduler()),
         nodes_(nodes),
@@ -75,7 +76,7 @@ class SimNodes {
         adjust_(std::move(adjust)),
         addresses_(&world_.bus()),
         placement_(Must(client::LayoutPlacement::Of(Members(members == 0 ? nodes : members, sites),
-                                                    3, kPartitionBits))) {
+                                                    3, partition_bits))) {
     for (size_t node = 0; node < nodes; ++node) {
       Start(node);
     }
@@ -235,7 +236,8 @@ class SimNodes {
   env::Env client_env(size_t machine) { return world_.machine(nodes_.size() + machine).env(); }
 
   std::unique_ptr<client::ClusterClient> NewClient(
-      size_t machine = 0, const client::ClusterClientOptions& options = ClientOptions()) {
+      size_t machine = 0, client::ClusterClientOptions options = ClientOptions()) {
+    options.partition_bits = placement_.layout().spec().partition_bits;
     client::ClusterClient::Parts parts;
     client::RingPlacement* const in_force = in_force_[machine].get();
     parts.placement = in_force;
@@ -257,7 +259,7 @@ class SimNodes {
     options.engine.reserve_bytes = 0;
     options.cluster_id = Bytes(16, 'c');
     options.self = number + 1;
-    options.partition_bits = kPartitionBits;
+    options.partition_bits = placement_.layout().spec().partition_bits;
     options.home.page_bytes = 2000;
     options.home.boot_id = "boot";
     options.pusher.tail = 4;

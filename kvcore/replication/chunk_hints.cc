@@ -28,6 +28,9 @@ Task<void> ChunkHints::Run() {
 
 Task<Status> ChunkHints::HandOver() {
   ChunkId after{};
+  std::set<env::NodeId> away;
+  std::set<env::NodeId> asked;
+  uint64_t latest = 0;
   while (!closing_) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto hints, home_->Hints(after, kAtOnce));
     if (hints.empty()) {
@@ -35,35 +38,62 @@ Task<Status> ChunkHints::HandOver() {
     }
     after = hints.back().id;
     for (const ChunkHome::Hint& hint : hints) {
-      const Status given = co_await Give(hint.id);
-      if (given.ok()) {
+      latest = std::max(latest, hint.number);
+      const bool is_given = co_await Give(hint, &away, &asked);
+      if (is_given) {
         Status forgotten = co_await home_->ForgetHint(hint);
         KVFS_CO_RETURN_IF_ERROR(forgotten);
       }
     }
   }
+  for (const env::NodeId home : asked) {
+    if (!away.contains(home)) {
+      given_[home] = latest;
+    }
+  }
   co_return Status::Ok();
 }
 
-Task<Status> ChunkHints::Give(ChunkId id) {
-  KVFS_CO_ASSIGN_OR_RETURN(const auto puts, home_->PutsOf(id));
-  const std::vector<env::NodeId> homes =
-      placement_->HomesOf(PartitionOf(PlaceOf(id), options_.partition_bits));
-  Status first;
-  for (const pb::PutChunkRequest& put : puts) {
-    for (const env::NodeId home : homes) {
-      if (home == options_.self) {
-        continue;
-      }
-      Bytes body = put.SerializeAsString();
-      const auto answer =
-          co_await peers_->Call(home, Method::kPutChunk, std::move(body), options_.call_micros);
-      if (!answer.ok() && first.ok()) {
-        first = answer.status();
-      }
+Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,
+                            std::set<env::NodeId>* asked) {
+  std::vector<env::NodeId> homes =
+      placement_->HomesOf(PartitionOf(PlaceOf(hint.id), options_.partition_bits));
+  const bool is_fallback = std::erase(homes, options_.self) == 0;
+  bool is_given = std::erase_if(homes, [&](env::NodeId home) { return away->contains(home); }) == 0;
+  if (!is_given) {
+    std::erase_if(homes, [&](env::NodeId home) { return hint.number <= given_[home]; });
+  }
+  if (homes.empty()) {
+    co_return is_given;
+  }
+  auto puts = home_->PutsOf(hint.id);
+  if (!puts.ok()) {
+    co_return false;
+  }
+  for (pb::PutChunkRequest& put : *puts) {
+    put.set_sync(is_fallback);  // the copy here goes, and may be the only one on a disk
+  }
+  for (const env::NodeId home : homes) {
+    asked->insert(home);
+    const bool has_taken = co_await GiveTo(home, &*puts);
+    if (!has_taken) {
+      away->insert(home);
+      is_given = false;
     }
   }
-  co_return first;
+  co_return is_given;
+}
+
+Task<bool> ChunkHints::GiveTo(env::NodeId home, const std::vector<pb::PutChunkRequest>* puts) {
+  for (const pb::PutChunkRequest& put : *puts) {
+    Bytes body = put.SerializeAsString();
+    const auto answer =
+        co_await peers_->Call(home, Method::kPutChunk, std::move(body), options_.call_micros);
+    if (!answer.ok()) {
+      co_return false;
+    }
+  }
+  co_return true;
 }
 
 }  // namespace kvfs::replication

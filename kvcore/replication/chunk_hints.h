@@ -1,10 +1,13 @@
 // ChunkHints: hands chunks that were put here while no majority of their homes answered to the
-// homes that miss them, and forgets about each when they all have it.
+// homes that miss them, and forgets about each when they all have it. A fallback
+// erases the chunk after that, as all that is not its own (node/eraser.h).
 //
 // Owned by the node; borrowed parts. Thread-safe.
 #pragma once
 
 #include <atomic>
+#include <map>
+#include <set>
 
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/chunk_home.h"
@@ -39,8 +42,9 @@ class ChunkHints {
   Task<void> Run();
   // One walk over all of them.
   Task<Status> HandOver();
-  // OK: every home has it.
-  Task<Status> Give(ChunkId id);
+  // True: every home has it. Who does not take it is `away` for the rest of the walk.
+  Task<bool> Give(ChunkHome::Hint hint, std::set<env::NodeId>* away, std::set<env::NodeId>* asked);
+  Task<bool> GiveTo(env::NodeId home, const std::vector<pb::PutChunkRequest>* puts);
 
   const ChunkHintsOptions options_;
   const Placement* const placement_;
@@ -48,6 +52,9 @@ class ChunkHints {
   ChunkHome* const home_;
   env::Scheduler* const scheduler_;
   std::atomic<bool> closing_{false};
+  // Of the walks alone: up to which number a home has been given its hints, so that it is not sent
+  // them again and again while another home is away.
+  std::map<env::NodeId, uint64_t> given_;
   env::TaskSet tasks_;
 };
 

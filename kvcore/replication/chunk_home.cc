@@ -246,6 +246,19 @@ Task<Result<pb::ReadChunkReply>> ChunkHome::Read(ChunkId id) {
 
 namespace {
 
+// The first of [place, end) that has any key; else `end`.
+Result<uint32_t> NextUsedPlace(LocalStore* store, uint32_t place, uint32_t end) {
+  constexpr uint32_t kPlaceBits = 16;
+  const auto keys = store->Scan(PartitionRange(place, kPlaceBits).first,
+                                PartitionRange(end - 1, kPlaceBits).second);
+  KVFS_RETURN_IF_ERROR(keys->status());
+  if (!keys->Valid()) {
+    return end;
+  }
+  KVFS_ASSIGN_OR_RETURN(const ParsedKey key, ParseKey(keys->key(), false));
+  return uint32_t{key.place};
+}
+
 // Adds a reference to the list, unless it is that of a chunk for which there is no room.
 Status AddReference(const StoreIterator& entry, const ParsedKey& key, uint32_t limit,
                     pb::ListChunksReply* reply, bool* is_full) {
@@ -281,6 +294,10 @@ Result<pb::ListChunksReply> ChunkHome::List(const pb::ListChunksRequest& request
   pb::ListChunksReply reply;
   // Place by place: what lies between their chunks are the items of other keys.
   for (uint32_t place = first; place < end; ++place) {
+    KVFS_ASSIGN_OR_RETURN(place, NextUsedPlace(store_, place, end));
+    if (place == end) {
+      break;
+    }
     ChunkId lowest{};
     lowest[0] = static_cast<unsigned char>(place >> 8);
     lowest[1] = static_cast<unsigned char>(place & 0xff);

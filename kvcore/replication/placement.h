@@ -61,6 +61,8 @@ class Placement {
   virtual Electorate ElectorateOf(uint32_t partition) const {
     return Electorate(HomesOf(partition));
   }
+  // The other nodes, in the order in which they stand in for homes that are away.
+  virtual std::vector<env::NodeId> FallbacksOf(uint32_t /*partition*/) const { return {}; }
   // Of the layouts in force; it grows with each change. What was counted by an older one than the
   // present does not count.
   virtual uint64_t Version() const { return 0; }

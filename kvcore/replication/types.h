@@ -150,6 +150,7 @@ struct Commit {
   // Refused at once where no majority answers, strong or not (kUnavailable): it is not worth a
   // conflict with what the other side does.
   bool needs_majority = false;
+  bool awaits_drops = false;  // over several nodes they are else done a moment later
 };
 
 // OK: everything happened. kConflict: an assert did not hold, nothing happened; the two numbers

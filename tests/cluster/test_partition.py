@@ -2,6 +2,7 @@
 tree, with everything in it that was acknowledged on either side."""
 
 import errno
+import json
 import os
 import threading
 import time
@@ -14,6 +15,7 @@ from cluster_harness import Cluster, binary, run, wait_for
 
 SECONDS = 60 if harness.LONG else 30  # that the network is broken
 HEAL_SECONDS = 60                     # until both sides show the same, and all of it
+CHUNK_BYTES = 128 << 10
 # Bounds for a machine that has much else to do; what is usual says doc/cluster.md.
 FIRST_SECONDS = 12   # operations begun in the first ten seconds after the cut
 LATER_SECONDS = 5    # all others
@@ -325,6 +327,50 @@ class Datacentres(Sides):
             time.sleep(SECONDS / 2)
 
         self.work(trouble)
+
+
+class Fallbacks(Sides):
+    """Five nodes and three replicas: one that is cut off is no home of two partitions in five."""
+    machines = 5
+
+    def test_one_node_goes_on_alone_and_gc_takes_what_it_overwrote(self):
+        def admin(*words):
+            return json.loads(run([*self.network.on(1), binary("kvfs-admin"), *words, "--json"],
+                                  timeout=300).stdout)
+
+        def put(name, content):
+            with open(os.path.join(lone.path, name), "wb") as file:
+                file.write(content)
+                file.flush()
+                os.fsync(file.fileno())
+
+        root = admin("explain", self.left.path)["partition"]
+        node = json.loads(self.cluster.admin(1, "ring", "--json"))["partitions"][root][0]
+        lone = self.cluster.mount("lone", machine=node)
+        put("large", b"")
+        self.cluster.admin(1, "wait-converged", "--timeout", "60")
+        self.network.partition([node], [other for other in range(1, 6) if other != node])
+        put("large", os.urandom(8 * CHUNK_BYTES))
+        contents = {"large": os.urandom(8 * CHUNK_BYTES)}
+        contents.update({f"new-{number}/file": os.urandom(300_000) for number in range(10)})
+        for name, content in contents.items():
+            os.makedirs(os.path.join(lone.path, os.path.dirname(name)), exist_ok=True)
+            put(name, content)
+        self.network.heal()
+
+        def is_handed_over():
+            nodes = json.loads(self.cluster.admin(1, "hints", "--json", check=False))["nodes"]
+            return all(one.get("chunks") == 0 and one["unmerged_keys"] == 0 for one in nodes)
+
+        wait_for("the hints to be handed over", is_handed_over, HEAL_SECONDS)
+        self.cluster.admin(1, "wait-converged", "--timeout", "60")
+        self.assertEqual(admin("gc", self.left.path)["dropped_references"], 8)
+        lone.stop()
+        self.cluster.children[node].kill()
+        for name, content in contents.items():
+            with open(os.path.join(self.right.path, name), "rb") as file:
+                self.assertTrue(file.read() == content, name)
+        self.check()
 
 
 if __name__ == "__main__":

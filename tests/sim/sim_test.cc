@@ -15,6 +15,7 @@
 
 #include "tests/sim/available_sets.h"
 #include "tests/sim/counters.h"
+#include "tests/sim/edits.h"
 #include "tests/sim/node_registers.h"
 #include "tests/sim/node_simulation.h"
 #include "tests/sim/registers.h"
@@ -242,5 +243,6 @@ int main(int argc, char** argv) {
   kvfs::sim::Register<kvfs::sim::AvailableSets>("AvailableSets", run);
   kvfs::sim::RegisterOnNodes<kvfs::sim::NodeRegisters>("NodeRegisters", run);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("Trees", run);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("Edits", run);
   return RUN_ALL_TESTS();
 }

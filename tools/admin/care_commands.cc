@@ -108,6 +108,27 @@ uint64_t BytesToMerge(const admin::EngineStats& stats) {
   return bytes - deepest;
 }
 
+// Has a mount go on from `total`, and adds to it.
+Status SweepReferences(const AdminFlags& flags, admin::CollectResponse* total) {
+  ProgressLine line;
+  const auto began = std::chrono::steady_clock::now();
+  for (admin::CollectResponse last = *total; last.has_sweep();) {
+    const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
+    const double part =
+        static_cast<double>(last.sweep().partition()) / std::max(1u, last.sweep().partitions());
+    line.Show(
+        "references: " +
+        ProgressText(part, std::to_string(total->dropped_references()) + " dropped", took.count()));
+    ops::AdminRequest request;
+    *request.mutable_collect()->mutable_sweep() = last.sweep();
+    KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
+    last = response.collect();
+    total->set_dropped_references(total->dropped_references() + last.dropped_references());
+    total->set_skipped_references(total->skipped_references() + last.skipped_references());
+  }
+  return Status::Ok();
+}
+
 Result<ops::AdminResponse> CompactNode(Asker* asker, uint64_t node, const std::string& who) {
   const std::function<Result<ops::AdminResponse>()> compact = [&] {
     ops::AdminRequest request;
@@ -397,6 +418,11 @@ Result<int> CollectCommand(const AdminFlags& flags) {
       return collected.error();
     }
   }
+  const Status swept = SweepReferences(flags, &here);
+  if (!swept.ok()) {
+    std::fprintf(stderr, "not all references to chunks were looked at: %s\n",
+                 swept.message().c_str());
+  }
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenClusterOrStore(flags));
   KVFS_ASSIGN_OR_RETURN(const auto answers,
                         AskEveryNode(asker.get(), [&](uint64_t node, const std::string& who) {
@@ -421,11 +447,18 @@ Result<int> CollectCommand(const AdminFlags& flags) {
         {NodeName(answer.node), FormatSize(before), FormatSize(space.disk_bytes_after())});
   }
   if (flags.json) {
-    PrintJson({{"nodes", nodes}});
+    PrintJson({{"nodes", nodes},
+               {"dropped_references", here.dropped_references()},
+               {"skipped_references", here.skipped_references()}});
   } else {
     PrintText(FormatTable({"NODE", "BEFORE", "NOW"}, rows));
+    if (here.has_sweep()) {
+      PrintText("references to chunks: " + std::to_string(here.dropped_references()) +
+                " dropped that no file needs, " + std::to_string(here.skipped_references()) +
+                " left for the next time\n");
+    }
   }
-  return is_done ? kExitOk : kExitProblems;
+  return is_done && swept.ok() ? kExitOk : kExitProblems;
 }
 
 Result<int> ConfigCommand(const AdminFlags& flags, const std::string& name,

@@ -141,7 +141,11 @@ Task<AdminResponse> FilesystemAdmin::Handle(AdminRequest request) {
       response = co_await Check(std::move(request));
       break;
     case AdminCommand::kCollect:
-      response = co_await Collect();
+      if (request.collect().has_sweep()) {
+        response = co_await Sweep(request.collect().sweep());
+      } else {
+        response = co_await Collect();
+      }
       break;
     case AdminCommand::kWalkProgress:
       response.mutable_walk_progress()->set_directories(walk_.directories);
@@ -279,6 +283,24 @@ Task<AdminResponse> FilesystemAdmin::Quota(admin::QuotaRequest request) {
   co_return response;
 }
 
+Task<AdminResponse> FilesystemAdmin::Sweep(admin::SweepCursor from) {
+  const client::ReferenceCursor cursor{from.partition(), from.after()};
+  const auto swept = co_await sweeper_.Sweep(cursor);
+  if (!swept.ok()) {
+    co_return ops::ErrorResponse(swept.status());
+  }
+  AdminResponse response;
+  admin::CollectResponse* answer = response.mutable_collect();
+  answer->set_dropped_references(swept->dropped);
+  answer->set_skipped_references(swept->skipped);
+  if (swept->next.has_value()) {
+    answer->mutable_sweep()->set_partition(swept->next->partition);
+    answer->mutable_sweep()->set_after(swept->next->after);
+    answer->mutable_sweep()->set_partitions(1u << client_->info().partition_bits);
+  }
+  co_return response;
+}
+
 Task<AdminResponse> FilesystemAdmin::Collect() {
   const fs::Errno done = co_await vfs_->RunWorkNow();
   if (!done.ok()) {
@@ -287,6 +309,9 @@ Task<AdminResponse> FilesystemAdmin::Collect() {
   AdminResponse response;
   admin::CollectResponse* answer = response.mutable_collect();
   if (store_ == nullptr) {
+    if (client_->info().realm.is_everything()) {
+      answer->mutable_sweep();
+    }
     co_return response;
   }
   AdminRequest compact;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "fs/meta/fsck.h"
+#include "fs/vfs/reference_sweeper.h"
 #include "fs/vfs/vfs.h"
 #include "kvcore/client/client.h"
 #include "kvcore/node/node.h"
@@ -20,7 +21,12 @@ class FilesystemAdmin final : public ops::AdminHandler {
   // store is a cluster: then only the filesystem is answered for.
   FilesystemAdmin(node::Node* node, client::Client* client, env::Env env, fs::Vfs* vfs,
                   ops::AdminHandler* store)
-      : node_(node), client_(client), env_(env), vfs_(vfs), store_(store) {}
+      : node_(node),
+        client_(client),
+        env_(env),
+        vfs_(vfs),
+        store_(store),
+        sweeper_(client, env.scheduler) {}
 
   // Takes kCheck over from the store's handler, if there is one, which must be registered before.
   void RegisterWith(ops::AdminService* service);
@@ -31,6 +37,7 @@ class FilesystemAdmin final : public ops::AdminHandler {
   Task<ops::AdminResponse> Explain(admin::ExplainRequest request);
   Task<ops::AdminResponse> Check(ops::AdminRequest request);
   Task<ops::AdminResponse> Collect();
+  Task<ops::AdminResponse> Sweep(admin::SweepCursor from);
   Task<ops::AdminResponse> Conflicts(admin::ConflictsRequest request);
   Task<ops::AdminResponse> Quota(admin::QuotaRequest request);
 
@@ -39,6 +46,7 @@ class FilesystemAdmin final : public ops::AdminHandler {
   const env::Env env_;
   fs::Vfs* const vfs_;
   ops::AdminHandler* const store_;
+  fs::ReferenceSweeper sweeper_;
   fs::FsckProgress walk_;  // of the latest check
 };
 

@@ -1,0 +1,157 @@
+#include "tests/sim/edits.h"
+
+#include <cassert>
+#include <map>
+#include <utility>
+
+#include "fs/meta/keys.h"
+#include "fs/meta/posix.h"
+#include "fs/vfs/conflict_list.h"
+#include "fs/vfs/reference_sweeper.h"
+
+namespace kvfs::sim {
+namespace {
+
+using env::sim::Happens;
+using env::sim::Uniform;
+
+constexpr uint64_t kFiles = 2;
+constexpr uint64_t kChunks = 4;  // of each; the record names them all
+constexpr uint32_t kMostItems = 10'000;
+
+Task<Status> Sweep(client::Client* client, env::Scheduler* scheduler) {
+  fs::ReferenceSweeper sweeper(client, scheduler);
+  for (auto next = std::make_optional<client::ReferenceCursor>(); next.has_value();) {
+    KVFS_CO_ASSIGN_OR_RETURN(const fs::SweptPage page, co_await sweeper.Sweep(*next));
+    next = page.next;
+  }
+  co_return Status::Ok();
+}
+
+std::string Describe(const client::ChunkId& id, const client::ChunkRef& ref) {
+  return "chunk " + std::to_string(ref.position) + " of inode " + std::to_string(ref.ino) + " (" +
+         ToHex(AsBytes(id).substr(0, 4)) + ")";
+}
+
+}  // namespace
+
+Edits::Edits(const NodeWorkloadParts& given)
+    : NodeWorkload(given), mounts_(static_cast<size_t>(given.clients)) {
+  auto& cluster = *parts().cluster;
+  for (size_t i = 0; i < mounts_.size(); ++i) {
+    Mount& mount = mounts_[i];
+    mount.client = cluster.AnotherClient(i % 2);
+    mount.env = cluster.world().machine(cluster.nodes() + i % 2).env();
+    fs::VfsOptions options;
+    options.is_shared = true;
+    options.orphan_grace_micros = 60'000'000;
+    mount.vfs = fs::Vfs::Create(options, mount.client, mount.env);
+  }
+}
+
+Task<void> Edits::Setup() {
+  for (Mount& mount : mounts_) {
+    [[maybe_unused]] const fs::Errno started = co_await mount.vfs->Start(who_);
+    assert(started.ok());
+  }
+  for (uint64_t i = 0; i < kFiles * kChunks; ++i) {
+    co_await Edit(&mounts_.front(), i / kChunks, i % kChunks, "first " + std::to_string(i));
+  }
+}
+
+Task<void> Edits::Close() {
+  for (Mount& mount : mounts_) {
+    (void)(co_await mount.vfs->Stop()).ok();
+  }
+}
+
+Task<void> Edits::Edit(Mount* mount, uint64_t file, uint64_t chunk, Bytes mark) {
+  const auto opened =
+      co_await mount->vfs->CreateFile(fs::kRootIno, std::to_string(file), 0644, O_RDWR, who_);
+  if (!opened.ok()) {
+    co_return;
+  }
+  const fs::Ino ino = opened->attr.ino;
+  const uint64_t handle = opened->open.handle;
+  mark.resize(16, '.');  // zeros follow, which are not stored
+  (void)(co_await mount->vfs->Write(ino, handle, chunk * mount->client->info().chunk_bytes, mark))
+      .ok();
+  (void)(co_await mount->vfs->Flush(ino, handle)).ok();
+  (void)(co_await mount->vfs->Release(ino, handle)).ok();
+}
+
+Task<void> Edits::Settle(Mount* mount) {
+  const auto conflicts = co_await fs::ListConflicts(mount->client, mount->env, Bytes(), 1);
+  if (conflicts.ok() && !conflicts->empty()) {
+    const bool newest = Happens(random(), 0.3);
+    (void)(co_await fs::SettleConflict(mount->client, mount->env, conflicts->front(), newest)).ok();
+  }
+}
+
+Task<void> Edits::Step(int client, int number) {
+  Mount* const mount = &mounts_[static_cast<size_t>(client)];
+  const uint64_t what = Uniform(random(), 10);
+  if (what == 0) {
+    (void)(co_await Sweep(mount->client, mount->env.scheduler)).ok();
+  } else if (what == 1) {
+    co_await Settle(mount);
+  } else {
+    // Some bytes come again and again, so that a reference is put while it is being dropped.
+    const Bytes mark = what < 5 ? "again" : std::to_string(client) + "-" + std::to_string(number);
+    const uint64_t place = Uniform(random(), kFiles * kChunks);
+    co_await Edit(mount, place / kChunks, place % kChunks, mark);
+  }
+  ++done_;
+}
+
+Task<Status> Edits::CheckReferences(Mount* mount) {
+  client::Client* const client = mount->client;
+  const Status swept = co_await Sweep(client, mount->env.scheduler);
+  KVFS_CO_RETURN_IF_ERROR(swept);
+  std::map<std::pair<client::ChunkId, client::ChunkRef>, bool> is_stamped;
+  for (auto next = std::make_optional<client::ReferenceCursor>(); next.has_value();) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto page, co_await client->ListReferences(*next));
+    for (const client::ListedReference& listed : page.references) {
+      is_stamped[{listed.id, listed.ref}] = listed.is_stamped;
+    }
+    next = page.next;
+  }
+  const Bytes prefix = fs::keys::InodePrefix();
+  KVFS_CO_ASSIGN_OR_RETURN(const auto records,
+                           co_await client->Scan(fs::keys::DirectoryPk(fs::kRootIno), prefix,
+                                                 fs::keys::PrefixEnd(prefix), kMostItems));
+  for (const client::Item& item : records.items) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto record, fs::DecodeInode(item.value()));
+    if (item.siblings.size() > 1) {
+      co_return Status::Conflict("inode " + std::to_string(record.ino()) + " is not resolved");
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const auto content, fs::ParseContent(record, fs::Geometry()));
+    for (uint64_t chunk = 0; chunk < content.tree.list.size(); ++chunk) {
+      const client::ChunkId& id = content.tree.list[chunk];
+      const client::ChunkRef ref{fs::kRootIno, record.ino(), 0, chunk};
+      if (id == fs::kHole) {
+        continue;
+      }
+      const auto bytes = co_await client->ReadChunk(id, 0, 1);
+      if (is_stamped.erase({id, ref}) == 0 || !bytes.ok()) {
+        co_return Status::Corruption(Describe(id, ref) + ", with " +
+                                     std::to_string(record.nlink()) + " links, has no " +
+                                     (bytes.ok() ? "reference" : "bytes"));
+      }
+    }
+  }
+  for (const auto& [reference, stamped] : is_stamped) {
+    if (stamped) {
+      co_return Status::Corruption(Describe(reference.first, reference.second) + " is left over");
+    }
+  }
+  co_return Status::Ok();
+}
+
+Task<std::string> Edits::Check() {
+  co_await env::SleepFor(mounts_.front().env.scheduler, 30'000'000);  // for drops that wait
+  const Status checked = co_await CheckReferences(&mounts_.front());
+  co_return checked.ok() ? std::string() : checked.ToString();
+}
+
+}  // namespace kvfs::sim

@@ -1,0 +1,39 @@
+// Edits: mounts on all sides of a broken network overwrite single chunks of the same few files,
+// settle conflicts and sweep references. In the end every chunk that a record names, of a file, a
+// conflict copy or an ancestor, has its reference and its bytes, and a sweep leaves no other.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "fs/vfs/vfs.h"
+#include "tests/sim/node_workload.h"
+
+namespace kvfs::sim {
+
+class Edits final : public NodeWorkload {
+ public:
+  explicit Edits(const NodeWorkloadParts& parts);
+
+  Task<void> Setup() override;
+  Task<void> Step(int client, int number) override;
+  Task<std::string> Check() override;
+  Task<void> Close() override;
+
+ private:
+  struct Mount {
+    client::ClusterClient* client = nullptr;
+    env::Env env;
+    std::unique_ptr<fs::Vfs> vfs;
+  };
+
+  Task<void> Edit(Mount* mount, uint64_t file, uint64_t chunk, Bytes mark);
+  Task<void> Settle(Mount* mount);
+  Task<Status> CheckReferences(Mount* mount);
+
+  const fs::Credentials who_{.uid = 1000, .gid = 1000, .umask = 022, .pid = 1};
+  std::vector<Mount> mounts_;
+};
+
+}  // namespace kvfs::sim
