@@ -62,9 +62,12 @@ Task<Errno> ConflictResolver::PutAncestor(InodeRef original, const MergedInode* 
   if (!record.content().is_chunked()) {
     changes->Put(ref.home, keys::Inline(ref.ino), ancestor.inline_content());
   } else if (contents_ != nullptr) {
-    const Errno referred = co_await contents_->AddReferences(ref, record);
-    if (!referred.ok()) {
-      co_return referred == Errno(ENOENT) || referred == Errno(EIO) ? Errno() : referred;
+    const auto is_whole = co_await contents_->AddReferences(ref, record);
+    if (!is_whole.ok() && is_whole.error() != Errno(ENOENT) && is_whole.error() != Errno(EIO)) {
+      co_return is_whole.error();
+    }
+    if (!is_whole.ok() || !*is_whole) {
+      co_return 0;
     }
   }
   changes->Put(ref.home, keys::Inode(ref.ino), EncodeInode(record));

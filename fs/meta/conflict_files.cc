@@ -378,11 +378,9 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     co_return 0;
   }
 
-  if (merged.may_lose_references && contents_ != nullptr) {
-    const Errno renewed = co_await contents_->RenewReferences(ref, inode.record);
-    if (!renewed.ok()) {
-      co_return renewed;
-    }
+  const Errno referred = co_await KeepChunks(ref, &merged, &changes);
+  if (!referred.ok()) {
+    co_return referred;
   }
   pb::ConflictNote note;
   note.set_ino(ref.ino);

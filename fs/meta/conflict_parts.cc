@@ -130,6 +130,37 @@ void ConflictResolver::MergeXattrs(InodeRef ref, const FileItems& items, bool dr
   record->set_xattr_name_bytes(static_cast<uint32_t>(name_bytes));
 }
 
+Task<Errno> ConflictResolver::KeepChunks(InodeRef original, const MergedInode* merged,
+                                         ChangeSet* changes) {
+  if (contents_ == nullptr) {
+    co_return 0;
+  }
+  if (merged->may_lose_references) {
+    const auto renewed = co_await contents_->RenewReferences(original, merged->record);
+    if (!renewed.ok()) {
+      co_return renewed.error();
+    }
+  }
+  for (const LostContent& lost : merged->lost) {
+    if (!lost.record.content().is_chunked()) {
+      continue;
+    }
+    const InodeRef copy{.ino = CopyIno(original.ino, lost.stamp.dot), .home = original.home};
+    const auto referred = co_await contents_->AddReferences(copy, lost.record);
+    if (!referred.ok()) {
+      co_return referred.error();
+    }
+    auto surplus = co_await contents_->Surplus(original, lost.record, merged->record);
+    if (!surplus.ok()) {
+      co_return surplus.error();
+    }
+    for (const client::ChunkDrop& drop : *surplus) {
+      changes->Drop(drop);
+    }
+  }
+  co_return 0;
+}
+
 Task<Errno> ConflictResolver::PutCopy(InodeRef original, const LostContent* lost,
                                       const MergedInode* merged,
                                       const std::vector<std::pair<Bytes, Bytes>>* xattrs,
@@ -172,19 +203,6 @@ Task<Errno> ConflictResolver::PutCopy(InodeRef original, const LostContent* lost
   }
   Describe(lost->stamp, record, copy.ino, place.link, note);
 
-  if (record.content().is_chunked() && contents_ != nullptr) {
-    const Errno referred = co_await contents_->AddReferences(copy, record);
-    if (!referred.ok()) {
-      co_return referred;
-    }
-    auto surplus = co_await contents_->Surplus(original, lost->record, merged->record);
-    if (!surplus.ok()) {
-      co_return surplus.error();
-    }
-    for (const client::ChunkDrop& drop : *surplus) {
-      changes->Drop(drop);
-    }
-  }
   changes->AssertAbsent(copy.home, keys::Inode(copy.ino));
   changes->Put(copy.home, keys::Inode(copy.ino), EncodeInode(record));
   changes->Put(copy.home, keys::Inline(copy.ino),
@@ -199,18 +217,19 @@ Task<Errno> ConflictResolver::PutCopy(InodeRef original, const LostContent* lost
 }
 
 Task<FsResult<InodeRef>> ConflictResolver::CopyOf(InodeRef original, LostContent lost) {
-  const InodeRef copy{.ino = CopyIno(original.ino, lost.stamp.dot), .home = original.home};
-  const Errno made = co_await RetryOnConflict([&] { return TryCopyOf(original, copy, &lost); });
-  if (!made.ok()) {
-    co_return made;
-  }
+  auto copy = co_await RetryOnConflict([&] { return TryCopyOf(original, &lost); });
   co_return copy;
 }
 
-Task<Errno> ConflictResolver::TryCopyOf(InodeRef original, InodeRef copy, const LostContent* lost) {
+// It drops no references of the original: that was for whoever replaced the version.
+Task<FsResult<InodeRef>> ConflictResolver::TryCopyOf(InodeRef original, const LostContent* lost) {
+  const InodeRef copy{.ino = CopyIno(original.ino, lost->stamp.dot), .home = original.home};
   const auto there = co_await LoadInode(client_, copy);
-  if (there.ok() || there.error() != Errno(ENOENT)) {
-    co_return there.ok() ? Errno() : there.error();
+  if (there.ok()) {
+    co_return copy;
+  }
+  if (there.error() != Errno(ENOENT)) {
+    co_return there.error();
   }
   auto kept = co_await LoadInode(client_, original);
   if (!kept.ok()) {
@@ -230,12 +249,21 @@ Task<Errno> ConflictResolver::TryCopyOf(InodeRef original, InodeRef copy, const 
     }
     beside.link = std::move(*link);
   } else {
-    co_return ESTALE;  // it has no name any more
+    co_return Errno(ESTALE);  // it has no name any more
   }
   std::vector<std::pair<Bytes, Bytes>> xattrs;
   for (const client::Item& item : items->xattrs) {
     if (const auto name = keys::ParseXattrName(item.ck)) {
       xattrs.emplace_back(Bytes(*name), item.value());
+    }
+  }
+  if (contents_ != nullptr) {
+    const auto is_whole = co_await contents_->AddReferences(copy, lost->record);
+    if (!is_whole.ok() && is_whole.error() != Errno(ENOENT)) {
+      co_return is_whole.error();
+    }
+    if (!is_whole.ok() || !*is_whole) {
+      co_return original;
     }
   }
   MergedInode merged;
@@ -251,7 +279,10 @@ Task<Errno> ConflictResolver::TryCopyOf(InodeRef original, InodeRef copy, const 
   }
   AddNote(std::move(note), &changes);
   const Errno done = co_await changes.Commit(client_);
-  co_return done;
+  if (!done.ok()) {
+    co_return done;
+  }
+  co_return copy;
 }
 
 }  // namespace kvfs::fs

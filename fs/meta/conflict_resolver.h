@@ -29,11 +29,11 @@ class ContentKeeper {
   virtual ~ContentKeeper() = default;
 
   // References of `copy` to all that `content` (its record's) consists of, in commits of their own.
-  // What is missing in the store is left out: reading it will fail, as it did before.
-  virtual Task<Errno> AddReferences(InodeRef copy, pb::Inode content) = 0;
+  // False: some is missing in the store, and left out: reading it will fail, as it did before.
+  virtual Task<FsResult<bool>> AddReferences(InodeRef copy, pb::Inode content) = 0;
   // The same for a file that is there, with the stamp of now: no drop that is still waiting takes
   // them.
-  virtual Task<Errno> RenewReferences(InodeRef file, pb::Inode content) = 0;
+  virtual Task<FsResult<bool>> RenewReferences(InodeRef file, pb::Inode content) = 0;
   // References of `original` to what only `lost` consists of, and `kept` does not, to be dropped.
   virtual Task<FsResult<std::vector<client::ChunkDrop>>> Surplus(InodeRef original, pb::Inode lost,
                                                                  pb::Inode kept) = 0;
@@ -113,7 +113,9 @@ class ConflictResolver final : public ConflictHandler {
                 ChangeSet* changes);
   void MergeXattrs(InodeRef ref, const FileItems& items, bool drop_capability, pb::Inode* record,
                    std::vector<std::pair<Bytes, Bytes>>* values, ChangeSet* changes);
-  Task<Errno> TryCopyOf(InodeRef original, InodeRef copy, const LostContent* lost);
+  // References for the copies of what has lost, and anew for what has won.
+  Task<Errno> KeepChunks(InodeRef original, const MergedInode* merged, ChangeSet* changes);
+  Task<FsResult<InodeRef>> TryCopyOf(InodeRef original, const LostContent* lost);
   Task<Errno> PutCopy(InodeRef original, const LostContent* lost, const MergedInode* merged,
                       const std::vector<std::pair<Bytes, Bytes>>* xattrs, const Place* beside,
                       pb::ConflictNote* note, ChangeSet* changes);

@@ -45,22 +45,23 @@ Task<FsResult<std::vector<PlacedChunk>>> ConflictContent::PlacesOf(const pb::Ino
   co_return places;
 }
 
-Task<Errno> ConflictContent::AddReferences(InodeRef copy, pb::Inode content) {
+Task<FsResult<bool>> ConflictContent::AddReferences(InodeRef copy, pb::Inode content) {
   return PutReferences(copy, std::move(content), {});
 }
 
-Task<Errno> ConflictContent::RenewReferences(InodeRef file, pb::Inode content) {
+Task<FsResult<bool>> ConflictContent::RenewReferences(InodeRef file, pb::Inode content) {
   client::Txn stamping;
   stamping.pk = keys::DirectoryPk(file.home);
   return PutReferences(file, std::move(content), {stamping});
 }
 
-Task<Errno> ConflictContent::PutReferences(InodeRef file, pb::Inode content,
-                                           std::vector<client::Txn> txns) {
+Task<FsResult<bool>> ConflictContent::PutReferences(InodeRef file, pb::Inode content,
+                                                    std::vector<client::Txn> txns) {
   auto places = co_await PlacesOf(&content);
   if (!places.ok()) {
     co_return places.error();
   }
+  bool is_whole = true;
   size_t batch = kPutsPerCommit;
   for (size_t at = 0; at < places->size();) {
     const size_t end = std::min(at + batch, places->size());
@@ -76,12 +77,13 @@ Task<Errno> ConflictContent::PutReferences(InodeRef file, pb::Inode content,
         batch = 1;  // one by one: which of them is missing
         continue;
       }
+      is_whole = false;
     } else if (!result.status.ok()) {
       co_return ToErrno(result.status);
     }
     at = end;
   }
-  co_return 0;
+  co_return is_whole;
 }
 
 Task<FsResult<std::vector<client::ChunkDrop>>> ConflictContent::Surplus(InodeRef original,

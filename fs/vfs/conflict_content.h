@@ -16,14 +16,15 @@ class ConflictContent final : public ContentKeeper {
  public:
   ConflictContent(client::Client* client, ChunkReader* chunks) : client_(client), chunks_(chunks) {}
 
-  Task<Errno> AddReferences(InodeRef copy, pb::Inode content) override;
-  Task<Errno> RenewReferences(InodeRef file, pb::Inode content) override;
+  Task<FsResult<bool>> AddReferences(InodeRef copy, pb::Inode content) override;
+  Task<FsResult<bool>> RenewReferences(InodeRef file, pb::Inode content) override;
   Task<FsResult<std::vector<client::ChunkDrop>>> Surplus(InodeRef original, pb::Inode lost,
                                                          pb::Inode kept) override;
 
  private:
   // Each commit goes with `txns`.
-  Task<Errno> PutReferences(InodeRef file, pb::Inode content, std::vector<client::Txn> txns);
+  Task<FsResult<bool>> PutReferences(InodeRef file, pb::Inode content,
+                                     std::vector<client::Txn> txns);
   // All chunks and nodes; none where the content is inline.
   Task<FsResult<std::vector<PlacedChunk>>> PlacesOf(const pb::Inode* record);
 

@@ -222,6 +222,11 @@ Task<FsResult<std::shared_ptr<FileState>>> Publisher::CopyFor(FileState* state) 
   if (!ref.ok()) {
     co_return ref.error();
   }
+  if (ref->ino == state->ref.ino) {
+    std::lock_guard lock(state->mutex);
+    state->lost.reset();
+    co_return state->copy;
+  }
   const auto copy = std::make_shared<FileState>(*ref, scheduler_);
   const Errno loaded = co_await Load(copy.get());
   if (!loaded.ok()) {

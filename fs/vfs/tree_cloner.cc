@@ -415,9 +415,9 @@ Task<FsResult<TreeCloner::FileItems>> TreeCloner::ReadFile(InodeRef ref) {
 // References first, then a look whether the file is still what they are of: then every chunk was
 // there when its reference came, and stays.
 Task<Errno> TreeCloner::ShareChunks(InodeRef source, InodeRef copy, FileItems* items) {
-  const Errno referred = co_await contents_->AddReferences(copy, items->inode.record);
+  const auto referred = co_await contents_->AddReferences(copy, items->inode.record);
   if (!referred.ok()) {
-    co_return referred;
+    co_return referred.error();
   }
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
     auto now = co_await LoadInode(client_, source);
@@ -441,9 +441,9 @@ Task<Errno> TreeCloner::ShareChunks(InodeRef source, InodeRef copy, FileItems* i
       co_return again.error();
     }
     *items = std::move(*again);
-    const Errno added = co_await contents_->AddReferences(copy, items->inode.record);
+    const auto added = co_await contents_->AddReferences(copy, items->inode.record);
     if (!added.ok()) {
-      co_return added;
+      co_return added.error();
     }
   }
   co_return EBUSY;

@@ -263,5 +263,24 @@ TEST_F(VfsPartitionTest, WhatTheLoserHasOverwrittenStaysForTheWinner) {
   ExpectBothSee({Chunks("nb"), Chunks("af")});
 }
 
+TEST_F(VfsPartitionTest, NoCopyIsMadeOfAVersionThatIsGone) {
+  Open open;
+  ASSERT_EQ(Create(kNear, kRootIno, "file", &open), 0);
+  Sleep(kSecond);
+  Cut();
+  Write(kNear, open, 0, Chunks("n"));
+  Publish(kNear, open);
+  ASSERT_EQ(WriteFile(kFar, kRootIno, "file", Chunks("f")), 0);
+  Heal();
+  ASSERT_EQ(Conflicts().size(), 1u);
+  ASSERT_TRUE(nodes_.Run(SettleConflict(client_, Env(), Conflicts().back(), true)).ok());
+  Sleep(100 * kSecond);
+  ASSERT_TRUE(Holders('n').empty());
+  Write(kNear, open, Chunks("n").size(), Chunks("m"));
+  Close(kNear, open);
+  Sleep(2 * kSecond);
+  ExpectBothSee({Chunks("fm")});
+}
+
 }  // namespace
 }  // namespace kvfs::fs

@@ -80,6 +80,17 @@ Task<void> Edits::Edit(Mount* mount, uint64_t file, uint64_t chunk, Bytes mark) 
   (void)(co_await mount->vfs->Release(ino, handle)).ok();
 }
 
+Task<void> Edits::Part() {
+  auto& cluster = *parts().cluster;
+  const auto links = cluster.world().bus().Partition(
+      {1 + Uniform(random(), cluster.nodes()), cluster.ClientId(1)});
+  co_await env::SleepFor(&cluster.world().scheduler(),
+                         4'000'000 + static_cast<int64_t>(Uniform(random(), 6'000'000)));
+  for (const auto& [from, to] : links) {
+    cluster.world().bus().Mend(from, to);
+  }
+}
+
 Task<void> Edits::Settle(Mount* mount) {
   const auto conflicts = co_await fs::ListConflicts(mount->client, mount->env, Bytes(), 1);
   if (conflicts.ok() && !conflicts->empty()) {
@@ -91,7 +102,10 @@ Task<void> Edits::Settle(Mount* mount) {
 Task<void> Edits::Step(int client, int number) {
   Mount* const mount = &mounts_[static_cast<size_t>(client)];
   const uint64_t what = Uniform(random(), 10);
-  if (what == 0) {
+  co_await env::SleepFor(mount->env.scheduler, static_cast<int64_t>(Uniform(random(), 2'000'000)));
+  if (client == 0 && number % 10 == 0) {
+    co_await Part();
+  } else if (what == 0) {
     (void)(co_await Sweep(mount->client, mount->env.scheduler)).ok();
   } else if (what == 1) {
     co_await Settle(mount);

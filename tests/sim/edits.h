@@ -29,6 +29,8 @@ class Edits final : public NodeWorkload {
   };
 
   Task<void> Edit(Mount* mount, uint64_t file, uint64_t chunk, Bytes mark);
+  // For longer than the nemesis does, so that both sides get to write.
+  Task<void> Part();
   Task<void> Settle(Mount* mount);
   Task<Status> CheckReferences(Mount* mount);
 
