@@ -23,7 +23,6 @@ constexpr int64_t kMaxClockLeadMillis = 60'000;
 constexpr int64_t kAskMicros = 5'000'000;
 constexpr uint32_t kMaxScanItems = 10'000;
 constexpr uint32_t kMaxIntents = 1000;
-constexpr char kAnyCk = '\x01';  // to ask for something
 
 uint64_t NonZero(env::Random* random) {
   uint64_t number = 0;
@@ -199,11 +198,13 @@ Task<Result<bool>> ClusterClient::IsWhole(Bytes pk) {
   if (!merged.all) {
     co_return false;
   }
-  std::vector<Bytes> cks(1, Bytes(1, kAnyCk));
+  pb::ReadRequest request;
+  request.set_pk(pk);
+  request.set_to_reclaim(true);
   const auto read =
-      co_await coordinator_.Read(pk, std::move(cks), options_.merge_micros, Level::kAll);
+      co_await coordinator_.Query(std::move(request), options_.merge_micros, Level::kAll);
   seen_.Doubt(pk);  // whoever asks goes by what he reads after this
-  co_return read.ok();
+  co_return read.ok() && !read->former_homes();
 }
 
 Task<bool> ClusterClient::IsInReach(Bytes pk) {

@@ -15,7 +15,7 @@ Task<Drops::Held> Drops::HeldAt(env::NodeId home, Bytes pk, replication::PkState
   pb::ReadRequest request;
   request.set_pk(std::move(pk));
   request.set_state_only(true);
-  request.set_merged_work(true);
+  request.set_to_reclaim(true);
   Bytes body = request.SerializeAsString();
   const auto answer =
       co_await peers_->Call(home, replication::Method::kRead, std::move(body), options_.ask_micros);
@@ -23,7 +23,7 @@ Task<Drops::Held> Drops::HeldAt(env::NodeId home, Bytes pk, replication::PkState
     co_return Held::kUnknown;
   }
   const auto reply = replication::Parse<pb::ReadReply>(*answer);
-  if (!reply.ok() || !reply->ok()) {
+  if (!reply.ok() || !reply->ok() || reply->former_homes()) {
     co_return Held::kUnknown;
   }
   const bool is_held =

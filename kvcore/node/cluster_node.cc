@@ -201,7 +201,11 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   majority.reach = options_.majority;
   majority_ = std::make_unique<replication::MajorityWatch>(majority, &*placement_, rpc_.get(),
                                                            env_.clock, env_.scheduler);
+  former_homes_ = std::make_unique<FormerHomes>(&*placement_, rpc_.get(), &store_, env_.scheduler);
   replication::HomeOptions home = options_.home;
+  home.has_former_homes = [this](uint32_t partition) {
+    return former_homes_->MayHoldBranch(partition);
+  };
   home.partition_bits = options_.partition_bits;
   home_ = std::make_unique<replication::Home>(home, &store_, majority_.get(), env_.scheduler);
   replication::ReplicatedPrimaryOptions primary;
@@ -284,6 +288,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   primary_->Start();
   branches_->Start();
   chunk_hints_->Start();
+  former_homes_->Start();
   if (access_ != nullptr) {
     access_->Start();
   }
@@ -378,6 +383,10 @@ void ClusterNode::StartLayouts() {
 replication::pb::TransfersReply ClusterNode::Transfers() const {
   auto progress = mover_->Progress();
   progress.set_to_erase(eraser_->left());
+  const uint64_t layout = layouts()->current().id().number;  // first: by no older one is one begun
+  if (const auto branched = home_->BranchedPks({}, 1); branched.ok() && branched->empty()) {
+    progress.set_branchless_layout(layout);
+  }
   return progress;
 }
 
@@ -650,6 +659,7 @@ Task<void> ClusterNode::Stop() {
     Task<void> keeper = keeper_->Close();
     Task<void> mover = mover_->Close();
     Task<void> eraser = eraser_->Close();
+    Task<void> former_homes = former_homes_->Close();
     Task<void> access = CloseAccess();
     co_await rpc_->Close();
     co_await primary;
@@ -662,6 +672,7 @@ Task<void> ClusterNode::Stop() {
     co_await keeper;
     co_await mover;
     co_await eraser;
+    co_await former_homes;
     co_await access;
   }
   co_await gossip;

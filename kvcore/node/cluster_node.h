@@ -24,6 +24,7 @@
 #include "kvcore/node/drop_guard.h"
 #include "kvcore/node/engine_local_store.h"
 #include "kvcore/node/eraser.h"
+#include "kvcore/node/former_homes.h"
 #include "kvcore/node/gossip.h"
 #include "kvcore/node/identity.h"
 #include "kvcore/node/layout_keeper.h"
@@ -215,6 +216,7 @@ class ClusterNode {
   std::unique_ptr<antientropy::AntiEntropy> anti_entropy_;
   std::unique_ptr<Mover> mover_;
   std::unique_ptr<Eraser> eraser_;
+  std::unique_ptr<FormerHomes> former_homes_;
   std::atomic<bool> stopping_{false};
   std::atomic<uint64_t> mended_chunks_{0};
   std::mutex mending_mutex_;                // guards the next

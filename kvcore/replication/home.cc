@@ -385,10 +385,11 @@ Task<Result<pb::ReadReply>> Home::Read(pb::ReadRequest request, Realm realm) {
   reply.set_state_only(request.state_only());
   KVFS_CO_ASSIGN_OR_RETURN(const bool branch, HoldsBranch(request.pk()));
   reply.set_branch(branch);
-  if (request.merged_work()) {
+  if (request.to_reclaim()) {
     StoreItems items(store_);
     KVFS_CO_ASSIGN_OR_RETURN(const bool merged_work, HasMergedWork(&items, request.pk()));
     reply.set_merged_work(merged_work);
+    reply.set_former_homes(options_.has_former_homes && options_.has_former_homes(partition));
   }
   if (request.state_only()) {
     request.clear_cks();

@@ -36,6 +36,9 @@ struct HomeOptions {
   Bytes boot_id;
   // Of one pk, what it takes in without a majority. 64 KiB .. 48 MiB: it travels whole.
   uint64_t max_branch_bytes = 32u << 20;
+  // Whether a home of the partition by an earlier layout may still hold a branch. Must not wait.
+  // Empty: never.
+  std::function<bool(uint32_t partition)> has_former_homes{};
 };
 
 class Home {

@@ -4,6 +4,7 @@
 #include <map>
 #include <utility>
 
+#include "fs/meta/item_pages.h"
 #include "fs/meta/keys.h"
 #include "fs/meta/posix.h"
 #include "fs/vfs/conflict_list.h"
@@ -17,7 +18,7 @@ using env::sim::Uniform;
 
 constexpr uint64_t kFiles = 2;
 constexpr uint64_t kChunks = 4;  // of each; the record names them all
-constexpr uint32_t kMostItems = 10'000;
+constexpr uint32_t kPageItems = 100;
 
 Task<Status> Sweep(client::Client* client, env::Scheduler* scheduler) {
   fs::ReferenceSweeper sweeper(client, scheduler);
@@ -26,6 +27,21 @@ Task<Status> Sweep(client::Client* client, env::Scheduler* scheduler) {
     next = page.next;
   }
   co_return Status::Ok();
+}
+
+Task<Result<std::vector<client::Item>>> Records(client::Client* client) {
+  const Bytes prefix = fs::keys::InodePrefix();
+  fs::ItemPages pages(client, fs::keys::DirectoryPk(fs::kRootIno), prefix,
+                      fs::keys::PrefixEnd(prefix), kPageItems);
+  std::vector<client::Item> records;
+  while (pages.HasMore()) {
+    const auto page = co_await pages.Next();
+    if (!page.ok()) {
+      co_return Status::Unavailable("the records cannot be read");
+    }
+    records.insert(records.end(), page->begin(), page->end());
+  }
+  co_return records;
 }
 
 std::string Describe(const client::ChunkId& id, const client::ChunkRef& ref) {
@@ -130,11 +146,8 @@ Task<Status> Edits::CheckReferences(Mount* mount) {
     }
     next = page.next;
   }
-  const Bytes prefix = fs::keys::InodePrefix();
-  KVFS_CO_ASSIGN_OR_RETURN(const auto records,
-                           co_await client->Scan(fs::keys::DirectoryPk(fs::kRootIno), prefix,
-                                                 fs::keys::PrefixEnd(prefix), kMostItems));
-  for (const client::Item& item : records.items) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto records, co_await Records(client));
+  for (const client::Item& item : records) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto record, fs::DecodeInode(item.value()));
     if (item.siblings.size() > 1) {
       co_return Status::Conflict("inode " + std::to_string(record.ino()) + " is not resolved");
