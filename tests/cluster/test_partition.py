@@ -364,7 +364,17 @@ class Fallbacks(Sides):
 
         wait_for("the hints to be handed over", is_handed_over, HEAL_SECONDS)
         self.cluster.admin(1, "wait-converged", "--timeout", "60")
-        self.assertEqual(admin("gc", self.left.path)["dropped_references"], 8)
+        dropped = []
+
+        def is_swept():  # not before this mount too hears the node again
+            gc = run([*self.network.on(1), binary("kvfs-admin"), "gc", self.left.path, "--json"],
+                     timeout=300, check=False)
+            told = json.loads(gc.stdout[gc.stdout.index("{"):])
+            dropped.append(told["dropped_references"])
+            return gc.returncode == 0 and told["skipped_references"] == 0
+
+        wait_for("gc to look at every reference", is_swept, HEAL_SECONDS)
+        self.assertEqual(sum(dropped), 8)
         lone.stop()
         self.cluster.children[node].kill()
         for name, content in contents.items():
