@@ -7,6 +7,8 @@
 #include <string>
 
 #include "kvcore/env/file_system.h"
+#include "kvcore/env/posix/cache_bypass.h"
+#include "kvcore/env/posix/direct_reader.h"
 #include "kvcore/env/posix/unique_fd.h"
 
 namespace kvfs::env::posix {
@@ -29,8 +31,8 @@ class PosixWritableFile final : public WritableFile {
 
 class PosixRandomAccessFile final : public RandomAccessFile {
  public:
-  PosixRandomAccessFile(std::string path, UniqueFd fd)
-      : path_(std::move(path)), fd_(std::move(fd)) {}
+  PosixRandomAccessFile(std::string path, UniqueFd fd, std::shared_ptr<DirectReader> direct)
+      : path_(std::move(path)), fd_(std::move(fd)), direct_(std::move(direct)) {}
 
   Status ReadAt(uint64_t offset, size_t size, Bytes* out) const override;
   Result<size_t> ReadInto(uint64_t offset, size_t size, char* out) const override;
@@ -39,6 +41,8 @@ class PosixRandomAccessFile final : public RandomAccessFile {
  private:
   const std::string path_;
   const UniqueFd fd_;
+  const std::shared_ptr<DirectReader> direct_;
+  mutable CacheBypass bypass_;
 };
 
 }  // namespace kvfs::env::posix

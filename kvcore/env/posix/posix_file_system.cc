@@ -69,7 +69,7 @@ Result<std::unique_ptr<RandomAccessFile>> PosixFileSystem::OpenRandomAccess(
     const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(UniqueFd fd, Open(path, O_RDONLY));
   return std::unique_ptr<RandomAccessFile>(
-      std::make_unique<PosixRandomAccessFile>(path, std::move(fd)));
+      std::make_unique<PosixRandomAccessFile>(path, std::move(fd), direct_));
 }
 
 Status PosixFileSystem::CreateDirectory(const std::string& path) {

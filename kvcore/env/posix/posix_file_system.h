@@ -1,9 +1,10 @@
-// PosixFileSystem: the machine's file system. Stateless and thread-safe. Files
+// PosixFileSystem: the machine's file system. Thread-safe. Files
 // are created with mode 0600 and directories with 0700, because what the store
 // holds is subject to permissions that the host cannot enforce.
 #pragma once
 
 #include "kvcore/env/file_system.h"
+#include "kvcore/env/posix/direct_reader.h"
 
 namespace kvfs::env::posix {
 
@@ -24,6 +25,9 @@ class PosixFileSystem final : public FileSystem {
   Result<Bytes> FileIdentity(const std::string& path) override;
   Result<SpaceInfo> Space(const std::string& path) override;
   Result<std::unique_ptr<FileLock>> LockFile(const std::string& path, ByteView holder) override;
+
+ private:
+  const std::shared_ptr<DirectReader> direct_ = std::make_shared<DirectReader>();
 };
 
 }  // namespace kvfs::env::posix
