@@ -147,7 +147,9 @@ FuseMount::~FuseMount() {
 
 Status FuseMount::Start() {
   // The other half of the processors is for the programs that ask.
-  const RequestLoopOptions loop{.turns = std::max(1u, std::thread::hardware_concurrency() / 2),
+  const uint32_t half_of_processors = std::thread::hardware_concurrency() / 2;
+  const RequestLoopOptions loop{.turns = std::max(1u, half_of_processors),
+                                .company_turns = half_of_processors,
                                 .poll_micros = server_->options().poll_micros};
   KVFS_ASSIGN_OR_RETURN(loop_, RequestLoop::Create(loop, fuse_session_fd(session_), ended_fd_));
   notifier_ = std::make_unique<Notifier>(session_, server_->options().max_notifications);
@@ -210,7 +212,10 @@ void FuseMount::Serve() {
     const env::RequestScope scope(server_->operations().RequestOf(request.data(), request.size()));
     fuse_session_process_buf(session_, &buffer);
   };
-  loop_->Run({.read = read, .serve = serve, .may_poll = [this] { return InFlightCount() == 0; }});
+  loop_->Run({.read = read,
+              .serve = serve,
+              .may_poll = [this] { return InFlightCount() == 0; },
+              .has_company = [this] { return lengths_.HasCompany(); }});
   std::free(buffer.mem);
   EndServing();
 }

@@ -12,6 +12,8 @@ constexpr uint64_t kAloneAfter = 64;
 
 }  // namespace
 
+bool RequestLengths::HasCompany() const { return in_a_row_ <= kAloneAfter; }
+
 bool RequestLengths::IsLong(ByteView request) {
   struct {
     fuse_in_header header;
@@ -22,8 +24,9 @@ bool RequestLengths::IsLong(ByteView request) {
   if (!is_of_the_kernel && caller_.exchange(in.header.pid) != in.header.pid) {
     in_a_row_ = 0;
   }
+  ++in_a_row_;
   // Who is alone and waits for the answer holds up nobody, however long it takes.
-  const bool has_company = ++in_a_row_ <= kAloneAfter;
+  const bool has_company = HasCompany();
   switch (in.header.opcode) {
     case FUSE_READ:  // large ones are read-ahead, of which the kernel sends several at once
       return has_company || in.read.size >= kManyBytes;

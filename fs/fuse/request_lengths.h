@@ -15,6 +15,8 @@ class RequestLengths {
  public:
   // Of every request, as it was read from the device.
   bool IsLong(ByteView request);
+  // Whether more than one caller has asked lately.
+  bool HasCompany() const;
 
  private:
   std::atomic<uint32_t> caller_{0};    // the thread that asked last

@@ -74,7 +74,7 @@ bool RequestLoop::Sleep() {
 
 RequestLoop::Found RequestLoop::ServeTurn(const Worker& worker) {
   std::unique_lock lock(mutex_);
-  if (turns_taken_ == options_.turns) {
+  if (!IsTurnFree()) {
     return Found::kNothing;
   }
   ++turns_taken_;
@@ -90,6 +90,7 @@ RequestLoop::Found RequestLoop::ServeTurn(const Worker& worker) {
       found = Poll(worker, turn, &lock);
     }
     if (found == Found::kBrief) {
+      has_company_ = worker.has_company();
       UpdateWaking();
       lock.unlock();
       worker.serve();
@@ -129,6 +130,10 @@ RequestLoop::Found RequestLoop::Poll(const Worker& worker, Turn turn,
   return found;
 }
 
+bool RequestLoop::IsTurnFree() const {
+  return turns_taken_ < options_.turns + (has_company_ ? options_.company_turns : 0);
+}
+
 void RequestLoop::CheckForStall() {
   is_timer_running_ = false;
   if (!has_moved_) {
@@ -152,7 +157,7 @@ void RequestLoop::StartTimer() {
 
 // Before a thread serves or sleeps: from here on a request wakes another, or the timer does.
 void RequestLoop::UpdateWaking() {
-  const bool wakes = !is_polling_ && turns_taken_ < options_.turns;
+  const bool wakes = !is_polling_ && IsTurnFree();
   if (std::exchange(is_waking_, wakes) != wakes) {
     [[maybe_unused]] const bool is_changed =
         Watch(epoll_fd_.get(), EPOLL_CTL_MOD, device_, (wakes ? EPOLLIN : 0u) | EPOLLONESHOT);

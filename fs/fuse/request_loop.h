@@ -21,6 +21,8 @@ namespace kvfs::fs {
 struct RequestLoopOptions {
   // Threads that serve brief requests at the same time. 1 .. 256.
   uint32_t turns = 1;
+  // So many more while several callers ask. 0 .. 256.
+  uint32_t company_turns = 0;
   // How long a thread looks for the next request before it sleeps. 0 .. 1,000.
   uint32_t poll_micros = 0;
   // Turns end when no request was taken for so long, or up to twice that. 1 .. 60,000,000.
@@ -32,9 +34,10 @@ class RequestLoop {
   enum class Found : uint8_t { kNothing, kBrief, kLong, kEnd };
   // Of one thread.
   struct Worker {
-    std::function<Found()> read;     // from the device, without blocking
-    std::function<void()> serve;     // what was read last
-    std::function<bool()> may_poll;  // no other work of the mount needs the processor
+    std::function<Found()> read;        // from the device, without blocking
+    std::function<void()> serve;        // what was read last
+    std::function<bool()> may_poll;     // no other work of the mount needs the processor
+    std::function<bool()> has_company;  // several callers have asked lately; must not wait
   };
 
   // `device` is borrowed, and made non-blocking. `ended_fd`, borrowed too, ends all sleeping for
@@ -54,7 +57,8 @@ class RequestLoop {
   // Serves brief requests; what came after them. kNothing also where no turn is free.
   Found ServeTurn(const Worker& worker);
   Found Poll(const Worker& worker, Turn turn, std::unique_lock<std::mutex>* lock);
-  // These three and Poll: REQUIRES mutex_.
+  // These four and Poll: REQUIRES mutex_.
+  bool IsTurnFree() const;
   void CheckForStall();
   void StartTimer();
   void UpdateWaking();
@@ -67,6 +71,7 @@ class RequestLoop {
   std::mutex mutex_;  // guards the rest; not held while a worker is called
   uint32_t turns_taken_ = 0;
   uint64_t stalls_ = 0;
+  bool has_company_ = false;
   bool is_polling_ = false;
   bool is_waking_ = true;  // the next request wakes a thread
   bool is_timer_running_ = false;

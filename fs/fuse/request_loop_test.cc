@@ -4,6 +4,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <random>
@@ -49,6 +50,8 @@ class Served {
     return changed_.wait_for(lock, std::chrono::seconds(20), [&] { return waiting_ == 0; });
   }
 
+  std::atomic<bool> has_company{false};
+
  private:
   void Work() {
     Request request = kBrief;
@@ -64,7 +67,10 @@ class Served {
       changed_.notify_all();
       changed_.wait(lock, [&] { return request == kBrief || request == kLong || is_over_; });
     };
-    loop_->Run({.read = take, .serve = serve, .may_poll = [] { return true; }});
+    loop_->Run({.read = take,
+                .serve = serve,
+                .may_poll = [] { return true; },
+                .has_company = [this] { return has_company.load(); }});
   }
 
   int device_[2] = {};
@@ -87,6 +93,12 @@ TEST(RequestLoop, BriefRequestsRunSideBySideAsFarAsThereAreTurns) {
   EXPECT_TRUE(served.Ask({kBriefButHangs, kBriefButHangs, kBrief}));
 }
 
+TEST(RequestLoop, SeveralCallersGetMoreTurns) {
+  Served served({.turns = 1, .company_turns = 1, .poll_micros = 100, .stall_micros = kNeverMicros});
+  served.has_company = true;
+  EXPECT_TRUE(served.Ask({kBriefButHangs, kBrief}));
+}
+
 TEST(RequestLoop, AThreadThatHangsLosesItsTurn) {
   Served served({.turns = 1, .poll_micros = 100});
   for (const Request request : {kBriefButHangs, kBrief, kBriefButHangs, kBriefButHangs, kBrief}) {
@@ -99,8 +111,10 @@ TEST(RequestLoop, NoRequestIsLeftLying) {
   std::mt19937 random(1);
   for (const uint32_t stall_micros : {5u, kNeverMicros}) {
     for (const uint32_t turns : {1u, 2u, 8u}) {
-      Served served({.turns = turns, .poll_micros = 20, .stall_micros = stall_micros});
+      Served served(
+          {.turns = turns, .company_turns = 1, .poll_micros = 20, .stall_micros = stall_micros});
       for (int round = 0; round < 1'000; ++round) {
+        served.has_company = random() % 2 == 0;
         std::vector<Request> requests(1 + random() % 4);
         for (Request& request : requests) {
           request = random() % 3 == 0 ? kLong : kBrief;
