@@ -58,12 +58,16 @@ double PeakMemory(const std::string& command) {
   return mib;
 }
 
-double RunRow(const Row& row, Workload& workload) {
+// From when to when, in seconds of CLOCK_MONOTONIC: for who reads a trace.
+using Span = std::pair<double, double>;
+
+double RunRow(const Row& row, Workload& workload, Span* span) {
   if (row.prepare) row.prepare(workload);
   if (row.cold) workload.GoCold();
   const double start = Now();
   const double amount = row.run(workload);
   const double seconds = Now() - start;
+  *span = {start, start + seconds};
   if (row.self_timed) return amount;
   return row.unit == "s" ? seconds : amount / seconds;
 }
@@ -157,12 +161,13 @@ int Main(int argc, char** argv) {
   const Scratch scratch(scratch_base);
   options.scratch = scratch.path();
   std::map<std::string, std::vector<double>> figures;
+  std::map<std::string, Span> last_spans;
   double peak = 0;
   for (int number = 0; number < runs; ++number) {
     Pass pass(options, number);
     for (const Row& row : rows) {
       fprintf(stderr, "%s: %s ...\n", label.c_str(), row.key.c_str());
-      figures[row.key].push_back(RunRow(row, pass.workload()));
+      figures[row.key].push_back(RunRow(row, pass.workload(), &last_spans[row.key]));
       if (!pids.empty()) peak = std::max(peak, PeakMemory(pids));
     }
   }
@@ -173,7 +178,8 @@ int Main(int argc, char** argv) {
       out["rows"][row.key] = {{"label", row.label},
                               {"unit", row.unit},
                               {"median", Median(figures[row.key])},
-                              {"values", figures[row.key]}};
+                              {"values", figures[row.key]},
+                              {"last_span", last_spans[row.key]}};
     }
     if (!pids.empty()) out["peak_memory_mib"] = peak;
     printf("%s\n", out.dump(2).c_str());

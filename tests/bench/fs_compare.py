@@ -73,6 +73,11 @@ def build_passthrough(work):
         work / "passthrough_ll", *flags.split(), "-ldl")
 
 
+def make_systems(work):
+    build_passthrough(work)
+    return [Kvfs(work), Passthrough("pt_ll", work, []), Passthrough("pt_ll_wb", work, [WRITE_BACK])]
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -80,12 +85,6 @@ def main():
     arguments = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("fs_compare needs root: it mounts and drops the page cache")
-
-    def make_systems(work):
-        build_passthrough(work)
-        return [Kvfs(work), Passthrough("pt_ll", work, []),
-                Passthrough("pt_ll_wb", work, [WRITE_BACK])]
-
     compare(arguments, make_systems)
 
 

@@ -42,6 +42,22 @@ def add_options(parser, name, runs):
                         help="everything lies here; removed at the end")
 
 
+def fs_bench(system, arguments, under=(), quiet=False):
+    """The rows of one run, for which the system is brought up. `under`: a command that runs it."""
+    command = [*under, BINARIES / "fs_bench", system.mount, "--json", "--label", system.name,
+               "--scale", arguments.scale, "--scratch", arguments.work, "--before-cold",
+               f"{system.again()} && sync && echo 3 > /proc/sys/vm/drop_caches"]
+    if arguments.rows:
+        command += ["--rows", arguments.rows]
+    try:
+        system.up()
+        out = run(*command, stdout=subprocess.PIPE, text=True,
+                  stderr=subprocess.DEVNULL if quiet else None).stdout
+    finally:
+        system.down()
+    return json.loads(out)["rows"]
+
+
 def compare(arguments, make_systems):
     """Prints the table. `make_systems(work)`: kvfs first, then its peers."""
     work = arguments.work
@@ -51,18 +67,7 @@ def compare(arguments, make_systems):
         systems = make_systems(work)
         for number in range(arguments.runs):
             for system in systems:
-                try:
-                    system.up()
-                    command = [BINARIES / "fs_bench", system.mount, "--json", "--label", system.name,
-                               "--scale", arguments.scale, "--scratch", work, "--before-cold",
-                               f"{system.again()} && sync && echo 3 > /proc/sys/vm/drop_caches"]
-                    if arguments.rows:
-                        command += ["--rows", arguments.rows]
-                    out = run(*command, stdout=subprocess.PIPE, text=True,
-                              stderr=None if number == 0 else subprocess.DEVNULL).stdout
-                finally:
-                    system.down()
-                for key, row in json.loads(out)["rows"].items():
+                for key, row in fs_bench(system, arguments, quiet=number > 0).items():
                     rows[key] = row
                     values.setdefault(key, {}).setdefault(system.name, []).append(row["median"])
     finally:
