@@ -65,8 +65,9 @@ Status ParseSizeFlag(const std::string& text, const char* name, uint64_t* value)
 // The options as they are given, by their names. Numbers and lists are read later.
 struct Given {
   std::string data, node_id, members, join, listen, cluster, replicas, zone, datacentre, weight,
-      memory, capacity, max_hints, move_rate, client_requests, client_bytes, client_rate, key,
-      allow, encryption_key, encryption_key_command, http, log_format, slow_log_millis;
+      memory, capacity, max_hints, move_rate, scrub_interval, scrub_rate, client_requests,
+      client_bytes, client_rate, key, allow, encryption_key, encryption_key_command, http,
+      log_format, slow_log_millis;
   bool insecure = false;
   bool staged = false;
   std::string config;
@@ -87,6 +88,8 @@ struct Given {
             {"capacity", &capacity},
             {"max-hints", &max_hints},
             {"move-rate", &move_rate},
+            {"scrub-interval", &scrub_interval},
+            {"scrub-rate", &scrub_rate},
             {"client-requests", &client_requests},
             {"client-bytes", &client_bytes},
             {"client-rate", &client_rate},
@@ -187,6 +190,12 @@ Result<NodeServiceOptions> ToOptions(const Given& given) {
   }
   KVFS_RETURN_IF_ERROR(
       ParseSizeFlag(given.move_rate, "--move-rate", &options.move_bytes_per_second));
+  if (!given.scrub_interval.empty()) {
+    KVFS_RETURN_IF_ERROR(
+        ParseNumberFlag(given.scrub_interval, "--scrub-interval", &options.scrub_interval_seconds));
+  }
+  KVFS_RETURN_IF_ERROR(
+      ParseSizeFlag(given.scrub_rate, "--scrub-rate", &options.scrub_bytes_per_second));
   if (!given.client_requests.empty()) {
     KVFS_RETURN_IF_ERROR(
         ParseNumberFlag(given.client_requests, "--client-requests", &options.client_requests));
@@ -291,6 +300,10 @@ int Main(int argc, char** argv) {
       "What is remembered for nodes that are away: keys, and chunks (100000 of each)");
   add(kBounds, "--move-rate", given.move_rate, "SIZE",
       "What is fetched in a second at the most while partitions move here (64M)");
+  add(kBounds, "--scrub-interval", given.scrub_interval, "SECONDS",
+      "Between two scrubs, which read all chunks and mend them; 0: none (604800, a week)");
+  add(kBounds, "--scrub-rate", given.scrub_rate, "SIZE",
+      "What these read in a second at the most (8M)");
   add(kBounds, "--client-requests", given.client_requests, "N",
       "Requests of one client that are carried out at once; more wait (256)");
   add(kBounds, "--client-bytes", given.client_bytes, "SIZE", "Bytes of these requests (64M)");

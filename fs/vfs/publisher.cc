@@ -245,6 +245,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
     std::lock_guard lock(state->mutex);
     inode = state->inode;
   }
+  // Over several disks the record may outlast a loss of power that its new chunks do not, and take
+  // with it what was durable (doc/decisions/0111).
+  const bool risks_content = is_shared_ && inode.record.size() > 0 && !plan->puts.empty();
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
   if (is_shared_) {
     AddRevision(static_cast<uint32_t>(client_->info().storage_epoch), &inode.record);
@@ -281,7 +284,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   commit.chunks = std::move(plan->puts);
   commit.txns.push_back(std::move(txn));
   commit.drops = std::move(plan->drops);
-  commit.sync = options->sync;
+  commit.sync = options->sync || risks_content;
   commit.may_use_reserve = options->may_use_reserve;
   auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {

@@ -149,6 +149,14 @@ class SidesTest : public ::testing::Test {
     }
     return bytes;
   }
+  std::set<env::NodeId> HomesAt(uint16_t place) const {
+    const auto homes = nodes_.placement().HomesOf(
+        replication::PartitionOf(place, node::test::SimNodes::kPartitionBits));
+    return {homes.begin(), homes.end()};
+  }
+  std::set<env::NodeId> HomesOf(char letter) const {
+    return HomesAt(replication::PlaceOf(Sha256(Chunks({&letter, 1}))));
+  }
   // The nodes that have the chunk of a letter.
   std::set<env::NodeId> Holders(char letter) {
     const Bytes key = replication::ChunkDataKey(Sha256(Chunks({&letter, 1})));

@@ -23,14 +23,6 @@ class FallbackTest : public SidesTest {
   void CutTwo() {
     (void)nodes_.world().bus().Partition({*far_.begin(), *far_.rbegin(), nodes_.ClientId(1)});
   }
-  std::set<env::NodeId> HomesAt(uint16_t place) const {
-    const auto homes = nodes_.placement().HomesOf(
-        replication::PartitionOf(place, node::test::SimNodes::kPartitionBits));
-    return {homes.begin(), homes.end()};
-  }
-  std::set<env::NodeId> HomesOf(char letter) const {
-    return HomesAt(replication::PlaceOf(Sha256(Chunks({&letter, 1}))));
-  }
   bool IsHomeless(char letter) const {
     return std::ranges::none_of(HomesOf(letter),
                                 [&](env::NodeId home) { return far_.contains(home); });

@@ -19,7 +19,7 @@ std::set<Thing> InBoth(const std::set<Thing>& first, const std::set<Thing>& agai
 
 }  // namespace
 
-Bytes NewStoreKey() { return replication::NodeLocalKey("new-store"); }
+Bytes MayLackChunksKey() { return replication::NodeLocalKey("new-store"); }
 
 Task<void> AntiEntropy::Close() {
   closing_ = true;
@@ -35,11 +35,11 @@ Task<void> AntiEntropy::Run() {
     }
     const Round round = co_await CompareNow();
     pause = round.IsCalm() ? options_.interval_micros : options_.again_micros;
-    const auto is_new = parts_.store->Contains(NewStoreKey());
-    if (round.IsCalm() && !closing_ && is_new.ok() && *is_new) {
+    const auto may_lack = parts_.store->Contains(MayLackChunksKey());
+    if (round.IsCalm() && !closing_ && may_lack.ok() && *may_lack) {
       std::vector<replication::StoreWrite> writes(1);
       writes[0].kind = replication::StoreWrite::Kind::kDelete;
-      writes[0].key = NewStoreKey();
+      writes[0].key = MayLackChunksKey();
       (void)parts_.store->Apply(std::move(writes), {}).ok();  // else the next time
     }
   }
@@ -165,7 +165,7 @@ Task<Status> AntiEntropy::CompareChunks(env::NodeId peer, const std::vector<uint
   NoteProgress(step, 0, 0, *round);
   KVFS_CO_ASSIGN_OR_RETURN(const Differences found,
                            co_await CompareTwice(peer, Tree::kChunks, partitions));
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_new, parts_.store->Contains(NewStoreKey()));
+  KVFS_CO_ASSIGN_OR_RETURN(const bool may_lack, parts_.store->Contains(MayLackChunksKey()));
   size_t tried = 0;
   for (const replication::ChunkId& id : found.chunks) {
     NoteProgress(step, tried, found.chunks.size(), *round);
@@ -173,7 +173,7 @@ Task<Status> AntiEntropy::CompareChunks(env::NodeId peer, const std::vector<uint
       break;
     }
     const auto healed = co_await parts_.chunks->RepairChunk(
-        id, is_new ? replication::Takes::kAny : replication::Takes::kMajority);
+        id, may_lack ? replication::Takes::kAny : replication::Takes::kMajority);
     round->healed += healed.ok() && *healed ? 1 : 0;
     round->failed += healed.ok() ? 0 : 1;
   }

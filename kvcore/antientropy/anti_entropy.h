@@ -34,9 +34,10 @@ struct AntiEntropyOptions {
   ExchangeOptions exchange;
 };
 
-// A note of a store that is new, as it is also after the disk of a node was lost: until every other
-// home has been heard, chunks are taken over even if only one of them has them.
-Bytes NewStoreKey();
+// A note of a store that is new, as it is also after the disk of a node was lost, or whose machine
+// has lost power: until every other home has been heard, chunks are taken over even if only one of
+// them has them.
+Bytes MayLackChunksKey();
 
 class AntiEntropy {
  public:

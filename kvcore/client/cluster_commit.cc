@@ -55,6 +55,8 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
     txn.may_use_reserve = commit.may_use_reserve;
     txn.needs_majority = commit.needs_majority;
   }
+  // Else the drops may outlast a loss of power that the transactions do not (doc/decisions/0111).
+  commit.sync |= !commit.drops.empty();
   // As of now: who commits after this has happened finds a later state, and what he puts again is
   // not taken away by the drops of this commit, however late they come.
   replication::PkState put_stamp;
@@ -111,8 +113,8 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
   if (commit.txns.size() == 1) {
     result = co_await SubmitOne(std::move(commit.txns[0]), commit.sync, deadline);
   } else if (commit.txns.size() > 1) {
-    // Drops are to know what it left.
-    const Rest rest = commit.sync || !commit.drops.empty() ? Rest::kNow : Rest::kLater;
+    // Drops, which come with a sync, are to know what it left.
+    const Rest rest = commit.sync ? Rest::kNow : Rest::kLater;
     result = co_await SubmitMany(std::move(commit.txns), commit.sync, deadline, rest);
   }
   result.degraded |= chunks_degraded;

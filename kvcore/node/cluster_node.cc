@@ -6,6 +6,7 @@
 #include "kvcore/client/told_layouts.h"
 #include "kvcore/engine/file_names.h"
 #include "kvcore/env/request_scope.h"
+#include "kvcore/node/boot_note.h"
 #include "kvcore/node/layout_note.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/replication/keys.h"
@@ -24,29 +25,6 @@ constexpr int64_t kMaxClockLeadMillis = 60'000;
 
 Bytes TakesPartKey() { return NodeLocalKey("takes-part"); }
 
-// Everything is on the disk and nothing more is written: a loss of power from now on loses nothing,
-// so the next boot need not ask the others what this one has written.
-Task<Status> ForgetBoot(Bytes boot_id, replication::LocalStore* store) {
-  const Bytes first = replication::UnsyncedKey(0);
-  const Bytes prefix = first.substr(0, first.size() - 2);
-  std::vector<replication::StoreWrite> writes;
-  const auto marks = store->Scan(prefix, replication::PrefixEnd(prefix));
-  for (; marks->Valid(); marks->Next()) {
-    if (marks->value() == boot_id) {
-      replication::StoreWrite& erase = writes.emplace_back();
-      erase.kind = replication::StoreWrite::Kind::kDelete;
-      erase.key = Bytes(marks->key());
-    }
-  }
-  KVFS_CO_RETURN_IF_ERROR(marks->status());
-  if (writes.empty()) {
-    co_return Status::Ok();
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const replication::Position position,
-                           store->Apply(std::move(writes), {.will_sync = true}));
-  co_return co_await store->Sync(position);
-}
-
 Task<Result<Bytes>> Answer(Result<Bytes> bytes) { co_return bytes; }
 
 }  // namespace
@@ -61,6 +39,11 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
       store_(options_.partition_bits, options_.cluster_id, &engine_store_),
       hybrid_clock_(kMaxClockLeadMillis),
       sums_(&store_),
+      scrubber_(options_.scrubber,
+                {.store = &store_,
+                 .clock = env.clock,
+                 .scheduler = env.scheduler,
+                 .mend = [this](replication::ChunkId id) { return chunk_repair_->MendChunk(id); }}),
       tasks_(env.scheduler) {}
 
 Task<Result<std::unique_ptr<ClusterNode>>> ClusterNode::Open(ClusterNodeOptions options,
@@ -144,7 +127,7 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
 
 Status ClusterNode::MarkAsNew() {
   std::vector<replication::StoreWrite> writes(1);
-  writes[0].key = antientropy::NewStoreKey();
+  writes[0].key = antientropy::MayLackChunksKey();
   for (uint32_t partition = 0; partition >> options_.partition_bits == 0; ++partition) {
     const auto homes = options_.layouts->PreferenceList(partition);
     if (std::find(homes.begin(), homes.end(), options_.self) != homes.end()) {
@@ -167,6 +150,7 @@ Status ClusterNode::HasTakenPart() {
 }
 
 Task<Status> ClusterNode::Start(env::MessageBus* bus) {
+  KVFS_CO_RETURN_IF_ERROR(NoteBoot(options_.home.boot_id, &store_));  // durable when the life is
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t life, co_await lives_->Take(1));
   bus_ = std::make_unique<BusFork>(bus, options_.self);
   env_.bus = bus_->Branch(kRpcType);
@@ -232,13 +216,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   parts.changed = changed;
   primary_ = std::make_unique<replication::ReplicatedPrimary>(primary, parts);
   replication::ChunkHomeOptions chunks = options_.chunks;
-  chunks.on_damage = [this](const replication::ChunkId& id) {
-    constexpr size_t kMostRemembered = 1000;  // the others are met again
-    std::lock_guard lock(mending_mutex_);
-    if (to_mend_.size() < kMostRemembered) {
-      to_mend_.insert(id);
-    }
-  };
+  chunks.on_damage = [this](const replication::ChunkId& id) { scrubber_.Report(id); };
   chunks_ = std::make_unique<replication::ChunkHome>(storage_epoch, &store_, dots_.get(),
                                                      env_.scheduler, chunks);
   replication::ChunkHintsOptions hints;
@@ -293,7 +271,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     access_->Start();
   }
   tasks_.Start(Tidy());
-  tasks_.Start(MendFound());
+  scrubber_.Start();
   co_return Status::Ok();
 }
 
@@ -398,28 +376,6 @@ Task<void> ClusterNode::Tidy() {
       co_return;
     }
     (void)(co_await home_->Tidy()).ok();  // else the next time
-  }
-}
-
-Task<Result<bool>> ClusterNode::MendChunk(replication::ChunkId id) {
-  auto mended = co_await chunk_repair_->MendChunk(id);
-  if (mended.ok() && *mended) {
-    ++mended_chunks_;
-  }
-  co_return mended;
-}
-
-Task<void> ClusterNode::MendFound() {
-  constexpr int64_t kPauseMicros = 2'000'000;
-  while (co_await env::SleepUnless(env_.scheduler, kPauseMicros, &stopping_)) {
-    std::set<replication::ChunkId> found;
-    {
-      std::lock_guard lock(mending_mutex_);
-      std::swap(found, to_mend_);
-    }
-    for (const replication::ChunkId& id : found) {
-      (void)(co_await MendChunk(id)).ok();  // else when it is read again
-    }
   }
 }
 
@@ -655,6 +611,7 @@ Task<void> ClusterNode::Stop() {
     Task<void> branches = branches_->Close();
     Task<void> majority = majority_->Close();
     Task<void> anti_entropy = anti_entropy_->Close();
+    Task<void> scrubber = scrubber_.Close();
     Task<void> hints = chunk_hints_->Close();
     Task<void> keeper = keeper_->Close();
     Task<void> mover = mover_->Close();
@@ -668,6 +625,7 @@ Task<void> ClusterNode::Stop() {
     co_await majority;
     co_await anti_entropy;
     co_await coordinator_->Close();
+    co_await scrubber;
     co_await hints;
     co_await keeper;
     co_await mover;

@@ -7,12 +7,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
-#include <set>
 #include <string>
 
 #include "kvcore/antientropy/anti_entropy.h"
+#include "kvcore/antientropy/scrubber.h"
 #include "kvcore/antientropy/service.h"
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/engine/db.h"
@@ -77,8 +76,9 @@ struct ClusterNodeOptions {
   GossipOptions gossip;
   AddressBook* addresses = nullptr;              // outlives the node
   antientropy::AntiEntropyOptions anti_entropy;  // self and partition_bits are the node's
-  AccessOptions access;                          // whose keys are let in
-  ClientLimits clients;                          // what each client may have of the node
+  antientropy::ScrubberOptions scrubber;
+  AccessOptions access;  // whose keys are let in
+  ClientLimits clients;  // what each client may have of the node
   // How often partitions that lie idle are made durable (Home::Tidy).
   int64_t tidy_micros = 60'000'000;
 };
@@ -127,10 +127,7 @@ class ClusterNode {
   // For those who tell how the node is; once it is started.
   replication::ChunkHome* chunks() { return chunks_.get(); }
   const replication::ReplicatedPrimary* primary() const { return primary_.get(); }
-  // Brings a chunk whose bytes are damaged or missing here from another home, as
-  // ChunkRepair::MendChunk. Reads that meet one have it done by themselves. Once it is started.
-  Task<Result<bool>> MendChunk(replication::ChunkId id);
-  uint64_t mended_chunks() const { return mended_chunks_; }
+  antientropy::Scrubber* scrubber() { return &scrubber_; }
   antientropy::AntiEntropy* anti_entropy() const { return anti_entropy_.get(); }
   const RequestMeters& requests() const { return requests_; }
   const ClientGate& clients() const { return gate_; }
@@ -161,8 +158,6 @@ class ClusterNode {
   bool IsAlive(env::NodeId node) const;
   Status StartAccess();
   Task<void> Tidy();
-  // Mends what reads have found damaged.
-  Task<void> MendFound();
   Task<void> CloseGossip();
   Task<void> CloseAccess();
   // `realm`: of whoever asks.
@@ -213,14 +208,12 @@ class ClusterNode {
   std::unique_ptr<replication::ChunkRepair> chunk_repair_;
   std::unique_ptr<replication::Coordinator> coordinator_;
   antientropy::Service sums_;
+  antientropy::Scrubber scrubber_;
   std::unique_ptr<antientropy::AntiEntropy> anti_entropy_;
   std::unique_ptr<Mover> mover_;
   std::unique_ptr<Eraser> eraser_;
   std::unique_ptr<FormerHomes> former_homes_;
   std::atomic<bool> stopping_{false};
-  std::atomic<uint64_t> mended_chunks_{0};
-  std::mutex mending_mutex_;                // guards the next
-  std::set<replication::ChunkId> to_mend_;  // found damaged by reads
   env::TaskSet tasks_;
   std::unique_ptr<DropGuard> drop_guard_;  // once it is started
 };

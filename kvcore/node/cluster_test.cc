@@ -318,14 +318,14 @@ TEST_F(ClusterTest, LostAndDamagedChunksAreMended) {
     ASSERT_TRUE(cluster_.node(node)->store()->Apply(writes, {}).ok());
   }
   EXPECT_EQ(HomesWith(data), 1u);
-  EXPECT_TRUE(*cluster_.Run(cluster_.node(0)->MendChunk(id)));
-  EXPECT_FALSE(*cluster_.Run(cluster_.node(2)->MendChunk(id)));
+  EXPECT_TRUE(*cluster_.Run(cluster_.node(0)->scrubber()->Mend(id)));
+  EXPECT_FALSE(*cluster_.Run(cluster_.node(2)->scrubber()->Mend(id)));
   EXPECT_EQ(HomesWith(data), 2u);
   // A read that meets it has the same done.
   EXPECT_FALSE(cluster_.Run(cluster_.node(1)->chunks()->Read(id))->present());
   RunFor(10'000);
   EXPECT_EQ(HomesWith(data), 3u);
-  EXPECT_EQ(cluster_.node(1)->mended_chunks(), 1u);
+  EXPECT_EQ(cluster_.node(1)->scrubber()->GetCounts().mended_chunks, 1u);
 }
 
 TEST_F(ClusterTest, GoesOnWhileOneNodeIsAway) {

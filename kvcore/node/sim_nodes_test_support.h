@@ -72,6 +72,7 @@ class SimNodes {
         nodes_(nodes),
         lives_(nodes),
         disks_(nodes),
+        losses_of_power_(nodes),
         gossip_(gossip),
         adjust_(std::move(adjust)),
         addresses_(&world_.bus()),
@@ -182,6 +183,14 @@ class SimNodes {
       dead_.push_back({std::move(nodes_[number]), node->Stop()});
     }
   }
+  // Kills it, and all that it has not synced is gone.
+  void CutPower(size_t node) {
+    world_.machine(node).Kill(world_.random(), env::sim::CrashMode::kPowerLossMinimum);
+    LostPower(node);
+    Killed(node);
+  }
+  // It starts the next time in another boot of its machine.
+  void LostPower(size_t number) { ++losses_of_power_[number]; }
   // What the node kept is gone; it starts the next time with nothing.
   void LoseDisk(size_t number) { ++disks_[number]; }
   // Up some tasks later.
@@ -261,7 +270,7 @@ class SimNodes {
     options.self = number + 1;
     options.partition_bits = placement_.layout().spec().partition_bits;
     options.home.page_bytes = 2000;
-    options.home.boot_id = "boot";
+    options.home.boot_id = "boot" + std::to_string(losses_of_power_[number]);
     options.pusher.tail = 4;
     options.layouts = std::make_shared<const ring::RingView>(FirstLayouts());
     options.layouts_are_told = !placement_.layout().FindMember(options.self);
@@ -302,6 +311,7 @@ class SimNodes {
   std::vector<std::unique_ptr<ClusterNode>> nodes_;  // null: dead, or not yet up
   std::vector<int> lives_;                           // of the machines
   std::vector<int> disks_;                           // of the machines, so far
+  std::vector<int> losses_of_power_;                 // the same
   std::vector<Dead> dead_;
   const bool gossip_;
   const std::function<void(ClusterNodeOptions*)> adjust_;

@@ -17,9 +17,9 @@ using replication::ParsedKey;
 using replication::StoreWrite;
 
 bool IsKnownNote(ByteView name) {
-  constexpr std::array kNames =
-      std::to_array<ByteView>({"identity", "dots", "inodes", "lives", "incarnation", "new-store",
-                               "known-nodes", "takes-part", "inode-reserve"});
+  constexpr std::array kNames = std::to_array<ByteView>(
+      {"identity", "dots", "inodes", "lives", "incarnation", "new-store", "known-nodes",
+       "takes-part", "inode-reserve", "scrub", "former-homes", "access", "boot"});
   constexpr std::array kPrefixes =
       std::to_array<ByteView>({"promise", "unsynced", "chunk-hint", "merkle-", "layout"});
   return std::find(kNames.begin(), kNames.end(), name) != kNames.end() ||

@@ -150,7 +150,7 @@ Task<void> ClusterAdmin::Mend(admin::CheckResponse* check) {
     if (!key.ok()) {
       continue;
     }
-    const auto mended = co_await node_->MendChunk(replication::ChunkIdOfPk(key->pk));
+    const auto mended = co_await node_->scrubber()->Mend(replication::ChunkIdOfPk(key->pk));
     problem.set_repaired(mended.ok());  // also if a read has had it mended meanwhile
     if (!mended.ok()) {
       problem.set_message(problem.message() + "; " + mended.status().message());

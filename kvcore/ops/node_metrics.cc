@@ -132,6 +132,16 @@ void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
   list->Counter("kvfs_client_waits_total",
                 "Requests that waited, as their client had more under way than it may.",
                 static_cast<double>(node->clients().held_back()));
+  const antientropy::Scrubber::Counts scrubbed = node->scrubber()->GetCounts();
+  list->Counter("kvfs_scrub_passes_total", "Scheduled scrubs that have come to their end.",
+                static_cast<double>(scrubbed.passes));
+  list->Counter("kvfs_scrub_read_bytes_total", "What scheduled scrubs have read.",
+                static_cast<double>(scrubbed.read_bytes));
+  list->Counter("kvfs_mended_chunks_total",
+                "Chunks whose damaged or missing bytes were brought from another home.",
+                static_cast<double>(scrubbed.mended_chunks));
+  list->Counter("kvfs_mend_failures_total", "Damage that was found and could not be mended.",
+                static_cast<double>(scrubbed.failures));
   const antientropy::AntiEntropy::Counts rounds = node->anti_entropy()->GetCounts();
   list->Counter("kvfs_antientropy_rounds_total", "Comparisons with all other homes.",
                 static_cast<double>(rounds.rounds));
@@ -139,9 +149,6 @@ void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
                 static_cast<double>(rounds.calm_rounds));
   list->Counter("kvfs_antientropy_healed_total", "Partition keys and chunks brought up to date.",
                 static_cast<double>(rounds.healed));
-  list->Counter("kvfs_mended_chunks_total",
-                "Chunks whose damaged or missing bytes were brought from another home.",
-                static_cast<double>(node->mended_chunks()));
   list->Counter("kvfs_antientropy_failures_total", "Those that could not be, yet.",
                 static_cast<double>(rounds.failed));
   list->Counter("kvfs_antientropy_unheard_total", "Homes that did not answer a comparison.",

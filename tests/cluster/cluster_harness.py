@@ -116,12 +116,12 @@ class Cluster:
         return [*self.on(node), program, "--node-id", str(node), *which,
                 "--cluster", self.name, "--data", self.data(node), *self.options, *options]
 
-    def start(self, node, timeout=60):
+    def start(self, node, timeout=60, options=()):
         """Starts a node and waits until it says that it is ready."""
         with open(self.log(node), "ab") as output:
             offset = output.tell()
-            child = subprocess.Popen(self.command(node), stdin=subprocess.DEVNULL, stdout=output,
-                                     stderr=output, start_new_session=True, cwd="/")
+            child = subprocess.Popen(self.command(node, *options), stdin=subprocess.DEVNULL,
+                                     stdout=output, stderr=output, start_new_session=True, cwd="/")
 
         def is_ready():
             if child.poll() is not None:

@@ -124,6 +124,7 @@ class Growth(unittest.TestCase):
         kept = {node["node_id"]: node["partitions"] for node in shrunk["nodes"]}
         self.assertEqual(kept, {1: 0, 2: 192, 3: 192, 4: 192, 5: 192})
         self.check_erased(4)
+        self.cluster.admin(4, "scrub")
         self.cluster.stop(1)
         self.check_trees()
         self.mount.remount()

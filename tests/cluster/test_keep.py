@@ -46,9 +46,9 @@ class Keep(unittest.TestCase):
         compare_trees(self, source, restored)
         run([binary("kvfs-admin"), "fsck", self.mount.data], timeout=300)
 
-    def test_damaged_chunks_are_mended(self):
-        """Bits that flip on one node's disk: everything can still be read, and a scrub mends it."""
-        path = os.path.join(self.mount.path, "precious")
+    def write_and_damage(self, name, *options):
+        """A file of which bits flip on node 2, which starts again with `options`; its content."""
+        path = os.path.join(self.mount.path, name)
         content = os.urandom(2 << 20)
         with open(path, "wb") as file:
             file.write(content)
@@ -68,14 +68,23 @@ class Keep(unittest.TestCase):
                         file.write(bytes(64))
                         damaged += 1
         self.assertEqual(damaged, 1, "the content is not found on the disk as it is")
-        self.cluster.start(2)
+        self.cluster.start(2, options=options)
         wait_for("node 1 to know of it", lambda: all(
             node["state"] == "up"
             for node in json.loads(self.cluster.admin(1, "members", "--json"))["nodes"]))
+        return content
+
+    def test_a_scheduled_scrub_mends_what_nobody_reads(self):
+        self.write_and_damage("forgotten", "--scrub-interval", "1", "--scrub-rate", "1G")
+        wait_for("the log to tell of it", lambda: "brought from another node" in self.cluster.tail(2))
+        self.assertNotIn("brought from another node", self.cluster.admin(1, "scrub"))
+
+    def test_damaged_chunks_are_mended(self):
+        content = self.write_and_damage("precious")
         scrubbed = self.cluster.admin(1, "scrub")
         self.assertIn("brought from another node", scrubbed)
         self.assertNotIn("brought from another node", self.cluster.admin(1, "scrub"))
-        with open(path, "rb") as file:
+        with open(os.path.join(self.mount.path, "precious"), "rb") as file:
             self.assertEqual(file.read(), content)
 
 

@@ -157,6 +157,7 @@ class Keys(unittest.TestCase):
         refused(self, self.admin("status", key="laptop"), "Does it let this key in?")
         run(self.admin("keys", "add", laptop, "--name", "laptop"), timeout=60)
         refused(self, self.admin("keys", "add", laptop), "let in already")
+        run(self.admin("scrub"), timeout=60)  # the list of keys is nothing strange in a store
         mount = self.mount("laptop")
         with open(f"{mount.path}/file", "w") as file:
             file.write("of the laptop")

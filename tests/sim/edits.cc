@@ -9,6 +9,7 @@
 #include "fs/meta/posix.h"
 #include "fs/vfs/conflict_list.h"
 #include "fs/vfs/reference_sweeper.h"
+#include "kvcore/replication/keys.h"
 
 namespace kvfs::sim {
 namespace {
@@ -18,6 +19,7 @@ using env::sim::Uniform;
 
 constexpr uint64_t kFiles = 2;
 constexpr uint64_t kChunks = 4;  // of each; the record names them all
+constexpr size_t kReplicas = 3;
 constexpr uint32_t kPageItems = 100;
 
 Task<Status> Sweep(client::Client* client, env::Scheduler* scheduler) {
@@ -42,6 +44,19 @@ Task<Result<std::vector<client::Item>>> Records(client::Client* client) {
     records.insert(records.end(), page->begin(), page->end());
   }
   co_return records;
+}
+
+size_t Holders(node::test::SimNodes* cluster, const client::ChunkId& id,
+               const client::ChunkRef& ref) {
+  size_t holders = 0;
+  for (size_t node = 0; node < cluster->nodes(); ++node) {
+    replication::LocalStore* const store = cluster->node(node)->store();
+    holders += *store->Contains(replication::ChunkRefKey(id, ref)) &&
+                       *store->Contains(replication::ChunkDataKey(id))
+                   ? 1
+                   : 0;
+  }
+  return holders;
 }
 
 std::string Describe(const client::ChunkId& id, const client::ChunkRef& ref) {
@@ -164,6 +179,10 @@ Task<Status> Edits::CheckReferences(Mount* mount) {
         co_return Status::Corruption(Describe(id, ref) + ", with " +
                                      std::to_string(record.nlink()) + " links, has no " +
                                      (bytes.ok() ? "reference" : "bytes"));
+      }
+      if (const size_t holders = Holders(parts().cluster, id, ref); holders < kReplicas) {
+        co_return Status::Corruption(Describe(id, ref) + " is on " + std::to_string(holders) +
+                                     " nodes");
       }
     }
   }

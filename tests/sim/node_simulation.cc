@@ -14,8 +14,11 @@ constexpr int64_t kSecond = 1'000'000;
 constexpr int64_t kMinute = 60 * kSecond;
 constexpr int kLooks = 20;  // a minute apart
 
-env::sim::FaultPlan DrawPlan(size_t nodes, env::Random& random) {
+env::sim::FaultPlan DrawPlan(size_t nodes, bool power_fails, env::Random& random) {
   env::sim::FaultPlan plan = env::sim::DrawFaultPlan({}, random);
+  if (power_fails) {
+    plan.kinds.push_back(env::sim::FaultKind::kPowerLoss);
+  }
   plan.mortal_machines = nodes;  // who asks does not die
   return plan;
 }
@@ -29,9 +32,11 @@ NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeN
       workload_(make({.cluster = &cluster_, .random = &random_, .clients = options.clients})),
       tasks_(&cluster_.world().scheduler()),
       reshaper_(&cluster_, &random_, 3),
-      nemesis_(&cluster_.world(), DrawPlan(cluster_.nodes(), random_),
+      nemesis_(&cluster_.world(), DrawPlan(cluster_.nodes(), options.power_fails, random_),
                {.killed = [this](size_t node) { Killed(node); },
-                .start = [this](size_t node) { Started(node); }}) {}
+                .start = [this](size_t node) { Started(node); },
+                .may_lose_power = [this](size_t node) { return MayForget(node); },
+                .lost_power = [this](size_t node) { LostPower(node); }}) {}
 
 void NodeSimulation::Killed(size_t number) {
   node::ClusterNode* const node = cluster_.node(number);
@@ -49,16 +54,28 @@ bool NodeSimulation::HoldsAlone(node::ClusterNode* node) {
   return !branched.ok() || !branched->empty() || !chunks.ok() || *chunks > 0;
 }
 
-void NodeSimulation::Started(size_t number) {
-  // Only where all others have everything, and once: chunks come back later than names, and two
-  // that have lost theirs are a majority.
-  bool others_are_whole = !options_.reshape && wiped_ == 0 && !holds_alone_.contains(number);
-  for (size_t node = 0; node < cluster_.nodes(); ++node) {
-    others_are_whole =
-        others_are_whole &&
-        (node == number || (cluster_.node(node) != nullptr && cluster_.node(node)->IsSound()));
+bool NodeSimulation::MayForget(size_t number) {
+  for (size_t other = 0; other < cluster_.nodes(); ++other) {
+    node::ClusterNode* const node = cluster_.node(other);
+    // Chunks come back later than names, and two that have lost theirs are a majority.
+    if (other != number && (node == nullptr || !node->IsSound() ||
+                            (has_forgotten_.contains(other) &&
+                             *node->store()->Contains(antientropy::MayLackChunksKey())))) {
+      return false;
+    }
   }
-  if (options_.wipe && others_are_whole && Happens(random_, 0.3)) {
+  node::ClusterNode* const node = cluster_.node(number);
+  return node == nullptr ? !holds_alone_.contains(number) : !HoldsAlone(node);
+}
+
+void NodeSimulation::LostPower(size_t number) {
+  has_forgotten_.insert(number);
+  cluster_.LostPower(number);
+}
+
+void NodeSimulation::Started(size_t number) {
+  if (options_.wipe && MayForget(number) && Happens(random_, 0.3)) {
+    has_forgotten_.insert(number);
     cluster_.LoseDisk(number);
     ++wiped_;
   }

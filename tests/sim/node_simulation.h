@@ -1,7 +1,7 @@
 // NodeSimulation: as Simulation, of whole nodes: with layouts that change, chunks, hints and
 // anti-entropy, and with what stands on them. While a nemesis does harm the nodes may come and go
-// as those that keep data, and one may lose its disk; then all is quiet, everybody must come to an
-// answer, what they were told must be true, and the homes must become identical.
+// as those that keep data, and one may lose its disk or its power; then all is quiet, everybody
+// must come to an answer, what they were told must be true, and the homes must become identical.
 #pragma once
 
 #include <set>
@@ -17,9 +17,10 @@ namespace kvfs::sim {
 struct NodeSimulationOptions {
   uint64_t seed = 1;
   int clients = 3;
-  int operations = 40;   // of each client
-  bool reshape = false;  // nodes that keep data come, go and change their weight
-  bool wipe = false;     // now and then a node starts again with an empty disk
+  int operations = 40;       // of each client
+  bool reshape = false;      // nodes that keep data come, go and change their weight
+  bool wipe = false;         // now and then a node starts again with an empty disk
+  bool power_fails = false;  // of one node at a time
 };
 
 class NodeSimulation {
@@ -38,7 +39,10 @@ class NodeSimulation {
  private:
   int64_t Now() { return cluster_.world().scheduler().NowMicros(); }
   void Killed(size_t node);
+  void LostPower(size_t node);
   void Started(size_t node);
+  // Whether all that was acknowledged outlasts it if the node forgets something now.
+  bool MayForget(size_t node);
   static bool HoldsAlone(node::ClusterNode* node);
   Task<void> Client(int client);
   Task<void> Look(std::string* wrong);
@@ -55,7 +59,8 @@ class NodeSimulation {
   env::sim::SimNemesis nemesis_;
   int done_ = 0;
   int wiped_ = 0;
-  std::set<size_t> holds_alone_;  // of the dead nodes, those that held something that way
+  std::set<size_t> holds_alone_;    // of the dead nodes, those that held something that way
+  std::set<size_t> has_forgotten_;  // at some time
   bool quiet_ = false;
   uint64_t trace_hash_ = 0;
 };

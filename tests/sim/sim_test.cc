@@ -159,10 +159,10 @@ void Register(const std::string& name, SeedRange run) {
   }
 }
 
-// On whole nodes: as they are, losing their disks, and changing what they keep.
+// On whole nodes: as they are, losing their disks or power, and changing what they keep.
 template <typename Kind>
 void RegisterOnNodes(const std::string& name, SeedRange run) {
-  for (const std::string trouble : {"", "LostDisks", "Reshaped"}) {
+  for (const std::string trouble : {"", "LostDisks", "PowerLoss", "Reshaped"}) {
     if (!run.are_chosen) {  // these take longer than others
       run.last = trouble == "Reshaped" ? 2 : 8;
     }
@@ -171,6 +171,7 @@ void RegisterOnNodes(const std::string& name, SeedRange run) {
       options.seed = given.seed;
       options.operations = given.operations;
       options.wipe = trouble == "LostDisks";
+      options.power_fails = trouble == "PowerLoss";
       options.reshape = trouble == "Reshaped";
       NodeSimulation simulation(
           options, [](const NodeWorkloadParts& parts) { return std::make_unique<Kind>(parts); });

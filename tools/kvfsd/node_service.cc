@@ -46,7 +46,7 @@ constexpr uint64_t kMinMemory = 64u << 20;
 constexpr uint64_t kMaxMemory = uint64_t{1} << 40;
 constexpr uint64_t kMinCapacity = 256u << 20;
 constexpr uint32_t kMaxReplicas = 16;
-constexpr uint64_t kMinMoveRate = 64u << 10;
+constexpr uint64_t kMinRate = 64u << 10;
 constexpr uint32_t kMaxClientRequests = 65'536;
 constexpr uint64_t kMinClientBytes = 1u << 20;
 // Nodes that are there answer as soon as they have found this one again: their bus tries every 2 s.
@@ -130,6 +130,8 @@ ProcessAdmin::Options ShownOptions(const NodeServiceOptions& options) {
       {"capacity", options.capacity_bytes == 0 ? "the disk's" : FormatSize(options.capacity_bytes)},
       {"max-hints", std::to_string(options.max_hints)},
       {"move-rate", FormatSize(options.move_bytes_per_second)},
+      {"scrub-interval", std::to_string(options.scrub_interval_seconds)},
+      {"scrub-rate", FormatSize(options.scrub_bytes_per_second)},
       {"client-requests", std::to_string(options.client_requests)},
       {"client-bytes", FormatSize(options.client_bytes)},
       {"client-rate", options.client_bytes_per_second == 0
@@ -223,6 +225,9 @@ class NodeServiceImpl final : public NodeService {
     node.layouts = std::make_shared<const ring::RingView>(std::move(plan.layouts));
     node.chunks.max_hints = options_.max_hints;
     node.mover.bytes_per_second = options_.move_bytes_per_second;
+    node.scrubber.interval_seconds = options_.scrub_interval_seconds;
+    node.scrubber.bytes_per_second = options_.scrub_bytes_per_second;
+    node.scrubber.on_damage = [](const std::string& words) { spdlog::warn("{}", words); };
     node.clients.requests = options_.client_requests;
     node.clients.bytes = options_.client_bytes;
     node.clients.bytes_per_second = options_.client_bytes_per_second;
@@ -457,7 +462,7 @@ Status CheckClientLimits(const NodeServiceOptions& options) {
   if (options.client_bytes < kMinClientBytes || options.client_bytes > kMaxMemory) {
     return Status::InvalidArgument("client-bytes must be between 1 MiB and 1 TiB");
   }
-  if (options.client_bytes_per_second != 0 && (options.client_bytes_per_second < kMinMoveRate ||
+  if (options.client_bytes_per_second != 0 && (options.client_bytes_per_second < kMinRate ||
                                                options.client_bytes_per_second > kMaxMemory)) {
     return Status::InvalidArgument("client-rate must be between 64 KiB and 1 TiB a second");
   }
@@ -483,8 +488,11 @@ Status CheckNodeServiceOptions(const NodeServiceOptions& options) {
   if (options.max_hints < 1 || options.max_hints >> 32 != 0) {
     return Status::InvalidArgument("max-hints must be between 1 and 4294967295");
   }
-  if (options.move_bytes_per_second < kMinMoveRate || options.move_bytes_per_second > kMaxMemory) {
+  if (options.move_bytes_per_second < kMinRate || options.move_bytes_per_second > kMaxMemory) {
     return Status::InvalidArgument("move-rate must be between 64 KiB and 1 TiB a second");
+  }
+  if (options.scrub_bytes_per_second < kMinRate || options.scrub_bytes_per_second > kMaxMemory) {
+    return Status::InvalidArgument("scrub-rate must be between 64 KiB and 1 TiB a second");
   }
   KVFS_RETURN_IF_ERROR(CheckClientLimits(options));
   if (!options.listen.empty()) {

@@ -43,11 +43,13 @@ struct NodeServiceOptions {
   KeySource encryption;  // of the data directory; none: it is not encrypted
   std::shared_ptr<const SecretKey> encryption_key;  // read from there already, or null
   std::string cluster = kDefaultCluster;
-  uint32_t replicas = 3;                       // 1 .. 16
-  uint64_t memory_bytes = 256u << 20;          // 64 MiB .. 1 TiB
-  uint64_t capacity_bytes = 0;                 // 0: the disk's
-  uint64_t max_hints = 100'000;                // of each kind; 1 .. 2^32
-  uint64_t move_bytes_per_second = 64u << 20;  // 64 KiB .. 2^40
+  uint32_t replicas = 3;                         // 1 .. 16
+  uint64_t memory_bytes = 256u << 20;            // 64 MiB .. 1 TiB
+  uint64_t capacity_bytes = 0;                   // 0: the disk's
+  uint64_t max_hints = 100'000;                  // of each kind; 1 .. 2^32
+  uint64_t move_bytes_per_second = 64u << 20;    // 64 KiB .. 2^40
+  uint32_t scrub_interval_seconds = 7 * 86'400;  // 0: no scheduled scrub
+  uint64_t scrub_bytes_per_second = 8u << 20;    // 64 KiB .. 2^40
   // What each client may have of the node at a time; the rest waits.
   uint32_t client_requests = 256;        // 1 .. 65,536
   uint64_t client_bytes = 64u << 20;     // of these; 1 MiB .. 2^40

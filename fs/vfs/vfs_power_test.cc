@@ -1,0 +1,100 @@
+// Nodes lose power, of so many that a file's record and its chunks lie on different ones.
+#include <gtest/gtest.h>
+
+#include "fs/vfs/sides_test_support.h"
+
+namespace kvfs::fs {
+namespace {
+
+constexpr std::string_view kOld = "abcdefgh";
+constexpr std::string_view kNew = "ijklmnop";
+
+class PowerTest : public SidesTest {
+ protected:
+  enum class Synced : uint8_t { kHomesOfTheRecord, kAllOthers };
+
+  PowerTest() : SidesTest(9) {}
+
+  void WriteDurably(const Bytes& content) {
+    Open open;
+    ASSERT_EQ(Create(kNear, kRootIno, "file", &open), 0);
+    Write(kNear, open, 0, content);
+    ASSERT_TRUE(nodes_.Run(vfs_[kNear]->Fsync(open.ino, open.handle, false)).ok());
+    Close(kNear, open);
+  }
+  void Overwrite(const Bytes& content) {
+    const Open open = OpenFile(kNear, "/file");
+    Write(kNear, open, 0, content);
+    Close(kNear, open);
+    Sleep(kSecond / 2);  // references are dropped
+  }
+  // All lose power; some have synced just before, as any may for reasons of its own.
+  void Blackout(Synced synced) {
+    const auto homes = HomesAt(replication::PlaceOf(keys::DirectoryPk(kRootIno)));
+    for (size_t node = 0; node < nodes_.nodes(); ++node) {
+      if (homes.contains(node + 1) == (synced == Synced::kHomesOfTheRecord)) {
+        replication::LocalStore* const store = nodes_.node(node)->store();
+        ASSERT_TRUE(nodes_.Run(store->Sync(store->LastPosition())).ok());
+      }
+    }
+    for (size_t node = 0; node < nodes_.nodes(); ++node) {
+      nodes_.CutPower(node);
+      nodes_.Start(node);
+    }
+    Sleep(30 * kSecond);
+  }
+  void ExpectOldOrNew(const Bytes& old) {
+    const Bytes read = ReadFile(kFar, "/file");
+    EXPECT_TRUE(read == old || read == Chunks(kNew)) << read.size() << " bytes are read";
+  }
+};
+
+TEST_F(PowerTest, SyncedChunksAreNotDroppedForARecordThatIsLost) {
+  WriteDurably(Chunks(kOld));
+  Overwrite(Chunks(kNew));
+  Blackout(Synced::kAllOthers);
+  ExpectOldOrNew(Chunks(kOld));
+}
+
+TEST_F(PowerTest, NorForATruncationThatIsLost) {
+  WriteDurably(Chunks(kOld));
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", "x"), 0);
+  Sleep(kSecond / 2);
+  Blackout(Synced::kAllOthers);
+  EXPECT_EQ(ReadFile(kFar, "/file").size(),
+            nodes_.Run(vfs_[kFar]->Lookup(kRootIno, "file"))->attr.size);
+}
+
+TEST_F(PowerTest, SyncedChunksAreNotReplacedByOnesThatAreLost) {
+  WriteDurably(Chunks(kOld));
+  Overwrite(Chunks(kNew));
+  Blackout(Synced::kHomesOfTheRecord);
+  ExpectOldOrNew(Chunks(kOld));
+}
+
+TEST_F(PowerTest, SyncedInlineContentIsNotReplacedByChunksThatAreLost) {
+  WriteDurably("small");
+  Overwrite(Chunks(kNew));
+  Blackout(Synced::kHomesOfTheRecord);
+  ExpectOldOrNew("small");
+}
+
+TEST_F(PowerTest, AChunkThatIsLeftOnOneHomeComesBackToAll) {
+  Sleep(60 * kSecond);  // no store is new any more
+  const auto homes = HomesOf('a');
+  const size_t away = *homes.begin() - 1;
+  const size_t forgetful = *homes.rbegin() - 1;
+  nodes_.Kill(away);
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("a")), 0);
+  nodes_.CutPower(forgetful);
+  Sleep(30 * kSecond);
+  nodes_.Start(away);
+  nodes_.Start(forgetful);
+  nodes_.world().scheduler().RunUntil([this] { return nodes_.AllUp(); });
+  ASSERT_EQ(Holders('a').size(), 1u);
+  Sleep(100 * kSecond);
+  EXPECT_EQ(Holders('a'), homes);
+}
+
+}  // namespace
+}  // namespace kvfs::fs
