@@ -12,14 +12,15 @@ namespace {
 constexpr size_t kLeastBytes = 32u << 10;
 // Reads this near to each other are taken to be in order, and left to the kernel's read-ahead.
 constexpr uint64_t kNearBytes = 1u << 20;
-// One read in so many looks for evictions; once there were some, as many still go through the
-// cache, so that what is read often comes to lie there. A prime, which no short cycle of reads
-// keeps step with.
-constexpr uint32_t kSampleEvery = 17;
+// Where none has missed lately one read in so many asks the kernel. Into a full cache one miss in
+// so many is let, so that what is read often comes to lie there. A prime: no short cycle keeps step
+// with it.
+constexpr uint64_t kSampleEvery = 17;
+constexpr uint64_t kTrialBytes = 1u << 20;
 
 }  // namespace
 
-std::optional<CacheState> CacheStateOf(int fd, uint64_t offset, size_t size) {
+std::optional<uint64_t> CachedBytes(int fd, uint64_t offset, size_t size) {
   // The headers of Debian 12 are older than the call.
   constexpr long kCachestat = 451;
   const struct { uint64_t offset, size; } range{offset, size};
@@ -29,27 +30,42 @@ std::optional<CacheState> CacheStateOf(int fd, uint64_t offset, size_t size) {
   if (::syscall(kCachestat, fd, &range, &pages, 0) != 0) {
     return std::nullopt;
   }
-  const auto page_bytes = static_cast<uint64_t>(::getpagesize());
-  return CacheState{pages.cached * page_bytes, pages.evicted * page_bytes};
+  return pages.cached * static_cast<uint64_t>(::getpagesize());
 }
 
-bool CacheBypass::Applies(int fd, uint64_t offset, size_t size) {
+bool CacheBypass::Applies(uint64_t offset, size_t size) {
   if (size < kLeastBytes || size > DirectReader::kMaxBytes) {
     return false;
   }
-  const uint64_t last = last_offset_.exchange(offset);
+  const std::lock_guard lock(mutex_);
+  const uint64_t last = std::exchange(last_offset_, offset);
   if (std::max(last, offset) - std::min(last, offset) < kNearBytes) {
     return false;
   }
-  const bool is_sample = scattered_reads_++ % kSampleEvery == 0;
-  if (!has_evictions_) {
-    if (is_sample && CacheStateOf(fd, offset, size).value_or(CacheState()).evicted_bytes > 0) {
-      has_evictions_ = true;
-    }
+  ++trial_.reads;
+  ++reads_since_miss_;
+  const bool asks = reads_since_miss_ < kSampleEvery || reads_since_miss_ % kSampleEvery == 0;
+  const uint64_t cached = asks ? cached_bytes_(offset, size).value_or(size) : size;
+  if (cached >= size) {
     return false;
   }
-  const auto state = is_sample ? std::nullopt : CacheStateOf(fd, offset, size);
-  return state.has_value() && state->cached_bytes < size;
+  reads_since_miss_ = 0;
+  if (trial_.misses == 0 || trial_.admitted_bytes >= kTrialBytes) {
+    BeginTrial();
+  }
+  if (++trial_.misses % kSampleEvery != 0 && is_cache_full_) {
+    return true;
+  }
+  trial_.admitted_bytes += size - cached;
+  return false;
+}
+
+void CacheBypass::BeginTrial() {
+  const uint64_t cached = cached_bytes_(0, 0).value_or(0);
+  // A few misses come also with memory to spare, where the system takes back pages that lie idle.
+  const bool misses_often = trial_.misses * 4 >= trial_.reads;
+  is_cache_full_ = misses_often && cached < trial_.cached_before_bytes + trial_.admitted_bytes / 2;
+  trial_ = {.cached_before_bytes = cached};
 }
 
 }  // namespace kvfs::env::posix

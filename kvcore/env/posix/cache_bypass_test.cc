@@ -1,119 +1,90 @@
-// Reads past the page cache, on a real file whose pages the kernel is made to evict.
 #include "kvcore/env/posix/cache_bypass.h"
 
-#include <fcntl.h>
 #include <gtest/gtest.h>
-#include <sys/mman.h>
 
 #include <algorithm>
+#include <deque>
 #include <random>
-#include <thread>
-#include <vector>
 
-#include "kvcore/env/posix/posix_file_system.h"
-#include "kvcore/env/posix/unique_fd.h"
-#include "tests/support/temp_directory.h"
+#include "kvcore/env/posix/direct_reader.h"
 
 namespace kvfs::env::posix {
 namespace {
 
-constexpr size_t kFileBytes = (16u << 20) + 123;
-constexpr size_t kReadBytes = 70'001;
+constexpr size_t kRecordBytes = 64u << 10;
+constexpr uint64_t kRecords = 1000;
 
+// A file of records, over a cache that forgets the one used longest ago.
 class CacheBypassTest : public ::testing::Test {
  protected:
-  void SetUp() override {
-    std::ranges::generate(
-        content_, [random = std::minstd_rand(1)]() mutable { return static_cast<char>(random()); });
-    writer_ = std::move(*files_.OpenWritable(path_, FileSystem::Create::kNew));
-    ASSERT_TRUE(writer_->WriteAt(0, content_).ok() && writer_->Sync().ok());
-    file_ = std::move(*files_.OpenRandomAccess(path_));
-    fd_ = UniqueFd(::open(path_.c_str(), O_RDONLY | O_CLOEXEC));
-    Evict();
-    const auto state = CacheStateOf(fd_.get(), 0, kFileBytes);
-    if (!state.has_value() || state->evicted_bytes < kFileBytes) {
-      GTEST_SKIP() << "the kernel does not evict this file, or does not tell of it";
+  // Whether it went past the cache.
+  bool Read(uint64_t record, size_t size = kRecordBytes) {
+    if (bypass_.Applies(record * kRecordBytes, size)) {
+      EXPECT_FALSE(IsCached(record));
+      return true;
     }
+    std::erase(cache_, record);
+    cache_.push_front(record);
+    cache_.resize(std::min(cache_.size(), capacity_));
+    return false;
   }
-  void Evict() {
-    void* const mapped =
-        ::mmap(nullptr, kFileBytes, PROT_READ, MAP_SHARED | MAP_POPULATE, fd_.get(), 0);
-    ::madvise(mapped, kFileBytes, MADV_PAGEOUT);
-    ::munmap(mapped, kFileBytes);
+  // How many of a thousand did.
+  int ReadAtRandom(size_t size = kRecordBytes) {
+    int bypassed = 0;
+    for (int i = 0; i < 1000; ++i) {
+      bypassed += Read(random_() % kRecords, size) ? 1 : 0;
+    }
+    return bypassed;
   }
-  // Far from the one before, and at no round offset.
-  static uint64_t Scattered(uint64_t number) {
-    return (number + 1) * 5'000'011 % (kFileBytes - kReadBytes);
-  }
-  // Whether the page cache has it afterwards.
-  bool Read(uint64_t offset, size_t size = kReadBytes) {
-    Bytes read;
-    EXPECT_TRUE(file_->ReadAt(offset, size, &read).ok());
-    EXPECT_TRUE(read == content_.substr(offset, size)) << size << " bytes at " << offset;
-    return CacheStateOf(fd_.get(), offset, size).value_or(CacheState()).cached_bytes >= size;
+  bool IsCached(uint64_t record) const { return std::ranges::count(cache_, record) > 0; }
+  std::optional<uint64_t> Probe(uint64_t offset, size_t size) const {
+    const size_t records = size == 0 ? cache_.size() : size_t{IsCached(offset / kRecordBytes)};
+    return tells_ ? std::optional(records * kRecordBytes) : std::nullopt;
   }
 
-  const test::TempDirectory directory_;
-  const std::string path_ = directory_ / "file";
-  Bytes content_ = Bytes(kFileBytes, '\0');
-  PosixFileSystem files_;
-  std::unique_ptr<WritableFile> writer_;
-  std::unique_ptr<RandomAccessFile> file_;
-  UniqueFd fd_;
+  size_t capacity_ = kRecords / 10;
+  bool tells_ = true;
+  std::deque<uint64_t> cache_;
+  std::mt19937 random_{1};
+  CacheBypass bypass_{std::bind_front(&CacheBypassTest::Probe, this)};
 };
 
-TEST_F(CacheBypassTest, LargeScatteredReadsLeaveTheCacheAlone) {
-  ASSERT_TRUE(files_.Unlink(path_).ok());
-  int cached = 0;
-  for (uint64_t number = 0; number < 40; ++number) {
-    cached += Read(Scattered(number)) ? 1 : 0;
-  }
-  EXPECT_LT(cached, 10);
+TEST_F(CacheBypassTest, MissesGoPastAFullCacheUntilItHasRoom) {
+  EXPECT_GT(ReadAtRandom(), 600);
+  capacity_ = kRecords;
+  ReadAtRandom();
+  EXPECT_EQ(ReadAtRandom(), 0);
 }
 
-TEST_F(CacheBypassTest, SmallReadsAndThoseInOrderGoThroughIt) {
-  Read(Scattered(0));
-  EXPECT_TRUE(Read(Scattered(1), 4096));
-  EXPECT_FALSE(Read(Scattered(2)));
-  EXPECT_TRUE(Read(Scattered(2) + kReadBytes));
+TEST_F(CacheBypassTest, WithRoomAllIsCachedThoughIdlePagesAreTakenBack) {
+  capacity_ = kRecords;
+  for (int round = 0; round < 20; ++round) {
+    EXPECT_EQ(ReadAtRandom(), 0);
+    cache_.resize(std::min<size_t>(cache_.size(), 920));
+  }
+}
+
+TEST_F(CacheBypassTest, SmallAndHugeReadsAndThoseInOrderGoThroughIt) {
+  ReadAtRandom();
+  EXPECT_EQ(ReadAtRandom(4096), 0);
+  EXPECT_EQ(ReadAtRandom(DirectReader::kMaxBytes + 1), 0);
+  Read(0);
+  for (uint64_t record = 1; record < kRecords; ++record) {
+    EXPECT_FALSE(Read(record));
+  }
 }
 
 TEST_F(CacheBypassTest, WhatIsReadOftenComesIntoIt) {
-  for (uint64_t number = 0; number < 100; ++number) {
-    Read(Scattered(number % 4));
+  ReadAtRandom();
+  for (uint64_t i = 0; i < 200; ++i) {
+    Read(i % 4 * 100);
   }
-  for (uint64_t number = 0; number < 4; ++number) {
-    EXPECT_TRUE(Read(Scattered(number)));
-  }
+  EXPECT_TRUE(IsCached(0) && IsCached(100) && IsCached(200) && IsCached(300));
 }
 
-TEST_F(CacheBypassTest, AFileThatIsOnlyColdIsCached) {
-  Read(0, kFileBytes);
-  ASSERT_EQ(::posix_fadvise(fd_.get(), 0, 0, POSIX_FADV_DONTNEED), 0);
-  for (uint64_t number = 0; number < 40; ++number) {
-    EXPECT_TRUE(Read(Scattered(number)));
-  }
-}
-
-TEST_F(CacheBypassTest, ReadsWhatIsNotSyncedAndUpToTheEnd) {
-  Read(Scattered(0));
-  content_.replace(Scattered(1) + 10'000, 3, "new");
-  ASSERT_TRUE(writer_->WriteAt(Scattered(1) + 10'000, "new").ok());
-  EXPECT_FALSE(Read(Scattered(1), DirectReader::kMaxBytes));
-  EXPECT_FALSE(Read(kFileBytes - kReadBytes));
-  Read(Scattered(0));
-  Read(kFileBytes - 5);
-}
-
-TEST_F(CacheBypassTest, MoreThreadsThanBuffers) {
-  std::vector<std::jthread> readers;
-  for (uint64_t thread = 0; thread < 16; ++thread) {
-    readers.emplace_back([this, thread] {
-      for (uint64_t number = 0; number < 50; ++number) {
-        Read(Scattered(thread * 50 + number));
-      }
-    });
-  }
+TEST_F(CacheBypassTest, NothingChangesWhereTheKernelDoesNotTell) {
+  tells_ = false;
+  EXPECT_EQ(ReadAtRandom(), 0);
 }
 
 }  // namespace

@@ -82,7 +82,7 @@ Status PosixRandomAccessFile::ReadAt(uint64_t offset, size_t size, Bytes* out) c
 }
 
 Result<size_t> PosixRandomAccessFile::ReadInto(uint64_t offset, size_t size, char* out) const {
-  if (bypass_.Applies(fd_.get(), offset, size) && direct_->Read(fd_.get(), offset, size, out)) {
+  if (bypass_.Applies(offset, size) && direct_->Read(fd_.get(), offset, size, out)) {
     return size;
   }
   size_t done = 0;

@@ -32,7 +32,10 @@ class PosixWritableFile final : public WritableFile {
 class PosixRandomAccessFile final : public RandomAccessFile {
  public:
   PosixRandomAccessFile(std::string path, UniqueFd fd, std::shared_ptr<DirectReader> direct)
-      : path_(std::move(path)), fd_(std::move(fd)), direct_(std::move(direct)) {}
+      : path_(std::move(path)),
+        fd_(std::move(fd)),
+        direct_(std::move(direct)),
+        bypass_(std::bind_front(CachedBytes, fd_.get())) {}
 
   Status ReadAt(uint64_t offset, size_t size, Bytes* out) const override;
   Result<size_t> ReadInto(uint64_t offset, size_t size, char* out) const override;
