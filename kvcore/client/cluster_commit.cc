@@ -383,7 +383,10 @@ Task<CommitResult> ClusterClient::CarryAll(const std::vector<Txn>* txns, OpId op
     const CommitResult carried = co_await task;
     result.degraded |= carried.degraded;
     result.states.push_back(carried.states.empty() ? replication::PkState() : carried.states[0]);
-    all_carried &= carried.status.ok() || carried.status.code() == Code::kConflict;
+    // An intent that is not there was carried out by somebody else; or, where a branch had a part
+    // in this, it lies on another side and is yet to be met.
+    all_carried &=
+        carried.status.ok() || (carried.status.code() == Code::kConflict && !result.degraded);
     // Zero where somebody else was faster.
     result.versions.push_back(carried.versions.empty() ? VersionId{} : carried.versions[0]);
   }

@@ -98,6 +98,27 @@ class BranchTest : public ::testing::Test {
   ClusterClient* const far_;
 };
 
+// The trunk has no intent to carry out, and not because somebody else was faster.
+TEST_F(BranchTest, ACommitThatWasPreparedInABranchAndDecidedOnTheTrunkHappensWhole) {
+  Cut({3});
+  Commit commit;
+  commit.txns = {Put("deciding", "a", "1"), Put("prepared", "b", "2")};
+  Task<CommitResult> committing = far_->Submit(std::move(commit));
+  cluster_.world().scheduler().RunUntil(
+      [&] { return *cluster_.node(2)->home()->HoldsBranch("prepared"); });
+  Mend();
+  (void)cluster_.world().bus().Partition({3});
+  cluster_.world().bus().Mend(3, cluster_.ClientId(1));  // for its answer
+  ASSERT_TRUE(cluster_.Run(std::move(committing)).status.ok());
+  for (int i = 0; i < 100; ++i) {  // outcomes that are settled are forgotten
+    ASSERT_TRUE(Submit(far_, Put("deciding", "other", "x")).status.ok());
+  }
+  Mend();
+  RunFor(30'000);
+  EXPECT_EQ(Get(near_, "deciding", "a"), "1");
+  EXPECT_EQ(Get(near_, "prepared", "b"), "2");
+}
+
 // Its first home is cut off and says so; the others are merely slow to answer.
 TEST_F(BranchTest, AMajorityThatIsSlowIsNotLeftForABranch) {
   const env::NodeId first =
