@@ -24,7 +24,8 @@ class SidesTest : public ::testing::Test {
  protected:
   enum Side : size_t { kNear, kFar };  // far: with one node, and without a majority
 
-  explicit SidesTest(size_t nodes = 3) : nodes_(7, nodes) {
+  explicit SidesTest(size_t nodes = 3, bool gossip = false)
+      : nodes_(7, nodes, /*shuffle=*/true, gossip) {
     client::ClusterClientOptions client_options = nodes_.ClientOptions();
     client_options.inode_block = 1 << 20;  // more than one side uses up alone
     client::ClusterClient* const clients[] = {nodes_.AnotherClient(0, client_options),

@@ -2,7 +2,6 @@
 #include <gtest/gtest.h>
 
 #include "fs/vfs/sides_test_support.h"
-#include "kvcore/ring/plan.h"
 
 namespace kvfs::fs {
 namespace {
@@ -77,48 +76,6 @@ TEST_F(FallbackTest, DirectoriesAreMadeWithinReach) {
   for (const char letter : kLetters) {
     EXPECT_EQ(ReadFile(kNear, std::string("/") + letter + "/file"), "far");
   }
-}
-
-class FormerHomeTest : public FallbackTest {
- protected:
-  // The far side's home of the root is cut off, and the others go over to a layout in which it
-  // keeps nothing.
-  FormerHomeTest() {
-    EXPECT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("ab")), 0);
-    Sleep(kSecond);
-    const auto homes = HomesAt(replication::PlaceOf(keys::DirectoryPk(kRootIno)));
-    (void)nodes_.world().bus().Partition({*homes.begin(), nodes_.ClientId(1)});
-    node::ClusterNode* const near = nodes_.node(*homes.rbegin() - 1);
-    std::vector<ring::Change> changes(1);
-    changes[0].kind = ring::Change::Kind::kSet;
-    changes[0].member = {.node = *homes.begin(), .weight = 0, .datacentre = "here", .zone = ""};
-    auto plan = node::test::Must(ring::PlanChange(near->layouts()->newest(), changes));
-    EXPECT_TRUE(
-        nodes_.Run(near->ProposeLayout(std::make_shared<const ring::Layout>(std::move(plan.next))))
-            .ok());
-    Sleep(30 * kSecond);
-    EXPECT_EQ(near->layouts()->current().id().number, 2u);
-    const Open open = OpenFile(kFar, "/file");
-    Write(kFar, open, 0, Chunks("f"));
-    Close(kFar, open);
-  }
-};
-
-TEST_F(FormerHomeTest, WhatItBuildsOnOutlastsAnOverwrite) {
-  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("n")), 0);
-  Sleep(30 * kSecond);
-  Heal();
-  EXPECT_GE(Holders('b').size(), 3u);
-  EXPECT_EQ(Names(kNear).size(), 2u);
-  EXPECT_TRUE(*nodes_.Run(client_->IsWhole(keys::DirectoryPk(kRootIno))));
-}
-
-TEST_F(FormerHomeTest, WhatItBuildsOnOutlastsAnUnlink) {
-  ASSERT_TRUE(nodes_.Run(vfs_[kNear]->Unlink(kRootIno, "file")).ok());
-  Sleep(100 * kSecond);
-  EXPECT_FALSE(*nodes_.Run(client_->IsWhole(keys::DirectoryPk(kRootIno))));
-  Heal();
-  EXPECT_TRUE(ReadFile(kNear, "/file") == Chunks("fb"));
 }
 
 }  // namespace

@@ -185,7 +185,13 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   majority.reach = options_.majority;
   majority_ = std::make_unique<replication::MajorityWatch>(majority, &*placement_, rpc_.get(),
                                                            env_.clock, env_.scheduler);
-  former_homes_ = std::make_unique<FormerHomes>(&*placement_, rpc_.get(), &store_, env_.scheduler);
+  former_homes_ = std::make_unique<FormerHomes>(
+      options_.former_homes, FormerHomes::Parts{.placement = &*placement_,
+                                                .peers = rpc_.get(),
+                                                .store = &store_,
+                                                .clock = env_.clock,
+                                                .scheduler = env_.scheduler,
+                                                .others = [this] { return OtherNodes(); }});
   replication::HomeOptions home = options_.home;
   home.has_former_homes = [this](uint32_t partition) {
     return former_homes_->MayHoldBranch(partition);
@@ -236,6 +242,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   branch_parts.clock = env_.clock;
   branch_parts.scheduler = env_.scheduler;
   branch_parts.changed = changed;
+  branch_parts.hides_chunks = [this] { return HidesChunks(); };
   branches_ = std::make_unique<replication::Branches>(branches, branch_parts);
   service_ = std::make_unique<replication::Service>(home_.get(), primary_.get(), branches_.get());
   storage_ = std::make_unique<replication::StorageService>(options_.partition_bits, chunks_.get(),
@@ -284,17 +291,7 @@ Status ClusterNode::StartAccess() {
   parts.peers = rpc_.get();
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
-  parts.others = [this] {
-    std::vector<env::NodeId> others;
-    if (const auto who = view(); who != nullptr) {
-      for (const auto& [node, status] : who->peers()) {
-        if (node != options_.self && status.state != membership::State::kLeft) {
-          others.push_back(node);
-        }
-      }
-    }
-    return others;
-  };
+  parts.others = [this] { return OtherNodes(); };
   KVFS_ASSIGN_OR_RETURN(access_, AccessKeeper::Open(options_.access, std::move(parts)));
   return Status::Ok();
 }
@@ -320,6 +317,27 @@ void ClusterNode::StartAntiEntropy() {
   parts.scheduler = env_.scheduler;
   anti_entropy_ = std::make_unique<antientropy::AntiEntropy>(options, parts);
   anti_entropy_->Start();
+}
+
+bool ClusterNode::HidesChunks() {
+  const auto hints = chunks_->HintCount();
+  if (hints.ok() && *hints == 0) {
+    return false;
+  }
+  const ring::RingView newest(layouts()->shared_newest());
+  return !std::ranges::binary_search(newest.Keepers(), options_.self);
+}
+
+std::vector<env::NodeId> ClusterNode::OtherNodes() const {
+  std::vector<env::NodeId> others;
+  if (const auto who = view(); who != nullptr) {
+    for (const auto& [node, status] : who->peers()) {
+      if (node != options_.self && status.state != membership::State::kLeft) {
+        others.push_back(node);
+      }
+    }
+  }
+  return others;
 }
 
 bool ClusterNode::IsAlive(env::NodeId node) const {

@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "kvcore/antientropy/anti_entropy.h"
 #include "kvcore/antientropy/scrubber.h"
@@ -71,6 +72,7 @@ struct ClusterNodeOptions {
   std::function<void(const ServedRequest&)> on_request{};
   MoverOptions mover;    // self and partition_bits are the node's
   EraserOptions eraser;  // the same
+  FormerHomesOptions former_homes;
   // Who is there; without an AddressBook the node takes no part in finding that out, and everybody
   // is taken for alive.
   GossipOptions gossip;
@@ -156,6 +158,10 @@ class ClusterNode {
   void StartAntiEntropy();
   void StartLayouts();
   bool IsAlive(env::NodeId node) const;
+  // All that gossip knows of, members of the layout or not, but for those that have stopped.
+  std::vector<env::NodeId> OtherNodes() const;
+  // It has some for their homes, and is asked for none, as it keeps no partition.
+  bool HidesChunks();
   Status StartAccess();
   Task<void> Tidy();
   Task<void> CloseGossip();

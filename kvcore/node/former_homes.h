@@ -1,4 +1,4 @@
-// FormerHomes: which members may still hold a branch of a partition that they keep no more. A
+// FormerHomes: which nodes may still hold a branch of a partition that they keep no more. A
 // layout changes without those who are cut off, and they go on as homes by the one they know. Until
 // each has said that it knows better and has merged everything, nothing may be reclaimed that it
 // could have built on (doc/replication.md, rule 27).
@@ -7,40 +7,55 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <mutex>
+#include <vector>
 
 #include "kvcore/client/ring_placement.h"
+#include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/local_store.h"
 #include "kvcore/replication/peers.h"
 
 namespace kvfs::node {
 
+struct FormerHomesOptions {
+  // How long after a change those are waited for that are no members: who was taken out may be dead
+  // for good. 0 .. a year.
+  int64_t outsiders_micros = 600'000'000;
+};
+
 class FormerHomes {
  public:
-  FormerHomes(const client::RingPlacement* placement, replication::Peers* peers,
-              replication::LocalStore* store, env::Scheduler* scheduler);
+  struct Parts {
+    const client::RingPlacement* placement = nullptr;
+    replication::Peers* peers = nullptr;
+    replication::LocalStore* store = nullptr;
+    env::Clock* clock = nullptr;
+    env::Scheduler* scheduler = nullptr;
+    std::function<std::vector<env::NodeId>()> others;  // all nodes that are known of
+  };
+  FormerHomes(const FormerHomesOptions& options, Parts parts);
 
   void Start() { tasks_.Start(Run()); }
-  // Whether a member that is no home of the partition has yet to say so.
+  // Whether a node that is no home of the partition has yet to say so.
   bool MayHoldBranch(uint32_t partition) const;
   // Returns when nothing runs.
   Task<void> Close();
 
  private:
   Task<void> Run();
-  Task<void> Ask(env::NodeId member);
+  Task<void> Ask(env::NodeId node);
   std::vector<env::NodeId> Unheard(const ring::RingView& layouts) const;
 
-  const client::RingPlacement* const placement_;
-  replication::Peers* const peers_;
-  replication::LocalStore* const store_;
-  env::Scheduler* const scheduler_;
+  const FormerHomesOptions options_;
+  const Parts parts_;
   std::atomic<bool> closing_{false};
-  // Numbers of layouts: there is no branch by an earlier one, at any member, and at each.
+  // Numbers of layouts: there is no branch by an earlier one, at any node, and at each.
   std::atomic<uint64_t> all_since_{1};
-  mutable std::mutex mutex_;  // guards the next
+  std::atomic<uint64_t> outsiders_given_up_{0};  // the layout for which their time is over
+  mutable std::mutex mutex_;                     // guards the next
   std::map<env::NodeId, uint64_t> since_;
   env::TaskSet tasks_;
 };

@@ -185,6 +185,9 @@ Task<Status> Branches::MergeNow(Bytes pk) {
     if (parts_.watch->KnowsOfNone(PartitionAt(pk))) {
       co_return Status::Unavailable("a majority of the homes cannot be reached");
     }
+    if (parts_.hides_chunks && parts_.hides_chunks()) {
+      co_return Status::Unavailable("chunks are to be handed over first");
+    }
     const bool is_home = parts_.placement->ElectorateOf(PartitionAt(pk)).Includes(options_.self);
     KVFS_CO_ASSIGN_OR_RETURN(const auto merged, co_await MergeAtPrimary(pk));
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_gone,

@@ -43,6 +43,9 @@ class Branches {
     env::Scheduler* scheduler = nullptr;
     // As of the primary: what was taken in here. May be empty.
     std::function<void(const Bytes& pk, const std::vector<Bytes>& cks, uint64_t session)> changed{};
+    // Whether the node has chunks that nobody would look for here: no branch, which may name them,
+    // is merged then. May be empty.
+    std::function<bool()> hides_chunks{};
   };
   Branches(const BranchesOptions& options, const Parts& parts);
 

@@ -28,7 +28,7 @@ env::sim::FaultPlan DrawPlan(size_t nodes, bool power_fails, env::Random& random
 NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeNodeWorkload& make)
     : options_(options),
       random_(options.seed ^ 0x5eed),
-      cluster_(options.seed, options.reshape ? 5 : 3, true, false, 3),
+      cluster_(options.seed, options.reshape ? 5 : 3, true, /*gossip=*/options.reshape, 3),
       workload_(make({.cluster = &cluster_, .random = &random_, .clients = options.clients})),
       tasks_(&cluster_.world().scheduler()),
       reshaper_(&cluster_, &random_, 3),
