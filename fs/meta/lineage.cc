@@ -27,6 +27,13 @@ void AddRevision(uint32_t writer, pb::Inode* record) {
   lineage.Add(count << kWriterBits | writer);
 }
 
+bool Precedes(const pb::Inode& earlier, const pb::Inode& later) {
+  const Revision revision = RevisionOf(earlier);
+  const auto of_later = std::ranges::find(later.lineage(), WriterOf(revision), WriterOf);
+  return revision < RevisionOf(later) &&
+         (revision == 0 || (of_later != later.lineage().end() && revision <= *of_later));
+}
+
 std::optional<Revision> CommonRevision(const pb::Inode& a, const pb::Inode& b) {
   Revision common = 0;
   for (const Revision of_a : a.lineage()) {

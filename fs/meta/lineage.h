@@ -21,6 +21,9 @@ Revision RevisionOf(const pb::Inode& record);
 // The content has been published once more, by the mount that has drawn the number `writer`.
 void AddRevision(uint32_t writer, pb::Inode* record);
 
+// Whether `later` has come from `earlier` by one publish or more, as far as its lineage goes back.
+bool Precedes(const pb::Inode& earlier, const pb::Inode& later);
+
 // The latest revision from which two different contents have both come; an earlier one where more
 // than kMaxLineage mounts have written since. Nothing: one mount has written on both sides, so that
 // a revision may name two contents.

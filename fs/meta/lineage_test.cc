@@ -25,6 +25,15 @@ TEST(Lineage, TwoVersionsTellWhereTheyParted) {
   }
 }
 
+TEST(Lineage, OnlyWhatAVersionHasComeFromPrecedesIt) {
+  const pb::Inode base = WrittenBy({1, 2});
+  EXPECT_TRUE(Precedes(pb::Inode(), base));
+  EXPECT_TRUE(Precedes(base, WrittenBy({2, 3}, base)));
+  EXPECT_FALSE(Precedes(base, base));
+  EXPECT_FALSE(Precedes(WrittenBy({3}, base), base));
+  EXPECT_FALSE(Precedes(WrittenBy({1}, base), WrittenBy({2, 2}, base)));
+}
+
 TEST(Lineage, WhatALoneMountWroteIsRevisionZero) {
   EXPECT_EQ(CommonRevision(WrittenBy({1}), WrittenBy({2})), Revision{0});
 }

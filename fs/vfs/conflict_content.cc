@@ -62,6 +62,7 @@ Task<FsResult<bool>> ConflictContent::PutReferences(InodeRef file, pb::Inode con
     co_return places.error();
   }
   bool is_whole = true;
+  bool is_absence_sure = false;
   size_t batch = kPutsPerCommit;
   for (size_t at = 0; at < places->size();) {
     const size_t end = std::min(at + batch, places->size());
@@ -73,6 +74,14 @@ Task<FsResult<bool>> ConflictContent::PutReferences(InodeRef file, pb::Inode con
     }
     auto result = co_await client_->Submit(std::move(commit));
     if (result.status.code() == Code::kNotFound) {
+      if (!is_absence_sure) {  // a former home may have yet to hand it over
+        const auto is_settled = co_await client_->IsWhole(keys::DirectoryPk(file.home));
+        if (!is_settled.ok() || !*is_settled) {
+          co_return kUnresolved;
+        }
+        is_absence_sure = true;
+        continue;
+      }
       if (end - at > 1) {
         batch = 1;  // one by one: which of them is missing
         continue;

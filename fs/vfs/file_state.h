@@ -99,6 +99,7 @@ struct FileState {
   // this is it, and they go on writing its copy.
   bool written_here = false;
   std::optional<Unmerged> unmerged;
+  bool is_ahead = false;  // of the home that answered last, whose older version was not taken
   std::optional<LostContent> lost;
   std::shared_ptr<FileState> copy;  // once it is known
 

@@ -66,12 +66,17 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
   {
     // Every change of the content changes the record too.
     std::lock_guard lock(state->mutex);
+    state->is_ahead = false;
     if (state->loaded && state->inode.version == inode->version) {
       co_return Errno();
     }
   }
   if (!S_ISREG(inode->record.mode())) {
     co_return Errno(EINVAL);
+  }
+  const bool is_ahead = co_await IsAheadOf(state, &*inode);
+  if (is_ahead) {
+    co_return Errno();
   }
   bool may_be_behind = false;
   {
@@ -153,6 +158,29 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
   }
   state->loaded = true;
   co_return Errno();
+}
+
+Task<bool> Publisher::IsAheadOf(FileState* state, const LoadedInode* read) {
+  {
+    std::lock_guard lock(state->mutex);
+    const pb::Inode& own = state->inode.record;
+    if (!state->loaded || state->dirty.empty() || state->unmerged.has_value() ||
+        read->record.content_conflicts() > own.content_conflicts() ||
+        !Precedes(read->record, own)) {
+      co_return false;
+    }
+  }
+  // If all homes say so, the later one went with their power.
+  const auto is_whole = co_await client_->IsWhole(keys::DirectoryPk(state->ref.home));
+  if (is_whole.ok() && *is_whole) {
+    const auto again = co_await LoadResolved(client_, conflicts_, state->ref, Freshness::kNow);
+    if (again.ok() && again->version == read->version) {
+      co_return false;
+    }
+  }
+  std::lock_guard lock(state->mutex);
+  state->is_ahead = true;
+  co_return true;
 }
 
 client::WorkKey Publisher::FoldWork(InodeRef ref) const {
@@ -306,7 +334,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   }
   std::lock_guard lock(state->mutex);
   const bool is_outrun = state->unmerged.has_value() && state->unmerged->is_outrun;
-  co_return is_outrun ? kUnresolved : Errno(EAGAIN);
+  co_return is_outrun || state->is_ahead ? kUnresolved : Errno(EAGAIN);
 }
 
 void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan, bool degraded) {

@@ -55,6 +55,9 @@ class Publisher {
  private:
   // kRetry: it changed meanwhile.
   Task<Errno> TryReload(FileState* state, Freshness freshness);
+  // Whether `read` is older than what the buffers of the file were written on, and only so because
+  // the home that told it is behind. Notes it in the state.
+  Task<bool> IsAheadOf(FileState* state, const LoadedInode* read);
   // Where the writers of the file go on: null: in the file itself.
   Task<FsResult<std::shared_ptr<FileState>>> CopyFor(FileState* state);
   Task<Errno> Commit(FileState* state, ContentPlan* plan, const PublishOptions* options,

@@ -10,6 +10,8 @@ namespace {
 
 using Kind = ring::Change::Kind;
 
+constexpr std::string_view kMany = "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
+
 class FormerHomeTest : public SidesTest, public ::testing::WithParamInterface<Kind> {
  protected:
   FormerHomeTest() : SidesTest(4, /*gossip=*/true) {
@@ -18,21 +20,31 @@ class FormerHomeTest : public SidesTest, public ::testing::WithParamInterface<Ki
     const auto homes = HomesAt(replication::PlaceOf(keys::DirectoryPk(kRootIno)));
     former_ = *homes.begin();
     (void)nodes_.world().bus().Partition({former_, nodes_.ClientId(1)});
-    node::ClusterNode* const near = nodes_.node(*homes.rbegin() - 1);
+    near_ = nodes_.node(*homes.rbegin() - 1);
+  }
+  void ChangeLayout() {
     std::vector<ring::Change> changes(1);
     changes[0].kind = GetParam();
     changes[0].member = {.node = former_, .weight = 0, .datacentre = "here", .zone = ""};
-    auto plan = node::test::Must(ring::PlanChange(near->layouts()->newest(), changes));
+    auto plan = node::test::Must(ring::PlanChange(near_->layouts()->newest(), changes));
     EXPECT_TRUE(
-        nodes_.Run(near->ProposeLayout(std::make_shared<const ring::Layout>(std::move(plan.next))))
+        nodes_.Run(near_->ProposeLayout(std::make_shared<const ring::Layout>(std::move(plan.next))))
             .ok());
     Sleep(30 * kSecond);
-    EXPECT_EQ(near->layouts()->current().id().number, 2u);
+    EXPECT_EQ(near_->layouts()->current().id().number, 2u);
   }
   void WriteFar(std::string_view letters) {
     const Open open = OpenFile(kFar, "/file");
     Write(kFar, open, 0, Chunks(letters));
     Close(kFar, open);
+  }
+  // So that handing chunks over takes longer than merging a branch.
+  void MendSlowly() {
+    for (env::NodeId node = 1; node <= nodes_.nodes(); ++node) {
+      nodes_.world().bus().SetLink(former_, node,
+                                   {.min_delay_micros = 200'000, .max_delay_micros = 210'000});
+    }
+    Mend();
   }
   bool IsWhole() { return *nodes_.Run(client_->IsWhole(keys::DirectoryPk(kRootIno))); }
   std::set<Bytes> Contents() {
@@ -44,9 +56,11 @@ class FormerHomeTest : public SidesTest, public ::testing::WithParamInterface<Ki
   }
 
   env::NodeId former_ = 0;
+  node::ClusterNode* near_ = nullptr;
 };
 
 TEST_P(FormerHomeTest, WhatItBuildsOnOutlastsAnOverwrite) {
+  ChangeLayout();
   WriteFar("f");
   ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("n")), 0);
   Sleep(30 * kSecond);
@@ -57,6 +71,7 @@ TEST_P(FormerHomeTest, WhatItBuildsOnOutlastsAnOverwrite) {
 }
 
 TEST_P(FormerHomeTest, WhatItBuildsOnOutlastsAnUnlink) {
+  ChangeLayout();
   WriteFar("f");
   ASSERT_TRUE(nodes_.Run(vfs_[kNear]->Unlink(kRootIno, "file")).ok());
   Sleep(100 * kSecond);
@@ -66,21 +81,33 @@ TEST_P(FormerHomeTest, WhatItBuildsOnOutlastsAnUnlink) {
 }
 
 TEST_P(FormerHomeTest, ItsChunksComeBeforeItsBranch) {
-  WriteFar("stuvwxyz");
+  ChangeLayout();
+  WriteFar(kMany);
   ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("n")), 0);
-  for (env::NodeId node = 1; node <= nodes_.nodes(); ++node) {
-    nodes_.world().bus().SetLink(former_, node,
-                                 {.min_delay_micros = 200'000, .max_delay_micros = 210'000});
-  }
-  Mend();
+  MendSlowly();
   for (int look = 0; look < 100; ++look) {  // who meets the conflict resolves it
     ReadFile(kNear, "/file");
     Sleep(kSecond / 2);
   }
-  EXPECT_TRUE(Contents() == std::set({Chunks("n"), Chunks("stuvwxyz")}));
+  EXPECT_TRUE(Contents() == std::set({Chunks("n"), Chunks(kMany)}));
+}
+
+TEST_P(FormerHomeTest, AConflictWaitsForChunksThatItStillHas) {
+  WriteFar(kMany);
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("n")), 0);
+  MendSlowly();
+  nodes_.world().scheduler().RunUntil(
+      [&] { return !*nodes_.node(former_ - 1)->home()->HoldsBranch(keys::DirectoryPk(kRootIno)); });
+  (void)nodes_.world().bus().Partition({former_, nodes_.ClientId(1)});
+  ChangeLayout();
+  ReadFile(kNear, "/file");
+  Heal();
+  ReadFile(kNear, "/file");
+  EXPECT_TRUE(Contents() == std::set({Chunks("n"), Chunks(kMany)}));
 }
 
 TEST_P(FormerHomeTest, OnlyAMemberIsWaitedForWithoutEnd) {
+  ChangeLayout();
   Sleep(600 * kSecond);
   EXPECT_EQ(IsWhole(), GetParam() == Kind::kLeave);
 }

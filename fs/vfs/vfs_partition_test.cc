@@ -282,5 +282,23 @@ TEST_F(VfsPartitionTest, NoCopyIsMadeOfAVersionThatIsGone) {
   ExpectBothSee({Chunks("fm")});
 }
 
+TEST_F(VfsPartitionTest, WhatIsBufferedIsNotPutOnAnOlderVersion) {
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", ""), 0);
+  Sleep(kSecond);
+  (void)nodes_.world().bus().Partition({3});
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", "first"), 0);
+  Sleep(5 * kSecond);
+  const Open open = OpenFile(kFar, "/file");
+  ASSERT_EQ(ReadFile(kFar, "/file"), "first");
+  Mend();
+  Cut();
+  ASSERT_EQ(WriteFile(kFar, kRootIno, "other", "by now the mount knows whom it reaches"), 0);
+  Write(kFar, open, 5, ", second");
+  ReadFile(kFar, "/file");  // asks the home that is behind
+  Close(kFar, open);
+  Heal();
+  EXPECT_EQ(ReadFile(kNear, "/file"), "first, second");
+}
+
 }  // namespace
 }  // namespace kvfs::fs

@@ -319,7 +319,7 @@ void ClusterNode::StartAntiEntropy() {
   anti_entropy_->Start();
 }
 
-bool ClusterNode::HidesChunks() {
+bool ClusterNode::HidesChunks() const {
   const auto hints = chunks_->HintCount();
   if (hints.ok() && *hints == 0) {
     return false;
@@ -380,7 +380,8 @@ replication::pb::TransfersReply ClusterNode::Transfers() const {
   auto progress = mover_->Progress();
   progress.set_to_erase(eraser_->left());
   const uint64_t layout = layouts()->current().id().number;  // first: by no older one is one begun
-  if (const auto branched = home_->BranchedPks({}, 1); branched.ok() && branched->empty()) {
+  if (const auto branched = home_->BranchedPks({}, 1);
+      branched.ok() && branched->empty() && !HidesChunks()) {
     progress.set_branchless_layout(layout);
   }
   return progress;

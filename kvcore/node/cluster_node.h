@@ -161,7 +161,7 @@ class ClusterNode {
   // All that gossip knows of, members of the layout or not, but for those that have stopped.
   std::vector<env::NodeId> OtherNodes() const;
   // It has some for their homes, and is asked for none, as it keeps no partition.
-  bool HidesChunks();
+  bool HidesChunks() const;
   Status StartAccess();
   Task<void> Tidy();
   Task<void> CloseGossip();
