@@ -7,6 +7,7 @@ directory of another size."""
 
 import os
 import random
+import statistics
 import subprocess
 import time
 import unittest
@@ -28,12 +29,12 @@ def name_of(number):
 class Million(harness.MountedTest):
     def rate(self, what, count, function):
         started = time.monotonic()
-        result = function()
+        function()
         seconds = time.monotonic() - started
         memory = 0 if harness.LOCAL else harness.peak_memory(self.mount.pid())
         harness.log(f"{what}: {count} in {seconds:.1f} s, {count / seconds:.0f}/s; "
                     f"daemon's peak {memory:.0f} MiB, disk {self.mount.disk_use() >> 20} MiB")
-        return result, count / seconds
+        return count / seconds
 
     def make(self, begin, end):
         for number in range(begin, end):
@@ -59,32 +60,41 @@ class Million(harness.MountedTest):
         function()
         harness.log(f"{what}: {time.monotonic() - started:.2f} s")
 
+    def small_rates(self, choose):
+        """Entries per second in a directory of FIRST, which is left empty."""
+        rates = {"create": self.rate("create", FIRST, lambda: self.make(0, FIRST)),
+                 "list": self.rate("list", FIRST, lambda: self.list(FIRST))}
+        self.mount.remount()
+        rates["stat"] = self.rate("stat, cold", FIRST, lambda: self.look(choose, FIRST, FIRST))
+        rates["rm -rf"] = self.rate("rm -rf", FIRST, self.remove)
+        return rates
+
     def test_a_million_entries(self):
         choose = random.Random(1)
-        _, first = self.rate("create, the first", FIRST, lambda: self.make(0, FIRST))
-        self.rate("list", FIRST, lambda: self.list(FIRST))
-        self.timed("stop", self.mount.stop)
-        self.timed("mount", self.mount.start)
-        self.rate("stat, cold", FIRST, lambda: self.look(choose, FIRST, FIRST))
-        self.rate("rm -rf", FIRST, self.remove)
+        small = [self.small_rates(choose) for _ in range(5)]  # each is over in a second
+        small = {what: statistics.median(run[what] for run in small) for what in small[0]}
+        large = {}
         self.make(0, FIRST)
-        last = first
         for begin in range(FIRST, ENTRIES, STEP):
             end = min(begin + STEP, ENTRIES)
-            _, last = self.rate(f"create up to {end}", end - begin, lambda: self.make(begin, end))
-        self.rate("list", ENTRIES, lambda: self.list(ENTRIES))
+            large["create"] = self.rate(f"create up to {end}", end - begin,
+                                        lambda: self.make(begin, end))
+        large["list"] = self.rate("list", ENTRIES, lambda: self.list(ENTRIES))
         self.rate("stat at random", STATS, lambda: self.look(choose, STATS, ENTRIES))
         self.timed("stop", self.mount.stop)
         self.timed("mount after a clean stop", self.mount.start)
-        self.rate("stat at random, cold", STATS, lambda: self.look(choose, STATS, ENTRIES))
+        large["stat"] = self.rate("stat, cold", STATS, lambda: self.look(choose, STATS, ENTRIES))
         self.rate("list, cold", ENTRIES, lambda: self.list(ENTRIES))
         self.make(ENTRIES, ENTRIES + 1)
         self.timed("kill and mount", self.mount.crash)
         self.list(ENTRIES + 1)
         self.rate("ls -l", ENTRIES, lambda: subprocess.run(
             ["ls", "-lU", self.dir], stdout=subprocess.DEVNULL, check=True))
-        self.rate("rm -rf", ENTRIES, self.remove)
-        self.assertGreater(last, first / 4, "creating has become much slower")
+        large["rm -rf"] = self.rate("rm -rf", ENTRIES, self.remove)
+        for what, rate in large.items():
+            harness.log(f"{what}: {small[what]:.0f}/s at {FIRST}, {rate:.0f}/s at {ENTRIES}, "
+                        f"ratio {rate / small[what]:.2f}")
+        self.assertGreater(large["create"], small["create"] / 4, "creating has become much slower")
         if not harness.LOCAL:
             self.assertLess(harness.peak_memory(self.mount.pid()), MEMORY)
 
@@ -96,15 +106,15 @@ class Million(harness.MountedTest):
                     os.makedirs(directory)
                 os.mknod(f"{directory}/{name_of(number)}")
 
-        def count():
-            return sum(len(files) for _, _, files in os.walk(self.dir))
+        def walk():
+            self.assertEqual(sum(len(files) for _, _, files in os.walk(self.dir)), ENTRIES)
 
         self.mount.remount()  # for a peak of memory of its own
         self.rate("make the tree", ENTRIES, make)
         if not harness.LOCAL:
             self.assertLess(harness.peak_memory(self.mount.pid()), MEMORY)
         self.timed("kill and mount", self.mount.crash)
-        self.assertEqual(self.rate("walk", ENTRIES, count)[0], ENTRIES)
+        self.rate("walk", ENTRIES, walk)
         self.timed("stop", self.mount.stop)
         self.timed("mount after a clean stop", self.mount.start)
 
