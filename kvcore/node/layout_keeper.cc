@@ -21,6 +21,7 @@ LayoutKeeper::LayoutKeeper(const ring::LayoutAgreement::Options& options, env::N
       tick_micros_(options.round_micros / 2),
       mutex_(parts_.scheduler),
       agreement_(self, kept.agreement, options),
+      durable_(kept.agreement),
       tasks_(parts_.scheduler) {
   agreement_.SetComplete(kept.view.next() == nullptr);
   parts_.rpc->SetLayout(kept.view.stage());
@@ -30,10 +31,7 @@ Task<void> LayoutKeeper::Close() {
   closing_ = true;
   {
     auto guard = co_await mutex_.Lock();
-    if (proposal_.has_value()) {
-      proposal_->Set(Closing());
-      proposal_.reset();
-    }
+    EndProposal(Closing());
   }
   co_await tasks_.Drain();
 }
@@ -63,26 +61,45 @@ void LayoutKeeper::GoOver(ring::RingView view) {
   }
 }
 
+void LayoutKeeper::EndProposal(Status outcome) {
+  if (proposal_.has_value()) {
+    proposal_->Set(std::move(outcome));
+    proposal_.reset();
+  }
+}
+
+// Else a message that comes again would be answered as if it had been saved, and a layout that is
+// told again be taken for known.
+Status LayoutKeeper::AfterSaving(Status saved) {
+  if (saved.ok()) {
+    durable_ = agreement_.state();
+  } else {
+    agreement_.Restart(durable_);
+    agreement_.SetComplete(parts_.placement->view()->next() == nullptr);
+    EndProposal(saved);
+  }
+  return saved;
+}
+
 Task<Status> LayoutKeeper::CarryOut(Output out) {
   if (out.decided != nullptr) {
     // What comes next is decided only after the one before was complete, so this node's is, though
     // it has not heard of that.
     const auto previous = parts_.placement->view()->shared_newest();
     Status saved = co_await SaveLayouts(std::move(*out.persist), previous, parts_.store);
-    KVFS_CO_RETURN_IF_ERROR(saved);
+    KVFS_CO_RETURN_IF_ERROR(AfterSaving(saved));
     ring::RingView view(previous);
     view.Begin(out.decided);
     GoOver(std::move(view));
   } else if (out.persist.has_value()) {
     Status saved = co_await SaveAgreement(std::move(*out.persist), parts_.store);
-    KVFS_CO_RETURN_IF_ERROR(saved);
+    KVFS_CO_RETURN_IF_ERROR(AfterSaving(saved));
   }
   for (const Output::Envelope& envelope : out.messages) {
     (void)parts_.rpc->Tell(envelope.to, Method::kLayout, ring::Encode(envelope.message)).ok();
   }
-  if (out.proposal.has_value() && proposal_.has_value()) {
-    proposal_->Set(*out.proposal);
-    proposal_.reset();
+  if (out.proposal.has_value()) {
+    EndProposal(*out.proposal);
   }
   co_return Status::Ok();
 }
@@ -178,11 +195,10 @@ Task<Status> LayoutKeeper::LearnFrom(env::NodeId node) {
     co_return Status::InvalidArgument("a layout that cannot come next");
   }
   Status saved = co_await SaveLayouts(std::move(*out.persist), std::move(previous), parts_.store);
-  KVFS_CO_RETURN_IF_ERROR(saved);
+  KVFS_CO_RETURN_IF_ERROR(AfterSaving(saved));
   GoOver(std::move(told.view));
-  if (out.proposal.has_value() && proposal_.has_value()) {
-    proposal_->Set(*out.proposal);
-    proposal_.reset();
+  if (out.proposal.has_value()) {
+    EndProposal(*out.proposal);
   }
   co_return Status::Ok();
 }

@@ -64,6 +64,9 @@ class LayoutKeeper {
   Task<void> Follow(env::NodeId from);
   // REQUIRES: mutex_ held.
   Task<Status> CarryOut(Output out);
+  // What could not be saved is taken back, and the own proposal ends. REQUIRES: mutex_ held.
+  Status AfterSaving(Status saved);
+  void EndProposal(Status outcome);
   void GoOver(ring::RingView view);
 
   const env::NodeId self_;
@@ -74,6 +77,7 @@ class LayoutKeeper {
   std::atomic<bool> may_learn_{true};
   env::AsyncMutex mutex_;  // held until an output is carried out; guards the rest but tasks_
   ring::LayoutAgreement agreement_;
+  ring::AgreementState durable_;
   std::optional<env::Completion<Status>> proposal_;
   env::TaskSet tasks_;
 };

@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "kvcore/ring/layout.h"
@@ -84,6 +85,13 @@ class LayoutAgreement {
   LayoutAgreement(NodeId self, AgreementState state, Options options);
 
   const Layout& decided() const { return *state_.decided; }
+  const AgreementState& state() const { return state_; }
+  // `persist` could not be made durable, and nothing was sent: goes on as if started again.
+  void Restart(AgreementState durable) {
+    state_ = std::move(durable);
+    complete_ = false;
+    proposal_.reset();
+  }
 
   // Whether the change to the decided layout is complete here; if not, this node helps nobody to
   // the next one, so that never more than two layouts are in force. Not kept over a restart: false.
