@@ -33,10 +33,14 @@ Task<void> AntiEntropy::Run() {
     if (!goes_on) {
       co_return;
     }
+    const replication::Electorate before = parts_.placement->ElectorateOf(0);
     const Round round = co_await CompareNow();
+    // Else partitions were left out.
+    const bool was_of_all =
+        before.sets.size() == 1 && before.version == parts_.placement->Version();
     pause = round.IsCalm() ? options_.interval_micros : options_.again_micros;
     const auto may_lack = parts_.store->Contains(MayLackChunksKey());
-    if (round.IsCalm() && !closing_ && may_lack.ok() && *may_lack) {
+    if (round.IsCalm() && was_of_all && !closing_ && may_lack.ok() && *may_lack) {
       std::vector<replication::StoreWrite> writes(1);
       writes[0].kind = replication::StoreWrite::Kind::kDelete;
       writes[0].key = MayLackChunksKey();
@@ -84,8 +88,10 @@ std::map<env::NodeId, std::vector<uint32_t>> AntiEntropy::Shared() const {
   std::map<env::NodeId, std::vector<uint32_t>> shared;
   for (uint32_t partition = 0; partition >> options_.partition_bits == 0; ++partition) {
     const auto electorate = parts_.placement->ElectorateOf(partition);
-    // In a transition the new homes fetch what they need.
-    if (!electorate.Includes(options_.self) || electorate.sets.size() > 1) {
+    // The new homes of one that moves fetch what they need.
+    const bool moves =
+        !std::ranges::is_permutation(electorate.sets.front(), electorate.sets.back());
+    if (!electorate.Includes(options_.self) || moves) {
       continue;
     }
     for (const env::NodeId home : electorate.homes) {

@@ -368,6 +368,7 @@ void ClusterNode::StartLayouts() {
   erasing.placement = &*placement_;
   erasing.home = home_.get();
   erasing.chunks = chunks_.get();
+  erasing.repair = chunk_repair_.get();
   erasing.store = &store_;
   erasing.scheduler = env_.scheduler;
   eraser_ = std::make_unique<Eraser>(eraser, erasing);

@@ -66,6 +66,16 @@ Task<void> Eraser::Run() {
   }
 }
 
+Task<Result<bool>> Eraser::EraseChunk(replication::ChunkId id, std::function<bool()> is_foreign) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_hint, parts_.chunks->HasHint(id));
+  if (has_hint) {
+    co_return false;
+  }
+  const Status kept = co_await parts_.repair->HandOver(id);
+  KVFS_CO_RETURN_IF_ERROR(kept);
+  co_return co_await parts_.chunks->Discard(id, std::move(is_foreign));
+}
+
 Task<Result<bool>> Eraser::Erase(uint32_t partition, uint64_t version) {
   auto [at, end] = replication::PartitionRange(partition, options_.partition_bits);
   const std::function<bool()> is_foreign = [this, partition, version] {
@@ -88,7 +98,9 @@ Task<Result<bool>> Eraser::Erase(uint32_t partition, uint64_t version) {
     bool erased = false;
     if (parsed.kind == KeyKind::kChunkData || parsed.kind == KeyKind::kChunkRef) {
       const replication::ChunkId id = replication::ChunkIdOfPk(pk);
-      KVFS_CO_ASSIGN_OR_RETURN(erased, co_await parts_.chunks->Discard(id, is_foreign));
+      KVFS_CO_ASSIGN_OR_RETURN(erased, co_await EraseChunk(id, is_foreign));
+    } else if (parsed.kind == KeyKind::kWork) {
+      erased = true;  // each line goes with its pk, which may yet be this node's again
     } else {
       KVFS_CO_ASSIGN_OR_RETURN(erased,
                                co_await parts_.home->Discard(partition, prefix, pk, is_foreign));

@@ -1,14 +1,16 @@
 // Eraser: takes away what this node kept by former layouts and keeps no more, little by little.
-// Only while one layout is in force: in a transition the old homes are still needed.
+// Only while one layout is in force: in a transition the old homes are still needed. A chunk goes
+// only when a majority of its homes has it.
 //
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
 
 #include <atomic>
+#include <functional>
 
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/chunk_home.h"
+#include "kvcore/replication/chunk_repair.h"
 #include "kvcore/replication/home.h"
 
 namespace kvfs::node {
@@ -27,6 +29,7 @@ class Eraser {
     const client::RingPlacement* placement = nullptr;
     replication::Home* home = nullptr;
     replication::ChunkHome* chunks = nullptr;
+    replication::ChunkRepair* repair = nullptr;
     replication::LocalStore* store = nullptr;
     env::Scheduler* scheduler = nullptr;
   };
@@ -45,6 +48,7 @@ class Eraser {
   bool IsForeign(uint32_t partition, uint64_t version) const;
   // True: nothing is left of it.
   Task<Result<bool>> Erase(uint32_t partition, uint64_t version);
+  Task<Result<bool>> EraseChunk(replication::ChunkId id, std::function<bool()> is_foreign);
 
   const EraserOptions options_;
   const Parts parts_;

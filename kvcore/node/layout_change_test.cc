@@ -63,6 +63,17 @@ class LayoutChangeTest : public ::testing::Test {
       ASSERT_TRUE(Put(i, values_[i]).ok()) << i;
     }
   }
+  // The chunks: as if one home had missed them, and another lost them.
+  void PutAllOnFirst() {
+    PutAll();
+    cluster_.world().RunFor(20 * kSecond);
+    for (int i = 0; i < kItems; ++i) {
+      for (const size_t node : {1, 2}) {
+        auto* const chunks = cluster_.node(node)->chunks();
+        ASSERT_TRUE(*cluster_.Run(chunks->Discard(Sha256(Chunk(i)), [] { return true; })));
+      }
+    }
+  }
   Status Apply(size_t by, const std::vector<Change>& changes) {
     auto plan = ring::PlanChange(cluster_.node(by)->layouts()->newest(), changes);
     if (!plan.ok()) {
@@ -212,6 +223,105 @@ TEST_F(LayoutChangeTest, OneThatSleptThroughItLearnsOfItAndIsNotBelieved) {
   Restart(2);  // with the first layout on its disk
   CheckAll();
   EXPECT_TRUE(Eventually([&] { return IsOver(2) && Misplaced().empty(); })) << Misplaced();
+}
+
+TEST_F(LayoutChangeTest, TakesAlongChunksThatOneHomeAloneHas) {
+  PutAllOnFirst();
+  ASSERT_TRUE(Apply(1, {Join(4), Leave(3)}).ok());
+  cluster_.world().bus().Cut(4, 1);  // the others tell that it is alive
+  cluster_.world().RunFor(30 * kSecond);
+  cluster_.world().bus().MendAll();
+  ASSERT_TRUE(Eventually([&] { return IsOver(2); })) << Transfers();
+  for (int i = 0; i < kItems; ++i) {
+    EXPECT_TRUE(*cluster_.node(3)->store()->Contains(replication::ChunkDataKey(Sha256(Chunk(i)))));
+  }
+}
+
+TEST_F(LayoutChangeTest, OneThatSleptThroughItDoesNotEraseTheLastCopy) {
+  PutAllOnFirst();
+  cluster_.Kill(0);
+  cluster_.world().RunFor(20 * kSecond);
+  ASSERT_TRUE(Apply(1, {Join(4), Leave(1)}).ok());
+  ASSERT_TRUE(Eventually([&] { return IsOver(2); })) << Transfers();
+  Restart(0);
+  EXPECT_TRUE(Eventually([&] { return Misplaced().empty(); })) << Misplaced();
+}
+
+TEST_F(LayoutChangeTest, ALostDiskGetsChunksBackOfPartitionsThatStay) {
+  PutAllOnFirst();
+  env::sim::SimFault fault;  // so that the change takes long
+  fault.for_ever = true;
+  cluster_.world().machine(3).files().Inject(fault);
+  ASSERT_TRUE(Apply(0, {Join(4)}).ok());
+  cluster_.Kill(1);
+  cluster_.LoseDisk(1);
+  Restart(1);
+  cluster_.world().RunFor(30 * kSecond);
+  ASSERT_TRUE(cluster_.node(1)->layouts()->stage().in_transition);
+  cluster_.Kill(3);
+  Restart(3);
+  EXPECT_TRUE(Eventually([&] { return IsOver(2) && Misplaced().empty(); })) << Misplaced();
+}
+
+// It may be a home again before it has erased the rest.
+TEST_F(LayoutChangeTest, LinesOfTheWorkIndexAreErasedWithTheirKeysOnly) {
+  PutAll();
+  for (int i = 0; i < kItems; ++i) {
+    Commit commit;
+    commit.txns.push_back(test::Put(Pk(i), "b", ""));
+    commit.txns[0].work_puts.emplace_back(client::WorkKey{.due_millis = 1, .kind = 1, .id = Pk(i)},
+                                          "");
+    ASSERT_TRUE(cluster_.Run(cluster_.client()->Submit(std::move(commit))).status.ok());
+  }
+  const auto count = [&](replication::KeyKind kind) {
+    const auto [begin, end] = replication::PartitionRange(0, 0);
+    int found = 0;
+    for (auto keys = cluster_.node(0)->store()->Scan(begin, end); keys->Valid(); keys->Next()) {
+      const auto key = replication::ParseKey(keys->key(), false);
+      found += key.ok() && key->kind == kind ? 1 : 0;
+    }
+    return found;
+  };
+  ASSERT_TRUE(Apply(1, {Join(4), Leave(1)}).ok());
+  for (int look = 0; count(replication::KeyKind::kPkWork) > 0; ++look) {
+    ASSERT_LT(look, 20'000);
+    cluster_.world().RunFor(250);
+    ASSERT_EQ(count(replication::KeyKind::kWork), count(replication::KeyKind::kPkWork));
+  }
+}
+
+TEST_F(LayoutChangeTest, ANodeWhoseDiskFailsIsDoneWithoutAndReplaced) {
+  PutAll();
+  env::sim::SimFault fault;
+  fault.kinds = env::sim::kAllOps;
+  fault.for_ever = true;
+  cluster_.world().machine(2).files().Inject(fault);
+  PutAll();
+  Change replace = Join(4);
+  replace.kind = Change::Kind::kReplace;
+  replace.replaced = 3;
+  ASSERT_TRUE(Apply(0, {replace}).ok());
+  const auto is_over = [&] {
+    const auto stage = cluster_.node(3)->layouts()->stage();
+    return stage.id.number == 2 && !stage.in_transition;
+  };
+  ASSERT_TRUE(Eventually(is_over)) << Transfers();
+  cluster_.Kill(0);
+  CheckAll();
+}
+
+TEST_F(LayoutChangeTest, ANodeThatHadNoRoomForItGoesOverLater) {
+  PutAll();
+  env::sim::SimFault full;
+  full.kinds = env::sim::KindSet(env::sim::OpKind::kWrite);
+  full.for_ever = true;
+  full.code = Code::kNoSpace;
+  cluster_.world().machine(2).files().Inject(full);
+  ASSERT_TRUE(Apply(0, {Join(4)}).ok());
+  cluster_.world().RunFor(5 * kSecond);
+  cluster_.world().machine(2).files().ClearFaults();
+  ASSERT_TRUE(Eventually([&] { return IsOver(2); })) << Transfers();
+  CheckAll();
 }
 
 TEST_F(LayoutChangeTest, AMinorityChangesNothing) {

@@ -87,6 +87,7 @@ Task<void> Mover::Look(std::shared_ptr<const ring::RingView> view) {
       version_ = view->stage().version();
       wanted_.clear();
       moved_.clear();
+      first_listed_micros_.clear();
       trouble_.clear();
       keys_ = chunks_ = bytes_ = 0;
       for (uint32_t partition = 0; partition < view->next()->partition_count(); ++partition) {
@@ -287,15 +288,24 @@ Task<Status> Mover::Bring(uint32_t partition, Bytes pk) {
   co_return last;
 }
 
+replication::Hears Mover::WhomToHear(uint32_t partition) {
+  const int64_t now = parts_.clock->MonotonicMicros();
+  std::lock_guard lock(mutex_);
+  const int64_t first = first_listed_micros_.try_emplace(partition, now).first->second;
+  return now - first < options_.patience_micros ? replication::Hears::kAllAlive
+                                                : replication::Hears::kMajority;
+}
+
 Task<Status> Mover::MoveChunks(uint32_t partition) {
-  KVFS_CO_ASSIGN_OR_RETURN(const auto missed, co_await parts_.chunks->Missed(partition));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto missed,
+                           co_await parts_.chunks->Missed(partition, WhomToHear(partition)));
   const uint64_t version = parts_.placement->Version();
   for (const replication::ChunkId& id : missed) {
     if (closing_ || parts_.placement->Version() != version) {
       co_return Changed();
     }
-    KVFS_CO_ASSIGN_OR_RETURN(
-        const bool took, co_await parts_.chunks->RepairChunk(id, replication::Takes::kPossible));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool took,
+                             co_await parts_.chunks->RepairChunk(id, replication::Takes::kAny));
     if (!took) {
       continue;  // it was dropped meanwhile, or put here
     }

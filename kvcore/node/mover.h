@@ -32,7 +32,10 @@ struct MoverOptions {
   int64_t look_micros = 200'000;      // between two looks at what there is to do
   int64_t call_micros = 5'000'000;    // what another node gets to answer
   int64_t bring_micros = 30'000'000;  // and to bring one partition key here
-  size_t at_once = 4;                 // partitions; 1 .. 64
+  // How long an old home that is alive is waited for, though a majority has listed their chunks: it
+  // may be the only one that is left with some.
+  int64_t patience_micros = 60'000'000;
+  size_t at_once = 4;  // partitions; 1 .. 64
   // What is fetched at the most, so that clients are served meanwhile; 64 KiB .. 2^40.
   uint64_t bytes_per_second = 64u << 20;
 };
@@ -71,6 +74,7 @@ class Mover {
   Task<Status> Move(uint32_t partition);
   Task<Status> MoveKeys(uint32_t partition, const replication::Electorate& electorate);
   Task<Status> MoveChunks(uint32_t partition);
+  replication::Hears WhomToHear(uint32_t partition);
   // Has whoever is the primary settle the pk and give it to this home.
   Task<Status> Bring(uint32_t partition, Bytes pk);
   // Waits as long as fetching so much takes.
@@ -84,6 +88,7 @@ class Mover {
   uint64_t version_ = 0;      // of the layouts that the rest is about
   std::set<uint32_t> wanted_;
   std::set<uint32_t> moved_;
+  std::map<uint32_t, int64_t> first_listed_micros_;  // the chunks of a partition
   uint64_t keys_ = 0;
   uint64_t chunks_ = 0;
   uint64_t bytes_ = 0;

@@ -261,6 +261,8 @@ class SimNodes {
   Task<void> Boot(size_t number) {
     const int life = lives_[number];
     const env::Env env = world_.machine(number).env();
+    const std::string directory = "/disk" + std::to_string(disks_[number]);
+    const bool has_store = env.files->List(directory).ok();
     ClusterNodeOptions options;
     options.engine.memtable_bytes = 64u << 10;
     options.engine.block_cache_bytes = 256u << 10;
@@ -274,6 +276,13 @@ class SimNodes {
     options.pusher.tail = 4;
     options.layouts = std::make_shared<const ring::RingView>(FirstLayouts());
     options.layouts_are_told = !placement_.layout().FindMember(options.self);
+    for (const auto& other : nodes_) {  // with a new disk it joins, and is told what is in force
+      if (disks_[number] > 0 && !has_store && other != nullptr &&
+          other->layouts()->stage().version() > options.layouts->stage().version()) {
+        options.layouts = other->layouts();
+        options.layouts_are_told = true;
+      }
+    }
     if (gossip_) {
       options.addresses = &addresses_;
       for (const env::NodeId other : Ids(nodes_.size())) {
@@ -291,7 +300,6 @@ class SimNodes {
     if (adjust_) {
       adjust_(&options);
     }
-    const std::string directory = "/disk" + std::to_string(disks_[number]);
     auto node = co_await ClusterNode::Open(options, env, directory);
     if (node.ok() && lives_[number] == life) {
       const Status started = co_await (*node)->Start(env.bus);

@@ -61,6 +61,7 @@ class ChunkHome {
   uint64_t max_hints() const { return options_.max_hints; }
   // What to send to the other homes, by stamps. None: nothing refers to the chunk any more.
   Result<std::vector<pb::PutChunkRequest>> PutsOf(const ChunkId& id);
+  Result<bool> HasHint(const ChunkId& id);
   // The other homes have it, unless it was put again since.
   Task<Status> ForgetHint(Hint hint);
 
@@ -79,7 +80,6 @@ class ChunkHome {
                                              const PkState& stamp, bool or_equal);
 
   Result<bool> IsReferredTo(const ChunkId& id);
-  Result<bool> HasHint(const ChunkId& id);
   // The write that notes one, if there is room.
   Result<StoreWrite> NoteHint(const ChunkId& id, uint64_t number);
 

@@ -165,24 +165,6 @@ Task<Result<bool>> ChunkRepair::MendChunk(ChunkId id) {
   co_return mended;
 }
 
-namespace {
-
-// Of `asked` other homes, of which so many answered; `majority` of all homes hold what was
-// acknowledged.
-size_t Needed(Takes takes, size_t asked, size_t answered, size_t majority) {
-  switch (takes) {
-    case Takes::kMajority:
-      return majority;
-    case Takes::kPossible:
-      return std::max<size_t>(majority + answered > asked ? majority + answered - asked : 1, 1);
-    case Takes::kAny:
-      break;
-  }
-  return 1;
-}
-
-}  // namespace
-
 std::vector<env::NodeId> ChunkRepair::Living(std::vector<env::NodeId> homes) const {
   if (options_.is_alive) {
     std::erase_if(homes, [&](env::NodeId home) { return !options_.is_alive(home); });
@@ -190,7 +172,7 @@ std::vector<env::NodeId> ChunkRepair::Living(std::vector<env::NodeId> homes) con
   return homes;
 }
 
-Task<Result<std::vector<ChunkId>>> ChunkRepair::Missed(uint32_t partition) {
+Task<Result<std::vector<ChunkId>>> ChunkRepair::Missed(uint32_t partition, Hears hears) {
   const Electorate electorate = placement_->ElectorateOf(partition);
   std::vector<env::NodeId> others = electorate.sets.front();
   const size_t majority = others.size() / 2 + 1;
@@ -201,6 +183,9 @@ Task<Result<std::vector<ChunkId>>> ChunkRepair::Missed(uint32_t partition) {
     auto list = co_await ListAll(other, partition);
     if (list.ok()) {
       lists.push_back(std::move(*list));
+    } else if (hears == Hears::kAllAlive) {
+      co_return Status::Unavailable("node " + std::to_string(other) +
+                                    " does not list its chunks: " + list.status().message());
     }
   }
   if (lists.size() + own_vote < majority) {
@@ -209,9 +194,8 @@ Task<Result<std::vector<ChunkId>>> ChunkRepair::Missed(uint32_t partition) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await ListAll(options_.self, partition));
   ChunkId last;
   last.fill(static_cast<ChunkId::value_type>(0xff));
-  const size_t needed = Needed(Takes::kPossible, others.size(), lists.size(), majority);
   std::vector<ChunkId> missed;
-  for (const auto& [id, refs] : FindMissed(lists, own, needed, last)) {
+  for (const auto& [id, refs] : FindMissed(lists, own, 1, last)) {
     missed.push_back(id);
   }
   co_return missed;
@@ -238,15 +222,58 @@ Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
     }
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await ListAt(options_.self, id));
-  const size_t needed = Needed(takes, others.size(), lists.size(), majority);
+  const size_t needed = takes == Takes::kAny ? 1 : majority;
   const MissedChunks missed = FindMissed(lists, own, needed, id);
   const auto found = missed.find(id);
   if (found == missed.end()) {
+    if (takes == Takes::kAny && holders.size() < living.size()) {
+      co_return Status::Unavailable("a home of chunk " + ToHex(AsBytes(id)) + " does not answer");
+    }
     co_return false;
   }
   const Status took = co_await TakeOver(&holders, id, &found->second);
   KVFS_CO_RETURN_IF_ERROR(took);
   co_return true;
+}
+
+Task<Status> ChunkRepair::GiveTo(env::NodeId home, std::vector<pb::PutChunkRequest> puts) {
+  for (pb::PutChunkRequest& put : puts) {
+    put.set_sync(true);  // the copy here goes
+    Bytes body = put.SerializeAsString();
+    const auto answer =
+        co_await peers_->Call(home, Method::kPutChunk, std::move(body), options_.call_micros);
+    KVFS_CO_RETURN_IF_ERROR(answer.status());
+  }
+  co_return Status::Ok();
+}
+
+Task<Status> ChunkRepair::HandOver(ChunkId id) {
+  const auto homes = placement_->HomesOf(PartitionOf(PlaceOf(id), options_.partition_bits));
+  const size_t majority = homes.size() / 2 + 1;
+  std::vector<pb::ListChunksReply> own(1);
+  KVFS_CO_ASSIGN_OR_RETURN(own[0], co_await ListAt(options_.self, id));
+  size_t holders = 0;
+  std::vector<env::NodeId> lacking;
+  const std::vector<env::NodeId> living = Living(homes);
+  for (const env::NodeId home : living) {
+    const auto theirs = co_await ListAt(home, id);
+    if (theirs.ok() && FindMissed(own, *theirs, 1, id).contains(id)) {
+      lacking.push_back(home);
+    } else if (theirs.ok() && ++holders == majority) {
+      co_return Status::Ok();
+    }
+  }
+  const auto puts = home_->PutsOf(id);
+  if (puts.status().code() == Code::kNotFound || puts.status().code() == Code::kCorruption) {
+    co_return Status::Ok();  // nothing that is here is of use
+  }
+  KVFS_CO_RETURN_IF_ERROR(puts.status());
+  for (const env::NodeId home : lacking) {
+    const Status given = co_await GiveTo(home, *puts);
+    holders += given.ok() ? 1 : 0;
+  }
+  co_return holders >= majority ? Status::Ok()
+                                : Status::Unavailable("too few homes of a chunk can be reached");
 }
 
 }  // namespace kvfs::replication

@@ -3,7 +3,7 @@
 // it: that is every chunk that was put and acknowledged, and not what one home has forgotten to
 // drop. Which chunks to look at is found by kvcore/antientropy.
 //
-// Owned by the node; borrowed parts. Used by one coroutine.
+// Owned by the node; borrowed parts. Thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -29,8 +29,13 @@ struct ChunkRepairOptions {
 // Which references to take over: those that so many homes hold without this one.
 enum class Takes : uint8_t {
   kMajority,  // that of a majority of all homes
-  kPossible,  // as many of those that answer as hold whatever a majority holds
   kAny,       // one
+};
+
+// Which homes have to answer.
+enum class Hears : uint8_t {
+  kMajority,
+  kAllAlive,  // and a majority
 };
 
 // What is missing here: for each chunk the references, by stamp.
@@ -49,14 +54,18 @@ class ChunkRepair {
       : options_(options), placement_(placement), peers_(peers), home_(home) {}
 
   // Takes over what this home lacks of the chunk. Whether anything was. In a transition it is the
-  // homes of the old layout that are asked.
+  // homes of the old layout that are asked. kUnavailable: one would be enough (kAny), and it may be
+  // one that is alive and has not answered.
   Task<Result<bool>> RepairChunk(ChunkId id, Takes takes);
   // Brings the bytes of a chunk that are damaged or missing here from another home. False: they are
   // neither. kUnavailable: nobody who answers has them whole.
   Task<Result<bool>> MendChunk(ChunkId id);
-  // The chunks of the partition of which this home lacks something that it would take over
-  // (kPossible). kUnavailable: too few homes answer.
-  Task<Result<std::vector<ChunkId>>> Missed(uint32_t partition);
+  // The chunks of the partition of which this home lacks something that any other has.
+  // kUnavailable: too few homes answer.
+  Task<Result<std::vector<ChunkId>>> Missed(uint32_t partition, Hears hears);
+  // Of a node that is no home of the chunk any more: sees to it that a majority of the homes has
+  // all that is here of it. They may have changed while nobody else had it. kUnavailable.
+  Task<Status> HandOver(ChunkId id);
 
  private:
   // Those of the homes to ask.
@@ -69,6 +78,7 @@ class ChunkRepair {
   Task<Result<pb::ListChunksReply>> ListAll(env::NodeId home, uint32_t partition);
   // The bytes from the first of them that has them whole. kUnavailable.
   Task<Result<Bytes>> Fetch(const std::vector<env::NodeId>* holders, ChunkId id);
+  Task<Status> GiveTo(env::NodeId home, std::vector<pb::PutChunkRequest> puts);
   Task<Status> TakeOver(const std::vector<env::NodeId>* holders, ChunkId id,
                         const std::map<PkState, std::vector<ChunkRef>>* refs);
 
