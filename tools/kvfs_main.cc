@@ -59,6 +59,8 @@ constexpr char kMountFooter[] = R"(Options of -o, separated by commas:
   datacentre=NAME       of a cluster: where this machine stands
   lock_lease=S          of a cluster: how long locks outlive a mount that was
                         killed (15)
+  gc=DAYS               of a cluster: how often its mounts together look for
+                        chunks that no file needs; 0: this one never does (7)
   fsname=NAME           what df and mount show as the source (DIR)
   [no]suid, [no]dev, [no]exec, [a]sync, dirsync, noatime, context=C,
   fscontext=C, defcontext=C, rootcontext=C

@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "fs/meta/inode_store.h"
+#include "fs/meta/lineage.h"
 #include "fs/meta/posix.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
@@ -83,6 +84,17 @@ const RecordVersion* RecordOf(const ContentVersion& content,
   return best;
 }
 
+// Mounts that share a store fold an overlay before they change anything, from its first chunk on.
+// So who still has one has changed nothing, and misses the blocks that another has folded.
+void EraseLessFolded(std::vector<Candidate>* candidates) {
+  const auto progress = [](const Candidate& candidate) {
+    return candidate.record->content().overlay() == 0 ? UINT64_MAX : RevisionOf(*candidate.record);
+  };
+  const Revision most = progress(*std::ranges::max_element(*candidates, {}, progress));
+  std::erase_if(*candidates,
+                [&](const Candidate& candidate) { return progress(candidate) < most; });
+}
+
 // The contents that there are, the winner first. Sides that did not write content have none of
 // their own; nor has a side that deleted the file, where another one kept it.
 std::vector<Candidate> CandidatesOf(const std::vector<RecordVersion>& records,
@@ -102,6 +114,7 @@ std::vector<Candidate> CandidatesOf(const std::vector<RecordVersion>& records,
       found.push_back({.stamp = version.stamp, .record = &version.record});
     }
   }
+  EraseLessFolded(&found);
   const auto is_wanted = [&](const Candidate& candidate) {
     return all_deleted || !IsDeleted(*candidate.record);
   };

@@ -33,6 +33,20 @@ void EraseNames(const Places& places, ChangeSet* changes) {
   }
 }
 
+// A version may have its copy already: of a writer who has found it lost, or of a side that has
+// resolved the conflict by itself.
+Task<Errno> LeaveOutCopied(client::Client* client, InodeRef file, std::vector<LostContent>* lost) {
+  for (auto version = lost->begin(); version != lost->end();) {
+    const InodeRef copy{.ino = CopyIno(file.ino, version->stamp.dot), .home = file.home};
+    const auto there = co_await LoadInode(client, copy);
+    if (!there.ok() && there.error() != Errno(ENOENT)) {
+      co_return there.error();
+    }
+    version = there.ok() ? lost->erase(version) : std::next(version);
+  }
+  co_return Errno();
+}
+
 }  // namespace
 
 Task<Errno> ConflictResolver::ResolveFile(InodeRef ref, std::vector<pb::Link> hints) {
@@ -378,6 +392,10 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     co_return 0;
   }
 
+  const Errno looked = co_await LeaveOutCopied(client_, ref, &merged.lost);
+  if (!looked.ok()) {
+    co_return looked;
+  }
   const Errno referred = co_await KeepChunks(ref, &merged, &changes);
   if (!referred.ok()) {
     co_return referred;

@@ -217,7 +217,7 @@ Task<Errno> FsckWalk::ReadHome(Ino home, std::string path, HomeFacts* facts) {
         case keys::Tag::kRealm:
         case keys::Tag::kNumbers:
         case keys::Tag::kIntent:
-        case keys::Tag::kHold:
+        case keys::Tag::kSweep:
         case keys::Tag::kNote:
           break;
         case keys::Tag::kAlive:

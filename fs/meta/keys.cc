@@ -8,6 +8,7 @@ namespace kvfs::fs::keys {
 namespace {
 
 constexpr char kConflictsPkTag = 'K';
+constexpr char kSweepPkTag = 'S';
 
 Bytes Tagged(Tag tag) { return Bytes(1, static_cast<char>(tag)); }
 
@@ -147,11 +148,7 @@ Bytes Intent(const client::OpId& op) {
   return key;
 }
 
-Bytes Hold(Ino ino, uint64_t session) {
-  Bytes key = Tagged(Tag::kHold, ino);
-  PutBigEndian64(&key, session);
-  return key;
-}
+client::ItemKey SweepItem() { return {Bytes(1, kSweepPkTag), Tagged(Tag::kSweep)}; }
 
 Bytes PrefixEnd(ByteView prefix) {
   Bytes end(prefix);

@@ -36,8 +36,8 @@ enum class Tag : uint8_t {
   kLock = 0x25,     // k/<ino>: pb::FileLocks
   kAncestor = 0x26,  // a/<ino>/<revision>: pb::Ancestor
   kIntent = 0x30,    // t/<session>/<sequence>: an operation over two directories
-  kHold = 0x40,      // hold/<ino>/<session>: a mount has an unlinked file open
   kNote = 0x50,      // <hybrid time><hash>, under ConflictsPk: pb::ConflictNote
+  kSweep = 0x51,     // of SweepItem
 };
 
 Bytes DirectoryPk(Ino home);
@@ -96,7 +96,9 @@ Bytes BlockPrefix(Ino ino);  // of every overlay of the inode
 std::optional<uint64_t> ParseBlock(ByteView ck);
 
 Bytes Intent(const client::OpId& op);
-Bytes Hold(Ino ino, uint64_t session);
+
+// Where the scheduled sweep of references has come to: a pb::Sweep, under a pk of its own.
+client::ItemKey SweepItem();
 
 // The first key after every key that begins with `prefix`: the `end` of a scan of them.
 Bytes PrefixEnd(ByteView prefix);

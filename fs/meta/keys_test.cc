@@ -11,7 +11,7 @@ TEST(KeysTest, ItemsOfOneDirectoryLieInTheOrderOfTheirTags) {
   const std::vector<Bytes> in_order = {
       Self(),           Alive(),        Times(),        Dentry(16, "z"), Dentry(17, "a"),
       Dentry(17, "b"),  Inode(1),       Inode(256),     Inline(1),       Link(1, 9),
-      Xattr(1, "user"), Block(1, 2, 3), Block(1, 3, 0), Intent({1, 2}),  Hold(1, 2),
+      Xattr(1, "user"), Block(1, 2, 3), Block(1, 3, 0), Intent({1, 2}),
   };
   EXPECT_TRUE(std::is_sorted(in_order.begin(), in_order.end()));
 }

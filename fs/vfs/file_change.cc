@@ -19,6 +19,10 @@ constexpr uint64_t kCopyStepBytes = 1u << 20;
 Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange change,
                                            bool frees_space) {
   auto guard = co_await state->publishing.Lock();
+  const Errno folded = co_await FoldIfShared(state);
+  if (!folded.ok()) {
+    co_return folded;
+  }
   // Of buffered bytes nothing would remain, but of attributes that were changed after them.
   bool drops_dirty = change.set_size == std::optional<uint64_t>(0);
   {

@@ -48,7 +48,15 @@ Task<Errno> FileManagerImpl::FoldIdle(InodeRef ref, client::WorkKey key) {
   co_return ToErrno(result.status);
 }
 
-// REQUIRES: ops and publishing held, nothing buffered.
+Task<Errno> FileManagerImpl::FoldIfShared(FileState* state) {
+  if (!options_.is_shared) {
+    co_return Errno();
+  }
+  const Errno folded = co_await FoldAll(state);
+  co_return folded;
+}
+
+// REQUIRES: publishing held.
 Task<Errno> FileManagerImpl::FoldAll(FileState* state) {
   const uint64_t per_chunk = chunks_.geometry().BlocksPerChunk();
   const Bytes pk = keys::DirectoryPk(state->ref.home);

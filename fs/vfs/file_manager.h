@@ -52,6 +52,8 @@ struct FileManagerOptions {
   bool is_shared = false;
 };
 
+inline constexpr int kHoldsPerGrace = 4;  // so half of it is always left
+
 // One open(2) of a file; write-back errors are told to each handle once (errseq).
 using FileHandle = uint64_t;
 
@@ -117,6 +119,10 @@ class FileManager {
   // The last link is gone and no handle is open: gives the chunks back. Also called by the
   // reclaimer for orphans found in the work index.
   virtual Task<Errno> ReclaimOrphan(InodeRef ref) = 0;
+  // Keeps other mounts from doing so with orphans that are open here: they are due a whole grace
+  // from now, unless most of it is left. To be called kHoldsPerGrace times in each; what fails, the
+  // next call does. One read for each directory with open files.
+  virtual Task<void> HoldOrphans(int64_t grace_micros) = 0;
   // Orphans for which `is_held` says true are left alone by RunDueWork, as are open ones: somebody
   // may yet open them. To be set before the first call.
   virtual void SetHeld(std::function<bool(Ino)> is_held) = 0;

@@ -1,6 +1,6 @@
 // The FileManager over a Client. Its parts lie in several files: file_manager.cc
 // (handles, attributes), file_read.cc, file_write.cc, file_publish.cc (buffers to the
-// store), file_change.cc (truncate, fallocate, copy), file_fold.cc, file_reclaim.cc.
+// store), file_change.cc (truncate, fallocate, copy), file_fold.cc, file_hold.cc, file_reclaim.cc.
 #pragma once
 
 #include "fs/vfs/background_work.h"
@@ -38,6 +38,7 @@ class FileManagerImpl final : public FileManager {
   uint64_t ReleasedCount() const override { return files_.released(); }
   Task<Errno> Publish(InodeRef ref) override;
   Task<Errno> ReclaimOrphan(InodeRef ref) override;
+  Task<void> HoldOrphans(int64_t grace_micros) override;
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
   void SetLineRunner(LineRunner run) override { run_line_ = std::move(run); }
   void SetConflictHandler(ConflictHandler* handler) override {
@@ -105,6 +106,9 @@ class FileManagerImpl final : public FileManager {
   Task<FsResult<uint64_t>> CopyBytes(const Pin& from, const Pin& to, uint64_t from_offset,
                                      uint64_t to_offset, uint64_t size);
 
+  // ---- holding; the files have one home
+  Task<void> HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis);
+
   // ---- reclaiming
   // True: deleted, together with its line of the work index. EBUSY: somebody has it open.
   Task<FsResult<bool>> TryReclaim(InodeRef ref);
@@ -126,6 +130,9 @@ class FileManagerImpl final : public FileManager {
   // puts the line off.
   Task<Errno> FoldIdle(InodeRef ref, client::WorkKey key);
   Task<Errno> FoldAll(FileState* state);
+  // The same before a shared mount changes a file, whose overlay a lone one has left: in a conflict
+  // each side would take the blocks away that the other's version still needs.
+  Task<Errno> FoldIfShared(FileState* state);
   bool IsHeld(Ino ino) const;
 
   const FileManagerOptions options_;

@@ -17,6 +17,10 @@ Task<Errno> FileManagerImpl::PublishOldest(FileState* state, bool sync) {
 Task<Errno> FileManagerImpl::TryPublish(FileState* state, const ContentChange* change,
                                         const PublishOptions* options,
                                         const std::function<void()>* published) {
+  const Errno folded = co_await FoldIfShared(state);
+  if (!folded.ok()) {
+    co_return folded;
+  }
   const Errno done = co_await publisher_.Publish(state, change, *options, *published);
   if (done != Errno(ENOENT)) {
     co_return done;

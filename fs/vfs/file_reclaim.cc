@@ -48,7 +48,10 @@ Task<FsResult<bool>> FileManagerImpl::TryReclaim(InodeRef ref) {
     if (!state->handles.empty()) {
       co_return Errno(EBUSY);
     }
-    if (state->inode.record.nlink() != 0) {
+    const pb::Inode& record = state->inode.record;
+    const bool is_put_off =
+        options_.is_shared && record.orphan_due_millis() > env_.clock->WallNanos() / kNanosPerMilli;
+    if (record.nlink() != 0 || is_put_off) {
       co_return false;
     }
   }
@@ -148,7 +151,8 @@ Task<FsResult<bool>> FileManagerImpl::EraseItems(LoadedInode inode,
         }
         co_return again.error();
       }
-      if (again->record.nlink() != 0) {
+      if (again->record.nlink() != 0 ||
+          again->record.orphan_due_millis() != inode.record.orphan_due_millis()) {
         co_return false;
       }
       inode = std::move(*again);

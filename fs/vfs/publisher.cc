@@ -225,6 +225,16 @@ Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
     }
     const ContentChange nothing;
     auto plan = co_await planner_->Plan(state, base, change != nullptr ? change : &nothing);
+    if (!plan.ok() && plan.error() == Errno(ENOENT) && is_shared_) {
+      // Another mount may have replaced the content, and dropped its chunks.
+      const Errno reloaded = co_await Reload(state);
+      if (!reloaded.ok()) {
+        co_return reloaded;
+      }
+      if (std::lock_guard lock(state->mutex); state->sequence != base.sequence) {
+        continue;
+      }
+    }
     if (!plan.ok()) {
       co_return plan.error();
     }

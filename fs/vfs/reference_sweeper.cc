@@ -26,6 +26,9 @@ Task<Result<SweptPage>> ReferenceSweeper::Sweep(client::ReferenceCursor cursor) 
   SweptPage swept;
   swept.next = std::move(page.next);
   for (const auto& [file, references] : by_file) {
+    if (is_interrupted_) {
+      co_return Status::Unavailable("the sweep was interrupted");
+    }
     const InodeRef ref{.ino = file.second, .home = file.first};
     const auto dropped = co_await SweepFile(ref, &references);
     if (dropped.ok()) {
@@ -35,6 +38,17 @@ Task<Result<SweptPage>> ReferenceSweeper::Sweep(client::ReferenceCursor cursor) 
     }
   }
   co_return swept;
+}
+
+Task<Result<uint64_t>> ReferenceSweeper::SweepPartitions(uint32_t first, uint32_t end) {
+  uint64_t dropped = 0;
+  std::optional next = client::ReferenceCursor{.partition = first, .after = {}};
+  while (next.has_value() && next->partition < end) {
+    KVFS_CO_ASSIGN_OR_RETURN(const SweptPage page, co_await Sweep(*next));
+    dropped += page.dropped;
+    next = page.next;
+  }
+  co_return dropped;
 }
 
 Task<FsResult<size_t>> ReferenceSweeper::SweepFile(InodeRef ref, const References* references) {

@@ -3,6 +3,7 @@
 // homes that were away. Safe beside any other work, on any mount. Borrows the client; thread-safe.
 #pragma once
 
+#include <atomic>
 #include <optional>
 #include <vector>
 
@@ -13,8 +14,8 @@ namespace kvfs::fs {
 
 struct SweptPage {
   uint64_t dropped = 0;  // references
-  uint64_t skipped =
-      0;  // of files that are in conflict, damaged, being written or not on all homes
+  // Those of files that are in conflict, damaged, being written or not on all homes.
+  uint64_t skipped = 0;
   std::optional<client::ReferenceCursor> next;
 };
 
@@ -24,6 +25,10 @@ class ReferenceSweeper {
 
   // One page of Client::ListReferences, whose errors it has.
   Task<Result<SweptPage>> Sweep(client::ReferenceCursor cursor);
+  // All pages of the partitions [first, end). How many references were dropped.
+  Task<Result<uint64_t>> SweepPartitions(uint32_t first, uint32_t end);
+  // Sweeps end with kUnavailable from now on, before the next file.
+  void Interrupt() { is_interrupted_ = true; }
 
  private:
   using References = std::vector<client::ListedReference>;
@@ -37,6 +42,7 @@ class ReferenceSweeper {
 
   client::Client* const client_;
   ChunkReader nodes_;
+  std::atomic<bool> is_interrupted_{false};
 };
 
 }  // namespace kvfs::fs

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "fs/vfs/scheduled_sweep.h"
 #include "fs/vfs/sides_test_support.h"
 #include "kvcore/client/forwarding_client.h"
 #include "kvcore/env/completion.h"
@@ -30,17 +31,23 @@ class InterruptedClient final : public client::ForwardingClient {
   const env::Completion<bool> go_on;
 };
 
+class ListingClient final : public client::ForwardingClient {
+ public:
+  using ForwardingClient::ForwardingClient;
+
+  Task<Result<client::ReferencePage>> ListReferences(client::ReferenceCursor cursor) override {
+    partitions.insert(cursor.partition);
+    return base()->ListReferences(std::move(cursor));
+  }
+
+  std::multiset<uint32_t> partitions;
+};
+
 class ReferenceSweeperTest : public SidesTest {
  protected:
   Task<Result<uint64_t>> SweepAll(client::Client* client) {
     ReferenceSweeper sweeper(client, Env().scheduler);
-    uint64_t dropped = 0;
-    for (auto next = std::make_optional<client::ReferenceCursor>(); next.has_value();) {
-      KVFS_CO_ASSIGN_OR_RETURN(const SweptPage page, co_await sweeper.Sweep(*next));
-      dropped += page.dropped;
-      next = page.next;
-    }
-    co_return dropped;
+    co_return co_await sweeper.SweepPartitions(0, 1u << client->info().partition_bits);
   }
   uint64_t Sweep() { return node::test::Must(nodes_.Run(SweepAll(client_))); }
   void Fill(Side side, const std::string& name, std::string_view letters) {
@@ -141,6 +148,24 @@ TEST_F(ReferenceSweeperTest, LeavesWhatABranchComesToNeedMeanwhile) {
   (void)nodes_.Run(std::move(sweeping)).ok();
   Heal();
   EXPECT_EQ(Holders('b').size(), 3u);
+}
+
+TEST_F(ReferenceSweeperTest, MountsShareAScheduledRound) {
+  Fill(kNear, "file", "a");
+  Refer(Walk(kNear, "/file"), {Chunks("b"), Chunks("c"), Chunks("d")});
+  ListingClient client(client_);
+  ScheduledSweep one(80 * kSecond, &client, Env());
+  ScheduledSweep other(80 * kSecond, &client, Env());
+  one.Start();
+  other.Start();
+  Sleep(35 * kSecond);
+  EXPECT_EQ(client.partitions.size(), 3u);
+  nodes_.Run(one.Stop());
+  nodes_.world().machine(nodes_.nodes()).clock().JumpWall(-3600 * kSecond * 1000);
+  Sleep(50 * kSecond);
+  nodes_.Run(other.Stop());
+  EXPECT_EQ(client.partitions, (std::multiset<uint32_t>{0, 1, 2, 3, 4, 5, 6, 7}));
+  EXPECT_EQ(Stored(), "a");
 }
 
 }  // namespace

@@ -120,7 +120,7 @@ class SidesTest : public ::testing::Test {
     if (!open.ok()) {
       return "E" + std::to_string(open.error().value());
     }
-    const auto pieces = nodes_.Run(vfs_[side]->Read(ino, open->handle, 0, 4 << 20));
+    const auto pieces = nodes_.Run(vfs_[side]->Read(ino, open->handle, 0, 16 << 20));
     Bytes bytes;
     for (const ReadPiece& piece : pieces.ok() ? *pieces : ReadPieces()) {
       bytes += piece.buffer == nullptr ? Bytes(piece.size, '\0')

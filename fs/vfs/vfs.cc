@@ -43,6 +43,9 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       locks_(options.is_shared ? std::make_unique<LockManager>(options.locks, client, env)
                                : nullptr),
       lock_renewer_(env.scheduler, options.locks.lease_micros / 6, [this] { return RenewLocks(); }),
+      orphan_holder_(env.scheduler, options.orphan_grace_micros / kHoldsPerGrace,
+                     [this] { return files_->HoldOrphans(options_.orphan_grace_micros); }),
+      sweep_(options.sweep_micros, client_, env),
       background_(env.scheduler) {
   namespace_.SetQuotaMeter(&quotas_);
   files_->SetQuotaMeter(&quotas_);
@@ -61,6 +64,12 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     client_->SetChangeListener(
         [this](const std::vector<client::Change>& changes) { OnChanges(changes); });
     lock_renewer_.Start();
+    if (options_.orphan_grace_micros > 0) {
+      orphan_holder_.Start();
+    }
+    if (options_.sweep_micros > 0 && client_->info().realm.is_everything()) {
+      sweep_.Start();
+    }
     background_.Post(env::Priority::kForeground, [this] { return TakeNumbers(); });
   }
   worker_.Start();
@@ -74,6 +83,8 @@ Task<Errno> VfsImpl::Stop() {
     client_->SetChangeListener({});
   }
   co_await background_.Drain();
+  co_await sweep_.Stop();
+  co_await orphan_holder_.Stop();
   co_await worker_.Stop();
   co_await WriteAtimes();
   const Errno drained = co_await files_->Drain(/*sync=*/true);

@@ -27,7 +27,8 @@ namespace kvfs::fs {
 
 struct VfsOptions {
   FileManagerOptions files;
-  // Unlinked files of other sessions keep their content at least this long; 0 on a lone mount.
+  // Unlinked files keep their content so long, and longer while any mount has them open; 0 on a
+  // lone mount.
   int64_t orphan_grace_micros = 0;
   // How often the work index is looked at, microseconds; 10 ms .. 1 h.
   int64_t work_interval_micros = 1'000'000;
@@ -36,6 +37,9 @@ struct VfsOptions {
   // mount, and both sides are to be kept: see NamespaceOptions and FileManagerOptions.
   bool is_shared = false;
   LockOptions locks;  // where it is shared
+  // Where it is shared: in how long the mounts together sweep all references once. 0: this one
+  // takes no part, as none does that is limited to a realm.
+  int64_t sweep_micros = 0;
   // How long deleted and overwritten files are kept in /.trash; 0: not at all.
   int64_t trash_micros = 0;
   // Whether reads move access times (as with relatime).

@@ -19,6 +19,7 @@
 #include "fs/vfs/open_set.h"
 #include "fs/vfs/periodic.h"
 #include "fs/vfs/quotas.h"
+#include "fs/vfs/scheduled_sweep.h"
 #include "fs/vfs/strong_set.h"
 #include "fs/vfs/trash.h"
 #include "fs/vfs/vfs.h"
@@ -167,6 +168,8 @@ class VfsImpl final : public Vfs {
   Periodic worker_;
   const std::unique_ptr<LockManager> locks_;  // null unless it is shared
   Periodic lock_renewer_;
+  Periodic orphan_holder_;
+  ScheduledSweep sweep_;
   KeptPages kept_pages_{kMaxKeptPages};  // empty unless it is shared
   std::mutex kernel_mutex_;              // held while it is called
   KernelCache* kernel_ = nullptr;

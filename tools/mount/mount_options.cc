@@ -56,6 +56,16 @@ Status ParseSeconds(std::string_view word, std::string_view value, double* secon
   return Status::Ok();
 }
 
+Status ParseDays(std::string_view word, std::string_view value, int64_t* micros) {
+  constexpr double kMostDays = 3650;
+  double days = 0;
+  if (!ParseSeconds(word, value, &days).ok() || days > kMostDays) {  // a number, too
+    return Status::InvalidArgument("'" + std::string(word) + "': between 0 and 3650 days");
+  }
+  *micros = static_cast<int64_t>(days * 86'400e6);
+  return Status::Ok();
+}
+
 Status ParseValue(std::string_view word, std::string_view key, std::string_view value,
                   MountOptions* options) {
   if (key == "data") {
@@ -133,14 +143,10 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     return value.empty() ? Status::InvalidArgument("datacentre= needs a name") : Status::Ok();
   }
   if (key == "trash") {
-    constexpr double kMostDays = 3650;
-    double days = 0;
-    KVFS_RETURN_IF_ERROR(ParseSeconds(word, value, &days));  // a number, too
-    if (days > kMostDays) {
-      return Status::InvalidArgument("'" + std::string(word) + "': between 0 and 3650 days");
-    }
-    options->trash_micros = static_cast<int64_t>(days * 86'400e6);
-    return Status::Ok();
+    return ParseDays(word, value, &options->trash_micros);
+  }
+  if (key == "gc") {
+    return ParseDays(word, value, &options->gc_micros);
   }
   if (key == "log_format") {
     KVFS_ASSIGN_OR_RETURN(options->log_format, ParseLogFormat(value));

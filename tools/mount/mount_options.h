@@ -35,6 +35,7 @@ struct MountOptions {
   bool nonempty = false;
   ClusterLevels levels;                    // of a mount of a cluster
   int64_t lock_lease_micros = 15'000'000;  // of the locks of a mount of a cluster; 3 s .. 1 h
+  int64_t gc_micros = 7 * 86'400'000'000;  // of a sweep over a cluster's references; 0: none
   int64_t trash_micros = 0;                // how long deleted files are kept; 0: not at all
   bool no_atime = false;                   // reads move no access times
   std::string http;                        // HOST:PORT for metrics and the web page; empty: nowhere

@@ -101,6 +101,12 @@ TEST(MountOptions, HowLongLocksOutliveAMount) {
   EXPECT_EQ(Parsed("lock_lease=4.5").lock_lease_micros, 4'500'000);
 }
 
+TEST(MountOptions, HowOftenReferencesAreSwept) {
+  EXPECT_EQ(Parsed("gc=0.5").gc_micros, 43'200'000'000);
+  EXPECT_EQ(Parsed("gc=0").gc_micros, 0);
+  EXPECT_THAT(Refusal("gc=weekly"), HasSubstr("3650 days"));
+}
+
 TEST(MountOptions, WhatTheLogSaysAndHow) {
   EXPECT_EQ(Parsed("log_format=json").log_format, LogFormat::kJson);
   EXPECT_THAT(Refusal("log_format=xml"), HasSubstr("text and json"));

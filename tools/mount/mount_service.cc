@@ -83,6 +83,7 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
     vfs.locks.lease_micros = options.lock_lease_micros;
     vfs.locks.warn = [](const std::string& text) { spdlog::warn("{}", text); };
     vfs.orphan_grace_micros = kClusterOrphanMicros;
+    vfs.sweep_micros = options.read_only ? 0 : options.gc_micros;
     vfs.work_interval_micros = kClusterWorkMicros;
   }
   return vfs;
@@ -162,6 +163,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
                                        : "");
   shown.emplace_back("write_level", std::string(LevelName(options.levels.write)));
   shown.emplace_back("datacentre", options.levels.datacentre);
+  shown.emplace_back("gc", std::to_string(options.gc_micros / 3'600'000'000) + " hours");
   shown.emplace_back("lock_lease", std::to_string(options.lock_lease_micros / 1'000'000));
   return shown;
 }
