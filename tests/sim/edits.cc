@@ -24,11 +24,8 @@ constexpr uint32_t kPageItems = 100;
 
 Task<Status> Sweep(client::Client* client, env::Scheduler* scheduler) {
   fs::ReferenceSweeper sweeper(client, scheduler);
-  for (auto next = std::make_optional<client::ReferenceCursor>(); next.has_value();) {
-    KVFS_CO_ASSIGN_OR_RETURN(const fs::SweptPage page, co_await sweeper.Sweep(*next));
-    next = page.next;
-  }
-  co_return Status::Ok();
+  const auto dropped = co_await sweeper.SweepPartitions(0, 1u << client->info().partition_bits);
+  co_return dropped.status();
 }
 
 Task<Result<std::vector<client::Item>>> Records(client::Client* client) {
@@ -66,17 +63,9 @@ std::string Describe(const client::ChunkId& id, const client::ChunkRef& ref) {
 
 }  // namespace
 
-Edits::Edits(const NodeWorkloadParts& given)
-    : NodeWorkload(given), mounts_(static_cast<size_t>(given.clients)) {
-  auto& cluster = *parts().cluster;
-  for (size_t i = 0; i < mounts_.size(); ++i) {
-    Mount& mount = mounts_[i];
-    mount.client = cluster.AnotherClient(i % 2);
-    mount.env = cluster.world().machine(cluster.nodes() + i % 2).env();
-    fs::VfsOptions options;
-    options.is_shared = true;
-    options.orphan_grace_micros = 60'000'000;
-    mount.vfs = fs::Vfs::Create(options, mount.client, mount.env);
+Edits::Edits(const NodeWorkloadParts& given) : NodeWorkload(given) {
+  for (int client = 0; client < given.clients; ++client) {
+    mounts_.emplace_back(given.cluster, static_cast<size_t>(client));
   }
 }
 

@@ -3,12 +3,11 @@
 // conflict copy or an ancestor, has its reference and its bytes, and a sweep leaves no other.
 #pragma once
 
-#include <memory>
 #include <string>
 #include <vector>
 
-#include "fs/vfs/vfs.h"
 #include "tests/sim/node_workload.h"
+#include "tests/sim/sim_mount.h"
 
 namespace kvfs::sim {
 
@@ -22,11 +21,7 @@ class Edits final : public NodeWorkload {
   Task<void> Close() override;
 
  private:
-  struct Mount {
-    client::ClusterClient* client = nullptr;
-    env::Env env;
-    std::unique_ptr<fs::Vfs> vfs;
-  };
+  using Mount = SimMount;
 
   Task<void> Edit(Mount* mount, uint64_t file, uint64_t chunk, Bytes mark);
   // For longer than the nemesis does, so that both sides get to write.

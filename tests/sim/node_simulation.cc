@@ -13,14 +13,33 @@ using node::test::SimNodes;
 constexpr int64_t kSecond = 1'000'000;
 constexpr int64_t kMinute = 60 * kSecond;
 constexpr int kLooks = 20;  // a minute apart
+// What SimNodes gives an engine for its cache and two memtables, and a large batch in each of
+// these.
+constexpr uint64_t kEngineBytes = 2u << 20;
+constexpr uint64_t kFewHints = 3;  // in every fourth seed
 
-env::sim::FaultPlan DrawPlan(size_t nodes, bool power_fails, env::Random& random) {
+env::sim::FaultPlan DrawPlan(const NodeSimulationOptions& options, const SimNodes& cluster,
+                             env::Random& random) {
+  using env::sim::FaultKind;
   env::sim::FaultPlan plan = env::sim::DrawFaultPlan({}, random);
-  if (power_fails) {
-    plan.kinds.push_back(env::sim::FaultKind::kPowerLoss);
+  if (options.power_fails) {
+    plan.kinds.push_back(FaultKind::kPowerLoss);
   }
-  plan.mortal_machines = nodes;  // who asks does not die
+  if (options.bad_disks) {
+    plan.kinds.insert(plan.kinds.end(),
+                      {FaultKind::kFullDisk, FaultKind::kFailingDisk, FaultKind::kFlippingDisk});
+  }
+  if (options.two_sites) {
+    plan.kinds.push_back(FaultKind::kSiteCut);
+    plan.site = {2, 4, cluster.ClientId(1)};
+  }
+  plan.mortal_machines = cluster.nodes();  // who asks does not die
   return plan;
+}
+
+bool MayLackChunks(node::ClusterNode* node) {
+  const auto noted = node->store()->Contains(antientropy::MayLackChunksKey());
+  return !noted.ok() || *noted;
 }
 
 }  // namespace
@@ -28,11 +47,18 @@ env::sim::FaultPlan DrawPlan(size_t nodes, bool power_fails, env::Random& random
 NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeNodeWorkload& make)
     : options_(options),
       random_(options.seed ^ 0x5eed),
-      cluster_(options.seed, options.reshape ? 5 : 3, true, /*gossip=*/options.reshape, 3),
+      cluster_(options.seed, options.reshape || options.two_sites ? 5 : 3, /*shuffle=*/true,
+               /*gossip=*/options.reshape, /*members=*/options.two_sites ? 5 : 3,
+               /*sites=*/options.two_sites ? 2 : 1,
+               [seed = options.seed](node::ClusterNodeOptions* node) {
+                 if (seed % 4 == 0) {
+                   node->chunks.max_hints = kFewHints;
+                 }
+               }),
       workload_(make({.cluster = &cluster_, .random = &random_, .clients = options.clients})),
       tasks_(&cluster_.world().scheduler()),
       reshaper_(&cluster_, &random_, 3),
-      nemesis_(&cluster_.world(), DrawPlan(cluster_.nodes(), options.power_fails, random_),
+      nemesis_(&cluster_.world(), DrawPlan(options, cluster_, random_),
                {.killed = [this](size_t node) { Killed(node); },
                 .start = [this](size_t node) { Started(node); },
                 .may_lose_power = [this](size_t node) { return MayForget(node); },
@@ -59,8 +85,7 @@ bool NodeSimulation::MayForget(size_t number) {
     node::ClusterNode* const node = cluster_.node(other);
     // Chunks come back later than names, and two that have lost theirs are a majority.
     if (other != number && (node == nullptr || !node->IsSound() ||
-                            (has_forgotten_.contains(other) &&
-                             *node->store()->Contains(antientropy::MayLackChunksKey())))) {
+                            (has_forgotten_.contains(other) && MayLackChunks(node)))) {
       return false;
     }
   }
@@ -101,14 +126,38 @@ std::string NodeSimulation::Run() {
     tasks_.Start(reshaper_.Run(&quiet_));
   }
   const int64_t end = Now() + kMinute + options_.operations * kSecond;
-  while (done_ < options_.clients && Now() < end) {
+  std::string excess;
+  while (done_ < options_.clients && Now() < end && excess.empty()) {
     cluster_.world().RunFor(kSecond / 50);
     cluster_.Bury();
+    excess = WhatIsBeyondBounds();
   }
   std::string wrong = Quiet();
   cluster_.Run(workload_->Close());
   trace_hash_ = cluster_.world().trace_hash();
-  return wrong;
+  return excess.empty() ? wrong : excess;
+}
+
+std::string NodeSimulation::WhatIsBeyondBounds() {
+  for (size_t number = 0; number < cluster_.nodes(); ++number) {
+    node::ClusterNode* const node = cluster_.node(number);
+    if (node == nullptr) {
+      continue;
+    }
+    const std::string name = "node " + std::to_string(number + 1);
+    if (const uint64_t bytes = node->db()->GetStats().memory_bytes; bytes > kEngineBytes) {
+      return name + " has " + std::to_string(bytes) + " bytes in its engine's memory";
+    }
+    const auto chunks = node->chunks()->HintCount();
+    uint64_t hints = chunks.ok() ? *chunks : 0;
+    for (const auto& [home, keys] : node->primary()->Hints()) {
+      hints = std::max<uint64_t>(hints, keys);
+    }
+    if (hints > node->chunks()->max_hints()) {
+      return name + " has " + std::to_string(hints) + " hints";
+    }
+  }
+  return "";
 }
 
 std::string NodeSimulation::Quiet() {

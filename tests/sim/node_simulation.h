@@ -21,6 +21,8 @@ struct NodeSimulationOptions {
   bool reshape = false;      // nodes that keep data come, go and change their weight
   bool wipe = false;         // now and then a node starts again with an empty disk
   bool power_fails = false;  // of one node at a time
+  bool bad_disks = false;    // they are full, fail, or flip bits
+  bool two_sites = false;    // datacentres of three nodes and of two; not with `reshape`
 };
 
 class NodeSimulation {
@@ -46,6 +48,8 @@ class NodeSimulation {
   static bool HoldsAlone(node::ClusterNode* node);
   Task<void> Client(int client);
   Task<void> Look(std::string* wrong);
+  // Of the nodes' memory and hints, at any time.
+  std::string WhatIsBeyondBounds();
   std::string Quiet();
   // Of what is left over in the nodes: branches, hints, differences between homes.
   std::string WhatIsLeft();

@@ -88,14 +88,21 @@ class SeedsTest : public ::testing::Test {
       RunSeed(seed, &all);
     }
     const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
-    std::printf("%llu seeds, %zu operations (%zu degraded), %.1f seeds per second;",
+    std::printf("%llu seeds, %zu operations, %.1f seeds per second;",
                 static_cast<unsigned long long>(run_.last - run_.first + 1), all.operations,
-                all.degraded, static_cast<double>(run_.last - run_.first + 1) / took.count());
+                static_cast<double>(run_.last - run_.first + 1) / took.count());
+    const auto say = [](std::string_view what, auto count) {
+      if (count > 0) {
+        std::printf(" %s: %s", std::string(what).c_str(), std::to_string(count).c_str());
+      }
+    };
+    say("degraded", all.degraded);
     for (int kind = 0; kind < env::sim::kFaultKindCount; ++kind) {
-      const std::string name(FaultKindName(static_cast<env::sim::FaultKind>(kind)));
-      std::printf(" %s: %d", name.c_str(), all.faults[kind]);
+      say(FaultKindName(static_cast<env::sim::FaultKind>(kind)), all.faults[kind]);
     }
-    std::printf(" layouts: %d lost disks: %d\n", all.layouts, all.lost_disks);
+    say("layouts", all.layouts);
+    say("lost disks", all.lost_disks);
+    std::printf("\n");
   }
 
  private:
@@ -159,20 +166,25 @@ void Register(const std::string& name, SeedRange run) {
   }
 }
 
-// On whole nodes: as they are, losing their disks or power, and changing what they keep.
+// On whole nodes: as they are, and with each kind of trouble more.
 template <typename Kind>
 void RegisterOnNodes(const std::string& name, SeedRange run) {
-  for (const std::string trouble : {"", "LostDisks", "PowerLoss", "Reshaped"}) {
+  const std::pair<std::string, NodeSimulationOptions> troubles[] = {
+      {"", {}},
+      {"LostDisks", {.wipe = true}},
+      {"PowerLoss", {.power_fails = true}},
+      {"BadDisks", {.bad_disks = true}},
+      {"TwoSites", {.two_sites = true}},
+      {"Reshaped", {.reshape = true}},
+      {"AllAtOnce", {.reshape = true, .wipe = true, .power_fails = true, .bad_disks = true}}};
+  for (const auto& [trouble, its_options] : troubles) {
     if (!run.are_chosen) {  // these take longer than others
-      run.last = trouble == "Reshaped" ? 2 : 8;
+      run.last = its_options.reshape ? 4 : 8;
     }
-    run.run = [trouble](const SimulationOptions& given) {
-      NodeSimulationOptions options;
+    run.run = [base = its_options](const SimulationOptions& given) {
+      NodeSimulationOptions options = base;
       options.seed = given.seed;
       options.operations = given.operations;
-      options.wipe = trouble == "LostDisks";
-      options.power_fails = trouble == "PowerLoss";
-      options.reshape = trouble == "Reshaped";
       NodeSimulation simulation(
           options, [](const NodeWorkloadParts& parts) { return std::make_unique<Kind>(parts); });
       Told told = Run(&simulation);

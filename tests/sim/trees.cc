@@ -6,6 +6,7 @@
 #include "fs/meta/fsck.h"
 #include "fs/meta/keys.h"
 #include "fs/meta/posix.h"
+#include "fs/vfs/content_reader.h"
 #include "kvcore/node/store_check.h"
 
 namespace kvfs::sim {
@@ -14,22 +15,14 @@ namespace {
 using env::sim::Happens;
 using env::sim::Uniform;
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr uint64_t kMostBytes = 1u << 20;
 constexpr size_t kSharedBytes = 32;  // of files that everybody writes
 
 }  // namespace
 
-Trees::Trees(const NodeWorkloadParts& given)
-    : NodeWorkload(given), mounts_(static_cast<size_t>(given.clients)) {
-  auto& cluster = *parts().cluster;
-  for (size_t i = 0; i < mounts_.size(); ++i) {
-    mounts_[i].client = cluster.AnotherClient(i % 2);
-    fs::VfsOptions options;
-    options.is_shared = true;
-    options.orphan_grace_micros = 60 * kSecond;
-    mounts_[i].vfs = fs::Vfs::Create(options, mounts_[i].client,
-                                     cluster.world().machine(cluster.nodes() + i % 2).env());
+Trees::Trees(const NodeWorkloadParts& given) : NodeWorkload(given) {
+  for (int client = 0; client < given.clients; ++client) {
+    mounts_.emplace_back(given.cluster, static_cast<size_t>(client));
   }
 }
 
@@ -125,6 +118,11 @@ Task<void> Trees::ChangeOwn(Mount* mount, size_t which, int client, int number) 
     if (!open.ok()) {
       co_return;
     }
+    const Bytes opened = co_await ReadOpen(mount, file.ino, open->handle);
+    if (is_append && opened != file.content) {  // as above: another home may have answered by now
+      (void)(co_await mount->vfs->Release(file.ino, open->handle)).ok();
+      co_return;
+    }
     const Bytes data = NewContent(client, number);
     const uint64_t offset = is_append ? file.content.size() : 0;
     file.content = is_append ? file.content + data : data;
@@ -187,18 +185,17 @@ Task<Bytes> Trees::ReadFile(Mount* mount, fs::Ino ino) {
   if (!open.ok()) {
     co_return "errno " + std::to_string(open.error().value());
   }
-  const auto pieces = co_await mount->vfs->Read(ino, open->handle, 0, kMostBytes);
-  Bytes bytes;
-  if (!pieces.ok()) {
-    bytes = "errno " + std::to_string(pieces.error().value());
-  } else {
-    for (const fs::ReadPiece& piece : *pieces) {
-      bytes += piece.buffer == nullptr ? Bytes(piece.size, '\0')
-                                       : piece.buffer->substr(piece.offset, piece.size);
-    }
-  }
+  Bytes bytes = co_await ReadOpen(mount, ino, open->handle);
   (void)(co_await mount->vfs->Release(ino, open->handle)).ok();
   co_return bytes;
+}
+
+Task<Bytes> Trees::ReadOpen(Mount* mount, fs::Ino ino, uint64_t handle) {
+  const auto pieces = co_await mount->vfs->Read(ino, handle, 0, kMostBytes);
+  if (!pieces.ok()) {
+    co_return "errno " + std::to_string(pieces.error().value());
+  }
+  co_return fs::JoinPieces(*pieces);
 }
 
 Task<std::string> Trees::Collect(Mount* mount, fs::Ino ino, std::string path, Tree* tree) {

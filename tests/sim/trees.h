@@ -4,13 +4,12 @@
 #pragma once
 
 #include <map>
-#include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "fs/vfs/vfs.h"
 #include "tests/sim/node_workload.h"
+#include "tests/sim/sim_mount.h"
 
 namespace kvfs::sim {
 
@@ -33,9 +32,8 @@ class Trees final : public NodeWorkload {
     Bytes content;
     bool is_everywhere = false;  // all homes have it in one version
   };
-  struct Mount {
-    client::ClusterClient* client = nullptr;
-    std::unique_ptr<fs::Vfs> vfs;
+  struct Mount : SimMount {
+    using SimMount::SimMount;
     std::vector<OwnFile> files;  // of which is known what they are
   };
   using Tree = std::map<std::string, std::string>;  // path -> "dir", or what the file holds
@@ -49,6 +47,7 @@ class Trees final : public NodeWorkload {
   Task<void> ChangeOwn(Mount* mount, size_t which, int client, int number);
   Task<void> ChangeDirectories(Mount* mount);
   Task<Bytes> ReadFile(Mount* mount, fs::Ino ino);
+  Task<Bytes> ReadOpen(Mount* mount, fs::Ino ino, uint64_t handle);
   Task<std::string> Collect(Mount* mount, fs::Ino ino, std::string path, Tree* tree);
   Task<std::string> Fsck();
   std::string Compare(const Tree& tree) const;

@@ -10,6 +10,8 @@ namespace {
 
 constexpr int64_t kMaxJumpNanos = int64_t{3600} * 1'000'000'000;
 constexpr int64_t kMaxDriftMicrosPerSecond = 200'000;
+constexpr uint64_t kMaxRoomBytes = 64u << 10;  // of a full disk
+constexpr unsigned char kFlippedBit = 0x10;
 
 // Anything from nothing to `max`, nothing every other time.
 double DrawRate(Random& random, double max) {
@@ -23,7 +25,8 @@ int64_t DrawBetween(Random& random, int64_t low, int64_t high) {
 
 std::string_view FaultKindName(FaultKind kind) {
   static constexpr std::array<std::string_view, kFaultKindCount> kNames = {
-      "partition", "one-way cut", "clog", "pause", "kill", "clock jump", "power loss", "blackout"};
+      "partition",  "one-way cut", "clog",     "pause",     "kill",         "clock jump",
+      "power loss", "blackout",    "site cut", "full disk", "failing disk", "flipping disk"};
   return kNames[static_cast<size_t>(kind)];
 }
 
@@ -73,6 +76,9 @@ SimNemesis::~SimNemesis() {
   world_->scheduler().Cancel(next_);
   for (const auto& [id, fault] : faults_) {
     world_->scheduler().Cancel(fault.timer);
+  }
+  while (!bad_disks_.empty()) {
+    MendDisk(bad_disks_.begin()->first);
   }
 }
 
@@ -128,6 +134,12 @@ void SimNemesis::Begin(FaultKind kind) {
       return BeginPowerLoss();
     case FaultKind::kBlackout:
       return BeginBlackout();
+    case FaultKind::kSiteCut:
+      return BeginSiteCut();
+    case FaultKind::kFullDisk:
+    case FaultKind::kFailingDisk:
+    case FaultKind::kFlippingDisk:
+      return BeginBadDisk(kind);
   }
 }
 
@@ -149,6 +161,19 @@ void SimNemesis::BeginPartition() {
     }
   }
   Cut(FaultKind::kPartition, "partition" + names, std::move(links));
+}
+
+void SimNemesis::BeginSiteCut() {
+  std::vector<SimMessageBus::Link> links;
+  for (const NodeId inside : plan_.site) {
+    for (const NodeId other : world_->bus().Nodes()) {
+      if (!plan_.site.contains(other)) {
+        links.emplace_back(inside, other);
+        links.emplace_back(other, inside);
+      }
+    }
+  }
+  Cut(FaultKind::kSiteCut, "site cut off", std::move(links));
 }
 
 void SimNemesis::BeginOneWayCut() {
@@ -222,6 +247,7 @@ CrashMode SimNemesis::DrawPowerLoss() {
 }
 
 void SimNemesis::Kill(size_t machine, CrashMode mode) {
+  MendDisk(machine);
   world_->machine(machine).Kill(random_, mode);
   if (!dead_[machine]) {
     dead_[machine] = true;
@@ -262,6 +288,70 @@ void SimNemesis::BeginBlackout() {
   Log("all machines lost power");
   for (size_t machine = 0; machine < MortalMachines(); ++machine) {
     Kill(machine, DrawPowerLoss());
+  }
+}
+
+void SimNemesis::BeginBadDisk(FaultKind kind) {
+  const size_t machine = Uniform(random_, MortalMachines());
+  if (dead_[machine] || !bad_disks_.try_emplace(machine).second) {
+    return;
+  }
+  ++counts_[static_cast<size_t>(kind)];
+  const std::string name =
+      std::string(FaultKindName(kind)) + " in machine " + std::to_string(machine);
+  Log(name);
+  SimFileSystem* const disk = &world_->machine(machine).files();
+  if (kind == FaultKind::kFullDisk) {
+    disk->SetCapacity(disk->UsedBytes() + Uniform(random_, kMaxRoomBytes));
+  } else if (kind == FaultKind::kFailingDisk) {
+    constexpr std::array kFailing = {KindSet(OpKind::kRead), KindSet(OpKind::kSync), kMutatingOps,
+                                     kAllOps};
+    SimFault fault;
+    fault.kinds = kFailing[Uniform(random_, kFailing.size())];
+    fault.for_ever = Happens(random_, 0.5);
+    disk->Inject(fault);
+  } else {
+    FlipWhatIsRead(machine);
+  }
+  EndLater([this, kind, machine, disk, name] {
+    if (disk != &world_->machine(machine).files()) {
+      return;  // it has died meanwhile
+    }
+    Log("over: " + name);
+    if (kind == FaultKind::kFullDisk) {
+      MendDisk(machine);
+    } else {
+      Kill(machine, CrashMode::kProcessDeath);
+    }
+  });
+}
+
+void SimNemesis::FlipWhatIsRead(size_t machine) {
+  SimFileSystem* const disk = &world_->machine(machine).files();
+  disk->SetTrace([this, machine, disk](const SimOperation& read) {
+    if (read.kind != OpKind::kRead || read.size == 0 || Happens(random_, 0.5)) {
+      return;
+    }
+    const uint64_t offset = read.offset + Uniform(random_, read.size);
+    if (const auto size = disk->FileSize(read.path); size.ok() && offset < *size) {
+      disk->FlipBits(read.path, offset, kFlippedBit);
+      bad_disks_[machine].push_back({read.path, offset});
+    }
+  });
+}
+
+void SimNemesis::MendDisk(size_t machine) {
+  const auto flips = bad_disks_.extract(machine);
+  if (flips.empty()) {
+    return;
+  }
+  SimFileSystem& disk = world_->machine(machine).files();
+  disk.SetCapacity(UINT64_MAX);
+  disk.SetTrace({});
+  for (const Flip& flip : flips.mapped()) {
+    if (const auto size = disk.FileSize(flip.path); size.ok() && flip.offset < *size) {
+      disk.FlipBits(flip.path, flip.offset, kFlippedBit);
+    }
   }
 }
 

@@ -9,6 +9,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -17,16 +18,20 @@
 namespace kvfs::env::sim {
 
 enum class FaultKind : uint8_t {
-  kPartition,  // no message passes between two groups of nodes; some nodes may be in both
-  kOneWayCut,  // none passes from one node to another, or from a node at all, or to it
-  kClog,       // all from one node to another are late, together
-  kPause,      // a machine stands still
-  kKill,       // a process dies and starts again
-  kClockJump,  // a wall clock is set, or goes too fast or too slow
-  kPowerLoss,  // a machine loses power, with what was not synced, and starts again
-  kBlackout,   // all mortal machines do so at once
+  kPartition,     // no message passes between two groups of nodes; some nodes may be in both
+  kOneWayCut,     // none passes from one node to another, or from a node at all, or to it
+  kClog,          // all from one node to another are late, together
+  kPause,         // a machine stands still
+  kKill,          // a process dies and starts again
+  kClockJump,     // a wall clock is set, or goes too fast or too slow
+  kPowerLoss,     // a machine loses power, with what was not synced, and starts again
+  kBlackout,      // all mortal machines do so at once
+  kSiteCut,       // no message passes between the plan's site and the others
+  kFullDisk,      // something else fills a disk, and frees it again
+  kFailingDisk,   // some kinds of operations on a disk fail, until its process is started anew
+  kFlippingDisk,  // bits flip in what is read from a disk, until then
 };
-inline constexpr int kFaultKindCount = 8;
+inline constexpr int kFaultKindCount = 12;
 std::string_view FaultKindName(FaultKind kind);
 
 struct FaultPlan {
@@ -35,6 +40,7 @@ struct FaultPlan {
   int64_t mean_gap_micros = 0;    // between the beginnings of two faults
   int64_t mean_fault_micros = 0;  // how long one lasts
   size_t mortal_machines = 0;     // those that die are among the first so many; 0: among all
+  std::set<NodeId> site;          // those that are cut off together
 
   std::string ToString() const;
 };
@@ -86,6 +92,11 @@ class SimNemesis {
     std::function<void()> end;
   };
 
+  struct Flip {
+    std::string path;
+    uint64_t offset = 0;
+  };
+
   void PlanNext();
   void Begin(FaultKind kind);
   void BeginPartition();
@@ -95,6 +106,11 @@ class SimNemesis {
   void BeginKill();
   void BeginPowerLoss();
   void BeginBlackout();
+  void BeginSiteCut();
+  void BeginBadDisk(FaultKind kind);
+  void FlipWhatIsRead(size_t machine);
+  // It has room again, and its bits are as they were written.
+  void MendDisk(size_t machine);
   // Ends the machine's life, and starts it again later unless that is planned already.
   void Kill(size_t machine, CrashMode mode);
   // Machines from 0 on that may die.
@@ -119,6 +135,7 @@ class SimNemesis {
   uint64_t last_fault_ = 0;
   std::map<uint64_t, Fault> faults_;  // those that last
   std::vector<bool> dead_;
+  std::map<size_t, std::vector<Flip>> bad_disks_;  // by machine
   std::vector<std::string> log_;
   int counts_[kFaultKindCount] = {};
 };

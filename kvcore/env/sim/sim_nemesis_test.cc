@@ -58,9 +58,13 @@ class Chatter {
 FaultPlan DrawPlan(uint64_t seed) {
   SimRandom random(seed);
   FaultBounds bounds;
-  bounds.kinds.push_back(FaultKind::kPowerLoss);
-  bounds.kinds.push_back(FaultKind::kBlackout);
-  return DrawFaultPlan(bounds, random);
+  bounds.kinds.clear();
+  for (int kind = 0; kind < kFaultKindCount; ++kind) {
+    bounds.kinds.push_back(static_cast<FaultKind>(kind));
+  }
+  FaultPlan plan = DrawFaultPlan(bounds, random);
+  plan.site = {1, 2};
+  return plan;
 }
 
 TEST(SimNemesisTest, TheSameSeedIsTheSameStory) {
@@ -95,7 +99,7 @@ TEST(SimNemesisTest, TheTraceTellsWhatWasSentAndWhen) {
 
 TEST(SimNemesisTest, EveryKindHappensAndQuietEndsThemAll) {
   int seen[kFaultKindCount] = {};
-  for (uint64_t seed = 1; seed <= 30; ++seed) {
+  for (uint64_t seed = 1; seed <= 60; ++seed) {
     Chatter chatter(seed, DrawPlan(seed));
     chatter.nemesis().Start();
     chatter.world().RunFor(20'000'000);
@@ -117,6 +121,38 @@ TEST(SimNemesisTest, EveryKindHappensAndQuietEndsThemAll) {
   }
   for (int kind = 0; kind < kFaultKindCount; ++kind) {
     EXPECT_GT(seen[kind], 20) << FaultKindName(static_cast<FaultKind>(kind));
+  }
+}
+
+TEST(SimNemesisTest, BadDisksAreFeltAndHoldWhatTheyHeldAfterwards) {
+  const Bytes written(100'000, 'w');
+  for (const FaultKind kind :
+       {FaultKind::kFullDisk, FaultKind::kFailingDisk, FaultKind::kFlippingDisk}) {
+    SCOPED_TRACE(FaultKindName(kind));
+    FaultPlan plan;
+    plan.kinds = {kind};
+    plan.mean_gap_micros = plan.mean_fault_micros = 100'000;
+    plan.mortal_machines = 1;
+    Chatter chatter(1, plan);
+    const auto write = [&](const std::string& path) {
+      auto file = chatter.world().files().OpenWritable(path, FileSystem::Create::kNew);
+      return file.ok() && (*file)->WriteAt(0, written).ok();
+    };
+    const auto works = [&](int attempt) {
+      Bytes read;
+      const auto file = chatter.world().files().OpenRandomAccess("/first");
+      return file.ok() && (*file)->ReadAt(0, written.size(), &read).ok() && read == written &&
+             write("/" + std::to_string(attempt));
+    };
+    ASSERT_TRUE(write("/first"));
+    chatter.nemesis().Start();
+    int attempt = 0;
+    while (works(++attempt)) {
+      ASSERT_LT(attempt, 100);
+      chatter.world().RunFor(50'000);
+    }
+    chatter.nemesis().Quieten();
+    EXPECT_TRUE(works(0));
   }
 }
 

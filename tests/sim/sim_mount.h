@@ -1,0 +1,28 @@
+// SimMount: a mount without a kernel, on one of the two machines that simulated nodes have for
+// their clients. Owned by a workload, which starts and stops its Vfs. Single-threaded.
+#pragma once
+
+#include <memory>
+
+#include "fs/vfs/vfs.h"
+#include "kvcore/node/sim_nodes_test_support.h"
+
+namespace kvfs::sim {
+
+struct SimMount {
+  SimMount(node::test::SimNodes* cluster, size_t number)
+      : client(cluster->AnotherClient(number % 2)),
+        env(cluster->world().machine(cluster->nodes() + number % 2).env()) {
+    fs::VfsOptions options;
+    options.is_shared = true;
+    options.orphan_grace_micros = 60'000'000;
+    options.sweep_micros = 40'000'000;  // so that sweeps meet with all else
+    vfs = fs::Vfs::Create(options, client, env);
+  }
+
+  client::ClusterClient* client;
+  env::Env env;
+  std::unique_ptr<fs::Vfs> vfs;
+};
+
+}  // namespace kvfs::sim
