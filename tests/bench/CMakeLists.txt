@@ -9,6 +9,10 @@ target_link_libraries(fs_bench PRIVATE kvfs_flags CLI11::CLI11 nlohmann_json::nl
 add_executable(content_bench content_bench.cc)
 target_link_libraries(content_bench PRIVATE kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_posix)
 
+# quorum_floor DIR: what a replicated transaction costs before anything is done with it.
+add_executable(quorum_floor quorum_floor.cc posix_util.cc)
+target_link_libraries(quorum_floor PRIVATE kvfs_flags kvfs_transport)
+
 # engine_bench: the storage engine beside LevelDB and RocksDB, where their libraries are installed.
 find_path(LEVELDB_INCLUDE leveldb/db.h)
 find_library(LEVELDB_LIBRARY leveldb)

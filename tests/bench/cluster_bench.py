@@ -4,7 +4,8 @@
 A kvfs cluster of three nodes that keep three replicas, beside GlusterFS (three bricks, replica 3)
 and MooseFS (three chunk servers, goal 3), each whole on this machine and mounted here. They
 take turns, run by run; a row's figure is the median, and its ratio is kvfs to the better of the two:
-above 1 kvfs is ahead, whatever the unit. Cold rows mount anew and drop the page cache.
+above 1 kvfs is ahead, whatever the unit. Cold rows mount anew and drop the page cache. The last
+line is what replication alone allows (quorum_floor).
 
 Needs root, a release build, and Debian's glusterfs-server, moosefs-master, moosefs-chunkserver,
 moosefs-client. Nothing listens off the loopback interface: MooseFS, which refuses 127.0.0.0/8, runs in
@@ -215,6 +216,8 @@ def main():
             if shutil.which(program) is None:
                 sys.exit(f"no {program}: install {system.name}'s packages")
     compare(arguments, lambda work: [system(work) for system in (KvfsCluster, *peers)])
+    print(flush=True)
+    run(BINARIES / "quorum_floor", arguments.work.parent)
 
 
 if __name__ == "__main__":
