@@ -73,6 +73,7 @@ Txn Prepare(const Txn& txn, const Bytes& deciding_pk, const OpId& op) {
   Intent intent;
   intent.deciding_pk = deciding_pk;
   intent.op = op;
+  intent.txn.asserts = txn.asserts;
   intent.txn.writes = txn.writes;
   intent.txn.work_puts = txn.work_puts;
   intent.txn.work_erases = txn.work_erases;

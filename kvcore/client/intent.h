@@ -16,7 +16,7 @@ using replication::kIntentTag;
 struct Intent {
   Bytes deciding_pk;
   replication::OpId op;  // whose outcome on deciding_pk says it
-  replication::Txn txn;  // the writes and lines of work; pk and asserts are empty
+  replication::Txn txn;  // without its pk; the asserts say what the writes have seen
 };
 
 Bytes IntentCk(const replication::OpId& op);
@@ -35,7 +35,8 @@ replication::Txn EraseNew(const replication::Txn& txn, const replication::Versio
 // In all others: leaves the intent in the pk of `txn`, whose asserts are checked.
 replication::Txn Prepare(const replication::Txn& txn, const Bytes& deciding_pk,
                          const replication::OpId& op);
-// Does what an intent says, and takes it away; a conflict if that was done before.
+// Does what an intent says, and takes it away with the last write, by which the store knows such
+// a transaction; a conflict if that was done before.
 replication::Txn Carry(const Bytes& pk, const Intent& intent);
 // Takes it away.
 replication::Txn Withdraw(const Bytes& pk, const replication::OpId& op);

@@ -72,6 +72,19 @@ class BranchTest : public ::testing::Test {
     return homes.back();
   }
   void RunFor(int64_t millis) { cluster_.world().RunFor(millis * 1000); }
+  // With item "a" of the pk "deciding". Node 3, which has the branch, stays cut off.
+  void PrepareInBranchAndDecideOnTrunk(const Txn& prepared) {
+    Cut({3});
+    Commit commit;
+    commit.txns = {Put("deciding", "a", "1"), prepared};
+    Task<CommitResult> committing = far_->Submit(std::move(commit));
+    cluster_.world().scheduler().RunUntil(
+        [&] { return *cluster_.node(2)->home()->HoldsBranch(prepared.pk); });
+    Mend();
+    (void)cluster_.world().bus().Partition({3});
+    cluster_.world().bus().Mend(3, cluster_.ClientId(1));  // for its answer
+    ASSERT_TRUE(cluster_.Run(std::move(committing)).status.ok());
+  }
   // Every home holds the same of the pk, and nothing of a branch.
   void ExpectAllAlike(const Bytes& pk) {
     std::vector<std::map<Bytes, Bytes>> all;
@@ -100,16 +113,7 @@ class BranchTest : public ::testing::Test {
 
 // The trunk has no intent to carry out, and not because somebody else was faster.
 TEST_F(BranchTest, ACommitThatWasPreparedInABranchAndDecidedOnTheTrunkHappensWhole) {
-  Cut({3});
-  Commit commit;
-  commit.txns = {Put("deciding", "a", "1"), Put("prepared", "b", "2")};
-  Task<CommitResult> committing = far_->Submit(std::move(commit));
-  cluster_.world().scheduler().RunUntil(
-      [&] { return *cluster_.node(2)->home()->HoldsBranch("prepared"); });
-  Mend();
-  (void)cluster_.world().bus().Partition({3});
-  cluster_.world().bus().Mend(3, cluster_.ClientId(1));  // for its answer
-  ASSERT_TRUE(cluster_.Run(std::move(committing)).status.ok());
+  PrepareInBranchAndDecideOnTrunk(Put("prepared", "b", "2"));
   for (int i = 0; i < 100; ++i) {  // outcomes that are settled are forgotten
     ASSERT_TRUE(Submit(far_, Put("deciding", "other", "x")).status.ok());
   }
@@ -117,6 +121,32 @@ TEST_F(BranchTest, ACommitThatWasPreparedInABranchAndDecidedOnTheTrunkHappensWho
   RunFor(30'000);
   EXPECT_EQ(Get(near_, "deciding", "a"), "1");
   EXPECT_EQ(Get(near_, "prepared", "b"), "2");
+}
+
+TEST_F(BranchTest, AnIntentThatIsCarriedOutLateReplacesOnlyWhatItHasSeen) {
+  Txn late = Erase("dir", "erased");
+  for (const Bytes ck : {"put", "new", "alone"}) {
+    late.writes.push_back({Write::Kind::kPut, ck, "late"});
+  }
+  late.asserts.push_back({Assert::Kind::kAbsent, "new", {}});
+  for (const Bytes ck : {"put", "erased", "alone"}) {
+    late.asserts.push_back(
+        {Assert::Kind::kVersion, ck, Submit(near_, Put("dir", ck, "old")).versions.at(0)});
+  }
+  RunFor(1000);
+  PrepareInBranchAndDecideOnTrunk(late);
+  for (const Bytes ck : {"put", "erased", "new"}) {
+    ASSERT_TRUE(Submit(near_, Put("dir", ck, "since")).status.ok());
+  }
+  Mend();
+  RunFor(30'000);
+  const auto lines = [&] { return cluster_.Run(near_->DueWork(INT64_MAX, 10))->size(); };
+  const size_t of_merges = lines();
+  EXPECT_EQ(Get(near_, "dir", "put"), "late,since");
+  EXPECT_EQ(Get(near_, "dir", "new"), "late,since");
+  EXPECT_EQ(Get(near_, "dir", "erased"), "since");
+  EXPECT_EQ(Get(near_, "dir", "alone"), "late");
+  EXPECT_EQ(lines(), of_merges + 1);
 }
 
 // Its first home is cut off and says so; the others are merely slow to answer.

@@ -1,8 +1,12 @@
 #include "kvcore/replication/transaction.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
+#include "kvcore/replication/cluster_items.h"
+#include "kvcore/replication/merged_work.h"
+#include "kvcore/replication/messages.h"
 #include "kvcore/versioning/hybrid_clock.h"
 #include "kvcore/versioning/merge.h"
 
@@ -16,6 +20,12 @@ constexpr int64_t kSweepMillis = 30'000;
 constexpr uint64_t kMaxItemBytes = 16u << 20;
 
 bool AcceptAll(ByteView /*key*/) { return true; }
+
+// Without siblings if there is none.
+Result<VersionedValue> Current(ItemSource* items, ByteView key) {
+  KVFS_ASSIGN_OR_RETURN(const std::optional<Bytes> stored, items->Read(key));
+  return stored.has_value() ? versioning::Decode(*stored) : VersionedValue();
+}
 
 Result<VersionId> CurrentVersion(ItemSource* items, ByteView key) {
   KVFS_ASSIGN_OR_RETURN(const std::optional<Bytes> stored, items->Read(key));
@@ -41,8 +51,14 @@ class Planner {
     }
     plan_.version = {context_.dot.epoch, context_.dot.counter};
     plan_.writes.reserve(txn_.writes.size() + txn_.work_puts.size() + txn_.work_erases.size() + 1);
+    KVFS_ASSIGN_OR_RETURN(const Overtaken overtaken, FindOvertaken());
+    if (!overtaken.empty()) {
+      KVFS_RETURN_IF_ERROR(ListAsMerged(overtaken));
+    }
     for (const Write& write : txn_.writes) {
-      if (write.kind == Write::Kind::kErase) {
+      if (const auto seen = overtaken.find(write.ck); seen != overtaken.end()) {
+        KVFS_RETURN_IF_ERROR(WriteBeside(write, seen->second));
+      } else if (write.kind == Write::Kind::kErase) {
         Erase(Key(write.ck));
       } else {
         KVFS_RETURN_IF_ERROR(Put(Key(write.ck), write.value));
@@ -67,6 +83,9 @@ class Planner {
   }
 
  private:
+  // Items that are no longer what a prepared transaction has found: by ck, the version it found.
+  using Overtaken = std::map<Bytes, VersionId>;
+
   Bytes Key(ByteView ck) const {
     Bytes key;
     key.reserve(prefix_.size() + ck.size());
@@ -103,11 +122,7 @@ class Planner {
     if (context_.one_actor) {
       versioning::EncodeLone(context_.dot, context_.time, value, &encoded);
     } else {
-      VersionedValue current;
-      KVFS_ASSIGN_OR_RETURN(const std::optional<Bytes> stored, items_->Read(key));
-      if (stored.has_value()) {
-        KVFS_ASSIGN_OR_RETURN(current, versioning::Decode(*stored));
-      }
+      KVFS_ASSIGN_OR_RETURN(const VersionedValue current, Current(items_, key));
       versioning::Encode(
           Supersede(current, Sibling{context_.dot, context_.time, false, Bytes(value)}), &encoded);
     }
@@ -115,6 +130,61 @@ class Planner {
     write.key = std::move(key);
     write.value = std::move(encoded);
     return Status::Ok();
+  }
+
+  // Of a transaction that carries out an intent, whose erasure stands last. An intent holds off
+  // nobody on another side of the network (doc/replication.md, rule 30).
+  Result<Overtaken> FindOvertaken() {
+    Overtaken overtaken;
+    if (txn_.writes.size() < 2 || txn_.writes.back().kind != Write::Kind::kErase ||
+        !txn_.writes.back().ck.starts_with(kIntentTag)) {
+      return overtaken;
+    }
+    KVFS_ASSIGN_OR_RETURN(const VersionedValue stored, Current(items_, Key(txn_.writes.back().ck)));
+    pb::Intent intent;
+    if (IsAbsent(stored) || !intent.ParseFromString(versioning::Winner(stored.siblings).value)) {
+      return overtaken;
+    }
+    for (const Assert& found : TxnOf(intent.txn()).asserts) {
+      if ((found.kind != Assert::Kind::kVersion && found.kind != Assert::Kind::kAbsent) ||
+          std::ranges::find(txn_.writes, found.ck, &Write::ck) == txn_.writes.end()) {
+        continue;
+      }
+      KVFS_ASSIGN_OR_RETURN(const bool holds, Holds(found));
+      if (!holds) {
+        overtaken[found.ck] = found.version;
+      }
+    }
+    return overtaken;
+  }
+
+  // As a merge would have it: what was written since stays, against an erasure too.
+  Status WriteBeside(const Write& write, const VersionId& seen) {
+    if (write.kind == Write::Kind::kErase) {
+      return Status::Ok();
+    }
+    KVFS_ASSIGN_OR_RETURN(const VersionedValue current, Current(items_, Key(write.ck)));
+    VersionedValue value = Supersede(current, {context_.dot, context_.time, false, write.value});
+    for (const Sibling& other : current.siblings) {
+      if (!other.tombstone && VersionId{other.dot.epoch, other.dot.counter} != seen) {
+        value.siblings.push_back(other);
+      }
+    }
+    std::ranges::sort(value.siblings, {}, &Sibling::dot);
+    StoreWrite& put = plan_.writes.emplace_back();
+    put.key = Key(write.ck);
+    versioning::Encode(value, &put.value);
+    return Status::Ok();
+  }
+
+  Status ListAsMerged(const Overtaken& overtaken) {
+    MergedWork work;
+    for (const auto& [ck, seen] : overtaken) {
+      work.items.push_back({ck, MergedItem::kSiblings});
+    }
+    // Due at once, as the lines of merges are, and hardly under the key of one on another side.
+    const auto due = static_cast<int64_t>((context_.dot.epoch + context_.dot.counter) % INT32_MAX);
+    return Put(WorkLineKey({due, kMergedWork, txn_.pk}), EncodeMergedWork(work));
   }
 
   // Only a transaction that erases and puts nothing can.
