@@ -323,7 +323,7 @@ Task<Errno> ConflictResolver::TryDirectory(Ino ino, const std::vector<pb::Link>*
         changes.TouchDirectory(other.link.parent(), WallTime(env_.clock), client_->Now());
       }
     }
-    if (was_in_conflict) {
+    if (was_in_conflict || !place->is_here) {  // the name that it should have may yet come
       LookAgain(ref, others, &changes);
     }
     std::erase_if(others, [](const Place& other) { return !other.is_here; });

@@ -260,6 +260,9 @@ TEST_P(ConflictModel, PartitionKeysMayComeOneByOne) {
   }
 }
 
+// Removed on one side and renamed over another on the other, whose new name comes last.
+TEST_F(ConflictModel, ADirectoryThatCameBackKeepsOneName) { OneSeedInStages(2733); }
+
 // Of the first 500 seeds, or those that KVFS_SEEDS=A..B lies in.
 auto Blocks() {
   uint64_t first = 0;
