@@ -44,13 +44,13 @@ def add_options(parser, name, runs):
 
 def fs_bench(system, arguments, under=(), quiet=False):
     """The rows of one run, for which the system is brought up. `under`: a command that runs it."""
-    command = [*under, BINARIES / "fs_bench", system.mount, "--json", "--label", system.name,
-               "--scale", arguments.scale, "--scratch", arguments.work, "--before-cold",
-               f"{system.again()} && sync && echo 3 > /proc/sys/vm/drop_caches"]
-    if arguments.rows:
-        command += ["--rows", arguments.rows]
     try:
-        system.up()
+        system.up()  # only then does a cluster know how it is mounted again
+        command = [*under, BINARIES / "fs_bench", system.mount, "--json", "--label", system.name,
+                   "--scale", arguments.scale, "--scratch", arguments.work, "--before-cold",
+                   f"{system.again()} && sync && echo 3 > /proc/sys/vm/drop_caches"]
+        if arguments.rows:
+            command += ["--rows", arguments.rows]
         out = run(*command, stdout=subprocess.PIPE, text=True,
                   stderr=subprocess.DEVNULL if quiet else None).stdout
     finally:
