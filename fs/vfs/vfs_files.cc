@@ -149,7 +149,8 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, int flags, Freshness fr
     }
   }
   const bool keep_pages =
-      !options_.is_shared || kept_pages_.AreOf(ref.ino, files_->ContentMark(ref.ino));
+      refused_writes_ == 0 &&
+      (!options_.is_shared || kept_pages_.AreOf(ref.ino, files_->ContentMark(ref.ino)));
   if ((flags & O_TRUNC) != 0) {
     const Errno kept = trash_.is_on() ? co_await KeepInTrash(ref, false) : Errno();
     if (!kept.ok()) {
@@ -189,6 +190,10 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
   auto end =
       co_await files_->Write(file->ref, offset, std::move(data), (file->flags & O_APPEND) != 0);
   if (!end.ok()) {
+    // The kernel has put the bytes into its pages before asking, and Linux 7.3 goes on showing
+    // them. They cannot be dropped before this is answered.
+    ++refused_writes_;
+    ForgetPages(file->ref.ino, [this] { --refused_writes_; });
     co_return end.error();
   }
   co_return size;

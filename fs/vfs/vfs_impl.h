@@ -177,6 +177,7 @@ class VfsImpl final : public Vfs {
   ForeignChanges to_follow_;
   bool is_following_ = false;
   BackgroundWork background_;
+  std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have
   std::atomic<uint64_t> next_directory_handle_{1};
   mutable std::atomic<uint64_t> operations_{0};
 };

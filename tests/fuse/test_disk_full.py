@@ -89,15 +89,16 @@ class DiskFull(unittest.TestCase):
         self.assertGreater(len(self.content), 250, "too much was kept back")
         self.check_content()
 
-        # Overwriting may fail, but then the old content is whole.
-        name = sorted(self.content)[0]
-        with open(self.path(name), "r+b") as file:
-            try:
-                os.pwrite(file.fileno(), b"n" * 1000, 0)
-                os.fsync(file.fileno())
-                self.content[name] = b"n" * 1000 + self.content[name][1000:]
-            except OSError as failure:
-                self.assertEqual(failure.errno, errno.ENOSPC)
+        # Overwriting may fail, but then the old content is whole: in the kernel's pages too.
+        for name, size in ("f0", 1000), ("f1", MIB):
+            with open(self.path(name), "r+b") as file:
+                old = file.read()
+                try:
+                    written = os.pwrite(file.fileno(), b"n" * size, 0)
+                    os.fsync(file.fileno())
+                    self.content[name] = b"n" * written + old[written:]
+                except OSError as failure:
+                    self.assertEqual(failure.errno, errno.ENOSPC)
         self.check_content()
 
         for round_ in range(3):
