@@ -278,6 +278,9 @@ Task<Status> Mover::Bring(uint32_t partition, Bytes pk) {
       (void)(co_await parts_.peers->Call(home, Method::kRepair, std::move(body),
                                          options_.bring_micros))
           .ok();  // whether it helped is seen here
+      while (parts_.home->IsTakingOver(pk) && !closing_) {
+        co_await env::SleepFor(parts_.scheduler, options_.look_micros);
+      }
       KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState own, parts_.home->LocalState(pk));
       if (own >= state) {
         co_return Status::Ok();

@@ -273,7 +273,7 @@ class SimNodes {
     options.partition_bits = placement_.layout().spec().partition_bits;
     options.home.page_bytes = 2000;
     options.home.boot_id = "boot" + std::to_string(losses_of_power_[number]);
-    options.pusher.tail = 4;
+    options.home.change_log_bytes = 20'000;
     options.layouts = std::make_shared<const ring::RingView>(FirstLayouts());
     options.layouts_are_told = !placement_.layout().FindMember(options.self);
     for (const auto& other : nodes_) {  // with a new disk it joins, and is told what is in force

@@ -1,7 +1,6 @@
 #include "kvcore/replication/home.h"
 
 #include <cassert>
-#include <map>
 #include <utility>
 
 #include "kvcore/base/coding.h"
@@ -46,12 +45,21 @@ StoreWrite SuspectWrite(uint32_t partition) {
 StoreWrite StateWrite(ByteView prefix, const PkState& state) {
   StoreWrite write;
   write.key = Bytes(prefix) + kStateCk;
-  EncodePkState(state, &write.value);
+  if (state == PkState{}) {
+    write.kind = StoreWrite::Kind::kDelete;
+  } else {
+    EncodePkState(state, &write.value);
+  }
   return write;
 }
 
 Home::Home(const HomeOptions& options, LocalStore* store, Peers* peers, env::Scheduler* scheduler)
-    : options_(options), store_(store), peers_(peers) {
+    : options_(options),
+      store_(store),
+      peers_(peers),
+      scheduler_(scheduler),
+      change_log_(options.change_log_bytes),
+      differences_(store, options.page_bytes) {
   assert(options.partition_bits <= 16);
   const size_t count = size_t{1} << options.partition_bits;
   partitions_.reserve(count);
@@ -107,6 +115,9 @@ Task<Result<Epoch>> Home::Promised(uint32_t partition) {
 }
 
 Result<PkState> Home::LocalState(ByteView pk) {
+  if (const auto note = store_->Get(SwitchKey(pk)); note.status().code() != Code::kNotFound) {
+    return note.ok() ? BeingTakenOver() : note.status();
+  }
   const auto stored = store_->Get(PkPrefix(pk) + kStateCk);
   if (stored.status().code() == Code::kNotFound) {
     return PkState{};
@@ -145,6 +156,17 @@ Result<Position> Home::Write(uint32_t partition, const Epoch& epoch, std::vector
   }
   here.last_write = position;
   here.promised = std::max(*here.promised, epoch);
+  return position;
+}
+
+Result<Position> Home::Advance(uint32_t partition, ByteView prefix, const Epoch& epoch,
+                               const PkState& previous, const PkState& next,
+                               std::vector<StoreWrite> writes, bool will_sync) {
+  ChangeLog::Step step(prefix, previous, next, writes);
+  writes.push_back(StateWrite(prefix, next));
+  KVFS_ASSIGN_OR_RETURN(const Position position,
+                        Write(partition, epoch, std::move(writes), will_sync));
+  change_log_.Add(std::move(step));
   return position;
 }
 
@@ -244,129 +266,13 @@ Task<Result<pb::HomeReply>> Home::Apply(pb::ApplyRequest request) {
     position = store_->LastPosition();
     if (state != next) {
       KVFS_CO_ASSIGN_OR_RETURN(writes.emplace_back(), NoteLatest(request));
-      writes.push_back(StateWrite(prefix, next));
-      KVFS_CO_ASSIGN_OR_RETURN(position, Write(partition, epoch, std::move(writes), sync));
+      KVFS_CO_ASSIGN_OR_RETURN(
+          position, Advance(partition, prefix, epoch, state, next, std::move(writes), sync));
     }
   }
   Status safe = co_await Acknowledge(partition, position, sync);
   KVFS_CO_RETURN_IF_ERROR(safe);
   co_return reply;
-}
-
-Task<Result<pb::PageReply>> Home::Page(pb::PageRequest request) {
-  const Bytes prefix = PkPrefix(request.pk());
-  pb::PageReply reply;
-  auto guard = co_await At(PartitionAt(request.pk())).mutex.Lock();
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, LocalState(request.pk()));
-  reply.set_valid(state == FromProto(request.state()));
-  if (!reply.valid()) {
-    co_return reply;
-  }
-  bool more = false;
-  KVFS_CO_RETURN_IF_ERROR(ReadAll(store_, prefix, request.after(), options_.page_bytes,
-                                  reply.mutable_entries(), &more));
-  reply.set_more(more);
-  co_return reply;
-}
-
-Task<Result<std::map<Bytes, Bytes>>> Home::Fetch(Bytes pk, env::NodeId source, PkState state) {
-  const Bytes prefix = PkPrefix(pk);
-  std::map<Bytes, Bytes> content;
-  Bytes last;  // the ck that came last
-  uint64_t bytes = 0;
-  pb::PageRequest request;
-  request.set_pk(pk);
-  *request.mutable_state() = ToProto(state);
-  while (true) {
-    Bytes body = request.SerializeAsString();
-    KVFS_CO_ASSIGN_OR_RETURN(const Bytes answer,
-                             co_await peers_->Call(source, Method::kPage, std::move(body),
-                                                   options_.page_timeout_micros));
-    KVFS_CO_ASSIGN_OR_RETURN(pb::PageReply page, Parse<pb::PageReply>(answer));
-    if (!page.valid()) {
-      co_return Status::Unavailable("the partition key changed while it was taken over");
-    }
-    for (pb::Entry& entry : *page.mutable_entries()) {
-      if (!content.empty() && entry.ck() <= last) {
-        co_return Status::InvalidArgument("message of a peer: a page out of order");
-      }
-      bytes += BytesOf(entry);
-      last = entry.ck();
-      content[prefix + last] = std::move(*entry.mutable_value());
-    }
-    if (bytes > options_.max_install_bytes) {
-      co_return Status::NoSpace("a partition key of more than " +
-                                std::to_string(options_.max_install_bytes) +
-                                " bytes cannot be taken over at once");
-    }
-    if (!page.more() || page.entries().empty()) {
-      co_return content;
-    }
-    request.set_after(last);
-  }
-}
-
-Task<Result<pb::HomeReply>> Home::Install(Bytes pk, Epoch epoch, env::NodeId source, PkState from,
-                                          PkState to, bool sync) {
-  const uint32_t partition = PartitionAt(pk);
-  KVFS_CO_ASSIGN_OR_RETURN(auto content, co_await Fetch(pk, source, from));
-
-  pb::HomeReply reply;
-  auto guard = co_await At(partition).mutex.Lock();
-  std::vector<StoreWrite> writes;
-  KVFS_CO_RETURN_IF_ERROR(Obey(partition, epoch, &writes, &reply));
-  if (!reply.granted()) {
-    co_return reply;
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, LocalState(pk));
-  reply.set_applied(state <= to);
-  *reply.mutable_state() = ToProto(reply.applied() ? to : state);
-  if (state > to) {
-    co_return reply;
-  }
-  Position position = store_->LastPosition();
-  if (state != to) {
-    KVFS_CO_ASSIGN_OR_RETURN(
-        position, Replace(pk, epoch, from, to, std::move(content), std::move(writes), sync));
-  }
-  guard.Release();
-  Status safe = co_await Acknowledge(partition, position, sync);
-  KVFS_CO_RETURN_IF_ERROR(safe);
-  co_return reply;
-}
-
-Result<Position> Home::Replace(ByteView pk, const Epoch& epoch, const PkState& from,
-                               const PkState& to, std::map<Bytes, Bytes> content,
-                               std::vector<StoreWrite> writes, bool will_sync) {
-  const Bytes prefix = PkPrefix(pk);
-  if (const auto latest = content.find(prefix + LatestCk()); latest != content.end()) {
-    KVFS_ASSIGN_OR_RETURN(std::optional<Bytes> renamed, RenamedLatest(latest->second, from, to));
-    if (renamed.has_value()) {
-      latest->second = std::move(*renamed);
-    } else {
-      content.erase(latest);
-    }
-  }
-  content[prefix + kStateCk].clear();
-  EncodePkState(to, &content[prefix + kStateCk]);
-  const auto present = store_->Scan(prefix, PrefixEnd(prefix));
-  for (; present->Valid(); present->Next()) {
-    const auto wanted = content.find(Bytes(present->key()));
-    if (wanted == content.end()) {
-      StoreWrite& erase = writes.emplace_back();
-      erase.kind = StoreWrite::Kind::kDelete;
-      erase.key = Bytes(present->key());
-    } else if (wanted->second == present->value()) {
-      content.erase(wanted);
-    }
-  }
-  KVFS_RETURN_IF_ERROR(present->status());
-  for (auto& [key, value] : content) {
-    StoreWrite& write = writes.emplace_back();
-    write.key = key;
-    write.value = std::move(value);
-  }
-  return Write(PartitionAt(pk), epoch, std::move(writes), will_sync);
 }
 
 Task<Result<pb::ReadReply>> Home::Read(pb::ReadRequest request, Realm realm) {

@@ -18,6 +18,8 @@
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/proto/replication.pb.h"
 #include "kvcore/replication/branch_view.h"
+#include "kvcore/replication/change_log.h"
+#include "kvcore/replication/difference.h"
 #include "kvcore/replication/epoch.h"
 #include "kvcore/replication/latest_note.h"
 #include "kvcore/replication/local_store.h"
@@ -27,9 +29,10 @@
 namespace kvfs::replication {
 
 struct HomeOptions {
-  uint32_t partition_bits = 8;              // 0..16
-  uint64_t max_install_bytes = 256u << 20;  // of one pk, held in memory while it is taken over
-  uint64_t page_bytes = 1u << 20;           // of a pk sent at a time
+  uint32_t partition_bits = 8;  // 0..16
+  // Of a pk, sent at a time; some pages of it are in memory while it is taken over. 100 B .. 2 MiB.
+  uint64_t page_bytes = 1u << 20;
+  uint64_t change_log_bytes = 8u << 20;  // some 30,000 transactions; 0 .. 1 GiB
   int64_t page_timeout_micros = 1'000'000;
   // Tells one boot of the machine from another: what an earlier one left unsynced may be lost.
   // Empty: nobody minds the power, and no loss is noticed.
@@ -53,31 +56,45 @@ class Home {
   Task<Result<pb::HomeReply>> State(Bytes pk, Epoch epoch);
   // Takes what is decided also where only the reserve of the store is left, and says so.
   Task<Result<pb::HomeReply>> Apply(pb::ApplyRequest request);
-  // Makes the pk what it is at `source` in state `from`, and calls that state `to`: in one batch,
-  // so the old content counts until the new one does. `sync`: durable before it is answered.
-  Task<Result<pb::HomeReply>> Install(Bytes pk, Epoch epoch, env::NodeId source, PkState from,
-                                      PkState to, bool sync);
-  Task<Result<pb::PageReply>> Page(pb::PageRequest request);
   // What this home holds, committed or not. kInvalidArgument: not of the `realm` that whoever asks
   // is limited to, as far as is known here.
   Task<Result<pb::ReadReply>> Read(pb::ReadRequest request, Realm realm = {});
 
+  // BeingTakenOver(): it is in the middle of a switch, and nothing of it may be shown.
   Result<PkState> LocalState(ByteView pk);
   // The highest epoch promised or obeyed in the partition.
   Task<Result<Epoch>> Promised(uint32_t partition);
+
+  // ---- whole partition keys (home_install.cc) -------------------------------
+
+  Task<Result<pb::PageReply>> Page(pb::PageRequest request);
+  // Makes the pk what it is at `source` in state `from`, and calls that state `to`; the old content
+  // counts until the new one does. Where `source` has gone on, under `epoch` or a higher one, this
+  // home follows it there. kUnavailable: not now; the next attempt goes on from this one.
+  Task<Status> TakeOver(Bytes pk, Epoch epoch, env::NodeId source, PkState from, PkState to);
+  // The same for a primary, with the answer that it needs. `sync`: durable before it is answered.
+  Task<Result<pb::HomeReply>> Install(Bytes pk, Epoch epoch, env::NodeId source, PkState from,
+                                      PkState to, bool sync);
+  // Whether it is at that now, and for more than a page.
+  bool IsTakingOver(const Bytes& pk) const { return differences_.IsBusy(pk); }
+  // Finishes the switches that a crash or an error has interrupted, and clears away what is staged
+  // for none.
+  Task<Status> FinishStaged();
+  // Takes away a pk of a partition that this node keeps no more; `is_foreign`, asked with the
+  // partition locked, says whether that is still so. False: it stays, as it is kept after all or
+  // has a branch that is to be merged.
+  Task<Result<bool>> Discard(Bytes pk, std::function<bool()> is_foreign);
 
   // ---- after the power failed ----------------------------------------------
 
   // The partitions in which something may have been lost. Until they are rebuilt from the other
   // homes this one promises nothing there, applies nothing and counts for nobody (kUnavailable),
-  // but for the two that follow and Page.
+  // but for the two that follow, Page and TakeOver.
   Result<std::vector<uint32_t>> Suspects();
   Task<Result<pb::ListReply>> List(pb::ListRequest request);
   // For the Rebuilder, of a suspect partition. An epoch of `self` above all that is known here and
   // above number `above`; no other is the same, whatever crashes.
   Task<Result<Epoch>> BeginRebuild(uint32_t partition, env::NodeId self, uint64_t above);
-  // Makes the pk what it is at `source` in state `from`, and calls that state `to`.
-  Task<Status> TakeOver(Bytes pk, env::NodeId source, PkState from, PkState to);
   // All is here again; epochs lower than `promised` are refused. Durable when it is done.
   Task<Status> EndRebuild(uint32_t partition, Epoch promised);
 
@@ -109,14 +126,9 @@ class Home {
   // The pks that have one, behind `after`, at most `limit`.
   Result<std::vector<Bytes>> BranchedPks(ByteView after, size_t limit);
 
-  // Takes away whatever lies here under `pk`, which may be one of the store's own, of a partition
-  // that this node keeps no more; `is_foreign`, asked with the partition locked, says whether that
-  // is still so. False: it stays, as it is kept after all or has a branch that is to be merged.
-  Task<Result<bool>> Discard(uint32_t partition, Bytes prefix, Bytes pk,
-                             std::function<bool()> is_foreign);
-
   // Makes durable what was written some time ago, so that a loss of power does not make suspect
   // what has long been idle: the partitions in which nothing was written since the last call.
+  // Gives up the takeovers that nobody has gone on with since then.
   Task<Status> Tidy();
 
  private:
@@ -162,11 +174,10 @@ class Home {
   Status ListStates(const pb::ListRequest& request, pb::ListReply* reply);
   // Waits until the promise of `epoch`, written up to `position`, is durable.
   Task<Status> SyncPromise(uint32_t partition, const Epoch& epoch, Position position);
-  // Makes `content` (whole keys), which was the pk's in state `from`, the pk's here in state `to`,
-  // beside `writes`. With the partition locked.
-  Result<Position> Replace(ByteView pk, const Epoch& epoch, const PkState& from, const PkState& to,
-                           std::map<Bytes, Bytes> content, std::vector<StoreWrite> writes,
-                           bool will_sync);
+  // Write, by which the pk with this prefix goes from one state into another.
+  Result<Position> Advance(uint32_t partition, ByteView prefix, const Epoch& epoch,
+                           const PkState& previous, const PkState& next,
+                           std::vector<StoreWrite> writes, bool will_sync);
   // The write that goes with a transaction: what it does. With the partition locked.
   Result<StoreWrite> NoteLatest(const pb::ApplyRequest& request);
   // What the trunk's latest transaction has done, where that is noted. With the partition locked.
@@ -192,12 +203,26 @@ class Home {
   Status JoinIn(ByteView pk, const Branch& other, bool sync, Position* position);
   Status MakeRoom(ByteView pk, const std::vector<StoreWrite>& writes);
   Status ReadCk(BranchView* view, const Bytes& pk, const Bytes& ck, pb::ReadReply* reply);
-  // Every entry of the pk at `source` but its state, by its key in the store.
-  Task<Result<std::map<Bytes, Bytes>>> Fetch(Bytes pk, env::NodeId source, PkState state);
+  // Adds what has changed, up to `state`, in the pages that the asker has. False: that cannot be
+  // told. With the partition locked.
+  Result<bool> AddChanged(const pb::PageRequest& request, const PkState& state,
+                          pb::PageReply* reply);
+  // Completes the difference to what `source` holds, which was in state `from` a while ago.
+  Task<Status> Fetch(Difference* difference, env::NodeId source, PkState from);
+  // From now on the pk is what the complete difference makes of it, in state `to`, whatever
+  // crashes. With the partition locked.
+  Status BeginSwitch(Difference* difference, const Epoch& epoch, const PkState& to);
+  // Moves what is staged for such a switch into the pk. By who has borrowed its difference.
+  Task<Status> FinishSwitch(Bytes pk);
+  // Adds to the changes that lead to state `from` what it takes to call that `to`.
+  Status Rename(ByteView pk, const PkState& from, const PkState& to, Changes* changes);
 
   const HomeOptions options_;
   LocalStore* const store_;
   Peers* const peers_;
+  env::Scheduler* const scheduler_;
+  ChangeLog change_log_;
+  Differences differences_;
   std::vector<std::unique_ptr<Partition>> partitions_;
 };
 
@@ -212,5 +237,10 @@ StoreWrite PromiseWrite(uint32_t partition, const Epoch& epoch);
 StoreWrite SuspectWrite(uint32_t partition);
 // Of the note that tells in which boot a partition got writes that may not be synced.
 Bytes UnsyncedKey(uint32_t partition);
+// Of the note that what is staged of the pk is being moved into it.
+Bytes SwitchKey(ByteView pk);
+inline Status BeingTakenOver() {
+  return Status::Unavailable("this home is taking the partition key over from another");
+}
 
 }  // namespace kvfs::replication

@@ -357,6 +357,7 @@ Task<Result<Home::TakenIn>> Home::TakeIn(pb::SubmitRequest request, uint64_t act
   {
     auto guard = co_await At(partition).mutex.Lock();
     KVFS_CO_RETURN_IF_ERROR(LoadSound(partition).status());
+    KVFS_CO_RETURN_IF_ERROR(LocalState(request.pk()).status());
     KVFS_CO_RETURN_IF_ERROR(RefuseStrong(request.pk()));
     if (!realm.is_everything()) {
       KVFS_CO_ASSIGN_OR_RETURN(BranchView present, BranchView::Of(store_, request.pk()));

@@ -123,19 +123,6 @@ Task<Result<Epoch>> Home::BeginRebuild(uint32_t partition, env::NodeId self, uin
   co_return epoch;
 }
 
-Task<Status> Home::TakeOver(Bytes pk, env::NodeId source, PkState from, PkState to) {
-  const uint32_t partition = PartitionAt(pk);
-  KVFS_CO_ASSIGN_OR_RETURN(auto content, co_await Fetch(pk, source, from));
-  auto guard = co_await At(partition).mutex.Lock();
-  KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised, Load(partition));
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, LocalState(pk));
-  if (!At(partition).suspect || state >= to) {
-    co_return Status::Ok();
-  }
-  // No acknowledgement, so a promise of a higher epoch does not stand against it.
-  co_return Replace(pk, promised, from, to, std::move(content), {}, true).status();
-}
-
 Task<Status> Home::EndRebuild(uint32_t partition, Epoch promised) {
   Partition& here = At(partition);
   Position position = 0;
@@ -158,38 +145,6 @@ Task<Status> Home::EndRebuild(uint32_t partition, Epoch promised) {
   here.mark_position = position;
   here.mark_is_pending = false;
   co_return Status::Ok();
-}
-
-// ---- after a change of the layout ------------------------------------------
-
-Task<Result<bool>> Home::Discard(uint32_t partition, Bytes prefix, Bytes pk,
-                                 std::function<bool()> is_foreign) {
-  auto guard = co_await At(partition).mutex.Lock();
-  KVFS_CO_RETURN_IF_ERROR(Load(partition).status());
-  if (!is_foreign()) {
-    co_return false;
-  }
-  bool has_branch = false;
-  if (CheckUserPk(pk).ok()) {
-    KVFS_CO_ASSIGN_OR_RETURN(has_branch, HoldsBranch(pk));
-  }
-  if (has_branch) {
-    co_return false;
-  }
-  // All in one batch: what is left is the whole of the pk in an older state, or nothing, as of any
-  // home that lags.
-  std::vector<StoreWrite> writes;
-  const auto entries = store_->Scan(prefix, PrefixEnd(prefix));
-  for (; entries->Valid(); entries->Next()) {
-    StoreWrite& erase = writes.emplace_back();
-    erase.kind = StoreWrite::Kind::kDelete;
-    erase.key = Bytes(entries->key());
-  }
-  KVFS_CO_RETURN_IF_ERROR(entries->status());
-  if (!writes.empty()) {
-    KVFS_CO_RETURN_IF_ERROR(Write(partition, {}, std::move(writes), false).status());
-  }
-  co_return true;
 }
 
 Task<Status> Home::Tidy() {
@@ -218,7 +173,8 @@ Task<Status> Home::Tidy() {
     here.marked = false;
     here.mark_is_pending = false;
   }
-  co_return Status::Ok();
+  differences_.ForgetIdle();
+  co_return co_await FinishStaged();
 }
 
 }  // namespace kvfs::replication

@@ -57,19 +57,12 @@ TEST_F(HomeTest, RefusesLowerEpochsFromThePromiseOn) {
 TEST_F(HomeTest, WhatIsKeptNoMoreGoesWholeAndThePromiseStays) {
   EXPECT_TRUE(Must(home_.Apply(Entry({}, {kSecond, 1}, "1"))).applied());
   const std::function<bool()> no = [] { return false; };
-  EXPECT_FALSE(*env_.Await(home_.Discard(Partition(), PkPrefix("pk"), "pk", no)));
+  EXPECT_FALSE(*env_.Await(home_.Discard("pk", no)));
   EXPECT_EQ(home_.LocalState("pk").value(), (PkState{kSecond, 1}));
   const std::function<bool()> yes = [] { return true; };
-  EXPECT_TRUE(*env_.Await(home_.Discard(Partition(), PkPrefix("pk"), "pk", yes)));
+  EXPECT_TRUE(*env_.Await(home_.Discard("pk", yes)));
   EXPECT_EQ(home_.LocalState("pk").value(), PkState{});
   EXPECT_FALSE(store_.Scan(PkPrefix("pk"), PrefixEnd(PkPrefix("pk")))->Valid());
-  const Bytes line = WorkItemKey(FirstPlace(Partition(), HomeOptions().partition_bits), {});
-  std::vector<StoreWrite> writes(1);
-  writes[0].key = line;
-  ASSERT_TRUE(store_.Apply(std::move(writes), {}).ok());
-  const Bytes work = WorkPrefix(FirstPlace(Partition(), HomeOptions().partition_bits));
-  EXPECT_TRUE(*env_.Await(home_.Discard(Partition(), work, Bytes(1, kWorkPk), yes)));
-  EXPECT_FALSE(*store_.Contains(line));
   // Should it keep the partition again, it is a home that lags, and obeys what it obeyed.
   EXPECT_FALSE(Must(home_.Promise(Partition(), kFirst)).granted());
 }
@@ -100,12 +93,12 @@ TEST_F(HomeTest, APromiseIsDurableAlsoIfATransactionBroughtIt) {
 }
 
 TEST_F(HomeTest, TakesAWholePkOver) {
-  EXPECT_TRUE(Must(source_.Apply(Entry({}, {kFirst, 1}, "new"))).applied());
+  EXPECT_TRUE(Must(source_.Apply(Entry({}, {kFirst, 2}, "new"))).applied());
   pb::ApplyRequest old = Entry({}, {kFirst, 1}, "old");
   old.mutable_entries(0)->set_ck("b");
   EXPECT_TRUE(Must(home_.Apply(old)).applied());
   const pb::HomeReply reply =
-      Must(home_.Install("pk", kSecond, 1, {kFirst, 1}, {kSecond, 1}, false));
+      Must(home_.Install("pk", kSecond, 1, {kFirst, 2}, {kSecond, 1}, false));
   EXPECT_TRUE(reply.granted() && reply.applied());
   EXPECT_EQ(home_.LocalState("pk").value(), (PkState{kSecond, 1}));
   EXPECT_EQ(store_.Get(PkPrefix("pk") + "a").value(), "new");

@@ -1,9 +1,11 @@
 #include "kvcore/replication/messages.h"
 
 #include <limits>
+#include <utility>
 
 #include "kvcore/replication/branch_note.h"
 #include "kvcore/replication/keys.h"
+#include "kvcore/replication/latest_note.h"
 #include "kvcore/replication/outcome.h"
 #include "kvcore/replication/peers.h"
 #include "kvcore/replication/transaction.h"
@@ -62,7 +64,18 @@ Status Check(const pb::InstallRequest& request) {
   return CheckEpoch(request.epoch());
 }
 Status Check(const pb::PageRequest& request) { return CheckUserPk(request.pk()); }
-Status Check(const pb::PageReply& reply) { return CheckEntries(reply.entries()); }
+Status Check(const pb::PageReply& reply) {
+  ByteView last(&kStateCk, 1);
+  for (const pb::Entry& entry : reply.entries()) {
+    if (std::exchange(last, entry.ck()) >= entry.ck()) {
+      return Bad("a page out of order");
+    }
+    if (entry.ck() == LatestCk() && !entry.erase() && !DecodeLatest(entry.value()).ok()) {
+      return Bad("a note of the latest transaction that cannot be");
+    }
+  }
+  return CheckEntries(reply.entries());
+}
 Status Check(const pb::ListRequest& request) {
   for (const Bytes& pk : {request.after(), request.only()}) {
     if (!pk.empty()) {

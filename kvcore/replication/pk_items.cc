@@ -14,6 +14,19 @@ constexpr char kEndOfUserCks = '\xff';
 
 }  // namespace
 
+StoreWrite WriteOf(Bytes key, std::optional<Bytes> value) {
+  StoreWrite write;
+  write.kind = value.has_value() ? StoreWrite::Kind::kPut : StoreWrite::Kind::kDelete;
+  write.key = std::move(key);
+  write.value = std::move(value).value_or(Bytes());
+  return write;
+}
+
+Task<Status> AdmitEvenIfFull(LocalStore* store, uint64_t bytes) {
+  Status admitted = co_await store->Admit(bytes);
+  co_return admitted.code() == Code::kNoSpace ? Status::Ok() : admitted;
+}
+
 CkRange UserRange(const pb::Range& range) {
   const Bytes end(1, kEndOfUserCks);
   return {std::max<Bytes>(range.begin(), Bytes(1, kFirstUserCk)),

@@ -2,6 +2,7 @@
 // of the partition, which is made of the lines that the pks hold. Functions over a LocalStore.
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "kvcore/proto/replication.pb.h"
@@ -24,6 +25,11 @@ inline uint64_t BytesOf(const pb::Entry& entry) { return BytesOf(entry.ck(), ent
 // at most about `max_bytes`, and then `more`.
 Status ReadAll(LocalStore* store, ByteView prefix, const Bytes& after, uint64_t max_bytes,
                google::protobuf::RepeatedPtrField<pb::Entry>* entries, bool* more);
+
+// Puts the value; erases the key if there is none.
+StoreWrite WriteOf(Bytes key, std::optional<Bytes> value);
+// LocalStore::Admit for what may use the reserve.
+Task<Status> AdmitEvenIfFull(LocalStore* store, uint64_t bytes);
 
 // The users' clustering keys within the range; empty: it has none.
 struct CkRange {

@@ -6,28 +6,6 @@
 
 namespace kvfs::replication {
 
-void Tail::Add(Entry entry, size_t limit) {
-  std::lock_guard lock(mutex_);
-  if (!entries_.empty() && (FromProto(entries_.back()->next()) != FromProto(entry->previous()) ||
-                            FromProto(entries_.back()->epoch()) != FromProto(entry->epoch()))) {
-    entries_.clear();
-  }
-  entries_.push_back(std::move(entry));
-  if (entries_.size() > limit) {
-    entries_.pop_front();
-  }
-}
-
-std::vector<Tail::Entry> Tail::Behind(const PkState& state) const {
-  std::lock_guard lock(mutex_);
-  for (size_t i = 0; i < entries_.size(); ++i) {
-    if (FromProto(entries_[i]->previous()) == state) {
-      return {entries_.begin() + static_cast<ptrdiff_t>(i), entries_.end()};
-    }
-  }
-  return {};
-}
-
 Pusher::Pusher(const PusherOptions& options, env::NodeId self, Peers* peers,
                env::Scheduler* scheduler, Denied denied, Missed missed, Hopeless hopeless,
                Taken taken)
@@ -82,9 +60,7 @@ Task<Quorum::Verdict> Pusher::Ask(std::vector<env::NodeId> homes, Reign reign, M
 }
 
 Task<Quorum::Verdict> Pusher::Push(std::vector<std::vector<env::NodeId>> groups, Reign reign,
-                                   Tail::Entry entry, std::shared_ptr<Tail> tail,
-                                   std::shared_ptr<Round> round) {
-  tail->Add(entry, options_.tail);
+                                   Entry entry, std::shared_ptr<Round> round) {
   uint64_t push = 0;
   {
     std::lock_guard lock(mutex_);
@@ -99,9 +75,9 @@ Task<Quorum::Verdict> Pusher::Push(std::vector<std::vector<env::NodeId>> groups,
   round->Answer(self_, own);
   for (std::vector<env::NodeId>& homes : groups) {
     if (homes.size() > 1) {
-      tasks_.Start(PushToSite(std::move(homes), reign, entry, tail, round));
+      tasks_.Start(PushToSite(std::move(homes), reign, entry, round));
     } else if (homes.front() != self_) {
-      tasks_.Start(PushTo(homes.front(), reign, entry, tail, round));
+      tasks_.Start(PushTo(homes.front(), reign, entry, round));
     }
   }
   const Quorum::Verdict verdict = co_await round->Wait();
@@ -114,8 +90,8 @@ int64_t Pusher::ApplyMicros(const Bytes& body) const {
   return options_.call_timeout_micros + static_cast<int64_t>(body.size() / 8);  // 8 MB a second
 }
 
-Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Tail::Entry entry,
-                              std::shared_ptr<const Tail> tail, std::shared_ptr<Round> round) {
+Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry entry,
+                              std::shared_ptr<Round> round) {
   Bytes body = entry->SerializeAsString();
   const int64_t timeout = ApplyMicros(body);
   std::vector<env::NodeId> asked = homes;
@@ -127,7 +103,7 @@ Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Tail:
                            ? Result<pb::HomeReply>(Status::Unavailable("nobody answers for it"))
                            : Parse<pb::HomeReply>(answer->second);
     if (!reply.ok() || (reply->granted() && !reply->applied())) {
-      tasks_.Start(PushTo(home, reign, entry, tail, round));
+      tasks_.Start(PushTo(home, reign, entry, round));
       continue;
     }
     if (taken_) {
@@ -137,16 +113,16 @@ Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Tail:
   }
 }
 
-Task<void> Pusher::PushTo(env::NodeId home, Reign reign, Tail::Entry entry,
-                          std::shared_ptr<const Tail> tail, std::shared_ptr<Round> round) {
+Task<void> Pusher::PushTo(env::NodeId home, Reign reign, Entry entry,
+                          std::shared_ptr<Round> round) {
   const Bytes body = entry->SerializeAsString();
   const int64_t timeout = ApplyMicros(body);
   while (!round->IsDecided()) {
     Bytes copy = body;
     auto reply = co_await Call(home, Method::kApply, std::move(copy), timeout);
     if (reply.ok() && reply->granted() && !reply->applied()) {
-      const PkState state = FromProto(reply->state());
-      reply = co_await CatchUp(home, entry, tail, state);
+      const PkState next = FromProto(entry->next());
+      reply = co_await Install(home, reign, entry->pk(), next, entry->sync());
     }
     if (reply.ok() && (!reply->granted() || reply->applied())) {
       Answer(home, reign, *reply, round.get());
@@ -163,26 +139,14 @@ Task<void> Pusher::PushTo(env::NodeId home, Reign reign, Tail::Entry entry,
   }
 }
 
-Task<Result<pb::HomeReply>> Pusher::CatchUp(env::NodeId home, Tail::Entry entry,
-                                            std::shared_ptr<const Tail> tail, PkState state) {
-  const std::vector<Tail::Entry> missed = tail->Behind(state);
-  for (const Tail::Entry& one : missed) {
-    Bytes body = one->SerializeAsString();
-    auto reply = co_await Call(home, Method::kApply, std::move(body), options_.call_timeout_micros);
-    if (!reply.ok() || !reply->granted() || !reply->applied()) {
-      co_return reply;
-    }
-    if (one == entry) {
-      co_return reply;
-    }
-  }
+Task<Result<pb::HomeReply>> Pusher::Install(env::NodeId home, const Reign& reign, const Bytes& pk,
+                                            const PkState& state, bool sync) {
   pb::InstallRequest install;
-  install.set_pk(entry->pk());
-  *install.mutable_epoch() = entry->epoch();
-  *install.mutable_state() = entry->next();
-  install.set_sync(entry->sync());
-  Bytes body = install.SerializeAsString();
-  co_return co_await Call(home, Method::kInstall, std::move(body), options_.install_timeout_micros);
+  install.set_pk(pk);
+  *install.mutable_epoch() = ToProto(reign.epoch);
+  *install.mutable_state() = ToProto(state);
+  install.set_sync(sync);
+  return Call(home, Method::kInstall, install.SerializeAsString(), options_.install_timeout_micros);
 }
 
 Task<void> Pusher::Repair(std::vector<env::NodeId> homes, Reign reign, Bytes pk, PkState state,
@@ -190,10 +154,6 @@ Task<void> Pusher::Repair(std::vector<env::NodeId> homes, Reign reign, Bytes pk,
   pb::StateRequest ask;
   ask.set_pk(pk);
   *ask.mutable_epoch() = ToProto(reign.epoch);
-  pb::InstallRequest install;
-  install.set_pk(pk);
-  *install.mutable_epoch() = ToProto(reign.epoch);
-  *install.mutable_state() = ToProto(state);
   for (const env::NodeId home : homes) {
     if (home == self_) {
       continue;
@@ -204,9 +164,10 @@ Task<void> Pusher::Repair(std::vector<env::NodeId> homes, Reign reign, Bytes pk,
       co_return;
     }
     if (reply.ok() && reply->granted() && FromProto(reply->state()) < state) {
-      body = install.SerializeAsString();
-      reply =
-          co_await Call(home, Method::kInstall, std::move(body), options_.install_timeout_micros);
+      reply = co_await Install(home, reign, pk, state, false);
+      if (!reply.ok() && missed_) {
+        missed_(home, pk);
+      }
     }
     if (reply.ok() && !reply->granted()) {
       denied_(reign, FromProto(reply->promised()));

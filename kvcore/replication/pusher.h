@@ -1,11 +1,10 @@
 // Pusher: brings the questions and transactions of a primary to all homes of a partition. A
 // transaction is sent to each home again and again until a majority has applied it, or one
-// home has promised a higher epoch; a home that missed earlier ones is given them first.
+// home has promised a higher epoch; a home that missed earlier ones is told to take the pk over.
 //
 // Owned by the primary; what it is built from is borrowed. Thread-safe.
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -21,24 +20,9 @@ namespace kvfs::replication {
 
 struct PusherOptions {
   int64_t call_timeout_micros = 300'000;  // of one question to one home
-  int64_t install_timeout_micros = 10'000'000;
+  int64_t install_timeout_micros =
+      1'000'000;                  // a home that needs longer goes on, and is asked again
   int64_t retry_micros = 50'000;  // between two attempts at one home
-  size_t tail = 64;               // latest transactions of a pk kept for homes that missed some
-};
-
-// The latest transactions of one pk under one epoch, each planned on what the one before it left.
-// Of one epoch, because no home may come into a state of an older one any more: whoever finds a
-// majority in it would take it for decided.
-class Tail {
- public:
-  using Entry = std::shared_ptr<const pb::ApplyRequest>;
-  void Add(Entry entry, size_t limit);
-  // Those behind `state`, in order; none if it is too old or unknown.
-  std::vector<Entry> Behind(const PkState& state) const;
-
- private:
-  mutable std::mutex mutex_;
-  std::deque<Entry> entries_;
 };
 
 // Under which epoch a primary asks.
@@ -49,6 +33,7 @@ struct Reign {
 
 class Pusher {
  public:
+  using Entry = std::shared_ptr<const pb::ApplyRequest>;
   // A home has promised a higher epoch; told whenever that is learnt, also when a majority has
   // answered already: such a home takes nothing more under the old one.
   using Denied = std::function<void(const Reign& reign, const Epoch& promised)>;
@@ -68,8 +53,7 @@ class Pusher {
                             std::shared_ptr<Round> round);
   // The transaction, which this node has applied already; one message to each group of homes.
   // kOpen: given up, while closing or as hopeless.
-  Task<Quorum::Verdict> Push(std::vector<std::vector<env::NodeId>> groups, Reign reign,
-                             Tail::Entry entry, std::shared_ptr<Tail> tail,
+  Task<Quorum::Verdict> Push(std::vector<std::vector<env::NodeId>> groups, Reign reign, Entry entry,
                              std::shared_ptr<Round> round);
   // Gives the pk, which is in the decided state `state` here, to those of the homes that are
   // behind. Each once; one that does not answer stays as it is. Ends when `are_homes` says that
@@ -82,16 +66,15 @@ class Pusher {
  private:
   Task<void> AskOne(env::NodeId home, Reign reign, Method method, std::shared_ptr<const Bytes> body,
                     std::shared_ptr<Round> round);
-  Task<void> PushTo(env::NodeId home, Reign reign, Tail::Entry entry,
-                    std::shared_ptr<const Tail> tail, std::shared_ptr<Round> round);
-  Task<void> PushToSite(std::vector<env::NodeId> homes, Reign reign, Tail::Entry entry,
-                        std::shared_ptr<const Tail> tail, std::shared_ptr<Round> round);
+  Task<void> PushTo(env::NodeId home, Reign reign, Entry entry, std::shared_ptr<Round> round);
+  Task<void> PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry entry,
+                        std::shared_ptr<Round> round);
   // A large one, as of a merge, takes its time.
   int64_t ApplyMicros(const Bytes& body) const;
   void Answer(env::NodeId home, const Reign& reign, const pb::HomeReply& reply, Round* round);
   Task<Result<pb::HomeReply>> Call(env::NodeId home, Method method, Bytes body, int64_t timeout);
-  Task<Result<pb::HomeReply>> CatchUp(env::NodeId home, Tail::Entry entry,
-                                      std::shared_ptr<const Tail> tail, PkState state);
+  Task<Result<pb::HomeReply>> Install(env::NodeId home, const Reign& reign, const Bytes& pk,
+                                      const PkState& state, bool sync);
 
   const PusherOptions options_;
   const env::NodeId self_;

@@ -128,8 +128,9 @@ Task<void> Rebuilder::Close() {
 
 Task<void> Rebuilder::Run() {
   while (!closing_) {
+    const Status finished = co_await home_->FinishStaged();
     const auto suspects = home_->Suspects();
-    bool all = suspects.ok();
+    bool all = finished.ok() && suspects.ok();
     if (suspects.ok()) {
       for (const uint32_t partition : *suspects) {
         standings_.try_emplace(partition);
@@ -193,9 +194,10 @@ void Rebuilder::Outrank(uint32_t partition, const Listings& others) {
   }
 }
 
-Task<Status> Rebuilder::TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, Takeover plan) {
+Task<Status> Rebuilder::TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, Epoch promised,
+                                    Takeover plan) {
   for (int attempt = 1;; ++attempt) {
-    Status taken = co_await home_->TakeOver(pk, plan.source, plan.from, plan.to);
+    Status taken = co_await home_->TakeOver(pk, promised, plan.source, plan.from, plan.to);
     if (taken.ok() || attempt == kAttemptsAtPk || closing_) {
       co_return taken;
     }
@@ -209,8 +211,7 @@ Task<Status> Rebuilder::TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, T
     KVFS_CO_ASSIGN_OR_RETURN(const PkState own, home_->LocalState(pk));
     const auto again = PlanTakeover(pk, own, others, electorate, epoch);
     if (!again.ok()) {
-      Outrank(partition, others);
-      co_return again.status();
+      continue;  // a primary is at work, and is followed
     }
     if (!again->has_value()) {
       co_return Status::Ok();
@@ -267,7 +268,7 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
     }
     if (plan->has_value()) {
       Bytes copy = pk;
-      Status taken = co_await TakeOverOne(partition, std::move(copy), epoch, **plan);
+      Status taken = co_await TakeOverOne(partition, std::move(copy), epoch, promised, **plan);
       KVFS_CO_RETURN_IF_ERROR(taken);
     }
   }

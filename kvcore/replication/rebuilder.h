@@ -72,7 +72,8 @@ class Rebuilder {
   // OK: the partition is not suspect any more.
   Task<Status> Rebuild(uint32_t partition);
   // `plan` was made a moment ago, and is made anew where the pk has changed meanwhile.
-  Task<Status> TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, Takeover plan);
+  Task<Status> TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, Epoch promised,
+                           Takeover plan);
   // Our epoch is too low; the next attempt takes one above all of these.
   void Outrank(uint32_t partition, const Listings& others);
   Task<Listings> AskAll(pb::ListRequest request);

@@ -76,7 +76,6 @@ struct ReplicatedPrimary::Key {
   // What is known of the pk, and under which epoch; guarded by `mutex`.
   std::optional<PkState> settled;
   Epoch settled_under;
-  const std::shared_ptr<Tail> tail = std::make_shared<Tail>();
 };
 
 struct ReplicatedPrimary::Partition {
@@ -182,7 +181,7 @@ std::shared_ptr<ReplicatedPrimary::Key> ReplicatedPrimary::KeyOf(uint32_t partit
                                                                  const Bytes& pk) {
   Partition& here = *partitions_[partition];
   std::lock_guard lock(here.mutex);
-  if (here.keys.size() >= options_.max_keys && !here.keys.contains(pk)) {
+  if (here.keys.size() > options_.max_keys >> options_.partition_bits && !here.keys.contains(pk)) {
     // Those nobody is using are settled again when they are asked for.
     std::erase_if(here.keys, [](const auto& entry) { return entry.second.use_count() == 1; });
   }
@@ -194,6 +193,9 @@ std::shared_ptr<ReplicatedPrimary::Key> ReplicatedPrimary::KeyOf(uint32_t partit
 }
 
 Task<Result<ReplicatedPrimary::Hold>> ReplicatedPrimary::LockSettled(Bytes pk) {
+  if (parts_.home->IsTakingOver(pk)) {
+    co_return BeingTakenOver();  // the next home does it meanwhile, and is not deposed
+  }
   Hold hold;
   hold.reign.partition = PartitionAt(pk);
   KVFS_CO_ASSIGN_OR_RETURN(hold.reign.epoch, co_await EnsureReign(hold.reign.partition));
@@ -325,7 +327,7 @@ Task<Status> ReplicatedPrimary::Replicate(const Hold& hold, pb::ApplyRequest req
   const auto round =
       std::make_shared<Round>(std::move(electorate), parts_.placement, parts_.scheduler);
   const Position position = parts_.store->LastPosition();
-  Task<Verdict> pushing = pusher_.Push(std::move(groups), hold.reign, entry, hold.key->tail, round);
+  Task<Verdict> pushing = pusher_.Push(std::move(groups), hold.reign, entry, round);
   Status synced;
   if (entry->sync()) {
     synced = co_await parts_.store->Sync(position);
@@ -578,7 +580,7 @@ Task<void> ReplicatedPrimary::Repair(Bytes pk) {
   }
   const Reign reign = hold->reign;
   const PkState state = *hold->key->settled;
-  hold->guard.Release();  // what is written meanwhile makes the repair void, and repairs by itself
+  hold->guard.Release();  // who takes it over follows what is written meanwhile
   const Electorate electorate = parts_.placement->ElectorateOf(partition);
   const std::function<bool()> are_homes = [placement = parts_.placement,
                                            version = electorate.version] {

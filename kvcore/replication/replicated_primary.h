@@ -40,7 +40,7 @@ struct ReplicatedPrimaryOptions {
   size_t max_hints = 100'000;              // keys that a home has missed something of; of each home
   int64_t hints_every_micros = 1'000'000;  // between two looks at whether it answers again
   int max_waiting = 64;                    // for one pk; more are told kBusy
-  size_t max_keys = 65'536;                // remembered as settled, of each partition
+  size_t max_keys = 65'536;                // remembered as settled, of all partitions
 };
 
 class ReplicatedPrimary {

@@ -172,13 +172,13 @@ Task<bool> SimCluster::Open(size_t number, Node* node) {
   node->home = std::make_unique<replication::Home>(
       replication::HomeOptions{.partition_bits = kPartitionBits,
                                .page_bytes = 200,
+                               .change_log_bytes = 4000,
                                .boot_id = std::to_string(losses_of_power_[number])},
       node->store.get(), node->watch.get(), env.scheduler);
   replication::ReplicatedPrimaryOptions options;
   options.self = id;
   options.partition_bits = kPartitionBits;
   options.storage_epoch = 1000 + id;
-  options.pusher.tail = 4;
   options.max_keys = 2;
   node->primary = std::make_unique<replication::ReplicatedPrimary>(
       options, replication::ReplicatedPrimary::Parts{.placement = this,
