@@ -90,6 +90,8 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> PublishOldest(FileState* state, bool sync);
   Task<Errno> PublishOldestLocked(FileState* state, bool sync);
   Task<void> PublishSealed(Pin pin);
+  // After a sync: that what was published without one was still there.
+  Task<Errno> ConfirmPublished(FileState* state);
   void DiscardDirty(FileState* state);
   void DropDirty(FileState* state);  // the same; REQUIRES: mutex held
   void UpdateDirtyMark(FileState* state);

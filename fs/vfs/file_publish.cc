@@ -66,14 +66,15 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
       published = co_await TryPublish(state, &change, &options, &pop);
       if (published == Errno(ESTALE)) {
         DiscardDirty(state);
-        published = Errno();
+        // Who has it open holds it (file_hold.cc): it may as well have gone with the nodes' power.
+        published = options_.is_shared ? published : Errno();
       }
     }
   }
   if (published.ok()) {
     co_return published;
   }
-  // The buffer stays, and is tried again; whoever has the file open is told.
+  // What is still buffered is tried again; whoever has the file open is told.
   std::lock_guard lock(state->mutex);
   state->SetError(published);
   co_return published;
@@ -122,8 +123,19 @@ Task<Errno> FileManagerImpl::PublishDirty(FileState* state, Extent extent, bool 
     if (!status.ok()) {
       co_return ToErrno(status);
     }
+    co_return co_await ConfirmPublished(state);
   }
   co_return Errno();
+}
+
+Task<Errno> FileManagerImpl::ConfirmPublished(FileState* state) {
+  if (std::lock_guard lock(state->mutex); !state->may_be_lost) {
+    co_return Errno();
+  }
+  auto guard = co_await state->publishing.Lock();
+  const Errno reloaded = co_await publisher_.Reload(state);
+  std::lock_guard lock(state->mutex);
+  co_return reloaded.ok() && state->is_ahead ? kUnresolved : reloaded;
 }
 
 void FileManagerImpl::DiscardDirty(FileState* state) {
@@ -163,7 +175,11 @@ Task<void> FileManagerImpl::PublishSealed(Pin pin) {
     std::lock_guard lock(pin->mutex);
     pin->background_publish = false;
   }
-  const Errno published = co_await PublishDirty(pin.get(), Extent::kSealed, false);
+  // A later fsync could not tell whether other machines have lost these chunks with their power.
+  auto guard = co_await pin->publishing.Lock();
+  bool synced = false;
+  const Errno published =
+      co_await PublishDirtyLocked(pin.get(), Extent::kSealed, options_.is_shared, &synced);
   (void)published;  // noted in the state for its handles
 }
 

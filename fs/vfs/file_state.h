@@ -74,6 +74,7 @@ struct FileState {
   // REQUIRES: mutex held. Whoever opens it now goes on from what it is.
   void ForgetWriting() {
     written_here = false;
+    may_be_lost = false;
     unmerged.reset();
     lost.reset();
     copy.reset();
@@ -98,6 +99,7 @@ struct FileState {
   // The content was published here while `handles` had it open. If it has lost a conflict since,
   // this is it, and they go on writing its copy.
   bool written_here = false;
+  bool may_be_lost = false;  // what was published last, with the power of other machines
   std::optional<Unmerged> unmerged;
   bool is_ahead = false;  // of the home that answered last, whose older version was not taken
   std::optional<LostContent> lost;

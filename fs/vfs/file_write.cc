@@ -130,7 +130,7 @@ Task<Errno> FileManagerImpl::MakeRoom(uint64_t bytes) {
       if (!is_dirty) {
         break;
       }
-      const Errno published = co_await PublishOldest(state, false);
+      const Errno published = co_await PublishOldest(state, /*sync=*/options_.is_shared);
       if (!published.ok()) {
         last = published;
         break;

@@ -164,8 +164,8 @@ Task<bool> Publisher::IsAheadOf(FileState* state, const LoadedInode* read) {
   {
     std::lock_guard lock(state->mutex);
     const pb::Inode& own = state->inode.record;
-    if (!state->loaded || state->dirty.empty() || state->unmerged.has_value() ||
-        read->record.content_conflicts() > own.content_conflicts() ||
+    if (!state->loaded || (state->dirty.empty() && !state->written_here) ||
+        state->unmerged.has_value() || read->record.content_conflicts() > own.content_conflicts() ||
         !Precedes(read->record, own)) {
       co_return false;
     }
@@ -175,6 +175,8 @@ Task<bool> Publisher::IsAheadOf(FileState* state, const LoadedInode* read) {
   if (is_whole.ok() && *is_whole) {
     const auto again = co_await LoadResolved(client_, conflicts_, state->ref, Freshness::kNow);
     if (again.ok() && again->version == read->version) {
+      std::lock_guard lock(state->mutex);
+      state->SetError(Errno(EIO));
       co_return false;
     }
   }
@@ -324,6 +326,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   commit.drops = std::move(plan->drops);
   commit.sync = options->sync || risks_content;
   commit.may_use_reserve = options->may_use_reserve;
+  const bool is_synced = commit.sync;
   auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {
     inode.version = result.versions[0];
@@ -332,6 +335,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
     }
     std::lock_guard lock(state->mutex);
     Take(state, std::move(inode), plan, result.degraded);
+    state->may_be_lost = is_shared_ && !is_synced && !result.degraded;
     (*published)();
     co_return Errno();
   }

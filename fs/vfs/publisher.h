@@ -55,7 +55,7 @@ class Publisher {
  private:
   // kRetry: it changed meanwhile.
   Task<Errno> TryReload(FileState* state, Freshness freshness);
-  // Whether `read` is older than what the buffers of the file were written on, and only so because
+  // Whether `read` is older than what the open file has been written on, and only so because
   // the home that told it is behind. Notes it in the state.
   Task<bool> IsAheadOf(FileState* state, const LoadedInode* read);
   // Where the writers of the file go on: null: in the file itself.

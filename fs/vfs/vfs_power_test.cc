@@ -15,9 +15,9 @@ class PowerTest : public SidesTest {
 
   PowerTest() : SidesTest(9) {}
 
-  void WriteDurably(const Bytes& content) {
+  void WriteDurably(const Bytes& content, Ino directory = kRootIno) {
     Open open;
-    ASSERT_EQ(Create(kNear, kRootIno, "file", &open), 0);
+    ASSERT_EQ(Create(kNear, directory, "file", &open), 0);
     Write(kNear, open, 0, content);
     ASSERT_TRUE(nodes_.Run(vfs_[kNear]->Fsync(open.ino, open.handle, false)).ok());
     Close(kNear, open);
@@ -77,6 +77,91 @@ TEST_F(PowerTest, SyncedInlineContentIsNotReplacedByChunksThatAreLost) {
   Overwrite(Chunks(kNew));
   Blackout(Synced::kHomesOfTheRecord);
   ExpectOldOrNew("small");
+}
+
+// Of the root, which holds the records of files that are born there, and of a directory elsewhere.
+class TwoDirectoriesTest : public PowerTest, public ::testing::WithParamInterface<bool> {
+ protected:
+  // One that has no home in common with the root.
+  Ino MakeDirectory() {
+    const auto of_root = HomesAt(replication::PlaceOf(keys::DirectoryPk(kRootIno)));
+    while (true) {
+      const Ino ino = nodes_.Run(vfs_[kNear]->MakeDirectory(kRootIno, "d", 0755, who_))->attr.ino;
+      if (std::ranges::none_of(HomesAt(replication::PlaceOf(keys::DirectoryPk(ino))),
+                               [&](env::NodeId home) { return of_root.contains(home); })) {
+        return ino;
+      }
+      EXPECT_TRUE(nodes_.Run(vfs_[kNear]->RemoveDirectory(kRootIno, "d")).ok());
+    }
+  }
+  void OneOutlastsABlackout() {
+    Sleep(kSecond / 10);
+    Blackout(GetParam() ? Synced::kHomesOfTheRecord : Synced::kAllOthers);
+  }
+};
+
+TEST_P(TwoDirectoriesTest, ADurableFileThatIsMovedHasOneName) {
+  const Ino directory = MakeDirectory();
+  WriteDurably("durable");
+  ASSERT_TRUE(nodes_.Run(vfs_[kNear]->FsyncDirectory(directory)).ok());
+  ASSERT_TRUE(
+      nodes_.Run(vfs_[kNear]->Rename(kRootIno, "file", directory, "file", RenameMode::kReplace))
+          .ok());
+  OneOutlastsABlackout();
+  EXPECT_NE(ReadFile(kFar, "/file") == "durable", ReadFile(kFar, "/d/file") == "durable");
+}
+
+TEST_P(TwoDirectoriesTest, ADurableFileInANewDirectoryIsFound) {
+  WriteDurably("durable", MakeDirectory());
+  OneOutlastsABlackout();
+  EXPECT_EQ(ReadFile(kFar, "/d/file"), "durable");
+}
+
+INSTANTIATE_TEST_SUITE_P(Either, TwoDirectoriesTest, ::testing::Bool());
+
+// The mount outlives the blackout, and the program with it.
+class SurvivingMountTest : public PowerTest {
+ protected:
+  void SetUp() override { ASSERT_EQ(Create(kNear, kRootIno, "file", &open_), 0); }
+  bool Fsync() { return nodes_.Run(vfs_[kNear]->Fsync(open_.ino, open_.handle, false)).ok(); }
+  void ExpectAnErrorOr(const Bytes& content) {
+    EXPECT_TRUE(!Fsync() || ReadFile(kFar, "/file") == content);
+  }
+  Open open_;
+};
+
+TEST_F(SurvivingMountTest, FsyncTellsThatTheFileIsLost) {
+  Write(kNear, open_, 0, "one");
+  Blackout(Synced::kAllOthers);
+  ExpectAnErrorOr("one");
+}
+
+TEST_F(SurvivingMountTest, FsyncTellsThatWhatWasPublishedIsLost) {
+  ASSERT_TRUE(Fsync());
+  Write(kNear, open_, 0, "one");
+  Publish(kNear, open_);
+  Blackout(Synced::kAllOthers);
+  ExpectAnErrorOr("one");
+}
+
+TEST_F(SurvivingMountTest, AlsoIfMoreIsWritten) {
+  ASSERT_TRUE(Fsync());
+  Write(kNear, open_, 0, "one");
+  Publish(kNear, open_);
+  Blackout(Synced::kAllOthers);
+  Write(kNear, open_, 3, "two");
+  ExpectAnErrorOr("onetwo");
+}
+
+TEST_F(SurvivingMountTest, WhatIsPublishedBehindTheWriterIsDurable) {
+  Bytes all;
+  while (all.size() < 8 << 20) {
+    Write(kNear, open_, all.size(), Chunks(kNew));
+    all += Chunks(kNew);
+  }
+  Sleep(kSecond / 2);
+  Blackout(Synced::kHomesOfTheRecord);
+  ExpectAnErrorOr(all);
 }
 
 TEST_F(PowerTest, AChunkThatIsLeftOnOneHomeComesBackToAll) {

@@ -176,12 +176,12 @@ class ClusterClient final : public Client {
   Task<CommitResult> SubmitOne(Txn txn, bool sync, int64_t deadline);
   // What is left to do once a commit is decided, and nobody else has to wait for.
   enum class Rest : uint8_t { kNow, kLater };
-  Task<CommitResult> SubmitMany(std::vector<Txn> txns, bool sync, int64_t deadline, Rest rest);
+  Task<CommitResult> SubmitMany(std::vector<Txn> txns, int64_t deadline, Rest rest);
   // One attempt. Nothing: somebody else is changing a pk; which was seen to.
-  Task<std::optional<CommitResult>> TryMany(const std::vector<Txn>* txns, bool sync,
-                                            int64_t deadline, Rest rest, Undecided* undecided);
+  Task<std::optional<CommitResult>> TryMany(const std::vector<Txn>* txns, int64_t deadline,
+                                            Rest rest, Undecided* undecided);
   // In all pks but the first the writes of a commit that has happened, and its intents gone.
-  Task<CommitResult> CarryAll(const std::vector<Txn>* txns, OpId op, bool sync, int64_t deadline,
+  Task<CommitResult> CarryAll(const std::vector<Txn>* txns, OpId op, int64_t deadline,
                               CommitResult result, bool keep);
   Task<void> CarryLater(std::vector<Txn> txns, OpId op, int64_t deadline, CommitResult decided);
   // Returns when this client does so in the pk no more.

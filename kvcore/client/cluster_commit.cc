@@ -19,6 +19,10 @@ namespace pb = replication::pb;
 
 namespace {
 
+// Of a commit over several pks, whether anybody has asked for it or not: they lie on different
+// disks, and a loss of power must not take one and leave the next (doc/decisions/0116).
+constexpr bool kStepsAreSynced = true;
+
 CommitResult Failed(Status status) {
   CommitResult result;
   result.status = std::move(status);
@@ -115,7 +119,7 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
   } else if (commit.txns.size() > 1) {
     // Drops, which come with a sync, are to know what it left.
     const Rest rest = commit.sync ? Rest::kNow : Rest::kLater;
-    result = co_await SubmitMany(std::move(commit.txns), commit.sync, deadline, rest);
+    result = co_await SubmitMany(std::move(commit.txns), deadline, rest);
   }
   result.degraded |= chunks_degraded;
   // Without a majority nothing goes: what the other side has may refer to it.
@@ -220,14 +224,13 @@ Task<CommitResult> ClusterClient::SubmitOne(Txn txn, bool sync, int64_t deadline
 
 // ---- several pks -----------------------------------------------------------
 
-Task<CommitResult> ClusterClient::SubmitMany(std::vector<Txn> txns, bool sync, int64_t deadline,
-                                             Rest rest) {
+Task<CommitResult> ClusterClient::SubmitMany(std::vector<Txn> txns, int64_t deadline, Rest rest) {
   for (const Txn& txn : txns) {
     co_await Carried(txn.pk);
   }
   Undecided undecided;
   while (true) {
-    auto result = co_await TryMany(&txns, sync, deadline, rest, &undecided);
+    auto result = co_await TryMany(&txns, deadline, rest, &undecided);
     if (result.has_value()) {
       co_return std::move(*result);
     }
@@ -238,7 +241,7 @@ Task<CommitResult> ClusterClient::SubmitMany(std::vector<Txn> txns, bool sync, i
   }
 }
 
-Task<std::optional<CommitResult>> ClusterClient::TryMany(const std::vector<Txn>* txns, bool sync,
+Task<std::optional<CommitResult>> ClusterClient::TryMany(const std::vector<Txn>* txns,
                                                          int64_t deadline, Rest rest,
                                                          Undecided* undecided) {
   const OpId op = NewOp();
@@ -249,7 +252,7 @@ Task<std::optional<CommitResult>> ClusterClient::TryMany(const std::vector<Txn>*
     const Txn& txn = (*txns)[i];
     is_all_new &= txn.is_new_pk;
     Txn first = txn.is_new_pk ? WriteNew(txn) : Prepare(txn, deciding_pk, op);
-    preparing.push_back(SubmitOnce(std::move(first), sync, deadline, undecided));
+    preparing.push_back(SubmitOnce(std::move(first), kStepsAreSynced, deadline, undecided));
   }
   std::vector<CommitResult> prepared;
   bool degraded = false;
@@ -292,7 +295,8 @@ Task<std::optional<CommitResult>> ClusterClient::TryMany(const std::vector<Txn>*
 
   Txn decide = txns->front();
   decide.asserts.insert(decide.asserts.begin(), AssertNoIntent());
-  CommitResult result = co_await SubmitAs(std::move(decide), op, sync, deadline, undecided);
+  CommitResult result =
+      co_await SubmitAs(std::move(decide), op, kStepsAreSynced, deadline, undecided);
   if (result.status.code() == Code::kOutcomeUnknown) {
     co_return result;  // whoever meets the intents asks what became of it, so it is not settled
   }
@@ -329,13 +333,13 @@ Task<std::optional<CommitResult>> ClusterClient::TryMany(const std::vector<Txn>*
     tasks_.Start(CarryLater(std::move(copy), op, deadline, std::move(result)));
     co_return early;
   }
-  result = co_await CarryAll(txns, op, sync, deadline, std::move(result), keep);
+  result = co_await CarryAll(txns, op, deadline, std::move(result), keep);
   co_return result;
 }
 
 Task<void> ClusterClient::CarryLater(std::vector<Txn> txns, OpId op, int64_t deadline,
                                      CommitResult decided) {
-  (void)co_await CarryAll(&txns, op, false, deadline, std::move(decided), false);
+  (void)co_await CarryAll(&txns, op, deadline, std::move(decided), false);
   std::vector<env::Completion<bool>> waiting;
   {
     std::lock_guard lock(ops_mutex_);
@@ -365,8 +369,8 @@ Task<void> ClusterClient::Carried(Bytes pk) {
   co_await carried.Get();
 }
 
-Task<CommitResult> ClusterClient::CarryAll(const std::vector<Txn>* txns, OpId op, bool sync,
-                                           int64_t deadline, CommitResult result, bool keep) {
+Task<CommitResult> ClusterClient::CarryAll(const std::vector<Txn>* txns, OpId op, int64_t deadline,
+                                           CommitResult result, bool keep) {
   std::vector<Task<CommitResult>> carrying;
   for (size_t i = 1; i < txns->size(); ++i) {
     if ((*txns)[i].is_new_pk) {
@@ -376,7 +380,7 @@ Task<CommitResult> ClusterClient::CarryAll(const std::vector<Txn>* txns, OpId op
     Intent intent;
     intent.op = op;
     intent.txn = (*txns)[i];
-    carrying.push_back(SubmitOnce(Carry((*txns)[i].pk, intent), sync, deadline));
+    carrying.push_back(SubmitOnce(Carry((*txns)[i].pk, intent), kStepsAreSynced, deadline));
   }
   bool all_carried = true;
   for (Task<CommitResult>& task : carrying) {
@@ -449,8 +453,8 @@ Task<Result<ClusterClient::Decision>> ClusterClient::DecideNow(const Intent* int
                                                                int64_t deadline) {
   // Not the first attempt: that is its owner's. So the refusal is recorded, and he learns it.
   Txn abort = Abort(intent->deciding_pk);
-  const CommitResult result =
-      co_await coordinator_.Submit(std::move(abort), intent->op, false, false, Left(deadline));
+  const CommitResult result = co_await coordinator_.Submit(std::move(abort), intent->op, false,
+                                                           kStepsAreSynced, Left(deadline));
   if (result.status.ok()) {
     co_return Decision::kHappened;
   }
@@ -462,7 +466,7 @@ Task<Result<ClusterClient::Decision>> ClusterClient::DecideNow(const Intent* int
 
 Task<Status> ClusterClient::CarryFor(Bytes pk, const Intent* intent, int64_t deadline) {
   Txn carry = Carry(pk, *intent);
-  const CommitResult carried = co_await SubmitOnce(std::move(carry), false, deadline);
+  const CommitResult carried = co_await SubmitOnce(std::move(carry), kStepsAreSynced, deadline);
   if (carried.status.ok()) {
     // Done by this client, so the nodes tell everybody else; but somebody else's wish.
     Change change;

@@ -67,6 +67,7 @@ Task<void> NodeRegisters::Change(int client, int number, std::string pk, std::st
   }
   client::Commit commit;
   commit.txns.push_back(std::move(txn));
+  commit.sync = parts().syncs;
   change.begin = Now();
   const auto told = co_await clients_[static_cast<size_t>(client)]->Submit(std::move(commit));
   if (told.status.ok() || told.status.code() == Code::kConflict) {

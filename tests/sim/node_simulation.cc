@@ -25,6 +25,9 @@ env::sim::FaultPlan DrawPlan(const NodeSimulationOptions& options, const SimNode
   if (options.power_fails) {
     plan.kinds.push_back(FaultKind::kPowerLoss);
   }
+  if (options.blackouts) {
+    plan.kinds.push_back(FaultKind::kBlackout);
+  }
   if (options.bad_disks) {
     plan.kinds.insert(plan.kinds.end(),
                       {FaultKind::kFullDisk, FaultKind::kFailingDisk, FaultKind::kFlippingDisk});
@@ -37,6 +40,11 @@ env::sim::FaultPlan DrawPlan(const NodeSimulationOptions& options, const SimNode
   return plan;
 }
 
+// In a blackout it matters whether partitions have their disks in common.
+size_t MembersOf(const NodeSimulationOptions& options) {
+  return options.two_sites ? 5 : options.blackouts && options.seed % 2 == 0 ? 6 : 3;
+}
+
 bool MayLackChunks(node::ClusterNode* node) {
   const auto noted = node->store()->Contains(antientropy::MayLackChunksKey());
   return !noted.ok() || *noted;
@@ -47,15 +55,18 @@ bool MayLackChunks(node::ClusterNode* node) {
 NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeNodeWorkload& make)
     : options_(options),
       random_(options.seed ^ 0x5eed),
-      cluster_(options.seed, options.reshape || options.two_sites ? 5 : 3, /*shuffle=*/true,
-               /*gossip=*/options.reshape, /*members=*/options.two_sites ? 5 : 3,
+      cluster_(options.seed, options.reshape ? 5 : MembersOf(options), /*shuffle=*/true,
+               /*gossip=*/options.reshape, MembersOf(options),
                /*sites=*/options.two_sites ? 2 : 1,
                [seed = options.seed](node::ClusterNodeOptions* node) {
                  if (seed % 4 == 0) {
                    node->chunks.max_hints = kFewHints;
                  }
                }),
-      workload_(make({.cluster = &cluster_, .random = &random_, .clients = options.clients})),
+      workload_(make({.cluster = &cluster_,
+                      .random = &random_,
+                      .clients = options.clients,
+                      .syncs = options.blackouts})),
       tasks_(&cluster_.world().scheduler()),
       reshaper_(&cluster_, &random_, 3),
       nemesis_(&cluster_.world(), DrawPlan(options, cluster_, random_),

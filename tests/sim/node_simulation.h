@@ -21,6 +21,7 @@ struct NodeSimulationOptions {
   bool reshape = false;      // nodes that keep data come, go and change their weight
   bool wipe = false;         // now and then a node starts again with an empty disk
   bool power_fails = false;  // of one node at a time
+  bool blackouts = false;    // of all nodes at once, and not of their clients
   bool bad_disks = false;    // they are full, fail, or flip bits
   bool two_sites = false;    // datacentres of three nodes and of two; not with `reshape`
 };

@@ -16,6 +16,7 @@ struct NodeWorkloadParts {
   node::test::SimNodes* cluster = nullptr;
   env::sim::SimRandom* random = nullptr;
   int clients = 0;
+  bool syncs = false;  // whatever is not synced may be lost
 };
 
 class NodeWorkload {

@@ -173,6 +173,7 @@ void RegisterOnNodes(const std::string& name, SeedRange run) {
       {"", {}},
       {"LostDisks", {.wipe = true}},
       {"PowerLoss", {.power_fails = true}},
+      {"Blackout", {.blackouts = true}},
       {"BadDisks", {.bad_disks = true}},
       {"TwoSites", {.two_sites = true}},
       {"Reshaped", {.reshape = true}},

@@ -66,9 +66,13 @@ Task<fs::Ino> Trees::AnyDirectory(Mount* mount) {
 
 Task<bool> Trees::Write(Mount* mount, fs::Ino ino, uint64_t handle, uint64_t offset, Bytes data) {
   const auto written = co_await mount->vfs->Write(ino, handle, offset, std::move(data));
+  fs::Errno synced;
+  if (parts().syncs) {
+    synced = co_await mount->vfs->Fsync(ino, handle, false);
+  }
   const fs::Errno flushed = co_await mount->vfs->Flush(ino, handle);
   const fs::Errno released = co_await mount->vfs->Release(ino, handle);
-  co_return written.ok() && flushed.ok() && released.ok();
+  co_return written.ok() && synced.ok() && flushed.ok() && released.ok();
 }
 
 Task<fs::Ino> Trees::Create(Mount* mount, fs::Ino parent, Bytes name, Bytes content) {
@@ -101,7 +105,7 @@ Task<void> Trees::ChangeOwn(Mount* mount, size_t which, int client, int number) 
   if (what == 0) {
     const fs::Errno unlinked = co_await mount->vfs->Unlink(file.parent, file.name);
     // Else it may have taken away an older version only, which what was written last outlives.
-    if (unlinked.ok() && file.is_everywhere) {
+    if (unlinked.ok() && file.is_everywhere && !parts().syncs) {
       removed_.insert(file.content);
     }
     co_return;
@@ -110,8 +114,8 @@ Task<void> Trees::ChangeOwn(Mount* mount, size_t which, int client, int number) 
     const fs::Ino target = co_await AnyDirectory(mount);
     const fs::Errno moved = co_await mount->vfs->Rename(file.parent, file.name, target, file.name,
                                                         fs::RenameMode::kReplace);
-    is_known = moved.ok();
-    file.parent = target;
+    is_known = true;  // here or there
+    file.parent = moved.ok() ? target : file.parent;
   } else {
     const bool is_append = what == 2;
     const auto open = co_await mount->vfs->Open(file.ino, is_append ? O_RDWR : O_RDWR | O_TRUNC);
