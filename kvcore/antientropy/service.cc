@@ -38,15 +38,19 @@ Status AddReferences(MerkleStore* store, uint16_t place, pb::PlacesReply* reply)
 Result<pb::PlacesReply> Service::List(const pb::PlacesRequest& request) const {
   KVFS_ASSIGN_OR_RETURN(const Tree tree, TreeOf(request.tree()));
   pb::PlacesReply reply;
+  size_t bytes = 0;
   for (const uint32_t place : request.places()) {
     if (place > 0xffff) {
       return Status::InvalidArgument("message of a peer: no such place");
     }
     const auto at = static_cast<uint16_t>(place);
-    KVFS_RETURN_IF_ERROR(tree == Tree::kKeys ? AddKeys(store_, at, &reply)
-                                             : AddReferences(store_, at, &reply));
+    pb::PlacesReply one;
+    KVFS_RETURN_IF_ERROR(tree == Tree::kKeys ? AddKeys(store_, at, &one)
+                                             : AddReferences(store_, at, &one));
+    bytes += one.ByteSizeLong();
+    reply.MergeFrom(one);
     reply.set_places(reply.places() + 1);
-    if (reply.ByteSizeLong() >= options_.page_bytes) {
+    if (bytes >= options_.page_bytes) {
       break;
     }
   }

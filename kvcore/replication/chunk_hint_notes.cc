@@ -91,11 +91,11 @@ Result<std::vector<pb::PutChunkRequest>> ChunkHome::PutsOf(const ChunkId& id) {
   if (puts.empty()) {
     return requests;
   }
-  KVFS_ASSIGN_OR_RETURN(const Bytes data, store_->Get(ChunkDataKey(id)));
+  pb::PutChunkRequest& first = puts.begin()->second;
+  KVFS_ASSIGN_OR_RETURN(*first.mutable_data(), store_->Get(ChunkDataKey(id)));
+  first.set_has_data(true);
   for (auto& [stamp, put] : puts) {
     put.set_id(Bytes(AsBytes(id)));
-    put.set_data(data);
-    put.set_has_data(true);
     *put.mutable_stamp() = ToProto(stamp);
     requests.push_back(std::move(put));
   }

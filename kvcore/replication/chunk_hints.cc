@@ -66,16 +66,15 @@ Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,
   if (homes.empty()) {
     co_return is_given;
   }
-  auto puts = home_->PutsOf(hint.id);
+  const auto puts = home_->PutsOf(hint.id);
   if (!puts.ok()) {
     co_return false;
   }
-  for (pb::PutChunkRequest& put : *puts) {
-    put.set_sync(is_fallback);  // the copy here goes, and may be the only one on a disk
-  }
   for (const env::NodeId home : homes) {
     asked->insert(home);
-    const bool has_taken = co_await GiveTo(home, &*puts);
+    // The copy of a fallback goes, and may be the only one on a disk.
+    const bool has_taken =
+        co_await GiveChunk(peers_, home, *puts, /*sync=*/is_fallback, options_.call_micros);
     if (!has_taken) {
       away->insert(home);
       is_given = false;
@@ -84,12 +83,14 @@ Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,
   co_return is_given;
 }
 
-Task<bool> ChunkHints::GiveTo(env::NodeId home, const std::vector<pb::PutChunkRequest>* puts) {
-  for (const pb::PutChunkRequest& put : *puts) {
+Task<bool> GiveChunk(Peers* peers, env::NodeId home, std::vector<pb::PutChunkRequest> puts,
+                     bool sync, int64_t call_micros) {
+  for (pb::PutChunkRequest& put : puts) {
+    put.set_sync(sync);
     Bytes body = put.SerializeAsString();
-    const auto answer =
-        co_await peers_->Call(home, Method::kPutChunk, std::move(body), options_.call_micros);
-    if (!answer.ok()) {
+    const auto answer = co_await peers->Call(home, Method::kPutChunk, std::move(body), call_micros);
+    pb::PutChunkReply reply;
+    if (!answer.ok() || !reply.ParseFromString(*answer) || !reply.stored()) {
       co_return false;
     }
   }

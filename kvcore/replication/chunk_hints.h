@@ -44,7 +44,6 @@ class ChunkHints {
   Task<Status> HandOver();
   // True: every home has it. Who does not take it is `away` for the rest of the walk.
   Task<bool> Give(ChunkHome::Hint hint, std::set<env::NodeId>* away, std::set<env::NodeId>* asked);
-  Task<bool> GiveTo(env::NodeId home, const std::vector<pb::PutChunkRequest>* puts);
 
   const ChunkHintsOptions options_;
   const Placement* const placement_;
@@ -57,5 +56,9 @@ class ChunkHints {
   std::map<env::NodeId, uint64_t> given_;
   env::TaskSet tasks_;
 };
+
+// Sends what ChunkHome::PutsOf has made, of which the first has the bytes. Whether all are stored.
+Task<bool> GiveChunk(Peers* peers, env::NodeId home, std::vector<pb::PutChunkRequest> puts,
+                     bool sync, int64_t call_micros);
 
 }  // namespace kvfs::replication

@@ -293,7 +293,7 @@ Result<pb::ListChunksReply> ChunkHome::List(const pb::ListChunksRequest& request
   const uint32_t end = first + (65536u >> partition_bits);
   pb::ListChunksReply reply;
   // Place by place: what lies between their chunks are the items of other keys.
-  for (uint32_t place = first; place < end; ++place) {
+  for (uint32_t place = std::max<uint32_t>(first, PlaceOf(after)); place < end; ++place) {
     KVFS_ASSIGN_OR_RETURN(place, NextUsedPlace(store_, place, end));
     if (place == end) {
       break;

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "kvcore/replication/chunk_hints.h"
 #include "kvcore/replication/keys.h"
 #include "kvcore/replication/messages.h"
 
@@ -236,17 +237,6 @@ Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
   co_return true;
 }
 
-Task<Status> ChunkRepair::GiveTo(env::NodeId home, std::vector<pb::PutChunkRequest> puts) {
-  for (pb::PutChunkRequest& put : puts) {
-    put.set_sync(true);  // the copy here goes
-    Bytes body = put.SerializeAsString();
-    const auto answer =
-        co_await peers_->Call(home, Method::kPutChunk, std::move(body), options_.call_micros);
-    KVFS_CO_RETURN_IF_ERROR(answer.status());
-  }
-  co_return Status::Ok();
-}
-
 Task<Status> ChunkRepair::HandOver(ChunkId id) {
   const auto homes = placement_->HomesOf(PartitionOf(PlaceOf(id), options_.partition_bits));
   const size_t majority = homes.size() / 2 + 1;
@@ -269,8 +259,10 @@ Task<Status> ChunkRepair::HandOver(ChunkId id) {
   }
   KVFS_CO_RETURN_IF_ERROR(puts.status());
   for (const env::NodeId home : lacking) {
-    const Status given = co_await GiveTo(home, *puts);
-    holders += given.ok() ? 1 : 0;
+    // The copy here goes.
+    const bool is_given =
+        co_await GiveChunk(peers_, home, *puts, /*sync=*/true, options_.call_micros);
+    holders += is_given ? 1 : 0;
   }
   co_return holders >= majority ? Status::Ok()
                                 : Status::Unavailable("too few homes of a chunk can be reached");

@@ -78,7 +78,6 @@ class ChunkRepair {
   Task<Result<pb::ListChunksReply>> ListAll(env::NodeId home, uint32_t partition);
   // The bytes from the first of them that has them whole. kUnavailable.
   Task<Result<Bytes>> Fetch(const std::vector<env::NodeId>* holders, ChunkId id);
-  Task<Status> GiveTo(env::NodeId home, std::vector<pb::PutChunkRequest> puts);
   Task<Status> TakeOver(const std::vector<env::NodeId>* holders, ChunkId id,
                         const std::map<PkState, std::vector<ChunkRef>>* refs);
 
