@@ -64,10 +64,6 @@ class ChunkClient::Round {
     std::lock_guard lock(mutex_);
     return HasMajority() && placement_->Version() == electorate_.version;
   }
-  bool has_all() const {
-    std::lock_guard lock(mutex_);
-    return holders_.size() == electorate_.homes.size();
-  }
   // The layouts have changed, or are about to.
   bool is_void() const {
     std::lock_guard lock(mutex_);
@@ -223,7 +219,7 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
     Bytes body = request.SerializeAsString();
     const auto round = co_await PutOnce(std::move(electorate), std::move(body), available);
     if (round->has_majority()) {
-      co_return Stored{.degraded = false, .everywhere = round->has_all()};
+      co_return Stored{.degraded = false};
     }
     if (round->is_void() && clock_->MonotonicMicros() < deadline) {
       --attempt;  // it was for homes that are not all of them, or not those any more
@@ -237,7 +233,7 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
     if (available && attempt > 0) {
       Status hinted = co_await Hint(round->holders(), request);
       if (hinted.ok()) {
-        co_return Stored{.degraded = true, .everywhere = false};
+        co_return Stored{.degraded = true};
       }
       if (hinted.code() == Code::kNoSpace) {
         co_return hinted;
@@ -260,17 +256,6 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
     }
     co_await env::SleepFor(scheduler_, options_.retry_micros);
   }
-}
-
-bool ChunkClient::HaveHomesOf(const std::vector<ChunkPut>& puts, uint32_t partition) const {
-  const auto sorted = [this](uint32_t of) {
-    std::vector<env::NodeId> homes = placement_->HomesOf(of);
-    std::sort(homes.begin(), homes.end());
-    return homes;
-  };
-  const std::vector<env::NodeId> homes = sorted(partition);
-  return std::all_of(puts.begin(), puts.end(),
-                     [&](const ChunkPut& put) { return sorted(PartitionOf(put.id)) == homes; });
 }
 
 Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
@@ -304,7 +289,6 @@ Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
         first = put.status();
       }
       all.degraded |= put.ok() && put->degraded;
-      all.everywhere &= put.ok() && put->everywhere;
     }
   }
   if (!first.ok()) {

@@ -54,16 +54,13 @@ class ChunkClient {
         tasks_(scheduler) {}
 
   struct Stored {
-    bool degraded = false;   // some by fewer than a majority
-    bool everywhere = true;  // each by all its homes
+    bool degraded = false;  // some by fewer than a majority
   };
   // Every put with this stamp (replication/chunk_home.h). kNotFound: one without bytes, of a chunk
   // that nobody has. kUnavailable: no majority by `deadline`; some may have happened. `available`:
   // what fewer homes have, or fallbacks, is enough, if they see to it that the others get it.
   Task<Result<Stored>> Put(std::vector<ChunkPut> puts, replication::PkState stamp, bool sync,
                            int64_t deadline, bool available = false);
-  // Whether all these chunks have the same homes as the partition.
-  bool HaveHomesOf(const std::vector<ChunkPut>& puts, uint32_t partition) const;
   // What cannot be reached keeps its references, and the bytes with them.
   Task<void> Drop(std::vector<ChunkDrop> drops, replication::PkState stamp);
   // The whole chunk, verified. kNotFound; kUnavailable; kCorruption: nobody reached has it whole.

@@ -82,19 +82,13 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
   }
   bool chunks_degraded = false;
   if (!commit.chunks.empty()) {
-    // What all homes of the transaction have got before it, they sync with it.
-    const bool with_txn =
-        commit.txns.size() == 1 &&
-        chunks_.HaveHomesOf(commit.chunks,
-                            replication::PartitionOf(replication::PlaceOf(commit.txns[0].pk),
-                                                     options_.partition_bits));
-    const auto put = co_await chunks_.Put(commit.chunks, put_stamp, commit.sync && !with_txn,
-                                          deadline, WritesWithout());
+    const auto put =
+        co_await chunks_.Put(commit.chunks, put_stamp, commit.sync, deadline, WritesWithout());
     if (!put.ok()) {
       co_return Failed(put.status());
     }
     chunks_degraded = put->degraded;
-    if (with_txn ? !put->everywhere : !commit.sync) {
+    if (!commit.sync) {
       for (const ChunkPut& chunk : commit.chunks) {
         unsynced_.Add(put->degraded ? UnsyncedChunks::kAnywhere
                                     : replication::PartitionOf(replication::PlaceOf(chunk.id),
