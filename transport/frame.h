@@ -11,7 +11,7 @@
 
 namespace kvfs::transport {
 
-inline constexpr uint16_t kProtocolVersion = 1;
+inline constexpr uint16_t kProtocolVersion = 2;
 inline constexpr size_t kHeaderBytes = 68;
 inline constexpr size_t kMaxDataFrames = 256;
 

@@ -104,7 +104,7 @@ TEST(Frame, OtherClustersAndVersionsAreToldApart) {
   Parts parts{.header = EncodeHeader(header, "", {}), .body = "", .data = {}};
   EXPECT_EQ(ErrorOf(parts), FrameError::kOtherCluster);
   header = Sample();
-  header.version = 2;
+  header.version = kProtocolVersion + 1;
   parts.header = EncodeHeader(header, "", {});
   EXPECT_EQ(ErrorOf(parts), FrameError::kVersion);
   parts.header += "whatever a later version has";

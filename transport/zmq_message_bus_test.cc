@@ -468,14 +468,14 @@ TEST(ZmqMessageBus, AnotherVersionIsToldSo) {
   Node a(&world, Listening(1));
   Stranger stranger(a->listen_address());
   FrameHeader header = Header();
-  header.version = 2;
+  header.version = kProtocolVersion + 1;
   stranger.Say({EncodeHeader(header, "", {}) + "more of it", "", "and so on"});
   const auto answer = stranger.Hear();
   ASSERT_EQ(answer.size(), 2u);
   const auto decoded = DecodeHeader({answer[0], answer[1]}, kCluster);
   ASSERT_TRUE(decoded.ok());
   EXPECT_EQ(decoded->type, env::kVersionRefused);
-  EXPECT_EQ(answer[1], "this node speaks protocol version 1");
+  EXPECT_EQ(answer[1], "this node speaks protocol version " + std::to_string(kProtocolVersion));
   EXPECT_TRUE(Eventually([&] { return a->GetStats().other_version == 1; }));
 }
 

@@ -30,6 +30,7 @@ Result<Content> ParseContent(const pb::Inode& record, const Geometry& geometry) 
   content.size = record.size();
   content.chunked = stored.is_chunked();
   content.overlay = stored.overlay();
+  content.patch = stored.patch();
   content.data_chunks = stored.data_chunks();
   const auto corrupt = [&](const char* what) {
     return Status::Corruption("inode " + std::to_string(record.ino()) + ": " + what);
@@ -38,8 +39,8 @@ Result<Content> ParseContent(const pb::Inode& record, const Geometry& geometry) 
     return corrupt("size beyond the largest file");
   }
   if (!content.chunked) {
-    if (content.size > kMaxInlineBytes || content.overlay != 0 || stored.chunks_size() != 0 ||
-        !stored.tree_root().empty()) {
+    if (content.size > kMaxInlineBytes || content.overlay != 0 || content.patch != 0 ||
+        stored.chunks_size() != 0 || !stored.tree_root().empty()) {
       return corrupt("inline content that has chunks or is too large");
     }
     return content;
@@ -83,6 +84,7 @@ void StoreContent(const Content& content, const Geometry& geometry, pb::Inode* r
   record->set_allocated_bytes(std::min(content.data_chunks * geometry.chunk_bytes, size_in_blocks));
   stored->set_is_chunked(true);
   stored->set_overlay(content.overlay);
+  stored->set_patch(content.patch);
   stored->set_data_chunks(content.data_chunks);
   stored->set_tree_depth(content.tree.depth);
   if (content.NeedsTrim(geometry)) {

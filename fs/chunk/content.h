@@ -2,7 +2,7 @@
 // Content of its record, together with the size.
 //
 // Either inline (at most kMaxInlineBytes, beside the record) or chunked: a list of
-// chunk names or the root of a tree of them, with the blocks of an overlay over them.
+// chunk names or the root of a tree of them, with the blocks of an overlay, or a patch, over them.
 // A file becomes chunked when it outgrows the inline item and stays so until it is
 // truncated to nothing. Values, pure.
 #pragma once
@@ -37,6 +37,7 @@ struct Content {
   bool chunked = false;
   ChunkTree tree;
   uint64_t overlay = 0;      // 0 = none
+  uint64_t patch = 0;        // its PatchId; 0 = none
   uint64_t data_chunks = 0;  // of the tree, without holes
 
   bool operator==(const Content&) const = default;

@@ -25,6 +25,7 @@ Bytes ContentKey(const pb::Inode& record) {
   PutBigEndian64(&key, record.size());
   key.push_back(content.is_chunked() ? 1 : 0);
   PutBigEndian64(&key, content.overlay());
+  PutBigEndian64(&key, content.patch());
   PutBigEndian64(&key, content.untrimmed_chunks());
   PutBigEndian64(&key, content.tree_depth());
   key.append(content.tree_root());
@@ -36,7 +37,7 @@ Bytes ContentKey(const pb::Inode& record) {
 }
 
 bool Matches(const ContentVersion& content, const pb::Inode& record) {
-  return record.content().is_chunked() ? content.value == ContentMark(record)
+  return record.content().is_chunked() ? content.value.starts_with(ContentMark(record))
                                        : content.value.size() == record.size();
 }
 
@@ -102,11 +103,10 @@ std::vector<Candidate> CandidatesOf(const std::vector<RecordVersion>& records,
   std::vector<Candidate> found;
   for (const ContentVersion& content : contents) {
     if (const RecordVersion* version = RecordOf(content, records)) {
-      Candidate candidate{.stamp = content.stamp, .record = &version->record};
-      if (!version->record.content().is_chunked()) {
-        candidate.inline_content = content.value;
-      }
-      found.push_back(std::move(candidate));
+      found.push_back(
+          {.stamp = content.stamp,
+           .record = &version->record,
+           .inline_content = content.value.substr(ContentMark(version->record).size())});
     }
   }
   if (found.empty()) {  // never marked: the records must do
@@ -161,6 +161,19 @@ Bytes ContentMark(const pb::Inode& record) {
   }
   constexpr size_t kMarkBytes = 16;
   return Bytes(AsBytes(Sha256(ContentKey(record))).substr(0, kMarkBytes));
+}
+
+std::optional<Bytes> InlineBytesOf(const pb::Inode& record, const client::Item& item) {
+  if (!HasChunks(record)) {
+    return item.value();
+  }
+  const Bytes mark = ContentMark(record);
+  for (const auto& sibling : item.siblings) {
+    if (sibling.value.size() > mark.size() && sibling.value.starts_with(mark)) {
+      return sibling.value.substr(mark.size());
+    }
+  }
+  return std::nullopt;
 }
 
 MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents) {
@@ -227,9 +240,8 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   merged.content_stamp = best.stamp;
   merged.may_lose_references = !merged.is_deleted && record.content().is_chunked() &&
                                (contents.size() > 1 || best.record->gc_gen() != record.gc_gen());
-  merged.inline_content = best.inline_content;
-  if (!merged.inline_content.has_value() && !contents.empty() && record.content().is_chunked()) {
-    merged.inline_content = ContentMark(record);
+  if (best.inline_content.has_value() || (!contents.empty() && HasChunks(record))) {
+    merged.inline_content = ContentMark(record) + best.inline_content.value_or(Bytes());
   }
   bool is_conflict = false;
   for (size_t i = 1; i < candidates.size() && !merged.is_deleted; ++i) {

@@ -37,9 +37,12 @@ struct ContentVersion {
 };
 
 // Where other mounts may write while parted from this one, every publish of content puts c/<ino>:
-// with the bytes of inline content, else with this mark of it. So the siblings of c/<ino> say which
-// sides have written content, and the records alone, which every chmod writes, need not.
+// this mark of it, which of inline content is empty, and then its inline bytes. So the siblings of
+// c/<ino> say which sides have written content, and the records alone, which every chmod writes,
+// need not.
 Bytes ContentMark(const pb::Inode& record);
+// The inline bytes of the record's content, out of its c/<ino>. Nothing: those are of another.
+std::optional<Bytes> InlineBytesOf(const pb::Inode& record, const client::Item& item);
 
 // A version of the content that did not win, to become a file of its own.
 struct LostContent {

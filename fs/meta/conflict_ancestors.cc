@@ -59,8 +59,8 @@ Task<Errno> ConflictResolver::PutAncestor(InodeRef original, const MergedInode* 
   if (!RecordFits(record)) {
     co_return 0;
   }
-  if (!record.content().is_chunked()) {
-    changes->Put(ref.home, keys::Inline(ref.ino), ancestor.inline_content());
+  if (HasInlineBytes(record)) {
+    changes->Put(ref.home, keys::Inline(ref.ino), ContentMark(record) + ancestor.inline_content());
   } else if (contents_ != nullptr) {
     const auto is_whole = co_await contents_->AddReferences(ref, record);
     if (!is_whole.ok() && is_whole.error() != Errno(ENOENT) && is_whole.error() != Errno(EIO)) {

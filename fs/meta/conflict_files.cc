@@ -18,8 +18,7 @@ namespace {
 // One side deleted the file for good, content and all; the other changed its attributes or name
 // alone, which bring the record back but nothing to go with it.
 bool IsHollow(const pb::Inode& record, const std::optional<client::Item>& content) {
-  const bool has_bytes = (S_ISREG(record.mode()) || S_ISLNK(record.mode())) && record.size() > 0;
-  return has_bytes && !record.content().is_chunked() && !content.has_value();
+  return HasInlineBytes(record) && !content.has_value();
 }
 
 // Of an inode that is deleted.

@@ -205,8 +205,7 @@ Task<Errno> ConflictResolver::PutCopy(InodeRef original, const LostContent* lost
 
   changes->AssertAbsent(copy.home, keys::Inode(copy.ino));
   changes->Put(copy.home, keys::Inode(copy.ino), EncodeInode(record));
-  changes->Put(copy.home, keys::Inline(copy.ino),
-               record.content().is_chunked() ? ContentMark(record) : lost->inline_content);
+  changes->Put(copy.home, keys::Inline(copy.ino), ContentMark(record) + lost->inline_content);
   for (const auto& [xattr, value] : *xattrs) {
     if (xattr != kCapabilityName) {
       changes->Put(copy.home, keys::Xattr(copy.ino, xattr), value);

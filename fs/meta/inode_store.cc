@@ -244,6 +244,12 @@ Ino RealmAround(const LoadedInode& inode) {
 
 bool HasChunks(const pb::Inode& record) { return record.content().is_chunked(); }
 
+bool HasInlineBytes(const pb::Inode& record) {
+  return HasChunks(record)
+             ? record.content().patch() != 0
+             : (S_ISREG(record.mode()) || S_ISLNK(record.mode())) && record.size() > 0;
+}
+
 std::optional<std::vector<client::ChunkDrop>> ReferencesOf(const LoadedInode& file) {
   const pb::Content& content = file.record.content();
   std::vector<client::ChunkDrop> references;

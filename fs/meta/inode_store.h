@@ -85,6 +85,8 @@ Attr AttrOf(const pb::Inode& record);
 
 // Whether the inode has bytes outside its record and inline item.
 bool HasChunks(const pb::Inode& record);
+// Whether it has some in its inline item: all of them, or a patch.
+bool HasInlineBytes(const pb::Inode& record);
 // Of a file whose record names all that it consists of: its references to chunks. Else nothing, as
 // there are lists of chunks or blocks over them: its last link leaves an orphan, which
 // FileManager::ReclaimOrphan takes apart.

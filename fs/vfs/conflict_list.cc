@@ -157,13 +157,17 @@ Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
   const uint64_t end = std::min(offset + size, content->size);
   FileState state(ancestor->ref, env.scheduler);
   state.content = std::make_shared<const Content>(std::move(*content));
-  if (!state.content->chunked) {
+  if (HasInlineBytes(ancestor->record)) {
     const auto item =
         co_await client->Get({keys::DirectoryPk(state.ref.home), keys::Inline(state.ref.ino)});
     if (!item.ok() || !item->has_value()) {
       co_return item.ok() ? Errno(ENOENT) : ToErrno(item.error());
     }
-    state.inline_bytes = std::make_shared<const Bytes>((*item)->value());
+    auto bytes = InlineBytesOf(ancestor->record, **item);
+    if (!bytes.has_value()) {
+      co_return Errno(EIO);
+    }
+    state.inline_bytes = std::make_shared<const Bytes>(std::move(*bytes));
   }
   ChunkReader chunks(client, env.scheduler, geometry, kCacheBytes);
   ContentReader reader(client, &chunks);

@@ -15,6 +15,8 @@ namespace kvfs::fs {
 
 namespace {
 
+constexpr uint64_t kMostPatchedChunks = 16;  // all of which are folded in one commit
+
 // The blocks of the chunk at [start, end) that bytes were written to.
 BlockSet DirtyBlocks(const WriteBuffer& data, uint64_t start, uint64_t end) {
   BlockSet dirty = 0;
@@ -74,8 +76,29 @@ Task<FsResult<ContentPlan>> ContentPlanner::Plan(FileState* state, Snapshot base
     co_return std::move(work.plan);
   }
 
+  const auto patch = PatchOf(work.base, geometry);
+  if (!patch.ok()) {
+    co_return patch.error();
+  }
+  if (change->patch_bytes > 0 && old.chunked) {
+    const auto fits = co_await PlanPatch(&work, &*patch);
+    if (!fits.ok()) {
+      co_return fits.error();
+    }
+    if (*fits) {
+      co_return std::move(work.plan);
+    }
+  }
+
   // The chunks whose bytes change here and there.
   std::set<uint64_t> touched;
+  const uint64_t cut_size = change->set_size.value_or(old.size);
+  for (const PatchRun& run : *patch) {  // it is folded
+    const uint64_t chunk = geometry.ChunkOf(run.offset);
+    if (run.offset < cut_size && !work.IsErased(chunk) && !change->shared.contains(chunk)) {
+      touched.insert(chunk);
+    }
+  }
   if (change->data != nullptr) {
     for (uint64_t chunk : change->data->Chunks()) {
       touched.insert(chunk);
@@ -84,11 +107,13 @@ Task<FsResult<ContentPlan>> ContentPlanner::Plan(FileState* state, Snapshot base
   touched.insert(change->folded.begin(), change->folded.end());
   if (!old.chunked && old.size > 0) {
     touched.insert(0);  // the inline bytes move into a chunk
+  }
+  if (old.chunked ? old.patch != 0 : old.size > 0) {
     work.plan.writes.push_back(
         {.kind = client::Write::Kind::kErase, .ck = keys::Inline(state->ref.ino), .value = {}});
   }
   work.plan.inline_bytes = nullptr;
-  const uint64_t cut_size = change->set_size.value_or(old.size);
+  work.plan.content.patch = 0;
   if (cut_size < old.size && cut_size % geometry.chunk_bytes != 0) {
     touched.insert(geometry.ChunkOf(cut_size));
   }
@@ -165,6 +190,40 @@ void ContentPlanner::PlanInline(Work* work) const {
     work->plan.writes.push_back({.kind = client::Write::Kind::kErase, .ck = key, .value = {}});
   }
   work->plan.inline_bytes = std::move(bytes);
+}
+
+Task<FsResult<bool>> ContentPlanner::PlanPatch(Work* work, const std::vector<PatchRun>* present) {
+  const WriteBuffer& data = *work->change->data;
+  uint64_t written = 0;
+  data.ForEach(0, data.end(), [&](uint64_t, ByteView run) { written += run.size(); });
+  if (written == 0 || written > work->change->patch_bytes) {
+    co_return false;
+  }
+  WriteBuffer all(chunks_->geometry().chunk_bytes);
+  for (const PatchRun& run : *present) {
+    all.Write(run.offset, run.bytes);
+  }
+  data.ForEach(0, data.end(), [&](uint64_t offset, ByteView run) { all.Write(offset, run); });
+  Bytes patch;
+  all.ForEach(0, all.end(), [&](uint64_t offset, ByteView run) {
+    AppendRun({offset, run}, &patch);
+  });
+  if (patch.size() > work->change->patch_bytes || all.chunk_count() > kMostPatchedChunks) {
+    co_return false;
+  }
+  const std::vector<uint64_t> chunks = data.Chunks();
+  for (const uint64_t chunk : chunks) {
+    const auto ids = co_await chunks_->FindChunks(&work->old().tree, chunk, 1);
+    if (!ids.ok()) {
+      co_return ToErrno(ids.error());
+    }
+    if (ids->front() == kHole) {
+      co_return false;  // the tree alone says where there is data
+    }
+  }
+  work->plan.content.patch = PatchId(patch);
+  work->plan.inline_bytes = std::make_shared<const Bytes>(std::move(patch));
+  co_return true;
 }
 
 uint32_t ContentPlanner::MostBlocks(FileState* state) const {
@@ -258,7 +317,7 @@ Task<void> ContentPlanner::NameChunks(Work* work) {
 
 bool ContentPlanner::LeavesDirtyBlocks(const Work& work, uint64_t chunk, BlockSet present) const {
   const WriteBuffer* data = work.change->data;
-  if (!work.change->may_leave_blocks || data == nullptr) {
+  if (!work.change->may_leave_blocks || data == nullptr || work.old().patch != 0) {
     return false;
   }
   const Geometry& geometry = chunks_->geometry();

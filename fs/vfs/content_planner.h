@@ -22,6 +22,7 @@ struct ContentChange {
   std::vector<ChunkRange> erased;      // become holes
   std::map<uint64_t, ChunkId> shared;  // chunks that the store has already
   bool may_leave_blocks = false;       // small parts may go into the overlay
+  uint32_t patch_bytes = 0;            // `data`, if that is all, may go into a patch of so many
   std::vector<uint64_t> folded;        // chunks that are to take up their overlay blocks
   bool ends_overlay = false;           // no chunk has blocks any more
 };
@@ -66,6 +67,8 @@ class ContentPlanner {
   struct Work;
 
   void PlanInline(Work* work) const;
+  // False: the change does not fit into the patch.
+  Task<FsResult<bool>> PlanPatch(Work* work, const std::vector<PatchRun>* present);
   // How many blocks of a chunk may lie over it: the rest is folded.
   uint32_t MostBlocks(FileState* state) const;
   Task<Errno> PlanChunk(Work* work, uint64_t chunk, ChunkId id);

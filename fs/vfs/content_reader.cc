@@ -8,6 +8,37 @@
 
 namespace kvfs::fs {
 
+namespace {
+
+// Over the pieces, which are the bytes [begin, end) of the file.
+void ApplyPatch(const std::vector<PatchRun>& patch, uint64_t begin, uint64_t end,
+                ReadPieces* pieces) {
+  std::shared_ptr<Bytes> patched;
+  for (const PatchRun& run : patch) {
+    const uint64_t from = std::max(begin, run.offset);
+    const uint64_t to = std::min(end, run.end());
+    if (from >= to) {
+      continue;
+    }
+    if (patched == nullptr) {
+      patched = std::make_shared<Bytes>(JoinPieces(*pieces));
+      pieces->assign(1, {patched, 0, patched->size()});
+    }
+    run.bytes.copy(patched->data() + (from - begin), to - from, from - run.offset);
+  }
+}
+
+}  // namespace
+
+FsResult<std::vector<PatchRun>> PatchOf(const Snapshot& snapshot, const Geometry& geometry) {
+  const ByteView patch = snapshot.content->patch == 0 ? ByteView() : *snapshot.inline_bytes;
+  auto runs = ParsePatch(patch, snapshot.content->size, geometry.chunk_bytes);
+  if (!runs.ok()) {
+    return ToErrno(runs.error());
+  }
+  return std::move(*runs);
+}
+
 void AppendPiece(ReadPieces* pieces, std::shared_ptr<const Bytes> buffer, uint64_t offset,
                  uint64_t size) {
   const uint64_t there =
@@ -66,6 +97,11 @@ Task<FsResult<ReadPieces>> ContentReader::Read(FileState* state, Snapshot snapsh
     pieces.insert(pieces.end(), std::make_move_iterator(part->begin()),
                   std::make_move_iterator(part->end()));
   }
+  const auto patch = PatchOf(snapshot, geometry);
+  if (!patch.ok()) {
+    co_return patch.error();
+  }
+  ApplyPatch(*patch, begin, end, &pieces);
   co_return pieces;
 }
 

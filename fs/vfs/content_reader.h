@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "fs/chunk/patch.h"
 #include "fs/vfs/chunk_reader.h"
 #include "fs/vfs/file_state.h"
 
@@ -33,6 +34,8 @@ class ContentReader {
   ChunkReader* const chunks_;
 };
 
+// The runs of its patch, if it has one; they point into the snapshot.
+FsResult<std::vector<PatchRun>> PatchOf(const Snapshot& snapshot, const Geometry& geometry);
 // Adds bytes [offset, offset + size) of a buffer; what lies beyond its end as zeros.
 void AppendPiece(ReadPieces* pieces, std::shared_ptr<const Bytes> buffer, uint64_t offset,
                  uint64_t size);

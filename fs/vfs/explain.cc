@@ -128,6 +128,8 @@ Task<Errno> ExplainContent(client::Client* client, const pb::Inode* record, Expl
   }
   if (out->overlay_blocks > 0) {
     out->content = "overlay";
+  } else if (content->patch != 0) {
+    out->content = "patch";
   } else if (out->chunk_count == 0) {
     out->content = "hole";
   } else {

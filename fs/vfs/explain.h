@@ -29,7 +29,7 @@ struct Explanation {
   Bytes partition_key;
   uint32_t partition = 0;
   std::vector<client::Sibling> versions;  // of the record, without their values
-  std::string content;                    // "none", "inline", "hole", "chunks", "tree", "overlay"
+  std::string content;  // "none", "inline", "hole", "chunks", "tree", "overlay", "patch"
   uint32_t tree_depth = 0;
   uint64_t overlay_blocks = 0;
   // In the order of the file, a node before its children; the first kMaxExplainedChunks.

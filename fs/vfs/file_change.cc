@@ -281,7 +281,7 @@ Task<FsResult<uint64_t>> FileManagerImpl::CopyRange(InodeRef from_ref, uint64_t 
   co_return copied;
 }
 
-// REQUIRES: both ops held, nothing buffered of `from`. Chunks with overlay blocks are copied.
+// REQUIRES: both ops held, nothing buffered of `from`. Chunks with something over them are copied.
 Task<Errno> FileManagerImpl::ShareChunks(FileState* from, FileState* to, uint64_t from_chunk,
                                          uint64_t to_chunk, uint64_t count, uint64_t to_end) {
   const Geometry& geometry = chunks_.geometry();
@@ -293,6 +293,10 @@ Task<Errno> FileManagerImpl::ShareChunks(FileState* from, FileState* to, uint64_
   auto ids = co_await chunks_.FindChunks(&snapshot.content->tree, from_chunk, count);
   if (!ids.ok()) {
     co_return ToErrno(ids.error());
+  }
+  const auto patch = PatchOf(snapshot, geometry);
+  if (!patch.ok()) {
+    co_return patch.error();
   }
   WriteBuffer copied(geometry.chunk_bytes);
   ContentChange change;
@@ -314,7 +318,10 @@ Task<Errno> FileManagerImpl::ShareChunks(FileState* from, FileState* to, uint64_
       }
       blocks = *found;
     }
-    if (blocks == 0) {
+    const bool is_patched = std::ranges::any_of(*patch, [&](const PatchRun& run) {
+      return geometry.ChunkOf(run.offset) == from_chunk + i;
+    });
+    if (blocks == 0 && !is_patched) {
       change.shared[place] = (*ids)[i];
       continue;
     }

@@ -45,10 +45,10 @@ struct FileManagerOptions {
   uint64_t unfolded_bytes = 8u << 20;
   // Overlays of files that have not been written for so long fold too; 1 s .. 1 day.
   int64_t fold_after_micros = 600'000'000;
+  uint32_t patch_bytes = 32u << 10;  // of one file at the most; 0 (none) .. 256 KiB
   // With other mounts, which may lock files, and may write while parted from this one
-  // (NamespaceOptions::is_shared). So each publish
-  // marks the content (conflict.h: ContentMark), and none leaves overlay blocks: those of two sides
-  // would mix.
+  // (NamespaceOptions::is_shared). So each publish marks the content (conflict.h: ContentMark), and
+  // small writes go into a patch, not into overlay blocks: those of two sides would mix.
   bool is_shared = false;
 };
 

@@ -26,6 +26,8 @@ class FileModel : public ::testing::TestWithParam<int> {
     options.read_ahead_chunks = static_cast<uint32_t>(seed % 4);
     options.fold_blocks = static_cast<uint32_t>(1 + seed % 8);
     options.unfolded_bytes = seed % 3 == 0 ? 0 : static_cast<uint64_t>(seed % 5) << 14;
+    options.is_shared = seed >= 12;  // with patches
+    options.patch_bytes = seed % 4 == 0 ? 2000 : options.patch_bytes;
     return options;
   }
   static uint32_t ChunkBytes(int seed) { return seed % 2 == 0 ? 8u << 10 : 32u << 10; }
@@ -306,7 +308,7 @@ TEST_P(FileModel, BehavesLikeAString) {
   EXPECT_EQ(stats.tracked_inodes, 0u);
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, FileModel, ::testing::Range(0, 12));
+INSTANTIATE_TEST_SUITE_P(Seeds, FileModel, ::testing::Range(0, 18));
 
 }  // namespace
 }  // namespace kvfs::fs

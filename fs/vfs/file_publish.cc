@@ -44,6 +44,7 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
   change.data = &generation->buffer;
   change.min_size = generation->buffer.end();
   change.may_leave_blocks = !options_.is_shared;
+  change.patch_bytes = options_.is_shared ? options_.patch_bytes : 0;
   PublishOptions options;
   options.mtime = generation->mtime;
   options.attributes = generation->attributes;

@@ -53,7 +53,7 @@ struct Unmerged {
 struct Snapshot {
   InodeRef ref;
   std::shared_ptr<const Content> content;
-  std::shared_ptr<const Bytes> inline_bytes;  // while the content is inline
+  std::shared_ptr<const Bytes> inline_bytes;  // the content while it is inline, else its patch
   uint64_t sequence = 0;
 };
 

@@ -105,26 +105,27 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
   }
   if (!content->chunked) {
     inline_bytes = std::make_shared<const Bytes>();
-    if (content->size > 0) {
-      if (!both.has_value()) {
-        auto items = co_await client_->GetMany(std::move(wanted));
-        if (!items.ok()) {
-          co_return ToErrno(items.error());
-        }
-        both = std::move(*items);
+  }
+  if (HasInlineBytes(inode->record) && !is_same) {
+    if (!both.has_value()) {
+      auto items = co_await client_->GetMany(std::move(wanted));
+      if (!items.ok()) {
+        co_return ToErrno(items.error());
       }
-      const auto& [record, bytes] = std::tie((*both)[0], (*both)[1]);
-      if (!record.has_value()) {
-        co_return Errno(ESTALE);
-      }
-      if (record->version != inode->version) {
-        co_return kRetry;
-      }
-      if (!bytes.has_value()) {
-        co_return Errno(EIO);
-      }
-      inline_bytes = std::make_shared<const Bytes>(bytes->value());
+      both = std::move(*items);
     }
+    const auto& [record, item] = std::tie((*both)[0], (*both)[1]);
+    if (!record.has_value()) {
+      co_return Errno(ESTALE);
+    }
+    if (record->version != inode->version) {
+      co_return kRetry;
+    }
+    auto bytes = item.has_value() ? InlineBytesOf(inode->record, *item) : std::nullopt;
+    if (!bytes.has_value()) {
+      co_return Errno(EIO);
+    }
+    inline_bytes = std::make_shared<const Bytes>(std::move(*bytes));
   }
   std::lock_guard lock(state->mutex);
   const auto is_now = [&](const Content& other, const std::shared_ptr<const Bytes>& other_inline) {
@@ -314,7 +315,8 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   if (is_shared_ && (plan->content.chunked || plan->content.size == 0)) {
     txn.writes.push_back({.kind = client::Write::Kind::kPut,
                           .ck = keys::Inline(state->ref.ino),
-                          .value = ContentMark(inode.record)});
+                          .value = ContentMark(inode.record) +
+                                   (plan->inline_bytes ? *plan->inline_bytes : Bytes())});
   }
   txn.writes.push_back(PutRecord(inode));
   if (plan->is_fresh_overlay) {

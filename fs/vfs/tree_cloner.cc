@@ -352,7 +352,7 @@ Task<Errno> TreeCloner::CloneFile(InodeRef source, Ino parent, Bytes name, Chang
   into->Update(copy);
   if (items->inline_content) {
     *change_bytes += items->inline_content->size();
-    into->Put(parent, keys::Inline(*ino), std::move(*items->inline_content));
+    into->Put(parent, keys::Inline(*ino), ContentMark(copy.record) + *items->inline_content);
   } else if (options_.is_shared && S_ISREG(copy.record.mode())) {
     into->Put(parent, keys::Inline(*ino), ContentMark(copy.record));
   }
@@ -388,9 +388,7 @@ Task<FsResult<TreeCloner::FileItems>> TreeCloner::ReadFile(InodeRef ref) {
     }
     items.inode = std::move(*inode);
     const pb::Inode& record = items.inode.record;
-    const bool has_item = !HasChunks(record) && record.size() > 0 &&
-                          (S_ISREG(record.mode()) || S_ISLNK(record.mode()));
-    if (!has_item) {
+    if (!HasInlineBytes(record)) {
       co_return items;
     }
     std::vector<client::ItemKey> wanted;
@@ -403,10 +401,10 @@ Task<FsResult<TreeCloner::FileItems>> TreeCloner::ReadFile(InodeRef ref) {
     if (!(*found)[0] || (*found)[0]->version != items.inode.version) {
       continue;
     }
-    if (!(*found)[1]) {
+    items.inline_content = (*found)[1] ? InlineBytesOf(record, *(*found)[1]) : std::nullopt;
+    if (!items.inline_content) {
       co_return Errno(EIO);
     }
-    items.inline_content = (*found)[1]->value();
     co_return items;
   }
   co_return Errno(EBUSY);

@@ -9,7 +9,7 @@
 namespace kvfs::node {
 namespace {
 
-constexpr uint32_t kFormat = 2;
+constexpr uint32_t kFormat = 3;
 constexpr size_t kClusterIdBytes = 16;
 // Numbers from 2^52 up are the filesystem's own (conflict copies).
 constexpr uint32_t kMaxInodeGrant = (1u << 20) - 1;

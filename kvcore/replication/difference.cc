@@ -71,7 +71,6 @@ Result<pb::PageRequest> Difference::NextRequest() {
   request.set_pk(pk_);
   *request.mutable_state() = ToProto(state_);
   request.set_after(compared_);
-  request.set_follows(true);
   KVFS_RETURN_IF_ERROR(DescribePage({store_, PkPrefix(pk_), compared_}, page_bytes_, &request));
   return request;
 }

@@ -53,8 +53,8 @@ Task<Result<pb::PageReply>> Home::Page(pb::PageRequest request) {
   auto guard = co_await At(PartitionAt(request.pk())).mutex.Lock();
   KVFS_CO_ASSIGN_OR_RETURN(const PkState state, LocalState(request.pk()));
   if (state != FromProto(request.state())) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool follows, AddChanged(request, state, &reply));
-    if (!follows) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_known, AddChanged(request, state, &reply));
+    if (!is_known) {
       co_return pb::PageReply();
     }
     *reply.mutable_state() = ToProto(state);
@@ -69,7 +69,7 @@ Task<Result<pb::PageReply>> Home::Page(pb::PageRequest request) {
 Result<bool> Home::AddChanged(const pb::PageRequest& request, const PkState& state,
                               pb::PageReply* reply) {
   const PkState asked = FromProto(request.state());
-  if (!request.follows() || state < asked) {
+  if (state < asked) {
     return false;
   }
   if (request.after().empty()) {

@@ -1,6 +1,7 @@
 // Keys and values of items, and requests of the administration channel; the first byte says
 // which. A version that decodes encodes to the same bytes; a key that parses is made again from
 // its parts.
+#include "fs/chunk/patch.h"
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/replication/keys.h"
 #include "kvcore/versioning/merge.h"
@@ -45,6 +46,14 @@ void FuzzKey(ByteView input) {
   }
 }
 
+void FuzzPatch(ByteView input) {
+  constexpr uint64_t kFileBytes = 1000;
+  const auto runs = fs::ParsePatch(input, kFileBytes, 64);
+  for (const fs::PatchRun& run : runs.ok() ? *runs : std::vector<fs::PatchRun>()) {
+    FUZZ_CHECK(run.offset < kFileBytes && run.bytes.size() <= kFileBytes - run.offset);
+  }
+}
+
 void FuzzAdmin(ByteView input) {
   ops::AdminService service;
   auto answer = service.Serve(Bytes(input));
@@ -66,6 +75,9 @@ void FuzzItem(const uint8_t* data, size_t size) {
       break;
     case 'k':
       FuzzKey(input);
+      break;
+    case 'p':
+      FuzzPatch(input);
       break;
     case 's':
       (void)replication::DecodePkState(input).ok();

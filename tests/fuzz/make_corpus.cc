@@ -292,6 +292,7 @@ Bytes ReplicationInstall() {
   replication::pb::PageRequest ask;
   ask.set_pk("pk");
   *ask.mutable_state() = install.state();
+  ask.add_spans()->set_last("b");
   return Replication(replication::Method::kInstall, install) +
          Replication(replication::Method::kPage, page) +
          Replication(replication::Method::kPage, ask);

@@ -4,6 +4,8 @@
 #include <map>
 #include <utility>
 
+#include "fs/chunk/patch.h"
+#include "fs/meta/conflict.h"
 #include "fs/meta/item_pages.h"
 #include "fs/meta/keys.h"
 #include "fs/meta/posix.h"
@@ -93,7 +95,10 @@ Task<void> Edits::Edit(Mount* mount, uint64_t file, uint64_t chunk, Bytes mark) 
   }
   const fs::Ino ino = opened->attr.ino;
   const uint64_t handle = opened->open.handle;
-  mark.resize(16, '.');  // zeros follow, which are not stored
+  mark.resize(16, '.');
+  if (Happens(random(), 0.6)) {  // too much for a patch; zeros at the end are not stored
+    mark.resize(fs::FileManagerOptions().patch_bytes + 1);
+  }
   (void)(co_await mount->vfs->Write(ino, handle, chunk * mount->client->info().chunk_bytes, mark))
       .ok();
   (void)(co_await mount->vfs->Flush(ino, handle)).ok();
@@ -157,6 +162,14 @@ Task<Status> Edits::CheckReferences(Mount* mount) {
       co_return Status::Conflict("inode " + std::to_string(record.ino()) + " is not resolved");
     }
     KVFS_CO_ASSIGN_OR_RETURN(const auto content, fs::ParseContent(record, fs::Geometry()));
+    if (content.patch != 0) {
+      client::ItemKey key(fs::keys::DirectoryPk(fs::kRootIno), fs::keys::Inline(record.ino()));
+      KVFS_CO_ASSIGN_OR_RETURN(const auto beside, co_await client->Get(std::move(key)));
+      if (!beside ||
+          fs::PatchId(fs::InlineBytesOf(record, *beside).value_or("")) != content.patch) {
+        co_return Status::Corruption("inode " + std::to_string(record.ino()) + " lacks its patch");
+      }
+    }
     for (uint64_t chunk = 0; chunk < content.tree.list.size(); ++chunk) {
       const client::ChunkId& id = content.tree.list[chunk];
       const client::ChunkRef ref{fs::kRootIno, record.ino(), 0, chunk};
