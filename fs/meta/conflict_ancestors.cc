@@ -59,9 +59,7 @@ Task<Errno> ConflictResolver::PutAncestor(InodeRef original, const MergedInode* 
   if (!RecordFits(record)) {
     co_return 0;
   }
-  if (HasInlineBytes(record)) {
-    changes->Put(ref.home, keys::Inline(ref.ino), ContentMark(record) + ancestor.inline_content());
-  } else if (contents_ != nullptr) {
+  if (HasChunks(record) && contents_ != nullptr) {
     const auto is_whole = co_await contents_->AddReferences(ref, record);
     if (!is_whole.ok() && is_whole.error() != Errno(ENOENT) && is_whole.error() != Errno(EIO)) {
       co_return is_whole.error();
@@ -69,6 +67,9 @@ Task<Errno> ConflictResolver::PutAncestor(InodeRef original, const MergedInode* 
     if (!is_whole.ok() || !*is_whole) {
       co_return 0;
     }
+  }
+  if (HasInlineBytes(record)) {
+    changes->Put(ref.home, keys::Inline(ref.ino), ContentMark(record) + ancestor.inline_content());
   }
   changes->Put(ref.home, keys::Inode(ref.ino), EncodeInode(record));
   changes->PutWork(ref.home, OrphanWork(record));

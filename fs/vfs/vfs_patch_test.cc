@@ -58,6 +58,19 @@ TEST_F(PatchTest, ThoseOfTwoSidesDoNotMix) {
               patched_);
 }
 
+TEST_F(PatchTest, AnAncestorKeepsTheChunkUnderIt) {
+  Cut();
+  Edit(kNear, patched_, 100, Bytes(50'000, 'n'));
+  Edit(kFar, patched_, 100, Bytes(50'000, 'f'));
+  Heal();
+  Sleep(60 * kSecond);
+  const auto conflicts = Conflicts();
+  ASSERT_EQ(conflicts.size(), 1u);
+  ASSERT_TRUE(conflicts[0].ancestor.has_value());
+  const auto read = nodes_.Run(ReadAncestor(client_, Env(), &*conflicts[0].ancestor, 0, 1 << 20));
+  EXPECT_TRUE(read.ok() && *read == patched_);
+}
+
 TEST_F(PatchTest, KeepsItsChunkThoughTheOtherSideHasFolded) {
   Cut();
   const Bytes far = Edit(kFar, patched_, 200, "far");
