@@ -30,8 +30,14 @@ Result<uint64_t> ExpiredBelow(ItemSource* items, ByteView pk, uint64_t session) 
 Status Expire(LocalStore* store, ByteView pk, uint64_t session, uint64_t settled,
               google::protobuf::RepeatedPtrField<pb::Entry>* entries) {
   const size_t prefix_bytes = PkPrefix(pk).size();
+  // From the mark on: before it the scan would walk over all that was erased since the last flush.
+  StoreItems items(store);
+  KVFS_ASSIGN_OR_RETURN(const uint64_t before, ExpiredBelow(&items, pk, session));
+  if (settled <= before) {
+    return Status::Ok();
+  }
   const auto outcomes =
-      store->Scan(OutcomeKey(pk, {session, 0}), OutcomeKey(pk, {session, settled}));
+      store->Scan(OutcomeKey(pk, {session, before}), OutcomeKey(pk, {session, settled}));
   int count = 0;
   uint64_t last = 0;
   for (; outcomes->Valid() && count < kMostAtOnce; outcomes->Next(), ++count) {
@@ -48,10 +54,7 @@ Status Expire(LocalStore* store, ByteView pk, uint64_t session, uint64_t settled
   }
   pb::Entry* const mark = entries->Add();
   mark->set_ck(ExpiredCk(session));
-  // Never lower than before: what was settled then is so now.
-  StoreItems items(store);
-  KVFS_ASSIGN_OR_RETURN(const uint64_t before, ExpiredBelow(&items, pk, session));
-  PutVarint64(mark->mutable_value(), std::max(before, last + 1));
+  PutVarint64(mark->mutable_value(), last + 1);
   return Status::Ok();
 }
 
