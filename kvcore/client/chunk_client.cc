@@ -25,6 +25,7 @@ class ChunkClient::Round {
       : electorate_(std::move(electorate)),
         placement_(placement),
         available_(available),
+        scheduler_(scheduler),
         over_(scheduler) {}
 
   enum class News : uint8_t { kNothing, kFirst, kMajority };
@@ -46,7 +47,7 @@ class ChunkClient::Round {
     const bool may_reach = electorate_.HasMajority(
         [&](env::NodeId one) { return holders_.contains(one) || !answered_.contains(one); });
     if (all || (!available_ && !may_reach)) {
-      over_.Set(true);
+      over_.SetNext(true);
     }
     if (all || !holders_.contains(home)) {
       return News::kNothing;
@@ -56,8 +57,19 @@ class ChunkClient::Round {
     }
     return is_first ? News::kFirst : News::kNothing;
   }
-  void Linger() { over_.Set(true); }
-  auto Wait() const { return over_.Get(); }
+  // It is over then at the latest.
+  void EndAfter(int64_t micros) {
+    std::lock_guard lock(mutex_);
+    timers_.push_back(scheduler_->PostAfter(micros, env::Priority::kForeground,
+                                            [over = over_] { over.SetNext(true); }));
+  }
+  Task<void> Wait() {
+    co_await over_.Get();
+    std::lock_guard lock(mutex_);
+    for (const env::Scheduler::TimerId timer : timers_) {
+      scheduler_->Cancel(timer);  // it would wake two threads for nothing
+    }
+  }
 
   // Of the homes by the layouts in force: what was counted by older ones does not count.
   bool has_majority() const {
@@ -94,12 +106,14 @@ class ChunkClient::Round {
   const replication::Electorate electorate_;
   const replication::Placement* const placement_;
   const bool available_;
+  env::Scheduler* const scheduler_;
   mutable std::mutex mutex_;  // guards the rest
   std::set<env::NodeId> answered_;
   std::set<env::NodeId> holders_;
   size_t missing_ = 0;
   bool has_no_room_ = false;
   Status last_error_;
+  std::vector<env::Scheduler::TimerId> timers_;
   const env::Completion<bool> over_;
 };
 
@@ -156,9 +170,8 @@ void ChunkClient::TakeAnswer(env::NodeId home, const Result<Bytes>& answer,
   }
   const Round::News news = round->Add(home, reply);
   if (news == Round::News::kMajority || (news == Round::News::kFirst && available)) {
-    const int64_t patience =
-        news == Round::News::kMajority ? options_.linger_micros : options_.degrade_micros;
-    scheduler_->PostAfter(patience, env::Priority::kForeground, [round] { round->Linger(); });
+    round->EndAfter(news == Round::News::kMajority ? options_.linger_micros
+                                                   : options_.degrade_micros);
   }
 }
 
@@ -246,7 +259,7 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
     if (round->lacks_bytes()) {
       // A home that missed them gets them with the reference. Who is told that there are none
       // goes on without the reference, so that has to be sure.
-      auto bytes = co_await Find(id, deadline, Absence::kAtFallbacksToo);
+      auto bytes = co_await Find(id, Part(), deadline, Absence::kAtFallbacksToo);
       if (!bytes.ok()) {
         co_return bytes.status();
       }

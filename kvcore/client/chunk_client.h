@@ -63,9 +63,16 @@ class ChunkClient {
                            int64_t deadline, bool available = false);
   // What cannot be reached keeps its references, and the bytes with them.
   Task<void> Drop(std::vector<ChunkDrop> drops, replication::PkState stamp);
-  // The whole chunk, verified. kNotFound; kUnavailable; kCorruption: nobody reached has it whole.
-  Task<Result<Bytes>> Read(ChunkId id, int64_t deadline) {
-    return Find(id, deadline, Absence::kAtHomes);
+  // Of a chunk; cut at its end. Size 0: all of it.
+  struct Part {
+    uint32_t offset = 0;
+    uint32_t size = 0;
+  };
+  // A whole chunk is held against its name, a part against the checksums of its home and of the
+  // message (doc/decisions/0118). kNotFound; kUnavailable; kCorruption: nobody reached has it
+  // sound.
+  Task<Result<Bytes>> Read(ChunkId id, Part part, int64_t deadline) {
+    return Find(id, part, deadline, Absence::kAtHomes);
   }
   Task<Result<ChunkInfo>> Info(ChunkId id);
   Task<Result<ChunkCopies>> Copies(ChunkId id);
@@ -102,9 +109,9 @@ class ChunkClient {
                   const std::shared_ptr<Round>& round, bool available);
   Task<Status> HintAt(env::NodeId node, std::shared_ptr<const Bytes> body);
   // The next three: chunk_reads.cc.
-  Task<Result<Bytes>> Find(ChunkId id, int64_t deadline, Absence absence);
-  // From the first that has it whole. kNotFound, kCorruption: all of them have answered.
-  Task<Result<Bytes>> ReadAt(std::vector<env::NodeId> nodes, ChunkId id);
+  Task<Result<Bytes>> Find(ChunkId id, Part part, int64_t deadline, Absence absence);
+  // From the first that has it sound. kNotFound, kCorruption: all of them have answered.
+  Task<Result<Bytes>> ReadAt(std::vector<env::NodeId> nodes, ChunkId id, Part part);
   Task<ChunkCopies> CopiesAt(std::vector<env::NodeId> nodes, ChunkId id);
   Task<void> DropAt(env::NodeId home, std::shared_ptr<const Bytes> body);
 

@@ -13,9 +13,20 @@ namespace kvfs::client {
 using replication::Method;
 namespace pb = replication::pb;
 
-Task<Result<Bytes>> ChunkClient::ReadAt(std::vector<env::NodeId> nodes, ChunkId id) {
+namespace {
+
+bool IsSound(ByteView bytes, const ChunkId& id, ChunkClient::Part part) {
+  const bool is_whole = part.size == 0 || (part.offset == 0 && bytes.size() < part.size);
+  return is_whole ? Sha256(bytes) == id : bytes.size() <= part.size;
+}
+
+}  // namespace
+
+Task<Result<Bytes>> ChunkClient::ReadAt(std::vector<env::NodeId> nodes, ChunkId id, Part part) {
   pb::ReadChunkRequest request;
   request.set_id(Bytes(AsBytes(id)));
+  request.set_offset(part.offset);
+  request.set_size(part.size);
   Status damage;
   Status unanswered;
   for (const env::NodeId node : nodes) {
@@ -27,7 +38,7 @@ Task<Result<Bytes>> ChunkClient::ReadAt(std::vector<env::NodeId> nodes, ChunkId 
       unanswered = answer.status();
     } else if (!reply.ParseFromString(*answer)) {
       unanswered = Status::InvalidArgument("reply of a peer: cannot be read");
-    } else if (reply.present() && Sha256(reply.data()) == id) {
+    } else if (reply.present() && IsSound(reply.data(), id, part)) {
       co_return std::move(*reply.mutable_data());
     } else if (reply.present()) {
       damage = Status::Corruption("chunk " + ToHex(AsBytes(id)) + " is damaged at node " +
@@ -41,10 +52,10 @@ Task<Result<Bytes>> ChunkClient::ReadAt(std::vector<env::NodeId> nodes, ChunkId 
   co_return !damage.ok() ? damage : Status::NotFound("no home has chunk " + ToHex(AsBytes(id)));
 }
 
-Task<Result<Bytes>> ChunkClient::Find(ChunkId id, int64_t deadline, Absence absence) {
+Task<Result<Bytes>> ChunkClient::Find(ChunkId id, Part part, int64_t deadline, Absence absence) {
   while (true) {
     const std::vector<env::NodeId> homes = HomesOf(id);
-    auto bytes = co_await ReadAt(homes, id);
+    auto bytes = co_await ReadAt(homes, id, part);
     if (bytes.ok()) {
       co_return bytes;
     }
@@ -52,7 +63,7 @@ Task<Result<Bytes>> ChunkClient::Find(ChunkId id, int64_t deadline, Absence abse
       ChunkCopies copies = co_await CopiesAt(fallbacks, id);
       // And the homes again: it may have been handed over in between.
       copies.holders.insert(copies.holders.end(), homes.begin(), homes.end());
-      bytes = co_await ReadAt(copies.holders, id);
+      bytes = co_await ReadAt(copies.holders, id, part);
       if (bytes.status().code() == Code::kNotFound && absence == Absence::kAtFallbacksToo &&
           !copies.silent.empty()) {
         bytes =

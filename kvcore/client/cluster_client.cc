@@ -506,14 +506,15 @@ uint32_t ClusterClient::ReplicasOf(ByteView pk) const {
 }
 
 Task<Result<Bytes>> ClusterClient::ReadChunk(ChunkId id, uint64_t offset, uint64_t size) {
-  KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await chunks_.Read(id, Deadline()));
-  if (offset >= bytes.size()) {
+  if (size == 0 || offset > UINT32_MAX) {
     co_return Bytes();
   }
-  if (offset == 0 && size >= bytes.size()) {
-    co_return bytes;
+  ChunkClient::Part part;
+  if (offset > 0 || size < info_.chunk_bytes) {
+    part.offset = static_cast<uint32_t>(offset);
+    part.size = static_cast<uint32_t>(std::min<uint64_t>(size, UINT32_MAX));
   }
-  co_return bytes.substr(offset, size);
+  co_return co_await chunks_.Read(id, part, Deadline());
 }
 
 Task<Result<ChunkInfo>> ClusterClient::GetChunkInfo(ChunkId id) { return chunks_.Info(id); }

@@ -305,6 +305,40 @@ TEST_F(ClusterTest, DamagedChunksAreReadFromAnotherHome) {
     ASSERT_TRUE(cluster_.node(node)->store()->Apply(writes, {}).ok());
   }
   EXPECT_EQ(*ReadChunk(data), data);
+  // A part that is all of it has its hash checked too.
+  EXPECT_EQ(*cluster_.Run(cluster_.client()->ReadChunk(Sha256(data), 0, 6000)), data);
+}
+
+TEST_F(ClusterTest, PartsOfAChunkAreReadWhereItsChecksumsHold) {
+  Bytes data;
+  for (int i = 0; data.size() < 100'000; ++i) {
+    data += AsBytes(Sha256(std::to_string(i)));
+  }
+  ASSERT_TRUE(Submit(WithChunk(data, {1, 2, 0, 0})).ok());
+  const auto read = [&](uint64_t offset, uint64_t size) {
+    return cluster_.Run(cluster_.client()->ReadChunk(Sha256(data), offset, size));
+  };
+  EXPECT_TRUE(*read(0, 10) == data.substr(0, 10));
+  EXPECT_TRUE(*read(99'990, 1 << 20) == data.substr(99'990));
+  EXPECT_EQ(*read(200'000, 10), "");
+
+  const uint32_t partition =
+      replication::PartitionOf(replication::PlaceOf(Sha256(data)), SimNodes::kPartitionBits);
+  const size_t first = cluster_.node(0)->placement()->HomesOf(partition).front() - 1;
+  auto& files = cluster_.world().machine(first).files();
+  for (const std::string& name : test::Must(files.List("/disk0"))) {
+    const std::string path = "/disk0/" + name;
+    if (path.ends_with(".blob") && *files.FileSize(path) > data.size()) {
+      files.FlipBits(path, 50'000, 1);
+    }
+  }
+  const auto is_sound = [&] {
+    return cluster_.node(first)->store()->Get(replication::ChunkDataKey(Sha256(data))).ok();
+  };
+  ASSERT_FALSE(is_sound());
+  EXPECT_TRUE(*read(40'000, 20'000) == data.substr(40'000, 20'000));
+  RunFor(10'000);
+  EXPECT_TRUE(is_sound());
 }
 
 TEST_F(ClusterTest, LostAndDamagedChunksAreMended) {

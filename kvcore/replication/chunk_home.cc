@@ -225,9 +225,10 @@ Task<Result<bool>> ChunkHome::Mend(ChunkId id, Bytes bytes) {
   co_return true;
 }
 
-Task<Result<pb::ReadChunkReply>> ChunkHome::Read(ChunkId id) {
+Task<Result<pb::ReadChunkReply>> ChunkHome::Read(ChunkId id, uint32_t offset, uint32_t size) {
   pb::ReadChunkReply reply;
-  auto stored = store_->Get(ChunkDataKey(id));
+  const Bytes key = ChunkDataKey(id);
+  auto stored = size == 0 ? store_->Get(key) : store_->GetRange(key, offset, size);
   if (!stored.ok() && options_.on_damage) {
     const bool is_missing = stored.status().code() == Code::kNotFound;
     const auto is_referred_to = IsReferredTo(id);

@@ -43,8 +43,9 @@ class ChunkHome {
   // kInvalidArgument: not a request of ours, or bytes that are not what their name says.
   Task<Result<pb::PutChunkReply>> Put(pb::PutChunkRequest request);
   Task<Status> Drop(pb::DropChunkRequest request);
-  // As they lie here; whoever asked checks the hash.
-  Task<Result<pb::ReadChunkReply>> Read(ChunkId id);
+  // As they lie here, checked by the store's checksums; whoever asked checks the hash. `size` 0:
+  // the whole chunk, else bytes [offset, offset + size) of it.
+  Task<Result<pb::ReadChunkReply>> Read(ChunkId id, uint32_t offset = 0, uint32_t size = 0);
   // Puts these bytes, which have the chunk's hash, in the place of what is damaged or missing here.
   // False: nothing is, or nothing refers to the chunk.
   Task<Result<bool>> Mend(ChunkId id, Bytes bytes);

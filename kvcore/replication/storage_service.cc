@@ -76,7 +76,8 @@ Task<Result<Bytes>> StorageService::Handle(Method method, Bytes body, Realm real
     case Method::kReadChunk: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Read<pb::ReadChunkRequest>(body));
       KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, ChunkIdOf(request.id()));
-      KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await chunks_->Read(id));
+      KVFS_CO_ASSIGN_OR_RETURN(const auto reply,
+                               co_await chunks_->Read(id, request.offset(), request.size()));
       co_return reply.SerializeAsString();
     }
     case Method::kChunkInfo:
