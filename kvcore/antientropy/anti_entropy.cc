@@ -17,6 +17,17 @@ std::set<Thing> InBoth(const std::set<Thing>& first, const std::set<Thing>& agai
   return both;
 }
 
+std::vector<uint16_t> PlacesOf(const Differences& differences) {
+  std::set<uint16_t> places;
+  for (const Bytes& pk : differences.keys) {
+    places.insert(replication::PlaceOf(pk));
+  }
+  for (const replication::ChunkId& id : differences.chunks) {
+    places.insert(replication::PlaceOf(id));
+  }
+  return {places.begin(), places.end()};
+}
+
 }  // namespace
 
 Bytes MayLackChunksKey() { return replication::NodeLocalKey("new-store"); }
@@ -136,9 +147,8 @@ Task<Result<Differences>> AntiEntropy::CompareTwice(env::NodeId peer, Tree tree,
   if (!goes_on) {
     co_return Status::Unavailable("the node is stopping");
   }
-  KVFS_CO_ASSIGN_OR_RETURN(
-      const Differences again,
-      co_await exchange.Compare(peer, tree, *partitions, options_.partition_bits));
+  KVFS_CO_ASSIGN_OR_RETURN(const Differences again,
+                           co_await exchange.ComparePlaces(peer, tree, PlacesOf(first)));
   first.keys = InBoth(first.keys, again.keys);
   first.chunks = InBoth(first.chunks, again.chunks);
   co_return first;
@@ -155,13 +165,8 @@ Task<Status> AntiEntropy::CompareKeys(env::NodeId peer, const std::vector<uint32
     if (closing_ || ++tried > options_.most_heals) {
       break;
     }
-    // Whoever is the primary settles it and gives it to those that lag.
-    replication::pb::ReadRequest request;
-    request.set_pk(pk);
-    request.set_state_only(true);
-    const auto healed = co_await parts_.coordinator->Query(std::move(request), options_.heal_micros,
-                                                           replication::Level::kAll);
-    ++(healed.ok() ? round->healed : round->failed);
+    const bool is_healed = co_await parts_.coordinator->Repair(pk, options_.heal_micros);
+    ++(is_healed ? round->healed : round->failed);
   }
   co_return Status::Ok();
 }

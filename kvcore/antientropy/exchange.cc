@@ -73,20 +73,21 @@ Task<Status> Exchange::CompareRanges(env::NodeId peer, Tree tree, Comparison* co
   co_return Status::Ok();
 }
 
-Task<Status> Exchange::ComparePlaces(env::NodeId peer, Tree tree,
-                                     const std::vector<uint16_t>* places, Differences* found) {
-  for (size_t at = 0; at < places->size();) {
+Task<Result<Differences>> Exchange::ComparePlaces(env::NodeId peer, Tree tree,
+                                                  std::vector<uint16_t> places) {
+  Differences found;
+  for (size_t at = 0; at < places.size();) {
     pb::PlacesRequest request;
     request.set_tree(static_cast<uint32_t>(tree));
-    for (size_t i = at; i < places->size(); ++i) {
-      request.add_places((*places)[i]);
+    for (size_t i = at; i < places.size(); ++i) {
+      request.add_places(places[i]);
     }
     Bytes body = request.SerializeAsString();
     KVFS_CO_ASSIGN_OR_RETURN(const Bytes answer,
                              co_await Ask(peer, Method::kPlaces, std::move(body)));
     KVFS_CO_ASSIGN_OR_RETURN(const auto there, Parse<pb::PlacesReply>(answer));
     const size_t told = there.places();
-    if (told == 0 || told > places->size() - at) {
+    if (told == 0 || told > places.size() - at) {
       co_return Status::InvalidArgument("message of a peer: other places than were asked for");
     }
     request.mutable_places()->Truncate(static_cast<int>(told));
@@ -96,24 +97,20 @@ Task<Status> Exchange::ComparePlaces(env::NodeId peer, Tree tree,
       here.MergeFrom(part);
       request.mutable_places()->ExtractSubrange(0, static_cast<int>(part.places()), nullptr);
     }
-    KVFS_CO_RETURN_IF_ERROR(tree == Tree::kKeys ? DifferingKeys(here, there, &found->keys)
-                                                : MissingChunks(here, there, &found->chunks));
+    KVFS_CO_RETURN_IF_ERROR(tree == Tree::kKeys ? DifferingKeys(here, there, &found.keys)
+                                                : MissingChunks(here, there, &found.chunks));
     at += told;
   }
-  co_return Status::Ok();
+  co_return found;
 }
 
 Task<Result<Differences>> Exchange::Compare(env::NodeId peer, Tree tree,
                                             std::vector<uint32_t> partitions,
                                             uint32_t partition_bits) {
-  Differences found;
   Comparison comparison(partitions, partition_bits);
   Status compared = co_await CompareRanges(peer, tree, &comparison);
   KVFS_CO_RETURN_IF_ERROR(compared);
-  const std::vector<uint16_t> places = comparison.differing();
-  Status listed = co_await ComparePlaces(peer, tree, &places, &found);
-  KVFS_CO_RETURN_IF_ERROR(listed);
-  co_return found;
+  co_return co_await ComparePlaces(peer, tree, comparison.differing());
 }
 
 }  // namespace kvfs::antientropy

@@ -30,12 +30,13 @@ class Exchange {
   // kUnavailable: the peer does not answer.
   Task<Result<Differences>> Compare(env::NodeId peer, Tree tree, std::vector<uint32_t> partitions,
                                     uint32_t partition_bits);
+  // The same of these places alone, without asking for sums.
+  Task<Result<Differences>> ComparePlaces(env::NodeId peer, Tree tree,
+                                          std::vector<uint16_t> places);
 
  private:
   Task<Result<Bytes>> Ask(env::NodeId peer, replication::Method method, Bytes body);
   Task<Status> CompareRanges(env::NodeId peer, Tree tree, Comparison* comparison);
-  Task<Status> ComparePlaces(env::NodeId peer, Tree tree, const std::vector<uint16_t>* places,
-                             Differences* found);
 
   const ExchangeOptions options_;
   MerkleStore* const store_;

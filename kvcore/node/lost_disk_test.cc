@@ -91,6 +91,31 @@ TEST_F(LostDiskTest, GetsEverythingBack) {
   EXPECT_EQ(Get(1), "again");
 }
 
+// Reigns are what programs wait for: each is a sync on every home, and settles every pk anew.
+TEST_F(LostDiskTest, WhatWasMissedIsMendedWithoutAReignForEachKey) {
+  constexpr int kItems = 200;
+  const auto reigns = [&] {
+    uint64_t sum = 0;
+    for (uint32_t partition = 0; partition < 1u << SimNodes::kPartitionBits; ++partition) {
+      sum += test::Must(cluster_.Run(cluster_.node(0)->home()->Promised(partition))).number;
+    }
+    return sum;
+  };
+  ASSERT_TRUE(Put(0, "all have met").ok());
+  cluster_.Kill(2);
+  for (int i = 0; i < kItems; ++i) {
+    ASSERT_TRUE(Put(i, "missed").ok());
+  }
+  for (const size_t node : {0, 1}) {  // they forget who has missed what
+    cluster_.Kill(node);
+    cluster_.Start(node);
+  }
+  Restart(2);
+  const uint64_t before = reigns();
+  EXPECT_TRUE(Eventually([&] { return AllSame(); }));
+  EXPECT_LE(reigns() - before, 3u << SimNodes::kPartitionBits);
+}
+
 TEST_F(LostDiskTest, CountsForNothingBeforeItKnowsEverything) {
   ASSERT_TRUE(Put(1, "old").ok());
   cluster_.Kill(2);

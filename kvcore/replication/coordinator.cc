@@ -332,6 +332,30 @@ Task<void> Coordinator::RepairLater(Bytes pk) {
   repairs_ = false;
 }
 
+Task<pb::RepairReply::Outcome> Coordinator::RepairAt(env::NodeId home, Bytes pk,
+                                                     int64_t timeout_micros) {
+  pb::RepairRequest request;
+  request.set_pk(std::move(pk));
+  request.set_as_primary(true);
+  Bytes body = request.SerializeAsString();
+  const auto answer = co_await peers_->Call(home, Method::kRepair, std::move(body), timeout_micros);
+  pb::RepairReply reply;
+  co_return answer.ok() && reply.ParseFromString(*answer) ? reply.outcome()
+                                                          : pb::RepairReply::ASK_ANOTHER;
+}
+
+Task<bool> Coordinator::Repair(Bytes pk, int64_t timeout_micros) {
+  const std::vector<env::NodeId> homes =
+      placement_->HomesOf(PartitionOf(PlaceOf(pk), options_.partition_bits));
+  for (const env::NodeId home : homes) {
+    const auto outcome = co_await RepairAt(home, pk, timeout_micros);
+    if (outcome != pb::RepairReply::ASK_ANOTHER) {
+      co_return outcome == pb::RepairReply::AGREE;
+    }
+  }
+  co_return false;
+}
+
 Task<std::optional<pb::ReadReply>> Coordinator::ReadAtOnce(pb::ReadRequest request, Level level) {
   Electorate electorate = ElectorateAt(
       level, options_.datacentre,
@@ -437,6 +461,7 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
   // anything else.
   std::vector<env::NodeId> silent;
   bool others = false;
+  bool was_repaired = false;
   without.available &= !IsWide(level);
   env::NodeId first = without.available ? without.first : 0;
   for (int attempt = 0; first != 0 && attempt < kAttemptsAtFirst; ++attempt) {
@@ -509,12 +534,12 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
       last =
           Status::Unavailable(level == Level::kAll ? "not every home holds it"
                                                    : "not a majority in each datacentre holds it");
-      pb::RepairRequest repair;
-      repair.set_pk(request.pk());
-      Bytes behind = repair.SerializeAsString();
-      (void)(co_await peers_->Call(home, Method::kRepair, std::move(behind),
-                                   std::min(options_.attempt_micros, left)))
-          .ok();
+      const auto outcome =
+          co_await RepairAt(home, request.pk(), std::min(options_.attempt_micros, left));
+      // The next home would depose this one. It is of use only if it reaches others.
+      if (outcome == pb::RepairReply::AGREE && !std::exchange(was_repaired, true)) {
+        next = homes.size();
+      }
     }
   }
 }

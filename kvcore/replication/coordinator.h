@@ -70,6 +70,10 @@ class Coordinator {
   Task<Result<pb::ReadReply>> Query(pb::ReadRequest request, int64_t timeout_micros,
                                     Level level = Level::kQuorum, Without without = {});
 
+  // Has a primary settle the pk and give it to the homes that lag: the first home, and the next
+  // only where that one cannot. Each gets `timeout_micros`. True: all homes that answer agree.
+  Task<bool> Repair(Bytes pk, int64_t timeout_micros);
+
   struct Merged {
     bool merged = false;     // none of those that answer holds one any more
     bool all = false;        // and all homes have answered
@@ -103,6 +107,7 @@ class Coordinator {
   Task<void> HedgeLater(std::shared_ptr<Reading> reading);
   // A home was seen to lag: tells the primary, if it still may be so after a while.
   Task<void> RepairLater(Bytes pk);
+  Task<pb::RepairReply::Outcome> RepairAt(env::NodeId home, Bytes pk, int64_t timeout_micros);
   // What the homes tell in one round; nothing where they differ or cannot be reached.
   Task<std::optional<pb::ReadReply>> ReadAtOnce(pb::ReadRequest request, Level level);
 

@@ -1,5 +1,6 @@
 #include "kvcore/replication/pusher.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "kvcore/replication/messages.h"
@@ -149,11 +150,12 @@ Task<Result<pb::HomeReply>> Pusher::Install(env::NodeId home, const Reign& reign
   return Call(home, Method::kInstall, install.SerializeAsString(), options_.install_timeout_micros);
 }
 
-Task<void> Pusher::Repair(std::vector<env::NodeId> homes, Reign reign, Bytes pk, PkState state,
-                          std::function<bool()> are_homes) {
+Task<pb::RepairReply::Outcome> Pusher::Repair(std::vector<env::NodeId> homes, Reign reign, Bytes pk,
+                                              PkState state, std::function<bool()> are_homes) {
   pb::StateRequest ask;
   ask.set_pk(pk);
   *ask.mutable_epoch() = ToProto(reign.epoch);
+  auto outcome = pb::RepairReply::AGREE;
   for (const env::NodeId home : homes) {
     if (home == self_) {
       continue;
@@ -161,9 +163,12 @@ Task<void> Pusher::Repair(std::vector<env::NodeId> homes, Reign reign, Bytes pk,
     Bytes body = ask.SerializeAsString();
     auto reply = co_await Call(home, Method::kState, std::move(body), options_.call_timeout_micros);
     if (!are_homes()) {
-      co_return;
+      co_return pb::RepairReply::NOT_YET;
     }
-    if (reply.ok() && reply->granted() && FromProto(reply->state()) < state) {
+    if (!reply.ok()) {
+      continue;
+    }
+    if (reply->granted() && FromProto(reply->state()) < state) {
       reply = co_await Install(home, reign, pk, state, false);
       if (!reply.ok() && missed_) {
         missed_(home, pk);
@@ -171,9 +176,16 @@ Task<void> Pusher::Repair(std::vector<env::NodeId> homes, Reign reign, Bytes pk,
     }
     if (reply.ok() && !reply->granted()) {
       denied_(reign, FromProto(reply->promised()));
-      co_return;
+      co_return pb::RepairReply::NOT_YET;
+    }
+    const PkState held = reply.ok() ? FromProto(reply->state()) : PkState();
+    if (held > state && held.epoch != reign.epoch) {
+      outcome = pb::RepairReply::ASK_ANOTHER;  // only a reign of its own settles that
+    } else if (held < state) {
+      outcome = std::min(outcome, pb::RepairReply::NOT_YET);
     }
   }
+  co_return outcome;
 }
 
 Task<void> Pusher::Close() {

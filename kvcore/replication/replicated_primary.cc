@@ -522,8 +522,9 @@ Task<void> ReplicatedPrimary::RepairLagging() {
       const auto answer = co_await parts_.peers->Call(home, Method::kList, std::move(body),
                                                       options_.pusher.call_timeout_micros);
       for (const Bytes& pk : answer.ok() ? lagging_.Take(home, kAtOnce) : std::vector<Bytes>()) {
-        Bytes copy = pk;
-        co_await Repair(std::move(copy));
+        pb::RepairRequest repair;
+        repair.set_pk(pk);
+        (void)co_await Repair(std::move(repair));
         if (HasReign(PartitionAt(pk))) {
           continue;
         }
@@ -568,15 +569,16 @@ Task<bool> ReplicatedPrimary::HandOver(env::NodeId home, Bytes pk) {
   co_return false;
 }
 
-Task<void> ReplicatedPrimary::Repair(Bytes pk) {
-  const uint32_t partition = PartitionAt(pk);
-  if (!HasReign(partition) && parts_.placement->HomesOf(partition).front() != options_.self) {
-    co_return;
+Task<pb::RepairReply> ReplicatedPrimary::Repair(pb::RepairRequest request) {
+  pb::RepairReply reply;
+  const uint32_t partition = PartitionAt(request.pk());
+  if (!request.as_primary() && !HasReign(partition) &&
+      parts_.placement->HomesOf(partition).front() != options_.self) {
+    co_return reply;
   }
-  Bytes copy = pk;
-  auto hold = co_await LockSettled(std::move(copy));
+  auto hold = co_await LockSettled(request.pk());
   if (!hold.ok()) {
-    co_return;
+    co_return reply;
   }
   const Reign reign = hold->reign;
   const PkState state = *hold->key->settled;
@@ -587,7 +589,10 @@ Task<void> ReplicatedPrimary::Repair(Bytes pk) {
     return placement->Version() == version;
   };
   std::vector<env::NodeId> homes = electorate.homes;
-  co_await pusher_.Repair(std::move(homes), reign, std::move(pk), state, are_homes);
+  const auto outcome =
+      co_await pusher_.Repair(std::move(homes), reign, request.pk(), state, are_homes);
+  reply.set_outcome(outcome);
+  co_return reply;
 }
 
 }  // namespace kvfs::replication

@@ -72,9 +72,9 @@ class ReplicatedPrimary {
   // Merges the branch that `from` holds of a pk into its trunk (merging.cc).
   Task<pb::MergeReply> Merge(Bytes pk, env::NodeId from);
 
-  // Brings homes that lag behind with the pk up to date, if this node reigns over it, or is the
-  // one that should.
-  Task<void> Repair(Bytes pk);
+  // Brings homes that lag behind with the pk up to date, if this node reigns over it, is the one
+  // that should, or is told to.
+  Task<pb::RepairReply> Repair(pb::RepairRequest request);
 
   // From now on homes that missed something are brought up to date when they answer again.
   void Start() { tasks_.Start(RepairLagging()); }

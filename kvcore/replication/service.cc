@@ -49,9 +49,8 @@ Task<Result<Bytes>> Service::Handle(env::NodeId from, Method method, Bytes body,
     }
     case Method::kRepair: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Parse<pb::RepairRequest>(body));
-      Bytes pk = request.pk();
-      co_await primary_->Repair(std::move(pk));
-      co_return Bytes();
+      const pb::RepairReply reply = co_await primary_->Repair(request);
+      co_return reply.SerializeAsString();
     }
     case Method::kSubmit: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Parse<pb::SubmitRequest>(body));

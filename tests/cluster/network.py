@@ -90,26 +90,21 @@ class Network:
 
     # ---- links ---------------------------------------------------------------
 
-    def cut(self, here, there):
-        """What the machines `there` send does not arrive at those `here`."""
+    def cut(self, here, there, percent=100):
+        """What the machines `there` send does not arrive at those `here`; or so much of it, at
+        random."""
+        some = [] if percent == 100 else ["numgen", "random", "mod", "100", "<", str(percent)]
         for machine in here:
             for other in there:
                 self._in(self._name(machine), "nft", "add", "rule", "ip", "cut", "in", "ip",
-                         "saddr", self.address(other), "drop")
+                         "saddr", self.address(other), *some, "drop")
 
-    def flap(self, percent):
-        """Of what arrives anywhere, so much is lost at random: 1 .. 99."""
-        for machine in self.machines:
-            self._in(self._name(machine), "nft", "add", "rule", "ip", "cut", "in", "ip", "saddr",
-                     "!=", self.address(machine), "numgen", "random", "mod", "100", "<",
-                     str(percent), "drop")
-
-    def partition(self, *sides):
-        """No machine of one side hears one of another."""
+    def partition(self, *sides, percent=100):
+        """Cuts each side off from every other."""
         for here in sides:
             for there in sides:
                 if here is not there:
-                    self.cut(here, there)
+                    self.cut(here, there, percent)
 
     def heal(self):
         for machine in self.machines:

@@ -21,7 +21,9 @@ LONGEST_SECONDS = 12  # of any operation
 SLOW_SECONDS = 6      # in which operations take longer than a second
 
 WRITES = 10_000 if harness.LONG else 1_000
-FOLDERS = 20
+MAX_HINTS = WRITES // 10  # a hint stands for a directory
+FEW_FOLDERS = 20
+MANY_FOLDERS = WRITES // 4  # more than two nodes have hints for
 FLAPS = 20 if harness.LONG else 4
 LOST_PERCENT = 30  # of the packets
 
@@ -165,7 +167,7 @@ class WhatIsMoved(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.network = network.Network(3)
-        cls.cluster = Cluster(3, network=cls.network).start_all()
+        cls.cluster = Cluster(3, network=cls.network, options=("--max-hints", str(MAX_HINTS))).start_all()
         cls.mount = cls.cluster.mount()
 
     @classmethod
@@ -184,7 +186,7 @@ class WhatIsMoved(unittest.TestCase):
     def wait_until_the_same(self):
         """Chunks too: nothing is deleted here, so nobody has references that others have dropped."""
         def are_the_same():
-            time.sleep(0.5)  # the questions are counted too
+            time.sleep(2)  # the questions are counted too
             return self.ask("verify", "--strict", check=False).returncode == 0
 
         wait_for("all nodes to hold the same", are_the_same, 120)
@@ -213,27 +215,45 @@ class WhatIsMoved(unittest.TestCase):
         harness.log(f"held {held / 1e6:.1f} MB, was sent {moved / 1e6:.1f} MB: {moved / held:.2f}")
         self.assertLess(moved, 1.2 * held)
 
-    def test_a_node_that_was_away_for_many_small_writes(self):
-        self.wait_until_the_same()
-        self.cluster.stop(3)
-        folders = [os.path.join(self.mount.path, f"away{number}") for number in range(FOLDERS)]
+    def hints(self):
+        """Of each node that answers: how many keys it knows others to have missed."""
+        nodes = json.loads(self.ask("hints", "--json", check=False).stdout)["nodes"]
+        return [sum(other["keys"] for other in node["behind"]) for node in nodes if "behind" in node]
+
+    def write_while_away(self, name, count):
+        """Small files in so many directories, which node 3 misses. Returns the hints for them."""
+        folders = [os.path.join(self.mount.path, name, str(number)) for number in range(count)]
         for folder in folders:
-            os.mkdir(folder)
-            for number in range(WRITES // FOLDERS):
-                with open(os.path.join(folder, str(number)), "wb") as file:
-                    file.write(os.urandom(400))
-        differing = sum(self.size_of(os.stat(folder).st_ino) for folder in folders)
+            os.makedirs(folder)
+        sample = [os.stat(folder).st_ino for folder in folders[:FEW_FOLDERS]]  # they are alike
+        self.wait_until_the_same()
+        before = sum(map(self.size_of, sample))
+        self.cluster.stop(3)
+        for number in range(WRITES):
+            with open(os.path.join(folders[number % count], str(number)), "wb") as file:
+                file.write(os.urandom(400))
+        differing = (sum(map(self.size_of, sample)) - before) * count / len(sample)
+        hints = self.hints()
+        began = time.monotonic()
         moved = self.start_and_count(3)
-        harness.log(f"{WRITES} writes, {differing / 1e6:.2f} MB differ, was sent "
-                    f"{moved / 1e6:.2f} MB: {moved / differing:.2f}")
+        harness.log(f"{WRITES} writes, hints {hints}, {differing / 1e6:.2f} MB differ, was sent "
+                    f"{moved / 1e6:.2f} MB in {time.monotonic() - began:.0f} s: {moved / differing:.2f}")
         self.assertLess(moved, 2 * differing)
+        wait_for("the hints to be drained", lambda: self.hints() == [0, 0, 0], 60)
+        return hints
+
+    def test_a_node_that_was_away_for_many_small_writes(self):
+        self.assertGreaterEqual(sum(self.write_while_away("few", FEW_FOLDERS)), FEW_FOLDERS)
+
+    def test_what_there_are_no_hints_for_is_found(self):
+        self.assertLessEqual(max(self.write_while_away("many", MANY_FOLDERS)), MAX_HINTS)
 
     def test_links_that_flap(self):
         worker = Worker(os.path.join(self.mount.path, "flapping"))
         os.mkdir(worker.directory)
         worker.start()
         for _ in range(FLAPS):
-            self.network.flap(LOST_PERCENT)
+            self.network.partition([1], [2], [3], percent=LOST_PERCENT)
             time.sleep(2)
             self.network.heal()
             time.sleep(1)
