@@ -272,6 +272,7 @@ class Observation(unittest.TestCase):
         self.cluster.start(3)
         self.admin("wait-converged", "--timeout", "100", timeout=200)
         self.assertTrue(self.asks("verify")["converged"])
+        run([binary("kvfs-admin"), "wait-converged", f"{self.mount.path}/while-away", "--timeout", "0"])
 
     def test_repair(self):
         self.cluster.kill(3)

@@ -189,6 +189,21 @@ Result<Convergence> Look(Asker* asker) {
   return found;
 }
 
+// Where homes differ in chunks. References that one has forgotten to drop differ too, and stay:
+// only comparing tells them from those that another lacks.
+Result<bool> NoChunkIsMissing(Asker* asker) {
+  ops::AdminRequest request;
+  request.mutable_repair();
+  KVFS_ASSIGN_OR_RETURN(const auto answers, AskEveryNode(asker, request));
+  return std::ranges::all_of(answers, [](const NodeAnswer& answer) {
+    if (!answer.response.ok()) {  // a home that is down is unheard by the others
+      return answer.response.error().code() == Code::kUnavailable;
+    }
+    const auto& round = answer.response->repair();
+    return round.healed() + round.failed() + round.unheard() == 0;
+  });
+}
+
 json ConvergenceJson(const Convergence& found) {
   json partitions = json::array();
   for (const auto& partition : found.homes.partitions()) {
@@ -215,10 +230,11 @@ json ConvergenceJson(const Convergence& found) {
 }
 
 std::string ConvergenceText(const Convergence& found) {
+  constexpr size_t kMostRows = 20;
   std::string out;
   std::vector<std::vector<std::string>> rows;
   for (const auto& partition : found.homes.partitions()) {
-    if (rows.size() == 20) {
+    if (rows.size() >= kMostRows) {
       break;
     }
     if (!partition.differs_in_keys() && !partition.differs_in_chunks()) {
@@ -354,11 +370,15 @@ Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& pat
   ProgressLine line;
   while (true) {
     KVFS_ASSIGN_OR_RETURN(const Convergence found, Look(asker.get()));
-    const bool done = found.IsSettled();
     line.Show(std::to_string(found.differ_in_keys) + " of " +
               std::to_string(found.homes.compared()) + " partitions differ, " +
               std::to_string(found.kept_for_others) + " things are kept for others, " +
               std::to_string(found.homes.to_settle()) + " merged directories to be looked at");
+    bool done = found.IsSettled();
+    if (done && found.differ_in_chunks > 0) {
+      line.Show("chunks of " + std::to_string(found.differ_in_chunks) + " partitions are compared");
+      KVFS_ASSIGN_OR_RETURN(done, NoChunkIsMissing(asker.get()));
+    }
     if (done || steady_clock::now() + kPause > deadline) {
       line.Clear();
       PrintConvergence(flags, found);
