@@ -3,15 +3,18 @@
 # and their mounts have enough to do for two processors, and tests of time-outs want them alone.
 find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
 
-function(kvfs_cluster_test name timeout)
+function(kvfs_cluster_run name timeout script)
   add_test(NAME cluster.${name}
-           COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/test_${name}.py)
+           COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${ARGN})
   set_tests_properties(cluster.${name} PROPERTIES
     LABELS cluster
     PROCESSORS 2
     TIMEOUT ${timeout}
     SKIP_RETURN_CODE 77
     ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
+endfunction()
+function(kvfs_cluster_test name timeout)
+  kvfs_cluster_run(${name} ${timeout} test_${name}.py)
 endfunction()
 
 kvfs_cluster_test(commands 120)
@@ -28,15 +31,14 @@ kvfs_cluster_test(trouble 600)
 # Skipped without KVFS_LONG=1 or KVFS_PREVIOUS_BIN.
 kvfs_cluster_test(upgrade 3600)
 # Needs network namespaces; skipped where there are none.
-kvfs_cluster_test(partition 600)
-# Tests of tests/fuse, on mounts of a cluster.
-foreach(name syscalls model)
-  add_test(NAME cluster.suite_${name}
-           COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/run_suite.py ${name})
-  set_tests_properties(cluster.suite_${name} PROPERTIES
-    LABELS cluster
-    PROCESSORS 2
-    TIMEOUT 900
-    SKIP_RETURN_CODE 77
-    ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
+kvfs_cluster_test(partition 1200)
+# Tests of tests/fuse on mounts of a cluster: as it is, and while its nodes are killed.
+kvfs_cluster_run(suite_syscalls 900 run_suite.py syscalls)
+foreach(name model sqlite fio)
+  kvfs_cluster_run(suite_${name} 900 run_suite.py --long ${name})
+  kvfs_cluster_run(suite_${name}_killed 900 run_suite.py --kill ${name})
+endforeach()
+foreach(name trees git self_build)
+  kvfs_cluster_run(suite_${name} 3600 run_suite.py --long ${name})
+  kvfs_cluster_run(suite_${name}_killed 3600 run_suite.py --long --kill ${name})
 endforeach()

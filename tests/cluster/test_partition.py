@@ -2,6 +2,7 @@
 tree, with everything in it that was acknowledged on either side."""
 
 import errno
+import itertools
 import json
 import os
 import threading
@@ -20,6 +21,10 @@ CHUNK_BYTES = 128 << 10
 FIRST_SECONDS = 12   # operations begun in the first ten seconds after the cut
 LATER_SECONDS = 5    # all others
 STRONG_SECONDS = 25  # until an operation is refused that wants a majority
+OLD_FILES = 20       # that both sides edit
+# (Packets lost in a hundred, for seconds): shorter and longer than it takes to find a node silent.
+FLAPS = ((0, 2), (100, 1), (30, 3), (100, 4), (0, 0.5), (100, 2), (60, 2))
+
 
 class Side(threading.Thread):
     """Creates, edits, renames and deletes on one mount until told to stop, and remembers what must
@@ -36,20 +41,20 @@ class Side(threading.Thread):
         self.began = 0.0
         self.slowest = {"first": 0.0, "later": 0.0}
         self.operations = 0
+        self.turns = 0
 
     def path(self, *names):
         return os.path.join(self.mount.path, *names)
 
     def run(self):
-        number = 0
         self.began = time.monotonic()
         while not self.stop.is_set():
             try:
-                self.turn(number)
+                self.turn(self.turns)
             except OSError as error:
-                self.failures.append(f"turn {number}: {error}")
+                self.failures.append(f"turn {self.turns}: {error}")
                 return
-            number += 1
+            self.turns += 1
             self.stop.wait(0.05)  # both sides are walked again and again afterwards
 
     def timed(self, function, *arguments):
@@ -85,7 +90,7 @@ class Side(threading.Thread):
             self.write(self.path("shared", f"new-{number}"), f"{self.name} {number} shared", mode="x")
         except FileExistsError:
             pass
-        if number < 20:
+        if number < OLD_FILES:
             self.write(self.path("shared", f"old-{number}"), f"{self.name} {number} edited")
         if number % 5 == 0:
             self.timed(os.mkdir, self.path("sides", f"dir-{self.name}-{number}"))
@@ -110,11 +115,11 @@ class Sides(unittest.TestCase):
         self.right = self.cluster.mount("right", machine=self.mounted[1])
         for name in ("sides", "moved", "shared"):
             os.mkdir(os.path.join(self.left.path, name))
-        for number in range(20):
+        for number in range(OLD_FILES):
             with open(os.path.join(self.left.path, "shared", f"old-{number}"), "w") as file:
                 file.write(f"before {number}")
         wait_for("the other mount to see the files",
-                 lambda: os.path.exists(os.path.join(self.right.path, "shared", "old-19")), 10)
+                 lambda: len(os.listdir(os.path.join(self.right.path, "shared"))) == OLD_FILES, 10)
 
     def tearDown(self):
         for child in self.cluster.children.values():
@@ -236,10 +241,12 @@ class Merging(Sides):
         self.check()
 
 
-class Partition(Sides):
+class Cuts:
+    """What holds wherever the network is cut between the left mount and a majority."""
+
     def test_both_sides_go_on_and_nothing_is_lost(self):
         def trouble(sides):
-            self.network.partition([1], [2, 3])
+            self.network.partition(self.LEFT, self.RIGHT)
             for side in sides:
                 side.start()
             time.sleep(SECONDS)
@@ -278,7 +285,7 @@ class Partition(Sides):
         put(self.left, "before", "strong", "file")
         put(self.left, "before", "strong", "inner", "file")
 
-        self.network.partition([1], [2, 3])
+        self.network.partition(self.LEFT, self.RIGHT)
         put(self.right, "right", "strong", "file")
         put(self.right, "right", "strong", "inner", "new")
         os.remove(os.path.join(self.right.path, "strong", "inner", "file"))
@@ -300,7 +307,7 @@ class Partition(Sides):
         # A home that is cut off before it has heard of that goes on refusing.
         self.cluster.admin(1, "wait-converged", "--timeout", "60")
         time_out = time.monotonic() + 30
-        self.network.partition([1], [2, 3])
+        self.network.partition(self.LEFT, self.RIGHT)
         put(self.left, "left again", "strong", "new")
         self.assertLess(time.monotonic(), time_out)
         self.network.heal()
@@ -309,22 +316,45 @@ class Partition(Sides):
         self.check()
 
 
-class Datacentres(Sides):
+class Partition(Cuts, Sides):
+    LEFT, RIGHT = [1], [2, 3]
+
+
+class Datacentres(Cuts, Sides):
     """Five nodes in two datacentres; the larger one has the majority."""
     machines = 5
     attributes = {node: f"/datacentre={'east' if node < 4 else 'west'}" for node in range(1, 6)}
-    mounted = (1, 4)
-    EAST, WEST = [1, 2, 3], [4, 5]
+    mounted = (4, 1)
+    LEFT, RIGHT = [4, 5], [1, 2, 3]
 
     def test_one_way_cuts(self):
         def trouble(sides):
-            self.network.cut(self.EAST, self.WEST)  # the majority hears nothing of the others
+            self.network.cut(self.RIGHT, self.LEFT)  # the majority hears nothing of the others
             for side in sides:
                 side.start()
             time.sleep(SECONDS / 2)
             self.network.heal()
-            self.network.cut(self.WEST, self.EAST)
+            self.network.cut(self.LEFT, self.RIGHT)
             time.sleep(SECONDS / 2)
+
+        self.work(trouble)
+
+    def test_a_link_that_flaps(self):
+        def trouble(sides):
+            end = time.monotonic() + SECONDS
+            self.network.partition(self.LEFT, self.RIGHT)
+            for side in sides:
+                side.start()
+            # Sides that hear each other would replace what the other has written there.
+            wait_for("both sides to have edited the old files",
+                     lambda: all(side.turns >= OLD_FILES or side.failures for side in sides), 60)
+            for percent, seconds in itertools.cycle(FLAPS):
+                self.network.heal()
+                if percent > 0:
+                    self.network.partition(self.LEFT, self.RIGHT, percent=percent)
+                time.sleep(seconds)
+                if time.monotonic() > end:
+                    break
 
         self.work(trouble)
 

@@ -57,6 +57,9 @@ class Sqlite(harness.MountedTest):
             self.assertNotEqual(writer.returncode, 0, "the writer must see that the mount died")
         self.assertGreaterEqual(acknowledged, TRANSACTIONS // 2)
         self.mount.start()
+        # On a cluster those of the killed mount last as long as their lease.
+        harness.wait_for("the locks to be free", lambda: "is locked" not in run(
+            ["sqlite3", path, "PRAGMA schema_version"], check=False).stdout, 60)
         self.check(path, acknowledged)
 
         writer = self.start_writer(path, mode, acknowledged + 1, TRANSACTIONS)
