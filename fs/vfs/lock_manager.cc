@@ -464,18 +464,33 @@ Task<FsResult<std::optional<FileLock>>> LockManager::Test(InodeRef ref, FileLock
   if (read.ok() && IsKeptByOthers(file->record, session_)) {
     guard.Release();
     read = co_await HaveTold(file);
+    if (read == Errno(EAGAIN)) {  // as Set refuses every lock then
+      FileLock everything;
+      everything.exclusive = true;
+      co_return std::optional(everything);
+    }
     guard = co_await file->storing.Lock();
   }
-  if (!read.ok()) {
-    co_return read;
-  }
-  LockList all = file->record.locks.Without(session_);
-  all.Add(Mine(*file));
-  auto conflict = all.Conflict(wanted);
-  if (conflict.has_value() && conflict->owner.session != session_) {
+  while (read.ok()) {
+    LockList all = file->record.locks.Without(session_);
+    all.Add(Mine(*file));
+    auto conflict = all.Conflict(wanted);
+    if (!conflict.has_value() || conflict->owner.session == session_) {
+      co_return conflict;
+    }
     conflict->pid = 0;  // of another machine
+    int64_t again = 0;
+    if (!TakeAway(file.get(), conflict->owner.session, &again)) {
+      co_return conflict;
+    }
+    const Errno taken = co_await Write(file.get(), Mine(*file), Others::kFewer);
+    if (taken == Errno(EAGAIN)) {
+      read = co_await Read(file.get());
+    } else if (!taken.ok()) {
+      co_return conflict;  // it is held still
+    }
   }
-  co_return conflict;
+  co_return read;
 }
 
 Task<Errno> LockManager::Set(InodeRef ref, FileLock wanted, std::shared_ptr<LockWait> wait) {

@@ -252,6 +252,19 @@ TEST_F(VfsLocksTest, AskingAgainAndAgainIsEnough) {
   EXPECT_GE(waited, kLease);
 }
 
+TEST_F(VfsLocksTest, WhoOnlyAsksWhoHoldsOneFindsThemFreeToo) {
+  ASSERT_TRUE(Set(0, Range(1, false, 0, 9)).ok());
+  Die(0);
+  const auto is_held = [&] {
+    return mounts_.Await(mounts_[1]->TestLock(ino_, Range(1, true, 5, 5)))->has_value();
+  };
+  EXPECT_TRUE(is_held());
+  mounts_.Advance(kLease - 1'000'000);
+  EXPECT_TRUE(is_held());
+  mounts_.Advance(2'000'000);
+  EXPECT_FALSE(is_held());
+}
+
 TEST_F(VfsLocksTest, ALeaseOverWithoutAnybodyWantingThemLosesNothing) {
   ASSERT_TRUE(Set(0, Whole(1)).ok());
   Die(0);
@@ -477,6 +490,20 @@ TEST_F(KeptLocksTest, OfADeadMountTheyAreFreeAfterItsLease) {
   EXPECT_FALSE(Set(0, Whole(1)).ok());
   mounts_[0].client.SetCutOff(false);
   EXPECT_EQ(Set(0, Whole(1)), Errno(EAGAIN));
+}
+
+// F_GETLK knows no EAGAIN: SQLite takes it for a failing disk.
+TEST_F(KeptLocksTest, WhatADeadMountHasNotToldCountsAsLocked) {
+  ASSERT_TRUE(Set(0, Range(1, false, 0, 9)).ok());
+  Die(0);
+  for (const bool is_held : {true, false}) {
+    auto asking = mounts_[1]->TestLock(ino_, Range(1, false, 20, 29));
+    mounts_.Advance(kLease + 1'000'000);
+    ASSERT_TRUE(asking.IsDone());
+    const auto found = asking.TakeValue();
+    ASSERT_TRUE(found.ok());
+    EXPECT_EQ(found->has_value(), is_held);
+  }
 }
 
 TEST_F(KeptLocksTest, WithTheLockComesTheContent) {
