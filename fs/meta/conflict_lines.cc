@@ -1,37 +1,23 @@
 // ConflictResolver: the lines of the work index that have it run.
 
+#include <algorithm>
+
 #include "fs/meta/conflict_resolver.h"
 #include "fs/meta/keys.h"
+#include "fs/meta/look_again.h"
 
 namespace kvfs::fs {
 namespace {
 
-constexpr int64_t kMillisPerSecond = 1000;
-
-// Parts of one operation lie under several partition keys, which are merged one by one: so what a
-// merge has brought is looked at again for a while, when the others have come.
-constexpr int64_t kAgainAfterSeconds[] = {2, 10, 60, 600};
-constexpr uint32_t kMostLooks = std::size(kAgainAfterSeconds);
+constexpr uint32_t kMostLooks = kLookAgainMillis.size();
 
 }  // namespace
 
 void ConflictResolver::LookAgain(InodeRef ref, const std::vector<Place>& missing,
                                  ChangeSet* changes) {
-  if (missing.empty()) {
-    return;
-  }
-  pb::SettleWork work;
-  work.set_attempt(1);
-  for (const Place& place : missing) {
-    pb::SettleWork::Hint* hint = work.add_hints();
-    hint->set_ino(ref.ino);
-    hint->set_home(ref.home);
-    *hint->mutable_place() = place.link;
-  }
-  client::WorkKey line = keys::Work(keys::WorkKind::kSettle, ref,
-                                    NowMillis() + kAgainAfterSeconds[0] * kMillisPerSecond);
-  line.id.push_back('h');  // beside that of a merged pk
-  changes->PutWork(ref.home, std::move(line), work.SerializeAsString());
+  std::vector<pb::Link> places(missing.size());
+  std::ranges::transform(missing, places.begin(), &Place::link);
+  LookAgainAt(ref, places, NowMillis(), changes);
 }
 
 Task<FsResult<bool>> ConflictResolver::RunLine(client::WorkItem line) {
@@ -91,7 +77,7 @@ Task<FsResult<bool>> ConflictResolver::RunMerged(client::WorkItem line) {
       co_return done.error();
     }
     client::WorkKey next = keys::Work(keys::WorkKind::kSettle, {.ino = *home, .home = *home},
-                                      NowMillis() + kAgainAfterSeconds[0] * kMillisPerSecond);
+                                      NowMillis() + kLookAgainMillis[0]);
     pb::SettleWork again;
     again.set_attempt(1);
     for (Bytes& ck : cks) {
@@ -126,9 +112,8 @@ Task<FsResult<bool>> ConflictResolver::RunSettle(client::WorkItem line) {
   txn.work_erases.push_back(line.key);
   const uint32_t attempt = work.attempt();
   if (attempt < kMostLooks || !*done) {
-    const int64_t after = kAgainAfterSeconds[std::min(attempt, kMostLooks - 1)];
-    client::WorkKey next =
-        keys::Work(keys::WorkKind::kSettle, *ref, NowMillis() + after * kMillisPerSecond);
+    const int64_t after = kLookAgainMillis[std::min(attempt, kMostLooks - 1)];
+    client::WorkKey next = keys::Work(keys::WorkKind::kSettle, *ref, NowMillis() + after);
     next.id = line.key.id;
     work.set_attempt(std::min(attempt + 1, kMostLooks));
     txn.work_puts.emplace_back(std::move(next), work.SerializeAsString());

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "fs/meta/keys.h"
+#include "fs/meta/look_again.h"
 #include "fs/meta/names.h"
 #include "fs/meta/namespace.h"
 #include "fs/meta/posix.h"
@@ -23,6 +24,16 @@ void AssertNoOtherMove(const client::VersionId* moves, const LoadedInode& moved,
     const Ino top = TopOf(RealmAround(moved));
     changes->AssertVersion(top, keys::Moves(), *moves);
     changes->Put(top, keys::Moves(), {});
+  }
+}
+
+// The record may have come from another side before the entries of its move there. It is about to
+// forget that place, where nothing but this line would look for a second name.
+void NoteOtherPlace(const LoadedInode& moved, Ino dir, ByteView name, TimeSpec now,
+                    ChangeSet* changes) {
+  const pb::Link& known = moved.record.sole_link();
+  if (moved.record.has_sole_link() && (known.parent() != dir || known.name() != name)) {
+    LookAgainAt(moved.ref, {known}, now.seconds * 1000, changes);
   }
 }
 
@@ -171,6 +182,9 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
     changes.TouchDirectory(from_ino, moment.now, moment.set_at);
     AssertBorders(from->inode, to->dir, &changes);
   }
+  if (options_.is_shared) {
+    NoteOtherPlace(from->inode, from_ino, from->name, moment.now, &changes);
+  }
   MoveLink(&from->inode, from->entry, to->dir, to->name, moment, &changes);
 
   env::AsyncMutex::Guard guard;
@@ -223,6 +237,10 @@ Task<FsResult<RenameOutcome>> Namespace::TryExchange(RenameSide* from, RenameSid
     changes.TouchDirectory(from->dir.ino, moment.now, moment.set_at);
     AssertBorders(from->inode, to->dir, &changes);
     AssertBorders(to->inode, from->dir, &changes);
+  }
+  if (options_.is_shared) {
+    NoteOtherPlace(from->inode, from->dir.ino, from->name, moment.now, &changes);
+    NoteOtherPlace(to->inode, to->dir.ino, to->name, moment.now, &changes);
   }
   MoveLink(&from->inode, from->entry, to->dir, to->name, moment, &changes);
   MoveLink(&to->inode, to->entry, from->dir, from->name, moment, &changes);

@@ -318,6 +318,31 @@ TEST_F(ConflictTest, ADirectoryHasOneNameAlsoWhereItsRecordComesLater) {
   }
 }
 
+// (The simulator found a directory under two names, of which its record knew one.)
+TEST_F(ConflictTest, WhatIsMovedByANameThatItsRecordHasLeftIsLookedAtAgain) {
+  ConflictSide base(1, fork->base());
+  for (const char* path : {"/from", "/from/dir", "/first", "/second"}) {
+    ASSERT_EQ(base.Mkdir(path), 0);
+  }
+  ASSERT_EQ(base.Rename("/d/g", "/from/file"), 0);
+  fork = std::make_unique<ConflictFork>(base.Contents());
+  const std::set<Bytes> records = {keys::DirectoryPk(b().vfs.Walk("/from/dir")),
+                                   keys::DirectoryPk(b().vfs.Walk("/d"))};
+  ASSERT_EQ(b().Rename("/from/dir", "/first/dir"), 0);
+  ASSERT_EQ(b().Rename("/from/file", "/first/file"), 0);
+  const testing::Contents branch = b().Contents();
+  const auto is_record = [&](ByteView pk) { return records.contains(Bytes(pk)); };
+  ConflictSide early(4, testing::MergeContents(fork->base(), a().Contents(), branch, is_record));
+  ASSERT_EQ(early.Rename("/from/dir", "/second/dir"), 0);
+  ASSERT_EQ(early.Rename("/from/file", "/second/file"), 0);
+  ConflictSide all(5, testing::MergeContents(fork->base(), early.Contents(), branch,
+                                             std::not_fn(is_record), false));
+  ResolveAll(&all);
+  ExpectWhole(&all);
+  EXPECT_EQ(all.TreeBelow("/first"), (ConflictSide::Tree{{"/first/file", "file other"}}));
+  EXPECT_EQ(all.TreeBelow("/second").size(), 2u);
+}
+
 TEST_F(ConflictTest, DirectoriesMovedIntoEachOther) {
   ASSERT_EQ(a().Rename("/e", "/d/e"), 0);
   ASSERT_EQ(b().Rename("/d", "/e/d"), 0);
