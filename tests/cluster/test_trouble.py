@@ -220,7 +220,7 @@ class WhatIsMoved(unittest.TestCase):
         nodes = json.loads(self.ask("hints", "--json", check=False).stdout)["nodes"]
         return [sum(other["keys"] for other in node["behind"]) for node in nodes if "behind" in node]
 
-    def write_while_away(self, name, count):
+    def write_while_away(self, name, count, file_bytes):
         """Small files in so many directories, which node 3 misses. Returns the hints for them."""
         folders = [os.path.join(self.mount.path, name, str(number)) for number in range(count)]
         for folder in folders:
@@ -231,7 +231,7 @@ class WhatIsMoved(unittest.TestCase):
         self.cluster.stop(3)
         for number in range(WRITES):
             with open(os.path.join(folders[number % count], str(number)), "wb") as file:
-                file.write(os.urandom(400))
+                file.write(os.urandom(file_bytes))
         differing = (sum(map(self.size_of, sample)) - before) * count / len(sample)
         hints = self.hints()
         began = time.monotonic()
@@ -243,10 +243,11 @@ class WhatIsMoved(unittest.TestCase):
         return hints
 
     def test_a_node_that_was_away_for_many_small_writes(self):
-        self.assertGreaterEqual(sum(self.write_while_away("few", FEW_FOLDERS)), FEW_FOLDERS)
+        self.assertGreaterEqual(sum(self.write_while_away("few", FEW_FOLDERS, 400)), FEW_FOLDERS)
 
     def test_what_there_are_no_hints_for_is_found(self):
-        self.assertLessEqual(max(self.write_while_away("many", MANY_FOLDERS)), MAX_HINTS)
+        # Each directory costs some 2 KB of messages beside what differs in it.
+        self.assertLessEqual(max(self.write_while_away("many", MANY_FOLDERS, 1000)), MAX_HINTS)
 
     def test_links_that_flap(self):
         worker = Worker(os.path.join(self.mount.path, "flapping"))
