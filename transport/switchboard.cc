@@ -100,10 +100,10 @@ void Switchboard::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
     }
     revoked_.insert(UserIdOf(key, node));
     // What waits for those who came with it is of no use to anybody.
-    std::erase_if(links_, [&, of_key = ClientNumber(key, 0)](const auto& link) {
+    std::erase_if(links_, [&, owner = node, of_key = ClientNumber(key, 0)](const auto& link) {
       const env::NodeId visitor = link.first.node;
       const bool gone = !link.second.address && visitor != 0 &&
-                        (visitor == node || (visitor & ~uint64_t{UINT32_MAX}) == of_key);
+                        (visitor == owner || (visitor & ~uint64_t{UINT32_MAX}) == of_key);
       if (gone) {
         changed_.insert(link.first);
         --visitors_;
