@@ -27,12 +27,13 @@ class DirectReaderTest : public ::testing::Test {
     const test::TempDirectory directory;
     const std::string path = directory / "file";
     fd_ = UniqueFd(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-    std::ranges::generate(
-        content_, [random = std::minstd_rand(1)]() mutable { return static_cast<char>(random()); });
-    ASSERT_EQ(::write(fd_.get(), content_.data(), kFileBytes), ssize_t{kFileBytes});
+    // First: on a filesystem that machines share an open may drop the pages of the file.
     if (!UniqueFd(::open(path.c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC)).valid()) {
       GTEST_SKIP() << "no O_DIRECT for " << path;
     }
+    std::ranges::generate(
+        content_, [random = std::minstd_rand(1)]() mutable { return static_cast<char>(random()); });
+    ASSERT_EQ(::write(fd_.get(), content_.data(), kFileBytes), ssize_t{kFileBytes});
   }
   bool Read(uint64_t offset, size_t size) {
     std::string bytes(size, '\0');
