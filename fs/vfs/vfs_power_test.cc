@@ -79,6 +79,25 @@ TEST_F(PowerTest, SyncedInlineContentIsNotReplacedByChunksThatAreLost) {
   ExpectOldOrNew("small");
 }
 
+// As for a conflict copy or a clone, whose record comes later, and the drops of the original's.
+TEST_F(PowerTest, ReferencesThatGoAheadOfTheirRecordAreDurable) {
+  const Bytes content(5000, 'c');
+  WriteDurably(content);
+  const client::ChunkRef ref{kRootIno, 4711, 0, 0};
+  client::Commit commit;
+  commit.chunks.push_back({Sha256(content), ref, std::nullopt});
+  ASSERT_TRUE(nodes_.Run(client_->Submit(std::move(commit))).status.ok());
+  for (size_t node = 0; node < nodes_.nodes(); ++node) {
+    nodes_.CutPower(node);
+    nodes_.Start(node);
+  }
+  Sleep(30 * kSecond);
+  for (const env::NodeId home : HomesAt(replication::PlaceOf(Sha256(content)))) {
+    EXPECT_TRUE(
+        *nodes_.node(home - 1)->store()->Contains(replication::ChunkRefKey(Sha256(content), ref)));
+  }
+}
+
 // Of the root, which holds the records of files that are born there, and of a directory elsewhere.
 class TwoDirectoriesTest : public PowerTest, public ::testing::WithParamInterface<bool> {
  protected:

@@ -37,6 +37,12 @@ bool MetIntent(const CommitResult& result) {
 // Of what needs no carrying out any more.
 Task<CommitResult> WrittenBefore() { co_return CommitResult(); }
 
+// More references to chunks that are there, for a record that a later commit writes.
+bool GoesAhead(const Commit& commit) {
+  return std::ranges::any_of(commit.chunks, [](const ChunkPut& put) { return !put.data; }) &&
+         std::ranges::all_of(commit.txns, [](const Txn& txn) { return txn.writes.empty(); });
+}
+
 Status CheckTxns(const std::vector<Txn>& txns) {
   for (size_t i = 0; i < txns.size(); ++i) {
     KVFS_RETURN_IF_ERROR(replication::CheckTxn(txns[i]));
@@ -61,6 +67,8 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
   }
   // Else the drops may outlast a loss of power that the transactions do not (doc/decisions/0111).
   commit.sync |= !commit.drops.empty();
+  // Else the power may fail before that commit, and the client live on (doc/decisions/0116).
+  commit.sync |= GoesAhead(commit);
   // As of now: who commits after this has happened finds a later state, and what he puts again is
   // not taken away by the drops of this commit, however late they come.
   replication::PkState put_stamp;
