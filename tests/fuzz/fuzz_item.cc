@@ -33,6 +33,11 @@ void FuzzKey(ByteView input) {
     FUZZ_CHECK(replication::NodeLocalKey(key->ck) == input);
     return;
   }
+  if (input.starts_with(replication::BranchRange().first)) {
+    FUZZ_CHECK(replication::PlaceOf(key->pk) != key->place ||
+               replication::BranchPrefix(key->pk) + Bytes(key->ck) == input);
+    return;
+  }
   FUZZ_CHECK(replication::PkPrefix(key->place, key->pk) + Bytes(key->ck) == input);
   if (key->kind == KeyKind::kWork) {
     const auto work = replication::DecodeWorkCk(key->ck);
