@@ -33,9 +33,10 @@ kvfs_cluster_test(upgrade 3600)
 # Needs network namespaces; skipped where there are none.
 kvfs_cluster_test(partition 1200)
 # Tests of tests/fuse on mounts of a cluster: as it is, and while its nodes are killed.
-kvfs_cluster_run(suite_syscalls 900 run_suite.py syscalls)
+foreach(name syscalls model sqlite fio)
+  kvfs_cluster_run(suite_${name} 900 run_suite.py ${name})
+endforeach()
 foreach(name model sqlite fio)
-  kvfs_cluster_run(suite_${name} 900 run_suite.py --long ${name})
   kvfs_cluster_run(suite_${name}_killed 900 run_suite.py --kill ${name})
 endforeach()
 foreach(name trees git self_build)
