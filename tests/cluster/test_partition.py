@@ -42,6 +42,9 @@ class Side(threading.Thread):
         self.slowest = {"first": 0.0, "later": 0.0}
         self.operations = 0
         self.turns = 0
+        # The homes of this side may lack what a majority of others has acknowledged just before.
+        self.may_go_back = False
+        self.gone_back = 0
 
     def path(self, *names):
         return os.path.join(self.mount.path, *names)
@@ -52,8 +55,10 @@ class Side(threading.Thread):
             try:
                 self.turn(self.turns)
             except OSError as error:
-                self.failures.append(f"turn {self.turns}: {error}")
-                return
+                if not (self.may_go_back and error.errno == errno.ENOENT):
+                    self.failures.append(f"turn {self.turns}: {error}")
+                    return
+                self.gone_back += 1
             self.turns += 1
             self.stop.wait(0.05)  # both sides are walked again and again afterwards
 
@@ -84,7 +89,8 @@ class Side(threading.Thread):
         else:
             self.timed(os.remove, mine)
             self.must_be.discard(first)
-            self.must_not_be.add(f"sides/{self.name}-{number}")
+            if not self.may_go_back:  # else of an older version perhaps, which the newer outlives
+                self.must_not_be.add(f"sides/{self.name}-{number}")
         # The same names on both sides, but where the other side's has come through meanwhile.
         try:
             self.write(self.path("shared", f"new-{number}"), f"{self.name} {number} shared", mode="x")
@@ -339,8 +345,10 @@ class Datacentres(Cuts, Sides):
 
         self.work(trouble)
 
+    @unittest.skipUnless(harness.LONG, "it takes more than a minute; set KVFS_LONG=1")
     def test_a_link_that_flaps(self):
         def trouble(sides):
+            sides[0].may_go_back = True  # the other datacentre is a majority by itself
             end = time.monotonic() + SECONDS
             self.network.partition(self.LEFT, self.RIGHT)
             for side in sides:
@@ -356,7 +364,8 @@ class Datacentres(Cuts, Sides):
                 if time.monotonic() > end:
                     break
 
-        self.work(trouble)
+        left, _ = self.work(trouble)
+        harness.log(f"the left side missed what it had just made {left.gone_back} times")
 
 
 class Fallbacks(Sides):
