@@ -106,6 +106,18 @@ def kvfs_pids(path):
     return pids
 
 
+def has_ended(pid):
+    """With all its threads. A process is a zombie as soon as its first thread is gone, while the
+    others still hold its files and locks."""
+    try:
+        with open(f"/proc/{pid}/stat") as file:
+            fields = file.read().rsplit(")", 1)[1].split()
+    except OSError:
+        return True
+    state, threads = fields[0], int(fields[17])
+    return state in "ZX" and threads <= 1
+
+
 def kill_all(path):
     """kill -9 of all of kvfs_pids; returns them."""
     pids = kvfs_pids(path)
@@ -237,7 +249,14 @@ class Mount:
         """kill -9 of everything of this mount."""
         if LOCAL:
             return
-        wait_for("the killed daemon to be gone", lambda: not kill_all(self.base))
+        killed = set()
+
+        def is_gone():
+            found = kill_all(self.base)
+            killed.update(found)
+            return not found and all(map(has_ended, killed))
+
+        wait_for("the killed daemon to be gone", is_gone)
         if self._child is not None:
             self._child.wait(30)
             self._child = None

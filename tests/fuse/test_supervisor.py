@@ -122,7 +122,7 @@ class Supervisor(unittest.TestCase):
     def kill_daemon(self):
         pid = self.daemon()
         os.kill(pid, signal.SIGKILL)
-        wait_for("the daemon to die", lambda: state_of(pid) in ("Z", ""))
+        wait_for("the daemon to die", lambda: harness.has_ended(pid))
 
     def answers(self):
         try:
@@ -300,8 +300,10 @@ class Supervisor(unittest.TestCase):
     def test_umount_while_it_waits_to_start_again(self):
         self.mount()
         fd = os.open(os.path.join(self.data, "LOCK"), os.O_RDWR)
+        os.kill(self.supervisor, signal.SIGSTOP)  # or the next daemon may get the lock first
         self.kill_daemon()
         fcntl.flock(fd, fcntl.LOCK_EX)
+        os.kill(self.supervisor, signal.SIGCONT)
         wait_for("a failed attempt", lambda: "could not start" in self.log())
         self.kvfs("umount", self.mnt)
         wait_for("the supervisor to end", lambda: state_of(self.supervisor) == "", 10)
