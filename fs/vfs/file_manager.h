@@ -140,6 +140,8 @@ class FileManager {
   // Runs the work index: orphans, dropped chunks, folds. Bounded work per call; true if more is
   // due.
   virtual Task<FsResult<bool>> RunDueWork() = 0;
+  // From now on RunDueWork begins no line, also where it is under way. They stay in the index.
+  virtual void InterruptWork() = 0;
 
   // Publishes what is buffered now.
   virtual Task<Errno> PublishAll() = 0;

@@ -50,6 +50,7 @@ class FileManagerImpl final : public FileManager {
   }
   ContentKeeper* contents() override { return &keeper_; }
   Task<FsResult<bool>> RunDueWork() override;
+  void InterruptWork() override { is_interrupted_ = true; }
   Task<Errno> PublishAll() override;
   Task<Errno> Drain(bool sync) override;
   Stats GetStats() const override;
@@ -149,6 +150,7 @@ class FileManagerImpl final : public FileManager {
   QuotaMeter* quotas_ = nullptr;
   std::function<bool(Ino)> is_held_;
   LineRunner run_line_;
+  std::atomic<bool> is_interrupted_{false};
   FileTable files_;
   SpaceBudget space_;
   std::atomic<FileHandle> next_handle_{1};

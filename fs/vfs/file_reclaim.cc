@@ -205,6 +205,9 @@ Task<FsResult<bool>> FileManagerImpl::RunDueWork() {
     }
     size_t done = 0;
     for (; tried < due->size(); ++tried) {
+      if (is_interrupted_) {
+        co_return false;
+      }
       auto worked = co_await DoLine(&(*due)[tried], &wholeness);
       if (worked.ok()) {
         done += *worked ? 1 : 0;

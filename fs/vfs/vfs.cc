@@ -82,6 +82,7 @@ Task<Errno> VfsImpl::Stop() {
   if (options_.is_shared) {
     client_->SetChangeListener({});
   }
+  files_->InterruptWork();  // after a broken network there may be minutes of it
   co_await background_.Drain();
   co_await sweep_.Stop();
   co_await orphan_holder_.Stop();

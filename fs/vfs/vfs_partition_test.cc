@@ -300,5 +300,31 @@ TEST_F(VfsPartitionTest, WhatIsBufferedIsNotPutOnAnOlderVersion) {
   EXPECT_EQ(ReadFile(kNear, "/file"), "first, second");
 }
 
+// Lines of work lie in the store, for whoever comes to them.
+TEST_F(VfsPartitionTest, AMountThatEndsLeavesWhatIsDueToOthers) {
+  constexpr uint32_t kFiles = 300;
+  const auto due = [this] {
+    return nodes_.Run(client_->DueWork(Env().clock->WallNanos() / 1'000'000, 2 * kFiles))->size();
+  };
+  for (uint32_t number = 0; number < kFiles; ++number) {
+    const std::string name = std::to_string(number);
+    Open open;
+    ASSERT_EQ(Create(kNear, kRootIno, name, &open), 0);
+    Close(kNear, open);
+    ASSERT_TRUE(nodes_.Run(vfs_[kNear]->Unlink(kRootIno, name)).ok());
+    vfs_[kNear]->Forget(open.ino, 1);
+  }
+  nodes_.world().bus().SetDefaultLink({.min_delay_micros = 20'000, .max_delay_micros = 20'000});
+  Sleep(70 * kSecond);  // their grace is over, and both mounts are at them
+  ASSERT_GT(due(), kFiles / 2);
+  ASSERT_LT(due(), kFiles);
+
+  const int64_t began = Now();
+  EXPECT_TRUE(nodes_.Run(vfs_[kNear]->Stop()).ok());
+  EXPECT_LT(Now() - began, 2 * kSecond);
+  Sleep(200 * kSecond);
+  EXPECT_EQ(due(), 0u);
+}
+
 }  // namespace
 }  // namespace kvfs::fs
