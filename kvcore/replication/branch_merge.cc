@@ -83,7 +83,7 @@ class Merger {
     JoinInto(&now, branch_.held);
     Put(kMergedCk, EncodeCounts(now));
     if (!plan_.work.empty()) {
-      KVFS_RETURN_IF_ERROR(Line());
+      Line();
     }
     return std::move(plan_);
   }
@@ -224,19 +224,7 @@ class Merger {
                        [&](const Dot& seen) { return !branch_.held.contains(seen.epoch); });
   }
 
-  Status Line() {
-    WorkKey key;
-    key.due_millis = 0;  // at once, whatever clock anybody has
-    key.kind = kMergedWork;
-    key.id = Bytes(pk_);
-    while (true) {  // an earlier merge may have its own still
-      KVFS_ASSIGN_OR_RETURN(const std::optional<Bytes> taken,
-                            trunk_->Read(prefix_ + kPkWorkCk + WorkCk(key)));
-      if (!taken.has_value()) {
-        break;
-      }
-      ++key.due_millis;
-    }
+  void Line() {
     Bytes value = EncodeMergedWork(plan_.work);
     if (value.size() > kMaxWorkBytes) {
       plan_.work = MergedWork();
@@ -245,8 +233,7 @@ class Merger {
     }
     Bytes encoded;
     versioning::EncodeLone(context_.dot, context_.time, value, &encoded);
-    Put(kPkWorkCk + WorkCk(key), std::move(encoded));
-    return Status::Ok();
+    Put(kPkWorkCk + WorkCk(MergedWorkKey(pk_, context_.dot)), std::move(encoded));
   }
 
   const Branch& branch_;
@@ -331,9 +318,8 @@ Result<BranchCounts> MergedOf(ItemSource* trunk, ByteView pk) {
 }
 
 Result<bool> HasMergedWork(ItemSource* trunk, ByteView pk) {
-  // They are due at 0, 1, ...: long before any that goes by a clock.
   const Bytes lines = PkPrefix(pk) + kPkWorkCk;
-  const WorkKey beyond{.due_millis = INT32_MAX, .kind = 0, .id = {}};
+  const WorkKey beyond{.due_millis = kMergedWorkDueMillis, .kind = 0, .id = {}};
   return trunk->AnyKey(lines, lines + WorkCk(beyond), [&](ByteView key) {
     const auto line = DecodeWorkCk(key.substr(lines.size()));
     return line.ok() && line->kind == kMergedWork;

@@ -136,7 +136,7 @@ class PlanMergeTest : public ::testing::Test {
   }
   MergePlan Merge(const Branch& branch) {
     MergeContext context;
-    context.dot = {kTrunk, 1000};
+    context.dot = {kTrunk, ++counter_};
     context.time = 5;
     auto plan = PlanMerge(branch, "pk", context, &items_);
     EXPECT_TRUE(plan.ok()) << plan.status().ToString();
@@ -148,9 +148,19 @@ class PlanMergeTest : public ::testing::Test {
     const auto stored = store_.Get(PkPrefix("pk") + ck);
     return stored.ok() ? Values(*versioning::Decode(*stored)) : "-";
   }
+  // Of the work index, by key.
+  std::map<Bytes, Bytes> Lines() {
+    std::map<Bytes, Bytes> lines;
+    const Bytes prefix = PkPrefix("pk") + kPkWorkCk;
+    for (const auto at = store_.Scan(prefix, PrefixEnd(prefix)); at->Valid(); at->Next()) {
+      lines.emplace(at->key().substr(prefix.size()), at->value());
+    }
+    return lines;
+  }
 
   testing::MemoryLocalStore store_;
   StoreItems items_{&store_};
+  uint64_t counter_ = 1000;  // of the primary's dots
 };
 
 TEST_F(PlanMergeTest, SaysWhereTheTwoMet) {
@@ -170,13 +180,13 @@ TEST_F(PlanMergeTest, SaysWhereTheTwoMet) {
                                             {"both", MergedItem::kSiblings},
                                             {"kept", MergedItem::kKept}};
   EXPECT_EQ(plan.work.items, expected);
-  WorkKey line;
-  line.due_millis = 0;  // the clock of who merges may be hours ahead
-  line.kind = kMergedWork;
-  line.id = "pk";
-  const auto stored = store_.Get(PkPrefix("pk") + kPkWorkCk + WorkCk(line));
-  ASSERT_TRUE(stored.ok());
-  EXPECT_EQ(DecodeMergedWork(versioning::Decode(*stored)->siblings[0].value)->items, expected);
+  ASSERT_EQ(Lines().size(), 1u);
+  const auto [ck, stored] = *Lines().begin();
+  const WorkKey line = *DecodeWorkCk(ck);
+  EXPECT_LT(line.due_millis, kMergedWorkDueMillis);  // the clock of who merges may be hours ahead
+  EXPECT_EQ(line.kind, kMergedWork);
+  EXPECT_EQ(line.id, "pk");
+  EXPECT_EQ(DecodeMergedWork(versioning::Decode(stored)->siblings[0].value)->items, expected);
   EXPECT_EQ(InTrunk("both"), "bt");
   EXPECT_EQ(InTrunk("kept"), "t");
   EXPECT_EQ(InTrunk("new"), "b");
@@ -186,6 +196,28 @@ TEST_F(PlanMergeTest, SaysWhereTheTwoMet) {
   const MergePlan again = Merge(branch);
   EXPECT_TRUE(again.is_merged);
   EXPECT_TRUE(again.writes.empty());
+}
+
+// Two mounts may do one line. The slower one erases it too, whatever has come there since.
+TEST_F(PlanMergeTest, ALineDoesNotTakeTheKeyOfOneThatIsDone) {
+  PutInTrunk("first", Value({kTrunk, 1}, "t"));
+  PutInTrunk("second", Value({kTrunk, 2}, "t"));
+  Branch branch;
+  branch.held = {{kB1, 1}};
+  branch.items["first"] = Value({kB1, 1}, "b");
+  (void)Merge(branch);
+  ASSERT_EQ(Lines().size(), 1u);
+  StoreWrite erase;
+  erase.kind = StoreWrite::Kind::kDelete;
+  erase.key = PkPrefix("pk") + kPkWorkCk + Lines().begin()->first;
+  ASSERT_TRUE(store_.Apply({erase}, {}).ok());
+
+  branch.held = {{kB1, 2}};
+  branch.items["second"] = Value({kB1, 2}, "b");
+  (void)Merge(branch);
+  ASSERT_TRUE(store_.Apply({erase}, {}).ok());
+  EXPECT_EQ(Lines().size(), 1u);
+  EXPECT_TRUE(*HasMergedWork(&items_, "pk"));
 }
 
 TEST_F(PlanMergeTest, LeavesNoLineWhereNothingMet) {

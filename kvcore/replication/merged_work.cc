@@ -15,6 +15,11 @@ Status Bad() { return Status::Corruption("line of work left by a merge: malforme
 
 }  // namespace
 
+WorkKey MergedWorkKey(ByteView pk, const versioning::Dot& dot) {
+  const uint64_t due = (dot.epoch + dot.counter) % uint64_t{kMergedWorkDueMillis};
+  return {.due_millis = static_cast<int64_t>(due), .kind = kMergedWork, .id = Bytes(pk)};
+}
+
 Bytes EncodeMergedWork(const MergedWork& work) {
   Bytes out(1, work.all ? kAll : kList);
   if (!work.all) {

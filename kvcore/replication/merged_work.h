@@ -9,6 +9,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
+#include "kvcore/replication/types.h"
 
 namespace kvfs::replication {
 
@@ -31,6 +32,13 @@ struct MergedWork {
   bool empty() const { return !all && items.empty(); }
   bool operator==(const MergedWork&) const = default;
 };
+
+// All lines of this kind are due before it, and so long before any that goes by a clock.
+inline constexpr int64_t kMergedWorkDueMillis = INT32_MAX;
+
+// The key of the line that the transaction with this dot leaves: hardly that of an earlier one, or
+// of one on another side. Whoever has done a line erases its key, whatever has come there since.
+WorkKey MergedWorkKey(ByteView pk, const versioning::Dot& dot);
 
 // doc/formats/item.md. Decoding takes hostile input: kCorruption.
 Bytes EncodeMergedWork(const MergedWork& work);

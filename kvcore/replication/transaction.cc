@@ -182,9 +182,7 @@ class Planner {
     for (const auto& [ck, seen] : overtaken) {
       work.items.push_back({ck, MergedItem::kSiblings});
     }
-    // Due at once, as the lines of merges are, and hardly under the key of one on another side.
-    const auto due = static_cast<int64_t>((context_.dot.epoch + context_.dot.counter) % INT32_MAX);
-    return Put(WorkLineKey({due, kMergedWork, txn_.pk}), EncodeMergedWork(work));
+    return Put(WorkLineKey(MergedWorkKey(txn_.pk, context_.dot)), EncodeMergedWork(work));
   }
 
   // Only a transaction that erases and puts nothing can.
