@@ -214,6 +214,8 @@ class Namespace {
 
   Task<FsResult<NodeInfo>> Make(InodeRef dir, Bytes name, NewInode what, Credentials who);
   Task<FsResult<NodeInfo>> TryMake(InodeRef dir, Bytes name, NewInode what, Credentials who);
+  Task<FsResult<NodeInfo>> TryMakeDirectory(InodeRef dir, Bytes name, uint32_t mode,
+                                            Credentials who);
   // Owner, permissions and ACLs of a new inode, from its parent's.
   Task<Errno> Inherit(const LoadedInode* parent, Credentials who, LoadedInode* child,
                       ChangeSet* changes);

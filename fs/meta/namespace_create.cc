@@ -28,6 +28,16 @@ Task<FsResult<NodeInfo>> Namespace::MakeNode(InodeRef dir, Bytes name, uint32_t 
 
 Task<FsResult<NodeInfo>> Namespace::MakeDirectory(InodeRef dir, Bytes name, uint32_t mode,
                                                   Credentials who) {
+  if (const Errno bad = CheckName(name); !bad.ok()) {
+    co_return bad;
+  }
+  auto made = co_await RetryOnConflict([&] { return TryMakeDirectory(dir, name, mode, who); });
+  co_return made;
+}
+
+// Each attempt has a number of its own: one that is refused may leave its records behind.
+Task<FsResult<NodeInfo>> Namespace::TryMakeDirectory(InodeRef dir, Bytes name, uint32_t mode,
+                                                     Credentials who) {
   // Its number says on which nodes it lies: on one side of a broken network, on some of this side.
   constexpr int kMostNumbers = 256;
   NewInode what{.ino = 0, .mode = (mode & ~uint32_t{S_IFMT}) | S_IFDIR, .rdev = 0};
@@ -46,7 +56,7 @@ Task<FsResult<NodeInfo>> Namespace::MakeDirectory(InodeRef dir, Bytes name, uint
       break;
     }
   }
-  auto made = co_await Make(dir, std::move(name), std::move(what), who);
+  auto made = co_await TryMake(dir, std::move(name), std::move(what), who);
   co_return made;
 }
 

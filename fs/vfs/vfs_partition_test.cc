@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "fs/vfs/sides_test_support.h"
+#include "kvcore/client/forwarding_client.h"
 
 namespace kvfs::fs {
 namespace {
@@ -298,6 +299,47 @@ TEST_F(VfsPartitionTest, WhatIsBufferedIsNotPutOnAnOlderVersion) {
   Close(kFar, open);
   Heal();
   EXPECT_EQ(ReadFile(kNear, "/file"), "first, second");
+}
+
+// The first mkdir is refused by the parent, and what it wrote of the new directory is not taken
+// back: the homes of that were cut off just then, or hold it in another version since a merge.
+class LeavingClient final : public client::ForwardingClient {
+ public:
+  using ForwardingClient::ForwardingClient;
+
+  Task<client::CommitResult> Submit(client::Commit commit) override {
+    const bool is_refused =
+        commit.txns.size() == 2 && commit.txns[1].is_new_pk && !std::exchange(has_refused_, true);
+    size_t last_assert = 0;  // the version of the parent's record
+    if (is_refused) {
+      last_assert = commit.txns[0].asserts.size() - 1;
+      commit.txns.erase(commit.txns.begin());
+    }
+    client::CommitResult result = co_await base()->Submit(std::move(commit));
+    if (is_refused) {
+      result.status = Status::Conflict("the parent has changed");
+      result.failed_assert = last_assert;
+    }
+    co_return result;
+  }
+  bool has_refused() const { return has_refused_; }
+
+ private:
+  bool has_refused_ = false;
+};
+
+TEST_F(VfsPartitionTest, AMkdirIsNotHeldUpByWhatItsFirstAttemptHasLeft) {
+  LeavingClient leaving(nodes_.AnotherClient());
+  VfsOptions options;
+  options.is_shared = true;
+  const auto vfs = Vfs::Create(options, &leaving, Env());
+  ASSERT_TRUE(nodes_.Run(vfs->Start(who_)).ok());
+  const auto made = nodes_.Run(vfs->MakeDirectory(kRootIno, "new", 0755, who_));
+  EXPECT_TRUE(nodes_.Run(vfs->Stop()).ok());
+  EXPECT_TRUE(leaving.has_refused());
+  ASSERT_TRUE(made.ok()) << "errno " << made.error().value();
+  Sleep(2 * kSecond);
+  EXPECT_EQ(Walk(kFar, "/new"), made->attr.ino);
 }
 
 // Lines of work lie in the store, for whoever comes to them.
