@@ -61,6 +61,13 @@ ChunkClientOptions ChunksOf(const ClusterClientOptions& options) {
   return chunks;
 }
 
+NearWritesOptions NearOf(const ClusterClientOptions& options) {
+  NearWritesOptions near = options.near;
+  near.partition_bits = options.partition_bits;
+  near.datacentre = options.coordinator.datacentre;
+  return near;
+}
+
 template <typename Options>
 Options WithPartitionBits(Options options, uint32_t partition_bits) {
   options.partition_bits = partition_bits;
@@ -81,6 +88,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
       coordinator_(WithPartitionBits(options.coordinator, options.partition_bits), &peers_, &peers_,
                    parts_.clock, parts_.scheduler),
       wide_(options.write_level, options.partition_bits, &peers_, parts_.clock, parts_.scheduler),
+      near_(NearOf(options), &peers_, parts_.clock, parts_.scheduler),
       chunks_(ChunksOf(options), &peers_, &peers_, parts_.clock, parts_.scheduler),
       drops_(WithPartitionBits(options.drops, options.partition_bits), &peers_, &peers_, &chunks_,
              parts_.clock, parts_.scheduler),

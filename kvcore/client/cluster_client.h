@@ -24,6 +24,7 @@
 #include "kvcore/client/inode_reserve.h"
 #include "kvcore/client/intent.h"
 #include "kvcore/client/item_cache.h"
+#include "kvcore/client/near_writes.h"
 #include "kvcore/client/seen_states.h"
 #include "kvcore/client/unsynced_chunks.h"
 #include "kvcore/client/watcher.h"
@@ -55,7 +56,8 @@ struct ClusterClientOptions {
   // memory, which it does at no level that promises the latest.
   std::optional<Level> read_level;
   // How many have to hold what was written, before it is acknowledged. Never less than a majority:
-  // what fewer hold may be lost when others settle the pk.
+  // what fewer hold may be lost when others settle the pk. kLocalQuorum: and the homes in the own
+  // datacentre, so that they show it if the others are cut off (NearWrites).
   Level write_level = Level::kQuorum;
   size_t seen_pks = 65'536;  // whose latest state is remembered. 1 .. 10 M
   BranchedPksOptions branched;
@@ -65,6 +67,7 @@ struct ClusterClientOptions {
   int64_t merge_micros = 5'000'000;  // what homes get to merge their branches of a pk
   GuardedPeersOptions peers;
   replication::CoordinatorOptions coordinator{.read_micros = 1'000'000};
+  NearWritesOptions near;
   ChunkClientOptions chunks;
   DropsOptions drops;
   WatcherOptions watcher;
@@ -227,6 +230,7 @@ class ClusterClient final : public Client {
   GuardedPeers peers_;
   replication::Coordinator coordinator_;
   WideWrites wide_;
+  NearWrites near_;
   ChunkClient chunks_;
   Drops drops_;
   Watcher watcher_;

@@ -152,9 +152,16 @@ Task<CommitResult> ClusterClient::SubmitAs(Txn txn, OpId op, bool sync, int64_t 
   without.seen = seen_.Latest(pk);
   const ItemCache::Ticket ticket = recent_.Begin(pk, parts_.clock->MonotonicMicros());
   const std::vector<Write> writes = txn.writes;
+  std::optional<pb::SubmitRequest> offer;  // to the homes in the own datacentre
+  if (options_.write_level == Level::kLocalQuorum && without.available) {
+    offer = replication::DegradedRequest(txn, op, /*attempt=*/2, sync, SettledBelow(), without);
+  }
   CommitResult result =
       co_await coordinator_.Submit(std::move(txn), op, true, sync,
                                    std::max<int64_t>(Left(deadline), 1), SettledBelow(), without);
+  if (offer.has_value() && result.status.ok() && !result.degraded) {
+    result = co_await near_.Hold(std::move(*offer), std::move(result), deadline);
+  }
   if (result.degraded) {
     branched_.Note(pk);
   } else if (result.status.ok()) {
@@ -165,7 +172,7 @@ Task<CommitResult> ClusterClient::SubmitAs(Txn txn, OpId op, bool sync, int64_t 
   // What belongs to a commit over several pks is not all that is to be written.
   const bool is_all = std::none_of(writes.begin(), writes.end(),
                                    [](const Write& write) { return write.ck[0] == kIntentTag; });
-  if (result.status.ok() && result.time != 0 && is_all) {
+  if (result.status.ok() && !result.degraded && result.time != 0 && is_all) {
     recent_.Wrote(pk, ticket, result.states[0], writes, result.versions[0], result.time);
   } else {
     recent_.Drop(pk);

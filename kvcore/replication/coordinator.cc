@@ -21,6 +21,16 @@ constexpr int kAttemptsAtFirst = 10;
 constexpr int64_t kSilentMicros = 1'000'000;
 }  // namespace
 
+pb::SubmitRequest DegradedRequest(const Txn& txn, const OpId& op, uint32_t attempt, bool sync,
+                                  uint64_t settled, const Without& without) {
+  pb::SubmitRequest request = ToProto(txn, op, attempt, sync);
+  request.set_settled(settled);
+  request.set_degraded(true);
+  request.set_skip_when_degraded(without.skip_asserts);
+  *request.mutable_seen() = ToProto(without.seen);
+  return request;
+}
+
 // One read of all homes, shared by whoever waits and those that bring the answers.
 struct Coordinator::Reading {
   Reading(Electorate electorate, Level level, env::Scheduler* scheduler)
@@ -178,12 +188,7 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
   sweep.homes = homes.size();
   result.status = Status::Unavailable("no home of the partition was asked");
   const auto without_majority = [&] {
-    pb::SubmitRequest request = ToProto(txn, op, sweep.attempt, sync);
-    request.set_settled(settled);
-    request.set_degraded(true);
-    request.set_skip_when_degraded(without.skip_asserts);
-    *request.mutable_seen() = ToProto(without.seen);
-    return request;
+    return DegradedRequest(txn, op, sweep.attempt, sync, settled, without);
   };
   env::NodeId first = without.available ? without.first : 0;
   for (int attempt = 0; first != 0 && attempt < kAttemptsAtFirst; ++attempt) {

@@ -46,6 +46,11 @@ struct Without {
   PkState seen;  // the latest that the client was told of; who does it may be behind that
 };
 
+// The request that a home take a transaction in without a majority. `attempt` counts from 1; the
+// rest is as for Coordinator::Submit.
+pb::SubmitRequest DegradedRequest(const Txn& txn, const OpId& op, uint32_t attempt, bool sync,
+                                  uint64_t settled, const Without& without);
+
 class Coordinator {
  public:
   Coordinator(const CoordinatorOptions& options, const Placement* placement, Peers* peers,

@@ -10,7 +10,7 @@
 
 namespace kvfs::replication {
 
-// Each asks for no fewer homes than the one before it.
+// For a read each asks for no fewer homes than the one before it. A write has a majority at least.
 enum class Level : uint8_t {
   kOne,          // any one
   kLocalQuorum,  // a majority of those in the own datacentre

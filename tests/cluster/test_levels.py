@@ -57,8 +57,9 @@ class Levels(unittest.TestCase):
             return done.stdout
 
         self.assertIn("is no level", refused("read_level=two"))
-        self.assertIn("datacentre=NAME says where this machine stands; there are a, b, c",
-                      refused("read_level=local-quorum"))
+        for level in "read_level", "write_level":
+            self.assertIn("datacentre=NAME says where this machine stands; there are a, b, c",
+                          refused(f"{level}=local-quorum"))
         self.assertIn("no datacentre 'd'", refused("datacentre=d"))
 
         near = self.cluster.mount("near", options=("-o", "read_level=local-quorum,datacentre=a"))

@@ -42,9 +42,6 @@ class Side(threading.Thread):
         self.slowest = {"first": 0.0, "later": 0.0}
         self.operations = 0
         self.turns = 0
-        # The homes of this side may lack what a majority of others has acknowledged just before.
-        self.may_go_back = False
-        self.gone_back = 0
 
     def path(self, *names):
         return os.path.join(self.mount.path, *names)
@@ -55,10 +52,8 @@ class Side(threading.Thread):
             try:
                 self.turn(self.turns)
             except OSError as error:
-                if not (self.may_go_back and error.errno == errno.ENOENT):
-                    self.failures.append(f"turn {self.turns}: {error}")
-                    return
-                self.gone_back += 1
+                self.failures.append(f"turn {self.turns}: {error}")
+                return
             self.turns += 1
             self.stop.wait(0.05)  # both sides are walked again and again afterwards
 
@@ -89,8 +84,7 @@ class Side(threading.Thread):
         else:
             self.timed(os.remove, mine)
             self.must_be.discard(first)
-            if not self.may_go_back:  # else of an older version perhaps, which the newer outlives
-                self.must_not_be.add(f"sides/{self.name}-{number}")
+            self.must_not_be.add(f"sides/{self.name}-{number}")
         # The same names on both sides, but where the other side's has come through meanwhile.
         try:
             self.write(self.path("shared", f"new-{number}"), f"{self.name} {number} shared", mode="x")
@@ -109,6 +103,7 @@ class Sides(unittest.TestCase):
     machines = 3
     attributes = None
     mounted = (1, 2)
+    left_options = ()
 
     def setUp(self):
         self.network = network.Network(self.machines)
@@ -117,7 +112,7 @@ class Sides(unittest.TestCase):
         self.addCleanup(harness.tear_down, self.cluster.base)
         self.cluster.start_all()
         self.cluster.wait_until_all_count()
-        self.left = self.cluster.mount("left", machine=self.mounted[0])
+        self.left = self.cluster.mount("left", machine=self.mounted[0], options=self.left_options)
         self.right = self.cluster.mount("right", machine=self.mounted[1])
         for name in ("sides", "moved", "shared"):
             os.mkdir(os.path.join(self.left.path, name))
@@ -326,13 +321,15 @@ class Partition(Cuts, Sides):
     LEFT, RIGHT = [1], [2, 3]
 
 
-class Datacentres(Cuts, Sides):
+class TwoDatacentres(Sides):
     """Five nodes in two datacentres; the larger one has the majority."""
     machines = 5
     attributes = {node: f"/datacentre={'east' if node < 4 else 'west'}" for node in range(1, 6)}
     mounted = (4, 1)
     LEFT, RIGHT = [4, 5], [1, 2, 3]
 
+
+class Datacentres(Cuts, TwoDatacentres):
     def test_one_way_cuts(self):
         def trouble(sides):
             self.network.cut(self.RIGHT, self.LEFT)  # the majority hears nothing of the others
@@ -345,10 +342,13 @@ class Datacentres(Cuts, Sides):
 
         self.work(trouble)
 
-    @unittest.skipUnless(harness.LONG, "it takes more than a minute; set KVFS_LONG=1")
+
+class Flapping(TwoDatacentres):
+    # Else the larger datacentre may be the only one to hold what this side has just written.
+    left_options = ("-o", "write_level=local-quorum,datacentre=west")
+
     def test_a_link_that_flaps(self):
         def trouble(sides):
-            sides[0].may_go_back = True  # the other datacentre is a majority by itself
             end = time.monotonic() + SECONDS
             self.network.partition(self.LEFT, self.RIGHT)
             for side in sides:
@@ -364,8 +364,7 @@ class Datacentres(Cuts, Sides):
                 if time.monotonic() > end:
                     break
 
-        left, _ = self.work(trouble)
-        harness.log(f"the left side missed what it had just made {left.gone_back} times")
+        self.work(trouble)
 
 
 class Fallbacks(Sides):

@@ -67,7 +67,7 @@ std::string Describe(const client::ChunkId& id, const client::ChunkRef& ref) {
 
 Edits::Edits(const NodeWorkloadParts& given) : NodeWorkload(given) {
   for (int client = 0; client < given.clients; ++client) {
-    mounts_.emplace_back(given.cluster, static_cast<size_t>(client));
+    mounts_.emplace_back(given, static_cast<size_t>(client));
   }
 }
 

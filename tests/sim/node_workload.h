@@ -17,6 +17,8 @@ struct NodeWorkloadParts {
   env::sim::SimRandom* random = nullptr;
   int clients = 0;
   bool syncs = false;  // whatever is not synced may be lost
+  // The datacentre of the clients' second machine, if mounts there write at local-quorum.
+  std::string near;
 };
 
 class NodeWorkload {

@@ -22,7 +22,7 @@ constexpr size_t kSharedBytes = 32;  // of files that everybody writes
 
 Trees::Trees(const NodeWorkloadParts& given) : NodeWorkload(given) {
   for (int client = 0; client < given.clients; ++client) {
-    mounts_.emplace_back(given.cluster, static_cast<size_t>(client));
+    mounts_.emplace_back(given, static_cast<size_t>(client));
   }
 }
 

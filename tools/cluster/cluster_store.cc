@@ -32,7 +32,8 @@ Status CheckDatacentre(const ring::LayoutSpec& spec, const ClusterLevels& levels
     return Status::InvalidArgument("the cluster has no datacentre '" + levels.datacentre +
                                    "'; there is " + names);
   }
-  if (levels.read == replication::Level::kLocalQuorum && spec.datacentres.size() > 1) {
+  constexpr auto kLocal = replication::Level::kLocalQuorum;
+  if ((levels.read == kLocal || levels.write == kLocal) && spec.datacentres.size() > 1) {
     return Status::InvalidArgument(
         "local-quorum of which datacentre? datacentre=NAME says where "
         "this machine stands; there are " +

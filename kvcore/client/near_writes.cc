@@ -1,0 +1,124 @@
+#include "kvcore/client/near_writes.h"
+
+#include <algorithm>
+
+#include "kvcore/replication/keys.h"
+#include "kvcore/replication/messages.h"
+
+namespace kvfs::client {
+
+using replication::Method;
+namespace pb = replication::pb;
+
+namespace {
+
+constexpr int64_t kAskMicros = 1'000'000;
+constexpr int64_t kOfferMicros = 4'000'000;   // a home has to be sure that it reaches no majority
+constexpr int64_t kFirstPauseMicros = 1'000;  // it is about to arrive
+constexpr int64_t kLongestPauseMicros = 200'000;
+
+}  // namespace
+
+Task<CommitResult> NearWrites::Hold(pb::SubmitRequest offer, CommitResult decided,
+                                    int64_t deadline) {
+  const replication::PkState state = decided.states[0];
+  const int64_t began = clock_->MonotonicMicros();
+  const int64_t end = std::min(deadline, began + options_.wait_micros);
+  std::vector<env::NodeId> homes = HomesOf(offer.pk());
+  for (int64_t pause = kFirstPauseMicros;; pause = std::min(2 * pause, kLongestPauseMicros)) {
+    const Standing standing = co_await Ask(homes, offer.pk(), state);
+    const int64_t now = clock_->MonotonicMicros();
+    if (standing.lacking.empty() || now >= end) {
+      Excuse(standing.lacking);
+      co_return decided;
+    }
+    if (now - began >= options_.offer_micros) {
+      // Who holds it passes it on under the dot that it has; anybody else has to mint another.
+      std::vector<env::NodeId> takers = standing.holding;
+      takers.insert(takers.end(), standing.lacking.begin(), standing.lacking.end());
+      for (const env::NodeId home : takers) {
+        const bool is_done = co_await Offer(home, &offer, &decided);
+        if (is_done) {
+          std::erase(homes, home);
+        }
+      }
+    }
+    if (!homes.empty()) {
+      co_await env::SleepFor(scheduler_, pause);
+    }
+  }
+}
+
+std::vector<env::NodeId> NearWrites::HomesOf(ByteView pk) {
+  const replication::Electorate electorate = peers_->ElectorateOf(
+      replication::PartitionOf(replication::PlaceOf(pk), options_.partition_bits));
+  const auto is_near = [&](env::NodeId home) {
+    return options_.datacentre.empty() || electorate.SiteOf(home) == options_.datacentre;
+  };
+  std::vector<env::NodeId> homes;
+  if (electorate.HasMajority(is_near)) {
+    return homes;
+  }
+  std::lock_guard lock(mutex_);
+  std::erase_if(excused_,
+                [now = clock_->MonotonicMicros()](const auto& one) { return one.second <= now; });
+  for (const env::NodeId home : electorate.homes) {
+    if (is_near(home) && !excused_.contains(home)) {
+      homes.push_back(home);
+    }
+  }
+  return homes;
+}
+
+Task<NearWrites::Standing> NearWrites::Ask(std::vector<env::NodeId> homes, Bytes pk,
+                                           replication::PkState state) {
+  pb::ReadRequest request;
+  request.set_pk(std::move(pk));
+  request.set_state_only(true);
+  std::vector<Task<Result<Bytes>>> asked;  // all at once
+  asked.reserve(homes.size());
+  for (const env::NodeId home : homes) {
+    asked.push_back(peers_->Call(home, Method::kRead, request.SerializeAsString(), kAskMicros));
+  }
+  Standing standing;
+  for (size_t i = 0; i < asked.size(); ++i) {
+    Task<Result<Bytes>>& one = asked[i];
+    const auto answer = co_await one;
+    pb::ReadReply reply;
+    if (answer.ok() && reply.ParseFromString(*answer) && reply.ok()) {
+      const bool holds = replication::FromProto(reply.state()) >= state;
+      (holds ? standing.holding : standing.lacking).push_back(homes[i]);
+    }
+  }
+  co_return standing;
+}
+
+Task<bool> NearWrites::Offer(env::NodeId home, const pb::SubmitRequest* offer,
+                             CommitResult* result) {
+  Bytes body = offer->SerializeAsString();
+  const auto answer = co_await peers_->Call(home, Method::kSubmit, std::move(body), kOfferMicros);
+  pb::SubmitReply reply;
+  if (!answer.ok() || !reply.ParseFromString(*answer)) {
+    result->degraded |= answer.status().code() != Code::kUnavailable;  // it may have arrived
+    co_return false;
+  }
+  result->degraded |= reply.decided() || reply.unknown();
+  if (reply.decided()) {
+    if (!reply.outcome().conflict()) {  // what is read there from now on
+      result->versions[0] = {reply.outcome().version_high(), reply.outcome().version_low()};
+    }
+    co_return true;
+  }
+  // Unavailable: it reaches a majority, which is to give it that.
+  const Status refusal(static_cast<Code>(reply.code()), reply.message());
+  co_return refusal.code() != Code::kUnavailable || replication::IsStrongRefusal(refusal);
+}
+
+void NearWrites::Excuse(const std::vector<env::NodeId>& homes) {
+  std::lock_guard lock(mutex_);
+  for (const env::NodeId home : homes) {
+    excused_[home] = clock_->MonotonicMicros() + options_.excuse_micros;
+  }
+}
+
+}  // namespace kvfs::client
