@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "kvcore/replication/keys.h"
+#include "kvcore/replication/level.h"
 #include "kvcore/replication/messages.h"
 
 namespace kvfs::client {
@@ -23,13 +24,15 @@ Task<CommitResult> NearWrites::Hold(pb::SubmitRequest offer, CommitResult decide
                                     int64_t deadline) {
   const replication::PkState state = decided.states[0];
   const int64_t began = clock_->MonotonicMicros();
-  const int64_t end = std::min(deadline, began + options_.wait_micros);
   std::vector<env::NodeId> homes = HomesOf(offer.pk());
   for (int64_t pause = kFirstPauseMicros;; pause = std::min(2 * pause, kLongestPauseMicros)) {
     const Standing standing = co_await Ask(homes, offer.pk(), state);
     const int64_t now = clock_->MonotonicMicros();
-    if (standing.lacking.empty() || now >= end) {
+    const bool is_in_vain = now - began >= options_.wait_micros;
+    if (is_in_vain) {  // that this commit has no time left says nothing of them
       Excuse(standing.lacking);
+    }
+    if (standing.lacking.empty() || is_in_vain || now >= deadline) {
       co_return decided;
     }
     if (now - began >= options_.offer_micros) {
@@ -52,21 +55,16 @@ Task<CommitResult> NearWrites::Hold(pb::SubmitRequest offer, CommitResult decide
 std::vector<env::NodeId> NearWrites::HomesOf(ByteView pk) {
   const replication::Electorate electorate = peers_->ElectorateOf(
       replication::PartitionOf(replication::PlaceOf(pk), options_.partition_bits));
-  const auto is_near = [&](env::NodeId home) {
-    return options_.datacentre.empty() || electorate.SiteOf(home) == options_.datacentre;
-  };
-  std::vector<env::NodeId> homes;
-  if (electorate.HasMajority(is_near)) {
-    return homes;
+  std::vector<env::NodeId> homes =
+      ElectorateAt(replication::Level::kLocalQuorum, options_.datacentre, electorate).homes;
+  if (electorate.HasMajority(
+          [&](env::NodeId home) { return std::ranges::count(homes, home) > 0; })) {
+    return {};
   }
   std::lock_guard lock(mutex_);
   std::erase_if(excused_,
                 [now = clock_->MonotonicMicros()](const auto& one) { return one.second <= now; });
-  for (const env::NodeId home : electorate.homes) {
-    if (is_near(home) && !excused_.contains(home)) {
-      homes.push_back(home);
-    }
-  }
+  std::erase_if(homes, [this](env::NodeId home) { return excused_.contains(home); });
   return homes;
 }
 
@@ -84,9 +82,11 @@ Task<NearWrites::Standing> NearWrites::Ask(std::vector<env::NodeId> homes, Bytes
   for (size_t i = 0; i < asked.size(); ++i) {
     Task<Result<Bytes>>& one = asked[i];
     const auto answer = co_await one;
-    pb::ReadReply reply;
-    if (answer.ok() && reply.ParseFromString(*answer) && reply.ok()) {
-      const bool holds = replication::FromProto(reply.state()) >= state;
+    if (!answer.ok()) {
+      continue;
+    }
+    if (const auto reply = replication::Parse<pb::ReadReply>(*answer); reply.ok() && reply->ok()) {
+      const bool holds = replication::FromProto(reply->state()) >= state;
       (holds ? standing.holding : standing.lacking).push_back(homes[i]);
     }
   }
@@ -97,20 +97,21 @@ Task<bool> NearWrites::Offer(env::NodeId home, const pb::SubmitRequest* offer,
                              CommitResult* result) {
   Bytes body = offer->SerializeAsString();
   const auto answer = co_await peers_->Call(home, Method::kSubmit, std::move(body), kOfferMicros);
-  pb::SubmitReply reply;
-  if (!answer.ok() || !reply.ParseFromString(*answer)) {
+  const auto reply = answer.ok() ? replication::Parse<pb::SubmitReply>(*answer)
+                                 : Result<pb::SubmitReply>(answer.status());
+  if (!reply.ok()) {
     result->degraded |= answer.status().code() != Code::kUnavailable;  // it may have arrived
     co_return false;
   }
-  result->degraded |= reply.decided() || reply.unknown();
-  if (reply.decided()) {
-    if (!reply.outcome().conflict()) {  // what is read there from now on
-      result->versions[0] = {reply.outcome().version_high(), reply.outcome().version_low()};
+  result->degraded |= reply->decided() || reply->unknown();
+  if (reply->decided()) {
+    if (!reply->outcome().conflict()) {  // what is read there from now on
+      result->versions[0] = {reply->outcome().version_high(), reply->outcome().version_low()};
     }
     co_return true;
   }
   // Unavailable: it reaches a majority, which is to give it that.
-  const Status refusal(static_cast<Code>(reply.code()), reply.message());
+  const Status refusal(static_cast<Code>(reply->code()), reply->message());
   co_return refusal.code() != Code::kUnavailable || replication::IsStrongRefusal(refusal);
 }
 

@@ -109,6 +109,7 @@ TEST_F(NearWritesTest, WhatIsDeletedWhileTheLinkIsDownStaysAway) {
   const CommitResult put = Write(near_, "second", "new");
   ASSERT_TRUE(put.status.ok());
   CutAll();
+  ASSERT_EQ(Read(near_, "second"), "new");
   client::Txn erase;
   erase.pk = pk_;
   erase.asserts.push_back({client::Assert::Kind::kVersion, "second", put.versions[0]});
@@ -158,6 +159,18 @@ TEST_F(NearWritesTest, AHomeThatNeitherGetsNorTakesItIsWaitedForOnce) {
   EXPECT_LT(took_micros_, kSecond);
 }
 
+TEST_F(NearWritesTest, AHomeIsNotGivenUpBecauseACommitHadNoTimeLeft) {
+  client::ClusterClientOptions options = SimNodes::ClientOptions();
+  options.write_level = Level::kLocalQuorum;
+  options.coordinator.datacentre = "site1";
+  options.timeout_micros = kSecond / 10;
+  ClusterClient* const hurried = cluster_.AnotherClient(1, options);
+  CutNodes();
+  ASSERT_TRUE(Write(hurried, "second", "new").status.ok());
+  ASSERT_TRUE(Write(hurried, "second", "newer").status.ok());
+  EXPECT_GE(took_micros_, options.timeout_micros);
+}
+
 TEST_F(NearWritesTest, WhatIsStrongGoesIntoNoBranch) {
   client::Txn strong = test::Put(pk_, "first", "strong");
   strong.set_strong = true;
@@ -166,6 +179,7 @@ TEST_F(NearWritesTest, WhatIsStrongGoesIntoNoBranch) {
   const CommitResult result = Write(near_, "second", "new");
   EXPECT_TRUE(result.status.ok());
   EXPECT_FALSE(result.degraded);
+  EXPECT_LT(took_micros_, client::NearWritesOptions().wait_micros) << "a refusal ends the wait";
 }
 
 }  // namespace
