@@ -317,13 +317,22 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
   }
   std::lock_guard lock(mutex_);
   uint64_t& life = lives_[from];
-  life = std::max(life, header.sender_life());
+  const uint64_t known = life;
   const auto found = pending_.find(header.number());
-  if (found == pending_.end() || found->second.to != from) {
-    return;
+  const bool is_awaited = found != pending_.end() && found->second.to == from;
+  // Of an answer to what was just asked: also where it is lower.
+  life = is_awaited && header.wrong_life() ? header.sender_life()
+                                           : std::max(life, header.sender_life());
+  if (known != 0 && life != known) {
+    for (const auto& [number, call] : pending_) {
+      if (call.to == from && call.life == known) {  // nobody will answer these
+        env_.scheduler->Cancel(call.timer);
+        call.done.Set(StartedAnew(from));
+      }
+    }
   }
-  if (header.wrong_life()) {
-    life = header.sender_life();  // of an answer to what was just asked: also where it is lower
+  if (!is_awaited) {
+    return;
   }
   if (header.wrong_life() && found->second.life != 0) {
     // The life it was for may have carried it out and died, and this be about a copy of it.

@@ -155,6 +155,21 @@ TEST_F(RpcTest, WhatOneLifeServedTheNextDoesNotServeAgain) {
   EXPECT_EQ(served_by_two_, 2);
 }
 
+TEST_F(RpcTest, NoAnswerIsWaitedForFromALifeThatIsKnownToBeOver) {
+  StartOne();
+  StartTwo(1);
+  EXPECT_TRUE(Call(2, "hello").ok());
+  world_.bus().Cut(2, 1);
+  Task<Result<Bytes>> call = one_->Call(2, Method::kRead, "long", 600 * kSecond);
+  world_.RunFor(kSecond);
+  Close(&two_);
+  StartTwo(2);
+  world_.bus().Mend(2, 1);
+  EXPECT_FALSE(Call(2, "finds it out").ok());
+  EXPECT_EQ(world_.Run(std::move(call)).status().code(), Code::kOutcomeUnknown);
+  EXPECT_LT(world_.scheduler().NowMicros(), 2 * kSecond);
+}
+
 TEST_F(RpcTest, ADelayedRequestDoesNotReachTheNextLife) {
   StartOne();
   StartTwo(1);
