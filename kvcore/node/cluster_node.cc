@@ -502,7 +502,9 @@ Task<Status> ClusterNode::CompareLayouts(int64_t micros) {
 }
 
 Task<Result<Bytes>> ClusterNode::Serve(env::NodeId from, Method method, Bytes body) {
-  if (!IsClient(from)) {
+  // It asks whether the node is there, and so must not wait behind what its sender waits for.
+  const bool is_ping = method == Method::kAdmin && body.empty();
+  if (!IsClient(from) || is_ping) {
     return Meter(from, method, std::move(body), 0);
   }
   return ServeClient(from, method, std::move(body));

@@ -4,6 +4,7 @@
 #include <tuple>
 #include <utility>
 
+#include "kvcore/ops/admin_call.h"
 #include "kvcore/ops/cluster_picture.h"
 #include "kvcore/ops/compare_homes.h"
 #include "kvcore/ops/node_metrics.h"
@@ -18,10 +19,9 @@ using replication::Method;
 
 // A node that takes longer is told of as one that does not answer.
 constexpr int64_t kReportMicros = 2'000'000;
-constexpr int64_t kSumsMicros = 30'000'000;    // what was written before there were sums is read
-constexpr int64_t kItemMicros = 8'000'000;     // kvfs-admin asks again after ten seconds
-constexpr int64_t kRelayMicros = 600'000'000;  // a scrub takes as long as reading the disk
-constexpr size_t kMostUnmerged = 10'000;       // counted for `status`
+constexpr int64_t kSumsMicros = 30'000'000;  // what was written before there were sums is read
+constexpr int64_t kItemMicros = 8'000'000;   // kvfs-admin asks again after ten seconds
+constexpr size_t kMostUnmerged = 10'000;     // counted for `status`
 
 auto StateOrder(const admin::HomeOfKey& home) {
   return std::make_tuple(home.epoch_number(), home.epoch_node(), home.seq());
@@ -293,11 +293,8 @@ Task<AdminResponse> ClusterAdmin::Relay(admin::RelayRequest request) {
     co_return ErrorResponse(Status::InvalidArgument(
         "there is no node " + std::to_string(request.node_id()) + " in this cluster"));
   }
-  // The first request to a node that was started anew finds that out, and no more.
-  (void)(co_await node_->peers()->Call(request.node_id(), Method::kMembers, {}, kReportMicros / 2))
-      .ok();
-  auto answer = co_await node_->peers()->Call(request.node_id(), Method::kAdmin,
-                                              std::move(*request.mutable_request()), kRelayMicros);
+  auto answer = co_await CallAdmin(node_->peers(), node_->env().scheduler, request.node_id(),
+                                   std::move(inner));
   if (!answer.ok()) {
     co_return ErrorResponse(answer.status());
   }

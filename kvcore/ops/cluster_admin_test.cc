@@ -153,6 +153,23 @@ TEST_F(ClusterAdminTest, AnotherNodeIsAskedThroughThisOne) {
   EXPECT_EQ(StatusOf(Ask(request)).code(), Code::kInvalidArgument);
 }
 
+TEST_F(ClusterAdminTest, WhatIsLostOnTheWayToAnotherNodeIsNotWaitedFor) {
+  AdminRequest inner;
+  inner.mutable_hints();
+  AdminRequest request;
+  request.mutable_relay()->set_node_id(2);
+  request.mutable_relay()->set_request(inner.SerializeAsString());
+  auto& world = cluster_.world();
+  world.bus().Cut(1, 2);
+  world.scheduler().PostAfter(2 * kSecond, env::Priority::kForeground,
+                              [&world] { world.bus().MendAll(); });
+  const int64_t began = world.scheduler().NowMicros();
+  AdminResponse relayed;
+  ASSERT_TRUE(relayed.ParseFromString(Ask(request).relay().response()));
+  EXPECT_TRUE(relayed.has_hints());
+  EXPECT_LT(world.scheduler().NowMicros() - began, 5 * kSecond);
+}
+
 TEST_F(ClusterAdminTest, MetricsAndHints) {
   ASSERT_TRUE(StatusOf(Put("pk")).ok());
   AdminRequest request;

@@ -367,6 +367,22 @@ class Flapping(TwoDatacentres):
         self.work(trouble)
 
 
+class Questions(unittest.TestCase):
+    def test_what_is_lost_between_two_nodes_is_not_waited_for(self):
+        machines = network.Network(3)
+        self.addCleanup(machines.close)
+        cluster = Cluster(3, network=machines)
+        self.addCleanup(harness.tear_down, cluster.base)
+        cluster.start_all().wait_until_all_count()
+        machines.partition([3], [1, 2])
+        # Back before node 1 gives the other up, and too late for what is in their connection.
+        heal = threading.Timer(8.5, machines.heal)
+        heal.start()
+        self.addCleanup(heal.join)
+        nodes = json.loads(cluster.admin(1, "hints", "--json", timeout=60))["nodes"]
+        self.assertEqual([node.get("chunks") for node in nodes[:2]], [0, 0])
+
+
 class Fallbacks(Sides):
     """Five nodes and three replicas: one that is cut off is no home of two partitions in five."""
     machines = 5

@@ -4,6 +4,7 @@
 
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "kvcore/ops/admin_call.h"
 #include "tools/admin/locate.h"
 #include "tools/cluster/connection.h"
 #include "tools/common/admin_channel.h"
@@ -15,32 +16,6 @@ namespace {
 
 constexpr int kThreads = 2;
 constexpr int64_t kFindMillis = 5'000;
-constexpr int64_t kAnswerMicros = 60'000'000;
-constexpr int64_t kAskAgainMicros = 10'000'000;
-constexpr int64_t kLongAnswerMicros = 610'000'000;  // reads everything a node keeps
-
-bool TakesLong(const ops::AdminRequest& request) {
-  return request.has_verify() || request.has_check() || request.has_relay() || request.has_repair();
-}
-
-// What changes nothing and is answered at once may be asked again: messages can be lost.
-bool IsQuestion(const ops::AdminRequest& request) {
-  switch (request.command_case()) {
-    case ops::AdminCommand::kStatus:
-    case ops::AdminCommand::kMembers:
-    case ops::AdminCommand::kRing:
-    case ops::AdminCommand::kExplainKey:
-    case ops::AdminCommand::kEngineStats:
-    case ops::AdminCommand::kKvGet:
-    case ops::AdminCommand::kKvScan:
-    case ops::AdminCommand::kHints:
-    case ops::AdminCommand::kTransfers:
-    case ops::AdminCommand::kMetrics:
-      return true;
-    default:
-      return false;
-  }
-}
 
 // Where only a running daemon can answer.
 class SocketAsker final : public Asker {
@@ -82,16 +57,8 @@ class PeerAsker final : public Asker {
 
   Result<ops::AdminResponse> Ask(const ops::AdminRequest& request) override {
     const env::NodeId node = connection_->found().begin()->first;
-    const int64_t patience = TakesLong(request) ? kLongAnswerMicros : kAnswerMicros;
-    const int64_t attempt = IsQuestion(request) ? kAskAgainMicros : patience;
-    Result<Bytes> answer = Status::Unavailable("not asked");
-    for (int64_t asked = 0; asked < patience; asked += attempt) {
-      answer = env::posix::BlockingWait(connection_->peers()->Call(
-          node, replication::Method::kAdmin, request.SerializeAsString(), attempt));
-      if (answer.status().code() != Code::kOutcomeUnknown) {
-        break;
-      }
-    }
+    const Result<Bytes> answer = env::posix::BlockingWait(
+        ops::CallAdmin(connection_->peers(), env_.env().scheduler, node, request));
     KVFS_RETURN_IF_ERROR(answer.status());
     ops::AdminResponse response;
     if (!response.ParseFromString(*answer)) {
