@@ -381,6 +381,8 @@ class Questions(unittest.TestCase):
         self.addCleanup(heal.join)
         nodes = json.loads(cluster.admin(1, "hints", "--json", timeout=60))["nodes"]
         self.assertEqual([node.get("chunks") for node in nodes[:2]], [0, 0])
+        for node in cluster.addresses:
+            cluster.kill(node)
 
 
 class Fallbacks(Sides):
