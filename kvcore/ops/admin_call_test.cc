@@ -73,7 +73,7 @@ TEST_F(AdminCallTest, ANodeThatIsThereMayTakeMinutes) {
   EXPECT_EQ(carried_out_, 1);
 }
 
-TEST_F(AdminCallTest, SoMayOneThatIsAskedThroughIt) {
+TEST_F(AdminCallTest, ANodeThatPassesWorkOnMayTakeAsLongAsTheWork) {
   takes_micros_ = 300 * kSecond;
   AdminRequest relayed;
   relayed.mutable_relay()->set_request(work_.SerializeAsString());
@@ -99,6 +99,14 @@ TEST_F(AdminCallTest, ANodeThatFallsSilentIsNotWaitedForNorAskedToDoItAgain) {
   LoseAnswers(20 * kSecond, 30 * kSecond);
   EXPECT_EQ(Call(work_), Code::kOutcomeUnknown);
   EXPECT_LT(took_micros_, 30 * kSecond);
+  EXPECT_EQ(carried_out_, 1);
+}
+
+TEST_F(AdminCallTest, ANodeThatFallsSilentOverAQuestionIsTriedOnceMore) {
+  takes_micros_ = kSecond / 2;
+  LoseAnswers(kSecond / 4, 1000 * kSecond);
+  EXPECT_EQ(Call(question_), Code::kOutcomeUnknown);
+  EXPECT_EQ(took_micros_ / kSecond, 16);  // doc/operations.md says so
   EXPECT_EQ(carried_out_, 1);
 }
 

@@ -375,7 +375,7 @@ class Questions(unittest.TestCase):
         self.addCleanup(harness.tear_down, cluster.base)
         cluster.start_all().wait_until_all_count()
         machines.partition([3], [1, 2])
-        # Back before node 1 gives the other up, and too late for what is in their connection.
+        # Too late for what is in their connection, though node 3 is there again afterwards.
         heal = threading.Timer(8.5, machines.heal)
         heal.start()
         self.addCleanup(heal.join)
