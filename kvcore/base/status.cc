@@ -32,6 +32,11 @@ std::string_view CodeName(Code code) {
   return "UNKNOWN_CODE";
 }
 
+Reason ReasonFromWire(unsigned number) {
+  return number <= static_cast<unsigned>(Reason::kDamagedBlob) ? static_cast<Reason>(number)
+                                                               : Reason::kNone;
+}
+
 std::string Status::ToString() const {
   if (ok()) {
     return "OK";
@@ -43,7 +48,7 @@ Status Status::Annotate(std::string_view context) const {
   if (ok()) {
     return *this;
   }
-  return {code_, std::string(context) + ": " + message_};
+  return {code_, std::string(context) + ": " + message_, reason_};
 }
 
 }  // namespace kvfs

@@ -1,7 +1,7 @@
 // Status and Result: how every fallible call in kvfs answers.
 //
-// A Status is a code plus a message for people. A code exists only because some
-// caller reacts to it; everything else is told apart by its message. Both types
+// A Status is a code plus a message for people. A code or a reason exists only
+// because some caller reacts to it; no caller may match the message. Both types
 // are values, owned by whoever holds them, and need no synchronisation.
 #pragma once
 
@@ -31,10 +31,22 @@ enum class Code : unsigned char {
 
 std::string_view CodeName(Code code);
 
+// Narrows a Code for the few callers that need to know more. The numbers are sent between nodes.
+enum class Reason : unsigned char {
+  kNone = 0,
+  kNoMajority = 1,     // kUnavailable: the primary cannot reach a majority of the replicas
+  kStrongRefusal = 2,  // kUnavailable: the key is strong and cannot be used without a majority
+  kDamagedBlob = 3,    // kCorruption: the damaged bytes are in a blob file
+};
+
+// Converts a reason received from a peer. Returns kNone for one that only a newer release knows.
+Reason ReasonFromWire(unsigned number);
+
 class [[nodiscard]] Status {
  public:
   Status() = default;  // OK
-  Status(Code code, std::string message) : code_(code), message_(std::move(message)) {}
+  Status(Code code, std::string message, Reason reason = Reason::kNone)
+      : code_(code), reason_(reason), message_(std::move(message)) {}
 
   static Status Ok() { return {}; }
   static Status NotFound(std::string m) { return {Code::kNotFound, std::move(m)}; }
@@ -50,16 +62,18 @@ class [[nodiscard]] Status {
 
   bool ok() const { return code_ == Code::kOk; }
   Code code() const { return code_; }
+  Reason reason() const { return reason_; }
   const std::string& message() const { return message_; }
 
   // "CORRUPTION: 000012.sst at 4096: bad checksum"; "OK".
   std::string ToString() const;
 
-  // The same code with `context: ` put before the message.
+  // The same code and reason with `context: ` put before the message.
   Status Annotate(std::string_view context) const;
 
  private:
   Code code_ = Code::kOk;
+  Reason reason_ = Reason::kNone;
   std::string message_;
 };
 

@@ -111,7 +111,7 @@ Task<bool> NearWrites::Offer(env::NodeId home, const pb::SubmitRequest* offer,
     co_return true;
   }
   // Unavailable: it reaches a majority, which is to give it that.
-  const Status refusal(static_cast<Code>(reply->code()), reply->message());
+  const Status refusal = replication::ErrorOf(*reply);
   co_return refusal.code() != Code::kUnavailable || replication::IsStrongRefusal(refusal);
 }
 

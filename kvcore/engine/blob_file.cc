@@ -25,7 +25,8 @@ BlobFile::BlobFile(std::unique_ptr<env::RandomAccessFile> file, std::string name
     : file_(std::move(file)), name_(std::move(name)), cipher_(std::move(cipher)) {}
 
 Status BlobFile::Damage(uint64_t offset, const std::string& what) const {
-  return Status::Corruption(name_ + " at " + std::to_string(offset) + ": " + what);
+  return {Code::kCorruption, name_ + " at " + std::to_string(offset) + ": " + what,
+          Reason::kDamagedBlob};
 }
 
 Result<std::shared_ptr<const BlobFile>> BlobFile::Open(std::unique_ptr<env::RandomAccessFile> file,

@@ -92,9 +92,7 @@ Task<pb::SubmitReply> Branches::Submit(pb::SubmitRequest request, Realm realm) {
   pb::SubmitReply reply;
   reply.set_degraded(true);
   if (!taken.ok()) {
-    reply.set_unknown(taken.status().code() == Code::kOutcomeUnknown);
-    reply.set_code(static_cast<uint32_t>(taken.status().code()));
-    reply.set_message(taken.status().message());
+    SetError(taken.status(), &reply);
     co_return reply;
   }
   reply.set_decided(true);
@@ -116,8 +114,7 @@ Task<pb::ReadReply> Branches::Read(pb::ReadRequest request, Realm realm) {
   }
   pb::ReadReply failed;
   failed.set_degraded(true);
-  failed.set_code(static_cast<uint32_t>(read.status().code()));
-  failed.set_message(read.status().message());
+  SetError(read.status(), &failed);
   co_return failed;
 }
 

@@ -113,7 +113,7 @@ bool Coordinator::Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* 
     result->degraded = reply->degraded();
     return true;
   }
-  result->status = Status(static_cast<Code>(reply->code()), reply->message());
+  result->status = ErrorOf(*reply);
   if (reply->no_majority()) {
     sweep->without.push_back(sweep->home);
   } else {
@@ -449,7 +449,7 @@ Task<Result<pb::ReadReply>> Coordinator::ReadDegraded(env::NodeId home, pb::Read
   }
   auto reply = Parse<pb::ReadReply>(*answer);
   if (reply.ok() && !reply->ok()) {
-    co_return Status(static_cast<Code>(reply->code()), reply->message());
+    co_return ErrorOf(*reply);
   }
   co_return reply;
 }
@@ -529,7 +529,7 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
     if (!reply.ok()) {
       last = reply.status();
     } else if (!reply->ok()) {
-      last = Status(static_cast<Code>(reply->code()), reply->message());
+      last = ErrorOf(*reply);
       if (last.code() == Code::kInvalidArgument) {
         co_return last;  // it makes no sense, or who asks may not: waiting does not help
       }

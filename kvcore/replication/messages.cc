@@ -20,6 +20,26 @@ constexpr int kMostRelayed = 32;
 constexpr uint32_t kMakeStrong = 1;
 constexpr uint32_t kMakeAvailable = 2;
 
+// Nodes of 8a5aa48 send no reason and know a strong refusal by this text alone, so the text is part
+// of protocol 2 and must not be reworded.
+constexpr const char* kStrongRefusalText = "strong: nothing is done here without a majority";
+
+template <typename Reply>
+void WriteError(const Status& status, Reply* reply) {
+  reply->set_code(static_cast<uint32_t>(status.code()));
+  reply->set_message(status.message());
+  reply->set_reason(static_cast<uint32_t>(status.reason()));
+  reply->set_no_majority(status.reason() == Reason::kNoMajority);
+}
+
+template <typename Reply>
+Status ReadError(const Reply& reply) {
+  const Reason legacy =
+      reply.message() == kStrongRefusalText ? Reason::kStrongRefusal : Reason::kNone;
+  return {static_cast<Code>(reply.code()), reply.message(),
+          reply.has_reason() ? ReasonFromWire(reply.reason()) : legacy};
+}
+
 Status Bad(const char* what) {
   return Status::InvalidArgument(std::string("message of a peer: ") + what);
 }
@@ -367,9 +387,15 @@ Txn TxnOf(const pb::SubmitRequest& request) {
   return txn;
 }
 
-Status StrongRefusal() {
-  return Status::Unavailable("strong: nothing is done here without a majority");
+Status StrongRefusal() { return {Code::kUnavailable, kStrongRefusalText, Reason::kStrongRefusal}; }
+bool IsStrongRefusal(const Status& status) { return status.reason() == Reason::kStrongRefusal; }
+
+void SetError(const Status& status, pb::SubmitReply* reply) {
+  WriteError(status, reply);
+  reply->set_unknown(status.code() == Code::kOutcomeUnknown);
 }
-bool IsStrongRefusal(const Status& status) { return status.message() == StrongRefusal().message(); }
+void SetError(const Status& status, pb::ReadReply* reply) { WriteError(status, reply); }
+Status ErrorOf(const pb::SubmitReply& reply) { return ReadError(reply); }
+Status ErrorOf(const pb::ReadReply& reply) { return ReadError(reply); }
 
 }  // namespace kvfs::replication

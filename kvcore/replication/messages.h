@@ -39,4 +39,10 @@ Txn TxnOf(const pb::SubmitRequest& request);  // REQUIRES: from Parse
 Status StrongRefusal();
 bool IsStrongRefusal(const Status& status);
 
+// Writes an error into a reply, and reads it back.
+void SetError(const Status& status, pb::SubmitReply* reply);
+void SetError(const Status& status, pb::ReadReply* reply);
+Status ErrorOf(const pb::SubmitReply& reply);
+Status ErrorOf(const pb::ReadReply& reply);
+
 }  // namespace kvfs::replication

@@ -92,5 +92,29 @@ TEST(Outcome, ComesBackAsItWas) {
   }
 }
 
+TEST(Messages, ReasonOfAnErrorDoesNotDependOnItsText) {
+  pb::SubmitReply reply;
+  SetError(StrongRefusal().Annotate("reworded"), &reply);
+  EXPECT_TRUE(IsStrongRefusal(ErrorOf(reply)));
+  SetError(Status::Unavailable(StrongRefusal().message()), &reply);
+  EXPECT_FALSE(IsStrongRefusal(ErrorOf(reply)));
+  EXPECT_FALSE(reply.no_majority());
+  SetError({Code::kUnavailable, "any text", Reason::kNoMajority}, &reply);
+  EXPECT_TRUE(reply.no_majority());
+  reply.set_reason(200);  // from a newer release
+  EXPECT_EQ(ErrorOf(reply).reason(), Reason::kNone);
+}
+
+TEST(Messages, StrongRefusalIsCompatibleWithFirstRelease) {
+  pb::ReadReply released;
+  released.set_code(static_cast<uint32_t>(Code::kUnavailable));
+  released.set_message("strong: nothing is done here without a majority");
+  EXPECT_TRUE(IsStrongRefusal(ErrorOf(released)));
+  pb::ReadReply ours;
+  SetError(StrongRefusal(), &ours);
+  EXPECT_EQ(ours.code(), released.code());
+  EXPECT_EQ(ours.message(), released.message());
+}
+
 }  // namespace
 }  // namespace kvfs::replication

@@ -23,8 +23,9 @@ bool IsTimeToExpire(uint64_t sequence) {
 }
 
 Status Deposed() { return Status::Unavailable("another node is the primary now"); }
-Status NoMajority() { return Status::Unavailable("a majority of the homes cannot be reached"); }
-bool IsNoMajority(const Status& status) { return status.message() == NoMajority().message(); }
+Status NoMajority() {
+  return {Code::kUnavailable, "a majority of the homes cannot be reached", Reason::kNoMajority};
+}
 Status Closing() { return Status::Unavailable("the node is stopping"); }
 Status NotReached(Verdict verdict) {
   switch (verdict) {
@@ -51,18 +52,13 @@ pb::SubmitReply ReplyOf(const Result<Outcome>& decided) {
     reply.mutable_outcome()->set_version_low(decided->version.low);
     return reply;
   }
-  reply.set_unknown(decided.status().code() == Code::kOutcomeUnknown);
-  reply.set_code(static_cast<uint32_t>(decided.status().code()));
-  reply.set_message(decided.status().message());
-  reply.set_no_majority(IsNoMajority(decided.status()));
+  SetError(decided.status(), &reply);
   return reply;
 }
 
 pb::ReadReply ReadError(const Status& status) {
   pb::ReadReply reply;
-  reply.set_code(static_cast<uint32_t>(status.code()));
-  reply.set_message(status.message());
-  reply.set_no_majority(IsNoMajority(status));
+  SetError(status, &reply);
   return reply;
 }
 

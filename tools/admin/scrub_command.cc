@@ -18,9 +18,7 @@ using nlohmann::json;
 // damaged there has been replaced or deleted.
 bool IsOfNoUse(const NodeAnswer& files, const NodeAnswer& items) {
   const auto is_mended = [](const auto& problem) { return problem.repaired(); };
-  return files.response.status().code() == Code::kCorruption &&
-         files.response.status().message().find(".blob at ") != std::string::npos &&
-         items.response.ok() &&
+  return files.response.status().reason() == Reason::kDamagedBlob && items.response.ok() &&
          std::all_of(items.response->check().problems().begin(),
                      items.response->check().problems().end(), is_mended);
 }
