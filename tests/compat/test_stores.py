@@ -1,0 +1,157 @@
+"""Stores and backups that earlier releases wrote open whole, and can be worked with."""
+
+import errno
+import glob
+import json
+import os
+import unittest
+
+import fixtures
+import harness
+from cluster_harness import read, write
+from fixtures import admin_json, describe
+from harness import Mount, binary, run, wait_for
+
+
+def for_each_release(test):
+    def run_all(self):
+        self.assertTrue(fixtures.releases())
+        for release in fixtures.releases():
+            with self.subTest(release=os.path.basename(release)):
+                test(self, release)
+    return run_all
+
+
+class Stores(unittest.TestCase):
+    # No mount here has the option trash=DAYS, so the recorded trash never expires.
+    maxDiff = None
+
+    def assert_tree(self, root, expected, without=()):
+        found = {path: facts for path, facts in describe(root).items()
+                 if not path.startswith(without)}
+        self.assertEqual(found, expected)
+
+    def assert_features_work(self, mount, state):
+        """Checks what a description of the tree does not show. Changes only new/ and limited/."""
+        def at(*names):
+            return os.path.join(mount.path, *names)
+
+        self.assertEqual(os.getxattr(at("strong"), "user.kvfs.consistency"), b"strong")
+        self.assertLess(os.stat(at("files/sparse")).st_blocks * 512, 1 << 20)
+        listed = json.loads(run([binary("kvfs"), "snapshot", "--list", at(), "--json"]).stdout)
+        self.assertEqual([(one["name"], one["of"], one["is_whole"]) for one in listed["snapshots"]],
+                         [("before", "/names", True)])
+        with self.assertRaises(OSError) as caught:
+            write(at(".snapshots/before/plain"), "changed")
+        self.assertEqual(caught.exception.errno, errno.EROFS)
+        self.assertEqual([file["path"] for file in admin_json("trash", "list", at())["files"]],
+                         [at("files/deleted")])
+
+        quota = admin_json("quota", at("limited"))
+        self.assertEqual({key: quota[key] for key in state["quota"]}, state["quota"])
+        write(at("limited/third"), "fits")
+        with self.assertRaises(OSError) as caught:
+            write(at("limited/fourth"), "does not fit")
+        self.assertEqual(caught.exception.errno, errno.EDQUOT)
+
+        # New files must not get the inode numbers of old ones.
+        os.mkdir(at("new"))
+        for number in range(50):
+            write(at("new", str(number)), str(number))
+        old = {os.lstat(at(path)).st_ino for path in state["tree"]}
+        self.assertEqual(old & {os.stat(path).st_ino for path in glob.glob(at("new/*"))}, set())
+
+    def assert_sound(self, mount):
+        self.assertEqual(admin_json("fsck", mount.data)["problems"], [])
+
+    def check_standalone(self, release, name, is_encrypted):
+        with fixtures.scratch() as base:
+            state = fixtures.unpack(release, name, base)
+            key = ["--encryption-key", fixtures.write_key(base)] if is_encrypted else []
+            mount = Mount(base=base).start(*key)
+            self.assert_tree(mount.path, state["tree"])
+            self.assert_features_work(mount, state)
+            # The files are rewritten in today's format, and read again.
+            admin_json("gc", "--data", mount.data)
+            tree = describe(mount.path)
+            mount.stop()
+            self.assertEqual(admin_json("fsck", mount.data, *key)["problems"], [])
+            mount.start()
+            self.assert_tree(mount.path, tree)
+            mount.stop()
+
+    @for_each_release
+    def test_standalone(self, release):
+        self.check_standalone(release, "standalone", is_encrypted=False)
+
+    @for_each_release
+    def test_encrypted(self, release):
+        self.check_standalone(release, "encrypted", is_encrypted=True)
+
+    @for_each_release
+    def test_standalone_becomes_a_cluster(self, release):
+        with fixtures.machines(1) as cluster:
+            state = fixtures.unpack(release, "standalone", cluster.base)
+            os.rename(os.path.join(cluster.base, "data"), cluster.data(1))
+            mount = fixtures.listening_mount(cluster, 1)
+            self.assert_tree(mount.path, state["tree"])
+            self.assert_features_work(mount, state)
+            self.assert_sound(mount)
+
+    @for_each_release
+    def test_backup(self, release):
+        with fixtures.scratch() as base:
+            tree = fixtures.unpack(release, "backup", base)["tree"]
+            repository = os.path.join(base, "repository")
+            self.assertEqual(admin_json("backups", repository, "--verify")["backups"], 2)
+            mount = Mount(base=base).start()
+            first, second, third = (os.path.join(mount.path, name) for name in "123")
+            admin_json("restore", repository, first, "--name", "first")
+            self.assert_tree(first, {path: tree[path] for path in tree if path != "added"})
+            admin_json("restore", repository, second, "--name", "second")
+            self.assert_tree(second, tree)
+            # Today's backups share the old chunks, and keep them when the old backups go.
+            added = admin_json("backup", second, repository, "--name", "third")
+            self.assertEqual(added["new_chunks"], 0)
+            for name in ("first", "second"):
+                admin_json("backups", repository, "--remove", name)
+            admin_json("restore", repository, third)
+            self.assert_tree(third, tree)
+
+    def check_merged(self, cluster, mounts, state):
+        """Checks that the work of both sides of the recorded partition arrives on each mount."""
+        cluster.admin(1, "wait-converged", "--timeout", "120")
+        for mount in mounts:
+            apart = os.path.join(mount.path, "apart")
+            (copy,) = wait_for("the conflict copy", lambda: glob.glob(apart + "/both.conflict-*"), 60)
+            self.assertEqual(sorted(os.listdir(apart)),
+                             ["both", os.path.basename(copy), "left", "right"])
+            self.assertEqual((read(apart + "/both"), read(copy)), ("right\n", "left\n"))
+            self.assertEqual(run([binary("kvfs-admin"), "conflicts", "ancestor", copy]).stdout,
+                             "old\n")
+            for side in ("left", "right"):
+                self.assert_tree(os.path.join(apart, side), state[side])
+            self.assert_tree(mount.path, state["tree"], without=("apart",))
+        self.assert_features_work(mounts[-1], state)
+        self.assert_sound(mounts[0])
+
+    @for_each_release
+    def test_cluster_with_unmerged_work(self, release):
+        with fixtures.machines(3) as cluster:
+            state = fixtures.unpack(release, "cluster", cluster.base)
+            cluster.start_all().wait_until_all_count()
+            self.check_merged(cluster, [cluster.mount()], state)
+
+    @for_each_release
+    def test_two_machines_with_unmerged_work(self, release):
+        with fixtures.machines(2) as cluster:
+            state = fixtures.unpack(release, "machines", cluster.base)
+            # The second keeps the --join of its first start, as a line in fstab does.
+            mounts = [fixtures.listening_mount(cluster, 1),
+                      fixtures.listening_mount(cluster, 2, "--join", cluster.addresses[1])]
+            cluster.wait_until_all_count()
+            self.check_merged(cluster, mounts, state)
+
+
+if __name__ == "__main__":
+    fixtures.main()
