@@ -326,7 +326,8 @@ class Commands {
     Add(conflicts, "resolve", "Settle those of one file", [this](CLI::App* sub) {
       sub->add_option("PATH", path_, "The file, or a conflict copy of it")->required();
       auto* which = sub->add_option_group("which");
-      which->add_flag("--newest", newest_, "Remove the conflict copies");
+      which->add_flag("--newest", newest_,
+                      "Remove the conflict copies, unless one was edited or is the only version");
       which->add_flag("--keep-both", keep_both_, "Keep them as files like others");
       which
           ->add_option("--merge", value_,

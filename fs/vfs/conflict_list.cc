@@ -7,8 +7,10 @@
 #include "fs/meta/keys.h"
 #include "fs/meta/namespace.h"
 #include "fs/meta/paths.h"
+#include "fs/meta/posix.h"
 #include "fs/meta/records.pb.h"
 #include "fs/vfs/content_reader.h"
+#include "fs/vfs/vfs.h"
 
 namespace kvfs::fs {
 namespace {
@@ -43,6 +45,76 @@ Task<FsResult<InodeRef>> Walk(Namespace* names, Bytes path) {
   co_return found;
 }
 
+// Compares a copy with `file`, the inode that has the contested name now. That need not be the
+// winner, because editors save by renaming. Uses the times at which the mtimes were set, since the
+// mtimes themselves can be set to anything.
+Task<FsResult<KeepReason>> JudgeCopy(client::Client* client, InodeRef copy, InodeRef file,
+                                     client::HybridTime resolved_at) {
+  if (file.ino == 0) {
+    co_return KeepReason::kOnlyVersion;
+  }
+  const auto loser = co_await LoadInode(client, copy);
+  const auto winner = co_await LoadInode(client, file);
+  if (!loser.ok() || !winner.ok()) {
+    co_return loser.ok() ? winner.error() : loser.error();
+  }
+  const uint32_t type = loser->record.mode() & S_IFMT;
+  if (type == S_IFDIR || type != (winner->record.mode() & S_IFMT)) {
+    co_return KeepReason::kOtherType;
+  }
+  const client::HybridTime written_at = loser->record.mtime().set_at();
+  if (written_at > resolved_at) {
+    co_return KeepReason::kEdited;
+  }
+  co_return written_at > winner->record.mtime().set_at() ? KeepReason::kNewer : KeepReason::kNone;
+}
+
+// Unlinks `path` if it still leads to inode `ino`.
+Task<Errno> UnlinkCopy(Namespace* names, Bytes path, Ino ino) {
+  const size_t slash = path.rfind('/');
+  const auto directory = co_await FindPath(names, path.substr(0, slash));
+  if (!directory.ok()) {
+    co_return directory.error();
+  }
+  const Bytes name = path.substr(slash + 1);
+  const auto there = co_await names->Lookup(*directory, name);
+  if (!there.ok() || there->ref.ino != ino) {
+    co_return there.ok() ? Errno(ESTALE) : there.error();
+  }
+  const auto gone = co_await names->Unlink(*directory, name);
+  co_return gone.ok() ? Errno() : gone.error();
+}
+
+// The same through a mount. Walks the path as the kernel would, because the mount only accepts
+// directories that have been looked up.
+Task<Errno> UnlinkCopy(Vfs* mount, Bytes path, Ino ino) {
+  std::vector<Ino> walked{kRootIno};
+  Errno done;
+  for (size_t begin = 1; done.ok() && begin < path.size();) {
+    const size_t end = std::min(path.find('/', begin), path.size());
+    const auto next = co_await mount->Lookup(walked.back(), path.substr(begin, end - begin));
+    if (next.ok()) {
+      walked.push_back(next->attr.ino);
+    } else {
+      done = next.error();
+    }
+    begin = end + 1;
+  }
+  if (done.ok() && walked.back() != ino) {
+    done = Errno(ESTALE);
+  }
+  if (done.ok()) {
+    const Ino parent = walked[walked.size() - 2];
+    const Bytes name = path.substr(path.rfind('/') + 1);
+    done = co_await mount->Unlink(parent, name);
+    co_await mount->ForgetName(parent, name);
+  }
+  for (size_t i = 1; i < walked.size(); ++i) {
+    mount->Forget(walked[i], 1);
+  }
+  co_return done;
+}
+
 Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names,
                                         const client::Item* item) {
   ListedConflict listed;
@@ -64,6 +136,7 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
       listed.ancestor = std::move(*ancestor);
     }
   }
+  InodeRef file;  // what has the winner's name now
   for (const auto& version : note.versions()) {
     ListedVersion& one = listed.versions.emplace_back();
     one.dot = {version.dot_epoch(), version.dot_counter()};
@@ -83,6 +156,19 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     one.is_there = found.ok() && found->ref.ino == one.ino;
     if (one.is_there && note.kind() == pb::ConflictNote::NAME) {  // what is noted is the name's
       one.size = found->attr.size;
+    }
+    if (listed.versions.size() == 1) {
+      file = found.ok() ? found->ref : InodeRef();
+    } else if (one.is_there) {
+      const auto reason = co_await JudgeCopy(client, found->ref, file, item->siblings.front().time);
+      if (!reason.ok() && reason.error() != Errno(ENOENT)) {
+        co_return reason.error();
+      }
+      // ENOENT: one of the two has just been deleted.
+      one.keep_reason = reason.ok() ? *reason : KeepReason::kOnlyVersion;
+      if (one.keep_reason == KeepReason::kNone && found->attr.size != one.size) {
+        one.keep_reason = KeepReason::kEdited;  // by a mount whose clock is behind
+      }
     }
   }
   co_return listed;
@@ -180,25 +266,27 @@ Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
 }
 
 Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict conflict,
-                           bool newest) {
+                           bool newest, Vfs* mount) {
+  const auto must_stay = [](const ListedVersion& version) {
+    return version.keep_reason != KeepReason::kNone;
+  };
+  if (newest && std::any_of(conflict.versions.begin(), conflict.versions.end(), must_stay)) {
+    co_return Errno(EBUSY);
+  }
   Namespace names({.is_shared = true}, client, env, nullptr);
   for (size_t i = 1; newest && i < conflict.versions.size(); ++i) {
     const ListedVersion& version = conflict.versions[i];
-    const size_t slash = version.path.rfind('/');
-    if (!version.is_there || slash == std::string::npos) {
+    if (!version.is_there) {
       continue;
     }
-    auto directory = co_await Walk(&names, version.path.substr(0, slash));
-    if (!directory.ok()) {
-      co_return directory.error();
+    Errno removed;
+    if (mount != nullptr) {
+      removed = co_await UnlinkCopy(mount, version.path, version.ino);
+    } else {
+      removed = co_await UnlinkCopy(&names, version.path, version.ino);
     }
-    const Bytes name = version.path.substr(slash + 1);
-    auto there = co_await names.Lookup(*directory, name);
-    if (there.ok() && there->ref.ino == version.ino) {
-      auto gone = co_await names.Unlink(*directory, name);
-      if (!gone.ok()) {
-        co_return gone.error();
-      }
+    if (!removed.ok()) {
+      co_return removed;
     }
   }
   if (conflict.ancestor.has_value()) {

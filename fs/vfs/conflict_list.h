@@ -16,6 +16,17 @@
 
 namespace kvfs::fs {
 
+class Vfs;
+
+// Why a conflict copy must not be removed in favour of the file that has the name.
+enum class KeepReason : uint8_t {
+  kNone,
+  kOnlyVersion,  // nothing has the file's name any more
+  kOtherType,    // the two differ in type, or are directories
+  kEdited,       // the copy was written after the conflict was resolved
+  kNewer,        // the copy was written later than the file
+};
+
 struct ListedVersion {
   client::Dot dot;
   client::HybridTime time = 0;
@@ -23,6 +34,8 @@ struct ListedVersion {
   std::string path;  // where it was put
   uint64_t size = 0;
   bool is_there = false;  // and is still found
+  // Only set for copies that are there.
+  KeepReason keep_reason = KeepReason::kNone;
 };
 
 struct ListedConflict {
@@ -43,9 +56,10 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
 Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
                                    const LoadedInode* ancestor, uint64_t offset, uint32_t size);
 
-// Forgets the note and the ancestor; with `newest` the copies that it names are unlinked before, if
-// they are where they were put.
+// Forgets the note and the ancestor. With `newest`, first unlinks the copies that are still where
+// they were put; fails with EBUSY and changes nothing if one of them has a keep_reason. The copies
+// are unlinked through `mount`, if given, so that its trash, quotas and kernel cache take part.
 Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict conflict,
-                           bool newest);
+                           bool newest, Vfs* mount = nullptr);
 
 }  // namespace kvfs::fs

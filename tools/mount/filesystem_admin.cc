@@ -105,6 +105,36 @@ void Describe(const fs::ListedConflict& conflict, admin::Conflict* out) {
   }
 }
 
+// Refuses `conflicts resolve --newest` if removing a copy would lose more than an older version.
+Status CheckCopiesRemovable(const fs::ListedConflict& conflict, const fs::Vfs& vfs) {
+  for (size_t i = 1; i < conflict.versions.size(); ++i) {
+    const fs::ListedVersion& copy = conflict.versions[i];
+    const std::string& file = conflict.versions.front().path;
+    const bool is_dirty = copy.is_there && vfs.DirtyBytes(copy.ino) > 0;
+    std::string why;
+    switch (is_dirty ? fs::KeepReason::kEdited : copy.keep_reason) {
+      case fs::KeepReason::kNone:
+        continue;
+      case fs::KeepReason::kOnlyVersion:
+        why = "may be the only version left: " + file + " is gone";
+        break;
+      case fs::KeepReason::kOtherType:
+        why = "is not a version of what " + file + " is now: one is a directory or of another type";
+        break;
+      case fs::KeepReason::kEdited:
+        why = "has been edited since the conflict";
+        break;
+      case fs::KeepReason::kNewer:
+        why = "was written later than " + file;
+        break;
+    }
+    return Status::Busy(copy.path + " " + why +
+                        ". Nothing was removed. Rename or delete that copy and run the command "
+                        "again, or pass --keep-both.");
+  }
+  return Status::Ok();
+}
+
 }  // namespace
 
 Status FromErrno(fs::Errno error) {
@@ -214,6 +244,13 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
   if (!found.ok()) {
     co_return ops::ErrorResponse(FromErrno(found.error()).Annotate(request.path()));
   }
+  const bool newest = request.action() == admin::ConflictsRequest::NEWEST;
+  for (const fs::ListedConflict& conflict : *found) {
+    const Status removable = newest ? CheckCopiesRemovable(conflict, *vfs_) : Status::Ok();
+    if (!removable.ok()) {
+      co_return ops::ErrorResponse(removable);
+    }
+  }
   AdminResponse response;
   for (fs::ListedConflict& conflict : *found) {
     Describe(conflict, response.mutable_conflicts()->add_conflicts());
@@ -227,9 +264,8 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
       response.mutable_conflicts()->set_ancestor_bytes(std::move(*bytes));
     }
     if (request.action() != admin::ConflictsRequest::LIST) {
-      const bool newest = request.action() == admin::ConflictsRequest::NEWEST;
       const fs::Errno settled =
-          co_await fs::SettleConflict(client_, env_, std::move(conflict), newest);
+          co_await fs::SettleConflict(client_, env_, std::move(conflict), newest, vfs_);
       if (!settled.ok()) {
         co_return ops::ErrorResponse(FromErrno(settled).Annotate(request.path()));
       }
