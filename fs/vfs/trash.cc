@@ -6,6 +6,7 @@
 #include "fs/meta/keys.h"
 #include "fs/meta/paths.h"
 #include "fs/meta/posix.h"
+#include "fs/vfs/trash_hour.h"
 #include "fs/vfs/tree_cloner.h"
 
 namespace kvfs::fs {
@@ -19,6 +20,27 @@ Bytes HourText(client::HybridTime time) { return UtcText(time).substr(0, kHourDi
 bool IsBelow(const Bytes& path, ByteView top) {
   const Bytes prefix = "/" + Bytes(top);
   return path.starts_with(prefix) && (path.size() == prefix.size() || path[prefix.size()] == '/');
+}
+
+// Returns one name of the file. A file that has ever had several keeps them outside its record.
+Task<FsResult<pb::Link>> AnyLinkOf(client::Client* client, const LoadedInode* file) {
+  if (file->record.has_sole_link()) {
+    co_return file->record.sole_link();
+  }
+  const Bytes prefix = keys::LinkPrefix(file->ref.ino);
+  const auto links =
+      co_await client->Scan(keys::DirectoryPk(file->ref.home), prefix, keys::PrefixEnd(prefix), 1);
+  if (!links.ok()) {
+    co_return ToErrno(links.error());
+  }
+  if (links->items.empty()) {
+    co_return Errno(ENOENT);
+  }
+  auto link = DecodeLink(links->items.front().value());
+  if (!link.ok()) {
+    co_return ToErrno(link.error());
+  }
+  co_return std::move(*link);
 }
 
 }  // namespace
@@ -100,17 +122,21 @@ Task<Errno> Trash::Keep(InodeRef file, bool is_deleted) {
   }
   const pb::Inode& record = inode->record;
   if (!S_ISREG(record.mode()) || record.size() == 0 || record.nlink() == 0 ||
-      (is_deleted && record.nlink() > 1) || !record.has_sole_link()) {
+      (is_deleted && record.nlink() > 1)) {
     co_return Errno();  // of a file with several names the content is still to be had by another
   }
-  auto place = co_await PlaceOf(record.sole_link().parent());
+  const auto link = co_await AnyLinkOf(client_, &*inode);
+  if (!link.ok()) {
+    co_return link.error();
+  }
+  auto place = co_await PlaceOf(link->parent());
   if (!place.ok()) {
     co_return place.error();
   }
   if (!*place) {
     co_return Errno();
   }
-  const Bytes name = record.sole_link().name();
+  const Bytes name = link->name();
   CloneProgress progress;
   for (int number = 1; number <= kMostOfOneName; ++number) {
     const Bytes suffix = number == 1 ? "" : "~" + std::to_string(number);
@@ -155,7 +181,7 @@ Task<void> Trash::Expire() {
   }
   std::vector<Bytes> hours;
   for (const DirEntry& entry : page->entries) {
-    if (entry.ref.ino == entry.ref.home && entry.name.size() == kHourDigits) {
+    if (entry.ref.ino == entry.ref.home && IsTrashHour(entry.name)) {
       hours.push_back(entry.name);
     }
   }

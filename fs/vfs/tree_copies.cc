@@ -28,6 +28,38 @@ CopyOutcome OutcomeOf(const CloneProgress& progress) {
           .part = progress.part};
 }
 
+// Fails with EINVAL for ordinary files that the owner has put into .snapshots. The top directory of
+// an unfinished snapshot is not frozen yet, but everything in it is.
+Task<Errno> CheckIsSnapshot(client::Client* client, Namespace* names, InodeRef top) {
+  constexpr uint32_t kPageEntries = 256;
+  const auto directory = co_await LoadInode(client, top);
+  if (!directory.ok()) {
+    co_return directory.error();
+  }
+  if (top.ino != top.home) {
+    co_return Errno(EINVAL);
+  }
+  uint64_t cookie = 0;
+  for (bool is_more = !directory->record.is_frozen(); is_more;) {
+    const auto page = co_await names->ReadDirectory(top, cookie, kPageEntries, false);
+    if (!page.ok()) {
+      co_return page.error();
+    }
+    for (const DirEntry& entry : page->entries) {
+      const auto inode = co_await LoadInode(client, entry.ref);
+      if (!inode.ok() && inode.error() != Errno(ENOENT)) {
+        co_return inode.error();
+      }
+      if (inode.ok() && !inode->record.is_frozen()) {
+        co_return Errno(EINVAL);
+      }
+    }
+    is_more = page->more;
+    cookie = page->next_cookie;
+  }
+  co_return Errno();
+}
+
 }  // namespace
 
 TreeCopies::TreeCopies(client::Client* client, env::Env env, Vfs* vfs, const VfsOptions& options)
@@ -242,6 +274,14 @@ Task<Errno> TreeCopies::RemoveSnapshot(Bytes name) {
   auto directory = co_await SnapshotsDirectory(false);
   if (!directory.ok()) {
     co_return directory.error();
+  }
+  const auto found = co_await names_.Lookup(*directory, name);
+  if (!found.ok()) {
+    co_return found.error();
+  }
+  const Errno is_snapshot = co_await CheckIsSnapshot(client_, &names_, found->ref);
+  if (!is_snapshot.ok()) {
+    co_return is_snapshot;
   }
   const Errno removed = co_await RemoveTree(&names_, *directory, name);
   co_await vfs_->ForgetName(directory->ino, name);

@@ -97,6 +97,7 @@ class Stores(unittest.TestCase):
             self.assert_tree(mount.path, state["tree"])
             self.assert_features_work(mount, state)
             self.assert_sound(mount)
+            mount.stop()
 
     @for_each_release
     def test_backup(self, release):
@@ -117,6 +118,7 @@ class Stores(unittest.TestCase):
                 admin_json("backups", repository, "--remove", name)
             admin_json("restore", repository, third)
             self.assert_tree(third, tree)
+            mount.stop()
 
     def check_merged(self, cluster, mounts, state):
         """Checks that the work of both sides of the recorded partition arrives on each mount."""
@@ -134,6 +136,8 @@ class Stores(unittest.TestCase):
             self.assert_tree(mount.path, state["tree"], without=("apart",))
         self.assert_features_work(mounts[-1], state)
         self.assert_sound(mounts[0])
+        for mount in mounts:
+            mount.stop()
 
     @for_each_release
     def test_cluster_with_unmerged_work(self, release):

@@ -178,7 +178,8 @@ Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {
                {"entries", counts.entries},
                {"bytes", counts.bytes},
                {"was_there", counts.was_there},
-               {"damaged", counts.damaged}});
+               {"damaged", counts.damaged},
+               {"in_the_way", counts.in_the_way}});
   } else {
     std::printf("%s: %lu files and directories, %s, in %s\n", request.name.c_str(),
                 static_cast<unsigned long>(counts.entries), FormatSize(counts.bytes).c_str(),
@@ -189,16 +190,22 @@ Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {
                  "%s: some of its content is damaged or missing in the backup; zeros stand there\n",
                  path.c_str());
   }
-  return counts.damaged.empty() ? kExitOk : kExitProblems;
+  for (const std::string& path : counts.in_the_way) {
+    std::fprintf(stderr,
+                 "%s was changed after the interrupted restore and is left as it is; restore into "
+                 "another directory to get the version in the backup\n",
+                 path.c_str());
+  }
+  return counts.damaged.empty() && counts.in_the_way.empty() ? kExitOk : kExitProblems;
 }
 
 Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
   KVFS_ASSIGN_OR_RETURN(const std::string path, ResolvedPath(backup.repository));
-  KVFS_ASSIGN_OR_RETURN(const auto repository,
-                        Repository::Open(path, /*write=*/!backup.remove.empty()));
+  // Opening for writing would make a repository at a mistyped path.
+  KVFS_ASSIGN_OR_RETURN(auto repository, Repository::Open(path, /*write=*/false));
   if (!backup.remove.empty()) {
-    KVFS_RETURN_IF_ERROR(repository->Remove(backup.remove));
-    KVFS_ASSIGN_OR_RETURN(const uint64_t freed, repository->Prune());
+    KVFS_ASSIGN_OR_RETURN(repository, Repository::Open(path, /*write=*/true));
+    KVFS_ASSIGN_OR_RETURN(const uint64_t freed, repository->Remove(backup.remove));
     if (flags.json) {
       PrintJson({{"removed", backup.remove}, {"freed_bytes", freed}});
     } else {

@@ -69,7 +69,9 @@ class Bench {
   explicit Bench(std::string place) : place_(std::move(place)) {}
   ~Bench() {
     std::error_code ignored;
-    std::filesystem::remove_all(place_, ignored);
+    if (is_made_) {
+      std::filesystem::remove_all(place_, ignored);
+    }
   }
   Bench(const Bench&) = delete;
   Bench& operator=(const Bench&) = delete;
@@ -85,6 +87,7 @@ class Bench {
   std::string Small(uint64_t number) const { return place_ + "/" + std::to_string(number); }
 
   const std::string place_;
+  bool is_made_ = false;  // else a directory of that name belongs to somebody else
   const Interrupts interrupts_;
   ProgressLine line_;
   std::vector<Row> rows_;
@@ -123,6 +126,7 @@ Status Bench::Run(uint64_t large_bytes, uint32_t files) {
   if (mkdir(place_.c_str(), 0700) != 0) {
     return ErrnoStatus("cannot make " + place_, errno);
   }
+  is_made_ = true;
   std::mt19937_64 random(std::random_device{}());
   std::string piece(kPieceBytes, '\0');
   std::generate(piece.begin(), piece.end(), [&random] { return static_cast<char>(random()); });

@@ -142,6 +142,8 @@ Result<int> SnapshotCommand(const SnapshotFlags& flags) {
     KVFS_RETURN_IF_ERROR(AskLong(request).status());
     if (flags.json) {
       PrintJson({{"removed", shown}});
+    } else {
+      std::printf("removed %s\n", shown.c_str());
     }
     return kExitOk;
   }

@@ -1,5 +1,6 @@
 #include "tools/admin/trash_commands.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -11,6 +12,7 @@
 #include <tuple>
 #include <vector>
 
+#include "fs/vfs/trash_hour.h"
 #include "tools/admin/ask.h"
 #include "tools/admin/locate.h"
 #include "tools/admin/print.h"
@@ -65,22 +67,55 @@ void ReadVersion(KeptFile* file) {
   }
 }
 
+// Returns the directories that the mount made in the trash. Follows no symbolic link, because one
+// could lead to files that were never deleted.
+Result<std::vector<stdfs::path>> HourDirectories(const Place& place) {
+  std::vector<stdfs::path> hours;
+  std::error_code error;
+  if (!stdfs::is_directory(stdfs::symlink_status(place.trash(), error))) {
+    return hours;
+  }
+  for (auto at = stdfs::directory_iterator(place.trash(), error);
+       !error && at != stdfs::directory_iterator(); at.increment(error)) {
+    if (fs::IsTrashHour(at->path().filename().string()) &&
+        stdfs::is_directory(at->symlink_status(error))) {
+      hours.push_back(at->path());
+    }
+  }
+  if (error) {
+    return Status::IoError("cannot read " + place.trash() + ": " + error.message());
+  }
+  return hours;
+}
+
+// Removes `top` and the directories below it, as far as they hold no files.
+void RemoveEmptyDirectories(const stdfs::path& top) {
+  std::vector<stdfs::path> directories{top};
+  std::error_code error;
+  for (auto at = stdfs::recursive_directory_iterator(top, error);
+       !error && at != stdfs::recursive_directory_iterator(); at.increment(error)) {
+    if (stdfs::is_directory(at->symlink_status(error))) {
+      directories.push_back(at->path());
+    }
+  }
+  std::for_each(directories.rbegin(), directories.rend(),
+                [](const stdfs::path& directory) { rmdir(directory.c_str()); });
+}
+
 // The latest first.
 Result<std::vector<KeptFile>> Find(const Place& place) {
   std::vector<KeptFile> found;
   std::error_code error;
-  if (!stdfs::exists(place.trash(), error)) {
-    return found;
-  }
-  for (const auto& hour : stdfs::directory_iterator(place.trash(), error)) {
-    const std::string top = hour.path().string();
+  KVFS_ASSIGN_OR_RETURN(const auto hours, HourDirectories(place));
+  for (const stdfs::path& hour : hours) {
+    const std::string top = hour.string();
     for (auto at = stdfs::recursive_directory_iterator(top, error);
          !error && at != stdfs::recursive_directory_iterator(); at.increment(error)) {
-      if (!at->is_regular_file(error)) {
+      if (!stdfs::is_regular_file(at->symlink_status(error))) {
         continue;
       }
       KeptFile file;
-      file.hour = hour.path().filename().string();
+      file.hour = hour.filename().string();
       file.kept_at = at->path().string();
       file.path = file.kept_at.substr(top.size());
       file.size = at->file_size(error);
@@ -102,7 +137,8 @@ Result<std::vector<KeptFile>> Find(const Place& place) {
 // Where the directory has a quota, nothing can be moved into it: there it is a clone.
 Status MoveBack(const Place& place, const KeptFile& file) {
   const std::string target = place.mountpoint + file.original;
-  if (rename(file.kept_at.c_str(), target.c_str()) == 0) {
+  // Another program or mount may have made the file since the caller looked.
+  if (renameat2(AT_FDCWD, file.kept_at.c_str(), AT_FDCWD, target.c_str(), RENAME_NOREPLACE) == 0) {
     return Status::Ok();
   }
   if (errno != EXDEV) {
@@ -183,20 +219,23 @@ Result<int> TrashEmptyCommand(const AdminFlags& flags, const std::string& path) 
   KVFS_ASSIGN_OR_RETURN(const Place place, PlaceOf(path));
   KVFS_ASSIGN_OR_RETURN(const auto files, Find(place));
   uint64_t bytes = 0;
+  json removed = json::array();
   for (const KeptFile& file : files) {
     if (unlink(file.kept_at.c_str()) != 0 && errno != ENOENT) {
       return ErrnoStatus("cannot delete " + file.kept_at, errno);
     }
     bytes += file.size;
-  }
-  if (place.inside == "/") {  // the directories, too
-    std::error_code error;
-    for (const auto& hour : stdfs::directory_iterator(place.trash(), error)) {
-      stdfs::remove_all(hour.path(), error);
+    removed.push_back(file.kept_at);
+    if (!flags.json) {
+      std::printf("removed %s\n", file.kept_at.c_str());
     }
   }
+  if (place.inside == "/") {
+    KVFS_ASSIGN_OR_RETURN(const auto hours, HourDirectories(place));
+    std::for_each(hours.begin(), hours.end(), RemoveEmptyDirectories);
+  }
   if (flags.json) {
-    PrintJson({{"files", files.size()}, {"bytes", bytes}});
+    PrintJson({{"files", files.size()}, {"bytes", bytes}, {"removed", removed}});
   } else {
     std::printf("%lu files, %s deleted\n", static_cast<unsigned long>(files.size()),
                 FormatSize(bytes).c_str());

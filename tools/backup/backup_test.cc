@@ -153,8 +153,9 @@ TEST_F(BackupTest, OnlyWhatIsNewIsReadAndWritten) {
   EXPECT_EQ(Describe(directory / "restored"), Describe(source));
 
   const auto repository = Repository::Open(directory / "backups", true);
-  ASSERT_TRUE((*repository)->Remove("three").ok());
-  EXPECT_EQ(*(*repository)->Prune(), uint64_t{kBackupChunkBytes});
+  const auto freed = (*repository)->Remove("three");
+  ASSERT_TRUE(freed.ok());
+  EXPECT_EQ(*freed, uint64_t{kBackupChunkBytes});
   EXPECT_TRUE(Verify().problems.empty());
 }
 

@@ -71,6 +71,20 @@ bool EarlierBackup::Find(const std::string& path, const backup::Entry& entry) {
          IsSame(present_.ctime(), entry.ctime());
 }
 
+bool EarlierBackup::IsComplete(const Repository& repository) const {
+  Sha256Digest id;
+  for (const backup::Frame& frame : content_) {
+    const std::string& hashes = frame.content().hashes();
+    for (size_t at = 0; at + id.size() <= hashes.size(); at += id.size()) {
+      std::copy_n(hashes.data() + at, id.size(), id.begin());
+      if (id != Sha256Digest{} && !repository.Has(id)) {
+        return false;
+      }
+    }
+  }
+  return true;
+}
+
 Status EarlierBackup::CopyContent(FrameWriter* writer) const {
   for (const backup::Frame& frame : content_) {
     KVFS_RETURN_IF_ERROR(writer->Write(frame));

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "tools/backup/frames.h"
+#include "tools/backup/repository.h"
 
 namespace kvfs::tools {
 
@@ -23,6 +24,8 @@ class EarlierBackup {
 
   // Of the file found last.
   const std::string& data() const { return present_.data(); }
+  // Whether the repository still has all its chunks.
+  bool IsComplete(const Repository& repository) const;
   Status CopyContent(FrameWriter* writer) const;
 
  private:

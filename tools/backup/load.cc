@@ -11,6 +11,8 @@
 #include <filesystem>
 #include <fstream>
 #include <map>
+#include <optional>
+#include <set>
 
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/backup/frames.h"
@@ -88,6 +90,15 @@ class Loader {
     UniqueFd fd;
     backup::Entry entry;
     std::string path;
+  };
+
+  // A regular file that an interrupted run may have left incomplete. It is judged once the list of
+  // its chunks has been read.
+  struct Leftover {
+    backup::Entry entry;
+    std::string path;
+    ino_t inode = 0;
+    std::vector<backup::Content> contents;
   };
 
   Status Prepare() {
@@ -171,6 +182,13 @@ class Loader {
     if (entry.linked() != 0) {
       const auto [first, is_first] = linked_.emplace(entry.linked(), path);
       if (!is_first) {
+        if (exists && !replaced_.contains(there.st_ino)) {
+          struct stat linked {};
+          const bool is_link = fstatat(levels_.front().fd.get(), first->second.c_str() + 1, &linked,
+                                       AT_SYMLINK_NOFOLLOW) == 0 &&
+                               linked.st_ino == there.st_ino;
+          return is_link ? Status::Ok() : LeaveAlone(path);
+        }
         return LinkTo(first->second, directory, name, path, exists);
       }
     }
@@ -179,10 +197,97 @@ class Loader {
       counts_.was_there_bytes += entry.size();
       return Status::Ok();
     }
-    if (exists && unlinkat(directory, name.c_str(), 0) != 0) {
-      return ErrnoStatus("cannot replace " + Shown(path), errno);
+    if (!exists) {
+      return Make(entry, directory, name, path);
     }
-    return Make(entry, directory, name, path);
+    if ((there.st_mode & S_IFMT) != (entry.mode() & S_IFMT)) {
+      return LeaveAlone(path);
+    }
+    if (S_ISREG(entry.mode())) {
+      leftover_ = Leftover{.entry = entry, .path = path, .inode = there.st_ino};
+      return Status::Ok();
+    }
+    std::error_code error;
+    const bool is_same = S_ISLNK(entry.mode())
+                             ? std::filesystem::read_symlink(Reached(name), error) == entry.target()
+                             : there.st_rdev == entry.rdev();
+    return is_same ? SetAttributes(entry, Reached(name), path) : LeaveAlone(path);
+  }
+
+  Status LeaveAlone(const std::string& path) {
+    if (counts_.in_the_way.size() < kMostNamed) {
+      counts_.in_the_way.push_back(Shown(path));
+    }
+    return Status::Ok();
+  }
+
+  // Returns whether the file holds nothing but bytes of the backup and zeros, which is all that an
+  // interrupted run leaves. Anything else is a user's work.
+  Result<bool> IsPartialCopy(const Leftover& file) const {
+    const UniqueFd fd(open(Reached(file.entry.name()).c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+    struct stat attr {};
+    if (fd.get() < 0 || fstat(fd.get(), &attr) != 0) {
+      return ErrnoStatus("cannot read " + Shown(file.path), errno);
+    }
+    if (static_cast<uint64_t>(attr.st_size) > file.entry.size()) {
+      return false;
+    }
+    Bytes found(kBackupChunkBytes, '\0');
+    for (off_t at = lseek(fd.get(), 0, SEEK_DATA); at >= 0; at = lseek(fd.get(), at, SEEK_DATA)) {
+      at -= at % kBackupChunkBytes;
+      const ssize_t size = pread(fd.get(), found.data(), found.size(), at);
+      if (size < 0) {
+        return ErrnoStatus("cannot read " + Shown(file.path), errno);
+      }
+      const Bytes wanted = ChunkOf(file, static_cast<uint64_t>(at) / kBackupChunkBytes);
+      for (size_t i = 0; i < static_cast<size_t>(size); ++i) {
+        if (found[i] != '\0' && (i >= wanted.size() || found[i] != wanted[i])) {
+          return false;
+        }
+      }
+      at += kBackupChunkBytes;
+    }
+    if (errno != ENXIO) {
+      return ErrnoStatus("cannot read " + Shown(file.path), errno);
+    }
+    return true;
+  }
+
+  // Returns what the backup has for one chunk of the file; empty for a hole or a damaged chunk.
+  Bytes ChunkOf(const Leftover& file, uint64_t chunk) const {
+    for (const backup::Content& content : file.contents) {
+      if (chunk >= content.first() &&
+          chunk - content.first() < content.hashes().size() / kHashBytes) {
+        Sha256Digest id;
+        std::copy_n(content.hashes().data() + (chunk - content.first()) * kHashBytes, id.size(),
+                    id.begin());
+        auto bytes = repository_.Get(id);
+        return bytes.ok() ? std::move(*bytes) : Bytes();
+      }
+    }
+    return chunk == 0 ? file.entry.data() : Bytes();
+  }
+
+  Status ReplaceLeftover() {
+    const Leftover file = std::move(*leftover_);
+    leftover_.reset();
+    KVFS_ASSIGN_OR_RETURN(const bool is_partial, IsPartialCopy(file));
+    if (!is_partial) {
+      return LeaveAlone(file.path);
+    }
+    const int directory = levels_.back().fd.get();
+    if (unlinkat(directory, file.entry.name().c_str(), 0) != 0) {
+      return ErrnoStatus("cannot replace " + Shown(file.path), errno);
+    }
+    KVFS_RETURN_IF_ERROR(Make(file.entry, directory, file.entry.name(), file.path));
+    for (const backup::Content& content : file.contents) {
+      KVFS_RETURN_IF_ERROR(WriteChunks(content));
+    }
+    // Further names of the file still lead to the incomplete one.
+    if (file.entry.linked() != 0) {
+      replaced_.insert(file.inode);
+    }
+    return Status::Ok();
   }
 
   // The mtime is set last of all.
@@ -267,6 +372,10 @@ class Loader {
   }
 
   Status WriteChunks(const backup::Content& content) {
+    if (leftover_.has_value()) {
+      leftover_->contents.push_back(content);
+      return Status::Ok();
+    }
     if (file_.get() < 0) {
       return Status::Ok();  // of a file that was there
     }
@@ -291,6 +400,9 @@ class Loader {
   }
 
   Status FinishFile() {
+    if (leftover_.has_value()) {
+      KVFS_RETURN_IF_ERROR(ReplaceLeftover());
+    }
     if (file_.get() < 0) {
       return Status::Ok();
     }
@@ -332,6 +444,8 @@ class Loader {
   backup::Entry file_entry_;
   std::string file_path_;
   std::map<uint64_t, std::string> linked_;  // the first name of each
+  std::optional<Leftover> leftover_;
+  std::set<ino_t> replaced_;  // incomplete files with several names that were written anew
   LoadCounts counts_;
 };
 

@@ -19,6 +19,8 @@ struct LoadCounts {
   uint64_t whole_bytes = 0;      // of the backup; 0: not known
   // Files of which not all content could be had, by interrupted runs too; at most 1,000.
   std::vector<std::string> damaged;
+  // Files that were changed since an interrupted run and are left as they are; at most 1,000.
+  std::vector<std::string> in_the_way;
 };
 
 struct LoadRequest {

@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <fstream>
 #include <sstream>
+#include <tuple>
 
 #include "kvcore/base/coding.h"
 #include "kvcore/env/posix/posix_env.h"
@@ -228,15 +229,23 @@ std::vector<std::string> Repository::Names() const {
 }
 
 std::string Repository::Latest() const {
+  // Copying a repository changes the mtimes, so they only order backups of the same second.
   std::string latest;
-  timespec latest_time{};
+  std::tuple<int64_t, int64_t, int64_t> latest_time{};
   for (const std::string& name : Names()) {
     struct stat attr {};
-    if (stat(FramesPath(name).c_str(), &attr) == 0 &&
-        std::pair(attr.st_mtim.tv_sec, attr.st_mtim.tv_nsec) >=
-            std::pair(latest_time.tv_sec, latest_time.tv_nsec)) {
+    if (stat(FramesPath(name).c_str(), &attr) != 0) {
+      continue;
+    }
+    auto reader = FrameReader::Open(FramesPath(name));
+    backup::Frame frame;
+    const bool has_header = reader.ok() && reader->Read(&frame).ok() && frame.has_header();
+    const std::tuple<int64_t, int64_t, int64_t> time{
+        has_header ? frame.header().taken_seconds() : attr.st_mtim.tv_sec, attr.st_mtim.tv_sec,
+        attr.st_mtim.tv_nsec};
+    if (time >= latest_time) {
       latest = name;
-      latest_time = attr.st_mtim;
+      latest_time = time;
     }
   }
   return latest;
@@ -259,22 +268,38 @@ std::string Repository::UnfinishedPath() const {
   return path_ + kBackupsName + std::string("unfinished");
 }
 
-Status Repository::Remove(const std::string& name) {
+Result<uint64_t> Repository::Remove(const std::string& name) {
   KVFS_RETURN_IF_ERROR(CheckName(name));
-  if (unlink(FramesPath(name).c_str()) != 0) {
-    return errno == ENOENT ? Status::NotFound("there is no backup " + name + " in " + path_)
-                           : ErrnoStatus("cannot remove " + FramesPath(name), errno);
+  const std::vector<std::string> names = Names();
+  if (std::find(names.begin(), names.end(), name) == names.end()) {
+    return Status::NotFound("there is no backup " + name + " in " + path_);
   }
-  return Status::Ok();
-}
-
-Result<uint64_t> Repository::Prune() {
   // Eight bytes of each name: where two agree in them one chunk too many stays.
   std::vector<uint64_t> needed;
-  for (const std::string& name : Names()) {
-    KVFS_RETURN_IF_ERROR(ForEachHash(
-        FramesPath(name), [&](ByteView hash) { needed.push_back(DecodeFixed64(hash.data())); }));
+  std::string unreadable;
+  for (const std::string& other : names) {
+    const auto need = [&](ByteView hash) { needed.push_back(DecodeFixed64(hash.data())); };
+    if (other != name && !ForEachHash(FramesPath(other), need).ok()) {
+      unreadable = other;
+    }
   }
+  if (!unreadable.empty() && ForEachHash(FramesPath(name), [](ByteView) {}).ok()) {
+    return Status::Corruption("the backup " + unreadable + " is damaged, so " + name +
+                              " may be the only good copy. Nothing was removed. Remove " +
+                              unreadable + " first.");
+  }
+  if (unlink(FramesPath(name).c_str()) != 0) {
+    return ErrnoStatus("cannot remove " + FramesPath(name), errno);
+  }
+  if (!unreadable.empty()) {
+    return uint64_t{0};
+  }
+  // A crash must not bring the backup back without its chunks.
+  KVFS_RETURN_IF_ERROR(SyncAll(path_));
+  return Prune(std::move(needed));
+}
+
+Result<uint64_t> Repository::Prune(std::vector<uint64_t> needed) {
   std::sort(needed.begin(), needed.end());
   needed.erase(std::unique(needed.begin(), needed.end()), needed.end());
   uint64_t freed = 0;

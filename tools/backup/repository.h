@@ -49,9 +49,9 @@ class Repository {
   std::string FramesPath(const std::string& name) const;
   // Of the one that is being written; of it something may be left.
   std::string UnfinishedPath() const;
-  Status Remove(const std::string& name);
-  // Erases the chunks that no backup needs. Bytes.
-  Result<uint64_t> Prune();
+  // Removes a backup and the chunks that no other needs; returns their bytes. If another backup is
+  // unreadable, an intact one is not removed (kCorruption), and a damaged one frees no chunks.
+  Result<uint64_t> Remove(const std::string& name);
 
   // Reads everything and compares it with its names and sums.
   struct Checked {
@@ -66,6 +66,8 @@ class Repository {
   explicit Repository(std::string path) : path_(std::move(path)) {}
 
   std::string ChunkPath(const Sha256Digest& id) const;
+  // Erases the chunks whose first eight bytes of hash are not in `needed`. Returns their bytes.
+  Result<uint64_t> Prune(std::vector<uint64_t> needed);
 
   const std::string path_;
   std::unique_ptr<env::FileLock> lock_;

@@ -151,7 +151,8 @@ class Saver {
     }
     counts_.bytes += entry->size();
     for (EarlierBackup& earlier : earlier_) {
-      if (earlier.Find(path, *entry)) {
+      // Removing a backup also erases the chunks of an interrupted run.
+      if (earlier.Find(path, *entry) && earlier.IsComplete(*repository_)) {
         entry->set_data(earlier.data());
         KVFS_RETURN_IF_ERROR(Write(frame, path));
         return earlier.CopyContent(writer_);

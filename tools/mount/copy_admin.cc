@@ -86,6 +86,11 @@ Task<AdminResponse> CopyAdmin::Snapshots(admin::SnapshotsRequest request) {
   }
   if (request.action() == admin::SnapshotsRequest::REMOVE) {
     const fs::Errno removed = co_await copies_.RemoveSnapshot(request.name());
+    if (removed == fs::Errno(EINVAL)) {
+      co_return ops::ErrorResponse(Status::InvalidArgument(
+          ".snapshots/" + request.name() +
+          " is not a snapshot and was left alone; use rm to delete ordinary files"));
+    }
     if (!removed.ok()) {
       co_return ops::ErrorResponse(
           removed == fs::Errno(ENOENT)
