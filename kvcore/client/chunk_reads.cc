@@ -34,7 +34,9 @@ Task<Result<Bytes>> ChunkClient::ReadAt(std::vector<env::NodeId> nodes, ChunkId 
     const auto answer =
         co_await peers_->Call(node, Method::kReadChunk, std::move(body), options_.read_micros);
     pb::ReadChunkReply reply;
-    if (!answer.ok()) {
+    if (answer.status().code() == Code::kCorruption) {
+      damage = answer.status();  // the node's own checksum failed, so asking again cannot help
+    } else if (!answer.ok()) {
       unanswered = answer.status();
     } else if (!reply.ParseFromString(*answer)) {
       unanswered = Status::InvalidArgument("reply of a peer: cannot be read");
