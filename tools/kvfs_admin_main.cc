@@ -64,7 +64,7 @@ class Commands {
     Add(app, "fsck", "Verify everything, mounted or not", [this](CLI::App* sub) {
       sub->add_option("DIR", flags_.store, "The data directory, or a mount point");
       sub->add_flag("--repair", fsck_.repair,
-                    "Mend what can be mended; the store must be unmounted");
+                    "Mend what can be mended; a standalone store must be unmounted");
       sub->add_flag("--skip-bytes", fsck_.skip_bytes, "Do not read the content of chunks");
       AddEncryptionKey(sub);
       return Run([this] { return FsckCommand(flags_, fsck_); });

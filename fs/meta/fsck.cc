@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "fs/meta/change_set.h"
+#include "fs/meta/fsck_numbers.h"
 #include "fs/meta/fsck_walk.h"
 #include "fs/meta/keys.h"
 #include "fs/meta/names.h"
@@ -15,11 +16,14 @@
 namespace kvfs::fs {
 namespace {
 
+// A repair may lay open what was hidden: an erased name, say, leaves a directory without one.
+constexpr int kMostRounds = 8;
+
 // Puts right what a walk found. Nobody else changes the tree meanwhile.
 class Repairer {
  public:
-  Repairer(client::Client* client, env::Env env, const FsckWalk* walk)
-      : client_(client), env_(env), walk_(walk) {}
+  Repairer(client::Client* client, env::Env env, const FsckWalk* walk, ContentKeeper* contents)
+      : client_(client), env_(env), walk_(walk), numbers_(client, env, contents) {}
 
   Task<Errno> Repair(FsckProblem* problem);
 
@@ -36,6 +40,7 @@ class Repairer {
   client::Client* const client_;
   const env::Env env_;
   const FsckWalk* const walk_;
+  NumberRepairer numbers_;
 };
 
 Task<Errno> Repairer::Repair(FsckProblem* problem) {
@@ -58,13 +63,16 @@ Task<Errno> Repairer::Repair(FsckProblem* problem) {
       done = co_await FixEntryType(problem);
       break;
     case FsckProblem::Kind::kWrongLinks:
-      done = co_await FixLinks(problem->inode, walk_->NamesOf(problem->inode.ino));
+      done = co_await FixLinks(problem->inode, walk_->NamesOf(problem->inode));
       break;
     case FsckProblem::Kind::kNameless:
       done = co_await Rescue(problem->inode);
       break;
     case FsckProblem::Kind::kUnreachable:
       done = co_await RescueDirectory(problem->inode);
+      break;
+    case FsckProblem::Kind::kDuplicateInode:
+      done = co_await numbers_.Renumber(problem->inode);
       break;
     case FsckProblem::Kind::kUnlistedOrphan:
       done = co_await ListOrphan(problem->inode);
@@ -317,13 +325,14 @@ Task<FsResult<FsckReport>> LookTwice(client::Client* client, const std::vector<I
 }
 
 // How many of the walk's problems are put right now.
-Task<size_t> RepairAll(client::Client* client, env::Env env, FsckWalk* walk) {
+Task<size_t> RepairAll(client::Client* client, env::Env env, FsckWalk* walk,
+                       ContentKeeper* contents) {
   auto& problems = walk->report().problems;
   // Counts first: what is put into lost+found later is not in the walk's.
   std::stable_partition(problems.begin(), problems.end(), [](const FsckProblem& problem) {
     return problem.kind == FsckProblem::Kind::kWrongSubdirectories;
   });
-  Repairer repairer(client, env, walk);
+  Repairer repairer(client, env, walk, contents);
   size_t repaired = 0;
   for (FsckProblem& problem : problems) {
     const Errno done = co_await repairer.Repair(&problem);
@@ -334,6 +343,18 @@ Task<size_t> RepairAll(client::Client* client, env::Env env, FsckWalk* walk) {
     }
   }
   co_return repaired;
+}
+
+// Returns kRetry if the problem is not one that a number used twice causes.
+Task<Errno> RepairNumber(NumberRepairer* numbers, const FsckProblem* problem) {
+  Errno done = kRetry;
+  if (problem->kind == FsckProblem::Kind::kDuplicateInode) {
+    done = co_await numbers->Renumber(problem->inode);
+  } else if (problem->kind == FsckProblem::Kind::kUnreadable &&
+             keys::ParseDentry(problem->key).has_value()) {
+    done = co_await numbers->RehashEntry(problem->directory, problem->key);
+  }
+  co_return done;
 }
 
 }  // namespace
@@ -364,6 +385,8 @@ const char* KindName(FsckProblem::Kind kind) {
       return "not-alive";
     case FsckProblem::Kind::kStrayItem:
       return "stray-item";
+    case FsckProblem::Kind::kDuplicateInode:
+      return "duplicate-inode";
   }
   return "?";
 }
@@ -380,9 +403,7 @@ std::vector<Ino> HomesAmong(const std::vector<Bytes>& partition_keys) {
 
 Task<FsResult<FsckReport>> CheckFilesystem(client::Client* client, env::Env env,
                                            std::vector<Ino> homes, bool repair,
-                                           FsckProgress* progress) {
-  // A repair may lay open what was hidden: an erased name, say, leaves a directory without one.
-  constexpr int kMostRounds = 8;
+                                           FsckProgress* progress, ContentKeeper* contents) {
   std::vector<FsckProblem> problems;
   FsckReport report;
   for (int round = 0; round < kMostRounds; ++round) {
@@ -393,7 +414,7 @@ Task<FsResult<FsckReport>> CheckFilesystem(client::Client* client, env::Env env,
     }
     size_t repaired = 0;
     if (repair) {
-      repaired = co_await RepairAll(client, env, &walk);
+      repaired = co_await RepairAll(client, env, &walk, contents);
     }
     report = std::move(walk.report());
     if (!repair && !report.problems.empty()) {
@@ -407,6 +428,46 @@ Task<FsResult<FsckReport>> CheckFilesystem(client::Client* client, env::Env env,
   }
   report.problems = std::move(problems);
   co_return report;
+}
+
+Task<FsResult<FsckReport>> RepairInodeNumbers(client::Client* client, env::Env env,
+                                              ContentKeeper* contents) {
+  const std::vector<Ino> no_homes;
+  NumberRepairer numbers(client, env, contents);
+  std::vector<FsckProblem> repaired;
+  for (int round = 1;; ++round) {
+    FsckWalk walk(client, &no_homes);
+    const Errno walked = co_await walk.Run();
+    if (!walked.ok()) {
+      co_return walked;
+    }
+    const size_t before = repaired.size();
+    for (FsckProblem& problem : walk.report().problems) {
+      if (round == kMostRounds) {
+        break;
+      }
+      const Errno done = co_await RepairNumber(&numbers, &problem);
+      if (done.ok()) {
+        problem.is_repaired = true;
+        repaired.push_back(problem);
+      } else if (done == Errno(EBUSY)) {
+        problem.text += "; not repaired: a replica is unreachable or not in sync, try again later";
+      } else if (done != kRetry) {
+        problem.text += "; not repaired: errno " + std::to_string(done.value());
+      }
+    }
+    if (repaired.size() > before) {
+      continue;
+    }
+    FsResult<FsckReport> left = std::move(walk.report());
+    if (!left->problems.empty()) {
+      left = co_await LookTwice(client, &no_homes, std::move(*left));
+    }
+    if (left.ok()) {
+      left->problems.insert(left->problems.begin(), repaired.begin(), repaired.end());
+    }
+    co_return left;
+  }
 }
 
 }  // namespace kvfs::fs

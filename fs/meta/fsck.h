@@ -5,7 +5,7 @@
 // A function over a Client; keeps no state. To be run with nobody changing the tree;
 // without repair it may run beside a mount: what it then finds it looks at a second
 // time, and only what is wrong both times is reported. Memory: some 200 bytes per
-// directory and per file whose names are not all in its home.
+// directory and per file whose names are not all in its home, and 16 for every other file.
 #pragma once
 
 #include <atomic>
@@ -19,6 +19,8 @@
 #include "kvcore/env/env.h"
 
 namespace kvfs::fs {
+
+class ContentKeeper;
 
 struct FsckProblem {
   enum class Kind : uint8_t {
@@ -34,6 +36,7 @@ struct FsckProblem {
     kSecondName,           // a directory under a second name
     kNotAlive,             // a directory that takes no new names
     kStrayItem,            // content, xattr or link of an inode that does not exist
+    kDuplicateInode,       // a file with the number of another file or of a directory
   };
   Kind kind = Kind::kUnreadable;
   InodeRef inode;     // that the problem is with
@@ -65,9 +68,16 @@ std::vector<Ino> HomesAmong(const std::vector<Bytes>& partition_keys);
 
 // `homes`: those the store holds (HomesAmong), read before; without them, what no name leads to is
 // not found. An error only where the store cannot be read; what is wrong with the tree is in the
-// report: of a repair, the problems of all its rounds, and the counts of the last.
+// report: of a repair, the problems of all its rounds, and the counts of the last. `contents`:
+// needed to give a file with chunks another number.
 Task<FsResult<FsckReport>> CheckFilesystem(client::Client* client, env::Env env,
                                            std::vector<Ino> homes, bool repair,
-                                           FsckProgress* progress = nullptr);
+                                           FsckProgress* progress = nullptr,
+                                           ContentKeeper* contents = nullptr);
+
+// Repairs only what inode numbers that were used twice have done (fsck_numbers.h), which is safe
+// while mounts change the tree. Reports what it has repaired, then every problem that is left.
+Task<FsResult<FsckReport>> RepairInodeNumbers(client::Client* client, env::Env env,
+                                              ContentKeeper* contents);
 
 }  // namespace kvfs::fs

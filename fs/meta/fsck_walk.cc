@@ -37,8 +37,8 @@ void FsckWalk::Report(FsckProblem::Kind kind, InodeRef inode, Ino directory, Byt
                               .text = std::move(text)});
 }
 
-std::vector<FoundName> FsckWalk::NamesOf(Ino ino) const {
-  auto it = files_.find(ino);
+std::vector<FoundName> FsckWalk::NamesOf(InodeRef ref) const {
+  auto it = files_.find(ref);
   return it == files_.end() ? std::vector<FoundName>() : it->second.names;
 }
 
@@ -68,7 +68,30 @@ Task<Errno> FsckWalk::Run() {
     co_return work;
   }
   const Errno judged = co_await JudgeFiles();
+  if (judged.ok()) {
+    co_await FindDuplicates();
+  }
   co_return judged;
+}
+
+// A directory keeps its number, which is its partition key; of several files the first does.
+Task<void> FsckWalk::FindDuplicates() {
+  std::ranges::sort(linked_files_, ByNumber());
+  Ino previous = 0;
+  for (const InodeRef ref : linked_files_) {
+    const bool is_of_file = std::exchange(previous, ref.ino) == ref.ino;
+    if (!is_of_file && !directories_.contains(ref.ino)) {
+      continue;
+    }
+    std::string where = "inode " + std::to_string(ref.ino);
+    const auto inode = co_await LoadInode(client_, ref);
+    if (inode.ok() && inode->record.has_sole_link()) {
+      where += " (" + inode->record.sole_link().name() + ")";
+    }
+    Report(FsckProblem::Kind::kDuplicateInode, ref, ref.home, {}, std::move(where),
+           is_of_file ? "another file has the same inode number"
+                      : "a directory has the same inode number");
+  }
 }
 
 Task<Errno> FsckWalk::ReadReached() {
@@ -249,7 +272,7 @@ Task<Errno> FsckWalk::ReadHome(Ino home, std::string path, HomeFacts* facts) {
     }
   }
   FindStrays(home, path, *facts);
-  SettleFiles(*facts);
+  SettleFiles(home, *facts);
   co_return 0;
 }
 
@@ -273,9 +296,7 @@ Task<Errno> FsckWalk::TakeEntry(const client::Item* item, Ino home, const std::s
                  .type = dentry->type(),
                  .where = where};
   if (ref.ino != ref.home) {
-    FileFacts& file = files_[ref.ino];
-    file.home = ref.home;
-    file.names.push_back(std::move(name));
+    files_[ref].names.push_back(std::move(name));
     co_return 0;
   }
 
@@ -318,8 +339,11 @@ void FsckWalk::TakeRecord(const client::Item& item, Ino home, const std::string&
   }
   ++report_.files;
   facts->records.push_back(*ino);
-  FileFacts& file = files_[*ino];
-  file.home = home;
+  const InodeRef ref{.ino = *ino, .home = home};
+  if (record->nlink() > 0) {
+    linked_files_.push_back(ref);
+  }
+  FileFacts& file = files_[ref];
   file.has_record = true;
   file.mode = record->mode();
   file.nlink = record->nlink();
@@ -337,7 +361,7 @@ void FsckWalk::TakeLink(const client::Item& item, Ino home, const std::string& p
            "a link that makes no sense");
     return;
   }
-  files_[owner].links.push_back(std::move(*link));
+  files_[{.ino = owner, .home = home}].links.push_back(std::move(*link));
 }
 
 void FsckWalk::FindStrays(Ino home, const std::string& path, const HomeFacts& facts) {
@@ -352,15 +376,15 @@ void FsckWalk::FindStrays(Ino home, const std::string& path, const HomeFacts& fa
              "belongs to an inode that does not exist");
     }
     // Its links say nothing.
-    if (auto it = files_.find(owner); it != files_.end()) {
+    if (auto it = files_.find({.ino = owner, .home = home}); it != files_.end()) {
       it->second.links.clear();
     }
   }
 }
 
-void FsckWalk::SettleFiles(const HomeFacts& facts) {
+void FsckWalk::SettleFiles(Ino home, const HomeFacts& facts) {
   for (Ino ino : facts.records) {
-    auto it = files_.find(ino);
+    auto it = files_.find({.ino = ino, .home = home});
     const FileFacts& file = it->second;
     if (file.nlink == 1 && file.links.size() == 1 && file.names.size() == 1 &&
         IsSame(file.links.front(), file.names.front()) &&
@@ -378,9 +402,9 @@ Task<Errno> FsckWalk::ReadForeignHomes() {
       homes.insert(home);
     }
   }
-  for (const auto& [ino, file] : files_) {
-    if (!homes_read_.contains(file.home)) {
-      homes.insert(file.home);
+  for (const auto& [ref, file] : files_) {
+    if (!homes_read_.contains(ref.home)) {
+      homes.insert(ref.home);
     }
   }
   for (Ino home : homes) {
@@ -417,10 +441,10 @@ Task<Errno> FsckWalk::ReadOrphanWork() {
 }
 
 Task<Errno> FsckWalk::JudgeFiles() {
-  for (auto& [ino, file] : files_) {
+  for (auto& [ref, file] : files_) {
     if (!file.has_record && !file.names.empty()) {
       // Perhaps it was settled before this other name of it came up.
-      auto loaded = co_await LoadInode(client_, {.ino = ino, .home = file.home});
+      auto loaded = co_await LoadInode(client_, ref);
       if (loaded.ok()) {
         file.has_record = true;
         file.mode = loaded->record.mode();
@@ -432,19 +456,19 @@ Task<Errno> FsckWalk::JudgeFiles() {
                                 .name = sole.name(),
                                 .link_id = sole.link_id(),
                                 .type = DirentType(file.mode),
-                                .where = "inode " + std::to_string(ino)});
+                                .where = "inode " + std::to_string(ref.ino)});
         }
       } else if (loaded.error() != Errno(ENOENT) && loaded.error() != Errno(EIO)) {
         co_return loaded.error();
       }
     }
-    JudgeFile(ino, file);
+    JudgeFile(ref, file);
   }
   co_return 0;
 }
 
-void FsckWalk::JudgeFile(Ino ino, const FileFacts& facts) {
-  const InodeRef ref{.ino = ino, .home = facts.home};
+void FsckWalk::JudgeFile(InodeRef ref, const FileFacts& facts) {
+  const Ino ino = ref.ino;
   if (!facts.has_record) {
     for (const FoundName& name : facts.names) {
       Report(FsckProblem::Kind::kDanglingEntry, ref, name.parent,
@@ -465,13 +489,13 @@ void FsckWalk::JudgeFile(Ino ino, const FileFacts& facts) {
   if (facts.names.empty() && facts.nlink == 0) {
     ++report_.orphans;
     if (!orphan_work_.contains({ino, facts.orphan_due_millis})) {
-      Report(FsckProblem::Kind::kUnlistedOrphan, ref, facts.home, {}, where,
+      Report(FsckProblem::Kind::kUnlistedOrphan, ref, ref.home, {}, where,
              "unlinked, but the work index does not know");
     }
     return;
   }
   if (facts.names.empty()) {
-    Report(FsckProblem::Kind::kNameless, ref, facts.home, {}, where,
+    Report(FsckProblem::Kind::kNameless, ref, ref.home, {}, where,
            "has " + std::to_string(facts.nlink) + " links but no name");
     return;
   }
@@ -482,7 +506,7 @@ void FsckWalk::JudgeFile(Ino ino, const FileFacts& facts) {
                                    [&](const pb::Link& link) { return IsSame(link, name); });
   }
   if (!links_agree || facts.nlink != facts.names.size()) {
-    Report(FsckProblem::Kind::kWrongLinks, ref, facts.home, {}, where,
+    Report(FsckProblem::Kind::kWrongLinks, ref, ref.home, {}, where,
            "counts " + std::to_string(facts.nlink) + " links and lists " +
                std::to_string(facts.links.size()) + ", has " + std::to_string(facts.names.size()) +
                " names");

@@ -39,7 +39,7 @@ class FsckWalk {
 
   FsckReport& report() { return report_; }
   // Of inodes whose links are wrong: the names that were found.
-  std::vector<FoundName> NamesOf(Ino ino) const;
+  std::vector<FoundName> NamesOf(InodeRef ref) const;
   // Of directories that count them wrongly: how many were found.
   uint64_t SubdirectoriesOf(Ino ino) const;
 
@@ -59,13 +59,18 @@ class FsckWalk {
   };
   // What is known of an inode that is not a directory.
   struct FileFacts {
-    Ino home = 0;
     bool has_record = false;
     uint32_t mode = 0;
     uint32_t nlink = 0;
     int64_t orphan_due_millis = 0;
     std::vector<pb::Link> links;  // as the record and l/ items say
     std::vector<FoundName> names;
+  };
+  // Files are told apart by their home too, since damage may give two of them one number.
+  struct ByNumber {
+    bool operator()(InodeRef a, InodeRef b) const {
+      return a.ino != b.ino ? a.ino < b.ino : a.home < b.home;
+    }
   };
   // What one pk holds.
   struct HomeFacts {
@@ -90,11 +95,12 @@ class FsckWalk {
   void TakeLink(const client::Item& item, Ino home, const std::string& path, HomeFacts* facts);
   void FindStrays(Ino home, const std::string& path, const HomeFacts& facts);
   // Forgets the files of a home about which nothing is left to be learned.
-  void SettleFiles(const HomeFacts& facts);
+  void SettleFiles(Ino home, const HomeFacts& facts);
   Task<Errno> ReadForeignHomes();
   Task<Errno> JudgeFiles();
   Task<Errno> ReadOrphanWork();
-  void JudgeFile(Ino ino, const FileFacts& facts);
+  void JudgeFile(InodeRef ref, const FileFacts& facts);
+  Task<void> FindDuplicates();
   void Report(FsckProblem::Kind kind, InodeRef inode, Ino directory, Bytes key, std::string where,
               std::string text);
 
@@ -105,7 +111,8 @@ class FsckWalk {
   std::deque<Reached> to_read_;
   std::unordered_set<Ino> directories_;  // reached
   std::unordered_set<Ino> homes_read_;
-  std::unordered_map<Ino, FileFacts> files_;
+  std::map<InodeRef, FileFacts, ByNumber> files_;
+  std::vector<InodeRef> linked_files_;  // all records with nlink > 0
   std::unordered_map<Ino, uint64_t> miscounted_;
   std::set<std::pair<Ino, int64_t>> orphan_work_;  // (inode, due)
 };

@@ -13,6 +13,7 @@
 #include "kvcore/node/node.h"
 #include "kvcore/node/store_check.h"
 #include "kvcore/ops/store_admin.h"
+#include "tools/admin/fsck_contents.h"
 #include "tools/admin/long_request.h"
 #include "tools/admin/piecewise_check.h"
 #include "tools/common/fsck_report.h"
@@ -133,9 +134,10 @@ Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
     return check;
   }
   fs::FsckProgress progress;
+  FsckContents contents((*node)->client(), env.env().scheduler);
   const std::function<fs::FsResult<fs::FsckReport>()> walk = [&] {
     return BlockingWait(fs::CheckFilesystem((*node)->client(), env.env(), fs::HomesAmong(*pks),
-                                            flags.repair, &progress));
+                                            flags.repair, &progress, contents.get()));
   };
   auto walked = Watch(walk, [&](double seconds) {
     return WalkText(progress.directories, progress.homes, seconds);

@@ -49,8 +49,9 @@ constexpr CommandHelp kHelp[] = {
     {"repair", kCare, Asks::kCluster, "repair"},
     {"scrub", kCare, Asks::kCluster,
      "scrub\nscrub --from 2/23808          go on where one was interrupted"},
-    {"fsck", kCare, Asks::kDaemon,
-     "fsck ~/kvfs\nfsck --repair /var/lib/kvfs   while it is not mounted"},
+    {"fsck", kCare, Asks::kCluster,
+     "fsck ~/kvfs\nfsck --repair /var/lib/kvfs   while it is not mounted\n"
+     "fsck --repair --peer 10.0.0.1:7101  inode numbers used twice"},
     {"gc", kCare, Asks::kCluster, "gc ~/kvfs"},
     {"conflicts", kCare, Asks::kDaemon, ""},
     {"conflicts list", "", Asks::kDaemon, "conflicts list ~/kvfs"},

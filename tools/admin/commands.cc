@@ -13,6 +13,7 @@
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/store_check.h"
 #include "tools/admin/ask.h"
+#include "tools/admin/check_cluster.h"
 #include "tools/admin/check_directory.h"
 #include "tools/admin/cluster_commands.h"
 #include "tools/admin/cluster_of.h"
@@ -360,6 +361,11 @@ Result<int> EngineDumpCommand(const AdminFlags& flags, const std::string& file) 
 }
 
 Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck) {
+  if (flags.store.empty() && !flags.peer.empty()) {
+    KVFS_ASSIGN_OR_RETURN(const admin::CheckResponse check, CheckCluster(flags, fsck.repair));
+    Print(flags, check);
+    return check.problem_count() == 0 ? kExitOk : kExitProblems;
+  }
   // Only a repair has anything to leave in order. Before there are other threads.
   std::optional<Interrupts> caught;  // can be neither copied nor moved
   const Interrupts* const interrupts = fsck.repair ? &caught.emplace() : nullptr;

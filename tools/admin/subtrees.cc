@@ -20,7 +20,17 @@ using env::posix::BlockingWait;
 constexpr int kThreads = 2;
 constexpr int64_t kFindMillis = 5'000;
 
-Result<std::unique_ptr<ClusterStore>> Connect(const AdminFlags& flags, env::Env env) {
+Status Refusal(const std::string& path, const fs::RealmReport& report) {
+  std::string text = path + " cannot be what a key is limited to:";
+  for (const std::string& reason : report.reasons) {
+    text += "\n  " + reason;
+  }
+  return Status::InvalidArgument(text + (report.has_more ? "\n  and more of that kind" : ""));
+}
+
+}  // namespace
+
+Result<std::unique_ptr<ClusterStore>> ConnectAsClient(const AdminFlags& flags, env::Env env) {
   if (flags.peer.empty()) {
     return Status::InvalidArgument(
         "subtrees are looked after over the network: name a node with --peer");
@@ -34,19 +44,9 @@ Result<std::unique_ptr<ClusterStore>> Connect(const AdminFlags& flags, env::Env 
   return ClusterStore::Connect(std::move(options), env);
 }
 
-Status Refusal(const std::string& path, const fs::RealmReport& report) {
-  std::string text = path + " cannot be what a key is limited to:";
-  for (const std::string& reason : report.reasons) {
-    text += "\n  " + reason;
-  }
-  return Status::InvalidArgument(text + (report.has_more ? "\n  and more of that kind" : ""));
-}
-
-}  // namespace
-
 Result<client::Realm> MakeSubtree(const AdminFlags& flags, const std::string& path) {
   env::posix::PosixEnv env(kThreads);
-  KVFS_ASSIGN_OR_RETURN(const auto store, Connect(flags, env.env()));
+  KVFS_ASSIGN_OR_RETURN(const auto store, ConnectAsClient(flags, env.env()));
   client::ClusterClient* const client = store->client();
   fs::Namespace names({}, client, env.env(), nullptr);
   const auto found = BlockingWait(fs::FindPath(&names, path));
@@ -77,7 +77,7 @@ std::map<uint64_t, std::string> FindSubtrees(const AdminFlags& flags,
                                              const std::vector<admin::Key>& keys) {
   std::map<uint64_t, std::string> paths;
   env::posix::PosixEnv env(kThreads);
-  const auto store = Connect(flags, env.env());
+  const auto store = ConnectAsClient(flags, env.env());
   if (!store.ok()) {
     return paths;  // then they have numbers
   }

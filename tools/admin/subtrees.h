@@ -10,8 +10,12 @@
 #include "kvcore/client/types.h"
 #include "kvcore/proto/admin.pb.h"
 #include "tools/admin/commands.h"
+#include "tools/cluster/cluster_store.h"
 
 namespace kvfs::tools {
+
+// Connects to the cluster at --peer the way a mount does.
+Result<std::unique_ptr<ClusterStore>> ConnectAsClient(const AdminFlags& flags, env::Env env);
 
 // Makes the directory at `path`, from the cluster's root on, one that keys can be limited to.
 // kInvalidArgument: it cannot be, or there is no --peer; says why, and what to do.

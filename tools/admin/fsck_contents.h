@@ -1,0 +1,30 @@
+// FsckContents: the chunk references that fsck needs to give a file another number.
+#pragma once
+
+#include "fs/vfs/chunk_reader.h"
+#include "fs/vfs/conflict_content.h"
+
+namespace kvfs::tools {
+
+class FsckContents {
+ public:
+  FsckContents(client::Client* client, env::Scheduler* scheduler)
+      : chunks_(client, scheduler, GeometryOf(*client), kNodeCacheBytes),
+        contents_(client, &chunks_) {}
+
+  fs::ContentKeeper* get() { return &contents_; }
+
+ private:
+  static constexpr uint64_t kNodeCacheBytes = 1u << 20;
+
+  static fs::Geometry GeometryOf(const client::Client& client) {
+    fs::Geometry geometry;
+    geometry.chunk_bytes = client.info().chunk_bytes;
+    return geometry;
+  }
+
+  fs::ChunkReader chunks_;
+  fs::ConflictContent contents_;
+};
+
+}  // namespace kvfs::tools
