@@ -32,7 +32,7 @@ constexpr char kFooter[] = R"(Examples:
 constexpr char kMountFooter[] = R"(Options of -o, separated by commas:
   data=DIR, capacity=SIZE, memory=SIZE, encryption_key=FILE,
   encryption_key_command=COMMAND, cluster=NAME, key=FILE, allow=FILE,
-  listen=HOST:PORT, join=HOST:PORT (once for each node), staged, insecure
+  listen=HOST:PORT, join=HOST:PORT (once per node), node_id=N, staged, insecure
                         the same as the options above
   ro, rw                read-only, or not
   nonempty              mount over a directory that is not empty
@@ -114,6 +114,7 @@ struct MountFlags {
   std::string peers;
   std::string listen;
   std::string join;
+  std::string node_id;
   bool staged = false;
   bool insecure = false;
   std::string cluster;
@@ -173,6 +174,9 @@ Status ParseFlags(const MountFlags& flags, MountOptions* options) {
   }
   for (const std::string& list : flags.lists) {
     KVFS_RETURN_IF_ERROR(ParseMountOptions(list, options));
+  }
+  if (!flags.node_id.empty()) {
+    KVFS_RETURN_IF_ERROR(ParseMountOptions("node_id=" + flags.node_id, options));
   }
   options->listen = listen;
   options->staged = options->staged || flags.staged;
@@ -253,6 +257,8 @@ int Main(int argc, char** argv) {
       "stays");
   add(kCluster, "--join", mount_flags.join, "HOST:PORT,...",
       "With --listen, the first time: some nodes of the cluster that there is (none: a new one)");
+  add(kCluster, "--node-id", mount_flags.node_id, "N",
+      "With --join, after a lost disk: the number that this machine had (none: a new one)");
   mount
       ->add_flag("--staged", mount_flags.staged,
                  "With --join: keep nothing until `kvfs-admin join` says so")

@@ -157,6 +157,7 @@ Task<Status> ClusterClient::LoadInfo() {
       }
       info_.name_hash_key = {info.name_hash_k0(), info.name_hash_k1()};
       info_.chunk_bytes = info.chunk_bytes();
+      cluster_uid_ = ClusterUidOf(*item);
       co_return Status::Ok();
     }
     pb::ClusterInfo info;

@@ -19,6 +19,7 @@
 #include "kvcore/client/branched_pks.h"
 #include "kvcore/client/chunk_client.h"
 #include "kvcore/client/client.h"
+#include "kvcore/client/cluster_uid.h"
 #include "kvcore/client/drops.h"
 #include "kvcore/client/guarded_peers.h"
 #include "kvcore/client/inode_reserve.h"
@@ -64,6 +65,9 @@ struct ClusterClientOptions {
   // Numbers taken from the cluster at a time: enough for a long time without a majority, which no
   // new ones can be had of. 2 .. 2^32.
   uint64_t inode_block = 1u << 20;
+  // Up to this many numbers, drawn at random, are skipped before each block, so that a counter that
+  // was restored from a backup does not repeat its blocks. 0 .. 2^32.
+  uint64_t inode_gap = 0;
   int64_t merge_micros = 5'000'000;  // what homes get to merge their branches of a pk
   GuardedPeersOptions peers;
   replication::CoordinatorOptions coordinator{.read_micros = 1'000'000};
@@ -106,6 +110,7 @@ class ClusterClient final : public Client {
   uint32_t ReplicasOf(ByteView pk) const override;
   Task<Status> Sync() override;
   Task<Result<uint64_t>> AllocateInode() override;
+  ClusterUid cluster_uid() const { return cluster_uid_; }
   Task<Result<std::vector<WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override;
   Task<Result<bool>> IsWhole(Bytes pk) override;
   Task<Result<SpaceInfo>> Space() override;
@@ -237,8 +242,8 @@ class ClusterClient final : public Client {
   // The first of `count` numbers of a counter, from `first` on and below `end`.
   Task<Result<uint64_t>> TakeNumbers(ItemKey counter, uint64_t first, uint64_t count, uint64_t end,
                                      int64_t timeout_micros);
-  Task<Result<InodeBlock>> TakeInodeBlock(int64_t timeout_micros);
-  // The same or, where numbers are put by, some of these: nothing is waited for.
+  Task<Result<InodeBlock>> TakeInodeBlock(uint64_t count, int64_t timeout_micros);
+  // Takes a block from the cluster or, if no majority answers soon, from the reserve.
   Task<Result<InodeBlock>> FirstInodes();
   Task<void> RefillInodes();
   // Sees to it that enough numbers are put by.
@@ -248,6 +253,7 @@ class ClusterClient final : public Client {
   InodeBlock inodes_;
   InodeBlock spare_inodes_;  // taken when half of the others had been given out
   std::atomic<bool> is_refilling_{false};
+  ClusterUid cluster_uid_ = kUnknownCluster;  // set by Open
   std::atomic<bool> closing_{false};
   env::TaskSet tasks_;
 };

@@ -20,6 +20,9 @@ namespace {
 
 // For one start of this machine, or until more come.
 constexpr uint64_t kInodesFromReserve = 1u << 16;
+// Large, so that the random positions at which the reserve is cut lie far apart.
+constexpr uint64_t kReserveInodes = uint64_t{1} << 36;
+constexpr int64_t kBeforeReserveMicros = 1'000'000;
 constexpr int64_t kReserveMicros = 10'000'000;
 constexpr int64_t kRefillMicros = 3'000'000;  // nobody waits for it but whoever closes the client
 constexpr uint64_t kMaxNode = uint64_t{1} << 32;
@@ -69,7 +72,7 @@ Task<Result<uint64_t>> ClusterClient::TakeNumbers(ItemKey counter, uint64_t firs
   }
 }
 
-Task<Result<InodeBlock>> ClusterClient::TakeInodeBlock(int64_t timeout_micros) {
+Task<Result<InodeBlock>> ClusterClient::TakeInodeBlock(uint64_t count, int64_t timeout_micros) {
   ItemKey counter(kClusterPk, kInodesCk);
   uint64_t from = kFirstInode;
   uint64_t end = kEndOfInodes;
@@ -78,28 +81,34 @@ Task<Result<InodeBlock>> ClusterClient::TakeInodeBlock(int64_t timeout_micros) {
     from = realm.first_of_home;
     end = from + replication::kRealmNumbers;
   }
+  const uint64_t gap = options_.inode_gap == 0 ? 0 : parts_.random->Next() % options_.inode_gap;
   KVFS_CO_ASSIGN_OR_RETURN(
       const uint64_t first,
-      co_await TakeNumbers(std::move(counter), from, options_.inode_block, end, timeout_micros));
-  co_return InodeBlock{first, first + options_.inode_block};
+      co_await TakeNumbers(std::move(counter), from, gap + count, end, timeout_micros));
+  co_return InodeBlock{first + gap, first + gap + count};
 }
 
 Task<Result<InodeBlock>> ClusterClient::FirstInodes() {
   if (parts_.reserve != nullptr) {
-    auto kept = co_await parts_.reserve->Take(kInodesFromReserve);
+    // The reserve comes second because it goes back when this machine's store does.
+    auto fresh = co_await TakeInodeBlock(options_.inode_block, kBeforeReserveMicros);
+    if (fresh.ok()) {
+      co_return fresh;
+    }
+    auto kept = co_await parts_.reserve->Take(kInodesFromReserve, parts_.random->Next());
     if (!kept.ok() || kept->size() > 0) {
       co_return kept;
     }
   }
-  co_return co_await TakeInodeBlock(options_.timeout_micros);
+  co_return co_await TakeInodeBlock(options_.inode_block, options_.timeout_micros);
 }
 
 Task<void> ClusterClient::FillReserve() {
   bool goes_on = true;
   while (goes_on) {
     const auto left = parts_.reserve->Left();
-    if (left.ok() && *left < options_.inode_block / 2) {
-      const auto block = co_await TakeInodeBlock(kRefillMicros);
+    if (left.ok() && *left < kReserveInodes / 2) {
+      const auto block = co_await TakeInodeBlock(kReserveInodes, kRefillMicros);
       if (block.ok()) {
         (void)(co_await parts_.reserve->PutBy(*block)).ok();  // else the next time
       }
@@ -148,7 +157,7 @@ Task<Result<Realm>> ClusterClient::AllocateRealm(uint64_t number) {
 
 Task<void> ClusterClient::RefillInodes() {
   auto guard = co_await allocating_.Lock();
-  const auto block = co_await TakeInodeBlock(kRefillMicros);
+  const auto block = co_await TakeInodeBlock(options_.inode_block, kRefillMicros);
   if (block.ok()) {
     std::lock_guard lock(inodes_mutex_);
     spare_inodes_ = *block;

@@ -39,9 +39,11 @@ Task<Status> InodeReserve::Save(InodeBlock block) {
   co_return co_await store_->Sync(position);
 }
 
-Task<Result<InodeBlock>> InodeReserve::Take(uint64_t count) {
+Task<Result<InodeBlock>> InodeReserve::Take(uint64_t count, uint64_t random) {
+  constexpr uint64_t kSkippedShare = 64;
   auto guard = co_await changing_.Lock();
   KVFS_CO_ASSIGN_OR_RETURN(InodeBlock left, Load());
+  left.next += random % (left.size() / kSkippedShare + 1);
   const InodeBlock taken{left.next, left.next + std::min(count, left.size())};
   if (taken.size() > 0) {
     left.next = taken.end;

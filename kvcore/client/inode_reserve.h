@@ -23,8 +23,9 @@ class InodeReserve {
       : store_(store), changing_(scheduler) {}
 
   // Cuts off up to `count` numbers; durable before they are given, so that nobody gets them twice.
-  // An empty block: there are none.
-  Task<Result<InodeBlock>> Take(uint64_t count);
+  // An empty block: there are none. `random` chooses how many numbers to skip first, at most 1/64
+  // of the reserve, so that a store that was rolled back does not repeat its blocks.
+  Task<Result<InodeBlock>> Take(uint64_t count, uint64_t random);
   // These instead of what is left. Durable when it is done.
   Task<Status> PutBy(InodeBlock block);
   Result<uint64_t> Left();

@@ -7,6 +7,7 @@
 #include "kvcore/engine/file_names.h"
 #include "kvcore/env/request_scope.h"
 #include "kvcore/node/boot_note.h"
+#include "kvcore/node/counter_floor.h"
 #include "kvcore/node/layout_note.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/replication/keys.h"
@@ -68,6 +69,8 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
                                                          directory, engine::FileKind::kLock)));
   Result<Identity> identity = LoadIdentity(&store_);
   const bool is_new = identity.status().code() == Code::kNotFound;
+  const auto now_micros =
+      static_cast<uint64_t>(std::max<int64_t>(env_.clock->WallNanos() / 1000, 1000));
   if (identity.ok()) {
     identity_ = std::move(*identity);
     if (identity_.cluster_id != options_.cluster_id) {
@@ -82,7 +85,12 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
     if (identity_.partition_bits != options_.partition_bits) {
       co_return Status::InvalidArgument("the store was made with another number of partitions");
     }
-    if (identity_.directory_identity != directory_identity) {
+    // The store may have been rolled back. A node mints less than one dot per microsecond, so the
+    // clock is ahead of every dot that the store has forgotten, unless the clock is wrong.
+    KVFS_CO_ASSIGN_OR_RETURN(const uint64_t next_dot,
+                             RaiseCounter(NodeLocalKey("dots"), now_micros, &store_));
+    const bool is_clock_behind = next_dot > now_micros + kDotBlock;
+    if (identity_.directory_identity != directory_identity || is_clock_behind) {
       RenewStorageEpoch(&identity_, env_.random, std::move(directory_identity));
       Status saved = co_await SaveIdentity(identity_, &store_);
       KVFS_CO_RETURN_IF_ERROR(saved);
@@ -118,9 +126,8 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
   NumberSource::Options lives;
   lives.key = NodeLocalKey("lives");
   lives.block = 1;
-  if (is_new) {  // behind those of a store that this node may have had before
-    lives.first = static_cast<uint64_t>(std::max<int64_t>(env_.clock->WallNanos() / 1'000'000, 1));
-  }
+  // Above the lives that a lost or rolled-back store has forgotten.
+  KVFS_CO_RETURN_IF_ERROR(RaiseCounter(lives.key, now_micros / 1000, &store_).status());
   KVFS_CO_ASSIGN_OR_RETURN(lives_, NumberSource::Open(lives, &store_, env_.scheduler));
   co_return Status::Ok();
 }

@@ -67,6 +67,7 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
   identity.storage_epochs.assign(record.storage_epochs().begin(), record.storage_epochs().end());
   identity.directory_identity = record.directory_identity();
   identity.in_cluster = record.in_cluster();
+  identity.cluster_uid = record.cluster_uid();
   if (identity.cluster_id.size() != kClusterIdBytes || identity.chunk_bytes < 4096 ||
       identity.chunk_bytes > 64u << 20 || identity.partition_bits > 16 || identity.node_id == 0 ||
       identity.inode_grant == 0 || identity.inode_grant > kMaxInodeGrant ||
@@ -91,6 +92,7 @@ replication::StoreWrite IdentityWrite(const Identity& identity) {
   }
   record.set_directory_identity(identity.directory_identity);
   record.set_in_cluster(identity.in_cluster);
+  record.set_cluster_uid(identity.cluster_uid);
   replication::StoreWrite write;
   write.key = IdentityKey();
   write.value = record.SerializeAsString();

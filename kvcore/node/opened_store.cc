@@ -148,6 +148,9 @@ Task<Result<OpenedStore>> OpenStore(engine::Options options, env::Env env, std::
 
 Task<Status> FoundCluster(Bytes cluster_id, WorkOwner owner, env::Env env, OpenedStore* opened) {
   Identity identity = *opened->identity;
+  // The cluster's uid comes from the dot minted below, and must be new even if this store was
+  // rolled back and has begun a cluster before.
+  RenewStorageEpoch(&identity, env.random, identity.directory_identity);
   EngineLocalStore store(opened->db.get());
   KVFS_CO_RETURN_IF_ERROR(GiveLinesToOwners(identity.partition_bits, owner, &store));
   KVFS_CO_ASSIGN_OR_RETURN(

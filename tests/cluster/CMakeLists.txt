@@ -30,6 +30,7 @@ kvfs_cluster_test(two_mount_model 3600)
 kvfs_cluster_test(promises 600)
 kvfs_cluster_test(growth 900)
 kvfs_cluster_test(machines 300)
+kvfs_cluster_test(identity 900)
 kvfs_cluster_test(trouble 600)
 # Skipped without KVFS_LONG=1 or KVFS_PREVIOUS_BIN.
 kvfs_cluster_test(upgrade 3600)

@@ -107,6 +107,9 @@ class Keys(unittest.TestCase):
             self.assertEqual(len(json.loads(done.stdout)["nodes"]), 3)
         wait_for("all to be up", lambda: run(self.admin("status"), check=False, timeout=60)
                  .stdout.count(" UN ") == 3)
+        # A mount needs only a majority, but status warns until every new node has heard the others.
+        wait_for("all to count", lambda: run(self.admin("status"), check=False, timeout=60)
+                 .returncode == 0)
         mount = harness.Mount(base=os.path.join(self.cluster.base, "mnt"))
         peers = ",".join(f"{node}={address}" for node, address in self.cluster.addresses.items())
         mount.start("--peers", peers, "--cluster", self.cluster.name, "--key", self.key("client"),

@@ -18,29 +18,9 @@ namespace {
 using env::posix::BlockingWait;
 using replication::Method;
 
-constexpr uint64_t kInodesOfRealm = 1u << 18;  // at a time: enough for a million mounts of it
-
-Status CheckDatacentre(const ring::LayoutSpec& spec, const ClusterLevels& levels) {
-  std::string names;
-  for (const ring::Datacentre& datacentre : spec.datacentres) {
-    if (datacentre.name == levels.datacentre) {
-      return Status::Ok();
-    }
-    names += (names.empty() ? "" : ", ") + datacentre.name;
-  }
-  if (!levels.datacentre.empty()) {
-    return Status::InvalidArgument("the cluster has no datacentre '" + levels.datacentre +
-                                   "'; there is " + names);
-  }
-  constexpr auto kLocal = replication::Level::kLocalQuorum;
-  if ((levels.read == kLocal || levels.write == kLocal) && spec.datacentres.size() > 1) {
-    return Status::InvalidArgument(
-        "local-quorum of which datacentre? datacentre=NAME says where "
-        "this machine stands; there are " +
-        names);
-  }
-  return Status::Ok();
-}
+constexpr uint64_t kInodesOfRealm = 1u << 18;  // at a time: with the gap, enough for 350,000 mounts
+constexpr uint64_t kInodeGapOfRealm = 1u << 20;
+constexpr uint64_t kInodeGap = 1u << 26;  // leaves room for 130 million mounts
 
 class ClusterStoreImpl final : public ClusterStore {
  public:
@@ -110,8 +90,10 @@ class ClusterStoreImpl final : public ClusterStore {
     for (const ring::Datacentre& datacentre : layout.spec().datacentres) {
       options.replicas += datacentre.replication_factor;
     }
+    options.inode_gap = kInodeGap;
     if (options.realm = told.realm; !told.realm.is_everything()) {
       options.inode_block = kInodesOfRealm;
+      options.inode_gap = kInodeGapOfRealm;
     }
     client::ClusterClient::Parts parts;
     parts.placement = &*placement_;
@@ -124,6 +106,7 @@ class ClusterStoreImpl final : public ClusterStore {
     const size_t nodes = placement_->view()->Keepers().size();
     KVFS_ASSIGN_OR_RETURN(client_, BlockingWait(client::ClusterClient::Open(
                                        options, connection_->cluster_id(), std::move(parts))));
+    connection_->SetClusterUid(client_->cluster_uid());
     told_ = client_.get();
     spdlog::debug("connected to a cluster of {} nodes", nodes);
     return Status::Ok();
@@ -160,6 +143,28 @@ class ClusterStoreImpl final : public ClusterStore {
 };
 
 }  // namespace
+
+Status CheckDatacentre(const ring::LayoutSpec& spec, const ClusterLevels& levels) {
+  std::string names;
+  for (const ring::Datacentre& datacentre : spec.datacentres) {
+    if (datacentre.name == levels.datacentre) {
+      return Status::Ok();
+    }
+    names += (names.empty() ? "" : ", ") + datacentre.name;
+  }
+  if (!levels.datacentre.empty()) {
+    return Status::InvalidArgument("the cluster has no datacentre '" + levels.datacentre +
+                                   "'; there is " + names);
+  }
+  constexpr auto kLocal = replication::Level::kLocalQuorum;
+  if ((levels.read == kLocal || levels.write == kLocal) && spec.datacentres.size() > 1) {
+    return Status::InvalidArgument(
+        "local-quorum of which datacentre? datacentre=NAME says where "
+        "this machine stands; there are " +
+        names);
+  }
+  return Status::Ok();
+}
 
 Result<std::unique_ptr<ClusterStore>> ClusterStore::Connect(ConnectionOptions options, env::Env env,
                                                             client::InodeReserve* reserve,

@@ -13,6 +13,9 @@
 
 namespace kvfs::tools {
 
+// kInvalidArgument: the cluster has no such datacentre, or `levels` has to name one.
+Status CheckDatacentre(const ring::LayoutSpec& spec, const ClusterLevels& levels);
+
 class ClusterStore {
  public:
   // kUnavailable: none of the peers answers, or no majority of the nodes. kInvalidArgument: the

@@ -1,6 +1,9 @@
 #include "tools/cluster/connection.h"
 
+#include <spdlog/spdlog.h>
+
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstring>
@@ -8,6 +11,7 @@
 #include <utility>
 
 #include "kvcore/env/posix/blocking_wait.h"
+#include "kvcore/node/cluster_guard.h"
 #include "kvcore/proto/rpc.pb.h"
 #include "tools/common/members.h"
 #include "transport/zmq_message_bus.h"
@@ -48,8 +52,17 @@ class ClusterConnectionImpl final : public ClusterConnection {
     std::memcpy(bus.cluster.data(), cluster_id_.data(), bus.cluster.size());
     const env::NodeId self = bus.self;
     KVFS_ASSIGN_OR_RETURN(bus_, transport::ZmqMessageBus::Open(std::move(bus), env_));
-    env_.bus = bus_.get();
+    node::ClusterGuardOptions guard;
+    guard.uid = options_.cluster_uid;
+    guard.on_refusal = [this](const node::Refusal& refusal) {
+      if (is_connected_) {  // before that, Find returns it as an error
+        spdlog::error("{}", node::Describe(refusal));
+      }
+    };
+    guard_ = std::make_unique<node::ClusterGuard>(std::move(guard), bus_.get(), env_.clock);
+    env_.bus = guard_.get();
     KVFS_RETURN_IF_ERROR(Find(self));
+    is_connected_ = true;
     for (const auto& [node, address] : found_) {
       SetPeer(node, address);
     }
@@ -77,6 +90,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
     bus_->SetPeer(node, {.address = address, .public_key = KeyOf(node)});
   }
   void SetLayout(const ring::LayoutStage& layout) override { rpc_->SetLayout(layout); }
+  void SetClusterUid(client::ClusterUid uid) override { guard_->SetUid(uid); }
   void Close() override {
     if (rpc_ != nullptr && !std::exchange(closed_, true)) {
       BlockingWait(rpc_->Close());
@@ -107,7 +121,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
     std::mutex mutex;
     std::condition_variable some;
     const std::vector<NodeAddress>& peers = options_.peers;
-    bus_->SetHandler(self, [&](const env::Message& message) {
+    guard_->SetHandler(self, [&](const env::Message& message) {
       node::pb::RpcHeader header;
       if (header.ParseFromString(message.header) && header.is_reply() && header.number() >= 1 &&
           header.number() <= peers.size()) {
@@ -118,7 +132,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
     });
     const auto deadline = steady_clock::now() + milliseconds(options_.find_millis);
     bool any = false;
-    while (!any && steady_clock::now() < deadline) {
+    while (!any && guard_->refused() == 0 && steady_clock::now() < deadline) {
       for (size_t i = 0; i < peers.size(); ++i) {
         node::pb::RpcHeader header;
         header.set_number(i + 1);
@@ -128,6 +142,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
         message.from = self;
         message.header = header.SerializeAsString();
         message.data.emplace_back();
+        guard_->Stamp(&message);
         (void)bus_
             ->SendTo({.address = peers[i].address, .public_key = KeyOf(peers[i].node)},
                      std::move(message))
@@ -136,7 +151,11 @@ class ClusterConnectionImpl final : public ClusterConnection {
       std::unique_lock lock(mutex);
       any = some.wait_for(lock, kAskAgainMillis, [&] { return !found_.empty(); });
     }
-    bus_->SetHandler(self, {});
+    guard_->SetHandler(self, {});
+    if (found_.empty() && guard_->refused() > 0) {
+      return Status::Conflict("the node at " + Addresses(peers) +
+                              " belongs to a different cluster with the same name");
+    }
     if (found_.empty()) {
       return Status::Unavailable(
           "no node of the cluster " + options_.cluster + " answers at " + Addresses(peers) +
@@ -150,6 +169,8 @@ class ClusterConnectionImpl final : public ClusterConnection {
   env::Env env_;
   Bytes cluster_id_;
   std::map<env::NodeId, std::string> found_;
+  std::atomic<bool> is_connected_{false};
+  std::unique_ptr<node::ClusterGuard> guard_;  // outlives bus_, whose threads call it
   std::unique_ptr<transport::ZmqMessageBus> bus_;
   std::unique_ptr<node::Rpc> rpc_;
   bool closed_ = false;

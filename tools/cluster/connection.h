@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "kvcore/base/status.h"
+#include "kvcore/client/cluster_uid.h"
 #include "kvcore/env/env.h"
 #include "kvcore/node/rpc.h"
 #include "kvcore/replication/peers.h"
@@ -26,12 +27,14 @@ struct ConnectionOptions {
   node::Rpc::Notices notices;    // what nodes tell one way
   node::Rpc::Newer newer;        // told who goes by newer layouts; may be empty
   int64_t find_millis = 30'000;  // how long to wait for the first that answers
+  // Where it is known, nodes of other clusters with the same name are refused.
+  client::ClusterUid cluster_uid = client::kUnknownCluster;
 };
 
 class ClusterConnection {
  public:
   // kUnavailable: none of the peers answers. kInvalidArgument: with keys, a peer without a number
-  // or whose key is not known.
+  // or whose key is not known. kConflict: a peer's cluster is not that of `cluster_uid`.
   static Result<std::unique_ptr<ClusterConnection>> Connect(ConnectionOptions options,
                                                             env::Env env);
   virtual ~ClusterConnection() = default;
@@ -45,6 +48,8 @@ class ClusterConnection {
   virtual void SetPeer(env::NodeId node, const std::string& address) = 0;
   // Requests from now on go to whom these layouts name.
   virtual void SetLayout(const ring::LayoutStage& layout) = 0;
+  // Refuses nodes of other clusters from now on.
+  virtual void SetClusterUid(client::ClusterUid uid) = 0;
   // What still waits for an answer is ended. Returns when nothing runs.
   virtual void Close() = 0;
 };

@@ -12,6 +12,7 @@
 
 #include "kvcore/node/access_list.h"
 #include "kvcore/node/address_book.h"
+#include "kvcore/node/cluster_guard.h"
 #include "transport/zmq_message_bus.h"
 
 namespace kvfs::tools {
@@ -19,9 +20,10 @@ namespace kvfs::tools {
 class BusAddressBook final : public node::AddressBook {
  public:
   // Before anything else is called. `seeds`: which nodes are at addresses, for their keys.
-  void Set(transport::ZmqMessageBus* bus, bool has_keys, const std::vector<node::Grant>& allowed,
-           std::map<std::string, env::NodeId> seeds) {
+  void Set(transport::ZmqMessageBus* bus, const node::ClusterGuard* guard, bool has_keys,
+           const std::vector<node::Grant>& allowed, std::map<std::string, env::NodeId> seeds) {
     bus_ = bus;
+    guard_ = guard;
     has_keys_ = has_keys;
     seeds_ = std::move(seeds);
     keys_ = KeysOfNodes(allowed);
@@ -63,6 +65,7 @@ class BusAddressBook final : public node::AddressBook {
     if (!key) {
       return Status::Unavailable("the key of the node at " + address + " is not known");
     }
+    guard_->Stamp(&message);
     return bus_->SendTo({.address = address, .public_key = *key}, std::move(message));
   }
 
@@ -98,6 +101,7 @@ class BusAddressBook final : public node::AddressBook {
   }
 
   transport::ZmqMessageBus* bus_ = nullptr;
+  const node::ClusterGuard* guard_ = nullptr;
   bool has_keys_ = false;
   std::map<std::string, env::NodeId> seeds_;
   mutable std::mutex mutex_;  // guards the two below

@@ -26,7 +26,7 @@ void BusMetrics::AddMetrics(ops::MetricList* list) {
        {"malformed", stats.malformed},
        {"checksum", stats.bad_checksum},
        {"version", stats.other_version},
-       {"cluster", stats.other_cluster},
+       {"cluster", stats.other_cluster + guard_->refused()},
        {"too_large", stats.oversized},
        {"too_many", stats.overload}});
 }

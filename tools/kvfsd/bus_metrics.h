@@ -2,6 +2,7 @@
 // metrics. Borrows the bus. Thread-safe.
 #pragma once
 
+#include "kvcore/node/cluster_guard.h"
 #include "kvcore/ops/admin_service.h"
 #include "transport/zmq_message_bus.h"
 
@@ -9,12 +10,14 @@ namespace kvfs::tools {
 
 class BusMetrics final : public ops::MetricSource {
  public:
-  explicit BusMetrics(const transport::ZmqMessageBus* bus) : bus_(bus) {}
+  BusMetrics(const transport::ZmqMessageBus* bus, const node::ClusterGuard* guard)
+      : bus_(bus), guard_(guard) {}
 
   void AddMetrics(ops::MetricList* list) override;
 
  private:
   const transport::ZmqMessageBus* const bus_;
+  const node::ClusterGuard* const guard_;
 };
 
 }  // namespace kvfs::tools

@@ -14,8 +14,10 @@
 
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "kvcore/node/cluster_guard.h"
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/node/node.h"
+#include "kvcore/node/own_cluster.h"
 #include "kvcore/ops/access_admin.h"
 #include "kvcore/ops/cluster_admin.h"
 #include "kvcore/ops/layout_admin.h"
@@ -180,13 +182,19 @@ class NodeServiceImpl final : public NodeService {
     if (options_.node != 0) {
       KVFS_RETURN_IF_ERROR(CheckKey(security, options_.node));
     }
+    // A store's lock comes first: the process that holds it may also hold the addresses.
+    const bool has_store = access((options_.data + "/FORMAT").c_str(), F_OK) == 0;
+    if (!has_store) {
+      KVFS_RETURN_IF_ERROR(CheckCanStart(security));
+    }
     KVFS_RETURN_IF_ERROR(MakeDirectories(options_.data));
     node::NodeOptions store;
     store.memory_bytes = options_.memory_bytes / 2;  // the rest: messages, tables being built
     store.capacity_bytes = options_.capacity_bytes;
-    store.holder = options_.node == 0 ? "pid " + std::to_string(getpid()) + ", a node of cluster " +
-                                            options_.cluster
-                                      : "kvfsd, node " + std::to_string(options_.node);
+    store.holder =
+        options_.node == 0 || !options_.has_admin_socket
+            ? "pid " + std::to_string(getpid()) + ", a node of cluster " + options_.cluster
+            : "kvfsd, node " + std::to_string(options_.node);
     store.encryption_key = options_.encryption_key;
     if (store.encryption_key == nullptr) {
       KVFS_ASSIGN_OR_RETURN(store.encryption_key, LoadEncryptionKey(options_.encryption));
@@ -197,6 +205,9 @@ class NodeServiceImpl final : public NodeService {
                           BlockingWait(node::OpenStore(node.engine, env_.env(), options_.data)));
     if (options_.opened) {
       KVFS_RETURN_IF_ERROR(options_.opened());
+    }
+    if (has_store && MayChangeStore(options_, opened)) {
+      KVFS_RETURN_IF_ERROR(CheckCanStart(security));
     }
     KVFS_ASSIGN_OR_RETURN(StartPlan plan, PlanStart(options_, security, env_.env(), &opened));
     self_ = plan.self.node;
@@ -243,21 +254,31 @@ class NodeServiceImpl final : public NodeService {
     bus.self = self_;
     bus.cluster = ToClusterId(cluster);
     bus.storage_epoch = node_->identity().storage_epochs.back();
-    bus.listen = options_.listen.empty() ? plan.self.address : options_.listen;
-    bus.keys = security.keys;
     bus.allowed = BusAddressBook::ForBus(security.allowed);
-    bus.insecure = options_.insecure;
-    KVFS_ASSIGN_OR_RETURN(bus_, transport::ZmqMessageBus::Open(std::move(bus), env_.env()));
-    addresses_.Set(bus_.get(), security.keys != nullptr, security.allowed, plan.seeds);
+    KVFS_ASSIGN_OR_RETURN(bus_, Listen(std::move(bus), security));
+    node::ClusterGuardOptions guard;
+    guard.uid = node_->identity().cluster_uid;
+    guard.is_foreign_layout = [this](uint64_t number) {
+      return node::IsForeignLayout(node_.get(), number);
+    };
+    guard.on_refusal = [](const node::Refusal& refusal) {
+      spdlog::error("{}", node::Describe(refusal));
+    };
+    guard_ = std::make_unique<node::ClusterGuard>(guard, bus_.get(), env_.env().clock);
+    addresses_.Set(bus_.get(), guard_.get(), security.keys != nullptr, security.allowed,
+                   plan.seeds);
     cluster_admin_.emplace(node_.get(), kVersion);
     layout_admin_.emplace(node_.get());
     access_admin_.emplace(node_.get());
     RegisterWith(&admin_);
     process_admin_.RegisterWith(&admin_);
-    bus_metrics_.emplace(bus_.get());
+    bus_metrics_.emplace(bus_.get(), guard_.get());
     admin_.RegisterMetrics(&*bus_metrics_);
     node_->SetAdmin([this](Bytes request) { return admin_.Serve(std::move(request)); });
-    KVFS_RETURN_IF_ERROR(BlockingWait(node_->Start(bus_.get())));
+    KVFS_RETURN_IF_ERROR(BlockingWait(node_->Start(guard_.get())));
+    if (guard.uid == client::kUnknownCluster) {
+      learning_uid_.emplace(LearnUid());
+    }
     compared_.emplace(node_->CompareLayouts(kCompareMicros));
     KVFS_RETURN_IF_ERROR(TakePart());
     if (options_.has_admin_socket) {
@@ -327,6 +348,10 @@ class NodeServiceImpl final : public NodeService {
       BlockingWait(std::move(*taking_part_));
       taking_part_.reset();
     }
+    if (learning_uid_.has_value()) {
+      BlockingWait(std::move(*learning_uid_));
+      learning_uid_.reset();
+    }
     if (cluster_admin_.has_value()) {
       BlockingWait(cluster_admin_->Close());
       cluster_admin_.reset();
@@ -339,6 +364,37 @@ class NodeServiceImpl final : public NodeService {
   }
 
  private:
+  Result<std::unique_ptr<transport::ZmqMessageBus>> Listen(transport::BusOptions bus,
+                                                           const Security& security) {
+    bus.listen = options_.listen.empty() ? Find(options_)->address : options_.listen;
+    bus.keys = security.keys;
+    bus.insecure = options_.insecure;
+    auto opened = transport::ZmqMessageBus::Open(std::move(bus), env_.env());
+    if (opened.status().code() == Code::kBusy) {  // to the caller, kBusy means a locked store
+      return Status::Unavailable(opened.status().message());
+    }
+    return opened;
+  }
+
+  // Tries out, and gives back, what the start will need after it has changed the store.
+  Status CheckCanStart(const Security& security) {
+    transport::BusOptions trial;
+    trial.self = 1;
+    KVFS_ASSIGN_OR_RETURN(const auto bus, Listen(std::move(trial), security));
+    if (!options_.http.empty()) {
+      KVFS_RETURN_IF_ERROR(CheckHttpCanListen(options_.http, options_.insecure));
+    }
+    return options_.check_start ? options_.check_start() : Status::Ok();
+  }
+
+  Task<void> LearnUid() {
+    const client::ClusterUid uid = co_await node::LearnClusterUid(node_.get(), &stopping_);
+    guard_->SetUid(uid);
+    if (uid != client::kUnknownCluster) {
+      spdlog::info("this node belongs to the cluster with uid {:016x}", uid);
+    }
+  }
+
   Status TakePart() {
     KVFS_ASSIGN_OR_RETURN(const bool wants, node_->WantsToTakePart());
     if (wants) {
@@ -391,6 +447,7 @@ class NodeServiceImpl final : public NodeService {
   SlowLog own_slow_log_;
   SlowLog* const slow_log_;
   BusAddressBook addresses_;
+  std::unique_ptr<node::ClusterGuard> guard_;  // between node_ and bus_; outlives both
   std::unique_ptr<node::ClusterNode> node_;
   std::optional<client::InodeReserve> inodes_;
   std::unique_ptr<transport::ZmqMessageBus> bus_;
@@ -405,6 +462,7 @@ class NodeServiceImpl final : public NodeService {
   // Whether others were told of the same members; nothing once that is known.
   std::optional<Task<Status>> compared_;
   std::atomic<bool> stopping_{false};
+  std::optional<Task<void>> learning_uid_;  // where the store did not know it
   std::optional<Task<void>> taking_part_;  // where it has to become a member
 };
 
@@ -502,6 +560,11 @@ Status CheckNodeServiceOptions(const NodeServiceOptions& options) {
     KVFS_RETURN_IF_ERROR(CheckHttpAddress(options.http, options.insecure));
   }
   return ClusterIdOf(options.cluster).status();
+}
+
+Status CheckHttpCanListen(const std::string& address, bool insecure) {
+  const Status status = HttpServer::Start(address, insecure, {}).status();
+  return status.code() == Code::kBusy ? Status::Unavailable(status.message()) : status;
 }
 
 Result<std::unique_ptr<NodeService>> NodeService::Start(const NodeServiceOptions& options) {

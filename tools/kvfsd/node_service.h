@@ -16,6 +16,7 @@
 #include "kvcore/base/status.h"
 #include "kvcore/client/inode_reserve.h"
 #include "kvcore/ops/admin_service.h"
+#include "kvcore/ring/layout.h"
 #include "tools/common/log_format.h"
 #include "tools/common/members.h"
 #include "tools/common/secrets.h"
@@ -64,10 +65,17 @@ struct NodeServiceOptions {
   bool has_admin_socket = true;  // in `data`; false: that is another's in this process
   // Told when `data` is this process's. May be empty.
   std::function<Status()> opened;
+  // Checks of the process that the node is a part of. They run before a store is made, converted or
+  // erased, so that a start that would fail later changes nothing. Either may be empty.
+  std::function<Status()> check_start;
+  std::function<Status(const ring::LayoutSpec& cluster)> check_join;
 };
 
 // kInvalidArgument: bounds, or a node that is no member.
 Status CheckNodeServiceOptions(const NodeServiceOptions& options);
+
+// Fails if an HTTP server could not listen at `address` now; never with kBusy.
+Status CheckHttpCanListen(const std::string& address, bool insecure);
 
 class NodeService {
  public:

@@ -1,5 +1,7 @@
 #include "tools/kvfsd/start_plan.h"
 
+#include <spdlog/spdlog.h>
+
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -8,13 +10,16 @@
 #include "fs/meta/keys.h"
 #include "kvcore/client/layout_placement.h"
 #include "kvcore/env/posix/blocking_wait.h"
+#include "kvcore/node/engine_local_store.h"
 #include "tools/cluster/cluster_store.h"
 #include "tools/cluster/told.h"
+#include "tools/kvfsd/unused_store.h"
 
 namespace kvfs::tools {
 namespace {
 
 constexpr uint32_t kPartitionBits = 8;
+constexpr int64_t kProbeMillis = 2'000;  // for a node that may well be away
 
 membership::Peer PeerOf(const NodeAddress& node) {
   membership::Peer peer;
@@ -93,28 +98,73 @@ void Know(const std::vector<NodeAddress>& nodes, StartPlan* plan) {
   StandWhereLayoutSays(layout, &plan->self);
 }
 
+ConnectionOptions ToSeeds(const NodeServiceOptions& options, const Security& security) {
+  ConnectionOptions connection;
+  connection.peers = options.join;
+  connection.cluster = options.cluster;
+  connection.security = security;
+  return connection;
+}
+
+// kInvalidArgument if another process runs as node `number`.
+Status CheckNotRunning(env::NodeId number, const NodeServiceOptions& options,
+                       const ToldCluster& told, ClusterConnection* connection) {
+  const auto known = std::ranges::find(told.nodes, number, &NodeAddress::node);
+  if (known == told.nodes.end() || known->address == options.listen) {
+    return Status::Ok();
+  }
+  connection->LearnKeys(told.public_keys);
+  connection->SetPeer(number, known->address);
+  const auto answer = env::posix::BlockingWait(
+      connection->peers()->Call(number, replication::Method::kMembers, {}, kProbeMillis * 1000));
+  return !answer.ok() ? Status::Ok()
+                      : Status::InvalidArgument(
+                            "node " + std::to_string(number) + " is running at " + known->address +
+                            "; stop it first, or give this node another number");
+}
+
+// Takes a number that no node has had.
+Result<env::NodeId> NewNumber(const NodeServiceOptions& options, const Security& security,
+                              const ToldCluster& told, env::Env env) {
+  env::NodeId highest = 0;
+  std::string advice;
+  for (const NodeAddress& node : told.nodes) {
+    highest = std::max(highest, node.node);
+    if (node.address == options.listen && told.layouts.newest().FindMember(node.node) != nullptr) {
+      advice = fmt::format(
+          "node {0} was last seen at this address; if this machine is node {0} and has lost its "
+          "disk, start it on an empty data directory with --node-id {0} added",
+          node.node);
+    }
+  }
+  const auto store = ClusterStore::Connect(ToSeeds(options, security), env);
+  const Result<uint64_t> taken =
+      store.ok() ? env::posix::BlockingWait((*store)->client()->AllocateNode(highest))
+                 : Result<uint64_t>(store.status());
+  if (!taken.ok()) {
+    const Status failure = taken.status().Annotate("the cluster gives this node no number");
+    return Status(failure.code(), failure.message() + (advice.empty() ? "" : "; " + advice));
+  }
+  if (!advice.empty() && options.takes_part) {
+    spdlog::warn("joining as the new node {}, but {}", *taken, advice);
+  }
+  return *taken;
+}
+
 Result<StartPlan> PlanOfJoin(const NodeServiceOptions& options, const Security& security,
                              env::Env env) {
-  ConnectionOptions connection_options;
-  connection_options.peers = options.join;
-  connection_options.cluster = options.cluster;
-  connection_options.security = security;
-  KVFS_ASSIGN_OR_RETURN(const auto connection, ClusterConnection::Connect(connection_options, env));
-  auto told = AskForCluster(connection.get());
-  connection->Close();
-  KVFS_RETURN_IF_ERROR(told.status());
   KVFS_ASSIGN_OR_RETURN(env::NodeId number, NumberOf(options, security));
+  KVFS_ASSIGN_OR_RETURN(const auto connection,
+                        ClusterConnection::Connect(ToSeeds(options, security), env));
+  auto told = AskForCluster(connection.get());
+  KVFS_RETURN_IF_ERROR(told.status());
+  KVFS_RETURN_IF_ERROR(CheckNotRunning(number, options, *told, connection.get()));
+  connection->Close();
+  if (options.check_join) {
+    KVFS_RETURN_IF_ERROR(options.check_join(told->layouts.newest().spec()));
+  }
   if (number == 0) {
-    env::NodeId highest = 0;
-    for (const NodeAddress& node : told->nodes) {
-      highest = std::max(highest, node.node);
-    }
-    KVFS_ASSIGN_OR_RETURN(const auto store, ClusterStore::Connect(connection_options, env));
-    const auto taken = env::posix::BlockingWait(store->client()->AllocateNode(highest));
-    if (!taken.ok()) {
-      return taken.status().Annotate("the cluster gives this node no number");
-    }
-    number = *taken;
+    KVFS_ASSIGN_OR_RETURN(number, NewNumber(options, security, *told, env));
   }
   StartPlan plan{std::move(told->layouts), true, options.takes_part,
                  SelfOf(options, number),  {},   {}};
@@ -154,42 +204,123 @@ std::optional<Bytes> OwnerOf(const replication::WorkKey& line) {
   return ref.has_value() ? std::optional(fs::keys::DirectoryPk(ref->home)) : std::nullopt;
 }
 
+// Whether the store's node began a cluster of which no other node has become a member.
+bool HasNeverGrown(const node::OpenedStore& opened) {
+  const ring::Layout& layout = opened.layouts->view.newest();
+  return layout.id().number == 1 && layout.members().size() == 1 &&
+         layout.members().front().node == opened.identity->node_id;
+}
+
+// Whether --join names another cluster than the store's. A node usually keeps --join in its command
+// line and must start without the others, so they are asked only where there is a doubt.
+Result<bool> JoinsAnotherCluster(const NodeServiceOptions& options, const Security& security,
+                                 env::Env env, const node::OpenedStore& opened) {
+  const bool names_known_node = std::ranges::any_of(options.join, [&](const NodeAddress& seed) {
+    return seed.address == options.listen ||
+           std::ranges::any_of(opened.addresses,
+                               [&](const auto& known) { return known.second == seed.address; });
+  });
+  const bool is_alone = HasNeverGrown(opened);
+  ConnectionOptions seeds = ToSeeds(options, security);
+  std::erase_if(seeds.peers,
+                [&](const NodeAddress& seed) { return seed.address == options.listen; });
+  if (seeds.peers.empty() || (names_known_node && !is_alone)) {
+    return false;
+  }
+  const bool needs_answer = is_alone && !names_known_node;
+  if (!needs_answer) {
+    seeds.find_millis = kProbeMillis;
+  }
+  seeds.cluster_uid = opened.identity->cluster_uid;
+  const auto connection = ClusterConnection::Connect(std::move(seeds), env);
+  if (connection.status().code() == Code::kConflict) {
+    return true;
+  }
+  const auto told =
+      connection.ok() ? AskForCluster(connection->get()) : Result<ToldCluster>(connection.status());
+  if (!told.ok()) {
+    if (needs_answer) {
+      return told.status().Annotate("--join");
+    }
+    spdlog::warn("--join: {}; this node stays in the cluster of its data directory",
+                 told.status().message());
+    return false;
+  }
+  // One of the two may not know its uid.
+  return (*connection)->found().contains(opened.identity->node_id) ||
+         (is_alone && told->layouts.newest().id() != opened.layouts->view.newest().id());
+}
+
+// Joins with a store that has an identity of its own, which is possible only if it is unused.
+Result<StartPlan> PlanOfLateJoin(const NodeServiceOptions& options, const Security& security,
+                                 env::Env env, node::OpenedStore* opened) {
+  if (opened->layouts.has_value() && !HasNeverGrown(*opened)) {
+    return Status::InvalidArgument(
+        options.data + " belongs to a different cluster than the one that --join names: remove " +
+        "--join to stay in it, or join with an empty data directory");
+  }
+  node::EngineLocalStore store(opened->db.get());
+  KVFS_ASSIGN_OR_RETURN(const bool is_used, HoldsUserData(&store));
+  if (is_used) {
+    return Status::InvalidArgument(
+        options.data +
+        " holds files of its own, which cannot be brought into the cluster that --join names: join "
+        "with an empty data directory and copy them, or remove --join and have the others join "
+        "this machine");
+  }
+  KVFS_ASSIGN_OR_RETURN(StartPlan plan, PlanOfJoin(options, security, env));
+  KVFS_RETURN_IF_ERROR(env::posix::BlockingWait(EraseStore(&store)));
+  opened->identity.reset();
+  opened->layouts.reset();
+  opened->addresses.clear();
+  return plan;
+}
+
+// Turns a standalone store into the first node of a new cluster.
+Result<StartPlan> PlanOfConversion(const NodeServiceOptions& options, const Security& security,
+                                   env::Env env, node::OpenedStore* opened) {
+  KVFS_ASSIGN_OR_RETURN(const env::NodeId given, NumberOf(options, security));
+  if (given != 0) {
+    opened->identity->node_id = given;
+  }
+  KVFS_ASSIGN_OR_RETURN(StartPlan plan, PlanOfFounder(options, opened->identity->node_id));
+  KVFS_ASSIGN_OR_RETURN(Bytes cluster, ClusterIdOf(options.cluster));
+  KVFS_RETURN_IF_ERROR(
+      env::posix::BlockingWait(node::FoundCluster(std::move(cluster), OwnerOf, env, opened)));
+  return plan;
+}
+
 Result<StartPlan> PlanAlone(const NodeServiceOptions& options, const Security& security,
                             env::Env env, node::OpenedStore* opened) {
+  const bool joins = !options.join.empty();
   if (!opened->identity.has_value()) {
-    if (!options.join.empty()) {
+    if (joins) {
       return PlanOfJoin(options, security, env);
     }
     KVFS_ASSIGN_OR_RETURN(const env::NodeId number, NumberOf(options, security));
     return PlanOfFounder(options, number == 0 ? 1 : number);
   }
+  if (!opened->identity->in_cluster) {
+    return joins ? PlanOfLateJoin(options, security, env, opened)
+                 : PlanOfConversion(options, security, env, opened);
+  }
   if (opened->layouts.has_value()) {
+    KVFS_ASSIGN_OR_RETURN(const bool leaves, JoinsAnotherCluster(options, security, env, *opened));
+    if (leaves) {
+      return PlanOfLateJoin(options, security, env, opened);
+    }
     return PlanOfStore(options, *opened);
   }
-  env::NodeId number = opened->identity->node_id;
-  if (!opened->identity->in_cluster) {
-    if (!options.join.empty()) {
-      return Status::InvalidArgument(
-          options.data +
-          " holds files of its own, which cannot be brought into a cluster that there is: join it "
-          "with another data directory and copy them, or have the others join this one");
-    }
-    KVFS_ASSIGN_OR_RETURN(const env::NodeId given, NumberOf(options, security));
-    if (given != 0) {
-      number = opened->identity->node_id = given;
-    }
-    KVFS_ASSIGN_OR_RETURN(Bytes cluster, ClusterIdOf(options.cluster));
-    KVFS_RETURN_IF_ERROR(
-        env::posix::BlockingWait(node::FoundCluster(std::move(cluster), OwnerOf, env, opened)));
-  } else if (!options.join.empty()) {  // it was stopped before it had the layouts
-    NodeServiceOptions same = options;
-    same.node = number;
-    return PlanOfJoin(same, security, env);
-  }
-  return PlanOfFounder(options, number);
+  // The first start ended before the store had the layouts.
+  return joins ? PlanOfLateJoin(options, security, env, opened)
+               : PlanOfFounder(options, opened->identity->node_id);
 }
 
 }  // namespace
+
+bool MayChangeStore(const NodeServiceOptions& options, const node::OpenedStore& opened) {
+  return !opened.layouts.has_value() || (!options.join.empty() && HasNeverGrown(opened));
+}
 
 Result<StartPlan> PlanStart(const NodeServiceOptions& options, const Security& security,
                             env::Env env, node::OpenedStore* opened) {

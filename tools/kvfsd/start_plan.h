@@ -23,9 +23,13 @@ struct StartPlan {
   std::map<std::string, env::NodeId> seeds;  // addresses to ask for others; node 0: not known
 };
 
+// Whether PlanStart may convert or erase the store, or the start give it an identity.
+bool MayChangeStore(const NodeServiceOptions& options, const node::OpenedStore& opened);
+
 // Where the store was that of a mount that was alone, it is afterwards that of the first node of a
-// new cluster. REQUIRES: options that CheckNodeServiceOptions takes. kUnavailable: nobody answers
-// whom to join; kInvalidArgument: this store is not for that.
+// new cluster. A store without files that is told to join another cluster is erased.
+// REQUIRES: options that CheckNodeServiceOptions takes. kUnavailable: nobody answers whom to join;
+// kInvalidArgument: this store is not for that.
 Result<StartPlan> PlanStart(const NodeServiceOptions& options, const Security& security,
                             env::Env env, node::OpenedStore* opened);
 

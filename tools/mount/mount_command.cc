@@ -68,7 +68,6 @@ int ServeInBackground(const MountPlaces& places, const MountOptions& options,
 
 Status Mount(const std::string& mountpoint, const MountOptions& options, bool foreground) {
   KVFS_ASSIGN_OR_RETURN(MountPlaces places, PrepareMount(mountpoint, options));
-  KVFS_RETURN_IF_ERROR(MakeDirectories(places.data_directory));
   if (!options.listen.empty()) {
     KVFS_RETURN_IF_ERROR(CheckNodeServiceOptions(OwnNodeOptions(places, options)));
   }
@@ -77,6 +76,7 @@ Status Mount(const std::string& mountpoint, const MountOptions& options, bool fo
   settled.supervised = !foreground;
   // Here, where a command may ask the user; a daemon that is started again has the key from us.
   KVFS_ASSIGN_OR_RETURN(settled.encryption_key, LoadEncryptionKey(options.encryption));
+  KVFS_RETURN_IF_ERROR(MakeDirectories(places.data_directory));
   if (foreground) {
     return ServeInForeground(places, settled);
   }

@@ -101,6 +101,12 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     options->join.insert(options->join.end(), one.begin(), one.end());
     return Status::Ok();
   }
+  if (key == "node_id") {
+    uint32_t number = 0;
+    KVFS_RETURN_IF_ERROR(ParseCount(word, value, "node numbers", 1, UINT32_MAX, &number));
+    options->node_id = number;
+    return Status::Ok();
+  }
   if (key == "http") {
     options->http = value;
     return CheckHttpAddress(options->http, false);
@@ -245,6 +251,9 @@ Status CheckMountOptions(const MountOptions& options) {
   }
   if (options.listen.empty() && (!options.join.empty() || options.staged || options.insecure)) {
     return Status::InvalidArgument("join, staged and insecure go with listen=HOST:PORT");
+  }
+  if (options.listen.empty() && options.node_id != 0) {
+    return Status::InvalidArgument("--node-id (node_id=) needs --listen HOST:PORT");
   }
   if (options.is_shared() && (options.fuse.writeback || options.fuse.cache_readdir)) {
     return Status::InvalidArgument(

@@ -192,6 +192,10 @@ class MountServiceImpl final : public MountService {
     if (!options_.listen.empty()) {
       NodeServiceOptions own = OwnNodeOptions(places_, options_);
       own.opened = start_log;
+      own.check_start = [this] { return CheckCanMount(); };
+      own.check_join = [this](const ring::LayoutSpec& cluster) {
+        return CheckDatacentre(cluster, options_.levels);
+      };
       own.slow_log = &slow_log_;
       KVFS_ASSIGN_OR_RETURN(own_node_, OpenStoreOf(places_, circumstances_.again,
                                                    [&] { return NodeService::Start(own); }));
@@ -281,14 +285,33 @@ class MountServiceImpl final : public MountService {
     return Status::Ok();
   }
 
-  Status StartMount() {
-    KVFS_RETURN_IF_ERROR(WatchSignals());
+  fs::FuseOptions BaseFuseOptions() const {
     fs::FuseOptions fuse = options_.fuse;
     fuse.data_directory = places_.data_directory;
     if (fuse.source.empty()) {
       fuse.source = places_.data_directory;
     }
     fuse.mount_options = LibfuseOptions(options_, geteuid() == 0);
+    return fuse;
+  }
+
+  // Tries out, and gives back, what StartMount will need. The trial mount never serves a request.
+  Status CheckCanMount() {
+    if (circumstances_.again) {  // it has worked before, and the dead mount must stay
+      return Status::Ok();
+    }
+    if (!options_.http.empty()) {
+      KVFS_RETURN_IF_ERROR(CheckHttpCanListen(options_.http, false));
+    }
+    const fs::FuseOptions fuse = BaseFuseOptions();
+    KVFS_ASSIGN_OR_RETURN(auto kernel_mount, MakeKernelMount(fuse));
+    return fs::FuseMount::Create(fuse, nullptr, places_.mountpoint, std::move(kernel_mount))
+        .status();
+  }
+
+  Status StartMount() {
+    KVFS_RETURN_IF_ERROR(WatchSignals());
+    fs::FuseOptions fuse = BaseFuseOptions();
     fuse.request_numbers = env_.env().random->Next();
     fuse.tell_ended = [this](const fs::OperationMeters::Operation& operation) {
       LogIfSlow(operation, &slow_log_);

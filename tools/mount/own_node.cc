@@ -8,6 +8,7 @@ NodeServiceOptions OwnNodeOptions(const MountPlaces& places, const MountOptions&
   constexpr uint64_t kLeastMemory = 64u << 20;
   NodeServiceOptions node;
   node.data = places.data_directory;
+  node.node = options.node_id;
   node.listen = options.listen;
   node.join = options.join;
   node.takes_part = !options.staged;
