@@ -87,7 +87,14 @@ Task<void> Watcher::Loop() {
     if (pause > 0) {
       co_await env::SleepFor(parts_.scheduler, pause);
     }
-    last = parts_.clock->MonotonicMicros();
+    const int64_t now = parts_.clock->MonotonicMicros();
+    if (now - std::exchange(last, now) > options_.renew_micros + options_.ask_micros) {
+      // This process was suspended, so the nodes may have dropped the watch or its notices.
+      std::lock_guard lock(mutex_);
+      for (auto& [number, node] : nodes_) {
+        node.missing = true;
+      }
+    }
     Ask(last);
   }
 }

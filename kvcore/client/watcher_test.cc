@@ -87,6 +87,15 @@ TEST_F(WatcherTest, ANodeThatIsAwayHoldsNothingUpAndLeavesEverythingOpen) {
   EXPECT_EQ(ToldOf(""), 1u);  // what it has done since it is back
 }
 
+TEST_F(WatcherTest, EverythingCountsAsChangedAfterASuspend) {
+  watcher_.Used("pk");
+  env_.Advance(100'000);
+  ASSERT_EQ(ToldOf(""), 0u);
+  env_.Suspend(40'000'000);  // the nodes have dropped the watch; the partition still counts as used
+  env_.Advance(100'000);
+  EXPECT_GE(ToldOf(""), 1u);
+}
+
 TEST_F(WatcherTest, OfTooManyKeysAllCountAsChanged) {
   for (size_t i = 0; i <= WatcherOptions().max_unsure; ++i) {
     watcher_.Used("pk" + std::to_string(i));

@@ -68,6 +68,8 @@ class StepEnv final : public env::Clock, public env::Scheduler, public env::Rand
     }
     now_ = until;
   }
+  // Lets time pass without running anything, as a suspended machine does.
+  void Suspend(int64_t micros) { now_ += micros; }
   // Runs tasks, letting time pass where nothing is due, until the awaited one is done.
   template <typename T>
   T Await(Task<T> task) {

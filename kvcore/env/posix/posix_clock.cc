@@ -14,6 +14,7 @@ int64_t ReadNanos(clockid_t id) {
 }  // namespace
 
 int64_t PosixClock::WallNanos() { return ReadNanos(CLOCK_REALTIME); }
-int64_t PosixClock::MonotonicMicros() { return ReadNanos(CLOCK_MONOTONIC) / 1000; }
+// Not CLOCK_MONOTONIC, which stops during a suspend while leases run out on other machines.
+int64_t PosixClock::MonotonicMicros() { return ReadNanos(CLOCK_BOOTTIME) / 1000; }
 
 }  // namespace kvfs::env::posix

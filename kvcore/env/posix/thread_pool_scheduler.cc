@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "kvcore/env/next_work.h"
+#include "kvcore/env/posix/posix_clock.h"
 
 namespace kvfs::env::posix {
 namespace {
@@ -16,11 +17,11 @@ namespace {
 // By how much threads that may be compacting give way to those that answer programs.
 constexpr int kBackgroundNiceness = 5;
 
-int64_t NowMicros() {
-  return std::chrono::duration_cast<std::chrono::microseconds>(
-             std::chrono::steady_clock::now().time_since_epoch())
-      .count();
-}
+// A condition variable's time-out stops during a suspend. This bounds how long after waking the
+// timers that came due meanwhile run.
+constexpr int64_t kMaxTimerWaitMicros = 250'000;
+
+int64_t NowMicros() { return PosixClock().MonotonicMicros(); }
 
 Priority LeastUrgent(int worker, int threads) {
   if (worker == 0) {
@@ -183,10 +184,8 @@ void ThreadPoolScheduler::RunTimers() {
       timers_wake_micros_ = std::numeric_limits<int64_t>::max();
       timers_changed_.wait(lock);
     } else {
-      timers_wake_micros_ = timers_.begin()->first.first;
-      const std::chrono::steady_clock::time_point due{
-          std::chrono::microseconds(timers_wake_micros_)};
-      timers_changed_.wait_until(lock, due);
+      timers_wake_micros_ = std::min(timers_.begin()->first.first, now + kMaxTimerWaitMicros);
+      timers_changed_.wait_for(lock, std::chrono::microseconds(timers_wake_micros_ - now));
     }
   }
   dropped.swap(timers_);
