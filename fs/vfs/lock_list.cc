@@ -36,6 +36,25 @@ void LockList::Clear(const LockOwner& owner, uint64_t begin, uint64_t last) {
   locks_ = std::move(left);
 }
 
+void LockList::Reduce(const LockOwner& owner, uint64_t begin, uint64_t last,
+                      const LockList& limit) {
+  std::vector<FileLock> kept;
+  for (const FileLock& allowed : limit.locks_) {
+    for (FileLock lock : locks_) {
+      lock.begin = std::max({lock.begin, allowed.begin, begin});
+      lock.last = std::min({lock.last, allowed.last, last});
+      lock.exclusive = lock.exclusive && allowed.exclusive;
+      if (lock.owner == owner && allowed.owner == owner && lock.begin <= lock.last) {
+        kept.push_back(lock);
+      }
+    }
+  }
+  Clear(owner, begin, last);
+  for (const FileLock& lock : kept) {
+    Set(lock);
+  }
+}
+
 void LockList::Set(const FileLock& lock) {
   Clear(lock.owner, lock.begin, lock.last);
   FileLock joined = lock;

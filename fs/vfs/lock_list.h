@@ -47,6 +47,8 @@ class LockList {
   void Set(const FileLock& lock);
   // What the owner holds of the range goes; a lock may fall into two.
   void Clear(const LockOwner& owner, uint64_t begin, uint64_t last);
+  // Like Clear, but keeps what the owner also holds in `limit`, in the weaker of the two modes.
+  void Reduce(const LockOwner& owner, uint64_t begin, uint64_t last, const LockList& limit);
   bool Holds(const LockOwner& owner, uint64_t begin, uint64_t last) const;
   bool Holds(const LockOwner& owner) const { return Holds(owner, 0, kLastByte); }
 

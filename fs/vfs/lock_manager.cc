@@ -5,7 +5,6 @@
 
 #include "fs/meta/keys.h"
 #include "fs/vfs/lock_record.h"
-#include "kvcore/env/async_mutex.h"
 
 namespace kvfs::fs {
 namespace {
@@ -53,7 +52,8 @@ bool LockWait::Begin(const env::Completion<bool>& wake) {
 }
 
 struct LockManager::File {
-  File(InodeRef file, env::Scheduler* scheduler) : ref(file), storing(scheduler) {}
+  File(InodeRef file, env::Scheduler* scheduler)
+      : ref(file), closing(scheduler), storing(scheduler) {}
 
   // Another mount, as last seen here.
   struct Seen {
@@ -62,6 +62,7 @@ struct LockManager::File {
   };
 
   const InodeRef ref;
+  env::AsyncMutex closing;  // held while the locks of a released handle are dropped
   env::AsyncMutex storing;  // one change of the item at a time; guards what follows
   bool is_known = false;    // then these are the item as it was last read or written
   LockRecord record;
@@ -80,6 +81,7 @@ struct LockManager::File {
   int64_t written_micros = 0;  // when the last write began that happened
   int64_t used_micros = 0;
   std::vector<env::Completion<bool>> waiting;
+  std::map<LockOwner, uint64_t> handles;  // the one that each owner used last
 };
 
 LockManager::LockManager(const LockOptions& options, client::Client* client, env::Env env)
@@ -87,6 +89,8 @@ LockManager::LockManager(const LockOptions& options, client::Client* client, env
       client_(client),
       env_(env),
       session_(NonZero(env.random)),
+      renewed_micros_(env.clock->MonotonicMicros()),
+      awake_micros_(renewed_micros_),
       tasks_(env.scheduler) {}
 
 LockManager::~LockManager() = default;
@@ -367,13 +371,24 @@ void LockManager::WasRead(Ino ino) {
 
 // ---- taking and giving back -------------------------------------------------
 
+int64_t LockManager::AwakeSince(int64_t now_micros) const {
+  return now_micros - renewed_micros_ > options_.lease_micros / 2 ? now_micros : awake_micros_;
+}
+
 bool LockManager::TakeAway(File* file, uint64_t session, int64_t* again_micros) {
   const auto seen = file->seen.find(session);
   if (seen == file->seen.end()) {
     return false;
   }
   const int64_t lease = int64_t{seen->second.state.lease_millis} * 1000;
-  const int64_t left = seen->second.since_micros + lease - env_.clock->MonotonicMicros();
+  const int64_t now = env_.clock->MonotonicMicros();
+  int64_t since = seen->second.since_micros;
+  {
+    // Time asleep does not count: the holder may have slept too, on the same machine.
+    std::lock_guard lock(mutex_);
+    since = std::max(since, AwakeSince(now));
+  }
+  const int64_t left = since + lease - now;
   if (left > 0) {
     *again_micros = std::min(*again_micros, left);
     return false;
@@ -544,6 +559,11 @@ Task<Errno> LockManager::Set(InodeRef ref, FileLock wanted, std::shared_ptr<Lock
 }
 
 Task<Errno> LockManager::Clear(InodeRef ref, LockOwner owner, uint64_t begin, uint64_t last) {
+  return Reduce(ref, owner, begin, last, LockList());
+}
+
+Task<Errno> LockManager::Reduce(InodeRef ref, LockOwner owner, uint64_t begin, uint64_t last,
+                                LockList limit) {
   const FilePtr file = Find(ref.ino);
   if (file == nullptr) {
     co_return Errno();
@@ -564,7 +584,7 @@ Task<Errno> LockManager::Clear(InodeRef ref, LockOwner owner, uint64_t begin, ui
     {
       // Before it is written: whatever becomes of that, it is not held any more.
       std::lock_guard lock(mutex_);
-      file->mine.Clear(owner, begin, last);
+      file->mine.Reduce(owner, begin, last, limit);
       file->is_unclear = file->is_unclear || !is_kept;
     }
     if (!is_kept) {
@@ -590,6 +610,39 @@ bool LockManager::Holds(Ino ino, LockOwner owner) const {
   const auto found = files_.find(ino);
   return found != files_.end() &&
          (found->second->mine.Holds(owner) || found->second->lost.contains(owner));
+}
+
+LockList LockManager::HeldBy(Ino ino, LockOwner owner) const {
+  const FilePtr file = Find(ino);
+  std::vector<FileLock> locks = file == nullptr ? std::vector<FileLock>() : Mine(*file).locks();
+  std::erase_if(locks, [&](const FileLock& lock) { return lock.owner != owner; });
+  return LockList(std::move(locks));
+}
+
+Task<void> LockManager::UseHandle(InodeRef ref, LockOwner owner, uint64_t handle) {
+  const FilePtr file = FileOf(ref);
+  const auto guard = co_await file->closing.Lock();
+  std::lock_guard lock(mutex_);
+  file->handles[owner] = handle;
+}
+
+Task<LockManager::Closing> LockManager::CloseHandle(Ino ino, uint64_t handle) {
+  Closing closing;
+  const FilePtr file = Find(ino);
+  if (file == nullptr) {
+    co_return closing;
+  }
+  closing.file = file;
+  closing.guard = co_await file->closing.Lock();
+  std::lock_guard lock(mutex_);
+  std::erase_if(file->handles, [&](const auto& entry) {
+    const auto& [owner, used] = entry;
+    if (used == handle && (file->mine.Holds(owner) || file->lost.contains(owner))) {
+      closing.owners.push_back(owner);
+    }
+    return used == handle;
+  });
+  co_return closing;
 }
 
 size_t LockManager::held() const {
@@ -656,6 +709,8 @@ void LockManager::Renew() {
   std::vector<FilePtr> due;
   {
     std::lock_guard lock(mutex_);
+    awake_micros_ = AwakeSince(now);
+    renewed_micros_ = now;
     std::erase_if(files_, [&](const auto& entry) {
       const File& file = *entry.second;
       return entry.second.use_count() == 1 && file.mine.empty() && file.lost.empty() &&

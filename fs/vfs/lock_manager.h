@@ -25,6 +25,7 @@
 #include "fs/meta/types.h"
 #include "fs/vfs/lock_list.h"
 #include "kvcore/client/client.h"
+#include "kvcore/env/async_mutex.h"
 #include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
@@ -82,10 +83,25 @@ class LockManager {
   // After a Set: what others had written before was read.
   void WasRead(Ino ino);
   Task<Errno> Clear(InodeRef ref, LockOwner owner, uint64_t begin, uint64_t last);
+  // Like Clear, but the owner keeps what `limit` allows (LockList::Reduce). With the result of an
+  // earlier HeldBy, undoes a Set.
+  Task<Errno> Reduce(InodeRef ref, LockOwner owner, uint64_t begin, uint64_t last, LockList limit);
+  LockList HeldBy(Ino ino, LockOwner owner) const;
   // All of the owner's on the file, and that it has lost some is forgotten.
   Task<void> Drop(InodeRef ref, LockOwner owner);
   // Cheap: whether Clear would do anything.
   bool Holds(Ino ino, LockOwner owner) const;
+
+  // The kernel releases a handle late, and meanwhile the same owner number may lock the file
+  // through another handle: a process that opened it again, or a new open file at the old one's
+  // address. So an owner's locks belong to the handle that it used last. Call before each Set.
+  Task<void> UseHandle(InodeRef ref, LockOwner owner, uint64_t handle);
+  struct Closing {
+    std::vector<LockOwner> owners;  // to be dropped by the caller
+    std::shared_ptr<void> file;     // keeps the mutex below alive
+    env::AsyncMutex::Guard guard;   // UseHandle waits while it is held
+  };
+  Task<Closing> CloseHandle(Ino ino, uint64_t handle);
 
   // Others may have changed the locks on this file, or on any.
   void Changed(Ino ino);
@@ -134,6 +150,8 @@ class LockManager {
   void NoteLoss(File* file);
   // True: its lease is over by this mount's clock, and its locks were taken out of file->record.
   bool TakeAway(File* file, uint64_t session, int64_t* again_micros);
+  // When this process last resumed from a suspend or stop, as seen at `now_micros`.
+  int64_t AwakeSince(int64_t now_micros) const;  // REQUIRES: mutex_ held
   LockList Mine(const File& file) const;
 
   Task<void> RenewFile(FilePtr file);
@@ -148,6 +166,8 @@ class LockManager {
   std::atomic<uint64_t> renewals_{1};
   mutable std::mutex mutex_;  // guards what follows, and what File says; innermost
   bool ending_ = false;
+  int64_t renewed_micros_;  // the last call of Renew
+  int64_t awake_micros_;    // this process has run without a long pause since then
   std::map<Ino, FilePtr> files_;
   env::TaskSet tasks_;
 };

@@ -63,6 +63,9 @@ struct LockRequest {
   uint64_t begin = 0;
   uint64_t last = kLastByte;
   uint32_t pid = 0;
+  // If set, SetLock calls it last. False means that the caller has stopped waiting: the grant is
+  // undone and SetLock returns EINTR.
+  std::function<bool()> confirm = nullptr;
 };
 
 struct CreateReply {

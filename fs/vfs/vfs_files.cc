@@ -216,7 +216,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
     co_return EBADF;
   }
   if (locks_ != nullptr) {
-    co_await DropLocksOf(file.get());
+    co_await DropLocksOf(file->ref, handle);
   }
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
   if (options_.is_shared) {

@@ -139,7 +139,7 @@ class VfsImpl final : public Vfs {
   void ForgetAttributes(Ino ino);
 
   // All that was locked through the handle.
-  Task<void> DropLocksOf(OpenFile* file);
+  Task<void> DropLocksOf(InodeRef ref, uint64_t handle);
   Task<void> RenewLocks();
 
   // Numbers for new files are had from a majority only: some are, before the network breaks.

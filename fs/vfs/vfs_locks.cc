@@ -43,24 +43,26 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
     co_return ENOSYS;
   }
   const LockOwner owner = locks_->Owner(request.owner, request.kind);
-  {
-    // From before it is had: nothing may be left behind by a handle.
-    std::lock_guard lock(file->mutex);
-    file->locked_by.insert(owner);
-  }
+  co_await locks_->UseHandle(file->ref, owner, handle);
   const FileLock wanted = ToLock(request, owner);
-  const Errno set = co_await locks_->Set(file->ref, wanted, std::move(wait));
-  if (!set.ok() || locks_->IsOwn(ino)) {
-    co_return set;
+  const LockList before = locks_->HeldBy(ino, owner);
+  Errno outcome = co_await locks_->Set(file->ref, wanted, std::move(wait));
+  if (!outcome.ok()) {
+    co_return outcome;
   }
-  const Errno fresh = co_await Revalidate(file->ref);
-  if (fresh.ok()) {
-    locks_->WasRead(ino);
-  } else {
-    // With a lock and old content something would be lost.
-    (void)co_await locks_->Clear(file->ref, owner, request.begin, request.last);
+  if (!locks_->IsOwn(ino)) {
+    outcome = co_await Revalidate(file->ref);  // a lock over stale content would lose updates
+    if (outcome.ok()) {
+      locks_->WasRead(ino);
+    }
   }
-  co_return fresh;
+  if (outcome.ok() && request.confirm && !request.confirm()) {
+    outcome = EINTR;
+  }
+  if (!outcome.ok()) {
+    (void)co_await locks_->Reduce(file->ref, owner, request.begin, request.last, before);
+  }
+  co_return outcome;
 }
 
 Task<Errno> VfsImpl::ClearLock(Ino, uint64_t handle, LockRequest request) {
@@ -93,22 +95,14 @@ Task<void> VfsImpl::DropLocks(Ino ino, uint64_t owner) {
   }
 }
 
-Task<void> VfsImpl::DropLocksOf(OpenFile* file) {
-  std::set<LockOwner> owners;
-  {
-    std::lock_guard lock(file->mutex);
-    owners.swap(file->locked_by);
-  }
-  bool any = false;
-  for (const LockOwner& owner : owners) {
-    any = any || locks_->Holds(file->ref.ino, owner);
-  }
-  if (!any) {
+Task<void> VfsImpl::DropLocksOf(InodeRef ref, uint64_t handle) {
+  const LockManager::Closing closing = co_await locks_->CloseHandle(ref.ino, handle);
+  if (closing.owners.empty()) {
     co_return;
   }
-  (void)co_await files_->Publish(file->ref);
-  for (const LockOwner& owner : owners) {
-    co_await locks_->Drop(file->ref, owner);
+  (void)co_await files_->Publish(ref);
+  for (const LockOwner& owner : closing.owners) {
+    co_await locks_->Drop(ref, owner);
   }
 }
 

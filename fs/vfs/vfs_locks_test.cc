@@ -321,6 +321,42 @@ TEST_F(VfsLocksTest, ClosingGivesBack) {
   EXPECT_EQ(Set(1, Range(1, true, 20, 29)), Errno(EAGAIN));
 }
 
+TEST_F(VfsLocksTest, LateReleaseKeepsLocksTakenThroughAnotherHandle) {
+  for (const LockRequest& request : {Range(2, true, 0, 9), Whole(2)}) {
+    ASSERT_TRUE(Set(0, request).ok());
+    ASSERT_TRUE(Clear(0, request).ok());
+    const uint64_t earlier = std::exchange(handles_[0], mounts_.Open(0, ino_));
+    ASSERT_TRUE(Set(0, request).ok());
+    ASSERT_TRUE(mounts_.Await(mounts_[0]->Release(ino_, earlier)).ok());
+    EXPECT_EQ(Set(1, request), Errno(EAGAIN));
+  }
+}
+
+TEST_F(VfsLocksTest, UnconfirmedGrantRestoresTheEarlierLocks) {
+  ASSERT_TRUE(Set(0, Range(1, false, 10, 19)).ok());
+  ASSERT_TRUE(Set(0, Range(1, true, 30, 39)).ok());
+  LockRequest upgrade = Range(1, true, 0, 34);
+  upgrade.confirm = [] { return false; };
+  EXPECT_EQ(Set(0, upgrade), Errno(EINTR));
+  EXPECT_TRUE(Set(1, Range(1, true, 0, 9)).ok());
+  EXPECT_EQ(Set(1, Range(1, true, 10, 19)), Errno(EAGAIN));
+  EXPECT_TRUE(Set(1, Range(1, false, 10, 29)).ok());
+  EXPECT_EQ(Set(1, Range(1, false, 30, 30)), Errno(EAGAIN));
+  EXPECT_EQ(Set(1, Range(1, false, 39, 39)), Errno(EAGAIN));
+}
+
+TEST_F(VfsLocksTest, SuspendOfBothMountsTakesNoLockAway) {
+  ASSERT_TRUE(Set(0, Whole(1)).ok());
+  ASSERT_EQ(Set(1, Whole(1)), Errno(EAGAIN));
+  Die(0);  // the holder is the slower one to reconnect
+  mounts_.store().steps().Suspend(10 * kLease);
+  EXPECT_EQ(Set(1, Whole(1)), Errno(EAGAIN));
+  mounts_.Advance(kLease / 2);
+  EXPECT_EQ(Set(1, Whole(1)), Errno(EAGAIN));
+  mounts_.Advance(kLease);
+  EXPECT_TRUE(Set(1, Whole(1)).ok());
+}
+
 TEST_F(VfsLocksTest, WhatCostsNothingAndWhatCostsOneTransaction) {
   const int before = mounts_[0].client.submitted();
   mounts_.Await([](Vfs* vfs, Ino ino) -> Task<bool> {
