@@ -1,5 +1,6 @@
 #include "fs/fuse/fuse_mount.h"
 
+#include <linux/fuse.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -17,6 +18,7 @@
 
 #include "fs/fuse/fuse_server.h"
 #include "fs/fuse/init_reply.h"
+#include "fs/fuse/interrupt_monitor.h"
 #include "fs/fuse/kill_flags.h"
 #include "fs/fuse/libfuse.h"
 #include "kvcore/env/request_scope.h"
@@ -34,6 +36,10 @@ int64_t NowMicros() {
 
 ssize_t WriteReply(int fd, iovec* message, int count, void* userdata) {
   auto* server = static_cast<FuseServer*>(userdata);
+  if (server->interrupts() != nullptr && !server->interrupts()->PassReply(message, count)) {
+    errno = ENOENT;  // what the kernel says of a request that it no longer waits for
+    return -1;
+  }
   server->operations().Replied(message, count, NowMicros());
   if (server->awaiting_init().load(std::memory_order_relaxed)) {
     if (auto amended = AmendInitReply(message, count, server->init_flags().load())) {
@@ -155,11 +161,35 @@ Status FuseMount::Start() {
   notifier_ = std::make_unique<Notifier>(session_, server_->options().max_notifications);
   notifier_->Start();
   server_->vfs().SetKernelCache(notifier_.get());
+  if (server_->options().is_shared) {
+    StartInterruptMonitor();
+  }
   const uint32_t count = server_->options().threads;
   for (uint32_t i = 0; i < count; ++i) {
     threads_.emplace_back([this] { Serve(); });
   }
   return Appear();
+}
+
+void FuseMount::StartInterruptMonitor() {
+  const auto reply = [this](uint64_t unique, int error) {
+    fuse_out_header header{.len = sizeof(header), .error = -error, .unique = unique};
+    const iovec message{.iov_base = &header, .iov_len = sizeof(header)};
+    server_->operations().Replied(&message, 1, NowMicros());
+    // Fails only when the connection has ended, which frees the caller too.
+    [[maybe_unused]] const ssize_t written = writev(fuse_session_fd(session_), &message, 1);
+  };
+  const auto serve = [this](Bytes request) {
+    const env::RequestScope scope(server_->operations().RequestOf(request.data(), request.size()));
+    fuse_buf buffer{};
+    buffer.mem = request.data();
+    buffer.size = request.size();
+    fuse_session_process_buf(session_, &buffer);
+  };
+  interrupts_ = std::make_unique<InterruptMonitor>(
+      InterruptMonitor::Parts{.kernel = notifier_.get(), .reply = reply, .serve = serve});
+  server_->SetInterrupts(interrupts_.get());
+  interrupts_->Start();
 }
 
 Status FuseMount::Appear() {
@@ -210,7 +240,9 @@ void FuseMount::Serve() {
   };
   const auto serve = [&] {
     const env::RequestScope scope(server_->operations().RequestOf(request.data(), request.size()));
-    fuse_session_process_buf(session_, &buffer);
+    if (interrupts_ == nullptr || interrupts_->Admit(request)) {
+      fuse_session_process_buf(session_, &buffer);
+    }
   };
   loop_->Run({.read = read,
               .serve = serve,
@@ -240,6 +272,9 @@ Status FuseMount::Stop(int64_t deadline_micros) {
     notifier_->Stop();  // first: what it waits for in the kernel is served yet
   }
   EndThreads();
+  if (interrupts_ != nullptr) {
+    interrupts_->Stop();
+  }
   server_->vfs().EndLockWaits();
   const auto deadline =
       std::chrono::steady_clock::now() + std::chrono::microseconds(deadline_micros);

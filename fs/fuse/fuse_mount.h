@@ -26,6 +26,7 @@ struct fuse_session;
 namespace kvfs::fs {
 
 class FuseServer;
+class InterruptMonitor;
 
 class FuseMount {
  public:
@@ -61,6 +62,7 @@ class FuseMount {
   FuseMount(std::unique_ptr<FuseServer> server, fuse_session* session, int ended_fd,
             std::string mountpoint, std::unique_ptr<KernelMount> kernel_mount);
 
+  void StartInterruptMonitor();
   Status Appear();
   void TakeAway();
   void Serve();
@@ -69,6 +71,7 @@ class FuseMount {
 
   const std::unique_ptr<FuseServer> server_;
   std::unique_ptr<Notifier> notifier_;  // null unless others change the tree
+  std::unique_ptr<InterruptMonitor> interrupts_;  // null on a standalone mount
   fuse_session* session_;
   const int ended_fd_;
   const std::string mountpoint_;

@@ -16,6 +16,8 @@
 
 namespace kvfs::fs {
 
+class InterruptMonitor;
+
 class FuseServer {
  public:
   FuseServer(const FuseOptions& options, Vfs* vfs)
@@ -29,6 +31,9 @@ class FuseServer {
   const FuseOptions& options() const { return options_; }
   InFlight& in_flight() { return in_flight_; }
   OperationMeters& operations() { return operations_; }
+  // Null on a standalone mount. Set once, before anything is served.
+  InterruptMonitor* interrupts() { return interrupts_; }
+  void SetInterrupts(InterruptMonitor* interrupts) { interrupts_ = interrupts; }
 
   // Set once, before anything is served.
   void SetSession(fuse_session* session) { session_ = session; }
@@ -56,6 +61,7 @@ class FuseServer {
   Vfs* const vfs_;
   fuse_session* session_ = nullptr;
   InFlight in_flight_;
+  InterruptMonitor* interrupts_ = nullptr;
   OperationMeters operations_;
   std::atomic<uint32_t> init_flags_{0};
   std::atomic<bool> awaiting_init_{true};

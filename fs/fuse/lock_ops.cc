@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "fs/fuse/fuse_server.h"
+#include "fs/fuse/interrupt_monitor.h"
+#include "kvcore/env/request_scope.h"
 
 namespace kvfs::fs {
 namespace {
@@ -57,6 +59,11 @@ void OnInterrupt(fuse_req_t, void* wait) { static_cast<LockWait*>(wait)->Interru
 // A request that waits holds no thread; a signal to whoever asked ends it.
 Task<void> SetLock(Request request, FuseServer* server, Ino ino, uint64_t handle,
                    LockRequest wanted, bool waits) {
+  if (InterruptMonitor* interrupts = server->interrupts()) {
+    wanted.confirm = [interrupts, number = env::RequestScope::Current()] {
+      return interrupts->Claim(number);
+    };
+  }
   std::shared_ptr<LockWait> wait;
   if (waits) {
     wait = std::make_shared<LockWait>();

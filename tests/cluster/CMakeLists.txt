@@ -28,6 +28,13 @@ kvfs_cluster_test(three_nodes 900)
 kvfs_cluster_test(two_mounts 600)
 kvfs_cluster_test(two_mount_model 3600)
 kvfs_cluster_test(promises 600)
+kvfs_cluster_test(signals 600)
+kvfs_cluster_test(lock_lifetime 600)
+# Preloaded by test_lock_lifetime.py. Without kvfs_flags: it must not depend on a sanitizer.
+add_library(kvfs_suspend_preload MODULE suspend_preload.cc)
+target_link_libraries(kvfs_suspend_preload PRIVATE ${CMAKE_DL_LIBS})
+set_target_properties(kvfs_suspend_preload PROPERTIES
+  LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 kvfs_cluster_test(growth 900)
 kvfs_cluster_test(machines 300)
 kvfs_cluster_test(identity 900)

@@ -1,0 +1,99 @@
+#include "fs/fuse/caller_state.h"
+
+#include <signal.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <fstream>
+#include <optional>
+#include <string>
+
+namespace kvfs::fs {
+namespace {
+
+constexpr uint64_t Bit(int signal) { return uint64_t{1} << (signal - 1); }
+
+constexpr uint64_t kNotFatalByDefault = Bit(SIGCHLD) | Bit(SIGCONT) | Bit(SIGURG) | Bit(SIGWINCH) |
+                                        Bit(SIGSTOP) | Bit(SIGTSTP) | Bit(SIGTTIN) | Bit(SIGTTOU);
+// Not SIGHUP: a program that handles it usually reloads its configuration and goes on.
+constexpr uint64_t kRequestsToEnd = Bit(SIGINT) | Bit(SIGQUIT) | Bit(SIGTERM);
+
+// Empty if the file cannot be read.
+std::string ReadProcFile(uint32_t tid, const char* name) {
+  std::ifstream file("/proc/" + std::to_string(tid) + "/" + name);
+  std::string text;
+  std::getline(file, text, '\0');
+  return text;
+}
+
+std::optional<uint64_t> LeadingNumber(std::string_view text, int base) {
+  uint64_t number = 0;
+  const auto parsed = std::from_chars(text.data(), text.data() + text.size(), number, base);
+  return parsed.ec == std::errc() ? std::optional(number) : std::nullopt;
+}
+
+std::optional<uint64_t> SignalMask(std::string_view status, const std::string& field) {
+  const std::string label = "\n" + field + ":\t";
+  const size_t at = status.find(label);
+  if (at == std::string_view::npos) {
+    return std::nullopt;
+  }
+  return LeadingNumber(status.substr(at + label.size()), 16);
+}
+
+}  // namespace
+
+CallerState ParseSignalStatus(std::string_view status) {
+  const auto of_thread = SignalMask(status, "SigPnd");
+  const auto of_process = SignalMask(status, "ShdPnd");
+  const auto blocked = SignalMask(status, "SigBlk");
+  const auto ignored = SignalMask(status, "SigIgn");
+  const auto caught = SignalMask(status, "SigCgt");
+  if (!of_thread || !of_process || !blocked || !ignored || !caught) {
+    return CallerState::kUnknown;
+  }
+  const uint64_t pending = (*of_thread | *of_process) & ~*blocked & ~*ignored;
+  if ((pending & ~*caught & ~kNotFatalByDefault) != 0) {
+    return CallerState::kDying;
+  }
+  return (pending & kRequestsToEnd) != 0 ? CallerState::kAskedToEnd : CallerState::kUndisturbed;
+}
+
+bool ParseKilledBySignal(std::string_view stat) {
+  constexpr int kStateField = 3;  // the first after the name, which may contain anything
+  constexpr int kExitCodeField = 52;
+  size_t at = stat.rfind(')');
+  for (int field = kStateField; field <= kExitCodeField && at != std::string_view::npos; ++field) {
+    at = stat.find(' ', at + 1);
+  }
+  if (at == std::string_view::npos) {
+    return false;
+  }
+  const int code = static_cast<int>(LeadingNumber(stat.substr(at + 1), 10).value_or(0));
+  // By convention a program that handles such a signal exits with 128 plus its number.
+  const int handled = WEXITSTATUS(code) - 128;
+  return WIFSIGNALED(code) || handled == SIGINT || handled == SIGQUIT || handled == SIGTERM;
+}
+
+CallerState ReadCallerState(uint32_t tid) {
+  const std::string status = ReadProcFile(tid, "status");
+  const CallerState state = ParseSignalStatus(status);
+  // An exiting thread gives up its memory before it closes its files. Only then is `stat` safe to
+  // read: it blocks while the thread is in execve, which closes files too.
+  const bool is_exiting =
+      state != CallerState::kUnknown && status.find("\nVmSize:") == std::string::npos;
+  return is_exiting && ParseKilledBySignal(ReadProcFile(tid, "stat")) ? CallerState::kDying : state;
+}
+
+bool IsInReadCall(uint32_t tid) {
+  constexpr std::array<uint64_t, 8> kReadCalls = {SYS_read,   SYS_pread64,        SYS_readv,
+                                                  SYS_preadv, SYS_preadv2,        SYS_sendfile,
+                                                  SYS_splice, SYS_copy_file_range};
+  const auto call = LeadingNumber(ReadProcFile(tid, "syscall"), 10);
+  return call && std::find(kReadCalls.begin(), kReadCalls.end(), *call) != kReadCalls.end();
+}
+
+}  // namespace kvfs::fs
