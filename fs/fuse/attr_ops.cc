@@ -105,7 +105,7 @@ Task<void> SetXattr(Request request, FuseServer* server, Ino ino, Bytes name, By
   bool kill_sgid = false;
   if (name == kAccessAcl && request.who().uid != 0) {
     // As for chmod(2): who is not in the file's group may not leave setgid behind.
-    FsResult<Attr> attr = co_await server->vfs().GetAttr(ino);
+    FsResult<Attr> attr = co_await server->vfs().PeekAttr(ino);
     kill_sgid = attr.ok() && (attr->mode & S_ISGID) != 0 && !request.InGroup(attr->gid);
   }
   Errno error =

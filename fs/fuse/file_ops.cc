@@ -1,4 +1,6 @@
 // The operations on open files.
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
 #include <vector>
@@ -14,17 +16,34 @@ namespace {
 constexpr size_t kMaxIovecs = 1000;
 alignas(4096) constexpr std::array<char, 128u << 10> kZeros{};
 
-// O_APPEND stays with the kernel: it writes at the end under the inode's lock, and the offset it
-// sends is right as long as nobody else extends the file. It must not reach the Vfs, because pages
-// dirtied through mmap may come back on any handle, an appending one too, and belong where their
-// offset says.
+// O_APPEND must not become a property of the handle: fcntl can change it, and pages dirtied through
+// mmap may come back on any handle and belong where their offset says. Each write states it.
 int VfsFlags(int flags) { return flags & ~(O_APPEND | kKillsSetIds); }
+
+// On a standalone mount the kernel's offset is always the end of the file.
+WriteOptions OptionsOfWrite(const FuseOptions& mount, const fuse_file_info& file, uint64_t offset,
+                            uint64_t size) {
+  if (!mount.is_shared || (file.flags & O_APPEND) == 0 || file.writepage != 0) {
+    return {};
+  }
+  static const auto kPageBytes = static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+  // The kernel splits a write where a request is full, and after a first page that it fills only in
+  // part and has not read.
+  const bool is_full = size + kPageBytes > mount.max_write_bytes;
+  const bool ends_partial_page =
+      offset % kPageBytes != 0 && offset % kPageBytes + size == kPageBytes;
+  return {.append = true,
+          .may_continue = is_full || ends_partial_page,
+          .may_be_reordered = (file.flags & O_DIRECT) != 0};
+}
 
 Task<void> Create(Request request, FuseServer* server, Ino parent, Bytes name, uint32_t mode,
                   fuse_file_info file) {
+  const PathAttempt attempt = server->path_retries().End(request.who().pid, 0);
   FsResult<CreateReply> reply = co_await server->vfs().CreateFile(
-      parent, std::move(name), mode, VfsFlags(file.flags), request.who());
+      parent, std::move(name), mode, VfsFlags(file.flags), request.who(), attempt);
   if (!reply.ok()) {
+    server->path_retries().Failed(request.who().pid, attempt, reply.error());
     request.Error(reply.error());
     co_return;
   }
@@ -49,7 +68,7 @@ void OnCreate(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode,
 // the mode fails.
 Task<Errno> DropSetIds(FuseServer* server, Ino ino, Credentials who) {
   constexpr uint32_t kGroupRuns = S_ISGID | S_IXGRP;
-  FsResult<Attr> attr = co_await server->vfs().GetAttr(ino);
+  FsResult<Attr> attr = co_await server->vfs().PeekAttr(ino);
   if (!attr.ok()) {
     co_return attr.error();
   }
@@ -67,6 +86,7 @@ Task<Errno> DropSetIds(FuseServer* server, Ino ino, Credentials who) {
 }
 
 Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info file) {
+  const PathAttempt attempt = server->path_retries().End(request.who().pid, ino);
   if ((file.flags & kKillsSetIds) != 0) {
     const Errno dropped = co_await DropSetIds(server, ino, request.who());
     if (!dropped.ok()) {
@@ -74,7 +94,7 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
       co_return;
     }
   }
-  FsResult<OpenReply> reply = co_await server->vfs().Open(ino, VfsFlags(file.flags));
+  FsResult<OpenReply> reply = co_await server->vfs().Open(ino, VfsFlags(file.flags), attempt);
   if (reply.ok()) {
     file.fh = reply->handle;
     file.keep_cache = reply->keep_cache;
@@ -84,6 +104,7 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
       (void)co_await server->vfs().Release(ino, reply->handle);
     }
   } else {
+    server->path_retries().Failed(request.who().pid, attempt, reply.error(), ino);
     request.Error(reply.error());
   }
 }
@@ -148,7 +169,7 @@ void OnRead(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file
 }
 
 Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, uint64_t offset,
-                 Bytes data, bool kills_set_ids) {
+                 Bytes data, bool kills_set_ids, WriteOptions options) {
   if (kills_set_ids) {
     const Errno dropped = co_await DropSetIds(server, ino, request.who());
     if (!dropped.ok()) {
@@ -156,7 +177,8 @@ Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, 
       co_return;
     }
   }
-  FsResult<uint64_t> written = co_await server->vfs().Write(ino, handle, offset, std::move(data));
+  FsResult<uint64_t> written =
+      co_await server->vfs().Write(ino, handle, offset, std::move(data), options);
   if (written.ok()) {
     request.Written(*written);
   } else {
@@ -169,7 +191,8 @@ void OnWrite(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_
   auto* server = FuseServer::Of(req);
   // Copied: the request's buffer serves the next request once this function returns.
   Write(Request(req, &server->in_flight()), server, ino, file->fh, static_cast<uint64_t>(offset),
-        Bytes(data, size), (file->flags & kKillsSetIds) != 0)
+        Bytes(data, size), (file->flags & kKillsSetIds) != 0,
+        OptionsOfWrite(server->options(), *file, static_cast<uint64_t>(offset), size))
       .Detach();
 }
 

@@ -158,8 +158,7 @@ Status FuseMount::Start() {
                                 .company_turns = half_of_processors,
                                 .poll_micros = server_->options().poll_micros};
   KVFS_ASSIGN_OR_RETURN(loop_, RequestLoop::Create(loop, fuse_session_fd(session_), ended_fd_));
-  notifier_ = std::make_unique<Notifier>(session_, server_->options().max_notifications);
-  notifier_->Start();
+  notifier_ = std::make_unique<Notifier>(session_, server_->options(), mountpoint_);
   server_->vfs().SetKernelCache(notifier_.get());
   if (server_->options().is_shared) {
     StartInterruptMonitor();

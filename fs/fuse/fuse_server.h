@@ -12,6 +12,7 @@
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/libfuse.h"
 #include "fs/fuse/operation_meters.h"
+#include "fs/fuse/path_retries.h"
 #include "fs/vfs/vfs.h"
 
 namespace kvfs::fs {
@@ -34,6 +35,7 @@ class FuseServer {
   // Null on a standalone mount. Set once, before anything is served.
   InterruptMonitor* interrupts() { return interrupts_; }
   void SetInterrupts(InterruptMonitor* interrupts) { interrupts_ = interrupts; }
+  PathRetries& path_retries() { return path_retries_; }
 
   // Set once, before anything is served.
   void SetSession(fuse_session* session) { session_ = session; }
@@ -63,6 +65,7 @@ class FuseServer {
   InFlight in_flight_;
   InterruptMonitor* interrupts_ = nullptr;
   OperationMeters operations_;
+  PathRetries path_retries_;
   std::atomic<uint32_t> init_flags_{0};
   std::atomic<bool> awaiting_init_{true};
 };

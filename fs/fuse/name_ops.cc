@@ -5,18 +5,32 @@
 namespace kvfs::fs {
 namespace {
 
-void ReplyEntry(Request request, FuseServer* server, Ino parent, const FsResult<NodeReply>& node) {
+void ReplyEntry(Request request, FuseServer* server, Ino parent, const FsResult<NodeReply>& node,
+                bool may_cache = true) {
   if (!node.ok()) {
     request.Error(node.error());
     return;
   }
-  if (request.Entry(server->EntryOf(node->attr, parent)) != 0) {
+  fuse_entry_param entry = server->EntryOf(node->attr, parent);
+  if (!may_cache) {
+    entry.entry_timeout = 0;
+  }
+  if (request.Entry(entry) != 0) {
     server->vfs().Forget(node->attr.ino, 1);
   }
 }
 
 Task<void> Lookup(Request request, FuseServer* server, Ino parent, Bytes name) {
-  FsResult<NodeReply> node = co_await server->vfs().Lookup(parent, std::move(name));
+  const int32_t thread = request.who().pid;
+  const PathAttempt attempt = server->path_retries().OfLookup(thread);
+  FsResult<NodeReply> node = co_await server->vfs().Lookup(parent, std::move(name), attempt);
+  if (attempt == PathAttempt::kRepeated) {
+    // The retry may have ended unnoticed. As the entry is not cached, the open that is taken for
+    // its end has in any case looked the name up itself.
+    server->path_retries().LookedUp(thread, node.ok() ? node->attr.ino : 0);
+    ReplyEntry(std::move(request), server, parent, node, /*may_cache=*/false);
+    co_return;
+  }
   if (!node.ok() && node.error() == Errno(ENOENT) && server->options().negative_seconds > 0 &&
       server->vfs().MayKeepNames(parent)) {
     request.Entry(server->NegativeEntry());
@@ -92,7 +106,9 @@ void OnLink(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char* name)
 }
 
 Task<void> Unlink(Request request, FuseServer* server, Ino parent, Bytes name) {
-  Errno error = co_await server->vfs().Unlink(parent, std::move(name));
+  const PathAttempt attempt = server->path_retries().End(request.who().pid);
+  Errno error = co_await server->vfs().Unlink(parent, std::move(name), attempt);
+  server->path_retries().Failed(request.who().pid, attempt, error);
   request.Error(error);
 }
 
@@ -102,7 +118,9 @@ void OnUnlink(fuse_req_t req, fuse_ino_t parent, const char* name) {
 }
 
 Task<void> RemoveDirectory(Request request, FuseServer* server, Ino parent, Bytes name) {
-  Errno error = co_await server->vfs().RemoveDirectory(parent, std::move(name));
+  const PathAttempt attempt = server->path_retries().End(request.who().pid);
+  Errno error = co_await server->vfs().RemoveDirectory(parent, std::move(name), attempt);
+  server->path_retries().Failed(request.who().pid, attempt, error);
   request.Error(error);
 }
 
@@ -113,8 +131,10 @@ void OnRemoveDirectory(fuse_req_t req, fuse_ino_t parent, const char* name) {
 
 Task<void> Rename(Request request, FuseServer* server, Ino parent, Bytes name, Ino new_parent,
                   Bytes new_name, RenameMode mode) {
-  Errno error =
-      co_await server->vfs().Rename(parent, std::move(name), new_parent, std::move(new_name), mode);
+  const PathAttempt attempt = server->path_retries().End(request.who().pid);
+  Errno error = co_await server->vfs().Rename(parent, std::move(name), new_parent,
+                                              std::move(new_name), mode, attempt);
+  server->path_retries().Failed(request.who().pid, attempt, error);
   request.Error(error);
 }
 

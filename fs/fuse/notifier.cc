@@ -1,125 +1,123 @@
 #include "fs/fuse/notifier.h"
 
-#include <pthread.h>
-#include <signal.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
-#include <cassert>
+#include <climits>
+#include <thread>
 
 #include "fs/fuse/libfuse.h"
 
 namespace kvfs::fs {
+namespace {
 
-Notifier::~Notifier() { assert(!thread_.joinable()); }
+constexpr size_t kMaxThreads = 64;
 
-void Notifier::Start() {
-  started_ = true;
-  thread_ = std::thread([this] { Run(); });
+// Looks up `path` below the mountpoint. Runs on a thread of its own, which ends right after.
+void WalkPath(const std::string& mountpoint, const std::string& path) {
+  // This thread waits for its own daemon. If the daemon is killed meanwhile, the kernel ends that
+  // wait only when /dev/fuse is closed, so the thread must not keep the daemon's descriptors open.
+  if (close_range(0, UINT_MAX, CLOSE_RANGE_UNSHARE) != 0) {
+    return;
+  }
+  // The descriptors are closed with the thread's private table.
+  const int root = open(mountpoint.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC);
+  const open_how how{.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
+                     .mode = 0,
+                     .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
+  (void)syscall(SYS_openat2, root, ("." + path).c_str(), &how, sizeof(how));
 }
+
+}  // namespace
+
+Notifier::Notifier(fuse_session* session, const FuseOptions& options, std::string mountpoint)
+    : session_(session),
+      max_queued_(options.max_notifications),
+      is_shared_(options.is_shared),
+      mountpoint_(std::move(mountpoint)),
+      workers_(kMaxThreads) {}
 
 void Notifier::Stop() {
-  {
-    std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  changed_.notify_all();
-  if (thread_.joinable()) {
-    thread_.join();
-  }
-  Queue left;
-  {
-    std::lock_guard lock(mutex_);
-    left = std::exchange(queue_, {});
-  }
-  for (auto& [ino, inode] : left.inodes) {
-    for (const auto& done : inode.done) {
-      done();
-    }
-  }
+  stopping_ = true;
+  workers_.Stop();
 }
 
-void Notifier::ForgetName(Ino directory, Bytes name) {
-  {
-    std::lock_guard lock(mutex_);
-    if (stopping_ || queue_.size() >= max_queued_) {
-      return;
-    }
-    queue_.names.emplace(directory, std::move(name));
-  }
-  changed_.notify_one();
-}
+void Notifier::ForgetName(Ino directory, Bytes name) { PostOnce({directory, std::move(name)}); }
 
+// Here and below, an error only means that the kernel has nothing cached.
 void Notifier::ForgetAttributes(Ino ino) {
-  {
-    std::lock_guard lock(mutex_);
-    if (stopping_ || queue_.size() >= max_queued_) {
-      return;
-    }
-    queue_.inodes.try_emplace(ino);
-  }
-  changed_.notify_one();
+  (void)fuse_lowlevel_notify_inval_inode(session_, ino, -1, 0);
 }
 
 void Notifier::ForgetPages(Ino ino, std::function<void()> done) {
-  {
-    std::lock_guard lock(mutex_);
-    if (!done && (stopping_ || queue_.size() >= max_queued_)) {
-      return;
-    }
-    if (!stopping_) {
-      Inode& inode = queue_.inodes[ino];
-      inode.pages = true;
-      if (done) {
-        inode.done.push_back(std::move(done));
-        done = nullptr;
-      }
-    }
+  if (!done) {
+    PostOnce({ino, {}});
+    return;
   }
-  if (done) {
-    done();  // the mount ends, and who waits only sees to that
-  }
-  changed_.notify_one();
+  const auto drop_pages = [this, ino] { Invalidate({ino, {}}); };
+  Post(ino, drop_pages, std::move(done));
 }
 
-bool Notifier::IsStopping() {
-  std::lock_guard lock(mutex_);
-  return stopping_;
+void Notifier::GrowFile(Ino ino, uint64_t size, char last_byte, std::function<void()> done) {
+  // No notification sets the size, but storing a byte in the page cache extends the file to it.
+  const auto store = [this, ino, size, last_byte] {
+    char byte = last_byte;
+    fuse_bufvec bytes{};
+    bytes.count = 1;
+    bytes.buf[0].size = 1;
+    bytes.buf[0].mem = &byte;
+    (void)fuse_lowlevel_notify_store(session_, ino, static_cast<off_t>(size - 1), &bytes,
+                                     FUSE_BUF_NO_SPLICE);
+  };
+  Post(ino, store, std::move(done));
 }
 
-void Notifier::Run() {
-  pthread_setname_np(pthread_self(), "fuse notify");
-  sigset_t signals;
-  sigfillset(&signals);  // signals are the main thread's
-  pthread_sigmask(SIG_SETMASK, &signals, nullptr);
-  while (true) {
-    Queue queue;
+void Notifier::ResolvePath(std::string path, std::function<void()> done) {
+  constexpr uint64_t kNotAnInode = uint64_t{1} << 63;
+  const uint64_t key = kNotAnInode | std::hash<std::string>()(path);
+  const auto walk = [this, path] { std::thread(WalkPath, mountpoint_, path).join(); };
+  Post(key, walk, std::move(done));
+}
+
+void Notifier::PostOnce(Target target) {
+  if (const std::lock_guard lock(mutex_);
+      queued_.size() >= max_queued_ || !queued_.insert(target).second) {
+    return;
+  }
+  const auto invalidate = [this, target] {
     {
-      std::unique_lock lock(mutex_);
-      changed_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
-      if (stopping_) {
-        return;
-      }
-      queue = std::exchange(queue_, {});
+      const std::lock_guard lock(mutex_);
+      queued_.erase(target);  // first: a later change needs a notification of its own
     }
-    Tell(&queue);
+    Invalidate(target);
+  };
+  Post(target.first, invalidate, [] {});
+}
+
+void Notifier::Post(uint64_t key, std::function<void()> action, std::function<void()> done) {
+  const bool posted = workers_.Post(key, [this, action = std::move(action), done] {
+    if (!stopping_) {
+      action();
+    }
+    done();
+  });
+  if (!posted) {
+    done();
   }
 }
 
-void Notifier::Tell(Queue* queue) {
-  // What the kernel does not know it need not forget; an error says no more than that.
-  for (const auto& [directory, name] : queue->names) {
-    if (IsStopping()) {
-      break;
-    }
-    (void)fuse_lowlevel_notify_inval_entry(session_, directory, name.data(), name.size());
+void Notifier::Invalidate(const Target& target) {
+  const auto& [ino, name] = target;
+  if (name.empty()) {
+    (void)fuse_lowlevel_notify_inval_inode(session_, ino, 0, 0);
+    return;
   }
-  for (auto& [ino, inode] : queue->inodes) {
-    if (!IsStopping()) {
-      (void)fuse_lowlevel_notify_inval_inode(session_, ino, inode.pages ? 0 : -1, 0);
-    }
-    for (const auto& done : inode.done) {
-      done();
-    }
-  }
+  // Another mount's change may be reported after the kernel has already seen it. An expired entry
+  // is merely looked up again; an invalidated one is unhashed, which breaks getcwd below it.
+  const auto flags = is_shared_ ? FUSE_LL_EXPIRE_ONLY : static_cast<fuse_expire_flags>(0);
+  (void)fuse_lowlevel_notify_expire_entry(session_, ino, name.data(), name.size(), flags);
 }
 
 }  // namespace kvfs::fs

@@ -1,19 +1,21 @@
-// Notifier: tells the kernel what it remembers wrongly, by one thread of its own. The kernel may
-// let it wait for an inode's lock that a request holds while it is served, so nobody who serves
-// one may wait for it on a thread; and nothing is told in the course of a request.
+// Notifier: invalidates the kernel's caches of a mount.
 //
-// Owned by the FuseMount; the session is borrowed. Thread-safe. Start and Stop once, from one
-// thread, Stop while requests are still served.
+// Invalidating a name waits for the lock of its directory, and dropping pages waits for reads of
+// those pages. A request that holds either may wait for the network, so these notifications run on
+// worker threads, in order per inode and independently across inodes.
+//
+// Owned by the FuseMount; the session is borrowed. Thread-safe. Call Stop while requests are still
+// served.
 #pragma once
 
-#include <condition_variable>
-#include <map>
+#include <atomic>
 #include <mutex>
 #include <set>
-#include <thread>
+#include <string>
 #include <utility>
-#include <vector>
 
+#include "fs/fuse/fuse_options.h"
+#include "fs/fuse/keyed_workers.h"
 #include "fs/vfs/kernel_cache.h"
 
 struct fuse_session;
@@ -22,43 +24,35 @@ namespace kvfs::fs {
 
 class Notifier final : public KernelCache {
  public:
-  // What is the same is told once. More than `max_queued` names and inodes are not told at all. 1
-  // .. 1,000,000.
-  Notifier(fuse_session* session, size_t max_queued) : session_(session), max_queued_(max_queued) {}
-  ~Notifier() override;
+  Notifier(fuse_session* session, const FuseOptions& options, std::string mountpoint);
 
-  void Start();
-  // What is queued is told to nobody; who waits is let go.
+  // Drops what is queued, calls the pending `done` callbacks and joins the workers.
   void Stop();
 
   void ForgetName(Ino directory, Bytes name) override;
   void ForgetAttributes(Ino ino) override;
   void ForgetPages(Ino ino, std::function<void()> done) override;
+  void GrowFile(Ino ino, uint64_t size, char last_byte, std::function<void()> done) override;
+  void ResolvePath(std::string path, std::function<void()> done) override;
 
  private:
-  struct Inode {
-    bool pages = false;
-    std::vector<std::function<void()>> done;
-  };
-  struct Queue {
-    std::set<std::pair<Ino, Bytes>> names;
-    std::map<Ino, Inode> inodes;
-    bool empty() const { return names.empty() && inodes.empty(); }
-    size_t size() const { return names.size() + inodes.size(); }
-  };
+  // An entry of a directory, or with an empty name the pages of an inode.
+  using Target = std::pair<Ino, Bytes>;
 
-  void Run();
-  void Tell(Queue* queue);
-  bool IsStopping();
+  // Queues a notification unless it is queued already or the queue is full.
+  void PostOnce(Target target);
+  // Queues `action` regardless of the bound, which the callers that wait for `done` provide.
+  void Post(uint64_t key, std::function<void()> action, std::function<void()> done);
+  void Invalidate(const Target& target);
 
   fuse_session* const session_;
   const size_t max_queued_;
-  std::mutex mutex_;  // guards the rest
-  std::condition_variable changed_;
-  Queue queue_;
-  bool started_ = false;
-  bool stopping_ = false;
-  std::thread thread_;
+  const bool is_shared_;
+  const std::string mountpoint_;
+  std::atomic<bool> stopping_{false};
+  std::mutex mutex_;  // guards queued_
+  std::set<Target> queued_;
+  KeyedWorkers workers_;  // last, so that its threads end first
 };
 
 }  // namespace kvfs::fs

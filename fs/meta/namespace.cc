@@ -137,7 +137,7 @@ Task<FsResult<LoadedInode>> Namespace::LoadNamed(InodeRef dir, InodeRef ref, Fre
   co_return inode;
 }
 
-Task<FsResult<NodeInfo>> Namespace::Lookup(InodeRef dir, Bytes name) {
+Task<FsResult<NodeInfo>> Namespace::Lookup(InodeRef dir, Bytes name, Freshness freshness) {
   if (name == ".") {
     auto self = co_await Load(dir);
     if (!self.ok()) {
@@ -152,7 +152,7 @@ Task<FsResult<NodeInfo>> Namespace::Lookup(InodeRef dir, Bytes name) {
   if (const Errno bad = CheckName(name); !bad.ok()) {
     co_return bad;
   }
-  auto recent = co_await TryLookup(dir, name, Freshness::kRecent);
+  auto recent = co_await TryLookup(dir, name, freshness);
   if (recent.ok() || recent.error() != kRetry) {
     co_return recent;
   }

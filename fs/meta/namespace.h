@@ -81,6 +81,14 @@ class ConflictHandler {
 Task<FsResult<LoadedInode>> LoadResolved(client::Client* client, ConflictHandler* conflicts,
                                          InodeRef ref, Freshness freshness);
 
+// The inode that the caller believes a name to lead to, 0 for none. The operation fails with ESTALE
+// if it finds another inode there. Empty: any inode will do.
+using ExpectedInode = std::optional<Ino>;
+struct ExpectedEntries {
+  ExpectedInode from;
+  ExpectedInode to;
+};
+
 struct RenameOutcome {
   InodeRef moved;
   std::optional<Removed> replaced;
@@ -117,7 +125,8 @@ class Namespace {
 
   // The topmost directory; it is above itself.
   InodeRef Root() const { return RootOf(client_); }
-  Task<FsResult<NodeInfo>> Lookup(InodeRef dir, Bytes name);
+  Task<FsResult<NodeInfo>> Lookup(InodeRef dir, Bytes name,
+                                  Freshness freshness = Freshness::kRecent);
   Task<FsResult<NodeInfo>> LookupParent(InodeRef dir);  // ".."
   Task<FsResult<Attr>> GetAttr(InodeRef ref, Freshness freshness = Freshness::kNow);
   // Everything but the size.
@@ -140,10 +149,11 @@ class Namespace {
   // A file whose last link goes is deleted at once if nobody has it open and its content is inline.
   // Else it becomes an orphan: its record stays, with a line in the work index, until
   // FileManager::ReclaimOrphan takes it apart.
-  Task<FsResult<Removed>> Unlink(InodeRef dir, Bytes name);
-  Task<FsResult<Removed>> RemoveDirectory(InodeRef dir, Bytes name);
+  Task<FsResult<Removed>> Unlink(InodeRef dir, Bytes name, ExpectedInode expected = {});
+  Task<FsResult<Removed>> RemoveDirectory(InodeRef dir, Bytes name, ExpectedInode expected = {});
   Task<FsResult<RenameOutcome>> Rename(InodeRef from_dir, Bytes from_name, InodeRef to_dir,
-                                       Bytes to_name, RenameMode mode);
+                                       Bytes to_name, RenameMode mode,
+                                       ExpectedEntries expected = {});
 
   // Entries after `cookie` (0 = from the start; "." and ".." are not included), at most `limit`, or
   // a few more where names share a cookie.
@@ -224,10 +234,12 @@ class Namespace {
   Task<FsResult<NodeInfo>> TryLink(InodeRef ref, InodeRef new_dir, Bytes new_name);
 
   // EISDIR, ENOTDIR: the name leads to the other kind.
-  Task<FsResult<Removal>> BeginRemoval(InodeRef dir, Bytes name, bool is_directory,
-                                       Freshness freshness);
-  Task<FsResult<Removed>> TryUnlink(InodeRef dir, Bytes name, Freshness freshness);
-  Task<FsResult<Removed>> TryRemoveDirectory(InodeRef dir, Bytes name, Freshness freshness);
+  Task<FsResult<Removal>> BeginRemoval(InodeRef dir, Bytes name, ExpectedInode expected,
+                                       bool is_directory, Freshness freshness);
+  Task<FsResult<Removed>> TryUnlink(InodeRef dir, Bytes name, ExpectedInode expected,
+                                    Freshness freshness);
+  Task<FsResult<Removed>> TryRemoveDirectory(InodeRef dir, Bytes name, ExpectedInode expected,
+                                             Freshness freshness);
   // Takes the link `link_id` from a file; with the last one the record goes, or is an orphan. The
   // guard is to be kept until the commit is done. `is_replaced`: its name goes on with another
   // inode, so whoever is on the way from name to open must find something: there never was a moment
@@ -240,11 +252,12 @@ class Namespace {
   Task<Errno> EraseXattrs(const LoadedInode* inode, ChangeSet* changes);
 
   Task<FsResult<RenameOutcome>> TryRename(InodeRef from_dir, Bytes from_name, InodeRef to_dir,
-                                          Bytes to_name, RenameMode mode, Freshness freshness,
-                                          const client::VersionId* moves);
+                                          Bytes to_name, RenameMode mode, ExpectedEntries expected,
+                                          Freshness freshness, const client::VersionId* moves);
   // The same for a directory that moves to another one. REQUIRES: the move lock.
   Task<FsResult<RenameOutcome>> TryMoveTree(InodeRef from_dir, Bytes from_name, InodeRef to_dir,
-                                            Bytes to_name, RenameMode mode);
+                                            Bytes to_name, RenameMode mode,
+                                            ExpectedEntries expected);
   // `moves`: in which version the topmost directory's item of this name was before anything was
   // read; null where no directory moves to another one. Other mounts that move directories write it
   // too: so of two moves, neither of which sees the other, one is tried again.

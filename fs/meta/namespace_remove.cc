@@ -20,20 +20,24 @@ int64_t DueMillis(TimeSpec now, int64_t after_micros) {
 
 }  // namespace
 
-Task<FsResult<Removed>> Namespace::Unlink(InodeRef dir, Bytes name) {
+Task<FsResult<Removed>> Namespace::Unlink(InodeRef dir, Bytes name, ExpectedInode expected) {
   if (const Errno bad = CheckName(name); !bad.ok()) {
     co_return bad;
   }
-  auto removed =
-      co_await RecentThenNow([&](Freshness freshness) { return TryUnlink(dir, name, freshness); });
+  auto removed = co_await RecentThenNow(
+      [&](Freshness freshness) { return TryUnlink(dir, name, expected, freshness); });
   co_return removed;
 }
 
 Task<FsResult<Namespace::Removal>> Namespace::BeginRemoval(InodeRef dir, Bytes name,
+                                                           ExpectedInode expected,
                                                            bool is_directory, Freshness freshness) {
   auto entry = co_await FindEntry(dir, name, freshness);
   if (!entry.ok()) {
     co_return entry.error();
+  }
+  if (expected && *expected != entry->ref().ino) {
+    co_return Errno(ESTALE);
   }
   if (entry->is_directory() != is_directory) {
     co_return Errno(is_directory ? ENOTDIR : EISDIR);
@@ -59,8 +63,9 @@ Task<FsResult<Namespace::Removal>> Namespace::BeginRemoval(InodeRef dir, Bytes n
   co_return removal;
 }
 
-Task<FsResult<Removed>> Namespace::TryUnlink(InodeRef dir, Bytes name, Freshness freshness) {
-  auto removal = co_await BeginRemoval(dir, std::move(name), false, freshness);
+Task<FsResult<Removed>> Namespace::TryUnlink(InodeRef dir, Bytes name, ExpectedInode expected,
+                                             Freshness freshness) {
+  auto removal = co_await BeginRemoval(dir, std::move(name), expected, false, freshness);
   if (!removal.ok()) {
     co_return removal.error();
   }
@@ -124,7 +129,8 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, uint64_t link_id,
   co_return removed;
 }
 
-Task<FsResult<Removed>> Namespace::RemoveDirectory(InodeRef dir, Bytes name) {
+Task<FsResult<Removed>> Namespace::RemoveDirectory(InodeRef dir, Bytes name,
+                                                   ExpectedInode expected) {
   if (name == ".") {
     co_return Errno(EINVAL);
   }
@@ -135,13 +141,13 @@ Task<FsResult<Removed>> Namespace::RemoveDirectory(InodeRef dir, Bytes name) {
     co_return bad;
   }
   auto removed = co_await RecentThenNow(
-      [&](Freshness freshness) { return TryRemoveDirectory(dir, name, freshness); });
+      [&](Freshness freshness) { return TryRemoveDirectory(dir, name, expected, freshness); });
   co_return removed;
 }
 
 Task<FsResult<Removed>> Namespace::TryRemoveDirectory(InodeRef dir, Bytes name,
-                                                      Freshness freshness) {
-  auto removal = co_await BeginRemoval(dir, std::move(name), true, freshness);
+                                                      ExpectedInode expected, Freshness freshness) {
+  auto removal = co_await BeginRemoval(dir, std::move(name), expected, true, freshness);
   if (!removal.ok()) {
     co_return removal.error();
   }

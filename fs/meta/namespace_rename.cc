@@ -40,19 +40,20 @@ void NoteOtherPlace(const LoadedInode& moved, Ino dir, ByteView name, TimeSpec n
 }  // namespace
 
 Task<FsResult<RenameOutcome>> Namespace::Rename(InodeRef from_dir, Bytes from_name, InodeRef to_dir,
-                                                Bytes to_name, RenameMode mode) {
+                                                Bytes to_name, RenameMode mode,
+                                                ExpectedEntries expected) {
   for (const Bytes* name : {&from_name, &to_name}) {
     if (const Errno bad = CheckName(*name); !bad.ok()) {
       co_return bad;
     }
   }
   auto outcome = co_await RecentThenNow([&](Freshness freshness) {
-    return TryRename(from_dir, from_name, to_dir, to_name, mode, freshness, nullptr);
+    return TryRename(from_dir, from_name, to_dir, to_name, mode, expected, freshness, nullptr);
   });
   if (!outcome.ok() && outcome.error() == kNeedsMoveLock) {
     auto guard = co_await move_lock_.Lock();
     outcome = co_await RetryOnConflict(
-        [&] { return TryMoveTree(from_dir, from_name, to_dir, to_name, mode); });
+        [&] { return TryMoveTree(from_dir, from_name, to_dir, to_name, mode, expected); });
   }
   if (!outcome.ok()) {
     co_return co_await WhyNoNames(to_dir, outcome.error());
@@ -62,7 +63,7 @@ Task<FsResult<RenameOutcome>> Namespace::Rename(InodeRef from_dir, Bytes from_na
 
 Task<FsResult<RenameOutcome>> Namespace::TryMoveTree(InodeRef from_dir, Bytes from_name,
                                                      InodeRef to_dir, Bytes to_name,
-                                                     RenameMode mode) {
+                                                     RenameMode mode, ExpectedEntries expected) {
   auto directory = co_await Load(from_dir);
   if (!directory.ok()) {
     co_return directory.error();
@@ -75,12 +76,12 @@ Task<FsResult<RenameOutcome>> Namespace::TryMoveTree(InodeRef from_dir, Bytes fr
   const client::VersionId moves =
       item->has_value() ? (*item)->version : client::VersionId();  // absent: in version zero
   co_return co_await TryRename(from_dir, std::move(from_name), to_dir, std::move(to_name), mode,
-                               Freshness::kNow, &moves);
+                               expected, Freshness::kNow, &moves);
 }
 
 Task<FsResult<RenameOutcome>> Namespace::TryRename(InodeRef from_dir, Bytes from_name,
                                                    InodeRef to_dir, Bytes to_name, RenameMode mode,
-                                                   Freshness freshness,
+                                                   ExpectedEntries expected, Freshness freshness,
                                                    const client::VersionId* moves) {
   RenameSide from{.dir = from_dir, .name = from_name, .entry = {}, .inode = {}};
   RenameSide to{.dir = to_dir, .name = to_name, .entry = {}, .inode = {}};
@@ -89,12 +90,18 @@ Task<FsResult<RenameOutcome>> Namespace::TryRename(InodeRef from_dir, Bytes from
     co_return from_entry.error();
   }
   from.entry = std::move(*from_entry);
+  if (expected.from && *expected.from != from.entry.ref().ino) {
+    co_return Errno(ESTALE);
+  }
   auto to_entry = co_await FindEntry(to_dir, to_name, freshness);
   const bool to_exists = to_entry.ok();
   if (to_exists) {
     to.entry = std::move(*to_entry);
     if (mode == RenameMode::kNoReplace) {
       co_return Errno(EEXIST);
+    }
+    if (expected.to && *expected.to != to.entry.ref().ino) {
+      co_return Errno(ESTALE);
     }
     if (to.entry.ref() == from.entry.ref()) {
       if (freshness != Freshness::kNow) {
@@ -105,6 +112,9 @@ Task<FsResult<RenameOutcome>> Namespace::TryRename(InodeRef from_dir, Bytes from
   } else if (to_entry.error() != Errno(ENOENT)) {
     co_return to_entry.error();
   } else {
+    if (expected.to.value_or(0) != 0) {
+      co_return Errno(ESTALE);
+    }
     to.entry.ck = DentryKey(to_name);
     if (mode == RenameMode::kExchange) {
       co_return Errno(ENOENT);

@@ -68,6 +68,12 @@ Task<FsResult<ContentPlan>> ContentPlanner::Plan(FileState* state, Snapshot base
   work.change = change;
   const Content& old = work.old();
   work.new_size = std::max(change->set_size.value_or(old.size), change->min_size);
+  if (change->data_extends) {
+    work.new_size = std::max(work.new_size, change->data->end());
+  }
+  if (work.new_size > kMaxFileBytes) {
+    co_return Errno(EFBIG);  // appends were moved behind what another mount has written
+  }
   work.plan.content = old;
   work.plan.content.size = work.new_size;
   work.plan.inline_bytes = work.base.inline_bytes;

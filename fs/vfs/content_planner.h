@@ -19,6 +19,7 @@ struct ContentChange {
   const WriteBuffer* data = nullptr;   // bytes written; borrowed
   std::optional<uint64_t> set_size;    // cut off or extended to it, before `data`
   uint64_t min_size = 0;               // at least this size after
+  bool data_extends = false;           // and at least up to the end of `data`
   std::vector<ChunkRange> erased;      // become holes
   std::map<uint64_t, ChunkId> shared;  // chunks that the store has already
   bool may_leave_blocks = false;       // small parts may go into the overlay

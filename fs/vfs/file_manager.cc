@@ -99,25 +99,23 @@ bool FileManagerImpl::IsOpen(Ino ino) const {
   return !pin->handles.empty();
 }
 
-Task<FsResult<std::optional<uint64_t>>> FileManagerImpl::Refresh(InodeRef ref) {
+Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
   Pin pin = files_.Find(ref.ino);
   if (!pin) {
-    co_return std::optional<uint64_t>();
+    co_return false;
   }
   auto guard = co_await pin->publishing.Lock();
   {
     std::lock_guard lock(pin->mutex);
     if (!pin->loaded || pin->gone) {
-      co_return std::optional<uint64_t>();  // it will be read when it is needed
+      co_return false;  // it will be read when it is needed
     }
   }
   const Errno reloaded = co_await publisher_.Reload(pin.get());
   if (!reloaded.ok()) {
     co_return reloaded;
   }
-  std::lock_guard lock(pin->mutex);
-  co_return pin->pages_since == pin->foreign_changes ? std::optional<uint64_t>()
-                                                     : pin->foreign_changes;
+  co_return true;
 }
 
 Task<Errno> FileManagerImpl::LoadNow(InodeRef ref) {
@@ -143,6 +141,10 @@ std::optional<uint64_t> FileManagerImpl::ContentMark(Ino ino) const {
       pin->pages_since != pin->foreign_changes) {
     return std::nullopt;
   }
+  // A page that is dropped during a write can be read back without the bytes of that write.
+  if (pin->foreign_changes > 0 && pin->last_write != TimeSpec{}) {
+    return std::nullopt;
+  }
   // Every change of the content changes the record too; reading changes only when it was read.
   pb::Inode record = pin->inode.record;
   record.clear_atime();
@@ -150,20 +152,37 @@ std::optional<uint64_t> FileManagerImpl::ContentMark(Ino ino) const {
   return SipHash24({info.name_hash_key.k0, info.name_hash_key.k1}, record.SerializeAsString());
 }
 
-void FileManagerImpl::PagesDropped(Ino ino, uint64_t number) {
-  Pin pin = files_.Find(ino);
-  if (pin) {
-    std::lock_guard lock(pin->mutex);
-    pin->pages_since = std::max(pin->pages_since, number);
+Task<void> FileManagerImpl::UpdateKernel(Ino ino, const KernelUpdate* update) {
+  const Pin pin = files_.Find(ino);
+  if (!pin) {
+    co_return;
   }
+  const auto notifying = co_await pin->notifying.Lock();
+  uint64_t changes = 0;
+  bool has_old_pages = false;
+  Attr attr;
+  {
+    std::lock_guard lock(pin->mutex);
+    if (!pin->loaded || pin->gone) {
+      co_return;
+    }
+    changes = pin->foreign_changes;
+    has_old_pages = pin->pages_since != changes;
+    attr = AttrOf(pin->inode.record);
+  }
+  Overlay(&attr, 0);
+  co_await (*update)(attr, has_old_pages);
+  std::lock_guard lock(pin->mutex);
+  pin->pages_since = changes;
 }
 
-std::vector<InodeRef> FileManagerImpl::Remembered(std::optional<Ino> home) const {
-  std::vector<InodeRef> refs = files_.All();
-  if (home.has_value()) {
-    std::erase_if(refs, [&](const InodeRef& ref) { return ref.home != *home; });
+uint64_t FileManagerImpl::SizeOf(Ino ino) const {
+  const Pin pin = files_.Find(ino);
+  if (!pin) {
+    return 0;
   }
-  return refs;
+  std::lock_guard lock(pin->mutex);
+  return pin->loaded ? pin->EffectiveSize() : 0;
 }
 
 Task<std::optional<Attr>> FileManagerImpl::HoldAttributes(InodeRef ref, SetAttrRequest request) {
@@ -233,9 +252,14 @@ void FileManagerImpl::Overlay(Attr* attr, uint64_t released_before) const {
                   [](const auto& generation) { return !generation->attributes.empty(); })) {
     OverlayHeld(*pin, attr);
   }
-  const uint64_t buffered =
-      pin->dirty.empty() ? 0 : attr->size - std::min(attr->size, pin->content->size);
-  attr->blocks_512 = (AllocatedBytes(*pin->content, chunks_.geometry()) + buffered + 511) / 512;
+  // Buffered bytes may fill holes. Counting too many is harmless; with too few, programs such as
+  // tar --sparse skip data.
+  const uint64_t stored = AllocatedBytes(*pin->content, chunks_.geometry());
+  uint64_t allocated = stored;
+  for (const auto& generation : pin->dirty) {
+    allocated += generation->buffer.chunk_count() * chunks_.geometry().chunk_bytes;
+  }
+  attr->blocks_512 = (std::min(allocated, std::max(stored, attr->size)) + 511) / 512;
 }
 
 uint64_t FileManagerImpl::DirtyBytes(Ino ino) const {

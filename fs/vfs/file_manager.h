@@ -73,8 +73,9 @@ class FileManager {
   virtual Task<FsResult<ReadPieces>> Read(InodeRef ref, uint64_t offset, uint64_t size) = 0;
   // Buffers the bytes (one write is never split over two publishes). ENOSPC, EFBIG, EDQUOT, EIO.
   // `append`: at the end of the file, wherever it is now. The new offset after the bytes.
-  virtual Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data,
-                                         bool append) = 0;
+  // `unfinished_by`: the handle, if these appended bytes may be only the first part of a write(2).
+  virtual Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append,
+                                         FileHandle unfinished_by = 0) = 0;
   // close(2): what is buffered is published, in the kernel (survives the daemon). Cheap when clean.
   virtual Task<Errno> Flush(InodeRef ref, FileHandle handle) = 0;
   // fsync(2): published and durable.
@@ -90,18 +91,20 @@ class FileManager {
                                              uint64_t to_offset, uint64_t size) = 0;
 
   // Others may write to the store: has what is remembered of the file, if anything is, be what the
-  // store says now. What is buffered stays, over that. The answer: whether the kernel may hold
-  // pages of older content. Then it is to be told, and after that PagesDropped is called with the
-  // number.
-  virtual Task<FsResult<std::optional<uint64_t>>> Refresh(InodeRef ref) = 0;
+  // store says now. What is buffered stays, over that. False: nothing is remembered.
+  virtual Task<FsResult<bool>> Refresh(InodeRef ref) = 0;
   // The same for a file that was just opened: it is read if nothing was remembered. ESTALE.
   virtual Task<Errno> LoadNow(InodeRef ref) = 0;
   // A name of the content that is remembered, the same whenever the content is. Nothing: what the
   // kernel holds may be of another, since something is buffered or others have changed the file.
   virtual std::optional<uint64_t> ContentMark(Ino ino) const = 0;
-  virtual void PagesDropped(Ino ino, uint64_t number) = 0;
-  // Of files that are remembered: those born in `home`, or all.
-  virtual std::vector<InodeRef> Remembered(std::optional<Ino> home) const = 0;
+  // Runs `update` for a remembered file; calls for one file run one after the other. It gets the
+  // current attributes and whether the kernel may hold pages of older content, which it must drop.
+  using KernelUpdate = std::function<Task<void>(Attr current, bool has_old_pages)>;
+  virtual Task<void> UpdateKernel(Ino ino, const KernelUpdate* update) = 0;
+  // The size with what is buffered; 0 if the file is not remembered.
+  virtual uint64_t SizeOf(Ino ino) const = 0;
+  virtual std::vector<InodeRef> Remembered() const = 0;
 
   // Has a change of attributes (not of the size) go to the store together with what was written to
   // the file before it, which is then one transaction. Nothing: it is to be made there, as nothing
@@ -113,8 +116,8 @@ class FileManager {
   // How many files have been closed for good and are known from the store alone since then.
   virtual uint64_t ReleasedCount() const = 0;
   // Publishes what is buffered of one inode, so that its record says it all (before setattr of
-  // times).
-  virtual Task<Errno> Publish(InodeRef ref) = 0;
+  // times). `handle`, if given, is known not to be in the middle of a write.
+  virtual Task<Errno> Publish(InodeRef ref, FileHandle handle = 0) = 0;
 
   // The last link is gone and no handle is open: gives the chunks back. Also called by the
   // reclaimer for orphans found in the work index.

@@ -20,7 +20,8 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> Release(InodeRef ref, FileHandle handle) override;
   bool IsOpen(Ino ino) const override;
   Task<FsResult<ReadPieces>> Read(InodeRef ref, uint64_t offset, uint64_t size) override;
-  Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append) override;
+  Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append,
+                                 FileHandle unfinished_by) override;
   Task<Errno> Flush(InodeRef ref, FileHandle handle) override;
   Task<Errno> Fsync(InodeRef ref, FileHandle handle) override;
   Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size) override;
@@ -28,15 +29,16 @@ class FileManagerImpl final : public FileManager {
   Task<FsResult<uint64_t>> Seek(InodeRef ref, uint64_t offset, int whence) override;
   Task<FsResult<uint64_t>> CopyRange(InodeRef from, uint64_t from_offset, InodeRef to,
                                      uint64_t to_offset, uint64_t size) override;
-  Task<FsResult<std::optional<uint64_t>>> Refresh(InodeRef ref) override;
+  Task<FsResult<bool>> Refresh(InodeRef ref) override;
   Task<Errno> LoadNow(InodeRef ref) override;
   std::optional<uint64_t> ContentMark(Ino ino) const override;
-  void PagesDropped(Ino ino, uint64_t number) override;
-  std::vector<InodeRef> Remembered(std::optional<Ino> home) const override;
+  Task<void> UpdateKernel(Ino ino, const KernelUpdate* update) override;
+  uint64_t SizeOf(Ino ino) const override;
+  std::vector<InodeRef> Remembered() const override { return files_.All(); }
   Task<std::optional<Attr>> HoldAttributes(InodeRef ref, SetAttrRequest request) override;
   void Overlay(Attr* attr, uint64_t released_before) const override;
   uint64_t ReleasedCount() const override { return files_.released(); }
-  Task<Errno> Publish(InodeRef ref) override;
+  Task<Errno> Publish(InodeRef ref, FileHandle handle) override;
   Task<Errno> ReclaimOrphan(InodeRef ref) override;
   Task<void> HoldOrphans(int64_t grace_micros) override;
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
@@ -75,8 +77,9 @@ class FileManagerImpl final : public FileManager {
   // ---- writing
   // Publishes old buffers until `bytes` more fit into the bound.
   Task<Errno> MakeRoom(uint64_t bytes);
-  // REQUIRES: ops held. Puts the bytes into the newest generation.
-  void Buffer(const Pin& pin, uint64_t offset, ByteView data);
+  // REQUIRES: ops held. Puts the bytes into the newest generation. Returns their offset.
+  uint64_t Buffer(const Pin& pin, uint64_t offset, ByteView data, bool append = false,
+                  FileHandle unfinished_by = 0);
 
   // ---- publishing
   enum class Extent : uint8_t { kSealed, kAll };

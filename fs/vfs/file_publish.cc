@@ -4,8 +4,20 @@
 
 #include "fs/meta/keys.h"
 #include "fs/vfs/file_manager_impl.h"
+#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
+namespace {
+
+// A thread that syncs or closes a handle is not in the middle of a write through it.
+void FinishAppends(FileState* state, FileHandle handle) {
+  std::lock_guard lock(state->mutex);
+  if (!state->dirty.empty() && state->dirty.back()->unfinished_by == handle) {
+    state->dirty.back()->unfinished_by = 0;
+  }
+}
+
+}  // namespace
 
 Task<Errno> FileManagerImpl::PublishOldest(FileState* state, bool sync) {
   auto guard = co_await state->publishing.Lock();
@@ -31,18 +43,30 @@ Task<Errno> FileManagerImpl::TryPublish(FileState* state, const ContentChange* c
 }
 
 Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
+  // The kernel sends the rest of a split write at once, or there is none. Publishing only the first
+  // part would let another mount append between the two.
+  constexpr int64_t kRestOfWriteMicros = 250'000;
+  constexpr int64_t kPollMicros = 200;
   std::shared_ptr<Generation> generation;
-  {
-    std::lock_guard lock(state->mutex);
-    if (state->dirty.empty()) {
-      co_return Errno();
+  while (true) {
+    {
+      std::lock_guard lock(state->mutex);
+      if (state->dirty.empty()) {
+        co_return Errno();
+      }
+      generation = state->dirty.front();
+      generation->sealed =
+          generation->sealed || generation->unfinished_by == 0 ||
+          env_.clock->MonotonicMicros() - generation->unfinished_since_micros >= kRestOfWriteMicros;
+      if (generation->sealed) {
+        break;
+      }
     }
-    generation = state->dirty.front();
-    generation->sealed = true;
+    co_await env::SleepFor(env_.scheduler, kPollMicros);
   }
   ContentChange change;
   change.data = &generation->buffer;
-  change.min_size = generation->buffer.end();
+  change.data_extends = true;
   change.may_leave_blocks = !options_.is_shared;
   change.patch_bytes = options_.is_shared ? options_.patch_bytes : 0;
   PublishOptions options;
@@ -50,9 +74,9 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
   options.attributes = generation->attributes;
   options.sync = sync;
   options.of_writer = true;
+  options.appender = generation->appended_from ? state : nullptr;
   std::function<void()> pop = [this, state] {
-    files_.dirty_bytes.fetch_sub(static_cast<int64_t>(state->dirty.front()->buffer.memory_bytes()),
-                                 std::memory_order_relaxed);
+    files_.dirty_bytes.fetch_sub(state->dirty.front()->charged_bytes, std::memory_order_relaxed);
     state->dirty.pop_front();
     UpdateDirtyMark(state);
   };
@@ -146,8 +170,7 @@ void FileManagerImpl::DiscardDirty(FileState* state) {
 
 void FileManagerImpl::DropDirty(FileState* state) {
   for (const auto& generation : state->dirty) {
-    files_.dirty_bytes.fetch_sub(static_cast<int64_t>(generation->buffer.memory_bytes()),
-                                 std::memory_order_relaxed);
+    files_.dirty_bytes.fetch_sub(generation->charged_bytes, std::memory_order_relaxed);
   }
   state->dirty.clear();
   UpdateDirtyMark(state);
@@ -234,6 +257,7 @@ Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle) {
   }
   Errno published;
   if (is_dirty) {
+    FinishAppends(pin.get(), handle);
     published = co_await PublishDirty(pin.get(), Extent::kAll, false);
   }
   co_return TakeError(pin.get(), handle, published);
@@ -241,15 +265,17 @@ Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle) {
 
 Task<Errno> FileManagerImpl::Fsync(InodeRef ref, FileHandle handle) {
   Pin pin = files_.Acquire(ref);
+  FinishAppends(pin.get(), handle);
   const Errno published = co_await PublishDirty(pin.get(), Extent::kAll, true);
   co_return TakeError(pin.get(), handle, published);
 }
 
-Task<Errno> FileManagerImpl::Publish(InodeRef ref) {
+Task<Errno> FileManagerImpl::Publish(InodeRef ref, FileHandle handle) {
   Pin pin = files_.Find(ref.ino);
   if (!pin) {
     co_return Errno();
   }
+  FinishAppends(pin.get(), handle);
   const Errno published = co_await PublishDirty(pin.get(), Extent::kAll, false);
   co_return published;
 }

@@ -1,7 +1,8 @@
 // FileState: what the daemon knows of one regular file that is open, dirty or being
 // worked on: its record, its content, what is written and not published.
 //
-// Owned by the FileTable, kept alive by Pins. Lock order: ops, publishing, mutex.
+// Owned by the FileTable, kept alive by Pins. Lock order: notifying, ops, publishing, mutex.
+//   notifying   one update of the kernel's caches at a time
 //   ops         one change at a time: write, truncate, fallocate, copy, reclaim
 //   publishing  one commit at a time; who holds it may change `inode` and `content`
 //   mutex       guards the fields; never held over a wait
@@ -21,6 +22,7 @@
 #include "fs/meta/attributes.h"
 #include "fs/meta/conflict.h"
 #include "fs/meta/inode_store.h"
+#include "fs/meta/lineage.h"
 #include "fs/vfs/file_manager.h"
 #include "fs/vfs/write_buffer.h"
 #include "kvcore/env/async_mutex.h"
@@ -38,6 +40,15 @@ struct Generation {
   int64_t since_micros = 0;
   uint64_t number = 0;
   bool sealed = false;
+  int64_t charged_bytes = 0;  // its share of FileTable::dirty_bytes
+
+  // Only where the store is shared (appends.h). Bytes from this offset on were appended.
+  std::optional<uint64_t> appended_from;
+  // The revision of a commit of these appends that failed but may have taken effect.
+  std::optional<Revision> unconfirmed;
+  // The handle whose last append may be only the first part of a write(2), or 0, and its time.
+  FileHandle unfinished_by = 0;
+  int64_t unfinished_since_micros = 0;
 };
 
 // What this mount has published without a majority: that one may not know it yet, and still answer
@@ -59,7 +70,7 @@ struct Snapshot {
 
 struct FileState {
   FileState(InodeRef file, env::Scheduler* scheduler)
-      : ref(file), ops(scheduler), publishing(scheduler) {}
+      : ref(file), notifying(scheduler), ops(scheduler), publishing(scheduler) {}
 
   // REQUIRES: mutex held.
   Snapshot TakeSnapshot() const { return {ref, content, inline_bytes, sequence}; }
@@ -81,6 +92,7 @@ struct FileState {
   }
 
   const InodeRef ref;
+  env::AsyncMutex notifying;
   env::AsyncMutex ops;
   env::AsyncMutex publishing;
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "fs/vfs/appends.h"
 #include "fs/vfs/file_manager_impl.h"
 
 namespace kvfs::fs {
@@ -13,7 +14,7 @@ constexpr uint64_t kMaxGenerationChunks = 256;
 }  // namespace
 
 Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, Bytes data,
-                                                bool append) {
+                                                bool append, FileHandle unfinished_by) {
   if (!append && (offset > kMaxFileBytes || data.size() > kMaxFileBytes - offset)) {
     co_return Errno(EFBIG);
   }
@@ -31,6 +32,7 @@ Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, B
   }
   FileState* state = pin->get();
   auto ops = co_await state->ops.Lock();
+  const uint64_t proposed = offset;
   Ino project = 0;
   uint64_t growth = 0;
   {
@@ -65,18 +67,27 @@ Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, B
     }
   }
   if (!data.empty()) {
-    Buffer(*pin, offset, data);
+    offset = Buffer(*pin, append ? proposed : offset, data, append, unfinished_by);
   }
   co_return offset + data.size();
 }
 
-void FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data) {
+uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data, bool append,
+                                 FileHandle unfinished_by) {
   const int64_t now = env_.clock->MonotonicMicros();
   const TimeSpec mtime = Now();
   bool is_full = false;
   bool becomes_dirty = false;
   {
     std::lock_guard lock(pin->mutex);
+    if (append && offset != pin->EffectiveSize()) {
+      offset = pin->EffectiveSize();
+      // The kernel has put the bytes into its pages at the offset that it proposed.
+      pin->foreign_changes += options_.is_shared ? 1 : 0;
+    }
+    if (!pin->dirty.empty() && !FitsGeneration(*pin->dirty.back(), offset, data.size(), append)) {
+      pin->dirty.back()->sealed = true;
+    }
     if (pin->dirty.empty() || pin->dirty.back()->sealed) {
       becomes_dirty = pin->dirty.empty();
       pin->dirty.push_back(std::make_shared<Generation>(chunks_.geometry().chunk_bytes));
@@ -86,12 +97,20 @@ void FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data) {
     Generation& generation = *pin->dirty.back();
     const int64_t before = static_cast<int64_t>(generation.buffer.memory_bytes());
     generation.buffer.Write(offset, data);
-    files_.dirty_bytes.fetch_add(static_cast<int64_t>(generation.buffer.memory_bytes()) - before,
-                                 std::memory_order_relaxed);
+    const int64_t added = static_cast<int64_t>(generation.buffer.memory_bytes()) - before;
+    generation.charged_bytes += added;
+    files_.dirty_bytes.fetch_add(added, std::memory_order_relaxed);
+    if (append && options_.is_shared) {
+      generation.appended_from = generation.appended_from.value_or(offset);
+      generation.unfinished_by = unfinished_by;
+      generation.unfinished_since_micros = now;
+    }
     generation.mtime = mtime;
     pin->last_write = mtime;
     pin->dirty_end = std::max(pin->dirty_end, offset + data.size());
-    if (generation.buffer.memory_bytes() >= generation_bytes_ ||
+    // A generation may outgrow its size, within a bound, to keep an appended write in one commit.
+    const uint64_t limit = generation_bytes_ * (generation.unfinished_by != 0 ? 2 : 1);
+    if (generation.buffer.memory_bytes() >= limit ||
         generation.buffer.chunk_count() >= kMaxGenerationChunks) {
       generation.sealed = true;
       is_full = !std::exchange(pin->background_publish, true);
@@ -106,6 +125,7 @@ void FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data) {
   if (becomes_dirty) {
     ArmAgeTimer();
   }
+  return offset;
 }
 
 Task<Errno> FileManagerImpl::MakeRoom(uint64_t bytes) {

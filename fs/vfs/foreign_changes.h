@@ -25,9 +25,6 @@ struct ForeignChanges {
   }
 };
 
-// Both together. Of more than `most` inodes and names it is everything.
-void Add(ForeignChanges* all, ForeignChanges more, size_t most);
-
 // Keys that are none of the filesystem's, and those that nobody remembers, are left out.
 ForeignChanges Understand(const std::vector<client::Change>& changes);
 

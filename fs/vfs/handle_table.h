@@ -22,6 +22,8 @@ struct OpenFile {
   FileHandle file = 0;  // of the FileManager
   int flags = 0;        // of open(2)
   std::atomic<bool> has_read = false;
+  // The kernel's size of the file is too large, so its offsets say nothing about missing parts.
+  std::atomic<bool> appends_beyond_end = false;
 };
 
 class HandleTable {

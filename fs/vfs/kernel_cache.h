@@ -1,9 +1,10 @@
 // KernelCache: what the kernel remembers of a mount, as seen by who knows that it is old. fs/fuse
-// implements it. Thread-safe. No call waits; each is carried out some time later, in no order, or
-// not at all if there is too much: the kernel's time-outs are what counts.
+// implements it. Thread-safe. No call waits. Those that the kernel can block are carried out some
+// time later, or not at all if there is too much: the kernel's time-outs are what counts.
 #pragma once
 
 #include <functional>
+#include <string>
 
 #include "fs/meta/types.h"
 
@@ -14,10 +15,17 @@ class KernelCache {
   virtual ~KernelCache() = default;
 
   virtual void ForgetName(Ino directory, Bytes name) = 0;
+  // Takes effect before it returns.
   virtual void ForgetAttributes(Ino ino) = 0;
   // And the attributes. `done` (may be empty) is called by some thread once the kernel has none of
   // the old pages, or is not served any more; never inside this call.
   virtual void ForgetPages(Ino ino, std::function<void()> done) = 0;
+  // Raises the kernel's cached size of the file to `size` (> 0), which mmap, sendfile and
+  // copy_file_range use even when the attributes are invalid. Calls `done` as ForgetPages does.
+  virtual void GrowFile(Ino ino, uint64_t size, char last_byte, std::function<void()> done) = 0;
+  // Makes the kernel resolve a directory's path ("/a/b", from the root of the mount), which moves
+  // the directory there in its cache. Calls `done` as ForgetPages does.
+  virtual void ResolvePath(std::string path, std::function<void()> done) = 0;
 };
 
 }  // namespace kvfs::fs

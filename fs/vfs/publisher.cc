@@ -7,6 +7,7 @@
 #include "fs/meta/keys.h"
 #include "fs/meta/lineage.h"
 #include "fs/meta/posix.h"
+#include "fs/vfs/appends.h"
 
 namespace kvfs::fs {
 namespace {
@@ -156,6 +157,7 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
     state->overlay.Forget();
     ++state->sequence;
     state->foreign_changes += state->loaded ? 1 : 0;
+    RebaseAppends(state, *state, chunks_->geometry().chunk_bytes);
   }
   state->loaded = true;
   co_return Errno();
@@ -225,6 +227,10 @@ Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
         co_return trimmed;
       }
       continue;
+    }
+    if (options.appender != nullptr) {  // `state` may be its conflict copy, of another length
+      std::lock_guard lock(options.appender->mutex);
+      RebaseAppends(options.appender, *state, chunks_->geometry().chunk_bytes);
     }
     const ContentChange nothing;
     auto plan = co_await planner_->Plan(state, base, change != nullptr ? change : &nothing);
@@ -342,6 +348,10 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
     co_return Errno();
   }
   if (result.status.code() != Code::kConflict) {
+    if (options->appender != nullptr) {  // unlike a positional write, it cannot simply be repeated
+      std::lock_guard lock(options->appender->mutex);
+      options->appender->dirty.front()->unconfirmed = RevisionOf(inode.record);
+    }
     co_return ToErrno(result.status);
   }
   const Errno reloaded = co_await Reload(state);

@@ -20,6 +20,8 @@ struct PublishOptions {
   // Of somebody who has the file open: where the version that he has written has lost a conflict,
   // it goes to the copy of that version, so that no file is a mixture.
   bool of_writer = false;
+  // The file whose oldest generation is being published, if that holds appends (appends.h).
+  FileState* appender = nullptr;
 };
 
 class Publisher {

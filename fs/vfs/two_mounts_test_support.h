@@ -25,7 +25,17 @@ class NotedKernel final : public KernelCache {
       scheduler_->Post(env::Priority::kForeground, std::move(done));
     }
   }
+  void GrowFile(Ino ino, uint64_t size, char, std::function<void()> done) override {
+    sizes[ino] = size;
+    scheduler_->Post(env::Priority::kForeground, std::move(done));
+  }
+  void ResolvePath(std::string path, std::function<void()> done) override {
+    resolved.push_back(std::move(path));
+    scheduler_->Post(env::Priority::kForeground, std::move(done));
+  }
   void Clear() {
+    sizes.clear();
+    resolved.clear();
     names.clear();
     attributes.clear();
     pages.clear();
@@ -34,6 +44,8 @@ class NotedKernel final : public KernelCache {
   std::set<std::pair<Ino, Bytes>> names;
   std::set<Ino> attributes;
   std::set<Ino> pages;
+  std::map<Ino, uint64_t> sizes;
+  std::vector<std::string> resolved;
 
  private:
   env::Scheduler* const scheduler_;

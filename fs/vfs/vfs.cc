@@ -52,7 +52,11 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
   namespace_.SetConflictHandler(&conflicts_);
   files_->SetConflictHandler(&conflicts_);
   files_->SetLineRunner([this](client::WorkItem line) { return merged_.RunLine(std::move(line)); });
-  files_->SetHeld([this](Ino ino) { return open_set_.IsOpen(ino) || open_set_.IsKnown(ino); });
+  // The kernel keeps a file that another mount has unlinked until it needs the memory.
+  files_->SetHeld([this](Ino ino) {
+    return open_set_.IsOpen(ino) ||
+           (open_set_.IsKnown(ino) && (!options_.is_shared || open_set_.HasOrphan(ino)));
+  });
 }
 
 Task<Errno> VfsImpl::Start(Credentials owner) {
@@ -112,7 +116,7 @@ Task<void> VfsImpl::RunWork() {
   }
   if (options_.is_shared) {
     // The kernel has pages of what is open, and reads them without asking.
-    for (const InodeRef& ref : files_->Remembered(std::nullopt)) {
+    for (const InodeRef& ref : files_->Remembered()) {
       client_->KeepWatching(keys::DirectoryPk(ref.home));
     }
   }
@@ -162,21 +166,26 @@ FsResult<InodeRef> VfsImpl::Ref(Ino ino) {
   return *ref;
 }
 
-FsResult<NodeReply> VfsImpl::Tell(const NodeInfo& node, uint64_t released_before) {
+FsResult<NodeReply> VfsImpl::Tell(const EntryName& entry, const NodeInfo& node,
+                                  uint64_t released_before) {
   if (!inodes_.Remember(node.ref)) {
     return Errno(EIO);
+  }
+  if (options_.is_shared) {
+    kernel_names_.Add(entry, node.ref);
   }
   NodeReply reply{.attr = node.attr};
   OverlayBuffered(&reply.attr, released_before);
   return reply;
 }
 
-FsResult<NodeReply> VfsImpl::TellMade(const NodeInfo& node, uint64_t released_before) {
+FsResult<NodeReply> VfsImpl::TellMade(const EntryName& entry, const NodeInfo& node,
+                                      uint64_t released_before) {
   quotas_.Note(node.attr.project, ChargeOf(node.attr), 1);
-  return Tell(node, released_before);
+  return Tell(entry, node, released_before);
 }
 
-void VfsImpl::OverlayBuffered(Attr* attr, uint64_t released_before) const {
+void VfsImpl::OverlayBuffered(Attr* attr, uint64_t released_before, bool for_kernel) const {
   if (options_.is_shared) {
     strong_.Note(*attr);
   }
@@ -186,11 +195,18 @@ void VfsImpl::OverlayBuffered(Attr* attr, uint64_t released_before) const {
   if (ref.has_value() && strong_.Has(ref->home)) {
     attr->is_settled = false;
   }
+  if (options_.is_shared && for_kernel && ref.has_value() && ref->ino != ref->home) {
+    kernel_attributes_.Sent(*attr);
+  }
 }
 
 void VfsImpl::Forget(Ino ino, uint64_t count) {
   if (inodes_.Forget(ino, count)) {
     strong_.Remove(ino);
+    if (options_.is_shared) {
+      kernel_names_.Forget(ino);
+      kernel_attributes_.Forget(ino);
+    }
     ReclaimIfDue(ino);
   }
 }

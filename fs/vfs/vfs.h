@@ -68,6 +68,18 @@ struct LockRequest {
   std::function<bool()> confirm = nullptr;
 };
 
+// Whether the kernel has resolved a path from its caches, or is resolving it again because the call
+// was answered ESTALE. It retries once.
+enum class PathAttempt : uint8_t { kFirst, kRepeated };
+
+struct WriteOptions {
+  bool append = false;  // the offset is only where the kernel believes the file to end
+  // For appends: the kernel may have split the write(2) after these bytes, and may be sending its
+  // parts in parallel.
+  bool may_continue = false;
+  bool may_be_reordered = false;
+};
+
 struct CreateReply {
   Attr attr;
   OpenReply open;
@@ -91,11 +103,15 @@ class Vfs {
   // Publishes and syncs everything, stops background work. No call may be under way or follow.
   virtual Task<Errno> Stop() = 0;
 
-  virtual Task<FsResult<NodeReply>> Lookup(Ino parent, Bytes name) = 0;
+  // A retry reads the name from the store, not from the client's cache.
+  virtual Task<FsResult<NodeReply>> Lookup(Ino parent, Bytes name,
+                                           PathAttempt attempt = PathAttempt::kFirst) = 0;
   virtual void Forget(Ino ino, uint64_t count) = 0;
   // Whether the kernel may keep names that it was told of the directory, and that there are none.
   virtual bool MayKeepNames(Ino directory) const = 0;
   virtual Task<FsResult<Attr>> GetAttr(Ino ino) = 0;
+  // The same for the daemon's own use: the result is not passed on to the kernel.
+  virtual Task<FsResult<Attr>> PeekAttr(Ino ino) = 0;
   virtual Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who) = 0;
   virtual Task<FsResult<Bytes>> ReadLink(Ino ino) = 0;
   virtual Task<FsResult<NodeReply>> MakeNode(Ino parent, Bytes name, uint32_t mode, uint64_t rdev,
@@ -105,19 +121,27 @@ class Vfs {
   virtual Task<FsResult<NodeReply>> MakeSymlink(Ino parent, Bytes name, Bytes target,
                                                 Credentials who) = 0;
   virtual Task<FsResult<NodeReply>> Link(Ino ino, Ino new_parent, Bytes new_name) = 0;
-  virtual Task<Errno> Unlink(Ino parent, Bytes name) = 0;
-  virtual Task<Errno> RemoveDirectory(Ino parent, Bytes name) = 0;
+  // These three return ESTALE on the first attempt if the kernel has cached another inode under a
+  // name: it has checked permissions against that inode, and would apply the change to it.
+  virtual Task<Errno> Unlink(Ino parent, Bytes name, PathAttempt attempt = PathAttempt::kFirst) = 0;
+  virtual Task<Errno> RemoveDirectory(Ino parent, Bytes name,
+                                      PathAttempt attempt = PathAttempt::kFirst) = 0;
   virtual Task<Errno> Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name,
-                             RenameMode mode) = 0;
+                             RenameMode mode, PathAttempt attempt = PathAttempt::kFirst) = 0;
 
   // `flags` as in open(2). Create: EEXIST only with O_EXCL in flags; otherwise opens what is there.
+  // ESTALE: the kernel must resolve the path and check permissions again, because another mount has
+  // changed the name or the file.
   virtual Task<FsResult<CreateReply>> CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
-                                                 Credentials who) = 0;
-  virtual Task<FsResult<OpenReply>> Open(Ino ino, int flags) = 0;
+                                                 Credentials who,
+                                                 PathAttempt attempt = PathAttempt::kFirst) = 0;
+  virtual Task<FsResult<OpenReply>> Open(Ino ino, int flags,
+                                         PathAttempt attempt = PathAttempt::kFirst) = 0;
   virtual Task<FsResult<ReadPieces>> Read(Ino ino, uint64_t handle, uint64_t offset,
                                           uint64_t size) = 0;
   // Bytes taken: all of them, or an error.
-  virtual Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data) = 0;
+  virtual Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data,
+                                         WriteOptions options = {}) = 0;
   virtual Task<Errno> Flush(Ino ino, uint64_t handle) = 0;
   virtual Task<Errno> Release(Ino ino, uint64_t handle) = 0;
   virtual Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) = 0;

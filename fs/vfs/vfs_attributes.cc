@@ -35,7 +35,7 @@ void Apply(const SetAttrRequest& request, TimeSpec now, Attr* attr) {
 
 }  // namespace
 
-Task<FsResult<Attr>> VfsImpl::GetAttr(Ino ino) {
+Task<FsResult<Attr>> VfsImpl::ReadAttr(Ino ino, bool for_kernel) {
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();
@@ -43,7 +43,7 @@ Task<FsResult<Attr>> VfsImpl::GetAttr(Ino ino) {
   const uint64_t released_before = files_->ReleasedCount();
   auto attr = co_await namespace_.GetAttr(*ref, Freshness::kRecent);
   if (attr.ok()) {
-    OverlayBuffered(&*attr, released_before);
+    OverlayBuffered(&*attr, released_before, for_kernel);
     co_return attr;
   }
   if (attr.error() != Errno(ENOENT)) {

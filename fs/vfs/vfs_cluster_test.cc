@@ -23,6 +23,8 @@ class NoKernel final : public KernelCache {
       done();
     }
   }
+  void GrowFile(Ino, uint64_t, char, std::function<void()> done) override { done(); }
+  void ResolvePath(std::string, std::function<void()> done) override { done(); }
 };
 
 class VfsClusterTest : public ::testing::Test {

@@ -5,11 +5,12 @@
 #include "fs/meta/names.h"
 #include "fs/meta/posix.h"
 #include "fs/vfs/vfs_impl.h"
+#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
 
 Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
-                                                Credentials who) {
+                                                Credentials who, PathAttempt path_attempt) {
   constexpr int kMaxAttempts = 32;  // of losing to others that create and unlink the same name
   auto dir = Ref(parent);
   if (!dir.ok()) {
@@ -20,7 +21,8 @@ Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t
     if (created.ok() || created.error() != Errno(EEXIST) || (flags & O_EXCL) != 0) {
       co_return created;
     }
-    auto opened = co_await TryOpenExisting(*dir, name, flags);
+    const OpenIntent intent{.flags = flags, .attempt = path_attempt, .unchecked = who};
+    auto opened = co_await TryOpenExisting(*dir, name, intent);
     if (opened.ok() || opened.error() != Errno(ENOENT)) {
       co_return opened;
     }
@@ -37,15 +39,16 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
   const uint64_t released_before = files_->ReleasedCount();
   // From before its name appears until it is open nobody's unlink deletes it.
   open_set_.Pin(*ino);
-  auto node = co_await namespace_.MakeNode(dir, std::move(name),
-                                           S_IFREG | (mode & ~uint32_t{S_IFMT}), 0, who, *ino);
+  auto node =
+      co_await namespace_.MakeNode(dir, name, S_IFREG | (mode & ~uint32_t{S_IFMT}), 0, who, *ino);
   if (!node.ok()) {
     open_set_.Unpin(*ino);
     co_return node.error();
   }
-  auto open = co_await OpenRef(node->ref, flags & ~O_TRUNC, Freshness::kRecent);
+  const OpenIntent intent{.flags = flags & ~O_TRUNC, .freshness = Freshness::kRecent};
+  auto open = co_await OpenRef(node->ref, intent);
   open_set_.Unpin(*ino);
-  const auto made = TellMade(*node, released_before);
+  const auto made = TellMade({dir.ino, std::move(name)}, *node, released_before);
   if (!open.ok()) {
     if (made.ok()) {
       Forget(node->ref.ino, 1);
@@ -59,9 +62,9 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
   co_return CreateReply{.attr = made->attr, .open = *open};
 }
 
-Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, int flags) {
+Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent) {
   const uint64_t released_before = files_->ReleasedCount();
-  auto node = co_await namespace_.Lookup(dir, std::move(name));
+  auto node = co_await namespace_.Lookup(dir, name, Freshness::kNow);
   if (!node.ok()) {
     co_return node.error();
   }
@@ -71,17 +74,17 @@ Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, i
   if (!S_ISREG(node->attr.mode)) {
     co_return Errno(ESTALE);  // a symlink or FIFO appeared meanwhile: the kernel looks again
   }
-  auto open = co_await OpenRef(node->ref, flags, Freshness::kNow);
+  auto open = co_await OpenRef(node->ref, intent);
   if (!open.ok()) {
     co_return open.error();
   }
-  if ((flags & O_TRUNC) != 0) {
+  if ((intent.flags & O_TRUNC) != 0 || options_.is_shared) {  // as it is now that it is open
     auto attr = co_await namespace_.GetAttr(node->ref, Freshness::kRecent);
     if (attr.ok()) {
       node->attr = *attr;
     }
   }
-  const auto told = Tell(*node, released_before);
+  const auto told = Tell({dir.ino, std::move(name)}, *node, released_before);
   if (!told.ok()) {
     (void)co_await Release(node->ref.ino, open->handle);
     co_return told.error();
@@ -89,44 +92,21 @@ Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, i
   co_return CreateReply{.attr = told->attr, .open = *open};
 }
 
-Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags) {
+Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt) {
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();
   }
-  auto open = co_await OpenRef(*ref, flags, Freshness::kNow);
+  const OpenIntent intent{.flags = flags, .attempt = attempt, .is_by_inode = true};
+  auto open = co_await OpenRef(*ref, intent);
   if (!open.ok() && open.error() == Errno(ENOENT)) {
     co_return Errno(ESTALE);  // the kernel looks its name up again
   }
   co_return open;
 }
 
-Task<Errno> VfsImpl::CheckOpened(InodeRef ref, int flags, Freshness freshness) {
-  if (options_.is_shared && freshness == Freshness::kNow) {
-    // Whatever others have closed before is seen from here on. The attributes are known then.
-    const Errno loaded = co_await files_->LoadNow(ref);
-    if (!loaded.ok()) {
-      co_return loaded == Errno(ESTALE) ? Errno(ENOENT) : loaded;
-    }
-    freshness = Freshness::kRecent;
-  }
-  auto attr = co_await namespace_.GetAttr(ref, freshness);
-  if (!attr.ok()) {
-    co_return attr.error();
-  }
-  if (!S_ISREG(attr->mode)) {
-    co_return ENXIO;
-  }
-  if (attr->is_frozen && ((flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC) != 0)) {
-    co_return EROFS;
-  }
-  if (options_.is_shared && attr->nlink == 0 && !open_set_.HasOrphan(ref.ino)) {
-    co_return ENOENT;  // another mount has deleted it, and what is left is not for opening
-  }
-  co_return Errno();
-}
-
-Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, int flags, Freshness freshness) {
+Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
+  const int flags = intent.flags;
   if (ref.ino == ref.home) {
     co_return Errno(EISDIR);
   }
@@ -141,7 +121,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, int flags, Freshness fr
     }
     file->file = *opened;
     // An unlink may have come first; the guard keeps the next one away.
-    const Errno usable = co_await CheckOpened(ref, flags, freshness);
+    const Errno usable = co_await CheckOpened(ref, intent);
     if (!usable.ok()) {
       (void)co_await files_->Release(ref, file->file);
       ReclaimIfDue(ref.ino);
@@ -162,6 +142,12 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, int flags, Freshness fr
       (void)co_await files_->Release(ref, file->file);
       co_return truncated.error();
     }
+    if (options_.is_shared && intent.is_by_inode) {
+      kernel_attributes_.Sent(*truncated);  // the kernel sets the size to 0 without being told
+    }
+  } else if (options_.is_shared && intent.is_by_inode && !keep_pages) {
+    // The reply carries no attributes. After O_TRUNC the kernel resets its caches itself.
+    co_await UpdateKernel(ref);
   }
   OpenReply reply{.handle = handles_.Add(std::move(file)), .keep_cache = keep_pages};
   co_return reply;
@@ -180,21 +166,43 @@ Task<FsResult<ReadPieces>> VfsImpl::Read(Ino, uint64_t handle, uint64_t offset, 
   co_return pieces;
 }
 
-Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, Bytes data) {
+Task<void> VfsImpl::AwaitEarlierParts(OpenFile* file, uint64_t offset) {
+  constexpr int64_t kPollMicros = 200;
+  const int64_t deadline = env_.clock->MonotonicMicros() + 1'000'000;
+  while (offset > files_->SizeOf(file->ref.ino)) {
+    if (file->appends_beyond_end || env_.clock->MonotonicMicros() >= deadline) {
+      file->appends_beyond_end = true;
+      co_return;
+    }
+    co_await env::SleepFor(env_.scheduler, kPollMicros);
+  }
+  file->appends_beyond_end = false;
+}
+
+Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, Bytes data,
+                                        WriteOptions options) {
   operations_.fetch_add(1, std::memory_order_relaxed);
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return Errno(EBADF);
   }
   const uint64_t size = data.size();
-  auto end =
-      co_await files_->Write(file->ref, offset, std::move(data), (file->flags & O_APPEND) != 0);
+  if (options.may_be_reordered) {
+    co_await AwaitEarlierParts(file.get(), offset);
+  }
+  const bool append = options.append || (file->flags & O_APPEND) != 0;
+  auto end = co_await files_->Write(file->ref, offset, std::move(data), append,
+                                    options.may_continue ? file->file : 0);
   if (!end.ok()) {
     // The kernel has put the bytes into its pages before asking, and Linux 7.3 goes on showing
     // them. They cannot be dropped before this is answered.
     ++refused_writes_;
     ForgetPages(file->ref.ino, [this] { --refused_writes_; });
     co_return end.error();
+  }
+  NoteExtended(file->ref.ino, offset + size);
+  if (options.append && *end != offset + size) {
+    FollowSoon(file->ref);  // the kernel has cached the bytes at the wrong offset
   }
   co_return size;
 }
@@ -244,6 +252,9 @@ Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, 
     co_return EBADF;
   }
   const Errno done = co_await files_->Fallocate(file->ref, mode, offset, size);
+  if (done.ok() && (mode & FALLOC_FL_KEEP_SIZE) == 0) {
+    NoteExtended(file->ref.ino, offset + size);
+  }
   co_return done;
 }
 
@@ -268,7 +279,16 @@ Task<FsResult<uint64_t>> VfsImpl::CopyRange(Ino from, uint64_t from_offset, Ino 
     co_return to_ref.error();
   }
   auto copied = co_await files_->CopyRange(*from_ref, from_offset, *to_ref, to_offset, size);
+  if (copied.ok() && *copied > 0) {
+    NoteExtended(to_ref->ino, to_offset + *copied);
+  }
   co_return copied;
+}
+
+void VfsImpl::NoteExtended(Ino ino, uint64_t end) {
+  if (options_.is_shared) {
+    kernel_attributes_.Extended(ino, end);
+  }
 }
 
 }  // namespace kvfs::fs

@@ -2,20 +2,21 @@
 
 #include <utility>
 
+#include "fs/vfs/content_reader.h"
 #include "fs/vfs/foreign_changes.h"
 #include "fs/vfs/vfs_impl.h"
 #include "kvcore/env/completion.h"
 
 namespace kvfs::fs {
-namespace {
-
-constexpr size_t kMaxToFollow = 10'000;  // inodes; of more, all that are open are looked at
-
-}  // namespace
 
 void VfsImpl::SetKernelCache(KernelCache* kernel) {
   std::lock_guard lock(kernel_mutex_);
   kernel_ = kernel;
+}
+
+bool VfsImpl::HasKernel() {
+  std::lock_guard lock(kernel_mutex_);
+  return kernel_ != nullptr;
 }
 
 void VfsImpl::ForgetPages(Ino ino, std::function<void()> done) {
@@ -47,24 +48,22 @@ bool VfsImpl::ForgetNameSoon(Ino directory, const Bytes& name) {
   return true;
 }
 
+Task<void> VfsImpl::DropPages(Ino ino) {
+  env::Completion<bool> dropped(env_.scheduler);
+  ForgetPages(ino, [dropped] { dropped.Set(true); });
+  (void)co_await dropped.Get();
+}
+
 Task<void> VfsImpl::ForgetName(Ino directory, Bytes name) {
   if (ForgetNameSoon(directory, name)) {
-    // Names are told before pages.
-    env::Completion<bool> told(env_.scheduler);
-    ForgetPages(directory, [told] { told.Set(true); });
-    (void)co_await told.Get();
+    co_await DropPages(directory);  // notifications about one inode are sent in order
   }
 }
 
 void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
-  ForeignChanges meaning = Understand(changes);
-  {
-    std::lock_guard lock(kernel_mutex_);
-    for (const auto& [directory, name] : meaning.names) {
-      if (kernel_ != nullptr && inodes_.Find(directory)) {
-        kernel_->ForgetName(inodes_.ToKernel(directory), name);
-      }
-    }
+  const ForeignChanges meaning = Understand(changes);
+  for (const auto& [directory, name] : meaning.names) {
+    OnEntryChanged({directory, name});
   }
   for (const Ino ino : meaning.attributes) {
     ForgetAttributes(ino);
@@ -77,78 +76,96 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
       locks_->ChangedAny();
     }
   }
-  // That is done; the rest takes reads.
-  meaning.names.clear();
-  meaning.attributes.clear();
-  meaning.locks.clear();
-  std::erase_if(meaning.contents, [this](Ino ino) { return !inodes_.Find(ino); });
-  if (meaning.empty()) {
-    return;
+  for (const Ino ino : meaning.contents) {
+    if (const auto ref = inodes_.Find(ino)) {
+      FollowSoon(*ref);
+    }
   }
-  std::lock_guard lock(follow_mutex_);
-  Add(&to_follow_, std::move(meaning), kMaxToFollow);
-  if (!std::exchange(is_following_, true)) {
-    background_.Post(env::Priority::kForeground, [this] { return FollowAll(); });
+  for (const Ino home : meaning.homes) {
+    ForgetAttributes(home);  // of what is not open the kernel's time-outs must do
+  }
+  if (!meaning.homes.empty() || meaning.everything) {
+    for (const InodeRef& ref : files_->Remembered()) {
+      if (meaning.everything || meaning.homes.contains(ref.home)) {
+        FollowSoon(ref);
+      }
+    }
   }
 }
 
-Task<void> VfsImpl::FollowAll() {
+void VfsImpl::FollowSoon(InodeRef ref) {
+  std::lock_guard lock(follow_mutex_);
+  if (following_.insert_or_assign(ref.ino, true).second) {
+    background_.Post(env::Priority::kForeground, [this, ref] { return Follow(ref); });
+  }
+}
+
+Task<void> VfsImpl::Follow(InodeRef ref) {
   while (true) {
-    auto meaning = std::make_shared<ForeignChanges>();
     {
       std::lock_guard lock(follow_mutex_);
-      if (to_follow_.empty()) {
-        is_following_ = false;
+      if (!std::exchange(following_[ref.ino], false)) {
+        following_.erase(ref.ino);
         co_return;
       }
-      std::swap(*meaning, to_follow_);
     }
-    co_await Follow(meaning);
+    // What is remembered here comes first, so that the kernel does not get it once more.
+    const auto is_remembered = co_await files_->Refresh(ref);
+    if (!is_remembered.ok() || !*is_remembered) {
+      ForgetAttributes(ref.ino);
+    }
+    co_await UpdateKernel(ref);
   }
 }
 
-// What is remembered here comes first, so that the kernel does not get it once more.
-Task<void> VfsImpl::Follow(std::shared_ptr<const ForeignChanges> meaning) {
-  for (const Ino ino : meaning->contents) {
-    if (const auto ref = inodes_.Find(ino)) {
-      co_await FollowContent(*ref);
-    }
-  }
-  for (const Ino home : meaning->homes) {
-    ForgetAttributes(home);  // of what is not open the kernel's time-outs must do
-    for (const InodeRef& ref : files_->Remembered(home)) {
-      co_await FollowContent(ref);
-    }
-  }
-  if (meaning->everything) {
-    for (const InodeRef& ref : files_->Remembered(std::nullopt)) {
-      co_await FollowContent(ref);
-    }
-  }
+// The kernel discards attributes, and the end of file found by a read, if an invalidation overlaps
+// the request. So a change is announced exactly once, by whoever sees it first: an open, a lock or
+// the change notice.
+Task<void> VfsImpl::UpdateKernel(InodeRef ref) {
+  const FileManager::KernelUpdate update = [this, ref](Attr current, bool has_old_pages) {
+    return Announce(ref, current, has_old_pages);
+  };
+  co_await files_->UpdateKernel(ref.ino, &update);
 }
 
-Task<void> VfsImpl::FollowContent(InodeRef ref) {
-  const auto number = co_await files_->Refresh(ref);
-  // Pages of what is being written here are those of the buffers; the next open drops them.
-  if (number.ok() && number->has_value() && files_->DirtyBytes(ref.ino) == 0) {
-    ForgetPages(ref.ino,
-                [this, ino = ref.ino, told = **number] { files_->PagesDropped(ino, told); });
-  } else {
+Task<void> VfsImpl::Announce(InodeRef ref, Attr current, bool has_old_pages) {
+  const KernelAttributes::Staleness staleness = kernel_attributes_.TakeStaleness(current);
+  if (has_old_pages) {
+    co_await DropPages(ref.ino);  // first: a larger size would expose the zeros that end a page
+  } else if (staleness.may_differ) {
     ForgetAttributes(ref.ino);
   }
+  if ((!has_old_pages && !staleness.may_be_shorter) || current.size == 0 || !HasKernel()) {
+    co_return;
+  }
+  const Bytes last_byte = co_await ByteAt(ref, current.size - 1);
+  if (last_byte.empty()) {
+    co_return;  // truncated meanwhile, or unreadable, which a read will report
+  }
+  const env::Completion<bool> grown(env_.scheduler);
+  if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
+    kernel_->GrowFile(ref.ino, current.size, last_byte[0], [grown] { grown.Set(true); });
+  } else {
+    grown.Set(false);
+  }
+  (void)co_await grown.Get();
+  const Bytes byte_now = co_await ByteAt(ref, current.size - 1);
+  if (byte_now != last_byte) {
+    co_await DropPages(ref.ino);  // a write or truncation has overtaken the stored byte
+  }
+}
+
+Task<Bytes> VfsImpl::ByteAt(InodeRef ref, uint64_t offset) {
+  const auto pieces = co_await files_->Read(ref, offset, 1);
+  co_return pieces.ok() ? JoinPieces(*pieces) : Bytes();
 }
 
 Task<Errno> VfsImpl::Revalidate(InodeRef ref) {
-  const auto number = co_await files_->Refresh(ref);
-  if (!number.ok()) {
-    co_return number.error();
+  const auto refreshed = co_await files_->Refresh(ref);
+  if (!refreshed.ok()) {
+    co_return refreshed.error();
   }
-  if (number->has_value()) {
-    env::Completion<bool> dropped(env_.scheduler);
-    ForgetPages(ref.ino, [dropped] { dropped.Set(true); });
-    co_await dropped.Get();
-    files_->PagesDropped(ref.ino, **number);
-  }
+  co_await UpdateKernel(ref);
   co_return Errno();
 }
 

@@ -196,7 +196,7 @@ TEST(VfsForeign, BuffersStayOverWhatTheOtherPublishes) {
   ASSERT_TRUE(mounts.Write(0, ino, theirs, 8, "yz"));
   ASSERT_TRUE(mounts.Flush(0, ino, theirs));
   mounts.Advance(10'000);
-  EXPECT_FALSE(mounts[1].kernel.pages.contains(ino));
+  EXPECT_TRUE(mounts[1].kernel.pages.contains(ino)) << "they lack what the other has written";
   EXPECT_EQ(mounts.Read(1, ino, mine), "AB234567yz");
   ASSERT_TRUE(mounts.Flush(1, ino, mine));
   mounts.Advance(10'000);

@@ -79,7 +79,7 @@ Task<Errno> VfsImpl::ClearLock(Ino, uint64_t handle, LockRequest request) {
     co_return Errno();
   }
   // An error of that is told by fsync or close.
-  (void)co_await files_->Publish(file->ref);
+  (void)co_await files_->Publish(file->ref, file->file);
   const Errno cleared = co_await locks_->Clear(file->ref, owner, request.begin, request.last);
   co_return cleared;
 }

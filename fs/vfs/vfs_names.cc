@@ -7,17 +7,23 @@
 
 namespace kvfs::fs {
 
-Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name) {
+Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt attempt) {
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
   }
   const uint64_t released_before = files_->ReleasedCount();
-  auto node = co_await namespace_.Lookup(*dir, std::move(name));
+  const Freshness freshness =
+      attempt == PathAttempt::kRepeated ? Freshness::kNow : Freshness::kRecent;
+  auto node = co_await namespace_.Lookup(*dir, name, freshness);
+  const EntryName entry{dir->ino, std::move(name)};
+  if (options_.is_shared && (node.ok() || node.error() == Errno(ENOENT))) {
+    co_await NoteLookup(entry, node.ok() ? node->ref.ino : 0);
+  }
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return Tell(*node, released_before);
+  co_return Tell(entry, *node, released_before);
 }
 
 Task<FsResult<NodeReply>> VfsImpl::MakeNode(Ino parent, Bytes name, uint32_t mode, uint64_t rdev,
@@ -27,11 +33,11 @@ Task<FsResult<NodeReply>> VfsImpl::MakeNode(Ino parent, Bytes name, uint32_t mod
     co_return dir.error();
   }
   const uint64_t released_before = files_->ReleasedCount();
-  auto node = co_await namespace_.MakeNode(*dir, std::move(name), mode, rdev, who);
+  auto node = co_await namespace_.MakeNode(*dir, name, mode, rdev, who);
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return TellMade(*node, released_before);
+  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
 }
 
 Task<FsResult<NodeReply>> VfsImpl::MakeDirectory(Ino parent, Bytes name, uint32_t mode,
@@ -41,11 +47,11 @@ Task<FsResult<NodeReply>> VfsImpl::MakeDirectory(Ino parent, Bytes name, uint32_
     co_return dir.error();
   }
   const uint64_t released_before = files_->ReleasedCount();
-  auto node = co_await namespace_.MakeDirectory(*dir, std::move(name), mode, who);
+  auto node = co_await namespace_.MakeDirectory(*dir, name, mode, who);
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return TellMade(*node, released_before);
+  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
 }
 
 Task<FsResult<NodeReply>> VfsImpl::MakeSymlink(Ino parent, Bytes name, Bytes target,
@@ -55,11 +61,11 @@ Task<FsResult<NodeReply>> VfsImpl::MakeSymlink(Ino parent, Bytes name, Bytes tar
     co_return dir.error();
   }
   const uint64_t released_before = files_->ReleasedCount();
-  auto node = co_await namespace_.MakeSymlink(*dir, std::move(name), std::move(target), who);
+  auto node = co_await namespace_.MakeSymlink(*dir, name, std::move(target), who);
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return TellMade(*node, released_before);
+  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
 }
 
 Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name) {
@@ -72,14 +78,21 @@ Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name)
     co_return dir.error();
   }
   const uint64_t released_before = files_->ReleasedCount();
-  auto node = co_await namespace_.Link(*ref, *dir, std::move(new_name));
+  auto node = co_await namespace_.Link(*ref, *dir, new_name);
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return Tell(*node, released_before);
+  co_return Tell({dir->ino, std::move(new_name)}, *node, released_before);
 }
 
-Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name) {
+ExpectedInode VfsImpl::CachedInode(const EntryName& entry, PathAttempt attempt) {
+  if (!options_.is_shared || attempt != PathAttempt::kFirst || !HasKernel()) {
+    return std::nullopt;
+  }
+  return kernel_names_.InodeAt(entry);
+}
+
+Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
@@ -90,29 +103,33 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name) {
       co_return kept;
     }
   }
-  auto removed = co_await namespace_.Unlink(*dir, std::move(name));
+  const ExpectedInode expected = CachedInode({dir->ino, name}, attempt);
+  auto removed = co_await namespace_.Unlink(*dir, name, expected);
   if (!removed.ok()) {
     co_return removed.error();
   }
+  kernel_names_.Remove({dir->ino, std::move(name)});
   NoteRemoved(*removed);
   co_return 0;
 }
 
-Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name) {
+Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt) {
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
   }
-  auto removed = co_await namespace_.RemoveDirectory(*dir, std::move(name));
+  const ExpectedInode expected = CachedInode({dir->ino, name}, attempt);
+  auto removed = co_await namespace_.RemoveDirectory(*dir, name, expected);
   if (!removed.ok()) {
     co_return removed.error();
   }
+  kernel_names_.Remove({dir->ino, std::move(name)});
   NoteRemoved(*removed);
   co_return 0;
 }
 
-Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name,
-                            RenameMode mode) {
+Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name, RenameMode mode,
+                            PathAttempt attempt) {
   auto from_dir = Ref(parent);
   if (!from_dir.ok()) {
     co_return from_dir.error();
@@ -127,11 +144,13 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
       co_return kept;
     }
   }
-  auto outcome =
-      co_await namespace_.Rename(*from_dir, std::move(name), *to_dir, std::move(new_name), mode);
+  const ExpectedEntries expected{.from = CachedInode({from_dir->ino, name}, attempt),
+                                 .to = CachedInode({to_dir->ino, new_name}, attempt)};
+  auto outcome = co_await namespace_.Rename(*from_dir, name, *to_dir, new_name, mode, expected);
   if (!outcome.ok()) {
     co_return outcome.error();
   }
+  kernel_names_.Rename({from_dir->ino, std::move(name)}, {to_dir->ino, std::move(new_name)}, mode);
   if (outcome->replaced) {
     NoteRemoved(*outcome->replaced);
   }

@@ -55,7 +55,7 @@ class WriteBuffer {
 
   static constexpr uint64_t kRunOverhead = 96;  // node of the map, headers of the allocator
 
-  const uint32_t chunk_bytes_;
+  uint32_t chunk_bytes_;
   Runs runs_;  // by offset; disjoint, some adjacent
   uint64_t memory_bytes_ = 0;
   uint64_t chunk_count_ = 0;

@@ -35,6 +35,7 @@ add_library(kvfs_suspend_preload MODULE suspend_preload.cc)
 target_link_libraries(kvfs_suspend_preload PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(kvfs_suspend_preload PROPERTIES
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+kvfs_cluster_test(coherence 600)
 kvfs_cluster_test(growth 900)
 kvfs_cluster_test(machines 300)
 kvfs_cluster_test(identity 900)

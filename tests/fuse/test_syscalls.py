@@ -525,6 +525,17 @@ class Content(harness.MountedTest):
         self.mount.remount()
         self.assertEqual(self.read("file")[4096:4100], b"late")
 
+    def test_blocks_count_what_is_not_flushed(self):
+        """tar --sparse takes a file without blocks for one hole."""
+        fd = os.open(self.path("file"), os.O_RDWR | os.O_CREAT)
+        self.addCleanup(os.close, fd)
+        os.ftruncate(fd, 64 << 20)
+        for written in (1, 2):
+            os.pwrite(fd, b"x" * 65536, written << 20)
+            for stat in (os.fstat(fd), os.stat(self.path("file"))):
+                self.assertGreaterEqual(stat.st_blocks * 512, written * 65536)
+                self.assertLess(stat.st_blocks * 512, 8 << 20)
+
     def test_holes(self):
         fd = os.open(self.path("file"), os.O_RDWR | os.O_CREAT)
         os.pwrite(fd, b"x" * 131072, 4 << 20)

@@ -25,6 +25,8 @@ class TellingClient final : public client::ForwardingClient {
   // Nothing that is asked of the store is answered but with an error.
   void SetCutOff(bool cut_off) { cut_off_ = cut_off; }
   void SetDeaf(bool deaf) { deaf_ = deaf; }
+  // The next transaction takes effect, but is reported with an unknown outcome.
+  void LoseNextReply() { loses_reply_ = true; }
   // How exactly it is told.
   enum class Told : uint8_t { kKeys, kPks, kThatThereIsSomething };
   void SetTold(Told told) { told_ = told; }
@@ -65,6 +67,9 @@ class TellingClient final : public client::ForwardingClient {
                                     });
         }
       }
+    }
+    if (std::exchange(loses_reply_, false)) {
+      result.status = {Code::kOutcomeUnknown, "the reply was lost"};
     }
     co_return result;
   }
@@ -110,6 +115,7 @@ class TellingClient final : public client::ForwardingClient {
   client::ChangeListener listener_;
   bool cut_off_ = false;
   bool deaf_ = false;
+  bool loses_reply_ = false;
   Told told_ = Told::kKeys;
   int submitted_ = 0;
 };

@@ -1,0 +1,63 @@
+// KernelNames: the directory entries that the kernel may have cached, and the inodes they lead to.
+//
+// The kernel opens by inode number and does not say which name it used. A mount of a cluster keeps
+// this table to find out whether another mount has since taken that name away, and to follow
+// directories that another mount has moved. Owned by the Vfs. Thread-safe.
+#pragma once
+
+#include <map>
+#include <mutex>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "fs/meta/types.h"
+
+namespace kvfs::fs {
+
+struct EntryName {
+  Ino parent = 0;
+  Bytes name;
+
+  auto operator<=>(const EntryName&) const = default;
+};
+
+class KernelNames {
+ public:
+  // Records that the kernel was told that `entry` leads to `target`.
+  void Add(const EntryName& entry, InodeRef target);
+  void Remove(const EntryName& entry);
+  // Mirrors a rename that the kernel has applied to its own cache.
+  void Rename(const EntryName& from, const EntryName& to, RenameMode mode);
+  // Removes all names of an inode that the kernel has evicted.
+  void Forget(Ino ino);
+
+  // Returns the most recently added names of the inode, at most kMaxNamesPerInode.
+  std::vector<EntryName> NamesOf(Ino ino) const;
+  // Returns the inode that the entry leads to, or 0.
+  Ino InodeAt(const EntryName& entry) const;
+  // Returns the inode that the entry leads to, if that is a directory.
+  std::optional<Ino> DirectoryAt(const EntryName& entry) const;
+
+  // Records that a lookup has just contradicted the entry of a cached directory, which makes the
+  // kernel detach that directory. TakeDetached returns the directory once.
+  void SetDetached(const EntryName& entry, Ino directory);
+  std::optional<Ino> TakeDetached(const EntryName& entry);
+
+  // Bounds the work of one open of a file with many hard links.
+  static constexpr size_t kMaxNamesPerInode = 4;
+
+ private:
+  using Entries = std::map<EntryName, InodeRef>;
+
+  void AddLocked(const EntryName& entry, InodeRef target);
+  std::optional<InodeRef> RemoveLocked(const EntryName& entry);
+
+  mutable std::mutex mutex_;  // guards the fields below
+  Entries entries_;
+  // Holds each element of entries_ exactly once, oldest first.
+  std::unordered_map<Ino, std::vector<Entries::iterator>> by_inode_;
+  std::map<EntryName, Ino> detached_;
+};
+
+}  // namespace kvfs::fs

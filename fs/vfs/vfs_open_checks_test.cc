@@ -1,0 +1,137 @@
+// Opens on a mount that has not been notified of what the other mount did.
+#include <gtest/gtest.h>
+
+#include "fs/vfs/two_mounts_test_support.h"
+
+namespace kvfs::fs {
+namespace {
+
+class OpenChecksTest : public ::testing::Test {
+ protected:
+  OpenChecksTest() { mounts_[1].client.SetDeaf(true); }
+
+  int Open(PathAttempt attempt = PathAttempt::kFirst) {
+    const auto opened = mounts_.Await(mounts_[1]->Open(ino_, O_RDONLY, attempt));
+    handle_ = opened.ok() ? opened->handle : 0;
+    return opened.ok() ? 0 : opened.error().value();
+  }
+  int Create(uint32_t uid, PathAttempt attempt) {
+    const Credentials who{.uid = uid, .gid = uid};
+    const auto opened =
+        mounts_.Await(mounts_[1]->CreateFile(kRootIno, "f", 0600, O_RDWR | O_TRUNC, who, attempt));
+    return opened.ok() ? 0 : opened.error().value();
+  }
+  void Rename(size_t mount, const Bytes& from, const Bytes& to) {
+    ASSERT_TRUE(
+        mounts_.Await(mounts_[mount]->Rename(kRootIno, from, kRootIno, to, RenameMode::kReplace))
+            .ok());
+  }
+
+  TwoMounts mounts_;
+  const Ino ino_ = mounts_.MakeFile("f", "content");
+  uint64_t handle_ = 0;
+};
+
+TEST_F(OpenChecksTest, UnchangedFileCausesNoInvalidation) {
+  mounts_[1].kernel.Clear();
+  EXPECT_EQ(Open(), 0);
+  EXPECT_TRUE(mounts_[1].kernel.attributes.empty());
+  EXPECT_TRUE(mounts_[1].kernel.pages.empty());
+}
+
+TEST_F(OpenChecksTest, OwnWritesDoNotMakeTheMountRaiseTheSize) {
+  const uint64_t writer = mounts_.Open(1, ino_);
+  ASSERT_TRUE(mounts_.Write(1, ino_, writer, 0, Bytes(300'000, 'x')));
+  ASSERT_TRUE(mounts_.Flush(1, ino_, writer));
+  EXPECT_EQ(Open(), 0);
+  EXPECT_TRUE(mounts_[1].kernel.sizes.empty()) << "that reads the last byte from a node";
+}
+
+TEST_F(OpenChecksTest, KernelGetsTheNewSizeBeforeOpenReturns) {
+  const uint64_t writer = mounts_.Open(0, ino_);
+  ASSERT_TRUE(mounts_.Write(0, ino_, writer, 0, "longer content") &&
+              mounts_.Flush(0, ino_, writer));
+  mounts_[1].kernel.Clear();
+  EXPECT_EQ(Open(), 0);
+  EXPECT_TRUE(mounts_[1].kernel.attributes.contains(ino_));
+  EXPECT_EQ(mounts_[1].kernel.sizes[ino_], 14u);
+}
+
+TEST_F(OpenChecksTest, UnlinkedFileOpensOnlyOnTheRetry) {
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->Unlink(kRootIno, "f")).ok());
+  EXPECT_EQ(Open(), ESTALE);
+  EXPECT_EQ(Open(PathAttempt::kRepeated), 0);
+  EXPECT_EQ(mounts_.Read(1, ino_, handle_), "content");
+}
+
+TEST_F(OpenChecksTest, RenameByAnotherMountIsStaleAndOwnRenameIsNot) {
+  Rename(1, "f", "g");
+  EXPECT_EQ(Open(), 0);
+  Rename(0, "g", "h");
+  EXPECT_EQ(Open(), ESTALE);
+  EXPECT_EQ(Open(PathAttempt::kRepeated), 0);
+  EXPECT_EQ(Open(), 0);
+}
+
+TEST_F(OpenChecksTest, RemovedHardLinkIsStale) {
+  for (const char* name : {"g", "h"}) {
+    ASSERT_TRUE(mounts_.Await(mounts_[0]->Link(ino_, kRootIno, name)).ok());
+  }
+  EXPECT_EQ(Open(), 0);
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->Unlink(kRootIno, "f")).ok());
+  EXPECT_EQ(Open(), ESTALE);
+}
+
+TEST_F(OpenChecksTest, ChangedModeMakesTheKernelCheckAgain) {
+  SetAttrRequest chmod;
+  chmod.set_mode = true;
+  chmod.mode = 0600;
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, chmod, mounts_.who)).ok());
+  ASSERT_TRUE(mounts_.Await(mounts_[1]->PeekAttr(ino_)).ok());
+  EXPECT_EQ(Open(), ESTALE);
+  ASSERT_TRUE(mounts_.Await(mounts_[1]->Lookup(kRootIno, "f")).ok());
+  EXPECT_EQ(Open(), 0);
+}
+
+TEST_F(OpenChecksTest, CreateDoesNotOpenAnotherUsersFile) {
+  EXPECT_EQ(Create(2000, PathAttempt::kFirst), ESTALE);
+  EXPECT_EQ(Create(0, PathAttempt::kFirst), ESTALE);
+  EXPECT_EQ(Create(2000, PathAttempt::kRepeated), EACCES);
+  EXPECT_EQ(mounts_.Read(0, ino_, mounts_.Open(0, ino_)), "content");
+  EXPECT_EQ(Create(mounts_.who.uid, PathAttempt::kFirst), 0);
+  EXPECT_EQ(Create(0, PathAttempt::kRepeated), 0);
+}
+
+TEST_F(OpenChecksTest, NameThatLeadsElsewhereIsRemovedOnlyOnTheRetry) {
+  ASSERT_TRUE(mounts_.Await(mounts_[1]->MakeNode(kRootIno, "own", 0644, 0, mounts_.who)).ok());
+  Rename(0, "f", "g");
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->MakeNode(kRootIno, "f", 0644, 0, mounts_.who)).ok());
+  for (const auto& [from, to] : {std::pair("f", "h"), {"own", "f"}, {"own", "g"}}) {
+    EXPECT_EQ(mounts_.Await(mounts_[1]->Rename(kRootIno, from, kRootIno, to, RenameMode::kReplace)),
+              Errno(ESTALE));
+  }
+  EXPECT_EQ(mounts_.Await(mounts_[1]->Unlink(kRootIno, "f")), Errno(ESTALE));
+  EXPECT_TRUE(mounts_.Await(mounts_[1]->Unlink(kRootIno, "f", PathAttempt::kRepeated)).ok());
+}
+
+TEST(VfsMoves, KernelResolvesTheNewPathOfAMovedDirectory) {
+  for (const bool is_notified : {true, false}) {
+    TwoMounts mounts;
+    ASSERT_TRUE(mounts.Await(mounts[0]->MakeDirectory(kRootIno, "old", 0755, mounts.who)).ok());
+    ASSERT_TRUE(mounts.Await(mounts[1]->Lookup(kRootIno, "old")).ok());
+    mounts.Advance(10'000);
+    EXPECT_TRUE(mounts[1].kernel.names.empty()) << "the kernel's entry is correct";
+    mounts[1].client.SetDeaf(!is_notified);
+    ASSERT_TRUE(
+        mounts.Await(mounts[0]->Rename(kRootIno, "old", kRootIno, "new", RenameMode::kReplace))
+            .ok());
+    mounts.Advance(10'000);
+    for (int lookup = 0; lookup < 2 && !is_notified; ++lookup) {
+      EXPECT_FALSE(mounts.Await(mounts[1]->Lookup(kRootIno, "old")).ok());
+    }
+    EXPECT_EQ(mounts[1].kernel.resolved, std::vector<std::string>{"/new"});
+  }
+}
+
+}  // namespace
+}  // namespace kvfs::fs
