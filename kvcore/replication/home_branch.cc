@@ -26,6 +26,12 @@ constexpr uint64_t kMaxLatestBytes = 1u << 20;
 // What of the pk a branch holds too.
 bool IsOfBranch(ByteView ck) { return ck.starts_with(kPkWorkCk) || CheckUserCk(ck).ok(); }
 
+bool NamesDot(const Assert& one) {
+  constexpr uint64_t kOfSiblings = uint64_t{1} << 63;  // IdOf: names no dot
+  return one.kind == Assert::Kind::kVersion && one.version != VersionId{} &&
+         (one.version.low & kOfSiblings) == 0;
+}
+
 // Of a key that OutcomeCk made.
 OpId OpOf(const Bytes& outcome_ck) {
   return DecodeBranchOutcomeCk(outcome_ck + Bytes(sizeof(uint64_t), '\0')).first;
@@ -59,6 +65,28 @@ bool HasReplaced(const VersionedValue& own, const VersionedValue& erased) {
            std::none_of(own.siblings.begin(), own.siblings.end(),
                         [&](const Sibling& one) { return one.dot == gone.dot; });
   });
+}
+
+// Whether the request asserts a version that a decided transaction has replaced. Versions do not
+// come back, so no attempt of it that the trunk has not recorded yet can succeed there.
+Result<bool> AssertsReplacedVersion(LocalStore* store, const pb::SubmitRequest& request,
+                                    const std::optional<LatestNote>& latest) {
+  for (const Assert& one : TxnOf(request).asserts) {
+    if (!NamesDot(one) || !latest.has_value() || latest->changes.contains(one.ck)) {
+      continue;  // the latest transaction may be undecided
+    }
+    KVFS_ASSIGN_OR_RETURN(const auto stored,
+                          StoreItems(store).Read(PkPrefix(request.pk()) + one.ck));
+    if (!stored.has_value()) {
+      continue;
+    }
+    KVFS_ASSIGN_OR_RETURN(const VersionedValue value, versioning::Decode(*stored));
+    const Dot dot{one.version.high, one.version.low};
+    if (Covers(value.context, dot) && std::ranges::count(value.siblings, dot, &Sibling::dot) == 0) {
+      return true;
+    }
+  }
+  return false;
 }
 
 Sibling Tombstone(const Dot& dot, versioning::HybridTime time) { return {dot, time, true, {}}; }
@@ -169,9 +197,6 @@ Result<Outcome> Home::OutcomeInTrunk(ByteView pk, const OpId& op, const Outcome&
   }
   // What came before the latest is decided: nobody plans a transaction on anything else.
   *in_flight = latest->changes.contains(OutcomeCk(op));
-  if (*in_flight && recorded.conflict) {
-    return Status::Unavailable("cannot tell whether a majority has refused the operation");
-  }
   return recorded;
 }
 
@@ -180,10 +205,8 @@ Status Home::Believe(const PkState& seen, Txn* txn, Draft* draft) {
   if (seen <= here) {
     return Status::Ok();
   }
-  constexpr uint64_t kOfSiblings = uint64_t{1} << 63;  // IdOf: names no dot
   for (Assert& one : txn->asserts) {
-    const bool names_dot = one.kind == Assert::Kind::kVersion && one.version != VersionId{} &&
-                           (one.version.low & kOfSiblings) == 0;
+    const bool names_dot = NamesDot(one);
     if (!names_dot && one.kind != Assert::Kind::kPresent) {
       continue;
     }
@@ -381,6 +404,9 @@ Task<Result<Home::TakenIn>> Home::TakeIn(pb::SubmitRequest request, uint64_t act
         KVFS_CO_ASSIGN_OR_RETURN(taken.outcome,
                                  OutcomeInTrunk(request.pk(), op, recorded, &in_flight));
         taken.is_decided = !in_flight;
+        // A refusal that a majority may lack changes no item. The replica goes on as if it had not
+        // received it, which the merge has to cope with anyway (rule 19).
+        in_flight = in_flight && !taken.outcome.conflict;
       } else if (stored.status().code() != Code::kNotFound) {
         co_return stored.status();
       }
@@ -414,8 +440,13 @@ Task<Result<Home::TakenIn>> Home::TakeIn(pb::SubmitRequest request, uint64_t act
           KVFS_CO_RETURN_IF_ERROR(PlanIn(request, &draft));
         }
         if (draft.outcome.conflict && request.attempt() > 1) {
-          co_return Status(Code::kOutcomeUnknown,
-                           "refused without a majority, but an earlier attempt may happen");
+          KVFS_CO_ASSIGN_OR_RETURN(const auto latest, LatestOf(request.pk()));
+          KVFS_CO_ASSIGN_OR_RETURN(const bool is_final,
+                                   AssertsReplacedVersion(store_, request, latest));
+          if (!is_final) {
+            co_return Status(Code::kOutcomeUnknown,
+                             "refused without a majority, but an earlier attempt may happen");
+          }
         }
         taken.outcome = draft.outcome;
         if (draft.outcome.conflict) {

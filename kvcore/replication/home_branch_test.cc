@@ -101,6 +101,19 @@ class HomeBranchTest : public ::testing::Test {
   Home home_{{}, &store_, &peers_, &env_};
 };
 
+// Another client has aborted the operation, but a majority may never have that.
+TEST_F(HomeBranchTest, UndecidedRefusalDoesNotKeepTheOperationOutOfTheBranch) {
+  Outcome refused;
+  refused.conflict = true;
+  pb::ApplyRequest abort = ApplyOf("pk", {}, {kReign, 1}, EncodeOutcome(refused));
+  abort.mutable_entries(0)->set_ck(OutcomeCk(kAdd));
+  ASSERT_TRUE(env_.Await(home_.Apply(abort))->applied());
+  EXPECT_FALSE(TakeIn(&home_, Write::Kind::kPut, kAdd, 2).outcome.conflict);
+  testing::MemoryLocalStore trunk;
+  Put(&trunk, OutcomeCk(kAdd), EncodeOutcome(refused));
+  EXPECT_TRUE(IsThereAfterMerge(&trunk));
+}
+
 // Only this home has the add, and somebody takes away here what it shows.
 TEST_F(HomeBranchTest, WhatIsTakenAwayWhileItIsInFlightStaysAway) {
   ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
