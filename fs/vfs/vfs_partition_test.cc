@@ -157,9 +157,10 @@ TEST_F(VfsPartitionTest, WhatWasEmptiedOutOfReachIsNoMixture) {
   Mend();
   (void)nodes_.world().bus().Partition({3});
   Write(kFar, open, 0, Bytes(1000, 'f'));
-  Close(kFar, open);
+  EXPECT_EQ(nodes_.Run(vfs_[kFar]->Flush(open.ino, open.handle)), Errno(ETIMEDOUT));
   Mend();
   Sleep(20 * kSecond);
+  Close(kFar, open);
   ExpectBothSee({Bytes(1000, 'f')});
 }
 
@@ -175,7 +176,7 @@ TEST_F(VfsPartitionTest, WhatWasBegunOutOfReachGoesOnFromThere) {
   (void)nodes_.world().bus().Partition({3});
   Write(kFar, open, 1000, Bytes(1000, 'g'));
   EXPECT_EQ(nodes_.Run(vfs_[kFar]->Flush(open.ino, open.handle)), Errno(ETIMEDOUT));
-  EXPECT_EQ(ReadFile(kFar, "/file"), Bytes(1000, 'f') + Bytes(1000, 'g'));
+  EXPECT_EQ(nodes_.Run(vfs_[kFar]->Lookup(kRootIno, "file")).error(), Errno(ETIMEDOUT));
   EXPECT_TRUE(nodes_.Run(vfs_[kFar]->Release(open.ino, open.handle)).ok());
   Mend();
   Sleep(20 * kSecond);

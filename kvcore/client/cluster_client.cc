@@ -80,13 +80,23 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
     : options_(options),
       parts_(std::move(parts)),
       session_(NonZero(parts_.random)),
-      branched_(options.branched),
+      branched_(options.branched, parts_.files),
       recent_(RecentOf(options)),
       seen_(options.seen_pks),
       hybrid_clock_(kMaxClockLeadMillis),
       peers_(options.peers, parts_.peers, parts_.placement, parts_.clock, parts_.scheduler),
       coordinator_(WithPartitionBits(options.coordinator, options.partition_bits), &peers_, &peers_,
                    parts_.clock, parts_.scheduler),
+      guard_(options.seen_pks, options.merge_micros,
+             {.pins = &branched_,
+              .coordinator = &coordinator_,
+              .scheduler = parts_.scheduler,
+              .settle =
+                  [this](const std::vector<uint64_t>& sequences) {
+                    for (const uint64_t sequence : sequences) {
+                      Settle({session_, sequence});
+                    }
+                  }}),
       wide_(options.write_level, options.partition_bits, &peers_, parts_.clock, parts_.scheduler),
       near_(NearOf(options), &peers_, parts_.clock, parts_.scheduler),
       chunks_(ChunksOf(options), &peers_, &peers_, parts_.clock, parts_.scheduler),
@@ -110,6 +120,10 @@ Task<Result<std::unique_ptr<ClusterClient>>> ClusterClient::Open(ClusterClientOp
   std::unique_ptr<ClusterClient> client(
       new ClusterClient(options, std::move(cluster_id), std::move(parts)));
   Status loaded = co_await client->LoadInfo();
+  if (loaded.ok()) {
+    // The key is drawn when a cluster is made, so it tells clusters of one name apart.
+    loaded = client->guard_.Start(static_cast<uint32_t>(client->info_.name_hash_key.k0));
+  }
   if (!loaded.ok()) {
     co_await client->Close();
     co_return loaded;
@@ -140,6 +154,7 @@ Task<void> ClusterClient::Close() {
   co_await watcher_.Close();
   co_await chunks_.Close();
   co_await wide_.Close();
+  co_await guard_.Close();
   co_await coordinator_.Close();
   co_await peers_.Close();
 }
@@ -231,35 +246,16 @@ Task<bool> ClusterClient::IsInReach(Bytes pk) {
   co_return std::ranges::any_of(homes, is_heard);
 }
 
-Task<env::NodeId> ClusterClient::MergeIfBranched(Bytes pk, int64_t deadline) {
-  if (!branched_.Has(pk)) {
-    co_return 0;
-  }
-  const auto merged = co_await coordinator_.MergeNow(
-      pk, std::max<int64_t>(std::min(Left(deadline), options_.merge_micros), 1));
-  if (merged.merged) {
-    std::lock_guard lock(ops_mutex_);
-    for (const uint64_t sequence : branched_.Merged(pk)) {
-      open_ops_.erase(sequence);
-    }
-  }
-  co_return merged.holder;
-}
-
 Task<Result<pb::ReadReply>> ClusterClient::Query(pb::ReadRequest request, int64_t deadline,
-                                                 Level level) {
-  Bytes pk = request.pk();
+                                                 Level level, SessionGuard::Access access) {
+  const Bytes pk = request.pk();
+  SessionGuard::Route route(&guard_, pk, access);
   replication::Without without;
   without.available = options_.available;
-  without.first = co_await MergeIfBranched(pk, deadline);
-  if (without.first != 0 && IsWide(level)) {
-    co_return Status::Unavailable("node " + std::to_string(without.first) +
-                                  " has taken something in without a majority, which is to be "
-                                  "merged first");
-  }
+  without.router = &route;
   auto reply = co_await coordinator_.Query(std::move(request), Left(deadline), level, without);
-  if (reply.ok() && reply->degraded()) {
-    branched_.Note(pk);
+  if (reply.ok() && reply->degraded() && reply->branch()) {
+    guard_.UsedBranch(pk, route.replica());
   }
   co_return reply;
 }

@@ -27,6 +27,7 @@
 #include "kvcore/client/item_cache.h"
 #include "kvcore/client/near_writes.h"
 #include "kvcore/client/seen_states.h"
+#include "kvcore/client/session_guard.h"
 #include "kvcore/client/unsynced_chunks.h"
 #include "kvcore/client/watcher.h"
 #include "kvcore/client/wide_writes.h"
@@ -86,6 +87,7 @@ class ClusterClient final : public Client {
     // Those that keep something, of this moment.
     std::function<std::vector<env::NodeId>()> nodes;
     InodeReserve* reserve = nullptr;  // of a machine that can go on alone; may be null
+    env::FileSystem* files = nullptr;  // for BranchedPksOptions::directory; else may be null
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
     env::Random* random = nullptr;
@@ -156,11 +158,10 @@ class ClusterClient final : public Client {
   // The coordinator's, that go on without a majority where this client may, and see to it that it
   // reads what it wrote then.
   Task<Result<ReadReply>> Query(replication::pb::ReadRequest request, int64_t deadline,
-                                Level level = Level::kQuorum);
+                                Level level = Level::kQuorum,
+                                SessionGuard::Access access = SessionGuard::Access::kInternalRead);
   Task<CommitResult> SubmitAs(Txn txn, OpId op, bool sync, int64_t deadline,
                               const Undecided* undecided = nullptr);
-  // What was taken into branches of the pk is merged, if that can be; else who holds one, or 0.
-  Task<env::NodeId> MergeIfBranched(Bytes pk, int64_t deadline);
 
   Task<Result<std::optional<Item>>> ReadItem(Bytes pk, Bytes ck, int64_t deadline, bool available);
   // What is asked for as it is when nothing that has happened is still to be written there. The
@@ -190,7 +191,7 @@ class ClusterClient final : public Client {
                                             Rest rest, Undecided* undecided);
   // In all pks but the first the writes of a commit that has happened, and its intents gone.
   Task<CommitResult> CarryAll(const std::vector<Txn>* txns, OpId op, int64_t deadline,
-                              CommitResult result, bool keep);
+                              CommitResult result);
   Task<void> CarryLater(std::vector<Txn> txns, OpId op, int64_t deadline, CommitResult decided);
   // Returns when this client does so in the pk no more.
   Task<void> Carried(Bytes pk);
@@ -234,6 +235,7 @@ class ClusterClient final : public Client {
   versioning::HybridClock hybrid_clock_;
   GuardedPeers peers_;
   replication::Coordinator coordinator_;
+  SessionGuard guard_;
   WideWrites wide_;
   NearWrites near_;
   ChunkClient chunks_;

@@ -145,10 +145,9 @@ Task<CommitResult> ClusterClient::SubmitAs(Txn txn, OpId op, bool sync, int64_t 
   without.available = WritesWithout() && !txn.needs_majority;
   without.gives_up = txn.needs_majority;
   without.skip_asserts = undecided != nullptr && undecided->beside ? 1 : 0;  // AssertNoIntent
-  without.first = co_await MergeIfBranched(pk, deadline);
-  if (without.first != 0 && txn.needs_majority) {
-    co_return Failed(Status::Unavailable("what was written without a majority is not merged yet"));
-  }
+  without.skip_asserts_when_blocked = undecided != nullptr ? 1 : 0;
+  SessionGuard::Route route(&guard_, pk, SessionGuard::Access::kWrite);
+  without.router = &route;
   without.seen = seen_.Latest(pk);
   const ItemCache::Ticket ticket = recent_.Begin(pk, parts_.clock->MonotonicMicros());
   const std::vector<Write> writes = txn.writes;
@@ -159,11 +158,19 @@ Task<CommitResult> ClusterClient::SubmitAs(Txn txn, OpId op, bool sync, int64_t 
   CommitResult result =
       co_await coordinator_.Submit(std::move(txn), op, true, sync,
                                    std::max<int64_t>(Left(deadline), 1), SettledBelow(), without);
+  env::NodeId holder = result.degraded ? route.replica() : 0;
   if (offer.has_value() && result.status.ok() && !result.degraded) {
-    result = co_await near_.Hold(std::move(*offer), std::move(result), deadline);
+    result = co_await near_.Hold(std::move(*offer), std::move(result), deadline, &holder);
+  }
+  // Access times and sweeps, which need a majority, are not worth a directory that cannot be read.
+  if (result.status.ok() && holder == 0 && !writes.empty() && !without.gives_up) {
+    guard_.WroteToTrunk(pk, result.states[0]);
   }
   if (result.degraded) {
-    branched_.Note(pk);
+    guard_.UsedBranch(pk, holder, result.status.ok() ? op : OpId());
+    if (sync) {
+      co_await guard_.Sync();
+    }
   } else if (result.status.ok()) {
     seen_.Saw(pk, result.states[0]);
   } else if (result.status.code() == Code::kConflict) {
@@ -185,7 +192,8 @@ Task<CommitResult> ClusterClient::SubmitOnce(Txn txn, bool sync, int64_t deadlin
   const OpId op = NewOp();
   const Bytes pk = txn.pk;
   CommitResult result = co_await SubmitAs(std::move(txn), op, sync, deadline, undecided);
-  if (!result.degraded || !result.status.ok() || !branched_.Keep(pk, op.sequence)) {
+  // Even if a majority decided it, an unanswered attempt may be in a branch of the key.
+  if (result.status.code() == Code::kConflict || !branched_.Keep(pk, op.sequence)) {
     Settle(op);
   }
   co_return result;
@@ -326,7 +334,6 @@ Task<std::optional<CommitResult>> ClusterClient::TryMany(const std::vector<Txn>*
     co_return std::nullopt;
   }
   // It has happened, whatever becomes of the rest of this.
-  const bool keep = result.degraded;
   result.degraded |= degraded;
   if (rest == Rest::kLater && !result.degraded && !is_all_new) {
     {
@@ -342,13 +349,13 @@ Task<std::optional<CommitResult>> ClusterClient::TryMany(const std::vector<Txn>*
     tasks_.Start(CarryLater(std::move(copy), op, deadline, std::move(result)));
     co_return early;
   }
-  result = co_await CarryAll(txns, op, deadline, std::move(result), keep);
+  result = co_await CarryAll(txns, op, deadline, std::move(result));
   co_return result;
 }
 
 Task<void> ClusterClient::CarryLater(std::vector<Txn> txns, OpId op, int64_t deadline,
                                      CommitResult decided) {
-  (void)co_await CarryAll(&txns, op, deadline, std::move(decided), false);
+  (void)co_await CarryAll(&txns, op, deadline, std::move(decided));
   std::vector<env::Completion<bool>> waiting;
   {
     std::lock_guard lock(ops_mutex_);
@@ -379,7 +386,7 @@ Task<void> ClusterClient::Carried(Bytes pk) {
 }
 
 Task<CommitResult> ClusterClient::CarryAll(const std::vector<Txn>* txns, OpId op, int64_t deadline,
-                                           CommitResult result, bool keep) {
+                                           CommitResult result) {
   std::vector<Task<CommitResult>> carrying;
   for (size_t i = 1; i < txns->size(); ++i) {
     if ((*txns)[i].is_new_pk) {
@@ -403,8 +410,8 @@ Task<CommitResult> ClusterClient::CarryAll(const std::vector<Txn>* txns, OpId op
     // Zero where somebody else was faster.
     result.versions.push_back(carried.versions.empty() ? VersionId{} : carried.versions[0]);
   }
-  keep = keep && branched_.Keep(txns->front().pk, op.sequence);
-  if (all_carried && !keep) {  // else there are intents left, whose finders ask
+  // Else there are intents left, whose finders ask.
+  if (all_carried && !branched_.Keep(txns->front().pk, op.sequence)) {
     Settle(op);
   }
   co_return result;

@@ -19,11 +19,14 @@ Task<Result<pb::ReadReply>> ClusterClient::QueryAtLevel(pb::ReadRequest request,
   if (IsWeak(level)) {
     again = request;
   }
-  auto reply = co_await Query(std::move(request), deadline, level);
-  if (again.has_value() && reply.ok() && !reply->degraded() &&
-      (reply->strong() || reply->branch() ||
-       seen_.IsBehind(pk, replication::FromProto(reply->state())))) {
-    reply = co_await Query(std::move(*again), deadline);
+  auto reply = co_await Query(std::move(request), deadline, level, SessionGuard::Access::kRead);
+  if (again.has_value() && reply.ok() && !reply->degraded()) {
+    const replication::PkState state = replication::FromProto(reply->state());
+    if (reply->strong() || reply->branch() || seen_.IsBehind(pk, state) ||
+        guard_.LacksWrites(pk, state)) {
+      reply =
+          co_await Query(std::move(*again), deadline, Level::kQuorum, SessionGuard::Access::kRead);
+    }
   }
   if (reply.ok() && !reply->degraded()) {
     seen_.Saw(pk, replication::FromProto(reply->state()));

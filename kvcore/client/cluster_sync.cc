@@ -33,6 +33,7 @@ Task<Status> ClusterClient::SyncChunks() {
 }
 
 Task<Status> ClusterClient::Sync() {
+  co_await guard_.Sync();
   const UnsyncedChunks::Seen chunks = unsynced_.BeforeSync();
   const int64_t deadline = Deadline();
   std::vector<env::NodeId> synced;

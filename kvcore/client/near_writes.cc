@@ -20,8 +20,8 @@ constexpr int64_t kLongestPauseMicros = 200'000;
 
 }  // namespace
 
-Task<CommitResult> NearWrites::Hold(pb::SubmitRequest offer, CommitResult decided,
-                                    int64_t deadline) {
+Task<CommitResult> NearWrites::Hold(pb::SubmitRequest offer, CommitResult decided, int64_t deadline,
+                                    env::NodeId* holder) {
   const replication::PkState state = decided.states[0];
   const int64_t began = clock_->MonotonicMicros();
   std::vector<env::NodeId> homes = HomesOf(offer.pk());
@@ -40,7 +40,7 @@ Task<CommitResult> NearWrites::Hold(pb::SubmitRequest offer, CommitResult decide
       std::vector<env::NodeId> takers = standing.holding;
       takers.insert(takers.end(), standing.lacking.begin(), standing.lacking.end());
       for (const env::NodeId home : takers) {
-        const bool is_done = co_await Offer(home, &offer, &decided);
+        const bool is_done = co_await Offer(home, &offer, &decided, holder);
         if (is_done) {
           std::erase(homes, home);
         }
@@ -93,8 +93,8 @@ Task<NearWrites::Standing> NearWrites::Ask(std::vector<env::NodeId> homes, Bytes
   co_return standing;
 }
 
-Task<bool> NearWrites::Offer(env::NodeId home, const pb::SubmitRequest* offer,
-                             CommitResult* result) {
+Task<bool> NearWrites::Offer(env::NodeId home, const pb::SubmitRequest* offer, CommitResult* result,
+                             env::NodeId* holder) {
   Bytes body = offer->SerializeAsString();
   const auto answer = co_await peers_->Call(home, Method::kSubmit, std::move(body), kOfferMicros);
   const auto reply = answer.ok() ? replication::Parse<pb::SubmitReply>(*answer)
@@ -106,6 +106,7 @@ Task<bool> NearWrites::Offer(env::NodeId home, const pb::SubmitRequest* offer,
   result->degraded |= reply->decided() || reply->unknown();
   if (reply->decided()) {
     if (!reply->outcome().conflict()) {  // what is read there from now on
+      *holder = home;
       result->versions[0] = {reply->outcome().version_high(), reply->outcome().version_low()};
     }
     co_return true;

@@ -44,9 +44,10 @@ class NearWrites {
   // Returns when each home in the own datacentre holds what was `decided`, does not answer, cannot
   // take it, or was waited for long enough; by `deadline` or soon after. `offer`: the transaction
   // as a second attempt, without a majority. The result is always ok, for it has happened; it is
-  // degraded where a branch may hold it too.
+  // degraded where a branch may hold it too. Sets `holder` to a replica that has accepted it, if
+  // any.
   Task<CommitResult> Hold(replication::pb::SubmitRequest offer, CommitResult decided,
-                          int64_t deadline);
+                          int64_t deadline, env::NodeId* holder);
 
  private:
   struct Standing {
@@ -60,7 +61,7 @@ class NearWrites {
   Task<Standing> Ask(std::vector<env::NodeId> homes, Bytes pk, replication::PkState state);
   // True: there is nothing more to be done for this home.
   Task<bool> Offer(env::NodeId home, const replication::pb::SubmitRequest* offer,
-                   CommitResult* result);
+                   CommitResult* result, env::NodeId* holder);
   void Excuse(const std::vector<env::NodeId>& homes);
 
   const NearWritesOptions options_;

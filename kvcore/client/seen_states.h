@@ -42,6 +42,16 @@ class SeenStates {
     std::lock_guard lock(mutex_);
     return state < Known(pk);
   }
+  // Calls `visit(pk, state)` for every state that is remembered, older ones first.
+  template <typename Visit>
+  void ForEach(const Visit& visit) const {
+    std::lock_guard lock(mutex_);
+    for (const auto* const states : {&older_, &recent_}) {
+      for (const auto& [pk, state] : *states) {
+        visit(pk, state);
+      }
+    }
+  }
 
  private:
   static constexpr PkState kDoubted{{UINT64_MAX, UINT64_MAX}, UINT64_MAX};

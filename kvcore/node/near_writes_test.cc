@@ -87,7 +87,8 @@ TEST_F(NearWritesTest, AtQuorumTheOwnDatacentreMayLackWhatWasAcknowledged) {
   CutNodes();
   ASSERT_TRUE(Write(quorum, "second", "new").status.ok());
   CutAll();
-  EXPECT_EQ(Read(quorum, "second"), "-");
+  EXPECT_EQ(cluster_.Run(quorum->Get({pk_, "second"})).status().code(), Code::kUnavailable);
+  EXPECT_EQ(Read(near_, "second"), "-");
   Heal();
   EXPECT_EQ(Read(quorum, "second"), "new");
 }

@@ -142,6 +142,11 @@ class SimNodes {
     others_.push_back(NewClient(machine, options));
     return others_.back().get();
   }
+  // The same from within a task, and while the cluster may be in trouble. Null if it fails.
+  Task<client::ClusterClient*> OpenClient(size_t machine, client::ClusterClientOptions options) {
+    auto opened = co_await Connect(machine, std::move(options));
+    co_return opened.ok() ? others_.emplace_back(std::move(*opened)).get() : nullptr;
+  }
   static client::ClusterClientOptions ClientOptions(bool available = true) {
     client::ClusterClientOptions options;
     options.available = available;
@@ -246,16 +251,21 @@ class SimNodes {
 
   std::unique_ptr<client::ClusterClient> NewClient(
       size_t machine = 0, client::ClusterClientOptions options = ClientOptions()) {
+    return Must(world_.Run(Connect(machine, std::move(options))));
+  }
+  Task<Result<std::unique_ptr<client::ClusterClient>>> Connect(
+      size_t machine, client::ClusterClientOptions options) {
     options.partition_bits = placement_.layout().spec().partition_bits;
     client::ClusterClient::Parts parts;
     client::RingPlacement* const in_force = in_force_[machine].get();
     parts.placement = in_force;
     parts.peers = rpcs_[machine].get();
     parts.nodes = [in_force] { return in_force->view()->Keepers(); };
+    parts.files = client_env(machine).files;
     parts.clock = client_env(machine).clock;
     parts.scheduler = client_env(machine).scheduler;
     parts.random = client_env(machine).random;
-    return Must(world_.Run(client::ClusterClient::Open(options, Bytes(16, 'c'), parts)));
+    return client::ClusterClient::Open(options, Bytes(16, 'c'), parts);
   }
 
   Task<void> Boot(size_t number) {

@@ -14,11 +14,23 @@
 namespace kvfs::replication {
 
 namespace {
-// How often who holds a branch is asked before anybody else is.
-constexpr int kAttemptsAtFirst = 10;
 // What a home gets to answer a question that takes no time before it counts as silent. One that is
 // only busy must not: its majority would be left for a branch.
 constexpr int64_t kSilentMicros = 1'000'000;
+
+Status NotMerged(env::NodeId holder) {
+  return Status::Unavailable("node " + std::to_string(holder) +
+                             " has taken something in without a majority, which is to be "
+                             "merged first");
+}
+
+Task<Result<env::NodeId>> Choose(Router* router, std::vector<env::NodeId> candidates) {
+  if (router == nullptr) {
+    co_return candidates.front();
+  }
+  co_return co_await router->Choose(std::move(candidates));
+}
+
 }  // namespace
 
 pb::SubmitRequest DegradedRequest(const Txn& txn, const OpId& op, uint32_t attempt, bool sync,
@@ -64,6 +76,8 @@ struct Coordinator::Sweep {
   // Somebody may have taken it into a branch, and not have been heard.
   bool may_be_in_branch = false;
   bool is_refused = false;  // by a majority, though it may be in a branch
+  // When a replica without a majority first left the outcome open.
+  std::optional<int64_t> blocked_since;
   // Of this round over all homes: who said that they reach no majority, and whether anybody said
   // anything else.
   std::vector<env::NodeId> without;
@@ -125,6 +139,9 @@ bool Coordinator::Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* 
     return true;  // waiting does not help
   }
   if (reply->unknown()) {
+    if (sweep->is_degraded && !sweep->blocked_since.has_value()) {
+      sweep->blocked_since = clock_->MonotonicMicros();
+    }
     sweep->may_have_happened = true;
     ++sweep->attempt;
   }
@@ -156,12 +173,6 @@ Task<std::set<env::NodeId>> Coordinator::SilentOf(std::vector<env::NodeId> homes
   co_return silent;
 }
 
-Task<env::NodeId> Coordinator::HolderOf(Bytes pk) {
-  co_await env::SleepFor(scheduler_, options_.retry_micros);
-  const Merged merged = co_await MergeNow(std::move(pk), options_.attempt_micros);
-  co_return merged.holder;
-}
-
 Task<bool> Coordinator::TookDegraded(env::NodeId home, pb::SubmitRequest request, int64_t left,
                                      Sweep* sweep, CommitResult* result) {
   Bytes body = request.SerializeAsString();
@@ -188,20 +199,39 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
   sweep.homes = homes.size();
   result.status = Status::Unavailable("no home of the partition was asked");
   const auto without_majority = [&] {
+    if (sweep.blocked_since.has_value() &&
+        clock_->MonotonicMicros() - *sweep.blocked_since >= options_.blocked_micros) {
+      without.skip_asserts = std::max(without.skip_asserts, without.skip_asserts_when_blocked);
+    }
     return DegradedRequest(txn, op, sweep.attempt, sync, settled, without);
   };
-  env::NodeId first = without.available ? without.first : 0;
-  for (int attempt = 0; first != 0 && attempt < kAttemptsAtFirst; ++attempt) {
-    pb::SubmitRequest degraded = without_majority();
-    const bool took =
-        co_await TookDegraded(first, std::move(degraded), timeout_micros, &sweep, &result);
-    if (took) {
-      co_return result;
+  // The trunk is never a substitute for the client's own branch: a write there would conflict with
+  // the client's earlier ones.
+  bool may_ask_majority = true;
+  for (int64_t left = timeout_micros; without.router != nullptr;) {
+    const auto holder = co_await without.router->Holder(left);
+    if (holder.ok() && *holder == 0) {
+      break;
     }
-    sweep.others = false;
-    first = co_await HolderOf(txn.pk);  // it may reach a majority by now, and merge
+    if (holder.ok() && without.available) {
+      pb::SubmitRequest degraded = without_majority();
+      const bool took = co_await TookDegraded(*holder, std::move(degraded), left, &sweep, &result);
+      if (took) {
+        co_return result;
+      }
+      sweep.others = false;
+    } else {
+      result.status = holder.ok() ? NotMerged(*holder) : holder.status();
+    }
+    left = deadline - clock_->MonotonicMicros() - options_.retry_micros;
+    if (left <= 0 || without.gives_up ||
+        (IsStrongRefusal(result.status) && WaitedForStrong(began))) {
+      may_ask_majority = false;
+      break;
+    }
+    co_await env::SleepFor(scheduler_, options_.retry_micros);
   }
-  while (true) {
+  while (may_ask_majority) {
     int64_t left = deadline - clock_->MonotonicMicros();
     if (left > 0 && next == homes.size()) {
       next = 0;
@@ -212,11 +242,16 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
         break;
       }
       if (is_cut_off && without.available) {
-        pb::SubmitRequest degraded = without_majority();
-        const bool took =
-            co_await TookDegraded(sweep.without[0], std::move(degraded), left, &sweep, &result);
-        if (took) {
-          co_return result;
+        const auto chosen = co_await Choose(without.router, sweep.without);
+        if (chosen.ok()) {
+          pb::SubmitRequest degraded = without_majority();
+          const bool took =
+              co_await TookDegraded(*chosen, std::move(degraded), left, &sweep, &result);
+          if (took) {
+            co_return result;
+          }
+        } else {
+          result.status = chosen.status();
         }
         if (IsStrongRefusal(result.status) && WaitedForStrong(began)) {
           break;
@@ -468,26 +503,38 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
   bool others = false;
   bool was_repaired = false;
   without.available &= !IsWide(level);
-  env::NodeId first = without.available ? without.first : 0;
-  for (int attempt = 0; first != 0 && attempt < kAttemptsAtFirst; ++attempt) {
-    auto reply = co_await ReadDegraded(first, request, timeout_micros);
-    if (reply.ok()) {
+  for (int64_t left = timeout_micros; without.router != nullptr;) {
+    const auto holder = co_await without.router->Holder(left);
+    if (holder.ok() && *holder == 0) {
+      break;
+    }
+    Result<pb::ReadReply> reply = holder.ok() ? NotMerged(*holder) : holder.status();
+    if (holder.ok() && without.available) {
+      reply = co_await ReadDegraded(*holder, request, left);
+    }
+    left = deadline - clock_->MonotonicMicros() - options_.retry_micros;
+    if (reply.ok() || left <= 0 || (IsStrongRefusal(reply.status()) && WaitedForStrong(began))) {
       co_return reply;
     }
-    first = co_await HolderOf(request.pk());  // it may reach a majority by now, and merge
+    co_await env::SleepFor(scheduler_, options_.retry_micros);
   }
+  Status unfit;  // why the router last rejected every replica that reaches no majority
   for (size_t turn = 0;; ++turn) {
     const bool is_new_round = next == homes.size();
     if (is_new_round) {
       homes = placement_->HomesOf(partition);
       next = 0;
       if (without.available && !others && !silent.empty()) {
-        const int64_t time = std::max<int64_t>(deadline - clock_->MonotonicMicros(), 1);
-        auto reply = co_await ReadDegraded(silent[0], request, time);
-        if (reply.ok() || (IsStrongRefusal(reply.status()) && WaitedForStrong(began))) {
-          co_return reply;
+        const auto chosen = co_await Choose(without.router, silent);
+        unfit = chosen.status();
+        if (chosen.ok()) {
+          const int64_t time = std::max<int64_t>(deadline - clock_->MonotonicMicros(), 1);
+          auto reply = co_await ReadDegraded(*chosen, request, time);
+          if (reply.ok() || (IsStrongRefusal(reply.status()) && WaitedForStrong(began))) {
+            co_return reply;
+          }
+          last = reply.status();
         }
-        last = reply.status();
       }
       silent.clear();
       others = false;
@@ -501,7 +548,7 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
     }
     const int64_t left = deadline - clock_->MonotonicMicros();
     if (left <= 0) {
-      co_return last;
+      co_return unfit.ok() ? last : unfit;
     }
     if (turn > 0 && is_new_round) {
       co_await env::SleepFor(scheduler_, std::min(options_.retry_micros, left));
@@ -564,27 +611,34 @@ Task<Result<pb::MergeReply>> Coordinator::MergeAt(env::NodeId home, Bytes pk,
   co_return Parse<pb::MergeReply>(*answer);
 }
 
-Task<Coordinator::Merged> Coordinator::MergeNow(Bytes pk, int64_t timeout_micros) {
-  const std::vector<env::NodeId> homes =
+Task<Coordinator::Merged> Coordinator::MergeNow(Bytes pk, int64_t timeout_micros,
+                                                env::NodeId also) {
+  std::vector<env::NodeId> homes =
       placement_->HomesOf(PartitionOf(PlaceOf(pk), options_.partition_bits));
+  if (also != 0 && std::ranges::count(homes, also) == 0) {
+    homes.push_back(also);
+  }
   std::vector<Task<Result<pb::MergeReply>>> merging;
   for (const env::NodeId home : homes) {
     merging.push_back(MergeAt(home, pk, timeout_micros));
   }
   Merged result;
-  size_t answers = 0;
+  bool is_held = false;
   for (size_t i = 0; i < merging.size(); ++i) {
     auto& one = merging[i];
     const auto reply = co_await one;
-    answers += reply.ok() ? 1 : 0;
-    if (reply.ok() && reply->merged()) {
-      result.merged = true;
-    } else if (reply.ok() && result.holder == 0) {
-      result.holder = homes[i];
+    if (!reply.ok()) {
+      continue;
     }
+    Merged::Answer& answer = result.answers[homes[i]];
+    answer.holds_branch = !reply->merged();
+    if (reply->has_state()) {
+      answer.state = FromProto(reply->state());
+    }
+    is_held |= answer.holds_branch;
   }
-  result.merged = result.merged && result.holder == 0;
-  result.all = result.merged && answers == homes.size();
+  result.merged = !result.answers.empty() && !is_held;
+  result.all = result.merged && result.answers.size() == homes.size();
   co_return result;
 }
 

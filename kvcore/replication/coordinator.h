@@ -6,6 +6,7 @@
 #pragma once
 
 #include <atomic>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -32,7 +33,21 @@ struct CoordinatorOptions {
   int64_t repair_micros = 1'000'000;    // before the primary is told that a home lags
   // How long a majority is waited for where no home reaches one and the pk is strong.
   int64_t strong_micros = 5'000'000;
+  int64_t blocked_micros = 300'000;  // see Without::skip_asserts_when_blocked
   std::string datacentre;  // the own one; empty: the only one there is
+};
+
+// Decides for one request which replica may serve it without a majority. A client uses this to
+// read its own writes.
+class Router {
+ public:
+  virtual ~Router() = default;
+
+  // Returns the replica that must serve the request because the trunk lacks its branch, or 0 if
+  // a majority may serve it. An error means that nobody can now. Called again after each failure.
+  virtual Task<Result<env::NodeId>> Holder(int64_t timeout_micros) = 0;
+  // Picks one of the replicas that reach no majority, or fails if none is fit.
+  virtual Task<Result<env::NodeId>> Choose(std::vector<env::NodeId> candidates) = 0;
 };
 
 // What may be done where no majority answers.
@@ -40,9 +55,10 @@ struct Without {
   bool available = false;     // have it done by a home that reaches no majority
   bool gives_up = false;      // else: as soon as all that answer say so, not at the time-out
   uint32_t skip_asserts = 0;  // so many of the first need not hold then
-  // Who has taken in earlier what the client must see, and cannot merge it yet; 0: nobody. Asked
-  // before a majority is.
-  env::NodeId first = 0;
+  // The same once a replica has refused a retry for CoordinatorOptions::blocked_micros. Such a
+  // refusal is not final, so the client cannot clear the obstacle and start a new operation.
+  uint32_t skip_asserts_when_blocked = 0;
+  Router* router = nullptr;  // borrowed; null: any replica may serve the request
   PkState seen;  // the latest that the client was told of; who does it may be behind that
 };
 
@@ -80,12 +96,21 @@ class Coordinator {
   Task<bool> Repair(Bytes pk, int64_t timeout_micros);
 
   struct Merged {
-    bool merged = false;     // none of those that answer holds one any more
-    bool all = false;        // and all homes have answered
-    env::NodeId holder = 0;  // one that still does; 0: none has said so
+    struct Answer {
+      bool holds_branch = false;
+      std::optional<PkState> state;  // of the replica's trunk, if it reported one
+    };
+    bool merged = false;  // none of those that answer holds one any more
+    bool all = false;     // and all homes have answered
+    std::map<env::NodeId, Answer> answers;
   };
-  // Has the homes that can be reached merge what they took into branches of the pk.
-  Task<Merged> MergeNow(Bytes pk, int64_t timeout_micros);
+  // Has the homes that can be reached merge what they took into branches of the pk. `also`, unless
+  // 0, is asked even if it is no replica any more.
+  Task<Merged> MergeNow(Bytes pk, int64_t timeout_micros, env::NodeId also = 0);
+
+  // Reads one replica's trunk with its branch on top. Fails if the replica reaches a majority.
+  Task<Result<pb::ReadReply>> ReadDegraded(env::NodeId home, pb::ReadRequest request,
+                                           int64_t timeout_micros);
 
   // Returns when nothing runs. No call may come afterwards.
   Task<void> Close() { return tasks_.Drain(); }
@@ -99,13 +124,9 @@ class Coordinator {
   Task<std::set<env::NodeId>> SilentOf(std::vector<env::NodeId> homes, Bytes pk);
   // Enough for a strong pk.
   bool WaitedForStrong(int64_t began) const;
-  // Who still holds a branch of the pk after a moment, though it was asked to merge it; 0: nobody.
-  Task<env::NodeId> HolderOf(Bytes pk);
-  // The same, having asked `home` to do it without a majority.
+  // Took, having asked `home` to do it without a majority.
   Task<bool> TookDegraded(env::NodeId home, pb::SubmitRequest request, int64_t left, Sweep* sweep,
                           CommitResult* result);
-  Task<Result<pb::ReadReply>> ReadDegraded(env::NodeId home, pb::ReadRequest request,
-                                           int64_t timeout_micros);
   Task<Result<pb::MergeReply>> MergeAt(env::NodeId home, Bytes pk, int64_t timeout_micros);
   void Start(std::vector<ReadRound::Ask> asks, std::shared_ptr<Reading> reading);
   Task<void> ReadFrom(ReadRound::Ask ask, std::shared_ptr<Reading> reading);

@@ -116,6 +116,9 @@ Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes
       reply.set_merged(merged.ok());
       reply.set_code(static_cast<uint32_t>(merged.code()));
       reply.set_message(merged.message());
+      if (const auto state = home_->LocalState(request.pk()); state.ok()) {
+        *reply.mutable_state() = ToProto(*state);
+      }
       co_return reply.SerializeAsString();
     }
     default:

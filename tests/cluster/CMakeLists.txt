@@ -44,6 +44,7 @@ kvfs_cluster_test(trouble 600)
 kvfs_cluster_test(upgrade 3600)
 # Needs network namespaces; skipped where there are none.
 kvfs_cluster_test(partition 1200)
+kvfs_cluster_test(healing 600)
 # Tests of tests/fuse on mounts of a cluster: as it is, and while its nodes are killed.
 foreach(name syscalls model sqlite fio)
   kvfs_cluster_run(suite_${name} 900 run_suite.py ${name})

@@ -18,6 +18,7 @@
 #include "tests/sim/edits.h"
 #include "tests/sim/node_registers.h"
 #include "tests/sim/node_simulation.h"
+#include "tests/sim/own_files.h"
 #include "tests/sim/registers.h"
 #include "tests/sim/sets.h"
 #include "tests/sim/simulation.h"
@@ -258,5 +259,6 @@ int main(int argc, char** argv) {
   kvfs::sim::RegisterOnNodes<kvfs::sim::NodeRegisters>("NodeRegisters", run);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("Trees", run);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("Edits", run);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::OwnFiles>("OwnFiles", run);
   return RUN_ALL_TESTS();
 }

@@ -24,8 +24,12 @@ constexpr uint64_t kInodeGap = 1u << 26;  // leaves room for 130 million mounts
 
 class ClusterStoreImpl final : public ClusterStore {
  public:
-  ClusterStoreImpl(env::Env env, client::InodeReserve* reserve, ClusterLevels levels)
-      : env_(env), reserve_(reserve), levels_(std::move(levels)) {}
+  ClusterStoreImpl(env::Env env, client::InodeReserve* reserve, ClusterLevels levels,
+                   std::string data_directory)
+      : env_(env),
+        reserve_(reserve),
+        levels_(std::move(levels)),
+        data_directory_(std::move(data_directory)) {}
   ~ClusterStoreImpl() override { Close(); }
 
   Status Connect(ConnectionOptions options) {
@@ -84,6 +88,7 @@ class ClusterStoreImpl final : public ClusterStore {
     client::ClusterClientOptions options;
     options.read_level = levels_.read;
     options.write_level = levels_.write;
+    options.branched.directory = data_directory_;
     options.coordinator.datacentre = levels_.datacentre;
     options.partition_bits = layout.spec().partition_bits;
     options.replicas = 0;  // also of nodes that are yet to come
@@ -100,6 +105,7 @@ class ClusterStoreImpl final : public ClusterStore {
     parts.peers = connection_->peers();
     parts.reserve = reserve_;
     parts.nodes = [this] { return placement_->view()->Keepers(); };
+    parts.files = env_.files;
     parts.clock = env_.clock;
     parts.scheduler = env_.scheduler;
     parts.random = env_.random;
@@ -134,6 +140,7 @@ class ClusterStoreImpl final : public ClusterStore {
   env::Env env_;
   client::InodeReserve* const reserve_;
   const ClusterLevels levels_;
+  const std::string data_directory_;
   std::unique_ptr<ClusterConnection> connection_;
   std::optional<client::RingPlacement> placement_;
   std::optional<client::LayoutFollower> follower_;
@@ -168,8 +175,10 @@ Status CheckDatacentre(const ring::LayoutSpec& spec, const ClusterLevels& levels
 
 Result<std::unique_ptr<ClusterStore>> ClusterStore::Connect(ConnectionOptions options, env::Env env,
                                                             client::InodeReserve* reserve,
-                                                            ClusterLevels levels) {
-  auto store = std::make_unique<ClusterStoreImpl>(env, reserve, std::move(levels));
+                                                            ClusterLevels levels,
+                                                            std::string data_directory) {
+  auto store = std::make_unique<ClusterStoreImpl>(env, reserve, std::move(levels),
+                                                  std::move(data_directory));
   KVFS_RETURN_IF_ERROR(store->Connect(std::move(options)));
   return std::unique_ptr<ClusterStore>(std::move(store));
 }

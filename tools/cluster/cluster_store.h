@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <string>
 
 #include "kvcore/base/status.h"
 #include "kvcore/client/cluster_client.h"
@@ -21,9 +22,11 @@ class ClusterStore {
   // kUnavailable: none of the peers answers, or no majority of the nodes. kInvalidArgument: the
   // cluster has no such datacentre, or `levels` has to name one.
   // `reserve`: of a machine that is a node too, else null. Borrowed.
+  // `data_directory`: of a mount, which records its unmerged branches there; else empty.
   static Result<std::unique_ptr<ClusterStore>> Connect(ConnectionOptions options, env::Env env,
                                                        client::InodeReserve* reserve = nullptr,
-                                                       ClusterLevels levels = {});
+                                                       ClusterLevels levels = {},
+                                                       std::string data_directory = {});
   virtual ~ClusterStore() = default;
 
   virtual client::ClusterClient* client() = 0;

@@ -216,7 +216,7 @@ class MountServiceImpl final : public MountService {
       KVFS_ASSIGN_OR_RETURN(
           cluster_, ClusterStore::Connect(std::move(connection), env_.env(),
                                           own_node_ == nullptr ? nullptr : own_node_->inodes(),
-                                          options_.levels));
+                                          options_.levels, places_.data_directory));
     }
     if (own_node_ == nullptr) {
       KVFS_RETURN_IF_ERROR(start_log());
