@@ -32,6 +32,7 @@ class Step:
     expected: Any
     polled: bool = False      # repeat it until it matches
     background: bool = False  # it runs during the next step
+    may_miss: bool = False    # repeat it while it fails with ENOENT
 
 
 @dataclasses.dataclass(eq=False)
@@ -163,29 +164,17 @@ class Reference:
         if self._parent(who, path).st_mode & stat.S_ISVTX:
             harmless = Cached.NOTHING  # the kernel decides by the owner that it has cached
         self._resolve(who, path, harmless)
-        self._may_find_missing(who, path)
 
     def _resolve_to_create(self, who: Who, path: str) -> None:
         # The kernel answers EEXIST by itself for a name that it believes to exist.
         self._resolve_to_change(who, path,
                                 Cached.ANYTHING if self.find(who, path) else Cached.MISSING)
 
-    def _may_find_missing(self, who: Who, path: str) -> None:
-        names, key = self._old[who.mount].names, self._key(who, path)
-        if names[key]:
-            names[key] |= Cached.MISSING
-
-    def _resolve_to_open(self, who: Who, path: str, creates: bool) -> None:
-        # The kernel refuses an open by cached permissions before the mount hears of it.
-        harmless = Cached.OTHER | Cached.PERMITTED
-        if creates:
-            self._resolve_to_change(who, path, harmless | Cached.MISSING)
-        else:
-            self._resolve(who, path, harmless)
+    def _resolve_to_open(self, who: Who, path: str, harmless: Cached) -> None:
+        # Not RESTRICTED: the kernel refuses an open before the mount hears of it.
+        self._resolve_to_change(who, path, harmless | Cached.OTHER | Cached.PERMITTED)
         if status := self.find(who, path):
             self._publish_for(who, status.st_ino)
-        else:
-            self._may_find_missing(who, path)
 
     def _content_changed(self, who: Who, inode: int, lock: Optional[str] = None) -> None:
         self._old[1 - who.mount].attributes.add(inode)
@@ -193,9 +182,10 @@ class Reference:
             if descriptor.inode == inode and descriptor.who.mount != who.mount:
                 descriptor.unseen.add(lock)
 
-    def _name_added(self, who: Who, path: str) -> None:
+    def _name_added(self, who: Who, path: str, was_missing: bool = True) -> None:
         old, key = self._old[1 - who.mount], self._key(who, path)
-        old.names[key] = old.names[key] or Cached.MISSING
+        if was_missing:
+            old.names[key] |= Cached.MISSING
         old.listings.add(key[0])
         old.attributes.add(self.find(who, path).st_ino)
 
@@ -253,7 +243,7 @@ class Reference:
         self._name_removed(who, source_key, moved)
         if replaced:
             self._name_removed(who, target_key, replaced)
-        self._name_added(who, target)
+        self._name_added(who, target, was_missing=not replaced)
 
     def link(self, who: Who, source: str, target: str) -> None:
         self._resolve(who, source)
@@ -283,15 +273,16 @@ class Reference:
     # ---- whole files ----
 
     def read_file(self, who: Who, path: str, method: str) -> None:
-        self._resolve_to_open(who, path, creates=False)
+        self._resolve_to_open(who, path, Cached.MISSING)
         self.record(who, "read_file", path, method)
+        self.steps[-1].may_miss = Cached.MISSING in self._old[who.mount].names[self._key(who, path)]
 
     def _open(self, who: Who, path: str, flags: str) -> bool:
         """Prepares an open. Returns whether it would make a new file."""
         if "EXCL" in flags:
             self._resolve_to_create(who, path)
         else:
-            self._resolve_to_open(who, path, creates="CREAT" in flags)
+            self._resolve_to_open(who, path, Cached.MISSING if "CREAT" in flags else Cached.NOTHING)
         return self.find(who, path) is None
 
     def write_file(self, who: Who, path: str, flags: str, mode: int, offset: Optional[int],

@@ -45,7 +45,8 @@ def show(value):
 def describe(number, step):
     return (f"{number:5} mount {'AB'[step.who.mount]} uid {step.who.uid} "
             f"{step.call}({', '.join(map(repr, step.arguments))}) -> {show(step.expected)}"
-            f"{' (polled)' * step.polled}{' (during the next)' * step.background}")
+            f"{' (polled)' * step.polled}{' (or ENOENT at first)' * step.may_miss}"
+            f"{' (during the next)' * step.background}")
 
 
 class Replay:
@@ -100,6 +101,8 @@ class Replay:
     @staticmethod
     def may_be_old(step, found):
         """An old result is one that was right earlier. It is never EIO or ESTALE, say."""
+        if step.may_miss:
+            return found == Failed("ENOENT")
         allowed = {"lookup": "ENOENT", "flock": "EAGAIN"}.get(step.call)
         return step.polled and (not isinstance(found, Failed) or found.name == allowed)
 
@@ -174,6 +177,7 @@ class Model:
             os.setxattr(made, "user.kvfs.consistency", b"strong")
             for step in steps:
                 step.polled &= step.call not in ("lookup", "stat", "listdir")
+                step.may_miss = False
         os.chmod(made, 0o777)
         roots = [os.path.realpath(os.path.join(mount.path, os.path.basename(made)))
                  for mount in self.mounts]
@@ -196,6 +200,8 @@ class Model:
             f"seed {seed}: step {number} differs. The steps, with their local results:",
             *(describe(before, steps[before]) for before in shown),
             f"On the mount, step {number} {wrong}.",
+            *(f"The log of mount {name} ends:\n{mount.tail(5)}"
+              for name, mount in zip("AB", self.mounts)),
             "To replay (KVFS_TEST_LOG=1 shows all steps):",
             f"  KVFS_BIN={harness.BIN} KVFS_SEEDS={seed} KVFS_OPERATIONS={operations} "
             f"KVFS_FAMILIES={','.join(families)} python3 {sys.argv[0]} {type(self).__name__}"]))
