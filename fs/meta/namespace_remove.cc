@@ -87,7 +87,8 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, uint64_t link_id,
                                             ChangeSet* changes) {
   pb::Inode& record = file->record;
   if (record.nlink() == 0) {
-    co_return Errno(EIO);  // an entry to an inode without links
+    // An entry to an inode without links. Another mount may have removed it since it was read.
+    co_return options_.is_shared ? kRetry : Errno(EIO);
   }
   record.set_nlink(record.nlink() - 1);
   if (record.nlink() > 0) {  // else it tells which change the deletion has seen (MergeInode)

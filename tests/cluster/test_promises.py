@@ -170,6 +170,19 @@ class TwoMounts(unittest.TestCase):
                     self.assertEqual(read(self.a(f"{call.__name__}-{number}") if won[0] else
                                           self.b(f"{call.__name__}-{number}")), "ab"[won[1]])
 
+    def test_one_caller_removes_a_name(self):
+        def removes(path):
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(path)
+                return True
+            return False
+
+        for number in range(150):
+            self.make(str(number), b"x")
+            removed = together(lambda: removes(self.a(str(number))),
+                               lambda: removes(self.b(str(number))))
+            self.assertEqual(sorted(removed), [False, True])
+
     def test_attributes_are_published_with_the_writes_before_them(self):
         self.make("file", b"old")
         with open(self.a("file"), "wb", buffering=0) as file:
