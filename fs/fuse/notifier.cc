@@ -5,6 +5,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <cerrno>
+#include <chrono>
 #include <climits>
 #include <thread>
 
@@ -27,7 +29,17 @@ void WalkPath(const std::string& mountpoint, const std::string& path) {
   const open_how how{.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
                      .mode = 0,
                      .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
-  (void)syscall(SYS_openat2, root, ("." + path).c_str(), &how, sizeof(how));
+  // The kernel moves a cached directory only if it can lock the old parent without waiting, and
+  // answers ESTALE while another call holds that lock.
+  constexpr int kMaxAttempts = 100;
+  constexpr std::chrono::milliseconds kPause{20};
+  const std::string relative = "." + path;
+  for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
+    if (syscall(SYS_openat2, root, relative.c_str(), &how, sizeof(how)) >= 0 || errno != ESTALE) {
+      return;
+    }
+    std::this_thread::sleep_for(kPause);
+  }
 }
 
 }  // namespace

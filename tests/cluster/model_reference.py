@@ -82,6 +82,9 @@ class Reference:
         self._pins: dict[int, int] = {}
         self._cwd = dict.fromkeys(EVERYONE, self._pin(root).st_ino)
         self._closed_with_flock: set[int] = set()
+        # Actors whose working directory may have moved, and whether their mount has since locked a
+        # directory. The kernel cannot move its entry while the old parent is locked.
+        self._move_was_hindered: dict[Who, bool] = {}
 
     def close_all(self) -> None:
         for actor in self._actors.values():
@@ -160,7 +163,12 @@ class Reference:
             self.record(who, "lookup", path, polled=True)
             old.names[key] = old.permissions[inode] = Cached.NOTHING
 
+    def _locks_a_directory(self, who: Who) -> None:
+        for other in self._move_was_hindered:
+            self._move_was_hindered[other] |= other.mount == who.mount
+
     def _resolve_to_change(self, who: Who, path: str, harmless: Cached) -> None:
+        self._locks_a_directory(who)
         if self._parent(who, path).st_mode & stat.S_ISVTX:
             harmless = Cached.NOTHING  # the kernel decides by the owner that it has cached
         self._resolve(who, path, harmless)
@@ -238,6 +246,9 @@ class Reference:
             return
         if replaced and replaced.st_ino == moved.st_ino:
             return
+        for other in EVERYONE:
+            if stat.S_ISDIR(moved.st_mode) and other.mount != who.mount:
+                self._move_was_hindered.setdefault(other, False)
         names = self._old[who.mount].names
         names[target_key] |= names[source_key]  # the kernel moves its cached entry, old or not
         self._name_removed(who, source_key, moved)
@@ -253,6 +264,7 @@ class Reference:
 
     def chmod(self, who: Who, path: str, mode: int) -> None:
         self._resolve(who, path)
+        self._locks_a_directory(who)
         before, old = self.find(who, path), self._old[1 - who.mount]
         if before:
             self._publish_for(who, before.st_ino)  # or a chmod held with them would come later
@@ -269,6 +281,7 @@ class Reference:
 
     def getcwd(self, who: Who) -> None:
         self.record(who, "getcwd", polled=True)
+        self.steps[-1].may_miss = self._move_was_hindered.pop(who, False)
 
     # ---- whole files ----
 

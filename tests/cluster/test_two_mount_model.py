@@ -101,8 +101,8 @@ class Replay:
     @staticmethod
     def may_be_old(step, found):
         """An old result is one that was right earlier. It is never EIO or ESTALE, say."""
-        if step.may_miss:
-            return found == Failed("ENOENT")
+        if step.may_miss and found == Failed("ENOENT"):
+            return True
         allowed = {"lookup": "ENOENT", "flock": "EAGAIN"}.get(step.call)
         return step.polled and (not isinstance(found, Failed) or found.name == allowed)
 
@@ -177,7 +177,7 @@ class Model:
             os.setxattr(made, "user.kvfs.consistency", b"strong")
             for step in steps:
                 step.polled &= step.call not in ("lookup", "stat", "listdir")
-                step.may_miss = False
+                step.may_miss &= step.call != "read_file"
         os.chmod(made, 0o777)
         roots = [os.path.realpath(os.path.join(mount.path, os.path.basename(made)))
                  for mount in self.mounts]
