@@ -94,7 +94,13 @@ Status CheckCleanEnd(const MountEntry& mount, const RunRecord& before) {
 Status UmountGently(const MountEntry& mount, const std::optional<RunRecord>& record,
                     const UmountOptions& options) {
   FlushPages(mount.mountpoint);
-  KVFS_RETURN_IF_ERROR(UnmountOnce(mount.mountpoint));
+  // The daemon itself uses the mount for a moment when it follows a moved directory.
+  Status unmounted;
+  (void)WaitUntil(300, [&] {
+    unmounted = UnmountOnce(mount.mountpoint);
+    return unmounted.code() != Code::kBusy;
+  });
+  KVFS_RETURN_IF_ERROR(unmounted);
   if (!record.has_value()) {
     return Status::Ok();  // the daemon was dead, or belongs to somebody else
   }
