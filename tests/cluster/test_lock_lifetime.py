@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 
-import cluster_harness
+import cluster_harness  # noqa: F401  (puts harness on the path)
 import harness
 from cluster_harness import Cluster, binary, run, wait_for, write
 

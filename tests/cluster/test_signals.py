@@ -11,7 +11,7 @@ import statistics
 import time
 import unittest
 
-import cluster_harness
+import cluster_harness  # noqa: F401  (puts harness on the path)
 import harness
 from cluster_harness import Cluster, binary, read, run, wait_for, write
 
