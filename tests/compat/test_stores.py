@@ -7,7 +7,6 @@ import os
 import unittest
 
 import fixtures
-import harness
 from cluster_harness import read, write
 from fixtures import admin_json, describe
 from harness import Mount, binary, run, wait_for
