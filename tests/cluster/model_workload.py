@@ -247,6 +247,14 @@ class Workload:
     def getcwd(self) -> None:
         self._ref.getcwd(self._who)
 
+    def enter_new_directory(self) -> None:
+        parent, other = self._own_directory(), self._other()
+        self._ref.mkdir(other, f"{parent}/made", 0o777)
+        self._ref.chdir(self._who, f"{parent}/made")
+        self._ref.getcwd(self._who)
+        self._ref.rename(other, f"{parent}/made", f"{parent}/moved")
+        self._ref.getcwd(self._who)
+
     def move_working_directory(self) -> None:
         path = self._random.choice(self._tree())
         self._ref.chdir(self._who, path)
@@ -340,7 +348,7 @@ FAMILIES: dict[str, tuple[Callable[[Workload], None], ...]] = {
     "names": (W.create_exclusively, W.rewrite_file, W.unlink, W.rename_file, W.link, W.listdir,
               W.read_file),
     "directories": (W.mkdir, W.mkdir, W.rmdir, W.rename_directory, W.chdir, W.getcwd,
-                    W.move_working_directory, W.replace_directory),
+                    W.enter_new_directory, W.move_working_directory, W.replace_directory),
     "locks": (W.lock_range, W.lock_range, W.flock, W.update_under_lock, W.update_under_lock),
     "users": (W.chmod, W.rewrite_file, W.read_file, W.unlink, W.mkdir),
     "blocked": (W.follow_while_blocked,),
