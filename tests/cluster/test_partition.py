@@ -37,6 +37,7 @@ class Side(threading.Thread):
         self.stop = threading.Event()
         self.must_be = set()     # contents that were acknowledged and not replaced here
         self.must_not_be = set() # names that were made and deleted here, and are nobody else's
+        self.overwritten = set() # contents that this side had read before it replaced them
         self.failures = []
         self.began = 0.0
         self.slowest = {"first": 0.0, "later": 0.0}
@@ -73,6 +74,15 @@ class Side(threading.Thread):
         self.must_be.discard(replaces)
         self.must_be.add(content)
 
+    def edit(self, path, content):
+        """A link that is cut one way still delivers the first packets of each connection, so this
+        side may have received the other's edit. Replacing what it has read loses nothing."""
+        def get():
+            with open(os.open(path, os.O_RDONLY | os.O_NOATIME)) as file:
+                return file.read()
+        self.overwritten.add(self.timed(get))
+        self.write(path, content)
+
     def turn(self, number):
         mine = self.path("sides", f"{self.name}-{number}")
         first, second = (f"{self.name} {number} {text}" for text in ("first", "second"))
@@ -91,7 +101,7 @@ class Side(threading.Thread):
         except FileExistsError:
             pass
         if number < OLD_FILES:
-            self.write(self.path("shared", f"old-{number}"), f"{self.name} {number} edited")
+            self.edit(self.path("shared", f"old-{number}"), f"{self.name} {number} edited")
         if number % 5 == 0:
             self.timed(os.mkdir, self.path("sides", f"dir-{self.name}-{number}"))
             self.write(self.path("sides", f"dir-{self.name}-{number}", "large"),
@@ -175,7 +185,8 @@ class Sides(unittest.TestCase):
             raise AssertionError(f"{error}: they differ in {self.differs[:10]}") from None
         harness.log(f"one tree {time.monotonic() - healed:.1f} s after the network was whole")
         # What the two sides made of the same files may take a moment longer to be told apart.
-        expected = sides[0].must_be | sides[1].must_be
+        overwritten = sides[0].overwritten | sides[1].overwritten
+        expected = (sides[0].must_be | sides[1].must_be) - overwritten
 
         def complete():
             tree = self.same()
