@@ -85,7 +85,10 @@ Task<Result<InodeBlock>> ClusterClient::TakeInodeBlock(uint64_t count, int64_t t
   KVFS_CO_ASSIGN_OR_RETURN(
       const uint64_t first,
       co_await TakeNumbers(std::move(counter), from, gap + count, end, timeout_micros));
-  co_return InodeBlock{first + gap, first + gap + count};
+  // A new counter has no earlier blocks to avoid. Numbers decide where directories are placed, so
+  // this keeps the first mount of a new cluster reproducible.
+  const uint64_t start = first == from ? first : first + gap;
+  co_return InodeBlock{start, start + count};
 }
 
 Task<Result<InodeBlock>> ClusterClient::FirstInodes() {

@@ -88,6 +88,7 @@ TEST_F(RollbackTest, RestoredCounterDoesNotRepeatItsInodeBlocks) {
   const auto allocate = [&] {
     return Must(cluster_.Run(cluster_.AnotherClient(0, options)->AllocateInode()));
   };
+  (void)allocate();  // as the mount does that begins a cluster
   const Disk backup = Stop();
   Start();
   const uint64_t forgotten = allocate();
