@@ -64,7 +64,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
 
 Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent) {
   const uint64_t released_before = files_->ReleasedCount();
-  auto node = co_await namespace_.Lookup(dir, name, Freshness::kNow);
+  auto node = co_await namespace_.Lookup(dir, name);
   if (!node.ok()) {
     co_return node.error();
   }

@@ -22,6 +22,7 @@ class OpenChecksTest : public ::testing::Test {
     return opened.ok() ? 0 : opened.error().value();
   }
   void Rename(size_t mount, const Bytes& from, const Bytes& to) {
+    ASSERT_TRUE(mounts_.Await(mounts_[mount]->Lookup(kRootIno, from)).ok());  // as the kernel does
     ASSERT_TRUE(
         mounts_.Await(mounts_[mount]->Rename(kRootIno, from, kRootIno, to, RenameMode::kReplace))
             .ok());
