@@ -25,8 +25,9 @@ uint64_t FullDigest(const Attr& attr) {
 }  // namespace
 
 void KernelAttributes::Sent(const Attr& attr) {
+  const uint64_t access = AccessDigest(attr);
   const Digests digests{
-      .access = AccessDigest(attr), .all = FullDigest(attr), .min_size = attr.size};
+      .access = access, .checked_access = access, .all = FullDigest(attr), .min_size = attr.size};
   const std::lock_guard lock(mutex_);
   Digests& known = sent_.try_emplace(attr.ino, digests).first->second;
   known.is_ambiguous |= known.all != digests.all;
@@ -47,11 +48,22 @@ void KernelAttributes::Forget(Ino ino) {
   sent_.erase(ino);
 }
 
-bool KernelAttributes::HasOtherAccess(const Attr& current) const {
+void KernelAttributes::Changed(const Attr& attr) {
+  const std::lock_guard lock(mutex_);
+  if (const auto known = sent_.find(attr.ino); known != sent_.end()) {
+    known->second.checked_access = AccessDigest(attr);
+  }
+}
+
+bool KernelAttributes::TakeOtherAccess(const Attr& current) {
   const uint64_t access = AccessDigest(current);
   const std::lock_guard lock(mutex_);
   const auto known = sent_.find(current.ino);
-  return known != sent_.end() && known->second.access != access;
+  if (known == sent_.end()) {
+    return false;
+  }
+  const bool was_checked = std::exchange(known->second.checked_access, access) == access;
+  return !was_checked || known->second.access != access;
 }
 
 KernelAttributes::Staleness KernelAttributes::TakeStaleness(const Attr& current) {

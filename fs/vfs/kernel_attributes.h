@@ -21,8 +21,12 @@ class KernelAttributes {
   void Extended(Ino ino, uint64_t size);
   void Forget(Ino ino);
 
-  // Returns true if the kernel checked permissions against another mode, owner or group.
-  bool HasOtherAccess(const Attr& current) const;
+  // Records that the kernel itself has changed the attributes, so that it cannot miss the result.
+  void Changed(const Attr& attr);
+
+  // Returns true if the kernel may have checked permissions against another mode, owner or group.
+  // The caller must then make the kernel check again.
+  bool TakeOtherAccess(const Attr& current);
 
   struct Staleness {
     bool may_differ = true;  // in anything but the access time
@@ -35,6 +39,9 @@ class KernelAttributes {
  private:
   struct Digests {
     uint64_t access = 0;
+    // Lags behind `access` until an open has been checked again. The kernel discards a reply that
+    // overlaps an invalidation, and then checks permissions against what it had before.
+    uint64_t checked_access = 0;
     uint64_t all = 0;
     uint64_t min_size = 0;  // the kernel's size is at least this
     // Different attributes were sent since the last invalidation. The kernel discards a reply that

@@ -95,6 +95,9 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
         atimes_.Drop(ino);
       }
       OverlayBuffered(&*held, released_before);
+      if (options_.is_shared) {
+        kernel_attributes_.Changed(*held);
+      }
       co_return *held;
     }
   }
@@ -115,6 +118,9 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
     atimes_.Drop(ref->ino);
   }
   OverlayBuffered(&*attr, released_before);
+  if (options_.is_shared) {
+    kernel_attributes_.Changed(*attr);
+  }
   co_return attr;
 }
 
@@ -135,7 +141,8 @@ Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool 
   if (!ref.ok()) {
     co_return ref.error();
   }
-  if (options_.is_shared && name == kAclAccessName) {
+  const bool sets_shared_mode = options_.is_shared && name == kAclAccessName;
+  if (sets_shared_mode) {
     // It sets the mode, and so may attributes that are held with what is buffered.
     const Errno published = co_await files_->Publish(*ref);
     if (!published.ok()) {
@@ -146,6 +153,11 @@ Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool 
   const Errno done = co_await namespace_.SetXattr(*ref, std::move(name), std::move(value),
                                                   (flags & XATTR_CREATE) != 0,
                                                   (flags & XATTR_REPLACE) != 0, kill_sgid);
+  if (done.ok() && sets_shared_mode) {
+    if (const auto attr = co_await PeekAttr(ino); attr.ok()) {
+      kernel_attributes_.Changed(*attr);
+    }
+  }
   if (done.ok() && is_consistency) {
     (void)co_await GetAttr(ino);  // from now on the kernel keeps its names, or does not
   }

@@ -82,7 +82,8 @@ Task<Errno> VfsImpl::CheckOpened(InodeRef ref, OpenIntent intent) {
   }
   Attr attr = AttrOf(record);
   files_->Overlay(&attr, 0);
-  co_return may_be_outdated&& kernel_attributes_.HasOtherAccess(attr) ? Errno(ESTALE) : Errno();
+  const bool has_other_access = kernel_attributes_.TakeOtherAccess(attr);
+  co_return (may_be_outdated && has_other_access) ? Errno(ESTALE) : Errno();
 }
 
 Task<Errno> VfsImpl::CheckCachedNames(const LoadedInode* file, PathAttempt attempt) {

@@ -94,6 +94,19 @@ TEST_F(OpenChecksTest, ChangedModeMakesTheKernelCheckAgain) {
   EXPECT_EQ(Open(), 0);
 }
 
+TEST_F(OpenChecksTest, ModeThatTheKernelMayHaveDiscardedIsCheckedAgainOnce) {
+  SetAttrRequest chmod;
+  chmod.set_mode = true;
+  chmod.mode = 0600;
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, chmod, mounts_.who)).ok());
+  ASSERT_TRUE(mounts_.Await(mounts_[1]->Lookup(kRootIno, "f", PathAttempt::kRepeated)).ok());
+  EXPECT_EQ(Open(), ESTALE);
+  EXPECT_EQ(Open(), 0);
+  chmod.mode = 0640;
+  ASSERT_TRUE(mounts_.Await(mounts_[1]->SetAttr(ino_, chmod, mounts_.who)).ok());
+  EXPECT_EQ(Open(), 0) << "the mount's own chmod needs no second attempt";
+}
+
 TEST_F(OpenChecksTest, CreateDoesNotOpenAnotherUsersFile) {
   EXPECT_EQ(Create(2000, PathAttempt::kFirst), ESTALE);
   EXPECT_EQ(Create(0, PathAttempt::kFirst), ESTALE);

@@ -283,6 +283,17 @@ class Workload:
         else:
             self._ref.chmod(self._who, self._directory_name(), self._directory_mode())
 
+    def revoke_access(self) -> None:
+        """The owner takes access away on the other mount, right after this one has had it."""
+        path = self._file()
+        if status := self._ref.find(self._who, path):
+            owner = Who(1 - self._who.mount, status.st_uid)
+            self._ref.chmod(owner, self._last_file, 0o666)
+            self._ref.stat(self._who, path)
+            self._ref.chmod(owner, self._last_file, 0o600)
+            flags = self._random.choice(("WRONLY", "WRONLY|TRUNC", "WRONLY|CREAT|TRUNC"))
+            self._ref.write_file(self._who, path, flags, 0o666, 0, self._length())
+
     # ---- locks ----
 
     def lock_range(self) -> None:
@@ -350,6 +361,6 @@ FAMILIES: dict[str, tuple[Callable[[Workload], None], ...]] = {
     "directories": (W.mkdir, W.mkdir, W.rmdir, W.rename_directory, W.chdir, W.getcwd,
                     W.enter_new_directory, W.move_working_directory, W.replace_directory),
     "locks": (W.lock_range, W.lock_range, W.flock, W.update_under_lock, W.update_under_lock),
-    "users": (W.chmod, W.rewrite_file, W.read_file, W.unlink, W.mkdir),
+    "users": (W.chmod, W.revoke_access, W.rewrite_file, W.read_file, W.unlink, W.mkdir),
     "blocked": (W.follow_while_blocked,),
 }
