@@ -32,6 +32,9 @@ void KernelAttributes::Sent(const Attr& attr) {
   Digests& known = sent_.try_emplace(attr.ino, digests).first->second;
   known.is_ambiguous |= known.all != digests.all;
   known.access = digests.access;
+  if (known.checked_access != access) {
+    known.checked_access = 0;  // a later change back to the checked mode may be discarded too
+  }
   known.all = digests.all;
   known.min_size = std::min(known.min_size, attr.size);
 }

@@ -102,6 +102,12 @@ TEST_F(OpenChecksTest, ModeThatTheKernelMayHaveDiscardedIsCheckedAgainOnce) {
   ASSERT_TRUE(mounts_.Await(mounts_[1]->Lookup(kRootIno, "f", PathAttempt::kRepeated)).ok());
   EXPECT_EQ(Open(), ESTALE);
   EXPECT_EQ(Open(), 0);
+  for (const uint32_t mode : {0666, 0600}) {
+    chmod.mode = mode;
+    ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, chmod, mounts_.who)).ok());
+    ASSERT_TRUE(mounts_.Await(mounts_[1]->GetAttr(ino_)).ok());
+  }
+  EXPECT_EQ(Open(), ESTALE) << "the kernel may still have 0666";
   chmod.mode = 0640;
   ASSERT_TRUE(mounts_.Await(mounts_[1]->SetAttr(ino_, chmod, mounts_.who)).ok());
   EXPECT_EQ(Open(), 0) << "the mount's own chmod needs no second attempt";
