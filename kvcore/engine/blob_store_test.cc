@@ -7,6 +7,7 @@
 #include <map>
 #include <thread>
 
+#include "kvcore/engine/manifest.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/env/sim/sim_file_system.h"
 #include "tests/support/temp_directory.h"

@@ -2,17 +2,15 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 
 #include "kvcore/base/status.h"
 #include "kvcore/engine/cipher.h"
+#include "kvcore/engine/manifest.h"
 #include "kvcore/env/file_system.h"
 
 namespace kvfs::engine {
-
-using LineSink = std::function<void(const std::string& line)>;
 
 // `cipher`: of an encrypted store (OpenCipher). One line per record or entry. The kind is told by
 // the name (file_names.h): logs, tables, blob files and manifests; kInvalidArgument for any other.

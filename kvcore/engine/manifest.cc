@@ -3,6 +3,7 @@
 
 #include "kvcore/engine/durable.h"
 #include "kvcore/engine/log_reader.h"
+#include "kvcore/engine/manifest.h"
 #include "kvcore/engine/version_set.h"
 
 namespace kvfs::engine {

@@ -15,7 +15,6 @@
 #include <vector>
 
 #include "kvcore/base/status.h"
-#include "kvcore/engine/dump.h"
 #include "kvcore/engine/file_handles.h"
 #include "kvcore/engine/log_writer.h"
 #include "kvcore/engine/version.h"
@@ -133,9 +132,5 @@ Result<uint64_t> ReadCurrent(env::FileSystem* files, const std::string& director
 // Reads every byte of the manifest in force.
 Status VerifyManifest(env::FileSystem* files, const std::string& directory,
                       std::shared_ptr<const Cipher> cipher = nullptr);
-
-// One line per field of each edit; for dumps.
-Status DumpManifest(env::FileSystem* files, const std::string& path, const LineSink& line,
-                    std::shared_ptr<const Cipher> cipher = nullptr);
 
 }  // namespace kvfs::engine

@@ -5,8 +5,10 @@
 #include <memory>
 #include <string>
 
+#include "kvcore/base/status.h"
 #include "kvcore/ops/admin_service.h"
-#include "tools/admin/commands.h"
+#include "kvcore/proto/admin.pb.h"
+#include "tools/admin/admin_flags.h"
 
 namespace kvfs::tools {
 

@@ -1,8 +1,9 @@
 // `fsck --peer`: checks a cluster's filesystem as a client of the cluster, while its mounts go on.
 #pragma once
 
+#include "kvcore/base/status.h"
 #include "kvcore/proto/admin.pb.h"
-#include "tools/admin/commands.h"
+#include "tools/admin/admin_flags.h"
 
 namespace kvfs::tools {
 

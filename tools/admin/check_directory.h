@@ -5,10 +5,15 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/proto/admin.pb.h"
-#include "tools/admin/commands.h"
+#include "tools/common/secrets.h"
 #include "tools/common/interrupts.h"
 
 namespace kvfs::tools {
+
+struct FsckFlags {
+  bool repair = false;
+  bool skip_bytes = false;
+};
 
 // kBusy if the directory is in use. Verifies the engine's files, then what is in them. Without
 // `repair` nothing is changed. Interrupted: as CheckInPieces.

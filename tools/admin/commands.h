@@ -7,19 +7,10 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/proto/admin.pb.h"
-#include "tools/common/secrets.h"
+#include "tools/admin/admin_flags.h"
+#include "tools/admin/check_directory.h"
 
 namespace kvfs::tools {
-
-struct AdminFlags {
-  std::string store;    // as the user named it: data directory or mount point; may be empty
-  std::string peer;     // a node of a cluster, "host:port"; empty: `store` is meant
-  std::string cluster;  // its name
-  std::string key;      // files of keys, where the cluster has some
-  std::string allow;
-  KeySource encryption;  // of a data directory that is read without its daemon
-  bool json = false;
-};
 
 Result<int> StatusCommand(const AdminFlags& flags, bool watch);
 // What its mount says of a file or directory.
@@ -40,10 +31,6 @@ Result<int> EngineStatsCommand(const AdminFlags& flags);
 // Needs no daemon: reads one file of a data directory.
 Result<int> EngineDumpCommand(const AdminFlags& flags, const std::string& file);
 
-struct FsckFlags {
-  bool repair = false;
-  bool skip_bytes = false;
-};
 // Through the daemon where one serves the store, else on the directory itself.
 Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck);
 

@@ -4,7 +4,9 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "tools/admin/commands.h"
+#include "kvcore/base/status.h"
+#include "kvcore/proto/admin.pb.h"
+#include "tools/admin/admin_flags.h"
 #include "tools/admin/render.h"
 #include "tools/common/exit_code.h"
 #include "tools/common/terminal.h"

@@ -7,9 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "kvcore/base/status.h"
 #include "kvcore/client/types.h"
 #include "kvcore/proto/admin.pb.h"
-#include "tools/admin/commands.h"
+#include "tools/admin/admin_flags.h"
 #include "tools/cluster/cluster_store.h"
 
 namespace kvfs::tools {
