@@ -1,9 +1,10 @@
 # The build rules shared by every folder.
 #
-# kvfs_module(NAME [DEPS target...])
-#   The folder's library: every *.cc but *_test.cc, and every *.proto. A folder
-#   without sources becomes an interface library. *_test.cc become one GoogleTest
-#   binary NAME_test, labelled "unit".
+# kvfs_module(NAME [FOLDERS folder...] [DEPS target...] [TEST_DEPS target...])
+#   The folder's library: every *.cc but *_test.cc, and every *.proto, of the folder
+#   and of the sub-folders named. FOLDERS are in dependency order, lowest first; the
+#   layer test reads it. A folder without sources becomes an interface library.
+#   *_test.cc become one GoogleTest binary NAME_test, labelled "unit".
 # kvfs_test(NAME LABEL label SOURCES file... DEPS target...)
 #   A GoogleTest binary that crosses folders.
 
@@ -27,9 +28,13 @@ if(KVFS_FUZZ)
 endif()
 
 function(kvfs_module name)
-  cmake_parse_arguments(ARG "" "" "DEPS;TEST_DEPS" ${ARGN})
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
-  file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.proto)
+  cmake_parse_arguments(ARG "" "" "FOLDERS;DEPS;TEST_DEPS" ${ARGN})
+  list(TRANSFORM ARG_FOLDERS APPEND /*)
+  file(GLOB files CONFIGURE_DEPENDS ${ARG_FOLDERS} *)
+  set(sources ${files})
+  set(protos ${files})
+  list(FILTER sources INCLUDE REGEX "\\.cc$")
+  list(FILTER protos INCLUDE REGEX "\\.proto$")
   set(tests ${sources})
   list(FILTER tests INCLUDE REGEX "_test\\.cc$")
   list(FILTER sources EXCLUDE REGEX "_test\\.cc$")
