@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "kvcore/client/told_layouts.h"
-#include "kvcore/engine/file_names.h"
+#include "kvcore/engine/util/file_names.h"
 #include "kvcore/env/request_scope.h"
 #include "kvcore/node/boot_note.h"
 #include "kvcore/node/counter_floor.h"

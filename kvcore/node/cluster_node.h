@@ -15,7 +15,7 @@
 #include "kvcore/antientropy/scrubber.h"
 #include "kvcore/antientropy/service.h"
 #include "kvcore/client/ring_placement.h"
-#include "kvcore/engine/db.h"
+#include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/access_keeper.h"

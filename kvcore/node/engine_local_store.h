@@ -4,7 +4,7 @@
 // time: each of those syncs covers them too. Borrowed Db. Thread-safe.
 #pragma once
 
-#include "kvcore/engine/db.h"
+#include "kvcore/engine/db/db.h"
 #include "kvcore/replication/local_store.h"
 
 namespace kvfs::node {

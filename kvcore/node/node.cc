@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kvcore/engine/file_names.h"
+#include "kvcore/engine/util/file_names.h"
 #include "kvcore/replication/keys.h"
 
 namespace kvfs::node {

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "kvcore/client/local_client.h"
-#include "kvcore/engine/db.h"
+#include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"
 #include "kvcore/node/engine_local_store.h"
 #include "kvcore/node/identity.h"

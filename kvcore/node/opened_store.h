@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "kvcore/engine/db.h"
+#include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"
 #include "kvcore/node/identity.h"
 #include "kvcore/node/layout_note.h"

@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <utility>
 
-#include "kvcore/engine/db.h"
+#include "kvcore/engine/db/db.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 

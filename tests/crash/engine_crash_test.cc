@@ -9,7 +9,7 @@
 #include <sstream>
 #include <vector>
 
-#include "kvcore/engine/db.h"
+#include "kvcore/engine/db/db.h"
 #include "kvcore/env/sim/sim_world.h"
 #include "tests/crash/engine_script.h"
 

@@ -6,9 +6,9 @@
 #include <map>
 #include <set>
 
-#include "kvcore/engine/db.h"
-#include "kvcore/engine/file_names.h"
-#include "kvcore/engine/log_format.h"
+#include "kvcore/engine/db/db.h"
+#include "kvcore/engine/util/file_names.h"
+#include "kvcore/engine/wal/log_format.h"
 #include "kvcore/env/sim/sim_world.h"
 
 namespace kvfs::engine {

@@ -10,7 +10,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
-#include "kvcore/engine/db.h"
+#include "kvcore/engine/db/db.h"
 #include "kvcore/env/sim/sim_random.h"
 
 namespace kvfs::engine {

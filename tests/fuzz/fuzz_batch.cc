@@ -1,6 +1,6 @@
 // Batches and log payloads. A batch that decodes, encoded again from its entries, decodes the same.
-#include "kvcore/engine/batch_reader.h"
-#include "kvcore/engine/write_batch.h"
+#include "kvcore/engine/wal/batch_reader.h"
+#include "kvcore/engine/wal/write_batch.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 

@@ -4,7 +4,7 @@
 
 #include "kvcore/base/coding.h"
 #include "kvcore/base/crc32c.h"
-#include "kvcore/engine/blob_file.h"
+#include "kvcore/engine/blob/blob_file.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 #include "tests/support/bytes_file.h"

@@ -2,10 +2,10 @@
 // the small structures of a table. Every walk ends; every key shown is well-formed.
 #include <memory>
 
-#include "kvcore/engine/block_reader.h"
-#include "kvcore/engine/bloom_filter.h"
-#include "kvcore/engine/internal_key.h"
-#include "kvcore/engine/table_format.h"
+#include "kvcore/engine/table/block_reader.h"
+#include "kvcore/engine/table/bloom_filter.h"
+#include "kvcore/engine/table/table_format.h"
+#include "kvcore/engine/util/internal_key.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 

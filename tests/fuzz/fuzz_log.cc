@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/engine/log_reader.h"
+#include "kvcore/engine/wal/log_reader.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 #include "tests/support/bytes_file.h"

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/engine/file_names.h"
-#include "kvcore/engine/version_set.h"
+#include "kvcore/engine/util/file_names.h"
+#include "kvcore/engine/version/version_set.h"
 #include "kvcore/env/sim/sim_file_system.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"

@@ -1,7 +1,7 @@
 // Whole table files. Either an error, or a table whose every way in gives keys in order.
 #include <memory>
 
-#include "kvcore/engine/table_reader.h"
+#include "kvcore/engine/table/table_reader.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 #include "tests/support/bytes_file.h"

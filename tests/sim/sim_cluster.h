@@ -6,7 +6,7 @@
 #include <memory>
 #include <vector>
 
-#include "kvcore/engine/db.h"
+#include "kvcore/engine/db/db.h"
 #include "kvcore/env/sim/sim_world.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/engine_local_store.h"

@@ -8,8 +8,8 @@
 #include <cstdio>
 #include <thread>
 
-#include "kvcore/engine/dump.h"
-#include "kvcore/engine/store_key.h"
+#include "kvcore/engine/db/dump.h"
+#include "kvcore/engine/db/store_key.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/store_check.h"
 #include "tools/admin/ask.h"

@@ -4,7 +4,7 @@
 #include <map>
 #include <vector>
 
-#include "kvcore/engine/store_key.h"
+#include "kvcore/engine/db/store_key.h"
 #include "kvcore/env/posix/posix_file_system.h"
 #include "tools/admin/cluster_of.h"
 #include "tools/admin/locate.h"

@@ -1,0 +1,119 @@
+// When what deletes hide is flushed and compacted away: deletes reach the blobs they hide only by
+// compaction, which they would wait long for, a delete being small and a blob not. And many deletes
+// are in the way of whoever walks over them.
+#include <algorithm>
+
+#include "kvcore/engine/db/db_impl.h"
+
+namespace kvfs::engine {
+
+namespace {
+constexpr int64_t kTidyMicros = 2'000'000;
+constexpr int64_t kAgedTidyMicros = 60'000'000;
+// What deletes hide is seen to at once; or soon, where it is this much and this share of what is
+// needed; or after a while, however little, where it is a larger share.
+constexpr uint64_t kHiddenNow = 64u << 20;
+constexpr uint64_t kHiddenSoon = 4u << 20;
+constexpr uint64_t kHiddenShare = 32;
+constexpr uint64_t kAgedShare = 8;
+// Deletes lie all over the keys, so seeing to them may write every table anew. A store that takes
+// so many entries within kTidyMicros does that only where it frees this share of the tables' bytes.
+constexpr uint64_t kBusyEntries = 1000;
+constexpr uint64_t kPayingShare = 4;
+constexpr uint64_t kBytesFreedByDelete = 32;  // itself, and a small entry, compressed
+}  // namespace
+
+uint64_t DbImpl::HiddenBytes() const {
+  uint64_t hidden = active_->hidden_bytes.load(std::memory_order_relaxed);
+  for (const auto& memlog : immutable_) {
+    hidden += memlog->hidden_bytes.load(std::memory_order_relaxed);
+  }
+  return hidden + versions_.current()->HiddenBytes();
+}
+
+uint64_t DbImpl::NeededBlobBytes() const {
+  uint64_t bytes = 0;
+  for (const auto& [logical, state] : versions_.blobs()) {
+    bytes += state.live_bytes + state.unflushed_bytes;
+  }
+  return bytes;
+}
+
+bool DbImpl::HidesMuch(uint64_t hidden) const {
+  return hidden >= std::max(kHiddenSoon, NeededBlobBytes() / kHiddenShare);
+}
+
+bool DbImpl::TidyPays() const {
+  uint64_t table_bytes = 0;
+  uint64_t deletes = active_->deletes.load(std::memory_order_relaxed);
+  for (const TableList& level : versions_.current()->levels) {
+    for (const auto& table : level) {
+      table_bytes += table->meta.file_bytes;
+      deletes += table->meta.deletes;
+    }
+  }
+  return table_bytes <= options_.table_bytes ||
+         deletes * kBytesFreedByDelete + HiddenBytes() >= table_bytes / kPayingShare;
+}
+
+// After a delete that hides a blob, or many deletes: look in a while whether it is time to see to
+// that.
+void DbImpl::ArmTidy() {
+  if (!tidy_posted_ && active_->hidden_bytes.load(std::memory_order_relaxed) >= kHiddenNow) {
+    tidy_posted_ = true;
+    tasks_.Post(env::Priority::kBackground, [this] { Tidy(false); });
+  }
+  if (!tidy_armed_) {
+    tidy_armed_ = true;
+    tasks_.PostAfter(kTidyMicros, env::Priority::kBackground,
+                     [this, armed_at = LastPosition()] { TidyUnlessBusy(armed_at); });
+  }
+  if (!tidy_aging_) {
+    tidy_aging_ = true;
+    tasks_.PostAfter(kAgedTidyMicros, env::Priority::kBackground, [this] {
+      {
+        const std::lock_guard lock(mutex_);
+        tidy_aging_ = false;
+      }
+      Tidy(true);
+    });
+  }
+}
+
+void DbImpl::TidyUnlessBusy(Position armed_at) {
+  {
+    const std::lock_guard lock(mutex_);
+    tidy_armed_ = false;
+    tidy_put_off_ = LastPosition() - armed_at >= kBusyEntries && !space_short_ && !TidyPays();
+    if (tidy_put_off_) {
+      ArmTidy();
+      return;
+    }
+  }
+  Tidy(false);
+}
+
+void DbImpl::Tidy(bool aged) {
+  std::unique_lock lock(mutex_);
+  tidy_posted_ = false;
+  const uint64_t hidden = HiddenBytes();
+  const bool late = aged && hidden > 0 && hidden >= NeededBlobBytes() / kAgedShare;
+  const bool much = HidesMuch(hidden) || late;
+  const bool many =
+      active_->deletes.load(std::memory_order_relaxed) >= (aged ? kSomeDeletes : kManyDeletes);
+  if (many || (much && active_->hidden_bytes.load(std::memory_order_relaxed) > 0)) {
+    lock.unlock();
+    const Status flushed = FlushMemtable();
+    if (!flushed.ok() && flushed.code() != Code::kNoSpace) {
+      (void)SetBackgroundError(flushed);
+    }
+    lock.lock();
+  }
+  // Also without a flush: there may be tables whose deletes have waited.
+  shed_hidden_ = shed_hidden_ || late;
+  tidying_ = true;
+  work_wanted_ = true;
+  Schedule();
+}
+
+}  // namespace kvfs::engine
