@@ -6,7 +6,7 @@
 #include "fs/meta/namespace.h"
 #include "fs/vfs/conflict_content.h"
 #include "kvcore/base/coding.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 #include "tests/support/test_vfs.h"
 
 namespace kvfs::fs {

@@ -10,8 +10,8 @@
 
 #include "fs/chunk/node_set.h"
 #include "fs/meta/inode_store.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::fs {
 

@@ -13,8 +13,8 @@
 #include "fs/meta/posix.h"
 #include "fs/vfs/conflict_list.h"
 #include "fs/vfs/vfs.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::fs {
 

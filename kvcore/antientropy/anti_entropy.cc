@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::antientropy {
 namespace {

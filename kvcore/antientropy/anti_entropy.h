@@ -15,9 +15,9 @@
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/chunk_repair.h"
-#include "kvcore/replication/coordinator.h"
-#include "kvcore/replication/placement.h"
+#include "kvcore/replication/chunks/chunk_repair.h"
+#include "kvcore/replication/coordinator/coordinator.h"
+#include "kvcore/replication/quorum/placement.h"
 
 namespace kvfs::antientropy {
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "kvcore/antientropy/merkle_store.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/versioning/version.h"
 #include "tests/support/memory_local_store.h"
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "kvcore/antientropy/service.h"
-#include "kvcore/replication/peers.h"
+#include "kvcore/model/peers.h"
 
 namespace kvfs::antientropy {
 

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/replication/chunk_home.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::antientropy {
 namespace {

@@ -16,7 +16,7 @@
 
 #include "kvcore/antientropy/place_range.h"
 #include "kvcore/antientropy/sum.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::antientropy {
 

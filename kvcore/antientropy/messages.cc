@@ -1,8 +1,8 @@
 #include "kvcore/antientropy/messages.h"
 
-#include "kvcore/replication/chunk_home.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::antientropy {
 

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::antientropy {
 namespace {

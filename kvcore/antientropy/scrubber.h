@@ -15,8 +15,8 @@
 
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/local_store.h"
-#include "kvcore/replication/types.h"
+#include "kvcore/model/local_store.h"
+#include "kvcore/model/types.h"
 
 namespace kvfs::antientropy {
 

@@ -1,7 +1,7 @@
 #include "kvcore/antientropy/service.h"
 
-#include "kvcore/replication/chunk_home.h"
-#include "kvcore/replication/messages.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::antientropy {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "kvcore/antientropy/merkle_store.h"
 #include "kvcore/antientropy/messages.h"
-#include "kvcore/replication/peers.h"
+#include "kvcore/model/peers.h"
 
 namespace kvfs::antientropy {
 

@@ -3,7 +3,7 @@
 #include <cstring>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::antientropy {
 

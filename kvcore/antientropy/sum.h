@@ -8,8 +8,8 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/base/status.h"
-#include "kvcore/replication/epoch.h"
-#include "kvcore/replication/types.h"
+#include "kvcore/model/epoch.h"
+#include "kvcore/model/types.h"
 
 namespace kvfs::antientropy {
 

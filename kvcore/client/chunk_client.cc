@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "kvcore/env/completion.h"
-#include "kvcore/replication/chunk_home.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::client {
 

@@ -14,13 +14,13 @@
 #include "kvcore/client/types.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/model/chunk_plan.h"
+#include "kvcore/model/epoch.h"
+#include "kvcore/model/peers.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/chunk_plan.h"
-#include "kvcore/replication/epoch.h"
-#include "kvcore/replication/level.h"
-#include "kvcore/replication/peers.h"
-#include "kvcore/replication/placement.h"
-#include "kvcore/replication/site_relay.h"
+#include "kvcore/replication/quorum/level.h"
+#include "kvcore/replication/quorum/placement.h"
+#include "kvcore/replication/quorum/site_relay.h"
 
 namespace kvfs::client {
 

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "kvcore/client/chunk_client.h"
-#include "kvcore/replication/chunk_home.h"
-#include "kvcore/replication/messages.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::client {
 

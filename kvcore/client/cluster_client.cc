@@ -4,10 +4,10 @@
 #include <string>
 #include <utility>
 
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/cluster_items.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
 #include "kvcore/versioning/merge.h"
 
 namespace kvfs::client {

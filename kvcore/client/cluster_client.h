@@ -35,8 +35,8 @@
 #include "kvcore/env/clock.h"
 #include "kvcore/env/random.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/coordinator.h"
-#include "kvcore/replication/level.h"
+#include "kvcore/replication/coordinator/coordinator.h"
+#include "kvcore/replication/quorum/level.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::client {

@@ -7,10 +7,10 @@
 #include <utility>
 
 #include "kvcore/client/cluster_client.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
-#include "kvcore/replication/outcome.h"
-#include "kvcore/replication/transaction.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/model/outcome.h"
+#include "kvcore/model/transaction.h"
 #include "kvcore/versioning/merge.h"
 
 namespace kvfs::client {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "kvcore/client/cluster_client.h"
-#include "kvcore/replication/messages.h"
+#include "kvcore/model/messages.h"
 
 namespace kvfs::client {
 

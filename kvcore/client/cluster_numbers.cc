@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "kvcore/client/cluster_client.h"
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/cluster_items.h"
 
 namespace kvfs::client {
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/proto/replication.pb.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
 
 namespace kvfs::client {
 

@@ -18,9 +18,9 @@
 
 #include "kvcore/client/chunk_client.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/epoch.h"
-#include "kvcore/replication/peers.h"
-#include "kvcore/replication/placement.h"
+#include "kvcore/model/epoch.h"
+#include "kvcore/model/peers.h"
+#include "kvcore/replication/quorum/placement.h"
 
 namespace kvfs::client {
 

@@ -15,8 +15,8 @@
 
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/peers.h"
-#include "kvcore/replication/placement.h"
+#include "kvcore/model/peers.h"
+#include "kvcore/replication/quorum/placement.h"
 
 namespace kvfs::client {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::client {
 namespace {

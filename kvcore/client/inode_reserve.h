@@ -6,7 +6,7 @@
 
 #include "kvcore/base/task.h"
 #include "kvcore/env/async_mutex.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::client {
 

@@ -3,9 +3,9 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
-#include "kvcore/replication/realm.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/model/realm.h"
 
 namespace kvfs::client {
 

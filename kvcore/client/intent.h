@@ -5,9 +5,9 @@
 #pragma once
 
 #include "kvcore/base/status.h"
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/types.h"
 #include "kvcore/proto/replication.pb.h"
-#include "kvcore/replication/cluster_items.h"
-#include "kvcore/replication/types.h"
 
 namespace kvfs::client {
 

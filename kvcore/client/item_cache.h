@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "kvcore/client/types.h"
-#include "kvcore/replication/epoch.h"
+#include "kvcore/model/epoch.h"
 
 namespace kvfs::client {
 

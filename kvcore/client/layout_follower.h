@@ -10,7 +10,7 @@
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/client/told_layouts.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/peers.h"
+#include "kvcore/model/peers.h"
 
 namespace kvfs::client {
 

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/replication/placement.h"
+#include "kvcore/replication/quorum/placement.h"
 #include "kvcore/ring/layout.h"
 
 namespace kvfs::client {

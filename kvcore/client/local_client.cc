@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::client {
 

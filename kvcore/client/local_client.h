@@ -6,10 +6,10 @@
 
 #include "kvcore/client/client.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/replication/local_store.h"
-#include "kvcore/replication/number_source.h"
-#include "kvcore/replication/primary.h"
-#include "kvcore/replication/store_items.h"
+#include "kvcore/model/local_store.h"
+#include "kvcore/model/number_source.h"
+#include "kvcore/model/store_items.h"
+#include "kvcore/replication/standalone/primary.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::client {

@@ -6,7 +6,7 @@
 #include <random>
 #include <set>
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 #include "tests/support/local_fs_store.h"
 
 namespace kvfs::client {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/level.h"
-#include "kvcore/replication/messages.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/replication/quorum/level.h"
 
 namespace kvfs::client {
 

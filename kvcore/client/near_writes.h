@@ -20,8 +20,8 @@
 #include "kvcore/client/types.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/scheduler.h"
+#include "kvcore/model/epoch.h"
 #include "kvcore/proto/replication.pb.h"
-#include "kvcore/replication/epoch.h"
 
 namespace kvfs::client {
 

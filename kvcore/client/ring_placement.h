@@ -6,7 +6,7 @@
 #include <mutex>
 #include <vector>
 
-#include "kvcore/replication/placement.h"
+#include "kvcore/replication/quorum/placement.h"
 #include "kvcore/ring/ring_view.h"
 
 namespace kvfs::client {

@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "kvcore/base/bytes.h"
-#include "kvcore/replication/epoch.h"
+#include "kvcore/model/epoch.h"
 
 namespace kvfs::client {
 

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "kvcore/env/completion.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
-#include "kvcore/replication/outcome.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/model/outcome.h"
 
 namespace kvfs::client {
 

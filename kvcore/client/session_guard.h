@@ -18,7 +18,7 @@
 #include "kvcore/client/branched_pks.h"
 #include "kvcore/client/seen_states.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/coordinator.h"
+#include "kvcore/replication/coordinator/coordinator.h"
 
 namespace kvfs::client {
 

@@ -13,8 +13,8 @@
 #include "kvcore/base/status.h"
 #include "kvcore/env/file_system.h"
 #include "kvcore/env/message_bus.h"
-#include "kvcore/replication/epoch.h"
-#include "kvcore/replication/types.h"
+#include "kvcore/model/epoch.h"
+#include "kvcore/model/types.h"
 
 namespace kvfs::client {
 

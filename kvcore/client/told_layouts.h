@@ -7,8 +7,8 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/env/message_bus.h"
+#include "kvcore/model/realm.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/realm.h"
 #include "kvcore/ring/ring_view.h"
 
 namespace kvfs::client {

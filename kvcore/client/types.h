@@ -7,9 +7,9 @@
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/hash.h"
-#include "kvcore/replication/merged_work.h"
-#include "kvcore/replication/realm.h"
-#include "kvcore/replication/types.h"
+#include "kvcore/model/merged_work.h"
+#include "kvcore/model/realm.h"
+#include "kvcore/model/types.h"
 #include "kvcore/versioning/hybrid_clock.h"
 #include "kvcore/versioning/version.h"
 

@@ -1,6 +1,6 @@
 #include "kvcore/client/watch_message.h"
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::client {
 

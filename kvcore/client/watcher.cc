@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "kvcore/client/watch_message.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::client {
 

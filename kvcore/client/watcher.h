@@ -20,7 +20,7 @@
 #include "kvcore/client/client.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/peers.h"
+#include "kvcore/model/peers.h"
 
 namespace kvfs::client {
 

@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 
 namespace kvfs::client {
 

@@ -16,8 +16,8 @@
 #include "kvcore/client/guarded_peers.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/level.h"
-#include "kvcore/replication/round.h"
+#include "kvcore/replication/quorum/level.h"
+#include "kvcore/replication/quorum/round.h"
 
 namespace kvfs::client {
 

@@ -16,9 +16,9 @@
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/model/local_store.h"
+#include "kvcore/model/peers.h"
 #include "kvcore/node/access_list.h"
-#include "kvcore/replication/local_store.h"
-#include "kvcore/replication/peers.h"
 
 namespace kvfs::node {
 

@@ -15,7 +15,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
 #include "kvcore/env/message_bus.h"
-#include "kvcore/replication/realm.h"
+#include "kvcore/model/realm.h"
 
 namespace kvfs::node {
 

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "kvcore/antientropy/anti_entropy.h"
-#include "kvcore/replication/home.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/replication/replica/home.h"
 
 namespace kvfs::node {
 namespace {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "kvcore/base/task.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::node {
 

@@ -6,12 +6,12 @@
 #include "kvcore/client/told_layouts.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/env/request_scope.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/store_items.h"
 #include "kvcore/node/boot_note.h"
 #include "kvcore/node/counter_floor.h"
 #include "kvcore/node/layout_note.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/store_items.h"
 #include "kvcore/ring/difference.h"
 
 namespace kvfs::node {

@@ -11,8 +11,8 @@
 #include <string>
 
 #include "kvcore/env/sim/sim_nemesis.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/node/reshaper_test_support.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::node {
 

@@ -12,8 +12,8 @@
 #include <mutex>
 
 #include "kvcore/base/task.h"
-#include "kvcore/replication/coordinator.h"
-#include "kvcore/replication/realm.h"
+#include "kvcore/model/realm.h"
+#include "kvcore/replication/coordinator/coordinator.h"
 
 namespace kvfs::node {
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "kvcore/engine/db/db.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::node {
 

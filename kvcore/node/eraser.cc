@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::node {
 

@@ -10,8 +10,8 @@
 
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/chunk_repair.h"
-#include "kvcore/replication/home.h"
+#include "kvcore/replication/chunks/chunk_repair.h"
+#include "kvcore/replication/replica/home.h"
 
 namespace kvfs::node {
 

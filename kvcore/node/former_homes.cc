@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

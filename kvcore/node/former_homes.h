@@ -15,8 +15,8 @@
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/replication/local_store.h"
-#include "kvcore/replication/peers.h"
+#include "kvcore/model/local_store.h"
+#include "kvcore/model/peers.h"
 
 namespace kvfs::node {
 

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/node/access_list.h"
 #include "kvcore/node/bus_fork.h"
 #include "kvcore/node/opened_store.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

@@ -17,8 +17,8 @@
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/membership/membership.h"
+#include "kvcore/model/local_store.h"
 #include "kvcore/node/address_book.h"
-#include "kvcore/replication/local_store.h"
 
 namespace kvfs::node {
 

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "kvcore/client/intent.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/proto/node.pb.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

@@ -9,7 +9,7 @@
 #include "kvcore/base/task.h"
 #include "kvcore/client/types.h"
 #include "kvcore/env/random.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::node {
 

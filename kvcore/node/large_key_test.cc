@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <string>
 
+#include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

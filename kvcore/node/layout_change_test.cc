@@ -5,8 +5,8 @@
 #include <map>
 #include <string>
 
+#include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
-#include "kvcore/replication/keys.h"
 #include "kvcore/ring/plan.h"
 
 namespace kvfs::node {

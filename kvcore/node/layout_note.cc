@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/ring/difference.h"
 
 namespace kvfs::node {

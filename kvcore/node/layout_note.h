@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "kvcore/base/task.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 #include "kvcore/ring/layout_agreement.h"
 #include "kvcore/ring/ring_view.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/ring/transition.h"
 
 namespace kvfs::node {

@@ -20,9 +20,9 @@
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/chunk_repair.h"
-#include "kvcore/replication/home.h"
-#include "kvcore/replication/rebuilder.h"
+#include "kvcore/replication/chunks/chunk_repair.h"
+#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/rebuilder.h"
 
 namespace kvfs::node {
 

@@ -3,8 +3,8 @@
 
 #include <string>
 
+#include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

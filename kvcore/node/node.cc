@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "kvcore/engine/util/file_names.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::node {
 namespace {

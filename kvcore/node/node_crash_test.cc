@@ -7,9 +7,9 @@
 #include <set>
 
 #include "kvcore/env/sim/sim_world.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/node/node.h"
 #include "kvcore/node/store_check.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

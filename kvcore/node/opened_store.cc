@@ -5,13 +5,13 @@
 #include <vector>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/number_source.h"
 #include "kvcore/node/engine_local_store.h"
 #include "kvcore/proto/node.pb.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/cluster_items.h"
-#include "kvcore/replication/home.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/number_source.h"
+#include "kvcore/replication/replica/home.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::node {

@@ -5,12 +5,12 @@
 #include <algorithm>
 
 #include "kvcore/env/sim/sim_world.h"
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/node/engine_local_store.h"
 #include "kvcore/node/node.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/cluster_items.h"
-#include "kvcore/replication/home.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/replication/replica/home.h"
 
 namespace kvfs::node {
 namespace {

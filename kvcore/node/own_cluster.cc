@@ -4,10 +4,10 @@
 #include <utility>
 #include <vector>
 
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/node/layout_note.h"
-#include "kvcore/replication/cluster_items.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::node {
 namespace {

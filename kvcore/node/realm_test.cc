@@ -3,11 +3,11 @@
 #include <gtest/gtest.h>
 
 #include "kvcore/client/watch_message.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/proto/watch.pb.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
 
 namespace kvfs::node {
 namespace {

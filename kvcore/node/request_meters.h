@@ -9,7 +9,7 @@
 #include "kvcore/base/latency.h"
 #include "kvcore/base/status.h"
 #include "kvcore/env/message_bus.h"
-#include "kvcore/replication/peers.h"
+#include "kvcore/model/peers.h"
 
 namespace kvfs::node {
 

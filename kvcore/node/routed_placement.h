@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "kvcore/membership/view.h"
-#include "kvcore/replication/placement.h"
+#include "kvcore/replication/quorum/placement.h"
 
 namespace kvfs::node {
 

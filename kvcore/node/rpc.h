@@ -15,9 +15,9 @@
 #include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/model/peers.h"
 #include "kvcore/node/once.h"
 #include "kvcore/proto/rpc.pb.h"
-#include "kvcore/replication/peers.h"
 #include "kvcore/ring/ring_view.h"
 
 namespace kvfs::node {

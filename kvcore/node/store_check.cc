@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/versioning/version.h"
 
 namespace kvfs::node {

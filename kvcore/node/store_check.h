@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "kvcore/model/local_store.h"
 #include "kvcore/node/identity.h"
-#include "kvcore/replication/local_store.h"
 
 namespace kvfs::node {
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/versioning/version.h"
 #include "tests/support/local_fs_store.h"
 

@@ -15,7 +15,7 @@
 #include "kvcore/base/status.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/message_bus.h"
-#include "kvcore/replication/peers.h"
+#include "kvcore/model/peers.h"
 
 namespace kvfs::node {
 

@@ -1,7 +1,7 @@
 #include "kvcore/node/watch_table.h"
 
 #include "kvcore/client/watch_message.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::node {
 

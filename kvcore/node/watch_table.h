@@ -14,8 +14,8 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/env/message_bus.h"
+#include "kvcore/model/realm.h"
 #include "kvcore/proto/watch.pb.h"
-#include "kvcore/replication/realm.h"
 
 namespace kvfs::node {
 

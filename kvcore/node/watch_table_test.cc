@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "kvcore/client/watch_message.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::node {
 namespace {

@@ -10,8 +10,8 @@
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
 #include "kvcore/env/scheduler.h"
+#include "kvcore/model/peers.h"
 #include "kvcore/ops/admin_service.h"
-#include "kvcore/replication/peers.h"
 
 namespace kvfs::ops {
 

@@ -4,13 +4,13 @@
 #include <tuple>
 #include <utility>
 
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/ops/admin_call.h"
 #include "kvcore/ops/cluster_picture.h"
 #include "kvcore/ops/compare_homes.h"
 #include "kvcore/ops/node_metrics.h"
 #include "kvcore/ops/store_admin.h"
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
 
 namespace kvfs::ops {
 namespace {

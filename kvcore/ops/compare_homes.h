@@ -9,9 +9,9 @@
 #include "kvcore/antientropy/sum.h"
 #include "kvcore/base/task.h"
 #include "kvcore/membership/view.h"
+#include "kvcore/model/peers.h"
 #include "kvcore/proto/admin.pb.h"
-#include "kvcore/replication/peers.h"
-#include "kvcore/replication/placement.h"
+#include "kvcore/replication/quorum/placement.h"
 
 namespace kvfs::ops {
 

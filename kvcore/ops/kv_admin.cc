@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::ops {
 namespace {

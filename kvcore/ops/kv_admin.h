@@ -7,7 +7,7 @@
 
 #include "kvcore/client/client.h"
 #include "kvcore/ops/admin_service.h"
-#include "kvcore/replication/level.h"
+#include "kvcore/replication/quorum/level.h"
 
 namespace kvfs::ops {
 

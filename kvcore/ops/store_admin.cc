@@ -4,8 +4,8 @@
 #include <cstring>
 #include <utility>
 
+#include "kvcore/model/keys.h"
 #include "kvcore/node/store_check.h"
-#include "kvcore/replication/keys.h"
 
 namespace kvfs::ops {
 namespace {

@@ -1,2 +1,4 @@
-kvfs_module(
-    kvfs_replication DEPS kvfs_env kvfs_versioning kvfs_proto TEST_DEPS kvfs_env_sim kvfs_testing)
+kvfs_module(kvfs_replication
+  FOLDERS quorum merge replica primary chunks coordinator service standalone
+  DEPS kvfs_model
+  TEST_DEPS kvfs_env_sim kvfs_testing)

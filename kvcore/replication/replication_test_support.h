@@ -7,11 +7,11 @@
 #include <memory>
 #include <vector>
 
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/messages.h"
-#include "kvcore/replication/number_source.h"
-#include "kvcore/replication/placement.h"
-#include "kvcore/replication/service.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/model/number_source.h"
+#include "kvcore/replication/quorum/placement.h"
+#include "kvcore/replication/service/service.h"
 #include "tests/support/memory_local_store.h"
 #include "tests/support/step_env.h"
 

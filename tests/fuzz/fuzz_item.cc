@@ -2,8 +2,8 @@
 // which. A version that decodes encodes to the same bytes; a key that parses is made again from
 // its parts.
 #include "fs/chunk/patch.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/ops/admin_service.h"
-#include "kvcore/replication/keys.h"
 #include "kvcore/versioning/merge.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"

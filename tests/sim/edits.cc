@@ -11,7 +11,7 @@
 #include "fs/meta/posix.h"
 #include "fs/vfs/conflict_list.h"
 #include "fs/vfs/reference_sweeper.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::sim {
 namespace {

@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <utility>
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::sim {
 namespace {

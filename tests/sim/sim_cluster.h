@@ -11,11 +11,11 @@
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/engine_local_store.h"
 #include "kvcore/node/rpc.h"
-#include "kvcore/replication/branches.h"
-#include "kvcore/replication/coordinator.h"
-#include "kvcore/replication/rebuilder.h"
-#include "kvcore/replication/replicated_primary.h"
-#include "kvcore/replication/service.h"
+#include "kvcore/replication/coordinator/coordinator.h"
+#include "kvcore/replication/primary/branches.h"
+#include "kvcore/replication/primary/replicated_primary.h"
+#include "kvcore/replication/replica/rebuilder.h"
+#include "kvcore/replication/service/service.h"
 
 namespace kvfs::sim {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "kvcore/env/sim/sim_random.h"
-#include "kvcore/replication/coordinator.h"
+#include "kvcore/replication/coordinator/coordinator.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace kvfs::sim {

@@ -1,6 +1,6 @@
 #include "tests/support/local_fs_store.h"
 
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::testing {
 namespace {

@@ -10,7 +10,7 @@
 #include <set>
 #include <vector>
 
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::testing {
 

@@ -4,8 +4,8 @@
 #include <optional>
 #include <set>
 
-#include "kvcore/replication/keys.h"
-#include "kvcore/replication/merged_work.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/model/merged_work.h"
 #include "kvcore/versioning/merge.h"
 #include "kvcore/versioning/version.h"
 

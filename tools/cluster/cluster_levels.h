@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "kvcore/replication/level.h"
+#include "kvcore/replication/quorum/level.h"
 
 namespace kvfs::tools {
 

@@ -5,8 +5,8 @@
 
 #include "fs/meta/inode_store.h"
 #include "fs/meta/keys.h"
-#include "kvcore/replication/cluster_items.h"
-#include "kvcore/replication/keys.h"
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/versioning/merge.h"
 
 namespace kvfs::tools {

@@ -3,7 +3,7 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
-#include "kvcore/replication/local_store.h"
+#include "kvcore/model/local_store.h"
 
 namespace kvfs::tools {
 

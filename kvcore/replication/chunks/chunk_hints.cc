@@ -1,0 +1,100 @@
+#include "kvcore/replication/chunks/chunk_hints.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "kvcore/model/keys.h"
+
+namespace kvfs::replication {
+
+namespace {
+constexpr size_t kAtOnce = 64;
+}
+
+Task<void> ChunkHints::Close() {
+  closing_ = true;
+  co_await tasks_.Drain();
+}
+
+Task<void> ChunkHints::Run() {
+  while (true) {
+    const bool goes_on = co_await env::SleepUnless(scheduler_, options_.every_micros, &closing_);
+    if (!goes_on) {
+      co_return;
+    }
+    (void)(co_await HandOver()).ok();  // what could not be done now is found again
+  }
+}
+
+Task<Status> ChunkHints::HandOver() {
+  ChunkId after{};
+  std::set<env::NodeId> away;
+  std::set<env::NodeId> asked;
+  uint64_t latest = 0;
+  while (!closing_) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto hints, home_->Hints(after, kAtOnce));
+    if (hints.empty()) {
+      break;
+    }
+    after = hints.back().id;
+    for (const ChunkHome::Hint& hint : hints) {
+      latest = std::max(latest, hint.number);
+      const bool is_given = co_await Give(hint, &away, &asked);
+      if (is_given) {
+        Status forgotten = co_await home_->ForgetHint(hint);
+        KVFS_CO_RETURN_IF_ERROR(forgotten);
+      }
+    }
+  }
+  for (const env::NodeId home : asked) {
+    if (!away.contains(home)) {
+      given_[home] = latest;
+    }
+  }
+  co_return Status::Ok();
+}
+
+Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,
+                            std::set<env::NodeId>* asked) {
+  std::vector<env::NodeId> homes =
+      placement_->HomesOf(PartitionOf(PlaceOf(hint.id), options_.partition_bits));
+  const bool is_fallback = std::erase(homes, options_.self) == 0;
+  bool is_given = std::erase_if(homes, [&](env::NodeId home) { return away->contains(home); }) == 0;
+  if (!is_given) {
+    std::erase_if(homes, [&](env::NodeId home) { return hint.number <= given_[home]; });
+  }
+  if (homes.empty()) {
+    co_return is_given;
+  }
+  const auto puts = home_->PutsOf(hint.id);
+  if (!puts.ok()) {
+    co_return false;
+  }
+  for (const env::NodeId home : homes) {
+    asked->insert(home);
+    // The copy of a fallback goes, and may be the only one on a disk.
+    const bool has_taken =
+        co_await GiveChunk(peers_, home, *puts, /*sync=*/is_fallback, options_.call_micros);
+    if (!has_taken) {
+      away->insert(home);
+      is_given = false;
+    }
+  }
+  co_return is_given;
+}
+
+Task<bool> GiveChunk(Peers* peers, env::NodeId home, std::vector<pb::PutChunkRequest> puts,
+                     bool sync, int64_t call_micros) {
+  for (pb::PutChunkRequest& put : puts) {
+    put.set_sync(sync);
+    Bytes body = put.SerializeAsString();
+    const auto answer = co_await peers->Call(home, Method::kPutChunk, std::move(body), call_micros);
+    pb::PutChunkReply reply;
+    if (!answer.ok() || !reply.ParseFromString(*answer) || !reply.stored()) {
+      co_return false;
+    }
+  }
+  co_return true;
+}
+
+}  // namespace kvfs::replication

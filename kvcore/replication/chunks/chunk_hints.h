@@ -1,0 +1,64 @@
+// ChunkHints: hands chunks that were put here while no majority of their homes answered to the
+// homes that miss them, and forgets about each when they all have it. A fallback
+// erases the chunk after that, as all that is not its own (node/eraser.h).
+//
+// Owned by the node; borrowed parts. Thread-safe.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <set>
+
+#include "kvcore/env/task_set.h"
+#include "kvcore/model/peers.h"
+#include "kvcore/replication/chunks/chunk_home.h"
+#include "kvcore/replication/quorum/placement.h"
+
+namespace kvfs::replication {
+
+struct ChunkHintsOptions {
+  env::NodeId self = 0;
+  uint32_t partition_bits = 8;
+  int64_t every_micros = 1'000'000;  // between two looks at what is left
+  int64_t call_micros = 2'000'000;
+};
+
+class ChunkHints {
+ public:
+  ChunkHints(const ChunkHintsOptions& options, const Placement* placement, Peers* peers,
+             ChunkHome* home, env::Scheduler* scheduler)
+      : options_(options),
+        placement_(placement),
+        peers_(peers),
+        home_(home),
+        scheduler_(scheduler),
+        tasks_(scheduler) {}
+
+  void Start() { tasks_.Start(Run()); }
+  // Returns when nothing runs.
+  Task<void> Close();
+
+ private:
+  Task<void> Run();
+  // One walk over all of them.
+  Task<Status> HandOver();
+  // True: every home has it. Who does not take it is `away` for the rest of the walk.
+  Task<bool> Give(ChunkHome::Hint hint, std::set<env::NodeId>* away, std::set<env::NodeId>* asked);
+
+  const ChunkHintsOptions options_;
+  const Placement* const placement_;
+  Peers* const peers_;
+  ChunkHome* const home_;
+  env::Scheduler* const scheduler_;
+  std::atomic<bool> closing_{false};
+  // Of the walks alone: up to which number a home has been given its hints, so that it is not sent
+  // them again and again while another home is away.
+  std::map<env::NodeId, uint64_t> given_;
+  env::TaskSet tasks_;
+};
+
+// Sends what ChunkHome::PutsOf has made, of which the first has the bytes. Whether all are stored.
+Task<bool> GiveChunk(Peers* peers, env::NodeId home, std::vector<pb::PutChunkRequest> puts,
+                     bool sync, int64_t call_micros);
+
+}  // namespace kvfs::replication

@@ -1,0 +1,149 @@
+// Coordinator: carries the requests of clients to the homes of their partition: a
+// transaction to the first that can decide it, a read to all of them at once. Any node can
+// be one, home or not.
+//
+// Owned by the node; what it is built from is borrowed. Thread-safe, no locks.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "kvcore/env/clock.h"
+#include "kvcore/env/scheduler.h"
+#include "kvcore/env/task_set.h"
+#include "kvcore/model/peers.h"
+#include "kvcore/model/types.h"
+#include "kvcore/proto/replication.pb.h"
+#include "kvcore/replication/quorum/placement.h"
+#include "kvcore/replication/quorum/read_round.h"
+
+namespace kvfs::replication {
+
+struct CoordinatorOptions {
+  uint32_t partition_bits = 8;
+  int64_t attempt_micros = 2'000'000;   // what one primary gets to decide a transaction
+  int64_t degraded_micros = 6'000'000;  // what a home gets to do it without a majority
+  int64_t read_micros = 300'000;        // what the homes get to answer at once
+  int64_t retry_micros = 20'000;        // before the homes are asked again
+  int64_t hedge_micros = 30'000;        // before another home is asked for the values too
+  int64_t repair_micros = 1'000'000;    // before the primary is told that a home lags
+  // How long a majority is waited for where no home reaches one and the pk is strong.
+  int64_t strong_micros = 5'000'000;
+  int64_t blocked_micros = 300'000;  // see Without::skip_asserts_when_blocked
+  std::string datacentre;  // the own one; empty: the only one there is
+};
+
+// Decides for one request which replica may serve it without a majority. A client uses this to
+// read its own writes.
+class Router {
+ public:
+  virtual ~Router() = default;
+
+  // Returns the replica that must serve the request because the trunk lacks its branch, or 0 if
+  // a majority may serve it. An error means that nobody can now. Called again after each failure.
+  virtual Task<Result<env::NodeId>> Holder(int64_t timeout_micros) = 0;
+  // Picks one of the replicas that reach no majority, or fails if none is fit.
+  virtual Task<Result<env::NodeId>> Choose(std::vector<env::NodeId> candidates) = 0;
+};
+
+// What may be done where no majority answers.
+struct Without {
+  bool available = false;     // have it done by a home that reaches no majority
+  bool gives_up = false;      // else: as soon as all that answer say so, not at the time-out
+  uint32_t skip_asserts = 0;  // so many of the first need not hold then
+  // The same once a replica has refused a retry for CoordinatorOptions::blocked_micros. Such a
+  // refusal is not final, so the client cannot clear the obstacle and start a new operation.
+  uint32_t skip_asserts_when_blocked = 0;
+  Router* router = nullptr;  // borrowed; null: any replica may serve the request
+  PkState seen;  // the latest that the client was told of; who does it may be behind that
+};
+
+// The request that a home take a transaction in without a majority. `attempt` counts from 1; the
+// rest is as for Coordinator::Submit.
+pb::SubmitRequest DegradedRequest(const Txn& txn, const OpId& op, uint32_t attempt, bool sync,
+                                  uint64_t settled, const Without& without);
+
+class Coordinator {
+ public:
+  Coordinator(const CoordinatorOptions& options, const Placement* placement, Peers* peers,
+              env::Clock* clock, env::Scheduler* scheduler);
+
+  // `op` names the transaction: whoever submits it again with the same name learns what became of
+  // it. `first_attempt` false: it may have been submitted before. kOutcomeUnknown after
+  // `timeout_micros`: submit it again; kUnavailable: it certainly did not and will not happen.
+  // `settled`: operations of the session with lower sequences are, and may be forgotten.
+  Task<CommitResult> Submit(Txn txn, OpId op, bool first_attempt, bool sync, int64_t timeout_micros,
+                            uint64_t settled = 0, Without without = {});
+
+  // The items of some keys of one pk as they are at one moment, in the order of `cks`:
+  // linearizable, unless `level` is a weak one.
+  Task<Result<std::vector<std::optional<Item>>>> Read(Bytes pk, std::vector<Bytes> cks,
+                                                      int64_t timeout_micros,
+                                                      Level level = Level::kQuorum,
+                                                      Without without = {});
+  // The same for items, outcomes and ranges, as they are stored. The reply is ok(). If no majority
+  // answers, and where that is available, what one home and its branch have; then it is
+  // degraded().
+  Task<Result<pb::ReadReply>> Query(pb::ReadRequest request, int64_t timeout_micros,
+                                    Level level = Level::kQuorum, Without without = {});
+
+  // Has a primary settle the pk and give it to the homes that lag: the first home, and the next
+  // only where that one cannot. Each gets `timeout_micros`. True: all homes that answer agree.
+  Task<bool> Repair(Bytes pk, int64_t timeout_micros);
+
+  struct Merged {
+    struct Answer {
+      bool holds_branch = false;
+      std::optional<PkState> state;  // of the replica's trunk, if it reported one
+    };
+    bool merged = false;  // none of those that answer holds one any more
+    bool all = false;     // and all homes have answered
+    std::map<env::NodeId, Answer> answers;
+  };
+  // Has the homes that can be reached merge what they took into branches of the pk. `also`, unless
+  // 0, is asked even if it is no replica any more.
+  Task<Merged> MergeNow(Bytes pk, int64_t timeout_micros, env::NodeId also = 0);
+
+  // Reads one replica's trunk with its branch on top. Fails if the replica reaches a majority.
+  Task<Result<pb::ReadReply>> ReadDegraded(env::NodeId home, pb::ReadRequest request,
+                                           int64_t timeout_micros);
+
+  // Returns when nothing runs. No call may come afterwards.
+  Task<void> Close() { return tasks_.Drain(); }
+
+ private:
+  struct Reading;
+  struct Sweep;
+  // What became of one request for a decision. True: that is all.
+  bool Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* result) const;
+  // Those that do not answer a question that takes no time. All at once.
+  Task<std::set<env::NodeId>> SilentOf(std::vector<env::NodeId> homes, Bytes pk);
+  // Enough for a strong pk.
+  bool WaitedForStrong(int64_t began) const;
+  // Took, having asked `home` to do it without a majority.
+  Task<bool> TookDegraded(env::NodeId home, pb::SubmitRequest request, int64_t left, Sweep* sweep,
+                          CommitResult* result);
+  Task<Result<pb::MergeReply>> MergeAt(env::NodeId home, Bytes pk, int64_t timeout_micros);
+  void Start(std::vector<ReadRound::Ask> asks, std::shared_ptr<Reading> reading);
+  Task<void> ReadFrom(ReadRound::Ask ask, std::shared_ptr<Reading> reading);
+  Task<void> HedgeLater(std::shared_ptr<Reading> reading);
+  // A home was seen to lag: tells the primary, if it still may be so after a while.
+  Task<void> RepairLater(Bytes pk);
+  Task<pb::RepairReply::Outcome> RepairAt(env::NodeId home, Bytes pk, int64_t timeout_micros);
+  // What the homes tell in one round; nothing where they differ or cannot be reached.
+  Task<std::optional<pb::ReadReply>> ReadAtOnce(pb::ReadRequest request, Level level);
+
+  const CoordinatorOptions options_;
+  const Placement* const placement_;
+  Peers* const peers_;
+  env::Clock* const clock_;
+  env::Scheduler* const scheduler_;
+  std::atomic<bool> repairs_{false};  // one at a time; others are found by later reads
+  env::TaskSet tasks_;
+};
+
+}  // namespace kvfs::replication
