@@ -6,7 +6,7 @@
 
 #include "fs/meta/inode_store.h"
 #include "fs/meta/keys.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "tests/support/test_tree.h"
 
 namespace kvfs::fs {

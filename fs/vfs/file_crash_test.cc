@@ -12,7 +12,7 @@
 #include "fs/vfs/reference_audit_test_support.h"
 #include "kvcore/env/sim/sim_world.h"
 #include "kvcore/node/node.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 
 namespace kvfs::fs {
 namespace {

@@ -6,7 +6,7 @@
 #include "fs/meta/fsck.h"
 #include "fs/meta/keys.h"
 #include "fs/vfs/two_mounts_test_support.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 
 namespace kvfs::fs {
 namespace {

@@ -8,9 +8,9 @@
 #include "kvcore/env/request_scope.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/store_items.h"
-#include "kvcore/node/boot_note.h"
-#include "kvcore/node/counter_floor.h"
-#include "kvcore/node/layout_note.h"
+#include "kvcore/node/store/boot_note.h"
+#include "kvcore/node/store/counter_floor.h"
+#include "kvcore/node/store/layout_note.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/ring/difference.h"
 

@@ -10,8 +10,8 @@
 #include "kvcore/client/local_client.h"
 #include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"
-#include "kvcore/node/engine_local_store.h"
-#include "kvcore/node/identity.h"
+#include "kvcore/node/store/engine_local_store.h"
+#include "kvcore/node/store/identity.h"
 
 namespace kvfs::node {
 

@@ -9,7 +9,7 @@
 #include "kvcore/env/sim/sim_world.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/node.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 
 namespace kvfs::node {
 namespace {

@@ -13,7 +13,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/node.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "tests/support/temp_directory.h"
 
 namespace kvfs::node {

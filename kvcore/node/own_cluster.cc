@@ -7,7 +7,7 @@
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/cluster_node.h"
-#include "kvcore/node/layout_note.h"
+#include "kvcore/node/store/layout_note.h"
 
 namespace kvfs::node {
 namespace {

@@ -13,7 +13,7 @@
 #include "kvcore/client/cluster_client.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/node/cluster_node.h"
-#include "kvcore/node/routed_placement.h"
+#include "kvcore/node/topology/routed_placement.h"
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/ops/kv_admin.h"
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "kvcore/model/keys.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 
 namespace kvfs::ops {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "fs/meta/fsck.h"
 #include "kvcore/node/node.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "tests/crash/fs_script.h"
 
 namespace kvfs::fs::crash {

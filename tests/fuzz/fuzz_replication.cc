@@ -7,7 +7,7 @@
 #include "kvcore/client/watch_message.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
-#include "kvcore/node/rpc.h"
+#include "kvcore/node/rpc/rpc.h"
 #include "kvcore/replication/quorum/placement.h"
 #include "kvcore/replication/replica/rebuilder.h"
 #include "kvcore/replication/service/service.h"

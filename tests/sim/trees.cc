@@ -7,7 +7,7 @@
 #include "fs/meta/keys.h"
 #include "fs/meta/posix.h"
 #include "fs/vfs/content_reader.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 
 namespace kvfs::sim {
 namespace {

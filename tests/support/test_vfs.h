@@ -9,7 +9,7 @@
 #include "fs/meta/fsck.h"
 #include "fs/meta/posix.h"
 #include "fs/vfs/vfs.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "tests/support/local_fs_store.h"
 
 namespace kvfs::testing {

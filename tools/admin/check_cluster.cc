@@ -6,7 +6,7 @@
 #include "fs/meta/fsck.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "tools/admin/fsck_contents.h"
 #include "tools/admin/subtrees.h"
 #include "tools/common/fsck_report.h"

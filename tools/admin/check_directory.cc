@@ -11,7 +11,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/node.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/store_admin.h"
 #include "tools/admin/fsck_contents.h"
 #include "tools/admin/long_request.h"

@@ -11,7 +11,7 @@
 #include "kvcore/engine/db/dump.h"
 #include "kvcore/engine/db/store_key.h"
 #include "kvcore/env/posix/posix_env.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "tools/admin/ask.h"
 #include "tools/admin/check_cluster.h"
 #include "tools/admin/check_directory.h"

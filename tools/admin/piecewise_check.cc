@@ -2,7 +2,7 @@
 
 #include <chrono>
 
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "tools/common/terminal.h"
 
 namespace kvfs::tools {

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "tools/admin/care_commands.h"
 #include "tools/admin/cluster_of.h"
 #include "tools/admin/every_node.h"

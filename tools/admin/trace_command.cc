@@ -8,7 +8,7 @@
 #include <thread>
 #include <vector>
 
-#include "kvcore/node/access_list.h"
+#include "kvcore/node/access/access_list.h"
 #include "tools/admin/cluster_of.h"
 #include "tools/admin/every_node.h"
 #include "tools/admin/locate.h"

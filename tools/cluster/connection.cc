@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "kvcore/env/posix/blocking_wait.h"
-#include "kvcore/node/cluster_guard.h"
+#include "kvcore/node/access/cluster_guard.h"
 #include "kvcore/proto/rpc.pb.h"
 #include "tools/common/members.h"
 #include "transport/zmq_message_bus.h"

@@ -13,7 +13,7 @@
 #include "kvcore/client/cluster_uid.h"
 #include "kvcore/env/env.h"
 #include "kvcore/model/peers.h"
-#include "kvcore/node/rpc.h"
+#include "kvcore/node/rpc/rpc.h"
 #include "kvcore/ring/ring_view.h"
 #include "tools/cluster/security.h"
 #include "tools/common/members.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "kvcore/base/status.h"
-#include "kvcore/node/access_list.h"
+#include "kvcore/node/access/access_list.h"
 #include "transport/zmq_message_bus.h"
 
 namespace kvfs::tools {

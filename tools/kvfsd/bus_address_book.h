@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/node/access_list.h"
-#include "kvcore/node/address_book.h"
-#include "kvcore/node/cluster_guard.h"
+#include "kvcore/node/access/access_list.h"
+#include "kvcore/node/access/cluster_guard.h"
+#include "kvcore/node/rpc/address_book.h"
 #include "transport/zmq_message_bus.h"
 
 namespace kvfs::tools {

@@ -2,7 +2,7 @@
 // metrics. Borrows the bus. Thread-safe.
 #pragma once
 
-#include "kvcore/node/cluster_guard.h"
+#include "kvcore/node/access/cluster_guard.h"
 #include "kvcore/ops/admin_service.h"
 #include "transport/zmq_message_bus.h"
 

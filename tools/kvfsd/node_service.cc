@@ -14,7 +14,7 @@
 
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
-#include "kvcore/node/cluster_guard.h"
+#include "kvcore/node/access/cluster_guard.h"
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/node/node.h"
 #include "kvcore/node/own_cluster.h"

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "kvcore/node/access_list.h"
+#include "kvcore/node/access/access_list.h"
 #include "kvcore/ops/node_metrics.h"
 #include "tools/admin/key_text.h"
 

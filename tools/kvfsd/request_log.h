@@ -1,7 +1,7 @@
 // What a node says in its log about the requests that it was slow to carry out.
 #pragma once
 
-#include "kvcore/node/request_meters.h"
+#include "kvcore/node/rpc/request_meters.h"
 #include "tools/observe/slow_log.h"
 
 namespace kvfs::tools {

@@ -10,7 +10,7 @@
 #include "fs/meta/keys.h"
 #include "kvcore/client/layout_placement.h"
 #include "kvcore/env/posix/blocking_wait.h"
-#include "kvcore/node/engine_local_store.h"
+#include "kvcore/node/store/engine_local_store.h"
 #include "tools/cluster/cluster_store.h"
 #include "tools/cluster/told.h"
 #include "tools/kvfsd/unused_store.h"

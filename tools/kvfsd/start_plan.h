@@ -7,7 +7,7 @@
 
 #include "kvcore/env/env.h"
 #include "kvcore/membership/view.h"
-#include "kvcore/node/opened_store.h"
+#include "kvcore/node/store/opened_store.h"
 #include "kvcore/ring/ring_view.h"
 #include "tools/cluster/security.h"
 #include "tools/kvfsd/node_service.h"

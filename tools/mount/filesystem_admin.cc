@@ -10,7 +10,7 @@
 #include "fs/vfs/conflict_list.h"
 #include "fs/vfs/explain.h"
 #include "fs/vfs/quotas.h"
-#include "kvcore/node/store_check.h"
+#include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/store_admin.h"
 #include "tools/common/fsck_report.h"
 

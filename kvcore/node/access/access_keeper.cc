@@ -1,0 +1,231 @@
+#include "kvcore/node/access/access_keeper.h"
+
+#include <utility>
+
+#include "kvcore/model/keys.h"
+
+namespace kvfs::node {
+namespace {
+
+using replication::Method;
+
+constexpr int64_t kTellMicros = 2'000'000;
+constexpr int64_t kNanosPerMilli = 1'000'000;
+
+Bytes AccessNoteKey() { return replication::NodeLocalKey("access"); }
+
+// What mounts ask for. All else is between nodes, or for who administrates.
+bool IsForClients(Method method) {
+  switch (method) {
+    case Method::kSubmit:
+    case Method::kRead:
+    case Method::kPutChunk:
+    case Method::kDropChunk:
+    case Method::kReadChunk:
+    case Method::kChunkInfo:
+    case Method::kSync:
+    case Method::kDueWork:
+    case Method::kSpace:
+    case Method::kListChunks:
+    case Method::kMembers:
+    case Method::kMergeNow:
+    case Method::kRelay:  // what is in it is looked at too
+    case Method::kWatch:
+      return true;
+    default:
+      return false;
+  }
+}
+
+// Of those for clients. (kMergeNow and kSync have nodes do what they would do anyway.)
+bool Changes(Method method) {
+  return method == Method::kSubmit || method == Method::kPutChunk || method == Method::kDropChunk;
+}
+
+}  // namespace
+
+AccessKeeper::AccessKeeper(AccessOptions options, Parts parts)
+    : options_(std::move(options)),
+      parts_(std::move(parts)),
+      changing_(parts_.scheduler),
+      list_(options_.own),
+      tasks_(parts_.scheduler) {}
+
+Result<std::unique_ptr<AccessKeeper>> AccessKeeper::Open(AccessOptions options, Parts parts) {
+  std::unique_ptr<AccessKeeper> keeper(new AccessKeeper(std::move(options), std::move(parts)));
+  const Result<Bytes> note = keeper->parts_.store->Get(AccessNoteKey());
+  if (note.ok()) {
+    const auto kept = DecodeGrants(*note);
+    if (!kept.ok()) {
+      return Status::Corruption("note of the cluster's keys: malformed");
+    }
+    keeper->list_.Merge(kept->grants);
+  } else if (note.status().code() != Code::kNotFound) {
+    return note.status();
+  }
+  keeper->Publish(keeper->list_);
+  return keeper;
+}
+
+Task<void> AccessKeeper::Close() {
+  closing_ = true;
+  co_await tasks_.Drain();
+}
+
+std::vector<Grant> AccessKeeper::Allowed() const {
+  const std::lock_guard lock(mutex_);
+  return list_.Allowed();
+}
+
+void AccessKeeper::Publish(const AccessList& list) {
+  const std::vector<Grant> allowed = list.Allowed();
+  auto clients = std::make_shared<Clients>();
+  for (const Grant& grant : allowed) {
+    clients->emplace(options_.client_number(grant.key), grant);
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    list_ = list;
+    clients_ = std::move(clients);
+  }
+  if (options_.changed) {
+    options_.changed(allowed);
+  }
+}
+
+Task<Status> AccessKeeper::Take(AccessList next) {
+  std::vector<replication::StoreWrite> writes(1);
+  writes[0].key = AccessNoteKey();
+  writes[0].value = EncodeGrants(next.Digest(), next.Shared());
+  KVFS_CO_ASSIGN_OR_RETURN(const replication::Position position,
+                           parts_.store->Apply(std::move(writes), {.will_sync = true}));
+  Status synced = co_await parts_.store->Sync(position);
+  KVFS_CO_RETURN_IF_ERROR(synced);
+  Publish(next);
+  co_return Status::Ok();
+}
+
+Task<Result<std::vector<env::NodeId>>> AccessKeeper::Change(
+    const std::function<Status(AccessList*)>& change) {
+  {
+    auto guard = co_await changing_.Lock();
+    AccessList next;
+    {
+      const std::lock_guard lock(mutex_);
+      next = list_;
+    }
+    KVFS_CO_RETURN_IF_ERROR(change(&next));
+    Status taken = co_await Take(std::move(next));
+    KVFS_CO_RETURN_IF_ERROR(taken);
+  }
+  const std::vector<env::NodeId> others = parts_.others();
+  std::vector<Task<Status>> told;  // all at once
+  for (const env::NodeId node : others) {
+    told.push_back(Exchange(node));
+  }
+  std::vector<env::NodeId> silent;
+  for (size_t i = 0; i < others.size(); ++i) {
+    Task<Status>& one = told[i];
+    const Status heard = co_await one;
+    if (!heard.ok()) {
+      silent.push_back(others[i]);
+    }
+  }
+  co_return silent;
+}
+
+Task<Result<std::vector<env::NodeId>>> AccessKeeper::Add(Grant grant) {
+  const int64_t now = parts_.clock->WallNanos() / kNanosPerMilli;
+  auto silent =
+      co_await Change([&grant, now](AccessList* list) { return list->Add(grant, now).status(); });
+  co_return silent;
+}
+
+Task<Result<std::vector<env::NodeId>>> AccessKeeper::Remove(AccessKey key) {
+  const int64_t now = parts_.clock->WallNanos() / kNanosPerMilli;
+  auto silent =
+      co_await Change([&key, now](AccessList* list) { return list->Remove(key, now).status(); });
+  co_return silent;
+}
+
+// Both say what they have; who has it all already is told no more than a digest.
+Task<Result<Bytes>> AccessKeeper::Handle(Bytes body) {
+  KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeGrants(body));
+  auto guard = co_await changing_.Lock();
+  AccessList next;
+  {
+    const std::lock_guard lock(mutex_);
+    next = list_;
+  }
+  if (next.Merge(told.grants)) {
+    Status taken = co_await Take(next);
+    KVFS_CO_RETURN_IF_ERROR(taken);
+  }
+  const uint64_t digest = next.Digest();
+  co_return EncodeGrants(digest, digest == told.digest ? std::vector<Grant>() : next.Shared());
+}
+
+Task<Status> AccessKeeper::Exchange(env::NodeId with) {
+  Bytes own;
+  {
+    const std::lock_guard lock(mutex_);
+    own = EncodeGrants(list_.Digest(), list_.Shared());
+  }
+  const auto answer =
+      co_await parts_.peers->Call(with, Method::kAccess, std::move(own), kTellMicros);
+  KVFS_CO_RETURN_IF_ERROR(answer.status());
+  KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeGrants(*answer));
+  auto guard = co_await changing_.Lock();
+  AccessList next;
+  {
+    const std::lock_guard lock(mutex_);
+    next = list_;
+  }
+  if (next.Merge(told.grants)) {
+    Status taken = co_await Take(std::move(next));
+    co_return taken;
+  }
+  co_return Status::Ok();
+}
+
+Task<void> AccessKeeper::Compare() {
+  while (true) {
+    const bool goes_on =
+        co_await env::SleepUnless(parts_.scheduler, options_.compare_micros, &closing_);
+    if (!goes_on) {
+      co_return;
+    }
+    const std::vector<env::NodeId> others = parts_.others();
+    if (!others.empty()) {
+      (void)(co_await Exchange(others[next_++ % others.size()])).ok();  // the next one, then
+    }
+  }
+}
+
+Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method) const {
+  if (!IsClient(from)) {
+    return replication::Realm();  // the bus has seen the node's key
+  }
+  std::shared_ptr<const Clients> clients;
+  {
+    const std::lock_guard lock(mutex_);
+    clients = clients_;
+  }
+  const auto client = clients->find(from & ~uint64_t{UINT32_MAX});
+  if (client == clients->end()) {
+    return Status::InvalidArgument("the key of this client is not let in any more");
+  }
+  const Grant& grant = client->second;
+  if (grant.is_read_only && Changes(method)) {
+    return Status::ReadOnly("the key of this client is for reading only");
+  }
+  if (IsForClients(method) || (method == Method::kAdmin && grant.role != Role::kClient)) {
+    return grant.realm;
+  }
+  return Status::InvalidArgument(
+      method == Method::kAdmin
+          ? "this key may mount, not administrate: that takes the key of an admin or a node"
+          : "this is for nodes alone");
+}
+
+}  // namespace kvfs::node

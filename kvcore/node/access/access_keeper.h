@@ -1,0 +1,86 @@
+// AccessKeeper: a node's part in the list of keys that are let into its cluster. It keeps the
+// shared part (access_list.h) on its disk, tells all others of a change at once, and compares with
+// one of them now and then, so that who was away learns of it too.
+//
+// Owned by the node; what it is built from is borrowed. Thread-safe.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <vector>
+
+#include "kvcore/base/status.h"
+#include "kvcore/env/async_mutex.h"
+#include "kvcore/env/env.h"
+#include "kvcore/env/task_set.h"
+#include "kvcore/model/local_store.h"
+#include "kvcore/model/peers.h"
+#include "kvcore/node/access/access_list.h"
+
+namespace kvfs::node {
+
+struct AccessOptions {
+  // Whether there are keys at all; without them everybody may do everything.
+  bool is_on = false;
+  std::vector<Grant> own;  // from this node's file
+  // The upper half of the numbers that the client with this key has.
+  std::function<env::NodeId(const AccessKey&)> client_number{};
+  // Told who is let in: at the start, and when that has changed. Must not wait. May be empty.
+  std::function<void(const std::vector<Grant>&)> changed{};
+  int64_t compare_micros = 5'000'000;  // with one other node
+};
+
+class AccessKeeper {
+ public:
+  struct Parts {
+    replication::LocalStore* store = nullptr;
+    replication::Peers* peers = nullptr;
+    env::Clock* clock = nullptr;
+    env::Scheduler* scheduler = nullptr;
+    std::function<std::vector<env::NodeId>()> others{};  // nodes that may be there
+  };
+  // kCorruption: the note in the store.
+  static Result<std::unique_ptr<AccessKeeper>> Open(AccessOptions options, Parts parts);
+
+  void Start() { tasks_.Start(Compare()); }
+  Task<void> Close();
+
+  std::vector<Grant> Allowed() const;
+  // Durable here, in force, and told to the others when it is done: those that did not answer, who
+  // learn of it when they do.
+  Task<Result<std::vector<env::NodeId>>> Add(Grant grant);
+  Task<Result<std::vector<env::NodeId>>> Remove(AccessKey key);
+
+  // What another node says of its list.
+  Task<Result<Bytes>> Handle(Bytes body);
+
+  // Whether `from` may have this carried out, and what it may be about. kInvalidArgument;
+  // kReadOnly: it may only read.
+  Result<replication::Realm> Check(env::NodeId from, replication::Method method) const;
+
+ private:
+  using Clients = std::map<env::NodeId, Grant>;
+
+  AccessKeeper(AccessOptions options, Parts parts);
+  Task<Result<std::vector<env::NodeId>>> Change(const std::function<Status(AccessList*)>& change);
+  // Makes `next` durable, then has it in force.
+  Task<Status> Take(AccessList next);
+  void Publish(const AccessList& list);
+  Task<Status> Exchange(env::NodeId with);
+  Task<void> Compare();
+
+  const AccessOptions options_;
+  const Parts parts_;
+  std::atomic<bool> closing_{false};
+  env::AsyncMutex changing_;  // one change at a time, until it is durable
+  mutable std::mutex mutex_;  // guards the two below
+  AccessList list_;
+  std::shared_ptr<const Clients> clients_;
+  size_t next_ = 0;  // whom to compare with
+  env::TaskSet tasks_;
+};
+
+}  // namespace kvfs::node

@@ -1,0 +1,194 @@
+#include "kvcore/node/access/access_list.h"
+
+#include <algorithm>
+#include <cstring>
+#include <tuple>
+
+#include "kvcore/base/hash.h"
+#include "kvcore/proto/node.pb.h"
+
+namespace kvfs::node {
+namespace {
+
+constexpr uint64_t kMaxStamp = uint64_t{1} << 62;
+
+// Whether `a` counts, where both are of one key. At the same moment who removes wins.
+bool IsLater(const Grant& a, const Grant& b) {
+  const auto order = [](const Grant& grant) {
+    return std::tie(grant.stamp, grant.is_removed, grant.is_read_only, grant.role, grant.node,
+                    grant.name, grant.realm.number, grant.realm.first_of_home);
+  };
+  return order(a) > order(b);
+}
+
+Status CheckName(const std::string& name) {
+  const bool printable =
+      std::all_of(name.begin(), name.end(), [](unsigned char c) { return c >= ' ' && c != 0x7f; });
+  return printable && name.size() <= AccessList::kMaxNameBytes
+             ? Status::Ok()
+             : Status::InvalidArgument("a name has up to 64 printable characters");
+}
+
+bool IsSound(const Grant& grant) {
+  const bool is_node = grant.role == Role::kNode;
+  return grant.role >= Role::kNode && grant.role <= Role::kAdmin && grant.node >> 63 == 0 &&
+         is_node == (grant.node != 0) &&
+         (grant.role == Role::kClient ||
+          (!grant.is_read_only && grant.realm == replication::Realm())) &&
+         grant.realm.is_everything() == (grant.realm.first_of_home == 0) &&
+         CheckName(grant.name).ok();
+}
+
+}  // namespace
+
+AccessList::AccessList(const std::vector<Grant>& own) {
+  for (const Grant& grant : own) {
+    own_[grant.key] = grant;
+  }
+}
+
+bool AccessList::Merge(const std::vector<Grant>& told) {
+  bool is_new = false;
+  for (const Grant& grant : told) {
+    const auto known = shared_.find(grant.key);
+    if (known == shared_.end() ? shared_.size() < kMaxGrants : IsLater(grant, known->second)) {
+      shared_[grant.key] = grant;
+      is_new = true;
+    }
+  }
+  return is_new;
+}
+
+uint64_t AccessList::NextStamp(int64_t now_millis) const {
+  auto stamp = static_cast<uint64_t>(std::max<int64_t>(now_millis, 1));
+  for (const auto& [key, grant] : shared_) {
+    stamp = std::max(stamp, grant.stamp + 1);
+  }
+  return stamp;
+}
+
+Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
+  KVFS_RETURN_IF_ERROR(CheckName(grant.name));
+  grant.is_removed = false;
+  grant.stamp = NextStamp(now_millis);
+  if (!IsSound(grant)) {
+    return Status::InvalidArgument(
+        "a key is that of a node with a number, or of a client or admin; a client's may be for "
+        "reading only, and for a subtree");
+  }
+  for (const Grant& other : Allowed()) {
+    if (other.key == grant.key) {
+      return Status::AlreadyExists("this key is let in already; remove it first to change it");
+    }
+    if (grant.role == Role::kNode && other.node == grant.node) {
+      return Status::AlreadyExists("node " + std::to_string(grant.node) +
+                                   " has another key; remove that first");
+    }
+    // Clients are told apart by this much of their keys (transport::ClientNumber).
+    if (std::memcmp(other.key.data(), grant.key.data(), sizeof(uint32_t)) == 0) {
+      return Status::AlreadyExists("another key begins alike; make a new one");
+    }
+  }
+  if (!shared_.contains(grant.key) && shared_.size() >= kMaxGrants) {
+    return Status::NoSpace("the cluster remembers " + std::to_string(kMaxGrants) +
+                           " keys, and no more");
+  }
+  shared_[grant.key] = grant;
+  return grant;
+}
+
+Result<Grant> AccessList::Remove(const AccessKey& key, int64_t now_millis) {
+  for (Grant& grant : Allowed()) {
+    if (grant.key == key) {
+      if (!shared_.contains(key) && shared_.size() >= kMaxGrants) {
+        return Status::NoSpace("the cluster remembers " + std::to_string(kMaxGrants) +
+                               " keys, and no more");
+      }
+      grant.is_removed = true;
+      grant.stamp = NextStamp(now_millis);
+      shared_[key] = grant;
+      return grant;
+    }
+  }
+  return Status::NotFound("no such key is let in");
+}
+
+std::vector<Grant> AccessList::Allowed() const {
+  std::map<AccessKey, Grant> all = own_;
+  for (const auto& [key, grant] : shared_) {
+    all[key] = grant;
+  }
+  std::vector<Grant> allowed;
+  for (const auto& [key, grant] : all) {
+    if (!grant.is_removed) {
+      allowed.push_back(grant);
+    }
+  }
+  return allowed;
+}
+
+std::vector<Grant> AccessList::Shared() const {
+  std::vector<Grant> grants;
+  for (const auto& [key, grant] : shared_) {
+    grants.push_back(grant);
+  }
+  return grants;
+}
+
+uint64_t AccessList::Digest() const {
+  const Sha256Digest hash = Sha256(EncodeGrants(0, Shared()));
+  uint64_t digest = 0;
+  std::memcpy(&digest, hash.data(), sizeof(digest));
+  return digest;
+}
+
+Bytes EncodeGrants(uint64_t digest, const std::vector<Grant>& grants) {
+  pb::Access access;
+  access.set_digest(digest);
+  for (const Grant& grant : grants) {
+    auto* const out = access.add_grants();
+    out->set_key(grant.key.data(), grant.key.size());
+    out->set_role(static_cast<uint32_t>(grant.role));
+    out->set_node(grant.node);
+    out->set_name(grant.name);
+    out->set_is_removed(grant.is_removed);
+    out->set_is_read_only(grant.is_read_only);
+    out->set_realm(grant.realm.number);
+    out->set_realm_numbers(grant.realm.first_of_home);
+    out->set_stamp(grant.stamp);
+  }
+  return access.SerializeAsString();
+}
+
+Result<ToldGrants> DecodeGrants(ByteView bytes) {
+  const Status bad = Status::InvalidArgument("keys of a cluster: malformed");
+  pb::Access access;
+  if (!access.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
+      static_cast<size_t>(access.grants_size()) > AccessList::kMaxGrants) {
+    return bad;
+  }
+  ToldGrants told;
+  told.digest = access.digest();
+  for (const auto& in : access.grants()) {
+    Grant grant;
+    if (in.key().size() != grant.key.size() || in.role() > static_cast<uint32_t>(Role::kAdmin) ||
+        in.stamp() == 0 || in.stamp() > kMaxStamp) {
+      return bad;
+    }
+    std::copy(in.key().begin(), in.key().end(), grant.key.begin());
+    grant.role = static_cast<Role>(in.role());
+    grant.node = in.node();
+    grant.name = in.name();
+    grant.is_removed = in.is_removed();
+    grant.is_read_only = in.is_read_only();
+    grant.realm = {.number = in.realm(), .first_of_home = in.realm_numbers()};
+    grant.stamp = in.stamp();
+    if (!IsSound(grant)) {
+      return bad;
+    }
+    told.grants.push_back(std::move(grant));
+  }
+  return told;
+}
+
+}  // namespace kvfs::node

@@ -1,0 +1,106 @@
+#include "kvcore/node/topology/former_homes.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "kvcore/base/coding.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/proto/storage.pb.h"
+
+namespace kvfs::node {
+namespace {
+
+constexpr int64_t kLookMicros = 500'000;
+constexpr int64_t kCallMicros = 1'000'000;
+
+// So that a node which starts while another is away need not ask it again. Without it, it does.
+Bytes NoteKey() { return replication::NodeLocalKey("former-homes"); }
+
+}  // namespace
+
+FormerHomes::FormerHomes(const FormerHomesOptions& options, Parts parts)
+    : options_(options), parts_(std::move(parts)), tasks_(parts_.scheduler) {
+  if (const auto note = parts_.store->Get(NoteKey());
+      note.ok() && note->size() == sizeof(uint64_t)) {
+    all_since_ = DecodeFixed64(note->data());
+  }
+}
+
+Task<void> FormerHomes::Close() {
+  closing_ = true;
+  co_await tasks_.Drain();
+}
+
+std::vector<env::NodeId> FormerHomes::Unheard(const ring::RingView& layouts) const {
+  const uint64_t number = layouts.current().id().number;
+  std::vector<env::NodeId> unheard;
+  if (all_since_ >= number) {
+    return unheard;
+  }
+  if (outsiders_given_up_ < number) {
+    unheard = parts_.others();
+    std::erase_if(unheard,
+                  [&](env::NodeId node) { return layouts.current().FindMember(node) != nullptr; });
+  }
+  for (const ring::Member& member : layouts.current().members()) {
+    unheard.push_back(member.node);
+  }
+  std::lock_guard lock(mutex_);
+  std::erase_if(unheard, [&](env::NodeId node) {
+    return since_.contains(node) && since_.at(node) >= number;
+  });
+  return unheard;
+}
+
+bool FormerHomes::MayHoldBranch(uint32_t partition) const {
+  const auto layouts = parts_.placement->view();
+  return std::ranges::any_of(Unheard(*layouts), [&](env::NodeId node) {
+    return !layouts->current().Keeps(node, partition);
+  });
+}
+
+Task<void> FormerHomes::Ask(env::NodeId node) {
+  const auto answer =
+      co_await parts_.peers->Call(node, replication::Method::kTransfers, Bytes(), kCallMicros);
+  replication::pb::TransfersReply reply;
+  if (answer.ok() && reply.ParseFromString(*answer)) {
+    std::lock_guard lock(mutex_);
+    since_[node] = reply.branchless_layout();
+  }
+}
+
+Task<void> FormerHomes::Run() {
+  uint64_t number = 0;
+  int64_t changed_micros = 0;
+  while (true) {
+    const bool goes_on = co_await env::SleepUnless(parts_.scheduler, kLookMicros, &closing_);
+    if (!goes_on) {
+      co_return;
+    }
+    const auto layouts = parts_.placement->view();
+    const int64_t now = parts_.clock->MonotonicMicros();
+    if (number != layouts->current().id().number) {
+      number = layouts->current().id().number;
+      changed_micros = now;
+    }
+    if (now - changed_micros >= options_.outsiders_micros) {
+      outsiders_given_up_ = number;
+    }
+    std::vector<Task<void>> asked;
+    for (const env::NodeId node : Unheard(*layouts)) {
+      asked.push_back(Ask(node));
+    }
+    for (Task<void>& one : asked) {
+      co_await one;
+    }
+    if (all_since_ < number && Unheard(*layouts).empty()) {
+      all_since_ = number;
+      std::vector<replication::StoreWrite> note(1);
+      note[0].key = NoteKey();
+      PutFixed64(&note[0].value, all_since_);
+      (void)parts_.store->Apply(std::move(note), {}).ok();
+    }
+  }
+}
+
+}  // namespace kvfs::node
