@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "fs/chunk/geometry.h"
-#include "fs/meta/records.pb.h"
+#include "fs/meta/model/records.pb.h"
 #include "kvcore/base/status.h"
 #include "kvcore/client/types.h"
 

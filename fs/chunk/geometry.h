@@ -9,7 +9,7 @@
 
 #include <cstdint>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 

@@ -7,7 +7,7 @@
 
 #include "fs/fuse/fuse_server.h"
 #include "fs/fuse/kill_flags.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
 
 namespace kvfs::fs {
 namespace {

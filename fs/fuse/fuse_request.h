@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "fs/fuse/libfuse.h"
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "fs/meta/change_set.h"
-#include "fs/meta/keys.h"
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 

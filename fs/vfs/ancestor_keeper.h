@@ -7,8 +7,8 @@
 #include <memory>
 #include <mutex>
 
-#include "fs/meta/inode_store.h"
-#include "fs/meta/lineage.h"
+#include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/lineage.h"
 #include "kvcore/env/clock.h"
 
 namespace kvfs::fs {

@@ -1,6 +1,6 @@
 #include "fs/vfs/atime_queue.h"
 
-#include "fs/meta/namespace.h"
+#include "fs/meta/namespace/namespace.h"
 
 namespace kvfs::fs {
 

@@ -10,7 +10,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 

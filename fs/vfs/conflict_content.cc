@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/content_planner.h"
 
 namespace kvfs::fs {

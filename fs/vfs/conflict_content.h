@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "fs/chunk/tree_change.h"
-#include "fs/meta/conflict_resolver.h"
+#include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/vfs/chunk_reader.h"
 
 namespace kvfs::fs {

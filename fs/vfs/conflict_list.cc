@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
-#include "fs/meta/change_set.h"
-#include "fs/meta/item_pages.h"
-#include "fs/meta/keys.h"
-#include "fs/meta/namespace.h"
-#include "fs/meta/paths.h"
-#include "fs/meta/posix.h"
-#include "fs/meta/records.pb.h"
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/model/records.pb.h"
+#include "fs/meta/namespace/namespace.h"
+#include "fs/meta/namespace/paths.h"
 #include "fs/vfs/content_reader.h"
 #include "fs/vfs/vfs.h"
 

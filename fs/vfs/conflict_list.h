@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "fs/meta/inode_store.h"
-#include "fs/meta/types.h"
+#include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/types.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"

@@ -1,8 +1,8 @@
 // What becomes of changes on two sides of a broken network, pair by pair.
 #include <gtest/gtest.h>
 
-#include "fs/meta/conflict_resolver.h"
-#include "fs/meta/namespace.h"
+#include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/conflict_list.h"
 #include "fs/vfs/conflict_test_support.h"
 

@@ -9,7 +9,7 @@
 #include <set>
 #include <string>
 
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
 #include "tests/support/merged_contents.h"
 #include "tests/support/test_vfs.h"
 

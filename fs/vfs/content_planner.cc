@@ -7,8 +7,8 @@
 #include <set>
 
 #include "fs/chunk/zeros.h"
-#include "fs/meta/item_pages.h"
-#include "fs/meta/keys.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
 #include "kvcore/env/parallel.h"
 
 namespace kvfs::fs {

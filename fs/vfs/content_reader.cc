@@ -4,7 +4,7 @@
 #include <bit>
 #include <cassert>
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 

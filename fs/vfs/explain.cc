@@ -6,12 +6,12 @@
 
 #include "fs/chunk/content.h"
 #include "fs/chunk/node_set.h"
-#include "fs/meta/inode_store.h"
-#include "fs/meta/item_pages.h"
-#include "fs/meta/keys.h"
-#include "fs/meta/namespace.h"
-#include "fs/meta/paths.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/namespace.h"
+#include "fs/meta/namespace/paths.h"
 
 namespace kvfs::fs {
 namespace {

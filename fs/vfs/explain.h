@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"

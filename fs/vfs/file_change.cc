@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/file_manager_impl.h"
 
 namespace kvfs::fs {

@@ -1,6 +1,6 @@
 // FileManager: folding the overlays of files that have lain idle.
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/file_manager_impl.h"
 
 namespace kvfs::fs {

@@ -4,7 +4,7 @@
 #include <map>
 #include <utility>
 
-#include "fs/meta/change_set.h"
+#include "fs/meta/model/change_set.h"
 #include "fs/vfs/file_manager_impl.h"
 
 namespace kvfs::fs {

@@ -14,9 +14,9 @@
 #include <optional>
 #include <vector>
 
-#include "fs/meta/conflict_resolver.h"
-#include "fs/meta/quota_meter.h"
-#include "fs/meta/types.h"
+#include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/model/quota_meter.h"
+#include "fs/meta/model/types.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"

@@ -3,7 +3,7 @@
 
 #include "fs/vfs/file_manager.h"
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/file_test_support.h"
 #include "kvcore/client/forwarding_client.h"
 #include "kvcore/env/task_set.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/file_manager_impl.h"
 #include "kvcore/env/task_set.h"
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "fs/meta/keys.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/file_manager_impl.h"
 
 namespace kvfs::fs {

@@ -5,8 +5,8 @@
 #include <random>
 #include <thread>
 
-#include "fs/meta/namespace.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/content_reader.h"
 #include "fs/vfs/file_manager.h"
 #include "fs/vfs/reference_audit_test_support.h"

@@ -1,6 +1,6 @@
 #include "fs/vfs/foreign_changes.h"
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 #include "kvcore/client/types.h"
 
 namespace kvfs::fs {

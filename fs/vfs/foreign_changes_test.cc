@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "fs/meta/namespace.h"
+#include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/conflict_content.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"

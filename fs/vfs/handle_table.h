@@ -12,7 +12,7 @@
 #include <unordered_map>
 #include <utility>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 #include "fs/vfs/file_manager.h"
 
 namespace kvfs::fs {

@@ -12,7 +12,7 @@
 #include <optional>
 #include <unordered_map>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 

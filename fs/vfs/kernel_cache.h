@@ -6,7 +6,7 @@
 #include <functional>
 #include <string>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 

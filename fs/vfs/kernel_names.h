@@ -11,7 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/lock_record.h"
 
 namespace kvfs::fs {

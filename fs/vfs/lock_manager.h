@@ -22,7 +22,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 #include "fs/vfs/lock_list.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/async_mutex.h"

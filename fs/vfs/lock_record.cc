@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "fs/meta/locks.pb.h"
+#include "fs/meta/model/locks.pb.h"
 
 namespace kvfs::fs {
 

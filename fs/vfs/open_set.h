@@ -10,7 +10,7 @@
 #include <unordered_set>
 #include <vector>
 
-#include "fs/meta/namespace.h"
+#include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/file_manager.h"
 #include "fs/vfs/inode_table.h"
 

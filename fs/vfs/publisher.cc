@@ -2,11 +2,11 @@
 
 #include <tuple>
 
-#include "fs/meta/change_set.h"
-#include "fs/meta/conflict.h"
-#include "fs/meta/keys.h"
-#include "fs/meta/lineage.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/model/conflict.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/lineage.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/appends.h"
 
 namespace kvfs::fs {

@@ -5,8 +5,8 @@
 
 #include <functional>
 
-#include "fs/meta/attributes.h"
-#include "fs/meta/namespace.h"
+#include "fs/meta/model/attributes.h"
+#include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/ancestor_keeper.h"
 #include "fs/vfs/content_planner.h"
 

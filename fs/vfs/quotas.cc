@@ -4,9 +4,9 @@
 #include <set>
 #include <vector>
 
-#include "fs/meta/change_set.h"
-#include "fs/meta/item_pages.h"
-#include "fs/meta/keys.h"
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 namespace {

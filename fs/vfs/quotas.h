@@ -12,7 +12,7 @@
 #include <mutex>
 #include <optional>
 
-#include "fs/meta/quota_meter.h"
+#include "fs/meta/model/quota_meter.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"
 

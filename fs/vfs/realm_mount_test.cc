@@ -6,8 +6,8 @@
 #include <optional>
 #include <set>
 
-#include "fs/meta/keys.h"
-#include "fs/meta/realms.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/namespace/realms.h"
 #include "fs/vfs/quotas.h"
 #include "kvcore/client/forwarding_client.h"
 #include "tests/support/test_vfs.h"

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "fs/chunk/node_set.h"
-#include "fs/meta/inode_store.h"
+#include "fs/meta/model/inode_store.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/local_store.h"
 

@@ -3,8 +3,8 @@
 #include <map>
 #include <utility>
 
-#include "fs/meta/change_set.h"
-#include "fs/meta/keys.h"
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 namespace {

@@ -7,7 +7,7 @@
 #include <optional>
 #include <vector>
 
-#include "fs/meta/inode_store.h"
+#include "fs/meta/model/inode_store.h"
 #include "fs/vfs/chunk_reader.h"
 
 namespace kvfs::fs {

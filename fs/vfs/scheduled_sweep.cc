@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 namespace {

@@ -9,8 +9,8 @@
 #include <set>
 #include <string>
 
-#include "fs/meta/keys.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/conflict_list.h"
 #include "fs/vfs/vfs.h"
 #include "kvcore/model/keys.h"

@@ -6,7 +6,7 @@
 #include <atomic>
 #include <cstdint>
 
-#include "fs/meta/errno.h"
+#include "fs/meta/model/errno.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/clock.h"

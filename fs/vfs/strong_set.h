@@ -7,8 +7,8 @@
 #include <mutex>
 #include <set>
 
-#include "fs/meta/posix.h"
-#include "fs/meta/types.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "fs/meta/conflict.h"
-#include "fs/meta/keys.h"
-#include "fs/meta/paths.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/conflict.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/paths.h"
 #include "fs/vfs/trash_hour.h"
 #include "fs/vfs/tree_cloner.h"
 

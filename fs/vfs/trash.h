@@ -12,8 +12,8 @@
 #include <optional>
 #include <utility>
 
-#include "fs/meta/conflict_resolver.h"
-#include "fs/meta/namespace.h"
+#include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/namespace/namespace.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "fs/meta/conflict.h"
+#include "fs/meta/model/conflict.h"
 #include "tests/support/test_vfs.h"
 
 namespace kvfs::fs {

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "fs/meta/conflict.h"
-#include "fs/meta/item_pages.h"
-#include "fs/meta/keys.h"
-#include "fs/meta/names.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/conflict.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/names.h"
+#include "fs/meta/model/posix.h"
 
 namespace kvfs::fs {
 namespace {

@@ -13,9 +13,9 @@
 #include <utility>
 #include <vector>
 
-#include "fs/meta/change_set.h"
-#include "fs/meta/conflict_resolver.h"
-#include "fs/meta/namespace.h"
+#include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/namespace/namespace.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"

@@ -4,9 +4,9 @@
 #include <tuple>
 #include <utility>
 
-#include "fs/meta/keys.h"
-#include "fs/meta/paths.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/paths.h"
 #include "fs/vfs/quotas.h"
 #include "fs/vfs/tree_sum.h"
 

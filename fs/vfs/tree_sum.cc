@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "fs/meta/inode_store.h"
-#include "fs/meta/item_pages.h"
-#include "fs/meta/keys.h"
+#include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 namespace {

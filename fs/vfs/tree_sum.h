@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/vfs.h"
 #include "tests/support/local_fs_store.h"
 #include "tests/support/telling_client.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/vfs_impl.h"
 
 namespace kvfs::fs {

@@ -14,8 +14,8 @@
 #include <string>
 #include <vector>
 
-#include "fs/meta/namespace.h"
-#include "fs/meta/types.h"
+#include "fs/meta/model/types.h"
+#include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/file_manager.h"
 #include "fs/vfs/kernel_cache.h"
 #include "fs/vfs/lock_manager.h"

@@ -5,7 +5,7 @@
 #include <functional>
 #include <map>
 
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/vfs.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 

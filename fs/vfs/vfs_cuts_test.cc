@@ -7,7 +7,7 @@
 #include <set>
 #include <string>
 
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/vfs.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/sim_nodes_test_support.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "fs/meta/names.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/names.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/vfs_impl.h"
 
 namespace kvfs::fs {

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "fs/meta/names.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/names.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/vfs_impl.h"
 #include "kvcore/env/task_set.h"
 

@@ -1,8 +1,8 @@
 // What one mount sees of the other's changes, and what its kernel is told of them.
 #include <gtest/gtest.h>
 
-#include "fs/meta/names.h"
-#include "fs/meta/xattr_names.h"
+#include "fs/meta/model/names.h"
+#include "fs/meta/model/xattr_names.h"
 #include "fs/vfs/two_mounts_test_support.h"
 #include "kvcore/base/coding.h"
 

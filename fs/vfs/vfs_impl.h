@@ -8,8 +8,8 @@
 #include <map>
 #include <memory>
 
-#include "fs/meta/conflict_resolver.h"
-#include "fs/meta/namespace.h"
+#include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/atime_queue.h"
 #include "fs/vfs/background_work.h"
 #include "fs/vfs/file_manager.h"

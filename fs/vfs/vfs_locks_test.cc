@@ -3,8 +3,8 @@
 
 #include <random>
 
-#include "fs/meta/fsck.h"
-#include "fs/meta/keys.h"
+#include "fs/meta/fsck/fsck.h"
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/two_mounts_test_support.h"
 #include "kvcore/node/store/store_check.h"
 

@@ -6,7 +6,7 @@
 
 #include <utility>
 
-#include "fs/meta/paths.h"
+#include "fs/meta/namespace/paths.h"
 #include "fs/vfs/vfs_impl.h"
 #include "kvcore/env/completion.h"
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/vfs_impl.h"
 
 namespace kvfs::fs {

@@ -5,8 +5,8 @@
 
 #include <utility>
 
-#include "fs/meta/posix.h"
-#include "fs/meta/xattr_names.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/model/xattr_names.h"
 #include "fs/vfs/vfs_impl.h"
 
 namespace kvfs::fs {

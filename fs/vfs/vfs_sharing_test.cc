@@ -2,7 +2,7 @@
 // version, the blocks of an overlay.
 #include <gtest/gtest.h>
 
-#include "fs/meta/conflict_resolver.h"
+#include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/vfs/sides_test_support.h"
 #include "kvcore/client/forwarding_client.h"
 

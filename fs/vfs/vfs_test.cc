@@ -6,7 +6,7 @@
 #include <map>
 #include <set>
 
-#include "fs/meta/keys.h"
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/reference_audit_test_support.h"
 #include "tests/support/test_vfs.h"
 

@@ -17,8 +17,8 @@
 #include <map>
 #include <random>
 
-#include "fs/meta/namespace.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/file_manager.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"

@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "fs/meta/fsck.h"
+#include "fs/meta/fsck/fsck.h"
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/crash/fs_script.h"

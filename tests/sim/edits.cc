@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "fs/chunk/patch.h"
-#include "fs/meta/conflict.h"
-#include "fs/meta/item_pages.h"
-#include "fs/meta/keys.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/conflict.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/conflict_list.h"
 #include "fs/vfs/reference_sweeper.h"
 #include "kvcore/model/keys.h"

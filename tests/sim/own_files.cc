@@ -3,7 +3,7 @@
 #include <cassert>
 #include <utility>
 
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/content_reader.h"
 #include "tests/sim/sim_mount.h"
 

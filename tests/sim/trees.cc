@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "fs/meta/fsck.h"
-#include "fs/meta/keys.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/fsck/fsck.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/content_reader.h"
 #include "kvcore/node/store/store_check.h"
 

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "fs/meta/namespace.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/namespace.h"
 #include "tests/support/local_fs_store.h"
 
 namespace kvfs::testing {

@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "fs/meta/fsck.h"
-#include "fs/meta/posix.h"
+#include "fs/meta/fsck/fsck.h"
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/vfs.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/support/local_fs_store.h"

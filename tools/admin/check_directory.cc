@@ -7,7 +7,7 @@
 #include <cstring>
 #include <memory>
 
-#include "fs/meta/fsck.h"
+#include "fs/meta/fsck/fsck.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/node.h"

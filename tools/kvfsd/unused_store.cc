@@ -3,8 +3,8 @@
 #include <utility>
 #include <vector>
 
-#include "fs/meta/inode_store.h"
-#include "fs/meta/keys.h"
+#include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/keys.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/versioning/merge.h"

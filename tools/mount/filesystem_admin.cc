@@ -5,8 +5,8 @@
 #include <cstring>
 #include <utility>
 
-#include "fs/meta/fsck.h"
-#include "fs/meta/paths.h"
+#include "fs/meta/fsck/fsck.h"
+#include "fs/meta/namespace/paths.h"
 #include "fs/vfs/conflict_list.h"
 #include "fs/vfs/explain.h"
 #include "fs/vfs/quotas.h"

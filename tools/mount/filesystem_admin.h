@@ -3,7 +3,7 @@
 // borrowed by the admin service; borrows the node and the Vfs.
 #pragma once
 
-#include "fs/meta/fsck.h"
+#include "fs/meta/fsck/fsck.h"
 #include "fs/vfs/reference_sweeper.h"
 #include "fs/vfs/vfs.h"
 #include "kvcore/client/client.h"

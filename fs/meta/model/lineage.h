@@ -1,0 +1,32 @@
+// Lineage: which publishes a file's content has come from, so that two versions of it tell where
+// they parted. A version vector over mounts (Parker et al., "Detection of Mutual Inconsistency in
+// Distributed Systems", 1983) whose counters run on from one writer to the next. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "fs/meta/model/records.pb.h"
+
+namespace kvfs::fs {
+
+// One publish of one file: in the upper half how many there have been, in the lower the mount that
+// did it. 0: what the file held before mounts shared it.
+using Revision = uint64_t;
+
+// A record names the last revision of each of so many mounts, the latest last.
+inline constexpr int kMaxLineage = 8;
+
+Revision RevisionOf(const pb::Inode& record);
+// The content has been published once more, by the mount that has drawn the number `writer`.
+void AddRevision(uint32_t writer, pb::Inode* record);
+
+// Whether `later` has come from `earlier` by one publish or more, as far as its lineage goes back.
+bool Precedes(const pb::Inode& earlier, const pb::Inode& later);
+
+// The latest revision from which two different contents have both come; an earlier one where more
+// than kMaxLineage mounts have written since. Nothing: one mount has written on both sides, so that
+// a revision may name two contents.
+std::optional<Revision> CommonRevision(const pb::Inode& a, const pb::Inode& b);
+
+}  // namespace kvfs::fs

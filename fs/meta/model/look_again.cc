@@ -1,0 +1,27 @@
+#include "fs/meta/model/look_again.h"
+
+#include <utility>
+
+#include "fs/meta/model/keys.h"
+
+namespace kvfs::fs {
+
+void LookAgainAt(InodeRef ref, const std::vector<pb::Link>& places, int64_t now_millis,
+                 ChangeSet* changes) {
+  if (places.empty()) {
+    return;
+  }
+  pb::SettleWork work;
+  work.set_attempt(1);
+  for (const pb::Link& place : places) {
+    pb::SettleWork::Hint* hint = work.add_hints();
+    hint->set_ino(ref.ino);
+    hint->set_home(ref.home);
+    *hint->mutable_place() = place;
+  }
+  client::WorkKey line = keys::Work(keys::WorkKind::kSettle, ref, now_millis + kLookAgainMillis[0]);
+  line.id.push_back('h');  // beside that of a merged pk
+  changes->PutWork(ref.home, std::move(line), work.SerializeAsString());
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,105 @@
+// Namespace: attributes.
+
+#include <utility>
+
+#include "fs/meta/model/attributes.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/names.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/model/posix_acl.h"
+#include "fs/meta/namespace/namespace.h"
+
+namespace kvfs::fs {
+
+Task<FsResult<Attr>> Namespace::SetAttr(InodeRef ref, SetAttrRequest request, Credentials) {
+  auto attr = co_await RetryOnConflict([&] { return TrySetAttr(ref, request); });
+  co_return attr;
+}
+
+Task<FsResult<Attr>> Namespace::TrySetAttr(InodeRef ref, SetAttrRequest request) {
+  auto inode = co_await Load(ref);
+  if (!inode.ok()) {
+    co_return inode.error();
+  }
+  pb::Inode& record = inode->record;
+  const Moment moment = Now();
+  ChangeSet changes;
+  const bool changes_rights = request.kill_suid_sgid || request.set_uid || request.set_gid;
+  if (!S_ISDIR(record.mode()) && changes_rights && (record.xattr_bits() & kXattrCapability) != 0) {
+    changes.Erase(ref.home, keys::Xattr(ref.ino, kCapabilityName));
+    record.set_xattr_bits(record.xattr_bits() & ~uint32_t{kXattrCapability});
+    record.set_xattr_name_bytes(record.xattr_name_bytes() -
+                                static_cast<uint32_t>(kCapabilityName.size() + 1));
+  }
+  if (!ChangeAttributes(request, moment.now, moment.set_at, &record)) {
+    co_return AttrOf(record);
+  }
+  if (request.set_mode) {
+    const Errno adjusted = co_await ChmodAcl(&*inode, &changes);
+    if (!adjusted.ok()) {
+      co_return adjusted;
+    }
+  }
+  changes.Update(*inode);
+  const Errno done = co_await changes.Commit(client_);
+  if (!done.ok()) {
+    co_return done;
+  }
+  co_return AttrOf(record);
+}
+
+Task<Errno> Namespace::ChmodAcl(const LoadedInode* inode, ChangeSet* changes) {
+  if ((inode->record.xattr_bits() & kXattrAclAccess) == 0) {
+    co_return 0;
+  }
+  auto value = co_await ReadXattr(inode, Bytes(kAclAccessName));
+  if (!value.ok()) {
+    co_return value.error();
+  }
+  if (!value->has_value()) {
+    co_return kRetry;
+  }
+  std::optional<PosixAcl> acl = PosixAcl::Parse(**value);
+  if (!acl) {
+    co_return EIO;
+  }
+  acl->Chmod(inode->record.mode());
+  changes->Put(inode->ref.home, keys::Xattr(inode->ref.ino, kAclAccessName), acl->Encode());
+  co_return 0;
+}
+
+Task<Errno> Namespace::TouchAtime(InodeRef ref) {
+  const TimeSpec now = WallTime(env_.clock);
+  const Errno done = co_await TouchAtimeAt(ref, now);
+  co_return done;
+}
+
+Task<Errno> Namespace::TouchAtimeAt(InodeRef ref, TimeSpec when) {
+  const Errno done = co_await RetryOnConflict([&] { return TryTouchAtime(ref, when); });
+  co_return done;
+}
+
+Task<Errno> Namespace::TryTouchAtime(InodeRef ref, TimeSpec now) {
+  auto inode = co_await Load(ref);
+  if (!inode.ok()) {
+    co_return inode.error();
+  }
+  if (!RelatimeIsDue(AttrOf(inode->record), now)) {
+    co_return 0;
+  }
+  SetTime(inode->record.mutable_atime(), now, client_->Now());
+  ChangeSet changes;
+  changes.Update(*inode);
+  changes
+      .NeedMajority();  // else a file removed on the other side would be back for having been read
+  const Errno done = co_await changes.Commit(client_);
+  co_return done;
+}
+
+bool RelatimeIsDue(const Attr& attr, TimeSpec now) {
+  constexpr int64_t kDaySeconds = 86'400;
+  return attr.atime <= attr.mtime || attr.atime <= attr.ctime ||
+         now.seconds - attr.atime.seconds >= kDaySeconds;
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,234 @@
+// Namespace: operations that take a name away.
+
+#include <utility>
+
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/names.h"
+#include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/namespace.h"
+
+namespace kvfs::fs {
+namespace {
+
+int64_t DueMillis(TimeSpec now, int64_t after_micros) {
+  constexpr int64_t kMicrosPerMilli = 1000;
+  constexpr int64_t kMillisPerSecond = 1000;
+  constexpr int64_t kNanosPerMilli = 1'000'000;
+  return now.seconds * kMillisPerSecond + now.nanos / kNanosPerMilli +
+         after_micros / kMicrosPerMilli;
+}
+
+}  // namespace
+
+Task<FsResult<Removed>> Namespace::Unlink(InodeRef dir, Bytes name, ExpectedInode expected) {
+  if (const Errno bad = CheckName(name); !bad.ok()) {
+    co_return bad;
+  }
+  auto removed = co_await RecentThenNow(
+      [&](Freshness freshness) { return TryUnlink(dir, name, expected, freshness); });
+  co_return removed;
+}
+
+Task<FsResult<Namespace::Removal>> Namespace::BeginRemoval(InodeRef dir, Bytes name,
+                                                           ExpectedInode expected,
+                                                           bool is_directory, Freshness freshness) {
+  auto entry = co_await FindEntry(dir, name, freshness);
+  if (!entry.ok()) {
+    co_return entry.error();
+  }
+  if (expected && *expected != entry->ref().ino) {
+    co_return Errno(ESTALE);
+  }
+  if (entry->is_directory() != is_directory) {
+    co_return Errno(is_directory ? ENOTDIR : EISDIR);
+  }
+  if (entry->in_conflict) {
+    co_return kUnresolved;
+  }
+  auto inode = co_await LoadNamed(dir, entry->ref(), freshness);
+  if (!inode.ok()) {
+    co_return inode.error() == Errno(ENOENT) ? kRetry : inode.error();
+  }
+  Removal removal;
+  removal.entry = std::move(*entry);
+  removal.inode = std::move(*inode);
+  removal.moment = Now();
+  removal.changes.AllowReserve();
+  if (options_.may_remove_frozen) {
+    removal.changes.AllowFrozen();
+  }
+  removal.changes.AssertVersion(dir.ino, removal.entry.ck, removal.entry.version);
+  removal.changes.Erase(dir.ino, removal.entry.ck);
+  removal.changes.TouchDirectory(dir.ino, removal.moment.now, removal.moment.set_at);
+  co_return removal;
+}
+
+Task<FsResult<Removed>> Namespace::TryUnlink(InodeRef dir, Bytes name, ExpectedInode expected,
+                                             Freshness freshness) {
+  auto removal = co_await BeginRemoval(dir, std::move(name), expected, false, freshness);
+  if (!removal.ok()) {
+    co_return removal.error();
+  }
+  env::AsyncMutex::Guard guard;
+  auto removed = co_await DropLink(&removal->inode, removal->entry.dentry.link_id(), false,
+                                   removal->moment, &guard, &removal->changes);
+  if (!removed.ok()) {
+    co_return removed.error();
+  }
+  const Errno done = co_await removal->changes.Commit(client_);
+  if (!done.ok()) {
+    co_return done;
+  }
+  co_return removed;
+}
+
+Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, uint64_t link_id, bool is_replaced,
+                                            Moment moment, env::AsyncMutex::Guard* guard,
+                                            ChangeSet* changes) {
+  pb::Inode& record = file->record;
+  if (record.nlink() == 0) {
+    // An entry to an inode without links. Another mount may have removed it since it was read.
+    co_return options_.is_shared ? kRetry : Errno(EIO);
+  }
+  record.set_nlink(record.nlink() - 1);
+  if (record.nlink() > 0) {  // else it tells which change the deletion has seen (MergeInode)
+    SetTime(record.mutable_ctime(), moment.now, moment.set_at);
+  }
+  if (record.has_sole_link()) {
+    record.clear_sole_link();
+  } else {
+    changes->Erase(file->ref.home, keys::Link(file->ref.ino, link_id));
+  }
+
+  Removed removed{.ref = file->ref, .attr = AttrOf(record)};
+  if (record.nlink() > 0) {
+    changes->Update(*file);
+    co_return removed;
+  }
+  bool is_wanted = options_.is_shared;
+  if (open_files_ != nullptr) {
+    *guard = co_await open_files_->HoldOpens(file->ref.ino);
+    is_wanted = is_wanted || open_files_->IsOpen(file->ref.ino) ||
+                (is_replaced && open_files_->IsKnown(file->ref.ino));
+  }
+  if (const auto references = ReferencesOf(*file); !is_wanted && references) {
+    for (const client::ChunkDrop& reference : *references) {
+      changes->Drop(reference);
+    }
+    changes->EraseRecord(*file);
+    changes->Erase(file->ref.home, keys::Inline(file->ref.ino));
+    const Errno erased = co_await EraseXattrs(file, changes);
+    if (!erased.ok()) {
+      co_return erased;
+    }
+    removed.is_gone = true;
+    co_return removed;
+  }
+  record.set_orphan_due_millis(DueMillis(moment.now, options_.orphan_grace_micros));
+  changes->Update(*file);
+  changes->PutWork(file->ref.home, OrphanWork(record));
+  co_return removed;
+}
+
+Task<FsResult<Removed>> Namespace::RemoveDirectory(InodeRef dir, Bytes name,
+                                                   ExpectedInode expected) {
+  if (name == ".") {
+    co_return Errno(EINVAL);
+  }
+  if (name == "..") {
+    co_return Errno(ENOTEMPTY);
+  }
+  if (const Errno bad = CheckName(name); !bad.ok()) {
+    co_return bad;
+  }
+  auto removed = co_await RecentThenNow(
+      [&](Freshness freshness) { return TryRemoveDirectory(dir, name, expected, freshness); });
+  co_return removed;
+}
+
+Task<FsResult<Removed>> Namespace::TryRemoveDirectory(InodeRef dir, Bytes name,
+                                                      ExpectedInode expected, Freshness freshness) {
+  auto removal = co_await BeginRemoval(dir, std::move(name), expected, true, freshness);
+  if (!removal.ok()) {
+    co_return removal.error();
+  }
+  auto removed = co_await DropDirectory(&removal->inode, removal->moment, &removal->changes);
+  if (!removed.ok()) {
+    co_return removed.error();
+  }
+  const Errno counted = co_await CountSubdirectories(dir, -1, &removal->changes, freshness);
+  if (!counted.ok()) {
+    co_return counted;
+  }
+  const Errno done = co_await removal->changes.Commit(client_);
+  if (!done.ok()) {
+    co_return done;
+  }
+  co_return removed;
+}
+
+Task<FsResult<Removed>> Namespace::DropDirectory(LoadedInode* directory, Moment moment,
+                                                 ChangeSet* changes) {
+  const Ino ino = directory->ref.ino;
+  changes->AssertNoneWithPrefix(ino, keys::DentryPrefix(), ENOTEMPTY);
+  if (!directory->record.is_frozen()) {
+    changes->AssertPresent(ino, keys::Alive());
+  }
+  changes->EraseRecord(*directory);
+  changes->Erase(ino, keys::Alive());
+  changes->Erase(ino, keys::Times());
+  if (directory->record.project() == ino) {
+    changes->Erase(ino, keys::Quota());
+  }
+  if (options_.is_shared) {  // its xattrs stay with the grave
+    changes->Put(ino, keys::Grave(), EncodeInode(directory->record));
+    changes->PutWork(ino, keys::Work(keys::WorkKind::kGrave, directory->ref,
+                                     DueMillis(moment.now, options_.orphan_grace_micros)));
+  } else {
+    const Errno erased = co_await EraseXattrs(directory, changes);
+    if (!erased.ok()) {
+      co_return erased;
+    }
+  }
+  SetTime(directory->record.mutable_ctime(), moment.now, moment.set_at);
+  Removed removed{.ref = directory->ref, .attr = AttrOf(directory->record), .is_gone = true};
+  removed.attr.nlink = 0;
+  co_return removed;
+}
+
+Task<Errno> Namespace::EraseXattrs(const LoadedInode* inode, ChangeSet* changes) {
+  if (inode->record.xattr_bits() == 0) {
+    co_return 0;
+  }
+  auto names = co_await XattrNames(inode->ref.home, inode->ref.ino, {}, SIZE_MAX);
+  if (!names.ok()) {
+    co_return names.error();
+  }
+  for (const Bytes& name : *names) {
+    changes->Erase(inode->ref.home, keys::Xattr(inode->ref.ino, name));
+  }
+  co_return 0;
+}
+
+Task<Errno> Namespace::CountSubdirectories(InodeRef dir, int64_t delta, ChangeSet* changes,
+                                           Freshness freshness) {
+  if (delta == 0) {
+    co_return 0;
+  }
+  auto parent = co_await Load(dir, freshness);
+  if (!parent.ok()) {
+    co_return parent.error();
+  }
+  const int64_t count = static_cast<int64_t>(parent->record.subdirectories()) + delta;
+  if (count < 0) {
+    co_return freshness == Freshness::kRecent ? kRetry : Errno(EIO);
+  }
+  if (count + 2 > int64_t{kMaxLinks}) {
+    co_return EMLINK;
+  }
+  parent->record.set_subdirectories(static_cast<uint64_t>(count));
+  changes->Update(*parent);
+  co_return 0;
+}
+
+}  // namespace kvfs::fs
