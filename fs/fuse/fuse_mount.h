@@ -18,7 +18,7 @@
 #include "fs/fuse/operation_meters.h"
 #include "fs/fuse/request_lengths.h"
 #include "fs/fuse/request_loop.h"
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 #include "kvcore/base/status.h"
 
 struct fuse_session;

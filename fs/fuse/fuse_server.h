@@ -13,7 +13,7 @@
 #include "fs/fuse/libfuse.h"
 #include "fs/fuse/operation_meters.h"
 #include "fs/fuse/path_retries.h"
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 
 namespace kvfs::fs {
 

@@ -18,7 +18,7 @@
 #include <utility>
 
 #include "fs/fuse/pending_requests.h"
-#include "fs/vfs/kernel_cache.h"
+#include "fs/vfs/core/kernel_cache.h"
 
 namespace kvfs::fs {
 

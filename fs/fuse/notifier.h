@@ -16,7 +16,7 @@
 
 #include "fs/fuse/fuse_options.h"
 #include "fs/fuse/keyed_workers.h"
-#include "fs/vfs/kernel_cache.h"
+#include "fs/vfs/core/kernel_cache.h"
 
 struct fuse_session;
 

@@ -13,7 +13,7 @@
 #include <optional>
 #include <unordered_map>
 
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 
 namespace kvfs::fs {
 

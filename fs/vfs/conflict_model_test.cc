@@ -7,8 +7,8 @@
 #include <cstdlib>
 #include <random>
 
+#include "fs/vfs/admin/explain.h"
 #include "fs/vfs/conflict_test_support.h"
-#include "fs/vfs/explain.h"
 #include "fs/vfs/reference_audit_test_support.h"
 
 namespace kvfs::fs {

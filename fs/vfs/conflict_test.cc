@@ -3,7 +3,7 @@
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/namespace/namespace.h"
-#include "fs/vfs/conflict_list.h"
+#include "fs/vfs/admin/conflict_list.h"
 #include "fs/vfs/conflict_test_support.h"
 
 namespace kvfs::fs {

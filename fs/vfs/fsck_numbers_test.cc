@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "fs/meta/namespace/namespace.h"
-#include "fs/vfs/conflict_content.h"
+#include "fs/vfs/file/conflict_content.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"
 #include "tests/support/test_vfs.h"

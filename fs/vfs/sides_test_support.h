@@ -11,8 +11,8 @@
 
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
-#include "fs/vfs/conflict_list.h"
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/admin/conflict_list.h"
+#include "fs/vfs/core/vfs.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "fs/meta/model/posix.h"
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 #include "tests/support/local_fs_store.h"
 #include "tests/support/telling_client.h"
 

@@ -19,7 +19,7 @@
 
 #include "fs/meta/model/posix.h"
 #include "fs/meta/namespace/namespace.h"
-#include "fs/vfs/file_manager.h"
+#include "fs/vfs/file/file_manager.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/node.h"

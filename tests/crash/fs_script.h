@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 #include "kvcore/env/sim/sim_world.h"
 
 namespace kvfs::fs::crash {

@@ -9,8 +9,8 @@
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
-#include "fs/vfs/conflict_list.h"
-#include "fs/vfs/reference_sweeper.h"
+#include "fs/vfs/admin/conflict_list.h"
+#include "fs/vfs/gc/reference_sweeper.h"
 #include "kvcore/model/keys.h"
 
 namespace kvfs::sim {

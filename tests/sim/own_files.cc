@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "fs/meta/model/posix.h"
-#include "fs/vfs/content_reader.h"
+#include "fs/vfs/file/content_reader.h"
 #include "tests/sim/sim_mount.h"
 
 namespace kvfs::sim {

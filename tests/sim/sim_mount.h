@@ -4,7 +4,7 @@
 
 #include <memory>
 
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "tests/sim/node_workload.h"
 

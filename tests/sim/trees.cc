@@ -6,7 +6,7 @@
 #include "fs/meta/fsck/fsck.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
-#include "fs/vfs/content_reader.h"
+#include "fs/vfs/file/content_reader.h"
 #include "kvcore/node/store/store_check.h"
 
 namespace kvfs::sim {

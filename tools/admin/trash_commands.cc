@@ -12,7 +12,7 @@
 #include <tuple>
 #include <vector>
 
-#include "fs/vfs/trash_hour.h"
+#include "fs/vfs/tree/trash_hour.h"
 #include "tools/admin/ask.h"
 #include "tools/admin/locate.h"
 #include "tools/admin/print.h"

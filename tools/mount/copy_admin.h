@@ -2,7 +2,7 @@
 // admin service; borrows the rest.
 #pragma once
 
-#include "fs/vfs/tree_copies.h"
+#include "fs/vfs/admin/tree_copies.h"
 #include "kvcore/ops/admin_service.h"
 
 namespace kvfs::tools {

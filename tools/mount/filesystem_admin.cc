@@ -7,9 +7,9 @@
 
 #include "fs/meta/fsck/fsck.h"
 #include "fs/meta/namespace/paths.h"
-#include "fs/vfs/conflict_list.h"
-#include "fs/vfs/explain.h"
-#include "fs/vfs/quotas.h"
+#include "fs/vfs/admin/conflict_list.h"
+#include "fs/vfs/admin/explain.h"
+#include "fs/vfs/tree/quotas.h"
 #include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/store_admin.h"
 #include "tools/common/fsck_report.h"

@@ -4,8 +4,8 @@
 #pragma once
 
 #include "fs/meta/fsck/fsck.h"
-#include "fs/vfs/reference_sweeper.h"
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
+#include "fs/vfs/gc/reference_sweeper.h"
 #include "kvcore/client/client.h"
 #include "kvcore/node/node.h"
 #include "kvcore/ops/admin_service.h"

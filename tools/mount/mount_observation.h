@@ -3,7 +3,7 @@
 #pragma once
 
 #include "fs/fuse/fuse_mount.h"
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 #include "kvcore/ops/admin_service.h"
 #include "tools/observe/slow_log.h"
 

@@ -19,7 +19,7 @@
 #include <utility>
 
 #include "fs/fuse/fuse_mount.h"
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/node.h"

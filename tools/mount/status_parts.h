@@ -4,7 +4,7 @@
 
 #include <chrono>
 
-#include "fs/vfs/vfs.h"
+#include "fs/vfs/core/vfs.h"
 #include "kvcore/ops/admin_service.h"
 #include "tools/mount/mount_checks.h"
 #include "tools/mount/mount_options.h"

@@ -6,7 +6,7 @@
 // is read again and retried). Permission checks are the kernel's
 // (default_permissions); the rules that remain with the filesystem (setgid
 // inheritance, default ACLs, suid clearing, sticky renames are the kernel's) are here.
-// Content (size, chunks) is changed by fs/chunk and fs/vfs/file_manager, never here.
+// Content (size, chunks) is changed by fs/chunk and fs/vfs/file/file_manager, never here.
 #pragma once
 
 #include <optional>

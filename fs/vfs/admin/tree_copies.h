@@ -1,0 +1,76 @@
+// TreeCopies: clones and snapshots of a mounted filesystem, by path. Both are copies by reference
+// (TreeCloner), made while the mount holds its writers back, so that a copy shows one moment.
+//
+// A snapshot is a copy in /.snapshots that nothing can change; that directory itself and the trash
+// are in no copy.
+// Owned by whoever serves commands, borrows the rest; thread-safe; one copy is made at a time.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "fs/vfs/core/vfs.h"
+#include "fs/vfs/file/chunk_reader.h"
+#include "fs/vfs/file/conflict_content.h"
+#include "fs/vfs/tree/trash.h"
+#include "fs/vfs/tree/tree_cloner.h"
+#include "kvcore/env/async_mutex.h"
+
+namespace kvfs::fs {
+
+struct SnapshotInfo {
+  Bytes name;
+  TimeSpec taken;
+  std::string of;        // where the directory is now; empty: nowhere
+  bool is_whole = true;  // false: being made, or left by a crash
+};
+
+struct CopyOutcome {
+  uint64_t directories = 0;
+  uint64_t files = 0;
+  uint64_t bytes = 0;
+  double part = 0;  // of the tree, while it is being copied
+  // Other mounts have changed the tree meanwhile: each file is one of its versions, but the copy
+  // does not show one moment.
+  bool is_torn = false;
+};
+
+class TreeCopies {
+ public:
+  // `client` and the options are those that the Vfs was made with.
+  TreeCopies(client::Client* client, env::Env env, Vfs* vfs, const VfsOptions& options);
+
+  // ENOENT, EEXIST, EINVAL (into itself), EINTR (cancelled), EROFS (into a snapshot).
+  Task<FsResult<CopyOutcome>> Clone(Bytes from, Bytes to);
+  Task<FsResult<CopyOutcome>> TakeSnapshot(Bytes of, Bytes name);
+  // Oldest first.
+  Task<FsResult<std::vector<SnapshotInfo>>> ListSnapshots();
+  Task<Errno> RemoveSnapshot(Bytes name);
+
+  // Of the copy that is being made; all zero: of none.
+  CopyOutcome Progress();
+  void Cancel();
+
+ private:
+  Task<FsResult<CopyOutcome>> Copy(InodeRef source, InodeRef directory, Bytes name,
+                                   bool is_snapshot);
+  Task<Errno> CopyMoment(CloneOptions options, InodeRef source, InodeRef directory,
+                         const Bytes* name, CloneProgress* progress, bool* is_torn);
+  // ENOENT if there is none and it is not to be made.
+  Task<FsResult<InodeRef>> SnapshotsDirectory(bool make);
+
+  client::Client* const client_;
+  const env::Env env_;
+  Vfs* const vfs_;
+  const bool is_shared_;
+  ChunkReader chunks_;
+  ConflictContent contents_;
+  Namespace names_;
+  env::AsyncMutex copying_;
+  std::mutex mutex_;  // guards the next
+  std::shared_ptr<CloneProgress> progress_;
+};
+
+}  // namespace kvfs::fs

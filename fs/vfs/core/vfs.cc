@@ -1,0 +1,236 @@
+#include "fs/vfs/core/vfs.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "fs/meta/model/keys.h"
+#include "fs/vfs/core/vfs_impl.h"
+
+namespace kvfs::fs {
+namespace {
+
+FileManagerOptions FileOptions(const VfsOptions& options) {
+  FileManagerOptions files = options.files;
+  files.is_shared = options.is_shared;
+  return files;
+}
+
+}  // namespace
+
+std::unique_ptr<Vfs> Vfs::Create(const VfsOptions& options, client::Client* client, env::Env env) {
+  return std::make_unique<VfsImpl>(options, client, env);
+}
+
+VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env)
+    : options_(options),
+      gate_(client, env.scheduler),
+      client_(&gate_),
+      majority_(&gate_),
+      env_(env),
+      files_(FileManager::Create(FileOptions(options), client_, env)),
+      inodes_(RootOf(client)),
+      open_set_(env.scheduler, files_.get(), &inodes_),
+      quotas_(client_, env.clock),
+      namespace_(
+          {.orphan_grace_micros = options.orphan_grace_micros, .is_shared = options.is_shared},
+          client_, env, &open_set_),
+      conflicts_(client_, env, files_->contents()),
+      merged_(&majority_, env, files_->contents()),
+      trash_(options.trash_micros, options.is_shared, client_, env, &namespace_, files_->contents(),
+             [this](Ino directory, const Bytes& name) { ForgetNameSoon(directory, name); }),
+      atimes_(options.keeps_atime),
+      worker_(env.scheduler, options.work_interval_micros, [this] { return RunWork(); }),
+      locks_(options.is_shared ? std::make_unique<LockManager>(options.locks, client, env)
+                               : nullptr),
+      lock_renewer_(env.scheduler, options.locks.lease_micros / 6, [this] { return RenewLocks(); }),
+      orphan_holder_(env.scheduler, options.orphan_grace_micros / kHoldsPerGrace,
+                     [this] { return files_->HoldOrphans(options_.orphan_grace_micros); }),
+      sweep_(options.sweep_micros, client_, env),
+      background_(env.scheduler) {
+  namespace_.SetQuotaMeter(&quotas_);
+  files_->SetQuotaMeter(&quotas_);
+  namespace_.SetConflictHandler(&conflicts_);
+  files_->SetConflictHandler(&conflicts_);
+  files_->SetLineRunner([this](client::WorkItem line) { return merged_.RunLine(std::move(line)); });
+  // The kernel keeps a file that another mount has unlinked until it needs the memory.
+  files_->SetHeld([this](Ino ino) {
+    return open_set_.IsOpen(ino) ||
+           (open_set_.IsKnown(ino) && (!options_.is_shared || open_set_.HasOrphan(ino)));
+  });
+}
+
+Task<Errno> VfsImpl::Start(Credentials owner) {
+  const Errno ready = co_await namespace_.Initialise(owner);
+  if (!ready.ok()) {
+    co_return ready;
+  }
+  if (options_.is_shared) {
+    client_->SetChangeListener(
+        [this](const std::vector<client::Change>& changes) { OnChanges(changes); });
+    lock_renewer_.Start();
+    if (options_.orphan_grace_micros > 0) {
+      orphan_holder_.Start();
+    }
+    if (options_.sweep_micros > 0 && client_->info().realm.is_everything()) {
+      sweep_.Start();
+    }
+    background_.Post(env::Priority::kForeground, [this] { return TakeNumbers(); });
+  }
+  worker_.Start();
+  co_return 0;
+}
+
+Task<void> VfsImpl::TakeNumbers() { (void)(co_await namespace_.AllocateInode()).ok(); }
+
+Task<Errno> VfsImpl::Stop() {
+  if (options_.is_shared) {
+    client_->SetChangeListener({});
+  }
+  files_->InterruptWork();  // after a broken network there may be minutes of it
+  co_await background_.Drain();
+  co_await sweep_.Stop();
+  co_await orphan_holder_.Stop();
+  co_await worker_.Stop();
+  co_await WriteAtimes();
+  const Errno drained = co_await files_->Drain(/*sync=*/true);
+  co_await quotas_.Flush();
+  if (locks_ != nullptr) {
+    co_await lock_renewer_.Stop();
+    co_await locks_->Close();
+  }
+  co_return drained;
+}
+
+Task<void> VfsImpl::RunWork() {
+  constexpr int kMaxRounds = 64;  // then others get their turn
+  for (int round = 0; round < kMaxRounds; ++round) {
+    auto more = co_await files_->RunDueWork();
+    if (!more.ok() || !*more) {
+      break;
+    }
+  }
+  co_await WriteAtimes();
+  co_await quotas_.Flush();
+  if (trash_.is_on()) {
+    co_await trash_.Expire();
+  }
+  if (options_.is_shared) {
+    // The kernel has pages of what is open, and reads them without asking.
+    for (const InodeRef& ref : files_->Remembered()) {
+      client_->KeepWatching(keys::DirectoryPk(ref.home));
+    }
+  }
+}
+
+Task<Errno> VfsImpl::WhileStill(std::function<Task<Errno>()> work) {
+  const Errno published = co_await files_->PublishAll();
+  if (!published.ok()) {
+    co_return published;
+  }
+  co_await gate_.Close();
+  const Errno done = co_await work();
+  gate_.Open();
+  co_return done;
+}
+
+Task<Errno> VfsImpl::RunWorkNow() {
+  while (true) {
+    auto more = co_await files_->RunDueWork();
+    if (!more.ok()) {
+      co_return more.error();
+    }
+    if (!*more) {
+      co_return 0;
+    }
+  }
+}
+
+uint64_t VfsImpl::DirtyBytes(Ino ino) const { return files_->DirtyBytes(ino); }
+
+Task<void> VfsImpl::WriteAtimes() {
+  for (const AtimeQueue::Touch& touch : atimes_.TakeAll()) {
+    // A failure costs an access time: the file may be gone, the store full.
+    const Errno done = co_await namespace_.TouchAtimeAt(touch.ref, touch.when);
+    if (done == ETIMEDOUT) {
+      break;  // so would the others, one after the other
+    }
+  }
+}
+
+FsResult<InodeRef> VfsImpl::Ref(Ino ino) {
+  operations_.fetch_add(1, std::memory_order_relaxed);
+  auto ref = inodes_.Find(ino);
+  if (!ref) {
+    return Errno(ESTALE);
+  }
+  return *ref;
+}
+
+FsResult<NodeReply> VfsImpl::Tell(const EntryName& entry, const NodeInfo& node,
+                                  uint64_t released_before) {
+  if (!inodes_.Remember(node.ref)) {
+    return Errno(EIO);
+  }
+  if (options_.is_shared) {
+    kernel_names_.Add(entry, node.ref);
+  }
+  NodeReply reply{.attr = node.attr};
+  OverlayBuffered(&reply.attr, released_before);
+  return reply;
+}
+
+FsResult<NodeReply> VfsImpl::TellMade(const EntryName& entry, const NodeInfo& node,
+                                      uint64_t released_before) {
+  quotas_.Note(node.attr.project, ChargeOf(node.attr), 1);
+  return Tell(entry, node, released_before);
+}
+
+void VfsImpl::OverlayBuffered(Attr* attr, uint64_t released_before, bool for_kernel) const {
+  if (options_.is_shared) {
+    strong_.Note(*attr);
+  }
+  files_->Overlay(attr, released_before);
+  atimes_.Overlay(attr);
+  const auto ref = inodes_.Find(attr->ino);
+  if (ref.has_value() && strong_.Has(ref->home)) {
+    attr->is_settled = false;
+  }
+  if (options_.is_shared && for_kernel && ref.has_value() && ref->ino != ref->home) {
+    kernel_attributes_.Sent(*attr);
+  }
+}
+
+void VfsImpl::Forget(Ino ino, uint64_t count) {
+  if (inodes_.Forget(ino, count)) {
+    strong_.Remove(ino);
+    if (options_.is_shared) {
+      kernel_names_.Forget(ino);
+      kernel_attributes_.Forget(ino);
+    }
+    ReclaimIfDue(ino);
+  }
+}
+
+void VfsImpl::ReclaimIfDue(Ino ino) {
+  // Its line in the work index is due, unless other mounts may have the file open for a while.
+  if (open_set_.TakeOrphan(ino) && !options_.is_shared) {
+    worker_.Poke();
+  }
+}
+
+Task<FsResult<FsSpace>> VfsImpl::StatFs() {
+  auto space = co_await client_->Space();
+  if (!space.ok()) {
+    co_return ToErrno(space.error());
+  }
+  co_return FsSpace{.total_bytes = space->total_bytes,
+                    .available_bytes = std::min(space->available_bytes, space->total_bytes)};
+}
+
+Vfs::Stats VfsImpl::GetStats() const {
+  return {.files = files_->GetStats(),
+          .remembered_inodes = inodes_.size(),
+          .operations = operations_.load(std::memory_order_relaxed)};
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,294 @@
+// VfsImpl: open files.
+
+#include <utility>
+
+#include "fs/meta/model/names.h"
+#include "fs/meta/model/posix.h"
+#include "fs/vfs/core/vfs_impl.h"
+#include "kvcore/env/task_set.h"
+
+namespace kvfs::fs {
+
+Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
+                                                Credentials who, PathAttempt path_attempt) {
+  constexpr int kMaxAttempts = 32;  // of losing to others that create and unlink the same name
+  auto dir = Ref(parent);
+  if (!dir.ok()) {
+    co_return dir.error();
+  }
+  for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
+    auto created = co_await TryCreate(*dir, name, mode, flags, who);
+    if (created.ok() || created.error() != Errno(EEXIST) || (flags & O_EXCL) != 0) {
+      co_return created;
+    }
+    const OpenIntent intent{.flags = flags, .attempt = path_attempt, .unchecked = who};
+    auto opened = co_await TryOpenExisting(*dir, name, intent);
+    if (opened.ok() || opened.error() != Errno(ENOENT)) {
+      co_return opened;
+    }
+  }
+  co_return Errno(EIO);
+}
+
+Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_t mode, int flags,
+                                               Credentials who) {
+  auto ino = co_await namespace_.AllocateInode();
+  if (!ino.ok()) {
+    co_return ino.error();
+  }
+  const uint64_t released_before = files_->ReleasedCount();
+  // From before its name appears until it is open nobody's unlink deletes it.
+  open_set_.Pin(*ino);
+  auto node =
+      co_await namespace_.MakeNode(dir, name, S_IFREG | (mode & ~uint32_t{S_IFMT}), 0, who, *ino);
+  if (!node.ok()) {
+    open_set_.Unpin(*ino);
+    co_return node.error();
+  }
+  const OpenIntent intent{.flags = flags & ~O_TRUNC, .freshness = Freshness::kRecent};
+  auto open = co_await OpenRef(node->ref, intent);
+  open_set_.Unpin(*ino);
+  const auto made = TellMade({dir.ino, std::move(name)}, *node, released_before);
+  if (!open.ok()) {
+    if (made.ok()) {
+      Forget(node->ref.ino, 1);
+    }
+    co_return open.error();
+  }
+  if (!made.ok()) {
+    (void)co_await Release(node->ref.ino, open->handle);
+    co_return made.error();
+  }
+  co_return CreateReply{.attr = made->attr, .open = *open};
+}
+
+Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent) {
+  const uint64_t released_before = files_->ReleasedCount();
+  auto node = co_await namespace_.Lookup(dir, name);
+  if (!node.ok()) {
+    co_return node.error();
+  }
+  if (S_ISDIR(node->attr.mode)) {
+    co_return Errno(EISDIR);
+  }
+  if (!S_ISREG(node->attr.mode)) {
+    co_return Errno(ESTALE);  // a symlink or FIFO appeared meanwhile: the kernel looks again
+  }
+  auto open = co_await OpenRef(node->ref, intent);
+  if (!open.ok()) {
+    co_return open.error();
+  }
+  if ((intent.flags & O_TRUNC) != 0 || options_.is_shared) {  // as it is now that it is open
+    auto attr = co_await namespace_.GetAttr(node->ref, Freshness::kRecent);
+    if (attr.ok()) {
+      node->attr = *attr;
+    }
+  }
+  const auto told = Tell({dir.ino, std::move(name)}, *node, released_before);
+  if (!told.ok()) {
+    (void)co_await Release(node->ref.ino, open->handle);
+    co_return told.error();
+  }
+  co_return CreateReply{.attr = told->attr, .open = *open};
+}
+
+Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt) {
+  auto ref = Ref(ino);
+  if (!ref.ok()) {
+    co_return ref.error();
+  }
+  const OpenIntent intent{.flags = flags, .attempt = attempt, .is_by_inode = true};
+  auto open = co_await OpenRef(*ref, intent);
+  if (!open.ok() && open.error() == Errno(ENOENT)) {
+    co_return Errno(ESTALE);  // the kernel looks its name up again
+  }
+  co_return open;
+}
+
+Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
+  const int flags = intent.flags;
+  if (ref.ino == ref.home) {
+    co_return Errno(EISDIR);
+  }
+  auto file = std::make_shared<OpenFile>();
+  file->ref = ref;
+  file->flags = flags;
+  {
+    auto guard = co_await open_set_.HoldOpens(ref.ino);
+    auto opened = co_await files_->Open(ref);
+    if (!opened.ok()) {
+      co_return opened.error() == Errno(ESTALE) ? Errno(ENOENT) : opened.error();
+    }
+    file->file = *opened;
+    // An unlink may have come first; the guard keeps the next one away.
+    const Errno usable = co_await CheckOpened(ref, intent);
+    if (!usable.ok()) {
+      (void)co_await files_->Release(ref, file->file);
+      ReclaimIfDue(ref.ino);
+      co_return usable;
+    }
+  }
+  const bool keep_pages =
+      refused_writes_ == 0 &&
+      (!options_.is_shared || kept_pages_.AreOf(ref.ino, files_->ContentMark(ref.ino)));
+  if ((flags & O_TRUNC) != 0) {
+    const Errno kept = trash_.is_on() ? co_await KeepInTrash(ref, false) : Errno();
+    if (!kept.ok()) {
+      (void)co_await files_->Release(ref, file->file);
+      co_return kept;
+    }
+    auto truncated = co_await files_->Truncate(ref, 0);
+    if (!truncated.ok()) {
+      (void)co_await files_->Release(ref, file->file);
+      co_return truncated.error();
+    }
+    if (options_.is_shared && intent.is_by_inode) {
+      kernel_attributes_.Sent(*truncated);  // the kernel sets the size to 0 without being told
+    }
+  } else if (options_.is_shared && intent.is_by_inode && !keep_pages) {
+    // The reply carries no attributes. After O_TRUNC the kernel resets its caches itself.
+    co_await UpdateKernel(ref);
+  }
+  OpenReply reply{.handle = handles_.Add(std::move(file)), .keep_cache = keep_pages};
+  co_return reply;
+}
+
+Task<FsResult<ReadPieces>> VfsImpl::Read(Ino, uint64_t handle, uint64_t offset, uint64_t size) {
+  operations_.fetch_add(1, std::memory_order_relaxed);
+  auto file = handles_.Find(handle);
+  if (file == nullptr) {
+    co_return Errno(EBADF);
+  }
+  auto pieces = co_await files_->Read(file->ref, offset, size);
+  if (pieces.ok() && (file->flags & O_NOATIME) == 0 && !file->has_read.exchange(true)) {
+    atimes_.Add(file->ref, WallTime(env_.clock));
+  }
+  co_return pieces;
+}
+
+Task<void> VfsImpl::AwaitEarlierParts(OpenFile* file, uint64_t offset) {
+  constexpr int64_t kPollMicros = 200;
+  const int64_t deadline = env_.clock->MonotonicMicros() + 1'000'000;
+  while (offset > files_->SizeOf(file->ref.ino)) {
+    if (file->appends_beyond_end || env_.clock->MonotonicMicros() >= deadline) {
+      file->appends_beyond_end = true;
+      co_return;
+    }
+    co_await env::SleepFor(env_.scheduler, kPollMicros);
+  }
+  file->appends_beyond_end = false;
+}
+
+Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, Bytes data,
+                                        WriteOptions options) {
+  operations_.fetch_add(1, std::memory_order_relaxed);
+  auto file = handles_.Find(handle);
+  if (file == nullptr) {
+    co_return Errno(EBADF);
+  }
+  const uint64_t size = data.size();
+  if (options.may_be_reordered) {
+    co_await AwaitEarlierParts(file.get(), offset);
+  }
+  const bool append = options.append || (file->flags & O_APPEND) != 0;
+  auto end = co_await files_->Write(file->ref, offset, std::move(data), append,
+                                    options.may_continue ? file->file : 0);
+  if (!end.ok()) {
+    // The kernel has put the bytes into its pages before asking, and Linux 7.3 goes on showing
+    // them. They cannot be dropped before this is answered.
+    ++refused_writes_;
+    ForgetPages(file->ref.ino, [this] { --refused_writes_; });
+    co_return end.error();
+  }
+  NoteExtended(file->ref.ino, offset + size);
+  if (options.append && *end != offset + size) {
+    FollowSoon(file->ref);  // the kernel has cached the bytes at the wrong offset
+  }
+  co_return size;
+}
+
+Task<Errno> VfsImpl::Flush(Ino, uint64_t handle) {
+  operations_.fetch_add(1, std::memory_order_relaxed);
+  auto file = handles_.Find(handle);
+  if (file == nullptr) {
+    co_return EBADF;
+  }
+  const Errno done = co_await files_->Flush(file->ref, file->file);
+  co_return done;
+}
+
+Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
+  operations_.fetch_add(1, std::memory_order_relaxed);
+  auto file = handles_.Remove(handle);
+  if (file == nullptr) {
+    co_return EBADF;
+  }
+  if (locks_ != nullptr) {
+    co_await DropLocksOf(file->ref, handle);
+  }
+  auto guard = co_await open_set_.HoldOpens(file->ref.ino);
+  if (options_.is_shared) {
+    kept_pages_.Closed(file->ref.ino, files_->ContentMark(file->ref.ino));
+  }
+  const Errno done = co_await files_->Release(file->ref, file->file);
+  ReclaimIfDue(file->ref.ino);
+  co_return done;
+}
+
+Task<Errno> VfsImpl::Fsync(Ino, uint64_t handle, bool) {
+  operations_.fetch_add(1, std::memory_order_relaxed);
+  auto file = handles_.Find(handle);
+  if (file == nullptr) {
+    co_return EBADF;
+  }
+  const Errno done = co_await files_->Fsync(file->ref, file->file);
+  co_return done;
+}
+
+Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, uint64_t size) {
+  operations_.fetch_add(1, std::memory_order_relaxed);
+  auto file = handles_.Find(handle);
+  if (file == nullptr) {
+    co_return EBADF;
+  }
+  const Errno done = co_await files_->Fallocate(file->ref, mode, offset, size);
+  if (done.ok() && (mode & FALLOC_FL_KEEP_SIZE) == 0) {
+    NoteExtended(file->ref.ino, offset + size);
+  }
+  co_return done;
+}
+
+Task<FsResult<uint64_t>> VfsImpl::Seek(Ino, uint64_t handle, uint64_t offset, int whence) {
+  operations_.fetch_add(1, std::memory_order_relaxed);
+  auto file = handles_.Find(handle);
+  if (file == nullptr) {
+    co_return Errno(EBADF);
+  }
+  auto found = co_await files_->Seek(file->ref, offset, whence);
+  co_return found;
+}
+
+Task<FsResult<uint64_t>> VfsImpl::CopyRange(Ino from, uint64_t from_offset, Ino to,
+                                            uint64_t to_offset, uint64_t size) {
+  auto from_ref = Ref(from);
+  if (!from_ref.ok()) {
+    co_return from_ref.error();
+  }
+  auto to_ref = Ref(to);
+  if (!to_ref.ok()) {
+    co_return to_ref.error();
+  }
+  auto copied = co_await files_->CopyRange(*from_ref, from_offset, *to_ref, to_offset, size);
+  if (copied.ok() && *copied > 0) {
+    NoteExtended(to_ref->ino, to_offset + *copied);
+  }
+  co_return copied;
+}
+
+void VfsImpl::NoteExtended(Ino ino, uint64_t end) {
+  if (options_.is_shared) {
+    kernel_attributes_.Extended(ino, end);
+  }
+}
+
+}  // namespace kvfs::fs

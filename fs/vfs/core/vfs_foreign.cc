@@ -1,0 +1,172 @@
+// VfsImpl: what other mounts have changed.
+
+#include <utility>
+
+#include "fs/vfs/core/foreign_changes.h"
+#include "fs/vfs/core/vfs_impl.h"
+#include "fs/vfs/file/content_reader.h"
+#include "kvcore/env/completion.h"
+
+namespace kvfs::fs {
+
+void VfsImpl::SetKernelCache(KernelCache* kernel) {
+  std::lock_guard lock(kernel_mutex_);
+  kernel_ = kernel;
+}
+
+bool VfsImpl::HasKernel() {
+  std::lock_guard lock(kernel_mutex_);
+  return kernel_ != nullptr;
+}
+
+void VfsImpl::ForgetPages(Ino ino, std::function<void()> done) {
+  {
+    std::lock_guard lock(kernel_mutex_);
+    if (kernel_ != nullptr) {
+      kernel_->ForgetPages(inodes_.ToKernel(ino), std::move(done));
+      return;
+    }
+  }
+  if (done) {
+    done();
+  }
+}
+
+void VfsImpl::ForgetAttributes(Ino ino) {
+  std::lock_guard lock(kernel_mutex_);
+  if (kernel_ != nullptr && inodes_.Find(ino)) {
+    kernel_->ForgetAttributes(inodes_.ToKernel(ino));
+  }
+}
+
+bool VfsImpl::ForgetNameSoon(Ino directory, const Bytes& name) {
+  std::lock_guard lock(kernel_mutex_);
+  if (kernel_ == nullptr || !inodes_.Find(directory)) {
+    return false;
+  }
+  kernel_->ForgetName(inodes_.ToKernel(directory), name);
+  return true;
+}
+
+Task<void> VfsImpl::DropPages(Ino ino) {
+  env::Completion<bool> dropped(env_.scheduler);
+  ForgetPages(ino, [dropped] { dropped.Set(true); });
+  (void)co_await dropped.Get();
+}
+
+Task<void> VfsImpl::ForgetName(Ino directory, Bytes name) {
+  if (ForgetNameSoon(directory, name)) {
+    co_await DropPages(directory);  // notifications about one inode are sent in order
+  }
+}
+
+void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
+  const ForeignChanges meaning = Understand(changes);
+  for (const auto& [directory, name] : meaning.names) {
+    OnEntryChanged({directory, name});
+  }
+  for (const Ino ino : meaning.attributes) {
+    ForgetAttributes(ino);
+  }
+  if (locks_ != nullptr) {
+    for (const Ino ino : meaning.locks) {
+      locks_->Changed(ino);
+    }
+    if (!meaning.homes.empty() || meaning.everything) {
+      locks_->ChangedAny();
+    }
+  }
+  for (const Ino ino : meaning.contents) {
+    if (const auto ref = inodes_.Find(ino)) {
+      FollowSoon(*ref);
+    }
+  }
+  for (const Ino home : meaning.homes) {
+    ForgetAttributes(home);  // of what is not open the kernel's time-outs must do
+  }
+  if (!meaning.homes.empty() || meaning.everything) {
+    for (const InodeRef& ref : files_->Remembered()) {
+      if (meaning.everything || meaning.homes.contains(ref.home)) {
+        FollowSoon(ref);
+      }
+    }
+  }
+}
+
+void VfsImpl::FollowSoon(InodeRef ref) {
+  std::lock_guard lock(follow_mutex_);
+  if (following_.insert_or_assign(ref.ino, true).second) {
+    background_.Post(env::Priority::kForeground, [this, ref] { return Follow(ref); });
+  }
+}
+
+Task<void> VfsImpl::Follow(InodeRef ref) {
+  while (true) {
+    {
+      std::lock_guard lock(follow_mutex_);
+      if (!std::exchange(following_[ref.ino], false)) {
+        following_.erase(ref.ino);
+        co_return;
+      }
+    }
+    // What is remembered here comes first, so that the kernel does not get it once more.
+    const auto is_remembered = co_await files_->Refresh(ref);
+    if (!is_remembered.ok() || !*is_remembered) {
+      ForgetAttributes(ref.ino);
+    }
+    co_await UpdateKernel(ref);
+  }
+}
+
+// The kernel discards attributes, and the end of file found by a read, if an invalidation overlaps
+// the request. So a change is announced exactly once, by whoever sees it first: an open, a lock or
+// the change notice.
+Task<void> VfsImpl::UpdateKernel(InodeRef ref) {
+  const FileManager::KernelUpdate update = [this, ref](Attr current, bool has_old_pages) {
+    return Announce(ref, current, has_old_pages);
+  };
+  co_await files_->UpdateKernel(ref.ino, &update);
+}
+
+Task<void> VfsImpl::Announce(InodeRef ref, Attr current, bool has_old_pages) {
+  const KernelAttributes::Staleness staleness = kernel_attributes_.TakeStaleness(current);
+  if (has_old_pages) {
+    co_await DropPages(ref.ino);  // first: a larger size would expose the zeros that end a page
+  } else if (staleness.may_differ) {
+    ForgetAttributes(ref.ino);
+  }
+  if ((!has_old_pages && !staleness.may_be_shorter) || current.size == 0 || !HasKernel()) {
+    co_return;
+  }
+  const Bytes last_byte = co_await ByteAt(ref, current.size - 1);
+  if (last_byte.empty()) {
+    co_return;  // truncated meanwhile, or unreadable, which a read will report
+  }
+  const env::Completion<bool> grown(env_.scheduler);
+  if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
+    kernel_->GrowFile(ref.ino, current.size, last_byte[0], [grown] { grown.Set(true); });
+  } else {
+    grown.Set(false);
+  }
+  (void)co_await grown.Get();
+  const Bytes byte_now = co_await ByteAt(ref, current.size - 1);
+  if (byte_now != last_byte) {
+    co_await DropPages(ref.ino);  // a write or truncation has overtaken the stored byte
+  }
+}
+
+Task<Bytes> VfsImpl::ByteAt(InodeRef ref, uint64_t offset) {
+  const auto pieces = co_await files_->Read(ref, offset, 1);
+  co_return pieces.ok() ? JoinPieces(*pieces) : Bytes();
+}
+
+Task<Errno> VfsImpl::Revalidate(InodeRef ref) {
+  const auto refreshed = co_await files_->Refresh(ref);
+  if (!refreshed.ok()) {
+    co_return refreshed.error();
+  }
+  co_await UpdateKernel(ref);
+  co_return Errno();
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,227 @@
+// VfsImpl: the Vfs, in parts by topic: vfs.cc (life, work), vfs_names.cc (names),
+// vfs_files.cc (open files), vfs_attributes.cc (attributes, xattrs),
+// vfs_directories.cc (reading directories); for a shared store also vfs_open_checks.cc,
+// vfs_foreign.cc and vfs_moves.cc.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+
+#include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/namespace/namespace.h"
+#include "fs/vfs/core/atime_queue.h"
+#include "fs/vfs/core/foreign_changes.h"
+#include "fs/vfs/core/handle_table.h"
+#include "fs/vfs/core/inode_table.h"
+#include "fs/vfs/core/kept_pages.h"
+#include "fs/vfs/core/kernel_attributes.h"
+#include "fs/vfs/core/kernel_names.h"
+#include "fs/vfs/core/open_set.h"
+#include "fs/vfs/core/strong_set.h"
+#include "fs/vfs/core/vfs.h"
+#include "fs/vfs/file/file_manager.h"
+#include "fs/vfs/gc/scheduled_sweep.h"
+#include "fs/vfs/tree/quotas.h"
+#include "fs/vfs/tree/trash.h"
+#include "fs/vfs/util/background_work.h"
+#include "fs/vfs/util/gated_client.h"
+#include "fs/vfs/util/periodic.h"
+
+namespace kvfs::fs {
+
+class VfsImpl final : public Vfs {
+ public:
+  VfsImpl(const VfsOptions& options, client::Client* client, env::Env env);
+
+  Task<Errno> Start(Credentials owner) override;
+  Task<Errno> Stop() override;
+
+  Task<FsResult<NodeReply>> Lookup(Ino parent, Bytes name, PathAttempt attempt) override;
+  void Forget(Ino ino, uint64_t count) override;
+  bool MayKeepNames(Ino directory) const override {
+    const auto ref = inodes_.Find(directory);
+    return !strong_.Has(ref ? ref->ino : directory);
+  }
+  Task<FsResult<Attr>> GetAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/true); }
+  Task<FsResult<Attr>> PeekAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/false); }
+  Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who) override;
+  Task<FsResult<Bytes>> ReadLink(Ino ino) override;
+  Task<FsResult<NodeReply>> MakeNode(Ino parent, Bytes name, uint32_t mode, uint64_t rdev,
+                                     Credentials who) override;
+  Task<FsResult<NodeReply>> MakeDirectory(Ino parent, Bytes name, uint32_t mode,
+                                          Credentials who) override;
+  Task<FsResult<NodeReply>> MakeSymlink(Ino parent, Bytes name, Bytes target,
+                                        Credentials who) override;
+  Task<FsResult<NodeReply>> Link(Ino ino, Ino new_parent, Bytes new_name) override;
+  Task<Errno> Unlink(Ino parent, Bytes name, PathAttempt attempt) override;
+  Task<Errno> RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt) override;
+  Task<Errno> Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name, RenameMode mode,
+                     PathAttempt attempt) override;
+
+  Task<FsResult<CreateReply>> CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
+                                         Credentials who, PathAttempt attempt) override;
+  Task<FsResult<OpenReply>> Open(Ino ino, int flags, PathAttempt attempt) override;
+  Task<FsResult<ReadPieces>> Read(Ino ino, uint64_t handle, uint64_t offset,
+                                  uint64_t size) override;
+  Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data,
+                                 WriteOptions options) override;
+  Task<Errno> Flush(Ino ino, uint64_t handle) override;
+  Task<Errno> Release(Ino ino, uint64_t handle) override;
+  Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) override;
+  Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
+                        uint64_t size) override;
+  Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) override;
+  Task<FsResult<uint64_t>> CopyRange(Ino from, uint64_t from_offset, Ino to, uint64_t to_offset,
+                                     uint64_t size) override;
+
+  Task<FsResult<std::optional<FileLock>>> TestLock(Ino ino, LockRequest request) override;
+  Task<Errno> SetLock(Ino ino, uint64_t handle, LockRequest request,
+                      std::shared_ptr<LockWait> wait) override;
+  Task<Errno> ClearLock(Ino ino, uint64_t handle, LockRequest request) override;
+  Task<void> DropLocks(Ino ino, uint64_t owner) override;
+  void EndLockWaits() override;
+
+  Task<FsResult<uint64_t>> OpenDirectory(Ino ino) override;
+  Task<Errno> ReadDirectory(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs,
+                            DirSink sink) override;
+  Task<Errno> ReleaseDirectory(Ino ino, uint64_t handle) override;
+  Task<Errno> FsyncDirectory(Ino ino) override;
+
+  Task<FsResult<FsSpace>> StatFs() override;
+
+  Task<Errno> SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool kill_sgid) override;
+  Task<FsResult<Bytes>> GetXattr(Ino ino, Bytes name) override;
+  Task<FsResult<std::vector<Bytes>>> ListXattrs(Ino ino) override;
+  Task<Errno> RemoveXattr(Ino ino, Bytes name) override;
+
+  void SetKernelCache(KernelCache* kernel) override;
+  Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
+  Task<void> ForgetName(Ino directory, Bytes name) override;
+  Quotas* quotas() override { return &quotas_; }
+  Task<Errno> RunWorkNow() override;
+  uint64_t DirtyBytes(Ino ino) const override;
+  Stats GetStats() const override;
+
+ private:
+  static constexpr size_t kMaxKeptPages = 100'000;  // inodes; 4 MB
+
+  // Where the inode lies; ESTALE if the kernel was never told of it.
+  FsResult<InodeRef> Ref(Ino ino);
+  // The answer that hands an inode to the kernel: counts a lookup.
+  // `released_before` as in FileManager::Overlay.
+  // EIO: the kernel knows another inode by its number.
+  FsResult<NodeReply> Tell(const EntryName& entry, const NodeInfo& node, uint64_t released_before);
+  // What is buffered or queued here, over attributes from the store.
+  void OverlayBuffered(Attr* attr, uint64_t released_before, bool for_kernel = true) const;
+  Task<FsResult<Attr>> ReadAttr(Ino ino, bool for_kernel);
+  // The answer that hands a new inode to the kernel.
+  FsResult<NodeReply> TellMade(const EntryName& entry, const NodeInfo& node,
+                               uint64_t released_before);
+  // What the kernel believes the entry to lead to, if it may still be told to look again.
+  ExpectedInode CachedInode(const EntryName& entry, PathAttempt attempt);
+  // After a name, perhaps the last, was taken from an inode.
+  void NoteRemoved(const Removed& removed);
+  // Before a file loses its content, for whoever wants it back. An error: it is not to lose it.
+  Task<Errno> KeepInTrash(InodeRef file, bool is_deleted);
+  // The same for the file that a name leads to, if it does.
+  Task<Errno> KeepNamed(InodeRef dir, Bytes name);
+  // Has an orphan taken apart once nobody can reach it any more.
+  void ReclaimIfDue(Ino ino);
+  struct OpenIntent {
+    int flags = 0;
+    Freshness freshness = Freshness::kNow;
+    PathAttempt attempt = PathAttempt::kFirst;
+    bool is_by_inode = false;              // the kernel has resolved the name, not this call
+    std::optional<Credentials> unchecked;  // the caller, if the kernel has not checked permissions
+  };
+  // Opens by place; ENOENT if the inode is gone.
+  Task<FsResult<OpenReply>> OpenRef(InodeRef ref, OpenIntent intent);
+  Task<FsResult<CreateReply>> TryCreate(InodeRef dir, Bytes name, uint32_t mode, int flags,
+                                        Credentials who);
+  Task<FsResult<CreateReply>> TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent);
+  // The kernel raises its cached size to `end` once it gets the reply.
+  void NoteExtended(Ino ino, uint64_t end);
+  // Waits briefly until the parts of a parallel append that precede `offset` have arrived.
+  Task<void> AwaitEarlierParts(OpenFile* file, uint64_t offset);
+
+  // ---- whether an open may go ahead (vfs_open_checks.cc)
+  // What is opened may be opened, and is what the store says now, if that is asked for.
+  Task<Errno> CheckOpened(InodeRef ref, OpenIntent intent);
+  // Returns ESTALE on the first attempt if a name cached by the kernel no longer leads to the file.
+  Task<Errno> CheckCachedNames(const LoadedInode* file, PathAttempt attempt);
+
+  // ---- directories that other mounts move (vfs_moves.cc)
+  void OnEntryChanged(const EntryName& entry);
+  Task<void> CheckDirectoryEntry(EntryName entry, Ino directory);
+  // Called before the kernel is told that `entry` leads to `found`; 0 if it does not exist.
+  Task<void> NoteLookup(EntryName entry, Ino found);
+  // Moves the directory to its current path in the kernel's cache, if it still has one.
+  Task<void> FollowMove(Ino directory, std::function<void()> done = {});
+
+  // ---- what other mounts do (vfs_foreign.cc)
+  void OnChanges(const std::vector<client::Change>& changes);
+  // Revalidates a file in the background. Files do not wait for each other.
+  void FollowSoon(InodeRef ref);
+  Task<void> Follow(InodeRef ref);
+  // Brings the kernel's pages and attributes of a file up to what this mount knows of it.
+  Task<void> UpdateKernel(InodeRef ref);
+  Task<void> Announce(InodeRef ref, Attr current, bool has_old_pages);
+  // Returns no byte beyond the end of the file or on an error.
+  Task<Bytes> ByteAt(InodeRef ref, uint64_t offset);
+  Task<void> DropPages(Ino ino);
+  bool HasKernel();
+  // What is read from now on, here and by way of the kernel's pages, is no older than this call.
+  Task<Errno> Revalidate(InodeRef ref);
+  void ForgetPages(Ino ino, std::function<void()> done);
+  // Soon; false: the kernel knows nothing of the directory.
+  bool ForgetNameSoon(Ino directory, const Bytes& name);
+  void ForgetAttributes(Ino ino);
+
+  // All that was locked through the handle.
+  Task<void> DropLocksOf(InodeRef ref, uint64_t handle);
+  Task<void> RenewLocks();
+
+  // Numbers for new files are had from a majority only: some are, before the network breaks.
+  Task<void> TakeNumbers();
+  // The periodic job: the work index, and access times.
+  Task<void> RunWork();
+  Task<void> WriteAtimes();
+
+  const VfsOptions options_;
+  GatedClient gate_;
+  client::Client* const client_;  // the gate
+  client::MajorityClient majority_;
+  const env::Env env_;
+  const std::unique_ptr<FileManager> files_;
+  InodeTable inodes_;
+  mutable StrongSet strong_;  // empty unless it is shared
+  OpenSet open_set_;
+  Quotas quotas_;
+  Namespace namespace_;
+  ConflictResolver conflicts_;  // that somebody comes upon
+  // That the work index tells of. Without a majority each side would resolve them in its own way.
+  ConflictResolver merged_;
+  Trash trash_;
+  HandleTable handles_;
+  AtimeQueue atimes_;
+  Periodic worker_;
+  const std::unique_ptr<LockManager> locks_;  // null unless it is shared
+  Periodic lock_renewer_;
+  Periodic orphan_holder_;
+  ScheduledSweep sweep_;
+  KeptPages kept_pages_{kMaxKeptPages};  // empty unless it is shared
+  std::mutex kernel_mutex_;              // held while it is called
+  KernelCache* kernel_ = nullptr;
+  KernelNames kernel_names_;                    // empty unless it is shared
+  mutable KernelAttributes kernel_attributes_;  // the same
+  std::atomic<int> entry_checks_{0};            // that are posted or running
+  std::mutex follow_mutex_;                     // guards following_
+  std::map<Ino, bool> following_;               // true: changed again since its revalidation began
+  BackgroundWork background_;
+  std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have
+  std::atomic<uint64_t> next_directory_handle_{1};
+  mutable std::atomic<uint64_t> operations_{0};
+};
+
+}  // namespace kvfs::fs

@@ -1,0 +1,202 @@
+// VfsImpl: names.
+
+#include <utility>
+
+#include "fs/meta/model/posix.h"
+#include "fs/vfs/core/vfs_impl.h"
+
+namespace kvfs::fs {
+
+Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt attempt) {
+  auto dir = Ref(parent);
+  if (!dir.ok()) {
+    co_return dir.error();
+  }
+  const uint64_t released_before = files_->ReleasedCount();
+  const Freshness freshness =
+      attempt == PathAttempt::kRepeated ? Freshness::kNow : Freshness::kRecent;
+  auto node = co_await namespace_.Lookup(*dir, name, freshness);
+  const EntryName entry{dir->ino, std::move(name)};
+  if (options_.is_shared && (node.ok() || node.error() == Errno(ENOENT))) {
+    co_await NoteLookup(entry, node.ok() ? node->ref.ino : 0);
+  }
+  if (!node.ok()) {
+    co_return node.error();
+  }
+  co_return Tell(entry, *node, released_before);
+}
+
+Task<FsResult<NodeReply>> VfsImpl::MakeNode(Ino parent, Bytes name, uint32_t mode, uint64_t rdev,
+                                            Credentials who) {
+  auto dir = Ref(parent);
+  if (!dir.ok()) {
+    co_return dir.error();
+  }
+  const uint64_t released_before = files_->ReleasedCount();
+  auto node = co_await namespace_.MakeNode(*dir, name, mode, rdev, who);
+  if (!node.ok()) {
+    co_return node.error();
+  }
+  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
+}
+
+Task<FsResult<NodeReply>> VfsImpl::MakeDirectory(Ino parent, Bytes name, uint32_t mode,
+                                                 Credentials who) {
+  auto dir = Ref(parent);
+  if (!dir.ok()) {
+    co_return dir.error();
+  }
+  const uint64_t released_before = files_->ReleasedCount();
+  auto node = co_await namespace_.MakeDirectory(*dir, name, mode, who);
+  if (!node.ok()) {
+    co_return node.error();
+  }
+  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
+}
+
+Task<FsResult<NodeReply>> VfsImpl::MakeSymlink(Ino parent, Bytes name, Bytes target,
+                                               Credentials who) {
+  auto dir = Ref(parent);
+  if (!dir.ok()) {
+    co_return dir.error();
+  }
+  const uint64_t released_before = files_->ReleasedCount();
+  auto node = co_await namespace_.MakeSymlink(*dir, name, std::move(target), who);
+  if (!node.ok()) {
+    co_return node.error();
+  }
+  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
+}
+
+Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name) {
+  auto ref = Ref(ino);
+  if (!ref.ok()) {
+    co_return ref.error();
+  }
+  auto dir = Ref(new_parent);
+  if (!dir.ok()) {
+    co_return dir.error();
+  }
+  const uint64_t released_before = files_->ReleasedCount();
+  auto node = co_await namespace_.Link(*ref, *dir, new_name);
+  if (!node.ok()) {
+    co_return node.error();
+  }
+  co_return Tell({dir->ino, std::move(new_name)}, *node, released_before);
+}
+
+ExpectedInode VfsImpl::CachedInode(const EntryName& entry, PathAttempt attempt) {
+  if (!options_.is_shared || attempt != PathAttempt::kFirst || !HasKernel()) {
+    return std::nullopt;
+  }
+  return kernel_names_.InodeAt(entry);
+}
+
+Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
+  auto dir = Ref(parent);
+  if (!dir.ok()) {
+    co_return dir.error();
+  }
+  if (trash_.is_on()) {
+    const Errno kept = co_await KeepNamed(*dir, name);
+    if (!kept.ok()) {
+      co_return kept;
+    }
+  }
+  const ExpectedInode expected = CachedInode({dir->ino, name}, attempt);
+  auto removed = co_await namespace_.Unlink(*dir, name, expected);
+  if (!removed.ok()) {
+    co_return removed.error();
+  }
+  kernel_names_.Remove({dir->ino, std::move(name)});
+  NoteRemoved(*removed);
+  co_return 0;
+}
+
+Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt) {
+  auto dir = Ref(parent);
+  if (!dir.ok()) {
+    co_return dir.error();
+  }
+  const ExpectedInode expected = CachedInode({dir->ino, name}, attempt);
+  auto removed = co_await namespace_.RemoveDirectory(*dir, name, expected);
+  if (!removed.ok()) {
+    co_return removed.error();
+  }
+  kernel_names_.Remove({dir->ino, std::move(name)});
+  NoteRemoved(*removed);
+  co_return 0;
+}
+
+Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name, RenameMode mode,
+                            PathAttempt attempt) {
+  auto from_dir = Ref(parent);
+  if (!from_dir.ok()) {
+    co_return from_dir.error();
+  }
+  auto to_dir = Ref(new_parent);
+  if (!to_dir.ok()) {
+    co_return to_dir.error();
+  }
+  if (trash_.is_on() && mode == RenameMode::kReplace) {
+    const Errno kept = co_await KeepNamed(*to_dir, new_name);
+    if (!kept.ok()) {
+      co_return kept;
+    }
+  }
+  const ExpectedEntries expected{.from = CachedInode({from_dir->ino, name}, attempt),
+                                 .to = CachedInode({to_dir->ino, new_name}, attempt)};
+  auto outcome = co_await namespace_.Rename(*from_dir, name, *to_dir, new_name, mode, expected);
+  if (!outcome.ok()) {
+    co_return outcome.error();
+  }
+  kernel_names_.Rename({from_dir->ino, std::move(name)}, {to_dir->ino, std::move(new_name)}, mode);
+  if (outcome->replaced) {
+    NoteRemoved(*outcome->replaced);
+  }
+  if (outcome->moved.ino == outcome->moved.home) {
+    trash_.ForgetPlaces();
+  }
+  co_return 0;
+}
+
+Task<Errno> VfsImpl::KeepInTrash(InodeRef file, bool is_deleted) {
+  if (file.ino == file.home) {
+    co_return Errno();
+  }
+  Errno kept = co_await files_->Publish(file);
+  if (kept.ok()) {
+    kept = co_await trash_.Keep(file, is_deleted);
+  }
+  if (kept == Errno(ENOENT)) {  // the trash was emptied meanwhile
+    kept = co_await trash_.Keep(file, is_deleted);
+  }
+  // A full disk must not keep anybody from deleting.
+  co_return kept == Errno(ENOSPC) || kept == Errno(ENOENT) || kept == Errno(ESTALE) ? Errno()
+                                                                                    : kept;
+}
+
+Task<Errno> VfsImpl::KeepNamed(InodeRef dir, Bytes name) {
+  auto node = co_await namespace_.Lookup(dir, std::move(name));
+  if (!node.ok() || !S_ISREG(node->attr.mode)) {
+    co_return Errno();
+  }
+  const Errno kept = co_await KeepInTrash(node->ref, true);
+  co_return kept;
+}
+
+void VfsImpl::NoteRemoved(const Removed& removed) {
+  if (removed.attr.nlink > 0) {
+    return;
+  }
+  quotas_.Note(removed.attr.project, -ChargeOf(removed.attr), -1);
+  atimes_.Drop(removed.ref.ino);
+  if (removed.is_gone) {
+    inodes_.SetGone(removed.attr);
+    return;
+  }
+  open_set_.AddOrphan(removed.ref.ino);
+  ReclaimIfDue(removed.ref.ino);
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,121 @@
+#include "fs/vfs/file/conflict_content.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "fs/meta/model/keys.h"
+#include "fs/vfs/file/content_planner.h"
+
+namespace kvfs::fs {
+namespace {
+
+constexpr size_t kPutsPerCommit = 1024;
+
+client::ChunkRef ReferenceOf(InodeRef ref, const PlacedChunk& place) {
+  return {.home = ref.home, .ino = ref.ino, .level = place.level, .position = place.position};
+}
+
+bool IsBefore(const PlacedChunk& a, const PlacedChunk& b) {
+  return std::tie(a.level, a.position, a.id) < std::tie(b.level, b.position, b.id);
+}
+
+}  // namespace
+
+Task<FsResult<std::vector<PlacedChunk>>> ConflictContent::PlacesOf(const pb::Inode* record) {
+  auto content = ParseContent(*record, chunks_->geometry());
+  if (!content.ok()) {
+    co_return ToErrno(content.error());
+  }
+  std::vector<PlacedChunk> places;
+  if (!content->chunked) {
+    co_return places;
+  }
+  // What would go if all of it were cut off.
+  NodeSet nodes(chunks_->geometry().fan_out);
+  const TreeEdit nothing_left;
+  std::optional<TreeChange> change;
+  while (!(change = PlanTreeChange(chunks_->geometry(), content->tree, content->data_chunks,
+                                   nothing_left, &nodes))) {
+    const Status fetched = co_await chunks_->Fetch(&nodes);
+    if (!fetched.ok()) {
+      co_return ToErrno(fetched);
+    }
+  }
+  places = std::move(change->drops);
+  co_return places;
+}
+
+Task<FsResult<bool>> ConflictContent::AddReferences(InodeRef copy, pb::Inode content) {
+  return PutReferences(copy, std::move(content), {});
+}
+
+Task<FsResult<bool>> ConflictContent::RenewReferences(InodeRef file, pb::Inode content) {
+  client::Txn stamping;
+  stamping.pk = keys::DirectoryPk(file.home);
+  return PutReferences(file, std::move(content), {stamping});
+}
+
+Task<FsResult<bool>> ConflictContent::PutReferences(InodeRef file, pb::Inode content,
+                                                    std::vector<client::Txn> txns) {
+  auto places = co_await PlacesOf(&content);
+  if (!places.ok()) {
+    co_return places.error();
+  }
+  bool is_whole = true;
+  bool is_absence_sure = false;
+  size_t batch = kPutsPerCommit;
+  for (size_t at = 0; at < places->size();) {
+    const size_t end = std::min(at + batch, places->size());
+    client::Commit commit;
+    commit.txns = txns;
+    for (size_t i = at; i < end; ++i) {
+      commit.chunks.push_back(
+          {.id = (*places)[i].id, .ref = ReferenceOf(file, (*places)[i]), .data = {}});
+    }
+    auto result = co_await client_->Submit(std::move(commit));
+    if (result.status.code() == Code::kNotFound) {
+      if (!is_absence_sure) {  // a former home may have yet to hand it over
+        const auto is_settled = co_await client_->IsWhole(keys::DirectoryPk(file.home));
+        if (!is_settled.ok() || !*is_settled) {
+          co_return kUnresolved;
+        }
+        is_absence_sure = true;
+        continue;
+      }
+      if (end - at > 1) {
+        batch = 1;  // one by one: which of them is missing
+        continue;
+      }
+      is_whole = false;
+    } else if (!result.status.ok()) {
+      co_return ToErrno(result.status);
+    }
+    at = end;
+  }
+  co_return is_whole;
+}
+
+Task<FsResult<std::vector<client::ChunkDrop>>> ConflictContent::Surplus(InodeRef original,
+                                                                        pb::Inode lost,
+                                                                        pb::Inode kept) {
+  auto lost_places = co_await PlacesOf(&lost);
+  if (!lost_places.ok()) {
+    co_return lost_places.error();
+  }
+  auto kept_places = co_await PlacesOf(&kept);
+  if (!kept_places.ok()) {
+    co_return kept_places.error();
+  }
+  std::sort(kept_places->begin(), kept_places->end(), IsBefore);
+  std::vector<client::ChunkDrop> drops;
+  for (const PlacedChunk& place : *lost_places) {
+    // More than fits into a commit stays: bytes that nobody needs, not bytes that are missing.
+    if (drops.size() < kMaxDropsPerCommit &&
+        !std::binary_search(kept_places->begin(), kept_places->end(), place, IsBefore)) {
+      drops.push_back({.id = place.id, .ref = ReferenceOf(original, place)});
+    }
+  }
+  co_return drops;
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,81 @@
+// FileManager: keeping other mounts from taking apart what has lost its last name and is open here
+// (doc/decisions/0113).
+
+#include <map>
+#include <utility>
+
+#include "fs/meta/model/change_set.h"
+#include "fs/vfs/file/file_manager_impl.h"
+
+namespace kvfs::fs {
+namespace {
+
+constexpr size_t kFilesPerRead = 1000;
+
+bool IsDueBefore(const pb::Inode& record, int64_t millis) {
+  return record.nlink() == 0 && record.orphan_due_millis() < millis;
+}
+
+Task<Errno> TryPutOff(client::Client* client, InodeRef ref, int64_t due_millis) {
+  auto inode = co_await LoadInode(client, ref);
+  if (!inode.ok() || !IsDueBefore(inode->record, due_millis)) {
+    co_return inode.ok() ? Errno() : inode.error();
+  }
+  ChangeSet changes;
+  changes.AllowReserve();
+  changes.AllowFrozen();
+  changes.EraseWork(ref.home, OrphanWork(inode->record));
+  inode->record.set_orphan_due_millis(due_millis);
+  changes.PutWork(ref.home, OrphanWork(inode->record));
+  changes.Update(*inode);
+  const Errno done = co_await changes.Commit(client);
+  co_return done;
+}
+
+}  // namespace
+
+Task<void> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
+  // All at once: a directory that is out of reach must not hold up the others.
+  std::vector<Task<void>> holding;
+  std::map<Ino, std::vector<InodeRef>> by_home;
+  for (const InodeRef& ref : files_.All()) {
+    if (!IsOpen(ref.ino)) {
+      continue;
+    }
+    std::vector<InodeRef>& open = by_home[ref.home];
+    if (open.size() == kFilesPerRead) {
+      holding.push_back(HoldOrphansAmong(std::exchange(open, {}), grace_micros / 1000));
+    }
+    open.push_back(ref);
+  }
+  for (auto& [home, open] : by_home) {
+    holding.push_back(HoldOrphansAmong(std::move(open), grace_micros / 1000));
+  }
+  for (Task<void>& one : holding) {
+    co_await one;
+  }
+}
+
+Task<void> FileManagerImpl::HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis) {
+  const auto inodes = co_await LoadInodes(client_, std::move(open));
+  if (!inodes.ok()) {
+    co_return;
+  }
+  for (const std::optional<LoadedInode>& inode : *inodes) {
+    const int64_t due = env_.clock->WallNanos() / 1'000'000 + grace_millis;
+    if (!inode.has_value() || inode->in_conflict ||
+        !IsDueBefore(inode->record, due - grace_millis / kHoldsPerGrace)) {
+      continue;
+    }
+    // Whoever writes all the time would else win each race for the record.
+    const Pin pin = files_.Acquire(inode->ref);
+    const auto guard = co_await pin->publishing.Lock();
+    const Errno held =
+        co_await RetryOnConflict([&] { return TryPutOff(client_, inode->ref, due); });
+    if (held == ETIMEDOUT) {
+      co_return;  // so would the others, one after the other
+    }
+  }
+}
+
+}  // namespace kvfs::fs

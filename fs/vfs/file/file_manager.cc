@@ -1,0 +1,289 @@
+#include "fs/vfs/file/file_manager.h"
+
+#include <algorithm>
+
+#include "fs/vfs/file/file_manager_impl.h"
+#include "kvcore/base/hash.h"
+
+namespace kvfs::fs {
+namespace {
+
+constexpr uint64_t kMaxGenerationBytes = 8u << 20;
+
+Geometry GeometryOf(const client::StoreInfo& info) {
+  Geometry geometry;
+  geometry.chunk_bytes = info.chunk_bytes;
+  return geometry;
+}
+
+}  // namespace
+
+std::unique_ptr<FileManager> FileManager::Create(const FileManagerOptions& options,
+                                                 client::Client* client, env::Env env) {
+  return std::make_unique<FileManagerImpl>(options, client, env);
+}
+
+FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Client* client,
+                                 env::Env env)
+    : options_(options),
+      client_(client),
+      env_(env),
+      generation_bytes_(std::min(kMaxGenerationBytes, options.write_buffer_bytes / 4)),
+      chunks_(client, env.scheduler, GeometryOf(client->info()), options.chunk_cache_bytes),
+      reader_(client, &chunks_),
+      planner_(client, env.random, env.scheduler, &chunks_, &reader_, options.fold_blocks,
+               options.unfolded_bytes),
+      publisher_(client, env.clock, env.scheduler, &planner_, &chunks_, options.fold_after_micros,
+                 options.is_shared),
+      keeper_(client, &chunks_),
+      files_(env.scheduler),
+      space_(client, env.clock, &files_.dirty_bytes),
+      background_(env.scheduler) {}
+
+TimeSpec FileManagerImpl::Now() const {
+  constexpr int64_t kNanosPerSecond = 1'000'000'000;
+  const int64_t nanos = env_.clock->WallNanos();
+  return {nanos / kNanosPerSecond, static_cast<uint32_t>(nanos % kNanosPerSecond)};
+}
+
+Task<FsResult<FileTable::Pin>> FileManagerImpl::AcquireLoaded(InodeRef ref) {
+  Pin pin = files_.Acquire(ref);
+  const Errno loaded = co_await publisher_.Load(pin.get());
+  if (!loaded.ok()) {
+    co_return loaded;
+  }
+  co_return std::move(pin);
+}
+
+// The handle is counted before anything is read, so that nobody reclaims the inode meanwhile.
+Task<FsResult<FileHandle>> FileManagerImpl::Open(InodeRef ref) {
+  Pin pin = files_.Acquire(ref);
+  const FileHandle handle = next_handle_.fetch_add(1, std::memory_order_relaxed);
+  std::lock_guard lock(pin->mutex);
+  if (pin->gone) {
+    co_return Errno(ESTALE);
+  }
+  if (pin->handles.empty() && pin->dirty.empty()) {
+    pin->ForgetWriting();
+  }
+  pin->handles.emplace(handle, pin->error_sequence);
+  pin.Again().Leave();
+  open_handles_.fetch_add(1, std::memory_order_relaxed);
+  co_return handle;
+}
+
+Task<Errno> FileManagerImpl::Release(InodeRef ref, FileHandle handle) {
+  Pin pin = files_.Find(ref.ino);
+  if (!pin) {
+    co_return Errno(EBADF);
+  }
+  Pin handles_pin;
+  std::lock_guard lock(pin->mutex);
+  if (pin->handles.erase(handle) == 0) {
+    co_return Errno(EBADF);
+  }
+  if (pin->handles.empty() && pin->dirty.empty()) {
+    pin->ForgetWriting();
+  }
+  handles_pin = files_.Adopt(pin.get());
+  open_handles_.fetch_sub(1, std::memory_order_relaxed);
+  co_return Errno();
+}
+
+bool FileManagerImpl::IsOpen(Ino ino) const {
+  Pin pin = files_.Find(ino);
+  if (!pin) {
+    return false;
+  }
+  std::lock_guard lock(pin->mutex);
+  return !pin->handles.empty();
+}
+
+Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
+  Pin pin = files_.Find(ref.ino);
+  if (!pin) {
+    co_return false;
+  }
+  auto guard = co_await pin->publishing.Lock();
+  {
+    std::lock_guard lock(pin->mutex);
+    if (!pin->loaded || pin->gone) {
+      co_return false;  // it will be read when it is needed
+    }
+  }
+  const Errno reloaded = co_await publisher_.Reload(pin.get());
+  if (!reloaded.ok()) {
+    co_return reloaded;
+  }
+  co_return true;
+}
+
+Task<Errno> FileManagerImpl::LoadNow(InodeRef ref) {
+  Pin pin = files_.Acquire(ref);
+  auto guard = co_await pin->publishing.Lock();
+  {
+    std::lock_guard lock(pin->mutex);
+    if (pin->gone) {
+      co_return ESTALE;
+    }
+  }
+  const Errno loaded = co_await publisher_.Reload(pin.get());
+  co_return loaded;
+}
+
+std::optional<uint64_t> FileManagerImpl::ContentMark(Ino ino) const {
+  Pin pin = files_.Find(ino);
+  if (!pin) {
+    return std::nullopt;
+  }
+  std::lock_guard lock(pin->mutex);
+  if (!pin->loaded || pin->gone || !pin->dirty.empty() ||
+      pin->pages_since != pin->foreign_changes) {
+    return std::nullopt;
+  }
+  // A page that is dropped during a write can be read back without the bytes of that write.
+  if (pin->foreign_changes > 0 && pin->last_write != TimeSpec{}) {
+    return std::nullopt;
+  }
+  // Every change of the content changes the record too; reading changes only when it was read.
+  pb::Inode record = pin->inode.record;
+  record.clear_atime();
+  const client::StoreInfo& info = client_->info();
+  return SipHash24({info.name_hash_key.k0, info.name_hash_key.k1}, record.SerializeAsString());
+}
+
+Task<void> FileManagerImpl::UpdateKernel(Ino ino, const KernelUpdate* update) {
+  const Pin pin = files_.Find(ino);
+  if (!pin) {
+    co_return;
+  }
+  const auto notifying = co_await pin->notifying.Lock();
+  uint64_t changes = 0;
+  bool has_old_pages = false;
+  Attr attr;
+  {
+    std::lock_guard lock(pin->mutex);
+    if (!pin->loaded || pin->gone) {
+      co_return;
+    }
+    changes = pin->foreign_changes;
+    has_old_pages = pin->pages_since != changes;
+    attr = AttrOf(pin->inode.record);
+  }
+  Overlay(&attr, 0);
+  co_await (*update)(attr, has_old_pages);
+  std::lock_guard lock(pin->mutex);
+  pin->pages_since = changes;
+}
+
+uint64_t FileManagerImpl::SizeOf(Ino ino) const {
+  const Pin pin = files_.Find(ino);
+  if (!pin) {
+    return 0;
+  }
+  std::lock_guard lock(pin->mutex);
+  return pin->loaded ? pin->EffectiveSize() : 0;
+}
+
+Task<std::optional<Attr>> FileManagerImpl::HoldAttributes(InodeRef ref, SetAttrRequest request) {
+  Pin pin = files_.Find(ref.ino);
+  if (!pin || !options_.is_shared) {
+    co_return std::nullopt;
+  }
+  auto ops = co_await pin->ops.Lock();
+  auto guard = co_await pin->publishing.Lock();  // nothing that is buffered is on its way
+  if (std::lock_guard lock(pin->mutex); pin->dirty.empty() || pin->gone) {
+    co_return std::nullopt;
+  }
+  // The namespace changes records beside what is remembered here.
+  const Errno reloaded = co_await publisher_.Reload(pin.get(), Freshness::kRecent);
+  std::lock_guard lock(pin->mutex);
+  if (!reloaded.ok() || pin->inode.in_conflict || pin->lost.has_value() ||
+      HasXattrOfRights(pin->inode.record)) {
+    co_return std::nullopt;
+  }
+  pin->dirty.back()->attributes.push_back({request, Now()});
+  pin->dirty.back()->sealed = true;  // what is written from now on is later
+  co_return AttrOf(pin->inode.record);
+}
+
+// Attributes that were changed between writes, in their order.
+void FileManagerImpl::OverlayHeld(const FileState& state, Attr* attr) const {
+  pb::Inode record = state.inode.record;
+  for (const auto& generation : state.dirty) {
+    SetTime(record.mutable_mtime(), generation->mtime, 0);
+    SetTime(record.mutable_ctime(), generation->mtime, 0);
+    for (const HeldAttributes& held : generation->attributes) {
+      ApplyHeld(held, 0, &record);
+    }
+  }
+  const Attr changed = AttrOf(record);
+  attr->mode = changed.mode;
+  attr->uid = changed.uid;
+  attr->gid = changed.gid;
+  attr->atime = changed.atime;
+  attr->mtime = changed.mtime;
+  attr->ctime = std::max(attr->ctime, changed.ctime);
+}
+
+void FileManagerImpl::Overlay(Attr* attr, uint64_t released_before) const {
+  Pin pin = files_.Find(attr->ino);
+  if (!pin) {
+    // If files were closed since the store was asked, this may be one of them, and what the store
+    // said from before it was published.
+    attr->is_settled = files_.released() == released_before;
+    return;
+  }
+  std::lock_guard lock(pin->mutex);
+  if (!pin->loaded || pin->gone) {
+    return;
+  }
+  attr->size = pin->EffectiveSize();
+  attr->is_settled = pin->dirty.empty();
+  // An attribute older than the last write was read before it was published. A setattr of times
+  // publishes first, so no write that is still buffered is older than a time set by hand.
+  if (!pin->dirty.empty() || attr->ctime < pin->last_write) {
+    if (pin->last_write != TimeSpec{}) {
+      attr->mtime = pin->last_write;
+      attr->ctime = std::max(attr->ctime, pin->last_write);
+    }
+  }
+  if (std::any_of(pin->dirty.begin(), pin->dirty.end(),
+                  [](const auto& generation) { return !generation->attributes.empty(); })) {
+    OverlayHeld(*pin, attr);
+  }
+  // Buffered bytes may fill holes. Counting too many is harmless; with too few, programs such as
+  // tar --sparse skip data.
+  const uint64_t stored = AllocatedBytes(*pin->content, chunks_.geometry());
+  uint64_t allocated = stored;
+  for (const auto& generation : pin->dirty) {
+    allocated += generation->buffer.chunk_count() * chunks_.geometry().chunk_bytes;
+  }
+  attr->blocks_512 = (std::min(allocated, std::max(stored, attr->size)) + 511) / 512;
+}
+
+uint64_t FileManagerImpl::DirtyBytes(Ino ino) const {
+  Pin pin = files_.Find(ino);
+  if (!pin) {
+    return 0;
+  }
+  std::lock_guard lock(pin->mutex);
+  uint64_t bytes = 0;
+  for (const auto& generation : pin->dirty) {
+    bytes += generation->buffer.memory_bytes();
+  }
+  return bytes;
+}
+
+FileManager::Stats FileManagerImpl::GetStats() const {
+  Stats stats;
+  stats.dirty_bytes = static_cast<uint64_t>(std::max<int64_t>(0, files_.dirty_bytes.load()));
+  stats.cached_bytes = chunks_.cache().bytes();
+  stats.open_files = open_handles_.load(std::memory_order_relaxed);
+  stats.tracked_inodes = files_.size();
+  stats.cache_hits = chunks_.cache().hits();
+  stats.cache_misses = chunks_.cache().misses();
+  return stats;
+}
+
+}  // namespace kvfs::fs

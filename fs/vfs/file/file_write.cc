@@ -1,0 +1,164 @@
+// FileManager: taking bytes into the write buffers.
+
+#include <algorithm>
+
+#include "fs/vfs/file/appends.h"
+#include "fs/vfs/file/file_manager_impl.h"
+
+namespace kvfs::fs {
+namespace {
+
+// A publish may have to assemble each chunk that is touched: this bounds what that takes.
+constexpr uint64_t kMaxGenerationChunks = 256;
+
+}  // namespace
+
+Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, Bytes data,
+                                                bool append, FileHandle unfinished_by) {
+  if (!append && (offset > kMaxFileBytes || data.size() > kMaxFileBytes - offset)) {
+    co_return Errno(EFBIG);
+  }
+  auto pin = co_await AcquireLoaded(ref);
+  if (!pin.ok()) {
+    co_return pin.error();
+  }
+  const Errno fits = co_await space_.Take(data.size());
+  if (!fits.ok()) {
+    co_return fits;
+  }
+  const Errno room = co_await MakeRoom(data.size());
+  if (!room.ok()) {
+    co_return room;
+  }
+  FileState* state = pin->get();
+  auto ops = co_await state->ops.Lock();
+  const uint64_t proposed = offset;
+  Ino project = 0;
+  uint64_t growth = 0;
+  {
+    std::lock_guard lock(state->mutex);
+    if (state->gone) {
+      co_return Errno(ESTALE);
+    }
+    if (append) {
+      offset = state->EffectiveSize();
+      if (data.size() > kMaxFileBytes - offset) {
+        co_return Errno(EFBIG);
+      }
+    }
+    project = state->inode.record.project();
+    if (project != 0) {
+      const uint64_t end = offset + data.size();
+      growth = end - std::min(end, std::max(offset, state->EffectiveSize()));
+    }
+  }
+  if (growth > 0 && quotas_ != nullptr) {
+    // What is buffered is counted when it is published: as if all of it were for this quota, and
+    // only where that does not fit exactly.
+    const int64_t dirty = files_.dirty_bytes.load(std::memory_order_relaxed);
+    const uint64_t buffered = dirty > 0 ? static_cast<uint64_t>(dirty) : 0;
+    Errno admitted = co_await quotas_->Admit(project, growth + buffered, 0);
+    if (admitted == Errno(EDQUOT) && buffered > 0) {
+      (void)co_await PublishAll();
+      admitted = co_await quotas_->Admit(project, growth, 0);
+    }
+    if (!admitted.ok()) {
+      co_return admitted;
+    }
+  }
+  if (!data.empty()) {
+    offset = Buffer(*pin, append ? proposed : offset, data, append, unfinished_by);
+  }
+  co_return offset + data.size();
+}
+
+uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data, bool append,
+                                 FileHandle unfinished_by) {
+  const int64_t now = env_.clock->MonotonicMicros();
+  const TimeSpec mtime = Now();
+  bool is_full = false;
+  bool becomes_dirty = false;
+  {
+    std::lock_guard lock(pin->mutex);
+    if (append && offset != pin->EffectiveSize()) {
+      offset = pin->EffectiveSize();
+      // The kernel has put the bytes into its pages at the offset that it proposed.
+      pin->foreign_changes += options_.is_shared ? 1 : 0;
+    }
+    if (!pin->dirty.empty() && !FitsGeneration(*pin->dirty.back(), offset, data.size(), append)) {
+      pin->dirty.back()->sealed = true;
+    }
+    if (pin->dirty.empty() || pin->dirty.back()->sealed) {
+      becomes_dirty = pin->dirty.empty();
+      pin->dirty.push_back(std::make_shared<Generation>(chunks_.geometry().chunk_bytes));
+      pin->dirty.back()->since_micros = now;
+      pin->dirty.back()->number = pin->next_generation++;
+    }
+    Generation& generation = *pin->dirty.back();
+    const int64_t before = static_cast<int64_t>(generation.buffer.memory_bytes());
+    generation.buffer.Write(offset, data);
+    const int64_t added = static_cast<int64_t>(generation.buffer.memory_bytes()) - before;
+    generation.charged_bytes += added;
+    files_.dirty_bytes.fetch_add(added, std::memory_order_relaxed);
+    if (append && options_.is_shared) {
+      generation.appended_from = generation.appended_from.value_or(offset);
+      generation.unfinished_by = unfinished_by;
+      generation.unfinished_since_micros = now;
+    }
+    generation.mtime = mtime;
+    pin->last_write = mtime;
+    pin->dirty_end = std::max(pin->dirty_end, offset + data.size());
+    // A generation may outgrow its size, within a bound, to keep an appended write in one commit.
+    const uint64_t limit = generation_bytes_ * (generation.unfinished_by != 0 ? 2 : 1);
+    if (generation.buffer.memory_bytes() >= limit ||
+        generation.buffer.chunk_count() >= kMaxGenerationChunks) {
+      generation.sealed = true;
+      is_full = !std::exchange(pin->background_publish, true);
+    }
+    if (becomes_dirty) {
+      files_.SetDirty(pin.get(), now);
+    }
+  }
+  if (is_full) {
+    PostPublish(pin);
+  }
+  if (becomes_dirty) {
+    ArmAgeTimer();
+  }
+  return offset;
+}
+
+Task<Errno> FileManagerImpl::MakeRoom(uint64_t bytes) {
+  const int64_t bound = static_cast<int64_t>(options_.write_buffer_bytes);
+  const int64_t wanted = static_cast<int64_t>(bytes);
+  if (files_.dirty_bytes.load(std::memory_order_relaxed) + wanted <= bound) {
+    co_return Errno();
+  }
+  Errno last;
+  for (Pin& pin : files_.Dirty(INT64_MAX)) {
+    FileState* state = pin.get();
+    // A generation at a time, so that the writer waits no longer than it must.
+    while (true) {
+      if (files_.dirty_bytes.load(std::memory_order_relaxed) + wanted <= bound) {
+        co_return Errno();
+      }
+      bool is_dirty = false;
+      {
+        std::lock_guard lock(state->mutex);
+        is_dirty = !state->dirty.empty();
+      }
+      if (!is_dirty) {
+        break;
+      }
+      const Errno published = co_await PublishOldest(state, /*sync=*/options_.is_shared);
+      if (!published.ok()) {
+        last = published;
+        break;
+      }
+    }
+  }
+  // Others may have filled the room again; the bound then holds to within their requests.
+  co_return last;
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,397 @@
+#include "fs/vfs/file/publisher.h"
+
+#include <tuple>
+
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/model/conflict.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/lineage.h"
+#include "fs/meta/model/posix.h"
+#include "fs/vfs/file/appends.h"
+
+namespace kvfs::fs {
+namespace {
+
+// Each lost race means that somebody else got on; more than this of them in a row is a bug.
+constexpr int kMaxAttempts = 1000;
+
+}  // namespace
+
+Task<Errno> Publisher::Load(FileState* state) {
+  {
+    std::lock_guard lock(state->mutex);
+    if (state->loaded) {
+      co_return state->gone ? Errno(ESTALE) : Errno();
+    }
+  }
+  auto guard = co_await state->publishing.Lock();
+  {
+    std::lock_guard lock(state->mutex);
+    if (state->loaded) {
+      co_return state->gone ? Errno(ESTALE) : Errno();
+    }
+  }
+  // Opening it has looked at the store.
+  const Errno loaded = co_await Reload(state, Freshness::kRecent);
+  co_return loaded;
+}
+
+Task<Errno> Publisher::Reload(FileState* state, Freshness freshness) {
+  Errno reloaded = co_await TryReload(state, freshness);
+  for (int attempt = 1; reloaded == kRetry && attempt < kMaxAttempts; ++attempt) {
+    reloaded = co_await TryReload(state, Freshness::kNow);
+  }
+  co_return reloaded == kRetry ? Errno(EIO) : reloaded;
+}
+
+Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
+  // Both at once, so that they are of one version.
+  std::vector<client::ItemKey> wanted;
+  wanted.push_back(keys::RecordItem(state->ref));
+  wanted.push_back({keys::DirectoryPk(state->ref.home), keys::Inline(state->ref.ino)});
+  std::optional<std::vector<std::optional<client::Item>>> both;
+  if (is_shared_ && freshness == Freshness::kNow) {
+    // It costs a round trip, so what a small file holds comes along; the record is known then.
+    auto items = co_await client_->GetMany(wanted);
+    if (!items.ok()) {
+      co_return ToErrno(items.error());
+    }
+    both = std::move(*items);
+    freshness = Freshness::kRecent;
+  }
+  // Where it cannot be resolved now, what its versions come to can be read, and not be written.
+  auto inode = co_await LoadResolved(client_, conflicts_, state->ref, freshness);
+  if (!inode.ok()) {
+    co_return inode.error() == Errno(ENOENT) ? Errno(ESTALE) : inode.error();
+  }
+  {
+    // Every change of the content changes the record too.
+    std::lock_guard lock(state->mutex);
+    state->is_ahead = false;
+    if (state->loaded && state->inode.version == inode->version) {
+      co_return Errno();
+    }
+  }
+  if (!S_ISREG(inode->record.mode())) {
+    co_return Errno(EINVAL);
+  }
+  const bool is_ahead = co_await IsAheadOf(state, &*inode);
+  if (is_ahead) {
+    co_return Errno();
+  }
+  bool may_be_behind = false;
+  {
+    std::lock_guard lock(state->mutex);
+    may_be_behind = state->unmerged.has_value();
+  }
+  if (may_be_behind) {
+    const auto is_whole = co_await client_->IsWhole(keys::DirectoryPk(state->ref.home));
+    if (is_whole.ok() && *is_whole) {
+      std::lock_guard lock(state->mutex);
+      state->unmerged.reset();
+      co_return kRetry;  // what is read now has it
+    }
+  }
+  auto content = ParseContent(inode->record, chunks_->geometry());
+  if (!content.ok()) {
+    co_return ToErrno(content.error());
+  }
+  std::shared_ptr<const Bytes> inline_bytes;
+  bool is_same = false;
+  {
+    std::lock_guard lock(state->mutex);
+    // Blocks of an overlay are replaced in place, so these say nothing.
+    is_same =
+        state->loaded && *state->content == *content && content->chunked && content->overlay == 0;
+  }
+  if (!content->chunked) {
+    inline_bytes = std::make_shared<const Bytes>();
+  }
+  if (HasInlineBytes(inode->record) && !is_same) {
+    if (!both.has_value()) {
+      auto items = co_await client_->GetMany(std::move(wanted));
+      if (!items.ok()) {
+        co_return ToErrno(items.error());
+      }
+      both = std::move(*items);
+    }
+    const auto& [record, item] = std::tie((*both)[0], (*both)[1]);
+    if (!record.has_value()) {
+      co_return Errno(ESTALE);
+    }
+    if (record->version != inode->version) {
+      co_return kRetry;
+    }
+    auto bytes = item.has_value() ? InlineBytesOf(inode->record, *item) : std::nullopt;
+    if (!bytes.has_value()) {
+      co_return Errno(EIO);
+    }
+    inline_bytes = std::make_shared<const Bytes>(std::move(*bytes));
+  }
+  std::lock_guard lock(state->mutex);
+  const auto is_now = [&](const Content& other, const std::shared_ptr<const Bytes>& other_inline) {
+    return *content == other && (content->chunked || *inline_bytes == *other_inline);
+  };
+  if (may_be_behind && state->unmerged.has_value()) {
+    const bool is_before = is_now(*state->unmerged->before, state->unmerged->inline_before);
+    state->unmerged->is_outrun = !is_before && !is_now(*state->content, state->inline_bytes);
+    if (state->unmerged->is_outrun) {
+      co_return Errno();
+    }
+    is_same = is_same || is_before;  // what was published here counts
+  }
+  if (!is_same && inode->record.content_conflicts() > state->inode.record.content_conflicts() &&
+      state->loaded && (state->written_here || !state->dirty.empty()) && !state->lost.has_value() &&
+      !is_now(*state->content, state->inline_bytes)) {
+    const client::Dot dot{state->inode.version.high, state->inode.version.low};
+    state->lost = LostContent{
+        .stamp = {.time = client_->Now(), .dot = dot},
+        .record = state->inode.record,
+        .inline_content = state->inline_bytes != nullptr ? *state->inline_bytes : Bytes()};
+  }
+  state->inode = std::move(*inode);
+  if (!is_same) {
+    state->content = std::make_shared<const Content>(std::move(*content));
+    state->inline_bytes = std::move(inline_bytes);
+    state->written_here = false;
+    state->overlay.Forget();
+    ++state->sequence;
+    state->foreign_changes += state->loaded ? 1 : 0;
+    RebaseAppends(state, *state, chunks_->geometry().chunk_bytes);
+  }
+  state->loaded = true;
+  co_return Errno();
+}
+
+Task<bool> Publisher::IsAheadOf(FileState* state, const LoadedInode* read) {
+  {
+    std::lock_guard lock(state->mutex);
+    const pb::Inode& own = state->inode.record;
+    if (!state->loaded || (state->dirty.empty() && !state->written_here) ||
+        state->unmerged.has_value() || read->record.content_conflicts() > own.content_conflicts() ||
+        !Precedes(read->record, own)) {
+      co_return false;
+    }
+  }
+  // If all homes say so, the later one went with their power.
+  const auto is_whole = co_await client_->IsWhole(keys::DirectoryPk(state->ref.home));
+  if (is_whole.ok() && *is_whole) {
+    const auto again = co_await LoadResolved(client_, conflicts_, state->ref, Freshness::kNow);
+    if (again.ok() && again->version == read->version) {
+      std::lock_guard lock(state->mutex);
+      state->SetError(Errno(EIO));
+      co_return false;
+    }
+  }
+  std::lock_guard lock(state->mutex);
+  state->is_ahead = true;
+  co_return true;
+}
+
+client::WorkKey Publisher::FoldWork(InodeRef ref) const {
+  const int64_t due_micros = clock_->WallNanos() / 1000 + fold_after_micros_;
+  return keys::Work(keys::WorkKind::kFold, ref, due_micros / 1000);
+}
+
+Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
+                               PublishOptions options, std::function<void()> published) {
+  for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
+    if (options.of_writer) {
+      auto copy = co_await CopyFor(state);
+      if (!copy.ok()) {
+        co_return copy.error();
+      }
+      if (*copy != nullptr) {
+        auto guard = co_await (*copy)->publishing.Lock();
+        std::function<void()> under_both = [state, &published] {
+          std::lock_guard lock(state->mutex);
+          published();
+        };
+        options.of_writer = false;
+        const Errno done = co_await Publish(copy->get(), change, options, under_both);
+        co_return done;
+      }
+    }
+    Snapshot base;
+    {
+      std::lock_guard lock(state->mutex);
+      base = state->TakeSnapshot();
+    }
+    if (change != nullptr && base.content->NeedsTrim(chunks_->geometry())) {
+      // What an earlier truncation has left goes first, so that it cannot come back.
+      PublishOptions trim_options;
+      trim_options.may_use_reserve = true;
+      std::function<void()> no_action = [] {};
+      const Errno trimmed = co_await Publish(state, nullptr, trim_options, no_action);
+      if (!trimmed.ok()) {
+        co_return trimmed;
+      }
+      continue;
+    }
+    if (options.appender != nullptr) {  // `state` may be its conflict copy, of another length
+      std::lock_guard lock(options.appender->mutex);
+      RebaseAppends(options.appender, *state, chunks_->geometry().chunk_bytes);
+    }
+    const ContentChange nothing;
+    auto plan = co_await planner_->Plan(state, base, change != nullptr ? change : &nothing);
+    if (!plan.ok() && plan.error() == Errno(ENOENT) && is_shared_) {
+      // Another mount may have replaced the content, and dropped its chunks.
+      const Errno reloaded = co_await Reload(state);
+      if (!reloaded.ok()) {
+        co_return reloaded;
+      }
+      if (std::lock_guard lock(state->mutex); state->sequence != base.sequence) {
+        continue;
+      }
+    }
+    if (!plan.ok()) {
+      co_return plan.error();
+    }
+    const Errno done = co_await Commit(state, &*plan, &options, &published);
+    if (done == Errno(EAGAIN)) {
+      continue;
+    }
+    co_return done;
+  }
+  co_return Errno(EIO);
+}
+
+Task<FsResult<std::shared_ptr<FileState>>> Publisher::CopyFor(FileState* state) {
+  LostContent lost;
+  {
+    std::lock_guard lock(state->mutex);
+    if (!state->lost.has_value() || state->copy != nullptr || conflicts_ == nullptr) {
+      co_return state->copy;
+    }
+    lost = *state->lost;
+  }
+  auto ref = co_await conflicts_->CopyOf(state->ref, std::move(lost));
+  if (!ref.ok()) {
+    co_return ref.error();
+  }
+  if (ref->ino == state->ref.ino) {
+    std::lock_guard lock(state->mutex);
+    state->lost.reset();
+    co_return state->copy;
+  }
+  const auto copy = std::make_shared<FileState>(*ref, scheduler_);
+  const Errno loaded = co_await Load(copy.get());
+  if (!loaded.ok()) {
+    co_return loaded;
+  }
+  std::lock_guard lock(state->mutex);
+  state->copy = copy;
+  co_return copy;
+}
+
+// EAGAIN: the record has changed, and has been loaded: plan again.
+Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const PublishOptions* options,
+                              const std::function<void()>* published) {
+  LoadedInode inode;
+  {
+    std::lock_guard lock(state->mutex);
+    inode = state->inode;
+  }
+  // Over several disks the record may outlast a loss of power that its new chunks do not, and take
+  // with it what was durable (doc/decisions/0111).
+  const bool risks_content = is_shared_ && inode.record.size() > 0 && !plan->puts.empty();
+  StoreContent(plan->content, chunks_->geometry(), &inode.record);
+  if (is_shared_) {
+    AddRevision(static_cast<uint32_t>(client_->info().storage_epoch), &inode.record);
+  }
+  if (options->mtime) {
+    const client::HybridTime set_at = client_->Now();
+    SetTime(inode.record.mutable_mtime(), *options->mtime, set_at);
+    SetTime(inode.record.mutable_ctime(), std::max(*options->mtime, GetTime(inode.record.ctime())),
+            set_at);
+  }
+  for (const HeldAttributes& held : options->attributes) {
+    ApplyHeld(held, client_->Now(), &inode.record);
+  }
+  if (!RecordFits(inode.record)) {
+    co_return Errno(EIO);
+  }
+  if (inode.in_conflict) {
+    co_return kUnresolved;
+  }
+  client::Txn txn;
+  txn.pk = keys::DirectoryPk(state->ref.home);
+  txn.asserts.push_back(AssertRecord(inode));
+  txn.writes = std::move(plan->writes);
+  if (is_shared_ && (plan->content.chunked || plan->content.size == 0)) {
+    txn.writes.push_back({.kind = client::Write::Kind::kPut,
+                          .ck = keys::Inline(state->ref.ino),
+                          .value = ContentMark(inode.record) +
+                                   (plan->inline_bytes ? *plan->inline_bytes : Bytes())});
+  }
+  txn.writes.push_back(PutRecord(inode));
+  if (plan->is_fresh_overlay) {
+    txn.work_puts.emplace_back(FoldWork(state->ref), Bytes());
+  }
+  client::Commit commit;
+  commit.chunks = std::move(plan->puts);
+  commit.txns.push_back(std::move(txn));
+  commit.drops = std::move(plan->drops);
+  commit.sync = options->sync || risks_content;
+  commit.may_use_reserve = options->may_use_reserve;
+  const bool is_synced = commit.sync;
+  auto result = co_await client_->Submit(std::move(commit));
+  if (result.status.ok()) {
+    inode.version = result.versions[0];
+    if (result.degraded) {  // `publishing` keeps what was before as it is
+      co_await ancestors_.Keep(&state->inode.record, state->inline_bytes, &inode);
+    }
+    std::lock_guard lock(state->mutex);
+    Take(state, std::move(inode), plan, result.degraded);
+    state->may_be_lost = is_shared_ && !is_synced && !result.degraded;
+    (*published)();
+    co_return Errno();
+  }
+  if (result.status.code() != Code::kConflict) {
+    if (options->appender != nullptr) {  // unlike a positional write, it cannot simply be repeated
+      std::lock_guard lock(options->appender->mutex);
+      options->appender->dirty.front()->unconfirmed = RevisionOf(inode.record);
+    }
+    co_return ToErrno(result.status);
+  }
+  const Errno reloaded = co_await Reload(state);
+  if (!reloaded.ok()) {
+    co_return reloaded;
+  }
+  std::lock_guard lock(state->mutex);
+  const bool is_outrun = state->unmerged.has_value() && state->unmerged->is_outrun;
+  co_return is_outrun || state->is_ahead ? kUnresolved : Errno(EAGAIN);
+}
+
+void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan, bool degraded) {
+  if (quotas_ != nullptr && inode.record.project() != 0 && inode.record.nlink() != 0) {
+    quotas_->Note(inode.record.project(),
+                  ChargeOf(AttrOf(inode.record)) - ChargeOf(AttrOf(state->inode.record)), 0);
+  }
+  if (!degraded) {
+    state->unmerged.reset();
+  } else if (!state->unmerged.has_value()) {
+    state->unmerged = Unmerged{state->content, state->inline_bytes};
+  }
+  const bool is_changed = !(*state->content == plan->content) || !plan->blocks.empty();
+  state->written_here = true;
+  state->inode = std::move(inode);
+  if (!is_changed && plan->inline_bytes == state->inline_bytes) {
+    return;
+  }
+  ++state->sequence;
+  state->content = std::make_shared<const Content>(plan->content);
+  state->inline_bytes = plan->inline_bytes;
+  if (plan->is_fresh_overlay || plan->content.overlay == 0) {
+    state->overlay.Reset();
+  }
+  for (const auto& [chunk, blocks] : plan->blocks) {
+    state->overlay.Set(chunk, blocks);
+  }
+  state->overlay.Keep(plan->last_block, std::move(plan->last_block_bytes));
+  for (auto& [id, bytes] : plan->remember) {
+    chunks_->Remember(id, std::move(bytes));
+  }
+}
+
+}  // namespace kvfs::fs

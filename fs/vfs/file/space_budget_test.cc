@@ -1,0 +1,40 @@
+#include "fs/vfs/file/space_budget.h"
+
+#include <gtest/gtest.h>
+
+#include "kvcore/client/forwarding_client.h"
+#include "tests/support/local_fs_store.h"
+
+namespace kvfs::fs {
+namespace {
+
+constexpr uint64_t kMiB = 1u << 20;
+
+class Disk final : public client::ForwardingClient {
+ public:
+  explicit Disk(client::Client* client) : ForwardingClient(client) {}
+  Task<Result<client::SpaceInfo>> Space() override {
+    ++questions;
+    co_return client::SpaceInfo{.total_bytes = 1000 * kMiB, .available_bytes = available};
+  }
+
+  uint64_t available = 1000 * kMiB;
+  int questions = 0;
+};
+
+TEST(SpaceBudget, WhatItTakesFitsThoughADiskFillsInNoTime) {
+  constexpr uint64_t kStored = kMiB + 8192;  // with records and references
+  testing::LocalFsStore store;
+  Disk disk(store.client());
+  const std::atomic<int64_t> buffered{0};
+  SpaceBudget budget(&disk, store.env().clock, &buffered);
+  while (store.Await(budget.Take(kMiB)).ok()) {
+    ASSERT_GE(disk.available, kStored);
+    disk.available -= kStored;
+  }
+  EXPECT_LT(disk.available, 2 * kMiB);
+  EXPECT_LT(disk.questions, 20);
+}
+
+}  // namespace
+}  // namespace kvfs::fs

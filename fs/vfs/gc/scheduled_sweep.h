@@ -1,0 +1,36 @@
+// ScheduledSweep: sweeps the references of one partition after the other, evenly over an interval.
+// The mounts of a cluster share that work: who first notes in the store that he takes the next
+// partition does so. One that he cannot finish waits for the next round.
+//
+// Owned by the Vfs, which awaits Stop before it goes; borrows the client. Thread-safe.
+#pragma once
+
+#include <optional>
+
+#include "fs/vfs/gc/reference_sweeper.h"
+#include "fs/vfs/util/periodic.h"
+#include "kvcore/env/env.h"
+
+namespace kvfs::fs {
+
+class ScheduledSweep {
+ public:
+  // `interval_micros`: of a round over all partitions, each of which gets a second at least.
+  ScheduledSweep(int64_t interval_micros, client::Client* client, env::Env env);
+
+  void Start() { looker_.Start(); }
+  Task<void> Stop();
+
+ private:
+  Task<void> Look();
+  // The next partition, if it is due and this mount has got it.
+  Task<std::optional<uint32_t>> Claim();
+
+  const int64_t step_micros_;  // from one partition to the next
+  client::Client* const client_;
+  env::Clock* const clock_;
+  ReferenceSweeper sweeper_;
+  Periodic looker_;
+};
+
+}  // namespace kvfs::fs
