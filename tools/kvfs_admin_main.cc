@@ -15,12 +15,12 @@
 #include "tools/admin/trace_command.h"
 #include "tools/admin/trash_commands.h"
 #include "tools/admin/watch_commands.h"
-#include "tools/common/command_line.h"
-#include "tools/common/exit_code.h"
-#include "tools/common/help.h"
-#include "tools/common/members.h"
-#include "tools/common/self_description.h"
-#include "tools/common/version.h"
+#include "tools/common/cli/command_line.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/help.h"
+#include "tools/common/cli/members.h"
+#include "tools/common/cli/self_description.h"
+#include "tools/common/cli/version.h"
 
 namespace kvfs::tools {
 namespace {

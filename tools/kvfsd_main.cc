@@ -7,13 +7,13 @@
 #include <string>
 #include <vector>
 
-#include "tools/common/command_line.h"
-#include "tools/common/exit_code.h"
-#include "tools/common/help.h"
-#include "tools/common/log.h"
-#include "tools/common/self_description.h"
-#include "tools/common/size.h"
-#include "tools/common/version.h"
+#include "tools/common/cli/command_line.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/help.h"
+#include "tools/common/cli/self_description.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/version.h"
+#include "tools/common/log/log.h"
 #include "tools/kvfsd/config_file.h"
 #include "tools/kvfsd/node_service.h"
 

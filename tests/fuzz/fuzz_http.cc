@@ -4,7 +4,7 @@
 
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
-#include "tools/common/http_request.h"
+#include "tools/common/server/http_request.h"
 
 namespace kvfs::fuzz {
 

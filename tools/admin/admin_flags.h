@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "tools/common/secrets.h"
+#include "tools/common/os/secrets.h"
 
 namespace kvfs::tools {
 

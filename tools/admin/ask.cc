@@ -7,9 +7,9 @@
 #include "kvcore/ops/admin_call.h"
 #include "tools/admin/locate.h"
 #include "tools/cluster/connection.h"
-#include "tools/common/admin_channel.h"
-#include "tools/common/members.h"
-#include "tools/common/mounts.h"
+#include "tools/common/cli/members.h"
+#include "tools/common/os/mounts.h"
+#include "tools/common/server/admin_channel.h"
 
 namespace kvfs::tools {
 namespace {

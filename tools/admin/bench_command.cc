@@ -15,10 +15,10 @@
 #include <vector>
 
 #include "tools/admin/print.h"
-#include "tools/common/interrupts.h"
-#include "tools/common/paths.h"
-#include "tools/common/size.h"
-#include "tools/common/table.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
+#include "tools/common/os/interrupts.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

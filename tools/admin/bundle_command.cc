@@ -14,9 +14,9 @@
 #include "tools/admin/locate.h"
 #include "tools/admin/print.h"
 #include "tools/admin/watch_commands.h"
-#include "tools/common/paths.h"
-#include "tools/common/process.h"
-#include "tools/common/version.h"
+#include "tools/common/cli/version.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {

@@ -13,8 +13,8 @@
 #include "tools/admin/every_node.h"
 #include "tools/admin/long_request.h"
 #include "tools/admin/print.h"
-#include "tools/common/size.h"
-#include "tools/common/table.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
 
 namespace kvfs::tools {
 namespace {

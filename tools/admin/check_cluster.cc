@@ -9,7 +9,7 @@
 #include "kvcore/node/store/store_check.h"
 #include "tools/admin/fsck_contents.h"
 #include "tools/admin/subtrees.h"
-#include "tools/common/fsck_report.h"
+#include "tools/common/cli/fsck_report.h"
 
 namespace kvfs::tools {
 

@@ -16,8 +16,8 @@
 #include "tools/admin/fsck_contents.h"
 #include "tools/admin/long_request.h"
 #include "tools/admin/piecewise_check.h"
-#include "tools/common/fsck_report.h"
-#include "tools/common/paths.h"
+#include "tools/common/cli/fsck_report.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

@@ -5,8 +5,8 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/proto/admin.pb.h"
-#include "tools/common/secrets.h"
-#include "tools/common/interrupts.h"
+#include "tools/common/os/interrupts.h"
+#include "tools/common/os/secrets.h"
 
 namespace kvfs::tools {
 

@@ -23,9 +23,9 @@
 #include "tools/admin/piecewise_check.h"
 #include "tools/admin/print.h"
 #include "tools/admin/render.h"
-#include "tools/common/exit_code.h"
-#include "tools/common/paths.h"
-#include "tools/common/size.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

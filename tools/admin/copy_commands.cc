@@ -11,10 +11,10 @@
 #include "tools/admin/locate.h"
 #include "tools/admin/long_request.h"
 #include "tools/admin/print.h"
-#include "tools/common/exit_code.h"
-#include "tools/common/paths.h"
-#include "tools/common/size.h"
-#include "tools/common/table.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

@@ -11,7 +11,7 @@
 #include "tools/admin/print.h"
 #include "tools/admin/subtrees.h"
 #include "tools/cluster/security.h"
-#include "tools/common/table.h"
+#include "tools/common/cli/table.h"
 
 namespace kvfs::tools {
 namespace {

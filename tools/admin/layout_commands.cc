@@ -11,9 +11,9 @@
 #include "tools/admin/cluster_commands.h"
 #include "tools/admin/cluster_of.h"
 #include "tools/admin/print.h"
-#include "tools/common/members.h"
-#include "tools/common/size.h"
-#include "tools/common/table.h"
+#include "tools/common/cli/members.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
 
 namespace kvfs::tools {
 namespace {

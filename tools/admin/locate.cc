@@ -9,9 +9,9 @@
 #include <optional>
 #include <vector>
 
-#include "tools/common/admin_channel.h"
-#include "tools/common/mounts.h"
-#include "tools/common/paths.h"
+#include "tools/common/os/mounts.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/server/admin_channel.h"
 
 namespace kvfs::tools {
 namespace {

@@ -1,7 +1,7 @@
 #include "tools/admin/long_request.h"
 
 #include "tools/admin/ask.h"
-#include "tools/common/interrupts.h"
+#include "tools/common/os/interrupts.h"
 
 namespace kvfs::tools {
 

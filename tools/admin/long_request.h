@@ -7,7 +7,7 @@
 #include <string>
 
 #include "kvcore/ops/admin_service.h"
-#include "tools/common/terminal.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 

@@ -15,8 +15,8 @@
 #include "tools/admin/ask.h"
 #include "tools/admin/locate.h"
 #include "tools/admin/print.h"
-#include "tools/common/paths.h"
-#include "tools/common/process.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {

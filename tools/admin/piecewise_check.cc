@@ -3,7 +3,7 @@
 #include <chrono>
 
 #include "kvcore/node/store/store_check.h"
-#include "tools/common/terminal.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {

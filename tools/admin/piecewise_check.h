@@ -6,7 +6,7 @@
 #include <string>
 
 #include "kvcore/ops/admin_service.h"
-#include "tools/common/interrupts.h"
+#include "tools/common/os/interrupts.h"
 
 namespace kvfs::tools {
 

@@ -8,8 +8,8 @@
 #include "kvcore/proto/admin.pb.h"
 #include "tools/admin/admin_flags.h"
 #include "tools/admin/render.h"
-#include "tools/common/exit_code.h"
-#include "tools/common/terminal.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 

@@ -5,8 +5,8 @@
 #include "kvcore/base/bytes.h"
 #include "tools/admin/key_text.h"
 #include "tools/admin/render.h"
-#include "tools/common/size.h"
-#include "tools/common/table.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
 
 namespace kvfs::tools {
 namespace {

@@ -16,9 +16,9 @@
 #include "tools/admin/ask.h"
 #include "tools/admin/locate.h"
 #include "tools/admin/print.h"
-#include "tools/common/paths.h"
-#include "tools/common/size.h"
-#include "tools/common/table.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

@@ -13,10 +13,10 @@
 #include "tools/admin/every_node.h"
 #include "tools/admin/locate.h"
 #include "tools/admin/print.h"
-#include "tools/common/log_format.h"
-#include "tools/common/paths.h"
-#include "tools/common/size.h"
-#include "tools/common/table.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
+#include "tools/common/log/log_format.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

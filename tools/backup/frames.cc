@@ -6,7 +6,7 @@
 
 #include "kvcore/base/coding.h"
 #include "kvcore/base/crc32c.h"
-#include "tools/common/paths.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

@@ -16,7 +16,7 @@
 
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/backup/frames.h"
-#include "tools/common/paths.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

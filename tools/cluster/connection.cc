@@ -13,7 +13,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/node/access/cluster_guard.h"
 #include "kvcore/proto/rpc.pb.h"
-#include "tools/common/members.h"
+#include "tools/common/cli/members.h"
 #include "transport/zmq_message_bus.h"
 
 namespace kvfs::tools {

@@ -16,7 +16,7 @@
 #include "kvcore/node/rpc/rpc.h"
 #include "kvcore/ring/ring_view.h"
 #include "tools/cluster/security.h"
-#include "tools/common/members.h"
+#include "tools/common/cli/members.h"
 
 namespace kvfs::tools {
 

@@ -10,8 +10,8 @@
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/hash.h"
-#include "tools/common/paths.h"
-#include "tools/common/secrets.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/secrets.h"
 
 namespace kvfs::tools {
 namespace {

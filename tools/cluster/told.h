@@ -7,7 +7,7 @@
 #include "kvcore/client/types.h"
 #include "kvcore/ring/ring_view.h"
 #include "tools/cluster/connection.h"
-#include "tools/common/members.h"
+#include "tools/common/cli/members.h"
 
 namespace kvfs::tools {
 

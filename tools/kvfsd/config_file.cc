@@ -7,8 +7,8 @@
 #include <iterator>
 #include <optional>
 
-#include "tools/common/nearest.h"
-#include "tools/common/paths.h"
+#include "tools/common/cli/nearest.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {

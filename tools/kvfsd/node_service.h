@@ -17,9 +17,9 @@
 #include "kvcore/client/inode_reserve.h"
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/ring/layout.h"
-#include "tools/common/log_format.h"
-#include "tools/common/members.h"
-#include "tools/common/secrets.h"
+#include "tools/common/cli/members.h"
+#include "tools/common/log/log_format.h"
+#include "tools/common/os/secrets.h"
 #include "tools/observe/slow_log.h"
 
 namespace kvfs::tools {

@@ -12,7 +12,7 @@
 #include "fs/vfs/tree/quotas.h"
 #include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/store_admin.h"
-#include "tools/common/fsck_report.h"
+#include "tools/common/cli/fsck_report.h"
 
 namespace kvfs::tools {
 namespace {

@@ -14,8 +14,8 @@
 #include <new>
 #include <optional>
 
-#include "tools/common/exit_code.h"
-#include "tools/common/paths.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/os/paths.h"
 #include "tools/mount/restart_policy.h"
 
 namespace kvfs::tools {

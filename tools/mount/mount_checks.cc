@@ -9,9 +9,9 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "tools/common/mounts.h"
-#include "tools/common/paths.h"
-#include "tools/common/process.h"
+#include "tools/common/os/mounts.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {

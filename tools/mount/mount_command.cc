@@ -5,9 +5,9 @@
 
 #include <utility>
 
-#include "tools/common/exit_code.h"
-#include "tools/common/log.h"
-#include "tools/common/paths.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/log/log.h"
+#include "tools/common/os/paths.h"
 #include "tools/mount/launcher.h"
 #include "tools/mount/mount_checks.h"
 #include "tools/mount/mount_service.h"

@@ -4,8 +4,8 @@
 #include <array>
 #include <charconv>
 
-#include "tools/common/http_server.h"
-#include "tools/common/size.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/server/http_server.h"
 
 namespace kvfs::tools {
 namespace {

@@ -10,9 +10,9 @@
 #include "fs/fuse/fuse_options.h"
 #include "kvcore/base/status.h"
 #include "tools/cluster/cluster_levels.h"
-#include "tools/common/log_format.h"
-#include "tools/common/members.h"
-#include "tools/common/secrets.h"
+#include "tools/common/cli/members.h"
+#include "tools/common/log/log_format.h"
+#include "tools/common/os/secrets.h"
 #include "tools/observe/slow_log.h"
 
 namespace kvfs::tools {

@@ -7,8 +7,8 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "tools/common/paths.h"
-#include "tools/common/process.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "tools/common/process.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {

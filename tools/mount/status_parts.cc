@@ -4,7 +4,7 @@
 
 #include <fstream>
 
-#include "tools/common/version.h"
+#include "tools/common/cli/version.h"
 
 namespace kvfs::tools {
 namespace {

@@ -11,9 +11,9 @@
 #include <optional>
 #include <thread>
 
-#include "tools/common/mounts.h"
-#include "tools/common/paths.h"
-#include "tools/common/process.h"
+#include "tools/common/os/mounts.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 #include "tools/mount/mount_checks.h"
 #include "tools/mount/run_record.h"
 

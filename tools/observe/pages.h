@@ -5,7 +5,7 @@
 #include <functional>
 
 #include "kvcore/ops/admin_service.h"
-#include "tools/common/http_server.h"
+#include "tools/common/server/http_server.h"
 
 namespace kvfs::tools {
 

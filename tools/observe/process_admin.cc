@@ -9,7 +9,7 @@
 #include <fstream>
 #include <string_view>
 
-#include "tools/common/version.h"
+#include "tools/common/cli/version.h"
 
 namespace kvfs::tools {
 namespace {

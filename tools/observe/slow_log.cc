@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "kvcore/env/request_scope.h"
-#include "tools/common/log.h"
+#include "tools/common/log/log.h"
 
 namespace kvfs::tools {
 namespace {

@@ -12,7 +12,7 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/env/env.h"
-#include "tools/common/log_format.h"
+#include "tools/common/log/log_format.h"
 #include "tools/observe/process_admin.h"
 
 namespace kvfs::tools {

@@ -11,7 +11,7 @@
 
 #include "kvcore/env/request_scope.h"
 #include "tests/support/step_env.h"
-#include "tools/common/log.h"
+#include "tools/common/log/log.h"
 
 namespace kvfs::tools {
 namespace {

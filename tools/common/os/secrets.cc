@@ -1,0 +1,108 @@
+#include "tools/common/os/secrets.h"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <cstdio>
+
+#include "kvcore/env/posix/unique_fd.h"
+#include "tools/common/os/paths.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr mode_t kSecretMode = 0600;
+constexpr size_t kMaxSecretBytes = 64u << 10;
+
+// Everything `fd` has to give.
+Result<std::string> ReadToEnd(int fd, const std::string& name) {
+  std::string text;
+  std::array<char, 4096> buffer;
+  while (text.size() <= kMaxSecretBytes) {
+    const ssize_t size = read(fd, buffer.data(), buffer.size());
+    if (size == 0) {
+      return text;
+    }
+    if (size > 0) {
+      text.append(buffer.data(), static_cast<size_t>(size));
+    } else if (errno != EINTR) {
+      return ErrnoStatus("cannot read " + name, errno);
+    }
+  }
+  return Status::InvalidArgument(name + " is longer than any key");
+}
+
+Result<std::string> OutputOf(const std::string& command) {
+  const std::string name = "what '" + command + "' prints";
+  FILE* const pipe = popen(command.c_str(), "re");
+  if (pipe == nullptr) {
+    return ErrnoStatus("cannot run '" + command + "'", errno);
+  }
+  Result<std::string> output = ReadToEnd(fileno(pipe), name);
+  const int status = pclose(pipe);
+  KVFS_RETURN_IF_ERROR(output.status());
+  if (!WIFEXITED(status) || WEXITSTATUS(status) != 0) {
+    Wipe(&*output);
+    return Status::InvalidArgument("the command for the encryption key failed: '" + command + "'");
+  }
+  return output;
+}
+
+}  // namespace
+
+Result<std::string> ReadSecretFile(const std::string& path) {
+  prctl(PR_SET_DUMPABLE, 0);
+  const env::posix::UniqueFd fd(open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  struct stat attr {};
+  if (fd.get() < 0 || fstat(fd.get(), &attr) != 0) {
+    return ErrnoStatus("cannot read " + path, errno);
+  }
+  if ((attr.st_mode & 077) != 0) {
+    return Status::InvalidArgument(path + " can be read by others: chmod 600 it, or make new keys");
+  }
+  return ReadToEnd(fd.get(), path);
+}
+
+Status WriteSecretFile(const std::string& path, const std::string& text) {
+  const env::posix::UniqueFd fd(
+      open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kSecretMode));
+  if (fd.get() < 0) {
+    return ErrnoStatus("cannot make " + path, errno);
+  }
+  const ssize_t written = write(fd.get(), text.data(), text.size());
+  if (written != static_cast<ssize_t>(text.size()) || fsync(fd.get()) != 0) {
+    const int error = written < 0 ? errno : EIO;
+    unlink(path.c_str());
+    return ErrnoStatus("cannot write " + path, error);
+  }
+  return Status::Ok();
+}
+
+Result<std::shared_ptr<const SecretKey>> LoadEncryptionKey(const KeySource& source) {
+  if (!source.IsGiven()) {
+    return std::shared_ptr<const SecretKey>();
+  }
+  if (!source.file.empty() && !source.command.empty()) {
+    return Status::InvalidArgument(
+        "the encryption key comes from a file or from a command, not from both");
+  }
+  prctl(PR_SET_DUMPABLE, 0);
+  KVFS_ASSIGN_OR_RETURN(std::string text, source.command.empty() ? ReadSecretFile(source.file)
+                                                                 : OutputOf(source.command));
+  const Result<SecretKey> key = SecretKey::Parse(text);
+  Wipe(&text);
+  if (!key.ok()) {
+    const std::string what =
+        source.command.empty() ? source.file : "what '" + source.command + "' prints";
+    return Status::InvalidArgument(what + " " + key.error().message() +
+                                   " (kvfs-admin keygen --encryption FILE makes one)");
+  }
+  return std::make_shared<const SecretKey>(*key);
+}
+
+}  // namespace kvfs::tools
