@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/admin/copy_commands.h"
+#include "tools/admin/commands/copy_commands.h"
 #include "tools/cluster/security.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"

@@ -4,7 +4,7 @@
 
 #include "kvcore/node/access/access_list.h"
 #include "kvcore/ops/node_metrics.h"
-#include "tools/admin/key_text.h"
+#include "tools/admin/render/key_text.h"
 
 namespace kvfs::tools {
 namespace {

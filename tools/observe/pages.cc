@@ -9,7 +9,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/ops/metrics.h"
 #include "kvcore/ring/layout.h"
-#include "tools/admin/render.h"
+#include "tools/admin/render/render.h"
 #include "tools/observe/web_page.h"
 
 namespace kvfs::tools {

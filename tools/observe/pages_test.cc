@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tools/admin/render.h"
+#include "tools/admin/render/render.h"
 #include "tools/observe/process_admin.h"
 
 namespace kvfs::tools {

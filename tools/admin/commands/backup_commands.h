@@ -1,0 +1,23 @@
+// `kvfs-admin backup`, `restore` and `backups`. Each prints its answer and returns an exit code, or
+// the error to be printed.
+#pragma once
+
+#include <string>
+
+#include "tools/admin/commands/commands.h"
+
+namespace kvfs::tools {
+
+struct BackupFlags {
+  std::string path;        // a directory of a mount; of `restore`: where to
+  std::string repository;  // the directory with the backups
+  std::string name;        // of `backup`: empty: the time; of `restore`: the latest
+  bool verify = false;     // of `backups`
+  std::string remove;
+};
+
+Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup);
+Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup);
+Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup);
+
+}  // namespace kvfs::tools

@@ -1,0 +1,19 @@
+// What --help says of each command of kvfs-admin besides its own options: where it belongs, whom it
+// asks, and how it is used.
+#pragma once
+
+#include <CLI/CLI.hpp>
+#include <string>
+
+#include "tools/admin/commands/commands.h"
+
+namespace kvfs::tools {
+
+// A command with others below it.
+CLI::App* AddGroup(CLI::App* app, const std::string& name, const std::string& about);
+
+// Gives a command its place, the options that all have, and its examples, behind its footer.
+// `words`: it and what stands before it, "keys add".
+void Complete(const std::string& words, AdminFlags* flags, CLI::App* command);
+
+}  // namespace kvfs::tools

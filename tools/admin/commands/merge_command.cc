@@ -1,0 +1,263 @@
+#include "tools/admin/commands/merge_command.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <filesystem>
+#include <fstream>
+#include <iostream>
+#include <vector>
+
+#include "kvcore/env/posix/unique_fd.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/admin/render/print.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
+
+namespace kvfs::tools {
+namespace {
+
+namespace stdfs = std::filesystem;
+
+// Removed with all that is in it.
+class WorkDirectory {
+ public:
+  WorkDirectory() {
+    std::string pattern = (stdfs::temp_directory_path() / "kvfs-merge-XXXXXX").string();
+    path_ = mkdtemp(pattern.data()) == nullptr ? "" : pattern;
+  }
+  ~WorkDirectory() {
+    std::error_code ignored;
+    stdfs::remove_all(path_, ignored);
+  }
+  WorkDirectory(const WorkDirectory&) = delete;
+  WorkDirectory& operator=(const WorkDirectory&) = delete;
+  const std::string& path() const { return path_; }
+  // Leaves the directory in place.
+  void Keep() { path_.clear(); }
+
+ private:
+  std::string path_;
+};
+
+// Overwrites `to` in place, so that it keeps its inode and owner, and syncs it.
+Status Copy(const std::string& from, const std::string& to) {
+  std::ifstream in(from, std::ios::binary);
+  if (!in) {
+    return ErrnoStatus("cannot open " + from, errno);
+  }
+  std::ofstream out(to, std::ios::binary | std::ios::trunc);
+  std::vector<char> block(size_t{1} << 20);
+  while (in && out) {
+    in.read(block.data(), static_cast<std::streamsize>(block.size()));
+    out.write(block.data(), in.gcount());
+  }
+  out.close();
+  if (in.bad() || !out) {
+    return ErrnoStatus("cannot copy " + from + " to " + to, errno);
+  }
+  const env::posix::UniqueFd written(open(to.c_str(), O_WRONLY | O_CLOEXEC));
+  return written.get() >= 0 && fsync(written.get()) == 0 ? Status::Ok()
+                                                         : ErrnoStatus("cannot sync " + to, errno);
+}
+
+// A file that takes part in a merge.
+struct Input {
+  std::string path;
+  std::string saved;  // a private copy of what it held when the merge began
+  admin::ConflictAncestor ancestor;
+
+  // False also if either file cannot be read.
+  bool IsUnchanged() const {
+    std::ifstream now(path, std::ios::binary);
+    std::ifstream before(saved, std::ios::binary);
+    std::vector<char> left(size_t{1} << 20);
+    std::vector<char> right(left.size());
+    while (now && before) {
+      now.read(left.data(), static_cast<std::streamsize>(left.size()));
+      before.read(right.data(), static_cast<std::streamsize>(right.size()));
+      if (!std::equal(left.begin(), left.begin() + now.gcount(), right.begin(),
+                      right.begin() + before.gcount())) {
+        return false;
+      }
+    }
+    return now.eof() && before.eof();
+  }
+};
+
+// Writes `merged` into the file. On failure, puts the previous content back.
+Status Install(const std::string& merged, const Input& target, WorkDirectory* work) {
+  const Status written = Copy(merged, target.path);
+  if (written.ok()) {
+    return written;
+  }
+  if (target.IsUnchanged() || Copy(target.saved, target.path).ok()) {
+    return {written.code(), written.message() + "; nothing is changed"};
+  }
+  work->Keep();
+  return {written.code(), written.message() + "; the file is incomplete. Its previous content is " +
+                              "in " + target.saved + ", the merged one in " + merged};
+}
+
+// The conflicts of contents of one file, oldest first, and whom to ask about them.
+struct FileConflicts {
+  std::string data;
+  std::string mountpoint;
+  ops::AdminRequest request;
+  std::vector<admin::Conflict> conflicts;
+};
+
+Result<FileConflicts> ConflictsOf(const std::string& path) {
+  FileConflicts file;
+  KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
+  KVFS_ASSIGN_OR_RETURN(file.data, StoreOfFile(canonical));
+  file.mountpoint = MountPointOf(canonical);
+  file.request.mutable_conflicts()->set_path(PathInMount(canonical));
+  KVFS_ASSIGN_OR_RETURN(const auto found, Ask(file.data, file.request));
+  for (const auto& conflict : found.conflicts().conflicts()) {
+    if (conflict.kind() == "content" && !conflict.versions().empty()) {
+      file.conflicts.push_back(conflict);
+    }
+  }
+  return file;
+}
+
+Status WriteAncestor(const FileConflicts& file, const admin::ConflictAncestor& ancestor,
+                     std::ostream* out) {
+  ops::AdminRequest request = file.request;
+  request.mutable_conflicts()->set_ancestor(ancestor.ino());
+  for (uint64_t offset = 0; offset < ancestor.size() && *out;) {
+    request.mutable_conflicts()->set_offset(offset);
+    KVFS_ASSIGN_OR_RETURN(const auto response, Ask(file.data, request));
+    const std::string& bytes = response.conflicts().ancestor_bytes();
+    if (bytes.empty()) {
+      return Status::NotFound(request.conflicts().path() + ": its conflict has just been resolved");
+    }
+    *out << bytes;
+    offset += bytes.size();
+  }
+  return out->flush() ? Status::Ok() : Status::IoError("cannot write the common ancestor out");
+}
+
+}  // namespace
+
+Result<int> AncestorCommand(const std::string& path) {
+  KVFS_ASSIGN_OR_RETURN(const FileConflicts file, ConflictsOf(path));
+  if (file.conflicts.empty()) {
+    return Status::NotFound(path + ": nothing is known of two versions of its content");
+  }
+  if (!file.conflicts.back().has_ancestor()) {
+    return Status::NotFound(
+        path + ": it was empty before both sides wrote it, or what it held was not kept");
+  }
+  KVFS_RETURN_IF_ERROR(WriteAncestor(file, file.conflicts.back().ancestor(), &std::cout));
+  return kExitOk;
+}
+
+Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
+                         const std::string& command) {
+  KVFS_ASSIGN_OR_RETURN(FileConflicts file, ConflictsOf(path));
+  Input target;
+  std::vector<Input> copies;
+  bool is_three_way = true;
+  for (const auto& conflict : file.conflicts) {
+    if (conflict.versions_size() < 2 || !conflict.versions(0).is_there()) {
+      continue;
+    }
+    // A copy can have conflicts of its own. One run merges into one file.
+    const std::string winner = file.mountpoint + conflict.versions(0).path();
+    if (!copies.empty() && winner != target.path) {
+      continue;
+    }
+    target.path = winner;
+    for (const auto& version : conflict.versions()) {
+      if (version.is_there() && file.mountpoint + version.path() != target.path) {
+        copies.push_back(
+            {.path = file.mountpoint + version.path(), .ancestor = conflict.ancestor()});
+        is_three_way = is_three_way && conflict.has_ancestor();
+      }
+    }
+  }
+  if (copies.empty()) {
+    return Status::NotFound(path + ": there are no two versions of its content to merge");
+  }
+
+  WorkDirectory work;
+  if (work.path().empty()) {
+    return Status::IoError("cannot make a directory for temporary files");
+  }
+  const std::string extension = stdfs::path(target.path).extension().string();
+  const std::string mine = work.path() + "/mine" + extension;
+  const std::string base = work.path() + "/base" + extension;
+  const std::string theirs = work.path() + "/theirs" + extension;
+  target.saved = work.path() + "/previous";
+  KVFS_RETURN_IF_ERROR(Copy(target.path, target.saved));
+  KVFS_RETURN_IF_ERROR(Copy(target.saved, mine));
+  int number = 0;
+  for (Input& copy : copies) {
+    std::ofstream base_file(base, std::ios::binary | std::ios::trunc);
+    KVFS_RETURN_IF_ERROR(WriteAncestor(file, copy.ancestor, &base_file));
+    copy.saved = work.path() + "/copy-" + std::to_string(++number);
+    KVFS_RETURN_IF_ERROR(Copy(copy.path, copy.saved));
+    KVFS_RETURN_IF_ERROR(Copy(copy.saved, theirs));
+    const Outcome outcome =
+        RunCommand({"sh", "-c", command + " \"$@\"", "merge", mine, base, theirs});
+    if (outcome.exit_code != 0) {
+      std::fprintf(stderr, "%s%s: the command ended with %d; nothing is changed\n",
+                   outcome.output.c_str(), copy.path.c_str(), outcome.exit_code);
+      return kExitProblems;
+    }
+  }
+  if (!stdfs::is_regular_file(stdfs::path(mine))) {
+    std::fprintf(stderr, "%s: the command left no result in MINE; nothing is changed\n",
+                 target.path.c_str());
+    return kExitProblems;
+  }
+  // An interactive merge can take hours, and the result lacks what was written meanwhile.
+  std::vector<Input> inputs = copies;
+  inputs.push_back(target);
+  for (const Input& input : inputs) {
+    if (!input.IsUnchanged()) {
+      work.Keep();
+      std::fprintf(stderr,
+                   "%s was changed during the merge; nothing is changed. Run the command again. "
+                   "The result of this run is in %s\n",
+                   input.path.c_str(), mine.c_str());
+      return kExitProblems;
+    }
+  }
+  KVFS_RETURN_IF_ERROR(Install(mine, target, &work));
+  std::vector<std::string> removed;
+  for (const Input& copy : copies) {
+    if (unlink(copy.path.c_str()) != 0) {
+      return ErrnoStatus(target.path + " is merged, but cannot remove " + copy.path, errno);
+    }
+    removed.push_back(copy.path);
+    if (!flags.json) {
+      std::printf("removed %s\n", copy.path.c_str());
+    }
+  }
+  // By the names of the copies, so that conflicts that were not merged stay listed.
+  file.request.mutable_conflicts()->set_action(admin::ConflictsRequest::KEEP_BOTH);
+  for (const std::string& copy : removed) {
+    file.request.mutable_conflicts()->set_path(PathInMount(copy));
+    KVFS_RETURN_IF_ERROR(Ask(file.data, file.request).status());
+  }
+  if (flags.json) {
+    PrintJson({{"merged", target.path},
+               {"copies", copies.size()},
+               {"base", is_three_way ? "ancestor" : ""},
+               {"removed", removed}});
+  } else {
+    std::printf("%s: merged with %zu other %s, %s\n", target.path.c_str(), copies.size(),
+                copies.size() == 1 ? "version" : "versions",
+                is_three_way ? "from their common ancestor" : "without a common ancestor");
+  }
+  return kExitOk;
+}
+
+}  // namespace kvfs::tools
