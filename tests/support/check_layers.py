@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Checks who includes whom.
 
-The folders and their order are read from the top CMakeLists.txt: a file may
-include its own folder and folders above its own line there, and nothing else of
-the project. Further rules are the tables below. Prints one line per violation
+The folders and their order are read from the CMakeLists.txt files: add_subdirectory,
+and FOLDERS of kvfs_module. A file may include its own folder and those listed before
+it, and nothing else of the project. A folder's own files come after its sub-folders.
+A unit test may include all of its module. Further rules are the tables below. Prints one line per violation
 and exits with 1 if there is any.
 
     check_layers.py [ROOT]          check the tree
@@ -11,6 +12,7 @@ and exits with 1 if there is any.
 """
 
 import pathlib
+import posixpath
 import re
 import sys
 import tempfile
@@ -21,6 +23,7 @@ STRANGERS = [
 ]
 # (who, what it must not include, what of that it may): the engine is reached through LocalStore.
 FORBIDDEN = [
+    ("kvcore/model", ("kvcore/engine/", "kvcore/membership/"), ()),
     ("kvcore/replication", ("kvcore/engine/", "kvcore/membership/"), ()),
     ("kvcore/antientropy", ("kvcore/engine/", "kvcore/membership/"), ()),
     ("fs", ("kvcore/",), ("kvcore/base/", "kvcore/env/", "kvcore/client/", "kvcore/node/")),
@@ -42,38 +45,48 @@ THIRD_PARTY = [
 # (file, header, why it is right there).
 EXCEPTIONS = {
     # The names of modes and flags; no calls.
-    ("fs/meta/posix.h", "fcntl.h"),
-    ("fs/meta/posix.h", "unistd.h"),
-    ("fs/meta/posix.h", "linux/falloc.h"),
-    ("fs/meta/posix.h", "sys/stat.h"),
-    ("fs/meta/posix.h", "sys/xattr.h"),
+    ("fs/meta/model/posix.h", "fcntl.h"),
+    ("fs/meta/model/posix.h", "unistd.h"),
+    ("fs/meta/model/posix.h", "linux/falloc.h"),
+    ("fs/meta/model/posix.h", "sys/stat.h"),
+    ("fs/meta/model/posix.h", "sys/xattr.h"),
     # A generator that is seeded by whoever makes the core: the same seed does the same.
     ("kvcore/membership/membership.h", "random"),
     # Closing a store waits for its running tasks; in the simulator none runs beside it.
-    ("kvcore/engine/task_group.h", "condition_variable"),
+    ("kvcore/engine/util/task_group.h", "condition_variable"),
     # What ends a moment's wait; the waiting is the scheduler's, and none in the simulator.
     ("kvcore/env/scheduler.h", "condition_variable"),
-    ("kvcore/engine/sync_group.h", "condition_variable"),
+    ("kvcore/engine/db/sync_group.h", "condition_variable"),
 }
 
 TREES = ("kvcore", "fs", "transport", "tools", "tests")
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
-SUBDIRECTORY = re.compile(r"^\s*add_subdirectory\(\s*([^\s)]+)")
+SUBDIRECTORY = re.compile(r"^\s*add_subdirectory\(\s*([^\s)]+)", re.MULTILINE)
+FOLDERS = re.compile(r"\bFOLDERS((?:\s+[a-z_]+)+)")
 
 
 def within(path, folders):
     return any(path == f or path.startswith(f + "/") for f in folders)
 
 
-def read_order(root):
-    lines = (root / "CMakeLists.txt").read_text().splitlines()
-    return [m.group(1) for line in lines if (m := SUBDIRECTORY.match(line))]
+def read_order(root, folder=""):
+    """Maps each folder, in dependency order, to the module that it is part of."""
+    build_file = root / folder / "CMakeLists.txt"
+    text = build_file.read_text() if build_file.is_file() else ""
+    order = {}
+    for child in SUBDIRECTORY.findall(text):
+        order.update(read_order(root, posixpath.join(folder, child)))
+    for names in FOLDERS.findall(text):
+        order.update({f"{folder}/{name}": folder for name in names.split()})
+    if folder:
+        order[folder] = folder
+    return order
 
 
 def folder_of(path, order):
-    """The longest registered folder that holds the path, or None."""
-    found = [f for f in order if within(path, (f,))]
-    return max(found, key=len) if found else None
+    """The registered folder that holds the path, or None. All of tests/ is one folder."""
+    folder = "tests" if within(path, ("tests",)) else posixpath.dirname(path)
+    return folder if folder in order else None
 
 
 def is_test_file(path):
@@ -85,7 +98,7 @@ def check_file(root, path, order, report):
     is_test = is_test_file(path)
     own = folder_of(path, order)
     if own is None:
-        report(path, 0, "is in a folder that the top CMakeLists.txt does not list")
+        report(path, 0, "is in a folder that no CMakeLists.txt lists")
         return
     text = (root / path).read_text(errors="replace")
     for number, line in enumerate(text.splitlines(), 1):
@@ -120,10 +133,11 @@ def check_file(root, path, order, report):
         if target is None:
             say("it is in no listed folder")
             continue
-        if target != own:
-            if order.index(target) > order.index(own):
+        if target != own and not (is_test and order[target] == order[own]):
+            if list(order).index(target) > list(order).index(own):
                 say(f"{own} is below {target}")
-            if any(own in group and target in group for group in STRANGERS):
+            if any({order[own], order[target]} <= group for group in STRANGERS
+                   if order[own] != order[target]):
                 say(f"{own} and {target} must not know each other")
         if target == "kvcore/env/posix" and not within(own, USES_POSIX_ENV):
             say("only a composition root chooses the real env")
@@ -151,6 +165,12 @@ SELF_TEST_ORDER = ["kvcore/base", "kvcore/env", "kvcore/env/posix", "kvcore/env/
                    "kvcore/engine", "kvcore/versioning", "kvcore/membership",
                    "kvcore/replication", "kvcore/antientropy", "kvcore/client", "transport",
                    "fs/meta", "fs/fuse", "tools", "tests"]
+SELF_TEST_BUILD_FILES = {
+    "kvcore/engine": "kvfs_module(kvfs_engine\n  FOLDERS util db\n  DEPS kvfs_env)\n",
+    "fs/meta": "kvfs_module(kvfs_fs_meta FOLDERS model)\n",
+    "tools": "add_subdirectory(common)\nadd_subdirectory(admin)\n",
+    "tools/common": "kvfs_module(kvfs_tools_common FOLDERS os cli)\n",
+}
 # (file, the include, allowed)
 SELF_TEST = [
     ("kvcore/engine/x.cc", '"kvcore/env/a.h"', True),
@@ -180,12 +200,24 @@ SELF_TEST = [
     ("kvcore/engine/x_test.cc", "<thread>", True),
     ("kvcore/env/posix/x.cc", "<thread>", True),
     ("fs/meta/x.cc", "<unistd.h>", False),
-    ("fs/meta/posix.h", "<unistd.h>", True),
+    ("fs/meta/model/posix.h", "<unistd.h>", True),
     ("fs/meta/x_test.cc", "<fuse_lowlevel.h>", False),
     ("fs/fuse/x.cc", "<fuse3/fuse_lowlevel.h>", True),
     ("kvcore/client/x.cc", "<zmq.h>", False),
     ("transport/x.cc", "<zmq.h>", True),
     ("kvcore/ring/x.cc", "<vector>", False),  # not a listed folder
+    ("kvcore/engine/stray/x.cc", "<vector>", False),
+    ("kvcore/engine/db/x.cc", '"kvcore/engine/util/a.h"', True),
+    ("kvcore/engine/util/x.cc", '"kvcore/engine/db/a.h"', False),
+    ("kvcore/engine/util/x_test.cc", '"kvcore/engine/db/a.h"', True),
+    ("kvcore/engine/x.cc", '"kvcore/engine/db/a.h"', True),
+    ("kvcore/engine/db/x.cc", '"kvcore/engine/a.h"', False),
+    ("kvcore/versioning/x.cc", '"kvcore/engine/util/a.h"', False),
+    ("tools/admin/x.cc", '"tools/common/cli/a.h"', True),
+    ("tools/common/os/x.cc", '"tools/common/cli/a.h"', False),
+    ("tools/common/cli/x.cc", '"tools/admin/a.h"', False),
+    ("tools/common/cli/x_test.cc", '"tools/admin/a.h"', False),
+    ("tools/x.cc", '"tools/admin/a.h"', True),
 ]
 
 
@@ -196,7 +228,10 @@ def self_test():
             root = pathlib.Path(directory)
             lines = "".join(f"add_subdirectory({f})\n" for f in SELF_TEST_ORDER)
             (root / "CMakeLists.txt").write_text(lines)
-            for folder in SELF_TEST_ORDER:
+            for folder, text in SELF_TEST_BUILD_FILES.items():
+                (root / folder).mkdir(parents=True, exist_ok=True)
+                (root / folder / "CMakeLists.txt").write_text(text)
+            for folder in read_order(root):
                 (root / folder).mkdir(parents=True, exist_ok=True)
                 (root / folder / "a.h").write_text("")
             (root / "kvcore/replication/local_store.h").write_text("")
