@@ -9,8 +9,12 @@
 #include <vector>
 
 #include "kvcore/base/bytes.h"
+#include "kvcore/env/message_bus.h"
 
 namespace kvfs::transport {
+
+// The position of a lane in an array of env::kLaneCount.
+inline size_t Index(env::Lane lane) { return static_cast<size_t>(lane); }
 
 struct Outgoing {
   Bytes header;

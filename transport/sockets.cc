@@ -22,8 +22,6 @@ constexpr int kSilenceMillis = 10'000;  // of a connection, before it is given u
 constexpr int kProbeSeconds = 2;
 constexpr int kHandshakeMillis = 5'000;
 
-size_t Index(env::Lane lane) { return static_cast<size_t>(lane); }
-
 ByteView AsBytes(const std::array<uint8_t, 32>& key) {
   return {reinterpret_cast<const char*>(key.data()), key.size()};
 }

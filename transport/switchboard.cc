@@ -8,8 +8,6 @@ namespace {
 
 constexpr size_t kMaxUnknownAddresses = 64;
 
-size_t Index(env::Lane lane) { return static_cast<size_t>(lane); }
-
 }  // namespace
 
 Bytes UserIdOf(const PublicKey& key, env::NodeId node) {

@@ -62,8 +62,8 @@ class Listing {
   std::vector<Ino> looked_up_;
 };
 
-Task<void> Read(Request request, FuseServer* server, Ino ino, uint64_t handle, uint64_t cookie,
-                size_t size, bool plus) {
+Task<void> ReadDirectory(Request request, FuseServer* server, Ino ino, uint64_t handle,
+                         uint64_t cookie, size_t size, bool plus) {
   Listing listing(request.raw(), server, ino, size);
   DirSink sink = [&listing, plus](const DirEntry& entry, const Attr* attr) {
     return plus ? listing.AddPlus(entry, attr) : listing.Add(entry);
@@ -84,20 +84,20 @@ Task<void> Read(Request request, FuseServer* server, Ino ino, uint64_t handle, u
 void OnReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t cookie,
                      fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
-  Read(Request(req, &server->in_flight()), server, ino, file->fh, static_cast<uint64_t>(cookie),
-       size, false)
+  ReadDirectory(Request(req, &server->in_flight()), server, ino, file->fh,
+                static_cast<uint64_t>(cookie), size, false)
       .Detach();
 }
 
 void OnReadDirectoryPlus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t cookie,
                          fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
-  Read(Request(req, &server->in_flight()), server, ino, file->fh, static_cast<uint64_t>(cookie),
-       size, true)
+  ReadDirectory(Request(req, &server->in_flight()), server, ino, file->fh,
+                static_cast<uint64_t>(cookie), size, true)
       .Detach();
 }
 
-Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info file) {
+Task<void> OpenDirectory(Request request, FuseServer* server, Ino ino, fuse_file_info file) {
   FsResult<uint64_t> handle = co_await server->vfs().OpenDirectory(ino);
   if (!handle.ok()) {
     request.Error(handle.error());
@@ -113,27 +113,27 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
 
 void OnOpenDirectory(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
-  Open(Request(req, &server->in_flight()), server, ino, *file).Detach();
+  OpenDirectory(Request(req, &server->in_flight()), server, ino, *file).Detach();
 }
 
-Task<void> Release(Request request, FuseServer* server, Ino ino, uint64_t handle) {
+Task<void> ReleaseDirectory(Request request, FuseServer* server, Ino ino, uint64_t handle) {
   Errno error = co_await server->vfs().ReleaseDirectory(ino, handle);
   request.Error(error);
 }
 
 void OnReleaseDirectory(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
-  Release(Request(req, &server->in_flight()), server, ino, file->fh).Detach();
+  ReleaseDirectory(Request(req, &server->in_flight()), server, ino, file->fh).Detach();
 }
 
-Task<void> Fsync(Request request, FuseServer* server, Ino ino) {
+Task<void> FsyncDirectory(Request request, FuseServer* server, Ino ino) {
   Errno error = co_await server->vfs().FsyncDirectory(ino);
   request.Error(error);
 }
 
 void OnFsyncDirectory(fuse_req_t req, fuse_ino_t ino, int, fuse_file_info*) {
   auto* server = FuseServer::Of(req);
-  Fsync(Request(req, &server->in_flight()), server, ino).Detach();
+  FsyncDirectory(Request(req, &server->in_flight()), server, ino).Detach();
 }
 
 }  // namespace

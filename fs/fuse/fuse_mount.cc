@@ -21,18 +21,13 @@
 #include "fs/fuse/interrupt_monitor.h"
 #include "fs/fuse/kill_flags.h"
 #include "fs/fuse/libfuse.h"
+#include "fs/fuse/steady_clock.h"
 #include "kvcore/env/request_scope.h"
 
 namespace kvfs::fs {
 namespace {
 
 using std::chrono::milliseconds;
-
-int64_t NowMicros() {
-  return std::chrono::duration_cast<std::chrono::microseconds>(
-             std::chrono::steady_clock::now().time_since_epoch())
-      .count();
-}
 
 ssize_t WriteReply(int fd, iovec* message, int count, void* userdata) {
   auto* server = static_cast<FuseServer*>(userdata);

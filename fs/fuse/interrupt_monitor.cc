@@ -8,6 +8,7 @@
 #include <chrono>
 #include <cstring>
 
+#include "fs/fuse/steady_clock.h"
 #include "kvcore/env/request_scope.h"
 
 namespace kvfs::fs {
@@ -15,10 +16,6 @@ namespace {
 
 using std::chrono::microseconds;
 using std::chrono::steady_clock;
-
-int64_t NowMicros() {
-  return std::chrono::duration_cast<microseconds>(steady_clock::now().time_since_epoch()).count();
-}
 
 }  // namespace
 

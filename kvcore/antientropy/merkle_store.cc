@@ -17,8 +17,6 @@ using replication::LocalStore;
 using replication::ParsedKey;
 using replication::StoreWrite;
 
-constexpr uint32_t kPlaces = 65'536;
-
 Bytes SumPrefix(Tree tree) {
   return replication::NodeLocalKey("merkle-sum") + static_cast<char>(tree);
 }

@@ -29,7 +29,6 @@ Result<std::vector<PlaceRange>> RangesOf(const pb::SumsRequest& request) {
   std::vector<PlaceRange> ranges;
   size_t groups = 0;
   for (const pb::PlaceRange& range : request.ranges()) {
-    constexpr uint32_t kPlaces = 65'536;
     if (range.group() == 0 || range.count() == 0 || range.count() > kPlaces ||
         range.count() % range.group() != 0 || range.first() > kPlaces - range.count()) {
       return Status::InvalidArgument("message of a peer: no such range of places");

@@ -9,7 +9,6 @@ namespace kvfs::antientropy {
 namespace {
 
 constexpr uint32_t kFanOut = 16;
-constexpr uint32_t kPlaces = 65'536;
 
 }  // namespace
 

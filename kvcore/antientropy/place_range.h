@@ -11,6 +11,8 @@
 
 namespace kvfs::antientropy {
 
+inline constexpr uint32_t kPlaces = 65'536;
+
 // `count` places from `first` on, of which each `group` are summed up together.
 struct PlaceRange {
   uint32_t first = 0;  // 0 .. 65535

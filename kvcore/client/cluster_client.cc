@@ -19,7 +19,6 @@ namespace pb = replication::pb;
 
 namespace {
 
-constexpr int64_t kMaxClockLeadMillis = 60'000;
 constexpr int64_t kAskMicros = 5'000'000;
 constexpr uint32_t kMaxScanItems = 10'000;
 constexpr uint32_t kMaxIntents = 1000;
@@ -83,7 +82,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
       branched_(options.branched, parts_.files),
       recent_(RecentOf(options)),
       seen_(options.seen_pks),
-      hybrid_clock_(kMaxClockLeadMillis),
+      hybrid_clock_(versioning::kMaxClockLeadMillis),
       peers_(options.peers, parts_.peers, parts_.placement, parts_.clock, parts_.scheduler),
       coordinator_(WithPartitionBits(options.coordinator, options.partition_bits), &peers_, &peers_,
                    parts_.clock, parts_.scheduler),

@@ -5,7 +5,7 @@
 namespace kvfs::client {
 namespace {
 
-constexpr int64_t kAskMicros = 2'000'000;
+constexpr int64_t kAskLayoutMicros = 2'000'000;
 
 }  // namespace
 
@@ -17,7 +17,7 @@ void LayoutFollower::Seen(env::NodeId from) {
 
 Task<bool> LayoutFollower::AskAt(env::NodeId node) {
   const auto answer =
-      co_await parts_.peers->Call(node, replication::Method::kMembers, {}, kAskMicros);
+      co_await parts_.peers->Call(node, replication::Method::kMembers, {}, kAskLayoutMicros);
   auto told = answer.ok() ? ParseMembers(*answer) : Result<ToldLayouts>(answer.status());
   const auto own = parts_.placement->view();
   if (!told.ok() || told->view.stage().version() <= own->stage().version() ||

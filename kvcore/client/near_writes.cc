@@ -13,10 +13,10 @@ namespace pb = replication::pb;
 
 namespace {
 
-constexpr int64_t kAskMicros = 1'000'000;
+constexpr int64_t kNearAskMicros = 1'000'000;
 constexpr int64_t kOfferMicros = 4'000'000;   // a home has to be sure that it reaches no majority
-constexpr int64_t kFirstPauseMicros = 1'000;  // it is about to arrive
-constexpr int64_t kLongestPauseMicros = 200'000;
+constexpr int64_t kNearFirstPauseMicros = 1'000;  // it is about to arrive
+constexpr int64_t kNearLongestPauseMicros = 200'000;
 
 }  // namespace
 
@@ -25,7 +25,8 @@ Task<CommitResult> NearWrites::Hold(pb::SubmitRequest offer, CommitResult decide
   const replication::PkState state = decided.states[0];
   const int64_t began = clock_->MonotonicMicros();
   std::vector<env::NodeId> homes = HomesOf(offer.pk());
-  for (int64_t pause = kFirstPauseMicros;; pause = std::min(2 * pause, kLongestPauseMicros)) {
+  for (int64_t pause = kNearFirstPauseMicros;;
+       pause = std::min(2 * pause, kNearLongestPauseMicros)) {
     const Standing standing = co_await Ask(homes, offer.pk(), state);
     const int64_t now = clock_->MonotonicMicros();
     const bool is_in_vain = now - began >= options_.wait_micros;
@@ -76,7 +77,7 @@ Task<NearWrites::Standing> NearWrites::Ask(std::vector<env::NodeId> homes, Bytes
   std::vector<Task<Result<Bytes>>> asked;  // all at once
   asked.reserve(homes.size());
   for (const env::NodeId home : homes) {
-    asked.push_back(peers_->Call(home, Method::kRead, request.SerializeAsString(), kAskMicros));
+    asked.push_back(peers_->Call(home, Method::kRead, request.SerializeAsString(), kNearAskMicros));
   }
   Standing standing;
   for (size_t i = 0; i < asked.size(); ++i) {

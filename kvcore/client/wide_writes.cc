@@ -16,10 +16,10 @@ namespace pb = replication::pb;
 
 namespace {
 
-constexpr int64_t kAskMicros = 1'000'000;
+constexpr int64_t kWideAskMicros = 1'000'000;
 constexpr int64_t kSyncMicros = 5'000'000;
-constexpr int64_t kFirstPauseMicros = 5'000;  // a home is about to have it
-constexpr int64_t kLongestPauseMicros = 500'000;
+constexpr int64_t kWideFirstPauseMicros = 5'000;  // a home is about to have it
+constexpr int64_t kWideLongestPauseMicros = 500'000;
 
 }  // namespace
 
@@ -31,7 +31,7 @@ Task<bool> WideWrites::HoldsAt(env::NodeId home, Bytes pk, State state, bool syn
   request.set_pk(std::move(pk));
   request.set_state_only(true);
   Bytes body = request.SerializeAsString();
-  const auto answer = co_await peers_->Call(home, Method::kRead, std::move(body), kAskMicros);
+  const auto answer = co_await peers_->Call(home, Method::kRead, std::move(body), kWideAskMicros);
   if (!answer.ok()) {
     co_return false;
   }
@@ -62,7 +62,8 @@ Task<void> WideWrites::AskOne(env::NodeId home, Bytes pk, State state, bool sync
 
 Task<Status> WideWrites::Await(Bytes pk, State state, bool sync, int64_t deadline) {
   const uint32_t partition = replication::PartitionOf(replication::PlaceOf(pk), partition_bits_);
-  for (int64_t pause = kFirstPauseMicros;; pause = std::min(2 * pause, kLongestPauseMicros)) {
+  for (int64_t pause = kWideFirstPauseMicros;;
+       pause = std::min(2 * pause, kWideLongestPauseMicros)) {
     auto electorate = replication::ElectorateAt(level_, {}, peers_->ElectorateOf(partition));
     const std::vector<env::NodeId> homes = electorate.homes;
     const auto round = std::make_shared<Round>(std::move(electorate), peers_, scheduler_);

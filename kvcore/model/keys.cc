@@ -26,7 +26,7 @@ uint16_t LeadingBits(const Sha256Digest& digest) {
   return static_cast<uint16_t>(digest[0] << 8 | digest[1]);
 }
 
-Status Bad(const char* what) { return Status::Corruption(std::string("key: ") + what); }
+Status BadKey(const char* what) { return Status::Corruption(std::string("key: ") + what); }
 
 }  // namespace
 
@@ -209,12 +209,12 @@ namespace {
 
 Result<ParsedKey> ParseBranchKey(ParsedKey parsed, bool check_place) {
   if (!CheckUserPk(parsed.pk).ok() || (check_place && PlaceOf(parsed.pk) != parsed.place)) {
-    return Bad("no place for a branch");
+    return BadKey("no place for a branch");
   }
   if (parsed.ck == ByteView(&kStateCk, 1)) {
     parsed.kind = KeyKind::kBranchNote;
   } else if (!CheckBranchCk(parsed.ck).ok()) {
-    return Bad("bad clustering key");
+    return BadKey("bad clustering key");
   } else {
     parsed.kind = IsBranchOutcomeCk(parsed.ck) ? KeyKind::kBranchOutcome : KeyKind::kBranchItem;
   }
@@ -226,7 +226,7 @@ Result<ParsedKey> ParseBranchKey(ParsedKey parsed, bool check_place) {
 Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
   ParsedKey parsed;
   if (key.empty()) {
-    return Bad("empty");
+    return BadKey("empty");
   }
   const char space = key[0];
   key.remove_prefix(1);
@@ -237,12 +237,12 @@ Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
   }
   if ((space != kDataSpace && space != kBranchSpace) || !GetBigEndian16(&key, &parsed.place) ||
       key.empty()) {
-    return Bad("unknown keyspace");
+    return BadKey("unknown keyspace");
   }
   const size_t pk_size = static_cast<unsigned char>(key[0]);
   key.remove_prefix(1);
   if (pk_size == 0 || pk_size > kMaxPkBytes || pk_size >= key.size()) {
-    return Bad("bad partition key");
+    return BadKey("bad partition key");
   }
   parsed.pk = key.substr(0, pk_size);
   parsed.ck = key.substr(pk_size);
@@ -254,7 +254,7 @@ Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
     return parsed;
   }
   if (check_place && PlaceOf(parsed.pk) != parsed.place) {
-    return Bad("not where its partition key belongs");
+    return BadKey("not where its partition key belongs");
   }
   if (IsChunkPk(parsed.pk)) {
     if (parsed.ck.size() == 1 && parsed.ck[0] == kChunkDataCk) {
@@ -262,11 +262,11 @@ Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
     } else if (parsed.ck[0] == kChunkRefCk) {
       parsed.kind = KeyKind::kChunkRef;
     } else {
-      return Bad("unknown item of a chunk");
+      return BadKey("unknown item of a chunk");
     }
   } else if (parsed.ck[0] == kStateCk) {
     if (parsed.ck.size() != 1) {
-      return Bad("unknown item of the store");
+      return BadKey("unknown item of the store");
     }
     parsed.kind = KeyKind::kState;
   } else if (IsOutcomeCk(parsed.ck)) {
@@ -282,7 +282,7 @@ Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
   } else if (parsed.ck == kStrongCk) {
     parsed.kind = KeyKind::kStrong;
   } else if (!CheckUserCk(parsed.ck).ok()) {
-    return Bad("bad clustering key");
+    return BadKey("bad clustering key");
   }
   return parsed;
 }
@@ -291,7 +291,7 @@ Result<WorkKey> DecodeWorkCk(ByteView ck) {
   WorkKey work;
   uint64_t due = 0;
   if (!GetBigEndian64(&ck, &due) || ck.size() < 2 || ck.size() > 1 + kMaxWorkIdBytes) {
-    return Bad("bad line of the work index");
+    return BadKey("bad line of the work index");
   }
   work.due_millis = static_cast<int64_t>(due ^ kSignBit);
   work.kind = static_cast<uint8_t>(ck[0]);
@@ -301,22 +301,22 @@ Result<WorkKey> DecodeWorkCk(ByteView ck) {
 
 Result<WorkKey> DecodePkWorkCk(ByteView ck) {
   return ck.starts_with(kPkWorkCk) ? DecodeWorkCk(ck.substr(sizeof(kPkWorkCk) - 1))
-                                   : Bad("bad line of the work index");
+                                   : BadKey("bad line of the work index");
 }
 
 Result<ChunkRef> DecodeRefCk(ByteView ck) {
   ChunkRef ref;
   if (ck.empty() || ck[0] != kChunkRefCk) {
-    return Bad("bad reference of a chunk");
+    return BadKey("bad reference of a chunk");
   }
   ck.remove_prefix(1);
   if (!GetBigEndian64(&ck, &ref.home) || !GetBigEndian64(&ck, &ref.ino) || ck.empty()) {
-    return Bad("bad reference of a chunk");
+    return BadKey("bad reference of a chunk");
   }
   ref.level = static_cast<uint8_t>(ck[0]);
   ck.remove_prefix(1);
   if (!GetBigEndian64(&ck, &ref.position) || !ck.empty()) {
-    return Bad("bad reference of a chunk");
+    return BadKey("bad reference of a chunk");
   }
   return ref;
 }

@@ -31,6 +31,10 @@ inline constexpr uint8_t kSweepWork = 0xff;
 inline constexpr char kWorkPk = 'W';   // ck = due | kind | id
 inline constexpr char kChunkPk = 'C';  // + 32 bytes; ck = 'd' or 'r' + reference
 
+// The clustering keys of users lie in [kFirstUserCk, kEndOfUserCks).
+inline constexpr char kFirstUserCk = '\x01';
+inline constexpr char kEndOfUserCks = '\xff';
+
 // Clustering keys the store keeps for itself in every pk: 0x00... and 0xff...
 inline constexpr char kStateCk = '\x00';  // (epoch, seq) of the pk
 inline constexpr char kOutcomeCk[] =

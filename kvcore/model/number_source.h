@@ -14,6 +14,9 @@
 
 namespace kvfs::replication {
 
+// Dots are reserved in blocks of this size: one fdatasync per this many commits.
+inline constexpr uint64_t kDotBlock = 1u << 20;
+
 class NumberSource {
  public:
   struct Options {

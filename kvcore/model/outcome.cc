@@ -4,7 +4,7 @@
 
 namespace kvfs::replication {
 namespace {
-enum Form : char { kHappened = 1, kConflict = 2 };
+enum OutcomeForm : char { kHappened = 1, kConflict = 2 };
 }
 
 Bytes EncodeOutcome(const Outcome& outcome) {

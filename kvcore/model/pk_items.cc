@@ -7,12 +7,6 @@
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::replication {
-namespace {
-
-constexpr char kFirstUserCk = '\x01';
-constexpr char kEndOfUserCks = '\xff';
-
-}  // namespace
 
 StoreWrite WriteOf(Bytes key, std::optional<Bytes> value) {
   StoreWrite write;

@@ -10,8 +10,6 @@ namespace kvfs::replication {
 namespace {
 
 constexpr uint32_t kMaxScanItems = 10'000;
-constexpr char kFirstUserCk = '\x01';
-constexpr char kEndOfUserCks = '\xff';
 
 // Nothing where users are to see no item.
 Result<std::optional<Item>> DecodeItem(ByteView ck, ByteView stored) {

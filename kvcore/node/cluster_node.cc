@@ -21,9 +21,6 @@ using replication::Method;
 using replication::NodeLocalKey;
 using replication::NumberSource;
 
-constexpr uint64_t kDotBlock = 1u << 20;
-constexpr int64_t kMaxClockLeadMillis = 60'000;
-
 Bytes TakesPartKey() { return NodeLocalKey("takes-part"); }
 
 Task<Result<Bytes>> Answer(Result<Bytes> bytes) { co_return bytes; }
@@ -38,7 +35,7 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
       db_(std::move(db)),
       engine_store_(db_.get()),
       store_(options_.partition_bits, options_.cluster_id, &engine_store_),
-      hybrid_clock_(kMaxClockLeadMillis),
+      hybrid_clock_(versioning::kMaxClockLeadMillis),
       sums_(&store_),
       scrubber_(options_.scrubber,
                 {.store = &store_,
@@ -89,7 +86,7 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
     // clock is ahead of every dot that the store has forgotten, unless the clock is wrong.
     KVFS_CO_ASSIGN_OR_RETURN(const uint64_t next_dot,
                              RaiseCounter(NodeLocalKey("dots"), now_micros, &store_));
-    const bool is_clock_behind = next_dot > now_micros + kDotBlock;
+    const bool is_clock_behind = next_dot > now_micros + replication::kDotBlock;
     if (identity_.directory_identity != directory_identity || is_clock_behind) {
       RenewStorageEpoch(&identity_, env_.random, std::move(directory_identity));
       Status saved = co_await SaveIdentity(identity_, &store_);
@@ -121,7 +118,7 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
   placement_.emplace(kept_->view);
   NumberSource::Options dots;
   dots.key = NodeLocalKey("dots");
-  dots.block = kDotBlock;
+  dots.block = replication::kDotBlock;
   KVFS_CO_ASSIGN_OR_RETURN(dots_, NumberSource::Open(dots, &store_, env_.scheduler));
   NumberSource::Options lives;
   lives.key = NodeLocalKey("lives");

@@ -12,11 +12,8 @@ namespace {
 using replication::NodeLocalKey;
 using replication::NumberSource;
 
-// One fdatasync per this many commits, and per this many new inodes.
-constexpr uint64_t kDotBlock = 1u << 20;
+// One fdatasync per this many new inodes.
 constexpr uint64_t kInodeBlock = 1u << 14;
-// How far ahead of this machine's clock another's may be.
-constexpr int64_t kMaxClockLeadMillis = 60'000;
 
 constexpr uint64_t kMinMemtableBytes = 1u << 20;
 constexpr uint64_t kMaxMemtableBytes = 64u << 20;
@@ -46,7 +43,10 @@ engine::Options EngineOptions(const NodeOptions& options) {
 }
 
 Node::Node(std::unique_ptr<engine::Db> db, env::Env env)
-    : env_(env), db_(std::move(db)), store_(db_.get()), hybrid_clock_(kMaxClockLeadMillis) {}
+    : env_(env),
+      db_(std::move(db)),
+      store_(db_.get()),
+      hybrid_clock_(versioning::kMaxClockLeadMillis) {}
 
 Task<Result<std::unique_ptr<Node>>> Node::Open(NodeOptions options, env::Env env,
                                                std::string directory) {
@@ -92,8 +92,8 @@ Task<Status> Node::Start(const std::string& directory, bool read_only) {
   }
 
   KVFS_CO_ASSIGN_OR_RETURN(
-      dots_, NumberSource::Open({.key = NodeLocalKey("dots"), .block = kDotBlock}, &store_,
-                                env_.scheduler));
+      dots_, NumberSource::Open({.key = NodeLocalKey("dots"), .block = replication::kDotBlock},
+                                &store_, env_.scheduler));
   const uint64_t grant = identity_.inode_grant;
   KVFS_CO_ASSIGN_OR_RETURN(inodes_,
                            NumberSource::Open({.key = NodeLocalKey("inodes"),

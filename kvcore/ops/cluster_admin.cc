@@ -21,7 +21,6 @@ using replication::Method;
 constexpr int64_t kReportMicros = 2'000'000;
 constexpr int64_t kSumsMicros = 30'000'000;  // what was written before there were sums is read
 constexpr int64_t kItemMicros = 8'000'000;   // kvfs-admin asks again after ten seconds
-constexpr size_t kMostUnmerged = 10'000;     // counted for `status`
 
 auto StateOrder(const admin::HomeOfKey& home) {
   return std::make_tuple(home.epoch_number(), home.epoch_node(), home.seq());

@@ -8,8 +8,6 @@ namespace {
 
 using replication::Method;
 
-constexpr size_t kMostUnmerged = 10'000;  // counted
-
 struct NamedMethod {
   Method method;
   const char* name;

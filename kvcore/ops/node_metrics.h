@@ -9,6 +9,9 @@
 
 namespace kvfs::ops {
 
+// `status` and the metrics count unmerged keys up to this number.
+inline constexpr size_t kMostUnmerged = 10'000;
+
 // REQUIRES: the node is started. Engine metrics are not among them.
 void AddNodeMetrics(node::ClusterNode* node, MetricList* list);
 

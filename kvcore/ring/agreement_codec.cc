@@ -9,7 +9,7 @@ using Kind = AgreementMessage::Kind;
 
 constexpr char kStateFormat = 1;
 
-Status Bad(const char* what) {
+Status BadAgreement(const char* what) {
   return Status::Corruption(std::string("agreement on a layout: ") + what);
 }
 
@@ -37,7 +37,7 @@ void PutLayout(const std::shared_ptr<const Layout>& layout, Bytes* out) {
 Status GetLayout(ByteView* in, std::shared_ptr<const Layout>* layout) {
   uint64_t size = 0;
   if (!GetCanonicalVarint(in, &size) || size > in->size()) {
-    return Bad("cut off in a layout");
+    return BadAgreement("cut off in a layout");
   }
   if (size > 0) {
     KVFS_ASSIGN_OR_RETURN(Layout decoded, DecodeLayout(in->substr(0, size)));
@@ -88,17 +88,17 @@ Bytes Encode(const AgreementMessage& message) {
 Result<AgreementMessage> DecodeAgreementMessage(ByteView in) {
   AgreementMessage message;
   if (in.empty()) {
-    return Bad("empty");
+    return BadAgreement("empty");
   }
   message.kind = static_cast<Kind>(in.front());
   in.remove_prefix(1);
   if (!GetCanonicalVarint(&in, &message.number) || !GetBallot(&in, &message.ballot) ||
       !GetBallot(&in, &message.accepted)) {
-    return Bad("cut off");
+    return BadAgreement("cut off");
   }
   KVFS_RETURN_IF_ERROR(GetLayout(&in, &message.layout));
   if (!in.empty() || !IsWellFormed(message)) {
-    return Bad("malformed message");
+    return BadAgreement("malformed message");
   }
   return message;
 }
@@ -116,19 +116,19 @@ Bytes Encode(const AgreementState& state) {
 Result<AgreementState> DecodeAgreementState(ByteView in) {
   AgreementState state;
   if (in.empty() || in.front() != kStateFormat) {
-    return Bad("unknown format");
+    return BadAgreement("unknown format");
   }
   in.remove_prefix(1);
   KVFS_RETURN_IF_ERROR(GetLayout(&in, &state.decided));
   if (state.decided == nullptr || !GetBallot(&in, &state.promised) ||
       !GetBallot(&in, &state.accepted)) {
-    return Bad("cut off");
+    return BadAgreement("cut off");
   }
   KVFS_RETURN_IF_ERROR(GetLayout(&in, &state.accepted_layout));
   const bool has_layout = state.accepted_layout != nullptr;
   if (!in.empty() || has_layout != (state.accepted.round != 0) || state.accepted > state.promised ||
       (has_layout && state.accepted_layout->id().number != state.decided->id().number + 1)) {
-    return Bad("malformed state");
+    return BadAgreement("malformed state");
   }
   return state;
 }

@@ -8,11 +8,6 @@
 #include "kvcore/ring/mix.h"
 
 namespace kvfs::ring {
-namespace {
-
-constexpr uint32_t kNone = UINT32_MAX;
-
-}  // namespace
 
 // How a search came to a node: it takes `partition` over from node `from`, or, where that is
 // kNone, the partition has a replica too few. The search begins at nodes without a partition.

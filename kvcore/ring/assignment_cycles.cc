@@ -11,7 +11,6 @@
 namespace kvfs::ring {
 namespace {
 
-constexpr uint32_t kNone = UINT32_MAX;
 // Beyond so many edges only partitions that have moved are looked at: these are few where little
 // changes, and without them a cycle is found that costs at most a few moves more.
 constexpr size_t kMostEdges = 200'000;

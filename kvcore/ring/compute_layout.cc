@@ -13,8 +13,6 @@
 namespace kvfs::ring {
 namespace {
 
-constexpr uint32_t kNone = UINT32_MAX;
-
 void Sort(LayoutSpec* spec) {
   std::sort(spec->datacentres.begin(), spec->datacentres.end(),
             [](const Datacentre& a, const Datacentre& b) { return a.name < b.name; });

@@ -8,7 +8,7 @@
 namespace kvfs::ring {
 namespace {
 
-Status Invalid(const std::string& what) { return Status::InvalidArgument("plan: " + what); }
+Status InvalidPlan(const std::string& what) { return Status::InvalidArgument("plan: " + what); }
 
 Status Apply(const Change& change, LayoutSpec* spec) {
   auto& members = spec->members;
@@ -21,30 +21,30 @@ Status Apply(const Change& change, LayoutSpec* spec) {
   switch (change.kind) {
     case Change::Kind::kJoin:
       if (member != members.end()) {
-        return Invalid(name + " is a member already");
+        return InvalidPlan(name + " is a member already");
       }
       members.push_back(change.member);
       return Status::Ok();
     case Change::Kind::kLeave:
       if (member == members.end()) {
-        return Invalid(name + " is no member");
+        return InvalidPlan(name + " is no member");
       }
       members.erase(member);
       return Status::Ok();
     case Change::Kind::kReplace: {
       const auto replaced = find(change.replaced);
       if (member != members.end()) {
-        return Invalid(name + " is a member already");
+        return InvalidPlan(name + " is a member already");
       }
       if (replaced == members.end()) {
-        return Invalid("node " + std::to_string(change.replaced) + " is no member");
+        return InvalidPlan("node " + std::to_string(change.replaced) + " is no member");
       }
       replaced->node = change.member.node;
       return Status::Ok();
     }
     case Change::Kind::kSet:
       if (member == members.end()) {
-        return Invalid(name + " is no member");
+        return InvalidPlan(name + " is no member");
       }
       *member = change.member;
       return Status::Ok();
@@ -61,7 +61,7 @@ Status Apply(const Change& change, LayoutSpec* spec) {
       return Status::Ok();
     }
   }
-  return Invalid("unknown kind of change");
+  return InvalidPlan("unknown kind of change");
 }
 
 }  // namespace

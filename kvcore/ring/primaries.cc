@@ -6,11 +6,10 @@
 #include <cassert>
 
 #include "kvcore/ring/mix.h"
+#include "kvcore/ring/shares.h"
 
 namespace kvfs::ring {
 namespace {
-
-constexpr uint32_t kNone = UINT32_MAX;
 
 class Matching {
  public:

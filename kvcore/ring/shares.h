@@ -7,6 +7,9 @@
 
 namespace kvfs::ring {
 
+// An index that refers to no node or partition.
+inline constexpr uint32_t kNone = UINT32_MAX;
+
 // One node that may keep partitions.
 struct Bearer {
   uint32_t weight = 1;  // not 0

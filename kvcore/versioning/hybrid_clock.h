@@ -11,6 +11,9 @@
 
 namespace kvfs::versioning {
 
+// How far ahead of this machine's clock another's may be.
+inline constexpr int64_t kMaxClockLeadMillis = 60'000;
+
 inline constexpr int kHybridCounterBits = 16;
 
 inline HybridTime HybridFromMillis(int64_t millis) {

@@ -13,7 +13,7 @@
 namespace kvfs::fs {
 namespace {
 
-constexpr uint32_t kPageItems = 256;
+constexpr uint32_t kRenumberPageItems = 256;
 
 // The keys of an inode's items begin with a tag and its number, like the key of its record.
 Bytes WithOwner(Bytes key, Ino owner) {
@@ -56,7 +56,8 @@ Task<FsResult<NumberRepairer::Entry>> NumberRepairer::ReadEntry(Ino parent, Byte
 
 Task<FsResult<std::vector<client::Item>>> NumberRepairer::ReadAll(Ino home, Bytes prefix) {
   std::vector<client::Item> all;
-  ItemPages pages(client_, keys::DirectoryPk(home), prefix, keys::PrefixEnd(prefix), kPageItems);
+  ItemPages pages(client_, keys::DirectoryPk(home), prefix, keys::PrefixEnd(prefix),
+                  kRenumberPageItems);
   while (pages.HasMore()) {
     auto items = co_await pages.Next();
     if (!items.ok()) {

@@ -14,7 +14,7 @@ namespace {
 constexpr int64_t kFreshMicros = 5'000'000;  // so long others are believed to have added nothing
 constexpr int64_t kRefusedMicros = 500'000;  // nobody is refused by older knowledge
 
-uint64_t Sum(uint64_t used, int64_t more) {
+uint64_t Adjusted(uint64_t used, int64_t more) {
   return more < 0 && used < static_cast<uint64_t>(-more) ? 0 : used + static_cast<uint64_t>(more);
 }
 
@@ -34,9 +34,9 @@ bool Quotas::Fits(const Known& known, uint64_t bytes, uint64_t files) {
   }
   const pb::Quota& item = *known.item;
   return (item.limit_bytes() == 0 || bytes == 0 ||
-          Sum(item.used_bytes(), known.bytes) + bytes <= item.limit_bytes()) &&
+          Adjusted(item.used_bytes(), known.bytes) + bytes <= item.limit_bytes()) &&
          (item.limit_files() == 0 || files == 0 ||
-          Sum(item.used_files(), known.files) + files <= item.limit_files());
+          Adjusted(item.used_files(), known.files) + files <= item.limit_files());
 }
 
 Task<Errno> Quotas::Admit(Ino project, uint64_t bytes, uint64_t files) {
@@ -94,8 +94,8 @@ Task<Errno> Quotas::Refresh(Ino project, int64_t bytes, int64_t files) {
       }
       quota = std::move(*decoded);
       if (bytes != 0 || files != 0) {
-        quota->set_used_bytes(Sum(quota->used_bytes(), bytes));
-        quota->set_used_files(Sum(quota->used_files(), files));
+        quota->set_used_bytes(Adjusted(quota->used_bytes(), bytes));
+        quota->set_used_files(Adjusted(quota->used_files(), files));
         ChangeSet changes;
         changes.AllowReserve();
         changes.AssertVersion(project, keys::Quota(), (*item)->version);
@@ -149,8 +149,8 @@ Task<FsResult<std::optional<QuotaState>>> Quotas::Get(Ino directory) {
   if (known.item) {
     state = QuotaState{.limit_bytes = known.item->limit_bytes(),
                        .limit_files = known.item->limit_files(),
-                       .used_bytes = Sum(known.item->used_bytes(), known.bytes),
-                       .used_files = Sum(known.item->used_files(), known.files)};
+                       .used_bytes = Adjusted(known.item->used_bytes(), known.bytes),
+                       .used_files = Adjusted(known.item->used_files(), known.files)};
   }
   co_return state;
 }

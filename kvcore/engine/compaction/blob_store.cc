@@ -8,10 +8,6 @@
 
 namespace kvfs::engine {
 
-namespace {
-constexpr uint64_t kWritebackBytes = 1u << 20;
-}  // namespace
-
 BlobStore::BlobStore(const Options& options, const env::Env& env, std::string directory,
                      VersionSet* versions, std::mutex* state_mutex)
     : options_(options),

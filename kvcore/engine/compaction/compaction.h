@@ -19,6 +19,10 @@
 
 namespace kvfs::engine {
 
+// A table whose move would make it overlap more than this many tables two levels down is merged
+// instead.
+inline constexpr uint64_t kMaxGrandparentTables = 10;
+
 struct Compaction {
   std::shared_ptr<const Version> version;
   int level = 0;         // of `upper`

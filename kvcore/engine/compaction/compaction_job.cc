@@ -7,10 +7,6 @@
 
 namespace kvfs::engine {
 
-namespace {
-constexpr uint64_t kMaxGrandparentTables = 10;
-}  // namespace
-
 CompactionJob::CompactionJob(std::shared_ptr<const Compaction> compaction, Context context,
                              std::vector<uint64_t> snapshots)
     : compaction_(std::move(compaction)),

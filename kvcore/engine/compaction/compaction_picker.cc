@@ -7,9 +7,6 @@ namespace kvfs::engine {
 namespace {
 
 constexpr uint64_t kLevelFactor = 10;
-// A table whose move would make it overlap more than this many tables two levels down is merged
-// instead.
-constexpr uint64_t kMaxGrandparentTables = 10;
 // A table is dense with deletes when they are at least one entry in so many.
 constexpr uint64_t kDenseDeletes = 4;
 // Or where so many entries in a row show nothing: a few blocks that a scan reads for nothing.

@@ -7,12 +7,6 @@
 
 namespace kvfs::engine {
 
-namespace {
-// What is written begins its way to the disk in such parts, so that the sync at the end has little
-// left to do, and no other sync waits behind much.
-constexpr uint64_t kWritebackBytes = 1u << 20;
-}  // namespace
-
 TableOutput::TableOutput(env::FileSystem* files, std::string path, uint64_t number,
                          std::unique_ptr<env::WritableFile> file)
     : files_(files), path_(std::move(path)), number_(number), file_(std::move(file)) {}

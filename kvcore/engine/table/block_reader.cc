@@ -10,7 +10,7 @@
 namespace kvfs::engine {
 namespace {
 
-constexpr uint32_t kLineBytes = 64;
+constexpr uint32_t kCacheLineBytes = 64;
 // Blocks up to this size are fetched whole: one line after the other would be waited for.
 constexpr size_t kSmallBlockBytes = 3u << 10;
 
@@ -64,7 +64,7 @@ void BlockIterator::Reset(std::shared_ptr<const Bytes> contents, BlockOrigin ori
     Fail("block has no restart points");
     return;
   }
-  for (size_t at = 0; size <= kSmallBlockBytes && at < size; at += kLineBytes) {
+  for (size_t at = 0; size <= kSmallBlockBytes && at < size; at += kCacheLineBytes) {
     Prefetch(*contents_, at);
   }
   const uint32_t count = DecodeFixed32(contents_->data() + size - 4);

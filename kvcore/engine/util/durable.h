@@ -10,6 +10,10 @@
 
 namespace kvfs::engine {
 
+// What is written begins its way to the disk in such parts, so that the sync at the end has little
+// left to do, and no other sync waits behind much.
+inline constexpr uint64_t kWritebackBytes = 1u << 20;
+
 Status SyncFile(env::WritableFile* file);
 Status SyncDirectory(env::FileSystem* files, const std::string& directory);
 

@@ -17,7 +17,7 @@ Status Refused() {
       "this client asks more of the node than it may (--client-requests, --client-bytes, "
       "--client-rate)");
 }
-Status Stopping() { return Status::Unavailable("the node is stopping"); }
+Status NotAccepted() { return Status::Unavailable("the node is stopping"); }
 
 }  // namespace
 
@@ -69,7 +69,7 @@ Task<Status> ClientGate::Enter(env::NodeId from, uint64_t bytes) {
   {
     std::lock_guard lock(mutex_);
     if (closed_) {
-      co_return Stopping();
+      co_return NotAccepted();
     }
     Client& client = clients_[from];
     if (client.waiting.empty() && Fits(client, bytes)) {
@@ -114,7 +114,7 @@ void ClientGate::Close() {
   closed_ = true;
   for (auto& [from, client] : clients_) {
     for (const Waiting& waiting : client.waiting) {
-      waiting.turn.Set(Stopping());
+      waiting.turn.Set(NotAccepted());
     }
     client.waiting.clear();
   }

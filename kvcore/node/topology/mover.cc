@@ -11,12 +11,11 @@ namespace kvfs::node {
 namespace {
 
 using replication::Method;
-namespace pb = replication::pb;
 
 constexpr int kAttempts = 5;
 constexpr size_t kCalmLooks = 25;  // between two questions whether there is anything new
 
-ring::LayoutStage StageOf(const pb::TransfersReply& reply) {
+ring::LayoutStage StageOf(const replication::pb::TransfersReply& reply) {
   return {{reply.layout_number(), 0}, reply.in_transition()};
 }
 
@@ -29,9 +28,9 @@ Task<void> Mover::Close() {
   co_await tasks_.Drain();
 }
 
-pb::TransfersReply Mover::Progress() const {
+replication::pb::TransfersReply Mover::Progress() const {
   const ring::LayoutStage stage = parts_.placement->view()->stage();
-  pb::TransfersReply reply;
+  replication::pb::TransfersReply reply;
   reply.set_layout_number(stage.id.number);
   reply.set_in_transition(stage.in_transition);
   std::lock_guard lock(mutex_);
@@ -73,7 +72,7 @@ Task<void> Mover::AskForNews(env::NodeId node) {
   }
   const auto answer =
       co_await parts_.peers->Call(node, Method::kTransfers, {}, options_.call_micros / 5);
-  pb::TransfersReply reply;
+  replication::pb::TransfersReply reply;
   if (answer.ok() && reply.ParseFromString(*answer) &&
       StageOf(reply).version() > parts_.placement->Version()) {
     parts_.newer(node);
@@ -148,7 +147,7 @@ Task<void> Mover::AskOthers(std::shared_ptr<const ring::RingView> view) {
   for (size_t i = 0; i < asked.size(); ++i) {
     Task<Result<Bytes>>& one = answers[i];
     const auto answer = co_await one;
-    pb::TransfersReply reply;
+    replication::pb::TransfersReply reply;
     if (!answer.ok() || !reply.ParseFromString(*answer)) {
       continue;
     }
@@ -191,7 +190,7 @@ Task<Status> Mover::MoveKeys(uint32_t partition, const replication::Electorate& 
   std::vector<Task<Result<replication::Listing>>> answers;
   for (const env::NodeId home : old) {
     if (home != options_.self && parts_.is_alive(home)) {
-      pb::ListRequest request;
+      replication::pb::ListRequest request;
       request.set_partition(partition);
       asked.push_back(home);
       answers.push_back(
@@ -258,21 +257,21 @@ Task<Status> Mover::Bring(uint32_t partition, Bytes pk) {
     std::vector<env::NodeId> homes = parts_.placement->HomesOf(partition);
     std::stable_partition(homes.begin(), homes.end(), parts_.is_alive);
     for (const env::NodeId home : homes) {
-      pb::ReadRequest settle;
+      replication::pb::ReadRequest settle;
       settle.set_pk(pk);
       settle.set_state_only(true);
       settle.set_settled(true);
       Bytes body = settle.SerializeAsString();
       const auto answer =
           co_await parts_.peers->Call(home, Method::kRead, std::move(body), options_.bring_micros);
-      const auto settled = answer.ok() ? replication::Parse<pb::ReadReply>(*answer)
-                                       : Result<pb::ReadReply>(answer.status());
+      const auto settled = answer.ok() ? replication::Parse<replication::pb::ReadReply>(*answer)
+                                       : Result<replication::pb::ReadReply>(answer.status());
       if (!settled.ok() || !settled->ok()) {
         last = Status::Unavailable(settled.ok() ? settled->message() : settled.status().message());
         continue;
       }
       const replication::PkState state = replication::FromProto(settled->state());
-      pb::RepairRequest repair;
+      replication::pb::RepairRequest repair;
       repair.set_pk(pk);
       body = repair.SerializeAsString();
       (void)(co_await parts_.peers->Call(home, Method::kRepair, std::move(body),

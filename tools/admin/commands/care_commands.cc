@@ -23,18 +23,13 @@ using nlohmann::json;
 using std::chrono::steady_clock;
 
 // Between two looks at what is waited for.
-constexpr auto kPause = std::chrono::milliseconds(500);
+constexpr auto kPollInterval = std::chrono::milliseconds(500);
 
 Result<steady_clock::time_point> DeadlineIn(double seconds) {
   if (!(seconds >= 0 && seconds <= 86'400)) {
     return Status::InvalidArgument("--timeout is 0 to 86,400 seconds");
   }
   return steady_clock::now() + std::chrono::microseconds(static_cast<int64_t>(seconds * 1e6));
-}
-
-Result<ops::AdminResponse> AskOnce(const AdminFlags& flags, const ops::AdminRequest& request) {
-  KVFS_ASSIGN_OR_RETURN(const auto asker, Asker::Open(flags));
-  return asker->Ask(request);
 }
 
 std::string NodeName(uint64_t node) { return node == 0 ? "here" : std::to_string(node); }
@@ -304,7 +299,7 @@ Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
   KVFS_ASSIGN_OR_RETURN(const AdminFlags cluster, WithClusterOf(flags, path));
   while (true) {
     KVFS_ASSIGN_OR_RETURN(const std::string lack, LackOf(cluster, path));
-    if (lack.empty() || steady_clock::now() + kPause > deadline) {
+    if (lack.empty() || steady_clock::now() + kPollInterval > deadline) {
       if (flags.json) {
         PrintJson({{"path", path}, {"converged", lack.empty()}, {"lack", lack}});
       } else {
@@ -313,7 +308,7 @@ Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
       }
       return lack.empty() ? kExitOk : kExitProblems;
     }
-    std::this_thread::sleep_for(kPause);
+    std::this_thread::sleep_for(kPollInterval);
   }
 }
 
@@ -379,12 +374,12 @@ Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& pat
       line.Show("chunks of " + std::to_string(found.differ_in_chunks) + " partitions are compared");
       KVFS_ASSIGN_OR_RETURN(done, NoChunkIsMissing(asker.get()));
     }
-    if (done || steady_clock::now() + kPause > deadline) {
+    if (done || steady_clock::now() + kPollInterval > deadline) {
       line.Clear();
       PrintConvergence(flags, found);
       return done ? kExitOk : kExitProblems;
     }
-    std::this_thread::sleep_for(kPause);
+    std::this_thread::sleep_for(kPollInterval);
   }
 }
 

@@ -15,7 +15,7 @@ namespace {
 
 using nlohmann::json;
 
-Result<ops::AdminResponse> AskOnce(const AdminFlags& flags, const ops::AdminRequest& request) {
+Result<ops::AdminResponse> AskCluster(const AdminFlags& flags, const ops::AdminRequest& request) {
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(flags));
   return asker->Ask(request);
 }
@@ -32,14 +32,14 @@ int PrintDone(const AdminFlags& flags, const char* what) {
 Result<int> MembersCommand(const AdminFlags& flags) {
   ops::AdminRequest request;
   request.mutable_members();
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   return Print(flags, response.members());
 }
 
 Result<int> RingCommand(const AdminFlags& flags, bool svg) {
   ops::AdminRequest request;
   request.mutable_ring();
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   KVFS_ASSIGN_OR_RETURN(const ring::Layout layout, ring::DecodeLayout(response.ring().layout()));
   if (svg) {
     PrintText(RingSvg(layout));
@@ -54,7 +54,7 @@ Result<int> RingCommand(const AdminFlags& flags, bool svg) {
 Result<admin::ExplainKeyResponse> ExplainKey(const AdminFlags& flags, const Bytes& pk) {
   ops::AdminRequest request;
   request.mutable_explain_key()->set_pk(pk);
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   return response.explain_key();
 }
 
@@ -63,7 +63,7 @@ Result<int> KvGetCommand(const AdminFlags& flags, const KvFlags& kv) {
   KVFS_ASSIGN_OR_RETURN(*request.mutable_kv_get()->mutable_pk(), ParseKey(kv.pk));
   KVFS_ASSIGN_OR_RETURN(*request.mutable_kv_get()->mutable_ck(), ParseKey(kv.ck));
   request.mutable_kv_get()->set_level(kv.level);
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   if (!response.kv_get().has_item()) {
     return Status::NotFound("there is no item " + kv.ck + " of " + kv.pk);
   }
@@ -78,7 +78,7 @@ Result<int> KvPutCommand(const AdminFlags& flags, const KvFlags& kv) {
   put->set_value(kv.value);
   put->set_force(kv.force);
   put->set_level(kv.level);
-  KVFS_RETURN_IF_ERROR(AskOnce(flags, request).status());
+  KVFS_RETURN_IF_ERROR(AskCluster(flags, request).status());
   return PrintDone(flags, "put");
 }
 
@@ -88,7 +88,7 @@ Result<int> KvDeleteCommand(const AdminFlags& flags, const KvFlags& kv) {
   KVFS_ASSIGN_OR_RETURN(*request.mutable_kv_delete()->mutable_ck(), ParseKey(kv.ck));
   request.mutable_kv_delete()->set_force(kv.force);
   request.mutable_kv_delete()->set_level(kv.level);
-  KVFS_RETURN_IF_ERROR(AskOnce(flags, request).status());
+  KVFS_RETURN_IF_ERROR(AskCluster(flags, request).status());
   return PrintDone(flags, "delete");
 }
 
@@ -100,7 +100,7 @@ Result<int> KvScanCommand(const AdminFlags& flags, const KvFlags& kv) {
   KVFS_ASSIGN_OR_RETURN(*scan->mutable_end(), ParseKey(kv.end));
   scan->set_limit(kv.limit);
   scan->set_level(kv.level);
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   return Print(flags, response.kv_scan());
 }
 

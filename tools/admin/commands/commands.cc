@@ -32,11 +32,6 @@ namespace {
 
 using nlohmann::json;
 
-Result<ops::AdminResponse> AskOnce(const AdminFlags& flags, const ops::AdminRequest& request) {
-  KVFS_ASSIGN_OR_RETURN(const auto asker, Asker::Open(flags));
-  return asker->Ask(request);
-}
-
 bool HasProblems(const admin::StatusResponse& status) {
   return status.store().read_only() ||
          std::any_of(status.cluster().warnings().begin(), status.cluster().warnings().end(),

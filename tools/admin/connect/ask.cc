@@ -105,4 +105,9 @@ Result<std::unique_ptr<Asker>> Asker::Open(const AdminFlags& flags) {
   return std::unique_ptr<Asker>(std::move(asker));
 }
 
+Result<ops::AdminResponse> AskOnce(const AdminFlags& flags, const ops::AdminRequest& request) {
+  KVFS_ASSIGN_OR_RETURN(const auto asker, Asker::Open(flags));
+  return asker->Ask(request);
+}
+
 }  // namespace kvfs::tools

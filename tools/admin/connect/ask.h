@@ -26,4 +26,7 @@ class Asker {
   virtual Result<ops::AdminResponse> Ask(const ops::AdminRequest& request) = 0;
 };
 
+// Opens an Asker for this one request.
+Result<ops::AdminResponse> AskOnce(const AdminFlags& flags, const ops::AdminRequest& request);
+
 }  // namespace kvfs::tools

@@ -9,6 +9,8 @@
 
 namespace kvfs::tools {
 
+inline std::string Count(uint64_t value) { return std::to_string(value); }
+
 nlohmann::json ToJson(const admin::StatusResponse& status);
 nlohmann::json ToJson(const admin::EngineStats& stats);
 nlohmann::json ToJson(const admin::ExplainResponse& explain);

@@ -17,8 +17,6 @@ constexpr size_t kLineColumns = 80;
 constexpr size_t kShownName = 12;
 constexpr size_t kShownValue = 60;
 
-std::string Count(uint64_t value) { return std::to_string(value); }
-
 std::string Hash(uint64_t hash) {
   char text[20];
   std::snprintf(text, sizeof(text), "%016lx", static_cast<unsigned long>(hash));

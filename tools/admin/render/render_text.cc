@@ -13,8 +13,6 @@ namespace {
 constexpr int kShownChunks = 16;
 constexpr size_t kShownHashDigits = 12;
 
-std::string Count(uint64_t value) { return std::to_string(value); }
-
 std::string Share(uint64_t part, uint64_t whole) {
   if (whole == 0) {
     return "";

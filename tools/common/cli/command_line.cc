@@ -12,7 +12,7 @@
 namespace kvfs::tools {
 namespace {
 
-std::vector<std::string> CommandsOf(const CLI::App& app) {
+std::vector<std::string> CommandNames(const CLI::App& app) {
   std::vector<std::string> names;
   for (const CLI::App* command : app.get_subcommands(nullptr)) {
     if (!command->get_name().empty()) {  // else a group of options
@@ -22,7 +22,7 @@ std::vector<std::string> CommandsOf(const CLI::App& app) {
   return names;
 }
 
-std::vector<std::string> OptionsOf(const CLI::App& app) {
+std::vector<std::string> OptionNames(const CLI::App& app) {
   std::vector<std::string> names;
   for (const CLI::Option* option : app.get_options()) {
     for (const std::string& name : option->get_lnames()) {
@@ -31,7 +31,7 @@ std::vector<std::string> OptionsOf(const CLI::App& app) {
   }
   for (const CLI::App* part : app.get_subcommands(nullptr)) {
     if (part->get_name().empty()) {
-      const auto more = OptionsOf(*part);
+      const auto more = OptionNames(*part);
       names.insert(names.end(), more.begin(), more.end());
     }
   }
@@ -50,13 +50,13 @@ std::optional<int> ParseCommandLine(CLI::App* app, int argc, const char* const* 
   // CLI11 only says that a command is missing when it does not know the one that was given.
   const CLI::App* at = app;
   std::string program = app->get_name();
-  for (int i = 1; i < argc && !CommandsOf(*at).empty() && argv[i][0] != '-'; ++i) {
+  for (int i = 1; i < argc && !CommandNames(*at).empty() && argv[i][0] != '-'; ++i) {
     const auto is_meant = [&](const CLI::App* command) { return command->check_name(argv[i]); };
     const auto found = at->get_subcommands(nullptr);
     const auto next = std::find_if(found.begin(), found.end(), is_meant);
     if (next == found.end()) {
       return Complain(program, "unknown command '" + std::string(argv[i]) + "'",
-                      NearestIfNear(argv[i], CommandsOf(*at)));
+                      NearestIfNear(argv[i], CommandNames(*at)));
     }
     at = *next;
     program += " " + at->get_name();
@@ -79,10 +79,10 @@ std::optional<int> ParseCommandLine(CLI::App* app, int argc, const char* const* 
       const std::string& word = extras.front();
       return word.starts_with("-")
                  ? Complain(program, "there is no option '" + word + "'",
-                            NearestIfNear(word.substr(0, word.find('=')), OptionsOf(*at)))
+                            NearestIfNear(word.substr(0, word.find('=')), OptionNames(*at)))
                  : Complain(program, "'" + word + "' is one word too many", "");
     }
-    const bool lacks_command = !CommandsOf(*at).empty();
+    const bool lacks_command = !CommandNames(*at).empty();
     return Complain(program, lacks_command ? "which command?" : error.what(), "");
   }
 }

@@ -20,8 +20,8 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-constexpr size_t kMaxConnections = 32;
-constexpr int kBacklog = 32;
+constexpr size_t kMaxHttpConnections = 32;
+constexpr int kHttpBacklog = 32;
 constexpr milliseconds kRequestPatience{5'000};  // for the whole head, however slowly it comes
 constexpr time_t kSendSeconds = 10;
 
@@ -64,7 +64,7 @@ Result<Socket> Listen(const HostAndPort& at) {
   if (!listener.valid() ||
       setsockopt(listener.fd(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
       bind(listener.fd(), found->ai_addr, found->ai_addrlen) != 0 ||
-      listen(listener.fd(), kBacklog) != 0) {
+      listen(listener.fd(), kHttpBacklog) != 0) {
     return ErrnoStatus("cannot listen for HTTP on " + at.host + ":" + at.port, errno);
   }
   return listener;
@@ -159,7 +159,7 @@ HttpServer::HttpServer(std::string address, bool is_loopback, Socket listener, P
     : address_(std::move(address)),
       is_loopback_(is_loopback),
       pages_(std::move(pages)),
-      connections_(std::move(listener), {.max_connections = kMaxConnections,
+      connections_(std::move(listener), {.max_connections = kMaxHttpConnections,
                                          .admit = LimitSending,
                                          .serve = [this](int fd) { Serve(fd); }}) {}
 
