@@ -7,34 +7,46 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
+# The defaults are for people who install kvfs; the presets other than "install" are for developers.
+option(BUILD_TESTING "Build the tests (needs GoogleTest and Python)" OFF)
+option(KVFS_WERROR "Treat compiler warnings as errors" OFF)
+option(CMAKE_UNITY_BUILD "Compile the sources of each folder together, which is faster" ON)
 option(KVFS_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
-option(KVFS_BENCH "Build tests/bench" ON)
+option(KVFS_BENCH "Build tests/bench with the tests" ON)
 set(KVFS_SANITIZE "" CACHE STRING "Value for -fsanitize=, empty for none")
+
+if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CXX_FLAGS)
+  set(CMAKE_CXX_FLAGS -O2) # not the build type Release: assertions stay on
+endif()
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
+  # Relative paths let checkouts share the cache.
+  set(CMAKE_CXX_COMPILER_LAUNCHER
+      env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
 endif()
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(Protobuf REQUIRED)
-find_package(GTest REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(nlohmann_json REQUIRED)
 pkg_check_modules(FUSE3 REQUIRED IMPORTED_TARGET fuse3)
 pkg_check_modules(ZMQ REQUIRED IMPORTED_TARGET libzmq)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
+pkg_check_modules(TOMLPLUSPLUS REQUIRED IMPORTED_TARGET tomlplusplus)
 find_library(SNAPPY_LIBRARY snappy REQUIRED)
-find_path(TOMLPLUSPLUS_INCLUDE toml++/toml.h REQUIRED)  # headers only
 
 # Installing takes what is built, and builds nothing.
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)
 
-include(CTest)
-include(GoogleTest)
+if(BUILD_TESTING)
+  find_package(GTest REQUIRED)
+  include(CTest)
+  include(GoogleTest)
+endif()
 include(cmake/KvfsModule.cmake)
 
 # One line per folder of the layout, from the bottom up; the order here is the
@@ -60,7 +72,9 @@ add_subdirectory(fs/chunk)
 add_subdirectory(fs/vfs)
 add_subdirectory(fs/fuse)
 add_subdirectory(tools)
-add_subdirectory(tests)
+if(BUILD_TESTING)
+  add_subdirectory(tests)
+endif()
 if(NOT KVFS_SANITIZE)  # what people run
   add_subdirectory(packaging)
 endif()

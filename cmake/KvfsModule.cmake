@@ -5,15 +5,20 @@
 #   and of the sub-folders named. FOLDERS are in dependency order, lowest first; the
 #   layer test reads it. A folder without sources becomes an interface library.
 #   *_test.cc become one GoogleTest binary NAME_test, labelled "unit".
+#   In a unity build the files of a folder are one translation unit, so names in
+#   unnamed namespaces must differ within a folder.
 # kvfs_test(NAME LABEL label SOURCES file... DEPS target...)
 #   A GoogleTest binary that crosses folders.
 
 add_library(kvfs_flags INTERFACE)
 target_compile_options(kvfs_flags INTERFACE
-  -Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Werror
-  $<$<CXX_COMPILER_ID:GNU>:-Wno-missing-field-initializers>
-  $<$<CXX_COMPILER_ID:Clang>:-Wno-missing-field-initializers>
-  -fno-omit-frame-pointer)
+  -Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual
+  -Wno-missing-field-initializers $<$<BOOL:${KVFS_WERROR}>:-Werror>
+  -fno-omit-frame-pointer -ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
+if(CMAKE_UNITY_BUILD)
+  # GCC takes an included *.cc for a header, and warns of every lambda in a coroutine's frame.
+  target_compile_options(kvfs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+endif()
 target_include_directories(kvfs_flags INTERFACE ${PROJECT_SOURCE_DIR})
 # Generated code; SYSTEM, so that our warnings do not apply to it.
 target_include_directories(kvfs_flags SYSTEM INTERFACE ${PROJECT_BINARY_DIR})
@@ -27,19 +32,34 @@ if(KVFS_FUZZ)
   target_compile_options(kvfs_flags INTERFACE -fno-sanitize=function)
 endif()
 
+# The macros of GoogleTest compile slowly at -O2, and gain nothing by it.
+if(CMAKE_CXX_FLAGS MATCHES "-O[23]")
+  set(KVFS_TEST_OPTIMIZATION -O1)
+endif()
+
 function(kvfs_module name)
   cmake_parse_arguments(ARG "" "" "FOLDERS;DEPS;TEST_DEPS" ${ARGN})
-  list(TRANSFORM ARG_FOLDERS APPEND /*)
-  file(GLOB files CONFIGURE_DEPENDS ${ARG_FOLDERS} *)
-  set(sources ${files})
-  set(protos ${files})
-  list(FILTER sources INCLUDE REGEX "\\.cc$")
-  list(FILTER protos INCLUDE REGEX "\\.proto$")
-  set(tests ${sources})
-  list(FILTER tests INCLUDE REGEX "_test\\.cc$")
-  list(FILTER sources EXCLUDE REGEX "_test\\.cc$")
+  set(sources "")
+  set(protos "")
+  set(tests "")
+  foreach(folder ${ARG_FOLDERS} .)
+    get_filename_component(directory ${folder} ABSOLUTE)
+    file(GLOB found CONFIGURE_DEPENDS ${directory}/*.cc ${directory}/*.proto)
+    foreach(file ${found})
+      if(file MATCHES "\\.proto$")
+        list(APPEND protos ${file})
+      elseif(file MATCHES "_test\\.cc$")
+        list(APPEND tests ${file})
+      else()
+        list(APPEND sources ${file})
+      endif()
+    endforeach()
+    get_filename_component(group ${directory} NAME)
+    set_source_files_properties(${found} PROPERTIES UNITY_GROUP ${group})
+  endforeach()
   if(sources OR protos)
     add_library(${name} STATIC ${sources})
+    set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
     target_link_libraries(${name} PUBLIC kvfs_flags ${ARG_DEPS})
   else()
     add_library(${name} INTERFACE)
@@ -67,7 +87,7 @@ function(kvfs_module name)
     target_link_libraries(${name} PUBLIC protobuf::libprotobuf-lite)
     add_dependencies(${name} ${name}_pb)
   endif()
-  if(tests)
+  if(tests AND BUILD_TESTING)
     kvfs_test(${name}_test LABEL unit SOURCES ${tests} DEPS ${name} ${ARG_TEST_DEPS})
   endif()
 endfunction()
@@ -78,6 +98,8 @@ function(kvfs_test name)
     set(ARG_TIMEOUT 600) # the long versions of random tests take minutes on a busy machine
   endif()
   add_executable(${name} ${ARG_SOURCES})
+  set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
+  target_compile_options(${name} PRIVATE ${KVFS_TEST_OPTIMIZATION})
   target_link_libraries(${name} PRIVATE kvfs_flags ${ARG_DEPS} GTest::gmock GTest::gtest_main)
   set(environment "")
   if(KVFS_SANITIZE STREQUAL "thread")

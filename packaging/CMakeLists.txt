@@ -98,6 +98,9 @@ include(CPack)
 
 # Builds the packages, and installs, uses, removes and purges them in a copy of this machine's root
 # that nothing is written to. Needs root; skipped (77) without.
+if(NOT BUILD_TESTING)
+  return()
+endif()
 find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
 add_test(NAME packaging.packages
          COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/test_packages.py ${CMAKE_BINARY_DIR})

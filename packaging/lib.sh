@@ -2,8 +2,6 @@
 # and how to get it on Debian 12. Sourced by bash; sets no options of its own.
 
 KVFS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# What another checkout on this machine has compiled need not be compiled again.
-export CCACHE_BASEDIR=$KVFS_ROOT CCACHE_NOHASHDIR=1
 
 # To build and mount.
 KVFS_BUILD_PACKAGES=(

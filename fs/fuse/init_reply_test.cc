@@ -8,12 +8,12 @@
 namespace kvfs::fs {
 namespace {
 
-struct Reply {
+struct InitBytes {
   fuse_out_header header{};
   fuse_init_out init{};
   iovec pieces[2];
 
-  Reply() {
+  InitBytes() {
     header.len = sizeof(header) + sizeof(init);
     init.major = FUSE_KERNEL_VERSION;
     init.flags = FUSE_ASYNC_READ;
@@ -23,7 +23,7 @@ struct Reply {
 };
 
 TEST(InitReply, AddsTheFlagsAndKeepsTheRest) {
-  Reply reply;
+  InitBytes reply;
   reply.init.max_write = 12345;
   auto amended = AmendInitReply(reply.pieces, 2, FUSE_PARALLEL_DIROPS);
   ASSERT_TRUE(amended.has_value());
@@ -35,15 +35,15 @@ TEST(InitReply, AddsTheFlagsAndKeepsTheRest) {
 }
 
 TEST(InitReply, LeavesErrorsAndOtherAnswersAlone) {
-  Reply failed;
+  InitBytes failed;
   failed.header.error = -EPROTO;
   EXPECT_FALSE(AmendInitReply(failed.pieces, 2, 1).has_value());
 
-  Reply other_major;
+  InitBytes other_major;
   other_major.init.major = 8;
   EXPECT_FALSE(AmendInitReply(other_major.pieces, 2, 1).has_value());
 
-  Reply shorter;
+  InitBytes shorter;
   EXPECT_FALSE(AmendInitReply(shorter.pieces, 1, 1).has_value());
 }
 

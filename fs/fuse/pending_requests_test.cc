@@ -4,11 +4,11 @@
 #include <linux/fuse.h>
 
 #include "fs/fuse/pending_requests.h"
+#include "tests/support/units.h"
 
 namespace kvfs::fs {
 namespace {
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr Ino kFile = 5;
 
 template <typename T>

@@ -15,10 +15,9 @@
 #include "fs/vfs/core/vfs.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::fs {
-
-inline constexpr int64_t kSecond = 1'000'000;
 
 class SidesTest : public ::testing::Test {
  protected:

@@ -12,7 +12,7 @@ namespace {
 using replication::ChunkId;
 using replication::StoreWrite;
 
-constexpr uint32_t kBits = 4;
+constexpr uint32_t kStoreBits = 4;
 
 std::vector<PlaceRange> EveryPlace() { return {{0, 65'536, 1}}; }
 
@@ -38,14 +38,14 @@ std::vector<Sum> SumsOfContents(const std::map<Bytes, Bytes>& contents) {
       EXPECT_TRUE(fresh.Apply({write}, {}).ok());
     }
   }
-  MerkleStore store(kBits, "cluster", &fresh);
+  MerkleStore store(kStoreBits, "cluster", &fresh);
   return AllSums(&store);
 }
 
 TEST(MerkleStore, TheSumsAreThoseOfWhatIsThereWhateverHappened) {
   std::mt19937 random(1);
   testing::MemoryLocalStore base;
-  auto store = std::make_unique<MerkleStore>(kBits, "cluster", &base);
+  auto store = std::make_unique<MerkleStore>(kStoreBits, "cluster", &base);
   for (int step = 0; step < 3000; ++step) {
     std::vector<StoreWrite> writes;
     const size_t count = random() % 4 + 1;
@@ -79,7 +79,7 @@ TEST(MerkleStore, TheSumsAreThoseOfWhatIsThereWhateverHappened) {
       Put(store.get(), writes);
     }
     if (random() % 300 == 0) {  // a new life, on what the disk holds
-      store = std::make_unique<MerkleStore>(kBits, "cluster", &base);
+      store = std::make_unique<MerkleStore>(kStoreBits, "cluster", &base);
     }
     if (step % 500 == 499) {
       EXPECT_EQ(AllSums(store.get()), SumsOfContents(base.Contents()));
@@ -89,7 +89,7 @@ TEST(MerkleStore, TheSumsAreThoseOfWhatIsThereWhateverHappened) {
 
 TEST(MerkleStore, TwoHomesWithTheSameContentHaveTheSameSums) {
   testing::MemoryLocalStore base1, base2;
-  MerkleStore one(kBits, "cluster", &base1), two(kBits, "cluster", &base2);
+  MerkleStore one(kStoreBits, "cluster", &base1), two(kStoreBits, "cluster", &base2);
   const ChunkId id = Sha256("chunk");
   Put(&one, {StatePut("a", StateOf(1, 1))});
   Put(&one, {StatePut("b", StateOf(1, 1)), ReferencePut(id, {1, 2, 0, 0}, StateOf(1, 1), 7)});
@@ -100,7 +100,7 @@ TEST(MerkleStore, TwoHomesWithTheSameContentHaveTheSameSums) {
   Put(&two, {StatePut("b", StateOf(1, 2))});
   EXPECT_NE(AllSums(&one), AllSums(&two));
   testing::MemoryLocalStore base3;
-  MerkleStore elsewhere(kBits, "another", &base3);
+  MerkleStore elsewhere(kStoreBits, "another", &base3);
   Put(&elsewhere, {StatePut("a", StateOf(2, 1)), StatePut("b", StateOf(1, 1)),
                    ReferencePut(id, {1, 2, 0, 0}, StateOf(1, 1))});
   EXPECT_NE(AllSums(&one), AllSums(&elsewhere));
@@ -108,7 +108,7 @@ TEST(MerkleStore, TwoHomesWithTheSameContentHaveTheSameSums) {
 
 TEST(MerkleStore, ListsAPlaceWithoutReadingTheItems) {
   testing::MemoryLocalStore base;
-  MerkleStore store(kBits, "cluster", &base);
+  MerkleStore store(kStoreBits, "cluster", &base);
   const uint16_t place = replication::PlaceOf("pk");
   ChunkId id{};
   id[0] = static_cast<unsigned char>(place >> 8);
@@ -135,7 +135,7 @@ TEST(MerkleStore, ListsAPlaceWithoutReadingTheItems) {
 TEST(MerkleStore, DamagedSumsAreFound) {
   testing::MemoryLocalStore base;
   {
-    MerkleStore store(kBits, "cluster", &base);
+    MerkleStore store(kStoreBits, "cluster", &base);
     Put(&store, {StatePut("pk", StateOf(1, 1))});
   }
   for (const auto& [key, value] : base.Contents()) {
@@ -146,7 +146,7 @@ TEST(MerkleStore, DamagedSumsAreFound) {
       ASSERT_TRUE(base.Apply({write}, {}).ok());
     }
   }
-  MerkleStore store(kBits, "cluster", &base);
+  MerkleStore store(kStoreBits, "cluster", &base);
   EXPECT_EQ(store.Sums(Tree::kKeys, EveryPlace()).status().code(), Code::kCorruption);
 }
 

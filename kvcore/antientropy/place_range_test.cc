@@ -25,9 +25,9 @@ std::vector<Sum> SumsIn(const std::map<uint32_t, Sum>& places,
   return sums;
 }
 
-std::vector<uint16_t> Compare(const std::map<uint32_t, Sum>& own,
-                              const std::map<uint32_t, Sum>& other,
-                              const std::vector<uint32_t>& partitions, uint32_t bits) {
+std::vector<uint16_t> DifferingPlaces(const std::map<uint32_t, Sum>& own,
+                                      const std::map<uint32_t, Sum>& other,
+                                      const std::vector<uint32_t>& partitions, uint32_t bits) {
   Comparison comparison(partitions, bits);
   while (!comparison.ranges().empty()) {
     const auto ranges = comparison.ranges();
@@ -43,11 +43,11 @@ TEST(Comparison, FindsExactlyThePlacesThatDiffer) {
   other[300] = {9, 9};
   other.erase(65535);
   const std::vector<uint32_t> all{0, 1, 255};
-  EXPECT_EQ(Compare(own, other, all, 8), (std::vector<uint16_t>{255, 300, 65535}));
-  EXPECT_EQ(Compare(own, other, {1}, 8), (std::vector<uint16_t>{300}));
-  EXPECT_EQ(Compare(own, own, all, 8), (std::vector<uint16_t>{}));
-  EXPECT_EQ(Compare(own, other, {0}, 0), (std::vector<uint16_t>{255, 300, 65535}));
-  EXPECT_EQ(Compare(own, other, {255, 300}, 16), (std::vector<uint16_t>{255, 300}));
+  EXPECT_EQ(DifferingPlaces(own, other, all, 8), (std::vector<uint16_t>{255, 300, 65535}));
+  EXPECT_EQ(DifferingPlaces(own, other, {1}, 8), (std::vector<uint16_t>{300}));
+  EXPECT_EQ(DifferingPlaces(own, own, all, 8), (std::vector<uint16_t>{}));
+  EXPECT_EQ(DifferingPlaces(own, other, {0}, 0), (std::vector<uint16_t>{255, 300, 65535}));
+  EXPECT_EQ(DifferingPlaces(own, other, {255, 300}, 16), (std::vector<uint16_t>{255, 300}));
 }
 
 TEST(Comparison, RefusesSumsOfSomethingElse) {

@@ -2,13 +2,14 @@
 
 #include <gtest/gtest.h>
 
+#include "tests/support/units.h"
+
 namespace kvfs::client {
 namespace {
 
 using replication::PkState;
 
 constexpr char kPk[] = "pk";
-constexpr int64_t kSecond = 1'000'000;
 
 PkState State(uint64_t seq, uint64_t epoch = 1) { return {{epoch, 7}, seq}; }
 

@@ -13,6 +13,7 @@
 #include "kvcore/env/sim/sim_nemesis.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/reshaper_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
@@ -30,7 +31,6 @@ using env::sim::Happens;
 using env::sim::Uniform;
 using test::SimNodes;
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr int kFiles = 3;
 constexpr int kContents = 4;  // few, so that the same chunk is put again soon
 constexpr int kPurses = 3;

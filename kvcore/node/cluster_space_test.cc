@@ -5,6 +5,7 @@
 #include <string>
 
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
@@ -12,8 +13,6 @@ namespace {
 using client::Commit;
 using client::Write;
 using test::SimNodes;
-
-constexpr uint64_t kMiB = 1u << 20;
 
 class ClusterSpaceTest : public ::testing::Test {
  protected:

@@ -7,6 +7,7 @@
 #include "kvcore/client/intent.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
@@ -18,7 +19,6 @@ using client::Txn;
 using test::Put;
 using test::SimNodes;
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr char kPk[] = "dir";
 constexpr char kUnavailable[] = "unavailable";
 

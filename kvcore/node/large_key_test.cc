@@ -12,18 +12,18 @@ namespace {
 
 using test::SimNodes;
 
-constexpr int kItems = 400;
+constexpr int kLargeKeyItems = 400;
 constexpr int kPatience = 5000;  // writes
 
 // The parameter is the home's place in the preference list.
 class LargeKeyTest : public ::testing::TestWithParam<size_t> {
  protected:
-  void SetUp() override { Write(kItems); }
+  void SetUp() override { Write(kLargeKeyItems); }
 
   void Write(int times) {
     for (int i = 0; i < times; ++i, ++written_) {
       client::Commit commit;
-      commit.txns.push_back(test::Put("pk", "item" + std::to_string(written_ * 7 % kItems),
+      commit.txns.push_back(test::Put("pk", "item" + std::to_string(written_ * 7 % kLargeKeyItems),
                                       Bytes(200, 'x') + std::to_string(written_)));
       const auto result = cluster_.Run(cluster_.client()->Submit(std::move(commit)));
       ASSERT_TRUE(result.status.ok()) << result.status.ToString();
@@ -70,7 +70,7 @@ class LargeKeyTest : public ::testing::TestWithParam<size_t> {
 
 TEST_P(LargeKeyTest, AHomeThatWasAwayCatchesUp) {
   cluster_.Kill(NodeAt(GetParam()));
-  Write(kItems / 2);
+  Write(kLargeKeyItems / 2);
   ExpectToCatchUp();
 }
 

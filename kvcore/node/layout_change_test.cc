@@ -8,6 +8,7 @@
 #include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "kvcore/ring/plan.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
@@ -18,7 +19,6 @@ using client::ItemKey;
 using ring::Change;
 using test::SimNodes;
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr int kItems = 40;
 
 class LayoutChangeTest : public ::testing::Test {

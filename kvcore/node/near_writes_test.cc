@@ -5,6 +5,7 @@
 
 #include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
@@ -13,8 +14,6 @@ using client::ClusterClient;
 using client::CommitResult;
 using client::Level;
 using test::SimNodes;
-
-constexpr int64_t kSecond = 1'000'000;
 
 // Nodes 1, 3 and 5 are site0; 2, 4 and the clients' second machine are site1.
 class NearWritesTest : public ::testing::Test {

@@ -14,7 +14,7 @@ using client::CommitResult;
 using client::Write;
 using env::sim::SimWorld;
 
-Bytes ChunkBytes(uint64_t number) {
+Bytes FillerChunk(uint64_t number) {
   env::sim::SimRandom random(number + 1);
   Bytes bytes;
   while (bytes.size() < 100'000) {
@@ -35,7 +35,7 @@ class NodeSpaceTest : public ::testing::TestWithParam<bool> {
   }
   // A file of one chunk.
   Status Put(uint64_t number) {
-    const Bytes bytes = ChunkBytes(number);
+    const Bytes bytes = FillerChunk(number);
     Commit commit;
     commit.chunks = {{Sha256(bytes), {1, number, 0, 0}, bytes}};
     commit.txns.push_back(
@@ -44,7 +44,7 @@ class NodeSpaceTest : public ::testing::TestWithParam<bool> {
   }
   Status Remove(uint64_t number) {
     Commit commit;
-    commit.drops = {{Sha256(ChunkBytes(number)), {1, number, 0, 0}}};
+    commit.drops = {{Sha256(FillerChunk(number)), {1, number, 0, 0}}};
     commit.txns.push_back({"dir",
                            {},
                            {{Write::Kind::kErase, "i" + std::to_string(number), {}},

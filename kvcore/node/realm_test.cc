@@ -8,6 +8,7 @@
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/proto/watch.pb.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
@@ -17,7 +18,6 @@ using replication::EncodeRealm;
 using replication::Method;
 using replication::PkOfHome;
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr env::NodeId kLimited = (uint64_t{1} << 63) | (uint64_t{5} << 32);
 constexpr uint64_t kTop = 100;
 constexpr uint64_t kSecret = 200;

@@ -6,14 +6,13 @@
 
 #include "kvcore/node/own_cluster.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
 
 using test::Must;
 using test::SimNodes;
-
-constexpr int64_t kSecond = 1'000'000;
 
 // A cluster of one node, so that no other replica remembers what the disk forgets.
 class RollbackTest : public ::testing::Test {

@@ -7,19 +7,19 @@
 
 #include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
 
-constexpr int64_t kSecond = 1'000'000;
-constexpr uint64_t kChunks = 20;
+constexpr uint64_t kScrubbedChunks = 20;
 constexpr uint64_t kChunkBytes = 64u << 10;
 
 // A pass begins after a minute, and reads a chunk a second.
 class ScrubTest : public ::testing::Test {
  protected:
   ScrubTest() {
-    for (uint64_t number = 0; number < kChunks; ++number) {
+    for (uint64_t number = 0; number < kScrubbedChunks; ++number) {
       const Bytes data = Chunk(number);
       client::Commit commit;
       commit.txns.push_back(test::Put("dir", "a", "1"));
@@ -71,7 +71,7 @@ TEST_F(ScrubTest, ReadsEachChunkOnceAtItsTimeAndPace) {
   EXPECT_EQ(Counts().passes, 0u);
   RunFor(50);
   EXPECT_EQ(Counts().passes, 1u);
-  EXPECT_EQ(Counts().read_bytes / kChunkBytes, kChunks);
+  EXPECT_EQ(Counts().read_bytes / kChunkBytes, kScrubbedChunks);
   RunFor(60);
   EXPECT_EQ(Counts().passes, 2u);
   EXPECT_TRUE(told_.empty());
@@ -107,7 +107,7 @@ TEST_F(ScrubTest, RestartsNeitherPutItOffNorSetItBack) {
   Restart();
   RunFor(30);
   EXPECT_EQ(Counts().passes, 1u);
-  EXPECT_EQ((before + Counts().read_bytes) / kChunkBytes, kChunks);
+  EXPECT_EQ((before + Counts().read_bytes) / kChunkBytes, kScrubbedChunks);
 }
 
 TEST_F(ScrubTest, GoesOnBehindKeysThatCannotBeRead) {
@@ -121,7 +121,7 @@ TEST_F(ScrubTest, GoesOnBehindKeysThatCannotBeRead) {
   RunFor(100);
   EXPECT_EQ(Counts().failures, 1u);
   EXPECT_EQ(Counts().passes, 1u);
-  EXPECT_GT(Counts().read_bytes / kChunkBytes, kChunks / 4);
+  EXPECT_GT(Counts().read_bytes / kChunkBytes, kScrubbedChunks / 4);
 }
 
 }  // namespace

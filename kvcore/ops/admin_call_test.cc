@@ -4,11 +4,11 @@
 #include <gtest/gtest.h>
 
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::ops {
 namespace {
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr env::NodeId kNode = 1;
 constexpr env::NodeId kClient = uint64_t{1} << 63;
 

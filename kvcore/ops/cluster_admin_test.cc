@@ -5,11 +5,10 @@
 
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "kvcore/ring/layout.h"
+#include "tests/support/units.h"
 
 namespace kvfs::ops {
 namespace {
-
-constexpr int64_t kSecond = 1'000'000;
 
 class ClusterAdminTest : public ::testing::Test {
  protected:

@@ -12,7 +12,7 @@ using test::Even;
 using test::MakeMember;
 using ::testing::HasSubstr;
 
-Layout Compute(const LayoutSpec& spec) { return std::move(*ComputeLayout(spec, nullptr)); }
+Layout FirstLayout(const LayoutSpec& spec) { return std::move(*ComputeLayout(spec, nullptr)); }
 
 Change Join(NodeId node, const std::string& zone) {
   return {.kind = Change::Kind::kJoin, .member = MakeMember(node, zone)};
@@ -54,7 +54,7 @@ TEST(ApplyChanges, RefusesWhatDoesNotApply) {
 TEST(PlanChange, AReplacementTakesExactlyThePlaceOfTheOther) {
   std::mt19937_64 random(9);
   for (int i = 0; i < 20; ++i) {
-    const Layout current = Compute(test::Drawn(8, 12, &random));
+    const Layout current = FirstLayout(test::Drawn(8, 12, &random));
     const NodeId gone = current.members()[random() % 12].node;
     const auto plan = PlanChange(
         current, {{.kind = Change::Kind::kReplace, .member = MakeMember(1, ""), .replaced = gone}});
@@ -69,7 +69,7 @@ TEST(PlanChange, AReplacementTakesExactlyThePlaceOfTheOther) {
 }
 
 TEST(PlanChange, TransfersAreWhatIsNewAndComeFromThoseThatHaveIt) {
-  const Layout current = Compute(Even(8, 3, 6, 3));
+  const Layout current = FirstLayout(Even(8, 3, 6, 3));
   const auto plan = PlanChange(current, {Join(7, "z0"), Leave(101)});
   ASSERT_TRUE(plan.ok());
   EXPECT_EQ(plan->next.id().number, 2u);
@@ -94,7 +94,7 @@ TEST(PlanChange, TransfersStayInTheirDatacentre) {
   for (NodeId node = 1; node <= 4; ++node) {
     spec.members.push_back(MakeMember(node, "", 1, "dc2"));
   }
-  const Layout current = Compute(spec);
+  const Layout current = FirstLayout(spec);
   const auto plan = PlanChange(current, {Join(7, "z0")});
   ASSERT_TRUE(plan.ok());
   EXPECT_FALSE(plan->transfers.empty());
@@ -106,7 +106,7 @@ TEST(PlanChange, TransfersStayInTheirDatacentre) {
 TEST(Picture, OfALayout) {
   LayoutSpec spec = Even(4, 1, 2, 1);
   spec.members.push_back(MakeMember(7, "", 0));
-  const std::string picture = Picture(Compute(spec));
+  const std::string picture = Picture(FirstLayout(spec));
   EXPECT_THAT(picture, HasSubstr("layout 1 ("));
   EXPECT_THAT(picture, HasSubstr("16 partitions, 1 replicas of each\n"));
   EXPECT_THAT(picture,
@@ -117,7 +117,7 @@ TEST(Picture, OfALayout) {
 }
 
 TEST(Picture, OfAPlan) {
-  const Layout current = Compute(Even(4, 1, 1, 1));
+  const Layout current = FirstLayout(Even(4, 1, 1, 1));
   const auto plan = PlanChange(current, {Join(7, "z1")});
   ASSERT_TRUE(plan.ok());
   const std::string picture = Picture(current, *plan);

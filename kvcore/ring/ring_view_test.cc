@@ -10,14 +10,15 @@ namespace {
 using test::Even;
 using test::MakeMember;
 
-std::shared_ptr<const Layout> Compute(const LayoutSpec& spec, const Layout* previous = nullptr) {
+std::shared_ptr<const Layout> SharedLayout(const LayoutSpec& spec,
+                                           const Layout* previous = nullptr) {
   return std::make_shared<const Layout>(*ComputeLayout(spec, previous));
 }
 
 std::string ZoneOf(const Layout& layout, NodeId node) { return layout.FindMember(node)->zone; }
 
 TEST(RingView, AloneItIsTheLayout) {
-  const auto layout = Compute(Even(4, 3, 7, 7));
+  const auto layout = SharedLayout(Even(4, 3, 7, 7));
   const RingView view(layout);
   EXPECT_EQ(view.PartitionOf(0), 0u);
   EXPECT_EQ(view.PartitionOf(0xffff), 15u);
@@ -33,9 +34,9 @@ TEST(RingView, AloneItIsTheLayout) {
 
 TEST(RingView, InATransitionBothLayoutsCount) {
   LayoutSpec spec = Even(3, 3, 4, 4);
-  const auto before = Compute(spec);
+  const auto before = SharedLayout(spec);
   spec.members.push_back(MakeMember(200, "new"));
-  const auto after = Compute(spec, before.get());
+  const auto after = SharedLayout(spec, before.get());
   RingView view(before);
   view.Begin(after);
   EXPECT_EQ(&view.newest(), after.get());
@@ -54,7 +55,7 @@ TEST(RingView, InATransitionBothLayoutsCount) {
 }
 
 TEST(RingView, FallbacksAreEverybodyElseOnce) {
-  const auto layout = Compute(Even(6, 3, 12, 4));
+  const auto layout = SharedLayout(Even(6, 3, 12, 4));
   const RingView view(layout);
   for (uint32_t p = 0; p < 64; ++p) {
     const auto fallbacks = view.Fallbacks(p, 100);
@@ -69,7 +70,7 @@ TEST(RingView, FallbacksAreEverybodyElseOnce) {
 }
 
 TEST(RingView, TheFirstFallbackIsInTheUnusedZone) {
-  const auto layout = Compute(Even(6, 3, 12, 4));
+  const auto layout = SharedLayout(Even(6, 3, 12, 4));
   const RingView view(layout);
   for (uint32_t p = 0; p < 64; ++p) {
     std::set<std::string> zones;
@@ -88,7 +89,7 @@ TEST(RingView, TheFirstFallbackIsInTheUnusedZone) {
 }
 
 TEST(RingView, InOneZoneTheNextOnTheRingStandsIn) {
-  const auto layout = Compute(Even(6, 2, 9, 1));
+  const auto layout = SharedLayout(Even(6, 2, 9, 1));
   const RingView view(layout);
   for (uint32_t p = 0; p < 64; ++p) {
     const auto mine = layout->PreferenceList(p);
@@ -110,7 +111,7 @@ TEST(RingView, FallbacksOfOneDatacentreAndDrainedNodesLast) {
   for (NodeId node = 1; node <= 8; ++node) {
     spec.members.push_back(MakeMember(node, "", node == 3 ? 0 : 1, node % 2 == 0 ? "dc2" : "dc1"));
   }
-  const auto layout = Compute(spec);
+  const auto layout = SharedLayout(spec);
   const RingView view(layout);
   for (uint32_t p = 0; p < 16; ++p) {
     const auto fallbacks = view.Fallbacks(p, 100, "dc1");

@@ -1,3 +1,5 @@
+set(CMAKE_UNITY_BUILD OFF) # each file of rows has its own sizes, under the same names
+
 # fs_bench DIR: a benchmark of any directory.
 find_package(SQLite3 REQUIRED)
 add_executable(fs_bench fs_bench.cc mixed_load.cc parallel_rows.cc posix_util.cc program_rows.cc

@@ -8,11 +8,10 @@
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/core/vfs.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::fs {
 namespace {
-
-constexpr int64_t kSecond = 1'000'000;
 
 class NoKernel final : public KernelCache {
  public:

@@ -11,11 +11,10 @@
 #include "fs/vfs/core/vfs.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::fs {
 namespace {
-
-constexpr int64_t kSecond = 1'000'000;
 
 // One side: creates, rewrites, renames and deletes, and remembers what must be there afterwards.
 struct Side {

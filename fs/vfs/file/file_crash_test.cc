@@ -20,7 +20,7 @@ namespace {
 using env::sim::CrashMode;
 using env::sim::SimWorld;
 
-constexpr uint64_t kChunk = 128u << 10;
+constexpr uint64_t kCrashChunk = 128u << 10;
 
 engine::Options SmallEngine() {
   engine::Options options;
@@ -185,7 +185,7 @@ class Life {
         break;
       case 2: {
         Bytes next = file->versions.back();
-        const uint64_t size = Below(12 * kChunk);
+        const uint64_t size = Below(12 * kCrashChunk);
         next.resize(size, '\0');
         file->versions.push_back(next);
         auto attr = Run(files_->Truncate(file->ref, size));
@@ -196,8 +196,8 @@ class Life {
       }
       case 3: {
         Bytes next = file->versions.back();
-        const uint64_t offset = Below(10 * kChunk);
-        const uint64_t end = std::min<uint64_t>(next.size(), offset + Below(4 * kChunk) + 1);
+        const uint64_t offset = Below(10 * kCrashChunk);
+        const uint64_t end = std::min<uint64_t>(next.size(), offset + Below(4 * kCrashChunk) + 1);
         if (offset < end) {
           next.replace(offset, end - offset, end - offset, '\0');
         }
@@ -240,7 +240,7 @@ class Life {
   }
 
   void Write(File* file) {
-    const uint64_t size = 1 + Below(Below(4) == 0 ? 3 * kChunk : 6000);
+    const uint64_t size = 1 + Below(Below(4) == 0 ? 3 * kCrashChunk : 6000);
     Bytes data(size, '\0');
     const uint64_t kind = Below(3);
     for (size_t i = 0; i < size; ++i) {
@@ -248,7 +248,7 @@ class Life {
     }
     const bool append = Below(3) == 0;
     Bytes next = file->versions.back();
-    const uint64_t offset = append ? next.size() : Below(Below(2) == 0 ? 10 * kChunk : 20'000);
+    const uint64_t offset = append ? next.size() : Below(Below(2) == 0 ? 10 * kCrashChunk : 20'000);
     if (next.size() < offset + size) {
       next.resize(offset + size, '\0');
     }

@@ -4,11 +4,10 @@
 
 #include "kvcore/client/forwarding_client.h"
 #include "tests/support/local_fs_store.h"
+#include "tests/support/units.h"
 
 namespace kvfs::fs {
 namespace {
-
-constexpr uint64_t kMiB = 1u << 20;
 
 class Disk final : public client::ForwardingClient {
  public:

@@ -4,11 +4,10 @@
 
 #include "kvcore/engine/db/db_test_support.h"
 #include "kvcore/engine/util/file_names.h"
+#include "tests/support/units.h"
 
 namespace kvfs::engine::testing {
 namespace {
-
-constexpr uint64_t kMiB = 1u << 20;
 
 class DbSpaceTest : public ::testing::Test {
  protected:

@@ -7,7 +7,7 @@
 namespace kvfs::engine {
 namespace {
 
-constexpr double kMiB = 1 << 20;
+constexpr double kMiBPerSecond = 1 << 20;
 
 WriteLoad AtEase() {
   return {.level0_tables = 2,
@@ -17,7 +17,7 @@ WriteLoad AtEase() {
           .memtables_stop = 2,
           .debt_bytes = 0,
           .debt_full_bytes = 4ull << 30,
-          .drain_rate = 50 * kMiB};
+          .drain_rate = 50 * kMiBPerSecond};
 }
 
 TEST(WriteDelayTest, NothingToDoCostsNothing) {
@@ -62,11 +62,12 @@ TEST(WriteDelayTest, EachLoadCountsAndGrowsWithoutJumps) {
 // 0 comes to rest below its stop, and all in all the writer is as fast as the drain.
 TEST(WriteDelayTest, AFastWriterSettlesAtTheSpeedOfTheDrain) {
   for (const double error : {0.3, 1.0, 3.0}) {
-    for (const double writer_rate : {60 * kMiB, 200 * kMiB, 1000 * kMiB}) {
+    for (const double writer_rate :
+         {60 * kMiBPerSecond, 200 * kMiBPerSecond, 1000 * kMiBPerSecond}) {
       SCOPED_TRACE(std::to_string(error) + " " + std::to_string(writer_rate));
       WriteLoad load = AtEase();
       constexpr double kWrite = 64 << 10;
-      constexpr double kTable = 4 * kMiB;
+      constexpr double kTable = 4 * kMiBPerSecond;
       const double drain = load.drain_rate;
       load.drain_rate = drain * error;
       double waiting = 0;  // bytes in level 0
@@ -74,7 +75,7 @@ TEST(WriteDelayTest, AFastWriterSettlesAtTheSpeedOfTheDrain) {
       double written = 0;
       double most_tables = 0;
       int64_t longest = 0;
-      while (written < 2000 * kMiB) {
+      while (written < 2000 * kMiBPerSecond) {
         load.level0_tables = static_cast<uint64_t>(waiting / kTable);
         const int64_t cost = WriteCostMicros(load, static_cast<uint64_t>(kWrite));
         const double taken = kWrite / writer_rate + static_cast<double>(cost) / 1e6;

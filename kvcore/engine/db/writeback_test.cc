@@ -7,11 +7,10 @@
 #include "kvcore/engine/db/db_test_support.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/engine/util/internal_key.h"
+#include "tests/support/units.h"
 
 namespace kvfs::engine::testing {
 namespace {
-
-constexpr uint64_t kMiB = 1u << 20;
 
 // How far write-out of the files has begun without a gap, and in how many parts.
 struct Writeback {

@@ -12,22 +12,22 @@ namespace {
 
 using Model = std::map<Bytes, Bytes, InternalKeyLess>;
 
-Bytes Key(ByteView user_key, uint64_t sequence) {
+Bytes BlockKey(ByteView user_key, uint64_t sequence) {
   Bytes key;
   AppendInternalKey(user_key, sequence, EntryType::kValue, &key);
   return key;
 }
 
-Model RandomModel(std::mt19937_64* random, size_t entries) {
+Model RandomBlockModel(std::mt19937_64* random, size_t entries) {
   Model model;
   for (size_t i = 0; i < entries; ++i) {
-    model[Key("prefix/" + std::to_string((*random)() % 100), i + 1)] =
+    model[BlockKey("prefix/" + std::to_string((*random)() % 100), i + 1)] =
         Bytes((*random)() % 200, static_cast<char>('a' + i % 26));
   }
   return model;
 }
 
-Bytes Build(const Model& model, uint32_t interval) {
+Bytes BuildBlock(const Model& model, uint32_t interval) {
   BlockBuilder builder(interval);
   for (const auto& [key, value] : model) {
     builder.Add(key, value);
@@ -38,7 +38,7 @@ Bytes Build(const Model& model, uint32_t interval) {
   return block;
 }
 
-std::unique_ptr<BlockIterator> Open(Bytes block) {
+std::unique_ptr<BlockIterator> OpenBlock(Bytes block) {
   auto it = std::make_unique<BlockIterator>();
   block.shrink_to_fit();
   it->Reset(std::make_shared<const Bytes>(std::move(block)), {});
@@ -49,8 +49,8 @@ TEST(Block, WalksAndSeeksLikeAnOrderedMap) {
   std::mt19937_64 random(5);
   for (const uint32_t interval : {1u, 2u, 16u, 1000u}) {
     for (const size_t entries : {1u, 2u, 17u, 300u}) {
-      const Model model = RandomModel(&random, entries);
-      const auto opened = Open(Build(model, interval));
+      const Model model = RandomBlockModel(&random, entries);
+      const auto opened = OpenBlock(BuildBlock(model, interval));
       BlockIterator& it = *opened;
       it.SeekToFirst();
       for (const auto& [key, value] : model) {
@@ -69,7 +69,7 @@ TEST(Block, WalksAndSeeksLikeAnOrderedMap) {
       }
       EXPECT_FALSE(it.Valid());
       for (int i = 0; i < 300; ++i) {
-        const Bytes target = Key("prefix/" + std::to_string(random() % 110), random() % 310);
+        const Bytes target = BlockKey("prefix/" + std::to_string(random() % 110), random() % 310);
         const auto at = model.lower_bound(target);
         it.Seek(target);
         ASSERT_EQ(it.Valid(), at != model.end());
@@ -95,14 +95,14 @@ TEST(Block, WalksAndSeeksLikeAnOrderedMap) {
 TEST(Block, PrefixesAreShared) {
   Model model;
   for (uint64_t i = 0; i < 100; ++i) {
-    model[Key(Bytes(100, 'p') + std::to_string(1000 + i), 1)] = "v";
+    model[BlockKey(Bytes(100, 'p') + std::to_string(1000 + i), 1)] = "v";
   }
-  EXPECT_LT(Build(model, 16).size(), Build(model, 1).size() / 3);
+  EXPECT_LT(BuildBlock(model, 16).size(), BuildBlock(model, 1).size() / 3);
 }
 
 // Every walk over any bytes ends, inside the block.
 void WalkEverywhere(const Bytes& block) {
-  const auto opened = Open(block);
+  const auto opened = OpenBlock(block);
   BlockIterator& it = *opened;
   size_t steps = 0;
   for (it.SeekToFirst(); it.Valid(); it.Next()) {
@@ -113,7 +113,7 @@ void WalkEverywhere(const Bytes& block) {
   for (it.SeekToLast(); it.Valid(); it.Prev()) {
     ASSERT_LE(++steps, block.size());
   }
-  const Bytes target = Key("prefix/5", 7);
+  const Bytes target = BlockKey("prefix/5", 7);
   it.Seek(target);
   it.SeekForPrev(target);
   if (it.Valid()) {
@@ -125,7 +125,7 @@ void WalkEverywhere(const Bytes& block) {
 TEST(Block, DamageNeverCrashes) {
   std::mt19937_64 random(6);
   for (const uint32_t interval : {1u, 4u}) {
-    const Bytes block = Build(RandomModel(&random, 20), interval);
+    const Bytes block = BuildBlock(RandomBlockModel(&random, 20), interval);
     for (size_t at = 0; at < block.size(); ++at) {
       for (const int flip : {1, 2, 4, 8, 16, 32, 64, 128, 255}) {
         Bytes damaged = block;
@@ -147,7 +147,7 @@ TEST(Block, DamageNeverCrashes) {
 }
 
 TEST(Block, AnEmptyOneIsDamage) {
-  const auto opened = Open("");
+  const auto opened = OpenBlock("");
   BlockIterator& it = *opened;
   it.SeekToFirst();
   EXPECT_FALSE(it.Valid());

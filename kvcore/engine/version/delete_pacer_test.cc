@@ -2,10 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include "tests/support/units.h"
+
 namespace kvfs::engine {
 namespace {
-
-constexpr uint64_t kMiB = 1u << 20;
 
 TEST(DeletePacerTest, ABurstIsFreeAndTheRestAtTheRate) {
   DeletePacer pacer(100 * kMiB);

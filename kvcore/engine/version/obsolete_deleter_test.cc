@@ -3,11 +3,11 @@
 #include <gtest/gtest.h>
 
 #include "kvcore/engine/db/db_test_support.h"
+#include "tests/support/units.h"
 
 namespace kvfs::engine::testing {
 namespace {
 
-constexpr uint64_t kMiB = 1u << 20;
 constexpr uint64_t kFileBytes = 16 * kMiB;
 
 class ObsoleteDeleterTest : public ::testing::Test {

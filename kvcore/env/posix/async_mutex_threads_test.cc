@@ -10,7 +10,7 @@
 namespace kvfs::env::posix {
 namespace {
 
-struct Hop {
+struct HopToPool {
   Scheduler* scheduler;
   bool await_ready() { return false; }
   void await_suspend(std::coroutine_handle<> h) {
@@ -24,7 +24,7 @@ Task<void> Add(Scheduler* scheduler, AsyncMutex* mutex, int64_t* sum, int times)
     auto guard = co_await mutex->Lock();
     const int64_t before = *sum;
     if (i % 4 == 0) {
-      co_await Hop{scheduler};  // held over a wait and a change of thread
+      co_await HopToPool{scheduler};  // held over a wait and a change of thread
     }
     *sum = before + 1;
   }

@@ -9,7 +9,7 @@
 namespace kvfs::env::sim {
 namespace {
 
-constexpr int kDraws = 400;
+constexpr int kContentDraws = 400;
 
 SimFileContent Durable(const Bytes& bytes) {
   SimFileContent content;
@@ -22,7 +22,7 @@ SimFileContent Durable(const Bytes& bytes) {
 std::set<Bytes> States(const SimFileContent& content, Survival survival) {
   std::set<Bytes> states;
   SimRandom random(7);
-  for (int i = 0; i < kDraws; ++i) {
+  for (int i = 0; i < kContentDraws; ++i) {
     SimFileContent crashed = content;
     crashed.LosePower(random, survival);
     EXPECT_EQ(crashed.current(), crashed.durable());

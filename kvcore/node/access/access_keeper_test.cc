@@ -16,7 +16,7 @@ using replication::Method;
 
 constexpr env::NodeId kClientBit = uint64_t{1} << 63;
 
-AccessKey Key(uint8_t first) {
+AccessKey KeyStartingWith(uint8_t first) {
   AccessKey key{};
   key[0] = first;
   return key;
@@ -24,7 +24,7 @@ AccessKey Key(uint8_t first) {
 
 Grant Of(uint8_t key, Role role, env::NodeId node = 0) {
   Grant grant;
-  grant.key = Key(key);
+  grant.key = KeyStartingWith(key);
   grant.role = role;
   grant.node = node;
   return grant;
@@ -88,7 +88,7 @@ class AccessKeeperTest : public ::testing::Test {
   }
 
   bool May(env::NodeId node, uint8_t key, Method method) {
-    return keepers_[node]->Check(NumberOf(Key(key)) | 77, method).ok();
+    return keepers_[node]->Check(NumberOf(KeyStartingWith(key)) | 77, method).ok();
   }
 
   env::sim::SimScheduler scheduler_{7, true};
@@ -123,7 +123,8 @@ TEST_F(AccessKeeperTest, AKeyMayBeForReadingOnly) {
     EXPECT_TRUE(May(2, 12, method)) << static_cast<int>(method);
   }
   for (const Method method : {Method::kSubmit, Method::kPutChunk, Method::kDropChunk}) {
-    EXPECT_EQ(keepers_[2]->Check(NumberOf(Key(12)), method).status().code(), Code::kReadOnly);
+    EXPECT_EQ(keepers_[2]->Check(NumberOf(KeyStartingWith(12)), method).status().code(),
+              Code::kReadOnly);
   }
   grant = Of(13, Role::kAdmin);
   grant.is_read_only = true;
@@ -134,8 +135,8 @@ TEST_F(AccessKeeperTest, AClientMayBeLimitedToARealm) {
   Grant grant = Of(12, Role::kClient);
   grant.realm = {.number = 7, .first_of_home = 1000};
   ASSERT_TRUE(scheduler_.Run(keepers_[1]->Add(grant)).ok());
-  EXPECT_EQ(*keepers_[2]->Check(NumberOf(Key(12)), Method::kRead), grant.realm);
-  EXPECT_TRUE(keepers_[2]->Check(NumberOf(Key(10)), Method::kRead)->is_everything());
+  EXPECT_EQ(*keepers_[2]->Check(NumberOf(KeyStartingWith(12)), Method::kRead), grant.realm);
+  EXPECT_TRUE(keepers_[2]->Check(NumberOf(KeyStartingWith(10)), Method::kRead)->is_everything());
   grant = Of(13, Role::kAdmin);  // who administrates could take the limit away
   grant.realm = {.number = 7, .first_of_home = 1000};
   EXPECT_FALSE(scheduler_.Run(keepers_[1]->Add(grant)).ok());
@@ -145,7 +146,7 @@ TEST_F(AccessKeeperTest, AClientMayBeLimitedToARealm) {
 }
 
 TEST_F(AccessKeeperTest, AChangeIsInForceEverywhereWhenItReturns) {
-  const auto removed = scheduler_.Run(keepers_[1]->Remove(Key(10)));
+  const auto removed = scheduler_.Run(keepers_[1]->Remove(KeyStartingWith(10)));
   ASSERT_TRUE(removed.ok());
   EXPECT_TRUE(removed->empty());
   const auto added = scheduler_.Run(keepers_[2]->Add(Of(12, Role::kClient)));
@@ -164,7 +165,7 @@ TEST_F(AccessKeeperTest, AChangeIsInForceEverywhereWhenItReturns) {
 
 TEST_F(AccessKeeperTest, WhoWasAwayLearnsOfIt) {
   away_ = {3};
-  const auto removed = scheduler_.Run(keepers_[1]->Remove(Key(10)));
+  const auto removed = scheduler_.Run(keepers_[1]->Remove(KeyStartingWith(10)));
   ASSERT_TRUE(removed.ok());
   EXPECT_EQ(*removed, (std::vector<env::NodeId>{3}));
   EXPECT_TRUE(May(3, 10, Method::kRead));
@@ -175,7 +176,7 @@ TEST_F(AccessKeeperTest, WhoWasAwayLearnsOfIt) {
 
 TEST_F(AccessKeeperTest, WhatIsNotDurableIsNotInForce) {
   stores_[1].FailSync(Status::IoError("no disk"));
-  EXPECT_FALSE(scheduler_.Run(keepers_[1]->Remove(Key(10))).ok());
+  EXPECT_FALSE(scheduler_.Run(keepers_[1]->Remove(KeyStartingWith(10))).ok());
   EXPECT_TRUE(May(1, 10, Method::kRead));
   EXPECT_EQ(let_in_[1], 5u);
 }

@@ -8,13 +8,12 @@
 #include "kvcore/env/request_scope.h"
 #include "kvcore/env/sim/sim_world.h"
 #include "kvcore/env/task_set.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
 
 using replication::Method;
-
-constexpr int64_t kSecond = 1'000'000;
 
 class RpcTest : public ::testing::Test {
  protected:

@@ -8,6 +8,7 @@
 #include "kvcore/node/rpc/bus_fork.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "kvcore/node/topology/routed_placement.h"
+#include "tests/support/units.h"
 
 namespace kvfs::node {
 namespace {
@@ -18,8 +19,6 @@ using client::Txn;
 using client::Write;
 using membership::State;
 using test::SimNodes;
-
-constexpr int64_t kSecond = 1'000'000;
 
 class GossipTest : public ::testing::Test {
  protected:

@@ -8,11 +8,10 @@
 #include "kvcore/replication/replication_test_support.h"
 #include "tests/support/memory_local_store.h"
 #include "tests/support/step_env.h"
+#include "tests/support/units.h"
 
 namespace kvfs::replication {
 namespace {
-
-constexpr int64_t kSecond = 1'000'000;
 
 class CoordinatorTest : public ::testing::Test {
  protected:

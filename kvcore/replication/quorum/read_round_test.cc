@@ -13,7 +13,7 @@ using Verdict = ReadRound::Verdict;
 
 constexpr PkState kOld{{1, 1}, 1}, kNew{{1, 1}, 2};
 
-const std::vector<env::NodeId> kHomes = {1, 2, 3};
+const std::vector<env::NodeId> kAskedHomes = {1, 2, 3};
 
 pb::ReadReply State(const PkState& state) {
   pb::ReadReply reply;
@@ -30,7 +30,7 @@ pb::ReadReply Values(const PkState& state, const Bytes& value) {
 }
 
 TEST(ReadRound, OneSendsValuesTheOthersTheirState) {
-  ReadRound round(kHomes, Level::kQuorum);
+  ReadRound round(kAskedHomes, Level::kQuorum);
   EXPECT_EQ(round.Begin(), (Asks{{1, false}, {2, true}}));
   EXPECT_TRUE(round.Answer(1, Values(kNew, "new")).empty());
   EXPECT_EQ(round.verdict(), Verdict::kOpen);
@@ -40,7 +40,7 @@ TEST(ReadRound, OneSendsValuesTheOthersTheirState) {
 }
 
 TEST(ReadRound, WhereTheOneIsBehindAnotherIsAskedForValues) {
-  ReadRound round(kHomes, Level::kQuorum);
+  ReadRound round(kAskedHomes, Level::kQuorum);
   (void)round.Begin();
   EXPECT_TRUE(round.Answer(1, Values(kOld, "old")).empty());
   EXPECT_EQ(round.Answer(2, State(kNew)), (Asks{{3, true}}));  // they differ
@@ -53,7 +53,7 @@ TEST(ReadRound, WhereTheOneIsBehindAnotherIsAskedForValues) {
 }
 
 TEST(ReadRound, ASlowOneIsHedged) {
-  ReadRound round(kHomes, Level::kQuorum);
+  ReadRound round(kAskedHomes, Level::kQuorum);
   (void)round.Begin();
   EXPECT_EQ(round.Hedge(), (Asks{{2, false}, {3, true}}));
   (void)round.Answer(2, State(kNew));
@@ -66,7 +66,7 @@ TEST(ReadRound, ASlowOneIsHedged) {
 
 // A home that went on while it was asked twice.
 TEST(ReadRound, ValuesOfAnotherStateThanTheAgreedAreNotShown) {
-  ReadRound round(kHomes, Level::kQuorum);
+  ReadRound round(kAskedHomes, Level::kQuorum);
   (void)round.Begin();
   EXPECT_EQ(round.Answer(1, std::nullopt), (Asks{{2, false}, {3, true}}));
   (void)round.Answer(3, State(kOld));
@@ -77,7 +77,7 @@ TEST(ReadRound, ValuesOfAnotherStateThanTheAgreedAreNotShown) {
 }
 
 TEST(ReadRound, DiffersWhereNoMajorityIsPossible) {
-  ReadRound round(kHomes, Level::kQuorum);
+  ReadRound round(kAskedHomes, Level::kQuorum);
   (void)round.Begin();
   (void)round.Answer(1, Values(kOld, "old"));
   (void)round.Answer(2, State(kNew));
@@ -87,14 +87,14 @@ TEST(ReadRound, DiffersWhereNoMajorityIsPossible) {
 }
 
 TEST(ReadRound, EachLevelAsksForMore) {
-  ReadRound one(kHomes, Level::kOne);
+  ReadRound one(kAskedHomes, Level::kOne);
   EXPECT_EQ(one.Begin(), (Asks{{1, false}}));
   EXPECT_EQ(one.Answer(1, std::nullopt), (Asks{{2, false}}));
   EXPECT_EQ(one.verdict(), Verdict::kOpen);
   (void)one.Answer(2, Values(kOld, "old"));
   EXPECT_EQ(one.verdict(), Verdict::kDecided);
 
-  ReadRound all(ElectorateAt(Level::kAll, "", kHomes), Level::kAll);
+  ReadRound all(ElectorateAt(Level::kAll, "", kAskedHomes), Level::kAll);
   (void)all.Begin();
   (void)all.Answer(1, Values(kNew, "new"));
   (void)all.Answer(2, State(kNew));

@@ -12,7 +12,7 @@ namespace {
 using env::sim::Happens;
 using env::sim::Uniform;
 
-constexpr Epoch kReign{1, 1};
+constexpr Epoch kInstallEpoch{1, 1};
 constexpr Epoch kLater{2, 2};
 constexpr uint64_t kPageBytes = 4000;
 constexpr uint64_t kValueBytes = 1000;
@@ -46,7 +46,7 @@ class HomeInstallTest : public ::testing::Test, public Peers {
     co_return answer;
   }
 
-  void Change(uint64_t item, bool erase = false, Epoch epoch = kReign) {
+  void Change(uint64_t item, bool erase = false, Epoch epoch = kInstallEpoch) {
     const PkState previous = std::exchange(state_, After(state_, epoch));
     Bytes value;
     versioning::EncodeLone({1, state_.seq}, 1, Bytes(value_bytes_, 'v'), &value);
@@ -55,7 +55,7 @@ class HomeInstallTest : public ::testing::Test, public Peers {
     request.mutable_entries(0)->set_erase(erase);
     ASSERT_TRUE(env_.Await(source_.home->Apply(request))->applied());
   }
-  bool Install(Epoch epoch = kReign) {
+  bool Install(Epoch epoch = kInstallEpoch) {
     pages_ = sent_bytes_ = 0;
     const auto reply = env_.Await(taker_.home->Install("pk", epoch, 1, state_, state_, false));
     return reply.ok() && reply->applied();
@@ -141,7 +141,7 @@ TEST_F(HomeInstallTest, DoesNotFollowIntoAnEpochThatItHasPromisedToRefuse) {
 TEST_F(HomeInstallTest, NorIntoAStateThatARebuildingHomeMayHaveNamed) {
   const PkState asked = state_;
   Change(0, false, kLater);
-  EXPECT_FALSE(env_.Await(taker_.home->Install("pk", kReign, 1, asked, asked, false)).ok());
+  EXPECT_FALSE(env_.Await(taker_.home->Install("pk", kInstallEpoch, 1, asked, asked, false)).ok());
   EXPECT_TRUE(PkAt(taker_).empty());
 }
 

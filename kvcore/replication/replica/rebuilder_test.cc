@@ -11,8 +11,8 @@
 namespace kvfs::replication {
 namespace {
 
-constexpr Epoch kFirst{1, 1};
-constexpr PkState kOne{kFirst, 1}, kTwo{kFirst, 2};
+constexpr Epoch kFirstEpoch{1, 1};
+constexpr PkState kOne{kFirstEpoch, 1}, kTwo{kFirstEpoch, 2};
 
 Listings Others(size_t sound, size_t suspect) {
   Listings listings;
@@ -163,9 +163,9 @@ TEST_F(RebuilderTest, TakesOverWhatTheOthersHaveAndPromisesAfresh) {
   EXPECT_TRUE(node.rebuilder.IsDone());
   EXPECT_EQ(Value(1), "value");
   // One of the two others has it: whether it was decided cannot be told.
-  EXPECT_GT(node.home.LocalState("pk")->epoch, kFirst);
-  EXPECT_FALSE(env_.Await(node.home.Promise(Partition(), kFirst))->granted());
-  EXPECT_FALSE(env_.Await(nodes_[3]->home.Promise(Partition(), kFirst))->granted());
+  EXPECT_GT(node.home.LocalState("pk")->epoch, kFirstEpoch);
+  EXPECT_FALSE(env_.Await(node.home.Promise(Partition(), kFirstEpoch))->granted());
+  EXPECT_FALSE(env_.Await(nodes_[3]->home.Promise(Partition(), kFirstEpoch))->granted());
   // Not again after the next loss, as nothing was written since but synced.
   EXPECT_TRUE(node.home.Suspects()->empty());
 }
