@@ -22,7 +22,7 @@ import unittest
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "tests", "fuse"))
 
-from harness import SKIP, run, wait_for  # noqa: E402
+from harness import SKIP, require_mounting, run, wait_for  # noqa: E402
 
 NAMES = ("kvfs", "kvfsd", "kvfs-admin")
 MOUNTPOINT = "/srv/kvfs-test"
@@ -332,8 +332,9 @@ def main():
     if sys.argv[1:2] == ["--inside"]:
         Inside.packages = sorted(glob.glob("/var/lib/kvfs-debs/*.deb"))
         unittest.main(argv=sys.argv[:1], verbosity=2, failfast=True)
-    if os.geteuid() != 0 or not os.path.exists("/dev/fuse") or not shutil.which("dpkg-shlibdeps"):
-        print("SKIPPED: needs root, /dev/fuse and dpkg-dev")
+    require_mounting(os.path.join(sys.argv[1], "bin", "kvfs"))
+    if not shutil.which("dpkg-shlibdeps"):
+        print("SKIPPED: needs dpkg-dev")
         sys.exit(SKIP)
     directory = tempfile.mkdtemp(prefix="kvfs-packages.", dir="/var/tmp")
     try:

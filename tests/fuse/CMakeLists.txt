@@ -1,5 +1,5 @@
 # Tests on a real mount. Each file is one entry of ctest, labelled "fuse"; without
-# root or /dev/fuse it says so and counts as skipped (77).
+# root or /dev/fuse it says so and counts as skipped (77), or fails if CI=true.
 find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
 add_subdirectory(model)
 
@@ -14,6 +14,7 @@ function(kvfs_fuse_test name timeout)
     ${ARGN})
 endfunction()
 
+kvfs_fuse_test(harness 60)
 kvfs_fuse_test(syscalls 300)
 kvfs_fuse_test(commands 300)
 kvfs_fuse_test(supervisor 300)

@@ -12,6 +12,7 @@ Environment:
                    on mounts of a cluster with it
   KVFS_TEST_LOCAL  1: no mount at all, the tests run on a plain directory; what
                    they say about POSIX must hold there too
+  CI               true: a test that cannot mount fails instead of being skipped
 """
 
 import atexit
@@ -461,19 +462,27 @@ def copy_of_sources(test, destination, at_least=5000):
 
 # ---- running ----------------------------------------------------------------
 
+def require_mounting(program=binary("kvfs")):
+    """Ends the process if it cannot mount: as skipped, or as failed with CI=true, where a run that
+    mounted nothing must not look green."""
+    if os.geteuid() != 0:
+        reason = "mounting needs root"
+    elif not os.path.exists("/dev/fuse"):
+        reason = "this machine has no /dev/fuse"
+    elif not os.access(program, os.X_OK):
+        reason = f"{program} is not built"
+    else:
+        return
+    if os.environ.get("CI") == "true":
+        sys.exit(f"FAILED: {reason}, and CI=true allows no skipping")
+    log(f"SKIPPED: {reason}")
+    sys.exit(SKIP)
+
+
 def prepare():
-    """Ends the process as skipped where nothing can be mounted; cleans up what others left."""
-    reason = None
+    """Ends the process where nothing can be mounted; cleans up what others left."""
     if not LOCAL:
-        if os.geteuid() != 0:
-            reason = "mounting needs root"
-        elif not os.path.exists("/dev/fuse"):
-            reason = "this machine has no /dev/fuse"
-        elif not os.access(binary("kvfs"), os.X_OK):
-            reason = f"{binary('kvfs')} is not built"
-    if reason:
-        log(f"SKIPPED: {reason}")
-        sys.exit(SKIP)
+        require_mounting()
     os.umask(0o022)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     sweep()
