@@ -24,9 +24,9 @@
 #include "fs/vfs/gc/scheduled_sweep.h"
 #include "fs/vfs/tree/quotas.h"
 #include "fs/vfs/tree/trash.h"
-#include "fs/vfs/util/background_work.h"
 #include "fs/vfs/util/gated_client.h"
 #include "fs/vfs/util/periodic.h"
+#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
 
@@ -218,7 +218,7 @@ class VfsImpl final : public Vfs {
   std::atomic<int> entry_checks_{0};            // that are posted or running
   std::mutex follow_mutex_;                     // guards following_
   std::map<Ino, bool> following_;               // true: changed again since its revalidation began
-  BackgroundWork background_;
+  env::TaskSet background_;
   std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have
   std::atomic<uint64_t> next_directory_handle_{1};
   mutable std::atomic<uint64_t> operations_{0};

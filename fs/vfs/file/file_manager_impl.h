@@ -8,7 +8,7 @@
 #include "fs/vfs/file/file_table.h"
 #include "fs/vfs/file/publisher.h"
 #include "fs/vfs/file/space_budget.h"
-#include "fs/vfs/util/background_work.h"
+#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
 
@@ -159,7 +159,7 @@ class FileManagerImpl final : public FileManager {
   std::atomic<FileHandle> next_handle_{1};
   std::atomic<uint64_t> open_handles_{0};
   std::atomic<bool> timer_armed_{false};
-  BackgroundWork background_;  // last: goes first
+  env::TaskSet background_;  // last: goes first
 };
 
 }  // namespace kvfs::fs
