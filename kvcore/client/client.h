@@ -5,6 +5,9 @@
 // Arguments are taken by value because a call may outlive the caller's frame.
 // Errors beside those named: kUnavailable, kOutcomeUnknown (commits), kCorruption,
 // kIoError, kReadOnly, kNoSpace.
+//
+// No function has a default, so an implementation that omits one does not compile. A wrapper
+// derives from ForwardingClient.
 #pragma once
 
 #include <cstdint>
@@ -37,9 +40,7 @@ class Client {
   // The same, perhaps as it was a moment ago, which may spare the messages: no longer ago than a
   // second, nor than what this client has done itself or has read otherwise. Of a pk that is
   // strong: as it is.
-  virtual Task<Result<std::vector<std::optional<Item>>>> GetRecent(std::vector<ItemKey> keys) {
-    return GetMany(std::move(keys));
-  }
+  virtual Task<Result<std::vector<std::optional<Item>>>> GetRecent(std::vector<ItemKey> keys) = 0;
   // Items of pk with ck in [begin, end) in order; an empty `end` means "to the last". At most
   // `limit` of them (1..10,000).
   virtual Task<Result<ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) = 0;
@@ -48,23 +49,14 @@ class Client {
   virtual Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) = 0;
   virtual Task<Result<ChunkInfo>> GetChunkInfo(ChunkId id) = 0;
 
-  virtual Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) {
-    (void)id;
-    co_return ChunkCopies();
-  }
+  virtual Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) = 0;
   // The references that any home has, to find those that were left over. kUnavailable: a home does
   // not answer. None where they come and go in one batch with their transaction.
-  virtual Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) {
-    (void)cursor;
-    co_return ReferencePage();
-  }
+  virtual Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) = 0;
   // Whether any of the homes of pk answers.
-  virtual Task<bool> IsInReach(Bytes pk) {
-    (void)pk;
-    co_return true;
-  }
+  virtual Task<bool> IsInReach(Bytes pk) = 0;
   // How many nodes are to keep the pk.
-  virtual uint32_t ReplicasOf(ByteView /*pk*/) const { return 1; }
+  virtual uint32_t ReplicasOf(ByteView pk) const = 0;
 
   // Waits until everything this client has been acknowledged is durable.
   virtual Task<Status> Sync() = 0;
@@ -78,10 +70,7 @@ class Client {
 
   // Whether nobody can have changed pk without our knowing: all its homes answer and hold the same,
   // and none has a branch of it. The only home of all: always.
-  virtual Task<Result<bool>> IsWhole(Bytes pk) {
-    (void)pk;
-    co_return true;
-  }
+  virtual Task<Result<bool>> IsWhole(Bytes pk) = 0;
 
   virtual Task<Result<SpaceInfo>> Space() = 0;
 
@@ -91,9 +80,9 @@ class Client {
   // Whom to tell of what others change in the partitions that this client has used lately. An
   // empty one ends it. Never called where nobody else can change anything. No more than an
   // accelerator: what it tells is late, comes twice, or does not come.
-  virtual void SetChangeListener(ChangeListener) {}
+  virtual void SetChangeListener(ChangeListener listener) = 0;
   // The pk counts as used, though nothing of it is asked for now.
-  virtual void KeepWatching(Bytes /*pk*/) {}
+  virtual void KeepWatching(Bytes pk) = 0;
 };
 
 }  // namespace kvfs::client

@@ -52,4 +52,19 @@ HybridTime LocalClient::Now() {
   return parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000);
 }
 
+Task<Result<std::vector<std::optional<Item>>>> LocalClient::GetRecent(std::vector<ItemKey> keys) {
+  return GetMany(std::move(keys));
+}
+
+Task<Result<ChunkCopies>> LocalClient::GetChunkCopies(ChunkId /*id*/) { co_return ChunkCopies(); }
+
+// References change in one batch with their transaction, so none is ever left over.
+Task<Result<ReferencePage>> LocalClient::ListReferences(ReferenceCursor /*cursor*/) {
+  co_return ReferencePage();
+}
+
+Task<bool> LocalClient::IsInReach(Bytes /*pk*/) { co_return true; }
+
+Task<Result<bool>> LocalClient::IsWhole(Bytes /*pk*/) { co_return true; }
+
 }  // namespace kvfs::client

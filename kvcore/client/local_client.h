@@ -42,6 +42,16 @@ class LocalClient final : public Client {
   Task<Result<SpaceInfo>> Space() override;
   HybridTime Now() override;
 
+  // A standalone store has one replica, which is always current, and no other writer.
+  Task<Result<std::vector<std::optional<Item>>>> GetRecent(std::vector<ItemKey> keys) override;
+  Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override;
+  Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) override;
+  Task<bool> IsInReach(Bytes pk) override;
+  Task<Result<bool>> IsWhole(Bytes pk) override;
+  uint32_t ReplicasOf(ByteView /*pk*/) const override { return 1; }
+  void SetChangeListener(ChangeListener /*listener*/) override {}
+  void KeepWatching(Bytes /*pk*/) override {}
+
  private:
   const StoreInfo info_;
   const Parts parts_;
