@@ -21,7 +21,7 @@ Item Made(const Bytes& ck, const Bytes& value, uint64_t counter = 1) {
   return item;
 }
 
-class ItemCacheTest : public testing::Test {
+class ItemCacheTest : public ::testing::Test {
  protected:
   // The value; "-": it is absent; "?": not known.
   Bytes Find(const Bytes& ck, int64_t now = kSecond, const Bytes& pk = kPk) const {

@@ -19,7 +19,7 @@ using client::ItemKey;
 using ring::Change;
 using test::SimNodes;
 
-constexpr int kItems = 40;
+constexpr int kItemsPerKey = 40;
 
 class LayoutChangeTest : public ::testing::Test {
  protected:
@@ -58,7 +58,7 @@ class LayoutChangeTest : public ::testing::Test {
                                                  : bytes.status();
   }
   void PutAll() {
-    for (int i = 0; i < kItems; ++i) {
+    for (int i = 0; i < kItemsPerKey; ++i) {
       values_[i] = "value" + std::to_string(i);
       ASSERT_TRUE(Put(i, values_[i]).ok()) << i;
     }
@@ -67,7 +67,7 @@ class LayoutChangeTest : public ::testing::Test {
   void PutAllOnFirst() {
     PutAll();
     cluster_.world().RunFor(20 * kSecond);
-    for (int i = 0; i < kItems; ++i) {
+    for (int i = 0; i < kItemsPerKey; ++i) {
       for (const size_t node : {1, 2}) {
         auto* const chunks = cluster_.node(node)->chunks();
         ASSERT_TRUE(*cluster_.Run(chunks->Discard(Sha256(Chunk(i)), [] { return true; })));
@@ -112,7 +112,7 @@ class LayoutChangeTest : public ::testing::Test {
   void WorkUntilOver(uint64_t number) {
     for (int round = 0; !IsOver(number); ++round) {
       ASSERT_LT(round, 2'000) << Transfers();
-      const int item = round % kItems;
+      const int item = round % kItemsPerKey;
       const auto space = cluster_.Run(cluster_.client()->Space());
       EXPECT_TRUE(space.ok()) << space.status().ToString();
       EXPECT_EQ(Get(item), values_[item]);
@@ -124,7 +124,7 @@ class LayoutChangeTest : public ::testing::Test {
     }
   }
   void CheckAll() {
-    for (int i = 0; i < kItems; ++i) {
+    for (int i = 0; i < kItemsPerKey; ++i) {
       EXPECT_EQ(Get(i), values_[i]) << i;
       EXPECT_TRUE(Read(i).ok()) << i;
     }
@@ -132,7 +132,7 @@ class LayoutChangeTest : public ::testing::Test {
   // What lies on which nodes, of pks and chunks: at every home, and nowhere else.
   std::string Misplaced() {
     const ring::RingView& view = *cluster_.node(1)->layouts();
-    for (int i = 0; i < kItems; ++i) {
+    for (int i = 0; i < kItemsPerKey; ++i) {
       for (size_t node = 0; node < cluster_.nodes(); ++node) {
         if (cluster_.node(node) == nullptr) {
           continue;
@@ -232,7 +232,7 @@ TEST_F(LayoutChangeTest, TakesAlongChunksThatOneHomeAloneHas) {
   cluster_.world().RunFor(30 * kSecond);
   cluster_.world().bus().MendAll();
   ASSERT_TRUE(Eventually([&] { return IsOver(2); })) << Transfers();
-  for (int i = 0; i < kItems; ++i) {
+  for (int i = 0; i < kItemsPerKey; ++i) {
     EXPECT_TRUE(*cluster_.node(3)->store()->Contains(replication::ChunkDataKey(Sha256(Chunk(i)))));
   }
 }
@@ -266,7 +266,7 @@ TEST_F(LayoutChangeTest, ALostDiskGetsChunksBackOfPartitionsThatStay) {
 // It may be a home again before it has erased the rest.
 TEST_F(LayoutChangeTest, LinesOfTheWorkIndexAreErasedWithTheirKeysOnly) {
   PutAll();
-  for (int i = 0; i < kItems; ++i) {
+  for (int i = 0; i < kItemsPerKey; ++i) {
     Commit commit;
     commit.txns.push_back(test::Put(Pk(i), "b", ""));
     commit.txns[0].work_puts.emplace_back(client::WorkKey{.due_millis = 1, .kind = 1, .id = Pk(i)},

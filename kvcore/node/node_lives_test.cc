@@ -39,7 +39,7 @@ struct Writer {
 };
 
 // Numbered items, each durable before the next; ends at the first error.
-Task<void> Write(Writer* writer, int first, int count) {
+Task<void> WriteItems(Writer* writer, int first, int count) {
   for (int i = first; i < first + count; ++i) {
     co_await Yield{writer->scheduler};
     client::Commit commit;
@@ -77,7 +77,7 @@ TEST(NodeLivesTest, TheDeadHaveNoEffectAndNothingAcknowledgedIsLost) {
 
     // Somewhere in the middle: by disk operations, since files take no virtual time.
     Writer dying{node->client(), world.env().scheduler};
-    Task<void> writing = Write(&dying, 0, 100);
+    Task<void> writing = WriteItems(&dying, 0, 100);
     const uint64_t until = world.files().OperationCount() + Uniform(world.random(), 150);
     world.scheduler().RunUntil(
         [&] { return dying.done || world.files().OperationCount() >= until; });
@@ -102,7 +102,7 @@ TEST(NodeLivesTest, TheDeadHaveNoEffectAndNothingAcknowledgedIsLost) {
     // It is the same store on the same disk, not a copy that must mint under another name.
     EXPECT_EQ(next->identity().storage_epochs.back(), storage_epoch);
     Writer living{next->client(), world.env().scheduler};
-    world.Run(Write(&living, 500, 10));
+    world.Run(WriteItems(&living, 500, 10));
     EXPECT_EQ(living.acknowledged.size(), 10u);
     std::set<int> expected = found;
     expected.insert(living.acknowledged.begin(), living.acknowledged.end());

@@ -38,7 +38,7 @@ class NodePosixTest : public ::testing::Test {
     return std::move(*node);
   }
 
-  test::TempDirectory directory_;
+  kvfs::test::TempDirectory directory_;
 };
 
 Commit PutOne(Bytes pk, Bytes ck, Bytes value) {

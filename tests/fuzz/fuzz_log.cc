@@ -35,7 +35,7 @@ void ReadLog(const Bytes& file) {
   }
 }
 
-void PutChecksumsRight(Bytes* file) {
+void PutRecordChecksumsRight(Bytes* file) {
   using engine::kLogBlockBytes;
   using engine::kLogHeaderBytes;
   size_t at = 0;
@@ -60,7 +60,7 @@ void PutChecksumsRight(Bytes* file) {
 void FuzzLog(const uint8_t* data, size_t size) {
   Bytes file(reinterpret_cast<const char*>(data), size);
   ReadLog(file);
-  PutChecksumsRight(&file);
+  PutRecordChecksumsRight(&file);
   ReadLog(file);
 }
 

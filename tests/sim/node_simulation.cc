@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "tests/sim/workload.h"
+
 namespace kvfs::sim {
 namespace {
 
@@ -10,7 +12,6 @@ using env::sim::Happens;
 using env::sim::Uniform;
 using node::test::SimNodes;
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr int64_t kMinute = 60 * kSecond;
 constexpr int kLooks = 20;  // a minute apart
 // What SimNodes gives an engine for its cache and two memtables, and a large batch in each of

@@ -6,6 +6,7 @@
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/content_reader.h"
 #include "tests/sim/sim_mount.h"
+#include "tests/sim/workload.h"
 
 namespace kvfs::sim {
 namespace {
@@ -13,9 +14,8 @@ namespace {
 using env::sim::Happens;
 using env::sim::Uniform;
 
-constexpr int64_t kSecond = 1'000'000;
 constexpr size_t kFilesPerMount = 4;
-constexpr uint64_t kMostBytes = 1u << 20;
+constexpr uint64_t kMaxReadBytes = 1u << 20;
 
 std::string Describe(const std::optional<Bytes>& content) {
   return content.has_value()
@@ -127,7 +127,7 @@ Task<fs::FsResult<Bytes>> OwnFiles::Read(Mount* mount, File file) {
   if (!opened.ok()) {
     co_return opened.error();
   }
-  const auto pieces = co_await vfs->Read(ino, opened->handle, 0, kMostBytes);
+  const auto pieces = co_await vfs->Read(ino, opened->handle, 0, kMaxReadBytes);
   (void)(co_await vfs->Release(ino, opened->handle)).ok();
   if (!pieces.ok()) {
     co_return pieces.error();
