@@ -77,7 +77,7 @@ std::string Coloured(std::string_view text) {
     const size_t end = std::min(text.find('\n'), text.size());
     std::string line(text.substr(0, end));
     std::replace_if(
-        line.begin(), line.end(), [](char c) { return (c >= 0 && c < ' ') || c == 0x7f; }, '?');
+        line.begin(), line.end(), [](unsigned char c) { return c < ' ' || c == 0x7f; }, '?');
     out += ColouredLine(std::move(line));
     out += end < text.size() ? "\n" : "";
     text.remove_prefix(std::min(end + 1, text.size()));
