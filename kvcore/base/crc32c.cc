@@ -4,6 +4,8 @@
 
 #if defined(__x86_64__)
 #include <nmmintrin.h>
+#elif defined(__aarch64__)
+#include <sys/auxv.h>
 #endif
 
 #include "kvcore/base/coding.h"
@@ -25,7 +27,42 @@ constexpr std::array<uint32_t, 256> MakeTable() {
 
 constexpr std::array<uint32_t, 256> kTable = MakeTable();
 
+// Each architecture defines the test for its CRC instructions, a step over eight bytes and a step
+// over one. KVFS_CRC_TARGET marks the functions that may use the instructions.
 #if defined(__x86_64__)
+#define KVFS_CRC_TARGET __attribute__((target("sse4.2")))
+
+bool HasCrcInstructions() { return __builtin_cpu_supports("sse4.2") != 0; }
+
+KVFS_CRC_TARGET inline uint64_t StepWord(uint64_t crc, const char* p) {
+  return _mm_crc32_u64(crc, DecodeFixed64(p));
+}
+
+KVFS_CRC_TARGET inline uint32_t StepByte(uint32_t crc, unsigned char byte) {
+  return _mm_crc32_u8(crc, byte);
+}
+#elif defined(__aarch64__)
+// Assembly, because clang 14 has the intrinsics only if the whole file requires the extension,
+// which is optional in ARMv8.0.
+#define KVFS_CRC_TARGET
+
+bool HasCrcInstructions() { return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0; }
+
+// Volatile keeps the compiler from running an instruction ahead of HasCrcInstructions.
+inline uint64_t StepWord(uint64_t crc, const char* p) {
+  __asm__ volatile(".arch_extension crc\ncrc32cx %w0, %w0, %x1"
+                   : "+r"(crc)
+                   : "r"(DecodeFixed64(p)));
+  return crc;
+}
+
+inline uint32_t StepByte(uint32_t crc, unsigned char byte) {
+  __asm__ volatile(".arch_extension crc\ncrc32cb %w0, %w0, %w1" : "+r"(crc) : "r"(byte));
+  return crc;
+}
+#endif
+
+#ifdef KVFS_CRC_TARGET
 // The instruction takes three cycles but one can begin in each, so three streams run side by side,
 // each over a part of so many bytes; what joins them is the effect of as many zero bytes.
 template <size_t kBytes>
@@ -74,19 +111,19 @@ constexpr ZeroBytes<256> kAfter256;
 constexpr ZeroBytes<2048> kAfter2048;
 
 template <size_t kBytes>
-__attribute__((target("sse4.2"))) inline uint64_t ThreeStreams(uint64_t crc, const char* p,
-                                                               const ZeroBytes<kBytes>& after) {
+KVFS_CRC_TARGET inline uint64_t ThreeStreams(uint64_t crc, const char* p,
+                                             const ZeroBytes<kBytes>& after) {
   uint64_t second = 0;
   uint64_t third = 0;
   for (const char* const end = p + kBytes; p < end; p += 8) {
-    crc = _mm_crc32_u64(crc, DecodeFixed64(p));
-    second = _mm_crc32_u64(second, DecodeFixed64(p + kBytes));
-    third = _mm_crc32_u64(third, DecodeFixed64(p + 2 * kBytes));
+    crc = StepWord(crc, p);
+    second = StepWord(second, p + kBytes);
+    third = StepWord(third, p + 2 * kBytes);
   }
   return after(after(static_cast<uint32_t>(crc)) ^ static_cast<uint32_t>(second)) ^ third;
 }
 
-__attribute__((target("sse4.2"))) uint32_t ExtendSse42(uint32_t crc, ByteView data) {
+KVFS_CRC_TARGET uint32_t ExtendInHardware(uint32_t crc, ByteView data) {
   uint64_t acc = ~crc;
   const char* p = data.data();
   size_t n = data.size();
@@ -97,11 +134,11 @@ __attribute__((target("sse4.2"))) uint32_t ExtendSse42(uint32_t crc, ByteView da
     acc = ThreeStreams(acc, p, kAfter256);
   }
   for (; n >= 8; p += 8, n -= 8) {
-    acc = _mm_crc32_u64(acc, DecodeFixed64(p));
+    acc = StepWord(acc, p);
   }
   auto acc32 = static_cast<uint32_t>(acc);
   for (; n > 0; ++p, --n) {
-    acc32 = _mm_crc32_u8(acc32, static_cast<unsigned char>(*p));
+    acc32 = StepByte(acc32, static_cast<unsigned char>(*p));
   }
   return ~acc32;
 }
@@ -118,10 +155,10 @@ uint32_t ExtendPortable(uint32_t crc, ByteView data) {
 }
 
 uint32_t Extend(uint32_t crc, ByteView data) {
-#if defined(__x86_64__)
-  static const bool has_sse42 = __builtin_cpu_supports("sse4.2") != 0;
-  if (has_sse42) {
-    return ExtendSse42(crc, data);
+#ifdef KVFS_CRC_TARGET
+  static const bool has_instructions = HasCrcInstructions();
+  if (has_instructions) {
+    return ExtendInHardware(crc, data);
   }
 #endif
   return ExtendPortable(crc, data);
