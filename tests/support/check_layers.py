@@ -57,6 +57,8 @@ EXCEPTIONS = {
     # What ends a moment's wait; the waiting is the scheduler's, and none in the simulator.
     ("kvcore/env/scheduler.h", "condition_variable"),
     ("kvcore/engine/db/sync_group.h", "condition_variable"),
+    # Only asks whether the processor has CRC instructions; the checksum is the same either way.
+    ("kvcore/base/crc32c.cc", "sys/auxv.h"),
 }
 
 TREES = ("kvcore", "fs", "transport", "tools", "tests")
