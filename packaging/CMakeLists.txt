@@ -107,3 +107,4 @@ add_test(NAME packaging.packages
 set_tests_properties(packaging.packages PROPERTIES
   LABELS packaging TIMEOUT 600 SKIP_RETURN_CODE 77
   ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
+add_subdirectory(linters)
