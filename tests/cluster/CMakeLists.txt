@@ -1,6 +1,9 @@
-# Tests on clusters of real processes over loopback, with a real mount on them. Each file is one
-# entry of ctest, labelled "cluster"; without root or /dev/fuse it counts as skipped (77). Three nodes
-# and their mounts have enough to do for two processors, and tests of time-outs want them alone.
+# Tests on clusters of real processes, with real mounts on them, labelled "cluster". Without root or
+# /dev/fuse they count as skipped (77).
+#
+# PROCESSORS is in half cores, for `ctest -j` with twice the number of cores: 1 for an entry that
+# mostly waits, 2 for one that keeps a core busy. COST is its usual seconds, so that long entries
+# start first. TIMEOUT allows for KVFS_LONG=1.
 find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
 
 function(kvfs_cluster_run name timeout script)
@@ -13,38 +16,50 @@ function(kvfs_cluster_run name timeout script)
     SKIP_RETURN_CODE 77
     ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
 endfunction()
-function(kvfs_cluster_test name timeout)
-  kvfs_cluster_run(${name} ${timeout} test_${name}.py)
+
+# Runs test_<name>.py, or test_<FILE>.py. Further arguments go to run_parallel.py.
+function(kvfs_cluster_test name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "FILE;PROCESSORS;COST;TIMEOUT" "")
+  if(NOT arg_FILE)
+    set(arg_FILE ${name})
+  endif()
+  kvfs_cluster_run(${name} ${arg_TIMEOUT} run_parallel.py
+                   ${CMAKE_CURRENT_SOURCE_DIR}/test_${arg_FILE}.py ${arg_UNPARSED_ARGUMENTS})
+  set_tests_properties(cluster.${name} PROPERTIES PROCESSORS ${arg_PROCESSORS} COST ${arg_COST})
 endfunction()
 
-kvfs_cluster_test(commands 120)
-kvfs_cluster_test(admin 400)
-kvfs_cluster_test(observation 400)
-kvfs_cluster_test(keep 400)
-kvfs_cluster_test(resolve 400)
-kvfs_cluster_test(levels 400)
-kvfs_cluster_test(start 600)
-kvfs_cluster_test(three_nodes 900)
-kvfs_cluster_test(two_mounts 600)
-kvfs_cluster_test(two_mount_model 3600)
-kvfs_cluster_test(promises 600)
-kvfs_cluster_test(signals 600)
-kvfs_cluster_test(lock_lifetime 600)
+kvfs_cluster_test(admin           PROCESSORS 1 COST 25 TIMEOUT 400)
+kvfs_cluster_test(coherence       PROCESSORS 2 COST 15 TIMEOUT 600)
+kvfs_cluster_test(commands        PROCESSORS 1 COST 30 TIMEOUT 400)
+kvfs_cluster_test(growth          PROCESSORS 2 COST 30 TIMEOUT 900)
+kvfs_cluster_test(healing         PROCESSORS 1 COST 25 TIMEOUT 600)
+kvfs_cluster_test(identity        PROCESSORS 1 COST 25 TIMEOUT 900)
+kvfs_cluster_test(keep            PROCESSORS 1 COST 10 TIMEOUT 400)
+kvfs_cluster_test(levels          PROCESSORS 1 COST 35 TIMEOUT 400)
+kvfs_cluster_test(lock_lifetime   PROCESSORS 1 COST 10 TIMEOUT 600)
+kvfs_cluster_test(machines        PROCESSORS 1 COST 10 TIMEOUT 300)
+kvfs_cluster_test(observation     PROCESSORS 1 COST 40 TIMEOUT 600)
+kvfs_cluster_test(partition       PROCESSORS 2 COST 55 TIMEOUT 1200 --without Flapping)
+kvfs_cluster_test(flapping        PROCESSORS 1 COST 40 TIMEOUT 600 FILE partition --only Flapping)
+kvfs_cluster_test(promises        PROCESSORS 1 COST 20 TIMEOUT 600)
+kvfs_cluster_test(resolve         PROCESSORS 1 COST 25 TIMEOUT 400)
+kvfs_cluster_test(signals         PROCESSORS 1 COST 25 TIMEOUT 600)
+kvfs_cluster_test(start           PROCESSORS 1 COST 45 TIMEOUT 600)
+kvfs_cluster_test(three_nodes     PROCESSORS 2 COST 40 TIMEOUT 900)
+kvfs_cluster_test(trouble         PROCESSORS 1 COST 80 TIMEOUT 1200)
+kvfs_cluster_test(two_mount_model PROCESSORS 2 COST 30 TIMEOUT 3600)
+kvfs_cluster_test(two_mounts      PROCESSORS 1 COST 30 TIMEOUT 600 --without Latency)
+kvfs_cluster_test(latency         PROCESSORS 1 COST 5  TIMEOUT 300 FILE two_mounts --only Latency)
+set_tests_properties(cluster.latency PROPERTIES RUN_SERIAL TRUE)
+# Skipped without KVFS_LONG=1 or KVFS_PREVIOUS_BIN.
+kvfs_cluster_test(upgrade         PROCESSORS 2 COST 1  TIMEOUT 3600)
+
 # Preloaded by test_lock_lifetime.py. Without kvfs_flags: it must not depend on a sanitizer.
 add_library(kvfs_suspend_preload MODULE suspend_preload.cc)
 target_link_libraries(kvfs_suspend_preload PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(kvfs_suspend_preload PROPERTIES
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-kvfs_cluster_test(coherence 600)
-kvfs_cluster_test(growth 900)
-kvfs_cluster_test(machines 300)
-kvfs_cluster_test(identity 900)
-kvfs_cluster_test(trouble 600)
-# Skipped without KVFS_LONG=1 or KVFS_PREVIOUS_BIN.
-kvfs_cluster_test(upgrade 3600)
-# Needs network namespaces; skipped where there are none.
-kvfs_cluster_test(partition 1200)
-kvfs_cluster_test(healing 600)
+
 # Tests of tests/fuse on mounts of a cluster: as it is, and while its nodes are killed.
 foreach(name syscalls model sqlite fio)
   kvfs_cluster_run(suite_${name} 900 run_suite.py ${name})

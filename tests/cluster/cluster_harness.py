@@ -3,6 +3,7 @@
 Everything lies below one directory that the harness of tests/fuse finds again and takes away,
 processes and mounts included, also after a test run that was killed."""
 
+import concurrent.futures
 import json
 import os
 import random
@@ -11,6 +12,7 @@ import socket
 import subprocess
 import sys
 import time
+import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "fuse"))
 
@@ -28,22 +30,37 @@ def read(path):
         return file.read()
 
 
+_port_locks = []
+
+
 def free_ports(count):
-    """Ports that nobody listens on just now. They lie below those that the kernel gives to outgoing
-    connections (32768 and up), so that none of these takes one before its node does."""
-    sockets = []
-    while len(sockets) < count:
-        one = socket.socket()
+    """Returns ports that are reserved for this process until it ends, also while no node listens.
+
+    The reservation is an abstract Unix socket named after the port, which the kernel releases
+    with the process. The ports lie outside the range that outgoing connections draw from."""
+    low, high = map(int, read("/proc/sys/net/ipv4/ip_local_port_range").split())
+    candidates = [port for port in range(10_000, 65_536) if not low <= port <= high]
+    ports = []
+    for port in random.SystemRandom().sample(candidates, min(len(candidates), 1000)):
+        lock = socket.socket(socket.AF_UNIX)
         try:
-            one.bind(("127.0.0.1", random.randrange(15000, 32000)))
+            lock.bind(f"\0kvfs-test-port-{port}")
+            with socket.socket() as probe:
+                probe.bind(("127.0.0.1", port))
         except OSError:
-            one.close()
+            lock.close()
             continue
-        sockets.append(one)
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
+        _port_locks.append(lock)
+        ports.append(port)
+        if len(ports) == count:
+            return ports
+    raise AssertionError(f"no {count} free ports outside ip_local_port_range ({low} to {high})")
+
+
+def together(*functions):
+    """Calls the functions at the same time, and returns their results."""
+    with concurrent.futures.ThreadPoolExecutor(len(functions)) as pool:
+        return [future.result() for future in [pool.submit(function) for function in functions]]
 
 
 def make_source(base, name, folders):
@@ -181,9 +198,30 @@ class Cluster:
         if code != 0:
             raise AssertionError(f"node {node} ended with {code}:\n{self.tail(node)}")
 
+    def close(self):
+        """Kills the nodes and the mounts, and removes their files."""
+        for node in list(self.children):
+            self.kill(node)
+        harness.tear_down(self.base)
+
     def mount(self, name="mnt", timeout=60, options=(), machine=1):
         """A mount of the cluster, below its directory."""
         base = os.path.join(self.base, name)
         os.makedirs(base, exist_ok=True)
         mount = harness.Mount(base=base, on=self.on(machine))
         return mount.start("--peers", self.peers, "--cluster", self.name, *options, timeout=timeout)
+
+
+class TwoMountTest(unittest.TestCase):
+    """Tests that share a cluster of three nodes and its mounts `one` and `two`."""
+
+    options_of_one = ()
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster()
+        cls.addClassCleanup(cls.cluster.close)
+        cls.cluster.start_all().wait_until_all_count()
+        cls.one = cls.cluster.mount("one", options=cls.options_of_one)
+        cls.two = cls.cluster.mount("two")
+        cls.mounts = [cls.one, cls.two]

@@ -2,12 +2,15 @@
 away at the end, also what a test run that was killed left behind."""
 
 import atexit
+import itertools
 import json
 import os
 import subprocess
+import unittest
 
 PREFIX = "kvfst"
 SUBNET = "10.97.55"
+_serial = itertools.count()
 
 
 def _run(*command, check=True, **kwargs):
@@ -18,12 +21,12 @@ def _run(*command, check=True, **kwargs):
     return done.stdout
 
 
-def missing():
+def _missing():
     """Why there can be no namespaces here, or nothing."""
     for program in ("ip", "nft", "nsenter"):
         if subprocess.run(["which", program], stdout=subprocess.DEVNULL).returncode != 0:
             return f"{program} is not installed"
-    name = f"{PREFIX}{os.getpid()}probe"
+    name = f"{PREFIX}{os.getpid()}-probe"
     done = subprocess.run(["ip", "netns", "add", name], stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True)
     if done.returncode != 0:
@@ -41,9 +44,15 @@ def sweep():
 
 
 class Network:
-    """Machines 1..n, each with an address that the others reach."""
+    """Machines 1..n, each with an address that the others reach.
+
+    Where there are no namespaces it skips the calling test, or fails it with CI=true."""
 
     def __init__(self, machines):
+        if reason := _missing():
+            if os.environ.get("CI") == "true":
+                raise AssertionError(f"{reason}, and CI=true allows no skipping")
+            raise unittest.SkipTest(reason)
         sweep()
         self.machines = range(1, machines + 1)
         self._names = []
@@ -65,7 +74,7 @@ class Network:
                      "{ type filter hook input priority 0; }")
 
     def _add(self, what):
-        name = f"{PREFIX}{os.getpid()}-{id(self) % 100_000}-{what}"
+        name = f"{PREFIX}{os.getpid()}-{next(_serial)}-{what}"
         _run("ip", "netns", "add", name)
         self._names.append(name)
         return name
@@ -74,7 +83,8 @@ class Network:
         return self._names[machine]  # the switch is 0
 
     def _in(self, name, *command):
-        _run("ip", "netns", "exec", name, *command)
+        # `ip netns exec` would copy the mount table, and so pin the mounts of other tests.
+        _run("nsenter", f"--net=/run/netns/{name}", *command)
 
     def address(self, machine):
         return f"{SUBNET}.{machine}"

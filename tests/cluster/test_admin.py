@@ -10,8 +10,16 @@ import cluster_harness
 import harness
 from cluster_harness import Cluster, binary, run, wait_for
 
+# Without --peer or --data, kvfs-admin asks whatever is mounted or runs on the machine, which may be
+# another test's. This prefix hides both from one command.
+ON_AN_EMPTY_MACHINE = [
+    "unshare", "--mount", "--propagation", "private", "sh", "-ec",
+    'mount -t tmpfs none /var/lib; mount --bind /dev/null /proc/$$/mountinfo; exec "$@"', "sh"]
 
-class Admin(unittest.TestCase):
+
+class AdminTest(unittest.TestCase):
+    """Each derived class gets a cluster of its own."""
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(3, attributes={1: "/zone=a", 2: "/zone=b", 3: "/zone=c"}).start_all()
@@ -53,23 +61,8 @@ class Admin(unittest.TestCase):
         self.assertEqual(done.returncode, 1, done.stdout)
         self.assertIn(saying, done.stdout)
 
-    def test_status_and_members(self):
-        done = self.admin("status")
-        self.assertIn("every partition has all its homes", done.stdout)
-        self.assertLessEqual(max(len(line) for line in done.stdout.splitlines()), 80)
-        status = self.asks("status", node=2)
-        self.assertEqual(status["cluster"]["node_id"], 2)
-        self.assertEqual(status["cluster"]["warnings"], [])
-        for line in status["nodes"]:
-            self.assertTrue(line["answers"])
-            self.assertGreater(line["capacity_bytes"], 0)
-            self.assertEqual(line["partitions"], 256)
-        members = self.admin("members").stdout
-        self.assertLessEqual(max(len(line) for line in members.splitlines()), 80)
-        for address in self.cluster.addresses.values():
-            self.assertIn(address, members)
-        self.assertEqual([line["zone"] for line in self.asks("members")["nodes"]], ["a", "b", "c"])
 
+class NodeAway(AdminTest):
     def test_a_node_that_is_away(self):
         self.cluster.kill(3)
         wait_for("node 3 to be missed", lambda: self.states()[2] in ("SN", "DN"))
@@ -88,6 +81,39 @@ class Admin(unittest.TestCase):
         wait_for("node 3 to have left", lambda: self.states()[2] == "LN", 10)
         self.cluster.start(3)
         self.wait_until_all_see_all()
+
+
+class NoAnswer(AdminTest):
+    def test_who_does_not_answer(self):
+        [port] = cluster_harness.free_ports(1)
+        for words in (["status"], ["members"], ["kv", "get", "a", "b"]):
+            done = run([binary("kvfs-admin"), "--peer", f"127.0.0.1:{port}", *words], check=False,
+                       timeout=60)
+            self.assertEqual(done.returncode, 1)
+            self.assertIn("no node of the cluster kvfs answers at 127.0.0.1", done.stdout)
+        done = run([binary("kvfs-admin"), "--peer", self.cluster.addresses[1], "--cluster", "other",
+                    "status"], check=False, timeout=60)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("is that the cluster's name?", done.stdout)
+
+
+class Admin(AdminTest):
+    def test_status_and_members(self):
+        done = self.admin("status")
+        self.assertIn("every partition has all its homes", done.stdout)
+        self.assertLessEqual(max(len(line) for line in done.stdout.splitlines()), 80)
+        status = self.asks("status", node=2)
+        self.assertEqual(status["cluster"]["node_id"], 2)
+        self.assertEqual(status["cluster"]["warnings"], [])
+        for line in status["nodes"]:
+            self.assertTrue(line["answers"])
+            self.assertGreater(line["capacity_bytes"], 0)
+            self.assertEqual(line["partitions"], 256)
+        members = self.admin("members").stdout
+        self.assertLessEqual(max(len(line) for line in members.splitlines()), 80)
+        for address in self.cluster.addresses.values():
+            self.assertIn(address, members)
+        self.assertEqual([line["zone"] for line in self.asks("members")["nodes"]], ["a", "b", "c"])
 
     def test_ring(self):
         picture = self.admin("ring").stdout
@@ -178,18 +204,6 @@ class Admin(unittest.TestCase):
                    timeout=60)
         self.assertIn("fdatasync calls", done.stdout)
 
-    def test_who_does_not_answer(self):
-        [port] = cluster_harness.free_ports(1)
-        for words in (["status"], ["members"], ["kv", "get", "a", "b"]):
-            done = run([binary("kvfs-admin"), "--peer", f"127.0.0.1:{port}", *words], check=False,
-                       timeout=60)
-            self.assertEqual(done.returncode, 1)
-            self.assertIn("no node of the cluster kvfs answers at 127.0.0.1", done.stdout)
-        done = run([binary("kvfs-admin"), "--peer", self.cluster.addresses[1], "--cluster", "other",
-                    "status"], check=False, timeout=60)
-        self.assertEqual(done.returncode, 1)
-        self.assertIn("is that the cluster's name?", done.stdout)
-
     def test_wrong_command_lines(self):
         for words, saying in ((["--peer", "nowhere", "status"], "'nowhere' is not HOST:PORT"),
                               (["members"], "--peer HOST:PORT"),
@@ -197,7 +211,7 @@ class Admin(unittest.TestCase):
                               (["kv"], "which command?"),
                               (["kv", "get"], "PK"),
                               (["statsu"], "statsu")):
-            done = run([binary("kvfs-admin"), *words], check=False, timeout=60)
+            done = run([*ON_AN_EMPTY_MACHINE, binary("kvfs-admin"), *words], check=False, timeout=60)
             self.assertEqual(done.returncode, 1, done.stdout)
             self.assertIn(saying, done.stdout)
 

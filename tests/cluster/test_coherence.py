@@ -16,7 +16,7 @@ import unittest
 import cluster_harness  # noqa: F401  (puts harness on the path)
 import harness
 import network
-from cluster_harness import Cluster, wait_for
+from cluster_harness import Cluster, TwoMountTest, wait_for
 
 FORK = multiprocessing.get_context("fork")
 
@@ -77,22 +77,8 @@ def become(uid):
     os.setuid(uid)
 
 
-def stop_cluster(cluster):
-    for child in cluster.children.values():
-        child.kill()
-        child.wait(30)
-    harness.tear_down(cluster.base)
-
-
-class TwoMounts(unittest.TestCase):
+class TwoMounts(TwoMountTest):
     """self.a and self.b are one new directory, as each mount shows it."""
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster()
-        cls.addClassCleanup(stop_cluster, cls.cluster)
-        cls.cluster.start_all()
-        cls.mounts = [cls.cluster.mount(name) for name in "ab"]
 
     def setUp(self):
         self.a, self.b = (os.path.join(mount.path, self._testMethodName) for mount in self.mounts)
@@ -371,12 +357,10 @@ class Partition(unittest.TestCase):
     """Mounts on machines 1 and 2 of three."""
 
     def setUp(self):
-        if reason := network.missing():
-            self.skipTest(reason)
         self.network = network.Network(3)
         self.addCleanup(self.network.close)
         self.cluster = Cluster(3, network=self.network)
-        self.addCleanup(stop_cluster, self.cluster)
+        self.addCleanup(self.cluster.close)
         self.cluster.start_all().wait_until_all_count()
         self.a, self.b = (self.cluster.mount(f"m{m}", machine=m).path for m in (1, 2))
 

@@ -98,7 +98,7 @@ class Commands(unittest.TestCase):
         self.refused(other, "another cluster")
         node = cluster.command(1)
         node[node.index("--node-id") + 1] = "2"
-        node[node.index("--members") + 1] = "2=127.0.0.1:7102"
+        node[node.index("--members") + 1] = f"2={cluster.addresses[1]}"
         self.refused(node, "node 1")
         alone = harness.Mount()
         self.refused([binary("kvfs"), "mount", "--peers", cluster.peers, "--data", cluster.data(1),
@@ -111,10 +111,11 @@ class Commands(unittest.TestCase):
         cluster.start(1).start(2)
         # Refused while the others are there, whatever it is that differs.
         other = cluster.command(3)
+        [unused] = cluster_harness.free_ports(1)
         for members, words in (
                 (cluster.members.replace(",2=", "/zone=a,2="), "the zone of node 1"),
                 (cluster.members.replace(",2=", "/weight=3,2="), "the weight of node 1"),
-                (cluster.members + ",4=127.0.0.1:1", "node 4 is a member here, not there")):
+                (cluster.members + f",4=127.0.0.1:{unused}", "node 4 is a member here, not there")):
             other[other.index("--members") + 1] = members
             self.refused(other, "was given other members", words)
             shutil.rmtree(cluster.data(3))

@@ -45,21 +45,16 @@ class Work:
 
 
 class Growth(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.base = cluster_harness.make_base()
-        cls.source = make_source(cls.base, "source", ("doc", "fs", "kvcore/ring"))
-        cls.repository = make_repository(cls.base, cls.source)
-
     def setUp(self):
-        self.cluster = Cluster().start_all()
+        base = cluster_harness.make_base()
+        self.addCleanup(harness.tear_down, base)
+        folders = ("doc", "fs") if harness.LONG else ("doc/formats", "fs/meta")
+        self.source = make_source(base, "source", (*folders, "kvcore/ring"))
+        self.repository = make_repository(base, self.source)
+        self.cluster = Cluster()
+        self.addCleanup(self.cluster.close)
+        self.cluster.start_all().wait_until_all_count()
         self.mount = self.cluster.mount()
-        self.addCleanup(harness.tear_down, self.cluster.base)
-
-    def tearDown(self):
-        for child in self.cluster.children.values():
-            child.kill()
-            child.wait(30)
 
     def path(self, *names):
         return os.path.join(self.mount.path, *names)

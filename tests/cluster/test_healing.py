@@ -6,10 +6,11 @@ import os
 import time
 import unittest
 
-import cluster_harness
+import cluster_harness  # noqa: F401
 import harness
 import network
-from cluster_harness import binary, read, run, wait_for, write
+from cluster_harness import read, wait_for, write
+from test_machines import Machines
 
 ROUNDS = 4 if harness.LONG else 1
 # The faults depend on which replica a partition prefers, so each round uses several directories.
@@ -23,54 +24,27 @@ class Healing(unittest.TestCase):
     def setUp(self):
         self.network = network.Network(2)
         self.addCleanup(self.network.close)
-        base = cluster_harness.make_base()
-        self.addCleanup(harness.tear_down, base)
-        self.cluster = os.path.basename(base)
-        self.mounts = {machine: harness.Mount(base=os.path.join(base, f"m{machine}"),
-                                              on=self.network.on(machine))
-                       for machine in (AWAY, HOME)}
-        self.start(HOME)
-        self.start(AWAY, "--join", self.address(HOME))
-
-        def has_joined():
-            nodes = json.loads(self.admin("members", "--json"))["nodes"]
-            moves = json.loads(self.admin("transfers", "--json"))
-            return ([(node["code"], node["partitions"]) for node in nodes] == [("UN", 256)] * 2 and
-                    not moves["in_transition"] and
-                    all(node["in_transition"] is False for node in moves["nodes"]))
-
-        wait_for("both machines to keep everything", has_joined, 120)
+        self.machines = Machines(2, self.network)
+        self.addCleanup(harness.tear_down, self.machines.base)
+        for mount in self.machines.mounts:
+            self.addCleanup(mount.kill)
+        self.path = self.machines.path
+        self.machines.start(HOME)
+        self.machines.start(AWAY, "--join", self.machines.addresses[HOME - 1])
+        self.machines.wait_until_all_keep_everything(HOME, (1, 2))
         self.written = {}
         for directory in DIRECTORIES:
             os.mkdir(self.path(AWAY, directory))
         self.write_everywhere("notes", "old")
         self.converge()
 
-    def tearDown(self):
-        for mount in self.mounts.values():
-            mount.kill()
-
-    def address(self, machine):
-        return f"{self.network.address(machine)}:7101"
-
-    def start(self, machine, *options):
-        self.mounts[machine].start("--listen", self.address(machine), "--insecure", "--cluster",
-                                   self.cluster, *options)
-
-    def admin(self, *command):
-        return run([*self.network.on(HOME), binary("kvfs-admin"), *command, "--peer",
-                    self.address(HOME), "--cluster", self.cluster], timeout=180).stdout
-
     def converge(self):
         def is_merged():
-            nodes = json.loads(self.admin("hints", "--json"))["nodes"]
+            nodes = json.loads(self.machines.admin(HOME, "hints", "--json"))["nodes"]
             return [node.get("unmerged_keys") for node in nodes] == [0, 0]
 
         wait_for("all branches to be merged", is_merged, 60)
-        self.admin("wait-converged", "--timeout", "120")
-
-    def path(self, machine, *names):
-        return os.path.join(self.mounts[machine].path, *names)
+        self.machines.admin(HOME, "wait-converged", "--timeout", "120")
 
     def write_everywhere(self, name, text):
         for directory in DIRECTORIES:
@@ -117,9 +91,9 @@ class Healing(unittest.TestCase):
     def test_a_machine_that_restarts_as_its_link_returns_does_not_conflict_with_itself(self):
         for turn, end in enumerate([harness.Mount.kill, harness.Mount.stop] * ROUNDS):
             self.work_apart(turn)
-            end(self.mounts[AWAY])
+            end(self.machines.mounts[AWAY - 1])
             self.network.heal()
-            self.start(AWAY)
+            self.machines.start(AWAY)
             self.assert_shows_writes(AWAY)
             self.write_everywhere("notes", f"written after restart {turn}")
             self.watch_until_healed(turn)
@@ -127,9 +101,4 @@ class Healing(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.prepare()
-    reason = network.missing()
-    if reason:
-        harness.log(f"SKIPPED: {reason}")
-        raise SystemExit(harness.SKIP)
     harness.main()

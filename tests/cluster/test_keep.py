@@ -5,7 +5,7 @@ import json
 import os
 import unittest
 
-import cluster_harness
+import cluster_harness  # noqa: F401
 import harness
 from cluster_harness import Cluster, binary, make_source, run, wait_for
 from harness import compare_trees
@@ -14,16 +14,10 @@ from harness import compare_trees
 class Keep(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster().start_all()
+        cls.cluster = Cluster()
+        cls.addClassCleanup(cls.cluster.close)
+        cls.cluster.start_all().wait_until_all_count()
         cls.mount = cls.cluster.mount()
-
-    @classmethod
-    def tearDownClass(cls):
-        for child in cls.cluster.children.values():
-            child.kill()
-            child.wait(30)
-        cls.mount.kill()
-        harness.tear_down(cls.cluster.base)
 
     def test_copies(self):
         source = make_source(self.cluster.base, "source", ["kvcore/base"])

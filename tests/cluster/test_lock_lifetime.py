@@ -12,7 +12,7 @@ import unittest
 
 import cluster_harness  # noqa: F401  (puts harness on the path)
 import harness
-from cluster_harness import Cluster, binary, run, wait_for, write
+from cluster_harness import TwoMountTest, binary, run, wait_for, write
 
 LEASE_SECONDS = 4
 
@@ -55,21 +55,7 @@ def inherited(fd):
         yield
 
 
-class LockLifetime(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster().start_all()
-        cls.cluster.wait_until_all_count()
-        cls.one = cls.cluster.mount("one")
-        cls.two = cls.cluster.mount("two")
-
-    @classmethod
-    def tearDownClass(cls):
-        for child in cls.cluster.children.values():
-            child.kill()
-            child.wait(30)
-        harness.tear_down(cls.cluster.base)
-
+class LockLifetime(TwoMountTest):
     def make(self, suffix=""):
         """The paths of a new file on both mounts."""
         here, there = (f"{mount.path}/{self._testMethodName}{suffix}"

@@ -13,23 +13,27 @@ from cluster_harness import binary, read, run, wait_for, write
 class Machines:
     """Machines 1..n, each with a data directory and a mount of its own."""
 
-    def __init__(self, count):
+    def __init__(self, count, network=None):
+        """They are on loopback, or each on its machine of `network`."""
         self.base = cluster_harness.make_base()
         self.name = os.path.basename(self.base)
-        self.addresses = [f"127.0.0.1:{port}" for port in cluster_harness.free_ports(count)]
-        self.mounts = [harness.Mount(base=os.path.join(self.base, f"m{i + 1}"))
+        self.options = ("--insecure",) if network else ()
+        self.addresses = ([f"{network.address(i + 1)}:7101" for i in range(count)] if network else
+                          [f"127.0.0.1:{port}" for port in cluster_harness.free_ports(count)])
+        self.mounts = [harness.Mount(base=os.path.join(self.base, f"m{i + 1}"),
+                                     on=network.on(i + 1) if network else ())
                        for i in range(count)]
 
     def start(self, machine, *options):
         return self.mounts[machine - 1].start("--listen", self.addresses[machine - 1], "--cluster",
-                                              self.name, *options)
+                                              self.name, *self.options, *options)
 
     def path(self, machine, *names):
         return os.path.join(self.mounts[machine - 1].path, *names)
 
     def admin(self, machine, *command, check=True):
-        return run([binary("kvfs-admin"), *command, "--peer", self.addresses[machine - 1],
-                    "--cluster", self.name], check=check, timeout=120).stdout
+        return run([*self.mounts[machine - 1].on, binary("kvfs-admin"), *command, "--peer",
+                    self.addresses[machine - 1], "--cluster", self.name], check=check, timeout=180).stdout
 
     def members(self, machine):
         """How each node is, as this machine sees it, and how much it keeps."""

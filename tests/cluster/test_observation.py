@@ -46,7 +46,9 @@ def parse_metrics(text):
     return found
 
 
-class Observation(unittest.TestCase):
+class ObservationTest(unittest.TestCase):
+    """Each derived class gets a cluster of its own. Tests that stop nodes have a class each."""
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(3, attributes={1: "/zone=a", 2: "/zone=b", 3: "/zone=c"},
@@ -94,44 +96,8 @@ class Observation(unittest.TestCase):
             worker.wait(60)
             os.unlink(stop)
 
-    def test_metrics_of_a_node(self):
-        status, text = ask(self.http[0], "/metrics")
-        self.assertEqual(status, 200)
-        metrics = parse_metrics(text)
-        self.assertGreater(metrics['kvfs_request_seconds_count{method="apply"}'], 0)
-        self.assertGreater(metrics["kvfs_engine_user_written_bytes_total"], 0)
-        self.assertEqual(metrics['kvfs_members{state="up"}'], 3)
-        self.assertEqual(metrics["kvfs_hinted_chunks"], 0)
-        buckets = [value for name, value in metrics.items()
-                   if name.startswith('kvfs_request_seconds_bucket{method="apply"')]
-        self.assertEqual(buckets, sorted(buckets))
-        # The same through kvfs-admin.
-        other = set(parse_metrics(self.admin("metrics").stdout))  # of node 2
-        self.assertEqual((other ^ set(metrics)) - {"kvfs_antientropy_calm_age_seconds"}, set())
 
-    def test_metrics_of_a_mount(self):
-        before = parse_metrics(ask(self.http[1], "/metrics")[1])
-        for i in range(5):
-            os.mkdir(f"{self.mount.path}/metrics{i}")
-        with self.assertRaises(OSError):
-            os.mkdir(f"{self.mount.path}/metrics0/a/b")
-        def seen():
-            after = parse_metrics(ask(self.http[1], "/metrics")[1])
-            name = 'kvfs_fuse_operation_seconds_count{operation="mkdir"}'
-            return after[name] - before[name] == 5
-        wait_for("five mkdir to be counted", seen)
-
-    def test_every_metric_is_documented(self):
-        with open(os.path.join(harness.SOURCE, "doc/operations.md")) as file:
-            documented = set(re.findall(r"`((?:kvfs|process)_[a-z_0-9]+)`", file.read()))
-        told = set()
-        for address in self.http:
-            told |= set(re.findall(r"^# TYPE ([a-z_]+)", ask(address, "/metrics")[1], re.M))
-        self.assertEqual(told - documented, set())
-        # Some are told by a lone mount, or only after a minute.
-        self.assertEqual(documented - told - {"kvfs_commits_total", "kvfs_commit_conflicts_total",
-                                              "kvfs_antientropy_calm_age_seconds"}, set())
-
+class Answers(ObservationTest):
     def test_answers_fit_and_are_documented(self):
         """Text in 80 columns; of --json every field stands in doc/json.md."""
         with open(os.path.join(harness.SOURCE, "doc/json.md")) as file:
@@ -180,6 +146,108 @@ class Observation(unittest.TestCase):
         wait_for("node 3 to be back",
                  lambda: all(node["state"] == "up" for node in self.asks("members")["nodes"]), 60)
 
+
+class Verify(ObservationTest):
+    def test_hints_and_verify(self):
+        self.admin("wait-converged", "--timeout", "60")
+        found = self.asks("verify")
+        self.assertTrue(found["converged"])
+        self.assertEqual((found["compared"], found["silent"]), (256, []))
+        self.assertIn("all homes of 256 partitions hold the same keys", self.admin("verify").stdout)
+        hints = self.asks("hints")["nodes"]
+        self.assertEqual([line["node_id"] for line in hints], [1, 2, 3])
+        self.assertEqual({line["chunks"] + line["unmerged_keys"] for line in hints}, {0})
+        # With a node away nothing is proved of what it keeps.
+        self.cluster.kill(3)
+        done = self.admin("verify", check=False)
+        self.assertEqual(done.returncode, 2, done.stdout)
+        self.assertIn("node 3 does not answer", done.stdout)
+        with open(f"{self.mount.path}/while-away", "wb") as file:
+            file.write(b"x" * 300_000)
+        done = self.admin("wait-converged", "--timeout", "1", check=False)
+        self.assertEqual(done.returncode, 2, done.stdout)
+        self.cluster.start(3)
+        self.admin("wait-converged", "--timeout", "100", timeout=200)
+        self.assertTrue(self.asks("verify")["converged"])
+        run([binary("kvfs-admin"), "wait-converged", f"{self.mount.path}/while-away", "--timeout", "0"])
+
+
+class Repair(ObservationTest):
+    def test_repair(self):
+        self.cluster.kill(3)
+        for i in range(5):
+            with open(f"{self.mount.path}/missed{i}", "wb") as file:
+                file.write(os.urandom(300_000))
+        done = self.admin("wait-converged", f"{self.mount.path}/missed0", "--timeout", "1", check=False)
+        self.assertEqual(done.returncode, 2, done.stdout)
+        self.assertIn("node 3", done.stdout)
+        self.cluster.start(3)
+        wait_for("node 3 to be up",
+                 lambda: all(line["state"] == "up" for line in self.asks("members")["nodes"]), 30)
+        found = self.asks("repair")
+        self.assertEqual([line["node_id"] for line in found["nodes"]], [1, 2, 3])
+        # What was written while one node was repaired after the other is there within seconds.
+        wait_for("all to hold the same", lambda: self.asks("verify")["differ_in_keys"] == 0, 30)
+        self.assertIn("all its nodes have it as it is",
+                      self.admin("wait-converged", f"{self.mount.path}/missed0").stdout)
+        self.assertIn("HOMES NOT HEARD", self.admin("repair").stdout)
+        # It is known from then on how long ago that was.
+        wait_for("all to have found no difference",
+                 lambda: "last found the same everywhere" in self.admin("status", check=False).stdout, 60)
+
+
+class NoMajority(ObservationTest):
+    def test_a_node_without_a_majority_is_not_ready(self):
+        self.cluster.stop(2)
+        self.cluster.stop(3)
+        try:
+            wait_for("node 1 not to be ready", lambda: ask(self.http[0], "/readyz")[0] == 503, 30)
+            self.assertEqual(ask(self.http[0], "/healthz")[0], 200)
+            self.assertIn("only 1 of 3 members", ask(self.http[0], "/readyz")[1])
+        finally:
+            self.cluster.start(2).start(3)
+        wait_for("node 1 to be ready", lambda: ask(self.http[0], "/readyz")[0] == 200, 60)
+
+
+class Observation(ObservationTest):
+    def test_metrics_of_a_node(self):
+        status, text = ask(self.http[0], "/metrics")
+        self.assertEqual(status, 200)
+        metrics = parse_metrics(text)
+        self.assertGreater(metrics['kvfs_request_seconds_count{method="apply"}'], 0)
+        self.assertGreater(metrics["kvfs_engine_user_written_bytes_total"], 0)
+        self.assertEqual(metrics['kvfs_members{state="up"}'], 3)
+        self.assertEqual(metrics["kvfs_hinted_chunks"], 0)
+        buckets = [value for name, value in metrics.items()
+                   if name.startswith('kvfs_request_seconds_bucket{method="apply"')]
+        self.assertEqual(buckets, sorted(buckets))
+        # The same through kvfs-admin.
+        other = set(parse_metrics(self.admin("metrics").stdout))  # of node 2
+        self.assertEqual((other ^ set(metrics)) - {"kvfs_antientropy_calm_age_seconds"}, set())
+
+    def test_metrics_of_a_mount(self):
+        before = parse_metrics(ask(self.http[1], "/metrics")[1])
+        for i in range(5):
+            os.mkdir(f"{self.mount.path}/metrics{i}")
+        with self.assertRaises(OSError):
+            os.mkdir(f"{self.mount.path}/metrics0/a/b")
+        def seen():
+            after = parse_metrics(ask(self.http[1], "/metrics")[1])
+            name = 'kvfs_fuse_operation_seconds_count{operation="mkdir"}'
+            return after[name] - before[name] == 5
+        wait_for("five mkdir to be counted", seen)
+
+    def test_every_metric_is_documented(self):
+        with open(os.path.join(harness.SOURCE, "doc/operations.md")) as file:
+            documented = set(re.findall(r"`((?:kvfs|process)_[a-z_0-9]+)`", file.read()))
+        told = set()
+        for address in self.http:
+            told |= set(re.findall(r"^# TYPE ([a-z_]+)", ask(address, "/metrics")[1], re.M))
+        self.assertEqual(told - documented, set())
+        # Some are told by a lone mount, or only after a minute.
+        self.assertEqual(documented - told - {"kvfs_commits_total", "kvfs_commit_conflicts_total",
+                                              "kvfs_antientropy_calm_age_seconds"}, set())
+
     def test_the_cluster_is_found_through_the_mount(self):
         def here(*words, **kwargs):
             return self.admin(*words, "--data", self.mount.path, peer=False, **kwargs).stdout
@@ -227,17 +295,6 @@ class Observation(unittest.TestCase):
             for path in ("/healthz", "/readyz"):
                 self.assertEqual(ask(address, path), (200, "ok\n"))
 
-    def test_a_node_without_a_majority_is_not_ready(self):
-        self.cluster.stop(2)
-        self.cluster.stop(3)
-        try:
-            wait_for("node 1 not to be ready", lambda: ask(self.http[0], "/readyz")[0] == 503, 30)
-            self.assertEqual(ask(self.http[0], "/healthz")[0], 200)
-            self.assertIn("only 1 of 3 members", ask(self.http[0], "/readyz")[1])
-        finally:
-            self.cluster.start(2).start(3)
-        wait_for("node 1 to be ready", lambda: ask(self.http[0], "/readyz")[0] == 200, 60)
-
     def test_hostile_requests(self):
         self.assertEqual(ask(self.http[0], "/../../etc/passwd")[0], 404)
         self.assertEqual(ask(self.http[0], "/metrics", Host="evil.example")[0], 403)
@@ -250,51 +307,6 @@ class Observation(unittest.TestCase):
         done = run([*command, "--http", "0.0.0.0:9"], check=False, timeout=30)
         self.assertEqual(done.returncode, 1)
         self.assertIn("nothing is authenticated", done.stdout)
-
-    def test_hints_and_verify(self):
-        self.admin("wait-converged", "--timeout", "60")
-        found = self.asks("verify")
-        self.assertTrue(found["converged"])
-        self.assertEqual((found["compared"], found["silent"]), (256, []))
-        self.assertIn("all homes of 256 partitions hold the same keys", self.admin("verify").stdout)
-        hints = self.asks("hints")["nodes"]
-        self.assertEqual([line["node_id"] for line in hints], [1, 2, 3])
-        self.assertEqual({line["chunks"] + line["unmerged_keys"] for line in hints}, {0})
-        # With a node away nothing is proved of what it keeps.
-        self.cluster.kill(3)
-        done = self.admin("verify", check=False)
-        self.assertEqual(done.returncode, 2, done.stdout)
-        self.assertIn("node 3 does not answer", done.stdout)
-        with open(f"{self.mount.path}/while-away", "wb") as file:
-            file.write(b"x" * 300_000)
-        done = self.admin("wait-converged", "--timeout", "1", check=False)
-        self.assertEqual(done.returncode, 2, done.stdout)
-        self.cluster.start(3)
-        self.admin("wait-converged", "--timeout", "100", timeout=200)
-        self.assertTrue(self.asks("verify")["converged"])
-        run([binary("kvfs-admin"), "wait-converged", f"{self.mount.path}/while-away", "--timeout", "0"])
-
-    def test_repair(self):
-        self.cluster.kill(3)
-        for i in range(5):
-            with open(f"{self.mount.path}/missed{i}", "wb") as file:
-                file.write(os.urandom(300_000))
-        done = self.admin("wait-converged", f"{self.mount.path}/missed0", "--timeout", "1", check=False)
-        self.assertEqual(done.returncode, 2, done.stdout)
-        self.assertIn("node 3", done.stdout)
-        self.cluster.start(3)
-        wait_for("node 3 to be up",
-                 lambda: all(line["state"] == "up" for line in self.asks("members")["nodes"]), 30)
-        found = self.asks("repair")
-        self.assertEqual([line["node_id"] for line in found["nodes"]], [1, 2, 3])
-        # What was written while one node was repaired after the other is there within seconds.
-        wait_for("all to hold the same", lambda: self.asks("verify")["differ_in_keys"] == 0, 30)
-        self.assertIn("all its nodes have it as it is",
-                      self.admin("wait-converged", f"{self.mount.path}/missed0").stdout)
-        self.assertIn("HOMES NOT HEARD", self.admin("repair").stdout)
-        # It is known from then on how long ago that was.
-        wait_for("all to have found no difference",
-                 lambda: "last found the same everywhere" in self.admin("status", check=False).stdout, 60)
 
     def test_ring(self):
         self.assertIn("zone", self.admin("ring").stdout.lower())
@@ -405,6 +417,8 @@ class Observation(unittest.TestCase):
             self.assertIn(name, names)
         self.assertEqual(self.admin("support-bundle", file, check=False).returncode, 1)
 
+
+class WebPage(ObservationTest):
     def test_web_page(self):
         status, page = ask(self.http[0], "/")
         self.assertEqual(status, 200)
@@ -415,6 +429,8 @@ class Observation(unittest.TestCase):
         profile = os.path.join(self.cluster.base, "browser")
         options = [browser, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
                    "--no-first-run", f"--user-data-dir={profile}", "--window-size=1200,900",
+                   "--disable-background-networking", "--no-proxy-server",
+                   "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
                    "--virtual-time-budget=12000", "--timeout=12000"]
         for address, expected in ((self.http[0], ("kvfs, as node 1 sees it", "all is well", "256 partitions",
                                                   "operations a second")),

@@ -2,14 +2,13 @@
 tree, with everything in it that was acknowledged on either side."""
 
 import errno
-import itertools
 import json
 import os
 import threading
 import time
 import unittest
 
-import cluster_harness
+import cluster_harness  # noqa: F401
 import harness
 import network
 from cluster_harness import Cluster, binary, run, wait_for
@@ -22,6 +21,9 @@ FIRST_SECONDS = 12   # operations begun in the first ten seconds after the cut
 LATER_SECONDS = 5    # all others
 STRONG_SECONDS = 25  # until an operation is refused that wants a majority
 OLD_FILES = 20       # that both sides edit
+# Seconds between the turns of a side. Comparing what the turns leave behind costs the most time.
+SHORT_PAUSE = 0.05
+PAUSE = SHORT_PAUSE if harness.LONG else 0.5
 # (Packets lost in a hundred, for seconds): shorter and longer than it takes to find a node silent.
 FLAPS = ((0, 2), (100, 1), (30, 3), (100, 4), (0, 0.5), (100, 2), (60, 2))
 
@@ -30,8 +32,9 @@ class Side(threading.Thread):
     """Creates, edits, renames and deletes on one mount until told to stop, and remembers what must
     be there afterwards. Each content is written once."""
 
-    def __init__(self, name, mount):
+    def __init__(self, name, mount, pause):
         super().__init__()
+        self.pause = pause
         self.name = name
         self.mount = mount
         self.stop = threading.Event()
@@ -56,7 +59,7 @@ class Side(threading.Thread):
                 self.failures.append(f"turn {self.turns}: {error}")
                 return
             self.turns += 1
-            self.stop.wait(0.05)  # both sides are walked again and again afterwards
+            self.stop.wait(SHORT_PAUSE if self.turns < OLD_FILES else self.pause)
 
     def timed(self, function, *arguments):
         began = time.monotonic()
@@ -114,12 +117,13 @@ class Sides(unittest.TestCase):
     attributes = None
     mounted = (1, 2)
     left_options = ()
+    pause = PAUSE
 
     def setUp(self):
         self.network = network.Network(self.machines)
         self.addCleanup(self.network.close)
         self.cluster = Cluster(self.machines, network=self.network, attributes=self.attributes)
-        self.addCleanup(harness.tear_down, self.cluster.base)
+        self.addCleanup(self.cluster.close)
         self.cluster.start_all()
         self.cluster.wait_until_all_count()
         self.left = self.cluster.mount("left", machine=self.mounted[0], options=self.left_options)
@@ -131,11 +135,6 @@ class Sides(unittest.TestCase):
                 file.write(f"before {number}")
         wait_for("the other mount to see the files",
                  lambda: len(os.listdir(os.path.join(self.right.path, "shared"))) == OLD_FILES, 10)
-
-    def tearDown(self):
-        for child in self.cluster.children.values():
-            child.kill()
-            child.wait(30)
 
     def tree(self, mount):
         """{path: content or None}, of everything."""
@@ -164,7 +163,9 @@ class Sides(unittest.TestCase):
 
     def work(self, trouble):
         """Both sides work while trouble() lasts; nothing of it is lost afterwards."""
-        sides = [Side("left", self.left), Side("right", self.right)]
+        sides = [Side("left", self.left, self.pause), Side("right", self.right, self.pause)]
+        for side in sides:
+            self.addCleanup(side.stop.set)
         trouble(sides)
         for side in sides:
             side.stop.set()
@@ -176,7 +177,7 @@ class Sides(unittest.TestCase):
         for side in sides:
             slowest = ", ".join(f"{when} {took:.2f} s" for when, took in side.slowest.items())
             harness.log(f"{side.name}: {side.operations} operations, the slowest: {slowest}")
-            self.assertEqual(side.failures, [])
+            self.assertEqual(side.failures, [], side.mount.tail())
             self.assertGreater(side.operations, 5)
         self.differs = []
         try:
@@ -190,15 +191,14 @@ class Sides(unittest.TestCase):
 
         def complete():
             tree = self.same()
-            return tree and not expected - set(tree.values())
+            return tree and not expected - set(tree.values()) and tree
 
         try:
-            wait_for("everything acknowledged to be there", complete, HEAL_SECONDS)
+            tree = wait_for("everything acknowledged to be there", complete, HEAL_SECONDS)
         except AssertionError as error:
             lost = sorted(expected - set(self.tree(self.left).values()))
             raise AssertionError(f"{error}: {len(lost)} of {len(expected)} contents are lost: "
                                  f"{[text[:40] for text in lost[:10]]}") from None
-        tree = self.same()
         for side in sides:
             self.assertEqual(sorted(side.must_not_be & tree.keys()), [], "what was deleted is back")
         self.check()
@@ -357,23 +357,21 @@ class Datacentres(Cuts, TwoDatacentres):
 class Flapping(TwoDatacentres):
     # Else the larger datacentre may be the only one to hold what this side has just written.
     left_options = ("-o", "write_level=local-quorum,datacentre=west")
+    pause = SHORT_PAUSE  # operations must be under way at the moments when the link changes
 
     def test_a_link_that_flaps(self):
         def trouble(sides):
-            end = time.monotonic() + SECONDS
             self.network.partition(self.LEFT, self.RIGHT)
             for side in sides:
                 side.start()
             # Sides that hear each other would replace what the other has written there.
             wait_for("both sides to have edited the old files",
                      lambda: all(side.turns >= OLD_FILES or side.failures for side in sides), 60)
-            for percent, seconds in itertools.cycle(FLAPS):
+            for percent, seconds in FLAPS * (4 if harness.LONG else 1):
                 self.network.heal()
                 if percent > 0:
                     self.network.partition(self.LEFT, self.RIGHT, percent=percent)
                 time.sleep(seconds)
-                if time.monotonic() > end:
-                    break
 
         self.work(trouble)
 
@@ -451,9 +449,4 @@ class Fallbacks(Sides):
 
 
 if __name__ == "__main__":
-    harness.prepare()
-    reason = network.missing()
-    if reason:
-        harness.log(f"SKIPPED: {reason}")
-        raise SystemExit(harness.SKIP)
     harness.main()

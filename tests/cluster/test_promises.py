@@ -1,7 +1,6 @@
 """The promises of doc/consistency.md's table and of the README that no other test on real mounts
 covers. doc/testing.md lists which test covers which promise."""
 
-import concurrent.futures
 import contextlib
 import ctypes
 import errno
@@ -16,7 +15,7 @@ import unittest
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 import network
-from cluster_harness import Cluster, read, wait_for, write
+from cluster_harness import Cluster, TwoMountTest, read, run, together, wait_for, write
 
 SOON = 15  # seconds for what is promised within two or five; the rest is for a busy machine
 BUFFER_SECONDS = 5
@@ -90,20 +89,8 @@ def shows(root, tree):
         return False  # a name that was listed and is still cached as missing, or the reverse
 
 
-def together(*functions):
-    with concurrent.futures.ThreadPoolExecutor(len(functions)) as pool:
-        return [future.result() for future in [pool.submit(function) for function in functions]]
-
-
-class TwoMounts(unittest.TestCase):
+class TwoMounts(TwoMountTest):
     """A healthy cluster."""
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster()
-        cls.addClassCleanup(harness.tear_down, cls.cluster.base)
-        cls.cluster.start_all().wait_until_all_count()
-        cls.mounts = [cls.cluster.mount("a"), cls.cluster.mount("b")]
 
     def setUp(self):
         os.mkdir(self.a())
@@ -331,6 +318,9 @@ class Failures(unittest.TestCase):
         self.kill_everything()
         for disk in self.disks:
             disk.close()
+            # Another test's mount namespace may hold the dead filesystem for a moment longer, and
+            # mount(8) would then reuse it.
+            wait_for("the loop device to go", lambda: not run(["losetup", "-j", disk.image]).stdout)
         self.disks = [self.disk(node) for node in self.cluster.addresses]
 
     def restart(self, nodes=(1, 2, 3)):
@@ -402,8 +392,6 @@ class Failures(unittest.TestCase):
 
 class Partition(unittest.TestCase):
     def test_what_both_sides_did_is_kept(self):
-        if reason := network.missing():
-            self.skipTest(reason)
         machines = network.Network(3)
         self.addCleanup(machines.close)
         cluster = Cluster(3, network=machines)

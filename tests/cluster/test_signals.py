@@ -9,11 +9,10 @@ import select
 import signal
 import statistics
 import time
-import unittest
 
 import cluster_harness  # noqa: F401  (puts harness on the path)
 import harness
-from cluster_harness import Cluster, binary, read, run, wait_for, write
+from cluster_harness import TwoMountTest, binary, read, run, wait_for, write
 
 # The promise is one second. It is checked on the median, so that a stall of a busy machine does not
 # fail the test; a program that is not freed waits for 30 s.
@@ -205,22 +204,10 @@ def can_flock(path):
     return run(["flock", "-n", path, "true"], check=False).returncode == 0
 
 
-class Signals(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster().start_all()
-        cls.cluster.wait_until_all_count()
-        # With long time-outs each call blocks in its own request rather than in the path walk, and
-        # only an invalidation corrects the kernel's caches.
-        cls.one = cls.cluster.mount("one", options=("-o", "entry_timeout=600,attr_timeout=600"))
-        cls.two = cls.cluster.mount("two")
-
-    @classmethod
-    def tearDownClass(cls):
-        for child in cls.cluster.children.values():
-            child.kill()
-            child.wait(30)
-        harness.tear_down(cls.cluster.base)
+class Signals(TwoMountTest):
+    # With long time-outs each call blocks in its own request rather than in the path walk, and
+    # only an invalidation corrects the kernel's caches.
+    options_of_one = ("-o", "entry_timeout=600,attr_timeout=600")
 
     def setUp(self):
         self.here = os.path.join(self.one.path, self._testMethodName)

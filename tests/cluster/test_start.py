@@ -72,7 +72,7 @@ zone = "a"
 class Keys(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster(3)
-        self.addCleanup(harness.tear_down, self.cluster.base)
+        self.addCleanup(self.cluster.close)
         self.allow = os.path.join(self.cluster.base, "allow")
         lines = [f"{node} {self.keygen(node)}" for node in (1, 2, 3)]
         lines.append(f"client {self.keygen('client')}")
@@ -82,11 +82,6 @@ class Keys(unittest.TestCase):
         plain = self.cluster.command
         self.cluster.command = lambda node, *options: plain(
             node, "--key", self.key(node), "--allow", self.allow, *options)
-
-    def tearDown(self):
-        for child in self.cluster.children.values():
-            child.kill()
-            child.wait(30)
 
     def key(self, name):
         return os.path.join(self.cluster.base, f"key-{name}")
@@ -278,12 +273,7 @@ class Keys(unittest.TestCase):
 class Joining(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster(3).start_all()
-        self.addCleanup(harness.tear_down, self.cluster.base)
-
-    def tearDown(self):
-        for child in self.cluster.children.values():
-            child.kill()
-            child.wait(30)
+        self.addCleanup(self.cluster.close)
 
     def members(self, node):
         done = run([binary("kvfs-admin"), "--peer", self.cluster.addresses[node], "--cluster",

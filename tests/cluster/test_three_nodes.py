@@ -13,29 +13,26 @@ import harness
 from cluster_harness import Cluster, binary, make_repository, make_source, run, wait_for
 from harness import compare_trees
 
+# Folders of the sources to copy. The tests name their top directories.
+SMALL = ("doc", "fs") if harness.LONG else ("doc/formats", "fs/meta")
+LARGE = (*SMALL, "kvcore", "tests/fuse") if harness.LONG else (*SMALL, "kvcore/replication")
+
 
 class ThreeNodes(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.base = cluster_harness.make_base()
-        cls.source = make_source(cls.base, "source", ("doc", "kvcore", "fs", "tests/fuse"))
-        cls.small = os.path.join(cls.base, "small")
-        os.makedirs(cls.small)
-        run(["cp", "-a", os.path.join(harness.SOURCE, "fs"), os.path.join(harness.SOURCE, "doc"),
-             cls.small])
-        with open(os.path.join(cls.small, "large"), "wb") as file:
-            file.write(os.urandom(5_000_000))
-        cls.repository = make_repository(cls.base, cls.source)
-
     def setUp(self):
-        self.cluster = Cluster().start_all()
+        base = cluster_harness.make_base()
+        self.addCleanup(harness.tear_down, base)
+        self.source = make_source(base, "source", LARGE)
+        self.small = os.path.join(base, "small")
+        os.makedirs(self.small)
+        run(["cp", "-a", *(os.path.join(harness.SOURCE, folder) for folder in SMALL), self.small])
+        with open(os.path.join(self.small, "large"), "wb") as file:
+            file.write(os.urandom(5_000_000))
+        self.repository = make_repository(base, self.source)
+        self.cluster = Cluster()
+        self.addCleanup(self.cluster.close)
+        self.cluster.start_all().wait_until_all_count()
         self.mount = self.cluster.mount()
-        self.addCleanup(harness.tear_down, self.cluster.base)
-
-    def tearDown(self):
-        for child in self.cluster.children.values():
-            child.kill()
-            child.wait(30)
 
     def path(self, *names):
         return os.path.join(self.mount.path, *names)

@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 
-import cluster_harness
+import cluster_harness  # noqa: F401
 import harness
 import network
 from cluster_harness import Cluster, binary, run, wait_for
@@ -81,14 +81,9 @@ class Worker(threading.Thread):
 
 class Trouble(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3).start_all()
-        self.addCleanup(harness.tear_down, self.cluster.base)
-
-    def tearDown(self):
-        for child in self.cluster.children.values():
-            child.send_signal(signal.SIGCONT)
-            child.kill()
-            child.wait(30)
+        self.cluster = Cluster(3)
+        self.addCleanup(self.cluster.close)
+        self.cluster.start_all().wait_until_all_count()
 
     def test_a_node_that_is_stopped_for_a_while(self):
         mount = self.cluster.mount()
@@ -148,7 +143,11 @@ class Trouble(unittest.TestCase):
             except OSError:
                 return False
 
-        wait_for("the space to come back", takes_writes, 120)
+        def has_space():
+            time.sleep(2)  # deleted files are kept for a minute, and each attempt sends megabytes
+            return takes_writes()
+
+        wait_for("the space to come back", has_space, 180)
         # Or the nodes may have more.
         while takes_writes():
             number += 1
@@ -160,20 +159,16 @@ class Trouble(unittest.TestCase):
         mount.stop()
 
 
-@unittest.skipIf(network.missing(), network.missing())
 class WhatIsMoved(unittest.TestCase):
     """Nodes on machines of their own, so that what each is sent can be counted."""
 
-    @classmethod
-    def setUpClass(cls):
-        cls.network = network.Network(3)
-        cls.cluster = Cluster(3, network=cls.network, options=("--max-hints", str(MAX_HINTS))).start_all()
-        cls.mount = cls.cluster.mount()
-
-    @classmethod
-    def tearDownClass(cls):
-        harness.tear_down(cls.cluster.base)
-        cls.network.close()
+    def setUp(self):
+        self.network = network.Network(3)
+        self.addCleanup(self.network.close)
+        self.cluster = Cluster(3, network=self.network, options=("--max-hints", str(MAX_HINTS)))
+        self.addCleanup(self.cluster.close)
+        self.cluster.start_all().wait_until_all_count()
+        self.mount = self.cluster.mount()
 
     def ask(self, *command, check=True):
         return run([*self.cluster.on(1), binary("kvfs-admin"), *command, "--peer",

@@ -11,31 +11,15 @@ import subprocess
 import sys
 import threading
 import time
-import unittest
 
-import cluster_harness
+import cluster_harness  # noqa: F401
 import harness
-from cluster_harness import Cluster, binary, run
+from cluster_harness import TwoMountTest, binary, run
 
 MOST_MEDIAN_SECONDS = 0.050
 
 
-class TwoMounts(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster().start_all()
-        cls.one = cls.cluster.mount("one")
-        cls.two = cls.cluster.mount("two")
-
-    @classmethod
-    def tearDownClass(cls):
-        for child in cls.cluster.children.values():
-            child.kill()
-            child.wait(30)
-        cls.one.kill()
-        cls.two.kill()
-        harness.tear_down(cls.cluster.base)
-
+class TwoMounts(TwoMountTest):
     def setUp(self):
         self.dir = self._testMethodName
         os.mkdir(self.here())
@@ -59,7 +43,9 @@ class TwoMounts(unittest.TestCase):
         run([binary("kvfs-admin"), "fsck", self.one.data], timeout=300)
 
 
-class SeeingEachOther(TwoMounts):
+class Latency(TwoMounts):
+    """These measure milliseconds, so ctest runs nothing beside them."""
+
     def size_there(self, name):
         try:
             return os.stat(self.there(name)).st_size
@@ -116,6 +102,8 @@ class SeeingEachOther(TwoMounts):
               f"{max(taken) * 1000:.2f} ms (longest)", flush=True)
         self.assertLess(median, MOST_MEDIAN_SECONDS)
 
+
+class SeeingEachOther(TwoMounts):
     def test_an_open_file_is_followed(self):
         """Also what the kernel holds of a file that stays open is what was published last."""
         for size in (100, 10_000, 3_000_000):

@@ -4,11 +4,13 @@ find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
 
 foreach(name stores interface)
   add_test(NAME compat.${name}
-           COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/test_${name}.py)
+           COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/../cluster/run_parallel.py
+                   ${CMAKE_CURRENT_SOURCE_DIR}/test_${name}.py)
   # The label "cluster" keeps them out of the sanitizer runs, like the other tests that mount.
   set_tests_properties(compat.${name} PROPERTIES
     LABELS "compat;cluster"
-    PROCESSORS 2
+    PROCESSORS 1
+    COST 25
     TIMEOUT 600
     SKIP_RETURN_CODE 77
     ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")

@@ -115,13 +115,3 @@ def listening_mount(cluster: cluster_harness.Cluster, machine: int, *options: st
                           data=cluster.data(machine), on=cluster.on(machine))
     return mount.start("--listen", cluster.addresses[machine], "--cluster", cluster.name,
                        "--insecure", *options)
-
-
-def main() -> None:
-    """Runs the tests of the calling module, or skips them where there are no namespaces."""
-    harness.prepare()
-    reason = network.missing()
-    if reason:
-        harness.log(f"SKIPPED: {reason}")
-        sys.exit(harness.SKIP)
-    harness.main()

@@ -4,6 +4,7 @@ import os
 import unittest
 
 import fixtures
+import harness
 import interface
 
 
@@ -20,4 +21,4 @@ class Interface(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    fixtures.main()
+    harness.main()

@@ -7,6 +7,7 @@ import os
 import unittest
 
 import fixtures
+import harness
 from cluster_harness import read, write
 from fixtures import admin_json, describe
 from harness import Mount, binary, run, wait_for
@@ -157,4 +158,4 @@ class Stores(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    fixtures.main()
+    harness.main()
