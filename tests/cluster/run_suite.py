@@ -47,6 +47,10 @@ def main():
     cluster.wait_until_all_count()
     environment = dict(os.environ)
     environment["KVFS_TEST_MOUNT_OPTIONS"] = f"--peers {cluster.peers} --cluster {cluster.name}"
+    if not arguments.kill:
+        # Tests wait for the locks of a killed mount. While nodes are away, so short a lease could run
+        # out under a living one.
+        environment["KVFS_TEST_MOUNT_OPTIONS"] += " -o lock_lease=6"
     file = os.path.join(harness.SOURCE, "tests/fuse", f"test_{arguments.name}.py")
     with subprocess.Popen([sys.executable, file, *arguments.tests], env=environment) as tests:
         if arguments.kill:

@@ -12,6 +12,8 @@ Environment:
                    on mounts of a cluster with it
   KVFS_TEST_LOCAL  1: no mount at all, the tests run on a plain directory; what
                    they say about POSIX must hold there too
+  KVFS_LONG        1: the large sizes, and more seeds
+  KVFS_FIRST_SEED  N: random tests start at this seed; KVFS_SEEDS=A..B runs exactly those
   CI               true: a test that cannot mount fails instead of being skipped
 """
 
@@ -32,6 +34,7 @@ SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file_
 BIN = os.environ.get("KVFS_BIN", os.path.join(SOURCE, "build/dev/bin"))
 TMP = os.environ.get("KVFS_TEST_TMP", "/var/tmp")
 MOUNT_OPTIONS = os.environ.get("KVFS_TEST_MOUNT_OPTIONS", "").split()
+ON_CLUSTER = "--peers" in MOUNT_OPTIONS
 LONG = os.environ.get("KVFS_LONG") == "1"
 PREFIX = "kvfs-test."
 SKIP = 77
@@ -39,6 +42,26 @@ SKIP = 77
 
 def binary(name):
     return os.path.join(BIN, name)
+
+
+def size(usual, long, cluster=None):
+    """How much a test does: by default, with KVFS_LONG=1, and by default on a mount of a cluster,
+    where each operation costs some ten times as much."""
+    if LONG:
+        return long
+    return cluster if ON_CLUSTER and cluster is not None else usual
+
+
+def seeds(count):
+    """The seeds of a random test; the same rules as in tests/support/seeds.h."""
+    if "KVFS_SEEDS" in os.environ:
+        first, dots, last = os.environ["KVFS_SEEDS"].partition("..")
+        chosen = range(int(first), int(last if dots else first) + 1)
+        if not chosen:
+            raise ValueError("KVFS_SEEDS must be A or A..B")
+        return chosen
+    first = int(os.environ.get("KVFS_FIRST_SEED", 1))
+    return range(first, first + count)
 
 
 def log(text):
@@ -94,12 +117,14 @@ def kvfs_pids(path):
             continue
         try:
             with open(f"/proc/{name}/cmdline", "rb") as file:
-                words = [os.fsdecode(word) for word in file.read().split(b"\0")]
+                words = os.fsdecode(file.read()).split("\0")
+            if not os.path.basename(words[0]).startswith("kvfs"):
+                continue
             with open(f"/proc/{name}/stat") as file:
                 state = file.read().rsplit(")", 1)[1].split()[0]
         except OSError:
             continue
-        if state == "Z" or not os.path.basename(words[0]).startswith("kvfs"):
+        if state == "Z":
             continue
         if any(word == path or word.startswith(path + "/") or ("=" + path + "/") in word
                for word in words):
@@ -155,14 +180,9 @@ def tear_down_mounts(base):
 
 
 def tear_down(base):
-    """Takes away whatever a test left below `base`: daemons, mounts, loop devices, files."""
+    """Takes away whatever a test left below `base`: daemons, mounts, files. A loop device goes
+    with its mount; detaching it by number could hit one that another test has just been given."""
     tear_down_mounts(base)
-    devices = subprocess.run(["losetup", "-n", "-O", "NAME,BACK-FILE"], stdout=subprocess.PIPE,
-                             stderr=subprocess.DEVNULL, text=True).stdout
-    for line in devices.splitlines():
-        device, _, backing = line.strip().partition(" ")
-        if backing.strip().startswith(base + "/"):
-            subprocess.run(["losetup", "-d", device], stderr=subprocess.DEVNULL)
     shutil.rmtree(base, ignore_errors=True)
 
 
@@ -282,11 +302,6 @@ class Mount:
         """kill -9, then mounted again over the stale mountpoint."""
         self.kill()
         self.start()
-
-    def drop_caches(self):
-        os.sync()
-        with open("/proc/sys/vm/drop_caches", "w") as file:
-            file.write("3")
 
     def disk_use(self):
         """Bytes allocated below the data directory."""
@@ -451,10 +466,10 @@ def copy_of_sources(test, destination, at_least=5000):
     """A local copy of a real tree of at least so many files, made once a test."""
     os.makedirs(destination)
     files = 0
-    for source in ("/usr/include", "/usr/share/doc", "/usr/share/perl", "/usr/lib/python3"):
-        if files >= at_least or not os.path.isdir(source):
+    for source in ("include/c++", "include/linux", "include", "share/doc", "share/perl", "lib/python3"):
+        if files >= at_least or not os.path.isdir(os.path.join("/usr", source)):
             continue
-        run(["cp", "-a", source, destination])
+        run(["cp", "-a", "--parents", source, os.path.abspath(destination)], cwd="/usr")
         files = sum(len(names) for _, _, names in os.walk(destination))
     test.assertGreaterEqual(files, at_least, "this machine has no tree of that size")
     return files

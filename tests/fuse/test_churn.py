@@ -60,7 +60,7 @@ class Churn(harness.MountedTest):
         self.assertLessEqual(memory, MEMORY, "memory")
 
     def test_create_and_delete(self):
-        live, total = 64 * MIB, 10 * MEMORY * MIB
+        live, total = 64 * MIB, harness.size(5, long=10) * MEMORY * MIB
         start = self.written()
         data = [os.urandom(MIB) for _ in range(8)]
         names = []
@@ -81,7 +81,7 @@ class Churn(harness.MountedTest):
     def test_create_and_delete_small_files(self):
         start = self.written()
         user_bytes = 0
-        for round_ in range(10):
+        for round_ in range(harness.size(4, long=10)):
             for i in range(2000):
                 self.write(f"f{i}", bytes([round_]) * 6000)
                 user_bytes += 6000
@@ -98,7 +98,8 @@ class Churn(harness.MountedTest):
         start = self.written()
         choose = random.Random(1)
         versions = {}
-        deadline = time.monotonic() + 60
+        seconds = harness.size(12, long=60)
+        deadline = time.monotonic() + seconds
         writes = 0
         while time.monotonic() < deadline:
             block = choose.randrange(size // 4096)
@@ -107,7 +108,7 @@ class Churn(harness.MountedTest):
             os.fsync(fd)
             versions[block] = writes
         written = self.written() - start
-        harness.log(f"overwrite: {writes / 60:.0f} writes with fsync a second")
+        harness.log(f"overwrite: {writes / seconds:.0f} writes with fsync a second")
         for block, version in versions.items():
             self.assertEqual(os.pread(fd, 4096, block * 4096), version.to_bytes(8, "little") * 512)
         os.close(fd)

@@ -315,7 +315,7 @@ class Commands(unittest.TestCase):
     def make_store(self):
         self.assertMounted(self.mount())
         self.fill()
-        os.sync()
+        run(["sync", "--file-system", self.mnt])
         self.umount()
 
     def file_kinds(self):

@@ -101,7 +101,7 @@ class DiskFull(unittest.TestCase):
                     self.assertEqual(failure.errno, errno.ENOSPC)
         self.check_content()
 
-        for round_ in range(3):
+        for round_ in range(harness.size(1, long=3)):
             names = sorted(self.content)
             self.remove(names[:len(names) // 2])
             wait_for("space to come back", lambda: self.put("again", 20 * MIB) is None, 60)

@@ -5,8 +5,8 @@ from harness import run
 
 
 class Fio(harness.MountedTest):
-    def verify(self, engine, *more):
-        size = "256M" if harness.LONG else "64M"
+    def verify(self, engine, *more, mib=harness.size(64, long=256)):
+        size = f"{harness.size(mib, long=mib, cluster=mib // 2)}M"
         job = ["fio", "--name=verify", f"--directory={self.dir}", f"--size={size}", "--bs=4k-64k",
                "--bsrange=4k-64k", f"--ioengine={engine}", "--rw=randwrite", "--verify=crc32c",
                "--verify_fatal=1", "--randrepeat=1", "--randseed=7", "--fallocate=none", *more]
@@ -18,16 +18,16 @@ class Fio(harness.MountedTest):
         self.verify("psync")
 
     def test_random_writes_with_fsync(self):
-        self.verify("psync", "--fsync=16", "--size=16M")
+        self.verify("psync", "--fsync=16", mib=16)
 
     def test_mmap(self):
         self.verify("mmap")
 
     def test_four_jobs(self):
-        self.verify("psync", "--numjobs=4", "--size=16M")
+        self.verify("psync", "--numjobs=4", mib=16)
 
     def test_direct(self):
-        self.verify("psync", "--direct=1", "--size=32M")
+        self.verify("psync", "--direct=1", mib=32)
 
 
 if __name__ == "__main__":

@@ -6,8 +6,8 @@ import random
 import harness
 from harness import run
 
-FILES = 5000
-COMMITS = 50
+FILES = harness.size(700, long=5000)
+COMMITS = harness.size(22, long=50)
 
 
 def git(directory, *arguments):

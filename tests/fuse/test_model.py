@@ -5,33 +5,34 @@ import sys
 
 import harness
 
-SEEDS = range(1, 9) if harness.LONG else (1,)
+SEEDS = harness.seeds(harness.size(1, long=8))
+# The sizes below are those of a long run on a standalone mount.
+DIVISOR = harness.size(4, long=10 if harness.ON_CLUSTER else 1, cluster=20)
 
 
 class Model(harness.MountedTest):
     def model(self, operations, *arguments):
-        if "--peers" in harness.MOUNT_OPTIONS:  # each takes ten times as long there
-            operations //= 10
         for seed in SEEDS:
             command = [harness.binary("fs_model_test"), self.dir, "--reference", self.mount.base,
-                       "--seed", str(seed), "--ops", str(operations), *arguments]
+                       "--seed", str(seed), "--ops", str(operations // DIVISOR), *arguments]
             output = harness.run(command, check=False, timeout=900, cwd="/")
             harness.log(output.stdout)
             self.assertEqual(output.returncode, 0, "see the replay line above")
 
-    def hook(self, verb):
-        if harness.LOCAL:
-            return "true"
-        return f"{sys.executable} {os.path.abspath(harness.__file__)} {verb} {self.mount.base}"
+    def model_with_hook(self, verb, times):
+        hook = f"{sys.executable} {os.path.abspath(harness.__file__)} {verb} {self.mount.base}"
+        operations = 60_000
+        self.model(operations, "--every", str(operations // DIVISOR // times),
+                   "--hook", "true" if harness.LOCAL else hook)
 
     def test_operations(self):
         self.model(200_000)
 
     def test_operations_with_remounts(self):
-        self.model(60_000, "--every", "6000", "--hook", self.hook("remount"))
+        self.model_with_hook("remount", harness.size(5, long=10, cluster=2))
 
     def test_operations_with_kills(self):
-        self.model(60_000, "--every", "3000", "--hook", self.hook("kill"))
+        self.model_with_hook("kill", harness.size(10, long=20, cluster=3))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""kvfs's own engine, configured, built and tested on the mount."""
+"""kvfs's own base library, configured, built and tested on the mount; with KVFS_LONG=1 its engine too."""
 
 import os
 
@@ -7,13 +7,16 @@ from harness import run
 
 
 class SelfBuild(harness.MountedTest):
-    def test_engine(self):
+    def test_build(self):
         source = self.path("kvfs")
         run(["rsync", "-a", "--exclude=/build*", "--exclude=/.git", "--exclude=/.cache",
              harness.SOURCE + "/", source])
         # Quick to compile rather than quick to run.
-        run(["cmake", "--preset", "dev", "-DCMAKE_CXX_FLAGS=-O0", "-DKVFS_BENCH=OFF"], cwd=source)
-        targets = ["kvfs_base_test", "kvfs_env_posix_test", "kvfs_engine_test"]
+        run(["cmake", "--preset", "dev", "-DCMAKE_CXX_FLAGS=-O0", "-DKVFS_BENCH=OFF",
+             f"-DCMAKE_UNITY_BUILD={'OFF' if harness.LONG else 'ON'}"], cwd=source)
+        targets = ["kvfs_base_test"]
+        if harness.LONG:
+            targets += ["kvfs_env_posix_test", "kvfs_engine_test"]
         run(["cmake", "--build", "build/dev", "-j2", *(f"--target={name}" for name in targets)],
             cwd=source, timeout=1200)
         temporary = self.path("tmp")

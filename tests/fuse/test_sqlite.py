@@ -1,4 +1,4 @@
-"""sqlite: 2,000 transactions, the daemon killed in the middle, nothing acknowledged lost."""
+"""sqlite: many transactions, the daemon killed in the middle, nothing acknowledged lost."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ import sys
 import harness
 from harness import run
 
-TRANSACTIONS = 2000
+TRANSACTIONS = harness.size(2000, long=2000, cluster=400)
 
 # Commits rows first..last-1 and prints each number once its COMMIT has returned.
 WRITER = """

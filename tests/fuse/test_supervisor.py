@@ -266,7 +266,7 @@ class Supervisor(unittest.TestCase):
                 with open(os.path.join(self.data, name), "r+b") as file:
                     file.write(b"\xff" * 64)
         os.kill(self.supervisor, signal.SIGCONT)
-        wait_for("the supervisor to end", lambda: state_of(self.supervisor) == "")
+        wait_for("the supervisor to end", lambda: harness.has_ended(self.supervisor))
         self.assertIn("not started again", self.log())
         self.assertDead()
         self.kvfs("umount", self.mnt)
@@ -278,7 +278,7 @@ class Supervisor(unittest.TestCase):
         self.kill_daemon()
         run(["umount", self.mnt])
         os.kill(self.supervisor, signal.SIGCONT)
-        wait_for("the supervisor to end", lambda: state_of(self.supervisor) == "")
+        wait_for("the supervisor to end", lambda: harness.has_ended(self.supervisor))
         self.assertIn("was unmounted meanwhile", self.log())
         self.assertEqual(self.layers(), 0)
 
@@ -292,7 +292,7 @@ class Supervisor(unittest.TestCase):
         done = self.kvfs("mount", "--data", self.data, other)
         self.assertEqual(done.returncode, 0, done.stdout)
         os.kill(self.supervisor, signal.SIGCONT)
-        wait_for("the supervisor to end", lambda: state_of(self.supervisor) == "")
+        wait_for("the supervisor to end", lambda: harness.has_ended(self.supervisor))
         self.assertEqual(self.layers(), 0)
         self.assertEqual(os.listdir(other), ["marker"])
         self.assertEqual(self.kvfs("umount", other).returncode, 0)
@@ -306,7 +306,7 @@ class Supervisor(unittest.TestCase):
         os.kill(self.supervisor, signal.SIGCONT)
         wait_for("a failed attempt", lambda: "could not start" in self.log())
         self.kvfs("umount", self.mnt)
-        wait_for("the supervisor to end", lambda: state_of(self.supervisor) == "", 10)
+        wait_for("the supervisor to end", lambda: harness.has_ended(self.supervisor), 10)
         self.assertEqual(self.layers(), 0)
         os.close(fd)
 

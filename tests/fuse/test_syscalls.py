@@ -168,8 +168,9 @@ class Names(harness.MountedTest):
                 self.assertEqual(file.read(), name)
 
     def test_tree_1000_deep(self):
+        depth = harness.size(1000, long=1000, cluster=100)
         fd = os.open(self.dir, os.O_RDONLY)
-        for i in range(1000):
+        for i in range(depth):
             os.mkdir("d", dir_fd=fd)
             below = os.open("d", os.O_RDONLY, dir_fd=fd)
             os.close(fd)
@@ -177,7 +178,7 @@ class Names(harness.MountedTest):
         with open(os.open("leaf", os.O_CREAT | os.O_WRONLY, dir_fd=fd), "w") as file:
             file.write("leaf")
         os.close(fd)
-        self.assertEqual(len(run(["find", "d"], cwd=self.dir).stdout.splitlines()), 1001)
+        self.assertEqual(len(run(["find", "d"], cwd=self.dir).stdout.splitlines()), depth + 1)
         self.mount.remount()
         run(["mv", "d", "moved"], cwd=self.dir)
         self.assertIn("leaf", run(["find", "moved", "-type", "f"], cwd=self.dir).stdout)
@@ -252,7 +253,7 @@ class Names(harness.MountedTest):
         libc.closedir(directory)
 
     def test_100000_entries(self):
-        entries = 100_000 if harness.LONG else 20_000
+        entries = harness.size(20_000, long=100_000, cluster=1500)
         for i in range(entries):
             os.close(os.open(self.path(f"{i:06}"), os.O_CREAT | os.O_WRONLY))
         self.assertEqual(len(set(os.listdir(self.dir))), entries)

@@ -52,7 +52,7 @@ class Trees(harness.MountedTest):
         super().setUpClass()
         cls.source = os.path.join(cls.mount.base, "source")
         case = unittest.TestCase()
-        cls.files = harness.copy_of_sources(case, cls.source)
+        cls.files = harness.copy_of_sources(case, cls.source, harness.size(1000, long=5000))
         add_odd_things(os.path.join(cls.source, "odd"))
         cls.archive = os.path.join(cls.mount.base, "source.tar")
         run(["tar", "--format=posix", "--xattrs", "--acls", "-C", cls.source, "-cf", cls.archive, "."])
