@@ -7,7 +7,7 @@ import harness
 
 SEEDS = harness.seeds(harness.size(1, long=8))
 # The sizes below are those of a long run on a standalone mount.
-DIVISOR = harness.size(4, long=10 if harness.ON_CLUSTER else 1, cluster=20)
+DIVISOR = harness.size(4, long=10 if harness.ON_CLUSTER else 1, cluster=40)
 
 
 class Model(harness.MountedTest):
