@@ -141,13 +141,12 @@ class Replay:
 
 def runs(available):
     """Yields (seed, operations, families): each family alone, then all of them together."""
-    first, _, last = os.environ.get("KVFS_SEEDS", "1..20" if harness.LONG else "1").partition("..")
     if chosen := os.environ.get("KVFS_FAMILIES"):
         mixes = [(chosen.split(","), 300)]
     else:
         mixes = [([name], 50) for name in available]
         mixes += [(available, 400), (available + [STRONG], 100)]
-    for seed in range(int(first), int(last or first) + 1):
+    for seed in harness.seeds(20 if harness.LONG else 1):
         for families, operations in mixes:
             yield seed, int(os.environ.get("KVFS_OPERATIONS", operations)), families
 
