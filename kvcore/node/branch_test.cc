@@ -79,7 +79,7 @@ class BranchTest : public ::testing::Test {
     commit.txns = {Put("deciding", "a", "1"), prepared};
     Task<CommitResult> committing = far_->Submit(std::move(commit));
     cluster_.world().scheduler().RunUntil(
-        [&] { return *cluster_.node(2)->home()->HoldsBranch(prepared.pk); });
+        [&] { return *cluster_.node(2)->replica()->branches.Contains(prepared.pk); });
     Mend();
     (void)cluster_.world().bus().Partition({3});
     cluster_.world().bus().Mend(3, cluster_.ClientId(1));  // for its answer

@@ -135,7 +135,7 @@ Status ClusterNode::MarkAsNew() {
   for (uint32_t partition = 0; partition >> options_.partition_bits == 0; ++partition) {
     const auto homes = options_.layouts->PreferenceList(partition);
     if (std::find(homes.begin(), homes.end(), options_.self) != homes.end()) {
-      writes.push_back(replication::SuspectWrite(partition));
+      writes.push_back(replication::RecoveringWrite(partition));
     }
   }
   if (options_.takes_part) {
@@ -201,7 +201,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     return former_homes_->MayHoldBranch(partition);
   };
   home.partition_bits = options_.partition_bits;
-  home_ = std::make_unique<replication::Home>(home, &store_, majority_.get(), env_.scheduler);
+  replica_ = std::make_unique<replication::Replica>(home, &store_, majority_.get(), env_.scheduler);
   replication::ReplicatedPrimaryOptions primary;
   primary.self = options_.self;
   primary.partition_bits = options_.partition_bits;
@@ -211,7 +211,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   primary.max_branch_bytes = options_.home.max_branch_bytes;
   replication::ReplicatedPrimary::Parts parts;
   parts.placement = &*placement_;
-  parts.home = home_.get();
+  parts.replica = replica_.get();
   parts.peers = majority_.get();
   parts.watch = majority_.get();
   parts.store = &store_;
@@ -239,7 +239,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   branches.partition_bits = options_.partition_bits;
   replication::Branches::Parts branch_parts;
   branch_parts.placement = &*placement_;
-  branch_parts.home = home_.get();
+  branch_parts.store = &replica_->branches;
   branch_parts.watch = majority_.get();
   branch_parts.random = env_.random;
   branch_parts.hybrid_clock = &hybrid_clock_;
@@ -248,7 +248,8 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   branch_parts.changed = changed;
   branch_parts.hides_chunks = [this] { return HidesChunks(); };
   branches_ = std::make_unique<replication::Branches>(branches, branch_parts);
-  service_ = std::make_unique<replication::Service>(home_.get(), primary_.get(), branches_.get());
+  service_ =
+      std::make_unique<replication::Service>(replica_.get(), primary_.get(), branches_.get());
   storage_ = std::make_unique<replication::StorageService>(options_.partition_bits, chunks_.get(),
                                                            &store_);
   replication::CoordinatorOptions coordinator;
@@ -271,8 +272,9 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   StartLayouts();
   replication::RebuilderOptions rebuild;
   rebuild.self = options_.self;
-  rebuilder_ = std::make_unique<replication::Rebuilder>(rebuild, &*placement_, home_.get(),
-                                                        rpc_.get(), env_.random, env_.scheduler);
+  rebuilder_ = std::make_unique<replication::Rebuilder>(rebuild, &*placement_, &replica_->store,
+                                                        &replica_->transfer, rpc_.get(),
+                                                        env_.random, env_.scheduler);
   rebuilder_->Start();
   primary_->Start();
   branches_->Start();
@@ -356,7 +358,7 @@ void ClusterNode::StartLayouts() {
   Mover::Parts moving;
   moving.placement = &*placement_;
   moving.peers = majority_.get();  // whoever is silent is not waited for
-  moving.home = home_.get();
+  moving.replica = replica_.get();
   moving.chunks = chunk_repair_.get();
   moving.store = &store_;
   moving.clock = env_.clock;
@@ -370,7 +372,7 @@ void ClusterNode::StartLayouts() {
   eraser.partition_bits = options_.partition_bits;
   Eraser::Parts erasing;
   erasing.placement = &*placement_;
-  erasing.home = home_.get();
+  erasing.transfer = &replica_->transfer;
   erasing.chunks = chunks_.get();
   erasing.repair = chunk_repair_.get();
   erasing.store = &store_;
@@ -385,7 +387,7 @@ replication::pb::TransfersReply ClusterNode::Transfers() const {
   auto progress = mover_->Progress();
   progress.set_to_erase(eraser_->left());
   const uint64_t layout = layouts()->current().id().number;  // first: by no older one is one begun
-  if (const auto branched = home_->BranchedPks({}, 1);
+  if (const auto branched = replica_->branches.List({}, 1);
       branched.ok() && branched->empty() && !HidesChunks()) {
     progress.set_branchless_layout(layout);
   }
@@ -399,7 +401,7 @@ Task<void> ClusterNode::Tidy() {
     if (!goes_on) {
       co_return;
     }
-    (void)(co_await home_->Tidy()).ok();  // else the next time
+    (void)(co_await replica_->Tidy()).ok();  // else the next time
   }
 }
 
@@ -671,7 +673,7 @@ Task<Status> ClusterNode::Close() {
   KVFS_CO_RETURN_IF_ERROR(dots_->Close());
   KVFS_CO_RETURN_IF_ERROR(lives_->Close());
   Status synced = co_await store_.Sync(store_.LastPosition());
-  if (synced.ok() && home_ != nullptr) {
+  if (synced.ok() && replica_ != nullptr) {
     synced = co_await ForgetBoot(options_.home.boot_id, &store_);
   }
   co_return synced;

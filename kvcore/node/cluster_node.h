@@ -40,8 +40,8 @@
 #include "kvcore/replication/coordinator/coordinator.h"
 #include "kvcore/replication/primary/branches.h"
 #include "kvcore/replication/primary/replicated_primary.h"
-#include "kvcore/replication/replica/home.h"
 #include "kvcore/replication/replica/rebuilder.h"
+#include "kvcore/replication/replica/replica.h"
 #include "kvcore/replication/service/service.h"
 #include "kvcore/replication/service/storage_service.h"
 #include "kvcore/ring/ring_view.h"
@@ -81,7 +81,7 @@ struct ClusterNodeOptions {
   antientropy::ScrubberOptions scrubber;
   AccessOptions access;  // whose keys are let in
   ClientLimits clients;  // what each client may have of the node
-  // How often partitions that lie idle are made durable (Home::Tidy).
+  // How often partitions that lie idle are made durable (Replica::Tidy).
   int64_t tidy_micros = 60'000'000;
 };
 
@@ -123,7 +123,7 @@ class ClusterNode {
   bool IsSound() const { return rebuilder_->IsDone(); }
   // Once it is started.
   replication::Peers* peers() { return rpc_.get(); }
-  replication::Home* home() { return home_.get(); }
+  replication::Replica* replica() { return replica_.get(); }
   antientropy::MerkleStore* store() { return &store_; }
   engine::Db* db() { return db_.get(); }
   // For those who tell how the node is; once it is started.
@@ -203,7 +203,7 @@ class ClusterNode {
   std::unique_ptr<LayoutKeeper> keeper_;
   std::unique_ptr<WatchService> watch_;
   std::unique_ptr<replication::MajorityWatch> majority_;  // over rpc_: who calls peers calls this
-  std::unique_ptr<replication::Home> home_;
+  std::unique_ptr<replication::Replica> replica_;
   std::unique_ptr<replication::ReplicatedPrimary> primary_;
   std::unique_ptr<replication::Branches> branches_;
   std::unique_ptr<replication::Rebuilder> rebuilder_;

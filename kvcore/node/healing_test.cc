@@ -217,7 +217,9 @@ TEST_F(RetryTest, SecondAttemptInALateBranchDoesNotComeBack) {
 TEST_F(RetryTest, RefusalThatIsTheReplicasLatestDoesNotBlockTheRetry) {
   ASSERT_TRUE(Submit(other_, Put(kPk, "file", "theirs")).status.ok());
   cluster_.world().RunFor(kSecond);
-  const auto near_state = [&] { return *cluster_.node(replicas_[2] - 1)->home()->LocalState(kPk); };
+  const auto near_state = [&] {
+    return *cluster_.node(replicas_[2] - 1)->replica()->store.StateOf(kPk);
+  };
   const replication::PkState before = near_state();
   bus().Cut(replicas_[0], cluster_.ClientId(1));
   bus().Cut(replicas_[1], cluster_.ClientId(1));

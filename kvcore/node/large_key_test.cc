@@ -40,7 +40,7 @@ class LargeKeyTest : public ::testing::TestWithParam<size_t> {
     if (node == nullptr || !node->IsSound()) {
       return false;
     }
-    const auto state = node->home()->LocalState("pk");
+    const auto state = node->replica()->store.StateOf("pk");
     return state.ok() && *state == latest_;
   }
   std::map<Bytes, Bytes> ContentAt(size_t place) {

@@ -97,7 +97,8 @@ TEST_F(LostDiskTest, WhatWasMissedIsMendedWithoutAReignForEachKey) {
   const auto reigns = [&] {
     uint64_t sum = 0;
     for (uint32_t partition = 0; partition < 1u << SimNodes::kPartitionBits; ++partition) {
-      sum += test::Must(cluster_.Run(cluster_.node(0)->home()->Promised(partition))).number;
+      sum +=
+          test::Must(cluster_.Run(cluster_.node(0)->replica()->store.Promised(partition))).number;
     }
     return sum;
   };

@@ -160,8 +160,8 @@ Task<void> ClusterAdmin::Mend(admin::CheckResponse* check) {
 Result<admin::NodeStatus> ClusterAdmin::Report() {
   admin::NodeStatus report;
   KVFS_ASSIGN_OR_RETURN(const auto space, node_->store()->GetSpace());
-  KVFS_ASSIGN_OR_RETURN(const auto suspects, node_->home()->Suspects());
-  KVFS_ASSIGN_OR_RETURN(const auto branched, node_->home()->BranchedPks({}, kMostUnmerged));
+  KVFS_ASSIGN_OR_RETURN(const auto suspects, node_->replica()->store.RecoveringPartitions());
+  KVFS_ASSIGN_OR_RETURN(const auto branched, node_->replica()->branches.List({}, kMostUnmerged));
   const engine::Stats stats = node_->db()->GetStats();
   KVFS_ASSIGN_OR_RETURN(const uint64_t hints, node_->chunks()->HintCount());
   report.set_pending_hints(hints);

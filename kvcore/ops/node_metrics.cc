@@ -92,7 +92,7 @@ std::string MethodName(Method method) {
 Result<admin::HintsResponse> DescribeHints(node::ClusterNode* node) {
   admin::HintsResponse hints;
   KVFS_ASSIGN_OR_RETURN(const uint64_t chunks, node->chunks()->HintCount());
-  KVFS_ASSIGN_OR_RETURN(const auto unmerged, node->home()->BranchedPks({}, kMostUnmerged));
+  KVFS_ASSIGN_OR_RETURN(const auto unmerged, node->replica()->branches.List({}, kMostUnmerged));
   hints.set_chunks(chunks);
   hints.set_chunks_bound(node->chunks()->max_hints());
   hints.set_unmerged_keys(unmerged.size());
@@ -123,7 +123,7 @@ void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
     list->Gauge("kvfs_lagging_keys", "Partition keys that another home is known to have missed.",
                 behind);
   }
-  if (const auto suspects = node->home()->Suspects(); suspects.ok()) {
+  if (const auto suspects = node->replica()->store.RecoveringPartitions(); suspects.ok()) {
     list->Gauge("kvfs_rebuilding_partitions", "Partitions that are rebuilt from the other homes.",
                 static_cast<double>(suspects->size()));
   }

@@ -50,10 +50,10 @@ class PrimaryFixture : public ::testing::Test {
   PrimaryFixture(Peers* peers, const Placement* placement)
       : dots_(NumberSource::Open({.key = NodeLocalKey("dots"), .block = 1000}, &store_, &env_)
                   .value()),
-        home_({}, &store_, peers, &env_),
+        replica_({}, &store_, peers, &env_),
         primary_({.self = 1, .storage_epoch = 7},
                  {.placement = placement,
-                  .home = &home_,
+                  .replica = &replica_,
                   .peers = peers,
                   .store = &store_,
                   .dots = dots_.get(),
@@ -64,7 +64,7 @@ class PrimaryFixture : public ::testing::Test {
                       [this](const Bytes& pk, const std::vector<Bytes>& cks, uint64_t session) {
                         changes_.push_back({pk, cks, session});
                       }}),
-        service_(&home_, &primary_) {}
+        service_(&replica_, &primary_) {}
 
   Task<bool> Closed() {
     co_await primary_.Close();
@@ -82,7 +82,7 @@ class PrimaryFixture : public ::testing::Test {
   testing::MemoryLocalStore store_;
   versioning::HybridClock hybrid_clock_{60'000};
   std::unique_ptr<NumberSource> dots_;
-  Home home_;
+  Replica replica_;
   ReplicatedPrimary primary_;
   Service service_;
 };

@@ -82,18 +82,18 @@ class Node {
         dots_(replication::NumberSource::Open(
                   {.key = replication::NodeLocalKey("dots"), .block = 1000}, &merkle_, &env_)
                   .value()),
-        home_({.partition_bits = 0, .page_bytes = 100, .boot_id = "boot"}, &merkle_, &peers_,
-              &env_),
+        replica_({.partition_bits = 0, .page_bytes = 100, .boot_id = "boot"}, &merkle_, &peers_,
+                 &env_),
         primary_({.self = 1, .partition_bits = 0, .storage_epoch = 7},
                  {.placement = &only_home_,
-                  .home = &home_,
+                  .replica = &replica_,
                   .peers = &peers_,
                   .store = &merkle_,
                   .dots = dots_.get(),
                   .hybrid_clock = &hybrid_clock_,
                   .clock = &env_,
                   .scheduler = &env_}),
-        service_(&home_, &primary_),
+        service_(&replica_, &primary_),
         rpc_(Env(), 1, 3) {
     peers_.SetSelf(&service_);
     rpc_.Start([this](env::NodeId from, Method method, Bytes body) {
@@ -132,7 +132,7 @@ class Node {
     if (method == Method::kSubmit) {
       auto request = replication::Parse<replication::pb::SubmitRequest>(part.body);
       if (request.ok() && request->degraded()) {
-        (void)env_.Await(home_.TakeIn(std::move(*request), 9, 1)).ok();
+        (void)env_.Await(replica_.branches.Accept(std::move(*request), 9, 1)).ok();
       }
     }
     TryReadAnswers(part.body);
@@ -196,7 +196,7 @@ class Node {
   FuzzPeers peers_;
   versioning::HybridClock hybrid_clock_{60'000};
   std::unique_ptr<replication::NumberSource> dots_;
-  replication::Home home_;
+  replication::Replica replica_;
   replication::ReplicatedPrimary primary_;
   replication::Service service_;
   node::Rpc rpc_;

@@ -88,7 +88,7 @@ void NodeSimulation::Killed(size_t number) {
 
 // What was taken in without a majority may be nowhere else.
 bool NodeSimulation::HoldsAlone(node::ClusterNode* node) {
-  const auto branched = node->home()->BranchedPks({}, 1);
+  const auto branched = node->replica()->branches.List({}, 1);
   const auto chunks = node->chunks()->HintCount();
   return !branched.ok() || !branched->empty() || !chunks.ok() || *chunks > 0;
 }
@@ -211,7 +211,7 @@ std::string NodeSimulation::WhatIsLeft() {
     if (!node->IsSound()) {
       return name + " is not rebuilt";
     }
-    const auto branched = node->home()->BranchedPks({}, 1);
+    const auto branched = node->replica()->branches.List({}, 1);
     if (!branched.ok() || !branched->empty()) {
       return name + " still has a branch";
     }

@@ -43,7 +43,7 @@ struct SimCluster::Node {
   versioning::HybridClock hybrid_clock{60'000};
   std::unique_ptr<node::Rpc> rpc;
   std::unique_ptr<replication::MajorityWatch> watch;
-  std::unique_ptr<replication::Home> home;
+  std::unique_ptr<replication::Replica> replica;
   std::unique_ptr<replication::ReplicatedPrimary> primary;
   std::unique_ptr<replication::Branches> branches;
   std::unique_ptr<replication::Service> service;
@@ -169,7 +169,7 @@ Task<bool> SimCluster::Open(size_t number, Node* node) {
           .reach = {.degrade_after_micros = 300'000, .retry_micros = 100'000},
           .ask_micros = 100'000},
       this, node->rpc.get(), env.clock, env.scheduler);
-  node->home = std::make_unique<replication::Home>(
+  node->replica = std::make_unique<replication::Replica>(
       replication::HomeOptions{.partition_bits = kPartitionBits,
                                .page_bytes = 200,
                                .change_log_bytes = 4000,
@@ -182,7 +182,7 @@ Task<bool> SimCluster::Open(size_t number, Node* node) {
   options.max_keys = 2;
   node->primary = std::make_unique<replication::ReplicatedPrimary>(
       options, replication::ReplicatedPrimary::Parts{.placement = this,
-                                                     .home = node->home.get(),
+                                                     .replica = node->replica.get(),
                                                      .peers = node->watch.get(),
                                                      .watch = node->watch.get(),
                                                      .store = node->store.get(),
@@ -198,21 +198,21 @@ Task<bool> SimCluster::Open(size_t number, Node* node) {
                                    .merge_micros = 1'000'000,
                                    .merge_every_micros = 200'000},
       replication::Branches::Parts{.placement = this,
-                                   .home = node->home.get(),
+                                   .store = &node->replica->branches,
                                    .watch = node->watch.get(),
                                    .random = env.random,
                                    .hybrid_clock = &node->hybrid_clock,
                                    .clock = env.clock,
                                    .scheduler = env.scheduler});
-  node->service = std::make_unique<replication::Service>(node->home.get(), node->primary.get(),
+  node->service = std::make_unique<replication::Service>(node->replica.get(), node->primary.get(),
                                                          node->branches.get());
   replication::Service* const service = node->service.get();
   node->rpc->Start([service](env::NodeId from, node::Rpc::Method method, Bytes body) {
     return service->Handle(from, method, std::move(body));
   });
   node->rebuilder = std::make_unique<replication::Rebuilder>(
-      replication::RebuilderOptions{.self = id}, this, node->home.get(), node->rpc.get(),
-      env.random, env.scheduler);
+      replication::RebuilderOptions{.self = id}, this, &node->replica->store,
+      &node->replica->transfer, node->rpc.get(), env.random, env.scheduler);
   node->rebuilder->Start();
   node->primary->Start();
   node->branches->Start();
@@ -224,7 +224,7 @@ Task<bool> SimCluster::Open(size_t number, Node* node) {
 Task<void> SimCluster::TidyNowAndThen(Node* node, env::Scheduler* scheduler) {
   while (!node->closing) {
     co_await env::SleepFor(scheduler, kTidyMicros);
-    const Status tidied = co_await node->home->Tidy();
+    const Status tidied = co_await node->replica->Tidy();
     if (!tidied.ok()) {
       co_return;  // the disk is that of a dead machine
     }
@@ -289,7 +289,7 @@ void SimCluster::Bury() {
 
 bool SimCluster::NothingBranched() {
   return std::all_of(nodes_.begin(), nodes_.end(), [](const auto& node) {
-    return node == nullptr || Must(node->home->BranchedPks({}, 1)).empty();
+    return node == nullptr || Must(node->replica->branches.List({}, 1)).empty();
   });
 }
 

@@ -96,8 +96,9 @@ TEST_P(FormerHomeTest, AConflictWaitsForChunksThatItStillHas) {
   WriteFar(kMany);
   ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("n")), 0);
   MendSlowly();
-  nodes_.world().scheduler().RunUntil(
-      [&] { return !*nodes_.node(former_ - 1)->home()->HoldsBranch(keys::DirectoryPk(kRootIno)); });
+  nodes_.world().scheduler().RunUntil([&] {
+    return !*nodes_.node(former_ - 1)->replica()->branches.Contains(keys::DirectoryPk(kRootIno));
+  });
   (void)nodes_.world().bus().Partition({former_, nodes_.ClientId(1)});
   ChangeLayout();
   ReadFile(kNear, "/file");

@@ -5,7 +5,7 @@
 
 #include "kvcore/antientropy/anti_entropy.h"
 #include "kvcore/model/keys.h"
-#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/replica_store.h"
 
 namespace kvfs::node {
 namespace {

@@ -11,7 +11,7 @@
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/proto/node.pb.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/replica_store.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::node {

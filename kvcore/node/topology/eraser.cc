@@ -102,7 +102,7 @@ Task<Result<bool>> Eraser::Erase(uint32_t partition, uint64_t version) {
     } else if (parsed.kind == KeyKind::kWork) {
       erased = true;  // each line goes with its pk, which may yet be this node's again
     } else {
-      KVFS_CO_ASSIGN_OR_RETURN(erased, co_await parts_.home->Discard(pk, is_foreign));
+      KVFS_CO_ASSIGN_OR_RETURN(erased, co_await parts_.transfer->Discard(pk, is_foreign));
     }
     all = all && erased;  // a pk with a branch stays until that is merged
     at = replication::PrefixEnd(prefix);

@@ -11,7 +11,7 @@
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
-#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/state_transfer.h"
 
 namespace kvfs::node {
 
@@ -27,7 +27,7 @@ class Eraser {
  public:
   struct Parts {
     const client::RingPlacement* placement = nullptr;
-    replication::Home* home = nullptr;
+    replication::StateTransfer* transfer = nullptr;
     replication::ChunkHome* chunks = nullptr;
     replication::ChunkRepair* repair = nullptr;
     replication::LocalStore* store = nullptr;

@@ -213,7 +213,7 @@ Task<Status> Mover::MoveKeys(uint32_t partition, const replication::Electorate& 
       highest = std::max(highest, state);
     }
   }
-  const auto own_epoch = co_await parts_.home->Promised(partition);
+  const auto own_epoch = co_await parts_.replica->store.Promised(partition);
   KVFS_CO_RETURN_IF_ERROR(own_epoch.status());
   const auto counts = [&](env::NodeId home) {
     return home == options_.self || sound.contains(home);
@@ -223,11 +223,11 @@ Task<Status> Mover::MoveKeys(uint32_t partition, const replication::Electorate& 
   }
   // Whoever reigned by the old layout alone has had this promised by a majority of the old homes.
   if (promised > *own_epoch) {
-    const auto obeyed = co_await parts_.home->Promise(partition, promised);
+    const auto obeyed = co_await parts_.replica->home.Promise(partition, promised);
     KVFS_CO_RETURN_IF_ERROR(obeyed.status());
   }
   for (const auto& [pk, state] : states) {
-    KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState own, parts_.home->LocalState(pk));
+    KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState own, parts_.replica->store.StateOf(pk));
     if (own >= state) {
       continue;
     }
@@ -277,10 +277,10 @@ Task<Status> Mover::Bring(uint32_t partition, Bytes pk) {
       (void)(co_await parts_.peers->Call(home, Method::kRepair, std::move(body),
                                          options_.bring_micros))
           .ok();  // whether it helped is seen here
-      while (parts_.home->IsTakingOver(pk) && !closing_) {
+      while (parts_.replica->transfer.IsBusy(pk) && !closing_) {
         co_await env::SleepFor(parts_.scheduler, options_.look_micros);
       }
-      KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState own, parts_.home->LocalState(pk));
+      KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState own, parts_.replica->store.StateOf(pk));
       if (own >= state) {
         co_return Status::Ok();
       }

@@ -21,8 +21,8 @@
 #include "kvcore/env/task_set.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
-#include "kvcore/replication/replica/home.h"
 #include "kvcore/replication/replica/rebuilder.h"
+#include "kvcore/replication/replica/replica.h"
 
 namespace kvfs::node {
 
@@ -45,7 +45,7 @@ class Mover {
   struct Parts {
     const client::RingPlacement* placement = nullptr;
     replication::Peers* peers = nullptr;
-    replication::Home* home = nullptr;
+    replication::Replica* replica = nullptr;
     replication::ChunkRepair* chunks = nullptr;
     replication::LocalStore* store = nullptr;
     env::Clock* clock = nullptr;

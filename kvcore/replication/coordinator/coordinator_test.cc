@@ -20,21 +20,21 @@ class CoordinatorTest : public ::testing::Test {
         : peers(number),
           dots(NumberSource::Open({.key = NodeLocalKey("dots"), .block = 1000}, &store, &test->env_)
                    .value()),
-          home({}, &store, &peers, &test->env_),
+          replica({}, &store, &peers, &test->env_),
           primary({.self = number, .storage_epoch = number}, {.placement = &test->homes_,
-                                                              .home = &home,
+                                                              .replica = &replica,
                                                               .peers = &peers,
                                                               .store = &store,
                                                               .dots = dots.get(),
                                                               .hybrid_clock = &hybrid_clock,
                                                               .clock = &test->env_,
                                                               .scheduler = &test->env_}),
-          service(&home, &primary) {}
+          service(&replica, &primary) {}
     testing::MemoryLocalStore store;
     DirectPeers peers;
     versioning::HybridClock hybrid_clock{60'000};
     std::unique_ptr<NumberSource> dots;
-    Home home;
+    Replica replica;
     ReplicatedPrimary primary;
     Service service;
   };
@@ -121,7 +121,7 @@ TEST_F(CoordinatorTest, AllMeansAll) {
   Put("new");
   Connect(3);
   EXPECT_EQ(Get(Level::kAll), "new");
-  EXPECT_EQ(At(3).home.LocalState("pk").value(), At(2).home.LocalState("pk").value());
+  EXPECT_EQ(At(3).replica.store.StateOf("pk").value(), At(2).replica.store.StateOf("pk").value());
 }
 
 // Only its primary may bring a home forward.
@@ -130,10 +130,10 @@ TEST_F(CoordinatorTest, AHomeSeenToLagIsRepaired) {
   Cut(2);
   Put("new");
   Connect(2);
-  EXPECT_NE(At(2).home.LocalState("pk").value(), At(1).home.LocalState("pk").value());
+  EXPECT_NE(At(2).replica.store.StateOf("pk").value(), At(1).replica.store.StateOf("pk").value());
   EXPECT_EQ(Get(Level::kQuorum), "new");
   env_.Advance(5 * kSecond);
-  EXPECT_EQ(At(2).home.LocalState("pk").value(), At(1).home.LocalState("pk").value());
+  EXPECT_EQ(At(2).replica.store.StateOf("pk").value(), At(1).replica.store.StateOf("pk").value());
   EXPECT_EQ(At(2).store.Contents().count(PkPrefix("pk") + "a"), 1u);
 }
 

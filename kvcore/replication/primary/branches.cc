@@ -53,7 +53,7 @@ Task<void> Branches::Close() {
 
 // ---- degraded requests -------------------------------------------------------
 
-Task<Result<Home::TakenIn>> Branches::TakeIn(pb::SubmitRequest request, Realm realm) {
+Task<Result<BranchStore::Accepted>> Branches::TakeIn(pb::SubmitRequest request, Realm realm) {
   const uint32_t partition = PartitionAt(request.pk());
   const std::vector<env::NodeId> homes = parts_.placement->HomesOf(partition);
   if (std::find(homes.begin(), homes.end(), options_.self) == homes.end()) {
@@ -70,7 +70,7 @@ Task<Result<Home::TakenIn>> Branches::TakeIn(pb::SubmitRequest request, Realm re
   const versioning::HybridTime time =
       parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000);
   KVFS_CO_ASSIGN_OR_RETURN(auto taken,
-                           co_await parts_.home->TakeIn(std::move(request), actor, time, realm));
+                           co_await parts_.store->Accept(std::move(request), actor, time, realm));
   if (!taken.is_decided) {
     pb::BranchPushRequest push = taken.push;
     co_await PushToAll(std::move(push));
@@ -107,7 +107,7 @@ Task<pb::ReadReply> Branches::Read(pb::ReadRequest request, Realm realm) {
   const bool is_without = co_await parts_.watch->IsWithout(PartitionAt(request.pk()));
   Result<pb::ReadReply> read = HasMajority();
   if (is_without) {
-    read = co_await parts_.home->ReadView(std::move(request), realm);
+    read = co_await parts_.store->Read(std::move(request), realm);
   }
   if (read.ok()) {
     co_return std::move(*read);
@@ -175,7 +175,7 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
 
 Task<Status> Branches::MergeNow(Bytes pk) {
   for (int attempt = 0; attempt < kMergeAttempts; ++attempt) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool holds, parts_.home->HoldsBranch(pk));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool holds, parts_.store->Contains(pk));
     if (!holds) {
       co_return Status::Ok();
     }
@@ -188,7 +188,7 @@ Task<Status> Branches::MergeNow(Bytes pk) {
     const bool is_home = parts_.placement->ElectorateOf(PartitionAt(pk)).Includes(options_.self);
     KVFS_CO_ASSIGN_OR_RETURN(const auto merged, co_await MergeAtPrimary(pk));
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_gone,
-                             co_await parts_.home->ForgetBranch(pk, merged.second, is_home));
+                             co_await parts_.store->DropMerged(pk, merged.second, is_home));
     if (is_gone) {
       co_return Status::Ok();
     }
@@ -213,7 +213,7 @@ Task<void> Branches::MergeAll() {
         co_return;
       }
     }
-    const auto pks = parts_.home->BranchedPks(after, kPksAtOnce);
+    const auto pks = parts_.store->List(after, kPksAtOnce);
     if (!pks.ok() || pks->empty() || closing_) {
       after.clear();
       if (closing_) {

@@ -16,7 +16,7 @@
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/quorum/majority_watch.h"
 #include "kvcore/replication/quorum/placement.h"
-#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/branch_store.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::replication {
@@ -35,7 +35,7 @@ class Branches {
  public:
   struct Parts {
     const Placement* placement = nullptr;
-    Home* home = nullptr;  // of this node
+    BranchStore* store = nullptr;  // of this node
     MajorityWatch* watch = nullptr;
     env::Random* random = nullptr;
     versioning::HybridClock* hybrid_clock = nullptr;
@@ -64,7 +64,7 @@ class Branches {
   struct Pushes;
   uint32_t PartitionAt(ByteView pk) const;
   std::vector<env::NodeId> OthersOf(uint32_t partition) const;
-  Task<Result<Home::TakenIn>> TakeIn(pb::SubmitRequest request, Realm realm);
+  Task<Result<BranchStore::Accepted>> TakeIn(pb::SubmitRequest request, Realm realm);
   // Gives it to all others; done when each has taken it, failed, or let its time pass.
   Task<void> PushToAll(pb::BranchPushRequest push);
   Task<void> PushTo(env::NodeId home, std::shared_ptr<const pb::BranchPushRequest> push,

@@ -18,7 +18,7 @@ Task<Result<PkState>> ReplicatedPrimary::MergeHeld(const Hold& hold, Bytes pk,
   context.time = parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000);
   StoreItems items(parts_.store);
   KVFS_CO_ASSIGN_OR_RETURN(const MergePlan plan, PlanMerge(branch, pk, context, &items));
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState previous, parts_.home->LocalState(pk));
+  KVFS_CO_ASSIGN_OR_RETURN(const PkState previous, parts_.replica->store.StateOf(pk));
   if (plan.is_merged) {
     Status confirmed = co_await Confirm(hold);
     KVFS_CO_RETURN_IF_ERROR(confirmed);
@@ -57,7 +57,7 @@ Task<pb::MergeReply> ReplicatedPrimary::Merge(Bytes pk, env::NodeId from) {
         co_await FetchBranch(parts_.peers, std::move(copy), holder, 2 * options_.max_branch_bytes,
                              options_.page_timeout_micros);
     if (branch.status().code() == Code::kNotFound) {
-      co_return parts_.home->LocalState(its_pk);
+      co_return parts_.replica->store.StateOf(its_pk);
     }
     if (!branch.ok()) {
       co_return branch.status();

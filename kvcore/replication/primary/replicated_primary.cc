@@ -142,7 +142,8 @@ Task<Result<Epoch>> ReplicatedPrimary::EnsureReign(uint32_t partition) {
   if (!electorate.Includes(options_.self)) {
     co_return Status::Unavailable("this node is no home of the partition");
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised, co_await parts_.home->Promised(partition));
+  KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised,
+                           co_await parts_.replica->store.Promised(partition));
   Epoch epoch;
   {
     std::lock_guard lock(here.mutex);
@@ -189,8 +190,8 @@ std::shared_ptr<ReplicatedPrimary::Key> ReplicatedPrimary::KeyOf(uint32_t partit
 }
 
 Task<Result<ReplicatedPrimary::Hold>> ReplicatedPrimary::LockSettled(Bytes pk) {
-  if (parts_.home->IsTakingOver(pk)) {
-    co_return BeingTakenOver();  // the next home does it meanwhile, and is not deposed
+  if (parts_.replica->transfer.IsBusy(pk)) {
+    co_return TransferInProgress();  // the next home does it meanwhile, and is not deposed
   }
   Hold hold;
   hold.reign.partition = PartitionAt(pk);
@@ -230,7 +231,7 @@ Task<Status> ReplicatedPrimary::Settle(const Hold& hold, Bytes pk) {
     co_return NotReached(verdict);
   }
   const std::map<env::NodeId, PkState> states = round->Granted();
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState own, parts_.home->LocalState(pk));
+  KVFS_CO_ASSIGN_OR_RETURN(const PkState own, parts_.replica->store.StateOf(pk));
   PkState highest = own;
   env::NodeId holder = options_.self;
   for (const auto& [home, state] : states) {
@@ -250,9 +251,9 @@ Task<Status> ReplicatedPrimary::Settle(const Hold& hold, Bytes pk) {
     // this epoch, so that no older state found later outranks it.
     settled = After(highest, hold.reign.epoch);
     if (own != highest) {
-      KVFS_CO_ASSIGN_OR_RETURN(
-          const pb::HomeReply installed,
-          co_await parts_.home->Install(pk, hold.reign.epoch, holder, highest, settled, false));
+      KVFS_CO_ASSIGN_OR_RETURN(const pb::HomeReply installed,
+                               co_await parts_.replica->transfer.Install(
+                                   pk, hold.reign.epoch, holder, highest, settled, false));
       if (!installed.granted() || !installed.applied()) {
         EndReign(hold.reign, FromProto(installed.promised()));
         co_return Deposed();
@@ -288,7 +289,7 @@ Task<Status> ReplicatedPrimary::Confirm(const Hold& hold) {
 // ---- transactions ----------------------------------------------------------
 
 Task<Status> ReplicatedPrimary::SyncAtMajority(const Hold& hold, Bytes pk) {
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, parts_.home->LocalState(pk));
+  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, parts_.replica->store.StateOf(pk));
   pb::ApplyRequest nothing;
   nothing.set_pk(pk);
   *nothing.mutable_epoch() = ToProto(hold.reign.epoch);
@@ -304,9 +305,9 @@ Task<Status> ReplicatedPrimary::Replicate(const Hold& hold, pb::ApplyRequest req
   // Here first: what cannot be written here is refused before anybody has it.
   pb::ApplyRequest own = *entry;
   own.set_sync(false);  // below, while the others do
-  const auto applied = co_await parts_.home->Apply(std::move(own));
+  const auto applied = co_await parts_.replica->home.Apply(std::move(own));
   if (!applied.ok()) {
-    const auto state = parts_.home->LocalState(entry->pk());
+    const auto state = parts_.replica->store.StateOf(entry->pk());
     if (state.ok() && *state == FromProto(entry->previous())) {
       co_return applied.status();
     }
@@ -406,7 +407,7 @@ Task<Result<Outcome>> ReplicatedPrimary::Decide(const Hold& hold, pb::SubmitRequ
       co_return outcome;
     }
     // An earlier attempt may still be under way; it must find this answer, not try again.
-    KVFS_CO_ASSIGN_OR_RETURN(plan.previous, parts_.home->LocalState(txn.pk));
+    KVFS_CO_ASSIGN_OR_RETURN(plan.previous, parts_.replica->store.StateOf(txn.pk));
     plan.next = After(plan.previous, hold.reign.epoch);
   } else {
     if (!request.may_use_reserve()) {
@@ -489,7 +490,7 @@ Task<pb::ReadReply> ReplicatedPrimary::Read(pb::ReadRequest request, Realm realm
   auto hold = co_await LockSettled(std::move(pk));
   Status failed = hold.status();
   if (hold.ok()) {
-    auto read = co_await parts_.home->Read(std::move(request), realm);
+    auto read = co_await parts_.replica->home.Read(std::move(request), realm);
     failed = read.status();
     if (read.ok()) {
       failed = co_await Confirm(*hold);
@@ -547,7 +548,7 @@ Task<bool> ReplicatedPrimary::HandOver(env::NodeId home, Bytes pk) {
   const auto there =
       answer.ok() ? Parse<pb::ReadReply>(*answer) : Result<pb::ReadReply>(answer.status());
   // What this home holds is no less than what the other has missed.
-  const auto here = parts_.home->LocalState(pk);
+  const auto here = parts_.replica->store.StateOf(pk);
   if (there.ok() && there->ok() && here.ok() && FromProto(there->state()) >= *here) {
     co_return true;
   }

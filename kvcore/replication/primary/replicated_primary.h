@@ -25,7 +25,7 @@
 #include "kvcore/replication/primary/pusher.h"
 #include "kvcore/replication/quorum/majority_watch.h"
 #include "kvcore/replication/quorum/placement.h"
-#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/replica.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::replication {
@@ -47,7 +47,7 @@ class ReplicatedPrimary {
  public:
   struct Parts {
     const Placement* placement = nullptr;
-    Home* home = nullptr;  // of this node
+    Replica* replica = nullptr;  // of this node
     Peers* peers = nullptr;
     MajorityWatch* watch = nullptr;  // or none: then nothing is known beforehand
     LocalStore* store = nullptr;

@@ -176,7 +176,7 @@ TEST_F(PrimaryRulesTest, WhatAMinorityHoldsIsStampedBeforeItIsShown) {
   const Epoch before{4, 3};
   const PkState found{before, 4};
   const uint32_t partition = PartitionOf(PlaceOf("pk"), HomeOptions().partition_bits);
-  ASSERT_TRUE(env_.Await(home_.Promise(partition, before))->granted());
+  ASSERT_TRUE(env_.Await(replica_.home.Promise(partition, before))->granted());
   peers_.SetOthers([&](env::NodeId home, Method method, const Bytes&) -> Result<Bytes> {
     if (method == Method::kPage) {
       pb::PageReply page;
@@ -186,7 +186,7 @@ TEST_F(PrimaryRulesTest, WhatAMinorityHoldsIsStampedBeforeItIsShown) {
     return Grant(method == Method::kState && home == 2 ? found : PkState{});
   });
   ASSERT_TRUE(Read().ok());
-  const PkState state = home_.LocalState("pk").value();
+  const PkState state = replica_.store.StateOf("pk").value();
   EXPECT_EQ(state.epoch.node, 1u);  // rule 5: by a name of its own reign
   EXPECT_GT(state, found);
   EXPECT_GE(Asked(Method::kApply), 1u);
@@ -206,7 +206,7 @@ TEST_F(PrimaryRulesTest, WhatIsTakenOverIsNeverHeldUnderItsOldName) {
   const Epoch before{4, 3};
   const PkState found{before, 4};
   const uint32_t partition = PartitionOf(PlaceOf("pk"), HomeOptions().partition_bits);
-  ASSERT_TRUE(env_.Await(home_.Promise(partition, before))->granted());
+  ASSERT_TRUE(env_.Await(replica_.home.Promise(partition, before))->granted());
   peers_.SetOthers([&](env::NodeId home, Method method, const Bytes&) -> Result<Bytes> {
     if (method == Method::kPage) {
       pb::PageReply page;
@@ -217,14 +217,14 @@ TEST_F(PrimaryRulesTest, WhatIsTakenOverIsNeverHeldUnderItsOldName) {
   });
   store_.FailApply(Status::NoSpace("full"), 2);  // after the promise and the takeover
   (void)Read();
-  EXPECT_EQ(home_.LocalState("pk")->epoch.node, 1u);
+  EXPECT_EQ(replica_.store.StateOf("pk")->epoch.node, 1u);
 }
 
 TEST_F(PrimaryRulesTest, WhatAMinorityHoldsIsNotShownIfNobodyTakesIt) {
   ASSERT_TRUE(Put(1, 1, "decided").decided());
   // Another life of the node: it holds what perhaps only it holds.
   ReplicatedPrimary next({.self = 1, .storage_epoch = 8}, {.placement = &homes_,
-                                                           .home = &home_,
+                                                           .replica = &replica_,
                                                            .peers = &peers_,
                                                            .store = &store_,
                                                            .dots = dots_.get(),
@@ -260,7 +260,7 @@ TEST_F(PrimaryRulesTest, ARefusedRetryIsRecorded) {
 // Rule 9: the third home would never take anything again.
 TEST_F(PrimaryRulesTest, ADenialEndsTheReignEvenIfAMajoritySaidYes) {
   ASSERT_TRUE(Put(1, 1, "old").decided());
-  const Epoch before = home_.LocalState("pk")->epoch;
+  const Epoch before = replica_.store.StateOf("pk")->epoch;
   peers_.SetOthers([](env::NodeId home, Method method, const Bytes&) {
     return home == 3 && method == Method::kApply ? Deny() : Grant();
   });
@@ -270,8 +270,8 @@ TEST_F(PrimaryRulesTest, ADenialEndsTheReignEvenIfAMajoritySaidYes) {
   env_.Advance(50'000);
   peers_.SetOthers([](env::NodeId, Method, const Bytes&) { return Grant(); });
   ASSERT_TRUE(Put(3, 1, "newer").decided());
-  EXPECT_GT(home_.LocalState("pk")->epoch.number, kLater.number);
-  EXPECT_GT(home_.LocalState("pk")->epoch, before);
+  EXPECT_GT(replica_.store.StateOf("pk")->epoch.number, kLater.number);
+  EXPECT_GT(replica_.store.StateOf("pk")->epoch, before);
 }
 
 // Nobody may be told that it failed: it lies here.

@@ -2,7 +2,7 @@
 // partition keys of a home together. With it a home that is a little behind is sent just that, and
 // one that takes a pk over page by page keeps up with what is written meanwhile. In memory only.
 //
-// Owned by the Home. Thread-safe.
+// Owned by the ReplicaStore. Thread-safe.
 #pragma once
 
 #include <deque>

@@ -2,7 +2,7 @@
 // as far as it has found out. It lies beside the pk, which stays as it is meanwhile: in memory, and
 // where it outgrows that, *staged* among the node's notes (doc/formats/item.md).
 //
-// Owned by the Home's Differences, which lends it to one task at a time.
+// Owned by the StateTransfer's Differences, which lends it to one task at a time.
 #pragma once
 
 #include <functional>

@@ -18,7 +18,7 @@ class HomeTest : public ::testing::Test {
  protected:
   HomeTest()
       : peers_(2),
-        home_({}, &store_, &peers_, &env_),
+        replica_({}, &store_, &peers_, &env_),
         source_({}, &source_store_, &peers_, &env_),
         source_service_(&source_, nullptr) {
     peers_.Add(1, &source_service_);
@@ -37,85 +37,88 @@ class HomeTest : public ::testing::Test {
   testing::StepEnv env_;
   testing::MemoryLocalStore store_, source_store_;
   DirectPeers peers_;
-  Home home_, source_;
+  Replica replica_, source_;
   Service source_service_;
 };
 
 TEST_F(HomeTest, RefusesLowerEpochsFromThePromiseOn) {
-  EXPECT_TRUE(Must(home_.Promise(Partition(), kSecond)).granted());
-  const pb::HomeReply late = Must(home_.Apply(Entry({}, {kFirst, 1}, "late")));
+  EXPECT_TRUE(Must(replica_.home.Promise(Partition(), kSecond)).granted());
+  const pb::HomeReply late = Must(replica_.home.Apply(Entry({}, {kFirst, 1}, "late")));
   EXPECT_FALSE(late.granted());
   EXPECT_EQ(FromProto(late.promised()), kSecond);
-  EXPECT_FALSE(Must(home_.Promise(Partition(), kFirst)).granted());
-  EXPECT_TRUE(Must(home_.Promise(Partition(), kSecond)).granted());
-  EXPECT_EQ(home_.LocalState("pk").value(), PkState{});
+  EXPECT_FALSE(Must(replica_.home.Promise(Partition(), kFirst)).granted());
+  EXPECT_TRUE(Must(replica_.home.Promise(Partition(), kSecond)).granted());
+  EXPECT_EQ(replica_.store.StateOf("pk").value(), PkState{});
   // Another life of the home on the same store remembers it.
-  Home next({}, &store_, &peers_, &env_);
-  EXPECT_FALSE(Must(next.Promise(Partition(), kFirst)).granted());
+  Replica next({}, &store_, &peers_, &env_);
+  EXPECT_FALSE(Must(next.home.Promise(Partition(), kFirst)).granted());
 }
 
 TEST_F(HomeTest, WhatIsKeptNoMoreGoesWholeAndThePromiseStays) {
-  EXPECT_TRUE(Must(home_.Apply(Entry({}, {kSecond, 1}, "1"))).applied());
+  EXPECT_TRUE(Must(replica_.home.Apply(Entry({}, {kSecond, 1}, "1"))).applied());
   const std::function<bool()> no = [] { return false; };
-  EXPECT_FALSE(*env_.Await(home_.Discard("pk", no)));
-  EXPECT_EQ(home_.LocalState("pk").value(), (PkState{kSecond, 1}));
+  EXPECT_FALSE(*env_.Await(replica_.transfer.Discard("pk", no)));
+  EXPECT_EQ(replica_.store.StateOf("pk").value(), (PkState{kSecond, 1}));
   const std::function<bool()> yes = [] { return true; };
-  EXPECT_TRUE(*env_.Await(home_.Discard("pk", yes)));
-  EXPECT_EQ(home_.LocalState("pk").value(), PkState{});
+  EXPECT_TRUE(*env_.Await(replica_.transfer.Discard("pk", yes)));
+  EXPECT_EQ(replica_.store.StateOf("pk").value(), PkState{});
   EXPECT_FALSE(store_.Scan(PkPrefix("pk"), PrefixEnd(PkPrefix("pk")))->Valid());
   // Should it keep the partition again, it is a home that lags, and obeys what it obeyed.
-  EXPECT_FALSE(Must(home_.Promise(Partition(), kFirst)).granted());
+  EXPECT_FALSE(Must(replica_.home.Promise(Partition(), kFirst)).granted());
 }
 
 TEST_F(HomeTest, AppliesOnlyOnThePreviousStateAndOnce) {
-  EXPECT_TRUE(Must(home_.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
-  EXPECT_FALSE(Must(home_.Apply(Entry({kFirst, 2}, {kFirst, 3}, "3"))).applied());
+  EXPECT_TRUE(Must(replica_.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
+  EXPECT_FALSE(Must(replica_.home.Apply(Entry({kFirst, 2}, {kFirst, 3}, "3"))).applied());
   const uint64_t batches = store_.batches();
-  EXPECT_TRUE(Must(home_.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
+  EXPECT_TRUE(Must(replica_.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
   EXPECT_EQ(store_.batches(), batches);
-  EXPECT_TRUE(Must(home_.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
-  EXPECT_EQ(home_.LocalState("pk").value(), (PkState{kFirst, 2}));
+  EXPECT_TRUE(Must(replica_.home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
+  EXPECT_EQ(replica_.store.StateOf("pk").value(), (PkState{kFirst, 2}));
 }
 
 // A promise that came with a transaction nobody synced would not survive the power.
 TEST_F(HomeTest, APromiseIsDurableAlsoIfATransactionBroughtIt) {
-  EXPECT_TRUE(Must(home_.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
+  EXPECT_TRUE(Must(replica_.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
   const uint64_t before = store_.syncs();
   store_.FailSync(Status::IoError("disk"));
-  EXPECT_FALSE(env_.Await(home_.Promise(Partition(), kFirst)).ok());
+  EXPECT_FALSE(env_.Await(replica_.home.Promise(Partition(), kFirst)).ok());
   store_.FailSync(Status::Ok());
-  EXPECT_TRUE(Must(home_.Promise(Partition(), kFirst)).granted());
+  EXPECT_TRUE(Must(replica_.home.Promise(Partition(), kFirst)).granted());
   const uint64_t after = store_.syncs();
   EXPECT_GT(after, before);
   // Once is enough.
-  EXPECT_TRUE(Must(home_.State("pk", kFirst)).granted());
+  EXPECT_TRUE(Must(replica_.home.State("pk", kFirst)).granted());
   EXPECT_EQ(store_.syncs(), after);
 }
 
 TEST_F(HomeTest, TakesAWholePkOver) {
-  EXPECT_TRUE(Must(source_.Apply(Entry({}, {kFirst, 2}, "new"))).applied());
+  EXPECT_TRUE(Must(source_.home.Apply(Entry({}, {kFirst, 2}, "new"))).applied());
   pb::ApplyRequest old = Entry({}, {kFirst, 1}, "old");
   old.mutable_entries(0)->set_ck("b");
-  EXPECT_TRUE(Must(home_.Apply(old)).applied());
+  EXPECT_TRUE(Must(replica_.home.Apply(old)).applied());
   const pb::HomeReply reply =
-      Must(home_.Install("pk", kSecond, 1, {kFirst, 2}, {kSecond, 1}, false));
+      Must(replica_.transfer.Install("pk", kSecond, 1, {kFirst, 2}, {kSecond, 1}, false));
   EXPECT_TRUE(reply.granted() && reply.applied());
-  EXPECT_EQ(home_.LocalState("pk").value(), (PkState{kSecond, 1}));
+  EXPECT_EQ(replica_.store.StateOf("pk").value(), (PkState{kSecond, 1}));
   EXPECT_EQ(store_.Get(PkPrefix("pk") + "a").value(), "new");
   EXPECT_EQ(store_.Get(PkPrefix("pk") + "b").status().code(), Code::kNotFound);
 }
 
 // A home that is given the whole pk counts for the transaction that led there, its sync included.
 TEST_F(HomeTest, WhatIsTakenOverIsDurableWhereTheTransactionMustBe) {
-  EXPECT_TRUE(Must(source_.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
-  EXPECT_TRUE(Must(home_.Install("pk", kFirst, 1, {kFirst, 1}, {kFirst, 1}, false)).applied());
+  EXPECT_TRUE(Must(source_.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
+  EXPECT_TRUE(
+      Must(replica_.transfer.Install("pk", kFirst, 1, {kFirst, 1}, {kFirst, 1}, false)).applied());
   EXPECT_EQ(store_.syncs(), 0u);
   // Also where it lies already.
-  EXPECT_TRUE(Must(home_.Install("pk", kFirst, 1, {kFirst, 1}, {kFirst, 1}, true)).applied());
+  EXPECT_TRUE(
+      Must(replica_.transfer.Install("pk", kFirst, 1, {kFirst, 1}, {kFirst, 1}, true)).applied());
   EXPECT_EQ(store_.syncs(), 1u);
-  EXPECT_TRUE(Must(source_.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
+  EXPECT_TRUE(Must(source_.home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
   store_.FailSync(Status::IoError("disk"));
-  EXPECT_FALSE(env_.Await(home_.Install("pk", kFirst, 1, {kFirst, 2}, {kFirst, 2}, true)).ok());
+  EXPECT_FALSE(
+      env_.Await(replica_.transfer.Install("pk", kFirst, 1, {kFirst, 2}, {kFirst, 2}, true)).ok());
 }
 
 // ---- losses of power -------------------------------------------------------
@@ -128,73 +131,74 @@ HomeOptions OfBoot(const Bytes& boot) {
 
 // Nobody is told of a write of which nobody would know that it may be lost.
 TEST_F(HomeTest, TheFirstWriteOfABootMakesItsMarkDurable) {
-  Home home(OfBoot("one"), &store_, &peers_, &env_);
+  Replica replica(OfBoot("one"), &store_, &peers_, &env_);
   store_.FailSync(Status::IoError("disk"));
-  EXPECT_FALSE(env_.Await(home.Apply(Entry({}, {kFirst, 1}, "1"))).ok());
+  EXPECT_FALSE(env_.Await(replica.home.Apply(Entry({}, {kFirst, 1}, "1"))).ok());
   // It lies here, but is not told either.
   pb::ReadRequest read;
   read.set_pk("pk");
-  EXPECT_FALSE(env_.Await(home.Read(read)).ok());
-  EXPECT_FALSE(env_.Await(home.State("pk", kFirst)).ok());
+  EXPECT_FALSE(env_.Await(replica.home.Read(read)).ok());
+  EXPECT_FALSE(env_.Await(replica.home.State("pk", kFirst)).ok());
   store_.FailSync(Status::Ok());
   // Also where it lies already.
-  EXPECT_TRUE(Must(home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
+  EXPECT_TRUE(Must(replica.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
   const uint64_t syncs = store_.syncs();
-  EXPECT_TRUE(Must(home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
+  EXPECT_TRUE(Must(replica.home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
   EXPECT_EQ(store_.syncs(), syncs);
 }
 
 TEST_F(HomeTest, AnswersForNothingThatMayBeLost) {
   {
-    Home home(OfBoot("one"), &store_, &peers_, &env_);
-    EXPECT_TRUE(Must(home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
+    Replica replica(OfBoot("one"), &store_, &peers_, &env_);
+    EXPECT_TRUE(Must(replica.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
   }
   {
     // A process that died in the same boot has lost nothing.
-    Home home(OfBoot("one"), &store_, &peers_, &env_);
-    EXPECT_TRUE(home.Suspects()->empty());
-    EXPECT_TRUE(Must(home.State("pk", kFirst)).granted());
+    Replica replica(OfBoot("one"), &store_, &peers_, &env_);
+    EXPECT_TRUE(replica.store.RecoveringPartitions()->empty());
+    EXPECT_TRUE(Must(replica.home.State("pk", kFirst)).granted());
   }
-  Home home(OfBoot("two"), &store_, &peers_, &env_);
-  EXPECT_EQ(home.Suspects().value(), std::vector<uint32_t>{Partition()});
+  Replica replica(OfBoot("two"), &store_, &peers_, &env_);
+  EXPECT_EQ(replica.store.RecoveringPartitions().value(), std::vector<uint32_t>{Partition()});
   const auto refuses = [](const auto& reply) {
     return reply.status().code() == Code::kUnavailable;
   };
-  EXPECT_TRUE(refuses(env_.Await(home.Promise(Partition(), kSecond))));
-  EXPECT_TRUE(refuses(env_.Await(home.Promised(Partition()))));
-  EXPECT_TRUE(refuses(env_.Await(home.State("pk", kSecond))));
-  EXPECT_TRUE(refuses(env_.Await(home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2")))));
-  EXPECT_TRUE(refuses(env_.Await(home.Install("pk", kSecond, 1, {}, {kSecond, 1}, false))));
+  EXPECT_TRUE(refuses(env_.Await(replica.home.Promise(Partition(), kSecond))));
+  EXPECT_TRUE(refuses(env_.Await(replica.store.Promised(Partition()))));
+  EXPECT_TRUE(refuses(env_.Await(replica.home.State("pk", kSecond))));
+  EXPECT_TRUE(refuses(env_.Await(replica.home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2")))));
+  EXPECT_TRUE(
+      refuses(env_.Await(replica.transfer.Install("pk", kSecond, 1, {}, {kSecond, 1}, false))));
   pb::ReadRequest read;
   read.set_pk("pk");
-  EXPECT_TRUE(refuses(env_.Await(home.Read(read))));
-  EXPECT_EQ(home.LocalState("pk").value(), (PkState{kFirst, 1}));
+  EXPECT_TRUE(refuses(env_.Await(replica.home.Read(read))));
+  EXPECT_EQ(replica.store.StateOf("pk").value(), (PkState{kFirst, 1}));
   // Another partition is not concerned.
-  EXPECT_TRUE(Must(home.Promise(Partition() ^ 1, kFirst)).granted());
+  EXPECT_TRUE(Must(replica.home.Promise(Partition() ^ 1, kFirst)).granted());
 }
 
 TEST_F(HomeTest, WhatIsIdleIsMadeDurableAndNoMoreAtStake) {
-  Home home(OfBoot("one"), &store_, &peers_, &env_);
-  EXPECT_TRUE(Must(home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
-  EXPECT_TRUE(env_.Await(home.Tidy()).ok());
-  Home other_boot(OfBoot("two"), &store_, &peers_, &env_);
-  EXPECT_FALSE(other_boot.Suspects()->empty());  // it may still be in use
+  Replica replica(OfBoot("one"), &store_, &peers_, &env_);
+  EXPECT_TRUE(Must(replica.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
+  EXPECT_TRUE(env_.Await(replica.Tidy()).ok());
+  Replica other_boot(OfBoot("two"), &store_, &peers_, &env_);
+  EXPECT_FALSE(other_boot.store.RecoveringPartitions()->empty());  // it may still be in use
   const uint64_t syncs = store_.syncs();
-  EXPECT_TRUE(env_.Await(home.Tidy()).ok());
+  EXPECT_TRUE(env_.Await(replica.Tidy()).ok());
   EXPECT_GT(store_.syncs(), syncs);
-  EXPECT_TRUE(other_boot.Suspects()->empty());
+  EXPECT_TRUE(other_boot.store.RecoveringPartitions()->empty());
   // The next write puts the mark back.
-  EXPECT_TRUE(Must(home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
-  EXPECT_FALSE(other_boot.Suspects()->empty());
+  EXPECT_TRUE(Must(replica.home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
+  EXPECT_FALSE(other_boot.store.RecoveringPartitions()->empty());
 }
 
 TEST_F(HomeTest, ListsItsPksByPagesAndRefusesWhatIsOlder) {
   HomeOptions small;
   small.partition_bits = 0;
   small.page_bytes = 1;
-  Home home(small, &store_, &peers_, &env_);
+  Replica replica(small, &store_, &peers_, &env_);
   for (const char* pk : {"b", "a", "c"}) {
-    EXPECT_TRUE(Must(home.Apply(ApplyOf(pk, {}, {kFirst, 1}, "1"))).applied());
+    EXPECT_TRUE(Must(replica.home.Apply(ApplyOf(pk, {}, {kFirst, 1}, "1"))).applied());
   }
   std::map<Bytes, PkState> found;
   pb::ListRequest request;
@@ -202,7 +206,7 @@ TEST_F(HomeTest, ListsItsPksByPagesAndRefusesWhatIsOlder) {
   bool more = true;
   for (int page = 0; more; ++page) {
     ASSERT_LT(page, 10);
-    const auto reply = env_.Await(home.List(request));
+    const auto reply = env_.Await(replica.home.List(request));
     ASSERT_TRUE(reply.ok());
     EXPECT_EQ(FromProto(reply->promised()), kSecond);
     EXPECT_FALSE(reply->suspect());
@@ -214,7 +218,7 @@ TEST_F(HomeTest, ListsItsPksByPagesAndRefusesWhatIsOlder) {
   }
   const PkState one{kFirst, 1};
   EXPECT_EQ(found, (std::map<Bytes, PkState>{{"a", one}, {"b", one}, {"c", one}}));
-  EXPECT_FALSE(Must(home.Apply(ApplyOf("a", one, {kFirst, 2}, "late"))).granted());
+  EXPECT_FALSE(Must(replica.home.Apply(ApplyOf("a", one, {kFirst, 2}, "late"))).granted());
 }
 
 class OneHomeTest : public PrimaryFixture {
@@ -239,7 +243,7 @@ TEST_F(OneHomeTest, ARetryLearnsWhatBecameOfTheFirst) {
   const pb::SubmitReply again = Put(1, 2, false);
   ASSERT_TRUE(again.decided());
   EXPECT_EQ(again.outcome().version_low(), first.outcome().version_low());
-  EXPECT_EQ(home_.LocalState("pk").value().seq, 1u);
+  EXPECT_EQ(replica_.store.StateOf("pk").value().seq, 1u);
 }
 
 // The first attempt may have been answered by whoever had not synced it.

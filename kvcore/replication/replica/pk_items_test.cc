@@ -4,7 +4,7 @@
 
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
-#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/replica.h"
 #include "tests/support/memory_local_store.h"
 #include "tests/support/step_env.h"
 
@@ -81,15 +81,16 @@ class WorkTest : public ::testing::Test {
 
   testing::StepEnv env_;
   testing::MemoryLocalStore store_;
-  Home home_{{}, &store_, nullptr, &env_};
+  Replica replica_{{}, &store_, nullptr, &env_};
 };
 
 TEST_F(WorkTest, TheIndexFollowsTheLinesOfThePks) {
   const Epoch epoch{1, 1};
   const WorkKey late{2000, 1, "late"};
   const WorkKey early{-5, 1, "early"};
-  ASSERT_TRUE(env_.Await(home_.Apply(Line({}, {epoch, 1}, late, false)))->applied());
-  ASSERT_TRUE(env_.Await(home_.Apply(Line({epoch, 1}, {epoch, 2}, early, false)))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Line({}, {epoch, 1}, late, false)))->applied());
+  ASSERT_TRUE(
+      env_.Await(replica_.home.Apply(Line({epoch, 1}, {epoch, 2}, early, false)))->applied());
   EXPECT_TRUE(Due(-6).empty());
   ASSERT_EQ(Due(1999).size(), 1u);
   EXPECT_EQ(Due(1999)[0].key, early);
@@ -97,7 +98,8 @@ TEST_F(WorkTest, TheIndexFollowsTheLinesOfThePks) {
   ASSERT_EQ(Due(2000).size(), 2u);
   EXPECT_EQ(Due(2000)[1].key, late);
   EXPECT_EQ(Due(INT64_MAX, 1).size(), 1u);
-  ASSERT_TRUE(env_.Await(home_.Apply(Line({epoch, 2}, {epoch, 3}, early, true)))->applied());
+  ASSERT_TRUE(
+      env_.Await(replica_.home.Apply(Line({epoch, 2}, {epoch, 3}, early, true)))->applied());
   ASSERT_EQ(Due(2000).size(), 1u);
   EXPECT_EQ(Due(2000)[0].key, late);
 }

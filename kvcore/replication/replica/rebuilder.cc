@@ -111,11 +111,13 @@ struct Rebuilder::Gathering {
   const env::Completion<bool> all;
 };
 
-Rebuilder::Rebuilder(const RebuilderOptions& options, const Placement* placement, Home* home,
-                     Peers* peers, env::Random* random, env::Scheduler* scheduler)
+Rebuilder::Rebuilder(const RebuilderOptions& options, const Placement* placement,
+                     ReplicaStore* store, StateTransfer* transfer, Peers* peers,
+                     env::Random* random, env::Scheduler* scheduler)
     : options_(options),
       placement_(placement),
-      home_(home),
+      store_(store),
+      transfer_(transfer),
       peers_(peers),
       random_(random),
       scheduler_(scheduler),
@@ -128,8 +130,8 @@ Task<void> Rebuilder::Close() {
 
 Task<void> Rebuilder::Run() {
   while (!closing_) {
-    const Status finished = co_await home_->FinishStaged();
-    const auto suspects = home_->Suspects();
+    const Status finished = co_await transfer_->FinishInterrupted();
+    const auto suspects = store_->RecoveringPartitions();
     bool all = finished.ok() && suspects.ok();
     if (suspects.ok()) {
       for (const uint32_t partition : *suspects) {
@@ -197,7 +199,7 @@ void Rebuilder::Outrank(uint32_t partition, const Listings& others) {
 Task<Status> Rebuilder::TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, Epoch promised,
                                     Takeover plan) {
   for (int attempt = 1;; ++attempt) {
-    Status taken = co_await home_->TakeOver(pk, promised, plan.source, plan.from, plan.to);
+    Status taken = co_await transfer_->Pull(pk, promised, plan.source, plan.from, plan.to);
     if (taken.ok() || attempt == kAttemptsAtPk || closing_) {
       co_return taken;
     }
@@ -208,7 +210,7 @@ Task<Status> Rebuilder::TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, E
     if (!KnowEverything(others, electorate, options_.self)) {
       co_return Status::Unavailable("too few homes can be reached");
     }
-    KVFS_CO_ASSIGN_OR_RETURN(const PkState own, home_->LocalState(pk));
+    KVFS_CO_ASSIGN_OR_RETURN(const PkState own, store_->StateOf(pk));
     const auto again = PlanTakeover(pk, own, others, electorate, epoch);
     if (!again.ok()) {
       continue;  // a primary is at work, and is followed
@@ -231,14 +233,14 @@ Task<Result<Epoch>> Rebuilder::NewEpoch(uint32_t partition) {
   }
   Outrank(partition, others);
   const uint64_t above = standings_.at(partition).outranked;
-  co_return co_await home_->BeginRebuild(partition, options_.self, above);
+  co_return co_await store_->BeginRecovery(partition, options_.self, above);
 }
 
 Task<Status> Rebuilder::Rebuild(uint32_t partition) {
   const Electorate electorate = placement_->ElectorateOf(partition);
   if (!electorate.Includes(options_.self)) {
     // What is still here of what this node kept once counts for nobody.
-    Status ended = co_await home_->EndRebuild(partition, {});
+    Status ended = co_await store_->EndRecovery(partition, {});
     co_return ended;
   }
   Standing& standing = standings_.at(partition);
@@ -260,7 +262,7 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
     }
   }
   for (const Bytes& pk : pks) {
-    KVFS_CO_ASSIGN_OR_RETURN(const PkState own, home_->LocalState(pk));
+    KVFS_CO_ASSIGN_OR_RETURN(const PkState own, store_->StateOf(pk));
     const auto plan = PlanTakeover(pk, own, others, electorate, epoch);
     if (!plan.ok()) {
       Outrank(partition, others);
@@ -275,7 +277,7 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
   if (placement_->Version() != electorate.version) {
     co_return Status::Unavailable("the layout of the cluster has changed meanwhile");
   }
-  co_return co_await home_->EndRebuild(partition, promised);
+  co_return co_await store_->EndRecovery(partition, promised);
 }
 
 }  // namespace kvfs::replication

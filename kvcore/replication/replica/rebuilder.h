@@ -14,7 +14,8 @@
 #include "kvcore/env/random.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/quorum/placement.h"
-#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/replica/state_transfer.h"
 
 namespace kvfs::replication {
 
@@ -56,8 +57,8 @@ Result<std::optional<Takeover>> PlanTakeover(const Bytes& pk, const PkState& own
 
 class Rebuilder {
  public:
-  Rebuilder(const RebuilderOptions& options, const Placement* placement, Home* home, Peers* peers,
-            env::Random* random, env::Scheduler* scheduler);
+  Rebuilder(const RebuilderOptions& options, const Placement* placement, ReplicaStore* store,
+            StateTransfer* transfer, Peers* peers, env::Random* random, env::Scheduler* scheduler);
 
   // Goes on until nothing is suspect any more.
   void Start() { tasks_.Start(Run()); }
@@ -84,7 +85,8 @@ class Rebuilder {
 
   const RebuilderOptions options_;
   const Placement* const placement_;
-  Home* const home_;
+  ReplicaStore* const store_;
+  StateTransfer* const transfer_;
   Peers* const peers_;
   env::Random* const random_;
   env::Scheduler* const scheduler_;

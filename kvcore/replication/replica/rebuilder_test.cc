@@ -81,9 +81,10 @@ class RebuilderTest : public ::testing::Test {
   struct Node {
     Node(RebuilderTest* test, env::NodeId node, const Bytes& boot)
         : peers(node),
-          home(OfBoot(boot), &test->stores_[node], &peers, &test->env_),
-          service(&home, nullptr),
-          rebuilder({.self = node}, &test->homes_, &home, &peers, &test->env_, &test->env_) {}
+          replica(OfBoot(boot), &test->stores_[node], &peers, &test->env_),
+          service(&replica, nullptr),
+          rebuilder({.self = node}, &test->homes_, &replica.store, &replica.transfer, &peers,
+                    &test->env_, &test->env_) {}
     static HomeOptions OfBoot(const Bytes& boot) {
       HomeOptions options;
       options.boot_id = boot;
@@ -91,7 +92,7 @@ class RebuilderTest : public ::testing::Test {
       return options;
     }
     DirectPeers peers;
-    Home home;
+    Replica replica;
     Service service;
     Rebuilder rebuilder;
   };
@@ -137,7 +138,7 @@ class RebuilderTest : public ::testing::Test {
   }
   void Apply(env::NodeId number, const PkState& previous, const PkState& next) {
     const auto reply =
-        env_.Await(nodes_[number]->home.Apply(ApplyOf("pk", previous, next, "value")));
+        env_.Await(nodes_[number]->replica.home.Apply(ApplyOf("pk", previous, next, "value")));
     ASSERT_TRUE(reply.ok() && reply->applied());
   }
   Bytes Value(env::NodeId number) {
@@ -163,11 +164,11 @@ TEST_F(RebuilderTest, TakesOverWhatTheOthersHaveAndPromisesAfresh) {
   EXPECT_TRUE(node.rebuilder.IsDone());
   EXPECT_EQ(Value(1), "value");
   // One of the two others has it: whether it was decided cannot be told.
-  EXPECT_GT(node.home.LocalState("pk")->epoch, kFirstEpoch);
-  EXPECT_FALSE(env_.Await(node.home.Promise(Partition(), kFirstEpoch))->granted());
-  EXPECT_FALSE(env_.Await(nodes_[3]->home.Promise(Partition(), kFirstEpoch))->granted());
+  EXPECT_GT(node.replica.store.StateOf("pk")->epoch, kFirstEpoch);
+  EXPECT_FALSE(env_.Await(node.replica.home.Promise(Partition(), kFirstEpoch))->granted());
+  EXPECT_FALSE(env_.Await(nodes_[3]->replica.home.Promise(Partition(), kFirstEpoch))->granted());
   // Not again after the next loss, as nothing was written since but synced.
-  EXPECT_TRUE(node.home.Suspects()->empty());
+  EXPECT_TRUE(node.replica.store.RecoveringPartitions()->empty());
 }
 
 TEST_F(RebuilderTest, WaitsForEnoughOthers) {
@@ -180,7 +181,8 @@ TEST_F(RebuilderTest, WaitsForEnoughOthers) {
   node.rebuilder.Start();
   env_.Advance(2'000'000);
   EXPECT_FALSE(node.rebuilder.IsDone());
-  EXPECT_EQ(env_.Await(node.home.Promise(Partition(), {9, 2})).status().code(), Code::kUnavailable);
+  EXPECT_EQ(env_.Await(node.replica.home.Promise(Partition(), {9, 2})).status().code(),
+            Code::kUnavailable);
   Connect();
   env_.Advance(2'000'000);
   EXPECT_TRUE(node.rebuilder.IsDone());

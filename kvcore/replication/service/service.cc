@@ -23,29 +23,29 @@ Task<Result<Bytes>> Service::Handle(env::NodeId from, Method method, Bytes body,
     case Method::kPromise: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Parse<pb::PromiseRequest>(body));
       co_return co_await Serialized(
-          home_->Promise(request.partition(), FromProto(request.epoch())));
+          replica_->home.Promise(request.partition(), FromProto(request.epoch())));
     }
     case Method::kState: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Parse<pb::StateRequest>(body));
-      co_return co_await Serialized(home_->State(request.pk(), FromProto(request.epoch())));
+      co_return co_await Serialized(replica_->home.State(request.pk(), FromProto(request.epoch())));
     }
     case Method::kApply: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Parse<pb::ApplyRequest>(body));
-      co_return co_await Serialized(home_->Apply(std::move(request)));
+      co_return co_await Serialized(replica_->home.Apply(std::move(request)));
     }
     case Method::kInstall: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Parse<pb::InstallRequest>(body));
       const PkState state = FromProto(request.state());
-      co_return co_await Serialized(home_->Install(request.pk(), FromProto(request.epoch()), from,
-                                                   state, state, request.sync()));
+      co_return co_await Serialized(replica_->transfer.Install(
+          request.pk(), FromProto(request.epoch()), from, state, state, request.sync()));
     }
     case Method::kPage: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Parse<pb::PageRequest>(body));
-      co_return co_await Serialized(home_->Page(std::move(request)));
+      co_return co_await Serialized(replica_->transfer.ServePage(std::move(request)));
     }
     case Method::kList: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Parse<pb::ListRequest>(body));
-      co_return co_await Serialized(home_->List(std::move(request)));
+      co_return co_await Serialized(replica_->home.List(std::move(request)));
     }
     case Method::kRepair: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Parse<pb::RepairRequest>(body));
@@ -77,7 +77,7 @@ Task<Result<Bytes>> Service::Handle(env::NodeId from, Method method, Bytes body,
         const pb::ReadReply reply = co_await primary_->Read(std::move(request), realm);
         co_return reply.SerializeAsString();
       }
-      co_return co_await Serialized(home_->Read(std::move(request), realm));
+      co_return co_await Serialized(replica_->home.Read(std::move(request), realm));
     }
     default:  // of the storage service
       co_return co_await HandleBranch(from, method, std::move(body));
@@ -89,15 +89,15 @@ Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes
   switch (method) {
     case Method::kBranchPush: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Parse<pb::BranchPushRequest>(body));
-      co_return co_await Serialized(home_->Join(std::move(request)));
+      co_return co_await Serialized(replica_->branches.ApplyPush(std::move(request)));
     }
     case Method::kBranchInstall: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Parse<pb::BranchInstallRequest>(body));
-      co_return co_await Serialized(home_->JoinWhole(request.pk(), from, request.sync()));
+      co_return co_await Serialized(replica_->branches.Pull(request.pk(), from, request.sync()));
     }
     case Method::kBranchPage: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Parse<pb::BranchPageRequest>(body));
-      co_return co_await Serialized(home_->BranchPage(std::move(request)));
+      co_return co_await Serialized(replica_->branches.ServePage(std::move(request)));
     }
     case Method::kMerge: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Parse<pb::MergeRequest>(body));
@@ -116,7 +116,7 @@ Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes
       reply.set_merged(merged.ok());
       reply.set_code(static_cast<uint32_t>(merged.code()));
       reply.set_message(merged.message());
-      if (const auto state = home_->LocalState(request.pk()); state.ok()) {
+      if (const auto state = replica_->store.StateOf(request.pk()); state.ok()) {
         *reply.mutable_state() = ToProto(*state);
       }
       co_return reply.SerializeAsString();

@@ -5,7 +5,7 @@
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/store_items.h"
-#include "kvcore/replication/replica/home.h"
+#include "kvcore/replication/replica/replica.h"
 #include "kvcore/replication/replication_test_support.h"
 #include "kvcore/versioning/merge.h"
 
@@ -57,20 +57,21 @@ class HomeBranchTest : public ::testing::Test {
     Txn txn;
     txn.pk = "pk";
     txn.writes.push_back({Write::Kind::kPut, "b" + std::to_string(op.session), "y"});
-    ASSERT_TRUE(env_.Await(home_.TakeIn(ToProto(txn, op, 1, false), kActor, 5)).ok());
+    ASSERT_TRUE(env_.Await(replica_.branches.Accept(ToProto(txn, op, 1, false), kActor, 5)).ok());
   }
   // A majority has the item as it was added.
   static void PutAdded(testing::MemoryLocalStore* trunk) {
     Put(trunk, "a", Item({100, 1}));
     Put(trunk, OutcomeCk(kAdd), Done({100, 1}));
   }
-  Home::TakenIn TakeIn(Home* home, Write::Kind kind, const OpId& op, uint32_t attempt) {
+  BranchStore::Accepted TakeIn(Replica* replica, Write::Kind kind, const OpId& op,
+                               uint32_t attempt) {
     Txn txn;
     txn.pk = "pk";
     txn.writes.push_back({kind, "a", kind == Write::Kind::kPut ? "x" : ""});
-    auto taken = env_.Await(home->TakeIn(ToProto(txn, op, attempt, false), kActor, 5));
+    auto taken = env_.Await(replica->branches.Accept(ToProto(txn, op, attempt, false), kActor, 5));
     EXPECT_TRUE(taken.ok()) << taken.status().ToString();
-    return taken.ok() ? *taken : Home::TakenIn();
+    return taken.ok() ? *taken : BranchStore::Accepted();
   }
   // Whether the item is there once a home's branch is merged into a trunk.
   bool IsThereAfterMerge(testing::MemoryLocalStore* trunk) {
@@ -98,7 +99,7 @@ class HomeBranchTest : public ::testing::Test {
   testing::StepEnv env_;
   testing::MemoryLocalStore store_;
   DirectPeers peers_{1};
-  Home home_{{}, &store_, &peers_, &env_};
+  Replica replica_{{}, &store_, &peers_, &env_};
 };
 
 // Another client has aborted the operation, but a majority may never have that.
@@ -107,8 +108,8 @@ TEST_F(HomeBranchTest, UndecidedRefusalDoesNotKeepTheOperationOutOfTheBranch) {
   refused.conflict = true;
   pb::ApplyRequest abort = ApplyOf("pk", {}, {kReign, 1}, EncodeOutcome(refused));
   abort.mutable_entries(0)->set_ck(OutcomeCk(kAdd));
-  ASSERT_TRUE(env_.Await(home_.Apply(abort))->applied());
-  EXPECT_FALSE(TakeIn(&home_, Write::Kind::kPut, kAdd, 2).outcome.conflict);
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(abort))->applied());
+  EXPECT_FALSE(TakeIn(&replica_, Write::Kind::kPut, kAdd, 2).outcome.conflict);
   testing::MemoryLocalStore trunk;
   Put(&trunk, OutcomeCk(kAdd), EncodeOutcome(refused));
   EXPECT_TRUE(IsThereAfterMerge(&trunk));
@@ -116,8 +117,8 @@ TEST_F(HomeBranchTest, UndecidedRefusalDoesNotKeepTheOperationOutOfTheBranch) {
 
 // Only this home has the add, and somebody takes away here what it shows.
 TEST_F(HomeBranchTest, WhatIsTakenAwayWhileItIsInFlightStaysAway) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
-  TakeIn(&home_, Write::Kind::kErase, kRemove, 1);
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
+  TakeIn(&replica_, Write::Kind::kErase, kRemove, 1);
   testing::MemoryLocalStore trunk;
   AddAgain(&trunk);
   EXPECT_FALSE(IsThereAfterMerge(&trunk));
@@ -126,8 +127,9 @@ TEST_F(HomeBranchTest, WhatIsTakenAwayWhileItIsInFlightStaysAway) {
 // A removal is in flight, and another operation is taken in, which is done elsewhere too: what goes
 // there as a copy is that one alone.
 TEST_F(HomeBranchTest, ARemovalInFlightIsNotTakenForAnotherOperation) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
-  ASSERT_TRUE(env_.Await(home_.Apply(Removal({kReign, 1}, {{kRemove, {100, 2}}})))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
+  ASSERT_TRUE(
+      env_.Await(replica_.home.Apply(Removal({kReign, 1}, {{kRemove, {100, 2}}})))->applied());
   TakeInBeside(kOther);
   testing::MemoryLocalStore trunk;
   PutAdded(&trunk);
@@ -137,10 +139,10 @@ TEST_F(HomeBranchTest, ARemovalInFlightIsNotTakenForAnotherOperation) {
 
 // The same where a merge took it away, with what it brought of several operations.
 TEST_F(HomeBranchTest, ARemovalThatWasBeingMergedIsNotTakenForAnotherOperation) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
-  ASSERT_TRUE(
-      env_.Await(home_.Apply(Removal({kReign, 1}, {{kRemove, {400, 1}}, {{9, 1}, {400, 2}}})))
-          ->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(
+                             Removal({kReign, 1}, {{kRemove, {400, 1}}, {{9, 1}, {400, 2}}})))
+                  ->applied());
   TakeInBeside(kOther);
   testing::MemoryLocalStore trunk;
   PutAdded(&trunk);
@@ -150,9 +152,10 @@ TEST_F(HomeBranchTest, ARemovalThatWasBeingMergedIsNotTakenForAnotherOperation) 
 
 // The branch is older than the removal, and has the item as one that was in flight.
 TEST_F(HomeBranchTest, ARemovalInFlightTakesAwayWhatWasInFlightBefore) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
   TakeInBeside({9, 1});
-  ASSERT_TRUE(env_.Await(home_.Apply(Removal({kReign, 1}, {{kRemove, {100, 2}}})))->applied());
+  ASSERT_TRUE(
+      env_.Await(replica_.home.Apply(Removal({kReign, 1}, {{kRemove, {100, 2}}})))->applied());
   TakeInBeside(kOther);
   testing::MemoryLocalStore trunk;
   PutAdded(&trunk);
@@ -162,30 +165,31 @@ TEST_F(HomeBranchTest, ARemovalInFlightTakesAwayWhatWasInFlightBefore) {
 // The same, but its process has died in between. (The simulator found that it did not know any more
 // what was in flight.)
 TEST_F(HomeBranchTest, WhatIsInFlightIsKnownAfterANewStart) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
   {
-    Home again({}, &store_, &peers_, &env_);
+    Replica again({}, &store_, &peers_, &env_);
     TakeIn(&again, Write::Kind::kErase, kRemove, 1);
     testing::MemoryLocalStore trunk;
     AddAgain(&trunk);
     EXPECT_FALSE(IsThereAfterMerge(&trunk));
   }
   // Its client asks for it.
-  Home once_more({}, &store_, &peers_, &env_);
-  const Home::TakenIn taken = TakeIn(&once_more, Write::Kind::kPut, kAdd, 2);
+  Replica once_more({}, &store_, &peers_, &env_);
+  const BranchStore::Accepted taken = TakeIn(&once_more, Write::Kind::kPut, kAdd, 2);
   EXPECT_EQ(taken.outcome.version, (VersionId{100, 1}));
 }
 
 // The same, at a home that has taken the pk over to settle it, and then heard no majority either.
 TEST_F(HomeBranchTest, WhatIsInFlightIsKnownWhereThePkIsTakenOver) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
-  Service service(&home_, nullptr);
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
+  Service service(&replica_, nullptr);
   DirectPeers peers(2);
   peers.Add(1, &service);
   testing::MemoryLocalStore store;
-  Home other({}, &store, &peers, &env_);
+  Replica other({}, &store, &peers, &env_);
   const Epoch reign{2, 2};
-  ASSERT_TRUE(env_.Await(other.Install("pk", reign, 1, {kReign, 1}, {reign, 1}, false))->applied());
+  ASSERT_TRUE(env_.Await(other.transfer.Install("pk", reign, 1, {kReign, 1}, {reign, 1}, false))
+                  ->applied());
   TakeIn(&other, Write::Kind::kErase, kRemove, 1);
   testing::MemoryLocalStore trunk;
   AddAgain(&trunk);
@@ -194,11 +198,12 @@ TEST_F(HomeBranchTest, WhatIsInFlightIsKnownWhereThePkIsTakenOver) {
 
 // Nobody touches it here: it is the trunk that says what has become of it.
 TEST_F(HomeBranchTest, WhatWasInFlightDoesNotComeBackWhenItWasTakenAwayElsewhere) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
   Txn txn;
   txn.pk = "pk";
   txn.writes.push_back({Write::Kind::kPut, "b", "y"});
-  ASSERT_TRUE(env_.Await(home_.TakeIn(ToProto(txn, kRemove, 1, false), kActor, 5)).ok());
+  ASSERT_TRUE(
+      env_.Await(replica_.branches.Accept(ToProto(txn, kRemove, 1, false), kActor, 5)).ok());
   testing::MemoryLocalStore lost;
   EXPECT_TRUE(IsThereAfterMerge(&lost));
   testing::MemoryLocalStore recorded;
@@ -218,17 +223,18 @@ TEST_F(HomeBranchTest, WhatWasInFlightDoesNotComeBackWhenItWasTakenAwayElsewhere
 
 // A merge writes an item again whose context has grown. Elsewhere it is taken away after that.
 TEST_F(HomeBranchTest, WhatAMergeLeftAsItWasDoesNotComeBack) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
   versioning::VersionedValue grown = *versioning::Decode(Item({100, 1}));
   grown.context.push_back({400, 1});
   Bytes encoded;
   versioning::Encode(grown, &encoded);
   pb::ApplyRequest merge = ApplyOf("pk", {kReign, 1}, {kReign, 2}, encoded);
-  ASSERT_TRUE(env_.Await(home_.Apply(std::move(merge)))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(std::move(merge)))->applied());
   Txn txn;
   txn.pk = "pk";
   txn.writes.push_back({Write::Kind::kPut, "b", "y"});
-  ASSERT_TRUE(env_.Await(home_.TakeIn(ToProto(txn, kRemove, 1, false), kActor, 5)).ok());
+  ASSERT_TRUE(
+      env_.Await(replica_.branches.Accept(ToProto(txn, kRemove, 1, false), kActor, 5)).ok());
   testing::MemoryLocalStore taken_away;
   Put(&taken_away, OutcomeCk(kAdd), Done({100, 1}));
   EXPECT_FALSE(IsThereAfterMerge(&taken_away));
@@ -240,11 +246,11 @@ TEST_F(HomeBranchTest, WhatAMergeLeftAsItWasDoesNotComeBack) {
 
 // The primary could not have it decided, and settled the pk under the same epoch.
 TEST_F(HomeBranchTest, AStampDecidesNothing) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
   pb::ApplyRequest stamp = ApplyOf("pk", {kReign, 1}, {kReign, 2}, "");
   stamp.clear_entries();
-  ASSERT_TRUE(env_.Await(home_.Apply(std::move(stamp)))->applied());
-  const Home::TakenIn taken = TakeIn(&home_, Write::Kind::kPut, kAdd, 2);
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(std::move(stamp)))->applied());
+  const BranchStore::Accepted taken = TakeIn(&replica_, Write::Kind::kPut, kAdd, 2);
   EXPECT_FALSE(taken.is_decided);
   EXPECT_EQ(taken.outcome.version, (VersionId{100, 1}));
 }
@@ -253,15 +259,15 @@ TEST_F(HomeBranchTest, AStampDecidesNothing) {
 // found that it was carried out again, on top of itself, and the merge took that for a removal.)
 TEST_F(HomeBranchTest, WhatAnotherHomeHadInFlightIsNotDoneAgain) {
   testing::MemoryLocalStore other_store;
-  Home other({}, &other_store, &peers_, &env_);
-  ASSERT_TRUE(env_.Await(other.Apply(Add({100, 1})))->applied());
+  Replica other({}, &other_store, &peers_, &env_);
+  ASSERT_TRUE(env_.Await(other.home.Apply(Add({100, 1})))->applied());
   Txn txn;
   txn.pk = "pk";
   txn.writes.push_back({Write::Kind::kPut, "b", "y"});
-  const auto beside = env_.Await(other.TakeIn(ToProto(txn, kRemove, 1, false), 600, 5));
+  const auto beside = env_.Await(other.branches.Accept(ToProto(txn, kRemove, 1, false), 600, 5));
   ASSERT_TRUE(beside.ok());
-  ASSERT_TRUE(env_.Await(home_.Join(beside->push))->held());
-  const Home::TakenIn taken = TakeIn(&home_, Write::Kind::kPut, kAdd, 2);
+  ASSERT_TRUE(env_.Await(replica_.branches.ApplyPush(beside->push))->held());
+  const BranchStore::Accepted taken = TakeIn(&replica_, Write::Kind::kPut, kAdd, 2);
   EXPECT_EQ(taken.outcome.version, (VersionId{100, 1}));
   testing::MemoryLocalStore trunk;
   Put(&trunk, "a", Item({100, 1}));
@@ -273,7 +279,7 @@ TEST_F(HomeBranchTest, WhatAnotherHomeHadInFlightIsNotDoneAgain) {
 
 // Its client has seen more of the trunk than this home has, but not what was done here since.
 TEST_F(HomeBranchTest, WhoHasSeenMoreHasNotSeenWhatTheBranchHasChanged) {
-  ASSERT_TRUE(env_.Await(home_.Apply(Add({100, 1})))->applied());
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
   Txn txn;
   txn.pk = "pk";
   txn.asserts.push_back({Assert::Kind::kVersion, "a", {300, 5}});
@@ -281,7 +287,7 @@ TEST_F(HomeBranchTest, WhoHasSeenMoreHasNotSeenWhatTheBranchHasChanged) {
   const auto submit = [&](const OpId& op) {
     pb::SubmitRequest request = ToProto(txn, op, 1, false);
     *request.mutable_seen() = ToProto(PkState{kReign, 9});
-    auto taken = env_.Await(home_.TakeIn(std::move(request), kActor, 5));
+    auto taken = env_.Await(replica_.branches.Accept(std::move(request), kActor, 5));
     EXPECT_TRUE(taken.ok()) << taken.status().ToString();
     return taken.ok() && !taken->outcome.conflict;
   };
@@ -301,7 +307,7 @@ TEST_F(HomeBranchTest, WhoHasSeenMoreHasNotSeenWhatHeTakesForAbsent) {
   txn.writes.push_back({Write::Kind::kPut, "new", "x"});
   pb::SubmitRequest request = ToProto(txn, kOther, 1, false);
   *request.mutable_seen() = ToProto(PkState{kReign, 9});
-  const auto taken = env_.Await(home_.TakeIn(std::move(request), kActor, 5));
+  const auto taken = env_.Await(replica_.branches.Accept(std::move(request), kActor, 5));
   ASSERT_TRUE(taken.ok() && !taken->outcome.conflict);
   std::map<Bytes, bool> covers;
   for (const pb::Entry& entry : taken->push.entries()) {
@@ -327,10 +333,10 @@ TEST_F(HomeBranchTest, ATransactionIsNotTakenWithoutWhatItHasSeen) {
   pb::Entry* const item = push.add_entries();
   item->set_ck("a");
   item->set_value(Item({kActor, 1}));
-  EXPECT_FALSE(env_.Await(home_.Join(push))->held());
-  EXPECT_FALSE(*home_.HoldsBranch("pk"));
+  EXPECT_FALSE(env_.Await(replica_.branches.ApplyPush(push))->held());
+  EXPECT_FALSE(*replica_.branches.Contains("pk"));
   note->set_value(EncodeCounts({{kActor, 1}}));
-  EXPECT_TRUE(env_.Await(home_.Join(push))->held());
+  EXPECT_TRUE(env_.Await(replica_.branches.ApplyPush(push))->held());
 }
 
 }  // namespace

@@ -22,7 +22,7 @@ class HomeInstallTest : public ::testing::Test, public Peers {
  protected:
   struct Node {
     testing::MemoryLocalStore store;
-    std::optional<Home> home;
+    std::optional<Replica> replica;
   };
 
   HomeInstallTest() {
@@ -34,13 +34,13 @@ class HomeInstallTest : public ::testing::Test, public Peers {
   }
 
   void Restart(Node* node) {
-    node->home.emplace(HomeOptions{.page_bytes = kPageBytes, .boot_id = {}}, &node->store, this,
-                       &env_);
+    node->replica.emplace(HomeOptions{.page_bytes = kPageBytes, .boot_id = {}}, &node->store, this,
+                          &env_);
   }
   Task<Result<Bytes>> Call(env::NodeId, Method method, Bytes body, int64_t) override {
     KVFS_CO_RETURN_IF_ERROR(before_page_(++pages_));
     sent_bytes_ += body.size();
-    Service service(&*source_.home, nullptr);
+    Service service(&*source_.replica, nullptr);
     auto answer = co_await service.Handle(2, method, std::move(body));
     sent_bytes_ += answer.ok() ? answer->size() : 0;
     co_return answer;
@@ -53,11 +53,12 @@ class HomeInstallTest : public ::testing::Test, public Peers {
     pb::ApplyRequest request = ApplyOf("pk", previous, state_, value);
     request.mutable_entries(0)->set_ck("item" + std::to_string(item));
     request.mutable_entries(0)->set_erase(erase);
-    ASSERT_TRUE(env_.Await(source_.home->Apply(request))->applied());
+    ASSERT_TRUE(env_.Await(source_.replica->home.Apply(request))->applied());
   }
   bool Install(Epoch epoch = kInstallEpoch) {
     pages_ = sent_bytes_ = 0;
-    const auto reply = env_.Await(taker_.home->Install("pk", epoch, 1, state_, state_, false));
+    const auto reply =
+        env_.Await(taker_.replica->transfer.Install("pk", epoch, 1, state_, state_, false));
     return reply.ok() && reply->applied();
   }
   static std::map<Bytes, Bytes> PkAt(const Node& node) {
@@ -113,7 +114,7 @@ TEST_F(HomeInstallTest, TheNextAttemptGoesOnWhereOneHasStopped) {
   ASSERT_FALSE(Install());
   EXPECT_TRUE(PkAt(taker_).empty());
   Change(0);
-  ASSERT_TRUE(env_.Await(taker_.home->Tidy()).ok());
+  ASSERT_TRUE(env_.Await(taker_.replica->Tidy()).ok());
   ASSERT_TRUE(Install());  // in fewer than 40
   EXPECT_TRUE(IsTheSame());
 }
@@ -122,8 +123,8 @@ TEST_F(HomeInstallTest, WhatNobodyGoesOnWithIsClearedAway) {
   LosePage(40);
   ASSERT_FALSE(Install());
   ASSERT_TRUE(HasStaged());
-  ASSERT_TRUE(env_.Await(taker_.home->Tidy()).ok());
-  ASSERT_TRUE(env_.Await(taker_.home->Tidy()).ok());
+  ASSERT_TRUE(env_.Await(taker_.replica->Tidy()).ok());
+  ASSERT_TRUE(env_.Await(taker_.replica->Tidy()).ok());
   EXPECT_FALSE(HasStaged());
 }
 
@@ -132,7 +133,7 @@ TEST_F(HomeInstallTest, DoesNotFollowIntoAnEpochThatItHasPromisedToRefuse) {
   before_page_ = [this](uint64_t page) {
     Change(page % 3, false, kLater);
     const uint32_t partition = PartitionOf(PlaceOf("pk"), HomeOptions().partition_bits);
-    return env_.Await(taker_.home->Promise(partition, {3, 3})).status();
+    return env_.Await(taker_.replica->home.Promise(partition, {3, 3})).status();
   };
   EXPECT_FALSE(Install());
   EXPECT_TRUE(PkAt(taker_).empty());
@@ -141,7 +142,9 @@ TEST_F(HomeInstallTest, DoesNotFollowIntoAnEpochThatItHasPromisedToRefuse) {
 TEST_F(HomeInstallTest, NorIntoAStateThatARebuildingHomeMayHaveNamed) {
   const PkState asked = state_;
   Change(0, false, kLater);
-  EXPECT_FALSE(env_.Await(taker_.home->Install("pk", kInstallEpoch, 1, asked, asked, false)).ok());
+  EXPECT_FALSE(
+      env_.Await(taker_.replica->transfer.Install("pk", kInstallEpoch, 1, asked, asked, false))
+          .ok());
   EXPECT_TRUE(PkAt(taker_).empty());
 }
 
@@ -151,7 +154,7 @@ TEST_F(HomeInstallTest, ALargePkIsDiscardedInSmallBatches) {
     Change(item);
   }
   const uint64_t before = source_.store.batches();
-  EXPECT_TRUE(*env_.Await(source_.home->Discard("pk", [] { return true; })));
+  EXPECT_TRUE(*env_.Await(source_.replica->transfer.Discard("pk", [] { return true; })));
   EXPECT_TRUE(PkAt(source_).empty());
   EXPECT_GT(source_.store.batches(), before + 5);
 }
@@ -181,13 +184,13 @@ TEST_F(HomeInstallTest, IsInOneStateOrTellsNone) {
     taker_.store.FailApply(Status::IoError("disk"), static_cast<int>(Uniform(random, 60)));
     installed += Install() ? 1 : 0;
     taker_.store.FailApply(Status::Ok());
-    if (!taker_.home->LocalState("pk").ok()) {
+    if (!taker_.replica->store.StateOf("pk").ok()) {
       ++interrupted;
       Restart(&taker_);
       ASSERT_FALSE(Install());
-      ASSERT_TRUE(env_.Await(taker_.home->FinishStaged()).ok());
+      ASSERT_TRUE(env_.Await(taker_.replica->transfer.FinishInterrupted()).ok());
     }
-    const PkState told = taker_.home->LocalState("pk").value();
+    const PkState told = taker_.replica->store.StateOf("pk").value();
     ASSERT_TRUE(PkAt(taker_) == contents.at(told)) << "round " << round;
     contents.erase(contents.begin(), contents.find(told));
   }

@@ -1,21 +1,20 @@
-// The part of Home that hands whole partition keys out, takes them over and gives them up:
-// doc/decisions/0115.
-#include <algorithm>
+#include "kvcore/replication/replica/state_transfer.h"
+
 #include <utility>
 
 #include "kvcore/base/coding.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/keys.h"
+#include "kvcore/model/latest_note.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
-#include "kvcore/replication/replica/home.h"
 
 namespace kvfs::replication {
 namespace {
 
-constexpr uint64_t kPagesOfChanges = 8;  // in one answer at the most
-constexpr int64_t kPauseMicros = 1000;   // between two batches, for others to get the thread
+constexpr uint64_t kPagesOfChanges = 8;  // Limits the recent changes in one reply.
+constexpr int64_t kPauseMicros = 1000;   // Between batches, so that other tasks get the thread.
 
 Bytes EncodeStates(const PkState& from, const PkState& to) {
   Bytes both;
@@ -44,16 +43,22 @@ void AddWrites(ByteView pk, Changes changes, std::vector<StoreWrite>* writes) {
 
 }  // namespace
 
-Bytes SwitchKey(ByteView pk) { return StagePrefix(pk) + kStateCk; }
+StateTransfer::StateTransfer(const Options& options, ReplicaStore* replica,
+                             const BranchStore* branches, Peers* peers, env::Scheduler* scheduler)
+    : options_(options),
+      replica_(replica),
+      store_(replica->local()),
+      branches_(branches),
+      peers_(peers),
+      scheduler_(scheduler),
+      differences_(store_, options.page_bytes) {}
 
-// ---- handing out -----------------------------------------------------------
-
-Task<Result<pb::PageReply>> Home::Page(pb::PageRequest request) {
+Task<Result<pb::PageReply>> StateTransfer::ServePage(pb::PageRequest request) {
   pb::PageReply reply;
-  auto guard = co_await At(PartitionAt(request.pk())).mutex.Lock();
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, LocalState(request.pk()));
+  auto guard = co_await replica_->Lock(replica_->PartitionOfKey(request.pk()));
+  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, replica_->StateOf(request.pk()));
   if (state != FromProto(request.state())) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_known, AddChanged(request, state, &reply));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_known, AddRecentChanges(request, state, &reply));
     if (!is_known) {
       co_return pb::PageReply();
     }
@@ -66,8 +71,8 @@ Task<Result<pb::PageReply>> Home::Page(pb::PageRequest request) {
   co_return reply;
 }
 
-Result<bool> Home::AddChanged(const pb::PageRequest& request, const PkState& state,
-                              pb::PageReply* reply) {
+Result<bool> StateTransfer::AddRecentChanges(const pb::PageRequest& request, const PkState& state,
+                                             pb::PageReply* reply) {
   const PkState asked = FromProto(request.state());
   if (state < asked) {
     return false;
@@ -76,7 +81,7 @@ Result<bool> Home::AddChanged(const pb::PageRequest& request, const PkState& sta
     return true;
   }
   const Bytes prefix = PkPrefix(request.pk());
-  const auto cks = change_log_.Between(prefix, asked, state);
+  const auto cks = replica_->change_log().Between(prefix, asked, state);
   if (!cks.has_value()) {
     return false;
   }
@@ -96,50 +101,50 @@ Result<bool> Home::AddChanged(const pb::PageRequest& request, const PkState& sta
   return true;
 }
 
-// ---- taking over -----------------------------------------------------------
-
-Task<Result<pb::HomeReply>> Home::Install(Bytes pk, Epoch epoch, env::NodeId source, PkState from,
-                                          PkState to, bool sync) {
-  const uint32_t partition = PartitionAt(pk);
-  KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised, co_await Promised(partition));
-  Status taken;
+Task<Result<pb::HomeReply>> StateTransfer::Install(Bytes pk, Epoch epoch, env::NodeId source,
+                                                   PkState from, PkState to, bool sync) {
+  const uint32_t partition = replica_->PartitionOfKey(pk);
+  KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised, co_await replica_->Promised(partition));
+  Status pulled;
   if (epoch >= promised) {
-    taken = co_await TakeOver(pk, epoch, source, from, to);
+    pulled = co_await Pull(pk, epoch, source, from, to);
   }
   pb::HomeReply reply;
-  auto guard = co_await At(partition).mutex.Lock();
-  std::vector<StoreWrite> promise;  // was written with the pk, if that has changed
-  KVFS_CO_RETURN_IF_ERROR(Obey(partition, epoch, &promise, &reply));
+  auto guard = co_await replica_->Lock(partition);
+  std::vector<StoreWrite> promise;  // Unused: Pull() writes it if it changes the key.
+  KVFS_CO_RETURN_IF_ERROR(replica_->CheckEpoch(partition, epoch, &promise, &reply));
   if (!reply.granted()) {
     co_return reply;
   }
-  KVFS_CO_RETURN_IF_ERROR(taken);
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, LocalState(pk));
-  reply.set_applied(state >= to && state.epoch == to.epoch);  // an epoch has one chain
+  KVFS_CO_RETURN_IF_ERROR(pulled);
+  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, replica_->StateOf(pk));
+  reply.set_applied(state >= to && state.epoch == to.epoch);  // An epoch has one history.
   *reply.mutable_state() = ToProto(state);
   const Position position = store_->LastPosition();
   guard.Release();
-  Status safe = co_await Acknowledge(partition, position, sync);
+  Status safe = co_await replica_->AwaitSafeToReply(partition, position, sync);
   KVFS_CO_RETURN_IF_ERROR(safe);
   co_return reply;
 }
 
-Task<Status> Home::TakeOver(Bytes pk, Epoch epoch, env::NodeId source, PkState from, PkState to) {
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState own, LocalState(pk));
+Task<Status> StateTransfer::Pull(Bytes pk, Epoch epoch, env::NodeId source, PkState from,
+                                 PkState to) {
+  KVFS_CO_ASSIGN_OR_RETURN(const PkState own, replica_->StateOf(pk));
   if (own >= to) {
     co_return Status::Ok();
   }
   const Differences::Loan difference = differences_.Borrow(pk);
   if (difference == nullptr) {
-    co_return BeingTakenOver();
+    co_return TransferInProgress();
   }
   while (true) {
     const Status fetched = co_await Fetch(difference.get(), source, from);
     KVFS_CO_RETURN_IF_ERROR(fetched);
     const PkState reached = difference->state();
-    const bool has_moved_on = reached != from;
-    if (has_moved_on) {
-      // As if its primary had sent it (rule 31). Only a primary counts beyond 1.
+    const bool source_advanced = reached != from;
+    if (source_advanced) {
+      // Treats the later state as sent by its primary (rule 31). A sequence number above 1 shows
+      // that a primary made it.
       if (reached < to || reached.epoch < epoch || reached.seq == 1) {
         co_return Status::Unavailable("the partition key changed while it was taken over");
       }
@@ -148,11 +153,11 @@ Task<Status> Home::TakeOver(Bytes pk, Epoch epoch, env::NodeId source, PkState f
     }
     const bool is_staged = difference->is_staged();
     {
-      const uint32_t partition = PartitionAt(pk);
-      auto guard = co_await At(partition).mutex.Lock();
-      KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised, Load(partition));
-      // What a rebuilding home has planned is no acknowledgement, so no promise stands against it.
-      if (epoch < promised && (has_moved_on || !At(partition).suspect)) {
+      const uint32_t partition = replica_->PartitionOfKey(pk);
+      auto guard = co_await replica_->Lock(partition);
+      KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised, replica_->LoadPromise(partition));
+      // A transfer planned by recovery acknowledges nothing, so a higher promise does not stop it.
+      if (epoch < promised && (source_advanced || !replica_->IsRecovering(partition))) {
         co_return Status::Unavailable("another node is the primary now");
       }
       if (difference->base() >= to) {
@@ -161,20 +166,21 @@ Task<Status> Home::TakeOver(Bytes pk, Epoch epoch, env::NodeId source, PkState f
       KVFS_CO_RETURN_IF_ERROR(BeginSwitch(difference.get(), epoch, to));
     }
     Status switched = co_await FinishSwitch(pk);
-    if (!switched.ok() || !is_staged || !has_moved_on) {
-      co_return switched;  // else that took its time, and more has been written
+    if (!switched.ok() || !is_staged || !source_advanced) {
+      co_return switched;
     }
+    // The source kept advancing during the slow staged switch, so another round follows.
   }
 }
 
-Task<Status> Home::Fetch(Difference* difference, env::NodeId source, PkState from) {
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState own, LocalState(difference->pk()));
-  bool may_begin_anew = true;
+Task<Status> StateTransfer::Fetch(Difference* difference, env::NodeId source, PkState from) {
+  KVFS_CO_ASSIGN_OR_RETURN(const PkState own, replica_->StateOf(difference->pk()));
+  bool may_restart = true;
   if (difference->base() != own) {
     if (own == PkState{}) {
       difference->Begin(own, from, {});
     } else {
-      difference->Begin(own, own, kBehindAllCks);  // mostly the source knows what has changed
+      difference->Begin(own, own, kBehindAllCks);  // Tries the source's change log first.
     }
   }
   do {
@@ -187,7 +193,7 @@ Task<Status> Home::Fetch(Difference* difference, env::NodeId source, PkState fro
     if (page.valid()) {
       const Status added = co_await difference->Add(&request, &page);
       KVFS_CO_RETURN_IF_ERROR(added);
-    } else if (std::exchange(may_begin_anew, false)) {
+    } else if (std::exchange(may_restart, false)) {
       difference->Begin(own, from, {});
     } else {
       co_return Status::Unavailable("the partition key changed while it was taken over");
@@ -199,13 +205,11 @@ Task<Status> Home::Fetch(Difference* difference, env::NodeId source, PkState fro
   co_return Status::Ok();
 }
 
-// ---- switching -------------------------------------------------------------
-
-Status Home::BeginSwitch(Difference* difference, const Epoch& epoch, const PkState& to) {
+Status StateTransfer::BeginSwitch(Difference* difference, const Epoch& epoch, const PkState& to) {
   const Bytes pk = difference->pk();
-  const uint32_t partition = PartitionAt(pk);
-  KVFS_ASSIGN_OR_RETURN(const Epoch promised, Load(partition));
-  KVFS_ASSIGN_OR_RETURN(const PkState own, LocalState(pk));
+  const uint32_t partition = replica_->PartitionOfKey(pk);
+  KVFS_ASSIGN_OR_RETURN(const Epoch promised, replica_->LoadPromise(partition));
+  KVFS_ASSIGN_OR_RETURN(const PkState own, replica_->StateOf(pk));
   if (own != difference->base()) {
     return Status::Unavailable("the partition key changed here while it was compared");
   }
@@ -219,21 +223,22 @@ Status Home::BeginSwitch(Difference* difference, const Epoch& epoch, const PkSta
   }
   if (is_staged) {
     writes.push_back(WriteOf(SwitchKey(pk), EncodeStates(from, to)));
-    return Write(partition, epoch, std::move(writes), false).status();
+    return replica_->Write(partition, epoch, std::move(writes), false).status();
   }
-  KVFS_RETURN_IF_ERROR(Rename(pk, from, to, &changes));
+  KVFS_RETURN_IF_ERROR(RelabelLatest(pk, from, to, &changes));
   AddWrites(pk, std::move(changes), &writes);
-  return Advance(partition, PkPrefix(pk), epoch, own, to, std::move(writes), false).status();
+  return replica_->Advance(partition, PkPrefix(pk), epoch, own, to, std::move(writes), false)
+      .status();
 }
 
-Task<Status> Home::FinishSwitch(Bytes pk) {
-  const uint32_t partition = PartitionAt(pk);
-  KVFS_CO_ASSIGN_OR_RETURN(const auto note, StoreItems(store_).Read(SwitchKey(pk)));
-  if (!note.has_value()) {
+Task<Status> StateTransfer::FinishSwitch(Bytes pk) {
+  const uint32_t partition = replica_->PartitionOfKey(pk);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto record, StoreItems(store_).Read(SwitchKey(pk)));
+  if (!record.has_value()) {
     co_return Status::Ok();
   }
   differences_.SetBusy(pk);
-  ByteView states = *note;
+  ByteView states = *record;
   KVFS_CO_ASSIGN_OR_RETURN(const PkState from, GetState(&states));
   KVFS_CO_ASSIGN_OR_RETURN(const PkState to, GetState(&states));
   Bytes after;
@@ -246,21 +251,22 @@ Task<Status> Home::FinishSwitch(Bytes pk) {
                              Unstage(store_, pk, after, options_.page_bytes, &writes));
     is_last = changes.empty();
     if (is_last) {
-      KVFS_CO_RETURN_IF_ERROR(Rename(pk, from, to, &changes));
+      KVFS_CO_RETURN_IF_ERROR(RelabelLatest(pk, from, to, &changes));
       writes.push_back(StateWrite(PkPrefix(pk), to));
       writes.push_back(WriteOf(SwitchKey(pk), std::nullopt));
     } else {
       after = changes.rbegin()->first;
     }
     AddWrites(pk, std::move(changes), &writes);
-    auto guard = co_await At(partition).mutex.Lock();
-    KVFS_CO_RETURN_IF_ERROR(Load(partition).status());
-    KVFS_CO_RETURN_IF_ERROR(Write(partition, {}, std::move(writes), false).status());
+    auto guard = co_await replica_->Lock(partition);
+    KVFS_CO_RETURN_IF_ERROR(replica_->LoadPromise(partition).status());
+    KVFS_CO_RETURN_IF_ERROR(replica_->Write(partition, {}, std::move(writes), false).status());
   }
   co_return Status::Ok();
 }
 
-Status Home::Rename(ByteView pk, const PkState& from, const PkState& to, Changes* changes) {
+Status StateTransfer::RelabelLatest(ByteView pk, const PkState& from, const PkState& to,
+                                    Changes* changes) {
   const auto [latest, is_unchanged] = changes->try_emplace(LatestCk());
   if (is_unchanged) {
     KVFS_ASSIGN_OR_RETURN(latest->second, StoreItems(store_).Read(PkPrefix(pk) + LatestCk()));
@@ -269,7 +275,7 @@ Status Home::Rename(ByteView pk, const PkState& from, const PkState& to, Changes
   return Status::Ok();
 }
 
-Task<Status> Home::FinishStaged() {
+Task<Status> StateTransfer::FinishInterrupted() {
   KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Bytes> pks, StagedPks(store_));
   for (const Bytes& pk : pks) {
     const auto difference = differences_.Has(pk) ? nullptr : differences_.Borrow(pk);
@@ -284,17 +290,14 @@ Task<Status> Home::FinishStaged() {
   co_return Status::Ok();
 }
 
-// ---- giving up -------------------------------------------------------------
-
-// It is taken over from nowhere: what is left is the whole of the pk in an older state, or nothing,
-// as of any home that lags.
-Task<Result<bool>> Home::Discard(Bytes pk, std::function<bool()> is_foreign) {
+// A transfer from an empty source, so that a crash leaves either the whole key or nothing.
+Task<Result<bool>> StateTransfer::Discard(Bytes pk, std::function<bool()> is_foreign) {
   const Differences::Loan difference = differences_.Borrow(pk);
-  KVFS_CO_ASSIGN_OR_RETURN(bool has_branch, HoldsBranch(pk));
+  KVFS_CO_ASSIGN_OR_RETURN(bool has_branch, branches_->Contains(pk));
   if (difference == nullptr || has_branch) {
     co_return false;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState own, LocalState(pk));
+  KVFS_CO_ASSIGN_OR_RETURN(const PkState own, replica_->StateOf(pk));
   for (difference->Begin(own, {}, {}); !difference->is_complete();) {
     if (difference->is_long()) {
       co_await env::SleepFor(scheduler_, kPauseMicros);
@@ -307,8 +310,8 @@ Task<Result<bool>> Home::Discard(Bytes pk, std::function<bool()> is_foreign) {
     KVFS_CO_RETURN_IF_ERROR(added);
   }
   {
-    auto guard = co_await At(PartitionAt(pk)).mutex.Lock();
-    KVFS_CO_ASSIGN_OR_RETURN(has_branch, HoldsBranch(pk));
+    auto guard = co_await replica_->Lock(replica_->PartitionOfKey(pk));
+    KVFS_CO_ASSIGN_OR_RETURN(has_branch, branches_->Contains(pk));
     if (has_branch || !is_foreign()) {
       difference->End();
       co_return false;
