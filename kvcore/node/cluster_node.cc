@@ -5,7 +5,6 @@
 
 #include "kvcore/client/told_layouts.h"
 #include "kvcore/engine/util/file_names.h"
-#include "kvcore/env/request_scope.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/store_items.h"
 #include "kvcore/node/store/boot_note.h"
@@ -23,15 +22,14 @@ using replication::NumberSource;
 
 Bytes TakesPartKey() { return NodeLocalKey("takes-part"); }
 
-Task<Result<Bytes>> Answer(Result<Bytes> bytes) { co_return bytes; }
-
 }  // namespace
 
 ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db> db, env::Env env)
     : options_(std::move(options)),
       env_(env),
-      gate_(options_.clients, env.clock, env.scheduler),
-      traces_(env.clock),
+      router_(
+          {.self = options_.self, .clients = options_.clients, .on_request = options_.on_request},
+          env),
       db_(std::move(db)),
       engine_store_(db_.get()),
       store_(options_.partition_bits, options_.cluster_id, &engine_store_),
@@ -260,14 +258,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   if (gossip_ != nullptr) {
     gossip_->Start();  // says where the others are reached
   }
-  rpc_->Start([this](env::NodeId from, Method method,
-                     Bytes body) { return Serve(from, method, std::move(body)); },
-              [this](env::NodeId from, Method method, Bytes body) {
-                if (method == Method::kLayout &&
-                    (access_ == nullptr || access_->Check(from, method).ok())) {
-                  keeper_->Take(from, std::move(body));
-                }
-              });
+  StartRouter();
   StartAntiEntropy();
   StartLayouts();
   replication::RebuilderOptions rebuild;
@@ -300,6 +291,22 @@ Status ClusterNode::StartAccess() {
   parts.others = [this] { return OtherNodes(); };
   KVFS_ASSIGN_OR_RETURN(access_, AccessKeeper::Open(options_.access, std::move(parts)));
   return Status::Ok();
+}
+
+void ClusterNode::StartRouter() {
+  router_.Connect({.replication = service_.get(),
+                   .storage = storage_.get(),
+                   .anti_entropy = &sums_,
+                   .watch = watch_.get(),
+                   .layouts = keeper_.get(),
+                   .access = access_.get(),
+                   .drop_guard = drop_guard_.get(),
+                   .peers = rpc_.get(),
+                   .placement = &*placement_,
+                   .members = [this] { return view(); },
+                   .transfers = [this] { return Transfers(); }});
+  rpc_->Start(std::bind_front(&RequestRouter::Serve, &router_),
+              std::bind_front(&RequestRouter::Notify, &router_));
 }
 
 void ClusterNode::StartAntiEntropy() {
@@ -405,40 +412,6 @@ Task<void> ClusterNode::Tidy() {
   }
 }
 
-Bytes ClusterNode::Members(const replication::Realm& realm) const {
-  replication::pb::MembersReply reply;
-  reply.set_realm(realm.number);
-  reply.set_realm_numbers(realm.first_of_home);
-  client::TellLayouts(*layouts(), &reply);
-  std::map<env::NodeId, AccessKey> keys;
-  if (access_ != nullptr) {
-    for (const Grant& grant : access_->Allowed()) {
-      keys[grant.node] = grant.key;
-    }
-    keys.erase(0);
-  }
-  if (const auto who = view(); who != nullptr) {
-    for (const auto& [node, status] : who->peers()) {
-      auto* const member = reply.add_members();
-      member->set_node(node);
-      member->set_address(status.peer.address);
-      const auto key = keys.find(node);
-      if (key != keys.end()) {
-        member->set_public_key(key->second.data(), key->second.size());
-      }
-    }
-  }
-  return reply.SerializeAsString();
-}
-
-Task<Result<Bytes>> ClusterNode::Administer(Bytes request) {
-  if (!admin_) {
-    co_return Status::InvalidArgument("this node is not administrated over the network");
-  }
-  Bytes answer = co_await admin_(std::move(request));
-  co_return answer;
-}
-
 // An answer may be lost while the other one's bus finds this node again.
 Task<Result<Bytes>> ClusterNode::AskForMembers(env::NodeId node, int64_t micros) {
   constexpr int64_t kAttemptMicros = 500'000;
@@ -507,111 +480,6 @@ Task<Status> ClusterNode::CompareLayouts(int64_t micros) {
   co_return Status::Ok();
 }
 
-Task<Result<Bytes>> ClusterNode::Serve(env::NodeId from, Method method, Bytes body) {
-  // It asks whether the node is there, and so must not wait behind what its sender waits for.
-  const bool is_ping = method == Method::kAdmin && body.empty();
-  if (!IsClient(from) || is_ping) {
-    return Meter(from, method, std::move(body), 0);
-  }
-  return ServeClient(from, method, std::move(body));
-}
-
-Task<Result<Bytes>> ClusterNode::ServeClient(env::NodeId from, Method method, Bytes body) {
-  const uint64_t size = body.size();
-  const int64_t came = env_.clock->MonotonicMicros();
-  Status entered = co_await gate_.Enter(from, size);
-  KVFS_CO_RETURN_IF_ERROR(entered);
-  const int64_t waited = env_.clock->MonotonicMicros() - came;
-  Result<Bytes> answer = co_await Meter(from, method, std::move(body), waited);
-  gate_.Leave(from, size, answer.ok() ? answer->size() : 0);
-  co_return answer;
-}
-
-Task<Result<Bytes>> ClusterNode::Meter(env::NodeId from, Method method, Bytes body,
-                                       int64_t waited_micros) {
-  ServedRequest served;
-  served.method = method;
-  served.from = from;
-  served.request = env::RequestScope::Current();
-  served.pk = PkOf(method, body);
-  served.waited_micros = waited_micros;
-  const bool traced = served.pk.has_value() && traces_.Wants(*served.pk);
-  const int64_t began_nanos = traced ? env_.clock->WallNanos() : 0;
-  const int64_t began = env_.clock->MonotonicMicros();
-  Result<Bytes> answer = co_await CarryOut(from, method, std::move(body));
-  served.took_micros = env_.clock->MonotonicMicros() - began;
-  served.status = answer.status();
-  requests_.Note(method, served.took_micros, !answer.ok());
-  if (traced) {
-    traces_.Note(*served.pk,
-                 {method, from, served.request, began_nanos, served.took_micros, !answer.ok()});
-  }
-  if (options_.on_request) {
-    options_.on_request(served);
-  }
-  co_return answer;
-}
-
-Task<Result<Bytes>> ClusterNode::DropChunk(Bytes body, replication::Realm realm) {
-  Bytes copy = body;
-  Status allowed = co_await drop_guard_->Check(std::move(copy), realm);
-  KVFS_CO_RETURN_IF_ERROR(allowed);
-  co_return co_await storage_->Handle(Method::kDropChunk, std::move(body), realm);
-}
-
-Task<Result<Bytes>> ClusterNode::Relay(env::NodeId from, Bytes body) {
-  KVFS_CO_ASSIGN_OR_RETURN(auto request, replication::Parse<replication::pb::RelayRequest>(body));
-  if (access_ != nullptr) {  // the others take it as from this node
-    const auto allowed = access_->Check(from, static_cast<Method>(request.method()));
-    KVFS_CO_RETURN_IF_ERROR(allowed.status());
-  }
-  const std::function<Task<Result<Bytes>>(Method, Bytes)> answer = [this](Method method,
-                                                                          Bytes inner) {
-    return Meter(options_.self, method, std::move(inner), 0);
-  };
-  co_return co_await replication::AnswerForSite(std::move(request), options_.self, answer,
-                                                rpc_.get());
-}
-
-Task<Result<Bytes>> ClusterNode::CarryOut(env::NodeId from, Method method, Bytes body) {
-  replication::Realm realm;
-  if (access_ != nullptr) {
-    const auto allowed = access_->Check(from, method);
-    if (!allowed.ok()) {
-      return Answer(allowed.status());
-    }
-    realm = *allowed;
-    if (method == Method::kAccess) {
-      return access_->Handle(std::move(body));
-    }
-  }
-  if (method == Method::kDropChunk && !realm.is_everything()) {
-    return DropChunk(std::move(body), realm);
-  }
-  if (replication::StorageService::Serves(method)) {
-    return storage_->Handle(method, std::move(body), realm);
-  }
-  if (antientropy::Service::Serves(method)) {
-    return Answer(sums_.Handle(method, body));
-  }
-  if (method == Method::kRelay) {
-    return Relay(from, std::move(body));
-  }
-  if (method == Method::kWatch) {
-    return watch_->Handle(from, std::move(body), realm);
-  }
-  if (method == Method::kMembers) {
-    return Answer(Members(realm));
-  }
-  if (method == Method::kTransfers) {
-    return Answer(Transfers().SerializeAsString());
-  }
-  if (method == Method::kAdmin) {
-    return Administer(std::move(body));
-  }
-  return service_->Handle(from, method, std::move(body), realm);
-}
-
 Task<void> ClusterNode::CloseGossip() {
   if (gossip_ != nullptr) {
     co_await gossip_->Close();
@@ -626,7 +494,7 @@ Task<void> ClusterNode::CloseAccess() {
 
 Task<void> ClusterNode::Stop() {
   stopping_ = true;
-  gate_.Close();
+  router_.Close();
   if (bus_ != nullptr) {
     bus_->Close();
   }

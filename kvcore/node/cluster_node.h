@@ -1,5 +1,5 @@
-// ClusterNode: one whole node of a cluster in this process: engine, replication, and the
-// requests of peers and clients. It is a home of the partitions that the layouts in force give it.
+// ClusterNode: one whole node of a cluster in this process: it composes, starts and stops the
+// parts. It is a home of the partitions that the layouts in force give it.
 // Composed from an Env, a directory and a message bus; the composition root owns it. Thread-safe.
 #pragma once
 
@@ -21,11 +21,9 @@
 #include "kvcore/model/number_source.h"
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/access/drop_guard.h"
+#include "kvcore/node/request_router.h"
 #include "kvcore/node/rpc/bus_fork.h"
-#include "kvcore/node/rpc/client_gate.h"
-#include "kvcore/node/rpc/request_meters.h"
 #include "kvcore/node/rpc/rpc.h"
-#include "kvcore/node/rpc/trace_book.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/node/store/identity.h"
 #include "kvcore/node/topology/eraser.h"
@@ -99,8 +97,7 @@ class ClusterNode {
   ClusterNode& operator=(const ClusterNode&) = delete;
 
   // What kvfs-admin asks of the node; before Start.
-  using AdminHandler = std::function<Task<Bytes>(Bytes request)>;
-  void SetAdmin(AdminHandler admin) { admin_ = std::move(admin); }
+  void SetAdmin(RequestRouter::AdminHandler admin) { router_.SetAdmin(std::move(admin)); }
   // Takes requests from now on. Once; not after Close has begun.
   Task<Status> Start(env::MessageBus* bus);
   // Whether this node was told of the same members as those that answer within `micros`.
@@ -131,9 +128,9 @@ class ClusterNode {
   const replication::ReplicatedPrimary* primary() const { return primary_.get(); }
   antientropy::Scrubber* scrubber() { return &scrubber_; }
   antientropy::AntiEntropy* anti_entropy() const { return anti_entropy_.get(); }
-  const RequestMeters& requests() const { return requests_; }
-  const ClientGate& clients() const { return gate_; }
-  TraceBook* traces() { return &traces_; }
+  const RequestMeters& requests() const { return router_.meters(); }
+  const ClientGate& clients() const { return router_.gate(); }
+  TraceBook* traces() { return router_.traces(); }
   env::NodeId self() const { return options_.self; }
   // The layouts in force.
   std::shared_ptr<const ring::RingView> layouts() const { return placement_->view(); }
@@ -155,6 +152,7 @@ class ClusterNode {
   Task<Status> Identify(const std::string& directory);
   // Says of a new store that it may be that of a node that has lost its own.
   Status MarkAsNew();
+  void StartRouter();
   void StartAntiEntropy();
   void StartLayouts();
   bool IsAlive(env::NodeId node) const;
@@ -166,26 +164,11 @@ class ClusterNode {
   Task<void> Tidy();
   Task<void> CloseGossip();
   Task<void> CloseAccess();
-  // `realm`: of whoever asks.
-  Bytes Members(const replication::Realm& realm) const;
-  // What a client that is limited to a realm asks of the chunks that it refers to no more.
-  Task<Result<Bytes>> DropChunk(Bytes body, replication::Realm realm);
   Task<Result<Bytes>> AskForMembers(env::NodeId node, int64_t micros);
-  Task<Result<Bytes>> Administer(Bytes request);
-  Task<Result<Bytes>> Serve(env::NodeId from, replication::Method method, Bytes body);
-  Task<Result<Bytes>> ServeClient(env::NodeId from, replication::Method method, Bytes body);
-  Task<Result<Bytes>> Meter(env::NodeId from, replication::Method method, Bytes body,
-                            int64_t waited_micros);
-  // To others of the same site, in the name of who asks.
-  Task<Result<Bytes>> Relay(env::NodeId from, Bytes body);
-  Task<Result<Bytes>> CarryOut(env::NodeId from, replication::Method method, Bytes body);
 
   const ClusterNodeOptions options_;
   env::Env env_;
-  AdminHandler admin_;
-  RequestMeters requests_;
-  ClientGate gate_;
-  TraceBook traces_;
+  RequestRouter router_;
   std::unique_ptr<engine::Db> db_;
   EngineLocalStore engine_store_;
   antientropy::MerkleStore store_;
