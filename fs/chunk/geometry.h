@@ -16,7 +16,6 @@ namespace kvfs::fs {
 inline constexpr uint32_t kListedChunks = 8;
 inline constexpr uint32_t kTreeFanOut = 256;
 inline constexpr uint32_t kBlockBytes = 4096;  // of overlays
-inline constexpr uint32_t kMaxTreeDepth = 8;
 
 struct Geometry {
   uint32_t chunk_bytes = 128u << 10;  // a multiple of kBlockBytes, at most 64 of them

@@ -37,7 +37,6 @@ class ChunkReader {
   Task<Result<std::vector<ChunkId>>> FindChunks(const ChunkTree* tree, uint64_t first,
                                                 uint64_t count);
 
-  bool IsCached(const ChunkId& id) { return cache_.Find(id, ChunkCache::kWhole) != nullptr; }
   void Remember(const ChunkId& id, ChunkCache::Entry bytes) {
     cache_.Insert(id, ChunkCache::kWhole, std::move(bytes));
   }

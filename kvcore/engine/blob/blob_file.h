@@ -98,7 +98,6 @@ class BlobFile {
 // How recovery stands to a record of a file whose writer died.
 enum class BlobUse : uint8_t {
   kNone,    // nothing refers to it
-  kSynced,  // its bytes are known to be durable
   kUnsure,  // the log refers to it, but its bytes may be in the kernel only
 };
 

@@ -233,25 +233,6 @@ class DbIterator final : public Iterator {
   mutable Bytes blob_;
 };
 
-class FailedIterator final : public Iterator {
- public:
-  explicit FailedIterator(Status status) : status_(std::move(status)) {}
-
-  bool Valid() const override { return false; }
-  void SeekToFirst() override {}
-  void SeekToLast() override {}
-  void Seek(ByteView) override {}
-  void SeekForPrev(ByteView) override {}
-  void Next() override { assert(false); }
-  void Prev() override { assert(false); }
-  ByteView key() const override { return {}; }
-  ByteView value() const override { return {}; }
-  Status status() const override { return status_; }
-
- private:
-  const Status status_;
-};
-
 }  // namespace
 
 std::unique_ptr<Iterator> NewDbIterator(std::unique_ptr<InternalIterator> input,
@@ -259,10 +240,6 @@ std::unique_ptr<Iterator> NewDbIterator(std::unique_ptr<InternalIterator> input,
                                         BlobFileCache* blob_files, const ReadOptions& options) {
   return std::make_unique<DbIterator>(std::move(input), std::move(view), sequence, blob_files,
                                       options);
-}
-
-std::unique_ptr<Iterator> NewFailedIterator(Status status) {
-  return std::make_unique<FailedIterator>(std::move(status));
 }
 
 }  // namespace kvfs::engine

@@ -18,7 +18,4 @@ std::unique_ptr<Iterator> NewDbIterator(std::unique_ptr<InternalIterator> input,
                                         std::shared_ptr<const ReadView> view, uint64_t sequence,
                                         BlobFileCache* blob_files, const ReadOptions& options);
 
-// An iterator over nothing.
-std::unique_ptr<Iterator> NewFailedIterator(Status status);
-
 }  // namespace kvfs::engine

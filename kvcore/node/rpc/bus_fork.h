@@ -15,7 +15,6 @@ namespace kvfs::node {
 // Types of the messages between nodes; env::kVersionRefused is the bus's own.
 inline constexpr uint16_t kRpcType = 0;
 inline constexpr uint16_t kMembershipType = 2;
-inline constexpr uint16_t kAgreementType = 3;
 
 class BusFork {
  public:

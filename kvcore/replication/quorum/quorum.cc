@@ -1,13 +1,6 @@
 #include "kvcore/replication/quorum/quorum.h"
 
-#include <algorithm>
-
 namespace kvfs::replication {
-
-void Quorum::Deny(const Epoch& promised) {
-  denied_ = true;
-  highest_promised_ = std::max(highest_promised_, promised);
-}
 
 Quorum::Verdict Quorum::verdict() const {
   if (electorate_.HasMajority([&](env::NodeId home) { return granted_.contains(home); })) {

@@ -25,11 +25,10 @@ class Quorum {
 
   void Grant(env::NodeId home) { granted_.insert(home); }
   void Fail(env::NodeId home) { failed_.insert(home); }
-  void Deny(const Epoch& promised);
+  void Deny() { denied_ = true; }
 
   // The first that was reached stays, but that a denial counts until a majority has said yes.
   Verdict verdict() const;
-  const Epoch& highest_promised() const { return highest_promised_; }
   const Electorate& electorate() const { return electorate_; }
   const std::set<env::NodeId>& failed() const { return failed_; }
 
@@ -38,7 +37,6 @@ class Quorum {
   std::set<env::NodeId> granted_;  // once each, however often they answer
   std::set<env::NodeId> failed_;
   bool denied_ = false;
-  Epoch highest_promised_;
 };
 
 }  // namespace kvfs::replication

@@ -54,10 +54,8 @@ TEST(Quorum, AHomeCountsOnce) {
 TEST(Quorum, OneDenialEndsItUnlessAMajorityHasSaidYes) {
   Quorum quorum(OneSet(5));
   quorum.Grant(1);
-  quorum.Deny({7, 2});
-  quorum.Deny({6, 9});
+  quorum.Deny();
   EXPECT_EQ(quorum.verdict(), Verdict::kDenied);
-  EXPECT_EQ(quorum.highest_promised(), (Epoch{7, 2}));
   quorum.Grant(2);
   quorum.Grant(3);
   EXPECT_EQ(quorum.verdict(), Verdict::kReached);

@@ -29,7 +29,7 @@ class Round {
       quorum_.Grant(home);
       granted_.emplace(home, FromProto(reply.state()));
     } else {
-      quorum_.Deny(FromProto(reply.promised()));
+      quorum_.Deny();
     }
     Decide();
   }
@@ -53,10 +53,6 @@ class Round {
   }
   // kOpen: given up. One waiter.
   auto Wait() { return decided_.Get(); }
-  Epoch HighestPromised() const {
-    std::lock_guard lock(mutex_);
-    return quorum_.highest_promised();
-  }
   // Of those who said yes, the states of the pk they told.
   std::map<env::NodeId, PkState> Granted() const {
     std::lock_guard lock(mutex_);
