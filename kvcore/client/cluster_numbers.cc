@@ -77,7 +77,7 @@ Task<Result<InodeBlock>> ClusterClient::TakeInodeBlock(uint64_t count, int64_t t
   uint64_t from = kFirstInode;
   uint64_t end = kEndOfInodes;
   if (const Realm& realm = options_.realm; !realm.is_everything()) {
-    counter = ItemKey(PkOfHome(realm.number), kRealmInodesCk);
+    counter = ItemKey(PkOfHome(realm.pk_tag, realm.number), kRealmInodesCk);
     from = realm.first_of_home;
     end = from + replication::kRealmNumbers;
   }

@@ -12,15 +12,14 @@
 namespace kvfs::replication {
 namespace {
 
-constexpr char kHomeTag = 'D';
 constexpr const char* kOutside = "the key of this client is for a subtree, and this lies outside";
 
 // The partition keys that a line with this id can be of.
-std::vector<Bytes> PksOfWork(ByteView id) {
+std::vector<Bytes> PksOfWork(ByteView id, const Realm& realm) {
   std::vector<Bytes> pks(1, Bytes(id));
   uint64_t number = 0;
   while (pks.size() < 3 && GetBigEndian64(&id, &number)) {
-    pks.push_back(PkOfHome(number));
+    pks.push_back(PkOfHome(realm.pk_tag, number));
   }
   return pks;
 }
@@ -29,7 +28,7 @@ std::vector<Bytes> PksOfWork(ByteView id) {
 // of work are done by others too: they must be about the pk.
 bool StaysIn(const Txn& txn, const Bytes& pk, const Realm& realm, bool is_intent) {
   const auto is_own = [&](const auto& line) {
-    const std::vector<Bytes> pks = PksOfWork(line.first.id);
+    const std::vector<Bytes> pks = PksOfWork(line.first.id, realm);
     return std::find(pks.begin(), pks.end(), pk) != pks.end();
   };
   const auto stays = [&](const Write& write) {
@@ -46,7 +45,7 @@ bool StaysIn(const Txn& txn, const Bytes& pk, const Realm& realm, bool is_intent
 }
 
 bool HasNumberOf(ByteView pk, const Realm& realm) {
-  const auto home = HomeOfPk(pk);
+  const auto home = HomeOfPk(realm.pk_tag, pk);
   return home.has_value() && realm.HasNumber(*home);
 }
 
@@ -66,15 +65,15 @@ Bytes EncodeRealm(uint64_t number) {
   return value;
 }
 
-Bytes PkOfHome(uint64_t home) {
-  Bytes pk(1, kHomeTag);
+Bytes PkOfHome(char tag, uint64_t home) {
+  Bytes pk(1, tag);
   PutBigEndian64(&pk, home);
   return pk;
 }
 
-std::optional<uint64_t> HomeOfPk(ByteView pk) {
+std::optional<uint64_t> HomeOfPk(char tag, ByteView pk) {
   uint64_t home = 0;
-  if (pk.size() != 1 + sizeof(home) || pk[0] != kHomeTag) {
+  if (pk.size() != 1 + sizeof(home) || pk[0] != tag) {
     return std::nullopt;
   }
   pk.remove_prefix(1);
@@ -125,7 +124,7 @@ Status CheckChange(ItemSource* items, const Txn& txn, const Realm& realm) {
 }
 
 Result<bool> IsLineOf(ItemSource* items, const WorkKey& line, const Realm& realm) {
-  for (const Bytes& pk : PksOfWork(line.id)) {
+  for (const Bytes& pk : PksOfWork(line.id, realm)) {
     if (!CheckUserPk(pk).ok()) {
       continue;
     }

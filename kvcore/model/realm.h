@@ -24,9 +24,9 @@ inline constexpr char kRealmCk[] = "\x07";
 Bytes EncodeRealm(uint64_t number);
 
 // Users name partition keys by number in references of chunks and in the ids of lines of work:
-// this one.
-Bytes PkOfHome(uint64_t home);
-std::optional<uint64_t> HomeOfPk(ByteView pk);
+// this one, the byte `tag` followed by the number. The user of the store chooses the tag.
+Bytes PkOfHome(char tag, uint64_t home);
+std::optional<uint64_t> HomeOfPk(char tag, ByteView pk);
 
 // How many numbers each realm has: of 2^52, so that there can be 16,384 realms.
 inline constexpr uint64_t kRealmNumbers = uint64_t{1} << 38;
@@ -34,6 +34,8 @@ inline constexpr uint64_t kRealmNumbers = uint64_t{1} << 38;
 struct Realm {
   uint64_t number = 0;         // given by the users; 0: everything
   uint64_t first_of_home = 0;  // partition keys of kRealmNumbers numbers from here on are its own
+  // The tag of PkOfHome(). It is neither stored nor sent: nodes and clients are configured with it.
+  char pk_tag = 0;
 
   bool is_everything() const { return number == 0; }
   bool HasNumber(uint64_t home) const {

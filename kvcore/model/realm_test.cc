@@ -12,7 +12,8 @@ namespace kvfs::replication {
 namespace {
 
 constexpr uint64_t kFirst = uint64_t{1} << 40;
-const Realm kRealm{.number = 7, .first_of_home = kFirst};
+constexpr char kPkTag = 'T';
+const Realm kRealm{.number = 7, .first_of_home = kFirst, .pk_tag = kPkTag};
 
 class RealmTest : public ::testing::Test {
  protected:
@@ -33,7 +34,7 @@ class RealmTest : public ::testing::Test {
     for (const uint64_t realm : realms) {
       values.push_back(EncodeRealm(realm));
     }
-    Store(PkOfHome(home), kRealmCk, std::move(values));
+    Store(PkOfHome(kPkTag, home), kRealmCk, std::move(values));
   }
   bool MayRead(const Bytes& pk, const Bytes& ck = "a") {
     pb::ReadRequest request;
@@ -43,7 +44,7 @@ class RealmTest : public ::testing::Test {
   }
   bool MayWrite(uint64_t home, std::vector<Write> writes, std::vector<WorkKey> lines = {}) {
     Txn txn;
-    txn.pk = PkOfHome(home);
+    txn.pk = PkOfHome(kPkTag, home);
     txn.writes = std::move(writes);
     for (WorkKey& line : lines) {
       txn.work_puts.emplace_back(std::move(line), Bytes());
@@ -66,7 +67,7 @@ TEST_F(RealmTest, AMarkOrANumberSaysWhatIsOfIt) {
   Mark(8, {9});
   Mark(10, {7, 9});  // somebody said otherwise on the other side
   Mark(11, {7, 7});
-  Store(PkOfHome(12), "a", {"value"});
+  Store(PkOfHome(kPkTag, 12), "a", {"value"});
   for (const auto& [home, is_of] : {std::pair{uint64_t{7}, true},
                                     {8, false},
                                     {10, false},
@@ -77,11 +78,11 @@ TEST_F(RealmTest, AMarkOrANumberSaysWhatIsOfIt) {
                                     {kFirst, true},
                                     {kFirst + kRealmNumbers - 1, true},
                                     {kFirst + kRealmNumbers, false}}) {
-    EXPECT_EQ(MayRead(PkOfHome(home)), is_of) << home;
+    EXPECT_EQ(MayRead(PkOfHome(kPkTag, home)), is_of) << home;
     EXPECT_EQ(MayWrite(home, {kPut, kMark}), is_of) << home;
   }
   Txn unmarked;
-  unmarked.pk = PkOfHome(kFirst);
+  unmarked.pk = PkOfHome(kPkTag, kFirst);
   unmarked.writes = {kPut};
   EXPECT_EQ(CheckChange(&items_, unmarked, kRealm).code(), Code::kUnavailable);
   EXPECT_TRUE(MayWrite(7, {kPut}));
@@ -140,10 +141,10 @@ TEST_F(RealmTest, LinesAreOfThePkThatHasThem) {
   Mark(7, {7});
   const WorkKey line{.due_millis = 1, .kind = 5, .id = EncodeRealm(70) + EncodeRealm(7)};
   EXPECT_FALSE(*IsLineOf(&items_, line, kRealm)) << "nobody has it";
-  Store(PkOfHome(70), kPkWorkCk + WorkCk(line), {""});
+  Store(PkOfHome(kPkTag, 70), kPkWorkCk + WorkCk(line), {""});
   EXPECT_FALSE(*IsLineOf(&items_, line, kRealm)) << "it is of another, and only about this one";
   const WorkKey own{.due_millis = 1, .kind = 5, .id = EncodeRealm(71) + EncodeRealm(7)};
-  Store(PkOfHome(7), kPkWorkCk + WorkCk(own), {""});
+  Store(PkOfHome(kPkTag, 7), kPkWorkCk + WorkCk(own), {""});
   EXPECT_TRUE(*IsLineOf(&items_, own, kRealm));
 }
 

@@ -27,9 +27,11 @@ Bytes TakesPartKey() { return NodeLocalKey("takes-part"); }
 ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db> db, env::Env env)
     : options_(std::move(options)),
       env_(env),
-      router_(
-          {.self = options_.self, .clients = options_.clients, .on_request = options_.on_request},
-          env),
+      router_({.self = options_.self,
+               .pk_tag = options_.pk_tag,
+               .clients = options_.clients,
+               .on_request = options_.on_request},
+              env),
       db_(std::move(db)),
       engine_store_(db_.get()),
       store_(options_.partition_bits, options_.cluster_id, &engine_store_),

@@ -51,6 +51,8 @@ struct ClusterNodeOptions {
   Bytes cluster_id;  // 16 bytes
   env::NodeId self = 0;
   uint32_t partition_bits = 8;
+  // The first byte of the numbered partition keys (replication::PkOfHome) of the store's user.
+  char pk_tag = 0;
   replication::HomeOptions home;
   replication::PusherOptions pusher;
   WatchOptions watch;
@@ -132,6 +134,7 @@ class ClusterNode {
   const ClientGate& clients() const { return router_.gate(); }
   TraceBook* traces() { return router_.traces(); }
   env::NodeId self() const { return options_.self; }
+  char pk_tag() const { return options_.pk_tag; }
   // The layouts in force.
   std::shared_ptr<const ring::RingView> layouts() const { return placement_->view(); }
   // Has a layout decided, as LayoutKeeper::Propose. Once it is started.

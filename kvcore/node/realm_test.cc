@@ -16,12 +16,13 @@ namespace {
 namespace pb = replication::pb;
 using replication::EncodeRealm;
 using replication::Method;
-using replication::PkOfHome;
 
 constexpr env::NodeId kLimited = (uint64_t{1} << 63) | (uint64_t{5} << 32);
 constexpr uint64_t kTop = 100;
 constexpr uint64_t kSecret = 200;
 const replication::Realm kRealm{.number = kTop, .first_of_home = uint64_t{1} << 40};
+
+Bytes PkOfHome(uint64_t home) { return replication::PkOfHome(test::kPkTag, home); }
 
 void LimitTheClient(ClusterNodeOptions* options) {
   Grant grant;

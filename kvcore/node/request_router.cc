@@ -81,6 +81,7 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
       return Ready(allowed.status());
     }
     realm = *allowed;
+    realm.pk_tag = options_.pk_tag;
     if (method == Method::kAccess) {
       return services_.access->Handle(std::move(body));
     }

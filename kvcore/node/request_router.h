@@ -31,6 +31,7 @@ class RequestRouter {
 
   struct Options {
     env::NodeId self = 0;
+    char pk_tag = 0;  // For the Realm of a restricted client.
     ClientLimits clients;
     std::function<void(const ServedRequest&)> on_request;  // May be empty. Must not block.
   };

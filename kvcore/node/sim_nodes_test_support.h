@@ -22,6 +22,9 @@
 
 namespace kvfs::node::test {
 
+// The filesystem's tag, because its tests run on these nodes too.
+inline constexpr char kPkTag = 'D';
+
 template <typename T>
 T Must(Result<T> result) {
   if (!result.ok()) {
@@ -281,6 +284,7 @@ class SimNodes {
     options.cluster_id = Bytes(16, 'c');
     options.self = number + 1;
     options.partition_bits = placement_.layout().spec().partition_bits;
+    options.pk_tag = kPkTag;
     options.home.page_bytes = 2000;
     options.home.boot_id = "boot" + std::to_string(losses_of_power_[number]);
     options.home.change_log_bytes = 20'000;

@@ -33,7 +33,7 @@ ClusterAdmin::ClusterAdmin(node::ClusterNode* node, std::string version)
       version_(std::move(version)),
       started_micros_(node->env().clock->MonotonicMicros()),
       placement_(node->placement(), [node] { return node->view(); }),
-      kv_([this](client::Level level) { return OpenClient(level); }),
+      kv_([this](client::Level level) { return OpenClient(level); }, node->pk_tag()),
       opening_(node->env().scheduler) {}
 
 void ClusterAdmin::RegisterWith(AdminService* service) {

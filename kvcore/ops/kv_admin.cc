@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
+#include "kvcore/model/realm.h"
 
 namespace kvfs::ops {
 namespace {
@@ -13,9 +15,8 @@ constexpr uint32_t kMaxScanItems = 10'000;
 constexpr size_t kMaxScanBytes = kMaxAdminResponseBytes / 2;
 
 // Of the filesystem: directories, and what concerns all of the cluster (doc/formats/filesystem.md).
-bool IsReserved(ByteView pk) {
-  constexpr size_t kDirectoryPkBytes = 9;
-  return pk == "cluster" || (pk.size() == kDirectoryPkBytes && pk.front() == 'D');
+bool IsReserved(ByteView pk, char pk_tag) {
+  return pk == replication::kClusterPk || replication::HomeOfPk(pk_tag, pk).has_value();
 }
 
 size_t FillItem(const client::Item& item, admin::KvItem* out) {
@@ -116,7 +117,7 @@ Task<AdminResponse> KvAdmin::Scan(admin::KvScanRequest request) {
 }
 
 Task<AdminResponse> KvAdmin::Write(Bytes pk, client::Write write, bool force, std::string level) {
-  if (IsReserved(pk) && !force) {
+  if (IsReserved(pk, pk_tag_) && !force) {
     co_return ErrorResponse(Status::InvalidArgument(
         "the filesystem keeps this partition key; changing it by hand can destroy files "
         "(--force does it all the same)"));

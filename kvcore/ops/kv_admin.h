@@ -17,7 +17,8 @@ class KvAdmin final : public AdminHandler {
   // first needed.
   using ClientSource = std::function<Task<Result<client::Client*>>(replication::Level level)>;
 
-  explicit KvAdmin(ClientSource client) : client_(std::move(client)) {}
+  // Numbered partition keys with the tag `pk_tag` belong to the filesystem.
+  KvAdmin(ClientSource client, char pk_tag) : client_(std::move(client)), pk_tag_(pk_tag) {}
   void RegisterWith(AdminService* service);
 
   Task<AdminResponse> Handle(AdminRequest request) override;
@@ -30,6 +31,7 @@ class KvAdmin final : public AdminHandler {
   Task<Result<client::Client*>> At(std::string level);
 
   const ClientSource client_;
+  const char pk_tag_;
 };
 
 }  // namespace kvfs::ops

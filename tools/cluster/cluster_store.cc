@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "fs/meta/model/keys.h"
 #include "kvcore/client/cluster_client.h"
 #include "kvcore/client/layout_follower.h"
 #include "kvcore/client/ring_placement.h"
@@ -97,6 +98,7 @@ class ClusterStoreImpl final : public ClusterStore {
     }
     options.inode_gap = kInodeGap;
     if (options.realm = told.realm; !told.realm.is_everything()) {
+      options.realm.pk_tag = fs::keys::kDirectoryPkTag;
       options.inode_block = kInodesOfRealm;
       options.inode_gap = kInodeGapOfRealm;
     }

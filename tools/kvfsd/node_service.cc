@@ -12,6 +12,7 @@
 #include <thread>
 #include <utility>
 
+#include "fs/meta/model/keys.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/access/cluster_guard.h"
@@ -200,6 +201,7 @@ class NodeServiceImpl final : public NodeService {
       KVFS_ASSIGN_OR_RETURN(store.encryption_key, LoadEncryptionKey(options_.encryption));
     }
     node::ClusterNodeOptions node;
+    node.pk_tag = fs::keys::kDirectoryPkTag;
     node.engine = node::EngineOptions(store);
     KVFS_ASSIGN_OR_RETURN(node::OpenedStore opened,
                           BlockingWait(node::OpenStore(node.engine, env_.env(), options_.data)));

@@ -28,8 +28,8 @@ bool TakeTag(ByteView* in, Tag tag) {
 
 }  // namespace
 
-Bytes DirectoryPk(Ino home) { return client::PkOfHome(home); }
-std::optional<Ino> HomeOfPk(ByteView pk) { return client::HomeOfPk(pk); }
+Bytes DirectoryPk(Ino home) { return client::PkOfHome(kDirectoryPkTag, home); }
+std::optional<Ino> HomeOfPk(ByteView pk) { return client::HomeOfPk(kDirectoryPkTag, pk); }
 
 Bytes Self() { return Tagged(Tag::kSelf); }
 Bytes Alive() { return Tagged(Tag::kAlive); }

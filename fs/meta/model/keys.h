@@ -40,6 +40,10 @@ enum class Tag : uint8_t {
   kSweep = 0x51,     // of SweepItem
 };
 
+// The composition roots pass it to nodes and cluster clients, which confine restricted clients by
+// it.
+inline constexpr char kDirectoryPkTag = 'D';
+
 Bytes DirectoryPk(Ino home);
 // Nothing if `pk` is not a directory's.
 std::optional<Ino> HomeOfPk(ByteView pk);

@@ -23,8 +23,8 @@ Task<Result<bool>> DropGuard::IsOfRealm(uint64_t home, replication::Realm realm)
     }
   }
   std::vector<Bytes> cks(1, replication::kRealmCk);
-  const auto items =
-      co_await coordinator_->Read(replication::PkOfHome(home), std::move(cks), kAskMicros);
+  const auto items = co_await coordinator_->Read(replication::PkOfHome(realm.pk_tag, home),
+                                                 std::move(cks), kAskMicros);
   if (!items.ok()) {
     co_return items.status();
   }
