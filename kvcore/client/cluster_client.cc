@@ -1,6 +1,8 @@
 #include "kvcore/client/cluster_client.h"
 
 #include <algorithm>
+#include <map>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -21,7 +23,6 @@ namespace {
 
 constexpr int64_t kAskMicros = 5'000'000;
 constexpr uint32_t kMaxScanItems = 10'000;
-constexpr uint32_t kMaxIntents = 1000;
 
 uint64_t NonZero(env::Random* random) {
   uint64_t number = 0;
@@ -78,39 +79,58 @@ Options WithPartitionBits(Options options, uint32_t partition_bits) {
 ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Parts parts)
     : options_(options),
       parts_(std::move(parts)),
-      session_(NonZero(parts_.random)),
-      branched_(options.branched, parts_.files),
+      ops_(NonZero(parts_.random)),
       recent_(RecentOf(options)),
-      seen_(options.seen_pks),
       hybrid_clock_(versioning::kMaxClockLeadMillis),
       peers_(options.peers, parts_.peers, parts_.placement, parts_.clock, parts_.scheduler),
       coordinator_(WithPartitionBits(options.coordinator, options.partition_bits), &peers_, &peers_,
                    parts_.clock, parts_.scheduler),
-      guard_(options.seen_pks, options.merge_micros,
-             {.pins = &branched_,
-              .coordinator = &coordinator_,
-              .scheduler = parts_.scheduler,
-              .settle =
-                  [this](const std::vector<uint64_t>& sequences) {
-                    for (const uint64_t sequence : sequences) {
-                      Settle({session_, sequence});
-                    }
-                  }}),
       wide_(options.write_level, options.partition_bits, &peers_, parts_.clock, parts_.scheduler),
       near_(NearOf(options), &peers_, parts_.clock, parts_.scheduler),
       chunks_(ChunksOf(options), &peers_, &peers_, parts_.clock, parts_.scheduler),
       drops_(WithPartitionBits(options.drops, options.partition_bits), &peers_, &peers_, &chunks_,
              parts_.clock, parts_.scheduler),
-      watcher_(options.watcher, options.partition_bits, session_,
+      watcher_(options.watcher, options.partition_bits, ops_.session(),
                {.nodes = parts_.nodes,
                 .peers = &peers_,
                 .clock = parts_.clock,
                 .scheduler = parts_.scheduler}),
-      allocating_(parts_.scheduler),
-      tasks_(parts_.scheduler) {
+      keys_({.available = options.available,
+             .read_level = options.read_level.value_or(Level::kQuorum),
+             .write_level = options.write_level,
+             .seen_pks = options.seen_pks,
+             .merge_micros = options.merge_micros,
+             .branched = options.branched},
+            {.coordinator = &coordinator_,
+             .ops = &ops_,
+             .near = &near_,
+             .cache = &recent_,
+             .watcher = &watcher_,
+             .files = parts_.files,
+             .clock = parts_.clock,
+             .scheduler = parts_.scheduler}),
+      committer_(
+          {.abort_after_micros = options.patience_micros, .backoff_micros = options.retry_micros},
+          {.keys = &keys_,
+           .coordinator = &coordinator_,
+           .ops = &ops_,
+           .watcher = &watcher_,
+           .clock = parts_.clock,
+           .scheduler = parts_.scheduler,
+           .random = parts_.random}),
+      ids_({.realm = options.realm,
+            .inode_block = options.inode_block,
+            .inode_gap = options.inode_gap,
+            .timeout_micros = options.timeout_micros},
+           {.coordinator = &coordinator_,
+            .ops = &ops_,
+            .reserve = parts_.reserve,
+            .clock = parts_.clock,
+            .scheduler = parts_.scheduler,
+            .random = parts_.random}) {
   info_.cluster_id = std::move(cluster_id);
   info_.partition_bits = options.partition_bits;
-  info_.storage_epoch = session_;
+  info_.storage_epoch = ops_.session();
   info_.realm = options.realm;
 }
 
@@ -121,15 +141,13 @@ Task<Result<std::unique_ptr<ClusterClient>>> ClusterClient::Open(ClusterClientOp
   Status loaded = co_await client->LoadInfo();
   if (loaded.ok()) {
     // The key is drawn when a cluster is made, so it tells clusters of one name apart.
-    loaded = client->guard_.Start(static_cast<uint32_t>(client->info_.name_hash_key.k0));
+    loaded = client->keys_.Start(static_cast<uint32_t>(client->info_.name_hash_key.k0));
   }
   if (!loaded.ok()) {
     co_await client->Close();
     co_return loaded;
   }
-  if (client->parts_.reserve != nullptr) {
-    client->tasks_.Start(client->FillReserve());
-  }
+  client->ids_.Start();
   co_return std::move(client);
 }
 
@@ -147,22 +165,27 @@ void ClusterClient::SetChangeListener(ChangeListener listener) {
 }
 
 Task<void> ClusterClient::Close() {
-  closing_ = true;
-  co_await tasks_.Drain();
+  co_await ids_.Close();
+  co_await committer_.Close();
   co_await drops_.Close();
   co_await watcher_.Close();
   co_await chunks_.Close();
   co_await wide_.Close();
-  co_await guard_.Close();
+  co_await keys_.Close();
   co_await coordinator_.Close();
   co_await peers_.Close();
 }
 
 Task<Status> ClusterClient::LoadInfo() {
   const int64_t deadline = Deadline();
+  const std::vector<Bytes> cks(1, kInfoCk);
+  replication::Without without;
+  without.available = options_.available;
   while (true) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto item,
-                             co_await ReadItem(kClusterPk, kInfoCk, deadline, true));
+    KVFS_CO_ASSIGN_OR_RETURN(
+        const auto items,
+        co_await coordinator_.Read(kClusterPk, cks, Left(deadline), Level::kQuorum, without));
+    const std::optional<Item>& item = items[0];
     if (item.has_value()) {
       pb::ClusterInfo info;
       if (!info.ParseFromString(item->value()) || info.chunk_bytes() < 4096 ||
@@ -183,38 +206,19 @@ Task<Status> ClusterClient::LoadInfo() {
     txn.asserts.push_back({Assert::Kind::kAbsent, kInfoCk, {}});
     txn.writes.push_back({Write::Kind::kPut, kInfoCk, info.SerializeAsString()});
     // What one side made up would not be what the other did.
-    const OpId op = NewOp();
+    const OpId op = ops_.Begin();
     const auto made = co_await coordinator_.Submit(std::move(txn), op, true, true,
                                                    std::max<int64_t>(Left(deadline), 1));
-    Settle(op);
+    ops_.Finish(op.sequence);
     if (!made.status.ok() && made.status.code() != Code::kConflict) {
       co_return made.status;
     }
   }
 }
 
-Task<void> ClusterClient::Pause() {
-  const auto jitter =
-      static_cast<int64_t>(parts_.random->Next() % static_cast<uint64_t>(options_.retry_micros));
-  return env::SleepFor(parts_.scheduler, options_.retry_micros / 2 + jitter);
-}
-
 HybridTime ClusterClient::Now() { return hybrid_clock_.Now(parts_.clock->WallNanos() / 1'000'000); }
 
 // ---- reads -----------------------------------------------------------------
-
-Task<Result<std::optional<Item>>> ClusterClient::ReadItem(Bytes pk, Bytes ck, int64_t deadline,
-                                                          bool available) {
-  std::vector<Bytes> cks(1, ck);
-  replication::Without without;
-  without.available = available && options_.available;
-  auto items = co_await coordinator_.Read(std::move(pk), std::move(cks), Left(deadline),
-                                          Level::kQuorum, without);
-  if (!items.ok()) {
-    co_return items.status();
-  }
-  co_return std::move((*items)[0]);
-}
 
 Task<Result<bool>> ClusterClient::IsWhole(Bytes pk) {
   const auto merged = co_await coordinator_.MergeNow(pk, options_.merge_micros);
@@ -226,7 +230,7 @@ Task<Result<bool>> ClusterClient::IsWhole(Bytes pk) {
   request.set_to_reclaim(true);
   const auto read =
       co_await coordinator_.Query(std::move(request), options_.merge_micros, Level::kAll);
-  seen_.Doubt(pk);  // whoever asks goes by what he reads after this
+  keys_.MarkStale(pk);  // whoever asks goes by what he reads after this
   co_return read.ok() && !read->former_homes();
 }
 
@@ -245,31 +249,14 @@ Task<bool> ClusterClient::IsInReach(Bytes pk) {
   co_return std::ranges::any_of(homes, is_heard);
 }
 
-Task<Result<pb::ReadReply>> ClusterClient::Query(pb::ReadRequest request, int64_t deadline,
-                                                 Level level, SessionGuard::Access access) {
-  const Bytes pk = request.pk();
-  SessionGuard::Route route(&guard_, pk, access);
-  replication::Without without;
-  without.available = options_.available;
-  without.router = &route;
-  auto reply = co_await coordinator_.Query(std::move(request), Left(deadline), level, without);
-  if (reply.ok() && reply->degraded() && reply->branch()) {
-    guard_.UsedBranch(pk, route.replica());
-  }
-  co_return reply;
-}
-
 Task<Result<pb::ReadReply>> ClusterClient::ReadPk(pb::ReadRequest request, int64_t deadline) {
   watcher_.Used(request.pk());
-  co_await Carried(request.pk());
+  co_await committer_.WaitForApply(request.pk());
   const ItemCache::Ticket ticket = recent_.Begin(request.pk(), parts_.clock->MonotonicMicros());
-  pb::Range* const intents = request.add_ranges();
-  intents->set_begin(Bytes(1, kIntentTag));
-  intents->set_end(Bytes(1, kIntentTag + 1));
-  intents->set_limit(kMaxIntents);
+  AddIntentRange(&request);
   while (true) {
     pb::ReadRequest copy = request;
-    KVFS_CO_ASSIGN_OR_RETURN(pb::ReadReply reply, co_await QueryAtLevel(std::move(copy), deadline));
+    KVFS_CO_ASSIGN_OR_RETURN(pb::ReadReply reply, co_await keys_.Read(std::move(copy), deadline));
     if (reply.pages_size() != request.ranges_size()) {
       co_return Status::InvalidArgument("reply of a peer: another number of ranges");
     }
@@ -277,16 +264,8 @@ Task<Result<pb::ReadReply>> ClusterClient::ReadPk(pb::ReadRequest request, int64
     const pb::Page met = std::move(*reply.mutable_pages(reply.pages_size() - 1));
     reply.mutable_pages()->RemoveLast();
     if (met.entries_size() > 0) {
-      KVFS_CO_ASSIGN_OR_RETURN(const auto found, co_await IntentsOf(&met));
-      for (const Intent& intent : found) {
-        // Not decided now means not happened when this was read.
-        KVFS_CO_ASSIGN_OR_RETURN(const Decision decision, co_await DecisionOf(&intent, deadline));
-        if (decision == Decision::kHappened) {
-          Status carried = co_await CarryFor(request.pk(), &intent, deadline);
-          KVFS_CO_RETURN_IF_ERROR(carried);
-          is_stale = true;
-        }
-      }
+      KVFS_CO_ASSIGN_OR_RETURN(is_stale,
+                               co_await committer_.ApplyCommitted(request.pk(), &met, deadline));
     }
     if (!is_stale) {
       // What is strong is asked for each time; what is open here, or on one side only, is not for

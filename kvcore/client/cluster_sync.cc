@@ -33,7 +33,7 @@ Task<Status> ClusterClient::SyncChunks() {
 }
 
 Task<Status> ClusterClient::Sync() {
-  co_await guard_.Sync();
+  co_await keys_.Sync();
   const UnsyncedChunks::Seen chunks = unsynced_.BeforeSync();
   const int64_t deadline = Deadline();
   std::vector<env::NodeId> synced;
@@ -63,7 +63,7 @@ Task<Status> ClusterClient::Sync() {
     unsynced_.Synced(chunks);
     co_return last;
   }
-  if (WritesWithout() && !synced.empty()) {
+  if (keys_.AllowsDegradedWrites() && !synced.empty()) {
     // What was taken in without a majority is where it was taken in. What the others have comes to
     // their disks when they are there again, or a moment after it was written.
     co_return Status::Ok();

@@ -1,0 +1,96 @@
+// IdAllocator: hands out numbers that are unique in the cluster: inode numbers, node ids and the
+// inode ranges of restricted subtrees (realms). Each kind comes from a counter that is advanced by
+// compare-and-swap, and only by a majority: otherwise both sides of a network partition would hand
+// out the same numbers.
+//
+// Inode numbers are taken in blocks, so most allocations send no message. The next block is fetched
+// in the background. A client with an InodeReserve falls back on it when no majority answers.
+//
+// Borrows its parts. Thread-safe. Errors: kUnavailable or kOutcomeUnknown without a majority,
+// kNoSpace when a counter is exhausted, kCorruption when it is malformed.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <mutex>
+#include <optional>
+
+#include "kvcore/client/inode_reserve.h"
+#include "kvcore/client/op_tracker.h"
+#include "kvcore/client/types.h"
+#include "kvcore/env/async_mutex.h"
+#include "kvcore/env/clock.h"
+#include "kvcore/env/random.h"
+#include "kvcore/env/task_set.h"
+#include "kvcore/replication/coordinator/coordinator.h"
+
+namespace kvfs::client {
+
+class IdAllocator {
+ public:
+  // See the fields of the same names in ClusterClientOptions.
+  struct Options {
+    Realm realm;
+    uint64_t inode_block = 0;
+    uint64_t inode_gap = 0;
+    int64_t timeout_micros = 0;
+  };
+  struct Parts {
+    replication::Coordinator* coordinator = nullptr;
+    OpTracker* ops = nullptr;
+    InodeReserve* reserve = nullptr;  // may be null
+    env::Clock* clock = nullptr;
+    env::Scheduler* scheduler = nullptr;
+    env::Random* random = nullptr;
+  };
+  IdAllocator(const Options& options, const Parts& parts);
+
+  // Starts the background job that keeps the reserve filled, if there is a reserve.
+  void Start();
+  // Waits for the background jobs. No call may follow.
+  Task<void> Close();
+
+  // Returns an unused inode number, from the realm's range if the client is limited to one.
+  Task<Result<uint64_t>> AllocateInode();
+  // Returns an unused node id greater than `above`.
+  Task<Result<uint64_t>> AllocateNode(uint64_t above);
+  // Returns the realm `number` with its inode range, which the first call assigns.
+  Task<Result<Realm>> AllocateRealm(uint64_t number);
+
+ private:
+  // An item that holds the next free number of [first, end). Absent until its first use.
+  struct Counter {
+    ItemKey key;
+    uint64_t first = 0;
+    uint64_t end = 0;
+  };
+
+  static Counter ClusterInodeCounter();
+
+  // Returns a number from the blocks in memory, or nullopt if they are used up.
+  std::optional<uint64_t> TakeCachedInode();
+  Task<void> PrefetchBlock();
+  // Takes a block from the cluster or, if no majority answers soon, from the reserve.
+  Task<Result<InodeBlock>> FetchBlockOrUseReserve();
+  Task<Result<InodeBlock>> FetchBlock(uint64_t count, int64_t timeout_micros);
+  Task<void> KeepReserveFilled();
+
+  // Advances the counter by `count` and returns the first of the numbers taken.
+  Task<Result<uint64_t>> FetchAdd(Counter counter, uint64_t count, int64_t timeout_micros);
+  Task<Result<std::optional<Item>>> Read(ItemKey key, int64_t deadline);
+  // Durably stores `number` in the item that `precondition` names. kConflict if that does not hold.
+  Task<Status> WriteIf(Bytes pk, Assert precondition, uint64_t number, int64_t deadline);
+  int64_t Now() const { return parts_.clock->MonotonicMicros(); }
+
+  const Options options_;
+  const Parts parts_;
+  env::AsyncMutex fetch_mutex_;  // held while current_ or spare_ is fetched; taken before mutex_
+  std::mutex mutex_;             // guards the two blocks
+  InodeBlock current_;
+  InodeBlock spare_;  // fetched when half of current_ is used
+  std::atomic<bool> prefetching_{false};
+  std::atomic<bool> closing_{false};
+  env::TaskSet tasks_;
+};
+
+}  // namespace kvfs::client
