@@ -102,6 +102,30 @@ class TellingClient final : public client::ForwardingClient {
     }
     co_return co_await base()->DueWork(now_millis, limit);
   }
+  Task<Result<client::ChunkCopies>> GetChunkCopies(client::ChunkId id) override {
+    if (cut_off_) {
+      co_return Away();
+    }
+    co_return co_await base()->GetChunkCopies(id);
+  }
+  Task<Result<client::ReferencePage>> ListReferences(client::ReferenceCursor cursor) override {
+    if (cut_off_) {
+      co_return Away();
+    }
+    co_return co_await base()->ListReferences(std::move(cursor));
+  }
+  Task<bool> IsInReach(Bytes pk) override {
+    if (cut_off_) {
+      co_return false;
+    }
+    co_return co_await base()->IsInReach(std::move(pk));
+  }
+  Task<Result<bool>> IsWhole(Bytes pk) override {
+    if (cut_off_) {
+      co_return false;
+    }
+    co_return co_await base()->IsWhole(std::move(pk));
+  }
   void SetChangeListener(client::ChangeListener listener) override {
     listener_ = std::move(listener);
   }
