@@ -4,7 +4,8 @@
 
 #include <string>
 
-#include "tools/admin/commands/commands.h"
+#include "kvcore/base/status.h"
+#include "tools/admin/connect/admin_flags.h"
 
 namespace kvfs::tools {
 

@@ -5,7 +5,8 @@
 #include <cstdint>
 #include <string>
 
-#include "tools/admin/commands/commands.h"
+#include "kvcore/base/status.h"
+#include "tools/admin/connect/admin_flags.h"
 
 namespace kvfs::tools {
 

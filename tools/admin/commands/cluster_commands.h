@@ -6,7 +6,9 @@
 #include <vector>
 
 #include "kvcore/base/bytes.h"
-#include "tools/admin/commands/commands.h"
+#include "kvcore/base/status.h"
+#include "kvcore/proto/admin.pb.h"
+#include "tools/admin/connect/admin_flags.h"
 
 namespace kvfs::tools {
 

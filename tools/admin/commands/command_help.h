@@ -5,7 +5,7 @@
 #include <CLI/CLI.hpp>
 #include <string>
 
-#include "tools/admin/commands/commands.h"
+#include "tools/admin/connect/admin_flags.h"
 
 namespace kvfs::tools {
 

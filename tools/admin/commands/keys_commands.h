@@ -5,7 +5,9 @@
 #include <cstdint>
 #include <string>
 
-#include "tools/admin/commands/commands.h"
+#include "kvcore/base/status.h"
+#include "tools/admin/connect/admin_flags.h"
+#include "tools/common/os/secrets.h"
 
 namespace kvfs::tools {
 

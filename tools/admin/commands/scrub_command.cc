@@ -1,10 +1,10 @@
-// `kvfs-admin scrub`.
+#include "tools/admin/commands/scrub_command.h"
+
 #include <algorithm>
 #include <charconv>
 
 #include "kvcore/node/store/store_check.h"
 #include "tools/admin/check/piecewise_check.h"
-#include "tools/admin/commands/care_commands.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/every_node.h"
 #include "tools/admin/render/print.h"

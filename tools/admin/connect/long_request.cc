@@ -1,6 +1,7 @@
 #include "tools/admin/connect/long_request.h"
 
 #include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/every_node.h"
 #include "tools/common/os/interrupts.h"
 
 namespace kvfs::tools {
@@ -20,6 +21,18 @@ Result<ops::AdminResponse> AskLong(const LongRequest& request) {
       (void)Ask(request.data_directory, request.cancel);
     }
   });
+}
+
+Result<ops::AdminResponse> AskPatiently(Asker* asker, uint64_t node,
+                                        const ops::AdminRequest& request) {
+  ops::AdminRequest is_there;
+  is_there.mutable_engine_stats();
+  auto response = AskNode(asker, node, request);
+  while (!response.ok() && response.error().code() == Code::kOutcomeUnknown &&
+         AskNode(asker, node, is_there).ok()) {
+    response = AskNode(asker, node, request);
+  }
+  return response;
 }
 
 }  // namespace kvfs::tools

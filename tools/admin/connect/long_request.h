@@ -7,6 +7,7 @@
 #include <string>
 
 #include "kvcore/ops/admin_service.h"
+#include "tools/admin/connect/ask.h"
 #include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
@@ -46,5 +47,10 @@ struct LongRequest {
 
 // As Ask. Called by a program's only thread.
 Result<ops::AdminResponse> AskLong(const LongRequest& request);
+
+// The answer to what may take longer than one answer: asked again where that is so, and the node
+// still there.
+Result<ops::AdminResponse> AskPatiently(Asker* asker, uint64_t node,
+                                        const ops::AdminRequest& request);
 
 }  // namespace kvfs::tools

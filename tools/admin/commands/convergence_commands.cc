@@ -1,19 +1,21 @@
-#include "tools/admin/commands/care_commands.h"
+#include "tools/admin/commands/convergence_commands.h"
 
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <chrono>
-#include <optional>
+#include <cstdio>
+#include <functional>
 #include <thread>
+#include <vector>
 
-#include "kvcore/ops/metrics.h"
 #include "tools/admin/commands/cluster_commands.h"
+#include "tools/admin/commands/explain_command.h"
+#include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/every_node.h"
 #include "tools/admin/connect/long_request.h"
 #include "tools/admin/render/print.h"
-#include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
 
 namespace kvfs::tools {
@@ -32,48 +34,6 @@ Result<steady_clock::time_point> DeadlineIn(double seconds) {
   return steady_clock::now() + std::chrono::microseconds(static_cast<int64_t>(seconds * 1e6));
 }
 
-std::string NodeName(uint64_t node) { return node == 0 ? "here" : std::to_string(node); }
-
-std::string BehindText(const admin::HintsResponse& hints) {
-  std::string text;
-  for (const auto& home : hints.behind()) {
-    text += (text.empty() ? "" : ", ") + std::to_string(home.keys()) + " of node " +
-            std::to_string(home.node_id());
-  }
-  return text.empty() ? "-" : text;
-}
-
-json HintsJson(const NodeAnswer& answer) {
-  if (!answer.response.ok()) {
-    return {{"node_id", answer.node}, {"error", answer.response.error().message()}};
-  }
-  const auto& hints = answer.response->hints();
-  json behind = json::array();
-  for (const auto& home : hints.behind()) {
-    behind.push_back({{"node_id", home.node_id()}, {"keys", home.keys()}});
-  }
-  return {{"node_id", answer.node},
-          {"chunks", hints.chunks()},
-          {"chunks_bound", hints.chunks_bound()},
-          {"unmerged_keys", hints.unmerged_keys()},
-          {"unmerged_is_more", hints.unmerged_is_more()},
-          {"behind", behind}};
-}
-
-// The answer to what may take longer than one answer: asked again where that is so, and the node
-// still there.
-Result<ops::AdminResponse> AskPatiently(Asker* asker, uint64_t node,
-                                        const ops::AdminRequest& request) {
-  ops::AdminRequest is_there;
-  is_there.mutable_engine_stats();
-  auto response = AskNode(asker, node, request);
-  while (!response.ok() && response.error().code() == Code::kOutcomeUnknown &&
-         AskNode(asker, node, is_there).ok()) {
-    response = AskNode(asker, node, request);
-  }
-  return response;
-}
-
 Result<ops::AdminResponse> RepairNode(Asker* asker, uint64_t node, const std::string& who) {
   ops::AdminRequest request;
   request.mutable_repair();
@@ -89,65 +49,6 @@ Result<ops::AdminResponse> RepairNode(Asker* asker, uint64_t node, const std::st
                : who + ": " +
                      ProgressText(now->repair().part(),
                                   std::to_string(now->repair().healed()) + " mended", seconds);
-  });
-}
-
-// Whatever lies above the deepest level is still to be merged into it.
-uint64_t BytesToMerge(const admin::EngineStats& stats) {
-  uint64_t bytes = 0;
-  uint64_t deepest = 0;
-  for (const auto& level : stats.levels()) {
-    bytes += level.bytes();
-    deepest = level.bytes() > 0 ? level.bytes() : deepest;
-  }
-  return bytes - deepest;
-}
-
-// Has a mount go on from `total`, and adds to it.
-Status SweepReferences(const AdminFlags& flags, admin::CollectResponse* total) {
-  ProgressLine line;
-  const auto began = std::chrono::steady_clock::now();
-  for (admin::CollectResponse last = *total; last.has_sweep();) {
-    const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
-    const double part =
-        static_cast<double>(last.sweep().partition()) / std::max(1u, last.sweep().partitions());
-    line.Show(
-        "references: " +
-        ProgressText(part, std::to_string(total->dropped_references()) + " dropped", took.count()));
-    ops::AdminRequest request;
-    *request.mutable_collect()->mutable_sweep() = last.sweep();
-    KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
-    last = response.collect();
-    total->set_dropped_references(total->dropped_references() + last.dropped_references());
-    total->set_skipped_references(total->skipped_references() + last.skipped_references());
-  }
-  return Status::Ok();
-}
-
-Result<ops::AdminResponse> CompactNode(Asker* asker, uint64_t node, const std::string& who) {
-  const std::function<Result<ops::AdminResponse>()> compact = [&] {
-    ops::AdminRequest request;
-    request.mutable_compact();
-    return AskPatiently(asker, node, request);
-  };
-  std::optional<admin::EngineStats> first;
-  return Watch(compact, [&](double seconds) {
-    ops::AdminRequest request;
-    request.mutable_engine_stats();
-    const auto now = AskNode(asker, node, request);
-    if (!now.ok()) {
-      return std::string();
-    }
-    const admin::EngineStats& stats = now->engine_stats().stats();
-    if (!first.has_value()) {
-      first = stats;
-    }
-    const auto whole = static_cast<double>(BytesToMerge(*first));
-    const double part = whole == 0 ? -1 : 1 - static_cast<double>(BytesToMerge(stats)) / whole;
-    const double written = static_cast<double>(stats.disk_bytes_written()) -
-                           static_cast<double>(first->disk_bytes_written());
-    const std::string rate = FormatSize(static_cast<uint64_t>(written / seconds)) + "/s";
-    return who + ": " + ProgressText(part, rate + " written", seconds);
   });
 }
 
@@ -314,36 +215,6 @@ Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
 
 }  // namespace
 
-Result<int> HintsCommand(const AdminFlags& flags) {
-  KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(flags));
-  ops::AdminRequest request;
-  request.mutable_hints();
-  KVFS_ASSIGN_OR_RETURN(const auto answers, AskEveryNode(asker.get(), request));
-  json nodes = json::array();
-  std::vector<std::vector<std::string>> rows;
-  for (const NodeAnswer& answer : answers) {
-    if (answer.node == 0) {
-      KVFS_RETURN_IF_ERROR(answer.response.status());
-    }
-    nodes.push_back(HintsJson(answer));
-    if (!answer.response.ok()) {
-      rows.push_back({std::to_string(answer.node), "?", "?", answer.response.error().message()});
-      continue;
-    }
-    const auto& hints = answer.response->hints();
-    rows.push_back({std::to_string(answer.node), std::to_string(hints.chunks()),
-                    std::to_string(hints.unmerged_keys()) + (hints.unmerged_is_more() ? "+" : ""),
-                    BehindText(hints)});
-  }
-  if (flags.json) {
-    PrintJson({{"nodes", nodes}});
-  } else {
-    PrintText(FormatTable({"NODE", "CHUNKS TO HAND OVER", "UNMERGED KEYS", "KEYS MISSED ELSEWHERE"},
-                          rows));
-  }
-  return kExitOk;
-}
-
 Result<int> VerifyCommand(const AdminFlags& flags, bool strict) {
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(flags));
   KVFS_ASSIGN_OR_RETURN(const Convergence found, Look(asker.get()));
@@ -419,135 +290,6 @@ Result<int> RepairCommand(const AdminFlags& flags) {
               ConvergenceText(found));
   }
   return found.IsProved() ? kExitOk : kExitProblems;
-}
-
-Result<int> CollectCommand(const AdminFlags& flags) {
-  admin::CollectResponse here;
-  if (flags.peer.empty()) {  // a mount has work put by, which frees more
-    ops::AdminRequest request;
-    request.mutable_collect();
-    const auto collected = AskOnce(flags, request);
-    if (collected.ok()) {
-      here = collected->collect();
-    } else if (collected.error().code() != Code::kInvalidArgument) {  // else it is a node's
-      return collected.error();
-    }
-  }
-  const Status swept = SweepReferences(flags, &here);
-  if (!swept.ok()) {
-    std::fprintf(stderr, "not all references to chunks were looked at: %s\n",
-                 swept.message().c_str());
-  }
-  KVFS_ASSIGN_OR_RETURN(const auto asker, OpenClusterOrStore(flags));
-  KVFS_ASSIGN_OR_RETURN(const auto answers,
-                        AskEveryNode(asker.get(), [&](uint64_t node, const std::string& who) {
-                          return CompactNode(asker.get(), node, who);
-                        }));
-  json nodes = json::array();
-  std::vector<std::vector<std::string>> rows;
-  bool is_done = true;
-  for (const NodeAnswer& answer : answers) {
-    if (!answer.response.ok()) {
-      is_done = false;
-      nodes.push_back({{"node_id", answer.node}, {"error", answer.response.error().message()}});
-      rows.push_back({NodeName(answer.node), "?", answer.response.error().message()});
-      continue;
-    }
-    const auto& space = answer.response->compact();
-    const uint64_t before = std::max(space.disk_bytes_before(), here.disk_bytes_before());
-    nodes.push_back({{"node_id", answer.node},
-                     {"disk_bytes_before", before},
-                     {"disk_bytes_after", space.disk_bytes_after()}});
-    rows.push_back(
-        {NodeName(answer.node), FormatSize(before), FormatSize(space.disk_bytes_after())});
-  }
-  if (flags.json) {
-    PrintJson({{"nodes", nodes},
-               {"dropped_references", here.dropped_references()},
-               {"skipped_references", here.skipped_references()}});
-  } else {
-    PrintText(FormatTable({"NODE", "BEFORE", "NOW"}, rows));
-    if (here.has_sweep()) {
-      PrintText("references to chunks: " + std::to_string(here.dropped_references()) +
-                " dropped that no file needs, " + std::to_string(here.skipped_references()) +
-                " left for the next time\n");
-    }
-  }
-  return is_done && swept.ok() ? kExitOk : kExitProblems;
-}
-
-Result<int> ConfigCommand(const AdminFlags& flags, const std::string& name,
-                          const std::optional<std::string>& value) {
-  ops::AdminRequest request;
-  request.mutable_config();
-  if (value.has_value()) {
-    request.mutable_config()->set_name(name);
-    request.mutable_config()->set_value(*value);
-  }
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
-  json options = json::object();
-  Facts facts;
-  for (const auto& option : response.config().options()) {
-    if (name.empty() || option.name() == name) {
-      options[option.name()] = option.value();
-      facts.Add(option.name(), (option.value().empty() ? "-" : option.value()) +
-                                   (option.can_be_set() ? "  (can be set)" : ""));
-    }
-  }
-  if (options.empty()) {
-    return Status::NotFound("there is no option '" + name + "'; `config list` names them");
-  }
-  if (flags.json) {
-    PrintJson(options);
-  } else if (!name.empty()) {
-    std::printf("%s\n", options[name].get<std::string>().c_str());
-  } else {
-    PrintText(facts.Text());
-  }
-  return kExitOk;
-}
-
-Result<int> LogLevelCommand(const AdminFlags& flags, const std::string& level) {
-  ops::AdminRequest request;
-  request.mutable_log_level()->set_level(level);
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
-  if (flags.json) {
-    PrintJson({{"level", response.log_level().level()}});
-  } else {
-    std::printf("%s\n", response.log_level().level().c_str());
-  }
-  return kExitOk;
-}
-
-Result<int> MetricsCommand(const AdminFlags& flags) {
-  ops::AdminRequest request;
-  request.mutable_metrics();
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
-  if (!flags.json) {
-    PrintText(ops::PrometheusText(response.metrics()));
-    return kExitOk;
-  }
-  json metrics = json::array();
-  for (const auto& metric : response.metrics().metrics()) {
-    json samples = json::array();
-    for (const auto& sample : metric.samples()) {
-      json labels = json::object();
-      for (const auto& label : sample.labels()) {
-        labels[label.name()] = label.value();
-      }
-      json one = {{"labels", labels}};
-      if (metric.kind() == admin::Metric::HISTOGRAM) {
-        one["counts"] = std::vector<uint64_t>(sample.counts().begin(), sample.counts().end());
-        one["sum_seconds"] = sample.sum_seconds();
-      } else {
-        one["value"] = sample.value();
-      }
-      samples.push_back(std::move(one));
-    }
-    metrics.push_back({{"name", metric.name()}, {"help", metric.help()}, {"samples", samples}});
-  }
-  PrintJson({{"metrics", metrics}});
-  return kExitOk;
 }
 
 }  // namespace kvfs::tools

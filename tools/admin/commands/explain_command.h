@@ -1,0 +1,16 @@
+// `kvfs-admin explain`: where a file or partition key is stored.
+#pragma once
+
+#include <string>
+
+#include "kvcore/base/status.h"
+#include "kvcore/proto/admin.pb.h"
+#include "tools/admin/connect/admin_flags.h"
+
+namespace kvfs::tools {
+
+// What its mount says of a file or directory.
+Result<admin::ExplainResponse> ExplainFile(const AdminFlags& flags, const std::string& path);
+Result<int> ExplainCommand(const AdminFlags& flags, const std::string& path);
+
+}  // namespace kvfs::tools

@@ -1,0 +1,55 @@
+#include "tools/admin/commands/fsck_command.h"
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "kvcore/node/store/store_check.h"
+#include "tools/admin/check/check_cluster.h"
+#include "tools/admin/check/piecewise_check.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/admin/connect/long_request.h"
+#include "tools/admin/render/print.h"
+
+namespace kvfs::tools {
+
+Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck) {
+  if (flags.store.empty() && !flags.peer.empty()) {
+    KVFS_ASSIGN_OR_RETURN(const admin::CheckResponse check, CheckCluster(flags, fsck.repair));
+    Print(flags, check);
+    return check.problem_count() == 0 ? kExitOk : kExitProblems;
+  }
+  // Only a repair has anything to leave in order. Before there are other threads.
+  std::optional<Interrupts> caught;  // can be neither copied nor moved
+  const Interrupts* const interrupts = fsck.repair ? &caught.emplace() : nullptr;
+  KVFS_ASSIGN_OR_RETURN(const std::string data, LocateStore(flags.store));
+  PiecewiseCheck pieces;
+  pieces.ask = [&](const ops::AdminRequest& request) {
+    const std::function<Result<ops::AdminResponse>()> ask = [&] { return Ask(data, request); };
+    return Watch(ask, [&](double seconds) {
+      ops::AdminRequest walk;  // with the last piece
+      walk.mutable_walk_progress();
+      const auto progress = Ask(data, walk);
+      return !progress.ok() || progress->walk_progress().directories() == 0
+                 ? std::string()
+                 : WalkText(progress->walk_progress().directories(),
+                            progress->walk_progress().all(), seconds);
+    });
+  };
+  pieces.what = "reading";
+  pieces.skip_chunk_bytes = fsck.skip_bytes;
+  auto check = fsck.repair ? Result<admin::CheckResponse>(Status::NotFound(""))
+                           : CheckInPieces(pieces, interrupts);
+  if (!check.ok() && check.error().code() == Code::kNotFound) {
+    check = CheckDirectory(data, fsck, flags.encryption, interrupts);
+  }
+  KVFS_RETURN_IF_ERROR(check.status());
+  if (check->next_place() < node::kEndOfPlaces) {
+    return Status::Unavailable("interrupted; nothing was left half done");
+  }
+  Print(flags, *check);
+  return check->problem_count() == 0 ? kExitOk : kExitProblems;
+}
+
+}  // namespace kvfs::tools

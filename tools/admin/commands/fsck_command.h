@@ -1,0 +1,13 @@
+// `kvfs-admin fsck`: checks and repairs a store and its filesystem.
+#pragma once
+
+#include "kvcore/base/status.h"
+#include "tools/admin/check/check_directory.h"
+#include "tools/admin/connect/admin_flags.h"
+
+namespace kvfs::tools {
+
+// Through the daemon where one serves the store, else on the directory itself.
+Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck);
+
+}  // namespace kvfs::tools

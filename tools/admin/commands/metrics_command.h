@@ -1,0 +1,12 @@
+// `kvfs-admin metrics`: the metrics of a running daemon.
+#pragma once
+
+#include "kvcore/base/status.h"
+#include "tools/admin/connect/admin_flags.h"
+
+namespace kvfs::tools {
+
+// As on the HTTP port.
+Result<int> MetricsCommand(const AdminFlags& flags);
+
+}  // namespace kvfs::tools
