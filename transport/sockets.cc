@@ -6,9 +6,12 @@
 
 #include <algorithm>
 #include <cassert>
+#include <cerrno>
+#include <cstring>
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "transport/nonblocking.h"
 #include "transport/zap.h"
 
 namespace kvfs::transport {
@@ -22,10 +25,6 @@ constexpr int kSilenceMillis = 10'000;  // of a connection, before it is given u
 constexpr int kProbeSeconds = 2;
 constexpr int kHandshakeMillis = 5'000;
 
-ByteView AsBytes(const std::array<uint8_t, 32>& key) {
-  return {reinterpret_cast<const char*>(key.data()), key.size()};
-}
-
 // Up to here it is cheaper to copy the parts into one.
 constexpr size_t kPackedBytes = 16u << 10;
 
@@ -34,33 +33,47 @@ constexpr size_t kPackedBytes = 16u << 10;
 enum class Packed : bool { kNo, kYes };
 Packed IsPacked(const Outgoing& message) { return Packed{message.Size() <= kPackedBytes}; }
 
-// False: no room now, nothing was sent. The data leave `message` only when it is on its way.
-bool SendParts(const Socket& socket, const Bytes* routing_id, Outgoing* message, Packed packed) {
+// Hands the bytes to libzmq without copying them.
+zmq::message_t ZeroCopyPart(Bytes bytes) {
+  auto* const owned = new Bytes(std::move(bytes));
+  return {owned->data(), owned->size(), [](void*, void* hint) { delete static_cast<Bytes*>(hint); },
+          owned};
+}
+
+// The data leave `message` only if the result is kSent. Running out of memory ends the process.
+SendResult SendParts(zmq::socket_ref socket, const Bytes* routing_id, Outgoing* message,
+                     Packed packed) noexcept {
   if (routing_id != nullptr) {
-    Part part{ByteView(*routing_id)};
-    if (!part.Send(socket, true)) {
-      return false;
+    const SendResult routed = TrySend(socket, zmq::message_t(*routing_id), true);
+    if (routed != SendResult::kSent) {
+      return routed;
     }
   }
   if (packed == Packed::kYes) {
     std::vector<ByteView> parts = {message->header, message->body};
     parts.insert(parts.end(), message->data.begin(), message->data.end());
-    Part part{Pack(parts)};
-    return part.Send(socket, false);
+    return TrySend(socket, ZeroCopyPart(Pack(parts)), false);
   }
-  Part header{ByteView(message->header)};
-  if (!header.Send(socket, true)) {
-    return false;
+  const SendResult header = TrySend(socket, zmq::message_t(message->header), true);
+  if (header != SendResult::kSent) {
+    return header;
   }
   // Once the first part is taken the rest is, or the connection went away and libzmq drops it.
   const size_t count = message->data.size();
-  Part body{std::move(message->body)};
-  (void)body.Send(socket, count > 0);
+  TrySend(socket, ZeroCopyPart(std::move(message->body)), count > 0);
   for (size_t i = 0; i < count; ++i) {
-    Part part{std::move(message->data[i])};
-    (void)part.Send(socket, i + 1 < count);
+    TrySend(socket, ZeroCopyPart(std::move(message->data[i])), i + 1 < count);
   }
-  return true;
+  return SendResult::kSent;
+}
+
+// Returns the user id that ZAP gave the sender, or "" if there is none.
+Bytes SenderUserId(zmq::message_t* part) {
+  try {
+    return part->gets("User-Id");
+  } catch (const zmq::error_t&) {
+    return {};
+  }
 }
 
 }  // namespace
@@ -79,14 +92,6 @@ Sockets::~Sockets() {
     Wake();  // each that ends wakes the next
     thread.join();
   }
-  left_.clear();
-  links_.clear();
-  lines_.clear();
-  router_ = nullptr;
-  zap_ = nullptr;
-  if (context_ != nullptr) {
-    zmq_ctx_term(context_);
-  }
   for (const int fd : {wake_fd_, epoll_fd_}) {
     if (fd >= 0) {
       close(fd);
@@ -97,18 +102,22 @@ Sockets::~Sockets() {
 Status Sockets::Start() {
   wake_fd_ = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   epoll_fd_ = epoll_create1(EPOLL_CLOEXEC);
-  context_ = zmq_ctx_new();
   epoll_event woken{.events = EPOLLIN | EPOLLET, .data = {.u64 = 0}};
-  if (wake_fd_ < 0 || epoll_fd_ < 0 || context_ == nullptr ||
-      epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, wake_fd_, &woken) != 0) {
+  if (wake_fd_ < 0 || epoll_fd_ < 0 || epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, wake_fd_, &woken) != 0) {
     return Status::IoError("cannot set up sockets: " + std::string(std::strerror(errno)));
   }
-  // 4,096 peers with a socket for each lane.
-  zmq_ctx_set(context_, ZMQ_MAX_SOCKETS, 3 * 4096 + 16);
+  try {
+    // 4,096 peers with a socket for each lane.
+    context_.emplace().set(zmq::ctxopt::max_sockets, 3 * 4096 + 16);
+  } catch (const zmq::error_t& error) {
+    return Status::IoError("cannot set up sockets: " + std::string(error.what()));
+  }
   if (options_.keys != nullptr) {
     zap_ = std::make_shared<Line>();
-    zap_->socket = Socket(context_, ZMQ_REP);
-    if (!zap_->socket || zmq_bind(zap_->socket.get(), kZapEndpoint) != 0) {
+    try {
+      zap_->socket = zmq::socket_t(*context_, zmq::socket_type::rep);
+      zap_->socket.bind(kZapEndpoint);
+    } catch (const zmq::error_t&) {
       return Status::IoError("cannot set up authentication");
     }
     Add(zap_);
@@ -128,56 +137,81 @@ void Sockets::Wake() {
   [[maybe_unused]] const ssize_t written = write(wake_fd_, &one, sizeof(one));
 }
 
-void Sockets::SetUp(const std::string& address, Socket* socket) const {
-  socket->Set(ZMQ_LINGER, 0);
-  socket->Set(ZMQ_IPV6, address.starts_with('[') ? 1 : 0);
-  socket->Set(ZMQ_SNDHWM, options_.high_water_mark);
-  socket->Set(ZMQ_RCVHWM, options_.high_water_mark);
-  socket->Set64(ZMQ_MAXMSGSIZE, static_cast<int64_t>(options_.max_message_bytes));
-  socket->Set(ZMQ_HANDSHAKE_IVL, kHandshakeMillis);
+zmq::socket_t Sockets::NewSocket(zmq::socket_type type, const std::string& address) {
+  zmq::socket_t socket(*context_, type);
+  socket.set(zmq::sockopt::linger, 0);
+  socket.set(zmq::sockopt::ipv6, address.starts_with('[') ? 1 : 0);
+  socket.set(zmq::sockopt::sndhwm, options_.high_water_mark);
+  socket.set(zmq::sockopt::rcvhwm, options_.high_water_mark);
+  socket.set(zmq::sockopt::maxmsgsize, static_cast<int64_t>(options_.max_message_bytes));
+  socket.set(zmq::sockopt::handshake_ivl, kHandshakeMillis);
   // What waits for a network that is gone is given up, and so is an attempt to reach it: TCP by
   // itself repeats ever more rarely, and finds a network that is whole again a minute too late. An
   // idle connection is probed by the kernel, which answers for a process that is stopped, too.
   // ZeroMQ's own heartbeats would not, and end connections that are only slow.
-  socket->Set(ZMQ_TCP_MAXRT, kSilenceMillis);
-  socket->Set(ZMQ_TCP_KEEPALIVE, 1);
-  socket->Set(ZMQ_TCP_KEEPALIVE_IDLE, kProbeSeconds);
-  socket->Set(ZMQ_TCP_KEEPALIVE_INTVL, kProbeSeconds);
-  socket->Set(ZMQ_TCP_KEEPALIVE_CNT, kSilenceMillis / 1000 / kProbeSeconds);
-  socket->Set(ZMQ_CONNECT_TIMEOUT, kConnectMillis);
+  socket.set(zmq::sockopt::tcp_maxrt, kSilenceMillis);
+  socket.set(zmq::sockopt::tcp_keepalive, 1);
+  socket.set(zmq::sockopt::tcp_keepalive_idle, kProbeSeconds);
+  socket.set(zmq::sockopt::tcp_keepalive_intvl, kProbeSeconds);
+  socket.set(zmq::sockopt::tcp_keepalive_cnt, kSilenceMillis / 1000 / kProbeSeconds);
+  socket.set(zmq::sockopt::connect_timeout, kConnectMillis);
   if (options_.keys != nullptr) {
-    socket->Set(ZMQ_CURVE_SECRETKEY, AsBytes(options_.keys->secret_key));
-    socket->Set(ZMQ_CURVE_PUBLICKEY, AsBytes(options_.keys->public_key));
+    socket.set(zmq::sockopt::curve_secretkey, zmq::buffer(options_.keys->secret_key));
+    socket.set(zmq::sockopt::curve_publickey, zmq::buffer(options_.keys->public_key));
   }
+  return socket;
+}
+
+zmq::socket_t Sockets::NewDealer(const Switchboard::Connection& connection, env::Lane lane) {
+  zmq::socket_t dealer = NewSocket(zmq::socket_type::dealer, connection.address.address);
+  // Answers are read as they come, and bounded in the inbox. With a mark libzmq 4.3.4 stops
+  // reading at it, and aborts if the connection is replaced meanwhile, as after this process or
+  // the peer was stopped for long (its issue 3937).
+  dealer.set(zmq::sockopt::rcvhwm, 0);
+  dealer.set(zmq::sockopt::immediate, 1);
+  dealer.set(zmq::sockopt::reconnect_ivl, options_.reconnect_millis);
+  dealer.set(zmq::sockopt::reconnect_ivl_max, options_.most_reconnect_millis);
+  Bytes id = "kvfs";
+  PutFixed64(&id, options_.self);
+  PutFixed64(&id, session_);
+  PutFixed64(&id, connection.generation);
+  id.push_back(static_cast<char>(lane));
+  dealer.set(zmq::sockopt::routing_id, id);
+  if (options_.keys != nullptr) {
+    dealer.set(zmq::sockopt::curve_serverkey, zmq::buffer(connection.address.public_key));
+  }
+  return dealer;
 }
 
 Status Sockets::Listen() {
   router_ = std::make_shared<Line>();
   router_->is_router = true;
-  Socket& socket = router_->socket = Socket(context_, ZMQ_ROUTER);
-  if (!socket) {
+  zmq::socket_t& socket = router_->socket;
+  try {
+    socket = NewSocket(zmq::socket_type::router, options_.listen);
+    socket.set(zmq::sockopt::router_mandatory, 1);
+    socket.set(zmq::sockopt::router_handover, 1);  // a peer that comes again takes its place over
+    if (options_.keys != nullptr) {
+      socket.set(zmq::sockopt::curve_server, 1);
+      socket.set(zmq::sockopt::zap_domain, kZapDomain);
+    }
+  } catch (const zmq::error_t&) {
     return Status::IoError("cannot make a socket");
   }
-  SetUp(options_.listen, &socket);
-  socket.Set(ZMQ_ROUTER_MANDATORY, 1);
-  socket.Set(ZMQ_ROUTER_HANDOVER, 1);  // a peer that comes again takes its place over
-  if (options_.keys != nullptr) {
-    socket.Set(ZMQ_CURVE_SERVER, 1);
-    socket.Set(ZMQ_ZAP_DOMAIN, ByteView(kZapDomain));
+  try {
+    socket.bind("tcp://" + options_.listen);
+    listen_address_ = socket.get(zmq::sockopt::last_endpoint).substr(sizeof("tcp://") - 1);
+  } catch (const zmq::error_t& error) {
+    const std::string message = "cannot listen on " + options_.listen + ": " + error.what();
+    return error.num() == EADDRINUSE ? Status::Busy(message) : Status::InvalidArgument(message);
   }
-  if (zmq_bind(socket.get(), ("tcp://" + options_.listen).c_str()) != 0) {
-    const int error = errno;
-    const std::string message = "cannot listen on " + options_.listen + ": " + zmq_strerror(error);
-    return error == EADDRINUSE ? Status::Busy(message) : Status::InvalidArgument(message);
-  }
-  listen_address_ = socket.GetString(ZMQ_LAST_ENDPOINT).substr(sizeof("tcp://") - 1);
   Add(router_);
   return Status::Ok();
 }
 
-void Sockets::Add(std::shared_ptr<Line> line) {
+void Sockets::Add(std::shared_ptr<Line> line) noexcept {
   epoll_event event{.events = EPOLLIN | EPOLLET, .data = {}};
-  const int fd = line->socket.Descriptor();
+  const int fd = line->socket.get(zmq::sockopt::fd);  // cannot fail on an open socket
   {
     const std::lock_guard lock(mutex_);
     event.data.u64 = ++last_line_;
@@ -201,29 +235,16 @@ void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connect
     auto line = std::make_shared<Line>();
     line->key = key;
     line->lane = static_cast<env::Lane>(lane);
-    Socket& dealer = line->socket = Socket(context_, ZMQ_DEALER);
-    if (!dealer) {
+    try {
+      line->socket = NewDealer(connection, line->lane);
+    } catch (const zmq::error_t&) {
       return;  // out of descriptors: its messages expire
     }
-    SetUp(connection.address.address, &dealer);
-    // Answers are read as they come, and bounded in the inbox. With a mark libzmq 4.3.4 stops
-    // reading at it, and aborts if the connection is replaced meanwhile, as after this process or
-    // the peer was stopped for long (its issue 3937).
-    dealer.Set(ZMQ_RCVHWM, 0);
-    dealer.Set(ZMQ_IMMEDIATE, 1);
-    dealer.Set(ZMQ_RECONNECT_IVL, options_.reconnect_millis);
-    dealer.Set(ZMQ_RECONNECT_IVL_MAX, options_.most_reconnect_millis);
-    Bytes id = "kvfs";
-    PutFixed64(&id, options_.self);
-    PutFixed64(&id, session_);
-    PutFixed64(&id, connection.generation);
-    id.push_back(static_cast<char>(lane));
-    dealer.Set(ZMQ_ROUTING_ID, id);
-    if (options_.keys != nullptr) {
-      dealer.Set(ZMQ_CURVE_SERVERKEY, AsBytes(connection.address.public_key));
+    try {
+      line->socket.connect("tcp://" + connection.address.address);
+    } catch (const zmq::error_t&) {
+      // An address that is none stays unconnected; its messages expire.
     }
-    // An address that is none stays unconnected; its messages expire.
-    (void)zmq_connect(dealer.get(), ("tcp://" + connection.address.address).c_str());
     link.lines[Index(line->lane)] = line;
   }
   {
@@ -313,7 +334,8 @@ void Sockets::Send(const LinkKey& key, env::Lane lane) {
 
 void Sockets::Flush(Line* line) {
   while (auto message = switchboard_->Pop(line->key, line->lane, clock_->MonotonicMicros())) {
-    line->blocked = !SendParts(line->socket, nullptr, &*message, IsPacked(*message));
+    line->blocked =
+        SendParts(line->socket, nullptr, &*message, IsPacked(*message)) != SendResult::kSent;
     if (line->blocked) {
       switchboard_->PutBack(line->key, line->lane, std::move(*message));
       return;
@@ -334,13 +356,13 @@ void Sockets::FlushVisitor(const LinkKey& key) {
       continue;
     }
     while (auto message = switchboard_->Pop(key, lane, clock_->MonotonicMicros())) {
-      const bool sent = SendParts(router_->socket, &*routing_id, &*message, Packed::kYes);
-      if (!sent && zmq_errno() == EAGAIN) {
+      const SendResult result = SendParts(router_->socket, &*routing_id, &*message, Packed::kYes);
+      if (result == SendResult::kFull) {
         switchboard_->PutBack(key, lane, std::move(*message));
         is_full = true;
         break;
       }
-      switchboard_->Count(sent ? &BusStats::sent : &BusStats::undeliverable);
+      switchboard_->Count(result == SendResult::kSent ? &BusStats::sent : &BusStats::undeliverable);
     }
   }
   if (!is_full) {
@@ -376,7 +398,7 @@ void Sockets::Serve(Line* line) {
       const std::lock_guard lock(line->mutex);
       more = Receive(line, &messages);
       if (line->blocked) {
-        if (line->socket.Can(ZMQ_POLLOUT)) {
+        if (IsReady(line->socket, ZMQ_POLLOUT)) {
           Flush(line);
         }
         more = more || HasNews(line);
@@ -396,7 +418,7 @@ void Sockets::Serve(Line* line) {
 // The look itself takes in what the descriptor would have told of, so it must be the last one, and
 // everything that it finds has to be seen to: that there is room, too, where that is waited for.
 bool Sockets::HasNews(Line* line) {
-  return line->socket.Can(line->blocked ? ZMQ_POLLIN | ZMQ_POLLOUT : ZMQ_POLLIN);
+  return IsReady(line->socket, line->blocked ? ZMQ_POLLIN | ZMQ_POLLOUT : ZMQ_POLLIN);
 }
 
 void Sockets::LeaveInput(const std::shared_ptr<Line>& line) {
@@ -432,17 +454,17 @@ void Sockets::Deliver(env::Message message, Inbox::Where where) {
 
 bool Sockets::Receive(Line* line, std::vector<env::Message>* messages) {
   for (int i = 0; i < kBurst; ++i) {
-    std::vector<std::unique_ptr<Part>> parts;
+    std::vector<zmq::message_t> parts;
     size_t bytes = 0;
     bool too_large = false;
     bool more = true;
     while (more) {
-      auto part = std::make_unique<Part>();
-      if (!part->Receive(line->socket)) {
+      zmq::message_t part;
+      if (!TryReceive(line->socket, &part)) {
         return false;
       }
-      more = part->HasMore();
-      bytes += part->view().size();
+      more = part.more();
+      bytes += part.size();
       too_large =
           too_large || bytes > options_.max_message_bytes || parts.size() > 3 + kMaxDataFrames;
       if (!too_large) {
@@ -459,21 +481,20 @@ bool Sockets::Receive(Line* line, std::vector<env::Message>* messages) {
 }
 
 // Nothing: not for us, and counted.
-std::optional<env::Message> Sockets::Understand(std::vector<std::unique_ptr<Part>> parts,
-                                                Line* line) {
+std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> parts, Line* line) {
   const auto drop = [this](uint64_t BusStats::*why) {
     switchboard_->Count(why);
     return std::nullopt;
   };
   Bytes routing_id;
   if (line->is_router) {
-    routing_id = parts.front()->view();
+    routing_id = parts.front().to_string_view();
     parts.erase(parts.begin());
   }
   std::vector<ByteView> views;
   views.reserve(parts.size());
   for (const auto& part : parts) {
-    views.push_back(part->view());
+    views.push_back(part.to_string_view());
   }
   if (views.size() == 1) {
     auto unpacked = Unpack(views.front());
@@ -499,7 +520,7 @@ std::optional<env::Message> Sockets::Understand(std::vector<std::unique_ptr<Part
     }
   }
   if (line->is_router && options_.keys != nullptr) {
-    const Bytes user_id = parts.front()->UserId();
+    const Bytes user_id = SenderUserId(&parts.front());
     if (!MaySpeakFor(user_id, header->sender)) {
       return drop(&BusStats::impostors);
     }

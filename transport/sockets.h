@@ -18,10 +18,10 @@
 #include <string>
 #include <thread>
 #include <vector>
+#include <zmq.hpp>
 
 #include "kvcore/env/clock.h"
 #include "transport/inbox.h"
-#include "transport/socket.h"
 #include "transport/switchboard.h"
 
 namespace kvfs::transport {
@@ -47,7 +47,7 @@ class Sockets {
  private:
   struct Line {
     std::mutex mutex;  // guards the socket, and the rest of what changes
-    Socket socket;
+    zmq::socket_t socket;
     bool is_router = false;
     LinkKey key;  // of a DEALER
     env::Lane lane = env::Lane::kControl;
@@ -60,9 +60,11 @@ class Sockets {
   };
 
   Status Listen();
-  void SetUp(const std::string& address, Socket* socket) const;
+  // These two throw zmq::error_t, for example when the process is out of descriptors.
+  zmq::socket_t NewSocket(zmq::socket_type type, const std::string& address);
+  zmq::socket_t NewDealer(const Switchboard::Connection& connection, env::Lane lane);
   // Has the threads wait for it.
-  void Add(std::shared_ptr<Line> line);
+  void Add(std::shared_ptr<Line> line) noexcept;
   std::shared_ptr<Line> FindLine(uint64_t number);
   void Connect(const LinkKey& key, const Switchboard::Connection& connection);
   void Loop();
@@ -80,7 +82,7 @@ class Sockets {
   static bool HasNews(Line* line);
   // For whoever has used a socket and has other things to do: a thread here sees to its news.
   void LeaveInput(const std::shared_ptr<Line>& line);
-  std::optional<env::Message> Understand(std::vector<std::unique_ptr<Part>> parts, Line* line);
+  std::optional<env::Message> Understand(std::vector<zmq::message_t> parts, Line* line);
   void RefuseVersion(const Bytes& routing_id);
   void Deliver(env::Message message, Inbox::Where where);
 
@@ -90,7 +92,7 @@ class Sockets {
   env::Clock* const clock_;
   const uint64_t session_;  // told apart from an earlier life of this node by its peers' ROUTERs
 
-  void* context_ = nullptr;
+  std::optional<zmq::context_t> context_;  // declared before the sockets, which must close first
   int wake_fd_ = -1;
   int epoll_fd_ = -1;
   std::atomic<bool> stopping_{false};

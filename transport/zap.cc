@@ -2,21 +2,23 @@
 
 #include <algorithm>
 #include <array>
-#include <memory>
+#include <cstring>
+
+#include "transport/nonblocking.h"
 
 namespace kvfs::transport {
 namespace {
 
 // The parts of one question; empty: none waits.
-std::vector<Bytes> ReceiveAll(const Socket& socket) {
+std::vector<Bytes> ReceiveAll(zmq::socket_ref socket) {
   std::vector<Bytes> parts;
-  Part part;
+  zmq::message_t part;
   do {
-    if (!part.Receive(socket)) {
+    if (!TryReceive(socket, &part)) {
       return parts;
     }
-    parts.emplace_back(part.view());
-  } while (part.HasMore());
+    parts.emplace_back(part.to_string_view());
+  } while (part.more());
   return parts;
 }
 
@@ -48,7 +50,7 @@ bool MaySpeakFor(ByteView user_id, env::NodeId sender) {
                    : user_id.substr(0, colon) == std::to_string(sender);
 }
 
-void AnswerZap(const Socket& socket, Switchboard* switchboard) {
+void AnswerZap(zmq::socket_ref socket, Switchboard* switchboard) noexcept {
   for (auto question = ReceiveAll(socket); !question.empty(); question = ReceiveAll(socket)) {
     const auto user = Judge(question, *switchboard);
     if (!user) {
@@ -63,8 +65,7 @@ void AnswerZap(const Socket& socket, Switchboard* switchboard) {
         user.value_or(""),
         ""};
     for (size_t i = 0; i < answer.size(); ++i) {
-      Part part{ByteView(answer[i])};
-      if (!part.Send(socket, i + 1 < answer.size())) {
+      if (TrySend(socket, zmq::message_t(answer[i]), i + 1 < answer.size()) != SendResult::kSent) {
         return;
       }
     }

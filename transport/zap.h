@@ -2,7 +2,8 @@
 // somebody who answers, libzmq would let in every key.
 #pragma once
 
-#include "transport/socket.h"
+#include <zmq.hpp>
+
 #include "transport/switchboard.h"
 
 namespace kvfs::transport {
@@ -12,7 +13,7 @@ inline constexpr char kZapDomain[] = "kvfs";
 
 // Answers all questions that wait on the REP socket. A client is allowed if its CURVE key is; its
 // user id is then the number of its node. Counts those that are not.
-void AnswerZap(const Socket& socket, Switchboard* switchboard);
+void AnswerZap(zmq::socket_ref socket, Switchboard* switchboard) noexcept;
 
 // Whether who was let in with this user id may send as `sender`: as the node whose key he has, or
 // with one of the client numbers of that key.

@@ -2,6 +2,7 @@
 #include "transport/zmq_message_bus.h"
 
 #include <gtest/gtest.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -13,9 +14,9 @@
 #include <functional>
 #include <mutex>
 #include <thread>
+#include <zmq.hpp>
 
 #include "kvcore/env/posix/posix_env.h"
-#include "transport/socket.h"
 
 namespace kvfs::transport {
 namespace {
@@ -214,33 +215,30 @@ TEST(ZmqMessageBus, AStoppedPeerFillsItsOwnOutboxOnly) {
   Node a(&world, options);
   Node b(&world, Listening(2));
   // Listens and never reads: as a process that was stopped.
-  void* context = zmq_ctx_new();
-  {
-    Socket stopped(context, ZMQ_ROUTER);
-    stopped.Set(ZMQ_RCVHWM, 1);
-    stopped.Set(ZMQ_RCVBUF, 4096);
-    stopped.Set(ZMQ_LINGER, 0);
-    ASSERT_EQ(zmq_bind(stopped.get(), "tcp://127.0.0.1:*"), 0);
-    a->SetPeer(3, {stopped.GetString(ZMQ_LAST_ENDPOINT).substr(6), {}});
-    a->SetPeer(2, b.address());
-    Message bulk = To(3, 0, "", Lane::kBulk);
-    bulk.data = {Bytes(100'000, 'x')};
-    // What the outbox, ZeroMQ and the kernel take is bounded.
-    Status status;
-    size_t taken = 0;
-    ASSERT_TRUE(Eventually([&] {
-      status = a->Send(bulk);
-      taken += status.ok() ? 1 : 0;
-      return !status.ok() && a->GetStats().refused_full > 100;
-    }));
-    EXPECT_EQ(status.code(), Code::kUnavailable);
-    EXPECT_LT(taken, 1000u);
-    // Neither others nor its other lanes wait.
-    ASSERT_TRUE(a->Send(To(2, 77)).ok());
-    EXPECT_TRUE(b.WaitFor(77));
-    EXPECT_TRUE(a->Send(To(3, 78, "", Lane::kControl)).ok());
-  }
-  zmq_ctx_term(context);
+  zmq::context_t context;
+  zmq::socket_t stopped(context, zmq::socket_type::router);
+  stopped.set(zmq::sockopt::rcvhwm, 1);
+  stopped.set(zmq::sockopt::rcvbuf, 4096);
+  stopped.set(zmq::sockopt::linger, 0);
+  stopped.bind("tcp://127.0.0.1:*");
+  a->SetPeer(3, {stopped.get(zmq::sockopt::last_endpoint).substr(6), {}});
+  a->SetPeer(2, b.address());
+  Message bulk = To(3, 0, "", Lane::kBulk);
+  bulk.data = {Bytes(100'000, 'x')};
+  // What the outbox, ZeroMQ and the kernel take is bounded.
+  Status status;
+  size_t taken = 0;
+  ASSERT_TRUE(Eventually([&] {
+    status = a->Send(bulk);
+    taken += status.ok() ? 1 : 0;
+    return !status.ok() && a->GetStats().refused_full > 100;
+  }));
+  EXPECT_EQ(status.code(), Code::kUnavailable);
+  EXPECT_LT(taken, 1000u);
+  // Neither others nor its other lanes wait.
+  ASSERT_TRUE(a->Send(To(2, 77)).ok());
+  EXPECT_TRUE(b.WaitFor(77));
+  EXPECT_TRUE(a->Send(To(3, 78, "", Lane::kControl)).ok());
 }
 
 // Says hello to whoever listens at the address that it is told, until it hears "end". Returns the
@@ -381,41 +379,33 @@ TEST(ZmqMessageBus, NoHandlerRunsAfterItWasTakenAway) {
 // A socket that says whatever it likes to a bus.
 class Stranger {
  public:
-  explicit Stranger(const std::string& address) : context_(zmq_ctx_new()) {
-    socket_ = Socket(context_, ZMQ_DEALER);
-    socket_.Set(ZMQ_LINGER, 0);
-    EXPECT_EQ(zmq_connect(socket_.get(), ("tcp://" + address).c_str()), 0);
-  }
-  ~Stranger() {
-    socket_ = Socket();
-    zmq_ctx_term(context_);
+  explicit Stranger(const std::string& address) {
+    socket_.set(zmq::sockopt::linger, 0);
+    socket_.set(zmq::sockopt::rcvtimeo, 20'000);
+    socket_.connect("tcp://" + address);
   }
   void Say(const std::vector<Bytes>& parts) {
     for (size_t i = 0; i < parts.size(); ++i) {
+      const auto flags = i + 1 < parts.size() ? zmq::send_flags::sndmore : zmq::send_flags::none;
       // Blocks only until the connection is there.
-      ASSERT_GE(zmq_send(socket_.get(), parts[i].data(), parts[i].size(),
-                         i + 1 < parts.size() ? ZMQ_SNDMORE : 0),
-                0);
+      ASSERT_TRUE(socket_.send(zmq::buffer(parts[i]), flags));
     }
   }
   std::vector<Bytes> Hear() {
-    const int timeout = 20'000;
-    zmq_setsockopt(socket_.get(), ZMQ_RCVTIMEO, &timeout, sizeof(timeout));
     std::vector<Bytes> parts;
-    zmq_msg_t part;
+    zmq::message_t part;
     do {
-      zmq_msg_init(&part);
-      if (zmq_msg_recv(&part, socket_.get(), 0) < 0) {
+      if (!socket_.recv(part)) {
         return parts;
       }
-      parts.emplace_back(static_cast<char*>(zmq_msg_data(&part)), zmq_msg_size(&part));
-    } while (zmq_msg_more(&part) != 0);
+      parts.push_back(part.to_string());
+    } while (part.more());
     return parts;
   }
 
  private:
-  void* context_;
-  Socket socket_;
+  zmq::context_t context_;
+  zmq::socket_t socket_{context_, zmq::socket_type::dealer};
 };
 
 FrameHeader Header() { return {.type = 7, .cluster = kCluster, .sender = 9, .request_id = 1}; }
@@ -643,6 +633,57 @@ TEST(ZmqMessageBus, SaysWhyItCannotListen) {
   options.self = 0;
   EXPECT_EQ(ZmqMessageBus::Open(options, world.env()).status().code(), Code::kInvalidArgument);
 }
+
+// ---- failures that cppzmq reports by throwing ------------------------------
+
+TEST(ZmqMessageBus, ReplyToDisconnectedClientIsCountedAsUndeliverable) {
+  World world;
+  Node server(&world, Listening(1));
+  {
+    Node client(&world, {.self = 50});
+    client->SetPeer(1, server.address());
+    ASSERT_TRUE(client->Send(To(1, 1)).ok());
+    ASSERT_TRUE(server.WaitFor(1));
+  }
+  EXPECT_TRUE(Eventually([&] {
+    (void)server->Send(To(50, 2)).ok();
+    return server->GetStats().undeliverable > 0;
+  }));
+}
+
+TEST(ZmqMessageBus, MessagesToMalformedAddressWaitForAValidOne) {
+  World world;
+  Node a(&world, Listening(1));
+  Node b(&world, Listening(2));
+  a->SetPeer(2, {"127.0.0.1", {}});  // no port
+  ASSERT_TRUE(a->Send(To(2, 1)).ok());
+  EXPECT_EQ(a->GetStats().sent, 0u);
+  a->SetPeer(2, b.address());
+  EXPECT_TRUE(b.WaitFor(1));
+}
+
+// UBSan, which is built together with ASan, needs a descriptor to check a virtual call.
+#ifndef __SANITIZE_ADDRESS__
+TEST(ZmqMessageBus, RunningOutOfDescriptorsIsNotFatal) {
+  World world;
+  Node a(&world, Listening(1));
+  Node b(&world, Listening(2));
+  rlimit limit{};
+  ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &limit), 0);
+  // Not 0: poll() refuses more descriptors than the limit, and libzmq polls one.
+  const rlimit exhausted{.rlim_cur = 1, .rlim_max = limit.rlim_max};
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &exhausted), 0);
+  a->SetPeer(2, b.address());
+  const Status opened = ZmqMessageBus::Open(Listening(3), world.env()).status();
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &limit), 0);
+  EXPECT_EQ(opened.code(), Code::kIoError);
+
+  a->RemovePeer(2);
+  a->SetPeer(2, b.address());
+  ASSERT_TRUE(a->Send(To(2, 1)).ok());
+  EXPECT_TRUE(b.WaitFor(1));
+}
+#endif
 
 }  // namespace
 }  // namespace kvfs::transport

@@ -10,16 +10,14 @@
 #include <array>
 #include <cstdio>
 #include <exception>
-#include <memory>
 #include <thread>
+#include <vector>
+#include <zmq.hpp>
 
 #include "tests/bench/posix_util.h"
-#include "transport/socket.h"
 
 namespace kvfs::bench {
 namespace {
-
-using transport::Socket;
 
 constexpr uint64_t kTransactions = 3000;  // of a run
 constexpr size_t kRuns = 5;
@@ -29,31 +27,31 @@ constexpr size_t kRecordBytes = 256;
 // Sends and receives records, which are known by their numbers.
 class Party {
  public:
-  Party() { Check(zmq_bind(inbox_.get(), "tcp://127.0.0.1:0"), "bind"); }
+  Party() { inbox_.bind("tcp://127.0.0.1:0"); }
 
   void Connect(const Party& other) {
-    const Socket& socket = peers_.emplace_back(context_.get(), ZMQ_DEALER);
-    Check(zmq_connect(socket.get(), other.inbox_.GetString(ZMQ_LAST_ENDPOINT).c_str()), "connect");
+    peers_.emplace_back(context_, zmq::socket_type::dealer)
+        .connect(other.inbox_.get(zmq::sockopt::last_endpoint));
   }
   // `peer`: in the order in which they were connected.
   void Send(size_t peer, uint64_t number) {
     const Record record = {number};
-    Check(zmq_send(peers_[peer].get(), &record, sizeof record, 0), "send");
+    peers_[peer].send(zmq::buffer(record));
   }
   // Passes over late answers to what came before.
   void Await(uint64_t number) {
     Record record = {};
     while (record[0] != number) {
-      Check(zmq_recv(inbox_.get(), &record, sizeof record, 0), "receive");
+      (void)inbox_.recv(zmq::buffer(record));  // blocks, and throws on failure
     }
   }
 
  private:
   using Record = std::array<uint64_t, kRecordBytes / sizeof(uint64_t)>;
 
-  const std::unique_ptr<void, int (*)(void*)> context_{zmq_ctx_new(), zmq_ctx_term};
-  const Socket inbox_{context_.get(), ZMQ_DEALER};
-  std::vector<Socket> peers_;
+  zmq::context_t context_;
+  zmq::socket_t inbox_{context_, zmq::socket_type::dealer};
+  std::vector<zmq::socket_t> peers_;
 };
 
 // Written before it is used, as the engine's is.

@@ -57,6 +57,8 @@ EXCEPTIONS = {
     # What ends a moment's wait; the waiting is the scheduler's, and none in the simulator.
     ("kvcore/env/scheduler.h", "condition_variable"),
     ("kvcore/engine/db/sync_group.h", "condition_variable"),
+    # Measures ZeroMQ alone, without the transport.
+    ("tests/bench/quorum_floor.cc", "zmq.hpp"),
     # Only asks whether the processor has CRC instructions; the checksum is the same either way.
     ("kvcore/base/crc32c.cc", "sys/auxv.h"),
 }
