@@ -3,7 +3,11 @@
 
 #include <gtest/gtest.h>
 
+#include "kvcore/base/hash.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "kvcore/ops/convergence.h"
+#include "kvcore/ops/findings.h"
 #include "kvcore/ring/layout.h"
 #include "tests/support/units.h"
 
@@ -28,9 +32,9 @@ class ClusterAdminTest : public ::testing::Test {
     }
   }
 
-  AdminResponse Ask(const AdminRequest& request) {
+  AdminResponse Ask(const AdminRequest& request, size_t node = 0) {
     AdminResponse response;
-    const Bytes answer = cluster_.Run(services_[0]->Serve(request.SerializeAsString()));
+    const Bytes answer = cluster_.Run(services_[node]->Serve(request.SerializeAsString()));
     EXPECT_TRUE(response.ParseFromString(answer));
     return response;
   }
@@ -41,6 +45,37 @@ class ClusterAdminTest : public ::testing::Test {
     request.mutable_kv_put()->set_value("value");
     request.mutable_kv_put()->set_force(force);
     return Ask(request);
+  }
+  Convergence QueryConvergence() {
+    AdminRequest request;
+    request.mutable_hints();
+    std::vector<admin::HintsResponse> hints;
+    for (size_t node = 0; node < cluster_.nodes(); ++node) {
+      hints.push_back(Ask(request, node).hints());
+    }
+    request.mutable_compare_homes();
+    return AssessConvergence(Ask(request).compare_homes(), hints);
+  }
+  void PutChunk(const Bytes& data) {
+    client::Commit commit;
+    commit.chunks.push_back({Sha256(data), {1, 2, 0, 0}, data});
+    commit.txns.push_back(node::test::Put("dir", "file", "1"));
+    ASSERT_TRUE(cluster_.Run(cluster_.client()->Submit(std::move(commit))).status.ok());
+    cluster_.world().RunFor(5 * kSecond);
+  }
+  void DamageChunk(size_t node, const Bytes& data) {
+    std::vector<replication::StoreWrite> writes(1);
+    writes[0].key = replication::ChunkDataKey(Sha256(data));
+    writes[0].value = Bytes(data.size(), '?');
+    ASSERT_TRUE(cluster_.node(node)->store()->Apply(writes, {}).ok());
+  }
+  ScrubFindings Scrub() {
+    AdminRequest request;
+    request.mutable_check();
+    const AdminResponse items = Ask(request);
+    EXPECT_TRUE(StatusOf(items).ok()) << items.message();
+    request.mutable_verify();
+    return ClassifyScrub(items.check(), StatusOf(Ask(request)));
   }
 
   node::test::SimNodes cluster_{11, 3, true, true};
@@ -206,6 +241,50 @@ TEST_F(ClusterAdminTest, ScrubReadsEverything) {
   }
   EXPECT_EQ(check.check().problem_count(), 0u);
   EXPECT_GT(check.check().items(), 0u);
+}
+
+TEST_F(ClusterAdminTest, ScrubPassesIfAnotherReplicaHasTheDamagedChunk) {
+  const Bytes data(5000, 'd');
+  PutChunk(data);
+  DamageChunk(0, data);
+  const ScrubFindings findings = Scrub();
+  EXPECT_EQ(findings.problems.size(), 0u);
+  EXPECT_EQ(findings.repaired.size(), 1u);
+  EXPECT_EQ(Scrub().repaired.size(), 0u);
+}
+
+TEST_F(ClusterAdminTest, ScrubFailsIfEveryReplicaOfAChunkIsDamaged) {
+  const Bytes data(5000, 'd');
+  PutChunk(data);
+  for (size_t node = 0; node < cluster_.nodes(); ++node) {
+    DamageChunk(node, data);
+  }
+  const ScrubFindings findings = Scrub();
+  EXPECT_EQ(findings.problems.size(), 1u);
+  EXPECT_EQ(findings.repaired.size(), 0u);
+}
+
+TEST_F(ClusterAdminTest, ConvergesOnlyAfterTheNetworkPartitionHeals) {
+  ASSERT_TRUE(StatusOf(Put("pk")).ok());
+  cluster_.world().RunFor(5 * kSecond);
+  EXPECT_TRUE(QueryConvergence().IsQuiescent());
+
+  cluster_.world().bus().Partition({1});
+  ASSERT_TRUE(StatusOf(Put("pk")).ok());
+  cluster_.world().RunFor(20 * kSecond);
+  const Convergence split = QueryConvergence();
+  EXPECT_FALSE(split.KeysMatch());
+  EXPECT_EQ(split.pending_handoffs, 1u);
+
+  cluster_.world().bus().MendAll();
+  cluster_.world().RunFor(60 * kSecond);
+  const Convergence healed = QueryConvergence();
+  EXPECT_TRUE(healed.KeysAndChunksMatch());
+  EXPECT_EQ(healed.pending_handoffs, 0u);
+  AdminRequest request;
+  request.mutable_repair();
+  const AdminResponse round = Ask(request);
+  EXPECT_TRUE(RepairFoundNothing(StatusOf(round), round.repair()));
 }
 
 TEST_F(ClusterAdminTest, BadRequestsAreRefused) {

@@ -1,7 +1,13 @@
 #include "tests/sim/node_simulation.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
+#include <vector>
+
+#include "kvcore/ops/compare_homes.h"
+#include "kvcore/ops/convergence.h"
+#include "kvcore/ops/node_metrics.h"
 
 #include "tests/sim/workload.h"
 
@@ -205,24 +211,43 @@ std::string NodeSimulation::Quiet() {
 Task<void> NodeSimulation::Look(std::string* wrong) { *wrong = co_await workload_->Check(); }
 
 std::string NodeSimulation::WhatIsLeft() {
+  std::vector<admin::HintsResponse> hints;
   for (size_t number = 0; number < cluster_.nodes(); ++number) {
     node::ClusterNode* const node = cluster_.node(number);
     const std::string name = "node " + std::to_string(number + 1);
     if (!node->IsSound()) {
       return name + " is not rebuilt";
     }
-    const auto branched = node->replica()->branches.List({}, 1);
-    if (!branched.ok() || !branched->empty()) {
-      return name + " still has a branch";
+    const auto of_node = ops::DescribeHints(node);
+    if (!of_node.ok()) {
+      return name + ": " + of_node.status().ToString();
     }
-    const auto chunks = node->chunks()->HintCount();
-    if (!chunks.ok() || *chunks > 0) {
-      return name + " still has hints of chunks";
-    }
-    if (!node->primary()->Hints().empty()) {
+    if (!of_node->behind().empty()) {
       return name + " still notes that others lag";
     }
+    hints.push_back(*of_node);
   }
+  const auto comparison = CompareReplicas();
+  if (!comparison.ok()) {
+    return comparison.status().ToString();
+  }
+  if (ops::AssessConvergence(*comparison, hints).IsQuiescent()) {
+    return "";
+  }
+  std::string left = "not converged";
+  for (size_t node = 0; node < hints.size(); ++node) {
+    left += "; node " + std::to_string(node + 1) + " has " +
+            std::to_string(hints[node].unmerged_keys()) + " branches and " +
+            std::to_string(hints[node].chunks()) + " hinted chunks";
+  }
+  for (const auto& partition : comparison->partitions()) {
+    left += "; the replicas of partition " + std::to_string(partition.partition()) + " differ";
+  }
+  return left;
+}
+
+// Leaves `to_settle` at 0: only mounts resolve merged directories, and not every workload has one.
+Result<admin::CompareHomesResponse> NodeSimulation::CompareReplicas() {
   // Whoever keeps nothing may not have heard of the latest layout.
   size_t latest = 0;
   for (size_t node = 1; node < cluster_.nodes(); ++node) {
@@ -232,23 +257,20 @@ std::string NodeSimulation::WhatIsLeft() {
     }
   }
   const client::RingPlacement& placement = *cluster_.node(latest)->placement();
+  std::vector<std::vector<env::NodeId>> replicas;
+  std::map<env::NodeId, ops::SumsOfHome> digests;
   for (uint32_t partition = 0; partition < 1u << SimNodes::kPartitionBits; ++partition) {
     const uint32_t places = 65'536u >> SimNodes::kPartitionBits;
-    std::vector<antientropy::Sum> first;
-    for (const env::NodeId home : placement.HomesOf(partition)) {
-      const auto sums = cluster_.node(home - 1)->store()->Sums(
-          antientropy::Tree::kKeys, {{partition * places, places, places}});
-      if (!sums.ok()) {
-        return sums.status().ToString();
-      }
-      if (first.empty()) {
-        first = *sums;
-      } else if (first != *sums) {
-        return "the homes of partition " + std::to_string(partition) + " differ";
-      }
+    replicas.push_back(placement.HomesOf(partition));
+    for (const env::NodeId replica : replicas.back()) {
+      auto* const store = cluster_.node(replica - 1)->store();
+      KVFS_ASSIGN_OR_RETURN(const auto keys, store->Sums(antientropy::Tree::kKeys,
+                                                         {{partition * places, places, places}}));
+      digests[replica].keys[partition] = keys.front();
+      digests[replica].chunks[partition] = {};  // may differ in a quiescent cluster
     }
   }
-  return "";
+  return ops::FindDifferences(replicas, digests);
 }
 
 }  // namespace kvfs::sim

@@ -10,6 +10,7 @@
 #include "kvcore/env/sim/sim_nemesis.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/reshaper_test_support.h"
+#include "kvcore/proto/admin.pb.h"
 #include "tests/sim/node_workload.h"
 
 namespace kvfs::sim {
@@ -54,6 +55,8 @@ class NodeSimulation {
   std::string Quiet();
   // Of what is left over in the nodes: branches, hints, differences between homes.
   std::string WhatIsLeft();
+  // Compares the key digests of all replicas. Reads the stores directly, to send no messages.
+  Result<admin::CompareHomesResponse> CompareReplicas();
 
   const NodeSimulationOptions options_;
   env::sim::SimRandom random_;

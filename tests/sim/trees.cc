@@ -8,6 +8,8 @@
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/content_reader.h"
 #include "kvcore/node/store/store_check.h"
+#include "kvcore/ops/findings.h"
+#include "tools/common/cli/fsck_report.h"
 
 namespace kvfs::sim {
 namespace {
@@ -261,10 +263,14 @@ Task<std::string> Trees::Fsck() {
   if (!report.ok()) {
     co_return "fsck fails: errno " + std::to_string(report.error().value());
   }
-  std::string wrong;
-  for (const fs::FsckProblem& problem : report->problems) {
-    wrong += std::string("fsck: ") + fs::KindName(problem.kind) + " " + problem.where + " " +
-             problem.text + "\n";
+  admin::CheckResponse check;
+  tools::AddFsckReport(*report, &check);
+  if (!ops::HasProblems(check)) {
+    co_return "";
+  }
+  std::string wrong = "fsck finds " + std::to_string(check.problem_count()) + " problems\n";
+  for (const admin::Problem& problem : check.problems()) {
+    wrong += "fsck: " + problem.kind() + " " + problem.path() + " " + problem.message() + "\n";
   }
   co_return wrong;
 }

@@ -7,8 +7,10 @@
 #include <cstdio>
 #include <functional>
 #include <thread>
+#include <utility>
 #include <vector>
 
+#include "kvcore/ops/convergence.h"
 #include "tools/admin/commands/cluster_commands.h"
 #include "tools/admin/commands/explain_command.h"
 #include "tools/admin/connect/ask.h"
@@ -22,6 +24,7 @@ namespace kvfs::tools {
 namespace {
 
 using nlohmann::json;
+using ops::Convergence;
 using std::chrono::steady_clock;
 
 // Between two looks at what is waited for.
@@ -52,57 +55,36 @@ Result<ops::AdminResponse> RepairNode(Asker* asker, uint64_t node, const std::st
   });
 }
 
-// What stands between a cluster and being the same everywhere.
-struct Convergence {
-  admin::CompareHomesResponse homes;
-  uint64_t differ_in_keys = 0;
-  uint64_t differ_in_chunks = 0;
-  uint64_t kept_for_others = 0;  // chunks and partition keys; on nodes that answer
-
-  // Nor is anything left to be done about what was written on both sides of a broken network.
-  bool IsSettled() const { return IsProved() && kept_for_others + homes.to_settle() == 0; }
-  bool IsProved() const { return differ_in_keys == 0 && homes.silent().empty(); }
-};
-
-Result<Convergence> Look(Asker* asker) {
-  Convergence found;
+Result<Convergence> QueryConvergence(Asker* asker) {
   ops::AdminRequest request;
   request.mutable_compare_homes();
   KVFS_ASSIGN_OR_RETURN(auto response, asker->Ask(request));
-  found.homes = std::move(*response.mutable_compare_homes());
-  for (const auto& partition : found.homes.partitions()) {
-    found.differ_in_keys += partition.differs_in_keys() ? 1 : 0;
-    found.differ_in_chunks += partition.differs_in_chunks() ? 1 : 0;
-  }
   request.mutable_hints();
-  KVFS_ASSIGN_OR_RETURN(const auto hints, AskEveryNode(asker, request));
-  for (const NodeAnswer& answer : hints) {
+  KVFS_ASSIGN_OR_RETURN(const auto answers, AskEveryNode(asker, request));
+  std::vector<admin::HintsResponse> hints;
+  for (const NodeAnswer& answer : answers) {
     if (answer.response.ok()) {
-      found.kept_for_others +=
-          answer.response->hints().chunks() + answer.response->hints().unmerged_keys();
+      hints.push_back(answer.response->hints());
     }
   }
-  return found;
+  return ops::AssessConvergence(std::move(*response.mutable_compare_homes()), hints);
 }
 
-// Where homes differ in chunks. References that one has forgotten to drop differ too, and stay:
-// only comparing tells them from those that another lacks.
+// Runs a repair round on every node.
 Result<bool> NoChunkIsMissing(Asker* asker) {
   ops::AdminRequest request;
   request.mutable_repair();
   KVFS_ASSIGN_OR_RETURN(const auto answers, AskEveryNode(asker, request));
   return std::ranges::all_of(answers, [](const NodeAnswer& answer) {
-    if (!answer.response.ok()) {  // a home that is down is unheard by the others
-      return answer.response.error().code() == Code::kUnavailable;
-    }
-    const auto& round = answer.response->repair();
-    return round.healed() + round.failed() + round.unheard() == 0;
+    const auto& response = answer.response;
+    return ops::RepairFoundNothing(response.status(),
+                                   response.ok() ? response->repair() : admin::RepairResponse());
   });
 }
 
 json ConvergenceJson(const Convergence& found) {
   json partitions = json::array();
-  for (const auto& partition : found.homes.partitions()) {
+  for (const auto& partition : found.comparison.partitions()) {
     json homes = json::array();
     for (const auto& home : partition.homes()) {
       homes.push_back({{"node_id", home.node_id()},
@@ -114,22 +96,22 @@ json ConvergenceJson(const Convergence& found) {
                           {"differs_in_chunks", partition.differs_in_chunks()},
                           {"homes", homes}});
   }
-  return {
-      {"compared", found.homes.compared()},
-      {"converged", found.IsProved()},
-      {"differ_in_keys", found.differ_in_keys},
-      {"differ_in_chunks", found.differ_in_chunks},
-      {"kept_for_others", found.kept_for_others},
-      {"to_settle", found.homes.to_settle()},
-      {"silent", std::vector<uint64_t>(found.homes.silent().begin(), found.homes.silent().end())},
-      {"partitions", partitions}};
+  return {{"compared", found.comparison.compared()},
+          {"converged", found.KeysMatch()},
+          {"differ_in_keys", found.differ_in_keys},
+          {"differ_in_chunks", found.differ_in_chunks},
+          {"kept_for_others", found.pending_handoffs},
+          {"to_settle", found.comparison.to_settle()},
+          {"silent", std::vector<uint64_t>(found.comparison.silent().begin(),
+                                           found.comparison.silent().end())},
+          {"partitions", partitions}};
 }
 
 std::string ConvergenceText(const Convergence& found) {
   constexpr size_t kMostRows = 20;
   std::string out;
   std::vector<std::vector<std::string>> rows;
-  for (const auto& partition : found.homes.partitions()) {
+  for (const auto& partition : found.comparison.partitions()) {
     if (rows.size() >= kMostRows) {
       break;
     }
@@ -152,14 +134,14 @@ std::string ConvergenceText(const Convergence& found) {
   };
   line(found.differ_in_keys, "partitions whose homes hold different keys");
   line(found.differ_in_chunks, "partitions whose homes hold different references to chunks");
-  line(found.kept_for_others, "chunks and keys that nodes keep for others");
-  line(found.homes.to_settle(), "merged directories that a mount has yet to look at");
-  for (const uint64_t node : found.homes.silent()) {
+  line(found.pending_handoffs, "chunks and keys that nodes keep for others");
+  line(found.comparison.to_settle(), "merged directories that a mount has yet to look at");
+  for (const uint64_t node : found.comparison.silent()) {
     out +=
         "node " + std::to_string(node) + " does not answer: nothing is proved of its partitions\n";
   }
-  if (found.IsProved()) {
-    out += "all homes of " + std::to_string(found.homes.compared()) +
+  if (found.KeysMatch()) {
+    out += "all homes of " + std::to_string(found.comparison.compared()) +
            " partitions hold the same keys" +
            (found.differ_in_chunks == 0 ? " and chunks\n" : "\n");
   }
@@ -174,32 +156,21 @@ void PrintConvergence(const AdminFlags& flags, const Convergence& found) {
   }
 }
 
-// What keeps one file from being on all its homes as it is now; empty: nothing.
-Result<std::string> LackOf(const AdminFlags& flags, const std::string& path) {
+// Returns why the file is not yet on all its replicas, or "" if it is.
+Result<std::string> QueryFileLag(const AdminFlags& flags, const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(const auto file, ExplainFile(flags, path));
-  if (file.dirty_bytes() > 0) {
-    return std::to_string(file.dirty_bytes()) + " bytes are written, and not published yet";
+  admin::ExplainKeyResponse record;
+  if (file.dirty_bytes() == 0) {
+    KVFS_ASSIGN_OR_RETURN(record, ExplainKey(flags, file.partition_key()));
   }
-  KVFS_ASSIGN_OR_RETURN(const auto key, ExplainKey(flags, file.partition_key()));
-  for (const auto& home : key.homes()) {
-    if (!home.answers() || home.behind()) {
-      return "node " + std::to_string(home.node_id()) +
-             (home.answers() ? " has an older record" : " does not answer");
-    }
-  }
-  const auto is_short = [](const auto& chunk) {
-    return chunk.lacking_size() + chunk.silent_size() > 0;
-  };
-  const auto lacking = std::count_if(file.chunks().begin(), file.chunks().end(), is_short);
-  return lacking == 0 ? std::string()
-                      : std::to_string(lacking) + " chunks are not known to be on all their nodes";
+  return ops::DescribeFileLag(file, record);
 }
 
 Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
                         steady_clock::time_point deadline) {
   KVFS_ASSIGN_OR_RETURN(const AdminFlags cluster, WithClusterOf(flags, path));
   while (true) {
-    KVFS_ASSIGN_OR_RETURN(const std::string lack, LackOf(cluster, path));
+    KVFS_ASSIGN_OR_RETURN(const std::string lack, QueryFileLag(cluster, path));
     if (lack.empty() || steady_clock::now() + kPollInterval > deadline) {
       if (flags.json) {
         PrintJson({{"path", path}, {"converged", lack.empty()}, {"lack", lack}});
@@ -217,9 +188,9 @@ Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
 
 Result<int> VerifyCommand(const AdminFlags& flags, bool strict) {
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(flags));
-  KVFS_ASSIGN_OR_RETURN(const Convergence found, Look(asker.get()));
+  KVFS_ASSIGN_OR_RETURN(const Convergence found, QueryConvergence(asker.get()));
   PrintConvergence(flags, found);
-  const bool proved = found.IsProved() && (!strict || found.differ_in_chunks == 0);
+  const bool proved = strict ? found.KeysAndChunksMatch() : found.KeysMatch();
   return proved ? kExitOk : kExitProblems;
 }
 
@@ -235,12 +206,12 @@ Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& pat
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(*cluster));
   ProgressLine line;
   while (true) {
-    KVFS_ASSIGN_OR_RETURN(const Convergence found, Look(asker.get()));
+    KVFS_ASSIGN_OR_RETURN(const Convergence found, QueryConvergence(asker.get()));
     line.Show(std::to_string(found.differ_in_keys) + " of " +
-              std::to_string(found.homes.compared()) + " partitions differ, " +
-              std::to_string(found.kept_for_others) + " things are kept for others, " +
-              std::to_string(found.homes.to_settle()) + " merged directories to be looked at");
-    bool done = found.IsSettled();
+              std::to_string(found.comparison.compared()) + " partitions differ, " +
+              std::to_string(found.pending_handoffs) + " things are kept for others, " +
+              std::to_string(found.comparison.to_settle()) + " merged directories to be looked at");
+    bool done = found.IsQuiescent();
     if (done && found.differ_in_chunks > 0) {
       line.Show("chunks of " + std::to_string(found.differ_in_chunks) + " partitions are compared");
       KVFS_ASSIGN_OR_RETURN(done, NoChunkIsMissing(asker.get()));
@@ -282,14 +253,14 @@ Result<int> RepairCommand(const AdminFlags& flags) {
     rows.push_back({std::to_string(answer.node), std::to_string(repair.healed()),
                     std::to_string(repair.failed()), std::to_string(repair.unheard())});
   }
-  KVFS_ASSIGN_OR_RETURN(const Convergence found, Look(asker.get()));
+  KVFS_ASSIGN_OR_RETURN(const Convergence found, QueryConvergence(asker.get()));
   if (flags.json) {
     PrintJson({{"nodes", nodes}, {"after", ConvergenceJson(found)}});
   } else {
     PrintText(FormatTable({"NODE", "MENDED", "NOT YET", "HOMES NOT HEARD"}, rows) + "\n" +
               ConvergenceText(found));
   }
-  return found.IsProved() ? kExitOk : kExitProblems;
+  return found.KeysMatch() ? kExitOk : kExitProblems;
 }
 
 }  // namespace kvfs::tools

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "kvcore/node/store/store_check.h"
+#include "kvcore/ops/findings.h"
 #include "tools/admin/check/check_cluster.h"
 #include "tools/admin/check/piecewise_check.h"
 #include "tools/admin/connect/ask.h"
@@ -18,7 +19,7 @@ Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck) {
   if (flags.store.empty() && !flags.peer.empty()) {
     KVFS_ASSIGN_OR_RETURN(const admin::CheckResponse check, CheckCluster(flags, fsck.repair));
     Print(flags, check);
-    return check.problem_count() == 0 ? kExitOk : kExitProblems;
+    return ops::HasProblems(check) ? kExitProblems : kExitOk;
   }
   // Only a repair has anything to leave in order. Before there are other threads.
   std::optional<Interrupts> caught;  // can be neither copied nor moved
@@ -49,7 +50,7 @@ Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck) {
     return Status::Unavailable("interrupted; nothing was left half done");
   }
   Print(flags, *check);
-  return check->problem_count() == 0 ? kExitOk : kExitProblems;
+  return ops::HasProblems(*check) ? kExitProblems : kExitOk;
 }
 
 }  // namespace kvfs::tools

@@ -1,9 +1,9 @@
 #include "tools/admin/commands/scrub_command.h"
 
-#include <algorithm>
 #include <charconv>
 
 #include "kvcore/node/store/store_check.h"
+#include "kvcore/ops/findings.h"
 #include "tools/admin/check/piecewise_check.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/every_node.h"
@@ -14,41 +14,27 @@ namespace {
 
 using nlohmann::json;
 
-// Whatever is needed of a blob file has been read with the items: where these are well, what is
-// damaged there has been replaced or deleted.
-bool IsOfNoUse(const NodeAnswer& files, const NodeAnswer& items) {
-  const auto is_mended = [](const auto& problem) { return problem.repaired(); };
-  return files.response.status().reason() == Reason::kDamagedBlob && items.response.ok() &&
-         std::all_of(items.response->check().problems().begin(),
-                     items.response->check().problems().end(), is_mended);
-}
-
-// What a scrub found on one node.
-json ScrubJson(const NodeAnswer& files, const NodeAnswer& items) {
-  json problems = json::array();
-  json of_no_use = json::array();
-  if (!files.response.ok()) {
-    json& list = IsOfNoUse(files, items) ? of_no_use : problems;
-    list.push_back({{"kind", "files"}, {"message", files.response.error().message()}});
-  }
-  if (!items.response.ok()) {
-    problems.push_back({{"kind", "items"}, {"message", items.response.error().message()}});
-    return {{"node_id", files.node}, {"problems", problems}};
-  }
-  const auto& check = items.response->check();
-  json mended = json::array();
-  for (const auto& problem : check.problems()) {
-    json& list = problem.repaired() ? mended : problems;
+json ProblemsJson(const std::vector<admin::Problem>& problems) {
+  json list = json::array();
+  for (const admin::Problem& problem : problems) {
     list.push_back({{"kind", problem.kind()}, {"message", problem.message()}});
   }
-  return {{"node_id", files.node},
-          {"problems", problems},
-          {"mended", mended},
-          {"of_no_use", of_no_use},
-          {"items", check.items()},
-          {"chunks", check.chunks()},
-          {"chunk_bytes", check.chunk_bytes()},
-          {"references", check.references()}};
+  return list;
+}
+
+json ScrubJson(uint64_t node, const ops::ScrubFindings& findings,
+               const Result<admin::CheckResponse>& items) {
+  if (!items.ok()) {
+    return {{"node_id", node}, {"problems", ProblemsJson(findings.problems)}};
+  }
+  return {{"node_id", node},
+          {"problems", ProblemsJson(findings.problems)},
+          {"mended", ProblemsJson(findings.repaired)},
+          {"of_no_use", ProblemsJson(findings.harmless)},
+          {"items", items->items()},
+          {"chunks", items->chunks()},
+          {"chunk_bytes", items->chunk_bytes()},
+          {"references", items->references()}};
 }
 
 // Where an interrupted one was: "NODE/PLACE".
@@ -108,8 +94,8 @@ Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
       continue;
     }
     const std::string name = node.node == 0 ? "here" : std::to_string(node.node);
-    NodeAnswer items = node;  // why it cannot be asked, if it cannot
-    NodeAnswer files = node;
+    Status files = node.response.status();  // why it cannot be asked, if it cannot
+    Result<admin::CheckResponse> items = admin::CheckResponse();
     if (node.response.ok()) {
       PiecewiseCheck check;
       check.ask = [&](const auto& request) { return AskNode(asker.get(), node.node, request); };
@@ -121,26 +107,21 @@ Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
                                    "` goes on from here");
       };
       // First, since it mends what other nodes have.
-      const auto checked = CheckInPieces(check, &interrupts);
-      if (checked.ok()) {
-        items.response = ops::AdminResponse();
-        *items.response->mutable_check() = *checked;
-        if (checked->next_place() < node::kEndOfPlaces) {
-          return interrupted(checked->next_place());
-        }
-      } else {
-        items.response = checked.error();
+      items = CheckInPieces(check, &interrupts);
+      if (items.ok() && items->next_place() < node::kEndOfPlaces) {
+        return interrupted(items->next_place());
       }
-      files.response = ops::AdminResponse();
       const auto read = scrub.skip_files ? true : ReadFilesInPieces(check, &interrupts);
-      if (!read.ok()) {
-        files.response = read.error();
-      } else if (!*read) {
+      if (read.ok() && !*read) {
         return interrupted(node::kEndOfPlaces);
       }
+      files = read.status();
+    } else {
+      items = node.response.error();
     }
-    lines.push_back(ScrubJson(files, items));
-    problems += lines.back()["problems"].size();
+    const ops::ScrubFindings findings = ops::ClassifyScrub(items, files);
+    lines.push_back(ScrubJson(node.node, findings, items));
+    problems += findings.problems.size();
     if (!flags.json) {
       PrintScrub(name, lines.back());
     }

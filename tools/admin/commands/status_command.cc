@@ -1,24 +1,18 @@
 #include "tools/admin/commands/status_command.h"
 
-#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <memory>
 #include <optional>
 #include <thread>
 
+#include "kvcore/ops/findings.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/render/print.h"
 
 namespace kvfs::tools {
 namespace {
-
-bool HasProblems(const admin::StatusResponse& status) {
-  return status.store().read_only() ||
-         std::any_of(status.cluster().warnings().begin(), status.cluster().warnings().end(),
-                     [](const auto& warning) { return !warning.is_note(); });
-}
 
 // Whoever is asked for `status`: of a mount of a cluster the mount, and the cluster too.
 class StatusSource {
@@ -120,7 +114,7 @@ Result<int> StatusCommand(const AdminFlags& flags, bool watch) {
     if (!watch) {
       KVFS_RETURN_IF_ERROR(status.status());
       Print(flags, *status);
-      return HasProblems(*status) ? kExitProblems : kExitOk;
+      return ops::HasProblems(*status) ? kExitProblems : kExitOk;
     }
     std::fputs(flags.json ? "" : kClearScreen, stdout);
     // Who watches wants to see the end of it, too.

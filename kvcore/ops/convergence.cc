@@ -1,0 +1,55 @@
+#include "kvcore/ops/convergence.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace kvfs::ops {
+
+bool Convergence::KeysMatch() const { return differ_in_keys == 0 && comparison.silent().empty(); }
+
+bool Convergence::KeysAndChunksMatch() const { return KeysMatch() && differ_in_chunks == 0; }
+
+bool Convergence::IsQuiescent() const {
+  return KeysMatch() && pending_handoffs == 0 && comparison.to_settle() == 0;
+}
+
+Convergence AssessConvergence(admin::CompareHomesResponse comparison,
+                              const std::vector<admin::HintsResponse>& hints) {
+  Convergence result{.comparison = std::move(comparison)};
+  for (const auto& partition : result.comparison.partitions()) {
+    result.differ_in_keys += partition.differs_in_keys() ? 1 : 0;
+    result.differ_in_chunks += partition.differs_in_chunks() ? 1 : 0;
+  }
+  for (const admin::HintsResponse& of_node : hints) {
+    result.pending_handoffs += of_node.chunks() + of_node.unmerged_keys();
+  }
+  return result;
+}
+
+bool RepairFoundNothing(const Status& status, const admin::RepairResponse& round) {
+  if (!status.ok()) {
+    // If a node that is down holds replicas, its peers count it in `unheard`.
+    return status.code() == Code::kUnavailable;
+  }
+  return round.healed() + round.failed() + round.unheard() == 0;
+}
+
+std::string DescribeFileLag(const admin::ExplainResponse& file,
+                            const admin::ExplainKeyResponse& record) {
+  if (file.dirty_bytes() > 0) {
+    return std::to_string(file.dirty_bytes()) + " bytes are written, and not published yet";
+  }
+  for (const auto& replica : record.homes()) {
+    if (!replica.answers() || replica.behind()) {
+      return "node " + std::to_string(replica.node_id()) +
+             (replica.answers() ? " has an older record" : " does not answer");
+    }
+  }
+  const auto lagging = std::count_if(
+      file.chunks().begin(), file.chunks().end(),
+      [](const auto& chunk) { return chunk.lacking_size() + chunk.silent_size() > 0; });
+  return lagging == 0 ? std::string()
+                      : std::to_string(lagging) + " chunks are not known to be on all their nodes";
+}
+
+}  // namespace kvfs::ops
