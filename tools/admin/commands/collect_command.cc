@@ -23,7 +23,7 @@ using nlohmann::json;
 
 std::string NodeName(uint64_t node) { return node == 0 ? "here" : std::to_string(node); }
 
-// Whatever lies above the deepest level is still to be merged into it.
+// Returns the bytes above the deepest level, which a full compaction has yet to merge.
 uint64_t BytesToMerge(const admin::EngineStats& stats) {
   uint64_t bytes = 0;
   uint64_t deepest = 0;
@@ -34,7 +34,7 @@ uint64_t BytesToMerge(const admin::EngineStats& stats) {
   return bytes - deepest;
 }
 
-// Has a mount go on from `total`, and adds to it.
+// Continues the mount's sweep of chunk references from `total`, and adds the counts to `total`.
 Status SweepReferences(const AdminFlags& flags, admin::CollectResponse* total) {
   ProgressLine line;
   const auto began = std::chrono::steady_clock::now();
@@ -86,13 +86,13 @@ Result<ops::AdminResponse> CompactNode(Asker* asker, uint64_t node, const std::s
 
 Result<int> CollectCommand(const AdminFlags& flags) {
   admin::CollectResponse here;
-  if (flags.peer.empty()) {  // a mount has work put by, which frees more
+  if (flags.peer.empty()) {  // a mount's deferred deletions free more space
     ops::AdminRequest request;
     request.mutable_collect();
     const auto collected = AskOnce(flags, request);
     if (collected.ok()) {
       here = collected->collect();
-    } else if (collected.error().code() != Code::kInvalidArgument) {  // else it is a node's
+    } else if (collected.error().code() != Code::kInvalidArgument) {  // a node has no such command
       return collected.error();
     }
   }

@@ -6,7 +6,7 @@
 
 namespace kvfs::tools {
 
-// Has deleted data given back, by every node of a cluster.
+// Drops unused chunk references, then compacts the store or every node of the cluster.
 Result<int> CollectCommand(const AdminFlags& flags);
 
 }  // namespace kvfs::tools

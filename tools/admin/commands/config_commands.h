@@ -9,10 +9,11 @@
 
 namespace kvfs::tools {
 
-// `name` empty: all of them. `value`: the option gets it first, until the daemon is started anew.
+// Prints one option, or all if `name` is empty. With `value`, first sets the option until the
+// daemon restarts.
 Result<int> ConfigCommand(const AdminFlags& flags, const std::string& name,
                           const std::optional<std::string>& value = {});
-// `level` empty: says which it is.
+// Sets the log level, unless `level` is empty, and prints it.
 Result<int> LogLevelCommand(const AdminFlags& flags, const std::string& level);
 
 }  // namespace kvfs::tools

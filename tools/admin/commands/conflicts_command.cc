@@ -17,7 +17,7 @@ using nlohmann::json;
 
 Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
                              admin::ConflictsRequest::Action action) {
-  // The path may be one that is no longer there.
+  // The path may no longer exist.
   KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
   const std::string mountpoint = MountPointOf(canonical);
   auto data = StoreOfFile(canonical);

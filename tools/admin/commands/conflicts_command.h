@@ -9,7 +9,7 @@
 
 namespace kvfs::tools {
 
-// `path`: below a mount point, or one itself. Action as in the request.
+// `path` is inside a mount. For LIST it may also be the mount point.
 Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
                              admin::ConflictsRequest::Action action);
 

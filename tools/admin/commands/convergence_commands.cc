@@ -27,7 +27,6 @@ using nlohmann::json;
 using ops::Convergence;
 using std::chrono::steady_clock;
 
-// Between two looks at what is waited for.
 constexpr auto kPollInterval = std::chrono::milliseconds(500);
 
 Result<steady_clock::time_point> DeadlineIn(double seconds) {
@@ -225,7 +224,7 @@ Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& pat
   }
 }
 
-// One node after the other: what the first mends the next need not.
+// Repairs one node at a time, so that no difference is repaired twice.
 Result<int> RepairCommand(const AdminFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenClusterOrStore(flags));
   KVFS_ASSIGN_OR_RETURN(const auto answers,

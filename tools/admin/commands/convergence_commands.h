@@ -8,16 +8,15 @@
 
 namespace kvfs::tools {
 
-// kExitProblems if homes hold different things, or not all were heard. `strict`: also where they
-// hold different references to chunks only.
+// Returns kExitProblems if replicas hold different keys or one is unreachable. With `strict`, also
+// if they hold different chunk references.
 Result<int> VerifyCommand(const AdminFlags& flags, bool strict);
-// Waits until all homes hold the same, nothing is kept for others, and mounts have looked at what
-// was merged; kExitProblems if that is not so after `timeout_seconds`. `path`, if there is one, is
-// of a mount on this machine: a directory stands for all of its cluster, of a file only itself is
-// waited for.
+// Waits until the cluster is quiescent (kvcore/ops/convergence.h) and no chunk is missing. Returns
+// kExitProblems after `timeout_seconds`. `path` is optional and lies in a local mount: a directory
+// selects the mount's cluster, and a file limits the wait to that file.
 Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& path,
                                  double timeout_seconds);
-// Has all nodes compare what they keep and bring up to date what differs, now.
+// Runs an anti-entropy round on every node now.
 Result<int> RepairCommand(const AdminFlags& flags);
 
 }  // namespace kvfs::tools

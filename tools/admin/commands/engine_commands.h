@@ -9,7 +9,7 @@
 namespace kvfs::tools {
 
 Result<int> EngineStatsCommand(const AdminFlags& flags);
-// Needs no daemon: reads one file of a data directory.
+// Prints one file of a data directory. Needs no daemon.
 Result<int> EngineDumpCommand(const AdminFlags& flags, const std::string& file);
 
 }  // namespace kvfs::tools

@@ -9,7 +9,7 @@
 
 namespace kvfs::tools {
 
-// What its mount says of a file or directory.
+// Asks the mount that contains `path` how the file or directory is stored.
 Result<admin::ExplainResponse> ExplainFile(const AdminFlags& flags, const std::string& path);
 Result<int> ExplainCommand(const AdminFlags& flags, const std::string& path);
 

@@ -21,7 +21,7 @@ Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck) {
     Print(flags, check);
     return ops::HasProblems(check) ? kExitProblems : kExitOk;
   }
-  // Only a repair has anything to leave in order. Before there are other threads.
+  // Only a repair must stop cleanly. Signals have to be blocked before any thread starts.
   std::optional<Interrupts> caught;  // can be neither copied nor moved
   const Interrupts* const interrupts = fsck.repair ? &caught.emplace() : nullptr;
   KVFS_ASSIGN_OR_RETURN(const std::string data, LocateStore(flags.store));
@@ -29,7 +29,7 @@ Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck) {
   pieces.ask = [&](const ops::AdminRequest& request) {
     const std::function<Result<ops::AdminResponse>()> ask = [&] { return Ask(data, request); };
     return Watch(ask, [&](double seconds) {
-      ops::AdminRequest walk;  // with the last piece
+      ops::AdminRequest walk;  // the directory walk is part of the last piece
       walk.mutable_walk_progress();
       const auto progress = Ask(data, walk);
       return !progress.ok() || progress->walk_progress().directories() == 0

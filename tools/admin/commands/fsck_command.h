@@ -7,7 +7,7 @@
 
 namespace kvfs::tools {
 
-// Through the daemon where one serves the store, else on the directory itself.
+// Asks the daemon if one serves the store; otherwise opens the data directory.
 Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck);
 
 }  // namespace kvfs::tools

@@ -6,7 +6,6 @@
 
 namespace kvfs::tools {
 
-// What nodes keep for others that were away.
 Result<int> HintsCommand(const AdminFlags& flags);
 
 }  // namespace kvfs::tools

@@ -6,7 +6,7 @@
 
 namespace kvfs::tools {
 
-// As on the HTTP port.
+// Prints the metrics that the HTTP port serves.
 Result<int> MetricsCommand(const AdminFlags& flags);
 
 }  // namespace kvfs::tools

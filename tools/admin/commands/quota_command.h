@@ -12,7 +12,7 @@ namespace kvfs::tools {
 
 struct QuotaFlags {
   std::string path;
-  std::string bytes;  // a size; empty: as it is
+  std::string bytes;  // a size such as "10G"; empty keeps the current limit
   std::optional<uint64_t> files;
   bool remove = false;
 };

@@ -9,10 +9,10 @@
 namespace kvfs::tools {
 
 struct ScrubFlags {
-  std::string from;  // what an interrupted one has printed; may be empty
+  std::string from;  // the position that an interrupted scrub printed; may be empty
   bool skip_files = false;
 };
-// Reads and checks every byte of the store, of every node.
+// Reads and checks every byte of the store, or of every node of the cluster.
 Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub);
 
 }  // namespace kvfs::tools

@@ -14,15 +14,15 @@
 namespace kvfs::tools {
 namespace {
 
-// Whoever is asked for `status`: of a mount of a cluster the mount, and the cluster too.
+// Queries the daemon that the flags name. For a cluster mount, adds the cluster's status.
 class StatusSource {
  public:
   static Result<std::unique_ptr<StatusSource>> Open(const AdminFlags& flags) {
     auto source = std::make_unique<StatusSource>();
-    KVFS_ASSIGN_OR_RETURN(source->named_, Asker::Open(flags));
+    KVFS_ASSIGN_OR_RETURN(source->daemon_, Asker::Open(flags));
     if (flags.peer.empty()) {
       const auto cluster = WithCluster(flags);
-      source->flags_ =
+      source->cluster_flags_ =
           cluster.ok() && !cluster->peer.empty() ? std::optional(*cluster) : std::nullopt;
     }
     return source;
@@ -31,10 +31,10 @@ class StatusSource {
   Result<admin::StatusResponse> Ask() {
     ops::AdminRequest request;
     request.mutable_status();
-    KVFS_ASSIGN_OR_RETURN(auto response, named_->Ask(request));
+    KVFS_ASSIGN_OR_RETURN(auto response, daemon_->Ask(request));
     admin::StatusResponse status = std::move(*response.mutable_status());
-    if (!flags_.has_value()) {
-      AddMoves(named_.get(), &status);
+    if (!cluster_flags_.has_value()) {
+      AddMoves(daemon_.get(), &status);
       return status;
     }
     const auto answer = AskCluster(request);
@@ -46,21 +46,21 @@ class StatusSource {
       return status;
     }
     admin::Warning* const warning = status.mutable_cluster()->add_warnings();
-    warning->set_message("nothing is known of the nodes of " + flags_->cluster + ": " +
+    warning->set_message("nothing is known of the nodes of " + cluster_flags_->cluster + ": " +
                          answer.error().message());
-    // Else it is there, and says that this key is not for such questions.
-    const bool is_away = cluster_ == nullptr;
-    warning->set_kind(is_away ? "no-answer" : "not-told");
-    warning->set_is_note(!is_away);
-    warning->set_advice(is_away ? "look whether kvfsd runs there, and at the network"
-                                : "name another key with --key and --allow");
+    // A cluster that is connected and still fails has refused this key.
+    const bool unreachable = cluster_ == nullptr;
+    warning->set_kind(unreachable ? "no-answer" : "not-told");
+    warning->set_is_note(!unreachable);
+    warning->set_advice(unreachable ? "look whether kvfsd runs there, and at the network"
+                                    : "name another key with --key and --allow");
     return status;
   }
 
  private:
   Result<ops::AdminResponse> AskCluster(const ops::AdminRequest& request) {
-    if (cluster_ == nullptr) {  // or nobody has answered yet
-      KVFS_ASSIGN_OR_RETURN(cluster_, Asker::Open(*flags_));
+    if (cluster_ == nullptr) {  // not connected yet
+      KVFS_ASSIGN_OR_RETURN(cluster_, Asker::Open(*cluster_flags_));
     }
     return cluster_->Ask(request);
   }
@@ -81,11 +81,11 @@ class StatusSource {
     note->set_advice("nothing: `kvfs-admin transfers` shows how far each node is");
   }
 
-  // What both sides of a broken network have changed; only mounts know files.
+  // Asks the mount, because the nodes know nothing about files.
   void AddConflicts(admin::StatusResponse* status) {
     ops::AdminRequest request;
     request.mutable_conflicts();
-    const auto answer = named_->Ask(request);
+    const auto answer = daemon_->Ask(request);
     if (!answer.ok() || answer->conflicts().conflicts().empty()) {
       return;
     }
@@ -98,8 +98,8 @@ class StatusSource {
                      "` names them, `conflicts resolve` settles them");
   }
 
-  std::unique_ptr<Asker> named_;
-  std::optional<AdminFlags> flags_;  // of the cluster that it is a mount of
+  std::unique_ptr<Asker> daemon_;
+  std::optional<AdminFlags> cluster_flags_;  // set for a cluster mount
   std::unique_ptr<Asker> cluster_;
 };
 
@@ -117,14 +117,14 @@ Result<int> StatusCommand(const AdminFlags& flags, bool watch) {
       return ops::HasProblems(*status) ? kExitProblems : kExitOk;
     }
     std::fputs(flags.json ? "" : kClearScreen, stdout);
-    // Who watches wants to see the end of it, too.
+    // Keep watching after an error, so that the user sees the recovery.
     if (status.ok()) {
       Print(flags, *status);
     } else {
       std::printf("kvfs-admin status: %s\n", status.error().message().c_str());
     }
     if (std::fflush(stdout) != 0) {
-      return kExitFailed;  // nobody reads it any more
+      return kExitFailed;  // the reader has gone
     }
     std::this_thread::sleep_for(kPause);
   }
