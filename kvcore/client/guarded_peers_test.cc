@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "kvcore/model/ping.h"
 #include "tests/support/step_env.h"
 
 namespace kvfs::client {
@@ -18,9 +19,10 @@ class Two final : public replication::Peers {
   enum class Mood : uint8_t { kAnswers, kSlow, kSilent };
 
   explicit Two(testing::StepEnv* env) : env_(env) {}
-  Task<Result<Bytes>> Call(NodeId to, Method method, Bytes, int64_t timeout_micros) override {
-    signs += method == Method::kMembers ? 1 : 0;
-    const bool is_slow = mood == Mood::kSlow && method != Method::kMembers;
+  Task<Result<Bytes>> Call(NodeId to, Method method, Bytes body, int64_t timeout_micros) override {
+    const bool is_ping = replication::IsPing(method, body);
+    signs += is_ping ? 1 : 0;
+    const bool is_slow = mood == Mood::kSlow && !is_ping;
     if (to == 2 && (mood == Mood::kSilent || is_slow)) {
       const int64_t end = env_->MonotonicMicros() + timeout_micros;
       const int given_up = given_up_;

@@ -1,11 +1,13 @@
 #include "kvcore/ops/admin_call.h"
 
-#include <memory>
 #include <mutex>
-#include <optional>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "kvcore/env/completion.h"
+#include "kvcore/model/ping.h"
+#include "kvcore/replication/quorum/failure_detector.h"
 
 namespace kvfs::ops {
 namespace {
@@ -61,86 +63,80 @@ Patience PatienceFor(const AdminRequest& request) {
   return {there.attempts * (kSilenceMicros + there.answer_micros), there.attempts};
 }
 
-// An empty request. A refusal is an answer too.
-Task<Status> Ping(Peers* peers, env::NodeId node, int64_t micros) {
-  const auto answer = co_await peers->Call(node, Method::kAdmin, {}, micros);
-  co_return answer.status().code() == Code::kOutcomeUnknown ? answer.status() : Status::Ok();
-}
-
 // The first message may go into a connection that a broken network has left behind, or only find
 // out that the node has started anew: that is to befall a ping, and not the request.
 Task<Status> Reach(Peers* peers, env::NodeId node) {
   Status reached;
   for (int64_t micros = kSecond; micros < kSilenceMicros; micros *= 2) {
-    reached = co_await Ping(peers, node, micros);
-    if (reached.ok()) {
+    reached = co_await replication::Ping(peers, node, micros);
+    if (reached.code() != Code::kOutcomeUnknown) {
       break;
     }
   }
   co_return reached;
 }
 
-// An answer that one waits for a while at a time.
-class Awaited {
+// A Peers whose GiveUp ends only the calls made through it. A node that relays a request shares its
+// Peers with replication, whose calls must go on.
+class IsolatedPeers final : public Peers {
  public:
-  explicit Awaited(env::Scheduler* scheduler) : scheduler_(scheduler), woken_(scheduler) {}
+  IsolatedPeers(Peers* peers, env::Scheduler* scheduler) : peers_(peers), scheduler_(scheduler) {}
 
-  static Task<void> Bring(Task<Result<Bytes>> call, std::shared_ptr<Awaited> to) {
-    Result<Bytes> answer = co_await call;
-    const std::lock_guard lock(to->mutex_);
-    to->answer_ = std::move(answer);
-    to->woken_.Set(true);
-  }
-
-  // Nothing: it has not come within so long.
-  Task<std::optional<Result<Bytes>>> Take(int64_t micros) {
-    const env::Completion<bool> woken(scheduler_);
+  Task<Result<Bytes>> Call(env::NodeId to, Method method, Bytes body,
+                           int64_t timeout_micros) override {
+    const Answer answer(scheduler_);
     {
       const std::lock_guard lock(mutex_);
-      if (answer_.has_value()) {
-        co_return std::move(answer_);
-      }
-      woken_ = woken;
+      pending_.push_back(answer);
     }
-    const auto timer =
-        scheduler_->PostAfter(micros, env::Priority::kForeground, [woken] { woken.Set(false); });
-    (void)co_await woken.Get();
-    scheduler_->Cancel(timer);
+    Deliver(peers_->Call(to, method, std::move(body), timeout_micros), answer).Detach();
+    Result<Bytes> result = co_await answer.Get();
     const std::lock_guard lock(mutex_);
-    co_return std::move(answer_);
+    std::erase(pending_, answer);
+    co_return result;
+  }
+
+  void GiveUp(env::NodeId to) override {
+    const std::lock_guard lock(mutex_);
+    for (const Answer& answer : pending_) {
+      answer.Set(Status(Code::kOutcomeUnknown,
+                        "node " + std::to_string(to) + " has not answered in time"));
+    }
   }
 
  private:
+  using Answer = env::Completion<Result<Bytes>>;
+
+  static Task<void> Deliver(Task<Result<Bytes>> call, Answer answer) {
+    Result<Bytes> result = co_await call;
+    answer.Set(std::move(result));
+  }
+
+  Peers* const peers_;
   env::Scheduler* const scheduler_;
-  std::mutex mutex_;  // guards the rest
-  std::optional<Result<Bytes>> answer_;
-  env::Completion<bool> woken_;
+  std::mutex mutex_;  // guards pending_
+  std::vector<Answer> pending_;
 };
 
-Task<Result<Bytes>> CallWhileThere(Peers* peers, env::Scheduler* scheduler, env::NodeId node,
-                                   Bytes body, int64_t micros) {
-  const auto awaited = std::make_shared<Awaited>(scheduler);
-  Awaited::Bring(peers->Call(node, Method::kAdmin, std::move(body), micros), awaited).Detach();
-  Status there;
-  while (true) {
-    auto answer = co_await awaited->Take(there.ok() ? kPingPauseMicros : 0);
-    if (answer.has_value()) {
-      co_return std::move(*answer);
-    }
-    KVFS_CO_RETURN_IF_ERROR(there);
-    there = co_await Ping(peers, node, kSilenceMicros);
-  }
+Task<Result<Bytes>> CallWhileThere(Peers* peers, env::Env env, env::NodeId node, Bytes body,
+                                   int64_t micros) {
+  IsolatedPeers isolated(peers, env.scheduler);
+  replication::FailureDetector detector({.ping_interval_micros = kPingPauseMicros,
+                                         .silence_micros = kPingPauseMicros + kSilenceMicros},
+                                        &isolated, env.clock, env.scheduler);
+  Result<Bytes> answer = co_await detector.Call(node, Method::kAdmin, std::move(body), micros);
+  co_await detector.Close();
+  co_return answer;
 }
 
 }  // namespace
 
-Task<Result<Bytes>> CallAdmin(Peers* peers, env::Scheduler* scheduler, env::NodeId node,
-                              AdminRequest request) {
+Task<Result<Bytes>> CallAdmin(Peers* peers, env::Env env, env::NodeId node, AdminRequest request) {
   const Patience patience = PatienceFor(request);
   for (int attempt = 1;; ++attempt) {
     const Status reached = co_await Reach(peers, node);
     KVFS_CO_RETURN_IF_ERROR(reached);
-    auto answer = co_await CallWhileThere(peers, scheduler, node, request.SerializeAsString(),
+    auto answer = co_await CallWhileThere(peers, env, node, request.SerializeAsString(),
                                           patience.answer_micros);
     if (answer.status().code() != Code::kOutcomeUnknown || attempt == patience.attempts) {
       co_return answer;

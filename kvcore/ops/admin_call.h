@@ -9,17 +9,17 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
-#include "kvcore/env/scheduler.h"
+#include "kvcore/env/env.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/ops/admin_service.h"
 
 namespace kvfs::ops {
 
 // The node's encoded AdminResponse. What changes nothing may be asked several times, all else is
-// carried out at most once. kOutcomeUnknown: the node has been silent for some 8 s, has started
+// carried out at most once. kOutcomeUnknown: the node has been silent for some 9 s, has started
 // anew, or takes longer than such a request may; else the errors of Peers::Call. A call that was
 // given up stays with `peers` until its time is over or they are closed.
-Task<Result<Bytes>> CallAdmin(replication::Peers* peers, env::Scheduler* scheduler,
-                              env::NodeId node, AdminRequest request);
+Task<Result<Bytes>> CallAdmin(replication::Peers* peers, env::Env env, env::NodeId node,
+                              AdminRequest request);
 
 }  // namespace kvfs::ops

@@ -15,7 +15,7 @@ constexpr env::NodeId kClient = uint64_t{1} << 63;
 class AdminCallTest : public ::testing::Test {
  protected:
   AdminCallTest() {
-    cluster_.node(0)->SetAdmin([this](const Bytes& request) { return Serve(!request.empty()); });
+    cluster_.node(0)->SetAdmin([this](const Bytes&) { return Serve(); });
     client_.Start({});
     question_.mutable_hints();
     work_.mutable_compact();
@@ -25,13 +25,11 @@ class AdminCallTest : public ::testing::Test {
     cluster_.world().RunFor(takes_micros_);
   }
 
-  Task<Bytes> Serve(bool has_command) {
-    if (has_command) {
-      ++carried_out_;
-      const env::Completion<bool> done(&scheduler_);
-      After(takes_micros_, [done] { done.Set(true); });
-      (void)co_await done.Get();
-    }
+  Task<Bytes> Serve() {
+    ++carried_out_;
+    const env::Completion<bool> done(&scheduler_);
+    After(takes_micros_, [done] { done.Set(true); });
+    (void)co_await done.Get();
     co_return "done";
   }
   void After(int64_t micros, env::Scheduler::Work work) {
@@ -44,7 +42,8 @@ class AdminCallTest : public ::testing::Test {
   }
   Code Call(const AdminRequest& request) {
     const int64_t began = scheduler_.NowMicros();
-    const auto answer = cluster_.Run(CallAdmin(&client_, &scheduler_, kNode, request));
+    const auto answer =
+        cluster_.Run(CallAdmin(&client_, cluster_.world().machine(2).env(), kNode, request));
     took_micros_ = scheduler_.NowMicros() - began;
     return answer.status().code();
   }

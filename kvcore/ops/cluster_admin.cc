@@ -292,8 +292,8 @@ Task<AdminResponse> ClusterAdmin::Relay(admin::RelayRequest request) {
     co_return ErrorResponse(Status::InvalidArgument(
         "there is no node " + std::to_string(request.node_id()) + " in this cluster"));
   }
-  auto answer = co_await CallAdmin(node_->peers(), node_->env().scheduler, request.node_id(),
-                                   std::move(inner));
+  auto answer =
+      co_await CallAdmin(node_->peers(), node_->env(), request.node_id(), std::move(inner));
   if (!answer.ok()) {
     co_return ErrorResponse(answer.status());
   }

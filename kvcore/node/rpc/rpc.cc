@@ -7,6 +7,7 @@
 #include "kvcore/base/hash.h"
 #include "kvcore/env/request_number.h"
 #include "kvcore/env/request_scope.h"
+#include "kvcore/model/ping.h"
 
 namespace kvfs::node {
 namespace {
@@ -305,6 +306,11 @@ void Rpc::Receive(env::Message message) {
     reply.set_code(static_cast<uint32_t>(refused.code()));
     reply.set_message(refused.message());
     Reply(message.from, header, std::move(reply), {});
+    return;
+  }
+  if (replication::IsPing(static_cast<Method>(header.method()), message.data[0])) {
+    // Answered here, so that it waits behind no request of its sender.
+    Reply(message.from, header, {}, {});
     return;
   }
   const env::RequestScope scope(header.request());

@@ -8,6 +8,7 @@
 #include "kvcore/model/expiry.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/model/ping.h"
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::replication {
@@ -513,11 +514,7 @@ Task<void> ReplicatedPrimary::RepairLagging() {
       co_return;
     }
     for (const auto& [home, count] : lagging_.Counts()) {
-      pb::ListRequest is_there;
-      is_there.set_promised_only(true);
-      Bytes body = is_there.SerializeAsString();
-      const auto answer = co_await parts_.peers->Call(home, Method::kList, std::move(body),
-                                                      options_.pusher.call_timeout_micros);
+      const Status answer = co_await Ping(parts_.peers, home, options_.pusher.call_timeout_micros);
       for (const Bytes& pk : answer.ok() ? lagging_.Take(home, kAtOnce) : std::vector<Bytes>()) {
         pb::RepairRequest repair;
         repair.set_pk(pk);

@@ -10,6 +10,7 @@ namespace kvfs::replication {
 namespace {
 
 constexpr int64_t kPauseMicros = 100'000;
+constexpr int64_t kPingsPerSilence = 6;
 
 }  // namespace
 
@@ -48,67 +49,16 @@ MajorityWatch::MajorityWatch(const MajorityWatchOptions& options, const Placemen
       peers_(peers),
       clock_(clock),
       scheduler_(scheduler),
-      reach_(options.reach),
+      detector_({.ping_interval_micros = options.reach.degrade_after_micros / kPingsPerSilence,
+                 .silence_micros = options.reach.degrade_after_micros},
+                peers, clock, scheduler),
+      reach_(options.reach, [this](env::NodeId node) { return detector_.HealthOf(node); }),
       tasks_(scheduler) {}
-
-Task<Result<Bytes>> MajorityWatch::CallAndNote(env::NodeId to, Method method, Bytes body,
-                                               int64_t timeout_micros) {
-  const int64_t began = Now();
-  auto answer = co_await peers_->Call(to, method, std::move(body), timeout_micros);
-  const Code code = answer.status().code();
-  const int64_t now = Now();
-  bool is_news = false;
-  {
-    std::lock_guard lock(mutex_);
-    const bool was_silent = reach_.IsSilent(to, now);
-    // One that says that it has started anew has answered; one that was given up has not. Where it
-    // cannot be done now, the peer has said so, or it could not be sent; but to these questions no
-    // peer says so.
-    const bool is_silence =
-        code == Code::kOutcomeUnknown && (was_silent || now - began >= timeout_micros);
-    if (is_silence ||
-        (code == Code::kUnavailable && (method == Method::kList || method == Method::kMembers))) {
-      reach_.Failed(to, began, now);
-      is_news = !was_silent && reach_.IsSilent(to, now);
-    } else if (code != Code::kUnavailable) {
-      reach_.Answered(to, now);
-    }
-  }
-  if (is_news) {
-    peers_->GiveUp(to);  // what has more time for its work would wait on
-  }
-  co_return answer;
-}
 
 Task<Result<Bytes>> MajorityWatch::Call(env::NodeId to, Method method, Bytes body,
                                         int64_t timeout_micros) {
-  if (to == options_.self) {
-    return peers_->Call(to, method, std::move(body), timeout_micros);
-  }
-  bool is_silent = false;
-  bool is_try_due = false;
-  {
-    std::lock_guard lock(mutex_);
-    is_silent = reach_.IsSilent(to, Now());
-    is_try_due = is_silent && !closing_ && reach_.MayTry(to, Now());
-  }
-  if (is_try_due) {
-    tasks_.Start(Try(to));
-  }
-  if (is_silent) {
-    return [](env::NodeId node) -> Task<Result<Bytes>> {
-      co_return Status::Unavailable("node " + std::to_string(node) + " has not answered lately");
-    }(to);
-  }
-  return CallAndNote(to, method, std::move(body), timeout_micros);
-}
-
-Task<void> MajorityWatch::Try(env::NodeId to) {
-  Bytes nothing;
-  // Which it answers whatever it knows of the cluster.
-  const auto answer =
-      co_await CallAndNote(to, Method::kMembers, std::move(nothing), options_.ask_micros);
-  (void)answer.ok();
+  Peers* const through = to == options_.self ? peers_ : &detector_;
+  return through->Call(to, method, std::move(body), timeout_micros);
 }
 
 Task<void> MajorityWatch::AskOne(env::NodeId home, uint32_t partition,
@@ -118,7 +68,7 @@ Task<void> MajorityWatch::AskOne(env::NodeId home, uint32_t partition,
   request.set_promised_only(true);
   Bytes body = request.SerializeAsString();
   const auto answer =
-      co_await CallAndNote(home, Method::kList, std::move(body), options_.ask_micros);
+      co_await detector_.Call(home, Method::kList, std::move(body), options_.ask_micros);
   const auto reply =
       answer.ok() ? Parse<pb::ListReply>(*answer) : Result<pb::ListReply>(answer.status());
   asking->Add(home, reply.ok() && !reply->suspect());
@@ -188,6 +138,7 @@ Task<bool> MajorityWatch::IsWithout(uint32_t partition) {
 
 Task<void> MajorityWatch::Close() {
   closing_ = true;
+  co_await detector_.Close();
   co_await tasks_.Drain();
 }
 

@@ -1,6 +1,5 @@
-// MajorityWatch: calls to peers, minding which of them answer, and whether this node reaches a
-// majority of a partition's homes. One that has been silent for long is not waited for; whether
-// it answers again is tried in the background.
+// MajorityWatch: a node's calls to its peers, through a FailureDetector, and whether the node
+// reaches a majority of a partition's homes.
 //
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
@@ -13,6 +12,7 @@
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/peers.h"
+#include "kvcore/replication/quorum/failure_detector.h"
 #include "kvcore/replication/quorum/placement.h"
 #include "kvcore/replication/quorum/reach.h"
 
@@ -45,12 +45,8 @@ class MajorityWatch final : public Peers {
   struct Asking;
 
   int64_t Now() { return clock_->MonotonicMicros(); }
-  Task<Result<Bytes>> CallAndNote(env::NodeId to, Method method, Bytes body,
-                                  int64_t timeout_micros);
   // True: a majority answers.
   Task<bool> AskHomes(uint32_t partition);
-  // Whether it answers again.
-  Task<void> Try(env::NodeId to);
   Task<void> AskOne(env::NodeId home, uint32_t partition, std::shared_ptr<Asking> asking);
   Task<void> AskInBackground(uint32_t partition);
 
@@ -59,6 +55,7 @@ class MajorityWatch final : public Peers {
   Peers* const peers_;
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
+  FailureDetector detector_;
   std::atomic<bool> closing_{false};
   std::mutex mutex_;  // guards the two below
   Reach reach_;

@@ -10,43 +10,6 @@ constexpr int64_t kFreshRetries = 10;
 
 }  // namespace
 
-void Reach::Answered(env::NodeId peer, int64_t now) {
-  Peer& record = peers_[peer];
-  record.failures = 0;
-  record.last_answer = now;
-}
-
-void Reach::Failed(env::NodeId peer, int64_t began, int64_t now) {
-  Peer& record = peers_[peer];
-  if (began < record.last_answer) {
-    return;  // it has been heard since
-  }
-  if (record.failures++ == 0) {
-    record.silent_since = began;
-  }
-  record.silent_since = std::min(record.silent_since, began);
-  record.last_failure = now;
-}
-
-bool Reach::IsSilent(env::NodeId peer, int64_t now) const {
-  const auto found = peers_.find(peer);
-  return found != peers_.end() && found->second.failures > 1 &&
-         now - found->second.silent_since >= options_.degrade_after_micros &&
-         now - found->second.last_failure <= kFreshRetries * options_.retry_micros;
-}
-
-bool Reach::MayTry(env::NodeId peer, int64_t now) {
-  if (!IsSilent(peer, now)) {
-    return true;
-  }
-  Peer& record = peers_[peer];
-  if (now < record.next_try) {
-    return false;
-  }
-  record.next_try = now + options_.retry_micros;
-  return true;
-}
-
 bool Reach::Asked(uint32_t partition, const Electorate& electorate, env::NodeId self,
                   const std::set<env::NodeId>& sound, int64_t began, int64_t now) {
   Partition& record = partitions_[partition];
@@ -65,9 +28,8 @@ bool Reach::Asked(uint32_t partition, const Electorate& electorate, env::NodeId 
       if (home == self || sound.contains(home)) {
         continue;
       }
-      const auto peer = peers_.find(home);
-      const bool is_silent = peer != peers_.end() && peer->second.failures > 0;
-      record.since = std::max(record.since, is_silent ? peer->second.silent_since : began);
+      record.since =
+          std::max(record.since, std::min(began, health_(home).silent_since.value_or(began)));
     }
   }
   return false;
@@ -76,7 +38,7 @@ bool Reach::Asked(uint32_t partition, const Electorate& electorate, env::NodeId 
 bool Reach::IsWithout(uint32_t partition, const Electorate& electorate, env::NodeId self,
                       int64_t now) const {
   if (!electorate.HasMajority(
-          [&](env::NodeId home) { return home == self || !IsSilent(home, now); })) {
+          [&](env::NodeId home) { return home == self || !health_(home).is_unreachable; })) {
     return true;
   }
   const auto found = partitions_.find(partition);

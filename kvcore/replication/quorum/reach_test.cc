@@ -11,10 +11,6 @@ const std::vector<env::NodeId> kHomes = {1, 2, 3};
 
 class ReachTest : public ::testing::Test {
  protected:
-  // One call that gets no answer for 300 ms.
-  void Fail(env::NodeId peer, int64_t at_millis) {
-    reach_.Failed(peer, at_millis * kMillis, (at_millis + 300) * kMillis);
-  }
   bool IsWithout(int64_t at_millis) {
     return reach_.IsWithout(7, kHomes, kSelf, at_millis * kMillis);
   }
@@ -22,45 +18,29 @@ class ReachTest : public ::testing::Test {
     return reach_.Asked(7, kHomes, kSelf, sound, (at_millis - 1) * kMillis, at_millis * kMillis);
   }
 
-  Reach reach_{{.degrade_after_micros = 1'500'000, .retry_micros = 500'000}};
+  std::map<env::NodeId, PeerHealth> health_;
+  Reach reach_{{.degrade_after_micros = 1'500'000, .retry_micros = 500'000},
+               [this](env::NodeId node) { return health_[node]; }};
 };
 
-TEST_F(ReachTest, OnlyLongSilenceOfEnoughHomesCounts) {
-  for (int64_t at = 0; at <= 1600; at += 400) {
-    EXPECT_FALSE(IsWithout(at));
-    Fail(2, at);
-  }
+TEST_F(ReachTest, MajorityIsLostOnlyWhenEnoughHomesAreUnreachable) {
+  health_[2].is_unreachable = true;
   EXPECT_FALSE(IsWithout(2000));  // with the third there is a majority
-  for (int64_t at = 1000; at <= 2200; at += 400) {
-    Fail(3, at);
-    EXPECT_FALSE(IsWithout(at + 99));
-  }
-  Fail(2, 2200);
-  EXPECT_TRUE(IsWithout(2600));
-  reach_.Answered(3, 2700 * kMillis);
+  health_[3].silent_since = 1000 * kMillis;
+  EXPECT_FALSE(IsWithout(2000));
+  health_[3].is_unreachable = true;
+  EXPECT_TRUE(IsWithout(2600));  // without a question about this partition
+  health_[3] = {};
   EXPECT_FALSE(IsWithout(2700));
 }
 
-TEST_F(ReachTest, WhatBeganBeforeAnAnswerIsNoSilence) {
-  reach_.Answered(2, 500 * kMillis);
-  Fail(2, 400);
-  Fail(2, 450);
-  EXPECT_FALSE(reach_.IsSilent(2, 5000 * kMillis));
-}
-
-TEST_F(ReachTest, OldSilenceSaysNothing) {
-  Fail(2, 0);
-  Fail(2, 1500);
-  EXPECT_TRUE(reach_.IsSilent(2, 2000 * kMillis));
-  EXPECT_FALSE(reach_.IsSilent(2, 60'000 * kMillis));
-}
-
-TEST_F(ReachTest, ASilentPeerIsTriedNowAndThen) {
-  Fail(2, 0);
-  Fail(2, 1500);
-  EXPECT_TRUE(reach_.MayTry(2, 2000 * kMillis));
-  EXPECT_FALSE(reach_.MayTry(2, 2100 * kMillis));
-  EXPECT_TRUE(reach_.MayTry(2, 2500 * kMillis));
+TEST_F(ReachTest, TimeWithoutMajorityCountsFromTheLastHomeThatFellSilent) {
+  health_[2].silent_since = 0;
+  health_[3].silent_since = 400 * kMillis;
+  EXPECT_FALSE(Asked({}, 1000));
+  EXPECT_FALSE(IsWithout(1800));
+  EXPECT_TRUE(IsWithout(1900));
+  EXPECT_FALSE(IsWithout(60'000));  // too old to count
 }
 
 TEST_F(ReachTest, HomesThatAnswerButCannotDoNotCount) {
@@ -72,14 +52,6 @@ TEST_F(ReachTest, HomesThatAnswerButCannotDoNotCount) {
   EXPECT_TRUE(reach_.IsDue(7, 3100 * kMillis));
   EXPECT_TRUE(Asked({3}, 3200));
   EXPECT_FALSE(IsWithout(3200));
-}
-
-TEST_F(ReachTest, ANewPartitionProfitsFromWhatIsKnownOfThePeers) {
-  for (const env::NodeId peer : {2, 3}) {
-    Fail(peer, 0);
-    Fail(peer, 1300);
-  }
-  EXPECT_TRUE(reach_.IsWithout(9, kHomes, kSelf, 1700 * kMillis));
 }
 
 }  // namespace

@@ -57,8 +57,8 @@ class PeerAsker final : public Asker {
 
   Result<ops::AdminResponse> Ask(const ops::AdminRequest& request) override {
     const env::NodeId node = connection_->found().begin()->first;
-    const Result<Bytes> answer = env::posix::BlockingWait(
-        ops::CallAdmin(connection_->peers(), env_.env().scheduler, node, request));
+    const Result<Bytes> answer =
+        env::posix::BlockingWait(ops::CallAdmin(connection_->peers(), env_.env(), node, request));
     KVFS_RETURN_IF_ERROR(answer.status());
     ops::AdminResponse response;
     if (!response.ParseFromString(*answer)) {
