@@ -1,26 +1,37 @@
 # What is installed, in which package: kvfs (mounts), kvfsd (nodes), kvfs-admin. The packages:
 #
-#   cmake --build build/release --target kvfs_packaging
-#   cpack --config build/release/CPackConfig.cmake -B DIRECTORY
+#   cmake --preset install && cmake --build build/install
+#   cpack --config build/install/CPackConfig.cmake -B DIRECTORY
 include(GNUInstallDirs)
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+install(SCRIPT install.cmake ALL_COMPONENTS)
+
+# Each package has a copy of the manual, so that none depends on another.
+function(kvfs_install_manual package component)
+  set(directory share/doc/${package})
+  install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION ${directory} RENAME copyright COMPONENT ${component})
+  install(FILES ${PROJECT_SOURCE_DIR}/README.md DESTINATION ${directory} COMPONENT ${component})
+  install(DIRECTORY ${PROJECT_SOURCE_DIR}/doc DESTINATION ${directory} COMPONENT ${component})
+endfunction()
 
 install(TARGETS kvfs RUNTIME DESTINATION bin COMPONENT mount)
-install(PROGRAMS mount.kvfs DESTINATION sbin COMPONENT mount)
-install(PROGRAMS mount.kvfs DESTINATION sbin RENAME mount.fuse.kvfs COMPONENT mount)
-install(FILES systemd/kvfs@.service DESTINATION lib/systemd/system COMPONENT mount)
-install(DIRECTORY DESTINATION /etc/kvfs/mounts COMPONENT mount)
-install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION share/doc/kvfs RENAME copyright COMPONENT mount)
+foreach(helper mount.kvfs mount.fuse.kvfs)
+  install(CODE "file(INSTALL \"${here}/mount.kvfs\" TYPE PROGRAM DESTINATION \${kvfs_sbin} RENAME ${helper})"
+          COMPONENT mount)
+endforeach()
+install(CODE "kvfs_install_unit(\"${here}/systemd/kvfs@.service\")" COMPONENT mount)
+install(CODE "file(INSTALL DESTINATION \${kvfs_etc}/mounts TYPE DIRECTORY FILES \"\")" COMPONENT mount)
+kvfs_install_manual(kvfs mount)
 
 install(TARGETS kvfsd RUNTIME DESTINATION bin COMPONENT node)
-install(FILES systemd/kvfsd.service DESTINATION lib/systemd/system COMPONENT node)
+install(CODE "kvfs_install_unit(\"${here}/systemd/kvfsd.service\")" COMPONENT node)
 install(FILES systemd/kvfsd.sysusers DESTINATION lib/sysusers.d RENAME kvfsd.conf COMPONENT node)
 install(FILES systemd/kvfsd.tmpfiles DESTINATION lib/tmpfiles.d RENAME kvfsd.conf COMPONENT node)
-install(FILES etc/kvfsd.toml DESTINATION /etc/kvfs COMPONENT node)
-install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION share/doc/kvfsd RENAME copyright COMPONENT node)
+install(CODE "kvfs_install_configuration(\"${here}/etc/kvfsd.toml\")" COMPONENT node)
+kvfs_install_manual(kvfsd node)
 
 install(TARGETS kvfs-admin RUNTIME DESTINATION bin COMPONENT admin)
-install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION share/doc/kvfs-admin RENAME copyright
-        COMPONENT admin)
+kvfs_install_manual(kvfs-admin admin)
 
 # Manual pages and completion, which the programs know themselves.
 set(described "")
@@ -96,15 +107,17 @@ set(CPACK_COMPONENT_ADMIN_DESCRIPTION
 The command that looks after stores and clusters of kvfs.")
 include(CPack)
 
-# Builds the packages, and installs, uses, removes and purges them in a copy of this machine's root
-# that nothing is written to. Needs root; skipped (77) without.
 if(NOT BUILD_TESTING)
   return()
 endif()
 find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
+add_test(NAME packaging.install COMMAND ${Python3_EXECUTABLE} -B ${here}/test_install.py ${CMAKE_BINARY_DIR})
+set_tests_properties(packaging.install PROPERTIES LABELS packaging TIMEOUT 600 PROCESSORS 2)
+# Builds the packages, and installs, uses, removes and purges them in a copy of this machine's root
+# that nothing is written to. Needs root; skipped (77) without.
 add_test(NAME packaging.packages
          COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/test_packages.py ${CMAKE_BINARY_DIR})
 set_tests_properties(packaging.packages PROPERTIES
-  LABELS packaging TIMEOUT 600 SKIP_RETURN_CODE 77
+  LABELS packaging TIMEOUT 600 COST 60 SKIP_RETURN_CODE 77
   ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
 add_subdirectory(linters)
