@@ -5,20 +5,21 @@ KVFS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 # To build and mount.
 KVFS_BUILD_PACKAGES=(
-  g++ cmake ninja-build pkg-config ccache git
+  g++ cmake ninja-build pkg-config
   protobuf-compiler libprotobuf-dev libfuse3-dev fuse3 libsnappy-dev libssl-dev libxxhash-dev
-  libcli11-dev libspdlog-dev libfmt-dev nlohmann-json3-dev libsqlite3-dev libzmq3-dev cppzmq-dev
-  libtomlplusplus-dev libgoogle-perftools-dev libgtest-dev libgmock-dev
+  libcli11-dev libspdlog-dev libfmt-dev nlohmann-json3-dev libzmq3-dev cppzmq-dev
+  libtomlplusplus-dev libgoogle-perftools-dev
 )
-# The programs that the tests drive a mount with.
+# To build the tests, and the programs that they drive a mount with.
 KVFS_TEST_PACKAGES=(
+  ccache libgtest-dev libgmock-dev libsqlite3-dev
   python3 tar rsync git sqlite3 fio attr acl libacl1-dev e2fsprogs xfsprogs util-linux procps psmisc
   strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core
 )
 # The engines that engine_bench compares with; it is built without them where they are missing.
 KVFS_BENCH_PACKAGES=(libleveldb-dev librocksdb-dev)
 # packaging/check --long: the fuzz preset is built with clang.
-KVFS_LONG_PACKAGES=(clang)
+KVFS_LONG_PACKAGES=(clang libclang-rt-dev)
 
 say() { printf '%s: %s\n' "${0##*/}" "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
