@@ -111,5 +111,5 @@ function(kvfs_test name)
       LSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/support/lsan.supp)
   endif()
   gtest_discover_tests(${name} DISCOVERY_MODE PRE_TEST
-    PROPERTIES LABELS ${ARG_LABEL} TIMEOUT ${ARG_TIMEOUT} ${environment})
+    PROPERTIES LABELS ${ARG_LABEL} PROCESSORS 2 TIMEOUT ${ARG_TIMEOUT} ${environment})
 endfunction()
