@@ -22,9 +22,7 @@ RequestRouter::RequestRouter(Options options, const env::Env& env)
       traces_(env.clock) {}
 
 Task<Result<Bytes>> RequestRouter::Serve(env::NodeId from, Method method, Bytes body) {
-  // A ping tests liveness, so it must not queue behind its sender's other requests.
-  const bool is_ping = method == Method::kAdmin && body.empty();
-  if (!IsClient(from) || is_ping) {
+  if (!IsClient(from)) {
     return Meter(from, method, std::move(body), 0);
   }
   return Admit(from, method, std::move(body));

@@ -1,5 +1,6 @@
 #include "tools/admin/connect/long_request.h"
 
+#include "kvcore/model/ping.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/every_node.h"
 #include "tools/common/os/interrupts.h"
@@ -25,11 +26,10 @@ Result<ops::AdminResponse> AskLong(const LongRequest& request) {
 
 Result<ops::AdminResponse> AskPatiently(Asker* asker, uint64_t node,
                                         const ops::AdminRequest& request) {
-  ops::AdminRequest is_there;
-  is_there.mutable_engine_stats();
+  const ops::AdminRequest ping;  // an empty request
   auto response = AskNode(asker, node, request);
   while (!response.ok() && response.error().code() == Code::kOutcomeUnknown &&
-         AskNode(asker, node, is_there).ok()) {
+         replication::IsPingAnswered(AskNode(asker, node, ping).status())) {
     response = AskNode(asker, node, request);
   }
   return response;
