@@ -38,7 +38,8 @@ class Install(unittest.TestCase):
     def test_default_build_needs_no_test_package_and_no_git_and_allows_warnings(self):
         source = self.root / "source"
         shutil.copytree(SOURCE, source, ignore=shutil.ignore_patterns(".git", "build", "tests"))
-        absent = [f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON" for name in ("GTest", "Python3", "SQLite3", "Git")]
+        absent = [f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON"
+                  for name in ("GTest", "Python3", "SQLite3", "Git")]
         run("cmake", "-S", source, "-B", self.root / "build", "-G", "Ninja", *absent, CXXFLAGS="")
         commands = json.loads((self.root / "build/compile_commands.json").read_text())
         self.assertGreater(len(commands), len(PROGRAMS))
