@@ -3,6 +3,7 @@
 #include <map>
 #include <random>
 
+#include "kvcore/base/coding.h"
 #include "kvcore/engine/table/block_builder.h"
 #include "kvcore/engine/table/block_reader.h"
 #include "kvcore/engine/util/internal_key.h"
@@ -100,26 +101,59 @@ TEST(Block, PrefixesAreShared) {
   EXPECT_LT(BuildBlock(model, 16).size(), BuildBlock(model, 1).size() / 3);
 }
 
-// Every walk over any bytes ends, inside the block.
+// Where the restart array begins, by the count at the end; negative if it does not fit.
+int64_t EndOfEntries(const Bytes& block) {
+  const int64_t count_at = std::ssize(block) - 4;
+  return count_at < 0 ? -1 : count_at - int64_t{4} * DecodeFixed32(block.data() + count_at);
+}
+
+// Every walk over any bytes ends, and shows only well-formed keys and values that lie among the
+// entries. A forward walk that stops before the last entry reports corruption.
 void WalkEverywhere(const Bytes& block) {
-  const auto opened = OpenBlock(block);
-  BlockIterator& it = *opened;
-  size_t steps = 0;
+  const auto contents = std::make_shared<const Bytes>(block);
+  BlockIterator it;
+  const auto value_end = [&] { return it.value().data() + it.value().size() - contents->data(); };
+  const auto is_sound = [&] {
+    if (!it.Valid()) {
+      return it.status().ok() || it.status().code() == Code::kCorruption;
+    }
+    return it.status().ok() && IsInternalKey(it.key()) && it.value().data() > contents->data() &&
+           value_end() <= EndOfEntries(block);
+  };
+
+  it.Reset(contents, {});
+  int64_t reached = 0;
   for (it.SeekToFirst(); it.Valid(); it.Next()) {
-    ASSERT_LE(++steps, block.size());
-    ASSERT_TRUE(IsInternalKey(it.key()));
+    ASSERT_TRUE(is_sound());
+    ASSERT_GT(value_end(), reached);
+    reached = value_end();
   }
-  steps = 0;
+  ASSERT_TRUE(is_sound());
+  if (EndOfEntries(block) < 0 || (reached > 0 && reached != EndOfEntries(block))) {
+    ASSERT_EQ(it.status().code(), Code::kCorruption);
+  }
+
+  // An iterator that has met damage shows nothing more, so each walk starts afresh.
+  it.Reset(contents, {});
+  size_t steps = 0;
   for (it.SeekToLast(); it.Valid(); it.Prev()) {
+    ASSERT_TRUE(is_sound());
     ASSERT_LE(++steps, block.size());
   }
+  ASSERT_TRUE(is_sound());
+
+  it.Reset(contents, {});
   const Bytes target = BlockKey("prefix/5", 7);
   it.Seek(target);
+  ASSERT_TRUE(is_sound());
+  ASSERT_TRUE(!it.Valid() || CompareInternalKeys(it.key(), target) >= 0);
   it.SeekForPrev(target);
+  ASSERT_TRUE(is_sound());
+  ASSERT_TRUE(!it.Valid() || CompareInternalKeys(it.key(), target) <= 0);
   if (it.Valid()) {
     it.Prev();
+    ASSERT_TRUE(is_sound());
   }
-  ASSERT_TRUE(it.status().ok() || it.status().code() == Code::kCorruption);
 }
 
 TEST(Block, DamageNeverCrashes) {
@@ -130,11 +164,11 @@ TEST(Block, DamageNeverCrashes) {
       for (const int flip : {1, 2, 4, 8, 16, 32, 64, 128, 255}) {
         Bytes damaged = block;
         damaged[at] = static_cast<char>(damaged[at] ^ flip);
-        WalkEverywhere(damaged);
+        ASSERT_NO_FATAL_FAILURE(WalkEverywhere(damaged)) << "byte " << at << " ^ " << flip;
       }
     }
     for (size_t size = 0; size < block.size(); ++size) {
-      WalkEverywhere(block.substr(0, size));
+      ASSERT_NO_FATAL_FAILURE(WalkEverywhere(block.substr(0, size))) << "cut at " << size;
     }
   }
   for (int i = 0; i < 3000; ++i) {
@@ -142,7 +176,7 @@ TEST(Block, DamageNeverCrashes) {
     for (char& c : bytes) {
       c = static_cast<char>(random() % 6);
     }
-    WalkEverywhere(bytes);
+    ASSERT_NO_FATAL_FAILURE(WalkEverywhere(bytes)) << "random block " << i;
   }
 }
 

@@ -43,15 +43,37 @@ TEST(HttpRequest, WhatIsRefused) {
   EXPECT_EQ(StatusOf(std::string(kMaxHttpRequestBytes, 'x')), 431);
 }
 
-// Every prefix and every changed byte of a good request is taken or refused, never worse.
+// Every prefix of a good request is refused. With one byte changed it is refused or parsed as it
+// stands, and no unprintable byte reaches the caller.
 TEST(HttpRequest, AnyBytes) {
   const std::string good = "GET /status.json HTTP/1.1\r\nHost: localhost:80\r\nX: y\r\n\r\n";
-  for (size_t size = 0; size <= good.size(); ++size) {
-    StatusOf(good.substr(0, size));
+  const size_t path_begin = good.find('/');
+  const size_t path_end = good.find(" HTTP");
+  const size_t minor_version = good.find("1\r\n");
+  const auto printable = testing::AllOf(testing::Gt(' '), testing::Le('~'));
+  ASSERT_EQ(StatusOf(good), 200);
+  for (size_t at = 0; at < good.size(); ++at) {
+    EXPECT_EQ(StatusOf(good.substr(0, at)), 400) << "the first " << at << " bytes";
     for (const char c : {'\0', ' ', ':', '\n', '\r', '[', ']', '\xff'}) {
       std::string changed = good;
-      changed[std::min(size, good.size() - 1)] = c;
-      StatusOf(changed);
+      changed[at] = c;
+      SCOPED_TRACE(testing::PrintToString(changed));
+      HttpRequest request;
+      const int status = ParseHttpRequest(changed, &request);
+      if (at < minor_version) {
+        const bool is_other_path = at > path_begin && at < path_end && testing::Value(c, printable);
+        EXPECT_EQ(status == 200, changed == good || is_other_path);
+      }
+      if (status != 200) {
+        EXPECT_THAT(status, testing::AnyOf(400, 405));
+        continue;
+      }
+      EXPECT_FALSE(request.is_head);
+      EXPECT_EQ(request.path, changed.substr(path_begin, path_end - path_begin));
+      EXPECT_THAT(request.host, testing::Each(printable));
+      if (at < minor_version || at >= good.find("X:")) {
+        EXPECT_EQ(request.host, "localhost");
+      }
     }
   }
 }

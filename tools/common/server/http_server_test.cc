@@ -4,9 +4,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/socket.h>
 
 #include <array>
+#include <chrono>
 #include <vector>
 
 namespace kvfs::tools {
@@ -61,14 +63,36 @@ TEST(HttpServer, AnswersAndEnds) {
               StartsWith("HTTP/1.1 403 "));
 }
 
+// Whether the server closes the connection within `millis`, without having sent anything.
+bool IsClosedWithin(const Socket& peer, int millis) {
+  pollfd waiting{.fd = peer.fd(), .events = POLLIN, .revents = 0};
+  char byte = 0;
+  return poll(&waiting, 1, millis) == 1 && recv(peer.fd(), &byte, 1, MSG_DONTWAIT) == 0;
+}
+
 // Connections that say nothing take no more than their number, and do not hold up the end.
 TEST(HttpServer, ManyThatSayNothing) {
+  constexpr int kLimit = 32;
+  // The server drops a silent connection after 5 s; all of this must happen before.
+  constexpr int kBeforeTimeoutMillis = 4'500;
   auto server = MakeServer();
+  const auto began = std::chrono::steady_clock::now();
   std::vector<Socket> silent;
-  for (int i = 0; i < 100; ++i) {
+  for (int i = 0; i < kLimit; ++i) {
     silent.push_back(ConnectTo(*server));
   }
+  for (int i = kLimit; i < 100; ++i) {
+    ASSERT_TRUE(IsClosedWithin(ConnectTo(*server), kBeforeTimeoutMillis)) << "connection " << i;
+  }
+  for (const Socket& peer : silent) {
+    ASSERT_FALSE(IsClosedWithin(peer, 0));
+  }
   server.reset();
+  const auto took = std::chrono::steady_clock::now() - began;
+  EXPECT_LT(took / std::chrono::milliseconds(1), kBeforeTimeoutMillis);
+  for (const Socket& peer : silent) {
+    EXPECT_TRUE(IsClosedWithin(peer, kBeforeTimeoutMillis));
+  }
 }
 
 TEST(HttpServer, OnlyThisMachineUnlessToldOtherwise) {
