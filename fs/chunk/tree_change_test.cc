@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "fs/chunk/tree_walk.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::fs {
 namespace {
@@ -145,10 +146,10 @@ class TreeModel {
   std::set<Reference> references_;
 };
 
-class TreeChangeModel : public testing::TestWithParam<int> {};
+class TreeChangeModel : public testing::TestWithParam<uint64_t> {};
 
 TEST_P(TreeChangeModel, MatchesAMapAndKeepsExactReferences) {
-  std::mt19937_64 random(static_cast<uint64_t>(GetParam()));
+  std::mt19937_64 random(GetParam());
   TreeModel model(GetParam() % 2 == 0 ? 8 : 16);
   for (int step = 0; step < 400 && !HasFatalFailure(); ++step) {
     TreeEdit edit;
@@ -178,7 +179,7 @@ TEST_P(TreeChangeModel, MatchesAMapAndKeepsExactReferences) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, TreeChangeModel, testing::Range(0, 12));
+INSTANTIATE_TEST_SUITE_P(Seeds, TreeChangeModel, kvfs::test::SeedParameters(12, 0));
 
 TEST(TreeChange, HugeSparseFileCostsItsNodesOnly) {
   Geometry geometry;

@@ -4,12 +4,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <random>
 
 #include "fs/vfs/admin/explain.h"
 #include "fs/vfs/conflict_test_support.h"
 #include "fs/vfs/reference_audit_test_support.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::fs {
 namespace {
@@ -130,7 +130,7 @@ constexpr uint64_t kSeedsPerTest = 50;
 
 TEST_P(ConflictModel, NothingIsLostAndEverythingAgrees) {
   for (uint64_t i = 0; i < kSeedsPerTest && !HasFailure(); ++i) {
-    const uint64_t seed = GetParam() * kSeedsPerTest + i;
+    const uint64_t seed = GetParam() + i;
     SCOPED_TRACE("seed " + std::to_string(seed));
     OneSeed(seed);
   }
@@ -254,7 +254,7 @@ void ConflictModel::OneSeedInStages(uint64_t seed) {
 
 TEST_P(ConflictModel, PartitionKeysMayComeOneByOne) {
   for (uint64_t i = 0; i < kSeedsPerTest && !HasFailure(); ++i) {
-    const uint64_t seed = GetParam() * kSeedsPerTest + i;
+    const uint64_t seed = GetParam() + i;
     SCOPED_TRACE("seed " + std::to_string(seed));
     OneSeedInStages(seed);
   }
@@ -263,19 +263,10 @@ TEST_P(ConflictModel, PartitionKeysMayComeOneByOne) {
 // Removed on one side and renamed over another on the other, whose new name comes last.
 TEST_F(ConflictModel, ADirectoryThatCameBackKeepsOneName) { OneSeedInStages(2733); }
 
-// Of the first 500 seeds, or those that KVFS_SEEDS=A..B lies in.
+// The first seed of each test.
 auto Blocks() {
-  uint64_t first = 0;
-  uint64_t last = 10 * kSeedsPerTest - 1;
-  if (const char* seeds = std::getenv("KVFS_SEEDS"); seeds != nullptr) {
-    char* rest = nullptr;
-    first = last = std::strtoull(seeds, &rest, 10);
-    if (std::string(rest).starts_with("..")) {
-      last = std::strtoull(rest + 2, nullptr, 10);
-    }
-  }
-  return ::testing::Range<uint64_t>(first / kSeedsPerTest,
-                                    std::max(first, last) / kSeedsPerTest + 1);
+  const auto seeds = kvfs::test::Seeds(10 * kSeedsPerTest, 0);
+  return ::testing::Range<uint64_t, uint64_t>(seeds.first, seeds.last + 1, kSeedsPerTest);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, ConflictModel, Blocks());

@@ -6,13 +6,13 @@
 //     KVFS_SEEDS=A..B kvfs_node_test --gtest_filter=ClusterRandom*     other seeds
 #include <gtest/gtest.h>
 
-#include <cstdlib>
 #include <set>
 #include <string>
 
 #include "kvcore/env/sim/sim_nemesis.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/reshaper_test_support.h"
+#include "tests/support/seeds.h"
 #include "tests/support/units.h"
 
 namespace kvfs::node {
@@ -285,15 +285,7 @@ class Trouble {
 };
 
 void RunSeeds(const char* test, bool reshape) {
-  uint64_t first = 1;
-  uint64_t last = 12;
-  if (const char* text = std::getenv("KVFS_SEEDS"); text != nullptr) {
-    const std::string range = text;
-    first = last = std::strtoull(range.c_str(), nullptr, 10);
-    if (const size_t dots = range.find(".."); dots != std::string::npos) {
-      last = std::strtoull(&range[dots + 2], nullptr, 10);
-    }
-  }
+  const auto [first, last] = kvfs::test::Seeds(12);
   int happened = 0;
   int reshaped = 0;
   for (uint64_t seed = first; seed <= last && !::testing::Test::HasFailure(); ++seed) {

@@ -10,6 +10,7 @@
 #include "kvcore/model/keys.h"
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/store_check.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::node {
 namespace {
@@ -247,7 +248,8 @@ class NodeCrashTest : public ::testing::TestWithParam<CrashMode> {};
 
 TEST_P(NodeCrashTest, AtEveryIo) {
   constexpr int kCommits = 60;
-  for (uint64_t seed = 1; seed <= 2; ++seed) {
+  const auto seeds = kvfs::test::Seeds(2);
+  for (uint64_t seed = seeds.first; seed <= seeds.last; ++seed) {
     for (uint64_t nth = 1;; nth += 1 + nth / 40) {
       SCOPED_TRACE("seed " + std::to_string(seed) + ", cut at I/O " + std::to_string(nth));
       Life run(seed);

@@ -2,11 +2,11 @@
 
 #include <gtest/gtest.h>
 
-#include <cstdlib>
 #include <functional>
 #include <map>
 
 #include "kvcore/ring/ring_test_support.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::ring {
 namespace {
@@ -318,12 +318,12 @@ void Storm(uint64_t seed, uint64_t* decided) {
 }
 
 TEST(LayoutAgreement, OneNumberNeverMeansTwoLayouts) {
-  const uint64_t seeds = std::getenv("KVFS_LONG") != nullptr ? 100'000 : 300;
+  const auto seeds = kvfs::test::Seeds(kvfs::test::IsLongRun() ? 100'000 : 300);
   uint64_t decided = 0;
-  for (uint64_t seed = 1; seed <= seeds && !HasFailure(); ++seed) {
+  for (uint64_t seed = seeds.first; seed <= seeds.last && !HasFailure(); ++seed) {
     Storm(seed, &decided);
   }
-  EXPECT_GT(decided, seeds * 2);
+  EXPECT_GT(decided, seeds.count() * 2);
 }
 
 AgreementMessage SampleMessage() {

@@ -12,6 +12,7 @@
 #include "kvcore/engine/db/db.h"
 #include "kvcore/env/sim/sim_world.h"
 #include "tests/crash/engine_script.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::engine {
 namespace {
@@ -267,10 +268,11 @@ TEST_P(EngineCrash, AFailingOperationLosesNothingThatReturned) {
   }
 }
 
-// Seeds from the environment: "FIRST COUNT" in KVFS_CRASH_SEEDS.
+// "FIRST COUNT" in KVFS_CRASH_SEEDS overrides the variables of seeds.h.
 std::vector<uint64_t> Seeds() {
-  uint64_t first = 1;
-  uint64_t count = std::getenv("KVFS_LONG") != nullptr ? 60 : 8;
+  const test::SeedRange usual = test::Seeds(test::IsLongRun() ? 60 : 8);
+  uint64_t first = usual.first;
+  uint64_t count = usual.count();
   if (const char* asked = std::getenv("KVFS_CRASH_SEEDS")) {
     std::istringstream(asked) >> first >> count;
   }

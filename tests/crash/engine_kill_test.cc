@@ -16,6 +16,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "tests/crash/engine_script.h"
+#include "tests/support/seeds.h"
 #include "tests/support/temp_directory.h"
 
 namespace kvfs::engine {
@@ -34,7 +35,7 @@ struct Progress {
 
 class EngineKill : public ::testing::Test {
  protected:
-  static constexpr uint64_t kSeed = 97;
+  const uint64_t seed_ = test::Seeds(1, 97).first;
 
   EngineKill() {
     void* shared = ::mmap(nullptr, sizeof(Progress), PROT_READ | PROT_WRITE,
@@ -76,7 +77,7 @@ class EngineKill : public ::testing::Test {
         return 1;
       }
       progress_->begun = number;
-      const auto position = Write(db.get(), Changes(kSeed, number));
+      const auto position = Write(db.get(), Changes(seed_, number));
       if (!position.ok()) {
         std::fprintf(stderr, "%s\n", position.error().ToString().c_str());
         return 1;
@@ -116,7 +117,7 @@ class EngineKill : public ::testing::Test {
       return 4;
     }
     for (uint64_t number = upto + 1; number <= found; ++number) {
-      Apply(Changes(kSeed, number), &state);
+      Apply(Changes(seed_, number), &state);
     }
     if (state != *contents) {
       return 5;
@@ -139,12 +140,16 @@ class EngineKill : public ::testing::Test {
 };
 
 TEST_F(EngineKill, EveryWriteThatReturnedIsThere) {
-  const int rounds = std::getenv("KVFS_LONG") != nullptr ? 500 : 25;
-  std::mt19937_64 random(kSeed);
+  const int rounds = test::IsLongRun() ? 500 : 25;
+  std::mt19937_64 random(seed_);
   Contents state;
   uint64_t upto = 0;
-  for (int round = 0; round < rounds; ++round) {
-    SCOPED_TRACE("round " + std::to_string(round));
+  // On a busy machine a writer gets less done before it is killed, so more rounds are needed.
+  const auto is_enough = [&] {
+    return upto > 1000 && progress_->compactions > 0 && progress_->blob_rewrites > 0;
+  };
+  for (int round = 0; round < rounds || (!is_enough() && round < 10 * rounds); ++round) {
+    SCOPED_TRACE("seed " + std::to_string(seed_) + ", round " + std::to_string(round));
     const pid_t writer = Start([this] { return WriteForEver(); });
     ASSERT_GT(writer, 0);
     ::usleep(static_cast<useconds_t>(random() % 4 == 0 ? random() % 5000 : random() % 200'000));
@@ -159,7 +164,7 @@ TEST_F(EngineKill, EveryWriteThatReturnedIsThere) {
     ASSERT_EQ(WEXITSTATUS(status), 0) << "found up to write " << progress_->found << ", returned "
                                       << progress_->returned << ", begun " << progress_->begun;
     while (upto < progress_->found) {
-      Apply(Changes(kSeed, ++upto), &state);
+      Apply(Changes(seed_, ++upto), &state);
     }
     progress_->begun = upto;
     progress_->returned = upto;

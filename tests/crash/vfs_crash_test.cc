@@ -6,12 +6,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <cstdlib>
 
 #include "fs/meta/fsck/fsck.h"
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/crash/fs_script.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::fs::crash {
 namespace {
@@ -339,20 +339,11 @@ std::vector<Step> RandomScript(uint64_t seed, int steps) {
   return script;
 }
 
-// KVFS_SEEDS=A..B runs that many more; a failure names the seed to give as A..A.
 TEST(VfsCrashRandomTest, LeavesAPrefix) {
-  uint64_t first = 1;
-  uint64_t last = 6;
-  if (const char* seeds = std::getenv("KVFS_SEEDS"); seeds != nullptr) {
-    char* end = nullptr;
-    first = std::strtoull(seeds, &end, 10);
-    last = std::strtoull(end + std::min<size_t>(2, std::string_view(end).size()), nullptr, 10);
-  }
+  const auto [first, last] = kvfs::test::Seeds(6);
   for (uint64_t seed = first; seed <= last && !HasFailure(); ++seed) {
+    SCOPED_TRACE("replay: KVFS_SEEDS=" + std::to_string(seed) + " kvfs_vfs_crash_test");
     CutEverywhere(RandomScript(seed, 150), seed, 29);
-  }
-  if (HasFailure()) {
-    FAIL() << "replay: KVFS_SEEDS=<seed>..<seed> kvfs_vfs_crash_test";
   }
 }
 

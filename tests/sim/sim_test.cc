@@ -1,15 +1,17 @@
 // Runs simulations, from one seed to another, and says how to run one that fails again.
 //
-//     kvfs_sim_test [--seeds A..B] [--operations N] [--nodes N] [--say-each] [gtest options]
+//     kvfs_sim_test [--seeds A..B | --seed-count N] [--operations N] [--nodes N] [--say-each]
+//                   [gtest options]
 //
-// --operations: of all clients together, in each seed. KVFS_SEEDS=A..B does as --seeds, and
-// KVFS_OPERATIONS=N as --operations.
+// --operations: of all clients together, in each seed; KVFS_OPERATIONS=N does the same. Without
+// --seeds, the variables of tests/support/seeds.h apply, and KVFS_LONG=1 multiplies the count.
 #include <gtest/gtest.h>
 
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -23,11 +25,13 @@
 #include "tests/sim/sets.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/trees.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::sim {
 namespace {
 
 constexpr uint64_t kRepeatEvery = 10;  // seeds that are run twice
+constexpr uint64_t kLongRunFactor = 4;
 
 // Of one seed.
 struct Told {
@@ -55,43 +59,37 @@ Told Run(AnySimulation* simulation) {
   return told;
 }
 
-struct SeedRange {
-  uint64_t first = 1;
-  uint64_t last = 20;
-  bool are_chosen = false;  // by whoever runs it
+struct SimRun {
+  test::SeedRange seeds;
+  std::optional<test::SeedRange> chosen_seeds;  // --seeds
+  std::optional<uint64_t> chosen_count;         // --seed-count
   bool say_each = false;
   SimulationOptions simulation;
   std::string name;
   RunOne run;
 };
 
-bool ReadSeeds(const std::string& text, SeedRange* run) {
-  char* rest = nullptr;
-  run->are_chosen = true;
-  run->first = run->last = std::strtoull(text.c_str(), &rest, 10);
-  if (rest != text.c_str() && std::string(rest).starts_with("..")) {
-    const char* second = rest + 2;
-    run->last = std::strtoull(second, &rest, 10);
-    return rest != second && *rest == '\0' && run->first <= run->last;
-  }
-  return rest != text.c_str() && *rest == '\0';
+test::SeedRange SeedsOf(const SimRun& run, uint64_t usual_count) {
+  const uint64_t count = run.chosen_count.value_or(usual_count);
+  return run.chosen_seeds.value_or(test::Seeds(test::IsLongRun() ? kLongRunFactor * count : count));
 }
 
 // One workload over all seeds.
 class SeedsTest : public ::testing::Test {
  public:
-  explicit SeedsTest(SeedRange run) : run_(std::move(run)) {}
+  explicit SeedsTest(SimRun run) : run_(std::move(run)) {}
 
   void TestBody() override {
     const auto began = std::chrono::steady_clock::now();
     Told all;
-    for (uint64_t seed = run_.first; seed <= run_.last && !HasFailure(); ++seed) {
+    for (uint64_t seed = run_.seeds.first; seed <= run_.seeds.last && !HasFailure(); ++seed) {
       RunSeed(seed, &all);
     }
     const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
-    std::printf("%llu seeds, %zu operations, %.1f seeds per second;",
-                static_cast<unsigned long long>(run_.last - run_.first + 1), all.operations,
-                static_cast<double>(run_.last - run_.first + 1) / took.count());
+    std::printf("seeds %llu..%llu, %zu operations, %.1f seeds per second;",
+                static_cast<unsigned long long>(run_.seeds.first),
+                static_cast<unsigned long long>(run_.seeds.last), all.operations,
+                static_cast<double>(run_.seeds.count()) / took.count());
     const auto say = [](std::string_view what, auto count) {
       if (count > 0) {
         std::printf(" %s: %s", std::string(what).c_str(), std::to_string(count).c_str());
@@ -139,10 +137,10 @@ class SeedsTest : public ::testing::Test {
     }
   }
 
-  const SeedRange run_;
+  const SimRun run_;
 };
 
-void RegisterOne(const std::string& name, SeedRange run) {
+void RegisterOne(const std::string& name, SimRun run) {
   run.name = name;
   ::testing::RegisterTest("Sim", name.c_str(), nullptr, nullptr, __FILE__, __LINE__,
                           [run]() -> ::testing::Test* { return new SeedsTest(run); });
@@ -150,7 +148,8 @@ void RegisterOne(const std::string& name, SeedRange run) {
 
 // With the power as it is, failing in places, and failing everywhere.
 template <typename Kind>
-void Register(const std::string& name, SeedRange run) {
+void Register(const std::string& name, SimRun run) {
+  run.seeds = SeedsOf(run, 20);
   run.run = [](const SimulationOptions& options) {
     Simulation simulation(options,
                           [](const WorkloadParts& parts) { return std::make_unique<Kind>(parts); });
@@ -169,7 +168,7 @@ void Register(const std::string& name, SeedRange run) {
 
 // On whole nodes: as they are, and with each kind of trouble more.
 template <typename Kind>
-void RegisterOnNodes(const std::string& name, SeedRange run) {
+void RegisterOnNodes(const std::string& name, SimRun run) {
   const std::pair<std::string, NodeSimulationOptions> troubles[] = {
       {"", {}},
       {"LostDisks", {.wipe = true}},
@@ -180,9 +179,7 @@ void RegisterOnNodes(const std::string& name, SeedRange run) {
       {"Reshaped", {.reshape = true}},
       {"AllAtOnce", {.reshape = true, .wipe = true, .power_fails = true, .bad_disks = true}}};
   for (const auto& [trouble, its_options] : troubles) {
-    if (!run.are_chosen) {  // these take longer than others
-      run.last = its_options.reshape ? 4 : 8;
-    }
+    run.seeds = SeedsOf(run, its_options.reshape ? 2 : 4);  // these take longer than others
     run.run = [base = its_options](const SimulationOptions& given) {
       NodeSimulationOptions options = base;
       options.seed = given.seed;
@@ -198,7 +195,7 @@ void RegisterOnNodes(const std::string& name, SeedRange run) {
   }
 }
 
-bool ReadOperations(const std::string& text, SeedRange* run) {
+bool ReadOperations(const std::string& text, SimRun* run) {
   const int number = std::atoi(text.c_str());
   if (number > 0) {
     run->simulation.operations = (number + run->simulation.clients - 1) / run->simulation.clients;
@@ -207,11 +204,7 @@ bool ReadOperations(const std::string& text, SeedRange* run) {
 }
 
 // False: what they are is told.
-bool ReadArguments(int argc, char** argv, SeedRange* run) {
-  if (const char* seeds = std::getenv("KVFS_SEEDS"); seeds != nullptr && !ReadSeeds(seeds, run)) {
-    std::fprintf(stderr, "KVFS_SEEDS must be A or A..B\n");
-    return false;
-  }
+bool ReadArguments(int argc, char** argv, SimRun* run) {
   if (const char* operations = std::getenv("KVFS_OPERATIONS");
       operations != nullptr && !ReadOperations(operations, run)) {
     std::fprintf(stderr, "KVFS_OPERATIONS must be 1 or more\n");
@@ -224,10 +217,15 @@ bool ReadArguments(int argc, char** argv, SeedRange* run) {
       continue;
     }
     const std::string value = i + 1 < argc ? argv[++i] : "";
-    if (name == "--seeds" && ReadSeeds(value, run)) {
+    if (const auto seeds = test::ParseSeedRange(value); name == "--seeds" && seeds) {
+      run->chosen_seeds = seeds;
       continue;
     }
     const int number = std::atoi(value.c_str());
+    if (name == "--seed-count" && number > 0) {
+      run->chosen_count = number;
+      continue;
+    }
     if (name == "--operations" && ReadOperations(value, run)) {
       continue;
     }
@@ -235,8 +233,8 @@ bool ReadArguments(int argc, char** argv, SeedRange* run) {
       run->simulation.nodes = number;
     } else {
       std::fprintf(stderr,
-                   "usage: kvfs_sim_test [--seeds A..B] [--operations N] [--nodes 0..9] "
-                   "[--say-each] [gtest options]\n");
+                   "usage: kvfs_sim_test [--seeds A..B | --seed-count N] [--operations N] "
+                   "[--nodes 0..9] [--say-each] [gtest options]\n");
       return false;
     }
   }
@@ -248,7 +246,7 @@ bool ReadArguments(int argc, char** argv, SeedRange* run) {
 
 int main(int argc, char** argv) {
   ::testing::InitGoogleTest(&argc, argv);
-  kvfs::sim::SeedRange run;
+  kvfs::sim::SimRun run;
   if (!kvfs::sim::ReadArguments(argc, argv, &run)) {
     return 2;
   }

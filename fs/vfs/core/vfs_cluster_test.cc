@@ -8,6 +8,7 @@
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/core/vfs.h"
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/seeds.h"
 #include "tests/support/units.h"
 
 namespace kvfs::fs {
@@ -127,9 +128,9 @@ TEST_F(VfsClusterTest, AnOpenFileIsFollowedAlsoAfterLongQuiet) {
   EXPECT_EQ(nodes_.Run(ReadNumber(1)), 2);
 }
 
-class VfsClusterSeeds : public VfsClusterTest, public ::testing::WithParamInterface<int> {
+class VfsClusterSeeds : public VfsClusterTest, public ::testing::WithParamInterface<uint64_t> {
  protected:
-  VfsClusterSeeds() : VfsClusterTest(static_cast<uint64_t>(GetParam())) {}
+  VfsClusterSeeds() : VfsClusterTest(GetParam()) {}
 };
 
 TEST_P(VfsClusterSeeds, CountersUnderALockLoseNothingWhileNodesDie) {
@@ -186,7 +187,7 @@ TEST_P(VfsClusterSeeds, TwoDirectoriesDoNotMoveIntoEachOther) {
   EXPECT_EQ(moved[moved[0].ok() ? 1 : 0], EINVAL);
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, VfsClusterSeeds, ::testing::Range(1, 13));
+INSTANTIATE_TEST_SUITE_P(Seeds, VfsClusterSeeds, kvfs::test::SeedParameters(12));
 
 }  // namespace
 }  // namespace kvfs::fs

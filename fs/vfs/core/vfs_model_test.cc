@@ -7,6 +7,7 @@
 #include <random>
 #include <set>
 
+#include "tests/support/seeds.h"
 #include "tests/support/test_vfs.h"
 
 namespace kvfs::fs {
@@ -435,7 +436,7 @@ TEST_P(VfsModelTest, AnswersAndTreesAreTheSame) {
   CheckTree();
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, VfsModelTest, ::testing::Range<uint64_t>(1, 9));
+INSTANTIATE_TEST_SUITE_P(Seeds, VfsModelTest, kvfs::test::SeedParameters(8));
 
 }  // namespace
 }  // namespace kvfs::fs

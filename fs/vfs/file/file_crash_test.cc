@@ -13,6 +13,7 @@
 #include "kvcore/env/sim/sim_world.h"
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/store_check.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::fs {
 namespace {
@@ -300,7 +301,8 @@ class Life {
 class FileCrashTest : public ::testing::TestWithParam<CrashMode> {};
 
 TEST_P(FileCrashTest, AtEveryIo) {
-  for (uint64_t seed = 1; seed <= 3; ++seed) {
+  const auto seeds = kvfs::test::Seeds(3);
+  for (uint64_t seed = seeds.first; seed <= seeds.last; ++seed) {
     for (uint64_t nth = 1;; nth += 1 + nth / 30) {
       SCOPED_TRACE("seed " + std::to_string(seed) + ", cut at I/O " + std::to_string(nth));
       Life life(seed);

@@ -5,6 +5,7 @@
 #include <random>
 
 #include "fs/vfs/file/file_test_support.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::fs {
 namespace {
@@ -17,24 +18,23 @@ struct ModelFile {
   FileHandle handle = 0;
 };
 
-class FileModel : public ::testing::TestWithParam<int> {
+class FileModel : public ::testing::TestWithParam<uint64_t> {
  protected:
-  static FileManagerOptions Options(int seed) {
+  static FileManagerOptions Options(uint64_t seed) {
     FileManagerOptions options;
     options.write_buffer_bytes = seed % 3 == 0 ? 64u << 10 : 1u << 20;
     options.chunk_cache_bytes = seed % 2 == 0 ? 64u << 10 : 4u << 20;
     options.read_ahead_chunks = static_cast<uint32_t>(seed % 4);
     options.fold_blocks = static_cast<uint32_t>(1 + seed % 8);
-    options.unfolded_bytes = seed % 3 == 0 ? 0 : static_cast<uint64_t>(seed % 5) << 14;
-    options.is_shared = seed >= 12;  // with patches
+    options.unfolded_bytes = seed % 3 == 0 ? 0 : (seed % 5) << 14;
+    options.is_shared = seed % 18 >= 12;  // with patches
     options.patch_bytes = seed % 4 == 0 ? 2000 : options.patch_bytes;
     return options;
   }
-  static uint32_t ChunkBytes(int seed) { return seed % 2 == 0 ? 8u << 10 : 32u << 10; }
+  static uint32_t ChunkBytes(uint64_t seed) { return seed % 2 == 0 ? 8u << 10 : 32u << 10; }
 
   FileModel()
-      : random_(static_cast<uint64_t>(GetParam())),
-        bench_(static_cast<uint64_t>(GetParam()), ChunkBytes(GetParam()), Options(GetParam())) {}
+      : random_(GetParam()), bench_(GetParam(), ChunkBytes(GetParam()), Options(GetParam())) {}
 
   uint64_t Pick(uint64_t below) { return random_() % below; }
   // Offsets crowd at the start of the file, and on boundaries.
@@ -308,7 +308,7 @@ TEST_P(FileModel, BehavesLikeAString) {
   EXPECT_EQ(stats.tracked_inodes, 0u);
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, FileModel, ::testing::Range(0, 18));
+INSTANTIATE_TEST_SUITE_P(Seeds, FileModel, kvfs::test::SeedParameters(18, 0));
 
 }  // namespace
 }  // namespace kvfs::fs

@@ -3,7 +3,6 @@
 
 #include <gtest/gtest.h>
 
-#include <cstdlib>
 #include <map>
 #include <memory>
 #include <string>
@@ -14,6 +13,7 @@
 #include "kvcore/env/sim/sim_file_system.h"
 #include "kvcore/env/sim/sim_random.h"
 #include "kvcore/env/sim/sim_scheduler.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::engine::testing {
 
@@ -21,8 +21,7 @@ using Contents = std::map<Bytes, Bytes>;
 
 // Seeds of a random test: five times as many with KVFS_LONG.
 inline auto Seeds(uint64_t usual) {
-  const uint64_t count = std::getenv("KVFS_LONG") != nullptr ? 5 * usual : usual;
-  return ::testing::Range<uint64_t>(1, count + 1);
+  return test::SeedParameters(test::IsLongRun() ? 5 * usual : usual);
 }
 
 // One machine: its disk outlives the processes that run on it.
