@@ -8,9 +8,11 @@ kvfs_test(kvfs_sim_test LABEL sim TIMEOUT 900 SOURCES sim_test.cc DEPS kvfs_sim)
 # Of whole nodes also long runs: 10,000 operations and more under one plan of faults.
 if(NOT KVFS_SANITIZE)
   add_test(NAME sim.long_trees COMMAND kvfs_sim_test --operations 17000 --seed-count 1
-    --gtest_filter=Sim.Trees:Sim.TreesLostDisks)
+    --gtest_filter=Sim.Trees)
+  add_test(NAME sim.long_trees_lost_disks COMMAND kvfs_sim_test --operations 17000 --seed-count 1
+    --gtest_filter=Sim.TreesLostDisks)
   add_test(NAME sim.long_registers COMMAND kvfs_sim_test --operations 17000 --seed-count 4
     --gtest_filter=Sim.NodeRegisters:Sim.NodeRegistersLostDisks)
-  set_tests_properties(sim.long_trees sim.long_registers PROPERTIES
+  set_tests_properties(sim.long_trees sim.long_trees_lost_disks sim.long_registers PROPERTIES
     LABELS sim PROCESSORS 2 COST 30 TIMEOUT 1800)
 endif()
