@@ -1,6 +1,7 @@
 #include "kvcore/ops/findings.h"
 
 #include <algorithm>
+#include <string>
 
 namespace kvfs::ops {
 namespace {
@@ -12,10 +13,16 @@ admin::Problem ProblemFromStatus(const char* kind, const Status& status) {
   return problem;
 }
 
+// A check counts all findings but lists only the first ones.
+uint64_t UnlistedFindings(const admin::CheckResponse& check) {
+  const auto listed = static_cast<uint64_t>(check.problems_size());
+  return check.problem_count() - std::min(listed, check.problem_count());
+}
+
 // The check of the items reads every live value in the blob files. If it leaves no problem, the
 // damaged bytes belong to a value that has been replaced or deleted.
 bool IsDamageToDeadBlob(const Result<admin::CheckResponse>& items, const Status& files) {
-  return files.reason() == Reason::kDamagedBlob && items.ok() &&
+  return files.reason() == Reason::kDamagedBlob && items.ok() && UnlistedFindings(*items) == 0 &&
          std::all_of(items->problems().begin(), items->problems().end(),
                      [](const auto& problem) { return problem.repaired(); });
 }
@@ -42,6 +49,12 @@ ScrubFindings ClassifyScrub(const Result<admin::CheckResponse>& items, const Sta
   }
   for (const admin::Problem& problem : items->problems()) {
     (problem.repaired() ? findings.repaired : findings.problems).push_back(problem);
+  }
+  if (const uint64_t unlisted = UnlistedFindings(*items); unlisted > 0) {
+    admin::Problem& rest = findings.problems.emplace_back();
+    rest.set_kind("items");
+    rest.set_message(std::to_string(unlisted) +
+                     " more findings are not listed; run scrub again to see which remain");
   }
   return findings;
 }

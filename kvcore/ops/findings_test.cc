@@ -61,6 +61,14 @@ TEST(ClassifyScrub, BlobDamageIsHarmlessOnceEveryChunkIsRepaired) {
   EXPECT_EQ(findings.harmless[0].message(), "7.blob");
 }
 
+TEST(ClassifyScrub, UnlistedFindingsAreNotAssumedRepaired) {
+  admin::CheckResponse check = CheckWithDamagedChunk(/*repaired=*/true);
+  check.set_problem_count(2);
+  const ScrubFindings findings = ClassifyScrub(check, DamagedBlobFile());
+  EXPECT_THAT(findings.problems, ElementsAre(HasKind("files"), HasKind("items")));
+  EXPECT_THAT(findings.harmless, IsEmpty());
+}
+
 TEST(ClassifyScrub, BlobDamageIsAProblemWhileAChunkIsUnrepaired) {
   const ScrubFindings findings =
       ClassifyScrub(CheckWithDamagedChunk(/*repaired=*/false), DamagedBlobFile());
