@@ -166,7 +166,10 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   }
   const uint64_t storage_epoch = identity_.storage_epochs.back();
   rpc_ = std::make_unique<Rpc>(env_, options_.self, life);
-  KVFS_CO_RETURN_IF_ERROR(StartAccess());
+  if (Status opened = StartAccess(); !opened.ok()) {
+    rpc_.reset();  // Stop() takes it as the sign that all the parts below exist
+    co_return opened;
+  }
   LayoutKeeper::Parts layouts;
   layouts.store = &store_;
   layouts.rpc = rpc_.get();
@@ -260,9 +263,13 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   if (gossip_ != nullptr) {
     gossip_->Start();  // says where the others are reached
   }
-  StartRouter();
-  StartAntiEntropy();
-  StartLayouts();
+  CreateAntiEntropy();
+  CreateRebalancing();
+  StartRouter();  // requests arrive from here on, so all that serves them must exist
+  anti_entropy_->Start();
+  keeper_->Start();
+  mover_->Start();
+  eraser_->Start();
   replication::RebuilderOptions rebuild;
   rebuild.self = options_.self;
   rebuilder_ = std::make_unique<replication::Rebuilder>(rebuild, &*placement_, &replica_->store,
@@ -311,7 +318,7 @@ void ClusterNode::StartRouter() {
               std::bind_front(&RequestRouter::Notify, &router_));
 }
 
-void ClusterNode::StartAntiEntropy() {
+void ClusterNode::CreateAntiEntropy() {
   replication::ChunkRepairOptions repair;
   repair.self = options_.self;
   repair.partition_bits = options_.partition_bits;
@@ -331,7 +338,6 @@ void ClusterNode::StartAntiEntropy() {
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
   anti_entropy_ = std::make_unique<antientropy::AntiEntropy>(options, parts);
-  anti_entropy_->Start();
 }
 
 bool ClusterNode::HidesChunks() const {
@@ -360,7 +366,7 @@ bool ClusterNode::IsAlive(env::NodeId node) const {
   return who == nullptr || node == options_.self || who->IsAlive(node);
 }
 
-void ClusterNode::StartLayouts() {
+void ClusterNode::CreateRebalancing() {
   MoverOptions mover = options_.mover;
   mover.self = options_.self;
   mover.partition_bits = options_.partition_bits;
@@ -387,9 +393,6 @@ void ClusterNode::StartLayouts() {
   erasing.store = &store_;
   erasing.scheduler = env_.scheduler;
   eraser_ = std::make_unique<Eraser>(eraser, erasing);
-  keeper_->Start();
-  mover_->Start();
-  eraser_->Start();
 }
 
 replication::pb::TransfersReply ClusterNode::Transfers() const {

@@ -156,8 +156,8 @@ class ClusterNode {
   // Says of a new store that it may be that of a node that has lost its own.
   Status MarkAsNew();
   void StartRouter();
-  void StartAntiEntropy();
-  void StartLayouts();
+  void CreateAntiEntropy();
+  void CreateRebalancing();
   bool IsAlive(env::NodeId node) const;
   // All that gossip knows of, members of the layout or not, but for those that have stopped.
   std::vector<env::NodeId> OtherNodes() const;
