@@ -1,5 +1,5 @@
 // CRC-32C (Castagnoli; RFC 3720 appendix B.4), in hardware where the processor
-// has SSE 4.2. A stored checksum is masked, so that a checksum over bytes that
+// has SSE 4.2 or ARMv8 CRC. A stored checksum is masked, so that a checksum over bytes that
 // contain checksums stays strong.
 #pragma once
 
