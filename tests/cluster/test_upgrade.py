@@ -21,7 +21,7 @@ def build_previous():
     source = os.path.join(harness.SOURCE, "build", f"source-{RELEASE}")
     os.makedirs(source, exist_ok=True)
     run(["bash", "-c", f"set -o pipefail; git -C '{harness.SOURCE}' archive {RELEASE} | tar -x -C '{source}'"])
-    run(["cmake", "--preset", "release"], cwd=source)
+    run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS=-O0"], cwd=source)  # quick to compile
     run(["cmake", "--build", "build/release", "--target", "kvfsd", "kvfs"], cwd=source, timeout=3000)
     return os.path.join(source, "build", "release", "bin")
 
