@@ -238,7 +238,9 @@ void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connect
     try {
       line->socket = NewDealer(connection, line->lane);
     } catch (const zmq::error_t&) {
-      return;  // out of descriptors: its messages expire
+      const std::lock_guard lock(mutex_);
+      unconnected_.insert(key);  // out of descriptors
+      return;
     }
     try {
       line->socket.connect("tcp://" + connection.address.address);
@@ -291,6 +293,7 @@ void Sockets::Follow(const LinkKey& key) {
   bool connect = connection.has_value();
   {
     const std::lock_guard lock(mutex_);
+    unconnected_.erase(key);
     const auto at = links_.find(key);
     if (at != links_.end() && connect && at->second.generation == connection->generation) {
       connect = false;
@@ -306,20 +309,34 @@ void Sockets::Follow(const LinkKey& key) {
     Connect(key, *connection);
   }
   for (int lane = 0; lane < env::kLaneCount; ++lane) {
-    Send(key, static_cast<env::Lane>(lane));
+    SendOver(LineOf(key, static_cast<env::Lane>(lane)), key);
   }
 }
 
 // ---- sending ---------------------------------------------------------------
 
+std::shared_ptr<Sockets::Line> Sockets::LineOf(const LinkKey& key, env::Lane lane) {
+  const std::lock_guard lock(mutex_);
+  const auto at = links_.find(key);
+  return at == links_.end() ? nullptr : at->second.lines[Index(lane)];
+}
+
 void Sockets::Send(const LinkKey& key, env::Lane lane) {
-  std::shared_ptr<Line> line;
-  {
+  const std::shared_ptr<Line> line = LineOf(key, lane);
+  bool retry = false;
+  if (line == nullptr) {
     const std::lock_guard lock(mutex_);
-    if (const auto at = links_.find(key); at != links_.end()) {
-      line = at->second.lines[Index(lane)];
-    }
+    retry = unconnected_.contains(key);
   }
+  if (retry) {
+    const std::lock_guard lock(following_);
+    Follow(key);
+  } else {
+    SendOver(line, key);
+  }
+}
+
+void Sockets::SendOver(const std::shared_ptr<Line>& line, const LinkKey& key) {
   // Neither: it is about to be connected, which sends what waits.
   if (line != nullptr) {
     const std::lock_guard lock(line->mutex);

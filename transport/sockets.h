@@ -70,6 +70,10 @@ class Sockets {
   void Loop();
   void Wake();  // one of the threads
   void Follow(const LinkKey& key);
+  // Returns the DEALER of a link, or null if there is none.
+  std::shared_ptr<Line> LineOf(const LinkKey& key, env::Lane lane);
+  // Sends what is queued for `key` over `line`, or over the ROUTER if `line` is null.
+  void SendOver(const std::shared_ptr<Line>& line, const LinkKey& key);
   // Something has come, or there is room: on a thread that has nothing else to do.
   void Serve(Line* line);
   void ServeLeft();
@@ -108,6 +112,7 @@ class Sockets {
   std::mutex following_;  // held while links come and go; before mutex_
   std::mutex mutex_;      // guards the rest; held for a few instructions
   std::map<LinkKey, Link> links_;
+  std::set<LinkKey> unconnected_;  // their sockets could not be created; the next Send tries again
   std::map<uint64_t, std::shared_ptr<Line>> lines_;  // by the number that epoll tells
   uint64_t last_line_ = 0;                           // 0: wake_fd_
   std::vector<std::shared_ptr<Line>> left_;          // where something was seen to have come

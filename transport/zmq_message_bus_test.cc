@@ -664,7 +664,7 @@ TEST(ZmqMessageBus, MessagesToMalformedAddressWaitForAValidOne) {
 
 // UBSan, which is built together with ASan, needs a descriptor to check a virtual call.
 #ifndef __SANITIZE_ADDRESS__
-TEST(ZmqMessageBus, RunningOutOfDescriptorsIsNotFatal) {
+TEST(ZmqMessageBus, PeerIsReachedOnceDescriptorsAreFreeAgain) {
   World world;
   Node a(&world, Listening(1));
   Node b(&world, Listening(2));
@@ -678,8 +678,6 @@ TEST(ZmqMessageBus, RunningOutOfDescriptorsIsNotFatal) {
   ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &limit), 0);
   EXPECT_EQ(opened.code(), Code::kIoError);
 
-  a->RemovePeer(2);
-  a->SetPeer(2, b.address());
   ASSERT_TRUE(a->Send(To(2, 1)).ok());
   EXPECT_TRUE(b.WaitFor(1));
 }
