@@ -1,0 +1,7 @@
+# The manual agrees with the repository and the programs.
+find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
+
+set(test_links ${CMAKE_CURRENT_SOURCE_DIR}/test_links.py)
+add_test(NAME manual.links COMMAND Python3::Interpreter ${test_links} ${PROJECT_SOURCE_DIR})
+add_test(NAME manual.links_self_test COMMAND Python3::Interpreter ${test_links} --self-test)
+set_tests_properties(manual.links manual.links_self_test PROPERTIES LABELS unit TIMEOUT 60)
