@@ -33,7 +33,7 @@ EXAMPLE_NAMES = {"x.h", "x.cc", "x_test.cc"}
 CODE_SPAN = re.compile(r"(`+)(?!`)((?:(?!\n\n).)+?)(?<!`)\1(?!`)", re.S)
 LINK = re.compile(r"\]\(<?([^)\s>]+)|^\[[^\]^]+\]: +(\S+)|<(?:a|img)\b[^>]*?(?:href|src)=\"([^\"]+)", re.M)
 SOURCE_NAME = re.compile(r"[\w*/-]+\.(?:h|cc|py|proto)")
-PLACEHOLDER = re.compile(r"<[^>]*>|NAME|\.\.\.")
+PLACEHOLDER = re.compile(r"<[^>]*>|NAME|FILE|\.\.\.")
 # A page anywhere in a path, as where it is installed; or any path that begins with the folder.
 CITED_PATH = re.compile(r"\bdoc/(?:(?!doc/)[\w-]+/)*[\w-]+\.md|(?<![\w/.-])doc/[\w/-]+(?:\.\w+)?")
 CITED_DECISIONS = re.compile(r"\b[Dd]ecisions?(?: records?)?[\s/#]+(\d{4}(?:(?:,|,? and)\s\d{4})*)\b")
