@@ -99,8 +99,8 @@ class ObservationTest(unittest.TestCase):
 
 class Answers(ObservationTest):
     def test_answers_fit_and_are_documented(self):
-        """Text in 80 columns; of --json every field stands in doc/json.md."""
-        with open(os.path.join(harness.SOURCE, "doc/json.md")) as file:
+        """Text in 80 columns; of --json every field stands in doc/reference/json.md."""
+        with open(os.path.join(harness.SOURCE, "doc/reference/json.md")) as file:
             parts = re.split(r"^## (.*)\n", file.read(), flags=re.M)[1:]
         sections = {title.lower(): text for title, text in zip(parts[::2], parts[1::2])}
 
@@ -238,7 +238,7 @@ class Observation(ObservationTest):
         wait_for("five mkdir to be counted", seen)
 
     def test_every_metric_is_documented(self):
-        with open(os.path.join(harness.SOURCE, "doc/operations.md")) as file:
+        with open(os.path.join(harness.SOURCE, "doc/reference/metrics.md")) as file:
             documented = set(re.findall(r"`((?:kvfs|process)_[a-z_0-9]+)`", file.read()))
         told = set()
         for address in self.http:
