@@ -54,6 +54,10 @@ set_tests_properties(cluster.latency PROPERTIES RUN_SERIAL TRUE)
 # Skipped without KVFS_LONG=1 or KVFS_PREVIOUS_BIN.
 kvfs_cluster_test(upgrade         PROCESSORS 2 COST 1  TIMEOUT 3600)
 
+# The commands of the pages in doc/start.
+kvfs_cluster_run(start_pages 600 run_parallel.py ${PROJECT_SOURCE_DIR}/tests/manual/test_start_pages.py)
+set_tests_properties(cluster.start_pages PROPERTIES PROCESSORS 1 COST 20)
+
 # Preloaded by test_lock_lifetime.py. Without kvfs_flags: it must not depend on a sanitizer.
 add_library(kvfs_suspend_preload MODULE suspend_preload.cc)
 target_link_libraries(kvfs_suspend_preload PRIVATE ${CMAKE_DL_LIBS})
