@@ -54,7 +54,7 @@ class Install(unittest.TestCase):
         for name in PROGRAMS:
             self.assertIn(name, run(prefix / "bin" / name, "--version"))
             self.assertNotRegex(run("readelf", "--sections", prefix / "bin" / name), r"\.symtab|\.debug_")
-        pages = re.findall(r"doc/[a-z]+\.md", run(prefix / "bin/kvfs-admin", "--help"))
+        pages = re.findall(r"doc/[a-z/]+\.md", run(prefix / "bin/kvfs-admin", "--help"))
         self.assertTrue(pages)
         for page in pages:
             self.assertTrue((prefix / "share/doc/kvfs-admin" / page).is_file(), page)

@@ -100,7 +100,7 @@ class Inside(unittest.TestCase):
             text = run(["man", "-l", page], env={**os.environ, "MANWIDTH": "100", "LC_ALL": "C"}).stdout
             for option in re.findall(r"^ +(?:-\w,)?(--[a-z-]+)", run([name, "--help"]).stdout, re.M):
                 self.assertIn(option, text)
-            self.assertTrue(os.path.isfile(f"/usr/share/doc/{name}/doc/json.md"))
+            self.assertTrue(os.path.isfile(f"/usr/share/doc/{name}/doc/reference/json.md"))
             run(["bash", "-n", f"/usr/share/bash-completion/completions/{name}"])
             if shutil.which("zsh"):
                 run(["zsh", "-n", f"/usr/share/zsh/vendor-completions/_{name}"])

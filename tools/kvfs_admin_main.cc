@@ -43,8 +43,8 @@ data directory or mount point, --peer HOST:PORT a node of any cluster. A daemon
 on this machine hears root and the user it runs as.
 
 `kvfs-admin COMMAND --help` has its options and examples; --json prints what is
-in doc/json.md. Exit codes: 0 done, 1 wrong usage or not done (the reason is on
-standard error), 2 problems found.
+in doc/reference/json.md. Exit codes: 0 done, 1 wrong usage or not done (the
+reason is on standard error), 2 problems found.
 
 The manual is the folder doc, in the sources and in /usr/share/doc/kvfs-admin.)";
 

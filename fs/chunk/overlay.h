@@ -1,6 +1,6 @@
 // Overlay: which 4 KiB blocks of a chunk lie as items p/<ino>/<overlay>/<block> over
 // it. Small overwrites become blocks; a chunk that has gathered too many is folded:
-// chunk and blocks become a new chunk. doc/content.md. Values, pure.
+// chunk and blocks become a new chunk. doc/design/content.md. Values, pure.
 #pragma once
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // Patch: some bytes of a file that lie over its chunks, all in one value beside its record. What an
-// overlay is to a lone mount, for mounts that share a store (doc/decisions/0117). Pure.
+// overlay is to a lone mount, for mounts that share a store (doc/design/content.md). Pure.
 #pragma once
 
 #include <cstdint>

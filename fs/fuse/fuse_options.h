@@ -26,7 +26,7 @@ struct FuseOptions {
   // Names and inodes that wait to be told to the kernel; of more it finds out by its time-outs. 1
   // .. 1,000,000.
   size_t max_notifications = 10'000;
-  // Lets the kernel hold written pages back (see doc/mount.md for what that costs).
+  // Lets the kernel hold written pages back (see doc/guides/mounting.md for what that costs).
   bool writeback = false;
   // Lets the kernel keep directory listings.
   bool cache_readdir = false;

@@ -1,5 +1,5 @@
 // InterruptMonitor: frees a program that is killed while it waits for a shared mount
-// (doc/decisions/0125-abandoned-requests.md).
+// (doc/design/filesystem.md).
 //
 // It sits between the FUSE device and libfuse. Its thread sends the early error reply; the
 // handler's own reply later fails with ENOENT, as for any request that the kernel has given up, and

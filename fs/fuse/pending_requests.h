@@ -1,5 +1,5 @@
 // PendingRequests: the requests that a shared mount has read and not finished, and the rules for
-// abandoning one (doc/decisions/0125-abandoned-requests.md).
+// abandoning one (doc/design/filesystem.md).
 //
 // An abandoned request has been answered with an error to free its caller, while its handler runs
 // on. The kernel then no longer orders other requests behind it, so those that could overtake it

@@ -1,4 +1,4 @@
-// RequestLoop: which thread of a mount takes the kernel's next request (doc/decisions/0107).
+// RequestLoop: which thread of a mount takes the kernel's next request (doc/design/filesystem.md).
 //
 // Waking a thread costs more than most requests do. So a thread that has a turn goes from one brief
 // request to the next, and polls for a moment where there is none; while one polls, or all turns

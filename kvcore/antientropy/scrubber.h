@@ -1,4 +1,4 @@
-// Scrubber: keeps the chunks of a node whole (doc/antientropy.md). From time to time it reads all
+// Scrubber: keeps the chunks of a node whole (doc/design/repair.md). From time to time it reads all
 // that something refers to, slowly, and compares each with its name. What is damaged or missing,
 // and what reads report so, it has brought from another home. A pass goes on after a restart.
 //

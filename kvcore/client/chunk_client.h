@@ -69,7 +69,7 @@ class ChunkClient {
     uint32_t size = 0;
   };
   // A whole chunk is held against its name, a part against the checksums of its home and of the
-  // message (doc/decisions/0118). kNotFound; kUnavailable; kCorruption: nobody reached has it
+  // message (doc/design/content.md). kNotFound; kUnavailable; kCorruption: nobody reached has it
   // sound.
   Task<Result<Bytes>> Read(ChunkId id, Part part, int64_t deadline) {
     return Find(id, part, deadline, Absence::kAtHomes);

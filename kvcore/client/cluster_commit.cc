@@ -96,7 +96,8 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
     txn.may_use_reserve = commit.may_use_reserve;
     txn.needs_majority = commit.needs_majority;
   }
-  // Else the drops may outlast a loss of power that the transactions do not (doc/decisions/0111).
+  // Else the drops may outlast a loss of power that the transactions do not
+  // (doc/design/content.md).
   commit.sync |= !commit.drops.empty();
   // Else the power may fail before that commit, and the client live on (doc/decisions/0116).
   commit.sync |= GoesAhead(commit);

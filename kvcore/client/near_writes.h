@@ -2,7 +2,7 @@
 // transaction. That majority may stand in other datacentres; if the link to these fails, the homes
 // of the own one go on by themselves, and have to show their client what he has written. So it
 // waits until they hold it, and gives it to those that reach no majority, as it would have if the
-// answer had been lost (doc/decisions/0119).
+// answer had been lost (doc/design/replication.md).
 //
 // Owned by the ClusterClient; borrowed parts. Thread-safe.
 #pragma once

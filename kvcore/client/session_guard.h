@@ -1,5 +1,5 @@
 // SessionGuard: keeps a client from going back behind its own writes while the network breaks and
-// heals (doc/replication.md, "A client never goes back"). It routes each request:
+// heals (doc/design/replication.md, "A client never goes back"). It routes each request:
 //
 // - A key that the client used in a branch is served by that branch until the trunk contains it.
 // - Without a majority, a replica is read only if it has the client's writes to the trunk.

@@ -1,7 +1,7 @@
 // LatestNote: what the latest transaction of a pk has done, kept among the pk's own entries and
 // written with it in one batch. A majority may never have heard of that transaction, and a home
-// that goes on without one has to know (doc/replication.md, rules 20 and 25). Values and pure
-// functions.
+// that goes on without one has to know (doc/design/replication.md, rules 20 and 25). Values and
+// pure functions.
 #pragma once
 
 #include <map>

@@ -1,7 +1,7 @@
 // MergedWork: what a merge leaves for whoever gives the items their meaning: at which
-// clustering keys of the pk the two sides of a broken network met (doc/replication.md, "Without
-// a majority"). The value of a line of the work index of kind kMergedWork with the pk as its
-// id. Values and pure functions.
+// clustering keys of the pk the two sides of a broken network met (doc/design/replication.md,
+// "Without a majority"). The value of a line of the work index of kind kMergedWork with the pk as
+// its id. Values and pure functions.
 #pragma once
 
 #include <cstdint>

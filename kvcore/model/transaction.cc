@@ -133,7 +133,7 @@ class Planner {
   }
 
   // Of a transaction that carries out an intent, whose erasure stands last. An intent holds off
-  // nobody on another side of the network (doc/replication.md, rule 30).
+  // nobody on another side of the network (doc/design/replication.md, rule 30).
   Result<Overtaken> FindOvertaken() {
     Overtaken overtaken;
     if (txn_.writes.size() < 2 || txn_.writes.back().kind != Write::Kind::kErase ||

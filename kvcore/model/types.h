@@ -137,8 +137,8 @@ struct ChunkDrop {
 // ---- commits ---------------------------------------------------------------
 
 // Chunks are stored first, then the transactions take effect together (one pk: at its primary;
-// several: by the protocol of doc/multi-directory.md), then the drops. Where every primary is this
-// process it is all one record of the log.
+// several: by the protocol of doc/design/transactions.md), then the drops. Where every primary is
+// this process it is all one record of the log.
 struct Commit {
   Commit() = default;
 

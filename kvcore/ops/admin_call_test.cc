@@ -105,7 +105,7 @@ TEST_F(AdminCallTest, ANodeThatFallsSilentOverAQuestionIsTriedOnceMore) {
   takes_micros_ = kSecond / 2;
   LoseAnswers(kSecond / 4, 1000 * kSecond);
   EXPECT_EQ(Call(question_), Code::kOutcomeUnknown);
-  EXPECT_EQ(took_micros_ / kSecond, 16);  // doc/operations.md says so
+  EXPECT_EQ(took_micros_ / kSecond, 16);  // 9 s of silence, then 7 s of pings
   EXPECT_EQ(carried_out_, 1);
 }
 

@@ -1,5 +1,5 @@
 // Whether all homes of each partition hold the same, by the sums of what they hold
-// (doc/antientropy.md): a few bytes for each partition and home prove it.
+// (doc/design/repair.md): a few bytes for each partition and home prove it.
 #pragma once
 
 #include <map>

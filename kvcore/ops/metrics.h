@@ -1,6 +1,6 @@
 // Metrics: what a process counts of itself, in one form that is read by machines over HTTP
 // (Prometheus text) and by kvfs-admin. What is counted already elsewhere is only given names here.
-// Values and pure functions; doc/operations.md lists the names.
+// Values and pure functions; doc/reference/metrics.md lists the names.
 #pragma once
 
 #include <string>

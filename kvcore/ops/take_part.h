@@ -1,5 +1,5 @@
 // How a node that has come to a cluster becomes one of those that keep its data, without anybody's
-// help: it has one of the members propose the layout with it in it (doc/cluster.md, "Joining").
+// help: it has one of the members propose the layout with it in it (doc/design/ring.md).
 #pragma once
 
 #include <atomic>

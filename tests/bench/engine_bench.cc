@@ -1,6 +1,6 @@
 // engine_bench [DIR]: the storage engine beside LevelDB and RocksDB: the same work, the same
 // options (Snappy, 10 bits of Bloom filter, 32 MiB buffer, the same cache), in one run. Each
-// figure is measured in a process and a directory of its own. See doc/engine.md.
+// figure is measured in a process and a directory of its own. See doc/benchmarks.md.
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>

@@ -1,5 +1,5 @@
 // fs_bench DIR: a benchmark of any directory, by the work people give a file
-// system. Prints a table of medians, or JSON. See doc/testing.md.
+// system. Prints a table of medians, or JSON. See doc/benchmarks.md.
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>

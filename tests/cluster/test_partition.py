@@ -16,7 +16,7 @@ from cluster_harness import Cluster, binary, run, wait_for
 SECONDS = 60 if harness.LONG else 30  # that the network is broken
 HEAL_SECONDS = 60                     # until both sides show the same, and all of it
 CHUNK_BYTES = 128 << 10
-# Bounds for a machine that has much else to do; what is usual says doc/cluster.md.
+# Bounds for a machine that has much else to do.
 FIRST_SECONDS = 12   # operations begun in the first ten seconds after the cut
 LATER_SECONDS = 5    # all others
 STRONG_SECONDS = 25  # until an operation is refused that wants a majority

@@ -1,7 +1,7 @@
 """Seeded random operations alternate between two mounts, and must do what they do in one local
 directory. All of them run locally first, so that nothing pauses between them on the mounts.
 
-KVFS_SEEDS=A..B, KVFS_OPERATIONS=N and KVFS_FAMILIES=a,b choose other runs; see doc/testing.md."""
+KVFS_SEEDS=A..B, KVFS_OPERATIONS=N and KVFS_FAMILIES=a,b choose other runs; see doc/design/testing.md."""
 
 import os
 import random

@@ -13,7 +13,7 @@ from cluster_harness import Cluster, run, wait_for
 from test_trouble import Worker
 
 PREVIOUS = os.environ.get("KVFS_PREVIOUS_BIN", "")
-RELEASE = "8a5aa48"  # doc/compatibility.md
+RELEASE = "8a5aa48"  # doc/operations/upgrading.md
 
 
 def build_previous():

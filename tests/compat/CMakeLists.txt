@@ -1,5 +1,5 @@
 # What earlier releases stored still opens, and what they offered is still there
-# (doc/compatibility.md). Skipped (77) without root, /dev/fuse or network namespaces.
+# (doc/operations/upgrading.md). Skipped (77) without root, /dev/fuse or network namespaces.
 find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
 
 foreach(name stores interface)

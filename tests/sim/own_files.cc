@@ -50,7 +50,7 @@ Task<void> OwnFiles::Start(Mount* mount) {
   options.is_shared = true;
   options.orphan_grace_micros = 60 * kSecond;
   // An access time on one side can bring back a file that the other wrote and then removed
-  // (doc/limits.md).
+  // (doc/reference/limits.md).
   options.keeps_atime = false;
   while (true) {
     mount->vfs = fs::Vfs::Create(options, mount->client, env);

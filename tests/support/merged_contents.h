@@ -1,5 +1,5 @@
 // What the store of a lone node would hold after a branch of it was merged: the rules of
-// doc/replication.md ("Without a majority") on whole contents of a MemoryLocalStore.
+// doc/design/replication.md ("Without a majority") on whole contents of a MemoryLocalStore.
 #pragma once
 
 #include <functional>

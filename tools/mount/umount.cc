@@ -212,8 +212,8 @@ Status Umount(const std::string& mountpoint, const UmountOptions& options) {
   const auto record = ReadRunRecord(mount->source);
   Status status = options.force ? UmountForcibly(*mount, record, options)
                                 : UmountGently(*mount, record, options);
-  // What an earlier daemon left below it (see doc/mount.md). Its own daemon does this too, if it
-  // still can.
+  // What an earlier daemon left below it (see doc/guides/mounting.md). Its own daemon does this
+  // too, if it still can.
   const auto below = MountAt(ReadMounts(), path);
   if (below.has_value() && below->is_kvfs() && below->source == mount->source &&
       below->device_minor != mount->device_minor) {

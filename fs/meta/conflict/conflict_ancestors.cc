@@ -1,4 +1,5 @@
-// ConflictResolver: the common ancestor of contents in conflict (doc/conflicts.md).
+// ConflictResolver: the common ancestor of contents in conflict
+// (doc/design/conflict-resolution.md).
 
 #include <algorithm>
 

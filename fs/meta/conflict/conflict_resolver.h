@@ -1,6 +1,6 @@
 // ConflictResolver: writes down what conflict.h says, after the two sides of a broken
 // network have met: one version per item, the others as conflict copies beside it,
-// names and counts that agree. doc/conflicts.md has the rules.
+// names and counts that agree. doc/design/conflict-resolution.md has the rules.
 //
 // Every step is one commit that asserts the versions it has read, and what it writes is a
 // function of them: several mounts at it at once, or a mount that dies and does it again, end

@@ -1,5 +1,5 @@
 // What becomes of versions of which neither has seen the other: the rules of
-// doc/conflicts.md as pure functions of the siblings. The same siblings give the same
+// doc/guides/conflicts.md as pure functions of the siblings. The same siblings give the same
 // answer on every machine, in whatever order they are brought, so readers and those
 // who write the answer down agree without talking.
 //

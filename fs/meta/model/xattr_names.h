@@ -24,7 +24,7 @@ inline constexpr ByteView kCapabilityName = "security.capability";
 
 // Answered by the filesystem: where a conflict copy comes from.
 inline constexpr ByteView kConflictName = "user.kvfs.conflict";
-// Of directories: whether they wait for a majority (doc/consistency.md).
+// Of directories: whether they wait for a majority (doc/reference/guarantees.md).
 inline constexpr ByteView kConsistencyName = "user.kvfs.consistency";
 
 // How many nodes are to keep the file, and in how many chunks its content is (0: beside its

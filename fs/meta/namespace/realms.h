@@ -1,6 +1,6 @@
-// Realms: subtrees that keys can be limited to (doc/security.md). Everything in one says so, in its
-// record and under its partition key; what is made there inherits it, and nothing is renamed or
-// linked across the border.
+// Realms: subtrees that keys can be limited to (doc/guides/security.md). Everything in one says so,
+// in its record and under its partition key; what is made there inherits it, and nothing is renamed
+// or linked across the border.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// Small writes of mounts that share a store: doc/decisions/0117.
+// Small writes of mounts that share a store: doc/design/content.md.
 #include <gtest/gtest.h>
 
 #include "fs/vfs/sides_test_support.h"

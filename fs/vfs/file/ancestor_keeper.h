@@ -1,6 +1,6 @@
 // AncestorKeeper: writes down what a file held when it was first published without a majority,
-// which is the common ancestor if the other side writes it too (doc/conflicts.md). Owned by the
-// Publisher; borrows client and clock; thread-safe.
+// which is the common ancestor if the other side writes it too (doc/design/conflict-resolution.md).
+// Owned by the Publisher; borrows client and clock; thread-safe.
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // FileManager: keeping other mounts from taking apart what has lost its last name and is open here
-// (doc/decisions/0113).
+// (doc/design/filesystem.md).
 
 #include <map>
 #include <utility>

@@ -37,7 +37,7 @@ struct FileManagerOptions {
   uint64_t chunk_cache_bytes = 64u << 20;   // decompressed chunks; 1 MiB .. 1 TiB
   uint32_t read_ahead_chunks = 8;           // 0 .. 64
   // Overlay blocks after which a chunk folds; 1 .. 32. Of the 32 blocks of a chunk 31 means: once
-  // it is written over whole (doc/content.md has what was measured).
+  // it is written over whole.
   uint32_t fold_blocks = 31;
   // Where the overlay of a file is no larger than this, no chunk folds for its number of blocks:
   // what is so small and written so often, a database's log, is soon written over again. 0 .. 1

@@ -293,7 +293,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
     inode = state->inode;
   }
   // Over several disks the record may outlast a loss of power that its new chunks do not, and take
-  // with it what was durable (doc/decisions/0111).
+  // with it what was durable (doc/design/content.md).
   const bool risks_content = is_shared_ && inode.record.size() > 0 && !plan->puts.empty();
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
   if (is_shared_) {

@@ -1,4 +1,4 @@
-// ReferenceSweeper: drops references to chunks that no file needs (doc/decisions/0110). In a
+// ReferenceSweeper: drops references to chunks that no file needs (doc/design/content.md). In a
 // cluster some are left over: by what was overwritten without a majority, by mounts that died, by
 // homes that were away. Safe beside any other work, on any mount. Borrows the client; thread-safe.
 #pragma once

@@ -6,7 +6,7 @@
 // for as long as its holder said, by his own clock, takes it away. Clocks are never compared.
 //
 // Where nobody else has locked a file the mount keeps its locks to itself: locking and unlocking it
-// again takes no message until somebody else wants to (doc/decisions/0083-kept-locks.md).
+// again takes no message until somebody else wants to (doc/design/filesystem.md).
 //
 // Owned by the Vfs. Thread-safe. A call that waits holds no thread; it is woken by what others do
 // here, by Changed(), and now and then by itself.

@@ -1,6 +1,6 @@
 // MemTable: the newest entries, ordered, in memory: a skip list of user keys in an arena, each
 // with its entries, and a hash table over the same nodes. Only a new key and a seek search the
-// list; a lookup does not, nor does a key that is written again (doc/decisions/0106).
+// list; a lookup does not, nor does a key that is written again (doc/design/engine.md).
 //
 // One writer at a time (the caller serialises Add); any number of readers beside it,
 // without locks. Nothing is ever removed. Held by shared_ptr by the Db and by every

@@ -1,6 +1,6 @@
-// CacheBypass: which reads of one file go past the page cache (doc/decisions/0112). Where the cache
-// is too small for what is read, finding pages for a large read takes as long as the disk does, and
-// drives out others that were worth as much.
+// CacheBypass: which reads of one file go past the page cache (doc/design/engine.md). Where the
+// cache is too small for what is read, finding pages for a large read takes as long as the disk
+// does, and drives out others that were worth as much.
 //
 // Owned by the open file. Thread-safe.
 #pragma once

@@ -1,6 +1,6 @@
 // Keeps a node's counters from going back when its store does. A store that was rolled back in
 // place looks like any other, so the wall clock sets a floor at every start
-// (doc/decisions/0131-numbers-after-a-rollback.md).
+// (doc/design/data-model.md).
 #pragma once
 
 #include <cstdint>

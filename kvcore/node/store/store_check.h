@@ -15,7 +15,7 @@ namespace kvfs::node {
 inline constexpr uint32_t kEndOfPlaces = 1u << 16;
 
 struct StoreProblem {
-  std::string kind;     // one word, for programs; listed in doc/store.md
+  std::string kind;     // one word, for programs; listed in doc/design/data-model.md
   std::string message;  // for people
   Bytes key;            // on disk
   bool repaired = false;

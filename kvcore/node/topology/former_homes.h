@@ -1,7 +1,7 @@
 // FormerHomes: which nodes may still hold a branch of a partition that they keep no more. A
 // layout changes without those who are cut off, and they go on as homes by the one they know. Until
 // each has said that it knows better and has merged everything, nothing may be reclaimed that it
-// could have built on (doc/replication.md, rule 27).
+// could have built on (doc/design/replication.md, rule 27).
 //
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once

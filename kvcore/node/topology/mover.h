@@ -1,6 +1,6 @@
 // Mover: while one layout takes the place of another, brings this node everything of the partitions
 // that it is to keep, tells others how far it is, and finds out when all are so far that the old
-// layout is needed no longer. Why nothing is lost: doc/ring.md, "From one layout to the next".
+// layout is needed no longer. Why nothing is lost: doc/design/ring.md, "From one layout to the next".
 //
 // It fetches from a majority of the old homes after these have learnt of the transition. What is
 // here already is not fetched again, so one that was interrupted goes on where it was.

@@ -1,6 +1,6 @@
 // What becomes of the items of a pk when a branch is merged into its trunk, and how the two look
-// together before that (doc/replication.md, "Without a majority"). Pure but for the reads asked
-// of an ItemSource.
+// together before that (doc/design/replication.md, "Without a majority"). Pure but for the reads
+// asked of an ItemSource.
 #pragma once
 
 #include <map>

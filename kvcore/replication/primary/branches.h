@@ -1,7 +1,7 @@
 // Branches: what a home does with requests while no majority of a partition's homes answers, and
 // afterwards. It takes transactions into the pk's branch, gives them to the homes it reaches
 // before it acknowledges them, and has the branch merged into the trunk as soon as a majority
-// answers again. The rules are in doc/replication.md, "Without a majority".
+// answers again. The rules are in doc/design/replication.md, "Without a majority".
 //
 // Owned by the node; what it is built from is borrowed. Thread-safe, no locks held over a wait.
 #pragma once

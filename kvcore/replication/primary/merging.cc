@@ -1,5 +1,5 @@
-// The part of ReplicatedPrimary that takes branches into the trunk: doc/replication.md, "Without
-// a majority".
+// The part of ReplicatedPrimary that takes branches into the trunk: doc/design/replication.md,
+// "Without a majority".
 #include <utility>
 
 #include "kvcore/model/keys.h"

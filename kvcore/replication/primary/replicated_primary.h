@@ -2,7 +2,7 @@
 // reigns over a partition under an epoch that a majority of the homes has promised, settles
 // what its predecessors left of a pk before it shows or changes anything of it, and has
 // every transaction applied by a majority before it answers. The rules, and the
-// schedules they stand for, are in doc/replication.md.
+// schedules they stand for, are in doc/design/replication.md.
 //
 // Owned by the node, which is one of the homes; what it is built from is borrowed.
 // Thread-safe. Locks: one per pk, held until a majority has answered.

@@ -1,5 +1,5 @@
 // One primary of three homes, the two others being whatever the test has them say: each rule of
-// doc/replication.md that it follows, by the schedule that breaks without it.
+// doc/design/replication.md that it follows, by the schedule that breaks without it.
 #include "kvcore/replication/primary/replicated_primary.h"
 
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // FailureDetector: tells a peer that is unreachable from one that is slow, which a time-out alone
-// cannot do (doc/membership.md, "Request health").
+// cannot do (doc/design/transport.md).
 //
 // It wraps a Peers. While a peer owes an answer, the detector pings it. A peer that answers nothing
 // for `silence_micros` is unreachable: its pending calls end, new ones fail at once, and the pings

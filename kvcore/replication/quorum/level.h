@@ -1,5 +1,5 @@
 // Level: how many of a partition's homes have to agree on what is read, or hold what was written,
-// and who they are (doc/consistency.md, "Levels"). Pure.
+// and who they are (doc/reference/guarantees.md). Pure.
 #pragma once
 
 #include <cstdint>

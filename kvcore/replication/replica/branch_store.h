@@ -3,7 +3,7 @@
 // The *trunk* of a partition key is the history that quorums have decided. Its *branch* is an
 // overlay of versioned values beside the trunk, kept until a primary has merged it. This class
 // stores branches and exchanges them with other replicas; `Branches` decides when to use, push and
-// merge them. Rule numbers refer to doc/replication.md, "Without a majority".
+// merge them. Rule numbers refer to doc/design/replication.md, "Without a majority".
 //
 // Owned by the Replica; borrows its constructor arguments. Thread-safe.
 #pragma once

@@ -1,5 +1,6 @@
 // BranchTxn: plans one transaction on the branch of a partition key, and yields the entries to
-// store for it. It reads the store and never writes. Rule numbers refer to doc/replication.md.
+// store for it. It reads the store and never writes. Rule numbers refer to
+// doc/design/replication.md.
 //
 // Lives for one BranchStore::Accept(), with the partition locked.
 #pragma once

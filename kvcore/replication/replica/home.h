@@ -1,5 +1,5 @@
 // Home: what a node does as one of the homes of a partition: it promises epochs, applies
-// transactions without a gap, and says what it holds. The rules are in doc/replication.md.
+// transactions without a gap, and says what it holds. The rules are in doc/design/replication.md.
 //
 // Owned by the Replica; what it is built from is borrowed. Thread-safe.
 #pragma once

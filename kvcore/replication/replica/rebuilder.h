@@ -1,7 +1,7 @@
 // Rebuilder: brings a home back to what it knew before the power failed, partition by partition:
 // it has the other homes refuse every older epoch, learns in which state each pk is with them, and
 // takes over what is ahead of its own. Which homes are enough is said, with the reasons, in
-// doc/replication.md.
+// doc/design/repair.md.
 //
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once

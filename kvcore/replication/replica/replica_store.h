@@ -3,7 +3,7 @@
 //
 // The unsynced marker names the boot in which a partition got writes that may not be on disk. A
 // marker from another boot means that a power failure may have lost writes. The partition is then
-// *recovering*: it serves nothing until the Rebuilder has restored it (doc/replication.md).
+// *recovering*: it serves nothing until the Rebuilder has restored it (doc/design/repair.md).
 //
 // A caller takes Lock(), checks the promise, writes once, unlocks and then awaits
 // AwaitSafeToReply(). No lock is held over a wait for the disk or a peer.

@@ -1,5 +1,5 @@
 // StateTransfer: brings a lagging partition key up to date from another replica, and serves the
-// other end of that exchange (doc/decisions/0115).
+// other end of that exchange (doc/design/repair.md).
 //
 // The receiver compares its copy with the source's page by page and collects the changes beside the
 // key: in memory, or *staged* in the store if they are large. Then it *switches* to the new

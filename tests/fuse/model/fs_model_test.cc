@@ -1,6 +1,6 @@
 // fs_model_test DIR: random file system calls on DIR and on a local directory in
 // lockstep; the first difference is a failure, printed with the command that
-// replays it. Both directories must be empty of "model"; see doc/testing.md.
+// replays it. Both directories must be empty of "model"; see doc/design/testing.md.
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>

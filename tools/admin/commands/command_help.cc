@@ -136,7 +136,8 @@ void Complete(const std::string& words, AdminFlags* flags, CLI::App* command) {
   if (!help.group.empty()) {
     command->group(std::string(help.group));
   }
-  command->add_flag("--json", flags->json, "For programs: doc/json.md says what is printed");
+  command->add_flag("--json", flags->json,
+                    "For programs: doc/reference/json.md says what is printed");
   // All commands take them; they are shown where they make sense.
   const auto add = [&](const char* option, std::string& value, const char* type, const char* what) {
     command->add_option(option, value, what)

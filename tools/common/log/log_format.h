@@ -1,5 +1,5 @@
 // How a line of the log is written: as text for people, or as one JSON object for programs
-// (doc/operations.md lists its fields).
+// (doc/reference/json.md lists its fields).
 #pragma once
 
 #include <spdlog/formatter.h>
