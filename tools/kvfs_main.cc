@@ -44,7 +44,8 @@ constexpr char kMountFooter[] = R"(Options of -o, separated by commas:
   log_format=json       one JSON object per line of the log, for programs (text)
   slow_log_millis=N     operations that take longer are lines of the log (1000;
                         0: none)
-  writeback             let the kernel hold written pages back (doc/guides/mounting.md)
+  writeback             let the kernel hold written pages back
+                        (doc/guides/mounting.md)
   cache_readdir         let the kernel keep directory listings
   threads=N             threads that read requests (4)
   poll_micros=N         look so long for the next request before sleeping (100;
