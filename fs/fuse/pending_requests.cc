@@ -15,10 +15,13 @@ constexpr int64_t kFirstCheckMicros = 200'000;
 // and killed programs queue behind each other in the kernel.
 constexpr int64_t kFirstCheckWhileStuckMicros = 2'000;
 constexpr int64_t kRecheckMicros = 50'000;
-// How long a caller that will see the error waits for the real reply: the first time, and while an
-// earlier request of the same thread is still abandoned.
+// How long a caller that will see the error waits for the real reply: the first time, and when the
+// same thread has been freed before.
 constexpr int64_t kPatienceMicros = 500'000;
 constexpr int64_t kRepeatPatienceMicros = 100'000;
+// A thread counts as freed at least this long: its abandoned request may finish before the thread
+// gets to close its files.
+constexpr int64_t kFreedMicros = 2'000'000;
 // An interrupt overtakes its request only while another thread is about to admit that request.
 constexpr size_t kMaxUnmatchedInterrupts = 64;
 
@@ -142,13 +145,17 @@ std::vector<PendingRequests::Check> PendingRequests::TakeDueChecks(int64_t now_m
   return due;
 }
 
+bool PendingRequests::WasFreed(uint32_t tid, int64_t now_micros) const {
+  const auto freed = freed_until_micros_.find(tid);
+  return (freed != freed_until_micros_.end() && now_micros < freed->second) ||
+         std::any_of(abandoned_.begin(), abandoned_.end(),
+                     [&](uint64_t unique) { return entries_.at(unique).summary.tid == tid; });
+}
+
 bool PendingRequests::ShouldAbandon(const Entry& entry, CallerState caller,
                                     int64_t now_micros) const {
   const RequestSummary& request = entry.summary;
-  const bool was_freed_before =
-      request.tid != 0 && std::any_of(abandoned_.begin(), abandoned_.end(), [&](uint64_t unique) {
-        return entries_.at(unique).summary.tid == request.tid;
-      });
+  const bool was_freed_before = request.tid != 0 && WasFreed(request.tid, now_micros);
   const bool has_waited = now_micros - entry.since_micros >=
                           (was_freed_before ? kRepeatPatienceMicros : kPatienceMicros);
   switch (caller) {
@@ -176,6 +183,8 @@ std::optional<PendingRequests::Abandoned> PendingRequests::Judge(uint64_t unique
       !ShouldAbandon(found->second, caller, now_micros)) {
     return std::nullopt;
   }
+  std::erase_if(freed_until_micros_, [&](const auto& freed) { return freed.second <= now_micros; });
+  freed_until_micros_[found->second.summary.tid] = now_micros + kFreedMicros;
   const RequestKind kind = found->second.summary.kind;
   // A held FLUSH must still run: the descriptor is closed whatever the reply says.
   if (kind != RequestKind::kFlush && held_.erase(unique) != 0) {

@@ -69,12 +69,14 @@ class PendingRequests {
 
   void StartChecking(Entry* entry, int64_t now_micros);
   bool MustWait(const RequestSummary& request) const;
+  bool WasFreed(uint32_t tid, int64_t now_micros) const;
   bool ShouldAbandon(const Entry& entry, CallerState caller, int64_t now_micros) const;
 
   std::map<uint64_t, Entry> entries_;  // by `unique`, which grows with each request
   std::map<uint64_t, Bytes> held_;     // raw requests, of entries that have not started
   std::set<uint64_t> abandoned_;       // entries that the kernel no longer waits for
   std::deque<uint64_t> unmatched_interrupts_;
+  std::map<uint32_t, int64_t> freed_until_micros_;  // by thread id
   int64_t next_check_micros_ = kNever;
 };
 

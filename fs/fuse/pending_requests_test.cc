@@ -148,5 +148,18 @@ TEST_F(PendingRequestsTest, FreedThreadDoesNotBlockAgainInClose) {
   EXPECT_FALSE(pending_.Judge(6, CallerState::kUndisturbed, kSecond).has_value());
 }
 
+TEST_F(PendingRequestsTest, ThreadStaysFreedForAMomentAfterItsRequestFinishes) {
+  Admit(2, FUSE_WRITE);
+  Admit(4, FUSE_WRITE, kFile + 1);
+  ASSERT_NE(Signal(2, CallerState::kAskedToEnd), 0);
+  ASSERT_NE(Signal(4, CallerState::kAskedToEnd), 0);
+  pending_.Finish(2);
+  pending_.Finish(4);
+  Admit(6, FUSE_FLUSH, kFile, 2);
+  Admit(8, FUSE_FLUSH, kFile + 1, 4);
+  EXPECT_TRUE(pending_.Judge(6, CallerState::kUndisturbed, 2 * kSecond).has_value());
+  EXPECT_FALSE(pending_.Judge(8, CallerState::kUndisturbed, 10 * kSecond).has_value());
+}
+
 }  // namespace
 }  // namespace kvfs::fs
