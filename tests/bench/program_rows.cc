@@ -28,6 +28,11 @@ double Grep(Workload& w) {
   return 1;
 }
 
+double ListLong(Workload& w) {
+  RunShell("ls -l " + Quote(w.Path("small")) + " >/dev/null");
+  return static_cast<double>(w.small_files());
+}
+
 double DiskUsage(Workload& w) {
   RunShell("du -s " + Quote(w.Path("tree")));
   return 1;
@@ -143,7 +148,15 @@ double Fio(Workload& w) {
 
 std::vector<Row> ProgramRows() {
   const auto tree = [](Workload& w) { w.NeedTree(); };
+  const auto small = [](Workload& w) { w.NeedSmallFiles(); };
   return {
+      {"ls_cold", "`ls -l`, cold", "ops/s", true, small, ListLong},
+      {"ls_warm", "`ls -l`, warm", "ops/s", false,
+       [](Workload& w) {
+         w.NeedSmallFiles();
+         ListLong(w);
+       },
+       ListLong},
       {"untar", "untar 5,000 files", "s", false, PrepareUntar, Untar},
       {"grep", "`grep -r`, cold", "s", true, tree, Grep},
       {"du", "`du`, cold", "s", true, tree, DiskUsage},
@@ -152,9 +165,9 @@ std::vector<Row> ProgramRows() {
       {"git_status", "git status, cold", "s", true, [](Workload& w) { w.NeedClone(); }, GitStatus},
       {"git_gc", "git gc", "s", false, PrepareGc, GitGc},
       {"compile", "compile 25 C++ files", "s", false, PrepareCompile, Compile},
-      {"sqlite_delete", "sqlite, DELETE journal", "ops/s", false, nullptr,
+      {"sqlite_delete", "libsqlite3 insert, DELETE", "ops/s", false, nullptr,
        [](Workload& w) { return Sqlite(w, "DELETE", w.Scaled(1000, 10)); }},
-      {"sqlite_wal", "sqlite, WAL", "ops/s", false, nullptr,
+      {"sqlite_wal", "libsqlite3 insert, WAL", "ops/s", false, nullptr,
        [](Workload& w) { return Sqlite(w, "WAL", w.Scaled(4000, 10)); }},
       {"fio", "fio 4 jobs 70/30 4 KiB, reads", "ops/s", false, nullptr, Fio, true},
   };

@@ -20,7 +20,7 @@ double Create(Workload& w) {
   return static_cast<double>(w.small_files());
 }
 
-// What `ls -l` does: readdir, then lstat of every name.
+// readdir, then lstat of every name.
 double List(Workload& w) {
   const std::string path = w.Path("small");
   DIR* dir = opendir(path.c_str());
@@ -123,7 +123,7 @@ std::vector<Row> SmallFileRows() {
   const auto small = [](Workload& w) { w.NeedSmallFiles(); };
   return {
       {"create", "create 4 KiB files", "ops/s", false, nullptr, Create},
-      {"list", "`ls -l`, cold", "ops/s", true, small, List},
+      {"list", "readdir + stat in C, cold", "ops/s", true, small, List},
       {"stat", "stat, warm", "ops/s", false, small, Stat},
       {"read_cold", "read them, cold", "ops/s", true, small, Read},
       {"read_warm", "read them, warm", "ops/s", false, small, Read},
