@@ -20,9 +20,8 @@ Env SimEnv::env() {
 void SimEnv::Kill(Random& random, CrashMode mode) {
   Life& old = *lives_.back();
   auto next = std::make_unique<Life>(scheduler_, bus_);
-  next->files = old.files->Clone();
+  next->files = old.files->MoveDisk();
   next->files->Crash(random, mode);
-  old.files->PowerOff();
   old.process.Disconnect();
   lives_.push_back(std::move(next));
 }

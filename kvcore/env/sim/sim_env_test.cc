@@ -91,6 +91,15 @@ TEST_F(SimEnvTest, ADeadMachineNeitherSendsNorReceivesNorWrites) {
   EXPECT_EQ(got_.size(), 2u);
 }
 
+// A long simulation kills its machines thousands of times.
+TEST_F(SimEnvTest, KilledProcessKeepsNoCopyOfTheDisk) {
+  const SimFileSystem& before = world_.machine(0).files();
+  EXPECT_TRUE(world_.env().files->WriteFileAtomically("/", "f", "content").ok());
+  world_.machine(0).Kill(world_.random(), CrashMode::kProcessDeath);
+  EXPECT_EQ(before.UsedBytes(), 0u);
+  EXPECT_EQ(Read(world_.env(), "/f"), "content");
+}
+
 TEST_F(SimEnvTest, AMachineThatDiesDuringAPauseRunsIntoErrors) {
   const Env env = world_.env();
   bool ran = false;

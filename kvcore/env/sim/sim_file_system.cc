@@ -196,6 +196,17 @@ std::unique_ptr<SimFileSystem> SimFileSystem::Clone() const {
   return copy;
 }
 
+std::unique_ptr<SimFileSystem> SimFileSystem::MoveDisk() {
+  auto next = std::make_unique<SimFileSystem>();
+  std::lock_guard lock(state_->mutex);
+  std::swap(next->state_->disk, state_->disk);
+  next->state_->disk->CloseAll();
+  next->state_->capacity = state_->capacity;
+  ++state_->boot;
+  state_->faults.PowerOff();
+  return next;
+}
+
 void SimFileSystem::Inject(SimFault fault) {
   std::lock_guard lock(state_->mutex);
   state_->faults.Inject(std::move(fault));

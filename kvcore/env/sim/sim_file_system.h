@@ -51,6 +51,9 @@ class SimFileSystem final : public FileSystem {
   // The same disk again, unsynced changes included, without faults or trace: to see what a crash
   // at this moment would leave, while the original goes on.
   std::unique_ptr<SimFileSystem> Clone() const;
+  // Moves the disk, unsynced changes included, to a new file system without faults or trace. This
+  // one is left empty and powered off, and its open files fail.
+  std::unique_ptr<SimFileSystem> MoveDisk();
 
   // A failing write leaves its first half, a failing sync forgets what it should have written, so
   // that no later one does; everything else that fails has no effect.
