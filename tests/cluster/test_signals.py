@@ -333,11 +333,18 @@ class Signals(TwoMountTest):
             signal.signal(signal.SIGTERM, lambda *_: None)
             yield from unlink(directory)
 
-        directory = self.directory("d")
-        program = self.start(survive, directory)
-        with self.silence(program):
-            program.send(signal.SIGTERM)
-            self.assertEqual(program.wait(LONGEST_SECONDS), errno.ETIMEDOUT)
+        for attempt in range(5):
+            directory = self.directory(f"d{attempt}")
+            program = self.start(survive, directory)
+            with self.silence(program):
+                program.send(signal.SIGTERM)
+                program.wait(LONGEST_SECONDS)
+            if program.code != errno.EINTR:
+                break
+            # A late change notice can make the call block in its path walk. Then it has no effect.
+            os.mkdir(f"{directory}/later")  # waits for any abandoned change in this directory
+            self.assertEqual(read(f"{self.there}/d{attempt}/f"), "old content")
+        self.assertEqual(program.code, errno.ETIMEDOUT)
         wait_for("the kernel to forget the name", lambda: not os.path.exists(f"{directory}/f"), 60)
 
     def test_a_later_write_is_not_overtaken_by_an_abandoned_truncation(self):
