@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/base/hash.h"
 #include "transport/nonblocking.h"
 #include "transport/zap.h"
 
@@ -67,14 +68,17 @@ SendResult SendParts(zmq::socket_ref socket, const Bytes* routing_id, Outgoing* 
   return SendResult::kSent;
 }
 
-// Returns the user id that ZAP gave the sender, or "" if there is none.
-Bytes SenderUserId(zmq::message_t* part) {
+// Returns a property of the connection that `part` came over, or "" if there is none.
+Bytes ConnectionProperty(zmq::message_t* part, const char* name) {
   try {
-    return part->gets("User-Id");
+    return part->gets(name);
   } catch (const zmq::error_t&) {
     return {};
   }
 }
+
+// Returns the user id that ZAP gave the sender, or "" if there is none.
+Bytes SenderUserId(zmq::message_t* part) { return ConnectionProperty(part, "User-Id"); }
 
 }  // namespace
 
@@ -196,7 +200,7 @@ Status Sockets::Listen() {
       socket.set(zmq::sockopt::zap_domain, kZapDomain);
     }
   } catch (const zmq::error_t&) {
-    return Status::IoError("cannot make a socket");
+    return Status::IoError("cannot create a socket");
   }
   try {
     socket.bind("tcp://" + options_.listen);
@@ -405,7 +409,8 @@ void Sockets::RetryFull() {
 void Sockets::Serve(Line* line) {
   if (line == zap_.get()) {
     const std::lock_guard lock(line->mutex);
-    AnswerZap(line->socket, switchboard_);
+    AnswerZap(line->socket, switchboard_,
+              [this](const Bytes& address, const Bytes& key) { WarnOfUnknownKey(address, key); });
     return;
   }
   bool more = true;
@@ -539,9 +544,15 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
   if (line->is_router && options_.keys != nullptr) {
     const Bytes user_id = SenderUserId(&parts.front());
     if (!MaySpeakFor(user_id, header->sender)) {
+      WarnOfDroppedMessage(&parts.front(),
+                           "is not the key of node " + std::to_string(header->sender) +
+                               "; check the peer's node id and key against `kvfs-admin keys list`");
       return drop(&BusStats::impostors);
     }
     if (switchboard_->IsRevoked(user_id)) {
+      WarnOfDroppedMessage(
+          &parts.front(),
+          "has been removed; stop the peer, or allow it again with `kvfs-admin keys add`");
       return drop(&BusStats::unauthorized);
     }
   }
@@ -562,6 +573,27 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
   message.remaining_millis = header->remaining_millis;
   message.storage_epoch = header->storage_epoch;
   return message;
+}
+
+bool Sockets::MayWarnAbout(const Bytes& subject) {
+  return options_.warn && refusals_.Allow(subject, clock_->MonotonicMicros());
+}
+
+void Sockets::WarnOfUnknownKey(const Bytes& address, const Bytes& key) {
+  if (MayWarnAbout(key)) {
+    options_.warn(
+        "refused a connection from " + address + ": key " + ToHex(key) +
+        " is not allowed; if you trust this peer, add the key with `kvfs-admin keys add`");
+  }
+}
+
+void Sockets::WarnOfDroppedMessage(zmq::message_t* part, const std::string& problem) {
+  const Bytes user_id = SenderUserId(part);
+  if (MayWarnAbout(user_id)) {
+    const auto key = switchboard_->KeyOfUser(user_id);
+    options_.warn("dropping messages from " + ConnectionProperty(part, "Peer-Address") + ": key " +
+                  (key ? ToHex(AsBytes(*key)) : "(unknown)") + " " + problem);
+  }
 }
 
 // Says in the own version that the other's is not understood; whoever speaks both may use it.

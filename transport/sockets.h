@@ -20,6 +20,7 @@
 #include <vector>
 #include <zmq.hpp>
 
+#include "kvcore/base/log_limiter.h"
 #include "kvcore/env/clock.h"
 #include "transport/inbox.h"
 #include "transport/switchboard.h"
@@ -88,6 +89,10 @@ class Sockets {
   void LeaveInput(const std::shared_ptr<Line>& line);
   std::optional<env::Message> Understand(std::vector<zmq::message_t> parts, Line* line);
   void RefuseVersion(const Bytes& routing_id);
+  bool MayWarnAbout(const Bytes& subject);
+  void WarnOfUnknownKey(const Bytes& address, const Bytes& key);
+  // Logs that `part` is dropped because of its sender's key; `problem` follows the key.
+  void WarnOfDroppedMessage(zmq::message_t* part, const std::string& problem);
   void Deliver(env::Message message, Inbox::Where where);
 
   const BusOptions options_;
@@ -102,6 +107,7 @@ class Sockets {
   std::atomic<bool> stopping_{false};
   std::atomic<int> busy_{0};  // threads that carry something out
   std::string listen_address_;
+  LogLimiter refusals_;
   std::shared_ptr<Line> zap_;     // null without keys
   std::shared_ptr<Line> router_;  // null for a client
   // Nodes whose answers found no room; a ROUTER does not say when there is some. Guarded by its

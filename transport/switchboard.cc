@@ -54,7 +54,7 @@ Status Switchboard::PushLocked(Link* link, env::Lane lane, Outgoing message, int
   stats_.expired += outbox.expired() - expired;
   if (!fits) {
     ++stats_.refused_full;
-    return Status::Unavailable("too much waits to be sent there");
+    return Status::Unavailable("the send queue for the peer is full");
   }
   return Status::Ok();
 }
@@ -78,7 +78,7 @@ Status Switchboard::PushTo(const PeerAddress& address, env::Lane lane, Outgoing 
     const auto unknown =
         std::distance(links_.begin(), links_.lower_bound({.node = 1, .address = {}}));
     if (static_cast<size_t>(unknown) >= kMaxUnknownAddresses) {
-      return Status::Unavailable("too many addresses whose nodes are not known");
+      return Status::Unavailable("too many connections to addresses with unknown node ids");
     }
     at = links_.emplace(key, MakeLink()).first;
     at->second.address = address;
@@ -96,7 +96,7 @@ void Switchboard::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
     if (still != allowed.end() && still->second == node) {
       continue;
     }
-    revoked_.insert(UserIdOf(key, node));
+    revoked_.emplace(UserIdOf(key, node), key);
     // What waits for those who came with it is of no use to anybody.
     std::erase_if(links_, [&, owner = node, of_key = ClientNumber(key, 0)](const auto& link) {
       const env::NodeId visitor = link.first.node;
@@ -122,6 +122,17 @@ bool Switchboard::IsRevoked(const Bytes& user_id) const {
   }
   const std::lock_guard lock(mutex_);
   return revoked_.contains(user_id);
+}
+
+std::optional<PublicKey> Switchboard::KeyOfUser(const Bytes& user_id) const {
+  const std::lock_guard lock(mutex_);
+  for (const auto& [key, node] : allowed_) {
+    if (UserIdOf(key, node) == user_id) {
+      return key;
+    }
+  }
+  const auto revoked = revoked_.find(user_id);
+  return revoked == revoked_.end() ? std::nullopt : std::optional(revoked->second);
 }
 
 std::set<LinkKey> Switchboard::TakeChanged() {

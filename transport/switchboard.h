@@ -61,6 +61,8 @@ class Switchboard {
   std::optional<Bytes> RoutingId(env::NodeId node, env::Lane lane) const;  // of a visitor
   // Whether who was let in as this user (UserIdOf) has been shut out since.
   bool IsRevoked(const Bytes& user_id) const;
+  // Returns the allowed or revoked key that has this user id. Takes linear time.
+  std::optional<PublicKey> KeyOfUser(const Bytes& user_id) const;
   // As which node a key may speak, or kClientKey; nullopt: not at all.
   std::optional<env::NodeId> NodeOfKey(const PublicKey& key) const;
 
@@ -84,7 +86,7 @@ class Switchboard {
   std::map<LinkKey, Link> links_;
   std::set<LinkKey> changed_;
   std::map<PublicKey, env::NodeId> allowed_;
-  std::set<Bytes> revoked_;  // user ids
+  std::map<Bytes, PublicKey> revoked_;  // by user id
   std::atomic<bool> any_revoked_{false};
   uint64_t next_generation_ = 1;
   uint64_t visits_ = 0;

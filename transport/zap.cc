@@ -50,11 +50,16 @@ bool MaySpeakFor(ByteView user_id, env::NodeId sender) {
                    : user_id.substr(0, colon) == std::to_string(sender);
 }
 
-void AnswerZap(zmq::socket_ref socket, Switchboard* switchboard) noexcept {
+void AnswerZap(
+    zmq::socket_ref socket, Switchboard* switchboard,
+    const std::function<void(const Bytes& address, const Bytes& key)>& refused) noexcept {
   for (auto question = ReceiveAll(socket); !question.empty(); question = ReceiveAll(socket)) {
     const auto user = Judge(question, *switchboard);
     if (!user) {
       switchboard->Count(&BusStats::unauthorized);
+      if (question.size() == 7) {
+        refused(question[3], question[6]);
+      }
     }
     const Bytes request_id = question.size() > 1 ? question[1] : Bytes();
     const std::array<Bytes, 6> answer = {

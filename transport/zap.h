@@ -2,6 +2,7 @@
 // somebody who answers, libzmq would let in every key.
 #pragma once
 
+#include <functional>
 #include <zmq.hpp>
 
 #include "transport/switchboard.h"
@@ -12,8 +13,10 @@ inline constexpr char kZapEndpoint[] = "inproc://zeromq.zap.01";
 inline constexpr char kZapDomain[] = "kvfs";
 
 // Answers all questions that wait on the REP socket. A client is allowed if its CURVE key is; its
-// user id is then the number of its node. Counts those that are not.
-void AnswerZap(zmq::socket_ref socket, Switchboard* switchboard) noexcept;
+// user id is then the number of its node. Counts those that are not, and passes their
+// address and key to `refused`.
+void AnswerZap(zmq::socket_ref socket, Switchboard* switchboard,
+               const std::function<void(const Bytes& address, const Bytes& key)>& refused) noexcept;
 
 // Whether who was let in with this user id may send as `sender`: as the node whose key he has, or
 // with one of the client numbers of that key.

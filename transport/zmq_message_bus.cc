@@ -19,32 +19,33 @@ bool IsLoopback(const std::string& address) {
 Status Check(const BusOptions& options) {
   const auto is_size = [](size_t bytes) { return bytes >= (64u << 10) && bytes <= (1u << 30); };
   if (options.self == 0) {
-    return Invalid("a node has a number other than 0");
+    return Invalid("the node id must not be 0");
   }
   if (!is_size(options.max_message_bytes) || !is_size(options.inbox_bytes) ||
       !std::all_of(options.outbox_bytes.begin(), options.outbox_bytes.end(), is_size)) {
-    return Invalid("sizes lie between 64 KiB and 1 GiB");
+    return Invalid("message and queue sizes must be between 64 KiB and 1 GiB");
   }
   if (options.high_water_mark < 1 || options.high_water_mark > 1000) {
-    return Invalid("the high-water mark lies between 1 and 1,000");
+    return Invalid("the high-water mark must be between 1 and 1,000");
   }
   if (options.send_micros < 10'000 || options.send_micros > 600'000'000) {
-    return Invalid("messages wait between 10 ms and 10 minutes");
+    return Invalid("the send timeout must be between 10 ms and 10 minutes");
   }
   if (options.reconnect_millis < 1 || options.most_reconnect_millis < options.reconnect_millis ||
       options.most_reconnect_millis > 60'000) {
-    return Invalid("the time between attempts lies between 1 ms and 1 minute");
+    return Invalid("the reconnect interval must be between 1 ms and 1 minute");
   }
   if (options.threads < 1 || options.threads > 64) {
-    return Invalid("between 1 and 64 threads");
+    return Invalid("the number of threads must be between 1 and 64");
   }
   if (options.max_visitors < 1 || options.max_visitors > 100'000) {
-    return Invalid("between 1 and 100,000 visitors");
+    return Invalid("the limit on clients must be between 1 and 100,000");
   }
   if (!options.listen.empty() && options.keys == nullptr && !options.insecure &&
       !IsLoopback(options.listen)) {
     return Invalid(options.listen +
-                   " can be reached by others: give it keys, or say that it may be insecure");
+                   " is reachable from other machines; pass --key and --allow, or --insecure on a "
+                   "trusted network");
   }
   return Status::Ok();
 }

@@ -9,6 +9,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -53,6 +54,9 @@ struct BusOptions {
   std::map<PublicKey, env::NodeId> allowed;
   // Listen without keys on an address that others than this machine can reach.
   bool insecure = false;
+  // Receives a log line when a peer's key is refused, at a limited rate. Runs on a thread of the
+  // bus and must not call the bus. May be empty.
+  std::function<void(const std::string&)> warn;
 
   // Of one frame, and of a whole message. 64 KiB .. 1 GiB.
   size_t max_message_bytes = 16u << 20;

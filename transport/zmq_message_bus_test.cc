@@ -16,6 +16,7 @@
 #include <thread>
 #include <zmq.hpp>
 
+#include "kvcore/base/hash.h"
 #include "kvcore/env/posix/posix_env.h"
 
 namespace kvfs::transport {
@@ -566,6 +567,64 @@ TEST(ZmqMessageBus, AKeyThatIsTakenBackIsHeardNoMore) {
   a->SetAllowed(allowed);
   ASSERT_TRUE((*removed)->Send(To(1, 6)).ok());
   EXPECT_TRUE(a.WaitFor(6));
+}
+
+class RefusedKeyTest : public ::testing::Test {
+ protected:
+  // Has a peer with the key `peer_` send as node `sender` until `counter` has counted several
+  // refusals, and returns what the listener has logged. `revoke` removes the key after first use.
+  std::vector<std::string> LogOf(const std::map<PublicKey, env::NodeId>& allowed,
+                                 env::NodeId sender, uint64_t BusStats::*counter,
+                                 bool revoke = false) {
+    std::mutex mutex;
+    std::vector<std::string> lines;
+    BusOptions options = listener_.Options(1, allowed);
+    options.warn = [&](const std::string& line) {
+      const std::lock_guard lock(mutex);
+      lines.push_back(line);
+    };
+    {
+      Node listener(&world_, options);
+      Node peer(&world_, peer_.Options(sender, {}));
+      peer->SetPeer(1, listener.address(listener_.keys->public_key));
+      if (revoke) {
+        EXPECT_TRUE(peer->Send(To(1, 1)).ok());
+        EXPECT_TRUE(listener.WaitFor(1));
+        listener->SetAllowed({});
+      }
+      for (uint64_t id = 2; id < 5; ++id) {
+        EXPECT_TRUE(peer->Send(To(1, id)).ok());
+      }
+      EXPECT_TRUE(Eventually([&] { return listener->GetStats().*counter >= 3; }));
+    }
+    return lines;
+  }
+  std::string AddressAndKey() const {
+    return "from 127.0.0.1: key " + ToHex(AsBytes(peer_.keys->public_key));
+  }
+
+  World world_;
+  const Keyed listener_;
+  const Keyed peer_;
+};
+
+TEST_F(RefusedKeyTest, UnknownKeyIsLoggedOnce) {
+  const auto lines = LogOf({}, 2, &BusStats::unauthorized);
+  ASSERT_EQ(lines.size(), 1u);
+  EXPECT_NE(lines[0].find(AddressAndKey() + " is not allowed"), std::string::npos) << lines[0];
+}
+
+TEST_F(RefusedKeyTest, RemovedKeyIsLoggedOnce) {
+  const auto lines = LogOf({{peer_.keys->public_key, 2}}, 2, &BusStats::unauthorized, true);
+  ASSERT_EQ(lines.size(), 1u);
+  EXPECT_NE(lines[0].find(AddressAndKey() + " has been removed"), std::string::npos) << lines[0];
+}
+
+TEST_F(RefusedKeyTest, KeyOfAnotherNodeIsLoggedOnce) {
+  const auto lines = LogOf({{peer_.keys->public_key, 2}}, 7, &BusStats::impostors);
+  ASSERT_EQ(lines.size(), 1u);
+  EXPECT_NE(lines[0].find(AddressAndKey() + " is not the key of node 7"), std::string::npos)
+      << lines[0];
 }
 
 TEST(ZmqMessageBus, AKeySpeaksForItsOwnNodeOnly) {

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "kvcore/base/hash.h"
 #include "kvcore/model/keys.h"
 
 namespace kvfs::node {
@@ -57,7 +58,7 @@ Result<std::unique_ptr<AccessKeeper>> AccessKeeper::Open(AccessOptions options, 
   if (note.ok()) {
     const auto kept = DecodeGrants(*note);
     if (!kept.ok()) {
-      return Status::Corruption("note of the cluster's keys: malformed");
+      return Status::Corruption("malformed local record of the cluster's keys");
     }
     keeper->list_.Merge(kept->grants);
   } else if (note.status().code() != Code::kNotFound) {
@@ -202,6 +203,15 @@ Task<void> AccessKeeper::Compare() {
   }
 }
 
+Status AccessKeeper::Refuse(const Grant& grant, Status refusal) const {
+  if (options_.warn &&
+      refusals_.Allow(Bytes(AsBytes(grant.key)), parts_.clock->MonotonicMicros())) {
+    options_.warn("refused a request with key " + ToHex(AsBytes(grant.key)) +
+                  (grant.name.empty() ? "" : " (" + grant.name + ")") + ": " + refusal.message());
+  }
+  return refusal;
+}
+
 Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method) const {
   if (!IsClient(from)) {
     return replication::Realm();  // the bus has seen the node's key
@@ -213,19 +223,22 @@ Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method) 
   }
   const auto client = clients->find(from & ~uint64_t{UINT32_MAX});
   if (client == clients->end()) {
-    return Status::InvalidArgument("the key of this client is not let in any more");
+    return Status::InvalidArgument(
+        "the client's key is no longer allowed; add it again with `kvfs-admin keys add`");
   }
   const Grant& grant = client->second;
   if (grant.is_read_only && Changes(method)) {
-    return Status::ReadOnly("the key of this client is for reading only");
+    return Refuse(grant,
+                  Status::ReadOnly("the client's key is read-only; use a key with write access"));
   }
   if (IsForClients(method) || (method == Method::kAdmin && grant.role != Role::kClient)) {
     return grant.realm;
   }
-  return Status::InvalidArgument(
-      method == Method::kAdmin
-          ? "this key may mount, not administrate: that takes the key of an admin or a node"
-          : "this is for nodes alone");
+  return Refuse(
+      grant, Status::InvalidArgument(
+                 method == Method::kAdmin
+                     ? "a client key cannot administer the cluster; use an admin key or a node key"
+                     : "only nodes may send this request"));
 }
 
 }  // namespace kvfs::node

@@ -10,8 +10,10 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <string>
 #include <vector>
 
+#include "kvcore/base/log_limiter.h"
 #include "kvcore/base/status.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/env.h"
@@ -30,6 +32,8 @@ struct AccessOptions {
   std::function<env::NodeId(const AccessKey&)> client_number{};
   // Told who is let in: at the start, and when that has changed. Must not wait. May be empty.
   std::function<void(const std::vector<Grant>&)> changed{};
+  // Receives a log line when a key's role forbids a request, at a limited rate. May be empty.
+  std::function<void(const std::string&)> warn{};
   int64_t compare_micros = 5'000'000;  // with one other node
 };
 
@@ -71,10 +75,13 @@ class AccessKeeper {
   void Publish(const AccessList& list);
   Task<Status> Exchange(env::NodeId with);
   Task<void> Compare();
+  // Logs that a request made with this key is refused, and returns `refusal`.
+  Status Refuse(const Grant& grant, Status refusal) const;
 
   const AccessOptions options_;
   const Parts parts_;
   std::atomic<bool> closing_{false};
+  mutable LogLimiter refusals_;
   env::AsyncMutex changing_;  // one change at a time, until it is durable
   mutable std::mutex mutex_;  // guards the two below
   AccessList list_;

@@ -71,6 +71,7 @@ class AccessKeeperTest : public ::testing::Test {
     options.changed = [this, node](const std::vector<Grant>& allowed) {
       let_in_[node] = allowed.size();
     };
+    options.warn = [this](const std::string& line) { warnings_.push_back(line); };
     AccessKeeper::Parts parts;
     parts.store = &stores_[node];
     parts.peers = &wire_;
@@ -97,6 +98,7 @@ class AccessKeeperTest : public ::testing::Test {
   std::map<env::NodeId, std::unique_ptr<AccessKeeper>> keepers_;
   std::map<env::NodeId, size_t> let_in_;
   std::set<env::NodeId> away_;
+  std::vector<std::string> warnings_;
   Wire wire_{this};
 };
 
@@ -112,6 +114,15 @@ TEST_F(AccessKeeperTest, WhatEachMayDo) {
     EXPECT_TRUE(keepers_[1]->Check(2, method).ok());
   }
   EXPECT_FALSE(May(1, 12, Method::kRead));
+}
+
+TEST_F(AccessKeeperTest, RefusedRequestIsLoggedOnceWithItsKey) {
+  EXPECT_TRUE(May(1, 10, Method::kRead));
+  EXPECT_TRUE(warnings_.empty());
+  EXPECT_FALSE(May(1, 10, Method::kAdmin));
+  EXPECT_FALSE(May(1, 10, Method::kAdmin));
+  ASSERT_EQ(warnings_.size(), 1u);
+  EXPECT_NE(warnings_[0].find("key 0a" + std::string(62, '0')), std::string::npos) << warnings_[0];
 }
 
 TEST_F(AccessKeeperTest, AKeyMayBeForReadingOnly) {

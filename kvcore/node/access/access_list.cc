@@ -26,7 +26,7 @@ Status CheckName(const std::string& name) {
       std::all_of(name.begin(), name.end(), [](unsigned char c) { return c >= ' ' && c != 0x7f; });
   return printable && name.size() <= AccessList::kMaxNameBytes
              ? Status::Ok()
-             : Status::InvalidArgument("a name has up to 64 printable characters");
+             : Status::InvalidArgument("a key name must be at most 64 printable characters");
 }
 
 bool IsSound(const Grant& grant) {
@@ -73,25 +73,25 @@ Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
   grant.stamp = NextStamp(now_millis);
   if (!IsSound(grant)) {
     return Status::InvalidArgument(
-        "a key is that of a node with a number, or of a client or admin; a client's may be for "
-        "reading only, and for a subtree");
+        "a key must belong to a node (with its id), a client or an admin; only a client key can be "
+        "read-only or restricted to a subtree");
   }
   for (const Grant& other : Allowed()) {
     if (other.key == grant.key) {
-      return Status::AlreadyExists("this key is let in already; remove it first to change it");
+      return Status::AlreadyExists("this key is already allowed; to change it, remove it first");
     }
     if (grant.role == Role::kNode && other.node == grant.node) {
       return Status::AlreadyExists("node " + std::to_string(grant.node) +
-                                   " has another key; remove that first");
+                                   " already has a key; remove that key first");
     }
     // Clients are told apart by this much of their keys (transport::ClientNumber).
     if (std::memcmp(other.key.data(), grant.key.data(), sizeof(uint32_t)) == 0) {
-      return Status::AlreadyExists("another key begins alike; make a new one");
+      return Status::AlreadyExists("another key starts with the same 8 digits; generate a new key");
     }
   }
   if (!shared_.contains(grant.key) && shared_.size() >= kMaxGrants) {
-    return Status::NoSpace("the cluster remembers " + std::to_string(kMaxGrants) +
-                           " keys, and no more");
+    return Status::NoSpace("the cluster has reached its limit of " + std::to_string(kMaxGrants) +
+                           " keys, which includes removed keys");
   }
   shared_[grant.key] = grant;
   return grant;
@@ -101,8 +101,8 @@ Result<Grant> AccessList::Remove(const AccessKey& key, int64_t now_millis) {
   for (Grant& grant : Allowed()) {
     if (grant.key == key) {
       if (!shared_.contains(key) && shared_.size() >= kMaxGrants) {
-        return Status::NoSpace("the cluster remembers " + std::to_string(kMaxGrants) +
-                               " keys, and no more");
+        return Status::NoSpace("the cluster has reached its limit of " +
+                               std::to_string(kMaxGrants) + " keys, which includes removed keys");
       }
       grant.is_removed = true;
       grant.stamp = NextStamp(now_millis);
@@ -110,7 +110,7 @@ Result<Grant> AccessList::Remove(const AccessKey& key, int64_t now_millis) {
       return grant;
     }
   }
-  return Status::NotFound("no such key is let in");
+  return Status::NotFound("no such key is allowed");
 }
 
 std::vector<Grant> AccessList::Allowed() const {
@@ -161,7 +161,7 @@ Bytes EncodeGrants(uint64_t digest, const std::vector<Grant>& grants) {
 }
 
 Result<ToldGrants> DecodeGrants(ByteView bytes) {
-  const Status bad = Status::InvalidArgument("keys of a cluster: malformed");
+  const Status bad = Status::InvalidArgument("malformed list of cluster keys");
   pb::Access access;
   if (!access.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
       static_cast<size_t>(access.grants_size()) > AccessList::kMaxGrants) {

@@ -46,7 +46,7 @@ Task<Result<bool>> DropGuard::IsOfRealm(uint64_t home, replication::Realm realm)
 Task<Status> DropGuard::Check(Bytes request, replication::Realm realm) {
   replication::pb::DropChunkRequest drops;
   if (!drops.ParseFromString(request)) {
-    co_return Status::InvalidArgument("message of a peer: cannot be read");
+    co_return Status::InvalidArgument("invalid message from a peer: cannot be parsed");
   }
   std::set<uint64_t> homes;
   for (const auto& ref : drops.refs()) {
@@ -55,7 +55,8 @@ Task<Status> DropGuard::Check(Bytes request, replication::Realm realm) {
   for (const uint64_t home : homes) {
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_of_realm, co_await IsOfRealm(home, realm));
     if (!is_of_realm) {
-      co_return Status::ReadOnly("the key of this client is for a subtree, and this lies outside");
+      co_return Status::ReadOnly(
+          "the client's key is restricted to a subtree, and the request is outside it");
     }
   }
   co_return Status::Ok();
