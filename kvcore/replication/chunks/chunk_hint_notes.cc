@@ -21,7 +21,7 @@ Result<ChunkHome::Hint> DecodeHint(const StoreIterator& entry, size_t prefix_byt
   KVFS_ASSIGN_OR_RETURN(hint.id, ChunkIdOf(entry.key().substr(prefix_bytes)));
   ByteView value = entry.value();
   if (!GetFixed64(&value, &hint.number) || !value.empty()) {
-    return Status::Corruption("note of a chunk that others miss: malformed");
+    return Status::Corruption("malformed chunk hint");
   }
   return hint;
 }
@@ -64,8 +64,8 @@ Result<StoreWrite> ChunkHome::NoteHint(const ChunkId& id, uint64_t number) {
     KVFS_ASSIGN_OR_RETURN(const uint64_t count, HintCount());
     if (count >= options_.max_hints) {
       return Status::NoSpace(
-          "no majority of a chunk's homes answers, and this one keeps as many "
-          "for others as it may (max_hints)");
+          "a majority of the chunk's replicas is unreachable, and this node has reached its limit "
+          "of hints (max-hints); bring the other nodes back");
     }
     std::lock_guard lock(hints_mutex_);
     ++*hint_count_;

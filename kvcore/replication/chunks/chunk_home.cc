@@ -18,7 +18,7 @@ constexpr size_t kStripes = 64;
 constexpr size_t kInlineSyncBytes = 64u << 10;
 
 Status Bad(const char* what) {
-  return Status::InvalidArgument(std::string("message of a peer: ") + what);
+  return Status::InvalidArgument(std::string("invalid message from a peer: ") + what);
 }
 
 }  // namespace
@@ -43,7 +43,7 @@ pb::ChunkRef ToProto(const ChunkRef& ref) {
 Result<ChunkId> ChunkIdOf(ByteView bytes) {
   ChunkId id;
   if (bytes.size() != id.size()) {
-    return Bad("no hash of a chunk");
+    return Bad("invalid chunk hash");
   }
   std::memcpy(id.data(), bytes.data(), id.size());
   return id;
@@ -54,7 +54,7 @@ Result<std::vector<ChunkRef>> RefsOf(const google::protobuf::RepeatedPtrField<pb
   found.reserve(static_cast<size_t>(refs.size()));
   for (const pb::ChunkRef& ref : refs) {
     if (ref.level() > 0xff) {
-      return Bad("a level that cannot be");
+      return Bad("invalid level");
     }
     found.push_back({ref.home(), ref.ino(), static_cast<uint8_t>(ref.level()), ref.position()});
   }
@@ -94,8 +94,8 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto refs, RefsOf(request.refs()));
   const PkState stamp = FromProto(request.stamp());
   if (refs.empty() || (request.has_data() && Sha256(request.data()) != change.id)) {
-    co_return Bad(refs.empty() ? "a chunk that nobody refers to"
-                               : "bytes of a chunk that do not have its hash");
+    co_return Bad(refs.empty() ? "chunk without a reference"
+                               : "chunk data does not match its hash");
   }
   Status admitted = co_await store_->Admit(request.data().size() + 200 * refs.size());
   KVFS_CO_RETURN_IF_ERROR(admitted);
@@ -200,7 +200,7 @@ Result<bool> ChunkHome::IsReferredTo(const ChunkId& id) {
 
 Task<Result<bool>> ChunkHome::Mend(ChunkId id, Bytes bytes) {
   if (Sha256(bytes) != id) {
-    co_return Bad("bytes of a chunk that do not have its hash");
+    co_return Bad("chunk data does not match its hash");
   }
   Status admitted = co_await store_->Admit(bytes.size());
   KVFS_CO_RETURN_IF_ERROR(admitted);

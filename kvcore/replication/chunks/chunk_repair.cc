@@ -114,7 +114,7 @@ Task<Result<pb::ListChunksReply>> ChunkRepair::List(env::NodeId home,
   }
   pb::ListChunksReply reply;
   if (!reply.ParseFromString(*answer)) {
-    co_return Status::InvalidArgument("reply of a peer: cannot be read");
+    co_return Status::InvalidArgument("invalid reply from a peer: cannot be parsed");
   }
   co_return reply;
 }
@@ -132,8 +132,8 @@ Task<Result<Bytes>> ChunkRepair::Fetch(const std::vector<env::NodeId>* holders, 
       co_return std::move(*reply.mutable_data());
     }
   }
-  co_return Status::Unavailable("no other home that answers has chunk " + ToHex(AsBytes(id)) +
-                                " whole");
+  co_return Status::Unavailable("no other reachable replica has chunk " + ToHex(AsBytes(id)) +
+                                " intact");
 }
 
 Task<Status> ChunkRepair::TakeOver(const std::vector<env::NodeId>* holders, ChunkId id,
@@ -186,11 +186,11 @@ Task<Result<std::vector<ChunkId>>> ChunkRepair::Missed(uint32_t partition, Hears
       lists.push_back(std::move(*list));
     } else if (hears == Hears::kAllAlive) {
       co_return Status::Unavailable("node " + std::to_string(other) +
-                                    " does not list its chunks: " + list.status().message());
+                                    " cannot list its chunks: " + list.status().message());
     }
   }
   if (lists.size() + own_vote < majority) {
-    co_return Status::Unavailable("no majority of the homes of its chunks answers");
+    co_return Status::Unavailable("a majority of the replicas of its chunks is unreachable");
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await ListAll(options_.self, partition));
   ChunkId last;
@@ -228,7 +228,8 @@ Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
   const auto found = missed.find(id);
   if (found == missed.end()) {
     if (takes == Takes::kAny && holders.size() < living.size()) {
-      co_return Status::Unavailable("a home of chunk " + ToHex(AsBytes(id)) + " does not answer");
+      co_return Status::Unavailable("a replica of chunk " + ToHex(AsBytes(id)) +
+                                    " does not answer");
     }
     co_return false;
   }
@@ -265,7 +266,7 @@ Task<Status> ChunkRepair::HandOver(ChunkId id) {
     holders += is_given ? 1 : 0;
   }
   co_return holders >= majority ? Status::Ok()
-                                : Status::Unavailable("too few homes of a chunk can be reached");
+                                : Status::Unavailable("too few replicas of a chunk are reachable");
 }
 
 }  // namespace kvfs::replication

@@ -9,6 +9,7 @@
 #include "kvcore/env/completion.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/replication/quorum/absent_replicas.h"
 #include "kvcore/versioning/merge.h"
 
 namespace kvfs::replication {
@@ -20,8 +21,15 @@ constexpr int64_t kSilentMicros = 1'000'000;
 
 Status NotMerged(env::NodeId holder) {
   return Status::Unavailable("node " + std::to_string(holder) +
-                             " has taken something in without a majority, which is to be "
-                             "merged first");
+                             " accepted writes without a quorum, and they must be merged first");
+}
+
+// Returns the error of a failed call. `cause` is why a replica last declined the request, if one
+// did: that tells the user more than the silence of whichever replica happened to be asked last.
+Status WithCause(const Status& failed, const std::string& cause) {
+  const bool is_unanswered =
+      failed.code() == Code::kUnavailable || failed.code() == Code::kOutcomeUnknown;
+  return is_unanswered && !cause.empty() ? Status(failed.code(), cause, failed.reason()) : failed;
 }
 
 Task<Result<env::NodeId>> Choose(Router* router, std::vector<env::NodeId> candidates) {
@@ -83,6 +91,7 @@ struct Coordinator::Sweep {
   std::vector<env::NodeId> without;
   bool others = false;
   std::set<env::NodeId> silent;  // found out after one said so; need not be asked
+  std::string cause;             // see WithCause()
 };
 
 bool Coordinator::Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* result) const {
@@ -91,7 +100,7 @@ bool Coordinator::Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* 
   if (!reply.ok()) {
     result->status = reply.status().code() == Code::kBusy
                          ? Status::Unavailable(reply.status().message())
-                         : reply.status();
+                         : WithCause(reply.status(), sweep->cause);
     const Code code = reply.status().code();
     if ((code == Code::kInvalidArgument || code == Code::kReadOnly) && !sweep->may_have_happened) {
       return true;  // it makes no sense, or who asks may not: no other home takes it either
@@ -109,14 +118,16 @@ bool Coordinator::Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* 
     const pb::Outcome& outcome = reply->outcome();
     if (outcome.conflict() && sweep->may_be_in_branch) {
       // The branch is still to be merged, and then it will have happened.
-      result->status = Status(Code::kOutcomeUnknown, "refused, but perhaps taken in elsewhere");
+      result->status = Status(
+          Code::kOutcomeUnknown,
+          "the write was refused, but another replica may have accepted it without a quorum");
       sweep->may_have_happened = true;
       sweep->others = true;
       sweep->is_refused = true;
       return false;
     }
     if (outcome.conflict()) {
-      result->status = Status::Conflict("an assert did not hold");
+      result->status = Status::Conflict("a precondition of the transaction failed");
       result->failed_assert = outcome.failed_assert();
     } else {
       result->status = Status::Ok();
@@ -128,6 +139,7 @@ bool Coordinator::Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* 
     return true;
   }
   result->status = ErrorOf(*reply);
+  sweep->cause = result->status.message();
   if (reply->no_majority()) {
     sweep->without.push_back(sweep->home);
   } else {
@@ -197,7 +209,7 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
   sweep.may_have_happened = !first_attempt;
   sweep.may_be_in_branch = !first_attempt && without.available;
   sweep.homes = homes.size();
-  result.status = Status::Unavailable("no home of the partition was asked");
+  result.status = Status::Unavailable("no replica of the partition was contacted");
   const auto without_majority = [&] {
     if (sweep.blocked_since.has_value() &&
         clock_->MonotonicMicros() - *sweep.blocked_since >= options_.blocked_micros) {
@@ -496,7 +508,8 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
   size_t next = 0;
   const int64_t began = clock_->MonotonicMicros();
   const int64_t deadline = began + timeout_micros;
-  Status last = Status::Unavailable("a majority of the homes cannot be reached");
+  Status last = Status::Unavailable(DescribeNoQuorum({}));
+  std::string cause;  // see WithCause()
   // Of this round over all homes: who said that they reach no majority, and whether anybody said
   // anything else.
   std::vector<env::NodeId> silent;
@@ -564,7 +577,8 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
     const auto answer = co_await peers_->Call(home, Method::kRead, std::move(body),
                                               std::min(options_.attempt_micros, left));
     if (!answer.ok()) {
-      last = Status::Unavailable(answer.status().message());  // a read leaves nothing unknown
+      // a read leaves nothing unknown
+      last = Status::Unavailable(WithCause(answer.status(), cause).message());
       continue;
     }
     auto reply = Parse<pb::ReadReply>(*answer);
@@ -577,15 +591,16 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
       last = reply.status();
     } else if (!reply->ok()) {
       last = ErrorOf(*reply);
+      cause = last.message();
       if (last.code() == Code::kInvalidArgument) {
         co_return last;  // it makes no sense, or who asks may not: waiting does not help
       }
     } else if (!IsWide(level)) {
       co_return reply;
     } else {
-      last =
-          Status::Unavailable(level == Level::kAll ? "not every home holds it"
-                                                   : "not a majority in each datacentre holds it");
+      last = Status::Unavailable(
+          level == Level::kAll ? "not all replicas have the latest data"
+                               : "a datacentre lacks a majority of replicas with the latest data");
       const auto outcome =
           co_await RepairAt(home, request.pk(), std::min(options_.attempt_micros, left));
       // The next home would depose this one. It is of use only if it reaches others.

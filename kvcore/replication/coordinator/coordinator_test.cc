@@ -16,11 +16,11 @@ namespace {
 class CoordinatorTest : public ::testing::Test {
  protected:
   struct Node {
-    Node(CoordinatorTest* test, env::NodeId number)
+    Node(CoordinatorTest* test, env::NodeId number, const HomeOptions& options)
         : peers(number),
           dots(NumberSource::Open({.key = NodeLocalKey("dots"), .block = 1000}, &store, &test->env_)
                    .value()),
-          replica({}, &store, &peers, &test->env_),
+          replica(options, &store, &peers, &test->env_),
           primary({.self = number, .storage_epoch = number}, {.placement = &test->homes_,
                                                               .replica = &replica,
                                                               .peers = &peers,
@@ -39,9 +39,10 @@ class CoordinatorTest : public ::testing::Test {
     Service service;
   };
 
-  CoordinatorTest() : peers_(99), coordinator_({}, &homes_, &peers_, &env_, &env_) {
+  explicit CoordinatorTest(const HomeOptions& options = {})
+      : peers_(99), coordinator_({}, &homes_, &peers_, &env_, &env_) {
     for (env::NodeId number = 1; number <= 3; ++number) {
-      nodes_.push_back(std::make_unique<Node>(this, number));
+      nodes_.push_back(std::make_unique<Node>(this, number, options));
     }
     for (env::NodeId number = 1; number <= 3; ++number) {
       Connect(number);
@@ -102,6 +103,37 @@ TEST_F(CoordinatorTest, AQuorumSeesWhatOneHomeHasMissed) {
   Connect(1);
   EXPECT_EQ(Get(Level::kOne), "old");
   EXPECT_EQ(Get(Level::kQuorum), "new");
+}
+
+class CoordinatorRecoveryTest : public CoordinatorTest {
+ protected:
+  CoordinatorRecoveryTest() : CoordinatorTest(WithBootId()) {}
+  // Without a boot id, no partition is ever recovering.
+  static HomeOptions WithBootId() {
+    HomeOptions options;
+    options.boot_id = "boot";
+    return options;
+  }
+};
+
+// The unreachable replicas are asked after the recovering one, and must not hide its error.
+TEST_F(CoordinatorRecoveryTest, ErrorNamesThePowerLossOfTheOnlyReachableReplica) {
+  const uint32_t partition = PartitionOf(PlaceOf("pk"), HomeOptions().partition_bits);
+  ASSERT_TRUE(At(1).store.Apply({RecoveringWrite(partition)}, {}).ok());
+  Cut(2);
+  Cut(3);
+  Txn txn;
+  txn.pk = "pk";
+  txn.writes.push_back({Write::Kind::kPut, "a", "value"});
+  const Status written = env_.Await(coordinator_.Submit(txn, {1, 1}, true, false, kSecond)).status;
+  std::vector<Bytes> cks(1, "a");
+  const Status read =
+      env_.Await(coordinator_.Read("pk", std::move(cks), kSecond, Level::kQuorum)).status();
+  for (const Status& status : {written, read}) {
+    EXPECT_EQ(status.code(), Code::kUnavailable);
+    EXPECT_NE(status.message().find("power loss"), std::string::npos) << status.message();
+    EXPECT_NE(status.message().find("start the other nodes"), std::string::npos);
+  }
 }
 
 TEST_F(CoordinatorTest, OneHomeIsEnoughForOne) {

@@ -14,7 +14,9 @@ namespace {
 constexpr size_t kPksAtOnce = 64;
 constexpr int kMergeAttempts = 3;
 
-Status HasMajority() { return Status::Unavailable("a majority of the homes answers"); }
+Status HasMajority() {
+  return Status::Unavailable("a quorum is reachable again; retry the request");
+}
 
 }  // namespace
 
@@ -57,7 +59,7 @@ Task<Result<BranchStore::Accepted>> Branches::TakeIn(pb::SubmitRequest request, 
   const uint32_t partition = PartitionAt(request.pk());
   const std::vector<env::NodeId> homes = parts_.placement->HomesOf(partition);
   if (std::find(homes.begin(), homes.end(), options_.self) == homes.end()) {
-    co_return Status::Unavailable("this node is no home of the partition");
+    co_return Status::Unavailable("this node is not a replica of the partition");
   }
   const bool is_without = co_await parts_.watch->IsWithout(partition);
   if (!is_without) {
@@ -155,7 +157,7 @@ Task<void> Branches::PushTo(env::NodeId home, std::shared_ptr<const pb::BranchPu
 Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk) {
   pb::MergeRequest request;
   request.set_pk(pk);
-  Status last = Status::Unavailable("no home of the partition was asked");
+  Status last = Status::Unavailable("no replica of the partition was contacted");
   for (const env::NodeId home : parts_.placement->HomesOf(PartitionAt(pk))) {
     Bytes body = request.SerializeAsString();
     const auto answer =
@@ -180,10 +182,10 @@ Task<Status> Branches::MergeNow(Bytes pk) {
       co_return Status::Ok();
     }
     if (parts_.watch->KnowsOfNone(PartitionAt(pk))) {
-      co_return Status::Unavailable("a majority of the homes cannot be reached");
+      co_return Status::Unavailable(DescribeNoQuorum(parts_.watch->AbsentFrom(PartitionAt(pk))));
     }
     if (parts_.hides_chunks && parts_.hides_chunks()) {
-      co_return Status::Unavailable("chunks are to be handed over first");
+      co_return Status::Unavailable("hinted chunks must be delivered to their replicas first");
     }
     const bool is_home = parts_.placement->ElectorateOf(PartitionAt(pk)).Includes(options_.self);
     KVFS_CO_ASSIGN_OR_RETURN(const auto merged, co_await MergeAtPrimary(pk));
@@ -200,7 +202,7 @@ Task<Status> Branches::MergeNow(Bytes pk) {
                                                       std::move(body), options_.merge_micros);
     (void)repaired.ok();  // else the next attempt fails too
   }
-  co_return Status::Unavailable("the branch cannot be given up yet");
+  co_return Status::Unavailable("the writes accepted without a quorum are not fully merged yet");
 }
 
 Task<void> Branches::MergeAll() {

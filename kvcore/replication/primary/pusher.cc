@@ -100,9 +100,10 @@ Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry
       co_await relay_.Call(std::move(asked), Method::kApply, std::move(body), timeout);
   for (const env::NodeId home : homes) {
     const auto answer = answers.find(home);
-    const auto reply = answer == answers.end()
-                           ? Result<pb::HomeReply>(Status::Unavailable("nobody answers for it"))
-                           : Parse<pb::HomeReply>(answer->second);
+    const auto reply =
+        answer == answers.end()
+            ? Result<pb::HomeReply>(Status::Unavailable("no reply was relayed from the replica"))
+            : Parse<pb::HomeReply>(answer->second);
     if (!reply.ok() || (reply->granted() && !reply->applied())) {
       tasks_.Start(PushTo(home, reign, entry, round));
       continue;

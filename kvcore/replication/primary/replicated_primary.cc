@@ -10,6 +10,7 @@
 #include "kvcore/model/messages.h"
 #include "kvcore/model/ping.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/replication/quorum/absent_replicas.h"
 
 namespace kvfs::replication {
 namespace {
@@ -24,8 +25,8 @@ bool IsTimeToExpire(uint64_t sequence) {
 }
 
 Status Deposed() { return Status::Unavailable("another node is the primary now"); }
-Status NoMajority() {
-  return {Code::kUnavailable, "a majority of the homes cannot be reached", Reason::kNoMajority};
+Status NoMajority(const AbsentReplicas& absent = {}) {
+  return {Code::kUnavailable, DescribeNoQuorum(absent), Reason::kNoMajority};
 }
 Status Closing() { return Status::Unavailable("the node is stopping"); }
 Status NotReached(Verdict verdict) {
@@ -35,12 +36,13 @@ Status NotReached(Verdict verdict) {
     case Verdict::kFailed:
       return NoMajority();
     default:
-      return Status::Unavailable("the layout of the cluster has changed meanwhile");
+      return Status::Unavailable("the cluster layout changed during the request");
   }
 }
 
 Status Unknown() {
-  return {Code::kOutcomeUnknown, "no majority of the homes has answered; it may happen yet"};
+  return {Code::kOutcomeUnknown,
+          "a majority of the replicas did not confirm the write; it may still take effect"};
 }
 
 pb::SubmitReply ReplyOf(const Result<Outcome>& decided) {
@@ -141,7 +143,7 @@ Task<Result<Epoch>> ReplicatedPrimary::EnsureReign(uint32_t partition) {
   Electorate electorate = parts_.placement->ElectorateOf(partition);
   const uint64_t version = electorate.version;
   if (!electorate.Includes(options_.self)) {
-    co_return Status::Unavailable("this node is no home of the partition");
+    co_return Status::Unavailable("this node is not a replica of the partition");
   }
   KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised,
                            co_await parts_.replica->store.Promised(partition));
@@ -200,7 +202,7 @@ Task<Result<ReplicatedPrimary::Hold>> ReplicatedPrimary::LockSettled(Bytes pk) {
   hold.key = KeyOf(hold.reign.partition, pk);
   if (hold.key->waiting.fetch_add(1) >= options_.max_waiting) {
     hold.key->waiting.fetch_sub(1);
-    co_return Status::Busy("too many wait for the same partition key");
+    co_return Status::Busy("too many requests are waiting for the same partition key");
   }
   hold.guard = co_await hold.key->mutex.Lock();
   hold.key->waiting.fetch_sub(1);
@@ -349,7 +351,8 @@ Task<Status> ReplicatedPrimary::HaveRoom(uint32_t partition, uint64_t bytes) {
   KVFS_CO_RETURN_IF_ERROR(here);
   const bool have_room = parts_.placement->ElectorateOf(partition).HasMajority(
       [&](env::NodeId home) { return home == options_.self || !full_homes_.Contains(home); });
-  co_return have_room ? Status::Ok() : Status::NoSpace("most homes of the partition are full");
+  co_return have_room ? Status::Ok()
+                      : Status::NoSpace("too many replicas of the partition are out of space");
 }
 
 Task<Result<Outcome>> ReplicatedPrimary::Decide(const Hold& hold, pb::SubmitRequest request,
@@ -456,10 +459,18 @@ bool ReplicatedPrimary::KnowsOfNoMajority(uint32_t partition) {
   return parts_.watch != nullptr && parts_.watch->KnowsOfNone(partition);
 }
 
+Status ReplicatedPrimary::NoQuorum(uint32_t partition) {
+  AbsentReplicas absent = parts_.watch->AbsentFrom(partition);
+  if (parts_.replica->store.IsRecovering(partition)) {
+    absent.recovering.insert(options_.self);
+  }
+  return NoMajority(absent);
+}
+
 Task<pb::SubmitReply> ReplicatedPrimary::Submit(pb::SubmitRequest request, Realm realm) {
   const uint32_t partition = PartitionAt(request.pk());
   if (KnowsOfNoMajority(partition)) {
-    const Result<Outcome> refused = NoMajority();
+    const Result<Outcome> refused = NoQuorum(partition);
     co_return ReplyOf(refused);
   }
   Bytes pk = request.pk();
@@ -485,7 +496,7 @@ Task<pb::SubmitReply> ReplicatedPrimary::Submit(pb::SubmitRequest request, Realm
 Task<pb::ReadReply> ReplicatedPrimary::Read(pb::ReadRequest request, Realm realm) {
   const uint32_t partition = PartitionAt(request.pk());
   if (KnowsOfNoMajority(partition)) {
-    co_return ReadError(NoMajority());
+    co_return ReadError(NoQuorum(partition));
   }
   Bytes pk = request.pk();
   auto hold = co_await LockSettled(std::move(pk));

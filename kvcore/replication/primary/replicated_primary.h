@@ -100,6 +100,8 @@ class ReplicatedPrimary {
   // were told.
   Task<bool> HandOver(env::NodeId home, Bytes pk);
   bool KnowsOfNoMajority(uint32_t partition);
+  // Returns the error for a partition without a quorum, naming the replicas that are absent.
+  Status NoQuorum(uint32_t partition);
   uint32_t PartitionAt(ByteView pk) const;
   Task<Result<PkState>> MergeHeld(const Hold& hold, Bytes pk, const Branch& branch);
   Task<Result<Hold>> LockSettled(Bytes pk);

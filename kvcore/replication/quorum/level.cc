@@ -16,9 +16,9 @@ constexpr auto kNames =
 Result<Level> ParseLevel(std::string_view name) {
   const auto* const found = std::find(kNames.begin(), kNames.end(), name);
   if (found == kNames.end()) {
-    return Status::InvalidArgument("'" + std::string(name) +
-                                   "' is no level: they are one, local-quorum, quorum, "
-                                   "each-quorum and all");
+    return Status::InvalidArgument(
+        "'" + std::string(name) +
+        "' is not a consistency level; use one, local-quorum, quorum, each-quorum or all");
   }
   return static_cast<Level>(found - kNames.begin());
 }

@@ -24,15 +24,20 @@ struct MajorityWatch::Asking {
 
   const Electorate electorate;
   const env::NodeId self;
-  std::mutex mutex;  // guards the two below
+  std::mutex mutex;  // guards the three below
   size_t open;       // that have not answered
   std::set<env::NodeId> sound;
+  AbsentReplicas absent;
   const env::Completion<bool> over;
 
-  void Add(env::NodeId home, bool is_sound) {
+  void Add(env::NodeId home, const Result<pb::ListReply>& reply) {
     std::lock_guard lock(mutex);
     --open;
-    if (is_sound) {
+    if (!reply.ok()) {
+      absent.unreachable.insert(home);
+    } else if (reply->suspect()) {
+      absent.recovering.insert(home);
+    } else {
       sound.insert(home);
     }
     if (open == 0 || electorate.HasMajority(
@@ -71,7 +76,7 @@ Task<void> MajorityWatch::AskOne(env::NodeId home, uint32_t partition,
       co_await detector_.Call(home, Method::kList, std::move(body), options_.ask_micros);
   const auto reply =
       answer.ok() ? Parse<pb::ListReply>(*answer) : Result<pb::ListReply>(answer.status());
-  asking->Add(home, reply.ok() && !reply->suspect());
+  asking->Add(home, reply);
 }
 
 Task<bool> MajorityWatch::AskHomes(uint32_t partition) {
@@ -88,12 +93,26 @@ Task<bool> MajorityWatch::AskHomes(uint32_t partition) {
   }
   (void)co_await asking->over.Get();
   std::set<env::NodeId> sound;
+  AbsentReplicas absent;
   {
     std::lock_guard lock(asking->mutex);
     sound = asking->sound;
+    absent = asking->absent;
   }
   std::lock_guard lock(mutex_);
-  co_return reach_.Asked(partition, electorate, options_.self, sound, began, Now());
+  const bool has_majority = reach_.Asked(partition, electorate, options_.self, sound, began, Now());
+  if (has_majority) {
+    absent_.erase(partition);
+  } else {
+    absent_[partition] = std::move(absent);
+  }
+  co_return has_majority;
+}
+
+AbsentReplicas MajorityWatch::AbsentFrom(uint32_t partition) {
+  std::lock_guard lock(mutex_);
+  const auto found = absent_.find(partition);
+  return found == absent_.end() ? AbsentReplicas() : found->second;
 }
 
 Task<void> MajorityWatch::AskInBackground(uint32_t partition) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <atomic>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -12,6 +13,7 @@
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/peers.h"
+#include "kvcore/replication/quorum/absent_replicas.h"
 #include "kvcore/replication/quorum/failure_detector.h"
 #include "kvcore/replication/quorum/placement.h"
 #include "kvcore/replication/quorum/reach.h"
@@ -37,6 +39,8 @@ class MajorityWatch final : public Peers {
   bool KnowsOfNone(uint32_t partition);
   // Finds out; that may take as long as it takes to be sure.
   Task<bool> IsWithout(uint32_t partition);
+  // Returns the other replicas that were absent when last asked; none if a majority answered.
+  AbsentReplicas AbsentFrom(uint32_t partition);
 
   // Returns when nothing runs.
   Task<void> Close();
@@ -57,8 +61,9 @@ class MajorityWatch final : public Peers {
   env::Scheduler* const scheduler_;
   FailureDetector detector_;
   std::atomic<bool> closing_{false};
-  std::mutex mutex_;  // guards the two below
+  std::mutex mutex_;  // guards the three below
   Reach reach_;
+  std::map<uint32_t, AbsentReplicas> absent_;  // by partition
   std::set<uint32_t> asking_;  // partitions, in the background
   env::TaskSet tasks_;
 };

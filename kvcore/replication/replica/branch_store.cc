@@ -38,7 +38,7 @@ Task<Result<BranchStore::Accepted>> BranchStore::Accept(pb::SubmitRequest reques
       KVFS_CO_RETURN_IF_ERROR(CheckChange(&present, TxnOf(request), realm));
     }
     if (request.set_strong() != 0) {
-      co_return Status::Unavailable("strong or not: only a majority can say");
+      co_return Status::Unavailable("changing whether a directory is strong requires a quorum");
     }
     position = store_->LastPosition();
     KVFS_CO_ASSIGN_OR_RETURN(accepted, AcceptLocked(request, actor, time, &position));
@@ -111,7 +111,7 @@ Result<BranchStore::Accepted> BranchStore::AcceptLocked(const pb::SubmitRequest&
       KVFS_ASSIGN_OR_RETURN(const bool is_final, RequiresReplacedVersion(store_, request, latest));
       if (!is_final) {
         return Status(Code::kOutcomeUnknown,
-                      "refused without a majority, but an earlier attempt may happen");
+                      "refused without a quorum, but an earlier attempt may still take effect");
       }
     }
     accepted.is_decided = true;
@@ -375,8 +375,8 @@ Result<Position> BranchStore::WriteWithinLimit(const Bytes& pk, std::vector<Stor
     KVFS_RETURN_IF_ERROR(entries->status());
     if (info.bytes + bytes > options_.max_branch_bytes) {
       return Status::NoSpace(
-          "no majority answers, and the directory has taken in as much as it "
-          "may without one (max_branch_bytes)");
+          "the directory has reached the limit for writes without a quorum; bring the other nodes "
+          "back");
     }
   }
   info.bytes += bytes;
@@ -423,7 +423,8 @@ Result<std::optional<Outcome>> BranchStore::OutcomeInBranch(ByteView pk, const O
 Result<bool> BranchStore::IsInFlight(ByteView pk, const OpId& op) {
   KVFS_ASSIGN_OR_RETURN(const std::optional<LatestNote> latest, LatestOf(pk));
   if (!latest.has_value()) {
-    return Status::Unavailable("cannot tell whether a majority has the operation");
+    return Status::Unavailable(
+        "cannot tell whether a majority of the replicas has applied the operation");
   }
   // All earlier transactions are decided, because a primary plans only on a decided state.
   return latest->changes.contains(OutcomeCk(op));
@@ -442,7 +443,7 @@ Task<Result<Branch>> FetchBranch(Peers* peers, Bytes pk, env::NodeId source, uin
         co_await peers->Call(source, Method::kBranchPage, std::move(body), page_timeout_micros));
     KVFS_CO_ASSIGN_OR_RETURN(const pb::BranchPageReply page, Parse<pb::BranchPageReply>(answer));
     if (!page.valid()) {
-      co_return Status::Unavailable("the branch has grown while it was fetched");
+      co_return Status::Unavailable("the branch grew while it was being fetched");
     }
     if (page.held().empty()) {
       co_return Status::NotFound("no branch");
@@ -450,14 +451,14 @@ Task<Result<Branch>> FetchBranch(Peers* peers, Bytes pk, env::NodeId source, uin
     branch.held = FromProto(page.held());
     for (const pb::Entry& entry : page.entries()) {
       if (entry.ck() <= request.after()) {
-        co_return Status::InvalidArgument("message of a peer: a page out of order");
+        co_return Status::InvalidArgument("invalid message from a peer: page out of order");
       }
       bytes += BytesOf(entry);
       request.set_after(entry.ck());
       KVFS_CO_RETURN_IF_ERROR(AddToBranch(entry.ck(), entry.value(), &branch));
     }
     if (bytes > max_bytes) {
-      co_return Status::NoSpace("a branch of more than " + std::to_string(max_bytes) + " bytes");
+      co_return Status::NoSpace("the branch exceeds " + std::to_string(max_bytes) + " bytes");
     }
     if (!page.more() || page.entries().empty()) {
       co_return branch;

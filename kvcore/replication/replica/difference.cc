@@ -36,7 +36,7 @@ Result<std::vector<Bytes>> StagedPks(LocalStore* store) {
     ByteView pk;
     if (!GetLengthPrefixed(&rest, &pk) || !CheckUserPk(pk).ok() ||
         !staged->key().starts_with(StagePrefix(pk))) {
-      return Status::Corruption("key of a staged change: malformed");
+      return Status::Corruption("malformed key of a staged change");
     }
     pks.emplace_back(pk);
   }

@@ -103,7 +103,7 @@ Result<Bytes> ComparePage(Entries own, const pb::PageRequest& request, const pb:
                           Changes* changes) {
   if (reply.same_size() > request.spans_size() ||
       (reply.more() && EndOf(request, reply) <= request.after())) {
-    return Status::InvalidArgument("message of a peer: a page that was not asked for");
+    return Status::InvalidArgument("invalid message from a peer: unrequested page");
   }
   for (const pb::Entry& entry : reply.entries()) {
     (*changes)[entry.ck()] = entry.erase() ? std::nullopt : std::make_optional(entry.value());

@@ -60,7 +60,7 @@ Result<std::optional<Takeover>> PlanTakeover(const Bytes& pk, const PkState& own
     // Nobody may ever have been told of it. Under its own name it might come to be held by a
     // majority, and be taken for decided.
     if (highest.epoch > epoch) {
-      return Status::Unavailable("the partition key is ahead of the epoch of the rebuilding home");
+      return Status::Unavailable("the partition key has a newer term than the recovering replica");
     }
     plan->to = After(highest, epoch);
   }
@@ -77,7 +77,7 @@ Task<Result<Listing>> ListAt(Peers* peers, env::NodeId home, pb::ListRequest req
         co_await peers->Call(home, Method::kList, std::move(body), call_timeout_micros));
     KVFS_CO_ASSIGN_OR_RETURN(const auto page, Parse<pb::ListReply>(answer));
     if (!request.promised_only() && FromProto(page.promised()) < FromProto(request.epoch())) {
-      co_return Status::Unavailable("the home has not promised the epoch");
+      co_return Status::Unavailable("the replica has not promised the term");
     }
     listing.promised = std::max(listing.promised, FromProto(page.promised()));
     listing.suspect = listing.suspect || page.suspect();
@@ -208,7 +208,8 @@ Task<Status> Rebuilder::TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, E
     const Listings others = co_await AskAll(std::move(request));
     const Electorate electorate = placement_->ElectorateOf(partition);
     if (!KnowEverything(others, electorate, options_.self)) {
-      co_return Status::Unavailable("too few homes can be reached");
+      co_return Status::Unavailable(
+          "too few replicas are reachable to recover the partition; start the other nodes");
     }
     KVFS_CO_ASSIGN_OR_RETURN(const PkState own, store_->StateOf(pk));
     const auto again = PlanTakeover(pk, own, others, electorate, epoch);
@@ -229,7 +230,8 @@ Task<Result<Epoch>> Rebuilder::NewEpoch(uint32_t partition) {
   request.set_promised_only(true);
   const Listings others = co_await AskAll(std::move(request));
   if (!KnowEverything(others, placement_->ElectorateOf(partition), options_.self)) {
-    co_return Status::Unavailable("too few homes can be reached");
+    co_return Status::Unavailable(
+        "too few replicas are reachable to recover the partition; start the other nodes");
   }
   Outrank(partition, others);
   const uint64_t above = standings_.at(partition).outranked;
@@ -251,7 +253,8 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
   pb::ListRequest request = WholePartition(partition, epoch);
   const Listings others = co_await AskAll(std::move(request));
   if (!KnowEverything(others, electorate, options_.self)) {
-    co_return Status::Unavailable("too few homes can be reached");
+    co_return Status::Unavailable(
+        "too few replicas are reachable to recover the partition; start the other nodes");
   }
   Epoch promised = epoch;
   std::set<Bytes> pks;
@@ -275,7 +278,7 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
     }
   }
   if (placement_->Version() != electorate.version) {
-    co_return Status::Unavailable("the layout of the cluster has changed meanwhile");
+    co_return Status::Unavailable("the cluster layout changed during the request");
   }
   co_return co_await store_->EndRecovery(partition, promised);
 }

@@ -8,6 +8,7 @@
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
+#include "kvcore/replication/quorum/absent_replicas.h"
 #include "kvcore/replication/replica/difference.h"
 
 namespace kvfs::replication {
@@ -96,7 +97,7 @@ Result<Epoch> ReplicaStore::LoadPromise(uint32_t partition) {
   if (stored.ok()) {
     ByteView in = *stored;
     if (!GetFixed64(&in, &epoch.number) || !GetFixed64(&in, &epoch.node) || !in.empty()) {
-      return Status::Corruption("note of a promised epoch: malformed");
+      return Status::Corruption("malformed local record of a promised term");
     }
   } else if (stored.status().code() != Code::kNotFound) {
     return stored.status();
@@ -118,7 +119,7 @@ Result<Epoch> ReplicaStore::LoadPromise(uint32_t partition) {
 Result<Epoch> ReplicaStore::LoadPromiseIfServing(uint32_t partition) {
   KVFS_ASSIGN_OR_RETURN(const Epoch promised, LoadPromise(partition));
   if (At(partition).recovering) {
-    return Status::Unavailable("what this home held may have been lost with the power");
+    return Status::Unavailable(std::string("the replica is ") + kRecoveringText);
   }
   return promised;
 }
@@ -232,7 +233,7 @@ Result<std::vector<uint32_t>> ReplicaStore::RecoveringPartitions() {
     uint16_t partition = 0;
     if (!GetBigEndian16(&number, &partition) || !number.empty() ||
         partition >= partitions_.size()) {
-      return Status::Corruption("note of unsynced writes: malformed");
+      return Status::Corruption("malformed marker of unsynced writes");
     }
     if (marks->value() != options_.boot_id) {
       recovering.push_back(partition);

@@ -63,6 +63,7 @@ class ReplicaStore {
   // that promises it. Fails like LoadPromiseIfServing().
   Status CheckEpoch(uint32_t partition, const Epoch& epoch, std::vector<StoreWrite>* writes,
                     pb::HomeReply* reply);
+  // May also be called without the lock, for a result that can be out of date.
   bool IsRecovering(uint32_t partition) { return At(partition).recovering; }
   bool IsPromiseDurable(uint32_t partition, const Epoch& epoch) {
     return epoch <= At(partition).durable;
@@ -100,7 +101,7 @@ class ReplicaStore {
     env::AsyncMutex mutex;          // Guards the rest.
     std::optional<Epoch> promised;  // Empty until LoadPromise() has run.
     Epoch durable;                  // The highest promise known to be on disk.
-    bool recovering = false;
+    std::atomic<bool> recovering{false};  // Error messages read it without the lock.
     bool marked = false;  // The store has a marker of this boot.
     Position mark_position = 0;
     Position last_write = 0;     // By this process.
@@ -129,7 +130,8 @@ Bytes UnsyncedKey(uint32_t partition);
 Bytes SwitchKey(ByteView pk);
 
 inline Status TransferInProgress() {
-  return Status::Unavailable("this home is taking the partition key over from another");
+  return Status::Unavailable(
+      "this replica is still fetching the partition key from another replica");
 }
 
 }  // namespace kvfs::replication

@@ -29,7 +29,7 @@ Bytes EncodeStates(const PkState& from, const PkState& to) {
 Result<PkState> GetState(ByteView* in) {
   ByteView one;
   if (!GetLengthPrefixed(in, &one)) {
-    return Status::Corruption("note of a switch of a partition key: malformed");
+    return Status::Corruption("malformed local record of a state transfer");
   }
   return DecodePkState(one);
 }
@@ -146,7 +146,7 @@ Task<Status> StateTransfer::Pull(Bytes pk, Epoch epoch, env::NodeId source, PkSt
       // Treats the later state as sent by its primary (rule 31). A sequence number above 1 shows
       // that a primary made it.
       if (reached < to || reached.epoch < epoch || reached.seq == 1) {
-        co_return Status::Unavailable("the partition key changed while it was taken over");
+        co_return Status::Unavailable("the partition key changed during the state transfer");
       }
       from = to = reached;
       epoch = reached.epoch;
@@ -196,7 +196,7 @@ Task<Status> StateTransfer::Fetch(Difference* difference, env::NodeId source, Pk
     } else if (std::exchange(may_restart, false)) {
       difference->Begin(own, from, {});
     } else {
-      co_return Status::Unavailable("the partition key changed while it was taken over");
+      co_return Status::Unavailable("the partition key changed during the state transfer");
     }
     if (difference->is_long()) {
       differences_.SetBusy(difference->pk());
@@ -211,7 +211,7 @@ Status StateTransfer::BeginSwitch(Difference* difference, const Epoch& epoch, co
   KVFS_ASSIGN_OR_RETURN(const Epoch promised, replica_->LoadPromise(partition));
   KVFS_ASSIGN_OR_RETURN(const PkState own, replica_->StateOf(pk));
   if (own != difference->base()) {
-    return Status::Unavailable("the partition key changed here while it was compared");
+    return Status::Unavailable("the partition key changed locally during the comparison");
   }
   const PkState from = difference->state();
   const bool is_staged = difference->is_staged();

@@ -82,7 +82,7 @@ Task<Result<Bytes>> Service::Handle(env::NodeId from, Method method, Bytes body,
     default:  // of the storage service
       co_return co_await HandleBranch(from, method, std::move(body));
   }
-  co_return Status::InvalidArgument("message of a peer: an unknown method");
+  co_return Status::InvalidArgument("invalid message from a peer: unknown method");
 }
 
 Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes body) {
@@ -124,7 +124,7 @@ Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes
     default:
       break;
   }
-  co_return Status::InvalidArgument("message of a peer: an unknown method");
+  co_return Status::InvalidArgument("invalid message from a peer: unknown method");
 }
 
 }  // namespace kvfs::replication

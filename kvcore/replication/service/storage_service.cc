@@ -16,7 +16,7 @@ template <typename Message>
 Result<Message> Read(const Bytes& body) {
   Message message;
   if (!message.ParseFromString(body)) {
-    return Status::InvalidArgument("message of a peer: cannot be read");
+    return Status::InvalidArgument("invalid message from a peer: cannot be parsed");
   }
   return message;
 }
@@ -33,7 +33,7 @@ Result<Bytes> StorageService::DueWork(const Bytes& body, const Realm& realm) {
   uint32_t left = std::min(request.limit(), kMaxDueLines);
   for (const uint32_t partition : request.partitions()) {
     if (partition >> partition_bits_ != 0) {
-      return Status::InvalidArgument("message of a peer: no such partition");
+      return Status::InvalidArgument("invalid message from a peer: no such partition");
     }
     KVFS_ASSIGN_OR_RETURN(const auto lines, DueLines(store_, partition, partition_bits_,
                                                      request.now_millis(), left, realm));
@@ -98,14 +98,14 @@ Task<Result<Bytes>> StorageService::Handle(Method method, Bytes body, Realm real
     }
     case Method::kListChunks: {
       if (!realm.is_everything()) {
-        co_return Status::InvalidArgument("the key of this client is for a subtree alone");
+        co_return Status::InvalidArgument("the client's key is restricted to a subtree");
       }
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Read<pb::ListChunksRequest>(body));
       KVFS_CO_ASSIGN_OR_RETURN(const auto reply, chunks_->List(request, partition_bits_));
       co_return reply.SerializeAsString();
     }
     default:
-      co_return Status::InvalidArgument("message of a peer: an unknown method");
+      co_return Status::InvalidArgument("invalid message from a peer: unknown method");
   }
 }
 

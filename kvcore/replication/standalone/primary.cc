@@ -197,7 +197,7 @@ Result<Position> Primary::Execute(const Commit& commit, const std::vector<uint16
     context.one_actor = options_.one_actor;
     KVFS_ASSIGN_OR_RETURN(TxnPlan plan, PlanTxn(commit.txns[i], context, &items));
     if (plan.failed_assert.has_value()) {
-      result->status = Status::Conflict("an assert did not hold");
+      result->status = Status::Conflict("a precondition of the transaction failed");
       result->failed_txn = i;
       result->failed_assert = *plan.failed_assert;
       conflicts_.fetch_add(1, std::memory_order_relaxed);
