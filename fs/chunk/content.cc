@@ -36,7 +36,7 @@ Result<Content> ParseContent(const pb::Inode& record, const Geometry& geometry) 
     return Status::Corruption("inode " + std::to_string(record.ino()) + ": " + what);
   };
   if (content.size > kMaxFileBytes) {
-    return corrupt("size beyond the largest file");
+    return corrupt("size exceeds the maximum file size");
   }
   if (!content.chunked) {
     if (content.size > kMaxInlineBytes || content.overlay != 0 || content.patch != 0 ||

@@ -18,7 +18,7 @@ Result<std::vector<PatchRun>> ParsePatch(ByteView patch, uint64_t file_bytes,
     if (!GetVarint64(&patch, &run.offset) || !GetLengthPrefixed(&patch, &run.bytes) ||
         run.offset < end || run.end() <= run.offset || run.end() > file_bytes ||
         run.offset / chunk_bytes != (run.end() - 1) / chunk_bytes) {
-      return Status::Corruption("patch of a file: malformed");
+      return Status::Corruption("malformed file patch");
     }
   }
   return runs;

@@ -103,7 +103,7 @@ Result<std::unique_ptr<FuseMount>> FuseMount::Create(const FuseOptions& options,
   fuse_session* session = fuse_session_new(&args, &ops, sizeof(ops), server.get());
   fuse_opt_free_args(&args);
   if (session == nullptr) {
-    return Status::InvalidArgument("libfuse does not take the options '" + joined + "'");
+    return Status::InvalidArgument("libfuse rejects the options '" + joined + "'");
   }
   server->SetSession(session);
   // libfuse takes a connection that is made already by this name.

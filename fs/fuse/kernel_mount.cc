@@ -68,7 +68,7 @@ class Descriptor {
 Status SetString(int context, const std::string& key, const std::string& value) {
   return fsconfig(context, FSCONFIG_SET_STRING, key.c_str(), value.c_str(), 0) == 0
              ? Status::Ok()
-             : Failed("the kernel does not take " + key + "=" + value);
+             : Failed("the kernel rejects " + key + "=" + value);
 }
 
 // Gives the filesystem the words that are its own; the others are added up in `attributes`.
@@ -86,7 +86,7 @@ Status Configure(int context, const std::vector<std::string>& words, unsigned* a
     if (equals != std::string::npos) {
       KVFS_RETURN_IF_ERROR(SetString(context, word.substr(0, equals), word.substr(equals + 1)));
     } else if (fsconfig(context, FSCONFIG_SET_FLAG, word.c_str(), nullptr, 0) != 0) {
-      return Failed("the kernel does not take '" + word + "'");
+      return Failed("the kernel rejects '" + word + "'");
     }
   }
   return Status::Ok();
@@ -115,11 +115,11 @@ Result<std::unique_ptr<KernelMount>> KernelMount::Create(const std::string& sour
   unsigned attributes = 0;
   KVFS_RETURN_IF_ERROR(Configure(context.get(), words, &attributes));
   if (fsconfig(context.get(), FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0) {
-    return Failed("cannot make the mount");
+    return Failed("cannot create the mount");
   }
   const int mount = fsmount(context.get(), FSMOUNT_CLOEXEC, attributes);
   if (mount < 0) {
-    return Failed("cannot make the mount");
+    return Failed("cannot create the mount");
   }
   return std::unique_ptr<KernelMount>(new KernelMount(device.Take(), mount));
 }
@@ -139,7 +139,7 @@ Status KernelMount::AwaitAnswer() {
   // The root is not known to the kernel yet, so this asks the daemon.
   if (statx(mount_, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS | STATX_MNT_ID,
             &facts) != 0) {
-    return Failed("the mount does not answer");
+    return Failed("the mount does not respond");
   }
   device_number_ = makedev(facts.stx_dev_major, facts.stx_dev_minor);
   mount_id_ = facts.stx_mnt_id;

@@ -88,7 +88,7 @@ Task<Result<Differences>> Exchange::ComparePlaces(env::NodeId peer, Tree tree,
     KVFS_CO_ASSIGN_OR_RETURN(const auto there, Parse<pb::PlacesReply>(answer));
     const size_t told = there.places();
     if (told == 0 || told > places.size() - at) {
-      co_return Status::InvalidArgument("message of a peer: other places than were asked for");
+      co_return Status::InvalidArgument("invalid message from a peer: wrong ring range");
     }
     request.mutable_places()->Truncate(static_cast<int>(told));
     pb::PlacesReply here;

@@ -156,7 +156,7 @@ Status MerkleStore::Load(uint32_t partition) {
       ByteView number = notes->key().substr(begin.size() - 2);
       uint16_t place = 0;
       if (!GetBigEndian16(&number, &place) || !number.empty()) {
-        return Status::Corruption("key of a sum of digests: malformed");
+        return Status::Corruption("malformed key of a Merkle tree digest");
       }
       KVFS_ASSIGN_OR_RETURN(here.sums[static_cast<size_t>(tree)][place - first],
                             DecodeSum(notes->value()));
@@ -247,7 +247,7 @@ Result<std::vector<Sum>> MerkleStore::Sums(Tree tree, const std::vector<PlaceRan
   for (const PlaceRange& range : ranges) {
     if (range.group == 0 || range.count == 0 || range.count % range.group != 0 ||
         range.count > kPlaces || range.first > kPlaces - range.count) {
-      return Status::InvalidArgument("no such range of places");
+      return Status::InvalidArgument("invalid ring range");
     }
     for (uint32_t place = range.first; place < range.first + range.count; ++place) {
       if ((place - range.first) % range.group == 0) {

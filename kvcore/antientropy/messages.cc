@@ -20,7 +20,7 @@ pb::SumsRequest SumsRequestOf(Tree tree, const std::vector<PlaceRange>& ranges) 
 
 Result<Tree> TreeOf(uint32_t number) {
   if (number >= std::size(kTrees)) {
-    return Status::InvalidArgument("message of a peer: no such tree");
+    return Status::InvalidArgument("invalid message from a peer: unknown Merkle tree");
   }
   return kTrees[number];
 }
@@ -31,12 +31,12 @@ Result<std::vector<PlaceRange>> RangesOf(const pb::SumsRequest& request) {
   for (const pb::PlaceRange& range : request.ranges()) {
     if (range.group() == 0 || range.count() == 0 || range.count() > kPlaces ||
         range.count() % range.group() != 0 || range.first() > kPlaces - range.count()) {
-      return Status::InvalidArgument("message of a peer: no such range of places");
+      return Status::InvalidArgument("invalid message from a peer: invalid ring range");
     }
     ranges.push_back({range.first(), range.count(), range.group()});
     groups += ranges.back().groups();
     if (groups > kMaxSums || ranges.size() > kMaxSums) {
-      return Status::InvalidArgument("message of a peer: asks for too many sums");
+      return Status::InvalidArgument("invalid message from a peer: too many digests requested");
     }
   }
   return ranges;
@@ -53,7 +53,7 @@ Bytes SumsBytes(const std::vector<Sum>& sums) {
 
 Result<std::vector<Sum>> SumsOf(ByteView bytes) {
   if (bytes.size() % kSumBytes != 0) {
-    return Status::InvalidArgument("message of a peer: sums cut short");
+    return Status::InvalidArgument("invalid message from a peer: truncated digests");
   }
   std::vector<Sum> sums;
   for (size_t at = 0; at < bytes.size(); at += kSumBytes) {

@@ -18,7 +18,7 @@ template <typename Message>
 Result<Message> Parse(ByteView body) {
   Message message;
   if (!message.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
-    return Status::InvalidArgument("message of a peer: cannot be read");
+    return Status::InvalidArgument("invalid message from a peer: cannot be parsed");
   }
   return message;
 }

@@ -25,7 +25,7 @@ Status Comparison::Take(const std::vector<Sum>& own, const std::vector<Sum>& oth
     groups += range.groups();
   }
   if (own.size() != groups || other.size() != groups) {
-    return Status::InvalidArgument("sums of other places than were asked for");
+    return Status::InvalidArgument("the digests do not cover the requested ring range");
   }
   std::vector<PlaceRange> narrower;
   size_t at = 0;

@@ -89,8 +89,8 @@ uint64_t Scrubber::Step() {
   const bool is_unreadable = !entries->status().ok();
   if (!std::exchange(is_in_unreadable_, is_unreadable) && is_unreadable) {
     Count(&Counts::failures);
-    Tell("keys cannot be read: " + entries->status().ToString() +
-         "; a node that is started with an empty directory takes everything over anew");
+    Tell("scrub cannot read the stored keys: " + entries->status().ToString() +
+         "; to rebuild this node from the other replicas, restart it on an empty data directory");
   }
   if (is_unreadable) {  // on at the next place
     next_key_.resize(first_place.size());
@@ -143,10 +143,10 @@ Task<Result<bool>> Scrubber::Mend(ChunkId id) {
   if (!mended.ok()) {
     Count(&Counts::failures);
     Tell(chunk + " is damaged or missing: " + mended.status().message() +
-         "; `kvfs-admin scrub` tries again");
+         "; run `kvfs-admin scrub` to retry the repair");
   } else if (*mended) {
     Count(&Counts::mended_chunks);
-    Tell(chunk + " was damaged or missing, and is brought from another node");
+    Tell(chunk + " was damaged or missing and has been restored from another node");
   }
   co_return mended;
 }

@@ -41,7 +41,7 @@ Result<pb::PlacesReply> Service::List(const pb::PlacesRequest& request) const {
   size_t bytes = 0;
   for (const uint32_t place : request.places()) {
     if (place > 0xffff) {
-      return Status::InvalidArgument("message of a peer: no such place");
+      return Status::InvalidArgument("invalid message from a peer: invalid ring position");
     }
     const auto at = static_cast<uint16_t>(place);
     pb::PlacesReply one;

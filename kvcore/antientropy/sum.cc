@@ -27,7 +27,7 @@ void Encode(const Sum& sum, Bytes* out) {
 Result<Sum> DecodeSum(ByteView in) {
   Sum sum;
   if (!GetFixed64(&in, &sum.high) || !GetFixed64(&in, &sum.low) || !in.empty()) {
-    return Status::Corruption("sum of digests: malformed");
+    return Status::Corruption("malformed Merkle tree digest");
   }
   return sum;
 }

@@ -29,7 +29,7 @@ Result<SecretKey> SecretKey::Parse(ByteView text) {
     good = error == std::errc() && end == byte + 2;
   }
   if (!good) {
-    return Status::InvalidArgument("is not a key: 64 hexadecimal digits");
+    return Status::InvalidArgument("is not a key: expected 64 hexadecimal digits");
   }
   return key;
 }
@@ -41,7 +41,7 @@ bool SecretKey::operator==(const SecretKey& other) const {
 void FillRandom(unsigned char* out, size_t size) {
   if (RAND_bytes(out, static_cast<int>(size)) != 1) {
     // Keys and salts drawn from anything weaker would protect nothing: there is no way to go on.
-    std::fputs("kvfs: the system has no random numbers\n", stderr);
+    std::fputs("kvfs: cannot get random numbers from the system\n", stderr);
     std::abort();
   }
 }

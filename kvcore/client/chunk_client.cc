@@ -166,7 +166,7 @@ void ChunkClient::TakeAnswer(env::NodeId home, const Result<Bytes>& answer,
   if (!answer.ok()) {
     reply = answer.status();
   } else if (!reply->ParseFromString(*answer)) {
-    reply = Status::InvalidArgument("reply of a peer: cannot be read");
+    reply = Status::InvalidArgument("invalid reply from a peer: cannot be parsed");
   }
   const Round::News news = round->Add(home, reply);
   if (news == Round::News::kMajority || (news == Round::News::kFirst && available)) {
@@ -213,7 +213,8 @@ Task<Status> ChunkClient::Hint(std::vector<env::NodeId> homes, pb::PutChunkReque
   const auto bare = std::make_shared<const Bytes>(request.SerializeAsString());
 
   const size_t wanted = std::max(homes.size(), HomesOf(id).size() / 2 + 1);
-  Status last = Status::Unavailable("nobody keeps the chunk for its homes");
+  Status last =
+      Status::Unavailable("no fallback node can store the chunk for its unreachable replicas");
   size_t kept = 0;
   for (size_t i = 0; i < nodes.size() && kept < wanted; ++i) {
     const auto& body = i < homes.size() ? bare : whole;
@@ -253,7 +254,7 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
       }
     }
     if (clock_->MonotonicMicros() >= deadline) {
-      co_return Status::Unavailable("too few of the homes of a chunk can be reached: " +
+      co_return Status::Unavailable("cannot store a chunk on enough replicas: " +
                                     round->last_error().message());
     }
     if (round->lacks_bytes()) {

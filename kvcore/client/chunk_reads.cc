@@ -39,19 +39,19 @@ Task<Result<Bytes>> ChunkClient::ReadAt(std::vector<env::NodeId> nodes, ChunkId 
     } else if (!answer.ok()) {
       unanswered = answer.status();
     } else if (!reply.ParseFromString(*answer)) {
-      unanswered = Status::InvalidArgument("reply of a peer: cannot be read");
+      unanswered = Status::InvalidArgument("invalid reply from a peer: cannot be parsed");
     } else if (reply.present() && IsSound(reply.data(), id, part)) {
       co_return std::move(*reply.mutable_data());
     } else if (reply.present()) {
-      damage = Status::Corruption("chunk " + ToHex(AsBytes(id)) + " is damaged at node " +
+      damage = Status::Corruption("chunk " + ToHex(AsBytes(id)) + " is damaged on node " +
                                   std::to_string(node));
     }
   }
   if (!unanswered.ok()) {
-    co_return Status::Unavailable("no home that has chunk " + ToHex(AsBytes(id)) +
-                                  " can be reached: " + unanswered.message());
+    co_return Status::Unavailable("no replica that has chunk " + ToHex(AsBytes(id)) +
+                                  " is reachable: " + unanswered.message());
   }
-  co_return !damage.ok() ? damage : Status::NotFound("no home has chunk " + ToHex(AsBytes(id)));
+  co_return !damage.ok() ? damage : Status::NotFound("no replica has chunk " + ToHex(AsBytes(id)));
 }
 
 Task<Result<Bytes>> ChunkClient::Find(ChunkId id, Part part, int64_t deadline, Absence absence) {
@@ -69,8 +69,8 @@ Task<Result<Bytes>> ChunkClient::Find(ChunkId id, Part part, int64_t deadline, A
       if (bytes.status().code() == Code::kNotFound && absence == Absence::kAtFallbacksToo &&
           !copies.silent.empty()) {
         bytes =
-            Status::Unavailable("chunk " + ToHex(AsBytes(id)) + " may be at node " +
-                                std::to_string(copies.silent.front()) + ", which does not answer");
+            Status::Unavailable("chunk " + ToHex(AsBytes(id)) + " may be on node " +
+                                std::to_string(copies.silent.front()) + ", which is unreachable");
       }
     }
     if (bytes.status().code() != Code::kUnavailable || clock_->MonotonicMicros() >= deadline) {
@@ -85,7 +85,7 @@ Task<Result<ChunkInfo>> ChunkClient::Info(ChunkId id) {
   request.set_id(Bytes(AsBytes(id)));
   const std::vector<env::NodeId> homes = HomesOf(id);
   ChunkInfo found;
-  Status last = Status::Unavailable("no home of the chunk can be reached");
+  Status last = Status::Unavailable("no replica of the chunk is reachable");
   bool any = false;
   for (const env::NodeId home : homes) {
     Bytes body = request.SerializeAsString();
@@ -158,7 +158,7 @@ Task<Result<ReferencePage>> ChunkClient::List(ReferenceCursor cursor) {
     if (!reply.ParseFromString(answer) ||
         (reply.more() &&
          (reply.chunks().empty() || reply.chunks().rbegin()->id() <= cursor.after))) {
-      co_return Status::InvalidArgument("reply of a peer: cannot be read");
+      co_return Status::InvalidArgument("invalid reply from a peer: cannot be parsed");
     }
     for (const pb::ListedChunk& chunk : reply.chunks()) {
       KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, replication::ChunkIdOf(chunk.id()));

@@ -190,7 +190,7 @@ Task<Status> ClusterClient::LoadInfo() {
       pb::ClusterInfo info;
       if (!info.ParseFromString(item->value()) || info.chunk_bytes() < 4096 ||
           info.chunk_bytes() > 64u << 20) {
-        co_return Status::Corruption("what the cluster was made with: malformed");
+        co_return Status::Corruption("malformed record of the cluster's settings");
       }
       info_.name_hash_key = {info.name_hash_k0(), info.name_hash_k1()};
       info_.chunk_bytes = info.chunk_bytes();
@@ -258,7 +258,7 @@ Task<Result<pb::ReadReply>> ClusterClient::ReadPk(pb::ReadRequest request, int64
     pb::ReadRequest copy = request;
     KVFS_CO_ASSIGN_OR_RETURN(pb::ReadReply reply, co_await keys_.Read(std::move(copy), deadline));
     if (reply.pages_size() != request.ranges_size()) {
-      co_return Status::InvalidArgument("reply of a peer: another number of ranges");
+      co_return Status::InvalidArgument("invalid reply from a peer: wrong number of ranges");
     }
     bool is_stale = false;
     const pb::Page met = std::move(*reply.mutable_pages(reply.pages_size() - 1));

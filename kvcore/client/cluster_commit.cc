@@ -65,8 +65,9 @@ Task<CommitResult> ClusterClient::SubmitWidely(Commit commit, int64_t deadline) 
     const Status held = co_await HoldWidely(pks[i], state, sync, deadline);
     if (!held.ok()) {
       // Whoever is told this must not think that it has not happened.
-      result.status = Status(Code::kOutcomeUnknown,
-                             "it has happened, and a majority holds it; but " + held.message());
+      result.status =
+          Status(Code::kOutcomeUnknown,
+                 "the change is committed on a majority of the replicas, but " + held.message());
     }
   }
   co_return result;

@@ -75,7 +75,7 @@ Task<Status> ClusterClient::Sync() {
     const auto electorate = ElectorateAt(std::max(options_.write_level, Level::kQuorum), {},
                                          parts_.placement->ElectorateOf(partition));
     if (!electorate.HasMajority(has_synced)) {
-      co_return last.Annotate("not on enough disks");
+      co_return last.Annotate("cannot sync to enough replicas");
     }
   }
   unsynced_.Synced(chunks);

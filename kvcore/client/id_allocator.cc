@@ -79,7 +79,7 @@ Task<Result<Realm>> IdAllocator::AllocateRealm(uint64_t number) {
     if (item.has_value()) {
       const std::optional<uint64_t> first = DecodeCounter(*item);
       if (!first.has_value()) {
-        co_return Status::Corruption("the numbers of a realm: malformed");
+        co_return Status::Corruption("malformed inode number range of a restricted subtree");
       }
       co_return Realm{.number = number, .first_of_home = *first};
     }
@@ -183,13 +183,13 @@ Task<Result<uint64_t>> IdAllocator::FetchAdd(Counter counter, uint64_t count,
     if (item.has_value()) {
       const std::optional<uint64_t> next = DecodeCounter(*item);
       if (!next.has_value()) {
-        co_return Status::Corruption("a counter of the cluster: malformed");
+        co_return Status::Corruption("malformed cluster counter");
       }
       first = std::max(first, *next);
       unchanged.version = item->version;
     }
     if (first >= counter.end - count) {
-      co_return Status::NoSpace("all numbers are used up");
+      co_return Status::NoSpace("the cluster has run out of ids");
     }
     Status written = co_await WriteIf(counter.key.pk, unchanged, first + count, deadline);
     if (written.ok()) {

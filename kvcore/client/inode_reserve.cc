@@ -24,7 +24,7 @@ Result<InodeBlock> InodeReserve::Load() {
   ByteView in = *note;
   if (!GetFixed64(&in, &block.next) || !GetFixed64(&in, &block.end) || !in.empty() ||
       block.next > block.end) {
-    return Status::Corruption("note of the inode numbers put by: malformed");
+    return Status::Corruption("malformed local record of reserved inode numbers");
   }
   return block;
 }

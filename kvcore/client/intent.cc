@@ -33,7 +33,7 @@ Result<Intent> DecodeIntent(ByteView value) {
   replication::pb::Intent proto;
   if (!proto.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
       !replication::CheckUserPk(proto.deciding_pk()).ok() || proto.txn().op().session() == 0) {
-    return Status::Corruption("intent of a commit over several partition keys: malformed");
+    return Status::Corruption("malformed intent record of a multi-key commit");
   }
   Intent intent;
   intent.deciding_pk = proto.deciding_pk();

@@ -10,7 +10,8 @@ constexpr size_t kMaxAddressBytes = 300;
 constexpr size_t kPublicKeyBytes = 32;
 
 Status NotUnderstood() {
-  return Status::InvalidArgument("it answers what this kvfs does not understand");
+  return Status::InvalidArgument(
+      "its reply cannot be parsed; check that it runs a compatible version of kvfs");
 }
 
 }  // namespace

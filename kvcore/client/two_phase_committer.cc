@@ -37,7 +37,7 @@ Status AsDefiniteFailure(const Status& status) {
 }
 
 Status ContentionTimeout() {
-  return Status::Unavailable("others change the same directories all the time");
+  return Status::Unavailable("too many concurrent changes to the same directories; try again");
 }
 
 Task<CommitResult> NothingToApply() { co_return CommitResult(); }

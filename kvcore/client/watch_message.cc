@@ -10,7 +10,7 @@ Result<pb::WatchRequest> ParseWatchRequest(ByteView body, uint32_t partition_bit
   pb::WatchRequest request;
   if (!request.ParseFromArray(body.data(), static_cast<int>(body.size())) ||
       request.session() == 0 || request.partitions().size() != BitmapBytes(partition_bits)) {
-    return Status::InvalidArgument("message of a peer: a request to watch that cannot be");
+    return Status::InvalidArgument("invalid message from a peer: invalid watch request");
   }
   return request;
 }
@@ -19,7 +19,7 @@ Result<pb::ChangedNotice> ParseChangedNotice(ByteView body) {
   pb::ChangedNotice notice;
   if (!notice.ParseFromArray(body.data(), static_cast<int>(body.size())) || notice.session() == 0 ||
       notice.sequence() == 0) {
-    return Status::InvalidArgument("message of a peer: a notice that cannot be");
+    return Status::InvalidArgument("invalid message from a peer: invalid change notification");
   }
   for (const pb::ChangedItems& items : notice.items()) {
     KVFS_RETURN_IF_ERROR(replication::CheckUserPk(items.pk()));
@@ -27,7 +27,7 @@ Result<pb::ChangedNotice> ParseChangedNotice(ByteView body) {
       KVFS_RETURN_IF_ERROR(replication::CheckUserCk(ck));
     }
     if (items.all() != items.cks().empty()) {
-      return Status::InvalidArgument("message of a peer: a notice that cannot be");
+      return Status::InvalidArgument("invalid message from a peer: invalid change notification");
     }
   }
   return notice;

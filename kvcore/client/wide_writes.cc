@@ -79,8 +79,9 @@ Task<Status> WideWrites::Await(Bytes pk, State state, bool sync, int64_t deadlin
       for (const env::NodeId home : round->Failed()) {
         missing += (missing.empty() ? "node " : ", node ") + std::to_string(home);
       }
-      co_return Status::Unavailable("level " + std::string(LevelName(level_)) + " lacks " +
-                                    (missing.empty() ? "a settled layout" : missing));
+      co_return Status::Unavailable(
+          "consistency level " + std::string(LevelName(level_)) + " cannot be met " +
+          (missing.empty() ? "during a layout change" : "without " + missing));
     }
     co_await env::SleepFor(scheduler_, pause);
   }

@@ -110,17 +110,17 @@ Result<Message> DecodeMessage(ByteView in) {
   uint64_t count = 0;
   if (!GetNumber(&in, UINT64_MAX, &message.sequence) || !GetFixed64(&in, &message.subject) ||
       !GetPeer(&in, &message.sender) || !GetNumber(&in, kMaxRumors, &count)) {
-    return Bad("cut off");
+    return Bad("truncated");
   }
   for (uint64_t i = 0; i < count; ++i) {
     Rumor rumor;
     if (!GetRumor(&in, &rumor)) {
-      return Bad("bad rumour");
+      return Bad("bad gossip entry");
     }
     message.rumors.push_back(std::move(rumor));
   }
   if (!in.empty()) {
-    return Bad("bytes after the last rumour");
+    return Bad("extra bytes after the last gossip entry");
   }
   return message;
 }

@@ -38,7 +38,7 @@ Result<BranchCounts> DecodeCounts(ByteView in) {
     if (!read || !GetVarint64(&in, &count) || count == 0 ||
         before - in.size() != static_cast<size_t>(VarintLength(count)) ||
         (!counts.empty() && counts.rbegin()->first >= actor)) {
-      return Status::Corruption("note of a branch: malformed");
+      return Status::Corruption("malformed branch record");
     }
     counts.emplace_hint(counts.end(), actor, count);
   }

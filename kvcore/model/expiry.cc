@@ -22,7 +22,7 @@ Result<uint64_t> ExpiredBelow(ItemSource* items, ByteView pk, uint64_t session) 
   ByteView in = *stored;
   uint64_t below = 0;
   if (!GetVarint64(&in, &below) || !in.empty()) {
-    return Status::Corruption("mark of expired operations: malformed");
+    return Status::Corruption("malformed marker of expired operations");
   }
   return below;
 }

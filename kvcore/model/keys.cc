@@ -32,20 +32,20 @@ Status BadKey(const char* what) { return Status::Corruption(std::string("key: ")
 
 Status CheckUserPk(ByteView pk) {
   if (pk.empty() || pk.size() > kMaxPkBytes) {
-    return Status::InvalidArgument("a partition key has 1 to 64 bytes");
+    return Status::InvalidArgument("a partition key must be 1 to 64 bytes long");
   }
   if (IsChunkPk(pk) || IsWorkPk(pk)) {
-    return Status::InvalidArgument("a partition key reserved by the store");
+    return Status::InvalidArgument("the partition key is reserved for internal use");
   }
   return Status::Ok();
 }
 
 Status CheckUserCk(ByteView ck) {
   if (ck.empty() || ck.size() > kMaxCkBytes) {
-    return Status::InvalidArgument("a clustering key has 1 to 1024 bytes");
+    return Status::InvalidArgument("a clustering key must be 1 to 1024 bytes long");
   }
   if (ck[0] == kStateCk || ck[0] == kReservedCkEnd) {
-    return Status::InvalidArgument("a clustering key reserved by the store");
+    return Status::InvalidArgument("the clustering key is reserved for internal use");
   }
   return Status::Ok();
 }
@@ -209,7 +209,7 @@ namespace {
 
 Result<ParsedKey> ParseBranchKey(ParsedKey parsed, bool check_place) {
   if (!CheckUserPk(parsed.pk).ok() || (check_place && PlaceOf(parsed.pk) != parsed.place)) {
-    return BadKey("no place for a branch");
+    return BadKey("invalid branch key");
   }
   if (parsed.ck == ByteView(&kStateCk, 1)) {
     parsed.kind = KeyKind::kBranchNote;
@@ -254,7 +254,7 @@ Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
     return parsed;
   }
   if (check_place && PlaceOf(parsed.pk) != parsed.place) {
-    return BadKey("not where its partition key belongs");
+    return BadKey("ring position does not match the partition key");
   }
   if (IsChunkPk(parsed.pk)) {
     if (parsed.ck.size() == 1 && parsed.ck[0] == kChunkDataCk) {
@@ -291,7 +291,7 @@ Result<WorkKey> DecodeWorkCk(ByteView ck) {
   WorkKey work;
   uint64_t due = 0;
   if (!GetBigEndian64(&ck, &due) || ck.size() < 2 || ck.size() > 1 + kMaxWorkIdBytes) {
-    return BadKey("bad line of the work index");
+    return BadKey("bad work index entry");
   }
   work.due_millis = static_cast<int64_t>(due ^ kSignBit);
   work.kind = static_cast<uint8_t>(ck[0]);
@@ -301,22 +301,22 @@ Result<WorkKey> DecodeWorkCk(ByteView ck) {
 
 Result<WorkKey> DecodePkWorkCk(ByteView ck) {
   return ck.starts_with(kPkWorkCk) ? DecodeWorkCk(ck.substr(sizeof(kPkWorkCk) - 1))
-                                   : BadKey("bad line of the work index");
+                                   : BadKey("bad work index entry");
 }
 
 Result<ChunkRef> DecodeRefCk(ByteView ck) {
   ChunkRef ref;
   if (ck.empty() || ck[0] != kChunkRefCk) {
-    return BadKey("bad reference of a chunk");
+    return BadKey("bad chunk reference");
   }
   ck.remove_prefix(1);
   if (!GetBigEndian64(&ck, &ref.home) || !GetBigEndian64(&ck, &ref.ino) || ck.empty()) {
-    return BadKey("bad reference of a chunk");
+    return BadKey("bad chunk reference");
   }
   ref.level = static_cast<uint8_t>(ck[0]);
   ck.remove_prefix(1);
   if (!GetBigEndian64(&ck, &ref.position) || !ck.empty()) {
-    return BadKey("bad reference of a chunk");
+    return BadKey("bad chunk reference");
   }
   return ref;
 }
@@ -338,7 +338,7 @@ Result<PkState> DecodePkState(ByteView in) {
   PkState state;
   if (!GetVarint64(&in, &state.epoch.number) || !GetVarint64(&in, &state.epoch.node) ||
       !GetVarint64(&in, &state.seq) || !in.empty()) {
-    return Status::Corruption("state of a partition key: malformed");
+    return Status::Corruption("malformed partition key state");
   }
   return state;
 }

@@ -27,7 +27,7 @@ Bytes EncodeLatest(const LatestNote& note) {
 
 Result<LatestNote> DecodeLatest(ByteView in) {
   const auto bad = [] {
-    return Status::Corruption("note of the latest transaction of a partition key: malformed");
+    return Status::Corruption("malformed record of a partition key's latest transaction");
   };
   LatestNote note;
   ByteView state;

@@ -11,7 +11,7 @@ namespace {
 enum Form : char { kList = 1, kAll = 2 };
 constexpr uint8_t kAnyWhy = MergedItem::kSiblings | MergedItem::kCameBack | MergedItem::kKept;
 
-Status Bad() { return Status::Corruption("line of work left by a merge: malformed"); }
+Status Bad() { return Status::Corruption("malformed background job of a merge"); }
 
 }  // namespace
 

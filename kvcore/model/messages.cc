@@ -36,28 +36,32 @@ template <typename Reply>
 Status ReadError(const Reply& reply) {
   const Reason legacy =
       reply.message() == kStrongRefusalText ? Reason::kStrongRefusal : Reason::kNone;
-  return {static_cast<Code>(reply.code()), reply.message(),
+  // The fixed text is for the wire only; users get one that explains itself.
+  return {static_cast<Code>(reply.code()),
+          legacy == Reason::kNone ? reply.message()
+                                  : "the directory is strong and cannot be used without a quorum; "
+                                    "bring the other nodes back",
           reply.has_reason() ? ReasonFromWire(reply.reason()) : legacy};
 }
 
 Status Bad(const char* what) {
-  return Status::InvalidArgument(std::string("message of a peer: ") + what);
+  return Status::InvalidArgument(std::string("invalid message from a peer: ") + what);
 }
 
 Status CheckEpoch(const pb::Epoch& epoch) {
-  return epoch.number() == 0 || epoch.node() == 0 ? Bad("no epoch") : Status::Ok();
+  return epoch.number() == 0 || epoch.node() == 0 ? Bad("missing term") : Status::Ok();
 }
 
 // Of a pk's range: what its users write, its state and outcomes.
 Status CheckCk(ByteView ck) {
   const Bytes key = PkPrefix(0, "x") + Bytes(ck);
-  return ck.empty() ? Bad("no clustering key") : ParseKey(key, false).status();
+  return ck.empty() ? Bad("missing clustering key") : ParseKey(key, false).status();
 }
 
 Status CheckEntries(const google::protobuf::RepeatedPtrField<pb::Entry>& entries) {
   for (const pb::Entry& entry : entries) {
     if (!CheckCk(entry.ck()).ok()) {
-      return Bad("a clustering key that cannot be");
+      return Bad("invalid clustering key");
     }
   }
   return Status::Ok();
@@ -75,7 +79,7 @@ Status Check(const pb::ApplyRequest& request) {
   KVFS_RETURN_IF_ERROR(CheckUserPk(request.pk()));
   KVFS_RETURN_IF_ERROR(CheckEpoch(request.epoch()));
   if (FromProto(request.next()) <= FromProto(request.previous())) {
-    return Bad("a transaction that leads backwards");
+    return Bad("a transaction does not advance the state");
   }
   return CheckEntries(request.entries());
 }
@@ -88,10 +92,10 @@ Status Check(const pb::PageReply& reply) {
   ByteView last(&kStateCk, 1);
   for (const pb::Entry& entry : reply.entries()) {
     if (std::exchange(last, entry.ck()) >= entry.ck()) {
-      return Bad("a page out of order");
+      return Bad("page out of order");
     }
     if (entry.ck() == LatestCk() && !entry.erase() && !DecodeLatest(entry.value()).ok()) {
-      return Bad("a note of the latest transaction that cannot be");
+      return Bad("invalid record of the latest transaction");
     }
   }
   return CheckEntries(reply.entries());
@@ -119,7 +123,7 @@ Status CheckHeld(const google::protobuf::RepeatedPtrField<pb::BranchCount>& held
   uint64_t last = 0;
   for (int i = 0; i < held.size(); ++i) {
     if (held[i].count() == 0 || (i > 0 && held[i].actor() <= last)) {
-      return Bad("a note of a branch that cannot be");
+      return Bad("invalid branch record");
     }
     last = held[i].actor();
   }
@@ -133,19 +137,19 @@ Status CheckBranchEntries(const google::protobuf::RepeatedPtrField<pb::Entry>& e
       continue;
     }
     if (entry.erase() || !CheckBranchCk(entry.ck()).ok()) {
-      return Bad("an entry of a branch that cannot be");
+      return Bad("invalid branch entry");
     }
     if (!(IsBranchOutcomeCk(entry.ck()) ? DecodeOutcome(entry.value()).status()
                                         : versioning::Decode(entry.value()).status())
              .ok()) {
-      return Bad("a value of a branch that cannot be");
+      return Bad("invalid branch value");
     }
   }
   return Status::Ok();
 }
 Status Check(const pb::BranchPushRequest& request) {
   KVFS_RETURN_IF_ERROR(CheckUserPk(request.pk()));
-  return request.count() == 0 ? Bad("a transaction of a branch without a number")
+  return request.count() == 0 ? Bad("branch transaction without a number")
                               : CheckBranchEntries(request.entries(), true);
 }
 Status Check(const pb::BranchInstallRequest& request) { return CheckUserPk(request.pk()); }
@@ -160,37 +164,37 @@ Status Check(const pb::BranchPageReply& reply) {
 }
 Status Check(const pb::MergeRequest& request) { return CheckUserPk(request.pk()); }
 Status Check(const pb::MergeReply& reply) {
-  return reply.code() > static_cast<uint32_t>(Code::kOutcomeUnknown) ? Bad("an unknown code")
+  return reply.code() > static_cast<uint32_t>(Code::kOutcomeUnknown) ? Bad("unknown status code")
                                                                      : Status::Ok();
 }
 Status Check(const pb::MergeNowRequest& request) { return CheckUserPk(request.pk()); }
 Status Check(const pb::SubmitRequest& request) {
   if (request.op().session() == 0 || request.attempt() == 0) {
-    return Bad("an operation without a name");
+    return Bad("operation without an id");
   }
   for (const pb::Assert& assertion : request.asserts()) {
     if (assertion.kind() > static_cast<uint32_t>(Assert::Kind::kPrefixEmpty)) {
-      return Bad("an assert of an unknown kind");
+      return Bad("unknown kind of precondition");
     }
   }
   for (const pb::Entry& entry : request.work()) {
     if (!DecodeWorkCk(entry.ck()).ok()) {
-      return Bad("a line of the work index that cannot be");
+      return Bad("invalid work index entry");
     }
   }
   if (request.set_strong() > kMakeAvailable) {
-    return Bad("neither strong nor available");
+    return Bad("invalid consistency mode");
   }
   return CheckTxn(TxnOf(request));
 }
 Status Check(const pb::RelayRequest& request) {
   return !IsRelayed(static_cast<Method>(request.method())) || request.others_size() > kMostRelayed
-             ? Bad("not what is passed on")
+             ? Bad("this request cannot be relayed")
              : Status::Ok();
 }
 Status Check(const pb::RelayReply& /*reply*/) { return Status::Ok(); }
 Status Check(const pb::SubmitReply& reply) {
-  return reply.code() > static_cast<uint32_t>(Code::kOutcomeUnknown) ? Bad("an unknown code")
+  return reply.code() > static_cast<uint32_t>(Code::kOutcomeUnknown) ? Bad("unknown status code")
                                                                      : Status::Ok();
 }
 Status Check(const pb::ReadRequest& request) {
@@ -214,7 +218,7 @@ Status Check(const pb::ReadRequest& request) {
 Status Check(const pb::ReadReply& reply) {
   if (reply.code() > static_cast<uint32_t>(Code::kOutcomeUnknown) ||
       (!reply.ok() && reply.code() == 0)) {
-    return Bad("an unknown code");
+    return Bad("unknown status code");
   }
   for (const pb::Page& page : reply.pages()) {
     KVFS_RETURN_IF_ERROR(CheckEntries(page.entries()));
@@ -247,7 +251,7 @@ Result<Message> Parse(ByteView body) {
   Message message;
   if (body.size() > kMaxBodyBytes ||
       !message.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
-    return Bad("cannot be read");
+    return Bad("cannot be parsed");
   }
   KVFS_RETURN_IF_ERROR(Check(message));
   return message;

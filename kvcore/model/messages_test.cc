@@ -110,6 +110,7 @@ TEST(Messages, StrongRefusalIsCompatibleWithFirstRelease) {
   released.set_code(static_cast<uint32_t>(Code::kUnavailable));
   released.set_message("strong: nothing is done here without a majority");
   EXPECT_TRUE(IsStrongRefusal(ErrorOf(released)));
+  EXPECT_TRUE(ErrorOf(released).message().starts_with("the directory is strong"));
   pb::ReadReply ours;
   SetError(StrongRefusal(), &ours);
   EXPECT_EQ(ours.code(), released.code());

@@ -25,7 +25,7 @@ Result<std::unique_ptr<NumberSource>> NumberSource::Open(Options options, LocalS
     ByteView in = *stored;
     if (!GetFixed64(&in, &reserved) || !in.empty() || reserved < options.first ||
         reserved > options.end) {
-      return Status::Corruption("note of reserved numbers: malformed");
+      return Status::Corruption("malformed local record of reserved ids");
     }
   } else if (stored.status().code() != Code::kNotFound) {
     return stored.status();
@@ -71,7 +71,7 @@ Task<Result<uint64_t>> NumberSource::Take(uint64_t count) {
       from = reserved_;
     }
     if (options_.end - from < count) {
-      co_return Status::NoSpace("the numbers of this node are used up");
+      co_return Status::NoSpace("this node has run out of ids");
     }
     const uint64_t to = from + std::min(options_.block, options_.end - from);
     KVFS_CO_ASSIGN_OR_RETURN(const Position position, Record(to));

@@ -28,7 +28,7 @@ Result<Outcome> DecodeOutcome(ByteView in) {
                         : form == kHappened && GetFixed64(&in, &outcome.version.high) &&
                               GetFixed64(&in, &outcome.version.low);
   if (!read || !in.empty()) {
-    return Status::Corruption("outcome of an operation: malformed");
+    return Status::Corruption("malformed operation outcome");
   }
   return outcome;
 }

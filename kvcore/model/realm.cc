@@ -12,7 +12,8 @@
 namespace kvfs::replication {
 namespace {
 
-constexpr const char* kOutside = "the key of this client is for a subtree, and this lies outside";
+constexpr const char* kOutside =
+    "the client's key is restricted to a subtree, and the request is outside it";
 
 // The partition keys that a line with this id can be of.
 std::vector<Bytes> PksOfWork(ByteView id, const Realm& realm) {
@@ -120,7 +121,7 @@ Status CheckChange(ItemSource* items, const Txn& txn, const Realm& realm) {
                                  [](const Write& write) { return write.ck == kRealmCk; });
   return is_marked || marks || !puts
              ? Status::Ok()
-             : Status::Unavailable("this home does not know the directory yet");
+             : Status::Unavailable("this replica does not have the directory yet");
 }
 
 Result<bool> IsLineOf(ItemSource* items, const WorkKey& line, const Realm& realm) {

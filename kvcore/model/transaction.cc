@@ -227,10 +227,10 @@ class Planner {
 
 Status CheckWork(const WorkKey& work) {
   if (work.id.empty() || work.id.size() > kMaxWorkIdBytes) {
-    return Status::InvalidArgument("the id of a work item has 1 to 64 bytes");
+    return Status::InvalidArgument("the id of a background job must be 1 to 64 bytes long");
   }
   if (work.kind == kSweepWork) {
-    return Status::InvalidArgument("a kind of work reserved by the store");
+    return Status::InvalidArgument("the kind of background job is reserved for internal use");
   }
   return Status::Ok();
 }
@@ -245,13 +245,13 @@ Status CheckTxn(const Txn& txn) {
   for (const Write& write : txn.writes) {
     KVFS_RETURN_IF_ERROR(CheckUserCk(write.ck));
     if (write.value.size() > kMaxItemBytes) {
-      return Status::InvalidArgument("an item has at most 16 MiB");
+      return Status::InvalidArgument("an item cannot exceed 16 MiB");
     }
   }
   for (const auto& [work, value] : txn.work_puts) {
     KVFS_RETURN_IF_ERROR(CheckWork(work));
     if (value.size() > kMaxItemBytes) {
-      return Status::InvalidArgument("a work item has at most 16 MiB");
+      return Status::InvalidArgument("a background job cannot exceed 16 MiB");
     }
   }
   for (const WorkKey& work : txn.work_erases) {

@@ -72,15 +72,17 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
     identity_ = std::move(*identity);
     if (identity_.cluster_id != options_.cluster_id) {
       co_return Status::InvalidArgument(
-          "this is the store of another cluster, or one that `kvfs mount` made for itself");
+          "the data directory belongs to another cluster or to a standalone mount; check --data "
+          "and --cluster");
     }
     if (identity_.node_id != options_.self) {
-      co_return Status::InvalidArgument("this is the store of node " +
-                                        std::to_string(identity_.node_id) + ", not of node " +
+      co_return Status::InvalidArgument("the data directory belongs to node " +
+                                        std::to_string(identity_.node_id) + ", not to node " +
                                         std::to_string(options_.self));
     }
     if (identity_.partition_bits != options_.partition_bits) {
-      co_return Status::InvalidArgument("the store was made with another number of partitions");
+      co_return Status::InvalidArgument(
+          "the store was created with a different number of partitions");
     }
     // The store may have been rolled back. A node mints less than one dot per microsecond, so the
     // clock is ahead of every dot that the store has forgotten, unless the clock is wrong.
@@ -101,7 +103,7 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
     identity_.node_id = options_.self;
     identity_.partition_bits = options_.partition_bits;
     if (options_.layouts == nullptr) {
-      co_return Status::InvalidArgument("a new node has to be told of its cluster");
+      co_return Status::InvalidArgument("a new node needs the cluster's members or a node to join");
     }
     KVFS_CO_RETURN_IF_ERROR(MarkAsNew());  // durable when the identity is
     Status saved = co_await SaveIdentity(identity_, &store_);
@@ -461,8 +463,7 @@ Task<Status> ClusterNode::CompareLayouts(int64_t micros) {
     if (theirs.id().number > layouts()->newest().id().number) {
       if (is_guess) {
         co_return Status::InvalidArgument(
-            "the members of the cluster have changed since it was made: start this node with "
-            "--join "
+            "the cluster's members have changed since it was created; start this node with --join "
             "instead of --members");
       }
       keeper_->Seen(asked[i]);
@@ -472,8 +473,8 @@ Task<Status> ClusterNode::CompareLayouts(int64_t micros) {
       ++others;
       const std::string words = ring::DifferenceBetween(own->newest().spec(), theirs.spec());
       difference = Status::InvalidArgument(
-          "node " + std::to_string(asked[i]) +
-          " was given other members: " + (words.empty() ? "the partitions lie elsewhere" : words));
+          "node " + std::to_string(asked[i]) + " was started with different members: " +
+          (words.empty() ? "the partitions are assigned differently" : words));
     }
   }
   if (others >= same) {

@@ -70,9 +70,9 @@ Task<Status> Node::Start(const std::string& directory, bool read_only) {
   if (identity.ok()) {
     identity_ = std::move(*identity);
     if (identity_.in_cluster) {
-      co_return Status::InvalidArgument("this is the store of node " +
+      co_return Status::InvalidArgument("the data directory belongs to node " +
                                         std::to_string(identity_.node_id) +
-                                        " of a cluster: mount it with --listen HOST:PORT");
+                                        " of a cluster; mount it with --listen HOST:PORT");
     }
     if (identity_.directory_identity != directory_identity && !read_only) {
       // A copy: whatever it was taken from may go on beside it, and two stores must never mint the
@@ -84,7 +84,7 @@ Task<Status> Node::Start(const std::string& directory, bool read_only) {
   } else if (identity.status().code() != Code::kNotFound) {
     co_return identity.status();
   } else if (read_only) {
-    co_return Status::InvalidArgument("the store was never finished being made");
+    co_return Status::InvalidArgument("the store is incomplete: its creation was interrupted");
   } else {
     identity_ = NewIdentity(env_.random, std::move(directory_identity));
     Status saved = co_await SaveIdentity(identity_, &store_);

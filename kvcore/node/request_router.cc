@@ -160,7 +160,7 @@ Bytes RequestRouter::Members(const replication::Realm& realm) const {
 
 Task<Result<Bytes>> RequestRouter::Administer(Bytes request) {
   if (!admin_) {
-    co_return Status::InvalidArgument("this node is not administrated over the network");
+    co_return Status::InvalidArgument("this node does not accept admin requests over the network");
   }
   Bytes answer = co_await admin_(std::move(request));
   co_return answer;

@@ -10,7 +10,7 @@ using Kind = AgreementMessage::Kind;
 constexpr char kStateFormat = 1;
 
 Status BadAgreement(const char* what) {
-  return Status::Corruption(std::string("agreement on a layout: ") + what);
+  return Status::Corruption(std::string("layout agreement: ") + what);
 }
 
 bool GetCanonicalVarint(ByteView* in, uint64_t* value) {
@@ -37,7 +37,7 @@ void PutLayout(const std::shared_ptr<const Layout>& layout, Bytes* out) {
 Status GetLayout(ByteView* in, std::shared_ptr<const Layout>* layout) {
   uint64_t size = 0;
   if (!GetCanonicalVarint(in, &size) || size > in->size()) {
-    return BadAgreement("cut off in a layout");
+    return BadAgreement("truncated layout");
   }
   if (size > 0) {
     KVFS_ASSIGN_OR_RETURN(Layout decoded, DecodeLayout(in->substr(0, size)));
@@ -94,7 +94,7 @@ Result<AgreementMessage> DecodeAgreementMessage(ByteView in) {
   in.remove_prefix(1);
   if (!GetCanonicalVarint(&in, &message.number) || !GetBallot(&in, &message.ballot) ||
       !GetBallot(&in, &message.accepted)) {
-    return BadAgreement("cut off");
+    return BadAgreement("truncated");
   }
   KVFS_RETURN_IF_ERROR(GetLayout(&in, &message.layout));
   if (!in.empty() || !IsWellFormed(message)) {
@@ -122,7 +122,7 @@ Result<AgreementState> DecodeAgreementState(ByteView in) {
   KVFS_RETURN_IF_ERROR(GetLayout(&in, &state.decided));
   if (state.decided == nullptr || !GetBallot(&in, &state.promised) ||
       !GetBallot(&in, &state.accepted)) {
-    return BadAgreement("cut off");
+    return BadAgreement("truncated");
   }
   KVFS_RETURN_IF_ERROR(GetLayout(&in, &state.accepted_layout));
   const bool has_layout = state.accepted_layout != nullptr;

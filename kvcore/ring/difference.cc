@@ -46,7 +46,7 @@ std::string DifferenceBetween(const LayoutSpec& here, const LayoutSpec& there) {
   for (const Member& member : here.members) {
     const Member* const other = Find(there, member.node);
     if (other == nullptr) {
-      return "node " + std::to_string(member.node) + " is a member here, not there";
+      return "node " + std::to_string(member.node) + " is a member here but not there";
     }
     if (std::string difference = Compare(member, *other); !difference.empty()) {
       return difference;
@@ -54,7 +54,7 @@ std::string DifferenceBetween(const LayoutSpec& here, const LayoutSpec& there) {
   }
   for (const Member& member : there.members) {
     if (Find(here, member.node) == nullptr) {
-      return "node " + std::to_string(member.node) + " is a member there, not here";
+      return "node " + std::to_string(member.node) + " is a member there but not here";
     }
   }
   for (const Datacentre& datacentre : here.datacentres) {
@@ -65,12 +65,12 @@ std::string DifferenceBetween(const LayoutSpec& here, const LayoutSpec& there) {
                      std::to_string(other->replication_factor));
     }
     if (other == nullptr) {
-      return "datacentre " + Quoted(datacentre.name) + " is known here, not there";
+      return "datacentre " + Quoted(datacentre.name) + " is known here but not there";
     }
   }
   for (const Datacentre& datacentre : there.datacentres) {
     if (Find(here, datacentre.name) == nullptr) {
-      return "datacentre " + Quoted(datacentre.name) + " is known there, not here";
+      return "datacentre " + Quoted(datacentre.name) + " is known there but not here";
     }
   }
   return "";

@@ -25,15 +25,15 @@ TEST(Difference, IsNamed) {
   EXPECT_EQ(DifferenceBetween(Three(), there), "the weight of node 1 is 1 here, 7 there");
   there = Three();
   there.members.pop_back();
-  EXPECT_EQ(DifferenceBetween(Three(), there), "node 3 is a member here, not there");
-  EXPECT_EQ(DifferenceBetween(there, Three()), "node 3 is a member there, not here");
+  EXPECT_EQ(DifferenceBetween(Three(), there), "node 3 is a member here but not there");
+  EXPECT_EQ(DifferenceBetween(there, Three()), "node 3 is a member there but not here");
   there = Three();
   there.datacentres[0].replication_factor = 2;
   EXPECT_EQ(DifferenceBetween(Three(), there),
             "the number of replicas in datacentre 'east' is 3 here, 2 there");
   there = Three();
   there.datacentres.push_back({.name = "west", .replication_factor = 3});
-  EXPECT_EQ(DifferenceBetween(Three(), there), "datacentre 'west' is known there, not here");
+  EXPECT_EQ(DifferenceBetween(Three(), there), "datacentre 'west' is known there but not here");
   there = Three();
   there.partition_bits = 4;
   EXPECT_EQ(DifferenceBetween(Three(), there), "the number of partitions is 256 here, 16 there");

@@ -25,44 +25,45 @@ uint32_t MembersWithWeight(const LayoutSpec& spec, const std::string& datacentre
 
 Status Validate(const LayoutSpec& spec) {
   if (spec.partition_bits > kMaxPartitionBits) {
-    return Invalid("at most 65,536 partitions");
+    return Invalid("there can be at most 65,536 partitions");
   }
   if (spec.datacentres.empty() || spec.datacentres.size() > kMaxDatacentres) {
-    return Invalid("1 to 64 datacentres");
+    return Invalid("there must be 1 to 64 datacentres");
   }
   if (spec.members.empty() || spec.members.size() > kMaxMembers) {
-    return Invalid("1 to 4,096 members");
+    return Invalid("there must be 1 to 4,096 members");
   }
   std::set<std::string> names;
   for (const Datacentre& datacentre : spec.datacentres) {
     if (!IsName(datacentre.name)) {
-      return Invalid("the name of a datacentre has 1 to 64 bytes");
+      return Invalid("a datacentre name must be 1 to 64 bytes long");
     }
     if (!names.insert(datacentre.name).second) {
       return Invalid("datacentre " + datacentre.name + " appears twice");
     }
     if (datacentre.replication_factor > kMaxReplicationFactor) {
-      return Invalid("at most 16 replicas in one datacentre");
+      return Invalid("a datacentre can have at most 16 replicas");
     }
   }
   std::unordered_set<NodeId> nodes;
   for (const Member& member : spec.members) {
     const std::string name = "node " + std::to_string(member.node);
     if (member.node == 0 || !nodes.insert(member.node).second) {
-      return Invalid(name + (member.node == 0 ? " cannot be" : " appears twice"));
+      return Invalid(name + (member.node == 0 ? " is not a valid node id" : " appears twice"));
     }
     if (!names.contains(member.datacentre)) {
       return Invalid(name + " is in unknown datacentre " + member.datacentre);
     }
     if (member.zone.size() > kMaxNameBytes) {
-      return Invalid("the name of a zone has at most 64 bytes");
+      return Invalid("a zone name cannot exceed 64 bytes");
     }
     if (member.weight > kMaxWeight) {
       return Invalid(name + " has a weight above 1,000,000");
     }
   }
   if (ReplicaCount(spec) == 0) {
-    return Invalid("nobody may keep a partition");
+    return Invalid(
+        "no node can store data; a datacentre with replicas needs a node with a weight above 0");
   }
   return Status::Ok();
 }

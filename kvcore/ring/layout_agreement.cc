@@ -40,8 +40,8 @@ Result<LayoutAgreement::Output> LayoutAgreement::Propose(std::shared_ptr<const L
                                    std::to_string(state_.decided->id().number));
   }
   if (proposal_ || !complete_) {
-    return Status::Busy(proposal_ ? "a layout is being proposed"
-                                  : "the change to the present layout is not complete");
+    return Status::Busy(proposal_ ? "another layout is already being proposed"
+                                  : "the previous layout change has not finished");
   }
   proposal_ = Proposal{};
   proposal_->mine = std::move(next);
@@ -140,8 +140,8 @@ LayoutAgreement::Output LayoutAgreement::Tick(int64_t now_micros) {
   }
   if (now_micros >= proposal_->deadline_micros) {
     out.proposal = proposal_->refused_incomplete
-                       ? Status::Busy("the change to the present layout is not complete everywhere")
-                       : Status::Unavailable("no majority of the present layout's members answers");
+                       ? Status::Busy("the previous layout change has not finished on all nodes")
+                       : Status::Unavailable("a majority of the current members is unreachable");
     proposal_.reset();
   } else if (now_micros >= proposal_->next_round_micros) {
     BeginRound(now_micros, &out);

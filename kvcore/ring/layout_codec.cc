@@ -84,7 +84,7 @@ Status DecodeReplicas(ByteView* in, const LayoutSpec& spec, std::vector<uint16_t
   const size_t per_partition = ReplicaCount(spec);
   const size_t partitions = size_t{1} << spec.partition_bits;
   if (in->size() < partitions * per_partition) {  // a byte each, at least
-    return Bad("cut off in the partitions");
+    return Bad("truncated partition table");
   }
   std::vector<uint32_t> datacentre_of;
   std::vector<uint32_t> eligible(spec.datacentres.size());
@@ -156,7 +156,7 @@ Result<Layout> DecodeLayout(ByteView in) {
   uint64_t bits = 0;
   if (!GetNumber(&in, UINT64_MAX, &number) || number == 0 ||
       !GetNumber(&in, kMaxPartitionBits, &bits)) {
-    return Bad("bad head");
+    return Bad("bad header");
   }
   LayoutSpec spec;
   spec.partition_bits = static_cast<uint32_t>(bits);
@@ -171,7 +171,7 @@ Result<Layout> DecodeLayout(ByteView in) {
   std::vector<uint16_t> replicas;
   KVFS_RETURN_IF_ERROR(DecodeReplicas(&in, spec, &replicas));
   if (!in.empty()) {
-    return Bad("bytes after the partitions");
+    return Bad("extra bytes after the partitions");
   }
   return Layout(number, std::move(spec), std::move(replicas));
 }

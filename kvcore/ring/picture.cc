@@ -6,6 +6,8 @@
 
 #include "kvcore/ring/plan.h"
 
+#include "kvcore/base/plural.h"
+
 namespace kvfs::ring {
 namespace {
 
@@ -47,8 +49,8 @@ std::string Hex(uint64_t value) {
 
 std::string Head(const Layout& layout) {
   return "layout " + std::to_string(layout.id().number) + " (" + Hex(layout.id().hash) + "), " +
-         std::to_string(layout.partition_count()) + " partitions, " +
-         std::to_string(layout.replica_count()) + " replicas of each\n";
+         Plural(layout.partition_count(), "partition") + ", " +
+         Plural(layout.replica_count(), "replica") + " of each\n";
 }
 
 Row Place(const Member& member) {
@@ -65,7 +67,7 @@ std::string Picture(const Layout& layout) {
   }
   const uint64_t all = uint64_t{layout.partition_count()} * layout.replica_count();
   std::vector<Row> rows = {
-      {"node", "datacentre", "zone", "weight", "partitions", "primary of", "of all"}};
+      {"node", "datacentre", "zone", "weight", "partitions", "as primary", "share"}};
   for (size_t i = 0; i < counts.size(); ++i) {
     const Member& member = layout.members()[i];
     Row row = Place(member);
@@ -88,7 +90,7 @@ std::string Picture(const Layout& current, const Plan& plan) {
       places[member.node] = Place(member);
     }
   }
-  std::vector<Row> rows = {{"node", "datacentre", "zone", "now", "then", "change"}};
+  std::vector<Row> rows = {{"node", "datacentre", "zone", "before", "after", "change"}};
   for (const auto& [node, count] : counts) {
     const int64_t change = int64_t{count.second} - count.first;
     std::string what = (change > 0 ? "+" : "") + std::to_string(change);

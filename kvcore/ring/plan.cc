@@ -21,30 +21,30 @@ Status Apply(const Change& change, LayoutSpec* spec) {
   switch (change.kind) {
     case Change::Kind::kJoin:
       if (member != members.end()) {
-        return InvalidPlan(name + " is a member already");
+        return InvalidPlan(name + " is already a member");
       }
       members.push_back(change.member);
       return Status::Ok();
     case Change::Kind::kLeave:
       if (member == members.end()) {
-        return InvalidPlan(name + " is no member");
+        return InvalidPlan(name + " is not a member");
       }
       members.erase(member);
       return Status::Ok();
     case Change::Kind::kReplace: {
       const auto replaced = find(change.replaced);
       if (member != members.end()) {
-        return InvalidPlan(name + " is a member already");
+        return InvalidPlan(name + " is already a member");
       }
       if (replaced == members.end()) {
-        return InvalidPlan("node " + std::to_string(change.replaced) + " is no member");
+        return InvalidPlan("node " + std::to_string(change.replaced) + " is not a member");
       }
       replaced->node = change.member.node;
       return Status::Ok();
     }
     case Change::Kind::kSet:
       if (member == members.end()) {
-        return InvalidPlan(name + " is no member");
+        return InvalidPlan(name + " is not a member");
       }
       *member = change.member;
       return Status::Ok();

@@ -108,9 +108,9 @@ TEST(Picture, OfALayout) {
   spec.members.push_back(MakeMember(7, "", 0));
   const std::string picture = Picture(FirstLayout(spec));
   EXPECT_THAT(picture, HasSubstr("layout 1 ("));
-  EXPECT_THAT(picture, HasSubstr("16 partitions, 1 replicas of each\n"));
+  EXPECT_THAT(picture, HasSubstr("16 partitions, 1 replica of each\n"));
   EXPECT_THAT(picture,
-              HasSubstr("node  datacentre  zone  weight  partitions  primary of  of all\n"
+              HasSubstr("node  datacentre  zone  weight  partitions  as primary   share\n"
                         "7     dc1         -          0           0           0   0.0 %\n"
                         "100   dc1         z0         1           8           8  50.0 %\n"
                         "101   dc1         z0         1           8           8  50.0 %\n"));
@@ -121,9 +121,9 @@ TEST(Picture, OfAPlan) {
   const auto plan = PlanChange(current, {Join(7, "z1")});
   ASSERT_TRUE(plan.ok());
   const std::string picture = Picture(current, *plan);
-  EXPECT_THAT(picture, HasSubstr("node  datacentre  zone  now  then     change\n"
-                                 "7     dc1         z1      0     8  joins, +8\n"
-                                 "100   dc1         z0     16     8         -8\n"));
+  EXPECT_THAT(picture, HasSubstr("node  datacentre  zone  before  after     change\n"
+                                 "7     dc1         z1         0      8  joins, +8\n"
+                                 "100   dc1         z0        16      8         -8\n"));
   EXPECT_THAT(picture, HasSubstr("from  to  partitions\n"
                                  "100   7            8\n"
                                  "8 of 16 replicas move (50.0 %)\n"));

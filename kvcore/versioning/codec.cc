@@ -72,7 +72,7 @@ Status DecodeSibling(ByteView* in, const Context& context, Sibling* sibling) {
   }
   uint64_t length = 0;
   if (!GetFixed64(in, &sibling->time) || in->empty()) {
-    return Bad("cut off in a sibling");
+    return Bad("truncated sibling");
   }
   const uint8_t flags = static_cast<uint8_t>(in->front());
   in->remove_prefix(1);
@@ -104,7 +104,7 @@ Result<VersionedValue> DecodeGeneral(ByteView in) {
     value.siblings.push_back(std::move(sibling));
   }
   if (!in.empty()) {
-    return Bad("bytes after the last sibling");
+    return Bad("extra bytes after the last sibling");
   }
   if (IsSimple(value)) {
     return Bad("not in its shortest form");
@@ -164,7 +164,7 @@ Result<VersionedValue> Decode(ByteView in) {
   Sibling& sibling = value.siblings.emplace_back();
   if (!GetFixed64(&in, &sibling.dot.epoch) || !GetCanonicalVarint(&in, &sibling.dot.counter) ||
       sibling.dot.counter == 0 || !GetFixed64(&in, &sibling.time)) {
-    return Bad("cut off");
+    return Bad("truncated");
   }
   sibling.tombstone = form == Form::kTombstone;
   if (sibling.tombstone && !in.empty()) {

@@ -16,9 +16,9 @@ HybridTime HybridClock::Now(int64_t wall_millis) {
 
 Status HybridClock::Observe(HybridTime seen, int64_t wall_millis) {
   if (seen > HybridFromMillis(wall_millis + max_lead_millis_)) {
-    return Status::InvalidArgument("a clock elsewhere is " +
+    return Status::InvalidArgument("another machine's clock is " +
                                    std::to_string(MillisOf(seen) - wall_millis) +
-                                   " ms ahead of this machine's");
+                                   " ms ahead of this machine's; synchronise the clocks");
   }
   HybridTime last = last_.load(std::memory_order_relaxed);
   while (last < seen && !last_.compare_exchange_weak(last, seen, std::memory_order_relaxed)) {

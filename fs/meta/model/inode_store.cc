@@ -18,7 +18,7 @@ template <typename Message>
 Result<Message> Decode(ByteView value, const char* what) {
   Message message;
   if (!message.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
-    return Status::Corruption(std::string("record of the filesystem does not parse: ") + what);
+    return Status::Corruption(std::string("malformed filesystem record: ") + what);
   }
   return message;
 }

@@ -57,15 +57,15 @@ class RealmMaker {
     const Ino project = self->record.project();
     if (project != 0 && project != top_) {
       auto path = co_await PathOfDirectory(client_, project);
-      Refuse("it counts for the quota of " + (path.ok() ? *path : "a directory above") +
-             ", which whoever is let in here could not keep: give it a quota of its own first "
-             "(kvfs-admin quota), or take that one away");
+      Refuse("it counts towards the quota of " + (path.ok() ? *path : "a parent directory") +
+             ", which a restricted client cannot update; give the subtree its own quota first "
+             "(kvfs-admin quota), or remove the outer quota");
     }
     const Ino realm = self->record.realm();
     if (realm != 0 && realm != top_) {
       auto path = co_await PathOfDirectory(client_, realm);
-      Refuse("it lies in " + (path.ok() ? *path : "a subtree") +
-             ", which keys are limited to already: such subtrees are not nested");
+      Refuse("it is inside " + (path.ok() ? *path : "another directory") +
+             ", which is already a restricted subtree; restricted subtrees cannot be nested");
     }
     co_return Errno();
   }
@@ -112,11 +112,10 @@ class RealmMaker {
         const std::string file = (path.ok() ? *path : "?") + "/" + stretch.name;
         Refuse(is_named_outside
                    ? file +
-                         " is a file of the subtree, under a name outside: copy it (cp -p) and "
-                         "put the copy in its place"
+                         " is outside the subtree, but the file was created inside it; replace the "
+                         "file with a copy (cp -p)"
                    : file +
-                         " was made outside the subtree: copy it (cp -p) and put the copy in its "
-                         "place");
+                         " was created outside the subtree; replace the file with a copy (cp -p)");
       }
     }
     co_return Errno();
@@ -150,8 +149,8 @@ class RealmMaker {
         }
         if (below->record.realm() == dentry->ino()) {
           auto path = co_await PathOfDirectory(client_, dentry->ino());
-          Refuse("keys are limited to " + (path.ok() ? *path : "a directory below it") +
-                 " already: such subtrees are not nested");
+          Refuse("it contains " + (path.ok() ? *path : "a subdirectory") +
+                 ", which is already a restricted subtree; restricted subtrees cannot be nested");
         } else {
           directories_.push_back(dentry->ino());
         }

@@ -27,7 +27,7 @@ Task<Result<SweptPage>> ReferenceSweeper::Sweep(client::ReferenceCursor cursor) 
   swept.next = std::move(page.next);
   for (const auto& [file, references] : by_file) {
     if (is_interrupted_) {
-      co_return Status::Unavailable("the sweep was interrupted");
+      co_return Status::Unavailable("garbage collection was interrupted");
     }
     const InodeRef ref{.ino = file.second, .home = file.first};
     const auto dropped = co_await SweepFile(ref, &references);

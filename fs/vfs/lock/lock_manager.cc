@@ -191,7 +191,7 @@ void LockManager::NoteLoss(File* file) {
     WakeAll(file);
   }
   Warn("the locks on inode " + std::to_string(file->ref.ino) +
-       " could not be renewed in time, and another mount has taken them away");
+       " are lost: their lease expired and another mount revoked them; close and reopen the file");
 }
 
 bool LockManager::KeepsLocked(const File& file) const {
@@ -447,8 +447,8 @@ Task<Errno> LockManager::Try(FilePtr file, FileLock wanted, Forbids what, int64_
         co_return taken;
       }
       if (taken.ok()) {
-        Warn("the locks of another mount on inode " + std::to_string(file->ref.ino) +
-             " were not renewed in time, and are taken away");
+        Warn("revoked another mount's locks on inode " + std::to_string(file->ref.ino) +
+             " because their lease expired");
       }
       continue;
     }

@@ -33,12 +33,12 @@ Bytes EncodeLocks(const LockRecord& record) {
 Result<LockRecord> DecodeLocks(ByteView value) {
   pb::FileLocks proto;
   if (!proto.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
-    return Status::Corruption("locks of a file: malformed");
+    return Status::Corruption("malformed file lock record");
   }
   LockRecord record;
   for (const pb::LockSession& one : proto.sessions()) {
     if (one.lease_millis() == 0 || one.lease_millis() > kMaxLeaseMillis) {
-      return Status::Corruption("locks of a file: a lease that cannot be");
+      return Status::Corruption("malformed file lock record: invalid lease");
     }
     record.sessions[one.session()] = {one.renewals(), one.lease_millis(), one.keeps()};
   }
@@ -54,7 +54,7 @@ Result<LockRecord> DecodeLocks(ByteView value) {
     lock.pid = one.pid();
     if (lock.begin > lock.last || lock.last > kLastByte ||
         !record.sessions.contains(lock.owner.session)) {
-      return Status::Corruption("locks of a file: one that cannot be");
+      return Status::Corruption("malformed file lock record: invalid lock");
     }
     locks.push_back(lock);
   }

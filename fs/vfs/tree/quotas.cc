@@ -21,7 +21,7 @@ uint64_t Adjusted(uint64_t used, int64_t more) {
 Result<pb::Quota> DecodeQuota(ByteView value) {
   pb::Quota quota;
   if (!quota.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
-    return Status::Corruption("record of the filesystem does not parse: quota");
+    return Status::Corruption("malformed filesystem record: quota");
   }
   return quota;
 }

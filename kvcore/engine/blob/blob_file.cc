@@ -130,7 +130,7 @@ Status BlobFile::Scan(BlobIndex* index) {
     KVFS_ASSIGN_OR_RETURN(const bool found, ReadHead(offset, &head));
     if (found && head.stored_size <= size_ - offset) {
       if (!index->Insert({head.ordinal, head.stored_size, offset})) {
-        return Damage(offset, "ordinal " + std::to_string(head.ordinal) + " stands twice");
+        return Damage(offset, "ordinal " + std::to_string(head.ordinal) + " appears twice");
       }
       offset += head.stored_size;
       records_end_ = offset;
@@ -149,7 +149,7 @@ Result<BlobIndex::Entry> BlobFile::Locate(const BlobPointer& pointer) const {
   }
   if (entry->stored_size != pointer.stored_size ||
       BlobHeadBytes(pointer.raw_size) > pointer.stored_size) {
-    return Damage(entry->offset, "the record's size is not that of its pointer");
+    return Damage(entry->offset, "record size does not match its pointer");
   }
   KVFS_RETURN_IF_ERROR(CheckPlace(*entry));
   return *entry;
@@ -167,7 +167,7 @@ Status BlobFile::DecodeHead(const BlobIndex::Entry& entry, ByteView bytes,
                             BlobRecordHead* head) const {
   if (!DecodeBlobRecordHead(bytes, id_.salt, entry.offset, head) ||
       head->ordinal != entry.ordinal || head->stored_size != entry.stored_size) {
-    return Damage(entry.offset, "bad record head");
+    return Damage(entry.offset, "bad record header");
   }
   return {};
 }
@@ -176,7 +176,7 @@ Status BlobFile::CheckWhole(const BlobIndex::Entry& entry, ByteView record,
                             BlobRecordHead* head) const {
   KVFS_RETURN_IF_ERROR(DecodeHead(entry, record, head));
   if (record.size() != entry.stored_size) {
-    return Damage(entry.offset, "record is cut short");
+    return Damage(entry.offset, "record is truncated");
   }
   return {};
 }
@@ -195,7 +195,7 @@ Result<ByteView> BlobFile::OpenSubBlock(const BlobRecordHead& head, const BlobIn
   if (!head.is_sealed || !cipher_->Open({SealedKind::kBlob, id_.logical, head.ordinal, number},
                                         stored, opened->data())) {
     return Damage(entry.offset + head.sub_blocks[number].offset,
-                  "sub-block is not what the store encrypted here");
+                  "sub-block fails authentication (damaged or tampered with)");
   }
   return ByteView(*opened);
 }
@@ -237,7 +237,7 @@ Status BlobFile::ReadInto(const BlobPointer& pointer, Bytes* value) const {
   BlobRecordHead head;
   KVFS_RETURN_IF_ERROR(CheckWhole(entry, record, &head));
   if (head.raw_size != pointer.raw_size) {
-    return Damage(entry.offset, "the record's size is not that of its pointer");
+    return Damage(entry.offset, "record size does not match its pointer");
   }
   value->resize(head.raw_size);
   char* out = value->data();
@@ -273,7 +273,7 @@ Result<Bytes> BlobFile::ReadRange(const BlobPointer& pointer, uint64_t offset,
   BlobRecordHead head;
   KVFS_RETURN_IF_ERROR(DecodeHead(entry, bytes, &head));
   if (head.raw_size != pointer.raw_size) {
-    return Damage(entry.offset, "the record's size is not that of its pointer");
+    return Damage(entry.offset, "record size does not match its pointer");
   }
   uint64_t base = 0;  // the place in the record at which `bytes` begins
   const uint64_t end = head.sub_blocks[last].offset + uint64_t{head.sub_blocks[last].stored_size};
@@ -282,7 +282,7 @@ Result<Bytes> BlobFile::ReadRange(const BlobPointer& pointer, uint64_t offset,
     KVFS_RETURN_IF_ERROR(file_->ReadAt(entry.offset + base, end - base, &bytes));
   }
   if (bytes.size() < end - base) {
-    return Damage(entry.offset, "record is cut short");
+    return Damage(entry.offset, "record is truncated");
   }
   Bytes raw;
   raw.reserve((last - first + uint64_t{1}) * kSubBlockBytes);
@@ -322,7 +322,7 @@ Result<Bytes> BlobFile::ReadRecord(uint32_t ordinal) const {
 
 Status BlobFile::VerifyAll(bool must_be_finished) const {
   if (must_be_finished && !finished_) {
-    return Damage(size_, "no good index and footer");
+    return Damage(size_, "no valid index and footer");
   }
   for (const BlobIndex::Entry& entry : index_->Entries()) {
     KVFS_RETURN_IF_ERROR(ReadRecord(entry.ordinal).status());

@@ -33,7 +33,7 @@ Status DecodeBlobFileHeader(ByteView in, BlobFileId* id) {
   const uint32_t version = DecodeFixed32(in.data() + 8);
   if (version != kBlobVersion) {
     return Status::InvalidArgument("blob file format " + std::to_string(version) +
-                                   " is not known to this version of kvfs");
+                                   " is not supported by this version of kvfs");
   }
   id->logical = DecodeFixed64(in.data() + 12);
   id->physical = DecodeFixed64(in.data() + 20);

@@ -82,7 +82,7 @@ Task<Status> DbImpl::AdmitUnderLoad(uint64_t bytes) {
       }
       wait = MustWait();
       if (wait && retry_armed_) {
-        co_return Status::NoSpace("the disk is full: memory cannot be flushed");
+        co_return Status::NoSpace("the disk is full: cannot flush buffered writes");
       }
       if (wait) {
         Schedule();

@@ -102,7 +102,8 @@ TEST_F(DbEncryptionTest, OnlyItsKeyOpensIt) {
   const auto before = Files();
   const Status wrong = Open(NewKey());
   EXPECT_EQ(wrong.code(), Code::kInvalidArgument) << wrong.ToString();
-  EXPECT_NE(wrong.message().find("is not that of"), std::string::npos) << wrong.ToString();
+  EXPECT_NE(wrong.message().find("wrong encryption key for"), std::string::npos)
+      << wrong.ToString();
   const Status none = Open(nullptr);
   EXPECT_EQ(none.code(), Code::kInvalidArgument) << none.ToString();
   EXPECT_EQ(Files(), before);
@@ -197,8 +198,7 @@ TEST_F(DbEncryptionTest, ForgedBytesAreNamed) {
   ASSERT_TRUE(Open(key).ok());
   const Status verified = machine_.scheduler->Run(db_->Verify());
   EXPECT_EQ(verified.code(), Code::kCorruption);
-  EXPECT_NE(verified.message().find(".sst at 0: block is not what the store encrypted here"),
-            std::string::npos)
+  EXPECT_NE(verified.message().find(".sst at 0: block fails authentication"), std::string::npos)
       << verified.ToString();
 }
 

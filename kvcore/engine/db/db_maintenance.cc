@@ -229,8 +229,8 @@ Status DbImpl::VerifyAccounts(const Version& version, const std::map<uint64_t, B
   for (const auto& [logical, left] : accounts) {
     if (left.first != 0 || left.second != 0) {
       return Status::Corruption(Path(FileKind::kManifest, versions_.manifest_number()) +
-                                ": the account of blob file " + std::to_string(logical) +
-                                " does not agree with the tables");
+                                ": the accounting of blob file " + std::to_string(logical) +
+                                " does not match the tables");
     }
   }
   return Status::Ok();

@@ -68,9 +68,10 @@ Status CheckDirectory(env::FileSystem* files, const std::string& directory) {
       return Status::Corruption(format + " at 0: not the format file of a store");
     }
     if (version != kFormatVersion) {
-      return Status::InvalidArgument(directory + " has format " + std::to_string(version) +
-                                     " of the engine, this program reads format " +
-                                     std::to_string(kFormatVersion));
+      return Status::InvalidArgument(
+          directory + " has format " + std::to_string(version) +
+          " of the storage engine, but this version of kvfs reads format " +
+          std::to_string(kFormatVersion));
     }
     return Status::Ok();
   }
@@ -82,8 +83,8 @@ Status CheckDirectory(env::FileSystem* files, const std::string& directory) {
                    parsed->kind == FileKind::kCurrent || parsed->kind == FileKind::kKey ||
                    name == "CURRENT.tmp" || name == "KEY.tmp" || name == "FORMAT.tmp");
     if (!begun) {
-      return Status::InvalidArgument(directory + " is not a store of kvfs: it holds " + name +
-                                     " but no FORMAT file");
+      return Status::InvalidArgument(directory + " is not a kvfs data directory: it contains " +
+                                     name + " but no FORMAT file");
     }
   }
   return Status::Ok();
@@ -161,7 +162,7 @@ Status DbImpl::OpenStore() {
   KVFS_ASSIGN_OR_RETURN(const bool formatted, env_.files->Exists(Path(FileKind::kFormat)));
   if (!formatted) {
     if (options_.read_only) {
-      return Status::NotFound(directory_ + " holds no store");
+      return Status::NotFound(directory_ + " contains no kvfs store");
     }
     KVFS_RETURN_IF_ERROR(CreateStore());
   } else {

@@ -41,7 +41,7 @@ Status DbImpl::ReplayLogs() {
     const Status lost = Status::Corruption(
         directory_ + ": its logs end at sequence " + std::to_string(LastPosition()) +
         ", but everything up to " + std::to_string(versions_.durable_sequence()) +
-        " was durable when the store was closed: a log has lost its end");
+        " was durable when the store was closed: a log file has been truncated");
     if (!options_.read_only) {
       return lost;
     }

@@ -41,8 +41,9 @@ Status DbImpl::CheckWritable(uint64_t bytes, bool may_use_reserve) {
     return Status::ReadOnly("the store is open read-only");
   }
   if (failed_.load(std::memory_order_acquire)) {
-    return Status::ReadOnly("after an error the store takes no writes until it is reopened: " +
-                            BackgroundError().ToString());
+    return Status::ReadOnly(
+        "the store is read-only until it is restarted, because of an earlier error: " +
+        BackgroundError().ToString());
   }
   if (!retry_armed_.load(std::memory_order_acquire) &&
       (may_use_reserve || space_.TakeCredit(bytes))) {
@@ -56,7 +57,7 @@ Status DbImpl::CheckWritable(uint64_t bytes, bool may_use_reserve) {
     promised = MemtableBytes();
     const size_t most = kMaxImmutable * (may_use_reserve ? 4 : 1);
     if (retry_armed_ && immutable_.size() >= most) {
-      return Status::NoSpace("the disk is full: memory cannot be flushed");
+      return Status::NoSpace("the disk is full: cannot flush buffered writes");
     }
   }
   const Status room = space_.Check(bytes, may_use_reserve, own, promised);
@@ -99,7 +100,7 @@ Status DbImpl::CheckPointers(const WriteBatch& batch) {
       const std::lock_guard lock(mutex_);
       const auto it = versions_.blobs().find(entry.pointer.file);
       if (it == versions_.blobs().end() || !it->second.unflushed.Contains(entry.pointer.ordinal)) {
-        return Status::InvalidArgument("a batch with a pointer that PutBlob did not give out");
+        return Status::InvalidArgument("a batch has a blob pointer that PutBlob did not return");
       }
     }
     blobs_.MarkReferred(entry.pointer.file);
@@ -120,8 +121,9 @@ Result<Position> DbImpl::Write(const WriteBatch& batch) {
   {
     const std::lock_guard write_lock(write_mutex_);
     if (failed_.load(std::memory_order_acquire)) {
-      return Status::ReadOnly("after an error the store takes no writes until it is reopened: " +
-                              BackgroundError().ToString());
+      return Status::ReadOnly(
+          "the store is read-only until it is restarted, because of an earlier error: " +
+          BackgroundError().ToString());
     }
     MemLog* memlog = active_.get();
     if (memlog->memtable->ApproximateBytes() >= options_.memtable_bytes &&

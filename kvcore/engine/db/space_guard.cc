@@ -74,7 +74,8 @@ Status SpaceGuard::Check(uint64_t bytes, bool may_use_reserve, uint64_t own, uin
       DropCredit();
       const std::lock_guard lock(mutex_);
       known_ = false;  // ask again next time: space may have come back
-      return Status::NoSpace("the disk of " + directory_ + " is full but for the reserve");
+      return Status::NoSpace("the disk that holds " + directory_ +
+                             " is full (only the reserved space is left)");
     }
     left = std::min(left, disk.available_bytes - wanted);
   }

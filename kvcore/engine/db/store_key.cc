@@ -31,12 +31,12 @@ Result<SecretKey> ReadStoreKey(env::FileSystem* files, const std::string& direct
   }
   if (const uint32_t version = DecodeFixed32(content.data() + 8); version != kKeyVersion) {
     return Status::InvalidArgument(path + " has format " + std::to_string(version) +
-                                   ", which is not known to this version of kvfs");
+                                   ", which this version of kvfs does not support");
   }
   SecretKey store_key;
   if (!CipherOf(owner_key).Open(kPlace, covered.substr(kFrontBytes),
                                 reinterpret_cast<char*>(store_key.data()))) {
-    return Status::InvalidArgument("the encryption key given is not that of " + directory);
+    return Status::InvalidArgument("wrong encryption key for " + directory);
   }
   return store_key;
 }
@@ -67,8 +67,9 @@ Result<std::shared_ptr<const Cipher>> OpenCipher(env::FileSystem* files,
   }
   if (is_store && !has_key && owner_key != nullptr) {
     return Status::InvalidArgument(
-        directory + " was made without encryption, which cannot be added: open it without a key, " +
-        "or copy what it holds into a new store that is made with one");
+        directory +
+        " was created without encryption, which cannot be added later; open it without a key, " +
+        "or copy its files into a new encrypted store");
   }
   if (owner_key == nullptr) {
     return std::shared_ptr<const Cipher>();
@@ -84,7 +85,7 @@ Status RotateKey(env::FileSystem* files, const std::string& directory, const Sec
                  const SecretKey& to) {
   KVFS_ASSIGN_OR_RETURN(const bool has_key, files->Exists(FilePath(directory, FileKind::kKey)));
   if (!has_key) {
-    return Status::InvalidArgument(directory + " holds no encrypted store");
+    return Status::InvalidArgument(directory + " contains no encrypted store");
   }
   KVFS_ASSIGN_OR_RETURN(const SecretKey store_key, ReadStoreKey(files, directory, from));
   return WriteKeyFile(files, directory, store_key, to);

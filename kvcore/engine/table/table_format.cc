@@ -84,7 +84,7 @@ Status DecodeTableFooter(ByteView in, uint64_t file_number, TableFooter* footer)
   }
   if (version != kTableVersion) {
     return Status::InvalidArgument("table format " + std::to_string(version) +
-                                   " is not known to this version of kvfs");
+                                   " is not supported by this version of kvfs");
   }
   return {};
 }
@@ -140,7 +140,7 @@ Result<Bytes> ReadBlock(const env::RandomAccessFile& file, std::string_view name
 Result<Bytes> DecodeBlock(ByteView stored, std::string_view name, uint64_t file_number,
                           const BlockHandle& handle, const BlockCipher& cipher) {
   if (stored.size() != size_t{handle.size} + kBlockTrailerBytes) {
-    return BlockDamage(name, handle.offset, "block is cut short");
+    return BlockDamage(name, handle.offset, "block is truncated");
   }
   const uint32_t checksum = DecodeFixed32(stored.data() + handle.size + 1);
   if (BlockChecksum(stored.substr(0, handle.size + size_t{1}), file_number, handle.offset) !=
@@ -154,7 +154,8 @@ Result<Bytes> DecodeBlock(ByteView stored, std::string_view name, uint64_t file_
     opened.resize(std::max(stored.size(), Cipher::kOverheadBytes) - Cipher::kOverheadBytes);
     if ((type & kBlockIsSealed) == 0 ||
         !cipher.cipher->Open({cipher.kind, file_number, handle.offset}, stored, opened.data())) {
-      return BlockDamage(name, handle.offset, "block is not what the store encrypted here");
+      return BlockDamage(name, handle.offset,
+                         "block fails authentication (damaged or tampered with)");
     }
     type &= static_cast<uint8_t>(~kBlockIsSealed);
     stored = opened;

@@ -371,7 +371,7 @@ Status Table::Verify() const {
   }
   KVFS_RETURN_IF_ERROR(index.status());
   if (!(found.Finish(data_bytes) == properties_)) {
-    return Damage(footer_.properties.offset, "properties do not fit the entries");
+    return Damage(footer_.properties.offset, "table properties do not match the entries");
   }
   return {};
 }

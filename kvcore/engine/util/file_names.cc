@@ -94,7 +94,7 @@ std::string MakeFileName(FileKind kind, uint64_t number) {
     case FileKind::kTemporary:
       break;
   }
-  assert(false && "temporary files have no name of ours");
+  assert(false && "temporary files have no numbered name");
   return {};
 }
 

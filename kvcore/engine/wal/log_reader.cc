@@ -102,7 +102,7 @@ Status LogReader::Open(uint64_t start, Bytes* payload) const {
       !cipher_->Open({SealedKind::kLogRecord, log_number_, start}, *payload,
                      payload->data() + Cipher::kFrontBytes)) {
     return Status::Corruption(name_ + " at " + std::to_string(start) +
-                              ": record is not what the store encrypted here");
+                              ": record fails authentication (damaged or tampered with)");
   }
   payload->resize(payload->size() - (Cipher::kOverheadBytes - Cipher::kFrontBytes));
   payload->erase(0, Cipher::kFrontBytes);

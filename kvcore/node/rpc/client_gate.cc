@@ -14,8 +14,7 @@ constexpr size_t kManyClients = 1024;
 
 Status Refused() {
   return Status::Unavailable(
-      "this client asks more of the node than it may (--client-requests, --client-bytes, "
-      "--client-rate)");
+      "the client exceeds the node's limits (--client-requests, --client-bytes, --client-rate)");
 }
 Status NotAccepted() { return Status::Unavailable("the node is stopping"); }
 

@@ -13,10 +13,10 @@ namespace kvfs::node {
 namespace {
 
 Status TimedOut(env::NodeId to) {
-  return {Code::kOutcomeUnknown, "node " + std::to_string(to) + " has not answered in time"};
+  return {Code::kOutcomeUnknown, "node " + std::to_string(to) + " did not answer in time"};
 }
 Status StartedAnew(env::NodeId to) {
-  return {Code::kOutcomeUnknown, "node " + std::to_string(to) + " has started anew meanwhile"};
+  return {Code::kOutcomeUnknown, "node " + std::to_string(to) + " restarted during the request"};
 }
 // The bytes of chunks do not hold up what is small.
 env::Lane LaneOf(Rpc::Method method) {
@@ -77,12 +77,12 @@ Status Rpc::CheckLayout(env::NodeId from, const pb::RpcHeader& header) const {
     return Status::Ok();
   }
   if (theirs.version() != layout_.version()) {
-    return Status::Busy("the layout of the cluster has changed");
+    return Status::Busy("the cluster layout has changed");
   }
-  return Status::InvalidArgument(
-      "node " + std::to_string(self_) + " and node " + std::to_string(from) +
-      " were told of different members, zones, weights or replicas: every node must be given the "
-      "same");
+  return Status::InvalidArgument("node " + std::to_string(self_) + " and node " +
+                                 std::to_string(from) +
+                                 " were started with different members, zones, weights or "
+                                 "replicas; use the same settings on every node");
 }
 
 bool Rpc::HasMetSame() {
@@ -297,7 +297,7 @@ void Rpc::Receive(env::Message message) {
     reply.set_outlived_by(latest_life);
     // For nodes of a release that does not know the field.
     reply.set_code(static_cast<uint32_t>(Code::kUnavailable));
-    reply.set_message("a later life of the node is known");
+    reply.set_message("a newer process with this node id is known");
     Reply(message.from, header, std::move(reply), {});
     return;
   }
@@ -363,14 +363,15 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
   env_.scheduler->Cancel(found->second.timer);
   const auto code = static_cast<Code>(header.code());
   if (header.code() > static_cast<uint32_t>(Code::kOutcomeUnknown)) {
-    found->second.done.SetNext(Status::InvalidArgument("reply of a peer: an unknown code"));
+    found->second.done.SetNext(
+        Status::InvalidArgument("invalid reply from a peer: unknown status code"));
   } else if (code != Code::kOk) {
     found->second.done.SetNext(Status(code, header.message()));
   } else if (found->second.layout != 0 && header.layout_hash() != 0 &&
              StageOf(header).version() != found->second.layout) {
     // What it did it may have done after it had gone over to other layouts, by which others count.
     found->second.done.SetNext(
-        Status(Code::kOutcomeUnknown, "the layout of the cluster has changed meanwhile"));
+        Status(Code::kOutcomeUnknown, "the cluster layout changed during the request"));
   } else {
     found->second.done.SetNext(std::move(body));
   }

@@ -72,7 +72,7 @@ Status TraceBook::Begin(const Bytes& pk) {
     return page.first == pk || now - page.second.began_micros > kMaxMicros;
   });
   if (pages_.size() >= kMaxKeys) {
-    return Status::NoSpace("so many other keys are being traced; try again later");
+    return Status::NoSpace("too many keys are being traced; try again later");
   }
   pages_[pk].began_micros = now;
   is_on_ = true;

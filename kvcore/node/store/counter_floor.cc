@@ -11,7 +11,7 @@ Result<uint64_t> RaiseCounter(const Bytes& key, uint64_t floor, replication::Loc
   const Result<Bytes> note = store->Get(key);
   if (note.ok()) {
     if (note->size() != sizeof(uint64_t)) {
-      return Status::Corruption("note of reserved numbers: malformed");
+      return Status::Corruption("malformed local record of reserved ids");
     }
     if (const uint64_t stored = DecodeFixed64(note->data()); stored >= floor) {
       return stored;

@@ -50,12 +50,12 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
   KVFS_ASSIGN_OR_RETURN(const Bytes stored, store->Get(IdentityKey()));
   pb::Identity record;
   if (!record.ParseFromString(stored)) {
-    return Status::Corruption("identity of the node: malformed");
+    return Status::Corruption("malformed node identity");
   }
   if (record.format() != kFormat) {
-    return Status::InvalidArgument("the store has items of format " +
-                                   std::to_string(record.format()) + ", this kvfs reads format " +
-                                   std::to_string(kFormat));
+    return Status::InvalidArgument(
+        "the store has items of format " + std::to_string(record.format()) +
+        ", but this version of kvfs reads format " + std::to_string(kFormat));
   }
   Identity identity;
   identity.cluster_id = record.cluster_id();
@@ -72,7 +72,7 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
       identity.chunk_bytes > 64u << 20 || identity.partition_bits > 16 || identity.node_id == 0 ||
       identity.inode_grant == 0 || identity.inode_grant > kMaxInodeGrant ||
       identity.storage_epochs.empty()) {
-    return Status::Corruption("identity of the node: a number out of its bounds");
+    return Status::Corruption("malformed node identity: a number is out of range");
   }
   return identity;
 }

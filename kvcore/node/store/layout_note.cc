@@ -37,21 +37,21 @@ Result<KeptLayouts> LoadLayouts(replication::LocalStore* store) {
   KVFS_ASSIGN_OR_RETURN(const Bytes note, store->Get(LayoutKey()));
   auto state = ring::DecodeAgreementState(note);
   if (!state.ok()) {
-    return state.status().Annotate("note of the layout");
+    return state.status().Annotate("stored layout");
   }
   if (state->decided == nullptr) {
-    return Status::Corruption("note of the layout: there is none in it");
+    return Status::Corruption("the stored layout record contains no layout");
   }
   ring::RingView view(state->decided);
   const auto before = store->Get(PreviousKey());
   if (before.ok()) {
     auto previous = ring::DecodeLayout(*before);
     if (!previous.ok()) {
-      return previous.status().Annotate("note of the layout before");
+      return previous.status().Annotate("stored previous layout");
     }
     if (previous->id().number + 1 != state->decided->id().number ||
         previous->partition_count() != state->decided->partition_count()) {
-      return Status::Corruption("note of the layout before: it is not the one before");
+      return Status::Corruption("the stored previous layout does not precede the current one");
     }
     view = ring::RingView(std::make_shared<const ring::Layout>(std::move(*previous)));
     view.Begin(state->decided);
@@ -106,8 +106,8 @@ Task<Result<KeptLayouts>> AdoptLayouts(std::optional<ring::RingView> given,
     if (other.id().number == newest.id().number && other.id() != newest.id()) {
       const std::string difference = ring::DifferenceBetween(other.spec(), newest.spec());
       co_return Status::InvalidArgument(
-          "the members given are not those that the store was made with: " +
-          (difference.empty() ? "the partitions lie elsewhere" : difference));
+          "the given members differ from those that the store was created with: " +
+          (difference.empty() ? "the partitions are assigned differently" : difference));
     }
     if (given->stage().version() <= kept->view.stage().version()) {
       co_return kept;

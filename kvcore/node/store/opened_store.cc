@@ -34,7 +34,7 @@ Result<std::map<env::NodeId, std::string>> LoadKnownNodes(LocalStore* store) {
   KVFS_RETURN_IF_ERROR(note.status());
   pb::KnownNodes known;
   if (!known.ParseFromString(*note)) {
-    return Status::Corruption("note of the other nodes: malformed");
+    return Status::Corruption("malformed local record of the other nodes");
   }
   for (const auto& node : known.nodes()) {
     addresses[node.node()] = node.address();
@@ -79,7 +79,7 @@ Result<uint64_t> FirstFreeInode(LocalStore* store) {
   }
   KVFS_RETURN_IF_ERROR(note.status());
   if (note->size() != sizeof(uint64_t)) {
-    return Status::Corruption("note of the inode numbers: malformed");
+    return Status::Corruption("malformed local record of inode numbers");
   }
   return std::max(replication::kFirstInode, DecodeFixed64(note->data()));
 }

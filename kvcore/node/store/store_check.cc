@@ -62,7 +62,7 @@ class Checker {
       KVFS_RETURN_IF_ERROR(Check(*parsed, *entries));
     }
     if (!entries->status().ok()) {
-      Report("unreadable", "the walk ends here: " + entries->status().ToString(), Bytes());
+      Report("unreadable", "the check cannot continue: " + entries->status().ToString(), Bytes());
       return std::move(report_);
     }
     KVFS_RETURN_IF_ERROR(FinishPk());
@@ -95,7 +95,7 @@ class Checker {
     switch (parsed.kind) {
       case KeyKind::kNodeLocal:
         if (!IsKnownNote(parsed.ck)) {
-          Report("unknown-note", "a note of an unknown name", key);
+          Report("unknown-note", "unknown local metadata record", key);
         }
         break;
       case KeyKind::kItem:
@@ -149,10 +149,10 @@ class Checker {
           Report("bad-key", ref.status().message(), key);
         } else if (chunk_key_.empty()) {
           Report("missing-chunk",
-                 "inode " + std::to_string(ref->ino) + " (home " + std::to_string(ref->home) +
-                     ") needs chunk " + ToHex(AsBytes(replication::ChunkIdOfPk(parsed.pk))) +
-                     " at level " + std::to_string(ref->level) + ", position " +
-                     std::to_string(ref->position),
+                 "inode " + std::to_string(ref->ino) + " (birth directory " +
+                     std::to_string(ref->home) + ") needs chunk " +
+                     ToHex(AsBytes(replication::ChunkIdOfPk(parsed.pk))) + " at level " +
+                     std::to_string(ref->level) + ", position " + std::to_string(ref->position),
                  key);
         }
         CheckVersions(key, entry.value());
@@ -174,9 +174,9 @@ class Checker {
         if (options_.is_shared) {
           continue;
         }
-        Report("unknown-epoch", "a version of a storage epoch this store never had", key);
+        Report("unknown-epoch", "a version has a storage epoch that this store never had", key);
       } else if (dot.epoch == epochs.back() && dot.counter >= reserved_dots_) {
-        Report("unreserved-dot", "a version whose number was not reserved", key);
+        Report("unreserved-dot", "a version has a counter that was never reserved", key);
       }
     }
   }
@@ -199,7 +199,7 @@ class Checker {
     report_.chunk_bytes += bytes->size();
     read_bytes_ += bytes->size();
     if (Sha256(*bytes) != id) {
-      Report("damaged-chunk", "chunk " + ToHex(AsBytes(id)) + " does not have its hash", key);
+      Report("damaged-chunk", "chunk " + ToHex(AsBytes(id)) + " does not match its hash", key);
     }
   }
 
@@ -213,9 +213,9 @@ class Checker {
     // A partition's work index comes before the rest of it.
     if (!state_key_.empty() && items_of_pk_ == 0 && !to_be_swept_.contains(pk_) &&
         !options_.is_shared) {
-      KVFS_RETURN_IF_ERROR(Repairable("leftover-state",
-                                      "the state of a key without items that no sweep will find",
-                                      StoreWrite::Kind::kDelete, state_key_));
+      KVFS_RETURN_IF_ERROR(Repairable(
+          "leftover-state", "leftover state of an empty partition key, with no cleanup scheduled",
+          StoreWrite::Kind::kDelete, state_key_));
     }
     chunk_key_.clear();
     state_key_.clear();

@@ -49,7 +49,7 @@ Result<std::unique_ptr<Gossip>> Gossip::Open(GossipOptions options, env::Env env
   if (note.ok()) {
     ByteView in(*note);
     if (!GetFixed64(&in, &incarnation) || !in.empty()) {
-      return Status::Corruption("note of the node's incarnation: malformed");
+      return Status::Corruption("malformed local record of the node's incarnation");
     }
   } else if (note.status().code() != Code::kNotFound) {
     return note.status();

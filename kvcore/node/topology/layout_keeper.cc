@@ -175,7 +175,7 @@ Task<Status> LayoutKeeper::LearnFrom(env::NodeId node) {
     co_return Status::Ok();
   }
   if (newest.partition_count() != own->newest().partition_count()) {
-    co_return Status::InvalidArgument("the layout of another cluster");
+    co_return Status::InvalidArgument("the layout belongs to another cluster");
   }
   std::shared_ptr<const ring::Layout> previous;
   if (told.view.next() != nullptr) {
@@ -192,7 +192,7 @@ Task<Status> LayoutKeeper::LearnFrom(env::NodeId node) {
   decided.layout = told.view.shared_newest();
   Output out = agreement_.Step(node, decided);
   if (!out.persist.has_value()) {
-    co_return Status::InvalidArgument("a layout that cannot come next");
+    co_return Status::InvalidArgument("the layout does not follow the current one");
   }
   Status saved = co_await SaveLayouts(std::move(*out.persist), std::move(previous), parts_.store);
   KVFS_CO_RETURN_IF_ERROR(AfterSaving(saved));

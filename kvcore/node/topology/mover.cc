@@ -19,7 +19,7 @@ ring::LayoutStage StageOf(const replication::pb::TransfersReply& reply) {
   return {{reply.layout_number(), 0}, reply.in_transition()};
 }
 
-Status Changed() { return Status::Unavailable("the layout of the cluster has changed meanwhile"); }
+Status Changed() { return Status::Unavailable("the cluster layout changed during the request"); }
 
 }  // namespace
 
@@ -219,7 +219,7 @@ Task<Status> Mover::MoveKeys(uint32_t partition, const replication::Electorate& 
     return home == options_.self || sound.contains(home);
   };
   if (static_cast<size_t>(std::count_if(old.begin(), old.end(), counts)) <= old.size() / 2) {
-    co_return Status::Unavailable("no majority of those that keep it until now answers");
+    co_return Status::Unavailable("a majority of its previous replicas is unreachable");
   }
   // Whoever reigned by the old layout alone has had this promised by a majority of the old homes.
   if (promised > *own_epoch) {
@@ -249,7 +249,7 @@ Task<Status> Mover::MoveKeys(uint32_t partition, const replication::Electorate& 
 }
 
 Task<Status> Mover::Bring(uint32_t partition, Bytes pk) {
-  Status last = Status::Unavailable("no home of a partition key answers");
+  Status last = Status::Unavailable("no replica of a partition key is reachable");
   for (int attempt = 0; attempt < kAttempts && !closing_; ++attempt) {
     if (attempt > 0) {
       co_await env::SleepFor(parts_.scheduler, options_.look_micros);
@@ -284,7 +284,7 @@ Task<Status> Mover::Bring(uint32_t partition, Bytes pk) {
       if (own >= state) {
         co_return Status::Ok();
       }
-      last = Status::Unavailable("a partition key does not come to be what it is elsewhere");
+      last = Status::Unavailable("a partition key has not caught up with the other replicas");
     }
   }
   co_return last;

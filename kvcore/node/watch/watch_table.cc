@@ -29,7 +29,7 @@ Status WatchTable::Watch(env::NodeId from, const replication::pb::WatchRequest& 
   if (!watchers_.contains(id) && watchers_.size() >= options_.max_watchers) {
     ForgetExpired(now_micros);
     if (watchers_.size() >= options_.max_watchers) {
-      return Status::Busy("too many mounts are told of changes");
+      return Status::Busy("too many mounts are subscribed to change notifications");
     }
   }
   Watcher& watcher = watchers_[id];
