@@ -7,10 +7,12 @@
 #include <utility>
 
 #include "fs/meta/model/keys.h"
+#include "kvcore/base/plural.h"
 #include "kvcore/client/cluster_client.h"
 #include "kvcore/client/layout_follower.h"
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/posix/blocking_wait.h"
+#include "tools/cluster/start_errors.h"
 #include "tools/cluster/told.h"
 
 namespace kvfs::tools {
@@ -112,11 +114,15 @@ class ClusterStoreImpl final : public ClusterStore {
     parts.scheduler = env_.scheduler;
     parts.random = env_.random;
     const size_t nodes = placement_->view()->Keepers().size();
-    KVFS_ASSIGN_OR_RETURN(client_, BlockingWait(client::ClusterClient::Open(
-                                       options, connection_->cluster_id(), std::move(parts))));
+    auto opened = BlockingWait(
+        client::ClusterClient::Open(options, connection_->cluster_id(), std::move(parts)));
+    if (!opened.ok()) {
+      return WithQuorumAdvice(opened.error().Annotate("cannot open the cluster"));
+    }
+    client_ = std::move(*opened);
     connection_->SetClusterUid(client_->cluster_uid());
     told_ = client_.get();
-    spdlog::debug("connected to a cluster of {} nodes", nodes);
+    spdlog::debug("connected to a cluster of {}", Plural(nodes, "node"));
     return Status::Ok();
   }
 
@@ -133,8 +139,9 @@ class ClusterStoreImpl final : public ClusterStore {
     };
     parts.changed = [this](const ring::LayoutStage& stage) {
       connection_->SetLayout(stage);
-      spdlog::info("layout {} of the cluster is in force{}", stage.id.number,
-                   stage.in_transition ? ", with the one before it" : "");
+      spdlog::info(
+          "using cluster layout {}{}", stage.id.number,
+          stage.in_transition ? ", together with the previous layout while partitions move" : "");
     };
     following_ = &follower_.emplace(std::move(parts));
   }
@@ -163,13 +170,12 @@ Status CheckDatacentre(const ring::LayoutSpec& spec, const ClusterLevels& levels
   }
   if (!levels.datacentre.empty()) {
     return Status::InvalidArgument("the cluster has no datacentre '" + levels.datacentre +
-                                   "'; there is " + names);
+                                   "'; choose one of: " + names);
   }
   constexpr auto kLocal = replication::Level::kLocalQuorum;
   if ((levels.read == kLocal || levels.write == kLocal) && spec.datacentres.size() > 1) {
     return Status::InvalidArgument(
-        "local-quorum of which datacentre? datacentre=NAME says where "
-        "this machine stands; there are " +
+        "local-quorum needs the datacentre of this machine; pass -o datacentre=NAME with one of: " +
         names);
   }
   return Status::Ok();

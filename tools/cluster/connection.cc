@@ -13,6 +13,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/node/access/cluster_guard.h"
 #include "kvcore/proto/rpc.pb.h"
+#include "tools/cluster/start_errors.h"
 #include "tools/common/cli/members.h"
 #include "transport/zmq_message_bus.h"
 
@@ -70,7 +71,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
     rpc_->OnNewerLayout(options_.newer);
     rpc_->Start(
         [](env::NodeId, Method, Bytes) -> Task<Result<Bytes>> {
-          co_return Status::InvalidArgument("a client serves nobody");
+          co_return Status::InvalidArgument("this peer is a client and serves no requests");
         },
         options_.notices);
     return Status::Ok();
@@ -102,8 +103,11 @@ class ClusterConnectionImpl final : public ClusterConnection {
     for (const NodeAddress& peer : options_.peers) {
       if (options_.security.keys != nullptr && options_.security.nodes.count(peer.node) == 0) {
         return Status::InvalidArgument(
-            "with keys a peer is named NODE=HOST:PORT, and its key is in the list: " +
-            (peer.node == 0 ? "" : std::to_string(peer.node) + "=") + peer.address);
+            peer.node == 0
+                ? "the address " + peer.address +
+                      " has no node id; with keys, write each node as NODE=HOST:PORT"
+                : "the --allow file has no key for node " + std::to_string(peer.node) + " at " +
+                      peer.address + "; add the node's public key, or correct the node id");
       }
     }
     return Status::Ok();
@@ -157,10 +161,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
                               " belongs to a different cluster with the same name");
     }
     if (found_.empty()) {
-      return Status::Unavailable(
-          "no node of the cluster " + options_.cluster + " answers at " + Addresses(peers) +
-          "; is kvfsd running there, and is that the cluster's name?" +
-          std::string(options_.security.keys == nullptr ? "" : " Does it let this key in?"));
+      return NoNodeAnswers(options_.cluster, Addresses(peers), options_.security.keys != nullptr);
     }
     return Status::Ok();
   }

@@ -60,7 +60,7 @@ Status AddLine(const std::vector<std::string_view>& words, Security* security) {
   node::Grant grant;
   if (words.size() != 2 || !ParseKeyText(words[1], &grant.key)) {
     return Status::InvalidArgument(
-        "is not NUMBER KEY, client KEY or admin KEY, with 64 hexadecimal digits");
+        "must be 'NODE KEY', 'client KEY' or 'admin KEY', where KEY has 64 hexadecimal digits");
   }
   if (words[0] == kAdmin) {
     grant.role = node::Role::kAdmin;
@@ -70,16 +70,16 @@ Status AddLine(const std::vector<std::string_view>& words, Security* security) {
     if (error != std::errc() || end != words[0].data() + words[0].size() || grant.node == 0 ||
         grant.node >> 63 != 0) {
       return Status::InvalidArgument(
-          "begins neither with the number of a node nor with 'client' or 'admin'");
+          "must start with a node id (1 or higher), 'client' or 'admin'");
     }
     grant.role = node::Role::kNode;
     if (!security->nodes.emplace(grant.node, grant.key).second) {
-      return Status::InvalidArgument("names node " + std::to_string(grant.node) + " a second time");
+      return Status::InvalidArgument("lists node " + std::to_string(grant.node) + " a second time");
     }
   }
   for (const node::Grant& other : security->allowed) {
     if (other.key == grant.key) {
-      return Status::InvalidArgument("has a key that is somebody else's already");
+      return Status::InvalidArgument("repeats the key of an earlier line; list each key only once");
     }
   }
   security->allowed.push_back(std::move(grant));
@@ -107,7 +107,7 @@ bool ParseKeyText(std::string_view text, std::array<uint8_t, 32>* key) {
 Result<std::string> MakeKeyFile(const std::string& path) {
   const transport::KeyPair keys = transport::NewKeyPair();
   const std::string public_text = KeyText(keys.public_key);
-  std::string text = "# A key pair of kvfs. Whoever has it is let in: keep it secret.\n" +
+  std::string text = "# A kvfs key pair. It grants access to the cluster: keep it secret.\n" +
                      (kPublic + public_text) + "\n" + kSecret + KeyText(keys.secret_key) + "\n";
   const Status written = WriteSecretFile(path, text);
   Wipe(&text);
@@ -122,7 +122,8 @@ Result<transport::KeyPair> LoadKeyFile(const std::string& path) {
                     ParseKeyText(After(text, kSecret), &keys.secret_key);
   Wipe(&text);
   if (!good) {
-    return Status::InvalidArgument(path + " holds no key pair (kvfs-admin keygen makes one)");
+    return Status::InvalidArgument(
+        path + " is not a key pair file; create one with `kvfs-admin keygen FILE`");
   }
   return keys;
 }
@@ -147,7 +148,7 @@ Result<Security> LoadSecurity(const std::string& key_file, const std::string& al
     return Security{};
   }
   if (key_file.empty() || allow_file.empty()) {
-    return Status::InvalidArgument("--key and --allow belong together");
+    return Status::InvalidArgument("--key and --allow must be given together");
   }
   KVFS_ASSIGN_OR_RETURN(const transport::KeyPair keys, LoadKeyFile(key_file));
   KVFS_ASSIGN_OR_RETURN(const std::string text, ReadAll(allow_file));

@@ -17,7 +17,7 @@ constexpr int kAttempts = 5;
 Result<ToldCluster> Parse(const Bytes& answer) {
   KVFS_ASSIGN_OR_RETURN(client::ToldLayouts members, client::ParseMembers(answer));
   if (members.addresses.empty()) {
-    return Status::InvalidArgument("it names no members");
+    return Status::InvalidArgument("its reply lists no members");
   }
   ToldCluster told{std::move(members.view), {}, std::move(members.public_keys), members.realm};
   for (const auto& [number, address] : members.addresses) {
@@ -46,7 +46,7 @@ Result<ToldCluster> AskForCluster(ClusterConnection* connection) {
       last = told.status().Annotate("node " + std::to_string(node));
     }
   }
-  return Status::Unavailable("who the nodes are cannot be learnt: " + last.message());
+  return Status::Unavailable("cannot get the list of cluster members: " + last.message());
 }
 
 }  // namespace kvfs::tools

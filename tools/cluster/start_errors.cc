@@ -1,0 +1,22 @@
+#include "tools/cluster/start_errors.h"
+
+namespace kvfs::tools {
+
+Status NoNodeAnswers(const std::string& cluster, const std::string& addresses, bool has_key) {
+  return Status::Unavailable(
+      "no node of the cluster " + cluster + " answers at " + addresses +
+      "; check that the nodes are running, that the address and --cluster are correct, and " +
+      (has_key ? "that the nodes allow this key and have the keys that --allow lists for them"
+               : "whether the cluster requires --key and --allow"));
+}
+
+Status WithQuorumAdvice(const Status& error) {
+  if (error.code() != Code::kUnavailable && error.code() != Code::kOutcomeUnknown) {
+    return error;
+  }
+  return {error.code(), error.message() +
+                            "; check that the other nodes are running and reachable (after a "
+                            "power loss, a replica cannot recover without them)"};
+}
+
+}  // namespace kvfs::tools
