@@ -21,29 +21,28 @@ namespace kvfs::tools {
 namespace {
 
 constexpr char kFooter[] =
-    R"(Example, three nodes on one machine (each command in a terminal of its own):
+    R"(Example with three nodes on one machine (run each in its own terminal):
   M=1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103
   kvfsd --node-id 1 --members $M --data /srv/kvfs/1
   kvfsd --node-id 2 --members $M --data /srv/kvfs/2
   kvfsd --node-id 3 --members $M --data /srv/kvfs/3
   kvfs mount --peers 127.0.0.1:7101,127.0.0.1:7102 ~/kvfs
 
-All nodes are given the same members, cluster and replicas. After its address a
-member may say where it stands: 1=HOST:PORT/zone=rack-1/weight=2/datacentre=east.
+Use the same --members, --cluster and --replicas on every node. A member can
+have attributes: 1=HOST:PORT/zone=rack-1/weight=2/datacentre=east.
 
-A configuration file has the options as keys: data = "/srv/kvfs", node-id = 1,
-and for each member [[members]] with node, address and perhaps zone, weight,
-datacentre. /etc/kvfs/kvfsd.toml explains them all.
+In a configuration file, the options are keys: data = "/srv/kvfs", node-id = 1.
+Each member is a [[members]] table with node and address, and optionally zone,
+weight and datacentre. /etc/kvfs/kvfsd.toml describes every setting.
 
-Keys: `kvfs-admin keygen FILE` on each machine prints a public key. The list for
---allow, the same everywhere, has lines of "NUMBER KEY" for nodes, "client KEY"
-for who mounts, and "admin KEY" for who administrates.
+To use keys, run `kvfs-admin keygen FILE` on each machine; it prints the public
+key. The --allow file is the same everywhere and has one key per line:
+"NODE KEY" for a node, "client KEY" for a mount, "admin KEY" for kvfs-admin.
 
-Stays in the foreground; says on standard output when it takes requests; logs to
-standard error. SIGTERM or Ctrl-C: takes no more requests, ends what runs, writes
-everything back.
-Exit codes: 0 stopped, 1 could not start or stop cleanly (the reason is on
-standard error).)";
+kvfsd runs in the foreground, prints a line to standard output when it is ready,
+and logs to standard error. On SIGTERM or Ctrl-C it stops accepting requests,
+ends those in progress and flushes all data. Sizes: 4096, 512M, 1.5GiB, 2TB.
+Exit codes: 0 stopped cleanly, 1 failed (the reason is on standard error).)";
 
 int Fail(const Status& status) {
   std::fprintf(stderr, "kvfsd: %s\n", status.message().c_str());
@@ -117,7 +116,7 @@ Status TakeConfig(Given* given, Config* config) {
     const auto& [name, value] = *at;
     if (const auto found = switches.find(name); found != switches.end()) {
       if (value.text != "true" && value.text != "false") {
-        return config->Locate(Status::InvalidArgument(name + " is true or false"));
+        return config->Locate(Status::InvalidArgument(name + " must be true or false"));
       }
       *found->second = *found->second || value.text == "true";
     } else if (texts[name]->empty()) {
@@ -144,17 +143,18 @@ Result<NodeServiceOptions> ToOptions(const Given& given) {
   NodeServiceOptions options;
   if (given.data.empty() || (given.members.empty() && given.listen.empty())) {
     return Status::InvalidArgument(
-        "needs --data, and --listen HOST:PORT or --members (or their keys in --config); "
-        "`kvfsd --help` has an example");
+        "missing options; pass --data and either --listen or --members, or set them in the "
+        "--config file (see `kvfsd --help`)");
   }
   if (!given.members.empty() && given.node_id.empty()) {
-    return Status::InvalidArgument("--node-id says which of the --members this is");
+    return Status::InvalidArgument(
+        "--node-id is required with --members, to select this node's entry");
   }
   options.data = given.data;
   if (!given.node_id.empty()) {
     KVFS_RETURN_IF_ERROR(ParseNumberFlag(given.node_id, "--node-id", &options.node));
     if (options.node == 0) {
-      return Status::InvalidArgument("--node-id: nodes are numbered from 1");
+      return Status::InvalidArgument("--node-id: node ids start at 1");
     }
   }
   if (!given.members.empty()) {
@@ -261,7 +261,7 @@ Status Serve(const NodeServiceOptions& options) {
 }
 
 int Main(int argc, char** argv) {
-  CLI::App app("kvfsd: one node of a cluster of kvfs", "kvfsd");
+  CLI::App app("kvfsd: run one node of a kvfs cluster", "kvfsd");
   app.formatter(std::make_shared<HelpFormatter>());
   app.set_version_flag("--version", "kvfsd " + std::string(kVersion));
   app.footer(kFooter);
@@ -270,62 +270,72 @@ int Main(int argc, char** argv) {
                           const char* about) {
     app.add_option(name, value, about)->type_name(type)->group(group);
   };
-  constexpr char kNode[] = "This node";
-  add(kNode, "--data", given.data, "DIR", "Its data directory (made if need be)");
+  constexpr char kNode[] = "Node";
+  add(kNode, "--data", given.data, "DIR", "Data directory; created if missing");
   add(kNode, "--listen", given.listen, "HOST:PORT",
-      "Where to listen; without --members also where the others reach it");
+      "Address to listen on (default: this node's address in --members). Without --members, other "
+      "nodes connect to this address");
   add(kNode, "--node-id", given.node_id, "N",
-      "Its number, from 1 and never given twice (with --members; else the cluster gives it one)");
-  add(kNode, "--config", given.config, "FILE", "A file of options (TOML); the command line wins");
-  app.add_flag("--check-config", given.check_config, "Check all options, and do nothing else")
+      "Unique node id, from 1; required with --members (default: assigned by the cluster)");
+  add(kNode, "--config", given.config, "FILE",
+      "Read options from a TOML file; the command line takes precedence");
+  app.add_flag("--check-config", given.check_config,
+               "Check the --config file and the options, then exit")
       ->group(kNode);
-  constexpr char kCluster[] = "Its cluster";
+  constexpr char kCluster[] = "Cluster";
   add(kCluster, "--members", given.members, "N=HOST:PORT,...", "All nodes of a new cluster");
   add(kCluster, "--join", given.join, "HOST:PORT,...",
-      "Or: some nodes of a cluster that this one is to join");
+      "Join an existing cluster through these nodes, instead of --members");
   app.add_flag("--staged", given.staged,
-               "With --join: keep nothing until `kvfs-admin join` or `replace` says so")
+               "With --join: store no data until `kvfs-admin join` or `kvfs-admin replace` adds "
+               "this node")
       ->group(kCluster);
   add(kCluster, "--cluster", given.cluster, "NAME",
-      "Its name; others are not heard, their data refused (kvfs)");
+      "Cluster name; nodes and data directories of other clusters are refused (default: kvfs)");
   add(kCluster, "--replicas", given.replicas, "N",
-      "How many nodes keep everything, in each datacentre (3)");
-  add(kCluster, "--zone", given.zone, "NAME", "What this node fails together with");
-  add(kCluster, "--datacentre", given.datacentre, "NAME", "The site it stands at");
-  add(kCluster, "--weight", given.weight, "N", "Its share of the partitions (1)");
-  constexpr char kBounds[] = "Bounds";
-  add(kBounds, "--memory", given.memory, "SIZE", "Of caches and buffers (256M)");
-  add(kBounds, "--capacity", given.capacity, "SIZE", "Of the data directory (the disk's)");
+      "Copies of the data per datacentre, fixed when the cluster is created (default: 3)");
+  add(kCluster, "--zone", given.zone, "NAME", "Failure domain of this node, such as a rack");
+  add(kCluster, "--datacentre", given.datacentre, "NAME", "Datacentre of this node");
+  add(kCluster, "--weight", given.weight, "N", "Relative share of the data (default: 1)");
+  constexpr char kBounds[] = "Limits";
+  add(kBounds, "--memory", given.memory, "SIZE", "Limit on caches and buffers (default: 256M)");
+  add(kBounds, "--capacity", given.capacity, "SIZE",
+      "Limit on the data directory (default: size of the disk)");
   add(kBounds, "--max-hints", given.max_hints, "N",
-      "What is remembered for nodes that are away: keys, and chunks (100000 of each)");
+      "Limit on hints for unreachable replicas: keys per replica, and chunks in total (default: "
+      "100000)");
   add(kBounds, "--move-rate", given.move_rate, "SIZE",
-      "What is fetched in a second at the most while partitions move here (64M)");
+      "Bytes per second to fetch during a layout change (default: 64M)");
   add(kBounds, "--scrub-interval", given.scrub_interval, "SECONDS",
-      "Between two scrubs, which read all chunks and mend them; 0: none (604800, a week)");
+      "Time between scrubs, which verify and repair all chunks; 0 is off (default: 604800, a "
+      "week)");
   add(kBounds, "--scrub-rate", given.scrub_rate, "SIZE",
-      "What these read in a second at the most (8M)");
+      "Bytes per second that a scheduled scrub reads (default: 8M)");
   add(kBounds, "--client-requests", given.client_requests, "N",
-      "Requests of one client that are carried out at once; more wait (256)");
-  add(kBounds, "--client-bytes", given.client_bytes, "SIZE", "Bytes of these requests (64M)");
+      "Concurrent requests per client; further requests wait (default: 256)");
+  add(kBounds, "--client-bytes", given.client_bytes, "SIZE",
+      "Total size of one client's concurrent requests (default: 64M)");
   add(kBounds, "--client-rate", given.client_rate, "SIZE",
-      "What one client may read and write in a second (no bound)");
+      "Bytes per second that one client may read and write (default: unlimited)");
   constexpr char kSecurity[] = "Security";
-  add(kSecurity, "--key", given.key, "FILE", "This node's key pair: everything is encrypted");
-  add(kSecurity, "--allow", given.allow, "FILE", "The public keys that are let in");
+  add(kSecurity, "--key", given.key, "FILE",
+      "This node's key pair, to authenticate and encrypt cluster traffic; needs --allow");
+  add(kSecurity, "--allow", given.allow, "FILE", "List of the public keys that may connect");
   add(kSecurity, "--encryption-key", given.encryption_key, "FILE",
-      "The key that encrypts the data directory (it is not encrypted)");
+      "Key that encrypts the data directory (default: no encryption)");
   add(kSecurity, "--encryption-key-command", given.encryption_key_command, "COMMAND",
-      "Or: a command that prints this key");
+      "Command that prints the encryption key");
   app.add_flag("--insecure", given.insecure,
-               "Listen where other machines can reach it although nothing is authenticated")
+               "Allow a non-loopback --listen address without keys, and a non-loopback --http "
+               "address; for trusted networks only")
       ->group(kSecurity);
-  constexpr char kWatching[] = "Watching it";
+  constexpr char kWatching[] = "Monitoring";
   add(kWatching, "--http", given.http, "HOST:PORT",
-      "Where /metrics, /healthz, /readyz and the web page are (nowhere)");
+      "Serve /metrics, /healthz, /readyz and the web page at this address (default: off)");
   add(kWatching, "--log-format", given.log_format, "FORMAT",
-      "text, or json: one object per line, for programs (text)");
+      "text, or json for one object per line (default: text)");
   add(kWatching, "--slow-log-millis", given.slow_log_millis, "N",
-      "Requests that take longer are lines of the log (1000; 0: none)");
+      "Log requests slower than N ms; 0 is off (default: 1000)");
   if (DescribeItself(app, {8, kVersion, "kvfs(1), kvfs-admin(8)"}, argc, argv)) {
     return kExitOk;
   }

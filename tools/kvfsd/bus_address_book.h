@@ -63,7 +63,7 @@ class BusAddressBook final : public node::AddressBook {
     const auto seed = seeds_.find(address);
     const auto key = KeyOf(seed == seeds_.end() ? 0 : seed->second);
     if (!key) {
-      return Status::Unavailable("the key of the node at " + address + " is not known");
+      return Status::Unavailable("the key of the node at " + address + " is unknown");
     }
     guard_->Stamp(&message);
     return bus_->SendTo({.address = address, .public_key = *key}, std::move(message));

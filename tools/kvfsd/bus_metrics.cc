@@ -14,13 +14,13 @@ void BusMetrics::AddMetrics(ops::MetricList* list) {
       list->Counter(name, help, static_cast<double>(count), {{label, what}});
     }
   };
-  add("kvfs_messages_total", "Messages between this node and others, clients among them.",
-      "direction", {{"sent", stats.sent}, {"received", stats.received}});
-  add("kvfs_messages_not_sent_total", "Messages that their peer was too slow for, or away.",
-      "reason",
+  add("kvfs_messages_total", "Messages exchanged with other nodes and with clients.", "direction",
+      {{"sent", stats.sent}, {"received", stats.received}});
+  add("kvfs_messages_not_sent_total",
+      "Messages not sent because the peer was too slow or unreachable.", "reason",
       {{"full", stats.refused_full}, {"late", stats.expired}, {"away", stats.undeliverable}});
   add("kvfs_messages_refused_total",
-      "What came and was dropped; of unknown keys the connections too.", "reason",
+      "Incoming messages that were dropped, and connections refused for an unknown key.", "reason",
       {{"unknown_key", stats.unauthorized},
        {"key_of_another", stats.impostors},
        {"malformed", stats.malformed},

@@ -38,7 +38,10 @@ class Reader {
 
   Status CheckKey(const toml::key& key, const std::vector<std::string>& known) const {
     if (std::find(known.begin(), known.end(), key.str()) == known.end()) {
-      return Wrong(key, "is not known here; is '" + Nearest(key.str(), known) + "' meant?");
+      const std::string nearest = NearestIfNear(key.str(), known);
+      return Wrong(
+          key, "is not a known setting; " +
+                   (nearest.empty() ? "see `kvfsd --help`" : "did you mean '" + nearest + "'?"));
     }
     return Status::Ok();
   }
@@ -62,7 +65,7 @@ class Reader {
     }
     const toml::array* const list = value.as_array();
     if (list == nullptr) {
-      return Wrong(key, "is neither text nor a number, a switch or a list");
+      return Wrong(key, "must be a string, an integer, a boolean or an array");
     }
     std::string text;
     for (const toml::node& entry : *list) {
@@ -73,7 +76,7 @@ class Reader {
       } else if (const auto scalar = Scalar(entry)) {
         word = *scalar;
       } else {
-        return Wrong(key, "is a list of something else than text");
+        return Wrong(key, "must be an array of strings");
       }
       text += (text.empty() ? "" : ",") + word;
     }
@@ -91,7 +94,7 @@ class Reader {
       KVFS_RETURN_IF_ERROR(CheckKey(key, kKeys));
       const auto text = Scalar(value);
       if (!text) {
-        return Wrong(key, "is neither text nor a number");
+        return Wrong(key, "must be a string or an integer");
       }
       if (key.str() == "node") {
         node = *text;
@@ -103,8 +106,8 @@ class Reader {
     }
     if (node.empty() || address.empty()) {
       return Status::InvalidArgument(name_ + ":" + std::to_string(table.source().begin.line) +
-                                     ": one of '" + std::string(members.str()) +
-                                     "' lacks 'node' or 'address'");
+                                     ": each entry of '" + std::string(members.str()) +
+                                     "' needs 'node' and 'address'");
     }
     return node + "=" + address + attributes;
   }
@@ -151,7 +154,7 @@ Result<Config> LoadConfig(const std::string& path, const std::vector<std::string
     return ErrnoStatus("cannot read " + path, errno);
   }
   if (text.size() > kMaxConfigBytes) {
-    return Status::InvalidArgument(path + " is longer than any configuration");
+    return Status::InvalidArgument(path + " is too large for a configuration file (limit: 1 MiB)");
   }
   return ParseConfig(text, path, known);
 }

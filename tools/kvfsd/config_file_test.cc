@@ -40,15 +40,17 @@ TEST(ConfigFile, WhatIsWrongIsNamedByFileLineAndKey) {
     const char* text;
     const char* says;
   } cases[] = {
-      {"data = '/a'\nmemry = '1G'\n", "node.toml:2: 'memry' is not known here; is 'memory' meant?"},
+      {"data = '/a'\nmemry = '1G'\n",
+       "node.toml:2: 'memry' is not a known setting; did you mean 'memory'?"},
       {"\n\ndata = \n", "node.toml:3: "},
-      {"data = 1.5\n", "node.toml:1: 'data' is neither text"},
+      {"data = 1.5\n", "node.toml:1: 'data' must be a string"},
       {"data = '/a'\ndata = '/b'\n", "node.toml:2: "},
-      {"[server]\nport = 1\n", "node.toml:1: 'server' is not known here"},
+      {"[server]\nport = 1\n", "node.toml:1: 'server' is not a known setting; see `kvfsd --help`"},
       {"[[members]]\nnode = 1\nadress = 'a:1'\n",
-       "node.toml:3: 'adress' is not known here; is 'address' meant?"},
-      {"[[members]]\nnode = 1\n", "node.toml:1: one of 'members' lacks 'node' or 'address'"},
-      {"members = [[1]]\n", "node.toml:1: 'members' is a list of something else"},
+       "node.toml:3: 'adress' is not a known setting; did you mean 'address'?"},
+      {"[[members]]\nnode = 1\n",
+       "node.toml:1: each entry of 'members' needs 'node' and 'address'"},
+      {"members = [[1]]\n", "node.toml:1: 'members' must be an array of strings"},
   };
   for (const auto& [text, says] : cases) {
     const auto config = Parse(text);

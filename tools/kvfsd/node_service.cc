@@ -97,23 +97,24 @@ void LogEvent(const membership::Membership::Event& event) {
   };
   switch (event.kind) {
     case Kind::kJoined:
-      return log(level::info, "", " has come");
+      return log(level::info, "", " joined");
     case Kind::kAlive:
-      return log(level::info, "", " is there again");
+      return log(level::info, "", " is reachable again");
     case Kind::kSuspect:
-      return log(level::warn, "", " does not answer");
+      return log(level::warn, "", " is not responding");
     case Kind::kDead:
-      return log(level::warn, "", " is dead: others cannot reach it either");
+      return log(level::warn, "", " is down: other nodes cannot reach it either");
     case Kind::kLeft:
       return log(level::info, "", " has stopped");
     case Kind::kImpostor:
-      return log(level::err, "somebody else runs as ", ": two nodes must not have one number");
+      return log(level::err, "another process is running as ",
+                 "; stop one of the two, because node ids must be unique");
   }
 }
 
 void LogLayout(const ring::LayoutStage& stage) {
   if (stage.in_transition) {
-    spdlog::info("layout {} is decided: partitions move", stage.id.number);
+    spdlog::info("layout {} was agreed; moving partitions", stage.id.number);
   } else {
     spdlog::info("layout {} is complete", stage.id.number);
   }
@@ -123,14 +124,15 @@ void LogLayout(const ring::LayoutStage& stage) {
 ProcessAdmin::Options ShownOptions(const NodeServiceOptions& options) {
   ProcessAdmin::Options shown{
       {"data", options.data},
-      {"node-id", options.node == 0 ? "as the store says" : std::to_string(options.node)},
+      {"node-id", options.node == 0 ? "assigned" : std::to_string(options.node)},
       {"cluster", options.cluster},
       {"replicas", std::to_string(options.replicas)},
       {"listen", options.listen},
       {"zone", options.zone},
       {"datacentre", options.datacentre},
       {"memory", FormatSize(options.memory_bytes)},
-      {"capacity", options.capacity_bytes == 0 ? "the disk's" : FormatSize(options.capacity_bytes)},
+      {"capacity",
+       options.capacity_bytes == 0 ? "size of the disk" : FormatSize(options.capacity_bytes)},
       {"max-hints", std::to_string(options.max_hints)},
       {"move-rate", FormatSize(options.move_bytes_per_second)},
       {"scrub-interval", std::to_string(options.scrub_interval_seconds)},
@@ -138,7 +140,7 @@ ProcessAdmin::Options ShownOptions(const NodeServiceOptions& options) {
       {"client-requests", std::to_string(options.client_requests)},
       {"client-bytes", FormatSize(options.client_bytes)},
       {"client-rate", options.client_bytes_per_second == 0
-                          ? "no bound"
+                          ? "unlimited"
                           : FormatSize(options.client_bytes_per_second)},
       {"key", options.key_file},
       {"allow", options.allow_file},
@@ -291,7 +293,7 @@ class NodeServiceImpl final : public NodeService {
                                                      ObservationPages(
                                                          &admin_, [this] { return Health(); },
                                                          [this] { return Readiness(); })));
-      spdlog::info("metrics and the web page are on http://{}/", http_->address());
+      spdlog::info("serving metrics and the web page at http://{}/", http_->address());
     }
     return Status::Ok();
   }
@@ -311,7 +313,7 @@ class NodeServiceImpl final : public NodeService {
     while (true) {
       watchdog.Look();
       if (sigtimedwait(&signals, nullptr, &kLookAgain) > 0) {
-        spdlog::info("told to stop");
+        spdlog::info("received a stop signal; shutting down");
         notifier_.Stopping();
         return Stop();
       }
@@ -407,7 +409,7 @@ class NodeServiceImpl final : public NodeService {
       self.datacentre = options_.datacentre;
       taking_part_.emplace(ops::TakePart(
           node_.get(), std::move(self), &stopping_,
-          [](const std::string& why) { spdlog::info("this node keeps nothing yet: {}", why); }));
+          [](const std::string& why) { spdlog::info("this node stores no data yet: {}", why); }));
     }
     return Status::Ok();
   }
@@ -416,9 +418,10 @@ class NodeServiceImpl final : public NodeService {
     const auto own = security.nodes.find(node);
     if (security.keys != nullptr &&
         (own == security.nodes.end() || own->second != security.keys->public_key)) {
-      return Status::InvalidArgument(options_.allow_file + " does not say that the key in " +
-                                     options_.key_file + " is that of node " +
-                                     std::to_string(node));
+      return Status::InvalidArgument(
+          options_.allow_file + " does not list the key in " + options_.key_file + " for node " +
+          std::to_string(node) +
+          "; add its public key under that node id, or correct --key or --node-id");
     }
     return Status::Ok();
   }
@@ -438,7 +441,8 @@ class NodeServiceImpl final : public NodeService {
     const size_t all = keepers.size();
     return alive > all / 2 ? Status::Ok()
                            : Status::Unavailable("only " + std::to_string(alive) + " of " +
-                                                 std::to_string(all) + " members are here");
+                                                 std::to_string(all) +
+                                                 " members are reachable, which is not a majority");
   }
 
   const NodeServiceOptions options_;
@@ -480,28 +484,34 @@ Status CheckPlace(const NodeServiceOptions& options) {
     }
   }
   if (!options.join.empty() && !options.members.empty()) {
-    return Status::InvalidArgument("either --members or --join: who joins learns the members");
+    return Status::InvalidArgument(
+        "--members and --join cannot be combined; use --members to create a cluster, or --join to "
+        "join an existing one");
   }
   if (options.members.empty()) {
     if (options.weight.has_value() && !options.takes_part) {
-      return Status::InvalidArgument("--weight and --staged: what is staged has its weight later");
+      return Status::InvalidArgument(
+          "--weight and --staged cannot be combined; set the weight later with `kvfs-admin join "
+          "NODE/weight=N`");
     }
     if (options.listen.empty() || IsWildcard(options.listen)) {
       return Status::InvalidArgument(
-          "without --members, --listen HOST:PORT says where the others reach this node");
+          "without --members, pass --listen HOST:PORT with an address that other nodes can reach, "
+          "not a wildcard");
     }
     return Status::Ok();
   }
   const NodeAddress* const own = Find(options);
   if (own == nullptr) {
-    return Status::InvalidArgument("node " + std::to_string(options.node) +
-                                   " is not among the members");
+    return Status::InvalidArgument(
+        "node " + std::to_string(options.node) +
+        " is not listed in --members; correct --node-id, or add the node to the list");
   }
   const auto differs = [&](const char* option, const std::string& here, const std::string& there) {
-    return Status::InvalidArgument(
-        std::string(option) + " " + here + ": the list of members says " +
-        (there.empty() ? "nothing" : there) + " of node " + std::to_string(options.node) +
-        ", and every node must be given the same list");
+    return Status::InvalidArgument(std::string(option) + " " + here + ": --members specifies " +
+                                   (there.empty() ? "none" : there) + " for node " +
+                                   std::to_string(options.node) + "; remove " + option +
+                                   ", or make the two agree and use the same list on every node");
   };
   if (!options.zone.empty() && options.zone != own->zone) {
     return differs("--zone", options.zone, own->zone);
@@ -524,7 +534,7 @@ Status CheckClientLimits(const NodeServiceOptions& options) {
   }
   if (options.client_bytes_per_second != 0 && (options.client_bytes_per_second < kMinRate ||
                                                options.client_bytes_per_second > kMaxMemory)) {
-    return Status::InvalidArgument("client-rate must be between 64 KiB and 1 TiB a second");
+    return Status::InvalidArgument("client-rate must be between 64 KiB and 1 TiB per second");
   }
   return Status::Ok();
 }
@@ -533,7 +543,7 @@ Status CheckClientLimits(const NodeServiceOptions& options) {
 
 Status CheckNodeServiceOptions(const NodeServiceOptions& options) {
   if ((options.node == 0 && !options.members.empty()) || options.node >> 63 != 0) {
-    return Status::InvalidArgument("nodes are numbered from 1");
+    return Status::InvalidArgument("the node id must be between 1 and 9223372036854775807");
   }
   KVFS_RETURN_IF_ERROR(CheckPlace(options));
   if (options.replicas < 1 || options.replicas > kMaxReplicas) {
@@ -549,10 +559,10 @@ Status CheckNodeServiceOptions(const NodeServiceOptions& options) {
     return Status::InvalidArgument("max-hints must be between 1 and 4294967295");
   }
   if (options.move_bytes_per_second < kMinRate || options.move_bytes_per_second > kMaxMemory) {
-    return Status::InvalidArgument("move-rate must be between 64 KiB and 1 TiB a second");
+    return Status::InvalidArgument("move-rate must be between 64 KiB and 1 TiB per second");
   }
   if (options.scrub_bytes_per_second < kMinRate || options.scrub_bytes_per_second > kMaxMemory) {
-    return Status::InvalidArgument("scrub-rate must be between 64 KiB and 1 TiB a second");
+    return Status::InvalidArgument("scrub-rate must be between 64 KiB and 1 TiB per second");
   }
   KVFS_RETURN_IF_ERROR(CheckClientLimits(options));
   if (!options.listen.empty()) {

@@ -41,15 +41,14 @@ TEST(NodeServiceOptions, WhatIsSaidTwiceMustBeTheSame) {
   options.weight = 3;
   EXPECT_TRUE(CheckNodeServiceOptions(options).ok());
   options.weight = 2;
-  EXPECT_NE(
-      CheckNodeServiceOptions(options).message().find("--weight 2: the list of members says 3"),
-      std::string::npos);
+  EXPECT_NE(CheckNodeServiceOptions(options).message().find("--weight 2: --members specifies 3"),
+            std::string::npos);
   options.weight.reset();
   options.zone = "b";
   EXPECT_NE(CheckNodeServiceOptions(options).message().find("--zone b"), std::string::npos);
   options.zone = "a";
   options.datacentre = "east";
-  EXPECT_NE(CheckNodeServiceOptions(options).message().find("says nothing"), std::string::npos);
+  EXPECT_NE(CheckNodeServiceOptions(options).message().find("specifies none"), std::string::npos);
 }
 
 TEST(NodeServiceOptions, WithoutMembersTheStoreOrTheClusterSaysTheNumber) {

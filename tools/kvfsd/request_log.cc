@@ -40,7 +40,7 @@ void LogIfSlow(const node::ServedRequest& served, env::NodeId self, SlowLog* log
   text += " for " + from + " took " + Millis(micros);
   if (served.waited_micros >= kMicrosPerMilli) {
     fields.emplace_back("waited_micros", static_cast<uint64_t>(served.waited_micros));
-    text += ", " + Millis(served.waited_micros) + " of them until it was its client's turn";
+    text += ", including " + Millis(served.waited_micros) + " queued by the per-client limits";
   }
   if (!served.status.ok()) {
     fields.emplace_back("error", served.status.ToString());

@@ -12,6 +12,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "tools/cluster/cluster_store.h"
+#include "tools/cluster/start_errors.h"
 #include "tools/cluster/told.h"
 #include "tools/kvfsd/unused_store.h"
 
@@ -65,8 +66,9 @@ Result<env::NodeId> NumberOf(const NodeServiceOptions& options, const Security& 
       security.nodes.begin(), security.nodes.end(),
       [&security](const auto& node) { return node.second == security.keys->public_key; });
   if (own == security.nodes.end()) {
-    return Status::InvalidArgument(options.allow_file + " does not say which node the key in " +
-                                   options.key_file + " is that of");
+    return Status::InvalidArgument(
+        options.allow_file + " does not list the key in " + options.key_file +
+        " for any node; add a line 'NODE KEY' with an unused node id and the public key");
   }
   return own->first;
 }
@@ -118,9 +120,9 @@ Status CheckNotRunning(env::NodeId number, const NodeServiceOptions& options,
   const auto answer = env::posix::BlockingWait(
       connection->peers()->Call(number, replication::Method::kMembers, {}, kProbeMillis * 1000));
   return !answer.ok() ? Status::Ok()
-                      : Status::InvalidArgument(
-                            "node " + std::to_string(number) + " is running at " + known->address +
-                            "; stop it first, or give this node another number");
+                      : Status::InvalidArgument("node " + std::to_string(number) +
+                                                " is running at " + known->address +
+                                                "; stop it first, or give this node another id");
 }
 
 // Takes a number that no node has had.
@@ -142,7 +144,9 @@ Result<env::NodeId> NewNumber(const NodeServiceOptions& options, const Security&
       store.ok() ? env::posix::BlockingWait((*store)->client()->AllocateNode(highest))
                  : Result<uint64_t>(store.status());
   if (!taken.ok()) {
-    const Status failure = taken.status().Annotate("the cluster gives this node no number");
+    // An error from Connect has its advice already.
+    const Status cause = store.ok() ? WithQuorumAdvice(taken.status()) : taken.status();
+    const Status failure = cause.Annotate("cannot get a node id from the cluster");
     return Status(failure.code(), failure.message() + (advice.empty() ? "" : "; " + advice));
   }
   if (!advice.empty() && options.takes_part) {
@@ -256,7 +260,7 @@ Result<StartPlan> PlanOfLateJoin(const NodeServiceOptions& options, const Securi
                                  env::Env env, node::OpenedStore* opened) {
   if (opened->layouts.has_value() && !HasNeverGrown(*opened)) {
     return Status::InvalidArgument(
-        options.data + " belongs to a different cluster than the one that --join names: remove " +
+        options.data + " belongs to a different cluster than the one that --join names; remove " +
         "--join to stay in it, or join with an empty data directory");
   }
   node::EngineLocalStore store(opened->db.get());
@@ -264,7 +268,7 @@ Result<StartPlan> PlanOfLateJoin(const NodeServiceOptions& options, const Securi
   if (is_used) {
     return Status::InvalidArgument(
         options.data +
-        " holds files of its own, which cannot be brought into the cluster that --join names: join "
+        " holds files of its own, which cannot be brought into the cluster that --join names; join "
         "with an empty data directory and copy them, or remove --join and have the others join "
         "this machine");
   }
