@@ -20,13 +20,15 @@ void Fill(const fs::CopyOutcome& outcome, admin::CopiedTree* out) {
 // What errno(3) says too shortly.
 Status Explained(fs::Errno error, const std::string& from, const std::string& to) {
   if (error == fs::Errno(EINTR)) {
-    return Status::Unavailable("it was interrupted; nothing of the copy is left");
+    return Status::Unavailable("the copy was interrupted, and the partial copy was removed");
   }
   if (error == fs::Errno(EINVAL)) {
-    return Status::InvalidArgument(to + " lies in " + from + ", or its name is none");
+    return Status::InvalidArgument(
+        "cannot copy " + from + " to " + to +
+        ": the destination is inside the source, or its name is invalid");
   }
   if (error == fs::Errno(EEXIST)) {
-    return Status::AlreadyExists(to + " is already there");
+    return Status::AlreadyExists(to + " already exists");
   }
   return FromErrno(error).Annotate("cannot copy " + from + " to " + to);
 }
@@ -56,7 +58,7 @@ Task<AdminResponse> CopyAdmin::Handle(ops::AdminRequest request) {
       response.mutable_copy_progress()->set_part(copies_.Progress().part);
       break;
     default:
-      response = ops::ErrorResponse(Status::InvalidArgument("not a command of copies"));
+      response = ops::ErrorResponse(Status::InvalidArgument("not a clone or snapshot request"));
       break;
   }
   co_return response;
@@ -94,7 +96,9 @@ Task<AdminResponse> CopyAdmin::Snapshots(admin::SnapshotsRequest request) {
     if (!removed.ok()) {
       co_return ops::ErrorResponse(
           removed == fs::Errno(ENOENT)
-              ? Status::NotFound("there is no snapshot " + request.name())
+              ? Status::NotFound(
+                    "the snapshot " + request.name() +
+                    " does not exist; `kvfs snapshot --list MOUNTPOINT` lists the snapshots")
               : FromErrno(removed).Annotate("cannot remove the snapshot " + request.name()));
     }
     co_return response;

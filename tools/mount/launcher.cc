@@ -92,7 +92,7 @@ class Supervisor {
       if (StoppedWithin(*delay)) {
         return kExitOk;
       }
-      log_line_("starting the daemon again");
+      log_line_("restarting the daemon");
     }
   }
 
@@ -125,20 +125,20 @@ class Supervisor {
     }
     std::string what;
     if (child < 0) {
-      what = "no process could be made for the daemon";
+      what = "cannot fork the daemon";
     } else if (WIFSIGNALED(status)) {
       what = "the daemon was killed by signal " + std::to_string(WTERMSIG(status)) + " (" +
              strsignal(WTERMSIG(status)) + ")";
     } else if (worked && WEXITSTATUS(status) != kServerStartAgain) {
       return std::nullopt;  // by its own decision, and it has said why
     } else if (WEXITSTATUS(status) == kServerCannotHeal) {
-      log_line_("the daemon is not started again");
+      log_line_("not restarting the daemon, because a restart cannot fix this error");
       return std::nullopt;
     } else {
-      what = worked ? "the daemon has lost the mount" : "the daemon could not start";
+      what = worked ? "the daemon lost its FUSE connection" : "the daemon could not start";
     }
     const int64_t delay = policy_.OnFailure(MonotonicMillis());
-    log_line_(what + "; another start in " + std::to_string(delay) + " ms");
+    log_line_(what + "; restarting in " + std::to_string(delay) + " ms");
     return delay;
   }
 
@@ -177,7 +177,8 @@ Status AwaitReport(int fd) {
   if (!text.empty() && text[0] == kFailed) {
     return Status::IoError(text.substr(1));
   }
-  return Status::IoError("the daemon died before the mount answered");
+  return Status::IoError(
+      "the daemon died before the mount was ready; run with --foreground to see its log");
 }
 
 }  // namespace
@@ -206,7 +207,7 @@ void ReadyReport::Send(const std::string& text) {
 Status Launch(const Server& server, const std::function<void(const std::string&)>& log_line) {
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0) {
-    return ErrnoStatus("cannot make a pipe", errno);
+    return ErrnoStatus("cannot create a pipe", errno);
   }
   void* page =
       mmap(nullptr, sizeof(bool), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);

@@ -96,7 +96,7 @@ TEST_F(LauncherTest, AServerThatCannotStartAgainIsTriedUntilItCan) {
   });
   EXPECT_TRUE(status.ok()) << status.ToString();
   EXPECT_TRUE(LogSays("served again")) << Log();
-  EXPECT_TRUE(LogSays("could not start; another start in 400 ms")) << Log();
+  EXPECT_TRUE(LogSays("could not start; restarting in 400 ms")) << Log();
   EXPECT_EQ(std::filesystem::file_size(directory_ + "/starts"), 4u);
 }
 
@@ -110,7 +110,7 @@ TEST_F(LauncherTest, OneThatCannotHealIsNotStartedAgain) {
     return kServerStartAgain;
   });
   EXPECT_TRUE(status.ok()) << status.ToString();
-  EXPECT_TRUE(LogSays("not started again")) << Log();
+  EXPECT_TRUE(LogSays("not restarting the daemon")) << Log();
   EXPECT_EQ(std::filesystem::file_size(directory_ + "/starts"), 2u);
 }
 

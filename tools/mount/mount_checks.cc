@@ -35,8 +35,8 @@ Status TakeAwayDeadMounts(const std::string& mountpoint) {
       continue;  // somebody else has just taken it away
     }
     if (!entry->is_kvfs()) {
-      return Status::Busy(mountpoint + " holds a dead mount that is not kvfs's (" + entry->type +
-                          "); unmount it first: umount -l " + mountpoint);
+      return Status::Busy(mountpoint + " has a disconnected mount of another filesystem (" +
+                          entry->type + "); unmount it first: umount -l " + mountpoint);
     }
     Status status = UnmountLazily(mountpoint);
     if (!status.ok() && round >= kMostDeadMounts) {
@@ -49,10 +49,11 @@ Status TakeAwayDeadMounts(const std::string& mountpoint) {
 Status CheckLeftByDeadDaemon(const MountPlaces& places) {
   const auto entry = MountAt(ReadMounts(), places.mountpoint);
   if (!entry.has_value() || !entry->is_kvfs()) {
-    return Status(Code::kConflict, places.mountpoint + " was unmounted meanwhile");
+    return Status(Code::kConflict, places.mountpoint + " was unmounted while the daemon was down");
   }
   if (!IsDead(places.mountpoint)) {
-    return Status(Code::kConflict, places.mountpoint + " was mounted anew meanwhile");
+    return Status(Code::kConflict,
+                  places.mountpoint + " was mounted again while the daemon was down");
   }
   return Status::Ok();
 }
@@ -79,14 +80,14 @@ Status CheckMountpoint(const std::string& mountpoint, bool may_be_nonempty) {
       return Status::NotFound("the mount point " + mountpoint +
                               " does not exist; create it first: mkdir -p " + mountpoint);
     }
-    return ErrnoStatus("cannot reach the mount point " + mountpoint, errno);
+    return ErrnoStatus("cannot access the mount point " + mountpoint, errno);
   }
   if (!S_ISDIR(attr.st_mode)) {
     return Status::InvalidArgument("the mount point " + mountpoint + " is not a directory");
   }
   if (auto entry = MountAt(ReadMounts(), mountpoint); entry.has_value() && entry->is_kvfs()) {
-    return Status::Busy(mountpoint + " is in use already: " + entry->source +
-                        " is mounted there (kvfs umount " + mountpoint + ")");
+    return Status::Busy(mountpoint + " is already in use: " + entry->source +
+                        " is mounted there; unmount it first: kvfs umount " + mountpoint);
   }
   if (!may_be_nonempty) {
     std::error_code error;
@@ -96,8 +97,8 @@ Status CheckMountpoint(const std::string& mountpoint, bool may_be_nonempty) {
     }
     if (entries != std::filesystem::directory_iterator()) {
       return Status::InvalidArgument("the mount point " + mountpoint +
-                                     " is not empty, and what is in it would be hidden; choose "
-                                     "another, or mount over it with -o nonempty");
+                                     " is not empty, and the mount would hide its files; choose "
+                                     "another directory, or pass -o nonempty");
     }
   }
   return Status::Ok();
@@ -117,14 +118,16 @@ Status UnmountLazily(const std::string& mountpoint) {
 
 Status CheckApart(const MountPlaces& places) {
   if (IsWithin(places.data_directory, places.mountpoint)) {
-    return Status::InvalidArgument("the data directory " + places.data_directory +
-                                   " lies in the mount point " + places.mountpoint +
-                                   ": the mount would hide its own data; choose places apart");
+    return Status::InvalidArgument(
+        "the data directory " + places.data_directory + " is inside the mount point " +
+        places.mountpoint +
+        ", so the mount would hide its own data; choose another directory with --data");
   }
   if (IsWithin(places.mountpoint, places.data_directory)) {
     return Status::InvalidArgument("the mount point " + places.mountpoint +
-                                   " lies in the data directory " + places.data_directory +
-                                   ", which belongs to kvfs alone; choose places apart");
+                                   " is inside the data directory " + places.data_directory +
+                                   ", which is reserved for kvfs's own files; choose another mount "
+                                   "point, or another directory with --data");
   }
   return Status::Ok();
 }
@@ -133,8 +136,8 @@ Status CheckHoldsNoStore(const std::string& directory) {
   std::error_code error;
   if (std::filesystem::exists(directory + "/FORMAT", error)) {
     return Status::InvalidArgument("the directory " + directory +
-                                   " holds a store; the mount of a cluster needs another one for "
-                                   "its log");
+                                   " holds a store, but a mount with --peers needs a directory of "
+                                   "its own for its log; choose another with --data");
   }
   return Status::Ok();
 }

@@ -54,7 +54,7 @@ TEST_F(MountChecksTest, RefusesOnePlaceInTheOther) {
   options_.data = root_ + "/mnt/data";
   EXPECT_THAT(Refusal(root_ + "/mnt"), HasSubstr("would hide its own data"));
   options_.data = root_;
-  EXPECT_THAT(Refusal(root_ + "/mnt"), HasSubstr("belongs to kvfs alone"));
+  EXPECT_THAT(Refusal(root_ + "/mnt"), HasSubstr("reserved for kvfs's own files"));
   options_.data = root_ + "/mnt";
   EXPECT_NE(Refusal(root_ + "/mnt"), "");
 }

@@ -31,7 +31,7 @@ bool OneOf(const std::array<std::string_view, N>& words, std::string_view word) 
 
 Status WithoutMeaning(std::string_view word) {
   return Status::InvalidArgument("unknown mount option '" + std::string(word) +
-                                 "'; `kvfs mount --help` lists them");
+                                 "'; see `kvfs mount --help`");
 }
 
 Status ParseCount(std::string_view word, std::string_view value, const char* what, uint32_t least,
@@ -39,8 +39,8 @@ Status ParseCount(std::string_view word, std::string_view value, const char* wha
   const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), *count);
   if (error != std::errc() || end != value.data() + value.size() || *count < least ||
       *count > most) {
-    return Status::InvalidArgument("'" + std::string(word) + "': " + what + " are " +
-                                   std::to_string(least) + " .. " + std::to_string(most));
+    return Status::InvalidArgument("'" + std::string(word) + "': " + what + " must be between " +
+                                   std::to_string(least) + " and " + std::to_string(most));
   }
   return Status::Ok();
 }
@@ -50,7 +50,8 @@ Status ParseSeconds(std::string_view word, std::string_view value, double* secon
   const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), parsed);
   if (error != std::errc() || end != value.data() + value.size() ||
       !(parsed >= 0 && parsed <= 1e9)) {
-    return Status::InvalidArgument("'" + std::string(word) + "': not a number of seconds");
+    return Status::InvalidArgument("'" + std::string(word) +
+                                   "': expected a number of seconds, such as 5 or 0.5");
   }
   *seconds = parsed;
   return Status::Ok();
@@ -60,9 +61,22 @@ Status ParseDays(std::string_view word, std::string_view value, int64_t* micros)
   constexpr double kMostDays = 3650;
   double days = 0;
   if (!ParseSeconds(word, value, &days).ok() || days > kMostDays) {  // a number, too
-    return Status::InvalidArgument("'" + std::string(word) + "': between 0 and 3650 days");
+    return Status::InvalidArgument("'" + std::string(word) +
+                                   "': the value must be between 0 and 3650 days");
   }
   *micros = static_cast<int64_t>(days * 86'400e6);
+  return Status::Ok();
+}
+
+// CheckHttpAddress would advise --insecure, which a mount does not apply to HTTP.
+Status CheckHttpOption(std::string_view word, const std::string& address) {
+  KVFS_RETURN_IF_ERROR(CheckHttpAddress(address, /*insecure=*/true));
+  if (!CheckHttpAddress(address, /*insecure=*/false).ok()) {
+    return Status::InvalidArgument(
+        "'" + std::string(word) +
+        "': a mount serves HTTP only on a loopback address, because requests are not "
+        "authenticated; use http=127.0.0.1:PORT, and an SSH tunnel for remote access");
+  }
   return Status::Ok();
 }
 
@@ -82,14 +96,14 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
   }
   if (key == "encryption_key" || key == "encryption_key_command") {
     (key == "encryption_key" ? options->encryption.file : options->encryption.command) = value;
-    return value.empty() ? Status::InvalidArgument("'" + std::string(word) + "': nothing is named")
+    return value.empty() ? Status::InvalidArgument("'" + std::string(word) + "' needs a value")
                          : Status::Ok();
   }
   if (key == "cluster" || key == "key" || key == "allow") {
     (key == "cluster" ? options->cluster
      : key == "key"   ? options->key_file
                       : options->allow_file) = value;
-    return value.empty() ? Status::InvalidArgument("'" + std::string(word) + "': nothing is named")
+    return value.empty() ? Status::InvalidArgument("'" + std::string(word) + "' needs a value")
                          : Status::Ok();
   }
   if (key == "listen") {
@@ -103,13 +117,13 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
   }
   if (key == "node_id") {
     uint32_t number = 0;
-    KVFS_RETURN_IF_ERROR(ParseCount(word, value, "node numbers", 1, UINT32_MAX, &number));
+    KVFS_RETURN_IF_ERROR(ParseCount(word, value, "the node id", 1, UINT32_MAX, &number));
     options->node_id = number;
     return Status::Ok();
   }
   if (key == "http") {
     options->http = value;
-    return CheckHttpAddress(options->http, false);
+    return CheckHttpOption(word, options->http);
   }
   if (key == "fsname") {
     options->fuse.source = value;
@@ -128,16 +142,14 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     double seconds = 0;
     KVFS_RETURN_IF_ERROR(ParseSeconds(word, value, &seconds));
     if (seconds < 3 || seconds > 3600) {
-      return Status::InvalidArgument("'" + std::string(word) + "': between 3 and 3600 seconds");
+      return Status::InvalidArgument("'" + std::string(word) +
+                                     "': the lease must be between 3 and 3600 seconds");
     }
     options->lock_lease_micros = static_cast<int64_t>(seconds * 1e6);
     return Status::Ok();
   }
   if (key == "read_level") {
     KVFS_ASSIGN_OR_RETURN(options->levels.read, replication::ParseLevel(value));
-    if (!IsWeak(*options->levels.read)) {  // the kernel keeps nothing that may be old
-      options->fuse.entry_seconds = options->fuse.attr_seconds = options->fuse.negative_seconds = 0;
-    }
     return Status::Ok();
   }
   if (key == "write_level") {
@@ -163,10 +175,11 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     return Status::Ok();
   }
   if (key == "threads") {
-    return ParseCount(word, value, "threads", 1, 256, &options->fuse.threads);
+    return ParseCount(word, value, "the number of threads", 1, 256, &options->fuse.threads);
   }
   if (key == "poll_micros") {
-    return ParseCount(word, value, "microseconds", 0, 1000, &options->fuse.poll_micros);
+    return ParseCount(word, value, "the number of microseconds", 0, 1000,
+                      &options->fuse.poll_micros);
   }
   if (OneOf(kKernelValues, key)) {
     options->kernel.emplace_back(word);
@@ -181,6 +194,7 @@ Status ParseWord(std::string_view word, MountOptions* options) {
     return Status::Ok();
   }
   if (const size_t equals = word.find('='); equals != std::string_view::npos) {
+    options->explicit_names.emplace(word.substr(0, equals));
     return ParseValue(word, word.substr(0, equals), word.substr(equals + 1), options);
   }
   if (word == "ro") {
@@ -212,11 +226,26 @@ Status ParseWord(std::string_view word, MountOptions* options) {
   return Status::Ok();
 }
 
+// Sets the cache time-outs of a cluster mount that were not given explicitly. At a strict read
+// level the kernel must cache nothing, because a cached answer may be stale.
+void SetDefaultTimeouts(MountOptions* options) {
+  if (!options->is_shared()) {
+    return;
+  }
+  const auto set_default = [options](std::string_view name, double seconds, double* timeout) {
+    if (!options->explicit_names.contains(name)) {
+      *timeout = seconds;
+    }
+  };
+  const bool is_strict = options->levels.read.has_value() && !IsWeak(*options->levels.read);
+  set_default("entry_timeout", is_strict ? 0 : 1, &options->fuse.entry_seconds);
+  set_default("attr_timeout", is_strict ? 0 : 1, &options->fuse.attr_seconds);
+  set_default("negative_timeout", 0, &options->fuse.negative_seconds);
+}
+
 void Share(MountOptions* options) {
   options->fuse.is_shared = true;
-  options->fuse.entry_seconds = 1;
-  options->fuse.attr_seconds = 1;
-  options->fuse.negative_seconds = 0;
+  SetDefaultTimeouts(options);
 }
 
 }  // namespace
@@ -237,6 +266,7 @@ Status ParseMountOptions(std::string_view list, MountOptions* options) {
     KVFS_RETURN_IF_ERROR(ParseWord(list.substr(0, end), options));
     list.remove_prefix(std::min(end + 1, list.size()));
   }
+  SetDefaultTimeouts(options);
   return Status::Ok();
 }
 
@@ -247,35 +277,57 @@ Status CheckMountOptions(const MountOptions& options) {
   }
   if (!options.peers.empty() && !options.listen.empty()) {
     return Status::InvalidArgument(
-        "either peers, of a cluster that this machine is no node of, or listen, if it is one");
+        "--peers and --listen cannot be combined; use --peers to mount as a client, or --listen "
+        "with --join to make this machine a node");
   }
   if (options.listen.empty() && (!options.join.empty() || options.staged || options.insecure)) {
-    return Status::InvalidArgument("join, staged and insecure go with listen=HOST:PORT");
+    return Status::InvalidArgument(
+        "--join, --staged and --insecure apply only to a mount that is also a node; remove them, "
+        "or use --listen HOST:PORT");
   }
   if (options.listen.empty() && options.node_id != 0) {
     return Status::InvalidArgument("--node-id (node_id=) needs --listen HOST:PORT");
   }
   if (options.is_shared() && (options.fuse.writeback || options.fuse.cache_readdir)) {
     return Status::InvalidArgument(
-        "writeback and cache_readdir are for a mount that is alone, not for one of a cluster");
+        "writeback and cache_readdir apply only to a standalone mount; remove them to mount a "
+        "cluster");
   }
   if (!options.is_shared() && !options.levels.IsDefault()) {
     return Status::InvalidArgument(
-        "read_level, write_level and datacentre are for a mount of a cluster (--peers or "
-        "--listen)");
+        "read_level, write_level and datacentre apply only to a cluster mount; remove them, or "
+        "pass --peers or --listen");
   }
   if (!options.peers.empty() && options.capacity_bytes != 0) {
-    return Status::InvalidArgument("capacity is for the nodes of a cluster, not for its mounts");
+    return Status::InvalidArgument(
+        "capacity cannot be combined with --peers, because a client has no store; set it on the "
+        "nodes");
   }
   if (!options.peers.empty() && options.encryption.IsGiven()) {
     return Status::InvalidArgument(
-        "an encryption key is for a data directory; those of a cluster belong to its nodes");
+        "an encryption key cannot be combined with --peers, because a client has no store; set it "
+        "on the nodes");
   }
   if (options.capacity_bytes != 0 && options.capacity_bytes < kMinCapacity) {
     return Status::InvalidArgument("capacity must be at least 256 MiB, not " +
                                    FormatSize(options.capacity_bytes));
   }
   return Status::Ok();
+}
+
+std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
+  std::vector<std::string> warnings;
+  const auto warn_if = [&](bool is_ignored, const std::string& name, const char* kind) {
+    if (is_ignored && options.explicit_names.contains(name)) {
+      warnings.push_back("the option " + name + "= has no effect on a " + kind + " mount");
+    }
+  };
+  for (const char* name : {"lock_lease", "gc", "write_level"}) {
+    warn_if(!options.is_shared(), name, "standalone");
+  }
+  warn_if(options.read_only && options.is_shared(), "gc", "read-only");
+  warn_if(options.read_only, "trash", "read-only");
+  return warnings;
 }
 
 std::vector<std::string> LibfuseOptions(const MountOptions& options, bool is_root) {

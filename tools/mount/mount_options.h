@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -47,6 +49,8 @@ struct MountOptions {
   bool default_permissions = false;
   std::vector<std::string> kernel;  // passed on to mount(2) as they are
   fs::FuseOptions fuse;             // source, data_directory and mount_options are filled in later
+  // Names of the NAME=VALUE options that were given, to tell them from defaults.
+  std::set<std::string, std::less<>> explicit_names;
 
   // A cluster's: with peers or listen.
   bool is_shared() const { return fuse.is_shared; }
@@ -64,6 +68,9 @@ Status ParseMountOptions(std::string_view list, MountOptions* options);
 
 // Bounds on what the flags and options gave.
 Status CheckMountOptions(const MountOptions& options);
+
+// Returns a warning for each option that was given but has no effect on this kind of mount.
+std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options);
 
 // The options for libfuse. Root mounts for everybody; others for themselves. The kernel always
 // checks permissions (default_permissions).

@@ -7,7 +7,9 @@ namespace kvfs::tools {
 namespace {
 
 using testing::Contains;
+using testing::ElementsAre;
 using testing::HasSubstr;
+using testing::IsEmpty;
 using testing::Not;
 
 MountOptions Parsed(std::string_view list) {
@@ -65,6 +67,52 @@ TEST(MountOptions, LevelsAreForMountsOfAClusterAndKeptByTheKernelToo) {
   EXPECT_EQ(CheckMountOptions(Parsed("read_level=one")).code(), Code::kInvalidArgument);
 }
 
+// Returns the entry, attribute and negative time-outs of a cluster mount.
+std::vector<double> ClusterTimeouts(std::initializer_list<std::string_view> lists) {
+  MountOptions options;
+  UsePeers({}, &options);
+  for (const std::string_view list : lists) {
+    EXPECT_TRUE(ParseMountOptions(list, &options).ok()) << list;
+  }
+  return {options.fuse.entry_seconds, options.fuse.attr_seconds, options.fuse.negative_seconds};
+}
+
+TEST(MountOptions, ExplicitTimeoutWinsOverReadLevelInEitherOrder) {
+  EXPECT_THAT(ClusterTimeouts({"attr_timeout=5,read_level=quorum"}), ElementsAre(0, 5, 0));
+  EXPECT_THAT(ClusterTimeouts({"read_level=quorum,attr_timeout=5"}), ElementsAre(0, 5, 0));
+  EXPECT_THAT(ClusterTimeouts({"entry_timeout=2,negative_timeout=3", "read_level=all"}),
+              ElementsAre(2, 0, 3));
+}
+
+TEST(MountOptions, OnlyTheLastReadLevelSetsTheDefaultTimeouts) {
+  EXPECT_THAT(ClusterTimeouts({"read_level=quorum,read_level=one"}), ElementsAre(1, 1, 0));
+  EXPECT_THAT(ClusterTimeouts({"read_level=one,read_level=quorum"}), ElementsAre(0, 0, 0));
+}
+
+TEST(MountOptions, NonLoopbackHttpGetsAdviceThatWorks) {
+  for (const char* list : {"http=0.0.0.0:9101", "insecure,http=0.0.0.0:9101"}) {
+    EXPECT_THAT(Refusal(list), HasSubstr("use http=127.0.0.1:PORT"));
+    EXPECT_THAT(Refusal(list), Not(HasSubstr("insecure")));
+  }
+  EXPECT_EQ(Parsed("http=127.0.0.1:9101").http, "127.0.0.1:9101");
+  EXPECT_THAT(Refusal("http=9101"), Not(HasSubstr("loopback")));
+}
+
+TEST(MountOptions, OptionsWithoutEffectAreAcceptedWithAWarning) {
+  EXPECT_THAT(IgnoredOptionWarnings(Parsed("trash=7")), IsEmpty());
+  MountOptions options = Parsed("lock_lease=15,gc=1");
+  EXPECT_TRUE(CheckMountOptions(options).ok());
+  EXPECT_THAT(IgnoredOptionWarnings(options),
+              ElementsAre("the option lock_lease= has no effect on a standalone mount",
+                          "the option gc= has no effect on a standalone mount"));
+  UsePeers({}, &options);
+  EXPECT_THAT(IgnoredOptionWarnings(options), IsEmpty());
+  ASSERT_TRUE(ParseMountOptions("ro,trash=7", &options).ok());
+  EXPECT_THAT(IgnoredOptionWarnings(options),
+              ElementsAre("the option gc= has no effect on a read-only mount",
+                          "the option trash= has no effect on a read-only mount"));
+}
+
 TEST(MountOptions, NoatimeIsForTheKernelAndForUs) {
   MountOptions options = Parsed("noatime");
   EXPECT_TRUE(options.no_atime);
@@ -88,7 +136,7 @@ TEST(MountOptions, NamesTheWordItDoesNotKnow) {
   EXPECT_THAT(Refusal("speed=9"), HasSubstr("'speed=9'"));
   EXPECT_THAT(Refusal("capacity=lots"), HasSubstr("lots"));
   EXPECT_EQ(Parsed("poll_micros=0").fuse.poll_micros, 0u);
-  EXPECT_THAT(Refusal("poll_micros=1001"), HasSubstr("0 .. 1000"));
+  EXPECT_THAT(Refusal("poll_micros=1001"), HasSubstr("between 0 and 1000"));
   EXPECT_THAT(Refusal("threads=0"), HasSubstr("threads=0"));
   EXPECT_THAT(Refusal("attr_timeout=-1"), HasSubstr("attr_timeout=-1"));
   EXPECT_THAT(Refusal("data="), HasSubstr("data="));

@@ -26,6 +26,7 @@
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/ops/store_admin.h"
 #include "tools/cluster/cluster_store.h"
+#include "tools/cluster/start_errors.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
@@ -139,7 +140,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
     shown.emplace_back("encryption_key", options.encryption.file);
     shown.emplace_back("encryption_key_command", options.encryption.command);
     shown.emplace_back("capacity", options.capacity_bytes == 0
-                                       ? "the disk's"
+                                       ? "size of the disk"
                                        : FormatSize(options.capacity_bytes));
   }
   if (!options.is_shared()) {
@@ -221,6 +222,9 @@ class MountServiceImpl final : public MountService {
     if (own_node_ == nullptr) {
       KVFS_RETURN_IF_ERROR(start_log());
     }
+    for (const std::string& warning : IgnoredOptionWarnings(options_)) {
+      spdlog::warn("{}", warning);
+    }
     KVFS_RETURN_IF_ERROR(StartVfs());
     Status status = StartMount();
     if (!status.ok()) {
@@ -243,7 +247,7 @@ class MountServiceImpl final : public MountService {
       }
       cluster_->Follow(own_node_->node(), own_node_->layout_version());
       if (!(node_failure = own_node_->Look()).ok()) {
-        spdlog::error("the node cannot go on: {}", node_failure.message());
+        spdlog::error("unmounting because the node failed: {}", node_failure.message());
         (void)TakeDown(true);
         return node_failure;
       }
@@ -251,21 +255,21 @@ class MountServiceImpl final : public MountService {
     const bool told_to_stop = sources[0].revents != 0;
     const bool aborted = !told_to_stop && IsStillMounted();
     if (told_to_stop) {
-      spdlog::info("told to stop; unmounting {}", places_.mountpoint);
+      spdlog::info("received a stop signal; unmounting {}", places_.mountpoint);
       FlushPages();
     } else if (aborted) {
-      spdlog::error("the connection to the kernel was aborted; {} is dead", places_.mountpoint);
+      spdlog::error("the FUSE connection was aborted; {} no longer works", places_.mountpoint);
     } else {
       spdlog::info("{} was unmounted", places_.mountpoint);
     }
     const bool supervisor_goes_on = aborted && options_.supervised;
     Status status = TakeDown(!supervisor_goes_on);
     if (status.ok()) {
-      spdlog::info("everything is written back; done");
+      spdlog::info("all data is flushed; exiting");
     } else {
-      spdlog::error("not everything was written back: {}", status.ToString());
+      spdlog::error("could not flush all data: {}", status.ToString());
     }
-    return supervisor_goes_on ? Status::Unavailable("the connection was aborted") : status;
+    return supervisor_goes_on ? Status::Unavailable("the FUSE connection was aborted") : status;
   }
 
  private:
@@ -279,8 +283,14 @@ class MountServiceImpl final : public MountService {
         BlockingWait(vfs_->Start(fs::Credentials{.uid = geteuid(), .gid = getegid()}));
     if (!error.ok()) {
       vfs_.reset();
-      return Status::IoError("the filesystem in " + places_.data_directory +
-                             " cannot be started: " + std::strerror(error.value()));
+      const std::string cause = std::strerror(error.value());
+      if (!options_.is_shared()) {
+        return Status::IoError("cannot start the filesystem in " + places_.data_directory + ": " +
+                               cause);
+      }
+      const std::string text = "cannot load the root directory from the cluster: " + cause;
+      return error == fs::Errno(ETIMEDOUT) ? WithQuorumAdvice(Status::Unavailable(text))
+                                           : Status::IoError(text);
     }
     return Status::Ok();
   }
@@ -350,7 +360,7 @@ class MountServiceImpl final : public MountService {
                                                      ObservationPages(
                                                          &admin_, [this] { return Health(); },
                                                          [this] { return Readiness(); })));
-      spdlog::info("metrics and the web page are on http://{}/", http_->address());
+      spdlog::info("serving metrics and the web page at http://{}/", http_->address());
     }
     KVFS_RETURN_IF_ERROR(WriteRunRecord(places_.data_directory, MakeRecord()));
     spdlog::info("kvfs {}: {} is mounted at {}", kVersion, places_.data_directory,
@@ -451,7 +461,7 @@ class MountServiceImpl final : public MountService {
     if (vfs_ != nullptr) {
       const fs::Errno error = BlockingWait(vfs_->Stop());
       if (!error.ok()) {
-        status = Status::IoError(std::string("buffered data could not be written: ") +
+        status = Status::IoError(std::string("cannot write buffered data: ") +
                                  std::strerror(error.value()));
       }
       vfs_.reset();

@@ -29,13 +29,16 @@ std::string Busy(const std::string& mountpoint) {
   std::string text = mountpoint + " is in use";
   const auto holders = FindHolders(mountpoint, kNamedHolders);
   if (holders.empty()) {
-    return text + " (by processes this user may not see, or by a mount on it)";
+    return text +
+           " by another user's processes or by a mount inside it; to unmount anyway: kvfs umount "
+           "--force " +
+           mountpoint;
   }
   text += " by";
   for (const Holder& holder : holders) {
     text += "\n  " + holder.command + " (pid " + std::to_string(holder.pid) + "): " + holder.what;
   }
-  return text + "\nEnd them, or take the mount away anyway: kvfs umount --force " + mountpoint;
+  return text + "\nStop these processes, or unmount anyway: kvfs umount --force " + mountpoint;
 }
 
 Status UnmountOnce(const std::string& mountpoint) {
@@ -53,9 +56,10 @@ Status UnmountOnce(const std::string& mountpoint) {
   if (outcome.output.find("busy") != std::string::npos) {
     return Status::Busy(Busy(mountpoint));
   }
-  return Status::IoError(
-      "cannot unmount " + mountpoint + ": " +
-      (outcome.exit_code < 0 ? "fusermount3 could not be run (package fuse3)" : outcome.output));
+  return Status::IoError("cannot unmount " + mountpoint + ": " +
+                         (outcome.exit_code < 0
+                              ? "cannot run fusermount3; install the package fuse3"
+                              : outcome.output));
 }
 
 template <typename Condition>
@@ -79,14 +83,19 @@ void FlushPages(const std::string& mountpoint) {
   }
 }
 
+// A daemon without a supervisor runs in the foreground, and writes no log file.
+std::string DaemonLog(const MountEntry& mount, const RunRecord& record) {
+  return record.supervisor > 0 ? mount.source + "/kvfs.log" : "the daemon's standard error";
+}
+
 // A daemon takes its record away once everything is written back.
 Status CheckCleanEnd(const MountEntry& mount, const RunRecord& before) {
   const auto after = ReadRunRecord(mount.source);
   if (after.has_value() && after->pid == before.pid && after->start_ticks == before.start_ticks) {
-    return Status::IoError(mount.mountpoint +
-                           " is unmounted, but its daemon ended before everything was written "
-                           "back; the reason is in " +
-                           mount.source + "/kvfs.log");
+    return Status::IoError(
+        mount.mountpoint +
+        " is unmounted, but its daemon exited before it had flushed all data; see " +
+        DaemonLog(mount, before));
   }
   return Status::Ok();
 }
@@ -111,14 +120,14 @@ Status UmountGently(const MountEntry& mount, const std::optional<RunRecord>& rec
   if (WaitUntil(3000, gone)) {
     return CheckCleanEnd(mount, *record);
   }
-  std::fprintf(stderr, "kvfs umount: %s is unmounted; the daemon (pid %d) is still writing back\n",
+  std::fprintf(stderr, "kvfs umount: %s is unmounted; the daemon (pid %d) is still flushing data\n",
                mount.mountpoint.c_str(), record->pid);
   if (WaitUntil(options.deadline_millis, gone)) {
     return CheckCleanEnd(mount, *record);
   }
-  return Status::Busy(mount.mountpoint + " is unmounted, but its daemon (pid " +
-                      std::to_string(record->pid) + ") has not finished writing back to " +
-                      mount.source + "; see the log there");
+  return Status::Busy(
+      mount.mountpoint + " is unmounted, but its daemon (pid " + std::to_string(record->pid) +
+      ") is still flushing data; wait for it to exit, and see " + DaemonLog(mount, *record));
 }
 
 // The file of a connection that ends it. Where nobody has mounted the filesystem of these files,
@@ -175,7 +184,7 @@ Status UmountForcibly(const MountEntry& mount, const std::optional<RunRecord>& r
     kill(record->pid, SIGTERM);
   }
   if (!WaitUntil(options.force_deadline_millis, gone)) {
-    std::fprintf(stderr, "kvfs umount: the daemon (pid %d) does not end; killing it\n",
+    std::fprintf(stderr, "kvfs umount: the daemon (pid %d) did not exit in time; killing it\n",
                  record->pid);
     Abort(mount);
     if (record->SupervisorLives()) {
@@ -183,8 +192,10 @@ Status UmountForcibly(const MountEntry& mount, const std::optional<RunRecord>& r
     }
     kill(record->pid, SIGKILL);
     if (!WaitUntil(5000, gone)) {
-      return Status::Busy("the daemon (pid " + std::to_string(record->pid) +
-                          ") cannot be killed: it waits for the disk of " + mount.source);
+      return Status::Busy(
+          "the daemon (pid " + std::to_string(record->pid) +
+          ") did not exit after SIGKILL; it is probably blocked on the disk that holds " +
+          mount.source);
     }
   }
   return status;
@@ -206,8 +217,8 @@ Status Umount(const std::string& mountpoint, const UmountOptions& options) {
     return Status::NotFound(path + " is not mounted");
   }
   if (!mount->is_kvfs()) {
-    return Status::InvalidArgument(path + " is a mount of type " + mount->type +
-                                   ", not one of kvfs");
+    return Status::InvalidArgument(path + " is not a kvfs mount (its type is " + mount->type +
+                                   "); use umount(8)");
   }
   const auto record = ReadRunRecord(mount->source);
   Status status = options.force ? UmountForcibly(*mount, record, options)
