@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <set>
+#include <system_error>
 #include <utility>
 
 #include "fs/meta/fsck/fsck_numbers.h"
@@ -339,7 +340,7 @@ Task<size_t> RepairAll(client::Client* client, env::Env env, FsckWalk* walk,
     if (done.ok()) {
       ++repaired;
     } else if (done != kRetry) {
-      problem.text += "; not repaired: errno " + std::to_string(done.value());
+      problem.text += "; not repaired: " + std::generic_category().message(done.value());
     }
   }
   co_return repaired;
@@ -453,7 +454,7 @@ Task<FsResult<FsckReport>> RepairInodeNumbers(client::Client* client, env::Env e
       } else if (done == Errno(EBUSY)) {
         problem.text += "; not repaired: a replica is unreachable or not in sync, try again later";
       } else if (done != kRetry) {
-        problem.text += "; not repaired: errno " + std::to_string(done.value());
+        problem.text += "; not repaired: " + std::generic_category().message(done.value());
       }
     }
     if (repaired.size() > before) {

@@ -8,6 +8,7 @@
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
 #include "kvcore/base/coding.h"
+#include "kvcore/base/plural.h"
 
 namespace kvfs::fs {
 namespace {
@@ -171,7 +172,8 @@ Task<FsResult<std::optional<FsckWalk::Lost>>> FsckWalk::LookAtHome(Ino home) {
 
 Task<Errno> FsckWalk::ReachLost(InodeRef ref) {
   std::string path = "(directory " + std::to_string(ref.ino) + ")";
-  Report(FsckProblem::Kind::kUnreachable, ref, ref.ino, {}, path, "no name leads to it");
+  Report(FsckProblem::Kind::kUnreachable, ref, ref.ino, {}, path,
+         "the directory is not reachable from the root");
   directories_.insert(ref.ino);
   Reached reached;
   reached.ref = ref;
@@ -193,26 +195,26 @@ Task<Errno> FsckWalk::ReadDirectory(Reached directory) {
   if (!self.ok()) {
     if (!directory.is_lost) {  // a lost one gets another record
       Report(FsckProblem::Kind::kUnreadable, directory.ref, directory.ref.ino, keys::Self(),
-             directory.path, "the directory's record cannot be read");
+             directory.path, "the directory's inode cannot be read");
     }
     co_return 0;
   }
   if (!facts.is_alive && !self->record.is_frozen()) {
     Report(FsckProblem::Kind::kNotAlive, directory.ref, directory.ref.ino, keys::Alive(),
-           directory.path, "the directory takes no new names");
+           directory.path, "the directory is marked as removed, so no files can be created in it");
   }
   if (self->record.subdirectories() != facts.subdirectories) {
     miscounted_[directory.ref.ino] = facts.subdirectories;
     Report(FsckProblem::Kind::kWrongSubdirectories, directory.ref, directory.ref.ino, {},
            directory.path,
-           "counts " + std::to_string(self->record.subdirectories()) + " subdirectories, has " +
-               std::to_string(facts.subdirectories));
+           "the subdirectory count is " + std::to_string(self->record.subdirectories()) +
+               ", but should be " + std::to_string(facts.subdirectories));
   }
   const pb::Link& place = self->record.sole_link();
   if (!directory.is_lost && directory.ref != RootOf(client_) &&
       (place.parent() != directory.parent || place.name() != directory.name)) {
     Report(FsckProblem::Kind::kWrongPlace, directory.ref, directory.parent, directory.name,
-           directory.path, "its record says it lies elsewhere");
+           directory.path, "the directory's inode records a different parent or name");
   }
   co_return 0;
 }
@@ -266,7 +268,7 @@ Task<Errno> FsckWalk::ReadHome(Ino home, std::string path, HomeFacts* facts) {
           facts->dependants[OwnerOf(item.ck)].push_back(item.ck);
           break;
         default:
-          Report(FsckProblem::Kind::kUnreadable, {}, home, item.ck, path, "an unknown item");
+          Report(FsckProblem::Kind::kUnreadable, {}, home, item.ck, path, "item of unknown type");
           break;
       }
     }
@@ -284,8 +286,7 @@ Task<Errno> FsckWalk::TakeEntry(const client::Item* item, Ino home, const std::s
       parts ? (*path == "/" ? "/" : *path + "/") + std::string(parts->name) : *path;
   if (!parts || !dentry.ok() || !CheckName(parts->name).ok() ||
       parts->hash != keys::NameHash(client_->info().name_hash_key, parts->name)) {
-    Report(FsckProblem::Kind::kUnreadable, {}, home, item->ck, where,
-           "an entry that makes no sense");
+    Report(FsckProblem::Kind::kUnreadable, {}, home, item->ck, where, "invalid directory entry");
     co_return 0;
   }
   ++report_.names;
@@ -305,7 +306,8 @@ Task<Errno> FsckWalk::TakeEntry(const client::Item* item, Ino home, const std::s
     if (self.error() != Errno(ENOENT) && self.error() != Errno(EIO)) {
       co_return self.error();
     }
-    Report(FsckProblem::Kind::kDanglingEntry, ref, home, item->ck, where, "no such directory");
+    Report(FsckProblem::Kind::kDanglingEntry, ref, home, item->ck, where,
+           "the entry points to a directory that does not exist");
     co_return 0;
   }
   const pb::Link& place = self->record.sole_link();
@@ -314,14 +316,15 @@ Task<Errno> FsckWalk::TakeEntry(const client::Item* item, Ino home, const std::s
     // Of two names the one that the record knows stays; where that is the second, the walk came
     // by the wrong one, which kWrongPlace has reported.
     Report(FsckProblem::Kind::kSecondName, ref, home, item->ck, where,
-           is_its_place ? "a second name; its record knows this one" : "a second name");
+           is_its_place ? "the directory has two entries; its inode records this one"
+                        : "the directory has two entries");
     co_return 0;
   }
   directories_.insert(ref.ino);
   ++facts->subdirectories;
   if (name.type != DirentType(S_IFDIR)) {
     Report(FsckProblem::Kind::kWrongEntryType, ref, home, item->ck, where,
-           "the entry of a directory says it is none");
+           "the entry points to a directory, but has another file type");
   }
   to_read_.push_back({.ref = ref, .parent = home, .name = name.name, .path = where});
   co_return 0;
@@ -334,7 +337,7 @@ void FsckWalk::TakeRecord(const client::Item& item, Ino home, const std::string&
   if (!ino || !record.ok() || record->ino() != *ino || record->home() != home ||
       S_ISDIR(record->mode())) {
     Report(FsckProblem::Kind::kUnreadable, {.ino = ino.value_or(0), .home = home}, home, item.ck,
-           path, "a record that makes no sense");
+           path, "invalid inode record");
     return;
   }
   ++report_.files;
@@ -358,7 +361,7 @@ void FsckWalk::TakeLink(const client::Item& item, Ino home, const std::string& p
   const Ino owner = OwnerOf(item.ck);
   if (!link.ok() || item.ck != keys::Link(owner, link->link_id())) {
     Report(FsckProblem::Kind::kUnreadable, {.ino = owner, .home = home}, home, item.ck, path,
-           "a link that makes no sense");
+           "invalid link record");
     return;
   }
   files_[{.ino = owner, .home = home}].links.push_back(std::move(*link));
@@ -373,7 +376,7 @@ void FsckWalk::FindStrays(Ino home, const std::string& path, const HomeFacts& fa
     }
     for (const Bytes& key : owned) {
       Report(FsckProblem::Kind::kStrayItem, {.ino = owner, .home = home}, home, key, path,
-             "belongs to an inode that does not exist");
+             "an item belongs to an inode that does not exist");
     }
     // Its links say nothing.
     if (auto it = files_.find({.ino = owner, .home = home}); it != files_.end()) {
@@ -473,7 +476,7 @@ void FsckWalk::JudgeFile(InodeRef ref, const FileFacts& facts) {
     for (const FoundName& name : facts.names) {
       Report(FsckProblem::Kind::kDanglingEntry, ref, name.parent,
              keys::Dentry(keys::NameHash(client_->info().name_hash_key, name.name), name.name),
-             name.where, "no such inode");
+             name.where, "the entry points to an inode that does not exist");
     }
     return;
   }
@@ -483,20 +486,21 @@ void FsckWalk::JudgeFile(InodeRef ref, const FileFacts& facts) {
     if (name.type != DirentType(facts.mode)) {
       Report(FsckProblem::Kind::kWrongEntryType, ref, name.parent,
              keys::Dentry(keys::NameHash(client_->info().name_hash_key, name.name), name.name),
-             name.where, "the entry says another type than the inode");
+             name.where, "the entry and its inode have different file types");
     }
   }
   if (facts.names.empty() && facts.nlink == 0) {
     ++report_.orphans;
     if (!orphan_work_.contains({ino, facts.orphan_due_millis})) {
       Report(FsckProblem::Kind::kUnlistedOrphan, ref, ref.home, {}, where,
-             "unlinked, but the work index does not know");
+             "the inode is unlinked, but not queued for deletion");
     }
     return;
   }
   if (facts.names.empty()) {
     Report(FsckProblem::Kind::kNameless, ref, ref.home, {}, where,
-           "has " + std::to_string(facts.nlink) + " links but no name");
+           "the link count is " + std::to_string(facts.nlink) +
+               ", but no directory entry points to the inode");
     return;
   }
   bool links_agree = facts.links.size() == facts.names.size();
@@ -507,9 +511,9 @@ void FsckWalk::JudgeFile(InodeRef ref, const FileFacts& facts) {
   }
   if (!links_agree || facts.nlink != facts.names.size()) {
     Report(FsckProblem::Kind::kWrongLinks, ref, ref.home, {}, where,
-           "counts " + std::to_string(facts.nlink) + " links and lists " +
-               std::to_string(facts.links.size()) + ", has " + std::to_string(facts.names.size()) +
-               " names");
+           "link mismatch: the link count is " + std::to_string(facts.nlink) + ", with " +
+               Plural(facts.links.size(), "link record") + " and " +
+               Plural(facts.names.size(), "directory entry", "directory entries"));
   }
 }
 
