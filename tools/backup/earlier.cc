@@ -29,7 +29,7 @@ Result<EarlierBackup> EarlierBackup::Open(const std::string& path) {
   backup::Frame header;
   KVFS_RETURN_IF_ERROR(earlier.reader_.Read(&header));
   if (!header.has_header() || header.header().chunk_bytes() != kBackupChunkBytes) {
-    return Status::Corruption(path + " does not begin as a backup does");
+    return Status::Corruption(path + " has no valid backup header");
   }
   KVFS_RETURN_IF_ERROR(earlier.reader_.Read(&earlier.next_));
   earlier.Advance();

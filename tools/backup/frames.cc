@@ -31,7 +31,7 @@ Result<FrameWriter> FrameWriter::Create(const std::string& path) {
 Status FrameWriter::Write(const backup::Frame& frame) {
   const std::string bytes = frame.SerializeAsString();
   if (bytes.size() > kMaxFrameBytes) {
-    return Status::InvalidArgument("its extended attributes are too large for a backup");
+    return Status::InvalidArgument("the extended attributes are too large for a backup");
   }
   Bytes head;
   PutFixed32(&head, static_cast<uint32_t>(bytes.size()));
@@ -59,9 +59,9 @@ Status FrameReader::Read(backup::Frame* frame) {
   char head[kHeadBytes];
   const size_t got = std::fread(head, 1, sizeof head, file_.get());
   if (got == 0 && std::feof(file_.get()) != 0) {
-    return Status::NotFound(path_ + " ends here");
+    return Status::NotFound("unexpected end of " + path_);
   }
-  const Status damaged = Status::Corruption(path_ + " is damaged or cut off");
+  const Status damaged = Status::Corruption(path_ + " is damaged or truncated");
   if (got != sizeof head) {
     return damaged;
   }

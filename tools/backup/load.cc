@@ -48,16 +48,17 @@ class Loader {
     backup::Frame frame;
     KVFS_RETURN_IF_ERROR(reader.Read(&frame));
     if (!frame.has_header() || frame.header().chunk_bytes() != kBackupChunkBytes) {
-      return Status::Corruption("the backup " + request_.name + " does not begin as one does");
+      return Status::Corruption("the backup " + request_.name + " has no valid header");
     }
     while (true) {
       const Status read = reader.Read(&frame);
       if (!read.ok()) {
-        return Status::Corruption(repository_.FramesPath(request_.name) +
-                                  " is damaged or cut off; what came before it is put back");
+        return Status::Corruption(
+            repository_.FramesPath(request_.name) +
+            " is damaged or truncated; only the files listed before the damage were restored");
       }
       if (request_.is_cancelled != nullptr && *request_.is_cancelled) {
-        return Status::Unavailable("interrupted; the same command goes on from here");
+        return Status::Unavailable("interrupted; run the same command again to resume");
       }
       if (frame.has_content()) {
         KVFS_RETURN_IF_ERROR(WriteChunks(frame.content()));
@@ -68,7 +69,8 @@ class Loader {
         break;
       }
       if (!frame.has_entry()) {
-        return Status::Corruption("the backup " + request_.name + " holds what it should not");
+        return Status::Corruption("the backup " + request_.name +
+                                  " is damaged: it contains an unexpected record");
       }
       KVFS_RETURN_IF_ERROR(Begin(frame.entry()));
     }
@@ -110,7 +112,8 @@ class Loader {
       std::ifstream file(marker_, std::ios::binary);
       std::string line;
       if (!std::getline(file, line) || line + "\n" != from) {
-        return Status::AlreadyExists(request_.directory + " is not empty");
+        return Status::AlreadyExists(request_.directory +
+                                     " is not empty; restore into an empty or new directory");
       }
       while (std::getline(file, line, '\0')) {
         counts_.damaged.push_back(line);
@@ -155,7 +158,8 @@ class Loader {
     const bool is_top = entry.depth() == 0;
     if (entry.depth() > levels_.size() || is_top != levels_.empty() ||
         (is_top && !S_ISDIR(entry.mode()))) {
-      return Status::Corruption("the backup " + request_.name + " lists a name without its place");
+      return Status::Corruption("the backup " + request_.name +
+                                " is damaged: it lists an entry without a parent directory");
     }
     if (is_top) {
       return EnterDirectory(entry, "", AT_FDCWD, request_.directory);
@@ -166,14 +170,15 @@ class Loader {
     const std::string& name = entry.name();
     if (name.empty() || name == "." || name == ".." || name.find('/') != std::string::npos ||
         name.find('\0') != std::string::npos) {
-      return Status::Corruption("the backup " + request_.name + " holds a name that is none");
+      return Status::Corruption("the backup " + request_.name +
+                                " is damaged: it contains an invalid file name");
     }
     const int directory = levels_.back().fd.get();
     const std::string path = levels_.back().path + "/" + name;
     if (S_ISDIR(entry.mode())) {
       if (mkdirat(directory, name.c_str(), S_IRWXU) != 0 &&
           (errno != EEXIST || fchmodat(directory, name.c_str(), S_IRWXU, 0) != 0)) {
-        return ErrnoStatus("cannot make " + Shown(path), errno);
+        return ErrnoStatus("cannot create " + Shown(path), errno);
       }
       return EnterDirectory(entry, path, directory, name);
     }
@@ -341,7 +346,7 @@ class Loader {
           UniqueFd(openat(directory, name.c_str(),
                           O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR));
       if (file_.get() < 0) {
-        return ErrnoStatus("cannot make " + Shown(path), errno);
+        return ErrnoStatus("cannot create " + Shown(path), errno);
       }
       file_entry_ = entry;
       file_path_ = path;
@@ -353,7 +358,7 @@ class Loader {
                          : mknodat(directory, name.c_str(),
                                    (entry.mode() & S_IFMT) | S_IRUSR | S_IWUSR, entry.rdev());
     if (made != 0) {
-      return ErrnoStatus("cannot make " + Shown(path), errno);
+      return ErrnoStatus("cannot create " + Shown(path), errno);
     }
     return SetAttributes(entry, Reached(name), path);
   }
@@ -387,7 +392,7 @@ class Loader {
         continue;
       }
       if (request_.is_cancelled != nullptr && *request_.is_cancelled) {
-        return Status::Unavailable("interrupted; the same command goes on from here");
+        return Status::Unavailable("interrupted; run the same command again to resume");
       }
       const auto bytes = repository_.Get(id);
       if (!bytes.ok()) {
@@ -425,8 +430,8 @@ class Loader {
     for (const backup::Xattr& xattr : entry.xattrs()) {
       if (lsetxattr(reached.c_str(), xattr.name().c_str(), xattr.value().data(),
                     xattr.value().size(), 0) != 0) {
-        return ErrnoStatus("cannot set the attribute " + xattr.name() + " of " + Shown(path),
-                           errno);
+        return ErrnoStatus(
+            "cannot set the extended attribute " + xattr.name() + " of " + Shown(path), errno);
       }
     }
     const std::array<timespec, 2> times{ToTimespec(entry.atime()), ToTimespec(entry.mtime())};

@@ -13,6 +13,7 @@
 #include <tuple>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/base/plural.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/backup/frames.h"
@@ -83,7 +84,7 @@ Status ForEachHash(const std::string& frames_path, Take take) {
   while (!frame.has_end()) {
     const Status read = reader.Read(&frame);
     if (!read.ok()) {
-      return Status::Corruption(frames_path + " is damaged or cut off");
+      return Status::Corruption(frames_path + " is damaged or truncated");
     }
     const std::string& hashes = frame.content().hashes();
     for (size_t at = 0; at + kHashBytes <= hashes.size(); at += kHashBytes) {
@@ -105,7 +106,8 @@ Result<std::unique_ptr<Repository>> Repository::Open(const std::string& path, bo
     std::error_code error;
     const bool exists = stdfs::exists(path, error);
     if (exists && !stdfs::is_empty(path, error)) {
-      return Status::InvalidArgument(path + " holds something else than backups of this format");
+      return Status::InvalidArgument(
+          path + " is not empty and is not a backup repository that this version of kvfs can read");
     }
     if (!write) {
       return Status::NotFound("there are no backups in " + path);
@@ -171,7 +173,7 @@ Status Repository::Put(const Sha256Digest& id, ByteView bytes) {
 Result<Bytes> Repository::Get(const Sha256Digest& id) const {
   KVFS_ASSIGN_OR_RETURN(Bytes bytes, ReadChunkFile(ChunkPath(id)));
   if (Sha256(bytes) != id) {
-    return Status::Corruption(ChunkPath(id) + " is damaged: it is not what its name says");
+    return Status::Corruption(ChunkPath(id) + " is damaged: checksum mismatch");
   }
   return bytes;
 }
@@ -185,7 +187,7 @@ Result<bool> Repository::BeginWriting() {
   if (has_crashed) {
     struct stat since {};
     if (stat(marker.c_str(), &since) != 0) {
-      return ErrnoStatus("cannot look at " + marker, errno);
+      return ErrnoStatus("cannot access " + marker, errno);
     }
     KVFS_RETURN_IF_ERROR(ForEachChunk(path_, [&](const std::string& path) {
       struct stat attr {};
@@ -255,7 +257,9 @@ Status Repository::CheckName(const std::string& name) {
   constexpr size_t kLongest = 200;
   if (name.empty() || name.size() > kLongest || name.front() == '.' ||
       name.find('/') != std::string::npos || name.find('\0') != std::string::npos) {
-    return Status::InvalidArgument("'" + name + "' cannot be the name of a backup");
+    return Status::InvalidArgument("invalid backup name '" + name + "'; a name has 1 to " +
+                                   std::to_string(kLongest) +
+                                   " bytes, contains no '/' and does not start with '.'");
   }
   return Status::Ok();
 }
@@ -337,7 +341,7 @@ Result<Repository::Checked> Repository::Verify(
     if (!bytes.ok()) {
       checked.problems.push_back({path, bytes.error().message()});
     } else if (ToHex(AsBytes(Sha256(*bytes))) != NameOf(path)) {
-      checked.problems.push_back({path, "it is not what its name says"});
+      checked.problems.push_back({path, "checksum mismatch"});
     } else {
       checked.bytes += bytes->size();
     }
@@ -352,10 +356,10 @@ Result<Repository::Checked> Repository::Verify(
       missing += Has(id) ? 0 : 1;
     });
     if (!read.ok()) {
-      checked.problems.push_back({FramesPath(name), "it is damaged or cut off"});
+      checked.problems.push_back({FramesPath(name), "the file list is damaged or truncated"});
     } else if (missing > 0) {
       checked.problems.push_back(
-          {FramesPath(name), std::to_string(missing) + " chunks of it are missing"});
+          {FramesPath(name), Plural(missing, "chunk is", "chunks are") + " missing"});
     }
     ++checked.backups;
   }

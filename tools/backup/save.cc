@@ -105,11 +105,11 @@ class Saver {
   // `name` empty: the directory itself. Sets is_directory_.
   Status SaveEntry(int directory, const std::string& name, const std::string& path) {
     if (request_.is_cancelled != nullptr && *request_.is_cancelled) {
-      return Status::Unavailable("interrupted; the next run goes on from here");
+      return Status::Unavailable("interrupted; run the same command again to resume");
     }
     struct stat attr {};
     if (fstatat(directory, name.c_str(), &attr, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0) {
-      return ErrnoStatus("cannot look at " + Shown(path), errno);
+      return ErrnoStatus("cannot access " + Shown(path), errno);
     }
     is_directory_ = S_ISDIR(attr.st_mode);
     backup::Frame frame;
@@ -182,7 +182,7 @@ class Saver {
     if (size < 0) {
       return errno == EOPNOTSUPP
                  ? Status::Ok()
-                 : ErrnoStatus("cannot list the attributes of " + Shown(path), errno);
+                 : ErrnoStatus("cannot list the extended attributes of " + Shown(path), errno);
     }
     names.resize(static_cast<size_t>(size));
     for (size_t at = 0; at < names.size(); at = names.find('\0', at) + 1) {
@@ -193,7 +193,8 @@ class Saver {
         if (errno == ENODATA) {
           continue;
         }
-        return ErrnoStatus("cannot read the attribute " + name + " of " + Shown(path), errno);
+        return ErrnoStatus("cannot read the extended attribute " + name + " of " + Shown(path),
+                           errno);
       }
       backup::Xattr* const xattr = entry->add_xattrs();
       xattr->set_name(name);
@@ -235,7 +236,7 @@ class Saver {
     uint64_t offset = 0;
     while (offset < size) {
       if (request_.is_cancelled != nullptr && *request_.is_cancelled) {
-        return Status::Unavailable("interrupted; the next run goes on from here");
+        return Status::Unavailable("interrupted; run the same command again to resume");
       }
       const off_t data = lseek(fd, static_cast<off_t>(offset), SEEK_DATA);
       if (data < 0) {
@@ -295,7 +296,8 @@ class Saver {
 Result<SaveCounts> Save(const SaveRequest& request, Repository* repository) {
   KVFS_RETURN_IF_ERROR(Repository::CheckName(request.name));
   if (access(repository->FramesPath(request.name).c_str(), F_OK) == 0) {
-    return Status::AlreadyExists(repository->path() + " has a backup " + request.name + " already");
+    return Status::AlreadyExists(repository->path() + " already has a backup named " +
+                                 request.name + "; choose another name");
   }
   KVFS_ASSIGN_OR_RETURN(const bool goes_on, repository->BeginWriting());
   // What an interrupted run has left is moved aside, to be believed like a whole backup.
