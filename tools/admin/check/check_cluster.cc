@@ -23,7 +23,7 @@ Result<admin::CheckResponse> CheckCluster(const AdminFlags& flags, bool repair) 
       env::posix::BlockingWait(repair ? fs::RepairInodeNumbers(client, env.env(), contents.get())
                                       : fs::CheckFilesystem(client, env.env(), {}, false));
   if (!report.ok()) {
-    return Status::IoError(std::string("the filesystem cannot be walked: ") +
+    return Status::IoError(std::string("cannot read the directory tree: ") +
                            std::strerror(report.error().value()));
   }
   if (repair) {

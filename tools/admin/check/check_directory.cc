@@ -57,7 +57,8 @@ ops::AdminResponse ToResponse(const node::StoreReport& report) {
 std::string WalkText(uint64_t directories, uint64_t all, double seconds) {
   const auto rate = static_cast<uint64_t>(static_cast<double>(directories) / seconds);
   const double part = all == 0 ? -1 : static_cast<double>(directories) / static_cast<double>(all);
-  return "names: " + ProgressText(part, std::to_string(rate) + " directories/s", seconds);
+  return "checking directories: " +
+         ProgressText(part, std::to_string(rate) + " directories/s", seconds);
 }
 
 Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
@@ -65,7 +66,7 @@ Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
                                             const Interrupts* interrupts) {
   struct stat attr {};
   if (stat(data_directory.c_str(), &attr) != 0) {
-    return ErrnoStatus("cannot look at " + data_directory, errno);
+    return ErrnoStatus("cannot access " + data_directory, errno);
   }
   env::posix::PosixEnv env(kSchedulerThreads);
   node::NodeOptions options;
@@ -77,8 +78,9 @@ Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
   auto node = BlockingWait(node::Node::Open(options, env.env(), data_directory));
   if (!node.ok()) {
     if (node.error().code() == Code::kBusy) {
-      return Status::Busy(data_directory + " is in use: " + node.error().message() +
-                          (flags.repair ? "; unmount it before a repair" : ""));
+      return Status::Busy(
+          data_directory + " is in use: " + node.error().message() +
+          (flags.repair ? "; unmount it or stop its node before running --repair" : ""));
     }
     if (node.error().code() != Code::kCorruption) {
       return node.error();
@@ -87,7 +89,7 @@ Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
     return check;
   }
   PiecewiseCheck pieces;
-  pieces.what = "reading";
+  pieces.what = "checking";
   pieces.ask = [&](const ops::AdminRequest& request) -> Result<ops::AdminResponse> {
     if (request.has_verify()) {
       ops::AdminResponse verified = BlockingWait(ops::VerifyStore(request.verify(), (*node)->db()));
@@ -145,7 +147,7 @@ Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
   if (!walked.ok()) {
     AddProblem(
         "damaged",
-        std::string("the filesystem cannot be walked: ") + std::strerror(walked.error().value()),
+        std::string("cannot read the directory tree: ") + std::strerror(walked.error().value()),
         &check);
     return check;
   }

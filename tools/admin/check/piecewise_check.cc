@@ -61,7 +61,7 @@ Result<admin::CheckResponse> CheckInPieces(const PiecewiseCheck& check,
 Result<bool> ReadFilesInPieces(const PiecewiseCheck& check, const Interrupts* interrupts) {
   using std::chrono::steady_clock;
   ProgressLine line;
-  line.Show(check.what + " files");
+  line.Show(check.what + " engine files");
   const auto begin = steady_clock::now();
   uint64_t read = 0;
   uint64_t next = 0;
@@ -76,7 +76,7 @@ Result<bool> ReadFilesInPieces(const PiecewiseCheck& check, const Interrupts* in
     next = response.verify().next_file();
     read += response.verify().bytes();
     const std::chrono::duration<double> took = steady_clock::now() - begin;
-    line.Show(check.what + " files: " +
+    line.Show(check.what + " engine files: " +
               ProgressText(read, read + response.verify().left_bytes(), read, took.count()));
   } while (next != 0);
   return true;

@@ -21,11 +21,12 @@ constexpr int kThreads = 2;
 constexpr int64_t kFindMillis = 5'000;
 
 Status Refusal(const std::string& path, const fs::RealmReport& report) {
-  std::string text = path + " cannot be what a key is limited to:";
+  std::string text = "cannot restrict a key to " + path + ":";
   for (const std::string& reason : report.reasons) {
     text += "\n  " + reason;
   }
-  return Status::InvalidArgument(text + (report.has_more ? "\n  and more of that kind" : ""));
+  return Status::InvalidArgument(text +
+                                 (report.has_more ? "\n  (more reasons are not shown)" : ""));
 }
 
 }  // namespace
@@ -33,7 +34,7 @@ Status Refusal(const std::string& path, const fs::RealmReport& report) {
 Result<std::unique_ptr<ClusterStore>> ConnectAsClient(const AdminFlags& flags, env::Env env) {
   if (flags.peer.empty()) {
     return Status::InvalidArgument(
-        "subtrees are looked after over the network: name a node with --peer");
+        "--subtree needs a network connection to the cluster; name a node with --peer HOST:PORT");
   }
   spdlog::set_level(spdlog::level::off);  // standard output is for what the command answers
   ConnectionOptions options;
@@ -51,20 +52,22 @@ Result<client::Realm> MakeSubtree(const AdminFlags& flags, const std::string& pa
   fs::Namespace names({}, client, env.env(), nullptr);
   const auto found = BlockingWait(fs::FindPath(&names, path));
   if (!found.ok()) {
-    return Status::NotFound(path + ": " + std::strerror(found.error().value()) +
-                            "; paths begin at the root of the cluster's files");
+    return Status::NotFound(
+        path + ": " + std::strerror(found.error().value()) +
+        "; --subtree takes a path from the root of the filesystem, without the mount point");
   }
   if (found->ino != found->home || *found == names.Root()) {
-    return Status::InvalidArgument(path + (found->ino != found->home
-                                               ? " is no directory"
-                                               : " is everything: leave --subtree out"));
+    return Status::InvalidArgument(
+        path + (found->ino != found->home
+                    ? " is not a directory"
+                    : " is the root directory; omit --subtree to allow the whole filesystem"));
   }
   const auto made = BlockingWait(fs::MakeRealm(client, found->ino));
   if (!made.ok()) {
     return made.error() == fs::Errno(ETIMEDOUT)
-               ? Status::Unavailable(path +
-                                     ": not all nodes that keep it answer; try again when "
-                                     "they do, nothing is lost")
+               ? Status::Unavailable(
+                     path +
+                     ": a replica of this tree is unreachable; try again when all nodes are up")
                : Status::IoError(path + ": " + std::strerror(made.error().value()));
   }
   if (!made->reasons.empty()) {
@@ -86,7 +89,7 @@ std::map<uint64_t, std::string> FindSubtrees(const AdminFlags& flags,
       const auto path = BlockingWait(fs::PathOfDirectory((*store)->client(), key.realm()));
       paths[key.realm()] = path.ok() && !path->starts_with('?')
                                ? *path
-                               : "directory " + std::to_string(key.realm()) + ", which is gone";
+                               : "directory " + std::to_string(key.realm()) + " (deleted)";
     }
   }
   return paths;

@@ -2,12 +2,14 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <cstdio>
 #include <ctime>
 
+#include "kvcore/base/plural.h"
 #include "tools/admin/commands/copy_commands.h"
+#include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
@@ -41,9 +43,9 @@ class Progress {
     return line_.is_watched();
   }
   // `done` of `whole`, in whatever unit.
-  void Show(uint64_t count, const char* things, uint64_t bytes, uint64_t done, uint64_t whole) {
+  void Show(uint64_t count, const char* noun, uint64_t bytes, uint64_t done, uint64_t whole) {
     const std::chrono::duration<double> took = steady_clock::now() - begin_;
-    line_.Show(std::to_string(count) + " " + things + ", " + FormatSize(bytes) + ": " +
+    line_.Show(Plural(count, noun) + ", " + FormatSize(bytes) + ": " +
                ProgressText(done, whole, bytes, took.count()));
   }
   const std::atomic<bool>* is_cancelled() const { return &is_cancelled_; }
@@ -107,6 +109,21 @@ Result<backup::Header> HeaderOf(const Repository& repository, const std::string&
   return frame.header();
 }
 
+std::string EntriesText(uint64_t entries) {
+  return Plural(entries, "file or directory", "files and directories");
+}
+
+// Returns whether the mount was given an encryption key. A mount with --peers has none, and does
+// not know whether its nodes encrypt their stores.
+bool IsEncryptedMount(const std::string& data) {
+  ops::AdminRequest request;
+  request.mutable_config();
+  const auto response = Ask(data, request);
+  return response.ok() && std::ranges::any_of(response->config().options(), [](const auto& option) {
+           return option.name().starts_with("encryption_key") && !option.value().empty();
+         });
+}
+
 }  // namespace
 
 Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
@@ -115,10 +132,17 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
   KVFS_ASSIGN_OR_RETURN(const std::string target, ResolvedPath(backup.repository));
   const std::string mountpoint = MountPointOf(path);
   if (IsWithin(target, mountpoint)) {
-    return Status::InvalidArgument(target + " lies in the filesystem that it is to keep safe");
+    return Status::InvalidArgument(
+        "the repository " + target +
+        " is inside the filesystem to back up; choose a directory outside " + mountpoint);
   }
   Progress progress;
   KVFS_ASSIGN_OR_RETURN(const auto repository, Repository::Open(target, /*write=*/true));
+  if (IsEncryptedMount(data)) {
+    PrintToStderr(
+        "kvfs-admin backup: warning: the store is encrypted, but the backup is not; keep " +
+        target + " on an encrypted disk");
+  }
   KVFS_ASSIGN_OR_RETURN(const auto snapshot, PassingSnapshot::Take(data, path));
   SaveRequest request;
   request.directory = mountpoint + "/.snapshots/" + snapshot->name();
@@ -128,14 +152,14 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
   request.is_cancelled = progress.is_cancelled();
   request.progress = [&](const SaveCounts& counts) {
     if (progress.IsDue()) {
-      progress.Show(counts.entries, "files", counts.bytes, counts.bytes, snapshot->bytes());
+      progress.Show(counts.entries, "file", counts.bytes, counts.bytes, snapshot->bytes());
     }
   };
   KVFS_ASSIGN_OR_RETURN(const SaveCounts counts, Save(request, repository.get()));
   const Status removed = snapshot->Remove();
   if (!removed.ok()) {
-    std::fprintf(stderr, "kvfs-admin backup: the snapshot %s stays: %s\n", snapshot->name().c_str(),
-                 removed.message().c_str());
+    PrintToStderr("kvfs-admin backup: cannot remove the temporary snapshot: " + removed.message() +
+                  "; run `kvfs snapshot --remove " + mountpoint + " " + snapshot->name() + "`");
   }
   if (flags.json) {
     PrintJson({{"name", request.name},
@@ -147,9 +171,13 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
                {"new_bytes", counts.new_bytes},
                {"is_torn", snapshot->is_torn()}});
   } else {
-    std::printf("%s: %lu files and directories, %s; %s of it new\n", request.name.c_str(),
-                static_cast<unsigned long>(counts.entries), FormatSize(counts.bytes).c_str(),
-                FormatSize(counts.new_bytes).c_str());
+    PrintText(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
+              "; " + FormatSize(counts.new_bytes) + " of it new\n");
+  }
+  if (snapshot->is_torn()) {
+    PrintToStderr(
+        "kvfs-admin backup: warning: other mounts changed the tree during the snapshot; each file "
+        "is complete, but the files may be from different points in time");
   }
   return snapshot->is_torn() || !removed.ok() ? kExitProblems : kExitOk;
 }
@@ -167,7 +195,7 @@ Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {
   request.is_cancelled = progress.is_cancelled();
   request.progress = [&](const LoadCounts& counts) {
     if (progress.IsDue()) {
-      progress.Show(counts.entries, "files", counts.bytes, counts.bytes + counts.was_there_bytes,
+      progress.Show(counts.entries, "file", counts.bytes, counts.bytes + counts.was_there_bytes,
                     counts.whole_bytes);
     }
   };
@@ -181,20 +209,18 @@ Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {
                {"damaged", counts.damaged},
                {"in_the_way", counts.in_the_way}});
   } else {
-    std::printf("%s: %lu files and directories, %s, in %s\n", request.name.c_str(),
-                static_cast<unsigned long>(counts.entries), FormatSize(counts.bytes).c_str(),
-                request.directory.c_str());
+    PrintText(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
+              ", in " + request.directory + "\n");
   }
   for (const std::string& path : counts.damaged) {
-    std::fprintf(stderr,
-                 "%s: some of its content is damaged or missing in the backup; zeros stand there\n",
-                 path.c_str());
+    PrintToStderr(path +
+                  ": some of its content is damaged or missing in the backup and was replaced with "
+                  "zeros; try another backup with --name");
   }
   for (const std::string& path : counts.in_the_way) {
-    std::fprintf(stderr,
-                 "%s was changed after the interrupted restore and is left as it is; restore into "
-                 "another directory to get the version in the backup\n",
-                 path.c_str());
+    PrintToStderr(path +
+                  " was changed after the interrupted restore and is left as it is; restore into "
+                  "another directory to get the version in the backup");
   }
   return counts.damaged.empty() && counts.in_the_way.empty() ? kExitOk : kExitProblems;
 }
@@ -209,8 +235,7 @@ Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
     if (flags.json) {
       PrintJson({{"removed", backup.remove}, {"freed_bytes", freed}});
     } else {
-      std::printf("%s is removed; %s came free\n", backup.remove.c_str(),
-                  FormatSize(freed).c_str());
+      PrintText("removed backup " + backup.remove + "; freed " + FormatSize(freed) + "\n");
     }
     return kExitOk;
   }
@@ -218,7 +243,7 @@ Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
     Progress progress;
     KVFS_ASSIGN_OR_RETURN(const auto checked, repository->Verify([&](const auto& so_far) {
       if (progress.IsDue()) {
-        progress.Show(so_far.chunks, "chunks", so_far.bytes, so_far.chunks, so_far.all_chunks);
+        progress.Show(so_far.chunks, "chunk", so_far.bytes, so_far.chunks, so_far.all_chunks);
       }
       return !*progress.is_cancelled();
     }));
@@ -226,7 +251,7 @@ Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
     for (const RepositoryProblem& problem : checked.problems) {
       problems.push_back({{"path", problem.path}, {"problem", problem.text}});
       if (!flags.json) {
-        std::printf("%s: %s\n", problem.path.c_str(), problem.text.c_str());
+        PrintText(problem.path + ": " + problem.text + "\n");
       }
     }
     if (flags.json) {
@@ -235,10 +260,9 @@ Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
                  {"bytes", checked.bytes},
                  {"problems", problems}});
     } else {
-      std::printf("%lu backups, %lu chunks, %s: %lu problems\n",
-                  static_cast<unsigned long>(checked.backups),
-                  static_cast<unsigned long>(checked.chunks), FormatSize(checked.bytes).c_str(),
-                  static_cast<unsigned long>(checked.problems.size()));
+      PrintText(Plural(checked.backups, "backup") + ", " + Plural(checked.chunks, "chunk") + ", " +
+                FormatSize(checked.bytes) + ": " + Plural(checked.problems.size(), "problem") +
+                "\n");
     }
     return checked.problems.empty() ? kExitOk : kExitProblems;
   }
@@ -254,7 +278,7 @@ Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
   if (flags.json) {
     PrintJson({{"backups", list}});
   } else if (!rows.empty()) {
-    PrintText(FormatTable({"NAME", "TAKEN", "OF"}, rows));
+    PrintText(FormatTable({"NAME", "TAKEN", "SOURCE"}, rows));
   }
   return kExitOk;
 }

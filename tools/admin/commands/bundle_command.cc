@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "kvcore/base/plural.h"
 #include "kvcore/ops/metrics.h"
 #include "tools/admin/commands/watch_commands.h"
 #include "tools/admin/connect/cluster_of.h"
@@ -133,11 +134,11 @@ void AddWhatDaemonsSay(Asker* asker, Bundle* bundle) {
 
 Result<int> SupportBundleCommand(const AdminFlags& flags, const std::string& file) {
   if (access(file.c_str(), F_OK) == 0) {
-    return Status::AlreadyExists(file + " is there already");
+    return Status::AlreadyExists(file + " already exists; choose another file name");
   }
   const TemporaryDirectory directory;
   if (directory.path().empty()) {
-    return ErrnoStatus("cannot make a directory in /tmp", errno);
+    return ErrnoStatus("cannot create a temporary directory in /tmp", errno);
   }
   Bundle bundle(directory.path());
   bundle.Add("about.txt", std::string("kvfs-admin ") + kVersion + "\n" + OutputOf({"uname", "-a"}) +
@@ -170,13 +171,13 @@ Result<int> SupportBundleCommand(const AdminFlags& flags, const std::string& fil
   const Outcome packed = RunCommand({"tar", "-C", directory.path(), "-czf", target, "."});
   umask(before);
   if (packed.exit_code != 0) {
-    return Status::IoError("tar: " + packed.output);
+    return Status::IoError("cannot create " + target + " with tar: " + packed.output);
   }
   if (flags.json) {
     PrintJson({{"bundle", target}, {"files", bundle.names()}});
   } else {
-    std::printf("%s: %zu files; look through them before you give them away\n", target.c_str(),
-                bundle.names().size());
+    PrintText(target + ": " + Plural(bundle.names().size(), "file") +
+              "; review the contents before you share the bundle\n");
   }
   return kExitOk;
 }

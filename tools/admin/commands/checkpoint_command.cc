@@ -1,7 +1,5 @@
 #include "tools/admin/commands/checkpoint_command.h"
 
-#include <cstdio>
-
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
@@ -19,8 +17,7 @@ Result<int> CheckpointCommand(const AdminFlags& flags, const std::string& direct
   if (flags.json) {
     PrintJson({{"checkpoint", target}, {"of", data}});
   } else {
-    std::printf("%s is now a store of its own: a copy of %s at this moment\n", target.c_str(),
-                data.c_str());
+    PrintText("created checkpoint " + target + ", an independent copy of " + data + "\n");
   }
   return kExitOk;
 }

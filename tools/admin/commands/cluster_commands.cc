@@ -65,7 +65,7 @@ Result<int> KvGetCommand(const AdminFlags& flags, const KvFlags& kv) {
   request.mutable_kv_get()->set_level(kv.level);
   KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   if (!response.kv_get().has_item()) {
-    return Status::NotFound("there is no item " + kv.ck + " of " + kv.pk);
+    return Status::NotFound("there is no item '" + kv.ck + "' under partition key '" + kv.pk + "'");
   }
   return Print(flags, response.kv_get().item());
 }

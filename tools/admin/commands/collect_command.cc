@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdio>
 #include <functional>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/every_node.h"
@@ -21,7 +21,7 @@ namespace {
 
 using nlohmann::json;
 
-std::string NodeName(uint64_t node) { return node == 0 ? "here" : std::to_string(node); }
+std::string NodeName(uint64_t node) { return node == 0 ? "local" : std::to_string(node); }
 
 // Returns the bytes above the deepest level, which a full compaction has yet to merge.
 uint64_t BytesToMerge(const admin::EngineStats& stats) {
@@ -43,7 +43,7 @@ Status SweepReferences(const AdminFlags& flags, admin::CollectResponse* total) {
     const double part =
         static_cast<double>(last.sweep().partition()) / std::max(1u, last.sweep().partitions());
     line.Show(
-        "references: " +
+        "checking chunk references: " +
         ProgressText(part, std::to_string(total->dropped_references()) + " dropped", took.count()));
     ops::AdminRequest request;
     *request.mutable_collect()->mutable_sweep() = last.sweep();
@@ -78,7 +78,7 @@ Result<ops::AdminResponse> CompactNode(Asker* asker, uint64_t node, const std::s
     const double written = static_cast<double>(stats.disk_bytes_written()) -
                            static_cast<double>(first->disk_bytes_written());
     const std::string rate = FormatSize(static_cast<uint64_t>(written / seconds)) + "/s";
-    return who + ": " + ProgressText(part, rate + " written", seconds);
+    return "compacting " + who + ": " + ProgressText(part, rate + " written", seconds);
   });
 }
 
@@ -98,8 +98,7 @@ Result<int> CollectCommand(const AdminFlags& flags) {
   }
   const Status swept = SweepReferences(flags, &here);
   if (!swept.ok()) {
-    std::fprintf(stderr, "not all references to chunks were looked at: %s\n",
-                 swept.message().c_str());
+    PrintToStderr("kvfs-admin gc: cannot check all chunk references: " + swept.message());
   }
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenClusterOrStore(flags));
   KVFS_ASSIGN_OR_RETURN(const auto answers,
@@ -129,11 +128,11 @@ Result<int> CollectCommand(const AdminFlags& flags) {
                {"dropped_references", here.dropped_references()},
                {"skipped_references", here.skipped_references()}});
   } else {
-    PrintText(FormatTable({"NODE", "BEFORE", "NOW"}, rows));
+    PrintText(FormatTable({"NODE", "BEFORE", "AFTER"}, rows));
     if (here.has_sweep()) {
-      PrintText("references to chunks: " + std::to_string(here.dropped_references()) +
-                " dropped that no file needs, " + std::to_string(here.skipped_references()) +
-                " left for the next time\n");
+      PrintText("chunk references: " + std::to_string(here.dropped_references()) +
+                " dropped as unused, " + std::to_string(here.skipped_references()) +
+                " skipped until the next run\n");
     }
   }
   return is_done && swept.ok() ? kExitOk : kExitProblems;

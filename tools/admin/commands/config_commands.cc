@@ -32,12 +32,13 @@ Result<int> ConfigCommand(const AdminFlags& flags, const std::string& name,
     }
   }
   if (options.empty()) {
-    return Status::NotFound("there is no option '" + name + "'; `config list` names them");
+    return Status::NotFound("there is no option '" + name +
+                            "'; `kvfs-admin config list` shows all options");
   }
   if (flags.json) {
     PrintJson(options);
   } else if (!name.empty()) {
-    std::printf("%s\n", options[name].get<std::string>().c_str());
+    PrintText(options[name].get<std::string>() + "\n");
   } else {
     PrintText(facts.Text());
   }

@@ -13,10 +13,25 @@ namespace {
 
 using nlohmann::json;
 
+// Asks the mount that --data names, or else the only local one.
+Result<int> ListConflictsOfDefaultMount(const AdminFlags& flags) {
+  if (!flags.peer.empty()) {
+    return Status::InvalidArgument(
+        "only a mount can list conflicts; pass a mount point instead of --peer");
+  }
+  ops::AdminRequest request;
+  request.mutable_conflicts()->set_action(admin::ConflictsRequest::LIST);
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
+  return Print(flags, response.conflicts());
+}
+
 }  // namespace
 
 Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
                              admin::ConflictsRequest::Action action) {
+  if (path.empty() && action == admin::ConflictsRequest::LIST) {
+    return ListConflictsOfDefaultMount(flags);
+  }
   // The path may no longer exist.
   KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
   const std::string mountpoint = MountPointOf(canonical);
@@ -27,7 +42,8 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
   KVFS_RETURN_IF_ERROR(data.status());
   const std::string inside = PathInMount(canonical);
   if (inside == "/" && action != admin::ConflictsRequest::LIST) {
-    return Status::InvalidArgument("which file? " + path + " is a mount point");
+    return Status::InvalidArgument(
+        path + " is a mount point; name a file that `kvfs-admin conflicts list` shows");
   }
   ops::AdminRequest request;
   request.mutable_conflicts()->set_path(inside == "/" ? "" : inside);
@@ -40,7 +56,9 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
     return Print(flags, response.conflicts());
   }
   if (response.conflicts().conflicts().empty()) {
-    return Status::NotFound(path + ": nothing is known of a conflict of it");
+    return Status::NotFound(
+        path +
+        " has no recorded conflict; `kvfs-admin conflicts list` shows the files that have one");
   }
   // The answer shows the versions as they were before. NEWEST succeeds only if it removes every
   // copy that was there.
@@ -61,7 +79,7 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
   }
   Print(flags, response.conflicts());
   for (const std::string& copy : removed) {
-    std::printf("removed %s\n", copy.c_str());
+    PrintText("removed " + copy + "\n");
   }
   if (removed.empty()) {
     std::printf("resolved; no file was removed\n");

@@ -9,7 +9,8 @@
 
 namespace kvfs::tools {
 
-// `path` is inside a mount. For LIST it may also be the mount point.
+// `path` is inside a mount. For LIST it may also be the mount point, or empty for the
+// default mount.
 Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
                              admin::ConflictsRequest::Action action);
 

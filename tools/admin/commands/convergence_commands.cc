@@ -4,12 +4,12 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdio>
 #include <functional>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "kvcore/base/plural.h"
 #include "kvcore/ops/convergence.h"
 #include "tools/admin/commands/cluster_commands.h"
 #include "tools/admin/commands/explain_command.h"
@@ -31,7 +31,7 @@ constexpr auto kPollInterval = std::chrono::milliseconds(500);
 
 Result<steady_clock::time_point> DeadlineIn(double seconds) {
   if (!(seconds >= 0 && seconds <= 86'400)) {
-    return Status::InvalidArgument("--timeout is 0 to 86,400 seconds");
+    return Status::InvalidArgument("--timeout must be between 0 and 86400 seconds");
   }
   return steady_clock::now() + std::chrono::microseconds(static_cast<int64_t>(seconds * 1e6));
 }
@@ -50,7 +50,7 @@ Result<ops::AdminResponse> RepairNode(Asker* asker, uint64_t node, const std::st
                ? std::string()
                : who + ": " +
                      ProgressText(now->repair().part(),
-                                  std::to_string(now->repair().healed()) + " mended", seconds);
+                                  std::to_string(now->repair().healed()) + " repaired", seconds);
   });
 }
 
@@ -119,30 +119,28 @@ std::string ConvergenceText(const Convergence& found) {
     }
     for (const auto& home : partition.homes()) {
       const auto shown = [](const std::string& sum) {
-        return sum.empty() ? "no answer" : ToHex(sum).substr(0, 16);
+        return sum.empty() ? "unreachable" : ToHex(sum).substr(0, 16);
       };
       rows.push_back({std::to_string(partition.partition()), std::to_string(home.node_id()),
                       shown(home.keys()), shown(home.chunks())});
     }
   }
   if (!rows.empty()) {
-    out += FormatTable({"PARTITION", "HOME", "SUM OF KEYS", "SUM OF CHUNKS"}, rows) + "\n";
+    out += FormatTable({"PARTITION", "NODE", "KEY DIGEST", "CHUNK DIGEST"}, rows) + "\n";
   }
   const auto line = [&out](uint64_t count, const std::string& what) {
-    out += count == 0 ? "" : std::to_string(count) + " " + what + "\n";
+    out += count == 0 ? "" : what + ": " + std::to_string(count) + "\n";
   };
-  line(found.differ_in_keys, "partitions whose homes hold different keys");
-  line(found.differ_in_chunks, "partitions whose homes hold different references to chunks");
-  line(found.pending_handoffs, "chunks and keys that nodes keep for others");
-  line(found.comparison.to_settle(), "merged directories that a mount has yet to look at");
+  line(found.differ_in_keys, "partitions whose replicas hold different keys");
+  line(found.differ_in_chunks, "partitions whose replicas hold different chunk references");
+  line(found.pending_handoffs, "chunks and keys waiting for handoff to their replicas");
+  line(found.comparison.to_settle(), "merged directories waiting for a mount to re-check them");
   for (const uint64_t node : found.comparison.silent()) {
-    out +=
-        "node " + std::to_string(node) + " does not answer: nothing is proved of its partitions\n";
+    out += "node " + std::to_string(node) + " is unreachable, so its replicas were not compared\n";
   }
   if (found.KeysMatch()) {
-    out += "all homes of " + std::to_string(found.comparison.compared()) +
-           " partitions hold the same keys" +
-           (found.differ_in_chunks == 0 ? " and chunks\n" : "\n");
+    out += "all replicas of " + Plural(found.comparison.compared(), "partition") +
+           " hold the same keys" + (found.differ_in_chunks == 0 ? " and chunks\n" : "\n");
   }
   return out;
 }
@@ -153,6 +151,23 @@ void PrintConvergence(const AdminFlags& flags, const Convergence& found) {
   } else {
     PrintText(ConvergenceText(found));
   }
+}
+
+// The result of wait-converged. After a success, differing digests are only stale references, and
+// a table of them would read like a failure.
+std::string WaitResultText(const Convergence& found, bool converged) {
+  if (!converged) {
+    return ConvergenceText(found) + "not converged before the timeout" +
+           (found.IsQuiescent() ? ": a node may still lack chunks" : "") +
+           "; see `kvfs-admin status`, or raise --timeout\n";
+  }
+  std::string out = "converged: all replicas of " +
+                    Plural(found.comparison.compared(), "partition") + " are in sync\n";
+  if (found.differ_in_chunks > 0) {
+    out += "note: stale chunk references remain in " + Plural(found.differ_in_chunks, "partition") +
+           ".\nThey are harmless; `kvfs-admin gc MOUNTPOINT` drops them.\n";
+  }
+  return out;
 }
 
 // Returns why the file is not yet on all its replicas, or "" if it is.
@@ -174,8 +189,10 @@ Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
       if (flags.json) {
         PrintJson({{"path", path}, {"converged", lack.empty()}, {"lack", lack}});
       } else {
-        std::printf("%s: %s\n", path.c_str(),
-                    lack.empty() ? "all its nodes have it as it is" : lack.c_str());
+        PrintText(path +
+                  (lack.empty() ? ": converged: all replicas have the current version"
+                                : ": not converged before the timeout: " + lack) +
+                  "\n");
       }
       return lack.empty() ? kExitOk : kExitProblems;
     }
@@ -206,18 +223,21 @@ Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& pat
   ProgressLine line;
   while (true) {
     KVFS_ASSIGN_OR_RETURN(const Convergence found, QueryConvergence(asker.get()));
-    line.Show(std::to_string(found.differ_in_keys) + " of " +
-              std::to_string(found.comparison.compared()) + " partitions differ, " +
-              std::to_string(found.pending_handoffs) + " things are kept for others, " +
-              std::to_string(found.comparison.to_settle()) + " merged directories to be looked at");
+    line.Show("waiting for " + Plural(found.differ_in_keys, "partition") + ", " +
+              Plural(found.pending_handoffs, "handoff") + ", " +
+              Plural(found.comparison.to_settle(), "merged directory", "merged directories"));
     bool done = found.IsQuiescent();
     if (done && found.differ_in_chunks > 0) {
-      line.Show("chunks of " + std::to_string(found.differ_in_chunks) + " partitions are compared");
+      line.Show("checking " + Plural(found.differ_in_chunks, "partition") + " for missing chunks");
       KVFS_ASSIGN_OR_RETURN(done, NoChunkIsMissing(asker.get()));
     }
     if (done || steady_clock::now() + kPollInterval > deadline) {
       line.Clear();
-      PrintConvergence(flags, found);
+      if (flags.json) {
+        PrintJson(ConvergenceJson(found));
+      } else {
+        PrintText(WaitResultText(found, done));
+      }
       return done ? kExitOk : kExitProblems;
     }
     std::this_thread::sleep_for(kPollInterval);
@@ -233,8 +253,7 @@ Result<int> RepairCommand(const AdminFlags& flags) {
                         }));
   if (answers.size() == 1 && answers[0].node == 0) {
     return Status::InvalidArgument(
-        "a store with one node has nothing to be repaired from; "
-        "`fsck` verifies it");
+        "a standalone store has no other replica to repair from; check it with `kvfs-admin fsck`");
   }
   json nodes = json::array();
   std::vector<std::vector<std::string>> rows;
@@ -256,7 +275,7 @@ Result<int> RepairCommand(const AdminFlags& flags) {
   if (flags.json) {
     PrintJson({{"nodes", nodes}, {"after", ConvergenceJson(found)}});
   } else {
-    PrintText(FormatTable({"NODE", "MENDED", "NOT YET", "HOMES NOT HEARD"}, rows) + "\n" +
+    PrintText(FormatTable({"NODE", "REPAIRED", "FAILED", "UNREACHABLE REPLICAS"}, rows) + "\n" +
               ConvergenceText(found));
   }
   return found.KeysMatch() ? kExitOk : kExitProblems;

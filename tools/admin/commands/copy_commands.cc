@@ -4,9 +4,10 @@
 
 #include <array>
 #include <cerrno>
-#include <cstdio>
 #include <ctime>
 
+#include "kvcore/base/plural.h"
+#include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/connect/long_request.h"
@@ -29,7 +30,7 @@ json CopiedJson(const admin::CopiedTree& copied) {
 }
 
 std::string CopiedText(const admin::CopiedTree& copied) {
-  return std::to_string(copied.files()) + " files, " + FormatSize(copied.bytes());
+  return Plural(copied.files(), "file") + ", " + FormatSize(copied.bytes());
 }
 
 LongRequest CopyRequest(const std::string& data) {
@@ -54,13 +55,12 @@ int Report(const admin::CopiedTree& copied, const std::string& what, bool is_jso
     out["path"] = what;
     PrintJson(out);
   } else {
-    std::printf("%s: %s\n", what.c_str(), CopiedText(copied).c_str());
+    PrintText(what + ": " + CopiedText(copied) + "\n");
   }
   if (copied.is_torn()) {
-    std::fprintf(stderr,
-                 "%s: other mounts changed the tree meanwhile; every file is whole, but they need "
-                 "not be of one moment\n",
-                 what.c_str());
+    PrintToStderr(what +
+                  ": other mounts changed the tree during the copy; each file is complete, but the "
+                  "files may be from different points in time");
     return kExitProblems;
   }
   return kExitOk;
@@ -78,13 +78,13 @@ Result<int> ListSnapshots(const std::string& data, bool is_json) {
                     {"of", snapshot.of()},
                     {"is_whole", snapshot.is_whole()}});
     rows.push_back({snapshot.name(), TimeName(snapshot.taken_seconds()),
-                    snapshot.is_whole() ? (snapshot.of().empty() ? "(gone)" : snapshot.of())
+                    snapshot.is_whole() ? (snapshot.of().empty() ? "(deleted)" : snapshot.of())
                                         : "(unfinished)"});
   }
   if (is_json) {
     PrintJson({{"snapshots", list}});
   } else if (!rows.empty()) {
-    PrintText(FormatTable({"NAME", "TAKEN", "OF"}, rows));
+    PrintText(FormatTable({"NAME", "TAKEN", "SOURCE"}, rows));
   }
   return kExitOk;
 }
@@ -113,7 +113,7 @@ Result<int> CloneCommand(const std::string& from, const std::string& to, bool js
   KVFS_ASSIGN_OR_RETURN(const std::string target_data, StoreOfFile(directory));
   if (data != target_data) {
     return Status::InvalidArgument(from + " and " + to +
-                                   " are of different filesystems; use cp between them");
+                                   " are on different filesystems; use cp instead");
   }
   LongRequest request = CopyRequest(data);
   request.request.mutable_clone()->set_from(PathInMount(source));
@@ -135,15 +135,16 @@ Result<int> SnapshotCommand(const SnapshotFlags& flags) {
   const std::string shown = MountPointOf(path) + "/.snapshots/" + name;
   if (flags.remove) {
     if (flags.name.empty()) {
-      return Status::InvalidArgument("which one? `kvfs snapshot --list " + flags.path +
-                                     "` names them");
+      return Status::InvalidArgument(
+          "--remove needs the name of a snapshot; `kvfs snapshot --list " + flags.path +
+          "` shows the names");
     }
     asked->set_action(admin::SnapshotsRequest::REMOVE);
     KVFS_RETURN_IF_ERROR(AskLong(request).status());
     if (flags.json) {
       PrintJson({{"removed", shown}});
     } else {
-      std::printf("removed %s\n", shown.c_str());
+      PrintText("removed " + shown + "\n");
     }
     return kExitOk;
   }

@@ -1,11 +1,11 @@
 #include "tools/admin/commands/engine_commands.h"
 
-#include <cstdio>
 #include <memory>
 
 #include "kvcore/engine/db/dump.h"
 #include "kvcore/engine/db/store_key.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/os/paths.h"
@@ -40,7 +40,7 @@ Result<int> EngineDumpCommand(const AdminFlags& flags, const std::string& file) 
         if (flags.json) {
           lines.push_back(line);
         } else {
-          std::printf("%s\n", line.c_str());
+          PrintText(line + "\n");
         }
       },
       cipher);
@@ -48,7 +48,7 @@ Result<int> EngineDumpCommand(const AdminFlags& flags, const std::string& file) 
     PrintJson({{"file", file}, {"lines", lines}, {"error", status.ok() ? "" : status.message()}});
   }
   if (status.code() == Code::kCorruption) {
-    std::fprintf(stderr, "kvfs-admin engine dump: %s\n", status.message().c_str());
+    PrintToStderr("kvfs-admin engine dump: " + status.message());
     return kExitProblems;
   }
   KVFS_RETURN_IF_ERROR(status);

@@ -25,7 +25,7 @@ Result<admin::ExplainResponse> ExplainFile(const AdminFlags& flags, const std::s
   KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfFile(canonical));
   struct stat attr {};
   if (lstat(canonical.c_str(), &attr) != 0) {
-    return ErrnoStatus("cannot look at " + path, errno);
+    return ErrnoStatus("cannot access " + path, errno);
   }
   ops::AdminRequest request;
   request.mutable_explain()->set_path(PathInMount(canonical));
@@ -60,7 +60,7 @@ Result<int> ExplainCommand(const AdminFlags& flags, const std::string& path) {
   }
   Print(flags, file);
   if (key.ok()) {
-    std::printf("\nIts record, and those of other names in the same directory:\n");
+    std::printf("\nPartition key that holds the metadata of this file:\n");
     Print(flags, *key);
   }
   return kExitOk;

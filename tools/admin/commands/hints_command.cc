@@ -16,7 +16,7 @@ using nlohmann::json;
 std::string BehindText(const admin::HintsResponse& hints) {
   std::string text;
   for (const auto& home : hints.behind()) {
-    text += (text.empty() ? "" : ", ") + std::to_string(home.keys()) + " of node " +
+    text += (text.empty() ? "" : ", ") + std::to_string(home.keys()) + " on node " +
             std::to_string(home.node_id());
   }
   return text.empty() ? "-" : text;
@@ -65,8 +65,8 @@ Result<int> HintsCommand(const AdminFlags& flags) {
   if (flags.json) {
     PrintJson({{"nodes", nodes}});
   } else {
-    PrintText(FormatTable({"NODE", "CHUNKS TO HAND OVER", "UNMERGED KEYS", "KEYS MISSED ELSEWHERE"},
-                          rows));
+    PrintText(FormatTable(
+        {"NODE", "CHUNKS TO HAND OFF", "UNMERGED KEYS", "STALE KEYS ON OTHER NODES"}, rows));
   }
   return kExitOk;
 }

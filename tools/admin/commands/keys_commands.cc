@@ -64,9 +64,9 @@ int PrintChange(const AdminFlags& flags, const admin::Key& key, const std::strin
     PrintJson(answer);
     return kExitOk;
   }
-  std::printf("%s %s\n", RoleText(key, subtrees).c_str(), what.c_str());
+  PrintText(what + " key: " + RoleText(key, subtrees) + "\n");
   for (const uint64_t node : response.silent()) {
-    std::printf("node %llu does not answer: it learns of this when it is there again\n",
+    std::printf("node %llu is unreachable; it will apply the change when it returns\n",
                 static_cast<unsigned long long>(node));
   }
   return kExitOk;
@@ -79,13 +79,17 @@ Result<admin::Key> Choose(const admin::KeysResponse& known, const std::string& n
     const bool begins = named.size() >= kLeastDigits && ToHex(key.public_key()).starts_with(named);
     if (begins || (!key.name().empty() && key.name() == named)) {
       if (found != nullptr) {
-        return Status::InvalidArgument("'" + named + "' is the name of several keys");
+        return Status::InvalidArgument("'" + named +
+                                       "' matches several keys; name one by its public key, which "
+                                       "`kvfs-admin keys list` shows");
       }
       found = &key;
     }
   }
   if (found == nullptr) {
-    return Status::NotFound("no key has the name '" + named + "' or begins so");
+    return Status::NotFound("no key matches '" + named +
+                            "'; pass a name from `kvfs-admin keys list`, or at least " +
+                            std::to_string(kLeastDigits) + " leading digits of a public key");
   }
   return *found;
 }
@@ -111,8 +115,8 @@ Result<int> EncryptionKeygenCommand(const AdminFlags& flags, const std::string& 
   if (flags.json) {
     PrintJson({{"file", file}});
   } else {
-    std::printf("%s: without this key nobody can read what is encrypted with it; keep a copy\n",
-                file.c_str());
+    PrintText("created encryption key " + file +
+              "; keep a copy, because the data cannot be recovered without it\n");
   }
   return kExitOk;
 }
@@ -120,7 +124,7 @@ Result<int> EncryptionKeygenCommand(const AdminFlags& flags, const std::string& 
 Result<int> RotateKeyCommand(const AdminFlags& flags, const KeySource& new_key) {
   if (!flags.encryption.IsGiven() || !new_key.IsGiven()) {
     return Status::InvalidArgument(
-        "needs the present key (--encryption-key or --encryption-key-command) and the new one "
+        "pass both the current key (--encryption-key or --encryption-key-command) and the new key "
         "(--new-key or --new-key-command)");
   }
   KVFS_ASSIGN_OR_RETURN(const std::string data, LocateStore(flags.store));
@@ -131,7 +135,7 @@ Result<int> RotateKeyCommand(const AdminFlags& flags, const KeySource& new_key) 
   if (flags.json) {
     PrintJson({{"data", data}});
   } else {
-    std::printf("%s: from now on only the new key opens it\n", data.c_str());
+    PrintText("changed the encryption key of " + data + "; the old key no longer opens it\n");
   }
   return kExitOk;
 }
@@ -161,7 +165,7 @@ Result<int> KeysListCommand(const AdminFlags& flags) {
   if (flags.json) {
     PrintJson({{"keys", lines}});
   } else {
-    PrintText(FormatTable({"WHO", "NAME", "FROM", "PUBLIC KEY"}, rows));
+    PrintText(FormatTable({"ROLE", "NAME", "SOURCE", "PUBLIC KEY"}, rows));
   }
   return kExitOk;
 }
@@ -170,7 +174,7 @@ Result<int> KeysAddCommand(const AdminFlags& flags, const KeyFlags& key) {
   std::array<uint8_t, 32> bytes;
   if (!ParseKeyText(key.key, &bytes)) {
     return Status::InvalidArgument(
-        "a public key has 64 hexadecimal digits, as kvfs-admin keygen prints them");
+        "invalid public key; pass the 64 hexadecimal digits that `kvfs-admin keygen` prints");
   }
   admin::KeysRequest request;
   request.set_action(admin::KeysRequest::ADD);
@@ -189,7 +193,7 @@ Result<int> KeysAddCommand(const AdminFlags& flags, const KeyFlags& key) {
   }
   KVFS_ASSIGN_OR_RETURN(const auto asker, Asker::Open(cluster));
   KVFS_ASSIGN_OR_RETURN(const auto answer, AskForKeys(asker.get(), request));
-  return PrintChange(flags, request.key(), "is let in from now on", answer, subtrees);
+  return PrintChange(flags, request.key(), "added", answer, subtrees);
 }
 
 Result<int> KeysRemoveCommand(const AdminFlags& flags, const KeyFlags& key) {
@@ -201,10 +205,10 @@ Result<int> KeysRemoveCommand(const AdminFlags& flags, const KeyFlags& key) {
   KVFS_ASSIGN_OR_RETURN(*request.mutable_key(), Choose(known, key.key));
   KVFS_ASSIGN_OR_RETURN(const auto answer, AskForKeys(asker.get(), request));
   const int code =
-      PrintChange(flags, request.key(), "is let in no more", answer,
+      PrintChange(flags, request.key(), "removed", answer,
                   request.key().realm() == 0 ? Subtrees() : FindSubtrees(cluster, {request.key()}));
   if (request.key().realm() != 0 && !flags.json) {
-    std::printf("its subtree keeps its border: `mv` across it copies\n");
+    std::printf("the subtree keeps its border: rename and link across it still fail with EXDEV\n");
   }
   return code;
 }

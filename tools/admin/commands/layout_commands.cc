@@ -7,6 +7,7 @@
 #include <optional>
 #include <utility>
 
+#include "kvcore/base/plural.h"
 #include "kvcore/ring/plan.h"
 #include "tools/admin/commands/cluster_commands.h"
 #include "tools/admin/connect/cluster_of.h"
@@ -33,7 +34,8 @@ Result<Change> ChangeOf(Change::Kind kind, const std::string& word, const ring::
   } else if (layout.spec().datacentres.size() == 1) {
     change.member.datacentre = layout.spec().datacentres.front().name;
   } else if (node.datacentre.empty()) {
-    return Status::InvalidArgument("'" + word + "' lacks /datacentre=NAME: there are several");
+    return Status::InvalidArgument(
+        "'" + word + "' names no datacentre, and the cluster has several; append /datacentre=NAME");
   }
   change.member.node = node.node;
   if (word.find("/weight=") != std::string::npos) {
@@ -51,7 +53,8 @@ Result<Change> ChangeOf(Change::Kind kind, const std::string& word, const ring::
 Result<Change> Replacement(const std::string& word, const ring::Layout& layout) {
   const size_t equals = word.find('=');
   if (equals == std::string::npos) {
-    return Status::InvalidArgument("'" + word + "' is not OLD=NEW, the numbers of two nodes");
+    return Status::InvalidArgument("invalid replacement '" + word +
+                                   "'; expected two node ids as OLD=NEW, such as 3=5");
   }
   KVFS_ASSIGN_OR_RETURN(const NodeAddress old, ParseNodePlace(word.substr(0, equals)));
   KVFS_ASSIGN_OR_RETURN(
@@ -74,7 +77,7 @@ Result<std::vector<Change>> ChangesOf(const PlanFlags& flags, const ring::Layout
     }
   }
   if (changes.empty()) {
-    return Status::InvalidArgument("which change? --add, --set, --replace or --remove");
+    return Status::InvalidArgument("no change was given; pass --add, --set, --replace or --remove");
   }
   return changes;
 }
@@ -142,8 +145,8 @@ json TransfersJson(const admin::TransfersResponse& transfers) {
 std::string TransfersText(const admin::TransfersResponse& transfers) {
   const std::string layout = "layout " + std::to_string(transfers.layout_number());
   std::string out = transfers.in_transition()
-                        ? layout + " takes over; " + std::to_string(transfers.moving()) +
-                              " partitions are not yet where they are to be\n\n"
+                        ? layout + " is being applied; " + Plural(transfers.moving(), "partition") +
+                              " left to move\n\n"
                         : layout + " is complete\n\n";
   std::vector<std::vector<std::string>> rows;
   for (const auto& node : transfers.nodes()) {
@@ -155,14 +158,15 @@ std::string TransfersText(const admin::TransfersResponse& transfers) {
                     count(node.moved_chunks()),
                     node.answers() ? FormatSize(node.moved_bytes()) : "?", count(node.to_erase())});
   }
-  out += FormatTable({"NODE", "KEEPS", "FETCHED", "KEYS", "CHUNKS", "BYTES", "TO ERASE"}, rows);
+  out +=
+      FormatTable({"NODE", "PARTITIONS", "FETCHED", "KEYS", "CHUNKS", "BYTES", "TO ERASE"}, rows);
   for (const auto& node : transfers.nodes()) {
     if (!node.answers()) {
-      out += "node " + std::to_string(node.node_id()) + " does not answer\n";
+      out += "node " + std::to_string(node.node_id()) + " is unreachable\n";
     } else if (!node.trouble().empty()) {
-      out += "node " + std::to_string(node.node_id()) + " waits: " + node.trouble() + "\n";
+      out += "node " + std::to_string(node.node_id()) + " is waiting: " + node.trouble() + "\n";
     } else if (node.layout_number() < transfers.layout_number()) {
-      out += "node " + std::to_string(node.node_id()) + " knows only of layout " +
+      out += "node " + std::to_string(node.node_id()) + " is still on layout " +
              std::to_string(node.layout_number()) + "\n";
     }
   }
@@ -184,7 +188,7 @@ Result<int> Wait(const AdminFlags& flags, Asker* asker, uint64_t number) {
     }
     most_moving = std::max(most_moving, uint64_t{transfers.moving()});
     const std::chrono::duration<double> took = steady_clock::now() - begin;
-    line.Show("moving: " +
+    line.Show("moving partitions: " +
               ProgressText(most_moving - transfers.moving(), most_moving, bytes, took.count()));
     if (transfers.layout_number() > number ||
         (transfers.layout_number() == number && !transfers.in_transition())) {
@@ -208,8 +212,8 @@ Result<int> PlanCommand(const AdminFlags& flags, const PlanFlags& plan_flags) {
   if (flags.json) {
     PrintJson(PlanJson(staged.plan));
   } else {
-    std::printf("%s\nThis is what would move. Nothing was changed.\n",
-                ring::Picture(staged.layout, staged.plan).c_str());
+    PrintText(ring::Picture(staged.layout, staged.plan) +
+              "\nNothing was changed. Run `kvfs-admin apply` with the same options to do it.\n");
   }
   return kExitOk;
 }
@@ -233,10 +237,9 @@ Result<int> ApplyCommand(const AdminFlags& flags, const PlanFlags& plan_flags, b
   KVFS_ASSIGN_OR_RETURN(const auto response, asker->Ask(request));
   const uint64_t number = response.apply().layout_number();
   if (!flags.json) {
-    std::printf("%s\nLayout %llu is decided; the nodes fetch what they lack%s.\n",
-                ring::Picture(staged.layout, staged.plan).c_str(),
-                static_cast<unsigned long long>(number),
-                wait ? "" : " (kvfs-admin transfers shows how far they are)");
+    PrintText(ring::Picture(staged.layout, staged.plan) + "\nLayout " + std::to_string(number) +
+              " is committed, and the nodes are moving data." +
+              (wait ? "\n" : "\n`kvfs-admin transfers` shows the progress.\n"));
     std::fflush(stdout);
   } else if (!wait) {
     PrintJson(PlanJson(staged.plan));

@@ -11,7 +11,9 @@
 #include <iostream>
 #include <vector>
 
+#include "kvcore/base/plural.h"
 #include "kvcore/env/posix/unique_fd.h"
+#include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
@@ -96,7 +98,7 @@ Status Install(const std::string& merged, const Input& target, WorkDirectory* wo
     return written;
   }
   if (target.IsUnchanged() || Copy(target.saved, target.path).ok()) {
-    return {written.code(), written.message() + "; nothing is changed"};
+    return {written.code(), written.message() + "; nothing was changed"};
   }
   work->Keep();
   return {written.code(), written.message() + "; the file is incomplete. Its previous content is " +
@@ -140,7 +142,7 @@ Status WriteAncestor(const FileConflicts& file, const admin::ConflictAncestor& a
     *out << bytes;
     offset += bytes.size();
   }
-  return out->flush() ? Status::Ok() : Status::IoError("cannot write the common ancestor out");
+  return out->flush() ? Status::Ok() : Status::IoError("cannot write the common ancestor");
 }
 
 }  // namespace
@@ -148,11 +150,13 @@ Status WriteAncestor(const FileConflicts& file, const admin::ConflictAncestor& a
 Result<int> AncestorCommand(const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(const FileConflicts file, ConflictsOf(path));
   if (file.conflicts.empty()) {
-    return Status::NotFound(path + ": nothing is known of two versions of its content");
+    return Status::NotFound(path +
+                            " has no recorded content conflict; see `kvfs-admin conflicts list`");
   }
   if (!file.conflicts.back().has_ancestor()) {
-    return Status::NotFound(
-        path + ": it was empty before both sides wrote it, or what it held was not kept");
+    return Status::NotFound(path +
+                            " has no common ancestor: the file was empty before the conflict, or "
+                            "its earlier content was not kept");
   }
   KVFS_RETURN_IF_ERROR(WriteAncestor(file, file.conflicts.back().ancestor(), &std::cout));
   return kExitOk;
@@ -183,12 +187,13 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
     }
   }
   if (copies.empty()) {
-    return Status::NotFound(path + ": there are no two versions of its content to merge");
+    return Status::NotFound(
+        path + " has no conflicting versions to merge; see `kvfs-admin conflicts list`");
   }
 
   WorkDirectory work;
   if (work.path().empty()) {
-    return Status::IoError("cannot make a directory for temporary files");
+    return Status::IoError("cannot create a temporary directory; check TMPDIR");
   }
   const std::string extension = stdfs::path(target.path).extension().string();
   const std::string mine = work.path() + "/mine" + extension;
@@ -207,14 +212,16 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
     const Outcome outcome =
         RunCommand({"sh", "-c", command + " \"$@\"", "merge", mine, base, theirs});
     if (outcome.exit_code != 0) {
-      std::fprintf(stderr, "%s%s: the command ended with %d; nothing is changed\n",
-                   outcome.output.c_str(), copy.path.c_str(), outcome.exit_code);
+      std::fputs(outcome.output.c_str(), stderr);
+      PrintToStderr(copy.path + ": the merge command exited with " +
+                    std::to_string(outcome.exit_code) + "; nothing was changed");
       return kExitProblems;
     }
   }
   if (!stdfs::is_regular_file(stdfs::path(mine))) {
-    std::fprintf(stderr, "%s: the command left no result in MINE; nothing is changed\n",
-                 target.path.c_str());
+    PrintToStderr(
+        target.path +
+        ": the merge command left no result in MINE, its first argument; nothing was changed");
     return kExitProblems;
   }
   // An interactive merge can take hours, and the result lacks what was written meanwhile.
@@ -223,10 +230,10 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
   for (const Input& input : inputs) {
     if (!input.IsUnchanged()) {
       work.Keep();
-      std::fprintf(stderr,
-                   "%s was changed during the merge; nothing is changed. Run the command again. "
-                   "The result of this run is in %s\n",
-                   input.path.c_str(), mine.c_str());
+      PrintToStderr(input.path +
+                    " was changed during the merge, so the result was not applied. Run the command "
+                    "again. The result of this run is in " +
+                    mine);
       return kExitProblems;
     }
   }
@@ -234,11 +241,11 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
   std::vector<std::string> removed;
   for (const Input& copy : copies) {
     if (unlink(copy.path.c_str()) != 0) {
-      return ErrnoStatus(target.path + " is merged, but cannot remove " + copy.path, errno);
+      return ErrnoStatus("merged " + target.path + ", but cannot remove " + copy.path, errno);
     }
     removed.push_back(copy.path);
     if (!flags.json) {
-      std::printf("removed %s\n", copy.path.c_str());
+      PrintText("removed " + copy.path + "\n");
     }
   }
   // By the names of the copies, so that conflicts that were not merged stay listed.
@@ -253,9 +260,8 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
                {"base", is_three_way ? "ancestor" : ""},
                {"removed", removed}});
   } else {
-    std::printf("%s: merged with %zu other %s, %s\n", target.path.c_str(), copies.size(),
-                copies.size() == 1 ? "version" : "versions",
-                is_three_way ? "from their common ancestor" : "without a common ancestor");
+    PrintText(target.path + ": merged with " + Plural(copies.size(), "other version") +
+              (is_three_way ? ", from their common ancestor\n" : ", without a common ancestor\n"));
   }
   return kExitOk;
 }

@@ -1,7 +1,6 @@
 #include "tools/admin/commands/quota_command.h"
 
-#include <cstdio>
-
+#include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
@@ -43,17 +42,16 @@ Result<int> QuotaCommand(const AdminFlags& flags, const QuotaFlags& quota) {
     return kExitOk;
   }
   if (!state.has_quota()) {
-    std::printf("%s has no quota\n", path.c_str());
+    PrintText(path + " has no quota\n");
     return kExitOk;
   }
   const auto limit = [](uint64_t value, const std::string& text) {
     return value == 0 ? std::string(", no limit") : " of " + text;
   };
-  std::printf("%s: %s%s; %lu files and directories%s\n", path.c_str(),
-              FormatSize(state.used_bytes()).c_str(),
-              limit(state.limit_bytes(), FormatSize(state.limit_bytes())).c_str(),
-              static_cast<unsigned long>(state.used_files()),
-              limit(state.limit_files(), std::to_string(state.limit_files())).c_str());
+  PrintText(path + ": " + FormatSize(state.used_bytes()) +
+            limit(state.limit_bytes(), FormatSize(state.limit_bytes())) + "; " +
+            Plural(state.used_files(), "file or directory", "files and directories") +
+            limit(state.limit_files(), std::to_string(state.limit_files())) + "\n");
   return kExitOk;
 }
 

@@ -2,6 +2,7 @@
 
 #include <charconv>
 
+#include "kvcore/base/plural.h"
 #include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/findings.h"
 #include "tools/admin/check/piecewise_check.h"
@@ -53,8 +54,8 @@ Result<Position> ParsePosition(const std::string& text) {
       return position;
     }
   }
-  return Status::InvalidArgument("--from: '" + text +
-                                 "' is not what an interrupted scrub has printed");
+  return Status::InvalidArgument("invalid --from '" + text +
+                                 "'; pass the NODE/PLACE value that an interrupted scrub printed");
 }
 
 void PrintScrub(const std::string& name, const json& found) {
@@ -65,12 +66,12 @@ void PrintScrub(const std::string& name, const json& found) {
     }
   };
   tell("problems", "");
-  tell("mended", "; brought from another node");
-  tell("of_no_use", "; nothing needs it any more, and it goes when the file is rewritten");
+  tell("mended", "; repaired from another replica");
+  tell("of_no_use", "; harmless: the data is no longer in use, and compaction will remove it");
   if (found.contains("items")) {
-    std::printf("%s: %lu items, %lu chunks, %lu references read and checked\n", name.c_str(),
-                found["items"].get<uint64_t>(), found["chunks"].get<uint64_t>(),
-                found["references"].get<uint64_t>());
+    PrintText(name + ": " + Plural(found["items"].get<uint64_t>(), "item") + ", " +
+              Plural(found["chunks"].get<uint64_t>(), "chunk") + ", " +
+              Plural(found["references"].get<uint64_t>(), "reference") + " read and checked\n");
   }
   std::fflush(stdout);  // the next node takes its time
 }
@@ -93,18 +94,17 @@ Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
     if (node.node < from.node) {
       continue;
     }
-    const std::string name = node.node == 0 ? "here" : std::to_string(node.node);
+    const std::string name = node.node == 0 ? "local store" : "node " + std::to_string(node.node);
     Status files = node.response.status();  // why it cannot be asked, if it cannot
     Result<admin::CheckResponse> items = admin::CheckResponse();
     if (node.response.ok()) {
       PiecewiseCheck check;
       check.ask = [&](const auto& request) { return AskNode(asker.get(), node.node, request); };
-      check.what = node.node == 0 ? "reading" : "node " + name;
+      check.what = node.node == 0 ? "checking" : "checking " + name;
       check.begin_place = node.node == from.node ? from.place : 0;
       const auto interrupted = [&](uint32_t place) {
-        return Status::Unavailable("interrupted; `kvfs-admin scrub --from " +
-                                   std::to_string(node.node) + "/" + std::to_string(place) +
-                                   "` goes on from here");
+        return Status::Unavailable("interrupted; resume with `kvfs-admin scrub --from " +
+                                   std::to_string(node.node) + "/" + std::to_string(place) + "`");
       };
       // First, since it mends what other nodes have.
       items = CheckInPieces(check, &interrupts);

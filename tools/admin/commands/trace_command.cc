@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kvcore/node/access/access_list.h"
+#include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/every_node.h"
 #include "tools/admin/connect/locate.h"
@@ -89,7 +90,7 @@ std::string Text(const std::vector<Hop>& hops) {
          FormatRequest(hop.request), FormatMicros(static_cast<uint64_t>(hop.took_micros)),
          hop.failed ? "failed" : ""});
   }
-  return FormatTable({"AFTER", "REQUEST", "TO", "FROM", "IN LOGS", "TOOK", ""}, rows);
+  return FormatTable({"START", "REQUEST", "TO", "FROM", "REQUEST ID", "TOOK", ""}, rows);
 }
 
 json ToJson(const std::vector<Hop>& hops) {
@@ -112,15 +113,17 @@ json ToJson(const std::vector<Hop>& hops) {
 Result<int> TraceCommand(const AdminFlags& flags, const std::string& path,
                          std::optional<double> seconds) {
   if (seconds.has_value() && !(*seconds > 0 && *seconds <= 3600)) {
-    return Status::InvalidArgument("--seconds is up to 3600");
+    return Status::InvalidArgument("--seconds must be greater than 0 and at most 3600");
   }
   KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
   struct stat attr {};
   if (lstat(canonical.c_str(), &attr) != 0) {
-    return ErrnoStatus("cannot look at " + path, errno);
+    return ErrnoStatus("cannot access " + path, errno);
   }
   if (S_ISLNK(attr.st_mode) && !seconds.has_value()) {
-    return Status::InvalidArgument(path + " is a symbolic link, which has no permissions");
+    return Status::InvalidArgument(path +
+                                   " is a symbolic link, so trace cannot chmod it; pass --seconds "
+                                   "to watch other operations on it");
   }
   KVFS_ASSIGN_OR_RETURN(const std::string pk, PartitionKeyOf(flags, canonical, attr));
   KVFS_ASSIGN_OR_RETURN(const AdminFlags cluster, WithClusterOf(flags, canonical));
@@ -130,8 +133,8 @@ Result<int> TraceCommand(const AdminFlags& flags, const std::string& path,
   KVFS_ASSIGN_OR_RETURN(const auto begun, AskEveryNode(asker.get(), request));
   for (const NodeAnswer& answer : begun) {
     if (!answer.response.ok()) {
-      std::fprintf(stderr, "node %s is not traced: %s\n", std::to_string(answer.node).c_str(),
-                   answer.response.error().message().c_str());
+      PrintToStderr("cannot trace node " + std::to_string(answer.node) + ": " +
+                    answer.response.error().message());
     }
   }
   const int64_t began = NowNanos();
@@ -163,17 +166,17 @@ Result<int> TraceCommand(const AdminFlags& flags, const std::string& path,
   }
   Nest(&hops);
   if (error != 0) {
-    return ErrnoStatus("cannot change " + path, error);
+    return ErrnoStatus("cannot chmod " + path, error);
   }
   if (flags.json) {
     PrintJson({{"path", canonical}, {"took_micros", took_micros}, {"requests", ToJson(hops)}});
     return kExitOk;
   }
   if (!seconds.has_value()) {
-    std::printf("chmod of %s took %s\n", canonical.c_str(),
-                FormatMicros(static_cast<uint64_t>(took_micros)).c_str());
+    PrintText("chmod of " + canonical + " took " +
+              FormatMicros(static_cast<uint64_t>(took_micros)) + "\n");
   }
-  PrintText(hops.empty() ? "nothing was asked of any node\n" : Text(hops));
+  PrintText(hops.empty() ? "no node received a request for this file\n" : Text(hops));
   return kExitOk;
 }
 

@@ -13,6 +13,8 @@
 #include <vector>
 
 #include "fs/vfs/tree/trash_hour.h"
+#include "kvcore/base/plural.h"
+#include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
@@ -172,11 +174,11 @@ Result<int> TrashListCommand(const AdminFlags& flags, const std::string& path) {
   if (flags.json) {
     PrintJson({{"files", list}, {"bytes", bytes}});
   } else if (rows.empty()) {
-    std::fprintf(stderr, "nothing is kept; `kvfs mount -o trash=DAYS` keeps what is deleted\n");
+    PrintToStderr("nothing from " + path +
+                  " is in the trash; deleted files are kept only by a mount with -o trash=DAYS");
   } else {
     PrintText(FormatTable({"DELETED (UTC)", "SIZE", "FILE"}, rows));
-    std::printf("%lu files, %s\n", static_cast<unsigned long>(rows.size()),
-                FormatSize(bytes).c_str());
+    PrintText(Plural(rows.size(), "file") + ", " + FormatSize(bytes) + "\n");
   }
   return kExitOk;
 }
@@ -185,7 +187,9 @@ Result<int> TrashRestoreCommand(const AdminFlags& flags, const std::string& path
   KVFS_ASSIGN_OR_RETURN(const Place place, PlaceOf(path));
   KVFS_ASSIGN_OR_RETURN(const auto files, Find(place));
   if (files.empty()) {
-    return Status::NotFound("nothing of " + path + " is in the trash");
+    return Status::NotFound("nothing from " + path +
+                            " is in the trash; see `kvfs-admin trash list " + place.mountpoint +
+                            "`");
   }
   std::set<std::string> seen;
   json restored = json::array();
@@ -198,15 +202,15 @@ Result<int> TrashRestoreCommand(const AdminFlags& flags, const std::string& path
     struct stat there {};
     if (lstat(target.c_str(), &there) == 0) {
       in_the_way.push_back(target);
-      std::fprintf(stderr, "%s is there; the one from the trash stays at %s\n", target.c_str(),
-                   file.kept_at.c_str());
+      PrintToStderr(target + " already exists and was not replaced; the deleted version stays at " +
+                    file.kept_at);
       continue;
     }
     KVFS_RETURN_IF_ERROR(MakeDirectories(target.substr(0, target.rfind('/'))));
     KVFS_RETURN_IF_ERROR(MoveBack(place, file));
     restored.push_back(target);
     if (!flags.json) {
-      std::printf("%s\n", target.c_str());
+      PrintText(target + "\n");
     }
   }
   if (flags.json) {
@@ -227,7 +231,7 @@ Result<int> TrashEmptyCommand(const AdminFlags& flags, const std::string& path) 
     bytes += file.size;
     removed.push_back(file.kept_at);
     if (!flags.json) {
-      std::printf("removed %s\n", file.kept_at.c_str());
+      PrintText("removed " + file.kept_at + "\n");
     }
   }
   if (place.inside == "/") {
@@ -237,8 +241,7 @@ Result<int> TrashEmptyCommand(const AdminFlags& flags, const std::string& path) 
   if (flags.json) {
     PrintJson({{"files", files.size()}, {"bytes", bytes}, {"removed", removed}});
   } else {
-    std::printf("%lu files, %s deleted\n", static_cast<unsigned long>(files.size()),
-                FormatSize(bytes).c_str());
+    PrintText(Plural(files.size(), "file") + ", " + FormatSize(bytes) + " deleted\n");
   }
   return kExitOk;
 }

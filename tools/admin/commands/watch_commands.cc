@@ -7,6 +7,7 @@
 #include <memory>
 #include <thread>
 
+#include "kvcore/base/plural.h"
 #include "kvcore/ops/metrics.h"
 #include "tools/admin/check/counted.h"
 #include "tools/admin/connect/cluster_of.h"
@@ -48,7 +49,7 @@ std::string Rounded(double value, const char* format = "%.0f") {
 Status CheckSeconds(double seconds, const char* option) {
   return seconds >= 0.1 && seconds <= 3600
              ? Status::Ok()
-             : Status::InvalidArgument(std::string(option) + " is 0.1 to 3600 seconds");
+             : Status::InvalidArgument(std::string(option) + " must be between 0.1 and 3600");
 }
 
 // One line of `top`, for programs; text is made from it.
@@ -109,7 +110,7 @@ std::string OperationsTable(const std::vector<admin::RunningOperation>& operatio
                     operation.error() == 0 ? "-" : "errno " + std::to_string(operation.error()),
                     FormatRequest(operation.request())});
   }
-  return FormatTable({"OPERATION", "TOOK", "INODE", "ERROR", "IN LOGS"}, rows);
+  return FormatTable({"OPERATION", "TOOK", "INODE", "ERROR", "REQUEST ID"}, rows);
 }
 
 }  // namespace
@@ -165,9 +166,9 @@ Result<int> TopCommand(const AdminFlags& flags, const TopFlags& top) {
         PrintJson({{"nodes", lines}});
       } else {
         std::fputs(top.count == 0 ? "\033[H\033[2J" : "", stdout);
-        PrintText(FormatTable(
-                      {"NODE", "OPS/S", "P50", "P99", "ALL/S", "WRITTEN", "CACHE", "CPU", "MEMORY"},
-                      rows) +
+        PrintText(FormatTable({"NODE", "OPS/S", "P50", "P99", "REQ/S", "DISK WRITE", "CACHE", "CPU",
+                               "MEMORY"},
+                              rows) +
                   "\n");
       }
       if (std::fflush(stdout) != 0 || ++pictures == top.count) {
@@ -241,13 +242,14 @@ Result<int> ProfileCommand(const AdminFlags& flags, const std::string& mountpoin
                     FormatMicros(ops::PercentileMicros(rate.counts, 99)),
                     Rounded(100 * rate.sum_seconds / seconds, "%.1f") + " %"});
   }
-  PrintText(FormatTable({"OPERATION", "COUNT", "PER S", "MEAN", "P50 <=", "P99 <=", "OF THE TIME"},
-                        rows));
-  std::printf("\n%zu took %s or longer\n", slow.size(),
+  PrintText(
+      FormatTable({"OPERATION", "COUNT", "OPS/S", "MEAN", "P50 <=", "P99 <=", "TIME SHARE"}, rows));
+  std::printf("\n%s took %s or longer\n", Plural(slow.size(), "operation").c_str(),
               FormatMicros(last.operations().slow_micros()).c_str());
   PrintText(slow.empty() ? "" : OperationsTable(slow));
   if (!running.empty()) {
-    std::printf("\n%zu are under way\n%s", running.size(), OperationsTable(running).c_str());
+    PrintText("\n" + Plural(running.size(), "operation") + " in flight\n" +
+              OperationsTable(running));
   }
   return kExitOk;
 }
