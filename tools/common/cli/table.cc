@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cctype>
 
+#include "tools/common/cli/printable.h"
+
 namespace kvfs::tools {
 namespace {
 
@@ -25,9 +27,9 @@ std::string Facts::Text() const {
   std::string out;
   for (const auto& [name, value] : rows_) {
     if (value == kHeading) {
-      out += (out.empty() ? "" : "\n") + name + "\n";
+      out += (out.empty() ? "" : "\n") + Printable(name) + "\n";
     } else {
-      out += "  " + name + std::string(width - name.size() + 2, ' ') + value + "\n";
+      out += "  " + name + std::string(width - name.size() + 2, ' ') + Printable(value) + "\n";
     }
   }
   return out;
@@ -38,11 +40,11 @@ std::string FormatTable(const std::vector<std::string>& header,
   std::vector<size_t> widths;
   std::vector<bool> right;
   for (size_t column = 0; column < header.size(); ++column) {
-    size_t width = header[column].size();
+    size_t width = Printable(header[column]).size();
     bool has_numbers = false;
     bool has_words = false;
     for (const auto& row : rows) {
-      const std::string& cell = row[column];
+      const std::string cell = Printable(row[column]);
       width = std::max(width, cell.size());
       has_numbers = has_numbers || IsNumeric(cell);
       has_words = has_words || !(IsNumeric(cell) || IsBlank(cell));
@@ -54,9 +56,9 @@ std::string FormatTable(const std::vector<std::string>& header,
   const auto add = [&](const std::vector<std::string>& cells) {
     std::string line;
     for (size_t column = 0; column < cells.size(); ++column) {
-      const std::string padding(widths[column] - cells[column].size(), ' ');
-      line += (column == 0 ? "" : "  ") +
-              (right[column] ? padding + cells[column] : cells[column] + padding);
+      const std::string cell = Printable(cells[column]);
+      const std::string padding(widths[column] - cell.size(), ' ');
+      line += (column == 0 ? "" : "  ") + (right[column] ? padding + cell : cell + padding);
     }
     line.erase(line.find_last_not_of(' ') + 1);
     out += line + "\n";

@@ -1,4 +1,4 @@
-// Text for people: aligned columns.
+// Text for people: aligned columns. Control characters in cells and values are escaped.
 #pragma once
 
 #include <string>

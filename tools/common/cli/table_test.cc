@@ -15,6 +15,13 @@ TEST(Table, AlignsColumns) {
             "USED  WHO\n  12  -\n   ?  -\n");
 }
 
+TEST(Table, EscapesCellsBeforeAligning) {
+  EXPECT_EQ(FormatTable({"A", "B"}, {{"x\ny", "z"}}), "A     B\nx\\ny  z\n");
+  Facts facts;
+  facts.Add("path", "x\ny");
+  EXPECT_EQ(facts.Text(), "  path  x\\ny\n");
+}
+
 TEST(Table, FactsUnderHeadings) {
   Facts facts;
   facts.Heading("One");

@@ -4,9 +4,11 @@
 
 #include <algorithm>
 #include <cctype>
+#include <cstdarg>
 #include <cstdio>
 #include <cstdlib>
 
+#include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 
 namespace kvfs::tools {
@@ -75,10 +77,7 @@ std::string Coloured(std::string_view text) {
   std::string out;
   while (!text.empty()) {
     const size_t end = std::min(text.find('\n'), text.size());
-    std::string line(text.substr(0, end));
-    std::replace_if(
-        line.begin(), line.end(), [](unsigned char c) { return c < ' ' || c == 0x7f; }, '?');
-    out += ColouredLine(std::move(line));
+    out += ColouredLine(Printable(text.substr(0, end)));
     out += end < text.size() ? "\n" : "";
     text.remove_prefix(std::min(end + 1, text.size()));
   }
@@ -89,7 +88,34 @@ void PrintText(const std::string& text) {
   const char* const no_colour = std::getenv("NO_COLOR");
   const bool is_plain =
       isatty(STDOUT_FILENO) == 0 || (no_colour != nullptr && no_colour[0] != '\0');
-  std::fputs(is_plain ? text.c_str() : Coloured(text).c_str(), stdout);
+  std::fputs((is_plain ? PrintableLines(text) : Coloured(text)).c_str(), stdout);
+}
+
+void PrintLine(std::FILE* stream, const char* format, ...) {
+  std::va_list arguments;
+  va_start(arguments, format);
+  char* line = nullptr;
+  const int size = vasprintf(&line, format, arguments);
+  va_end(arguments);
+  if (size >= 0) {
+    std::fprintf(stream, "%s\n", Printable({line, static_cast<size_t>(size)}).c_str());
+    std::free(line);
+  }
+}
+
+void PrintError(std::string_view program, std::string_view message) {
+  std::string text = std::string(program) + ": " + PrintableLines(message);
+  for (size_t at = text.find('\n'); at != std::string::npos; at = text.find('\n', at + 1)) {
+    if (text.compare(at + 1, 2, "  ") != 0) {
+      text.insert(at + 1, "  ");
+    }
+  }
+  std::fprintf(stderr, "%s\n", text.c_str());
+}
+
+void PrintRaw(std::string_view text) {
+  const std::string out = isatty(STDOUT_FILENO) != 0 ? PrintableLines(text) : std::string(text);
+  std::fwrite(out.data(), 1, out.size(), stdout);
 }
 
 std::string ProgressText(double part, const std::string& rate, double seconds) {
@@ -120,7 +146,7 @@ ProgressLine::~ProgressLine() { Clear(); }
 
 void ProgressLine::Show(const std::string& text) {
   if (is_watched_) {
-    std::fprintf(stderr, "\r\033[K%s", text.c_str());
+    std::fprintf(stderr, "\r\033[K%s", Printable(text).c_str());
     std::fflush(stderr);
     has_shown_ = true;
   }

@@ -3,16 +3,29 @@
 #pragma once
 
 #include <cstdint>
+#include <cstdio>
 #include <string>
 #include <string_view>
 
 namespace kvfs::tools {
 
+// The Print functions escape what a terminal would act on (printable.h). Use them for all output
+// that may contain a name, a path or an option value, except JSON.
+
 // To standard output: in colour if that is a terminal and NO_COLOR is not set.
 void PrintText(const std::string& text);
 
-// Tables with their heads, states of nodes and warnings marked. Bytes that a terminal would act on,
-// as names of files may hold, become question marks.
+// Formats one line as printf does and appends the newline. Newlines in the arguments are escaped.
+[[gnu::format(printf, 2, 3)]] void PrintLine(std::FILE* stream, const char* format, ...);
+
+// Prints "PROGRAM: MESSAGE" to standard error. Further lines of the message are indented, so that
+// a name with a newline cannot pass for a message of its own.
+void PrintError(std::string_view program, std::string_view message);
+
+// Prints output that scripts read. It is escaped only if standard output is a terminal.
+void PrintRaw(std::string_view text);
+
+// Tables with their heads, states of nodes and warnings marked. Control characters are escaped.
 std::string Coloured(std::string_view text);
 
 // "31 %, RATE, 4 min left", after so many seconds; a `part` below 0 is not known.

@@ -10,13 +10,21 @@ TEST(Terminal, StatesWarningsAndHeadsAreMarked) {
             "\033[1mNODE  ST  ZONE\033[0m\n   1  \033[32mUN\033[0m  a\n"
             "  12  \033[1;31mDN\033[0m  b\n");
   EXPECT_EQ(Coloured("WARNING: node 3 is away"), "\033[1;31mWARNING:\033[0m node 3 is away");
-  EXPECT_EQ(Coloured("every partition has all its homes\n"), "every partition has all its homes\n");
+  EXPECT_EQ(Coloured("all replicas are in sync\n"), "all replicas are in sync\n");
   EXPECT_EQ(Coloured("1  file  UN\n"), "1  file  UN\n");
 }
 
 TEST(Terminal, NamesCannotActOnIt) {
-  EXPECT_EQ(Coloured("a\033]0;title\007b\n"), "a?]0;title?b\n");
+  EXPECT_EQ(Coloured("a\033]0;title\007b\n"), "a\\x1b]0;title\\x07b\n");
   EXPECT_EQ(Coloured("\xc3\xa4\n"), "\xc3\xa4\n");
+}
+
+TEST(Terminal, NewlineInANameCannotStartAMessage) {
+  testing::internal::CaptureStderr();
+  PrintLine(stderr, "removed %s, %d", "a\nb\033", 7);
+  PrintError("kvfs", "in use by\n  sh\nkvfs: \033");
+  EXPECT_EQ(testing::internal::GetCapturedStderr(),
+            "removed a\\nb\\x1b, 7\nkvfs: in use by\n  sh\n  kvfs: \\x1b\n");
 }
 
 TEST(Terminal, ProgressHasRateAndRest) {

@@ -12,6 +12,8 @@
 #include <array>
 #include <memory>
 
+#include "tools/common/cli/printable.h"
+
 namespace kvfs::tools {
 namespace {
 
@@ -21,7 +23,7 @@ constexpr size_t kOldLogs = 3;
 void TraceAndDie(int signal_number) {
   // backtrace_symbols_fd does not allocate; backtrace was called once before, so its library is
   // loaded.
-  constexpr std::string_view kWords = "kvfs: killed by a fatal signal; the stack:\n";
+  constexpr std::string_view kWords = "kvfs: killed by a fatal signal; stack trace:\n";
   [[maybe_unused]] ssize_t written = write(STDERR_FILENO, kWords.data(), kWords.size());
   std::array<void*, 64> frames{};
   const int count = backtrace(frames.data(), static_cast<int>(frames.size()));
@@ -39,7 +41,7 @@ Status LogToFile(const std::string& path, LogFormat format) {
     logger->set_formatter(MakeLogFormatter(format));
     spdlog::set_default_logger(std::move(logger));
   } catch (const spdlog::spdlog_ex& error) {
-    return Status::IoError("cannot write the log " + path + ": " + error.what());
+    return Status::IoError("cannot open the log file " + path + ": " + error.what());
   }
   return Status::Ok();
 }
@@ -67,7 +69,7 @@ void LogWith(spdlog::level::level_enum level, const std::string& text, const Log
 void AppendLogLine(const std::string& path, LogFormat format, const std::string& text) {
   const int fd = open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
   if (fd < 0) {  // the disk may be the very reason for what is to be said
-    syslog(LOG_DAEMON | LOG_ERR, "kvfs: %s", text.c_str());
+    syslog(LOG_DAEMON | LOG_ERR, "kvfs: %s", Printable(text).c_str());
     return;
   }
   spdlog::memory_buf_t line;

@@ -11,11 +11,25 @@
 #include <nlohmann/json.hpp>
 
 #include "kvcore/env/request_scope.h"
+#include "tools/common/cli/printable.h"
 
 namespace kvfs::tools {
 namespace {
 
 thread_local const LogFields* fields_of_line = nullptr;
+
+// The message, escaped so that a file name cannot forge a log line or act on a terminal.
+class MessageFlag final : public spdlog::custom_flag_formatter {
+ public:
+  void format(const spdlog::details::log_msg& line, const std::tm& /*time*/,
+              spdlog::memory_buf_t& out) override {
+    const std::string text = Printable({line.payload.data(), line.payload.size()});
+    out.append(text.data(), text.data() + text.size());
+  }
+  std::unique_ptr<custom_flag_formatter> clone() const override {
+    return std::make_unique<MessageFlag>();
+  }
+};
 
 // Behind the words of a line, where it is about a request.
 class RequestFlag final : public spdlog::custom_flag_formatter {
@@ -79,7 +93,7 @@ Result<LogFormat> ParseLogFormat(std::string_view text) {
     }
   }
   return Status::InvalidArgument("'" + std::string(text) +
-                                 "' is no format of the log; there are text and json");
+                                 "' is not a log format; use text or json");
 }
 
 const char* LogFormatName(LogFormat format) { return format == LogFormat::kJson ? "json" : "text"; }
@@ -95,7 +109,8 @@ std::unique_ptr<spdlog::formatter> MakeLogFormatter(LogFormat format) {
     return std::make_unique<JsonFormatter>();
   }
   auto text = std::make_unique<spdlog::pattern_formatter>();
-  text->add_flag<RequestFlag>('*').set_pattern("%Y-%m-%d %H:%M:%S.%e [%P] %l: %v%*");
+  text->add_flag<MessageFlag>('v').add_flag<RequestFlag>('*');
+  text->set_pattern("%Y-%m-%d %H:%M:%S.%e [%P] %l: %v%*");
   return text;
 }
 
