@@ -26,8 +26,9 @@ class SocketAsker final : public Asker {
     auto response = tools::Ask(data_, request);
     if (!response.ok() && response.error().code() == Code::kNotFound &&
         !MountOfData(ReadMounts(), data_).has_value()) {
-      return Status::NotFound("no daemon serves " + data_ +
-                              ": it is not mounted (kvfs mount --data " + data_ + " MOUNTPOINT)");
+      return Status::NotFound("no kvfs daemon is running for " + data_ +
+                              "; mount it with 'kvfs mount --data " + data_ +
+                              " MOUNTPOINT', or start its kvfsd");
     }
     return response;
   }
@@ -62,7 +63,7 @@ class PeerAsker final : public Asker {
     KVFS_RETURN_IF_ERROR(answer.status());
     ops::AdminResponse response;
     if (!response.ParseFromString(*answer)) {
-      return Status::IoError("node " + std::to_string(node) + " sent no sense");
+      return Status::IoError("node " + std::to_string(node) + " sent a malformed reply");
     }
     KVFS_RETURN_IF_ERROR(ops::StatusOf(response));
     return response;
@@ -81,13 +82,13 @@ Result<ops::AdminResponse> Ask(const std::string& data_directory,
   KVFS_RETURN_IF_ERROR(SendFrame(socket.fd(), request.SerializeAsString()));
   Result<Bytes> answer = ReceiveFrame(socket.fd(), ops::kMaxAdminResponseBytes);
   if (!answer.ok()) {
-    return Status::IoError(
-        "the daemon of " + data_directory +
-        " gave no answer (only root and its own user are heard): " + answer.error().message());
+    return Status::IoError("the daemon for " + data_directory +
+                           " did not reply (it accepts only root and the user that it runs as): " +
+                           answer.error().message());
   }
   ops::AdminResponse response;
   if (!response.ParseFromString(*answer)) {
-    return Status::IoError("the daemon of " + data_directory + " sent no sense");
+    return Status::IoError("the daemon for " + data_directory + " sent a malformed reply");
   }
   KVFS_RETURN_IF_ERROR(ops::StatusOf(response));
   return response;

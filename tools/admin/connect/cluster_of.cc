@@ -13,8 +13,9 @@ Result<AdminFlags> WithCluster(const AdminFlags& flags) {
   AdminFlags out = flags;
   const auto store = LocateStore(flags.store);
   if (!store.ok()) {
-    return Status(store.error().code(),
-                  store.error().message() + "\nor name a node of the cluster: --peer HOST:PORT");
+    return Status(
+        store.error().code(),
+        store.error().message() + "\nTo connect to a cluster node instead, pass --peer HOST:PORT.");
   }
   out.store = *store;
   KVFS_ASSIGN_OR_RETURN(const auto asker, Asker::Open(out));
@@ -22,8 +23,8 @@ Result<AdminFlags> WithCluster(const AdminFlags& flags) {
   request.mutable_config();
   const auto response = asker->Ask(request);
   if (!response.ok() && response.error().code() == Code::kNotFound) {
-    return Status::NotFound("which cluster? Nothing is mounted here, and no node runs in " +
-                            out.store + "; --peer HOST:PORT names a node of it");
+    return Status::NotFound("no cluster found: no mount or node is running for " + out.store +
+                            "; pass --peer HOST:PORT to connect to a node");
   }
   KVFS_RETURN_IF_ERROR(response.status());
   std::map<std::string, std::string> options;
@@ -32,8 +33,8 @@ Result<AdminFlags> WithCluster(const AdminFlags& flags) {
   }
   if (!options.contains("cluster")) {
     return Status::InvalidArgument(out.store +
-                                   " is the store of this machine alone, and has no other nodes; "
-                                   "--peer HOST:PORT names a node of a cluster");
+                                   " is a standalone store, and this command needs a cluster; pass "
+                                   "--peer HOST:PORT to connect to a node");
   }
   if (options["peers"].empty()) {
     return out;

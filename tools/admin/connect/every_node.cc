@@ -14,7 +14,7 @@ Result<ops::AdminResponse> AskNode(Asker* asker, uint64_t node, const ops::Admin
   KVFS_ASSIGN_OR_RETURN(const auto answer, asker->Ask(relayed));
   ops::AdminResponse response;
   if (!response.ParseFromString(answer.relay().response())) {
-    return Status::IoError("node " + std::to_string(node) + " sent no sense");
+    return Status::IoError("node " + std::to_string(node) + " sent a malformed reply");
   }
   KVFS_RETURN_IF_ERROR(ops::StatusOf(response));
   return response;
@@ -32,7 +32,7 @@ Result<std::vector<NodeAnswer>> AskEveryNode(Asker* asker, const AskOne& ask) {
   const auto members = asker->Ask(who);
   if (!members.ok() && members.error().code() == Code::kInvalidArgument) {  // not served: a mount
     NodeAnswer& one = answers.emplace_back();
-    one.response = ask(0, "here");
+    one.response = ask(0, "local store");
     return answers;
   }
   KVFS_RETURN_IF_ERROR(members.status());
@@ -43,7 +43,7 @@ Result<std::vector<NodeAnswer>> AskEveryNode(Asker* asker, const AskOne& ask) {
     NodeAnswer& one = answers.emplace_back();
     one.node = member.node_id();
     one.response = member.state() == "up" ? ask(member.node_id(), name)
-                                          : Status::Unavailable("is " + member.state());
+                                          : Status::Unavailable("node is " + member.state());
   }
   return answers;
 }

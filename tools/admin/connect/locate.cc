@@ -32,7 +32,7 @@ std::optional<std::string> DataXattr(const std::string& path) {
 Result<std::string> StoreOfFile(const std::string& path) {
   struct stat attr {};
   if (lstat(path.c_str(), &attr) != 0) {
-    return ErrnoStatus("cannot look at " + path, errno);
+    return ErrnoStatus("cannot access " + path, errno);
   }
   if (auto data = DataXattr(path)) {
     return *data;
@@ -48,7 +48,7 @@ Result<std::string> StoreOfFile(const std::string& path) {
       return *data;
     }
   }
-  return Status::InvalidArgument(path + " is not in a mount of kvfs");
+  return Status::InvalidArgument(path + " is not on a kvfs mount");
 }
 
 std::string PathInMount(const std::string& path) {
@@ -88,7 +88,8 @@ Result<std::string> LocateStore(const std::string& named) {
     for (const MountEntry& mount : ours) {
       list += "\n  " + mount.mountpoint + " (" + mount.source + ")";
     }
-    return Status::InvalidArgument("several stores are mounted; say which with --data:" + list);
+    return Status::InvalidArgument(
+        "several kvfs filesystems are mounted; choose one with --data MOUNTPOINT:" + list);
   }
   // Of /etc/kvfs/kvfsd.toml: where nothing is mounted, the node that runs here is meant.
   constexpr char kNodeDirectory[] = "/var/lib/kvfsd/node";

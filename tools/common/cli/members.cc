@@ -46,11 +46,11 @@ Status ParseAttribute(std::string_view text, NodeAddress* member) {
   }
   if (name == "weight") {
     if (!ParseNumber(value, &member->weight) || member->weight > kMaxNodeWeight) {
-      return Wrong(text, "is not a weight between 0 and 1,000,000");
+      return Wrong(text, "is not a valid weight; use a number from 0 to 1000000");
     }
     return Status::Ok();
   }
-  return Wrong(text, "is none of zone=NAME, datacentre=NAME, weight=NUMBER");
+  return Wrong(text, "is not a node attribute; use zone=NAME, datacentre=NAME or weight=NUMBER");
 }
 
 bool ParseNode(std::string_view text, uint64_t* node) {
@@ -71,7 +71,7 @@ Result<NodeAddress> ParseMember(std::string_view word) {
   const size_t equals = word.find('=');
   NodeAddress member;
   if (equals == std::string_view::npos || !ParseNode(word.substr(0, equals), &member.node)) {
-    return Wrong(word, "is not NODE=HOST:PORT, with a number from 1 for NODE");
+    return Wrong(word, "is not NODE=HOST:PORT, where NODE is a node ID of 1 or more");
   }
   const std::string_view rest = word.substr(equals + 1);
   member.address = rest.substr(0, rest.find('/'));
@@ -88,9 +88,9 @@ Status CheckPlaceName(std::string_view name) {
            c == '-' || c == '_';
   });
   if (name.empty() || name.size() > kMaxPlaceName || !letters) {
-    return Wrong(name,
-                 "is not the name of a zone or datacentre: 1 to 64 letters, digits, '.', "
-                 "'-' or '_'");
+    return Wrong(
+        name,
+        "is not a valid zone or datacentre name; use 1 to 64 letters, digits, '.', '-' or '_'");
   }
   return Status::Ok();
 }
@@ -102,7 +102,7 @@ Status CheckAddress(std::string_view address) {
       !ParseNumber(address.substr(colon + 1), &port) || port < 1 || port > 65535 ||
       (address[0] != '[' && address.find(':') != colon)) {
     return Status::InvalidArgument("'" + std::string(address) +
-                                   "' is not HOST:PORT (an IPv6 host in brackets)");
+                                   "' is not HOST:PORT (write an IPv6 address in brackets)");
   }
   return Status::Ok();
 }
@@ -114,13 +114,14 @@ Result<std::vector<NodeAddress>> ParseMembers(std::string_view list) {
     for (const NodeAddress& other : members) {
       if (other.node == member.node || other.address == member.address) {
         return Status::InvalidArgument("'" + std::string(word) +
-                                       "': the node or its address is named twice");
+                                       "' repeats a node ID or an address");
       }
     }
     members.push_back(std::move(member));
   }
   if (members.size() > kMaxNodes) {
-    return Status::InvalidArgument("a cluster has at most " + std::to_string(kMaxNodes) + " nodes");
+    return Status::InvalidArgument("a cluster can have at most " + std::to_string(kMaxNodes) +
+                                   " nodes");
   }
   return members;
 }
@@ -128,7 +129,8 @@ Result<std::vector<NodeAddress>> ParseMembers(std::string_view list) {
 Result<NodeAddress> ParseNodePlace(std::string_view word) {
   NodeAddress node;
   if (!ParseNode(word.substr(0, word.find('/')), &node.node)) {
-    return Wrong(word, "is not NODE/zone=NAME/weight=NUMBER, with a number from 1 for NODE");
+    return Wrong(word,
+                 "is not NODE[/zone=NAME][/weight=NUMBER], where NODE is a node ID of 1 or more");
   }
   KVFS_RETURN_IF_ERROR(ParseAttributes(word, &node));
   return node;
@@ -153,7 +155,7 @@ Result<std::vector<NodeAddress>> ParsePeers(std::string_view list) {
 
 Result<Bytes> ClusterIdOf(std::string_view name) {
   if (name.empty() || name.size() > kMaxClusterName) {
-    return Status::InvalidArgument("the name of a cluster has 1 to 64 bytes");
+    return Status::InvalidArgument("the cluster name must be 1 to 64 bytes long");
   }
   const Sha256Digest digest = Sha256("kvfs cluster " + std::string(name));
   return Bytes(AsBytes(digest).substr(0, kClusterIdBytes));

@@ -29,14 +29,14 @@ Result<std::string> DefaultDataDirectory(uid_t uid) {
   const char* home = std::getenv("HOME");
   if (home == nullptr || home[0] != '/') {
     return Status::InvalidArgument(
-        "neither XDG_DATA_HOME nor HOME is set; say where the data lies with --data DIR");
+        "neither XDG_DATA_HOME nor HOME is set; pass the data directory with --data DIR");
   }
   return std::string(home) + "/.local/share/kvfs";
 }
 
 Result<std::string> CanonicalPath(const std::string& path) {
   if (path.empty()) {
-    return Status::InvalidArgument("an empty path");
+    return Status::InvalidArgument("the path is empty");
   }
   std::error_code error;
   stdfs::path absolute = stdfs::absolute(path, error);
@@ -99,7 +99,7 @@ Status MakeDirectories(const std::string& path) {
   }
   struct stat attr {};
   if (stat(path.c_str(), &attr) != 0) {
-    return ErrnoStatus("cannot reach " + path, errno);
+    return ErrnoStatus("cannot access " + path, errno);
   }
   if (!S_ISDIR(attr.st_mode)) {
     return Status::InvalidArgument(path + " is not a directory");

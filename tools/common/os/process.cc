@@ -59,7 +59,7 @@ std::optional<std::string> HeldBy(const stdfs::path& process, const std::string&
   for (std::string line; std::getline(maps, line);) {
     const size_t start = line.find('/');
     if (start != std::string::npos && IsWithin(line.substr(start), mountpoint)) {
-      return "mapping " + Below(line.substr(start), mountpoint);
+      return "mapped file " + Below(line.substr(start), mountpoint);
     }
   }
   return std::nullopt;

@@ -34,11 +34,11 @@ Result<std::string> ReadToEnd(int fd, const std::string& name) {
       return ErrnoStatus("cannot read " + name, errno);
     }
   }
-  return Status::InvalidArgument(name + " is longer than any key");
+  return Status::InvalidArgument(name + " is too long to be a key");
 }
 
 Result<std::string> OutputOf(const std::string& command) {
-  const std::string name = "what '" + command + "' prints";
+  const std::string name = "the output of '" + command + "'";
   FILE* const pipe = popen(command.c_str(), "re");
   if (pipe == nullptr) {
     return ErrnoStatus("cannot run '" + command + "'", errno);
@@ -48,7 +48,7 @@ Result<std::string> OutputOf(const std::string& command) {
   KVFS_RETURN_IF_ERROR(output.status());
   if (!WIFEXITED(status) || WEXITSTATUS(status) != 0) {
     Wipe(&*output);
-    return Status::InvalidArgument("the command for the encryption key failed: '" + command + "'");
+    return Status::InvalidArgument("the encryption key command '" + command + "' failed");
   }
   return output;
 }
@@ -63,7 +63,9 @@ Result<std::string> ReadSecretFile(const std::string& path) {
     return ErrnoStatus("cannot read " + path, errno);
   }
   if ((attr.st_mode & 077) != 0) {
-    return Status::InvalidArgument(path + " can be read by others: chmod 600 it, or make new keys");
+    return Status::InvalidArgument(path +
+                                   " is accessible to other users; run chmod 600 on it, and "
+                                   "replace the key if it may have leaked");
   }
   return ReadToEnd(fd.get(), path);
 }
@@ -72,7 +74,7 @@ Status WriteSecretFile(const std::string& path, const std::string& text) {
   const env::posix::UniqueFd fd(
       open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kSecretMode));
   if (fd.get() < 0) {
-    return ErrnoStatus("cannot make " + path, errno);
+    return ErrnoStatus("cannot create " + path, errno);
   }
   const ssize_t written = write(fd.get(), text.data(), text.size());
   if (written != static_cast<ssize_t>(text.size()) || fsync(fd.get()) != 0) {
@@ -89,7 +91,7 @@ Result<std::shared_ptr<const SecretKey>> LoadEncryptionKey(const KeySource& sour
   }
   if (!source.file.empty() && !source.command.empty()) {
     return Status::InvalidArgument(
-        "the encryption key comes from a file or from a command, not from both");
+        "both an encryption key file and a key command are set; use only one");
   }
   prctl(PR_SET_DUMPABLE, 0);
   KVFS_ASSIGN_OR_RETURN(std::string text, source.command.empty() ? ReadSecretFile(source.file)
@@ -98,9 +100,9 @@ Result<std::shared_ptr<const SecretKey>> LoadEncryptionKey(const KeySource& sour
   Wipe(&text);
   if (!key.ok()) {
     const std::string what =
-        source.command.empty() ? source.file : "what '" + source.command + "' prints";
+        source.command.empty() ? source.file : "the output of '" + source.command + "'";
     return Status::InvalidArgument(what + " " + key.error().message() +
-                                   " (kvfs-admin keygen --encryption FILE makes one)");
+                                   "; create a key with 'kvfs-admin keygen --encryption FILE'");
   }
   return std::make_shared<const SecretKey>(*key);
 }

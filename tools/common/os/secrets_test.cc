@@ -42,12 +42,12 @@ TEST_F(SecretsTest, WhatGivesNoKeyIsNamed) {
   EXPECT_NE(Refusal({.file = Path("short"), .command = {}}).find("64 hexadecimal"),
             std::string::npos);
   EXPECT_NE(Refusal({.file = {}, .command = "exit 3"}).find("'exit 3'"), std::string::npos);
-  EXPECT_NE(Refusal({.file = {}, .command = "cat /dev/zero"}).find("longer than any key"),
+  EXPECT_NE(Refusal({.file = {}, .command = "cat /dev/zero"}).find("too long to be a key"),
             std::string::npos);
-  EXPECT_NE(Refusal({.file = Path("short"), .command = "true"}).find("not from both"),
+  EXPECT_NE(Refusal({.file = Path("short"), .command = "true"}).find("use only one"),
             std::string::npos);
   ASSERT_EQ(chmod(Path("short").c_str(), 0604), 0);
-  EXPECT_NE(Refusal({.file = Path("short"), .command = {}}).find("read by others"),
+  EXPECT_NE(Refusal({.file = Path("short"), .command = {}}).find("accessible to other users"),
             std::string::npos);
 }
 

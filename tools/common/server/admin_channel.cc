@@ -42,8 +42,8 @@ Status ReceiveAll(int fd, char* out, size_t size) {
     if (got > 0) {
       done += static_cast<size_t>(got);
     } else if (got == 0) {
-      return done == 0 ? Status::NotFound("the other side has closed the connection")
-                       : Status::IoError("the other side closed the connection in mid-frame");
+      return done == 0 ? Status::NotFound("the connection was closed")
+                       : Status::IoError("the connection was closed in the middle of a message");
     } else if (errno != EINTR) {
       return ErrnoStatus("cannot read from the admin socket", errno);
     }
@@ -92,9 +92,9 @@ Result<Socket> ConnectInDirectory(const std::string& directory) {
       connect(socket_fd.fd(), reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0) {
     const int error = errno;
     if (error == ENOENT || error == ECONNREFUSED) {
-      return Status::NotFound("no daemon serves " + directory);
+      return Status::NotFound("no kvfs daemon is running for " + directory);
     }
-    return ErrnoStatus("cannot reach the daemon of " + directory, error);
+    return ErrnoStatus("cannot connect to the daemon for " + directory, error);
   }
   return socket_fd;
 }
@@ -121,7 +121,8 @@ Result<Bytes> ReceiveFrame(int fd, size_t limit) {
   KVFS_RETURN_IF_ERROR(ReceiveAll(fd, head, sizeof(head)));
   const uint32_t size = DecodeFixed32(head);
   if (size > limit) {
-    return Status::InvalidArgument("a frame of " + std::to_string(size) + " bytes");
+    return Status::InvalidArgument("an admin message of " + std::to_string(size) +
+                                   " bytes exceeds the limit of " + std::to_string(limit));
   }
   Bytes bytes(size, '\0');
   if (size > 0) {

@@ -45,7 +45,8 @@ Result<HostAndPort> Divide(const std::string& address) {
     parts.host.clear();
   }
   if (parts.host.empty() || error != std::errc() || stopped != end || port > 65535) {
-    return Status::InvalidArgument("'" + address + "' is not HOST:PORT (an IPv6 host in brackets)");
+    return Status::InvalidArgument("'" + address +
+                                   "' is not HOST:PORT (write an IPv6 address in brackets)");
   }
   return parts;
 }
@@ -137,10 +138,10 @@ bool LimitSending(int fd) {
 Status CheckHttpAddress(const std::string& address, bool insecure) {
   KVFS_ASSIGN_OR_RETURN(const HostAndPort at, Divide(address));
   if (!insecure && !IsLoopbackHost(at.host)) {
-    return Status::InvalidArgument("--http " + address +
-                                   ": other machines could read there how this one is, and nothing "
-                                   "is authenticated; listen on "
-                                   "127.0.0.1, or say --insecure");
+    return Status::InvalidArgument(
+        "cannot serve HTTP on " + address +
+        ": nothing is authenticated, so other machines could read the pages; use 127.0.0.1 (kvfsd "
+        "also accepts --insecure on a trusted network)");
   }
   return Status::Ok();
 }
@@ -168,12 +169,12 @@ HttpAnswer HttpServer::Answer(const std::string& head, bool* is_head) const {
   const int status = ParseHttpRequest(head, &request);
   *is_head = request.is_head;
   if (status != 200) {
-    return {.status = status, .body = "not a request that is answered here\n"};
+    return {.status = status, .body = "Unsupported or malformed request. Use GET or HEAD.\n"};
   }
   // A page of somebody else's in a browser here must not read this by a name that it had resolved
   // to this machine.
   if (is_loopback_ && !request.host.empty() && !IsLoopbackHost(request.host)) {
-    return {.status = 403, .body = "not by this name\n"};
+    return {.status = 403, .body = "The Host header must be localhost or a loopback address.\n"};
   }
   const auto page = pages_.find(request.path);
   if (page == pages_.end()) {
@@ -181,7 +182,7 @@ HttpAnswer HttpServer::Answer(const std::string& head, bool* is_head) const {
     for (const auto& [path, unused] : pages_) {
       there += path + "\n";
     }
-    return {.status = 404, .body = "there are only:\n" + there};
+    return {.status = 404, .body = "Not found. Available pages:\n" + there};
   }
   return page->second();
 }
