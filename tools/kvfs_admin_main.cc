@@ -1,5 +1,4 @@
 // kvfs-admin: looks after a store.
-#include <cstdio>
 #include <functional>
 #include <optional>
 #include <string>
@@ -31,117 +30,118 @@
 #include "tools/common/cli/help.h"
 #include "tools/common/cli/members.h"
 #include "tools/common/cli/self_description.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 
 namespace kvfs::tools {
 namespace {
 
 constexpr char kFooter[] =
-    R"(Whom it asks: without more the one store that is mounted here and, where that is
-of a cluster, its nodes; else the node that runs here. --data DIR names another
-data directory or mount point, --peer HOST:PORT a node of any cluster. A daemon
-on this machine hears root and the user it runs as.
+    R"(By default, commands go to the local mount and its cluster or, if nothing
+is mounted, to the local node. Use --data to choose among several mounts,
+or --peer to reach any cluster. A local daemon accepts only root and the
+user that it runs as. The connection options and --json can come before
+or after the command.
 
-`kvfs-admin COMMAND --help` has its options and examples; --json prints what is
-in doc/reference/json.md. Exit codes: 0 done, 1 wrong usage or not done (the
-reason is on standard error), 2 problems found.
+Run 'kvfs-admin COMMAND --help' for options and examples. To mount,
+unmount, clone or take snapshots, use kvfs. The manual is in
+/usr/share/doc/kvfs-admin/doc, and in doc/ of the source tree.
 
-The manual is the folder doc, in the sources and in /usr/share/doc/kvfs-admin.)";
+Exit codes: 0 success, 1 usage error or failure, 2 problems found.)";
 
 class Commands {
  public:
   explicit Commands(CLI::App* app) {
     flags_.cluster = kDefaultCluster;
-    app->add_option("--peer", flags_.peer, "A node of a cluster")->type_name("HOST:PORT");
-    app->add_option("--cluster", flags_.cluster, "With --peer: its name (kvfs)")->type_name("NAME");
+    AddCommonOptions(&flags_, /*is_shown=*/true, app);
     app->require_subcommand(1);
     app->formatter(std::make_shared<HelpFormatter>());
     app->set_version_flag("--version", "kvfs-admin " + std::string(kVersion));
 
-    Add(app, "status", "How daemon, filesystem and store are, or a cluster", [this](CLI::App* sub) {
-      sub->add_flag("--watch", watch_, "Again every two seconds, until interrupted");
+    Add(app, "status", "Show the health of a mount or cluster", [this](CLI::App* sub) {
+      sub->add_flag("--watch", watch_, "Refresh every 2 seconds until interrupted");
       return Run([this] { return StatusCommand(flags_, watch_); });
     });
-    Add(app, "members", "The nodes of a cluster, and what one of them believes of the others",
+    Add(app, "members", "List the nodes and their states, as seen by one node",
         [this](CLI::App*) -> Run { return [this] { return MembersCommand(flags_); }; });
-    Add(app, "ring", "How the partitions are shared out among the nodes", [this](CLI::App* sub) {
-      sub->add_flag("--svg", svg_, "A drawing, on standard output: `ring --svg > ring.svg`");
+    Add(app, "ring", "Show how partitions are assigned to nodes", [this](CLI::App* sub) {
+      sub->add_flag("--svg", svg_, "Write an SVG drawing to standard output");
       return Run([this] { return RingCommand(flags_, svg_); });
     });
-    Add(app, "explain", "What a file is, where it lies and what it takes", [this](CLI::App* sub) {
+    Add(app, "explain", "Show a file's metadata, placement and space usage", [this](CLI::App* sub) {
       sub->add_option("PATH", path_,
-                      "A file or directory of a mount; with --peer also a partition key")
+                      "File or directory on a kvfs mount or, with --peer, a partition key")
           ->required();
       return Run([this] { return ExplainCommand(flags_, path_); });
     });
-    Add(app, "fsck", "Verify everything, mounted or not", [this](CLI::App* sub) {
-      sub->add_option("DIR", flags_.store, "The data directory, or a mount point");
+    Add(app, "fsck", "Check a filesystem, mounted or not", [this](CLI::App* sub) {
+      sub->add_option("DIR", flags_.store, "Mount point or data directory (same as --data)");
       sub->add_flag("--repair", fsck_.repair,
-                    "Mend what can be mended; a standalone store must be unmounted");
-      sub->add_flag("--skip-bytes", fsck_.skip_bytes, "Do not read the content of chunks");
+                    "Repair what can be repaired; unmount a standalone store first");
+      sub->add_flag("--skip-bytes", fsck_.skip_bytes, "Do not read chunk content");
       AddEncryptionKey(sub);
       return Run([this] { return FsckCommand(flags_, fsck_); });
     });
-    Add(app, "checkpoint", "Copy this moment of a mounted store, by hard links where possible",
-        [this](CLI::App* sub) {
-          sub->add_option("DIRECTORY", path_, "To be made; on the same disk as the store")
-              ->required();
-          return Run([this] { return CheckpointCommand(flags_, path_); });
-        });
+    Add(app, "checkpoint", "Make a point-in-time copy of a mounted store", [this](CLI::App* sub) {
+      sub->add_option("DIRECTORY", path_,
+                      "Directory to create; on the store's filesystem, the copy uses hard links "
+                      "where possible")
+          ->required();
+      return Run([this] { return CheckpointCommand(flags_, path_); });
+    });
     AddBackups(app);
     AddTrash(app);
-    Add(app, "quota", "Limit what lies below a directory, or say how much does",
-        [this](CLI::App* sub) {
-          sub->add_option("PATH", quota_.path, "A directory of a mount")->required();
-          sub->add_option("--bytes", quota_.bytes,
-                          "At most so much: 4096, 512M, 1.5GiB; 0: no limit")
-              ->type_name("SIZE");
-          sub->add_option("--files", quota_.files,
-                          "At most so many, directories included; 0: no limit");
-          sub->add_flag("--remove", quota_.remove, "It has no quota any more");
-          return Run([this] { return QuotaCommand(flags_, quota_); });
-        });
-    Add(app, "gc", "Give the space of deleted data back now",
+    Add(app, "quota", "Show or set the quota of a directory", [this](CLI::App* sub) {
+      sub->add_option("PATH", quota_.path, "Directory on a kvfs mount")->required();
+      sub->add_option("--bytes", quota_.bytes,
+                      "Size limit, such as 4096, 512M or 1.5GiB; 0 means no limit")
+          ->type_name("SIZE");
+      sub->add_option("--files", quota_.files,
+                      "Limit on the number of files and directories; 0 means no limit");
+      sub->add_flag("--remove", quota_.remove, "Remove the quota");
+      return Run([this] { return QuotaCommand(flags_, quota_); });
+    });
+    Add(app, "gc", "Reclaim the space of deleted data now",
         [this](CLI::App*) -> Run { return [this] { return CollectCommand(flags_); }; });
 
-    Add(app, "plan", "What a change of a cluster's members would move; changes nothing",
-        [this](CLI::App* sub) {
-          AddPlanOptions(sub);
-          return Run([this] { return PlanCommand(flags_, plan_); });
-        });
+    Add(app, "plan", "Preview what a membership change would move", [this](CLI::App* sub) {
+      AddPlanOptions(sub);
+      return Run([this] { return PlanCommand(flags_, plan_); });
+    });
     AddChanges(app);
     AddKv(app);
     AddConflicts(app);
     AddCare(app);
     AddWatching(app);
     AddKeys(app);
-    Add(app, "keygen", "Make a key pair in FILE and print its public key", [this](CLI::App* sub) {
-      sub->add_option("FILE", path_, "To be made; only its owner can read it")->required();
+    Add(app, "keygen", "Create a key pair and print its public key", [this](CLI::App* sub) {
+      sub->add_option("FILE", path_, "Key file to create, readable only by its owner")->required();
       sub->add_flag("--encryption", for_encryption_,
-                    "Instead, a key that encrypts a data directory");
+                    "Create an encryption key for a data directory instead");
       return Run([this] {
         return for_encryption_ ? EncryptionKeygenCommand(flags_, path_)
                                : KeygenCommand(flags_, path_);
       });
     });
-    Add(app, "rotate-key", "Change the key that opens an encrypted data directory, mounted or not",
+    Add(app, "rotate-key", "Change the key of an encrypted data directory, mounted or not",
         [this](CLI::App* sub) {
           AddEncryptionKey(sub);
-          sub->add_option("--new-key", new_key_.file, "File of the new key")->type_name("FILE");
-          sub->add_option("--new-key-command", new_key_.command, "Or: a command that prints it")
+          sub->add_option("--new-key", new_key_.file, "File that holds the new key")
+              ->type_name("FILE");
+          sub->add_option("--new-key-command", new_key_.command,
+                          "Read the new key from the output of COMMAND")
               ->type_name("COMMAND");
           return Run([this] { return RotateKeyCommand(flags_, new_key_); });
         });
 
-    CLI::App* engine = AddGroup(app, "engine", "The storage engine");
-    Add(engine, "stats", "Files, memory and traffic of the engine",
+    CLI::App* engine = AddGroup(app, &flags_, "engine", "Inspect the storage engine");
+    Add(engine, "stats", "Show the engine's files, memory use and I/O",
         [this](CLI::App*) -> Run { return [this] { return EngineStatsCommand(flags_); }; });
-    Add(engine, "dump", "One file of the engine as text: log, table, blob file, manifest",
-        [this](CLI::App* sub) {
-          sub->add_option("FILE", path_, "A log, table, blob file or manifest")->required();
-          AddEncryptionKey(sub);
-          return Run([this] { return EngineDumpCommand(flags_, path_); });
-        });
+    Add(engine, "dump", "Print an engine file as text", [this](CLI::App* sub) {
+      sub->add_option("FILE", path_, "Write-ahead log, table, blob file or manifest")->required();
+      AddEncryptionKey(sub);
+      return Run([this] { return EngineDumpCommand(flags_, path_); });
+    });
     app->footer(kFooter);  // last: else all commands have it too
   }
 
@@ -152,28 +152,29 @@ class Commands {
   using Run = std::function<Result<int>()>;
 
   void AddKeys(CLI::App* app) {
-    CLI::App* keys = AddGroup(app, "keys", "Whose keys are let into a cluster");
-    Add(keys, "list", "All that are let in",
+    CLI::App* keys = AddGroup(app, &flags_, "keys", "Manage access to a cluster");
+    Add(keys, "list", "List the authorized keys",
         [this](CLI::App*) -> Run { return [this] { return KeysListCommand(flags_); }; });
-    Add(keys, "add", "Let a key in, on all nodes at once", [this](CLI::App* sub) {
-      sub->add_option("KEY", key_.key, "The public key, as keygen prints it")->required();
+    Add(keys, "add", "Authorize a key on all nodes", [this](CLI::App* sub) {
+      sub->add_option("KEY", key_.key, "Public key, as printed by keygen")->required();
       auto* node =
-          sub->add_option("--node", key_.node, "It is the key of the node with this number");
-      sub->add_flag("--admin", key_.is_admin, "It may administrate too, not only mount")
+          sub->add_option("--node", key_.node, "Authorize the key for the node with this ID");
+      sub->add_flag("--admin", key_.is_admin, "Allow administration as well as mounting")
           ->excludes(node);
-      sub->add_flag("--read-only", key_.is_read_only, "It may read everything and change nothing")
+      sub->add_flag("--read-only", key_.is_read_only, "Allow only reading")
           ->excludes(node)
           ->excludes("--admin");
       sub->add_option("--subtree", key_.subtree,
-                      "Of a client: the directory that it sees as everything, and nothing else")
+                      "Restrict the client to this directory, which becomes its root")
           ->type_name("PATH")
           ->excludes(node)
           ->excludes("--admin");
-      sub->add_option("--name", key_.name, "Whose it is, for people")->type_name("NAME");
+      sub->add_option("--name", key_.name, "Label for the key, such as its owner's name")
+          ->type_name("NAME");
       return Run([this] { return KeysAddCommand(flags_, key_); });
     });
-    Add(keys, "remove", "Shut a key out, on all nodes at once", [this](CLI::App* sub) {
-      sub->add_option("KEY", key_.key, "The key, how it begins, or its name")->required();
+    Add(keys, "remove", "Revoke a key on all nodes", [this](CLI::App* sub) {
+      sub->add_option("KEY", key_.key, "Public key, a prefix of it, or its name")->required();
       return Run([this] { return KeysRemoveCommand(flags_, key_); });
     });
   }
@@ -181,118 +182,123 @@ class Commands {
   // For what reads a data directory itself.
   void AddEncryptionKey(CLI::App* sub) {
     sub->add_option("--encryption-key", flags_.encryption.file,
-                    "File of the key of an encrypted data directory")
+                    "Key file of an encrypted data directory")
         ->type_name("FILE");
     sub->add_option("--encryption-key-command", flags_.encryption.command,
-                    "Or: a command that prints this key")
+                    "Read the encryption key from the output of COMMAND")
         ->type_name("COMMAND");
   }
 
   void AddPlanOptions(CLI::App* sub) {
-    sub->add_option("--add", plan_.add, "A node that comes: NODE/zone=NAME/weight=NUMBER")
+    sub->add_option("--add", plan_.add, "Add nodes, each as NODE[/zone=NAME][/weight=NUMBER]")
         ->type_name("NODE...");
-    sub->add_option("--set", plan_.set, "Another zone or weight for a node: the same")
+    sub->add_option("--set", plan_.set, "Change the zone or weight of nodes, written as for --add")
         ->type_name("NODE...");
-    sub->add_option("--replace", plan_.replace, "A node for another one: OLD=NEW")
+    sub->add_option("--replace", plan_.replace, "Replace node OLD with node NEW")
         ->type_name("OLD=NEW...");
-    sub->add_option("--remove", plan_.remove, "A node that goes")->type_name("NODE...");
+    sub->add_option("--remove", plan_.remove, "Remove nodes")->type_name("NODE...");
   }
 
   void AddBackups(CLI::App* app) {
-    Add(app, "backup", "Keep a tree as it is now in another place", [this](CLI::App* sub) {
-      sub->add_option("PATH", backup_.path, "A directory of a mount, or a mount point")->required();
-      sub->add_option("REPOSITORY", backup_.repository,
-                      "The directory with all backups, on another disk; made at first")
+    Add(app, "backup", "Back up a directory tree to a repository", [this](CLI::App* sub) {
+      sub->add_option("PATH", backup_.path, "Mount point, or a directory below it")->required();
+      sub->add_option(
+             "REPOSITORY", backup_.repository,
+             "Directory that holds the backups, preferably on another disk; created on first use")
           ->required();
-      sub->add_option("--name", backup_.name, "Of the backup (the time, UTC)")->type_name("NAME");
+      sub->add_option("--name", backup_.name, "Backup name (default: the current time in UTC)")
+          ->type_name("NAME");
       sub->footer(
-          "Made from a snapshot, so it shows one moment. Only what the repository does not\n"
-          "have is written, and only files that have changed since the last backup are\n"
-          "read. After Ctrl-C or a crash the same command goes on from what was written.");
+          "The backup is made from a snapshot. It reads only files that changed\nsince the last "
+          "backup, and writes only data that the repository lacks.\nAfter Ctrl-C or a crash, run "
+          "the same command again to resume.");
       return Run([this] { return BackupCommand(flags_, backup_); });
     });
-    Add(app, "restore", "Put a backup back", [this](CLI::App* sub) {
-      sub->add_option("REPOSITORY", backup_.repository, "The directory with all backups")
+    Add(app, "restore", "Restore a backup into a directory", [this](CLI::App* sub) {
+      sub->add_option("REPOSITORY", backup_.repository, "Directory that holds the backups")
           ->required();
-      sub->add_option("DIRECTORY", backup_.path,
-                      "Where to: empty, or to be made; on any filesystem")
+      sub->add_option("DIRECTORY", backup_.path, "New or empty target directory, on any filesystem")
           ->required();
-      sub->add_option("--name", backup_.name, "Which backup (the latest)")->type_name("NAME");
+      sub->add_option("--name", backup_.name, "Backup to restore (default: the latest)")
+          ->type_name("NAME");
       sub->footer(
-          "Every chunk is checked against its SHA-256. After Ctrl-C or a crash the same\n"
-          "command goes on where it was. Exit code 2: some files have damaged content, and\n"
-          "are named.");
+          "Every chunk is checked against its SHA-256. Files with damaged content\nare listed, and "
+          "the exit code is then 2. After Ctrl-C or a crash, run\nthe same command again to "
+          "resume.");
       return Run([this] { return RestoreCommand(flags_, backup_); });
     });
     Add(app, "backups", "List, verify or remove backups", [this](CLI::App* sub) {
-      sub->add_option("REPOSITORY", backup_.repository, "The directory with all backups")
+      sub->add_option("REPOSITORY", backup_.repository, "Directory that holds the backups")
           ->required();
-      sub->add_flag("--verify", backup_.verify,
-                    "Read everything and compare it with its checksums");
-      sub->add_option("--remove", backup_.remove, "Remove this one, and what only it needs")
+      sub->add_flag("--verify", backup_.verify, "Read all backups and verify their checksums");
+      sub->add_option("--remove", backup_.remove,
+                      "Remove this backup and the data that no other backup needs")
           ->type_name("NAME");
       return Run([this] { return BackupsCommand(flags_, backup_); });
     });
   }
 
   void AddTrash(CLI::App* app) {
-    CLI::App* trash =
-        AddGroup(app, "trash", "Deleted files that a mount with -o trash=DAYS has kept");
+    CLI::App* trash = AddGroup(app, &flags_, "trash", "Manage deleted files");
     using Command = Result<int> (*)(const AdminFlags&, const std::string&);
     const auto add = [this, trash](const char* name, const char* about, Command command) {
       Add(trash, name, about, [this, command](CLI::App* sub) {
-        sub->add_option("PATH", path_, "A mount point, or a path below it, which may be gone")
+        sub->add_option("PATH", path_,
+                        "Mount point, or a path below it, which need not exist any more")
             ->required();
         return Run([this, command] { return command(flags_, path_); });
       });
     };
-    add("list", "What is there, the latest first", &TrashListCommand);
-    add("restore", "Put the latest versions back where they were", &TrashRestoreCommand);
-    add("empty", "Delete them for good", &TrashEmptyCommand);
+    add("list", "List the files kept by -o trash=DAYS, newest first", &TrashListCommand);
+    add("restore", "Restore the newest versions to their original paths", &TrashRestoreCommand);
+    add("empty", "Delete files from the trash permanently", &TrashEmptyCommand);
   }
 
   // What changes the members that keep data.
   void AddChanges(CLI::App* app) {
     const auto apply = [this](CLI::App* sub) {
-      sub->add_flag("--wait", wait_, "Return when everything is where it is to be");
+      sub->add_flag("--wait", wait_, "Wait until all data has moved");
       return Run([this] { return ApplyCommand(flags_, plan_, wait_); });
     };
-    Add(app, "apply", "Change a cluster's members as `plan` shows", [this, apply](CLI::App* sub) {
-      AddPlanOptions(sub);
+    Add(app, "apply", "Make the membership change that 'plan' previews",
+        [this, apply](CLI::App* sub) {
+          AddPlanOptions(sub);
+          return apply(sub);
+        });
+    Add(app, "join", "Add staged nodes, so that they store data", [this, apply](CLI::App* sub) {
+      sub->add_option("NODES", plan_.add, "Nodes to add, each as NODE[/zone=NAME][/weight=NUMBER]")
+          ->required();
       return apply(sub);
     });
-    Add(app, "join", "Let nodes that have joined keep data", [this, apply](CLI::App* sub) {
-      sub->add_option("NODES", plan_.add, "NODE/zone=NAME/weight=NUMBER")->required();
+    Add(app, "leave", "Move all data off nodes and remove them", [this, apply](CLI::App* sub) {
+      sub->add_option("NODES", plan_.remove, "IDs of the nodes to remove")->required();
       return apply(sub);
     });
-    Add(app, "leave", "Move everything away from nodes", [this, apply](CLI::App* sub) {
-      sub->add_option("NODES", plan_.remove, "Their numbers")->required();
+    Add(app, "replace", "Replace nodes with staged nodes", [this, apply](CLI::App* sub) {
+      sub->add_option("NODES", plan_.replace, "Pairs of node IDs, each as OLD=NEW")->required();
       return apply(sub);
     });
-    Add(app, "replace", "Put nodes in the places of others", [this, apply](CLI::App* sub) {
-      sub->add_option("NODES", plan_.replace, "OLD=NEW")->required();
-      return apply(sub);
-    });
-    Add(app, "transfers", "How far a change of the members is",
+    Add(app, "transfers", "Show the progress of a membership change",
         [this](CLI::App*) -> Run { return [this] { return TransfersCommand(flags_); }; });
   }
 
   void AddLevel(CLI::App* sub) {
-    sub->add_option("--level", kv_.level,
-                    "Which nodes have to agree on it, or to hold what is written: one, "
-                    "local-quorum, quorum, each-quorum or all (quorum)")
+    sub->add_option(
+           "--level", kv_.level,
+           "Consistency level: one, local-quorum, quorum, each-quorum or all (default: quorum)")
         ->type_name("LEVEL");
   }
 
   void AddKv(CLI::App* app) {
-    CLI::App* kv = AddGroup(app, "kv", "Single items of the store, for debugging");
+    CLI::App* kv = AddGroup(app, &flags_, "kv", "Debug individual items");
     const auto add_keys = [this](CLI::App* sub) {
-      sub->add_option("PK", kv_.pk, "The partition key")->required();
-      sub->add_option("CK", kv_.ck, "The clustering key")->required();
+      sub->add_option("PK", kv_.pk, "Partition key: text, 0xHEX or dir:INODE")->required();
+      sub->add_option("CK", kv_.ck, "Clustering key: text or 0xHEX")->required();
       AddLevel(sub);
     };
     const auto add_force = [this](CLI::App* sub) {
-      sub->add_flag("--force", kv_.force, "Also what the filesystem keeps: it can destroy files");
+      sub->add_flag("--force", kv_.force,
+                    "Allow changing the filesystem's own items; this can destroy files");
     };
     Add(kv, "get", "Print an item", [this, add_keys](CLI::App* sub) {
       add_keys(sub);
@@ -300,7 +306,7 @@ class Commands {
     });
     Add(kv, "put", "Write an item", [this, add_keys, add_force](CLI::App* sub) {
       add_keys(sub);
-      sub->add_option("VALUE", kv_.value, "Its value")->required();
+      sub->add_option("VALUE", kv_.value, "Value to write")->required();
       add_force(sub);
       return Run([this] { return KvPutCommand(flags_, kv_); });
     });
@@ -310,42 +316,43 @@ class Commands {
       return Run([this] { return KvDeleteCommand(flags_, kv_); });
     });
     Add(kv, "scan", "Print the items of a partition key in order", [this](CLI::App* sub) {
-      sub->add_option("PK", kv_.pk, "The partition key")->required();
-      sub->add_option("--begin", kv_.begin, "From this clustering key on")->type_name("CK");
-      sub->add_option("--end", kv_.end, "Before this clustering key")->type_name("CK");
-      sub->add_option("--limit", kv_.limit, "How many at most (100; up to 10,000)");
+      sub->add_option("PK", kv_.pk, "Partition key: text, 0xHEX or dir:INODE")->required();
+      sub->add_option("--begin", kv_.begin, "Start at this clustering key")->type_name("CK");
+      sub->add_option("--end", kv_.end, "Stop before this clustering key")->type_name("CK");
+      sub->add_option("--limit", kv_.limit, "Maximum number of items, up to 10000 (default: 100)");
       AddLevel(sub);
       return Run([this] { return KvScanCommand(flags_, kv_); });
     });
   }
 
   void AddConflicts(CLI::App* app) {
-    CLI::App* conflicts = AddGroup(
-        app, "conflicts", "What two sides of a broken network changed, and what became of it");
-    Add(conflicts, "list", "All that is known of a mount", [this](CLI::App* sub) {
-      sub->add_option("MOUNTPOINT", path_, "A mount point")->required();
+    CLI::App* conflicts =
+        AddGroup(app, &flags_, "conflicts", "Manage conflicts left by network partitions");
+    Add(conflicts, "list", "List the conflicts of a mount", [this](CLI::App* sub) {
+      sub->add_option("MOUNTPOINT", path_, "Mount point of the filesystem")->required();
       return Run([this] { return ConflictsCommand(flags_, path_, admin::ConflictsRequest::LIST); });
     });
-    Add(conflicts, "show", "Those of one file", [this](CLI::App* sub) {
-      sub->add_option("PATH", path_, "The file, or a conflict copy of it")->required();
+    Add(conflicts, "show", "Show the conflicts of one file", [this](CLI::App* sub) {
+      sub->add_option("PATH", path_, "File, or one of its conflict copies")->required();
       return Run([this] { return ConflictsCommand(flags_, path_, admin::ConflictsRequest::LIST); });
     });
-    Add(conflicts, "ancestor", "Print what a file held before two sides wrote it",
+    Add(conflicts, "ancestor", "Print a file's content from before the conflict",
         [this](CLI::App* sub) {
-          sub->add_option("PATH", path_, "A conflict copy; or the file, for its latest conflict")
+          sub->add_option("PATH", path_,
+                          "Conflict copy, or the file itself for its latest conflict")
               ->required();
           return Run([this] { return AncestorCommand(path_); });
         });
-    Add(conflicts, "resolve", "Settle those of one file", [this](CLI::App* sub) {
-      sub->add_option("PATH", path_, "The file, or a conflict copy of it")->required();
+    Add(conflicts, "resolve", "Resolve the conflicts of one file", [this](CLI::App* sub) {
+      sub->add_option("PATH", path_, "File, or one of its conflict copies")->required();
       auto* which = sub->add_option_group("which");
       which->add_flag("--newest", newest_,
                       "Remove the conflict copies, unless one was edited or is the only version");
-      which->add_flag("--keep-both", keep_both_, "Keep them as files like others");
+      which->add_flag("--keep-both", keep_both_, "Keep the conflict copies as ordinary files");
       which
           ->add_option("--merge", value_,
-                       "Have a command make one of them: it is called with MINE BASE THEIRS and "
-                       "leaves the result in MINE, as `git merge-file`")
+                       "Merge the versions by running COMMAND MINE BASE THEIRS, which must leave "
+                       "the result in MINE, as 'git merge-file' does")
           ->type_name("COMMAND");
       which->require_option(1);
       return Run([this] {
@@ -360,86 +367,91 @@ class Commands {
   }
 
   void AddCare(CLI::App* app) {
-    Add(app, "hints", "What nodes keep for others that were away",
+    Add(app, "hints", "Show the hints held for unreachable nodes",
         [this](CLI::App*) -> Run { return [this] { return HintsCommand(flags_); }; });
-    Add(app, "verify", "Prove by sums that all homes hold the same; exit code 2 if not",
+    Add(app, "verify", "Compare the checksums of all replicas; exit with 2 if they differ",
         [this](CLI::App* sub) {
-          sub->add_flag("--strict", strict_, "Also where only references to chunks differ");
+          sub->add_flag("--strict", strict_, "Also fail if only chunk references differ");
           return Run([this] { return VerifyCommand(flags_, strict_); });
         });
-    Add(app, "wait-converged", "Wait until all homes hold the same; exit code 2 if they do not",
+    Add(app, "wait-converged", "Wait until all replicas are in sync; exit with 2 on timeout",
         [this](CLI::App* sub) {
-          sub->add_option("PATH", path_,
-                          "Of a mount: only until this file is the same everywhere; a directory: "
-                          "until all is");
-          sub->add_option("--timeout", seconds_, "Seconds (60)")->type_name("SECONDS");
+          sub->add_option(
+              "PATH", path_,
+              "File on a kvfs mount to wait for; with a directory, wait for the whole cluster");
+          sub->add_option("--timeout", seconds_, "Maximum time to wait (default: 60)")
+              ->type_name("SECONDS");
           return Run([this] { return WaitConvergedCommand(flags_, path_, seconds_.value_or(60)); });
         });
-    Add(app, "repair", "Compare all nodes now, and bring up to date what differs",
+    Add(app, "repair", "Compare all replicas now and repair differences",
         [this](CLI::App*) -> Run { return [this] { return RepairCommand(flags_); }; });
-    Add(app, "scrub", "Read and check every byte of the store, of every node of a cluster",
-        [this](CLI::App* sub) {
-          sub->add_option("--from", scrub_.from, "Go on where an interrupted one says it was")
-              ->type_name("NODE/PLACE");
-          sub->add_flag("--skip-files", scrub_.skip_files,
-                        "Only what is needed of the files, not all of them");
-          return Run([this] { return ScrubCommand(flags_, scrub_); });
-        });
-    CLI::App* config = AddGroup(app, "config", "The options that a daemon runs with");
-    Add(config, "list", "All of them",
+    Add(app, "scrub", "Read and verify all stored data on every node", [this](CLI::App* sub) {
+      sub->add_option("--from", scrub_.from,
+                      "Resume from the position that an interrupted scrub printed")
+          ->type_name("NODE/PLACE");
+      sub->add_flag("--skip-files", scrub_.skip_files,
+                    "Check only live data, not every byte of the engine's files");
+      return Run([this] { return ScrubCommand(flags_, scrub_); });
+    });
+    CLI::App* config = AddGroup(app, &flags_, "config", "Manage a running daemon's options");
+    Add(config, "list", "List all options and their values",
         [this](CLI::App*) -> Run { return [this] { return ConfigCommand(flags_, ""); }; });
-    Add(config, "get", "One of them", [this](CLI::App* sub) {
-      sub->add_option("NAME", name_, "As on its command line, without dashes")->required();
+    Add(config, "get", "Print the value of one option", [this](CLI::App* sub) {
+      sub->add_option("NAME", name_, "Option name, as shown by 'config list'")->required();
       return Run([this] { return ConfigCommand(flags_, name_); });
     });
-    Add(config, "set", "Change one while the daemon runs, until it is started anew",
+    Add(config, "set", "Change an option until the daemon restarts", [this](CLI::App* sub) {
+      sub->add_option("NAME", name_, "Option that 'config list' marks as changeable")->required();
+      sub->add_option("VALUE", value_, "New value")->required();
+      return Run([this] { return ConfigCommand(flags_, name_, value_); });
+    });
+    Add(app, "log-level", "Show the log level, or set it until the next restart",
         [this](CLI::App* sub) {
-          sub->add_option("NAME", name_, "One that `config list` says can be set")->required();
-          sub->add_option("VALUE", value_, "Its new value")->required();
-          return Run([this] { return ConfigCommand(flags_, name_, value_); });
-        });
-    Add(app, "log-level", "What the log of a daemon says, until it is started anew",
-        [this](CLI::App* sub) {
-          sub->add_option("LEVEL", name_, "error, warning, info or debug; none: says which it is");
+          sub->add_option("LEVEL", name_,
+                          "error, warning, info or debug; omit to show the current level");
           return Run([this] { return LogLevelCommand(flags_, name_); });
         });
   }
 
   void AddWatching(CLI::App* app) {
-    Add(app, "top", "What each node, or a mount, is doing: operations, latencies, bytes",
+    Add(app, "top", "Show live operation rates, latencies and throughput", [this](CLI::App* sub) {
+      sub->add_option("--interval", top_.interval_seconds, "Time between updates (default: 2)")
+          ->type_name("SECONDS");
+      sub->add_option("--count", top_.count,
+                      "Exit after N updates (default: run until interrupted)");
+      return Run([this] { return TopCommand(flags_, top_); });
+    });
+    Add(app, "profile", "Profile a mount's operations and list the slow ones",
         [this](CLI::App* sub) {
-          sub->add_option("--interval", top_.interval_seconds, "Seconds between two pictures (2)")
+          sub->add_option("MOUNTPOINT", path_, "Mount point of the filesystem")->required();
+          sub->add_option("--seconds", seconds_, "Time to measure (default: 5)")
               ->type_name("SECONDS");
-          sub->add_option("--count", top_.count, "So many pictures (until interrupted)");
-          return Run([this] { return TopCommand(flags_, top_); });
-        });
-    Add(app, "profile", "What a mount is asked for some seconds, and what took long",
-        [this](CLI::App* sub) {
-          sub->add_option("MOUNTPOINT", path_, "A mount point")->required();
-          sub->add_option("--seconds", seconds_, "How long to look (5)")->type_name("SECONDS");
           return Run([this] { return ProfileCommand(flags_, path_, seconds_.value_or(5)); });
         });
-    Add(app, "trace",
-        "Who asks whom in a cluster for one operation on a file, and how long it takes",
-        [this](CLI::App* sub) {
-          sub->add_option("PATH", path_, "A file or directory of a mount")->required();
-          sub->add_option("--seconds", seconds_,
-                          "Watch what others do to it so long, and do nothing to it")
-              ->type_name("SECONDS");
-          sub->footer("It gets the permissions that it has, which changes its ctime.");
-          return Run([this] { return TraceCommand(flags_, path_, seconds_); });
-        });
-    Add(app, "bench", "Measure what a directory can do, on any filesystem", [this](CLI::App* sub) {
-      sub->add_option("DIRECTORY", bench_.directory, "Nothing stays in it")->required();
-      sub->add_option("--size", bench_.size, "Of the large file (256M)")->type_name("SIZE");
-      sub->add_option("--files", bench_.files, "How many small ones (1000)");
+    Add(app, "trace", "Trace the cluster requests of one file operation", [this](CLI::App* sub) {
+      sub->add_option("PATH", path_, "File or directory on a kvfs mount")->required();
+      sub->add_option("--seconds", seconds_,
+                      "Trace other programs' operations on PATH for this long, without touching it")
+          ->type_name("SECONDS");
+      sub->footer(
+          "Without --seconds, the traced operation is a chmod of PATH to its\ncurrent mode, which "
+          "updates its ctime.");
+      return Run([this] { return TraceCommand(flags_, path_, seconds_); });
+    });
+    Add(app, "bench", "Benchmark a directory on any filesystem", [this](CLI::App* sub) {
+      sub->add_option("DIRECTORY", bench_.directory,
+                      "Directory for the test files, which are removed afterwards")
+          ->required();
+      sub->add_option("--size", bench_.size, "Size of the large file (default: 256M)")
+          ->type_name("SIZE");
+      sub->add_option("--files", bench_.files, "Number of small files (default: 1000)");
       return Run([this] { return BenchCommand(flags_, bench_); });
     });
-    Add(app, "metrics", "What a daemon has counted, as on its HTTP port",
+    Add(app, "metrics", "Print a daemon's metrics in Prometheus format",
         [this](CLI::App*) -> Run { return [this] { return MetricsCommand(flags_); }; });
-    Add(app, "support-bundle", "Collect what helps to find out what is wrong; no content, no keys",
+    Add(app, "support-bundle", "Collect diagnostics, without file content or keys",
         [this](CLI::App* sub) {
-          sub->add_option("FILE", path_, "A .tar.gz, to be made")->required();
+          sub->add_option("FILE", path_, "Archive to create (.tar.gz)")->required();
           return Run([this] { return SupportBundleCommand(flags_, path_); });
         });
   }
@@ -484,7 +496,7 @@ class Commands {
 };
 
 int Main(int argc, char** argv) {
-  CLI::App app("kvfs-admin: looks after a store of kvfs", "kvfs-admin");
+  CLI::App app("kvfs-admin: inspect and administer kvfs mounts and clusters", "kvfs-admin");
   Commands commands(&app);
   if (DescribeItself(app, {8, kVersion, "kvfs(1), kvfsd(8)"}, argc, argv)) {
     return kExitOk;
@@ -494,8 +506,7 @@ int Main(int argc, char** argv) {
   }
   const Result<int> code = commands.Execute();
   if (!code.ok()) {
-    std::fprintf(stderr, "kvfs-admin %s: %s\n", commands.chosen().c_str(),
-                 code.error().message().c_str());
+    PrintError("kvfs-admin " + commands.chosen(), code.error().message());
     return kExitFailed;
   }
   return *code;

@@ -1,7 +1,6 @@
 // kvfs: mounts and unmounts.
 #include <unistd.h>
 
-#include <cstdio>
 #include <string>
 #include <vector>
 
@@ -13,6 +12,7 @@
 #include "tools/common/cli/members.h"
 #include "tools/common/cli/self_description.h"
 #include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/mount_command.h"
@@ -23,78 +23,90 @@ namespace kvfs::tools {
 namespace {
 
 constexpr char kFooter[] = R"(Examples:
-  kvfs mount ~/kvfs                  a filesystem of this machine alone
-  kvfs mount --peers 10.0.0.1:7101 /mnt/team
-                                     that of a cluster, through one of its nodes
+  kvfs mount ~/kvfs                           # standalone filesystem
+  kvfs mount --peers 10.0.0.1:7101 /mnt/team  # filesystem of a cluster
   kvfs umount ~/kvfs
-`kvfs COMMAND --help` tells more; kvfs-admin looks after what is mounted.)";
 
-constexpr char kMountFooter[] = R"(Options of -o, separated by commas:
+Run 'kvfs COMMAND --help' for the options of a command. For status, checks,
+backups and cluster administration, use kvfs-admin.)";
+
+constexpr char kMountFooter[] = R"(Mount options (-o), separated by commas:
   data=DIR, capacity=SIZE, memory=SIZE, encryption_key=FILE,
   encryption_key_command=COMMAND, cluster=NAME, key=FILE, allow=FILE,
-  listen=HOST:PORT, join=HOST:PORT (once per node), node_id=N, staged, insecure
-                        the same as the options above
-  ro, rw                read-only, or not
-  nonempty              mount over a directory that is not empty
-  allow_other           let other users in (always so for root)
-  trash=DAYS            how long deleted and overwritten files are kept in
-                        .trash (0: not at all)
-  http=HOST:PORT        where to show metrics and a web page; on this machine
-                        only (nowhere)
-  log_format=json       one JSON object per line of the log, for programs (text)
-  slow_log_millis=N     operations that take longer are lines of the log (1000;
-                        0: none)
-  writeback             let the kernel hold written pages back
-                        (doc/guides/mounting.md)
-  cache_readdir         let the kernel keep directory listings
-  threads=N             threads that read requests (4)
-  poll_micros=N         look so long for the next request before sleeping (100;
-                        0 saves processor time; small operations get slower)
+  listen=HOST:PORT, join=HOST:PORT (repeatable), node_id=N, staged,
+  insecure              Same as the options above
+  ro, rw                Mount read-only or read-write (default: rw)
+  nonempty              Allow a mount point that is not empty
+  allow_other           Allow access by other users (always on for root)
+  trash=DAYS            Keep deleted and overwritten files in .trash
+                        for this long (default: 0, off)
+  http=HOST:PORT        Serve metrics and a status page on this
+                        loopback address (default: off)
+  log_format=FORMAT     Log as text or json (default: text)
+  slow_log_millis=N     Log operations slower than N milliseconds
+                        (default: 1000; 0 is off)
+  threads=N             Threads that read FUSE requests (default: 4)
+  poll_micros=N         Poll N microseconds for the next request before
+                        sleeping (default: 100); 0 saves CPU time but
+                        slows small operations
   entry_timeout=S, attr_timeout=S, negative_timeout=S
-                        how long the kernel may keep names, attributes and
-                        absent names (86400; of a cluster 1, 1, 0)
-  read_level=LEVEL, write_level=LEVEL
-                        of a cluster: which nodes have to agree on what is read,
-                        or to hold what is written: one, local-quorum, quorum,
-                        each-quorum or all (quorum)
-  datacentre=NAME       of a cluster: where this machine stands
-  lock_lease=S          of a cluster: how long locks outlive a mount that was
-                        killed (15)
-  gc=DAYS               of a cluster: how often its mounts together look for
-                        chunks that no file needs; 0: this one never does (7)
-  fsname=NAME           what df and mount show as the source (DIR)
+                        Seconds for which the kernel caches names,
+                        attributes and missing names (default: 86400;
+                        in a cluster 1, 1 and 0)
+  fsname=NAME           Source shown by df and mount (default: the data
+                        directory)
   [no]suid, [no]dev, [no]exec, [a]sync, dirsync, noatime, context=C,
   fscontext=C, defcontext=C, rootcontext=C
-                        as in mount(8)
+                        See mount(8)
+
+Mount options for standalone mounts only:
+  writeback             Let the kernel buffer written pages; see
+                        doc/guides/mounting.md for the risks
+  cache_readdir         Let the kernel cache directory listings
+
+Mount options for cluster mounts only:
+  read_level=LEVEL, write_level=LEVEL
+                        Consistency level: one, local-quorum, quorum,
+                        each-quorum or all (default: quorum)
+  datacentre=NAME       Datacentre of this machine
+  lock_lease=S          Seconds for which locks outlive a killed mount
+                        (default: 15)
+  gc=DAYS               Period of the search for unused chunks, which
+                        the mounts share (default: 7; 0 opts out)
 
 Examples:
   kvfs mount ~/kvfs
   kvfs mount -o trash=7 --capacity 100G --data /srv/kvfs /mnt/files
-  kvfs mount --peers 10.0.0.1:7101,10.0.0.2:7101 --cluster team /mnt/team
-  kvfs mount --listen 10.0.0.4:7101 --join 10.0.0.1:7101 --insecure /mnt/team
+  kvfs mount --peers 10.0.0.1:7101,10.0.0.2:7101 --cluster team /mnt
+  kvfs mount --listen 10.0.0.4:7101 --join 10.0.0.1:7101 --insecure /mnt
 
-Returns when the mount answers. The daemon's log is DIR/kvfs.log; a daemon that
-crashes is started again. Sizes: 4096, 512M, 1.5GiB, 2TB.
-Exit codes: 0 done, 1 not done (the reason is on standard error).)";
+The command returns when the mount is ready. The daemon logs to kvfs.log
+in the data directory and is restarted if it crashes. A SIZE is written
+like 4096, 512M, 1.5GiB or 2TB.
+
+Exit codes: 0 success, 1 failure.)";
 
 constexpr char kUmountFooter[] =
-    R"(Returns when the daemon has written everything back and is gone. A mount in use
-is left alone, and who uses it is named. With --force programs that use it get
-errors, the daemon has 10 seconds to write back, and is then killed: what was
+    R"(The command returns when the daemon has flushed all data and exited. If
+the mount is in use, it fails and lists the processes that use it.
+
+With --force, those processes get errors, and the daemon is killed if it
+has not finished flushing after 10 seconds. Writes to files that were
 neither closed nor synced may be lost.
-Exit codes: 0 unmounted, 1 not.)";
+
+Exit codes: 0 success, 1 failure.)";
 
 constexpr char kCloneFooter[] = R"(Example:
   kvfs clone ~/kvfs/project ~/kvfs/project-before-the-upgrade
 
-The daemon of the mount does it: no content is read or written, and it takes no
-more space than names and attributes do. Owners, permissions, times, extended
-attributes, holes and hard links among the files are kept. Who writes to the
-mount meanwhile waits, so the copy shows one moment. Ctrl-C ends it, and nothing
-of the copy is left. Only root and the user who mounted may do this.
-Exit codes: 0 done, 1 not done (the reason is on standard error), 2 done, but
-other mounts changed the tree meanwhile, so that its files need not be of one
-moment.)";
+A clone copies no file content, so it needs space only for metadata. It
+preserves owners, permissions, times, extended attributes, holes and hard
+links within the tree. Writes to this mount wait until it is complete.
+Ctrl-C cancels it and removes the partial copy. Only root and the user
+who mounted the filesystem can clone.
+
+Exit codes: 0 success, 1 failure, 2 cloned, but other mounts changed the
+tree meanwhile, so the files may be from different points in time.)";
 
 constexpr char kSnapshotFooter[] = R"(Examples:
   kvfs snapshot ~/kvfs before-the-upgrade
@@ -102,11 +114,11 @@ constexpr char kSnapshotFooter[] = R"(Examples:
   cp ~/kvfs/.snapshots/before-the-upgrade/notes.txt ~/kvfs/
   kvfs snapshot --remove ~/kvfs before-the-upgrade
 
-A snapshot is a clone that nothing can change: MOUNTPOINT/.snapshots/NAME.
-Exit codes as of `kvfs clone`.)";
+A snapshot is a read-only clone at MOUNTPOINT/.snapshots/NAME. The exit
+codes are those of 'kvfs clone'.)";
 
 int Fail(const char* command, const Status& status) {
-  std::fprintf(stderr, "kvfs %s: %s\n", command, status.message().c_str());
+  PrintError(std::string("kvfs ") + command, status.message());
   return kExitFailed;
 }
 
@@ -142,7 +154,9 @@ Status SettleCluster(const MountFlags& flags, MountOptions* options) {
   if (!options->is_shared()) {
     return options->cluster.empty() && options->key_file.empty() && options->allow_file.empty()
                ? Status::Ok()
-               : Status::InvalidArgument("cluster, key and allow go with --peers or --listen");
+               : Status::InvalidArgument(
+                     "--cluster, --key and --allow apply only to a cluster; add --peers or "
+                     "--listen");
   }
   if (options->cluster.empty()) {
     options->cluster = kDefaultCluster;
@@ -222,90 +236,99 @@ int RunMount(const MountFlags& flags) {
 }
 
 int Main(int argc, char** argv) {
-  CLI::App app("kvfs: a filesystem on a distributed key-value store of its own", "kvfs");
+  CLI::App app("kvfs: mount a filesystem backed by a replicated key-value store", "kvfs");
   app.formatter(std::make_shared<HelpFormatter>());
   app.require_subcommand(1);
   app.set_version_flag("--version", "kvfs " + std::string(kVersion));
 
   MountFlags mount_flags;
-  CLI::App* mount = app.add_subcommand("mount", "Mount a store (made at the first mount)");
-  mount->add_option("MOUNTPOINT", mount_flags.mountpoint, "An empty directory")->required();
-  mount->add_option("-o", mount_flags.lists, "Mount options, below")
+  CLI::App* mount = app.add_subcommand("mount", "Mount a filesystem, creating it on first use");
+  mount->add_option("MOUNTPOINT", mount_flags.mountpoint, "Empty directory to mount on")
+      ->required();
+  mount->add_option("-o", mount_flags.lists, "Mount options; see below")
       ->allow_extra_args(false)
       ->type_name("OPTION,...");
   mount->add_flag("--foreground,-f", mount_flags.foreground,
-                  "Serve in this process, log to standard error, unmount on Ctrl-C");
-  mount->add_option("--memory", mount_flags.memory, "Bound on caches and buffers (512M)")
+                  "Stay in the foreground, log to standard error, and unmount on Ctrl-C");
+  mount
+      ->add_option("--memory", mount_flags.memory,
+                   "Memory limit for caches and buffers (default: 512M)")
       ->type_name("SIZE");
   const auto add = [mount](const char* group, const char* name, std::string& value,
                            const char* type, const char* about) {
     mount->add_option(name, value, about)->type_name(type)->group(group);
   };
-  constexpr char kStore[] = "Where the data is";
+  constexpr char kStore[] = "Storage options";
   add(kStore, "--data", mount_flags.data, "DIR",
-      "The data directory (root: /var/lib/kvfs, else $XDG_DATA_HOME/kvfs or ~/.local/share/kvfs)");
+      "Data directory (default: /var/lib/kvfs for root, otherwise $XDG_DATA_HOME/kvfs or "
+      "~/.local/share/kvfs)");
   add(kStore, "--capacity", mount_flags.capacity, "SIZE",
-      "Bound on its size; what df shows (the disk's)");
+      "Size limit of the data directory, shown by df (default: the size of the disk)");
   add(kStore, "--encryption-key", mount_flags.encryption_key, "FILE",
-      "The key that encrypts it, from `kvfs-admin keygen --encryption` (it is not encrypted)");
+      "Encrypt the data directory with this key, from 'kvfs-admin keygen --encryption' (default: "
+      "no encryption)");
   add(kStore, "--encryption-key-command", mount_flags.encryption_key_command, "COMMAND",
-      "Or: a command that prints this key");
-  constexpr char kCluster[] = "A cluster instead";
+      "Read the encryption key from the output of COMMAND");
+  constexpr char kCluster[] = "Cluster options";
   add(kCluster, "--peers", mount_flags.peers, "HOST:PORT,...",
-      "Some of its nodes; DIR then only holds the log and what other commands need");
+      "Mount a cluster as a client, through any of these nodes; the data directory then holds only "
+      "the log and runtime files");
   add(kCluster, "--listen", mount_flags.listen, "HOST:PORT",
-      "This machine is one of its nodes too, and the others reach it there; what is in DIR already "
-      "stays");
+      "Also run a cluster node, which other machines reach at this address; existing data is kept");
   add(kCluster, "--join", mount_flags.join, "HOST:PORT,...",
-      "With --listen, the first time: some nodes of the cluster that there is (none: a new one)");
+      "With --listen, on the first mount: join the cluster of these nodes (default: create a "
+      "cluster)");
   add(kCluster, "--node-id", mount_flags.node_id, "N",
-      "With --join, after a lost disk: the number that this machine had (none: a new one)");
+      "With --join, after losing a disk: the previous node ID of this machine (default: a new ID)");
   mount
       ->add_flag("--staged", mount_flags.staged,
-                 "With --join: keep nothing until `kvfs-admin join` says so")
+                 "With --join: store no data until 'kvfs-admin join' adds this node")
       ->group(kCluster);
   mount
-      ->add_flag("--insecure", mount_flags.insecure,
-                 "With --listen: let other machines in although nothing is authenticated")
+      ->add_flag(
+          "--insecure", mount_flags.insecure,
+          "With --listen: accept other machines without authentication; for trusted networks only")
       ->group(kCluster);
-  add(kCluster, "--cluster", mount_flags.cluster, "NAME", "Its name (kvfs)");
+  add(kCluster, "--cluster", mount_flags.cluster, "NAME", "Cluster name (default: kvfs)");
   add(kCluster, "--key", mount_flags.key, "FILE",
-      "Key pair of this client, from `kvfs-admin keygen`; --peers then with numbers: "
-      "1=HOST:PORT,...");
-  add(kCluster, "--allow", mount_flags.allow, "FILE", "The list of the cluster's public keys");
+      "Key pair of this machine, from 'kvfs-admin keygen'; write each peer as NODE=HOST:PORT");
+  add(kCluster, "--allow", mount_flags.allow, "FILE", "File that lists the cluster's public keys");
   mount->footer(kMountFooter);
 
   std::string mountpoint;
   UmountOptions umount_options;
-  CLI::App* umount = app.add_subcommand("umount", "Write everything back and unmount");
-  umount->add_option("MOUNTPOINT", mountpoint, "Where it is mounted")->required();
+  CLI::App* umount = app.add_subcommand("umount", "Flush all data and unmount a filesystem");
+  umount->add_option("MOUNTPOINT", mountpoint, "Mount point of the filesystem")->required();
   umount->add_flag("--force", umount_options.force,
-                   "Take the mount away even if it is in use or does not answer");
+                   "Unmount even if the filesystem is in use or not responding");
   umount->footer(kUmountFooter);
 
   std::string clone_from;
   std::string clone_to;
   bool json = false;
-  CLI::App* clone = app.add_subcommand("clone", "Copy a file or a tree, sharing all content");
-  clone->add_option("SRC", clone_from, "A file or directory of a mount")->required();
-  clone->add_option("DST", clone_to, "Its copy; where this is a directory, a name in it")
+  CLI::App* clone =
+      app.add_subcommand("clone", "Copy a file or tree without duplicating its content");
+  clone->add_option("SRC", clone_from, "File or directory on a kvfs mount")->required();
+  clone->add_option("DST", clone_to, "Path of the copy, or an existing directory to put it in")
       ->required();
-  clone->add_flag("--json", json, "For programs");
+  clone->add_flag("--json", json, "Print JSON (see doc/reference/json.md)");
   clone->footer(kCloneFooter);
 
   SnapshotFlags snapshot_flags;
-  CLI::App* snapshot = app.add_subcommand("snapshot", "Keep a tree as it is now, read-only");
-  snapshot->add_option("PATH", snapshot_flags.path, "A directory of a mount, or a mount point")
+  CLI::App* snapshot = app.add_subcommand("snapshot", "Create, list or remove read-only snapshots");
+  snapshot->add_option("PATH", snapshot_flags.path, "Mount point, or a directory below it")
       ->required();
-  snapshot->add_option("NAME", snapshot_flags.name, "Of the snapshot (the time, UTC)");
-  snapshot->add_flag("--list", snapshot_flags.list, "Print what snapshots the filesystem has");
+  snapshot->add_option("NAME", snapshot_flags.name,
+                       "Snapshot name (default: the current time in UTC)");
+  snapshot->add_flag("--list", snapshot_flags.list, "List the snapshots of the filesystem");
   snapshot->add_flag("--remove", snapshot_flags.remove, "Remove the snapshot NAME")
       ->excludes("--list");
-  snapshot->add_flag("--json", snapshot_flags.json, "For programs");
+  snapshot->add_flag("--json", snapshot_flags.json, "Print JSON (see doc/reference/json.md)");
   snapshot->footer(kSnapshotFooter);
 
+  // ParseCommandLine handles these two.
   app.add_subcommand("version", "Print the version");
-  app.add_subcommand("help", "Print this");
+  app.add_subcommand("help", "Print this help, or that of a command");
   app.footer(kFooter);  // last: commands that are added later have it too
 
   if (DescribeItself(app, {1, kVersion, "kvfs-admin(8), kvfsd(8), mount(8)"}, argc, argv)) {
@@ -313,14 +336,6 @@ int Main(int argc, char** argv) {
   }
   if (const auto code = ParseCommandLine(&app, argc, argv)) {
     return *code;
-  }
-  if (app.got_subcommand("version")) {
-    std::printf("kvfs %s\n", kVersion);
-    return kExitOk;
-  }
-  if (app.got_subcommand("help")) {
-    std::printf("%s", app.help().c_str());
-    return kExitOk;
   }
   if (app.got_subcommand(umount)) {
     const Status status = Umount(mountpoint, umount_options);
@@ -334,7 +349,7 @@ int Main(int argc, char** argv) {
     const Result<int> done = SnapshotCommand(snapshot_flags);
     return done.ok() ? *done : Fail("snapshot", done.error());
   }
-  return RunMount(mount_flags);
+  return app.got_subcommand(mount) ? RunMount(mount_flags) : kExitOk;
 }
 
 }  // namespace

@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import argparse
-import collections
 import difflib
 import re
 import subprocess
@@ -24,6 +23,10 @@ INTRODUCTION = """\
 
 This page holds the `--help` text of every command. [Options](options.md) explains mount options,
 `kvfsd`'s configuration and their defaults.
+
+Every command takes `--help`. Every `kvfs-admin` command also takes `--json` and the connection
+options, which are listed once, under [kvfs-admin](#kvfs-admin). `[DIR]` in a usage line of
+`kvfs-admin` is short for `--data DIR`.
 
 The man pages and the shell completions come from the same option definitions, so that each option
 is written once: `PROGRAM --describe man|bash|zsh` prints them, and the build installs that output.
@@ -49,30 +52,27 @@ def walk(directory: Path, *words: str) -> Iterator[Command]:
                 yield from walk(directory, *words, name)
 
 
-def shared_options(commands: list[Command]) -> str:
-    """Returns the group of options that the most commands have, with its heading."""
-    groups = collections.Counter(paragraph for command in commands
-                                 for paragraph in command.text.strip().split("\n\n")
-                                 if "\n  --" in paragraph and "--help " not in paragraph)
-    return groups.most_common(1)[0][0]
-
-
-def section(command: Command, shared: str) -> str:
+def section(command: Command, program_help: str) -> str:
+    """Formats the help of a command, without the options that its program's section lists."""
     text = re.sub(r"^  -h, --help .*\n", "", command.text, flags=re.M)
-    paragraphs = text.strip().split("\n\n")
-    body = "\n\n".join(paragraph for paragraph in paragraphs if paragraph not in (shared, "Options:"))
+    if len(command.words) > 1:
+        for entry in re.findall(r"^  --.*\n(?: {24}.*\n)*", program_help, re.M):
+            text = text.replace(entry, "")
+        text = re.sub(r"^  DIR .*\(same as --data\)\n", "", text, flags=re.M)
+    # Drops the headings that have no entries left.
+    text = re.sub(r"^(?:Options|Connection options):\n(?!  )", "", text, flags=re.M)
+    body = re.sub(r"\n{3,}", "\n\n", text).strip()
     level = "##" if len(command.words) == 1 else "###"
-    note = "\nAlso takes the [shared options](#shared-options).\n" if shared in paragraphs else ""
-    return f"\n{level} {' '.join(command.words)}\n\n```text\n{body}\n```\n{note}"
+    return f"\n{level} {' '.join(command.words)}\n\n```text\n{body}\n```\n"
 
 
 def generate(directory: Path) -> str:
-    commands = [command for program in PROGRAMS for command in walk(directory, program)]
-    shared = shared_options(commands)
     contents = ", ".join(f"[{program}](#{program})" for program in PROGRAMS)
-    return (f"{INTRODUCTION}\nPrograms: {contents}.\n"
-            + "".join(section(command, shared) for command in commands)
-            + f"\n## Shared options\n\n```text\n{shared}\n```\n")
+    page = f"{INTRODUCTION}\nPrograms: {contents}.\n"
+    for program in PROGRAMS:
+        commands = list(walk(directory, program))
+        page += "".join(section(command, commands[0].text) for command in commands)
+    return page
 
 
 def main() -> int:

@@ -11,47 +11,47 @@ enum class Asks { kNobody, kDaemon, kCluster };
 
 struct CommandHelp {
   std::string_view command;  // with the word before it: "keys add"
-  std::string_view group;    // empty: that of the word before it
+  std::string_view group;    // heading in kvfs-admin --help; empty for a subcommand
   Asks asks;
   std::string_view examples;  // lines of at most 67 columns, without "kvfs-admin"
 };
 
-constexpr std::string_view kLook = "How it is";
-constexpr std::string_view kMembers = "Who keeps the data of a cluster";
-constexpr std::string_view kCare = "Checking and mending";
-constexpr std::string_view kKeep = "Keeping things";
+constexpr std::string_view kLook = "Status";
+constexpr std::string_view kMembers = "Cluster membership";
+constexpr std::string_view kCare = "Checking and repair";
+constexpr std::string_view kKeep = "Backups, trash and quotas";
 constexpr std::string_view kSecure = "Keys";
-constexpr std::string_view kDeep = "Finding out why";
+constexpr std::string_view kDeep = "Diagnostics and settings";
 
 constexpr CommandHelp kHelp[] = {
     {"status", kLook, Asks::kCluster,
-     "status ~/kvfs                 a mount, and its cluster\n"
-     "status --peer 10.0.0.1:7101   a cluster, from anywhere\n"
+     "status ~/kvfs                 # a mount and its cluster\n"
+     "status --peer 10.0.0.1:7101   # a remote cluster\n"
      "status --watch"},
     {"top", kLook, Asks::kCluster,
-     "top                           until Ctrl-C\n"
-     "top --count 1 --json                one picture, for programs"},
+     "top                           # run until Ctrl-C\n"
+     "top --count 1 --json          # one sample, for scripts"},
     {"members", kLook, Asks::kCluster, "members"},
     {"ring", kLook, Asks::kCluster, "ring\nring --svg > ring.svg"},
     {"explain", kLook, Asks::kCluster,
-     "explain ~/kvfs/thesis.pdf     on which nodes it is, and how safe\n"
+     "explain ~/kvfs/thesis.pdf     # which nodes store the file\n"
      "explain dir:17 --peer 10.0.0.1:7101"},
     {"hints", kLook, Asks::kCluster, "hints"},
     {"transfers", kMembers, Asks::kCluster, "transfers"},
     {"plan", kMembers, Asks::kCluster, "plan --add 4/zone=rack-2 --remove 2\nplan --replace 3=5"},
     {"apply", kMembers, Asks::kCluster, "apply --add 4/zone=rack-2 --set 1/weight=2 --wait"},
     {"join", kMembers, Asks::kCluster, "join 4 5 --wait"},
-    {"leave", kMembers, Asks::kCluster, "leave 2 --wait                then stop node 2"},
-    {"replace", kMembers, Asks::kCluster, "replace 3=5 --wait            node 3 may be dead"},
-    {"verify", kCare, Asks::kCluster, "verify && echo all nodes hold the same"},
+    {"leave", kMembers, Asks::kCluster, "leave 2 --wait                # then stop node 2"},
+    {"replace", kMembers, Asks::kCluster, "replace 3=5 --wait            # node 3 may be dead"},
+    {"verify", kCare, Asks::kCluster, "verify && echo replicas are in sync"},
     {"wait-converged", kCare, Asks::kCluster,
      "wait-converged --timeout 300\nwait-converged ~/kvfs/thesis.pdf"},
     {"repair", kCare, Asks::kCluster, "repair"},
     {"scrub", kCare, Asks::kCluster,
-     "scrub\nscrub --from 2/23808          go on where one was interrupted"},
+     "scrub\nscrub --from 2/23808          # resume an interrupted scrub"},
     {"fsck", kCare, Asks::kCluster,
-     "fsck ~/kvfs\nfsck --repair /var/lib/kvfs   while it is not mounted\n"
-     "fsck --repair --peer 10.0.0.1:7101  inode numbers used twice"},
+     "fsck ~/kvfs\nfsck --repair /var/lib/kvfs   # unmount it first\n"
+     "fsck --repair --peer 10.0.0.1:7101  # fix duplicate inodes"},
     {"gc", kCare, Asks::kCluster, "gc ~/kvfs"},
     {"conflicts", kCare, Asks::kDaemon, ""},
     {"conflicts list", "", Asks::kDaemon, "conflicts list ~/kvfs"},
@@ -71,7 +71,7 @@ constexpr CommandHelp kHelp[] = {
     {"trash restore", "", Asks::kNobody, "trash restore ~/kvfs/thesis.pdf"},
     {"trash empty", "", Asks::kNobody, "trash empty ~/kvfs"},
     {"quota", kKeep, Asks::kNobody,
-     "quota ~/kvfs/photos           how much is used\n"
+     "quota ~/kvfs/photos           # show the limits and usage\n"
      "quota ~/kvfs/photos --bytes 10G --files 100000"},
     {"checkpoint", kKeep, Asks::kDaemon, "checkpoint /var/lib/kvfs-copy"},
     {"keygen", kSecure, Asks::kNobody, "keygen /etc/kvfs/node.key\nkeygen --encryption ~/kvfs.key"},
@@ -86,8 +86,9 @@ constexpr CommandHelp kHelp[] = {
     {"profile", kDeep, Asks::kNobody, "profile ~/kvfs --seconds 10"},
     {"trace", kDeep, Asks::kCluster,
      "trace ~/kvfs/thesis.pdf\n"
-     "trace ~/kvfs/thesis.pdf --seconds 10      what others do to it"},
-    {"bench", kDeep, Asks::kNobody, "bench ~/kvfs\nbench /tmp                    to compare"},
+     "trace ~/kvfs/thesis.pdf --seconds 10  # watch other programs"},
+    {"bench", kDeep, Asks::kNobody,
+     "bench ~/kvfs\nbench /tmp                    # compare with a local disk"},
     {"metrics", kDeep, Asks::kDaemon, "metrics | grep request_seconds"},
     {"config", kDeep, Asks::kDaemon, ""},
     {"config list", "", Asks::kDaemon, "config list"},
@@ -124,36 +125,40 @@ std::string Examples(std::string_view lines) {
 
 }  // namespace
 
-CLI::App* AddGroup(CLI::App* app, const std::string& name, const std::string& about) {
+void AddCommonOptions(AdminFlags* flags, bool is_shown, CLI::App* command) {
+  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  const auto add = [&](const char* option, std::string& value, const char* type, const char* what) {
+    command->add_option(option, value, what)
+        ->type_name(type)
+        ->group(is_shown ? "Connection options" : "");
+  };
+  add("--data", flags->store, "DIR", "Mount point or data directory of a local daemon");
+  add("--peer", flags->peer, "HOST:PORT", "Connect to this cluster node");
+  add("--cluster", flags->cluster, "NAME", "Cluster name, with --peer (default: kvfs)");
+  add("--key", flags->key, "FILE", "Key pair to authenticate with; write --peer as NODE=HOST:PORT");
+  add("--allow", flags->allow, "FILE", "File that lists the cluster's public keys");
+}
+
+CLI::App* AddGroup(CLI::App* app, AdminFlags* flags, const std::string& name,
+                   const std::string& about) {
   CLI::App* const command = app->add_subcommand(name, about);
-  command->group(std::string(HelpOf(name).group));
+  const CommandHelp& help = HelpOf(name);
+  command->group(std::string(help.group));
   command->require_subcommand(1);
+  AddCommonOptions(flags, help.asks != Asks::kNobody, command);
   return command;
 }
 
 void Complete(const std::string& words, AdminFlags* flags, CLI::App* command) {
   const CommandHelp& help = HelpOf(words);
-  if (!help.group.empty()) {
-    command->group(std::string(help.group));
-  }
-  command->add_flag("--json", flags->json,
-                    "For programs: doc/reference/json.md says what is printed");
-  // All commands take them; they are shown where they make sense.
-  const auto add = [&](const char* option, std::string& value, const char* type, const char* what) {
-    command->add_option(option, value, what)
-        ->type_name(type)
-        ->group(help.asks == Asks::kNobody ? "" : "Whom it asks (see kvfs-admin --help)");
-  };
+  // A subcommand would otherwise inherit the heading under which its parent is listed.
+  command->group(help.group.empty() ? "Commands" : std::string(help.group));
   const auto words_after =
       command->get_options([](const CLI::Option* option) { return option->get_positional(); });
   if (help.asks != Asks::kNobody && words_after.empty()) {
-    command->add_option("DIR", flags->store, "A mount point, or a data directory: as --data");
+    command->add_option("DIR", flags->store, "Mount point or data directory (same as --data)");
   }
-  add("--data", flags->store, "DIR", "The data directory, or a mount point");
-  add("--peer", flags->peer, "HOST:PORT", "A node of a cluster");
-  add("--cluster", flags->cluster, "NAME", "With --peer: its name (kvfs)");
-  add("--key", flags->key, "FILE", "Key pair; --peer is then NODE=HOST:PORT");
-  add("--allow", flags->allow, "FILE", "The list of the cluster's public keys");
+  AddCommonOptions(flags, help.asks != Asks::kNobody, command);
   const std::string footer = command->get_footer();
   command->footer(footer + (footer.empty() ? "" : "\n\n") + Examples(help.examples));
 }

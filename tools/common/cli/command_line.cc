@@ -8,6 +8,8 @@
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/help.h"
 #include "tools/common/cli/nearest.h"
+#include "tools/common/cli/programs.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {
@@ -38,52 +40,111 @@ std::vector<std::string> OptionNames(const CLI::App& app) {
   return names;
 }
 
-int Complain(const std::string& program, const std::string& what, const std::string& meant) {
-  std::fprintf(stderr, "%s: %s%s\n`%s --help` tells more.\n", program.c_str(), what.c_str(),
-               meant.empty() ? "" : ("; is '" + meant + "' meant?").c_str(), program.c_str());
+int Complain(const std::string& program, const std::string& what, const std::string& meant = "") {
+  PrintError(program, what + (meant.empty() ? "" : "; did you mean '" + meant + "'?"));
+  std::fprintf(stderr, "Run '%s --help' for usage.\n", program.c_str());
   return kExitFailed;
+}
+
+bool HasOptionBelow(const CLI::App& app, const std::string& option) {
+  return std::ranges::any_of(app.get_subcommands(nullptr), [&](const CLI::App* command) {
+    return command->get_option_no_throw(option) != nullptr || HasOptionBelow(*command, option);
+  });
+}
+
+int RejectOption(const CLI::App& app, const std::string& program, const std::string& option) {
+  if (!CommandNames(app).empty() && HasOptionBelow(app, option)) {
+    return Complain(program, "option '" + option + "' must come after the command that takes it");
+  }
+  return Complain(program, "unknown option '" + option + "'",
+                  NearestIfNear(option, OptionNames(app)));
+}
+
+int RejectCommand(const CLI::App& app, const std::string& program, const std::string& word) {
+  const std::string other(app.get_parent() == nullptr ? ProgramWithCommand(word) : "");
+  if (!other.empty()) {
+    PrintError(program,
+               "'" + word + "' is a command of " + other + "; run '" + other + " " + word + "'");
+    return kExitFailed;
+  }
+  return Complain(program, "unknown command '" + word + "'",
+                  NearestIfNear(word, CommandNames(app)));
+}
+
+// Checks the words up to the last command, and returns an exit code if one is wrong. CLI11 would
+// only report that a command is missing.
+std::optional<int> CheckCommands(const CLI::App& app, const std::vector<std::string>& words) {
+  const CLI::App* at = &app;
+  std::string program = app.get_name();
+  for (size_t i = 0; i < words.size() && words[i] != "--" && !CommandNames(*at).empty(); ++i) {
+    const std::string& word = words[i];
+    if (word.starts_with('-')) {
+      const std::string name = word.substr(0, word.find('='));
+      const CLI::Option* option = at->get_option_no_throw(name);
+      if (option == nullptr) {
+        return RejectOption(*at, program, name);
+      }
+      if (name == word && !ValueName(*option).empty()) {
+        ++i;  // skips the option's value
+      }
+      continue;
+    }
+    const auto found =
+        at->get_subcommands([&](const CLI::App* command) { return command->get_name() == word; });
+    if (found.empty()) {
+      return RejectCommand(*at, program, word);
+    }
+    at = found.front();
+    program += " " + word;
+  }
+  return std::nullopt;
+}
+
+// Turns "help [COMMAND...]" into "[COMMAND...] --help", and "version" into "--version".
+void RewriteHelpAndVersion(std::vector<std::string>* words) {
+  const auto is_help = [](const std::string& word) { return word == "--help" || word == "-h"; };
+  if (!words->empty() && (words->front() == "help" || words->front() == "version") &&
+      std::ranges::none_of(*words, is_help)) {
+    words->push_back("--" + words->front());
+    words->erase(words->begin());
+  }
 }
 
 }  // namespace
 
 std::optional<int> ParseCommandLine(CLI::App* app, int argc, const char* const* argv) {
-  // CLI11 only says that a command is missing when it does not know the one that was given.
-  const CLI::App* at = app;
-  std::string program = app->get_name();
-  for (int i = 1; i < argc && !CommandNames(*at).empty() && argv[i][0] != '-'; ++i) {
-    const auto is_meant = [&](const CLI::App* command) { return command->check_name(argv[i]); };
-    const auto found = at->get_subcommands(nullptr);
-    const auto next = std::find_if(found.begin(), found.end(), is_meant);
-    if (next == found.end()) {
-      return Complain(program, "unknown command '" + std::string(argv[i]) + "'",
-                      NearestIfNear(argv[i], CommandNames(*at)));
-    }
-    at = *next;
-    program += " " + at->get_name();
+  std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+  RewriteHelpAndVersion(&words);
+  if (const auto code = CheckCommands(*app, words)) {
+    return code;
   }
   try {
-    app->parse(argc, argv);
+    app->parse(std::vector<std::string>(words.rbegin(), words.rend()));  // CLI11 reads backwards
     return std::nullopt;
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) {
       return app->exit(error);  // --help, --version
     }
-    // The command may have come after an option.
-    at = app;
-    program = app->get_name();
-    while (!at->get_subcommands().empty()) {
+    const CLI::App* at = app;
+    std::string program = app->get_name();
+    while (!at->get_subcommands().empty() && !CommandNames(*at).empty()) {
       at = at->get_subcommands().back();
       program += " " + at->get_name();
     }
     if (const auto extras = app->remaining(/*recurse=*/true); !extras.empty()) {
       const std::string& word = extras.front();
-      return word.starts_with("-")
-                 ? Complain(program, "there is no option '" + word + "'",
-                            NearestIfNear(word.substr(0, word.find('=')), OptionNames(*at)))
-                 : Complain(program, "'" + word + "' is one word too many", "");
+      return word.starts_with("-") ? RejectOption(*at, program, word.substr(0, word.find('=')))
+                                   : Complain(program, "unexpected argument '" + word + "'");
     }
-    const bool lacks_command = !CommandNames(*at).empty();
-    return Complain(program, lacks_command ? "which command?" : error.what(), "");
+    if (dynamic_cast<const CLI::ArgumentMismatch*>(&error) != nullptr) {
+      const CLI::Option* last = at->get_option_no_throw(words.back());
+      if (last != nullptr && last->nonpositional() && !ValueName(*last).empty()) {
+        return Complain(program, "option '" + words.back() + "' needs a value");
+      }
+    }
+    const bool lacks_command =
+        !CommandNames(*at).empty() && dynamic_cast<const CLI::RequiredError*>(&error) != nullptr;
+    return Complain(program, lacks_command ? "missing command" : error.what());
   }
 }
 

@@ -80,7 +80,7 @@ std::string Options(const CLI::App& app) {
   // An option that must be one of several stands in an app without a name.
   for (const CLI::App* part : app.get_subcommands(nullptr)) {
     if (part->get_name().empty()) {
-      out += "\nOne of these:\n";
+      out += "\nExactly one of:\n";
       const auto is_own = [&](const CLI::Option* option) { return option != part->get_help_ptr(); };
       for (const CLI::Option* option : part->get_options(is_own)) {
         out += Line(NameOf(*option), option->get_description());
@@ -99,6 +99,17 @@ std::string Options(const CLI::App& app) {
   return out;
 }
 
+// Returns the description of a command, followed by the names of its subcommands.
+std::string Summary(const CLI::App& command) {
+  std::string names;
+  for (const CLI::App* below : command.get_subcommands(nullptr)) {
+    if (!below->get_name().empty()) {
+      names += (names.empty() ? "" : ", ") + below->get_name();
+    }
+  }
+  return command.get_description() + (names.empty() ? "" : " (" + names + ")");
+}
+
 std::string Commands(const CLI::App& app) {
   std::vector<std::string> groups;
   for (const CLI::App* command : app.get_subcommands(nullptr)) {
@@ -112,7 +123,7 @@ std::string Commands(const CLI::App& app) {
     out += "\n" + (group == "Subcommands" ? "Commands" : group) + ":\n";
     for (const CLI::App* command : app.get_subcommands(nullptr)) {
       if (!command->get_name().empty() && command->get_group() == group) {
-        out += Line(command->get_name(), command->get_description());
+        out += Line(command->get_name(), Summary(*command));
       }
     }
   }

@@ -43,6 +43,15 @@ TEST(Help, WhatWasMeant) {
   EXPECT_EQ(NearestIfNear("stauts", {"ring", "status"}), "status");
   EXPECT_EQ(NearestIfNear("frobnicate", {"ring", "status"}), "");
   EXPECT_EQ(NearestIfNear("x", {}), "");
+  EXPECT_EQ(NearestIfNear("stat", {"ring", "status"}), "status");
+  EXPECT_EQ(NearestIfNear("--jsno", {"--json"}), "--json");
+}
+
+TEST(Help, SuggestsNeitherDistantWordsNorTheTypedOne) {
+  EXPECT_EQ(NearestIfNear("--key", {"--key", "--keys"}), "");
+  EXPECT_EQ(NearestIfNear("--all", {"--help"}), "");
+  EXPECT_EQ(NearestIfNear("restart", {"restore"}), "");
+  EXPECT_EQ(NearestIfNear("mv", {"kv"}), "");
 }
 
 }  // namespace

@@ -103,10 +103,13 @@ std::string Synopsis(const CLI::App& app, const std::string& words) {
   return out + (CommandsOf(app).empty() ? "" : " \\fICOMMAND\\fR ...") + "\n";
 }
 
-std::string OptionTexts(const CLI::App& app) {
+// Omits hidden options, and those that the page already lists for `program`.
+std::string OptionTexts(const CLI::App& app, const CLI::App& program) {
   std::string out;
   for (const CLI::Option* option : OptionsOf(app)) {
-    out += option->get_group().empty() ? "" : OptionText(*option);  // else it is not shown
+    const bool is_common =
+        &app != &program && program.get_option_no_throw(option->get_name()) != nullptr;
+    out += option->get_group().empty() || is_common ? "" : OptionText(*option);
   }
   return out;
 }
@@ -133,16 +136,18 @@ std::string PathCases(const CLI::App& app) {
   return out;
 }
 
-// 'name:what it is' for zsh; what would end the quotes or the name is taken away.
-std::string Described(const std::string& name, std::string about) {
-  for (char& c : about) {
-    c = c == '\'' ? ' ' : c == '\n' ? ' ' : c;
+// 'name:what it is' for zsh; apostrophes are quoted for the shell.
+std::string Described(const std::string& name, const std::string& about) {
+  std::string quoted;
+  for (const char c : about) {
+    quoted += c == '\'' ? "'\\''" : std::string(1, c == '\n' ? ' ' : c);
   }
-  return " '" + name + ":" + about + "'";
+  return " '" + name + ":" + quoted + "'";
 }
 
 }  // namespace
 
+// Hyphenation is off (.nh), because it would split option names and paths.
 std::string ManualPage(const CLI::App& app, const ManualFacts& facts) {
   std::string upper = app.get_name();
   for (char& c : upper) {
@@ -150,11 +155,11 @@ std::string ManualPage(const CLI::App& app, const ManualFacts& facts) {
   }
   const std::string about = app.get_description();
   const size_t colon = about.find(": ");
-  std::string out = ".TH " + upper + " " + std::to_string(facts.section) + " \"\" \"kvfs " +
-                    facts.version + "\" kvfs\n.SH NAME\n" + Escaped(app.get_name()) + " \\- " +
-                    Escaped(colon == std::string::npos ? about : about.substr(colon + 2)) + "\n" +
-                    ".SH SYNOPSIS\n" + Synopsis(app, app.get_name()) + ".SH OPTIONS\n" +
-                    OptionTexts(app);
+  std::string out =
+      ".TH " + upper + " " + std::to_string(facts.section) + " \"\" \"kvfs " + facts.version +
+      "\" kvfs\n.nh\n.ad l\n.SH NAME\n" + Escaped(app.get_name()) + " \\- " +
+      Escaped(colon == std::string::npos ? about : about.substr(colon + 2)) + "\n" +
+      ".SH SYNOPSIS\n" + Synopsis(app, app.get_name()) + ".SH OPTIONS\n" + OptionTexts(app, app);
   bool has_commands = false;
   ForEachCommand(app, app.get_name(), [&](const CLI::App& command, const std::string& words) {
     if (&command == &app || !CommandsOf(command).empty()) {
@@ -164,7 +169,7 @@ std::string ManualPage(const CLI::App& app, const ManualFacts& facts) {
     has_commands = true;
     out += ".SS " + Escaped(words.substr(app.get_name().size() + 1)) + "\n" +
            Synopsis(command, words) + ".PP\n" + Escaped(command.get_description()) + ".\n" +
-           OptionTexts(command) + AsItIs(command.get_footer());
+           OptionTexts(command, app) + AsItIs(command.get_footer());
   });
   if (!app.get_footer().empty()) {
     out += ".SH NOTES\n" + AsItIs(app.get_footer());
@@ -193,7 +198,7 @@ std::string BashCompletion(const CLI::App& app) {
   });
   return out +
          "  esac\n  COMPREPLY=($(compgen -W \"$known\" -- \"$cur\"))\n"
-         "  # An empty word where there are only options: names of files.\n"
+         "  # Complete file names if the word is empty and only options could follow.\n"
          "  [[ -n $cur || ${known%% *} != -* ]] || COMPREPLY=()\n}\n"
          "complete -o default -F " +
          name + " " + app.get_name() + "\n";

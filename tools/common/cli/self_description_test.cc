@@ -33,6 +33,7 @@ TEST_F(Described, ManualPage) {
   EXPECT_THAT(page, HasSubstr("my\\-prog \\- looks after things\n"));
   EXPECT_THAT(page, HasSubstr("\\fB\\-\\-peer\\fR \\fIVALUE\\fR\nA node: HOST:PORT"));
   EXPECT_THAT(page, HasSubstr(".SS kv get\n"));
+  EXPECT_THAT(page.substr(page.find(".SS")), Not(HasSubstr("help"))) << "listed once, at the top";
   EXPECT_THAT(page, HasSubstr("\\fB\\-f\\fR, \\fB\\-\\-force\\fR\n"));
   EXPECT_THAT(page, HasSubstr("\\fIKEY\\fR"));
   EXPECT_THAT(page, HasSubstr("\n\\&.starts with a dot, and has a \\e in it\n"));
@@ -47,7 +48,7 @@ TEST_F(Described, Completion) {
   const std::string zsh = ZshCompletion(app_);
   EXPECT_THAT(zsh, HasSubstr("#compdef my-prog"));
   EXPECT_THAT(zsh, HasSubstr("'get:Print an item'"));
-  EXPECT_THAT(zsh, Not(HasSubstr("it's")));
+  EXPECT_THAT(zsh, HasSubstr(R"('--force:Even if it'\''s not there')"));
 }
 
 TEST_F(Described, OnlyWhenAsked) {

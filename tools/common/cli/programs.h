@@ -1,0 +1,30 @@
+// The commands of kvfs and kvfs-admin, so that each program can point to the other. Neither links
+// the other's definitions; tests/fuse/test_command_line.py checks these lists against --help.
+#pragma once
+
+#include <algorithm>
+#include <string_view>
+
+namespace kvfs::tools {
+
+// Returns the program that has the top-level command `word`, or an empty view.
+inline std::string_view ProgramWithCommand(std::string_view word) {
+  const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
+    return std::ranges::find(commands, word) != commands.end();
+  };
+  if (is_one_of({"clone", "mount", "snapshot", "umount"})) {
+    return "kvfs";
+  }
+  if (is_one_of({"apply",          "backup",  "backups", "bench",      "checkpoint", "config",
+                 "conflicts",      "engine",  "explain", "fsck",       "gc",         "hints",
+                 "join",           "keygen",  "keys",    "kv",         "leave",      "log-level",
+                 "members",        "metrics", "plan",    "profile",    "quota",      "repair",
+                 "replace",        "restore", "ring",    "rotate-key", "scrub",      "status",
+                 "support-bundle", "top",     "trace",   "transfers",  "trash",      "verify",
+                 "wait-converged"})) {
+    return "kvfs-admin";
+  }
+  return {};
+}
+
+}  // namespace kvfs::tools
