@@ -23,13 +23,13 @@ size_t Distance(std::string_view a, std::string_view b) {
   return cost[a.size()][b.size()];
 }
 
-}  // namespace
-
 std::string Nearest(std::string_view word, const std::vector<std::string>& known) {
   return *std::min_element(known.begin(), known.end(), [&](const auto& a, const auto& b) {
     return Distance(word, a) < Distance(word, b);
   });
 }
+
+}  // namespace
 
 std::string NearestIfNear(std::string_view word, const std::vector<std::string>& known) {
   const size_t letters = word.size() - std::min(word.find_first_not_of('-'), word.size());

@@ -7,9 +7,6 @@
 
 namespace kvfs::tools {
 
-// The known word for which the fewest letters have to be changed, added or taken away.
-// REQUIRES: there are some.
-std::string Nearest(std::string_view word, const std::vector<std::string>& known);
 // Returns the known word of which `word` is a likely typo or the only abbreviation, or an empty
 // string. Never returns `word` itself.
 std::string NearestIfNear(std::string_view word, const std::vector<std::string>& known);
