@@ -91,6 +91,8 @@ void PrintText(const std::string& text) {
   std::fputs((is_plain ? PrintableLines(text) : Coloured(text)).c_str(), stdout);
 }
 
+void PrintLine(std::string_view line) { PrintText(Printable(line) + "\n"); }
+
 void PrintLine(std::FILE* stream, const char* format, ...) {
   std::va_list arguments;
   va_start(arguments, format);

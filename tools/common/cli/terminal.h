@@ -15,6 +15,9 @@ namespace kvfs::tools {
 // To standard output: in colour if that is a terminal and NO_COLOR is not set.
 void PrintText(const std::string& text);
 
+// Prints one line to standard output and appends the newline. Newlines in `line` are escaped.
+void PrintLine(std::string_view line);
+
 // Formats one line as printf does and appends the newline. Newlines in the arguments are escaped.
 [[gnu::format(printf, 2, 3)]] void PrintLine(std::FILE* stream, const char* format, ...);
 
