@@ -15,7 +15,7 @@ constexpr std::array<std::pair<Role, const char*>, 3> kRoles = {
 Result<Grant> GrantOf(const admin::Key& key) {
   Grant grant;
   if (key.public_key().size() != grant.key.size()) {
-    return Status::InvalidArgument("a public key has 32 bytes");
+    return Status::InvalidArgument("a public key must be 32 bytes long");
   }
   std::copy(key.public_key().begin(), key.public_key().end(), grant.key.begin());
   grant.node = key.node_id();
@@ -49,7 +49,7 @@ Task<AdminResponse> AccessAdmin::Handle(AdminRequest request) {
   node::AccessKeeper* const access = node_->access();
   if (access == nullptr) {
     co_return ErrorResponse(Status::InvalidArgument(
-        "this cluster has no keys: its nodes were started without --key and --allow"));
+        "this cluster does not use keys: its nodes were started without --key and --allow"));
   }
   AdminResponse response;
   admin::KeysResponse* const out = response.mutable_keys();

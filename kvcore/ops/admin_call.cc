@@ -99,8 +99,8 @@ class IsolatedPeers final : public Peers {
   void GiveUp(env::NodeId to) override {
     const std::lock_guard lock(mutex_);
     for (const Answer& answer : pending_) {
-      answer.Set(Status(Code::kOutcomeUnknown,
-                        "node " + std::to_string(to) + " has not answered in time"));
+      answer.Set(
+          Status(Code::kOutcomeUnknown, "node " + std::to_string(to) + " did not answer in time"));
     }
   }
 

@@ -58,12 +58,14 @@ Task<Bytes> AdminService::Serve(Bytes request) {
   AdminRequest parsed;
   AdminResponse response;
   if (request.size() > kMaxAdminRequestBytes || !parsed.ParseFromString(request)) {
-    response = ErrorResponse(Status::InvalidArgument("a malformed request"));
+    response =
+        ErrorResponse(Status::InvalidArgument("the admin request is malformed or too large"));
   } else {
     response = co_await Dispatch(std::move(parsed));
   }
   if (response.ByteSizeLong() > kMaxAdminResponseBytes) {
-    response = ErrorResponse(Status::InvalidArgument("the answer is too long"));
+    response = ErrorResponse(
+        Status::InvalidArgument("the reply exceeds the size limit for admin replies"));
   }
   co_return response.SerializeAsString();
 }
@@ -83,10 +85,10 @@ Task<AdminResponse> AdminService::Dispatch(AdminRequest request) {
   }
   const auto handler = handlers_.find(command);
   if (handler == handlers_.end()) {
-    co_return ErrorResponse(
-        Status::InvalidArgument(command == AdminCommand::COMMAND_NOT_SET
-                                    ? "a request without a command that this version knows"
-                                    : "this command is not served here"));
+    co_return ErrorResponse(Status::InvalidArgument(
+        command == AdminCommand::COMMAND_NOT_SET
+            ? "the daemon does not know this command; it may be an older version"
+            : "this kind of daemon does not support the command"));
   }
   AdminResponse response = co_await handler->second->Handle(std::move(request));
   co_return response;

@@ -285,7 +285,8 @@ void ClusterAdmin::AddMetrics(MetricList* list) {
 Task<AdminResponse> ClusterAdmin::Relay(admin::RelayRequest request) {
   AdminRequest inner;
   if (!inner.ParseFromString(request.request()) || inner.has_relay()) {
-    co_return ErrorResponse(Status::InvalidArgument("not a request that can be relayed"));
+    co_return ErrorResponse(
+        Status::InvalidArgument("cannot relay a malformed or already relayed request"));
   }
   if (node_->layouts()->newest().FindMember(request.node_id()) == nullptr &&
       !node_->view()->peers().contains(request.node_id())) {

@@ -6,6 +6,8 @@
 #include <string>
 #include <utility>
 
+#include "kvcore/base/plural.h"
+
 namespace kvfs::ops {
 namespace {
 
@@ -33,12 +35,8 @@ StateNames NamesOf(State state) {
   return {"?", '?'};
 }
 
-std::string Count(uint64_t number, const std::string& one) {
-  return std::to_string(number) + " " + one + (number == 1 ? "" : "s");
-}
-
 std::string Name(const NodeStatus& line) {
-  std::string name = "node " + std::to_string(line.node_id());
+  std::string name = "Node " + std::to_string(line.node_id());
   if (!line.zone().empty()) {
     name += " (zone " + line.zone() + ")";
   }
@@ -66,55 +64,63 @@ void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* 
     return;  // it was taken out, or had nothing yet: nobody misses it
   }
   if (!line.in_layout()) {
-    warnings->Add("joining", Name(line) + " has come, but keeps nothing",
-                  "`kvfs-admin join " + std::to_string(line.node_id()) +
-                      "` lets it keep data; if it was taken out, stop it");
+    warnings->Add("joining", Name(line) + " is up but not in the layout, so it stores no data.",
+                  "Add it with `kvfs-admin join " + std::to_string(line.node_id()) +
+                      "`, or stop it if you have removed it.");
   }
   if (line.state() != "up") {
-    const std::string what = line.state() == "suspect" ? " does not answer"
-                             : line.state() == "left"  ? " has been stopped"
-                                                       : " is dead: others cannot reach it either";
+    const std::string what = line.state() == "suspect" ? " is unreachable and may be down."
+                             : line.state() == "left"  ? " has been stopped."
+                                                       : " is down.";
     warnings->Add("node-down", Name(line) + what,
-                  "start kvfsd there again, or look at the network between the nodes");
+                  "Start the node, or check the network between the nodes.");
     return;
   }
   if (!line.answers()) {
-    warnings->Add("silent", Name(line) + " is there but does not answer requests",
-                  "look at its log, and at how busy it is");
+    warnings->Add("silent", Name(line) + " is up but does not answer requests.",
+                  "Check its log and its load.");
     return;
   }
   if (line.layout_number() != layout.number) {
     warnings->Add("changing-layout",
-                  Name(line) + " goes by layout " + std::to_string(line.layout_number()) +
-                      ", this one by " + std::to_string(layout.number),
-                  "nothing, while the members change: `transfers` shows how far that is");
+                  Name(line) + " uses layout " + std::to_string(line.layout_number()) +
+                      "; the queried node uses layout " + std::to_string(layout.number) + ".",
+                  "Wait for the layout change; `kvfs-admin transfers` shows its progress.");
   } else if (line.layout_hash() != layout.hash) {
     warnings->Add("other-layout",
-                  Name(line) + " was given other members, zones, weights or replicas",
-                  "start it again with the same --members as the others");
+                  Name(line) + " was started with different members, zones, weights or replicas.",
+                  "Restart it with the same --members and --replicas as the other nodes.");
   }
   if (line.read_only()) {
-    warnings->Add("read-only", Name(line) + " writes nothing: " + line.read_only_reason(),
-                  "look at its disk, then start it again");
+    warnings->Add("read-only", Name(line) + " is read-only: " + line.read_only_reason() + ".",
+                  "Check its disk, then restart the node.");
   }
   if (line.suspect_partitions() > 0) {
     warnings->Add("rebuilding",
-                  Name(line) + " is new or lost power, and has yet to hear from the others what " +
-                      Count(line.suspect_partitions(), "partition") + " should hold",
-                  "wait; the other homes of them must be up");
+                  Name(line) + " is recovering " + Plural(line.suspect_partitions(), "partition") +
+                      " because it is new or has lost its power or its disk.",
+                  "Keep the other replicas up, and wait.");
   }
   if (line.unmerged_keys() > 0) {
-    warnings->Add("unmerged",
-                  Name(line) + " holds " + (line.unmerged_is_more() ? "at least " : "") +
-                      Count(line.unmerged_keys(), "partition key") +
-                      " written without a majority and not merged yet",
-                  "bring enough nodes back; it then happens by itself, within seconds");
+    warnings->Add(
+        "unmerged",
+        Name(line) + " has unmerged writes to " + (line.unmerged_is_more() ? "at least " : "") +
+            Plural(line.unmerged_keys(), "partition key") + ", accepted without a quorum.",
+        "Bring a majority of the replicas back; the merge then starts by itself.");
   }
   if (line.capacity_bytes() > 0 &&
       line.available_bytes() < line.capacity_bytes() / kLittleSpacePart) {
-    warnings->Add("disk-full", Name(line) + " has little space left",
-                  "delete files, or give it more space");
+    warnings->Add("disk-full", Name(line) + " has less than a tenth of its space free.",
+                  "Delete files, or give the node more space.");
   }
+}
+
+std::string AdviceToAddNodes(uint64_t nodes, uint64_t replicas) {
+  if (nodes == 2 && replicas == 3) {
+    return "Add a node to get the third.";
+  }
+  return "Add " + Plural(replicas - nodes, "node") + " to get " +
+         Plural(replicas, "copy", "copies") + ".";
 }
 
 void WarnOfPlaces(const ring::Layout& layout, Warnings* warnings) {
@@ -130,16 +136,19 @@ void WarnOfPlaces(const ring::Layout& layout, Warnings* warnings) {
     if (nodes == 0) {
       continue;  // one that was given up
     }
+    const std::string subject =
+        layout.spec().datacentres.size() > 1 ? "Data in datacentre " + datacentre.name : "Data";
     if (nodes < datacentre.replication_factor) {
       warnings->Add("few-nodes",
-                    Count(nodes, "node") + " in datacentre " + datacentre.name + " for " +
-                        Count(datacentre.replication_factor, "replica"),
-                    "more nodes make it safer; there is only one replica on each");
+                    subject + " has " + Plural(nodes, "copy", "copies") + "; " +
+                        std::to_string(datacentre.replication_factor) + " are configured.",
+                    AdviceToAddNodes(nodes, datacentre.replication_factor));
     } else if (zones.size() > 1 && zones.size() < datacentre.replication_factor) {
       warnings->Add("few-zones",
-                    Count(zones.size(), "zone") + " in datacentre " + datacentre.name + " for " +
-                        Count(datacentre.replication_factor, "replica"),
-                    "a zone that fails takes more than one replica of some partitions");
+                    subject + " has " + Plural(datacentre.replication_factor, "copy", "copies") +
+                        " in only " + Plural(zones.size(), "zone") +
+                        ", so the failure of one zone can take out several copies.",
+                    "Spread the nodes over " + Plural(datacentre.replication_factor, "zone") + ".");
     }
   }
 }
@@ -232,10 +241,10 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
   Warnings warnings(&status);
   if (without_majority > 0) {
     warnings.Add("no-majority",
-                 std::to_string(without_majority) + " of " +
-                     Count(layout.partition_count(), "partition") +
-                     " have no majority: most of their homes are away",
-                 "bring the nodes named below back; what is written meanwhile is merged then");
+                 "No quorum for " + std::to_string(without_majority) + " of " +
+                     Plural(layout.partition_count(), "partition") +
+                     ": too many replicas are unreachable.",
+                 "Bring back the nodes listed below. Writes accepted meanwhile are then merged.");
   }
   for (const NodeStatus& line : lines) {
     WarnOfNode(line, layout.id(), &warnings);

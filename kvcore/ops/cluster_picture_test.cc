@@ -159,5 +159,11 @@ TEST_F(OneNode, IsFew) {
   EXPECT_EQ(Kinds(Summarise(layout(), Lines())), (std::vector<std::string>{"few-nodes"}));
 }
 
+TEST_F(OneNode, NoteCountsCopiesAndMissingNodes) {
+  const auto status = Summarise(layout(), Lines());
+  EXPECT_EQ(status.warnings(0).message(), "Data has 1 copy; 3 are configured.");
+  EXPECT_EQ(status.warnings(0).advice(), "Add 2 nodes to get 3 copies.");
+}
+
 }  // namespace
 }  // namespace kvfs::ops

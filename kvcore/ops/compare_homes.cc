@@ -56,7 +56,7 @@ Task<Result<std::map<uint32_t, Sum>>> AskForSums(replication::Peers* peers, env:
                            antientropy::Parse<antientropy::pb::SumsReply>(answer));
   KVFS_CO_ASSIGN_OR_RETURN(const auto sums, antientropy::SumsOf(reply.sums()));
   if (sums.size() != partitions.size()) {
-    co_return Status::InvalidArgument("message of a peer: not as many sums as were asked for");
+    co_return Status::InvalidArgument("invalid reply from a peer: wrong number of checksums");
   }
   std::map<uint32_t, Sum> found;
   for (size_t i = 0; i < sums.size(); ++i) {

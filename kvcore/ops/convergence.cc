@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/base/plural.h"
+
 namespace kvfs::ops {
 
 bool Convergence::KeysMatch() const { return differ_in_keys == 0 && comparison.silent().empty(); }
@@ -37,19 +39,20 @@ bool RepairFoundNothing(const Status& status, const admin::RepairResponse& round
 std::string DescribeFileLag(const admin::ExplainResponse& file,
                             const admin::ExplainKeyResponse& record) {
   if (file.dirty_bytes() > 0) {
-    return std::to_string(file.dirty_bytes()) + " bytes are written, and not published yet";
+    return Plural(file.dirty_bytes(), "byte is", "bytes are") + " not yet written back";
   }
   for (const auto& replica : record.homes()) {
     if (!replica.answers() || replica.behind()) {
       return "node " + std::to_string(replica.node_id()) +
-             (replica.answers() ? " has an older record" : " does not answer");
+             (replica.answers() ? " has outdated metadata" : " is unreachable");
     }
   }
   const auto lagging = std::count_if(
       file.chunks().begin(), file.chunks().end(),
       [](const auto& chunk) { return chunk.lacking_size() + chunk.silent_size() > 0; });
   return lagging == 0 ? std::string()
-                      : std::to_string(lagging) + " chunks are not known to be on all their nodes";
+                      : Plural(static_cast<uint64_t>(lagging), "chunk is", "chunks are") +
+                            " not confirmed on all replicas";
 }
 
 }  // namespace kvfs::ops

@@ -87,14 +87,14 @@ TEST(DescribeFileLag, NamesTheFirstStageThatIsIncomplete) {
   admin::ExplainKeyResponse record;
   admin::HomeOfKey* const replica = record.add_homes();
   replica->set_node_id(2);
-  EXPECT_EQ(DescribeFileLag(file, record), "7 bytes are written, and not published yet");
+  EXPECT_EQ(DescribeFileLag(file, record), "7 bytes are not yet written back");
   file.set_dirty_bytes(0);
-  EXPECT_EQ(DescribeFileLag(file, record), "node 2 does not answer");
+  EXPECT_EQ(DescribeFileLag(file, record), "node 2 is unreachable");
   replica->set_answers(true);
   replica->set_behind(true);
-  EXPECT_EQ(DescribeFileLag(file, record), "node 2 has an older record");
+  EXPECT_EQ(DescribeFileLag(file, record), "node 2 has outdated metadata");
   replica->set_behind(false);
-  EXPECT_EQ(DescribeFileLag(file, record), "2 chunks are not known to be on all their nodes");
+  EXPECT_EQ(DescribeFileLag(file, record), "2 chunks are not confirmed on all replicas");
   file.mutable_chunks(0)->clear_lacking();
   file.mutable_chunks(1)->clear_silent();
   EXPECT_EQ(DescribeFileLag(file, record), "");

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "kvcore/base/plural.h"
+
 namespace kvfs::ops {
 namespace {
 
@@ -53,8 +55,8 @@ ScrubFindings ClassifyScrub(const Result<admin::CheckResponse>& items, const Sta
   if (const uint64_t unlisted = UnlistedFindings(*items); unlisted > 0) {
     admin::Problem& rest = findings.problems.emplace_back();
     rest.set_kind("items");
-    rest.set_message(std::to_string(unlisted) +
-                     " more findings are not listed; run scrub again to see which remain");
+    rest.set_message(Plural(unlisted, "more finding is", "more findings are") +
+                     " not listed; run scrub again to see which remain");
   }
   return findings;
 }

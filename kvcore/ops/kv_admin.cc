@@ -91,7 +91,7 @@ Task<AdminResponse> KvAdmin::Get(admin::KvGetRequest request) {
 
 Task<AdminResponse> KvAdmin::Scan(admin::KvScanRequest request) {
   if (request.limit() < 1 || request.limit() > kMaxScanItems) {
-    co_return ErrorResponse(Status::InvalidArgument("a page has 1 to 10,000 items"));
+    co_return ErrorResponse(Status::InvalidArgument("the scan limit must be between 1 and 10,000"));
   }
   const auto client = co_await At(request.level());
   if (!client.ok()) {
@@ -119,8 +119,8 @@ Task<AdminResponse> KvAdmin::Scan(admin::KvScanRequest request) {
 Task<AdminResponse> KvAdmin::Write(Bytes pk, client::Write write, bool force, std::string level) {
   if (IsReserved(pk, pk_tag_) && !force) {
     co_return ErrorResponse(Status::InvalidArgument(
-        "the filesystem keeps this partition key; changing it by hand can destroy files "
-        "(--force does it all the same)"));
+        "this partition key belongs to the filesystem, and changing it can destroy files; "
+        "pass --force to change it anyway"));
   }
   if (const Status valid = replication::CheckUserPk(pk); !valid.ok()) {
     co_return ErrorResponse(valid);

@@ -20,7 +20,7 @@ Result<std::vector<Change>> ChangesOf(const admin::ApplyRequest& request) {
   std::vector<Change> changes;
   for (const auto& told : request.changes()) {
     if (told.kind() > static_cast<uint32_t>(Change::Kind::kSet)) {
-      return Status::InvalidArgument("an unknown kind of change");
+      return Status::InvalidArgument("unknown kind of layout change");
     }
     Change& change = changes.emplace_back();
     change.kind = static_cast<Change::Kind>(told.kind());
@@ -51,7 +51,8 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
   const auto layouts = node_->layouts();
   const ring::Layout& newest = layouts->newest();
   if (newest.id() != ring::LayoutId{request.base_number(), request.base_hash()}) {
-    co_return ErrorResponse(Status::Conflict("the layout has changed: look at the plan again"));
+    co_return ErrorResponse(
+        Status::Conflict("the layout changed after the plan was made; run the command again"));
   }
   const auto changes = ChangesOf(request);
   if (!changes.ok()) {
@@ -67,7 +68,7 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
         member.node != node_->self() && !view->IsAlive(member.node)) {
       co_return ErrorResponse(Status::InvalidArgument(
           "node " + std::to_string(member.node) +
-          " is not there: start it with kvfsd --join; it is known a few seconds later"));
+          " is not up; start it with kvfsd --join, wait a few seconds and try again"));
     }
   }
   AdminResponse response;

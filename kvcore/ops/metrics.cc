@@ -133,47 +133,52 @@ void AddEngineMetrics(const admin::EngineStats& stats, MetricList* list) {
     return MetricList::Labels{{"level", std::to_string(level)}};
   };
   for (int i = 0; i < stats.levels_size(); ++i) {
-    list->Gauge("kvfs_engine_level_tables", "Tables of each level of the tree.",
-                bytes(stats.levels(i).tables()), level_name(i));
-  }
-  for (int i = 0; i < stats.levels_size(); ++i) {
-    list->Gauge("kvfs_engine_level_bytes", "Their size.", bytes(stats.levels(i).bytes()),
+    list->Gauge("kvfs_engine_level_tables", "SSTables by level.", bytes(stats.levels(i).tables()),
                 level_name(i));
   }
-  list->Gauge("kvfs_engine_memtable_bytes", "Written and not in a table yet.",
+  for (int i = 0; i < stats.levels_size(); ++i) {
+    list->Gauge("kvfs_engine_level_bytes", "Size of the SSTables by level.",
+                bytes(stats.levels(i).bytes()), level_name(i));
+  }
+  list->Gauge("kvfs_engine_memtable_bytes", "Size of the memtables.",
               bytes(stats.memtable_bytes()));
-  list->Gauge("kvfs_engine_log_bytes", "Log files, spare ones included.", bytes(stats.log_bytes()));
-  list->Gauge("kvfs_engine_blob_bytes", "Blob files.", bytes(stats.blob_bytes()));
-  list->Gauge("kvfs_engine_blob_garbage_bytes", "What of the blob files is not needed any more.",
+  list->Gauge("kvfs_engine_log_bytes", "Size of the commit logs, including spare files.",
+              bytes(stats.log_bytes()));
+  list->Gauge("kvfs_engine_blob_bytes", "Size of the blob files.", bytes(stats.blob_bytes()));
+  list->Gauge("kvfs_engine_blob_garbage_bytes", "Bytes of garbage in the blob files.",
               bytes(stats.blob_garbage_bytes()));
-  list->Gauge("kvfs_engine_disk_bytes", "Everything in the data directory.",
-              bytes(stats.disk_bytes()));
-  list->Gauge("kvfs_engine_waiting_deletion_bytes", "Files that are not needed any more.",
+  list->Gauge("kvfs_engine_disk_bytes", "Size of the data directory.", bytes(stats.disk_bytes()));
+  list->Gauge("kvfs_engine_waiting_deletion_bytes", "Size of obsolete files awaiting deletion.",
               bytes(stats.waiting_deletion_bytes()));
-  list->Gauge("kvfs_engine_memory_bytes", "Memory the engine holds.", bytes(stats.memory_bytes()));
-  list->Gauge("kvfs_engine_compaction_debt_bytes", "What is to be compacted.",
+  list->Gauge("kvfs_engine_memory_bytes", "Memory used by the storage engine.",
+              bytes(stats.memory_bytes()));
+  list->Gauge("kvfs_engine_compaction_debt_bytes", "Bytes awaiting compaction.",
               bytes(stats.pending_compaction_bytes()));
-  list->Gauge("kvfs_engine_compactions_running", "Compactions under way.",
+  list->Gauge("kvfs_engine_compactions_running", "Compactions in progress.",
               bytes(stats.running_compactions()));
-  list->Gauge("kvfs_engine_read_only", "1 after an error that stops all writing.",
+  list->Gauge("kvfs_engine_read_only", "1 if an error has made the store read-only, else 0.",
               stats.background_error().empty() ? 0 : 1);
-  list->Gauge("kvfs_engine_cache_bytes", "The block cache.", bytes(stats.cache_bytes()));
-  list->Counter("kvfs_engine_cache_hits_total", "Blocks found in it.", bytes(stats.cache_hits()));
-  list->Counter("kvfs_engine_cache_misses_total", "Blocks read from the disk.",
+  list->Gauge("kvfs_engine_cache_bytes", "Size of the block cache.", bytes(stats.cache_bytes()));
+  list->Counter("kvfs_engine_cache_hits_total", "Block cache hits.", bytes(stats.cache_hits()));
+  list->Counter("kvfs_engine_cache_misses_total", "Block cache misses.",
                 bytes(stats.cache_misses()));
-  list->Counter("kvfs_engine_user_written_bytes_total", "What users of the engine wrote.",
+  list->Counter("kvfs_engine_user_written_bytes_total", "Bytes submitted to the storage engine.",
                 bytes(stats.user_bytes_written()));
-  list->Counter("kvfs_engine_disk_written_bytes_total", "What that came to on the disk.",
-                bytes(stats.disk_bytes_written()));
-  list->Counter("kvfs_engine_syncs_total", "Calls of fdatasync for those who asked for one.",
+  list->Counter("kvfs_engine_disk_written_bytes_total",
+                "Bytes that the storage engine wrote to disk.", bytes(stats.disk_bytes_written()));
+  list->Counter("kvfs_engine_syncs_total", "Calls of fdatasync made for durable writes.",
                 bytes(stats.syncs()));
-  list->Counter("kvfs_engine_flushes_total", "Memtables made tables.", bytes(stats.flushes()));
-  list->Counter("kvfs_engine_compactions_total", "Compactions.", bytes(stats.compactions()));
-  list->Counter("kvfs_engine_delays_total", "Writers held back a little.", bytes(stats.delays()));
-  list->Counter("kvfs_engine_delay_seconds_total", "For so long in all.",
+  list->Counter("kvfs_engine_flushes_total", "Memtables flushed to SSTables.",
+                bytes(stats.flushes()));
+  list->Counter("kvfs_engine_compactions_total", "Compactions completed.",
+                bytes(stats.compactions()));
+  list->Counter("kvfs_engine_delays_total", "Times that writes were throttled.",
+                bytes(stats.delays()));
+  list->Counter("kvfs_engine_delay_seconds_total", "Seconds that writes were throttled.",
                 bytes(stats.delay_micros()) / 1e6);
-  list->Counter("kvfs_engine_stalls_total", "Writers stopped.", bytes(stats.stalls()));
-  list->Counter("kvfs_engine_stall_seconds_total", "For so long in all.",
+  list->Counter("kvfs_engine_stalls_total", "Times that writes were stalled.",
+                bytes(stats.stalls()));
+  list->Counter("kvfs_engine_stall_seconds_total", "Seconds that writes were stalled.",
                 bytes(stats.stall_micros()) / 1e6);
 }
 

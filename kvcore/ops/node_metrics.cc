@@ -45,11 +45,11 @@ constexpr std::array kNamedMethods =
 void AddRequests(const node::RequestMeters& requests, MetricList* list) {
   for (const auto& [method, name] : kNamedMethods) {
     list->Histogram("kvfs_request_seconds",
-                    "Requests carried out by this node, by kind, with what they waited for others.",
+                    "Request latency by method, including waits for other nodes.",
                     requests.Of(method), {{"method", name}});
   }
   for (const auto& [method, name] : kNamedMethods) {
-    list->Counter("kvfs_request_failures_total", "Those that ended with an error.",
+    list->Counter("kvfs_request_failures_total", "Failed requests by method.",
                   static_cast<double>(requests.Of(method).failures), {{"method", name}});
   }
 }
@@ -73,7 +73,7 @@ void AddMembers(const membership::View& view, MetricList* list) {
     }
   }
   for (const auto& [state, count] : counts) {
-    list->Gauge("kvfs_members", "Nodes by what this one believes of them, itself included.", count,
+    list->Gauge("kvfs_members", "Nodes by state as seen by this node, including itself.", count,
                 {{"state", state}});
   }
 }
@@ -111,49 +111,53 @@ void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
     AddMembers(*view, list);
   }
   if (const auto hints = DescribeHints(node); hints.ok()) {
-    list->Gauge("kvfs_hinted_chunks", "Chunks put here without a majority, to be handed over.",
+    list->Gauge("kvfs_hinted_chunks", "Chunks awaiting hinted handoff.",
                 static_cast<double>(hints->chunks()));
     list->Gauge("kvfs_unmerged_keys",
-                "Partition keys written without a majority, counted to 10,000.",
+                "Unmerged partition keys written without a quorum, up to 10,000.",
                 static_cast<double>(hints->unmerged_keys()));
     double behind = 0;
     for (const auto& home : hints->behind()) {
       behind += static_cast<double>(home.keys());
     }
-    list->Gauge("kvfs_lagging_keys", "Partition keys that another home is known to have missed.",
+    list->Gauge("kvfs_lagging_keys", "Partition keys with writes that another replica has missed.",
                 behind);
   }
   if (const auto suspects = node->replica()->store.RecoveringPartitions(); suspects.ok()) {
-    list->Gauge("kvfs_rebuilding_partitions", "Partitions that are rebuilt from the other homes.",
+    list->Gauge("kvfs_rebuilding_partitions", "Partitions being recovered from other replicas.",
                 static_cast<double>(suspects->size()));
   }
-  list->Counter("kvfs_client_waits_total",
-                "Requests that waited, as their client had more under way than it may.",
+  list->Counter("kvfs_client_waits_total", "Requests delayed or refused by per-client limits.",
                 static_cast<double>(node->clients().held_back()));
   const antientropy::Scrubber::Counts scrubbed = node->scrubber()->GetCounts();
-  list->Counter("kvfs_scrub_passes_total", "Scheduled scrubs that have come to their end.",
+  list->Counter("kvfs_scrub_passes_total", "Background scrubs completed.",
                 static_cast<double>(scrubbed.passes));
-  list->Counter("kvfs_scrub_read_bytes_total", "What scheduled scrubs have read.",
+  list->Counter("kvfs_scrub_read_bytes_total", "Bytes read by background scrubs.",
                 static_cast<double>(scrubbed.read_bytes));
   list->Counter("kvfs_mended_chunks_total",
-                "Chunks whose damaged or missing bytes were brought from another home.",
+                "Damaged or missing chunks repaired from another replica.",
                 static_cast<double>(scrubbed.mended_chunks));
-  list->Counter("kvfs_mend_failures_total", "Damage that was found and could not be mended.",
+  list->Counter("kvfs_mend_failures_total", "Failed attempts to repair damaged data.",
                 static_cast<double>(scrubbed.failures));
   const antientropy::AntiEntropy::Counts rounds = node->anti_entropy()->GetCounts();
-  list->Counter("kvfs_antientropy_rounds_total", "Comparisons with all other homes.",
+  list->Counter("kvfs_antientropy_rounds_total", "Anti-entropy rounds completed.",
                 static_cast<double>(rounds.rounds));
-  list->Counter("kvfs_antientropy_calm_rounds_total", "Those in which nothing differed.",
+  list->Counter("kvfs_antientropy_calm_rounds_total",
+                "Anti-entropy rounds that found no difference.",
                 static_cast<double>(rounds.calm_rounds));
-  list->Counter("kvfs_antientropy_healed_total", "Partition keys and chunks brought up to date.",
+  list->Counter("kvfs_antientropy_healed_total",
+                "Partition keys and chunks repaired by anti-entropy.",
                 static_cast<double>(rounds.healed));
-  list->Counter("kvfs_antientropy_failures_total", "Those that could not be, yet.",
+  list->Counter("kvfs_antientropy_failures_total",
+                "Partition keys and chunks that anti-entropy failed to repair.",
                 static_cast<double>(rounds.failed));
-  list->Counter("kvfs_antientropy_unheard_total", "Homes that did not answer a comparison.",
+  list->Counter("kvfs_antientropy_unheard_total",
+                "Replicas that were unreachable during an anti-entropy round.",
                 static_cast<double>(rounds.unheard));
   if (rounds.last_calm_micros != 0) {
     list->Gauge(
-        "kvfs_antientropy_calm_age_seconds", "Since the last comparison in which nothing differed.",
+        "kvfs_antientropy_calm_age_seconds",
+        "Seconds since the last anti-entropy round that found no difference.",
         static_cast<double>(node->env().clock->MonotonicMicros() - rounds.last_calm_micros) / 1e6);
   }
 }

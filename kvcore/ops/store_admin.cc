@@ -92,8 +92,9 @@ void StoreAdmin::AddMetrics(MetricList* list) {
   FillEngineStats(node_->db()->GetStats(), &engine);
   AddEngineMetrics(engine, list);
   const replication::Primary::Stats commits = node_->GetCommitStats();
-  list->Counter("kvfs_commits_total", "Transactions.", static_cast<double>(commits.commits));
-  list->Counter("kvfs_commit_conflicts_total", "Those refused because an assert did not hold.",
+  list->Counter("kvfs_commits_total", "Transactions committed.",
+                static_cast<double>(commits.commits));
+  list->Counter("kvfs_commit_conflicts_total", "Transactions rejected by a failed precondition.",
                 static_cast<double>(commits.conflicts));
 }
 
@@ -119,7 +120,7 @@ Task<AdminResponse> StoreAdmin::Handle(AdminRequest request) {
       response = CheckStoreOf(node_->identity(), request.check(), false, node_->store());
       break;
     default:
-      response = ErrorResponse(Status::InvalidArgument("not a command of the store"));
+      response = ErrorResponse(Status::InvalidArgument("the store does not handle this command"));
   }
   co_return response;
 }
@@ -172,7 +173,7 @@ Task<Status> StoreAdmin::Contribute(admin::StatusResponse* status) {
 Task<AdminResponse> StoreAdmin::ChunkInfo(admin::ChunkInfoRequest request) {
   client::ChunkId id;
   if (request.hash().size() != id.size()) {
-    co_return ErrorResponse(Status::InvalidArgument("the hash of a chunk has 32 bytes"));
+    co_return ErrorResponse(Status::InvalidArgument("a chunk hash must be 32 bytes long"));
   }
   std::memcpy(id.data(), request.hash().data(), id.size());
   const auto info = co_await node_->client()->GetChunkInfo(id);
@@ -193,7 +194,8 @@ Task<AdminResponse> StoreAdmin::ChunkInfo(admin::ChunkInfoRequest request) {
 
 Task<AdminResponse> StoreAdmin::Checkpoint(admin::CheckpointRequest request) {
   if (!request.directory().starts_with('/')) {
-    co_return ErrorResponse(Status::InvalidArgument("the directory must be an absolute path"));
+    co_return ErrorResponse(
+        Status::InvalidArgument("the checkpoint directory must be an absolute path"));
   }
   Status done = co_await node_->Checkpoint(request.directory());
   if (!done.ok()) {

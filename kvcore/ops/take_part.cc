@@ -27,7 +27,7 @@ Result<Bytes> RequestFor(const ring::Layout& layout, const ring::Member& self) {
   if (self.datacentre.empty()) {
     if (layout.spec().datacentres.size() != 1) {
       return Status::InvalidArgument(
-          "there are several datacentres: say which this node stands in");
+          "the cluster has several datacentres; restart this node with its datacentre set");
     }
     change->set_datacentre(layout.spec().datacentres.front().name);
   }
@@ -40,7 +40,7 @@ Task<Status> Ask(node::ClusterNode* node, env::NodeId member, Bytes request) {
                                                         std::move(request), kAnswerMicros));
   AdminResponse response;
   if (!response.ParseFromString(answer)) {
-    co_return Status::Corruption("an answer that cannot be read");
+    co_return Status::Corruption("cannot parse the node's reply");
   }
   co_return StatusOf(response);
 }
@@ -59,7 +59,7 @@ Task<void> TakePart(node::ClusterNode* node, ring::Member self, const std::atomi
     }
     const std::vector<ring::Member>& members = newest.members();
     const env::NodeId asked = members[turn % members.size()].node;
-    Status status = Status::Busy("another change of the layout is under way");
+    Status status = Status::Busy("another layout change is in progress");
     if (!layouts->stage().in_transition) {
       auto request = RequestFor(newest, self);
       status = request.status();

@@ -51,30 +51,30 @@ void MountObservation::AddMetrics(ops::MetricList* list) {
   for (uint32_t opcode = 0; opcode < OperationMeters::kOpcodes; ++opcode) {
     if (const char* const name = OperationMeters::NameOf(opcode); name != nullptr) {
       list->Histogram("kvfs_fuse_operation_seconds",
-                      "What the kernel asked for, from the request to the reply.",
+                      "Latency of FUSE operations, from request to reply.",
                       mount_->operations().Of(opcode), {{"operation", name}});
     }
   }
   for (uint32_t opcode = 0; opcode < OperationMeters::kOpcodes; ++opcode) {
     if (const char* const name = OperationMeters::NameOf(opcode); name != nullptr) {
-      list->Counter("kvfs_fuse_errors_total", "Those that were answered with an errno.",
-                    static_cast<double>(mount_->operations().Of(opcode).failures),
-                    {{"operation", name}});
+      list->Counter(
+          "kvfs_fuse_errors_total", "FUSE operations that returned an error, including ENOENT.",
+          static_cast<double>(mount_->operations().Of(opcode).failures), {{"operation", name}});
     }
   }
   const auto number = [](uint64_t value) { return static_cast<double>(value); };
   const fs::Vfs::Stats stats = vfs_->GetStats();
-  list->Gauge("kvfs_fuse_in_flight", "Requests of the kernel that are being served.",
+  list->Gauge("kvfs_fuse_in_flight", "FUSE requests in progress.",
               static_cast<double>(mount_->InFlightCount()));
-  list->Gauge("kvfs_mount_dirty_bytes", "Written and not published yet.",
+  list->Gauge("kvfs_mount_dirty_bytes", "Bytes of buffered writes not yet written back.",
               number(stats.files.dirty_bytes));
-  list->Gauge("kvfs_mount_cached_bytes", "The chunk cache.", number(stats.files.cached_bytes));
+  list->Gauge("kvfs_mount_cached_bytes", "Size of the chunk cache.",
+              number(stats.files.cached_bytes));
   list->Gauge("kvfs_mount_open_files", "Open files.", number(stats.files.open_files));
-  list->Gauge("kvfs_mount_remembered_inodes", "Inodes that the kernel knows.",
+  list->Gauge("kvfs_mount_remembered_inodes", "Inodes referenced by the kernel.",
               number(stats.remembered_inodes));
-  list->Counter("kvfs_mount_cache_hits_total", "Chunks found in the cache.",
-                number(stats.files.cache_hits));
-  list->Counter("kvfs_mount_cache_misses_total", "Chunks asked of the store.",
+  list->Counter("kvfs_mount_cache_hits_total", "Chunk cache hits.", number(stats.files.cache_hits));
+  list->Counter("kvfs_mount_cache_misses_total", "Chunk cache misses.",
                 number(stats.files.cache_misses));
 }
 

@@ -56,13 +56,13 @@ std::string GetLevel() {
 Status SetLevel(const std::string& wanted) {
   for (const auto& [level, name] : kLevels) {
     if (name == wanted) {
-      spdlog::info("the log level is {} from now on", wanted);
+      spdlog::info("log level set to {}", wanted);
       spdlog::set_level(level);
       return Status::Ok();
     }
   }
   return Status::InvalidArgument("'" + wanted +
-                                 "' is no log level; there are error, warning, info, debug");
+                                 "' is not a log level; use error, warning, info or debug");
 }
 
 }  // namespace
@@ -77,7 +77,7 @@ Status ProcessAdmin::Set(const std::string& name, const std::string& value) {
   for (const Setting& setting : settings_) {
     if (setting.name == name) {
       KVFS_RETURN_IF_ERROR(setting.set(value));
-      spdlog::info("{} is {} from now on", name, setting.get());
+      spdlog::info("{} set to {}", name, setting.get());
       return Status::Ok();
     }
     names += (names.empty() ? "" : ", ") + setting.name;
@@ -85,10 +85,11 @@ Status ProcessAdmin::Set(const std::string& name, const std::string& value) {
   for (const auto& option : options_) {
     if (option.first == name) {
       return Status::InvalidArgument(name + " cannot be changed while " + program_ +
-                                     " runs: start it anew with another value");
+                                     " is running; restart it with the new value");
     }
   }
-  return Status::NotFound("there is no option '" + name + "'; these can be set: " + names);
+  return Status::NotFound("unknown option '" + name + "'; the options that can be set are " +
+                          names);
 }
 
 void ProcessAdmin::RegisterWith(ops::AdminService* service) {
@@ -129,15 +130,15 @@ Task<ops::AdminResponse> ProcessAdmin::Handle(ops::AdminRequest request) {
 }
 
 void ProcessAdmin::AddMetrics(ops::MetricList* list) {
-  list->Gauge("kvfs_build_info", "1; the labels say which program of which version this is.", 1,
+  list->Gauge("kvfs_build_info", "Always 1; the labels give the program and its version.", 1,
               {{"program", program_}, {"version", kVersion}});
-  list->Gauge("kvfs_uptime_seconds", "Since the start of the process.",
+  list->Gauge("kvfs_uptime_seconds", "Seconds since the process started.",
               std::chrono::duration<double>(std::chrono::steady_clock::now() - started_).count());
   list->Gauge("process_resident_memory_bytes", "Resident memory of the process.", ResidentBytes());
   list->Gauge("process_open_fds", "Open file descriptors.", OpenFiles());
   rusage usage{};
   getrusage(RUSAGE_SELF, &usage);
-  list->Counter("process_cpu_seconds_total", "Processor time, user and system.",
+  list->Counter("process_cpu_seconds_total", "User and system CPU time in seconds.",
                 Seconds(usage.ru_utime) + Seconds(usage.ru_stime));
 }
 

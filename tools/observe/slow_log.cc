@@ -4,6 +4,7 @@
 #include <mutex>
 #include <utility>
 
+#include "kvcore/base/plural.h"
 #include "kvcore/env/request_scope.h"
 #include "tools/common/log/log.h"
 
@@ -45,7 +46,7 @@ class SlowLog::Lines : public std::enable_shared_from_this<Lines> {
       count = std::exchange(left_out_, 0);
     }
     if (count != 0) {
-      LogWith(spdlog::level::warn, "slow: " + std::to_string(count) + " more, which are left out",
+      LogWith(spdlog::level::warn, "slow: " + Plural(count, "more operation") + " not logged",
               {{"left_out", count}});
     }
   }
@@ -89,8 +90,8 @@ Result<int64_t> ParseSlowMillis(std::string_view text) {
   if (error != std::errc() || end != text.data() + text.size() || millis < 0 ||
       millis > SlowLog::kMostMillis) {
     return Status::InvalidArgument("'" + std::string(text) +
-                                   "': from how many milliseconds on an operation is slow is 1 to "
-                                   "3,600,000; 0: none is");
+                                   "' is not a valid slow-log threshold; use 1 to 3600000 "
+                                   "milliseconds, or 0 to turn the slow log off");
   }
   return millis;
 }

@@ -98,7 +98,8 @@ TEST_F(SlowLogTest, OfManyOnlyTheFirstAreWrittenAndTheOthersCounted) {
   }
   EXPECT_EQ(TakeLines().size(), SlowLog::kLines);
   steps_.Advance(SlowLog::kPeriodMicros);
-  EXPECT_THAT(TakeLines(), ::testing::ElementsAre(EndsWith("slow: 1000 more, which are left out")));
+  EXPECT_THAT(TakeLines(),
+              ::testing::ElementsAre(EndsWith("slow: 1000 more operations not logged")));
   log.Write(1, "read", {});
   EXPECT_EQ(TakeLines().size(), 1u);
   steps_.Advance(2 * SlowLog::kPeriodMicros);
