@@ -2,10 +2,13 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <cstring>
 #include <utility>
 
 #include "fs/meta/fsck/fsck.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
 #include "fs/meta/namespace/paths.h"
 #include "fs/vfs/admin/conflict_list.h"
 #include "fs/vfs/admin/explain.h"
@@ -119,7 +122,7 @@ Status CheckCopiesRemovable(const fs::ListedConflict& conflict, const fs::Vfs& v
         why = "may be the only version left: " + file + " is gone";
         break;
       case fs::KeepReason::kOtherType:
-        why = "is not a version of what " + file + " is now: one is a directory or of another type";
+        why = "cannot be compared with " + file + ": they differ in type or are directories";
         break;
       case fs::KeepReason::kEdited:
         why = "has been edited since the conflict";
@@ -133,6 +136,26 @@ Status CheckCopiesRemovable(const fs::ListedConflict& conflict, const fs::Vfs& v
                         "again, or pass --keep-both.");
   }
   return Status::Ok();
+}
+
+// Reads only the index of conflicts and resolves no paths, so the cost is a few reads however large
+// the filesystem is.
+Task<AdminResponse> CountConflicts(client::Client* client, uint32_t limit) {
+  const Bytes prefix = fs::keys::ConflictNotePrefix();
+  fs::ItemPages pages(client, fs::keys::ConflictsPk(client->info().realm), prefix,
+                      fs::keys::PrefixEnd(prefix), limit + 1);
+  uint32_t count = 0;
+  while (pages.HasMore() && count <= limit) {
+    const auto items = co_await pages.Next();
+    if (!items.ok()) {
+      co_return ops::ErrorResponse(FromErrno(items.error()).Annotate("cannot count the conflicts"));
+    }
+    count += static_cast<uint32_t>(items->size());
+  }
+  AdminResponse response;
+  response.mutable_conflicts()->set_count(std::min(count, limit));
+  response.mutable_conflicts()->set_count_is_more(count > limit);
+  co_return response;
 }
 
 }  // namespace
@@ -188,7 +211,8 @@ Task<AdminResponse> FilesystemAdmin::Handle(AdminRequest request) {
       response = co_await Quota(request.quota());
       break;
     default:
-      response = ops::ErrorResponse(Status::InvalidArgument("not a command of the filesystem"));
+      response = ops::ErrorResponse(
+          Status::InvalidArgument("the filesystem does not handle this command"));
       break;
   }
   co_return response;
@@ -231,7 +255,7 @@ Task<AdminResponse> FilesystemAdmin::Check(AdminRequest request) {
   walk_.directories = 0;
   if (!report.ok()) {
     co_return ops::ErrorResponse(
-        FromErrno(report.error()).Annotate("the filesystem cannot be walked"));
+        FromErrno(report.error()).Annotate("cannot traverse the filesystem"));
   }
   AddFsckReport(*report, response.mutable_check());
   co_return response;
@@ -240,6 +264,9 @@ Task<AdminResponse> FilesystemAdmin::Check(AdminRequest request) {
 Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) {
   constexpr size_t kMostListed = 1000;
   constexpr uint32_t kMostBytes = 1u << 20;
+  if (request.only_count()) {
+    co_return co_await CountConflicts(client_, kMostListed);
+  }
   auto found = co_await fs::ListConflicts(client_, env_, request.path(), kMostListed);
   if (!found.ok()) {
     co_return ops::ErrorResponse(FromErrno(found.error()).Annotate(request.path()));
@@ -259,7 +286,8 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
                                              kMostBytes);
       if (!bytes.ok()) {
         co_return ops::ErrorResponse(
-            FromErrno(bytes.error()).Annotate("the ancestor of " + request.path()));
+            FromErrno(bytes.error())
+                .Annotate("cannot read the common ancestor of " + request.path()));
       }
       response.mutable_conflicts()->set_ancestor_bytes(std::move(*bytes));
     }

@@ -6,6 +6,7 @@
 #include <optional>
 #include <thread>
 
+#include "kvcore/base/plural.h"
 #include "kvcore/ops/findings.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/cluster_of.h"
@@ -35,6 +36,7 @@ class StatusSource {
     admin::StatusResponse status = std::move(*response.mutable_status());
     if (!cluster_flags_.has_value()) {
       AddMoves(daemon_.get(), &status);
+      AddConflicts(&status);
       return status;
     }
     const auto answer = AskCluster(request);
@@ -46,14 +48,17 @@ class StatusSource {
       return status;
     }
     admin::Warning* const warning = status.mutable_cluster()->add_warnings();
-    warning->set_message("nothing is known of the nodes of " + cluster_flags_->cluster + ": " +
+    warning->set_message("Cannot get the status of cluster " + cluster_flags_->cluster + ": " +
                          answer.error().message());
     // A cluster that is connected and still fails has refused this key.
     const bool unreachable = cluster_ == nullptr;
     warning->set_kind(unreachable ? "no-answer" : "not-told");
     warning->set_is_note(!unreachable);
-    warning->set_advice(unreachable ? "look whether kvfsd runs there, and at the network"
-                                    : "name another key with --key and --allow");
+    warning->set_advice(unreachable ? "Check that the nodes are running, and check the network."
+                                    : "Pass an admin key with --key and --allow.");
+    if (!unreachable) {  // otherwise the mount would wait for the cluster
+      AddConflicts(&status);
+    }
     return status;
   }
 
@@ -76,26 +81,37 @@ class StatusSource {
     admin::Warning* const note = status->mutable_cluster()->add_warnings();
     note->set_kind("moving");
     note->set_is_note(true);
-    note->set_message("the members have changed; " + std::to_string(answer->transfers().moving()) +
-                      " partitions are not yet where they are to be");
-    note->set_advice("nothing: `kvfs-admin transfers` shows how far each node is");
+    note->set_message("The layout is changing: " +
+                      Plural(answer->transfers().moving(), "partition") + " left to move.");
+    note->set_advice("Wait; `kvfs-admin transfers` shows the progress of each node.");
   }
 
   // Asks the mount, because the nodes know nothing about files.
   void AddConflicts(admin::StatusResponse* status) {
+    if (!status->has_filesystem()) {
+      return;
+    }
     ops::AdminRequest request;
-    request.mutable_conflicts();
+    request.mutable_conflicts()->set_only_count(true);
     const auto answer = daemon_->Ask(request);
-    if (!answer.ok() || answer->conflicts().conflicts().empty()) {
+    if (!answer.ok()) {
+      return;
+    }
+    const admin::ConflictsResponse& found = answer->conflicts();
+    const uint32_t count =
+        found.has_count() ? found.count() : static_cast<uint32_t>(found.conflicts_size());
+    status->mutable_filesystem()->set_unresolved_conflicts(count);
+    status->mutable_filesystem()->set_unresolved_conflicts_is_more(found.count_is_more());
+    if (count == 0 || !status->has_cluster()) {
       return;
     }
     admin::Warning* const note = status->mutable_cluster()->add_warnings();
     note->set_kind("conflicts");
     note->set_is_note(true);
-    note->set_message(std::to_string(answer->conflicts().conflicts_size()) +
-                      " times two sides have changed the same; all versions are kept");
-    note->set_advice("`kvfs-admin conflicts list " + status->filesystem().mountpoint() +
-                     "` names them, `conflicts resolve` settles them");
+    note->set_message((found.count_is_more() ? "More than " : "") +
+                      Plural(count, "unresolved conflict") + ". All versions are kept.");
+    note->set_advice("Run `kvfs-admin conflicts list " + status->filesystem().mountpoint() +
+                     "`, then `kvfs-admin conflicts resolve` on each path.");
   }
 
   std::unique_ptr<Asker> daemon_;
@@ -121,7 +137,7 @@ Result<int> StatusCommand(const AdminFlags& flags, bool watch) {
     if (status.ok()) {
       Print(flags, *status);
     } else {
-      std::printf("kvfs-admin status: %s\n", status.error().message().c_str());
+      PrintText("kvfs-admin status: " + status.error().message() + "\n");
     }
     if (std::fflush(stdout) != 0) {
       return kExitFailed;  // the reader has gone

@@ -26,8 +26,9 @@ Result<Bytes> ParseKey(std::string_view text) {
     const std::string_view digits = text.substr(kHexPrefix.size());
     if (digits.empty() || digits.size() % 2 != 0 ||
         !std::all_of(digits.begin(), digits.end(), [](char c) { return Digit(c) >= 0; })) {
-      return Status::InvalidArgument("'" + std::string(text) +
-                                     "' is not 0x and an even number of hexadecimal digits");
+      return Status::InvalidArgument(
+          "'" + std::string(text) +
+          "' is not a valid key: 0x must be followed by an even number of hexadecimal digits");
     }
     Bytes key;
     for (size_t i = 0; i < digits.size(); i += 2) {
@@ -40,8 +41,9 @@ Result<Bytes> ParseKey(std::string_view text) {
     uint64_t ino = 0;
     const auto [end, error] = std::from_chars(number.data(), number.data() + number.size(), ino);
     if (error != std::errc() || end != number.data() + number.size()) {
-      return Status::InvalidArgument("'" + std::string(text) +
-                                     "' is not dir: and the inode number of a directory");
+      return Status::InvalidArgument(
+          "'" + std::string(text) +
+          "' is not a valid key: dir: must be followed by a directory's inode number");
     }
     return fs::keys::DirectoryPk(ino);
   }

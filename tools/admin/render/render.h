@@ -11,6 +11,9 @@ namespace kvfs::tools {
 
 inline std::string Count(uint64_t value) { return std::to_string(value); }
 
+// Returns false for the placeholder that a layout gives to nodes without a datacentre.
+inline bool IsNamedDatacentre(const std::string& name) { return !name.empty() && name != "here"; }
+
 nlohmann::json ToJson(const admin::StatusResponse& status);
 nlohmann::json ToJson(const admin::EngineStats& stats);
 nlohmann::json ToJson(const admin::ExplainResponse& explain);

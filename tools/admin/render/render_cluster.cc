@@ -1,8 +1,10 @@
 // A cluster and its items, as JSON and as text.
 #include <algorithm>
 #include <cstdio>
+#include <set>
 
 #include "kvcore/base/bytes.h"
+#include "kvcore/base/plural.h"
 #include "tools/admin/render/key_text.h"
 #include "tools/admin/render/render.h"
 #include "tools/common/cli/size.h"
@@ -25,13 +27,6 @@ std::string Hash(uint64_t hash) {
 
 std::string Short(const std::string& name, size_t most) {
   return name.empty() ? "-" : name.size() <= most ? name : name.substr(0, most - 1) + "~";
-}
-
-std::string Percent(uint64_t part, uint64_t whole) {
-  char text[32];
-  std::snprintf(text, sizeof(text), "%.1f %%",
-                whole == 0 ? 0.0 : 100.0 * static_cast<double>(part) / static_cast<double>(whole));
-  return text;
 }
 
 // In lines that fit: the first begins with `first`, the later ones with two blanks.
@@ -68,6 +63,32 @@ std::string DotText(const admin::KvSibling& sibling) {
   return "[" + Hash(sibling.epoch()) + ", " + Count(sibling.counter()) + "]";
 }
 
+// Explains the ST column: always the three common codes, and any other that occurs in `nodes`.
+std::string StateLegend(const google::protobuf::RepeatedPtrField<admin::NodeStatus>& nodes) {
+  std::string out = "UN = up, SN = suspected to be down, DN = down\n";
+  std::set<std::string> explained = {"UN", "SN", "DN"};
+  for (const auto& node : nodes) {
+    const std::string& code = node.code();
+    if (!explained.insert(code).second) {
+      continue;
+    }
+    const char* const state = code.starts_with('S')   ? "suspected to be down"
+                              : code.starts_with('D') ? "down"
+                              : code.starts_with('L') ? "stopped cleanly"
+                                                      : "up";
+    const char* const role = code.ends_with('J')   ? "; not in the layout"
+                             : code.ends_with('C') ? "; coordinator only (weight 0)"
+                                                   : "";
+    out += code + " = " + state + role + "\n";
+  }
+  return out;
+}
+
+// The queried node may not have learned the address of a member yet.
+std::string AddressText(const admin::NodeStatus& node) {
+  return node.address().empty() ? "?" : node.address();
+}
+
 // What nodes keep for others, and how long ago all of them found what they keep the same elsewhere.
 std::string RepairText(const admin::StatusResponse& status) {
   std::string out;
@@ -82,12 +103,12 @@ std::string RepairText(const admin::StatusResponse& status) {
     }
   }
   if (hints > 0) {
-    out += Count(hints) + " chunks are kept for nodes that were away\n";
+    out += Plural(hints, "chunk") + " awaiting handoff to other nodes\n";
   }
   if (!never.empty()) {
-    out += "not yet found the same everywhere since their start: nodes " + never + "\n";
+    out += Wrapped("nodes not yet confirmed in sync since their start:", never);
   } else if (oldest_millis > 0) {
-    out += "last found the same everywhere: " + FormatMicros(1000 * oldest_millis) + " ago\n";
+    out += "replicas last confirmed in sync " + FormatMicros(1000 * oldest_millis) + " ago\n";
   }
   return out;
 }
@@ -184,29 +205,28 @@ std::string ClusterText(const admin::StatusResponse& status) {
   if (cluster.partitions() == 0) {  // nobody has answered
     return WarningsText(cluster);
   }
-  const uint64_t all = uint64_t{cluster.partitions()} * cluster.replicas();
-  std::string out = "layout " + Count(cluster.layout_number()) + " (" +
-                    Hash(cluster.layout_hash()) + "), " + Count(cluster.partitions()) +
-                    " partitions, " + Count(cluster.replicas()) +
-                    (cluster.replicas() == 1 ? " replica of each\n" : " replicas of each\n") +
-                    "as node " + Count(cluster.node_id()) + " sees it:\n\n";
+  std::string out =
+      "layout " + Count(cluster.layout_number()) + " (" + Hash(cluster.layout_hash()) + "), " +
+      Plural(cluster.partitions(), "partition") + ", " + Plural(cluster.replicas(), "replica") +
+      " of each\n" + "as seen by node " + Count(cluster.node_id()) + ":\n\n";
   std::vector<std::vector<std::string>> rows;
   for (const auto& node : status.nodes()) {
     const bool answers = node.answers();
-    rows.push_back({Count(node.node_id()), node.code(), Short(node.zone(), kShownName),
-                    Count(node.weight()), Count(node.partitions()), Percent(node.partitions(), all),
+    rows.push_back({Count(node.node_id()), node.code(), AddressText(node),
+                    Short(node.zone(), kShownName), Count(node.partitions()),
                     answers ? FormatSize(node.used_bytes()) : "?",
                     answers ? FormatSize(node.capacity_bytes()) : "?",
                     answers ? Count(node.unmerged_keys()) : "?"});
   }
-  out += FormatTable(
-      {"NODE", "ST", "ZONE", "WEIGHT", "PARTS", "SHARE", "USED", "CAPACITY", "UNMERGED"}, rows);
-  out += "\n";
+  out +=
+      FormatTable({"NODE", "ST", "ADDRESS", "ZONE", "PARTS", "USED", "CAPACITY", "UNMERGED"}, rows);
+  out += "\n" + StateLegend(status.nodes()) +
+         "PARTS = partitions stored, UNMERGED = partition keys written without a quorum\n\n";
   if (cluster.not_whole() == 0) {
-    out += "every partition has all its homes\n";
+    out += "all replicas of all partitions are reachable\n";
   } else {
-    out += Count(cluster.not_whole()) + " partitions lack a home, " +
-           Count(cluster.without_majority()) + " have no majority\n";
+    out += Plural(cluster.not_whole(), "partition") + " with an unreachable replica, " +
+           Count(cluster.without_majority()) + " without a quorum\n";
   }
   return out + RepairText(status) + WarningsText(cluster);
 }
@@ -226,13 +246,22 @@ std::string ToText(const admin::MembersResponse& members) {
     for (const uint64_t confirmer : node.confirmers()) {
       confirmers += (confirmers.empty() ? "" : " ") + Count(confirmer);
     }
-    rows.push_back({Count(node.node_id()), node.code(), node.address(),
+    rows.push_back({Count(node.node_id()), node.code(), AddressText(node),
                     Short(node.zone(), kShownName), Short(node.datacentre(), kShownName),
                     Count(node.weight()), Count(node.incarnation()),
                     confirmers.empty() ? "-" : confirmers});
   }
-  return FormatTable(
-      {"NODE", "ST", "ADDRESS", "ZONE", "DATACENTRE", "WEIGHT", "INCARN.", "NOT REACHED BY"}, rows);
+  std::vector<std::string> header = {"NODE",       "ST",     "ADDRESS", "ZONE",
+                                     "DATACENTRE", "WEIGHT", "INCARN.", "NOT REACHED BY"};
+  if (std::none_of(members.nodes().begin(), members.nodes().end(),
+                   [](const auto& node) { return IsNamedDatacentre(node.datacentre()); })) {
+    constexpr int kDatacentreColumn = 4;
+    header.erase(header.begin() + kDatacentreColumn);
+    for (auto& row : rows) {
+      row.erase(row.begin() + kDatacentreColumn);
+    }
+  }
+  return FormatTable(header, rows) + "\n" + StateLegend(members.nodes());
 }
 
 json ToJson(const admin::ExplainKeyResponse& explain) {
@@ -260,14 +289,14 @@ std::string ToText(const admin::ExplainKeyResponse& explain) {
         {Count(home.node_id()),
          holds ? Count(home.epoch_number()) + " of node " + Count(home.epoch_node()) : "-",
          holds ? Count(home.seq()) : "-",
-         !home.answers() ? "no answer: " + Short(home.error(), 40)
+         !home.answers() ? "unreachable: " + Short(home.error(), 38)
          : home.behind() ? "behind"
          : holds         ? "up to date"
-                         : "nothing here"});
+                         : "no data"});
   }
   return "partition key " + FormatKey(explain.pk()) + ", partition " + Count(explain.partition()) +
-         " (place " + Count(explain.place()) + ")\n\n" +
-         FormatTable({"HOME", "EPOCH", "SEQ", "STATE"}, rows);
+         " (ring position " + Count(explain.place()) + ")\n\n" +
+         FormatTable({"NODE", "TERM", "SEQ", "STATE"}, rows);
 }
 
 json ToJson(const admin::KvItem& item) {
@@ -288,7 +317,7 @@ std::string ToText(const admin::KvItem& item) {
   if (item.siblings_size() == 1) {
     return item.siblings(0).value() + "\n";
   }
-  std::string out = Count(static_cast<uint64_t>(item.siblings_size())) + " versions:\n";
+  std::string out = Plural(static_cast<uint64_t>(item.siblings_size()), "version") + ":\n";
   for (const auto& sibling : item.siblings()) {
     out += DotText(sibling) + " " + (sibling.tombstone() ? "deleted" : ValueText(sibling.value())) +
            "\n";
@@ -314,7 +343,7 @@ std::string ToText(const admin::KvScanResponse& page) {
     }
   }
   if (page.more()) {
-    out += "... and more (--begin behind the last one, or a higher --limit)\n";
+    out += "... more items follow; raise --limit, or continue with --begin\n";
   }
   return out.empty() ? "no items\n" : out;
 }

@@ -11,17 +11,22 @@ namespace {
 
 // Names need not be UTF-8; bytes that are not are written as U+FFFD by the final dump.
 json FilesystemJson(const admin::FilesystemStatus& filesystem) {
-  return {{"mountpoint", filesystem.mountpoint()},
-          {"options",
-           std::vector<std::string>(filesystem.options().begin(), filesystem.options().end())},
-          {"dirty_bytes", filesystem.dirty_bytes()},
-          {"cached_bytes", filesystem.cached_bytes()},
-          {"open_files", filesystem.open_files()},
-          {"tracked_inodes", filesystem.tracked_inodes()},
-          {"operations", filesystem.operations()},
-          {"cache_hits", filesystem.cache_hits()},
-          {"cache_misses", filesystem.cache_misses()},
-          {"read_only", filesystem.read_only()}};
+  json out = {{"mountpoint", filesystem.mountpoint()},
+              {"options",
+               std::vector<std::string>(filesystem.options().begin(), filesystem.options().end())},
+              {"dirty_bytes", filesystem.dirty_bytes()},
+              {"cached_bytes", filesystem.cached_bytes()},
+              {"open_files", filesystem.open_files()},
+              {"tracked_inodes", filesystem.tracked_inodes()},
+              {"operations", filesystem.operations()},
+              {"cache_hits", filesystem.cache_hits()},
+              {"cache_misses", filesystem.cache_misses()},
+              {"read_only", filesystem.read_only()}};
+  if (filesystem.has_unresolved_conflicts()) {
+    out["unresolved_conflicts"] = filesystem.unresolved_conflicts();
+    out["unresolved_conflicts_is_more"] = filesystem.unresolved_conflicts_is_more();
+  }
+  return out;
 }
 
 json StoreJson(const admin::StoreStatus& store) {

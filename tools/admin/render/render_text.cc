@@ -3,6 +3,7 @@
 #include <ctime>
 
 #include "kvcore/base/bytes.h"
+#include "kvcore/base/plural.h"
 #include "tools/admin/render/render.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
@@ -57,26 +58,33 @@ void AddEngine(const admin::EngineStats& stats, Facts* facts) {
   facts->Add("block cache",
              FormatSize(stats.cache_bytes()) + ", hits " + Count(stats.cache_hits()) +
                  Share(stats.cache_hits(), stats.cache_hits() + stats.cache_misses()));
-  facts->Add("written", FormatSize(stats.user_bytes_written()) + " by users, " +
-                            FormatSize(stats.disk_bytes_written()) + " to the disk");
+  facts->Add("written", FormatSize(stats.user_bytes_written()) + " submitted, " +
+                            FormatSize(stats.disk_bytes_written()) + " to disk");
   facts->Add("fdatasync calls", Count(stats.syncs()));
-  facts->Add("amplification", Ratio(stats.write_amplification()) + " times written, " +
-                                  Ratio(stats.space_amplification()) + " times the space needed");
+  facts->Add("amplification", "write " + Ratio(stats.write_amplification()) + ", space " +
+                                  Ratio(stats.space_amplification()));
   facts->Add("flushes", Count(stats.flushes()) + ", " + FormatSize(stats.flushed_bytes()));
   facts->Add("compactions", Count(stats.compactions()) + ", " +
                                 FormatSize(stats.compaction_read_bytes()) + " read, " +
                                 FormatSize(stats.compaction_written_bytes()) + " written; " +
-                                Count(stats.running_compactions()) + " under way");
+                                Count(stats.running_compactions()) + " running");
   facts->Add("blob files rewritten",
              Count(stats.blob_rewrites()) + ", " + FormatSize(stats.blob_rewritten_bytes()));
-  facts->Add("to be compacted", FormatSize(stats.pending_compaction_bytes()));
-  facts->Add("to be deleted", FormatSize(stats.waiting_deletion_bytes()));
-  facts->Add("writers held back",
-             Count(stats.delays()) + " times, " + Seconds(stats.delay_micros()) + "; stopped " +
-                 Count(stats.stalls()) + " times, " + Seconds(stats.stall_micros()));
+  facts->Add("compaction backlog", FormatSize(stats.pending_compaction_bytes()));
+  facts->Add("obsolete files", FormatSize(stats.waiting_deletion_bytes()));
+  facts->Add("writes throttled",
+             Plural(stats.delays(), "time") + ", " + Seconds(stats.delay_micros()));
+  facts->Add("writes stalled",
+             Plural(stats.stalls(), "time") + ", " + Seconds(stats.stall_micros()));
   if (!stats.background_error().empty()) {
     facts->Add("STOPPED WRITING", stats.background_error());
   }
+}
+
+std::string ConflictCountText(const admin::FilesystemStatus& filesystem) {
+  return (filesystem.unresolved_conflicts_is_more() ? "more than " : "") +
+         Count(filesystem.unresolved_conflicts()) +
+         (filesystem.unresolved_conflicts() == 0 ? "" : "; see `kvfs-admin conflicts list`");
 }
 
 std::string UtcTime(std::time_t seconds) {
@@ -112,7 +120,7 @@ std::string ToText(const admin::StatusResponse& status) {
     facts.Heading("Daemon");
     facts.Add("version", process.version());
     facts.Add("pid", std::to_string(process.pid()));
-    facts.Add("up", Duration(process.uptime_millis()));
+    facts.Add("uptime", Duration(process.uptime_millis()));
     facts.Add("memory", FormatSize(process.resident_bytes()) +
                             " resident; caches and buffers up to " +
                             FormatSize(process.memory_limit_bytes()));
@@ -130,12 +138,15 @@ std::string ToText(const admin::StatusResponse& status) {
     facts.Add("options", options);
     facts.Add("operations", Count(filesystem.operations()));
     facts.Add("open files", Count(filesystem.open_files()));
-    facts.Add("known inodes", Count(filesystem.tracked_inodes()));
+    facts.Add("cached inodes", Count(filesystem.tracked_inodes()));
     facts.Add("not yet written back", FormatSize(filesystem.dirty_bytes()));
     facts.Add(
         "chunk cache",
         FormatSize(filesystem.cached_bytes()) + ", hits " + Count(filesystem.cache_hits()) +
             Share(filesystem.cache_hits(), filesystem.cache_hits() + filesystem.cache_misses()));
+    if (filesystem.has_unresolved_conflicts()) {
+      facts.Add("unresolved conflicts", ConflictCountText(filesystem));
+    }
   }
   if (status.has_cluster()) {
     const std::string mount = facts.Text();
@@ -147,8 +158,9 @@ std::string ToText(const admin::StatusResponse& status) {
   facts.Add("used", FormatSize(store.used_bytes()) + ", live " + FormatSize(store.live_bytes()));
   facts.Add("available",
             FormatSize(store.available_bytes()) + " of " + FormatSize(store.capacity_bytes()));
-  facts.Add("commits", Count(store.commits()) + ", refused " + Count(store.conflicts()));
-  facts.Add("work due", (store.due_work_is_more() ? "at least " : "") + Count(store.due_work()));
+  facts.Add("commits", Count(store.commits()) + ", rejected " + Count(store.conflicts()));
+  facts.Add("background jobs due",
+            (store.due_work_is_more() ? "at least " : "") + Count(store.due_work()));
   facts.Add("state", store.read_only() ? "READ-ONLY: " + store.read_only_reason() : "writable");
   AddEngine(status.engine(), &facts);
   return facts.Text();
@@ -172,7 +184,7 @@ std::string PlacesText(const admin::ExplainChunk& chunk) {
   }
   return NodeList(chunk.nodes()) +
          (chunk.lacking().empty() ? "" : "; missing on " + NodeList(chunk.lacking())) +
-         (chunk.silent().empty() ? "" : "; no answer from " + NodeList(chunk.silent()));
+         (chunk.silent().empty() ? "" : "; unreachable: " + NodeList(chunk.silent()));
 }
 
 // How safe the content is: on how many nodes the chunk lies that lies on the fewest.
@@ -188,7 +200,7 @@ std::string SafetyText(const admin::ExplainResponse& explain) {
       is_first = false;
     }
   }
-  const std::string of = std::to_string(wanted) + (wanted == 1 ? " node" : " nodes");
+  const std::string of = Plural(static_cast<uint64_t>(wanted), "node");
   return fewest == wanted ? "every chunk on " + of
                           : "some chunks on only " + std::to_string(fewest) + " of " + of;
 }
@@ -196,10 +208,10 @@ std::string SafetyText(const admin::ExplainResponse& explain) {
 std::string ToText(const admin::ExplainResponse& explain) {
   Facts facts;
   facts.Heading(explain.path().empty() ? "inode " + Count(explain.ino()) : explain.path());
-  facts.Add("inode", Count(explain.ino()) + ", born in directory " + Count(explain.home()));
-  facts.Add("kind", explain.type() + ", mode " + Octal(explain.mode()) + ", owner " +
+  facts.Add("inode", Count(explain.ino()) + ", created in directory " + Count(explain.home()));
+  facts.Add("type", explain.type() + ", mode " + Octal(explain.mode()) + ", owner " +
                         Count(explain.uid()) + ":" + Count(explain.gid()));
-  facts.Add("size", Count(explain.size()) + " bytes");
+  facts.Add("size", Plural(explain.size(), "byte"));
   facts.Add("links", Count(explain.nlink()));
   if (explain.links_size() > 1) {
     for (const std::string& link : explain.links()) {
@@ -212,7 +224,7 @@ std::string ToText(const admin::ExplainResponse& explain) {
             Count(explain.partition()) +
                 (explain.epoch_number() == 0
                      ? ""
-                     : ", epoch " + Count(explain.epoch_number()) + " of node " +
+                     : ", term " + Count(explain.epoch_number()) + " of node " +
                            Count(explain.epoch_node()) + ", transaction " + Count(explain.seq())));
   if (!explain.nodes().empty()) {
     facts.Add("on nodes", NodeList(explain.nodes()));
@@ -231,7 +243,7 @@ std::string ToText(const admin::ExplainResponse& explain) {
     facts.Add("after compression", FormatSize(explain.stored_bytes()) +
                                        Share(explain.stored_bytes(), explain.raw_bytes()));
     facts.Add("not shared with others", FormatSize(explain.exclusive_bytes()));
-    facts.Add("safety", SafetyText(explain));
+    facts.Add("replication", SafetyText(explain));
   }
   if (explain.overlay_blocks() != 0) {
     facts.Add("overlay blocks", Count(explain.overlay_blocks()));
@@ -252,7 +264,8 @@ std::string ToText(const admin::ExplainResponse& explain) {
     out += "\n" +
            FormatTable({"CHUNK", "LEVEL", "SHA-256", "RAW", "STORED", "REFS", "ON NODES"}, rows);
     if (explain.chunk_count() > rows.size()) {
-      out += "... " + Count(explain.chunk_count() - rows.size()) + " more (--json has them)\n";
+      out += "... " + Count(explain.chunk_count() - rows.size()) +
+             " more; --json lists up to 10,000\n";
     }
   }
   return out;
@@ -269,11 +282,11 @@ std::string ToText(const admin::CheckResponse& check) {
     out += "... and " +
            Count(check.problem_count() - static_cast<uint64_t>(check.problems_size())) + " more\n";
   }
-  out += "checked " + Count(check.items()) + " items, " + Count(check.inodes()) + " inodes, " +
-         Count(check.chunks()) + " chunks (" + FormatSize(check.chunk_bytes()) + "), " +
-         Count(check.references()) + " references: ";
-  out +=
-      check.problem_count() == 0 ? "no problems\n" : Count(check.problem_count()) + " problems\n";
+  out += "checked " + Plural(check.items(), "item") + ", " + Plural(check.inodes(), "inode") +
+         ", " + Plural(check.chunks(), "chunk") + " (" + FormatSize(check.chunk_bytes()) + "), " +
+         Plural(check.references(), "reference") + ": ";
+  out += check.problem_count() == 0 ? "no problems\n"
+                                    : Plural(check.problem_count(), "problem") + "\n";
   return out;
 }
 
@@ -288,15 +301,15 @@ std::string ToText(const admin::ConflictsResponse& conflicts) {
           UtcTime(static_cast<int64_t>((version.time() >> kMillisBits) / 1000));
       char dot[48];
       std::snprintf(dot, sizeof dot, "%016lx:%lu", version.epoch(), version.counter());
-      out += std::string("  ") + (i == 0 ? "stays     " : "other     ") + when + "  " +
+      out += std::string("  ") + (i == 0 ? "winner    " : "other     ") + when + "  " +
              (version.path().empty() ? "-" : version.path()) + "  (inode " + Count(version.ino()) +
-             ", " + Count(version.size()) + " bytes, version " + dot +
+             ", " + Plural(version.size(), "byte") + ", version " + dot +
              (version.is_there() || version.path().empty() ? ")" : ", no longer there)") + "\n";
     }
     if (conflict.has_ancestor()) {
       out += "  ancestor  " + UtcTime(conflict.ancestor().mtime_seconds()) + "  (" +
-             Count(conflict.ancestor().size()) +
-             " bytes; `kvfs-admin conflicts ancestor` prints it)\n";
+             Plural(conflict.ancestor().size(), "byte") +
+             "; `kvfs-admin conflicts ancestor` prints it)\n";
     }
   }
   return out.empty() ? "no conflicts\n" : out;

@@ -31,7 +31,7 @@ std::string RingStrips(const ring::Layout& layout) {
       strips[node][stretch] = node == first->first ? '#' : '+';
     }
   }
-  std::string out = "the ring, unrolled: # this node comes first, + it keeps a replica too\n";
+  std::string out = "ring positions by node: # primary, + other replica, . no replica\n";
   for (const auto& [node, strip] : strips) {
     const std::string number = std::to_string(node);
     out +=

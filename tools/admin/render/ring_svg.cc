@@ -6,6 +6,9 @@
 #include <cmath>
 #include <numbers>
 
+#include "kvcore/base/plural.h"
+#include "tools/admin/render/render.h"
+
 namespace kvfs::tools {
 namespace {
 
@@ -39,6 +42,10 @@ std::string Sector(double from, double to, double inner, double outer, const std
 std::string Escaped(const std::string& text) {
   std::string out;
   for (const char c : text) {
+    if (static_cast<unsigned char>(c) < ' ') {  // invalid in XML, and unsafe on a terminal
+      out += '?';
+      continue;
+    }
     out += c == '<' ? "&lt;" : c == '&' ? "&amp;" : c == '>' ? "&gt;" : std::string(1, c);
   }
   return out;
@@ -70,19 +77,21 @@ std::string RingSvg(const ring::Layout& layout) {
       begin = end;
     }
   }
-  out += fmt::format(
-      "<text x=\"{}\" y=\"30\" font-weight=\"bold\">layout {}: {} partitions, {} "
-      "replicas of each</text>\n",
-      kLegendLeft, layout.id().number, partitions, layout.replica_count());
+  out +=
+      fmt::format("<text x=\"{}\" y=\"30\" font-weight=\"bold\">layout {}: {}, {} of each</text>\n",
+                  kLegendLeft, layout.id().number, Plural(partitions, "partition"),
+                  Plural(layout.replica_count(), "replica"));
   for (size_t i = 0; i < members.size(); ++i) {
     const int y = 60 + kLineHeight * static_cast<int>(i);
-    std::string where = members[i].datacentre;
+    const bool show_datacentre =
+        layout.spec().datacentres.size() > 1 || IsNamedDatacentre(members[i].datacentre);
+    std::string where = show_datacentre ? members[i].datacentre : "";
     where += (where.empty() || members[i].zone.empty() ? "" : ", ") + members[i].zone;
     out += fmt::format(
         "<rect x=\"{}\" y=\"{}\" width=\"14\" height=\"14\" fill=\"{}\"/>"
-        "<text x=\"{}\" y=\"{}\">node {}{}: {} partitions</text>\n",
+        "<text x=\"{}\" y=\"{}\">node {}{}: {}</text>\n",
         kLegendLeft, y - 12, ColourOf(i), kLegendLeft + 22, y, members[i].node,
-        where.empty() ? "" : " (" + Escaped(where) + ")", counts[i]);
+        where.empty() ? "" : " (" + Escaped(where) + ")", Plural(counts[i], "partition"));
   }
   return out + "</svg>\n";
 }

@@ -30,7 +30,7 @@ ring::Layout LayoutOf(uint64_t nodes, const std::string& zone) {
 TEST(RingSvg, NamesEveryNode) {
   const std::string svg = RingSvg(LayoutOf(3, "a<b"));
   EXPECT_EQ(CountOf("<rect", svg), 3u);
-  EXPECT_EQ(CountOf("here, a&lt;b", svg), 3u);
+  EXPECT_EQ(CountOf("(a&lt;b)", svg), 3u);
   EXPECT_EQ(svg.find("a<b"), std::string::npos);
   EXPECT_GE(CountOf("<path", svg), 2u * 3u);
 }
