@@ -137,7 +137,7 @@ Result<int> StatusCommand(const AdminFlags& flags, bool watch) {
     if (status.ok()) {
       Print(flags, *status);
     } else {
-      PrintText("kvfs-admin status: " + status.error().message() + "\n");
+      PrintLine(stdout, "kvfs-admin status: %s", status.error().message().c_str());
     }
     if (std::fflush(stdout) != 0) {
       return kExitFailed;  // the reader has gone

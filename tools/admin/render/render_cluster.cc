@@ -7,6 +7,7 @@
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/key_text.h"
 #include "tools/admin/render/render.h"
+#include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
 
@@ -116,8 +117,8 @@ std::string RepairText(const admin::StatusResponse& status) {
 std::string WarningsText(const admin::ClusterStatus& cluster) {
   std::string out;
   for (const auto& warning : cluster.warnings()) {
-    out += "\n" + Wrapped(warning.is_note() ? "note:" : "WARNING:", warning.message()) +
-           Wrapped("  what to do:", warning.advice());
+    out += "\n" + Wrapped(warning.is_note() ? "note:" : "WARNING:", Printable(warning.message())) +
+           Wrapped("  what to do:", Printable(warning.advice()));
   }
   return out;
 }

@@ -5,6 +5,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/render.h"
+#include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
 
@@ -207,7 +208,8 @@ std::string SafetyText(const admin::ExplainResponse& explain) {
 
 std::string ToText(const admin::ExplainResponse& explain) {
   Facts facts;
-  facts.Heading(explain.path().empty() ? "inode " + Count(explain.ino()) : explain.path());
+  facts.Heading(explain.path().empty() ? "inode " + Count(explain.ino())
+                                       : Printable(explain.path()));
   facts.Add("inode", Count(explain.ino()) + ", created in directory " + Count(explain.home()));
   facts.Add("type", explain.type() + ", mode " + Octal(explain.mode()) + ", owner " +
                         Count(explain.uid()) + ":" + Count(explain.gid()));
