@@ -216,7 +216,7 @@ class Inside(unittest.TestCase):
             self.assertFalse(os.path.exists(f"/usr/bin/{name}"))
         self.assertTrue(os.path.exists("/etc/kvfs/kvfsd.toml"))
         done = run(["dpkg", "--purge", *NAMES])
-        self.assertIn("the data in /var/lib/kvfsd stays", done.stdout)
+        self.assertIn("the data in /var/lib/kvfsd was kept", done.stdout)
         self.assertFalse(os.path.exists("/etc/kvfs/kvfsd.toml"))
         self.assertTrue(os.listdir("/var/lib/kvfsd/node"))
 

@@ -211,7 +211,8 @@ class Commands {
       sub->footer(
           "The backup is made from a snapshot. It reads only files that changed\nsince the last "
           "backup, and writes only data that the repository lacks.\nAfter Ctrl-C or a crash, run "
-          "the same command again to resume.");
+          "the same command again to resume."
+          "\n\nThe backup is not encrypted, even if the store is.");
       return Run([this] { return BackupCommand(flags_, backup_); });
     });
     Add(app, "restore", "Restore a backup into a directory", [this](CLI::App* sub) {
@@ -329,7 +330,7 @@ class Commands {
     CLI::App* conflicts =
         AddGroup(app, &flags_, "conflicts", "Manage conflicts left by network partitions");
     Add(conflicts, "list", "List the conflicts of a mount", [this](CLI::App* sub) {
-      sub->add_option("MOUNTPOINT", path_, "Mount point of the filesystem")->required();
+      sub->add_option("MOUNTPOINT", path_, "Mount point (default: the only local mount)");
       return Run([this] { return ConflictsCommand(flags_, path_, admin::ConflictsRequest::LIST); });
     });
     Add(conflicts, "show", "Show the conflicts of one file", [this](CLI::App* sub) {

@@ -12,6 +12,7 @@
 #include "tools/common/cli/help.h"
 #include "tools/common/cli/self_description.h"
 #include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
 #include "tools/kvfsd/config_file.h"
@@ -45,7 +46,7 @@ ends those in progress and flushes all data. Sizes: 4096, 512M, 1.5GiB, 2TB.
 Exit codes: 0 stopped cleanly, 1 failed (the reason is on standard error).)";
 
 int Fail(const Status& status) {
-  std::fprintf(stderr, "kvfsd: %s\n", status.message().c_str());
+  PrintError("kvfsd", status.message());
   return kExitFailed;
 }
 
@@ -251,9 +252,9 @@ Status Serve(const NodeServiceOptions& options) {
   sigaddset(&signals, SIGINT);
   sigprocmask(SIG_BLOCK, &signals, nullptr);  // before there are other threads
   KVFS_ASSIGN_OR_RETURN(const auto service, NodeService::Start(options));
-  std::printf("kvfsd: node %llu of cluster %s is ready on %s\n",
-              static_cast<unsigned long long>(service->node()), options.cluster.c_str(),
-              service->listen_address().c_str());
+  PrintLine(stdout, "kvfsd: node %llu of cluster %s is ready on %s",
+            static_cast<unsigned long long>(service->node()), options.cluster.c_str(),
+            service->listen_address().c_str());
   std::fflush(stdout);
   KVFS_RETURN_IF_ERROR(service->Run());
   std::printf("kvfsd: stopped\n");
@@ -347,7 +348,7 @@ int Main(int argc, char** argv) {
     return Fail(options.error());
   }
   if (given.check_config) {
-    std::printf("%s: ok\n", given.config.c_str());
+    PrintLine(stdout, "%s: ok", given.config.c_str());
     return kExitOk;
   }
   const Status status = Serve(*options);

@@ -34,6 +34,18 @@ std::string Table(const std::vector<Row>& rows, size_t left) {
   return out;
 }
 
+// Formats rows that start with node, datacentre and zone. Leaves out the datacentre if all nodes
+// have the placeholder that stands for none.
+std::string NodeTable(std::vector<Row> rows) {
+  if (std::any_of(rows.begin() + 1, rows.end(), [](const Row& row) { return row[1] != "here"; })) {
+    return Table(rows, 3);
+  }
+  for (Row& row : rows) {
+    row.erase(row.begin() + 1);
+  }
+  return Table(rows, 2);
+}
+
 std::string Percent(uint64_t part, uint64_t whole) {
   const uint64_t tenths = whole == 0 ? 0 : (part * 1000 + whole / 2) / whole;
   return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " %";
@@ -75,7 +87,7 @@ std::string Picture(const Layout& layout) {
                            std::to_string(led[i]), Percent(counts[i], all)});
     rows.push_back(std::move(row));
   }
-  return Head(layout) + Table(rows, 3);
+  return Head(layout) + NodeTable(rows);
 }
 
 std::string Picture(const Layout& current, const Plan& plan) {
@@ -103,7 +115,7 @@ std::string Picture(const Layout& current, const Plan& plan) {
     row.insert(row.end(), {std::to_string(count.first), std::to_string(count.second), what});
     rows.push_back(std::move(row));
   }
-  std::string out = "from " + Head(current) + "to   " + Head(plan.next) + Table(rows, 3);
+  std::string out = "from " + Head(current) + "to   " + Head(plan.next) + NodeTable(rows);
   if (plan.transfers.empty()) {
     return out + "no partition moves\n";
   }

@@ -68,7 +68,7 @@ class NodeAway(AdminTest):
         wait_for("node 3 to be missed", lambda: self.states()[2] in ("SN", "DN"))
         done = self.admin("status", check=False)
         self.assertEqual(done.returncode, 2)
-        self.assertIn("WARNING: node 3 (zone c)", done.stdout)
+        self.assertIn("WARNING: Node 3 (zone c)", done.stdout)
         self.assertIn("what to do:", done.stdout)
         self.assertLessEqual(max(len(line) for line in done.stdout.splitlines()), 80)
         wait_for("node 3 to be dead for both", lambda: self.states()[2] == "DN"
@@ -94,13 +94,13 @@ class NoAnswer(AdminTest):
         done = run([binary("kvfs-admin"), "--peer", self.cluster.addresses[1], "--cluster", "other",
                     "status"], check=False, timeout=60)
         self.assertEqual(done.returncode, 1)
-        self.assertIn("is that the cluster's name?", done.stdout)
+        self.assertIn("the address and --cluster are correct", done.stdout)
 
 
 class Admin(AdminTest):
     def test_status_and_members(self):
         done = self.admin("status")
-        self.assertIn("every partition has all its homes", done.stdout)
+        self.assertIn("all replicas of all partitions are reachable", done.stdout)
         self.assertLessEqual(max(len(line) for line in done.stdout.splitlines()), 80)
         status = self.asks("status", node=2)
         self.assertEqual(status["cluster"]["node_id"], 2)
@@ -133,26 +133,26 @@ class Admin(AdminTest):
         self.assertEqual(len(plan["transfers"]), 256)
         self.assertEqual(len(self.asks("plan", "--replace", "2=7")["transfers"]), 256)
         self.assertEqual(self.asks("ring")["number"], 1)
-        self.refused("plan", saying="which change?")
+        self.refused("plan", saying="no change was given")
         self.refused("plan", "--remove", "9", saying="9")
-        self.refused("plan", "--replace", "2", saying="'2' is not OLD=NEW")
+        self.refused("plan", "--replace", "2", saying="invalid replacement '2'")
         self.refused("plan", "--add", "x", saying="'x' is not NODE")
 
     def test_items(self):
-        self.refused("kv", "put", "some", "0x0001", "y", saying="reserved by the store")
+        self.refused("kv", "put", "some", "0x0001", "y", saying="reserved for internal use")
         self.admin("kv", "put", "some", "b", "two words")
         self.admin("kv", "put", "some", "0x01ff", "first", node=2)
         self.assertEqual(self.admin("kv", "get", "some", "b", node=3).stdout, "two words\n")
         scan = self.asks("kv", "scan", "some")
         self.assertEqual([bytes.fromhex(item["ck"]) for item in scan["items"]], [b"\x01\xff", b"b"])
-        self.refused("kv", "get", "some", "c", saying="there is no item c of some")
+        self.refused("kv", "get", "some", "c", saying="there is no item 'c' under partition key 'some'")
         self.admin("kv", "delete", "some", "b")
         self.refused("kv", "get", "some", "b", saying="there is no item")
-        self.refused("kv", "put", "dir:1", "x", "y", saying="the filesystem keeps")
-        self.refused("kv", "delete", "cluster", "x", saying="the filesystem keeps")
+        self.refused("kv", "put", "dir:1", "x", "y", saying="belongs to the filesystem")
+        self.refused("kv", "delete", "cluster", "x", saying="belongs to the filesystem")
         self.refused("kv", "put", "some", "0x1", "y", saying="hexadecimal")
         self.refused("kv", "put", "s" * 65, "x", "y", saying="64 bytes")
-        self.refused("kv", "scan", "some", "--limit", "0", saying="1 to 10,000")
+        self.refused("kv", "scan", "some", "--limit", "0", saying="between 1 and 10,000")
 
     def test_explain(self):
         self.admin("kv", "put", "explained", "a", "1")
@@ -168,7 +168,7 @@ class Admin(AdminTest):
             file.write("hello")
         done = self.admin("explain", f"{mount.path}/file")
         self.assertIn("partition key dir:1", done.stdout)
-        self.assertIn("HOME", done.stdout)
+        self.assertRegex(done.stdout, "NODE +TERM +SEQ")
         # What one operation on it takes: a transaction at the primary, and its copies.
         trace = self.asks("trace", f"{mount.path}/file")
         hops = [(hop["method"], hop["depth"], hop["failed"]) for hop in trace["requests"]]
@@ -180,7 +180,7 @@ class Admin(AdminTest):
         self.assertIn(submit["request"],
                       [hop["request"] for hop in trace["requests"] if hop["method"] == "apply"])
         self.assertIn("a client", self.admin("trace", f"{mount.path}/file").stdout)
-        self.refused("trace", "/", saying="not in a mount")
+        self.refused("trace", "/", saying="is not on a kvfs mount")
         mount.stop()
 
     def test_watch(self):
@@ -199,7 +199,7 @@ class Admin(AdminTest):
 
     def test_the_socket_of_a_node(self):
         done = run([binary("kvfs-admin"), "status", "--data", self.cluster.data(2)], timeout=60)
-        self.assertIn("as node 2 sees it", done.stdout)
+        self.assertIn("as seen by node 2", done.stdout)
         done = run([binary("kvfs-admin"), "engine", "stats", "--data", self.cluster.data(2)],
                    timeout=60)
         self.assertIn("fdatasync calls", done.stdout)
@@ -208,7 +208,7 @@ class Admin(AdminTest):
         for words, saying in ((["--peer", "nowhere", "status"], "'nowhere' is not HOST:PORT"),
                               (["members"], "--peer HOST:PORT"),
                               (["ring"], "--peer HOST:PORT"),
-                              (["kv"], "which command?"),
+                              (["kv"], "missing command"),
                               (["kv", "get"], "PK"),
                               (["statsu"], "statsu")):
             done = run([*ON_AN_EMPTY_MACHINE, binary("kvfs-admin"), *words], check=False, timeout=60)

@@ -43,16 +43,16 @@ class Commands(unittest.TestCase):
             self.assertRegex(text, "Examples?[,:]")
 
     def test_what_was_meant(self):
-        self.refused([binary("kvfs-admin"), "stauts"], "unknown command 'stauts'; is 'status' meant?")
-        self.refused([binary("kvfs-admin"), "keys", "lst"], "kvfs-admin keys: ", "is 'list' meant?")
-        self.refused([binary("kvfs-admin"), "status", "--jsn"], "there is no option '--jsn'; is '--json' meant?")
-        self.refused([binary("kvfs-admin"), "keys"], "which command?")
-        self.refused([binary("kvfsd"), "--memroy", "1G"], "is '--memory' meant?")
+        self.refused([binary("kvfs-admin"), "stauts"], "unknown command 'stauts'; did you mean 'status'?")
+        self.refused([binary("kvfs-admin"), "keys", "lst"], "kvfs-admin keys: ", "did you mean 'list'?")
+        self.refused([binary("kvfs-admin"), "status", "--jsn"], "unknown option '--jsn'; did you mean '--json'?")
+        self.refused([binary("kvfs-admin"), "keys"], "missing command")
+        self.refused([binary("kvfsd"), "--memroy", "1G"], "did you mean '--memory'?")
 
     def test_a_configuration_says_where_it_is_wrong(self):
         file = os.path.join(cluster_harness.make_base(), "kvfsd.toml")
         good = 'data = "/nowhere"\nnode-id = 1\nmembers = ["1=127.0.0.1:7101"]\n'
-        for line, words in (('memroy = "1G"', "'memroy' is not known here; is 'memory' meant?"),
+        for line, words in (('memroy = "1G"', "'memroy' is not a known setting; did you mean 'memory'?"),
                             ('memory = "much"', "'memory': 'much' is not a size"),
                             ('memory = "1K"', "'memory' must be between"),
                             ('replicas = 99', "'replicas' must be between 1 and 16"),
@@ -87,7 +87,7 @@ class Commands(unittest.TestCase):
         base = cluster_harness.make_base()
         command = [binary("kvfsd"), "--data", os.path.join(base, "data"), "--node-id", "1",
                    "--members", "1=0.0.0.0:7101"]
-        self.refused(command, "can be reached by others")
+        self.refused(command, "is reachable from other machines")
 
     def test_refuses_the_data_of_another(self):
         cluster = Cluster(1).start_all()
@@ -115,9 +115,9 @@ class Commands(unittest.TestCase):
         for members, words in (
                 (cluster.members.replace(",2=", "/zone=a,2="), "the zone of node 1"),
                 (cluster.members.replace(",2=", "/weight=3,2="), "the weight of node 1"),
-                (cluster.members + f",4=127.0.0.1:{unused}", "node 4 is a member here, not there")):
+                (cluster.members + f",4=127.0.0.1:{unused}", "node 4 is a member here but not there")):
             other[other.index("--members") + 1] = members
-            self.refused(other, "was given other members", words)
+            self.refused(other, "was started with different members", words)
             shutil.rmtree(cluster.data(3))
         other[other.index("--members") + 1] = cluster.members
         self.refused(other + ["--replicas", "2"], "the number of replicas")
@@ -127,7 +127,7 @@ class Commands(unittest.TestCase):
         for node in (1, 2, 3):
             cluster.stop(node)
         other[other.index("--members") + 1] = cluster.members.replace(",2=", "/zone=a,2=")
-        self.refused(other, "not those that the store was made with", "the zone of node 1")
+        self.refused(other, "differ from those that the store was created", "the zone of node 1")
         cluster.start(3)
         cluster.stop(3)
 

@@ -107,7 +107,7 @@ class Growth(unittest.TestCase):
                                   self.cluster.addresses[1], "--cluster", self.cluster.name],
                                  capture_output=True, text=True)
         self.assertNotEqual(refused.returncode, 0)
-        self.assertIn("node 6 is not there", refused.stderr)
+        self.assertIn("node 6 is not up", refused.stderr)
         self.wait_until_known(1, 4, 5)
         grown = self.change(1, "join", "4", "5")
         kept = [node["partitions"] for node in grown["nodes"]]

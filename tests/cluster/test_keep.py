@@ -70,14 +70,14 @@ class Keep(unittest.TestCase):
 
     def test_a_scheduled_scrub_mends_what_nobody_reads(self):
         self.write_and_damage("forgotten", "--scrub-interval", "1", "--scrub-rate", "1G")
-        wait_for("the log to tell of it", lambda: "brought from another node" in self.cluster.tail(2))
-        self.assertNotIn("brought from another node", self.cluster.admin(1, "scrub"))
+        wait_for("the log to report it", lambda: "restored from another node" in self.cluster.tail(2))
+        self.assertNotIn("repaired from another replica", self.cluster.admin(1, "scrub"))
 
     def test_damaged_chunks_are_mended(self):
         content = self.write_and_damage("precious")
         scrubbed = self.cluster.admin(1, "scrub")
-        self.assertIn("brought from another node", scrubbed)
-        self.assertNotIn("brought from another node", self.cluster.admin(1, "scrub"))
+        self.assertIn("repaired from another replica", scrubbed)
+        self.assertNotIn("repaired from another replica", self.cluster.admin(1, "scrub"))
         with open(os.path.join(self.mount.path, "precious"), "rb") as file:
             self.assertEqual(file.read(), content)
 

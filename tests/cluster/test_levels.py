@@ -34,13 +34,13 @@ class Levels(unittest.TestCase):
         self.assertEqual([get(level) for level in levels], ["value"] * 5)
         done = self.admin("kv", "get", "pk", "ck", "--level", "most")
         self.assertEqual(done.returncode, 1)
-        self.assertIn("'most' is no level: they are one, local-quorum,", done.stdout)
+        self.assertIn("'most' is not a consistency level; use one, local-quorum,", done.stdout)
 
         self.cluster.kill(3)
         self.assertEqual([get(level) for level in levels], ["value"] * 3 + ["failed"] * 2)
         done = self.admin("kv", "put", "pk", "ck", "other", "--level", "all")
         self.assertEqual(done.returncode, 1, done.stdout)
-        self.assertIn("nothing was changed: level all lacks node 3", done.stdout)
+        self.assertIn("nothing was changed: consistency level all cannot be met without node 3", done.stdout)
         self.assertEqual(get("quorum"), "value")
         self.assertEqual(self.admin("kv", "put", "pk", "ck", "other").returncode, 0)
         self.assertEqual(get("quorum"), "other")
@@ -56,9 +56,9 @@ class Levels(unittest.TestCase):
             self.assertEqual(done.returncode, 1, done.stdout)
             return done.stdout
 
-        self.assertIn("is no level", refused("read_level=two"))
+        self.assertIn("is not a consistency level", refused("read_level=two"))
         for level in "read_level", "write_level":
-            self.assertIn("datacentre=NAME says where this machine stands; there are a, b, c",
+            self.assertIn("pass -o datacentre=NAME with one of: a, b, c",
                           refused(f"{level}=local-quorum"))
         self.assertIn("no datacentre 'd'", refused("datacentre=d"))
 

@@ -153,7 +153,7 @@ class Verify(ObservationTest):
         found = self.asks("verify")
         self.assertTrue(found["converged"])
         self.assertEqual((found["compared"], found["silent"]), (256, []))
-        self.assertIn("all homes of 256 partitions hold the same keys", self.admin("verify").stdout)
+        self.assertIn("all replicas of 256 partitions hold the same keys", self.admin("verify").stdout)
         hints = self.asks("hints")["nodes"]
         self.assertEqual([line["node_id"] for line in hints], [1, 2, 3])
         self.assertEqual({line["chunks"] + line["unmerged_keys"] for line in hints}, {0})
@@ -161,13 +161,15 @@ class Verify(ObservationTest):
         self.cluster.kill(3)
         done = self.admin("verify", check=False)
         self.assertEqual(done.returncode, 2, done.stdout)
-        self.assertIn("node 3 does not answer", done.stdout)
+        self.assertIn("node 3 is unreachable", done.stdout)
         with open(f"{self.mount.path}/while-away", "wb") as file:
             file.write(b"x" * 300_000)
         done = self.admin("wait-converged", "--timeout", "1", check=False)
         self.assertEqual(done.returncode, 2, done.stdout)
+        self.assertRegex(done.stdout.splitlines()[-1], "^not converged before the timeout")
         self.cluster.start(3)
-        self.admin("wait-converged", "--timeout", "100", timeout=200)
+        done = self.admin("wait-converged", "--timeout", "100", timeout=200)
+        self.assertEqual(done.stdout.splitlines()[0], "converged: all replicas of 256 partitions are in sync")
         self.assertTrue(self.asks("verify")["converged"])
         run([binary("kvfs-admin"), "wait-converged", f"{self.mount.path}/while-away", "--timeout", "0"])
 
@@ -188,12 +190,12 @@ class Repair(ObservationTest):
         self.assertEqual([line["node_id"] for line in found["nodes"]], [1, 2, 3])
         # What was written while one node was repaired after the other is there within seconds.
         wait_for("all to hold the same", lambda: self.asks("verify")["differ_in_keys"] == 0, 30)
-        self.assertIn("all its nodes have it as it is",
+        self.assertIn("converged: all replicas have the current version",
                       self.admin("wait-converged", f"{self.mount.path}/missed0").stdout)
-        self.assertIn("HOMES NOT HEARD", self.admin("repair").stdout)
+        self.assertIn("UNREACHABLE REPLICAS", self.admin("repair").stdout)
         # It is known from then on how long ago that was.
         wait_for("all to have found no difference",
-                 lambda: "last found the same everywhere" in self.admin("status", check=False).stdout, 60)
+                 lambda: "replicas last confirmed in sync" in self.admin("status", check=False).stdout, 60)
 
 
 class NoMajority(ObservationTest):
@@ -254,9 +256,9 @@ class Observation(ObservationTest):
 
         status = here("status", check=False)
         self.assertIn(f"mounted at            {self.mount.path}", status)
-        self.assertRegex(status, r"\n +3  [US]N  c ")
+        self.assertRegex(status, rf"\n +3  [US]N  {self.cluster.addresses[3]}  c ")
         self.assertIn(self.cluster.addresses[3], here("members"))
-        self.assertIn("unrolled", here("ring"))
+        self.assertIn("ring positions by node", here("ring"))
         self.assertIn("partition key dir:1,", here("explain", "dir:1"))
         self.assertIn("a client", self.admin("trace", f"{self.mount.path}/file0", peer=False).stdout)
         self.assertIn("up to date", self.admin("explain", f"{self.mount.path}/file0", peer=False).stdout)
@@ -267,7 +269,7 @@ class Observation(ObservationTest):
         try:
             done = self.admin("members", "--data", alone.path, peer=False, check=False)
             self.assertEqual(done.returncode, 1)
-            self.assertIn("the store of this machine alone", done.stdout)
+            self.assertIn("is a standalone store", done.stdout)
         finally:
             alone.stop()
 
@@ -314,6 +316,18 @@ class Observation(ObservationTest):
         words = " ".join(element.text or "" for element in drawing.iter())
         for node, zone in ((1, "a"), (2, "b"), (3, "c")):
             self.assertRegex(words, rf"node {node} \([^)]*{zone}\): 256 partitions")
+
+    def test_fsck_repair_of_a_client_mount_names_the_alternatives(self):
+        done = self.admin("fsck", "--repair", self.mount.path, peer=False, check=False)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("has no local store to repair", done.stdout)
+        advice = re.search(r"`kvfs-admin (fsck --repair --peer [^`]*)`", done.stdout)[1]
+        self.admin(*advice.split(), peer=False)
+
+    def test_conflicts_list_needs_no_mount_point(self):
+        self.assertEqual(self.asks("conflicts", "list", "--data", self.mount.data, peer=False),
+                         self.asks("conflicts", "list", self.mount.path, peer=False))
+        self.assertIn("only a mount can list conflicts", self.admin("conflicts", "list", check=False).stdout)
 
     def test_bench(self):
         before = os.listdir(self.mount.path)
@@ -371,7 +385,7 @@ class Observation(ObservationTest):
         self.assertEqual(self.admin("log-level", "info").stdout, "info\n")
         done = self.admin("log-level", "loud", check=False)
         self.assertEqual(done.returncode, 1)
-        self.assertIn("there are error, warning, info, debug", done.stdout)
+        self.assertIn("use error, warning, info or debug", done.stdout)
 
     def test_a_slow_operation_has_one_number_in_all_logs(self):
         """With the bound at its least, a large write is slow everywhere."""
@@ -432,9 +446,9 @@ class WebPage(ObservationTest):
                    "--disable-background-networking", "--no-proxy-server",
                    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
                    "--virtual-time-budget=12000", "--timeout=12000"]
-        for address, expected in ((self.http[0], ("kvfs, as node 1 sees it", "all is well", "256 partitions",
-                                                  "operations a second")),
-                                  (self.http[1], (f"kvfs at {self.mount.path}", "all is well"))):
+        for address, expected in ((self.http[0], ("as seen by node 1", ">Healthy<", "256 partitions",
+                                                  "operations per second")),
+                                  (self.http[1], (f"kvfs at {self.mount.path}", ">Healthy<"))):
             done = run([*options, "--dump-dom", f"http://{address}/"], timeout=90, stderr=subprocess.DEVNULL)
             for words in expected:
                 self.assertIn(words, done.stdout)

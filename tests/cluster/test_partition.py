@@ -233,7 +233,7 @@ class Merging(Sides):
         wait_for("the conflict copy", copies, HEAL_SECONDS)
         told = run([*self.network.on(1), binary("kvfs-admin"), "status", "--data", self.left.path],
                    check=False).stdout
-        self.assertIn("two sides have changed the same", " ".join(told.split()))
+        self.assertRegex(told, r"note: \d+ unresolved conflict")
         for mount in self.left, self.right:
             conflicts, path = [binary("kvfs-admin"), "conflicts"], os.path.join(mount.path, name)
             self.assertIn("  ancestor  ", run([*conflicts, "show", path]).stdout)

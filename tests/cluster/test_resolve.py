@@ -118,10 +118,10 @@ class Resolve(unittest.TestCase):
     def test_name_is_a_symlink_to_the_copy(self):
         os.unlink(self.file)
         os.symlink(self.copy, self.file)
-        self.assert_newest_refuses("another type", "one")
+        self.assert_newest_refuses("differ in type", "one")
 
     def test_directory_has_the_name(self):
-        self.assert_newest_refuses("directory", "one")
+        self.assert_newest_refuses("directories", "one")
 
     def test_copy_edited_on_the_other_machine(self):
         # Size and mtime stay the same, and the file is written later still.
@@ -170,7 +170,7 @@ class Resolve(unittest.TestCase):
 
     def test_merge_result_does_not_fit(self):
         self.admin("quota", self.directory, "--bytes", "1M")
-        self.assertIn("nothing is changed", self.merge('yes | head -c 3000000 > "$1"', code=1))
+        self.assertIn("nothing was changed", self.merge('yes | head -c 3000000 > "$1"', code=1))
         self.assertTrue(read(self.file) == "two")
         self.assertEqual(read(self.copy), "one")
 

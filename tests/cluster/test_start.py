@@ -57,13 +57,13 @@ zone = "a"
 
     def test_what_is_wrong_is_named(self):
         self.write('data = "/a"\nreplica = 3\n')
-        refused(self, self.check(), f"{self.file}:2: 'replica'", "is 'replicas' meant?")
+        refused(self, self.check(), f"{self.file}:2: 'replica'", "did you mean 'replicas'?")
         self.write('data = "/a"\nnode-id =\n')
         refused(self, self.check(), f"{self.file}:2:")
         self.write('data = "/a"\nnode-id = 1\nmembers = "1=nowhere"\n')
         refused(self, self.check(), "'nowhere' is not HOST:PORT")
         self.write('data = "/a"\n')
-        refused(self, self.check(), "--listen HOST:PORT or --members")
+        refused(self, self.check(), "either --listen or --members")
         self.write("")
         refused(self, [binary("kvfsd"), "--config", self.file + "x", "--check-config"], "cannot read")
         refused(self, [binary("kvfsd"), "--check-config"], "--config FILE")
@@ -116,7 +116,7 @@ class Keys(unittest.TestCase):
             return run([binary("kvfs-admin"), *words, "--data", mount.path], timeout=60).stdout
         status = here("status")
         self.assertIn(f"mounted at            {mount.path}", status)
-        self.assertIn("note: nothing is known of the nodes", status)
+        self.assertIn("note: Cannot get the status of cluster", status)
         self.assertEqual(here("top", "--count", "1", "--interval", "0.2").split()[9], "mount")
         told = here("status", "--key", self.key("admin"), "--allow", self.allow)
         self.assertEqual(told.count(" UN "), 3)
@@ -129,10 +129,12 @@ class Keys(unittest.TestCase):
         # Without keys, or with one that nobody knows, nobody answers.
         refused(self, [binary("kvfs-admin"), "--peer", self.cluster.addresses[1], "--cluster",
                        self.cluster.name, "status"], "no node of the cluster")
-        self.keygen("stranger")
-        refused(self, self.admin("status", key="stranger"), "Does it let this key in?")
+        stranger = self.keygen("stranger")
+        refused(self, self.admin("status", key="stranger"), "that the nodes allow this key")
         counted = run(self.admin("metrics"), timeout=60).stdout
         self.assertRegex(counted, r'kvfs_messages_refused_total{reason="unknown_key"} [1-9]')
+        self.assertIn(f"refused a connection from 127.0.0.1: key {stranger} is not allowed",
+                      read(self.cluster.log(1)))
         # Whose key is at an address has to be known.
         refused(self, self.admin("status", peer=self.cluster.addresses[1]), "NODE=HOST:PORT")
 
@@ -149,12 +151,12 @@ class Keys(unittest.TestCase):
 
     def test_keys_change_while_all_runs(self):
         self.cluster.start_all()
-        refused(self, self.admin("status", key="client"), "may mount, not administrate")
-        refused(self, self.admin("keys", "list", key="client"), "may mount, not administrate")
+        refused(self, self.admin("status", key="client"), "client key cannot administer")
+        refused(self, self.admin("keys", "list", key="client"), "client key cannot administer")
         laptop = self.keygen("laptop")
-        refused(self, self.admin("status", key="laptop"), "Does it let this key in?")
+        refused(self, self.admin("status", key="laptop"), "that the nodes allow this key")
         run(self.admin("keys", "add", laptop, "--name", "laptop"), timeout=60)
-        refused(self, self.admin("keys", "add", laptop), "let in already")
+        refused(self, self.admin("keys", "add", laptop), "already allowed")
         run(self.admin("scrub"), timeout=60)  # the list of keys is nothing strange in a store
         mount = self.mount("laptop")
         with open(f"{mount.path}/file", "w") as file:
@@ -163,8 +165,8 @@ class Keys(unittest.TestCase):
         # It was stolen. One node is away and learns of it later.
         self.cluster.kill(3)
         done = run(self.admin("keys", "remove", "laptop"), timeout=60)
-        self.assertIn("is let in no more", done.stdout)
-        self.assertIn("node 3 does not answer", done.stdout)
+        self.assertIn("removed key: client", done.stdout)
+        self.assertIn("node 3 is unreachable", done.stdout)
         everybody = ["admin", "client", "node", "node", "node"]
         for node in (1, 2):
             self.assertEqual(self.keys(node), everybody)
@@ -203,14 +205,14 @@ class Keys(unittest.TestCase):
         write(f"{top}/src/main.c", "int main() {}")
         key = self.keygen("guest")
         add = ["keys", "add", key, "--name", "guest", "--subtree", "/projects/a"]
-        refused(self, self.admin(*add[:-1], "/"), "leave --subtree out")
+        refused(self, self.admin(*add[:-1], "/"), "omit --subtree")
         refused(self, self.admin(*add[:-1], "/projects/none"), "No such file")
         os.rename(f"{everything.path}/born outside", f"{top}/moved")
-        refused(self, self.admin(*add), "/projects/a/moved was made outside")
+        refused(self, self.admin(*add), "/projects/a/moved was created outside")
         run(["cp", "-p", f"{top}/moved", f"{top}/copy"])
         os.rename(f"{top}/copy", f"{top}/moved")
         added = run(self.admin(*add), timeout=120).stdout
-        self.assertIn("for /projects/a is let in", added)
+        self.assertIn("added key: client, for /projects/a", added)
         self.assertIn("client, for /projects/a", run(self.admin("keys", "list"), timeout=60).stdout)
 
         # A mount with it shows the subtree and nothing else, and all tools work there.
@@ -258,12 +260,12 @@ class Keys(unittest.TestCase):
         refused(self, [binary("kvfs-admin"), "keygen", self.key("client")], "File exists")
         command = self.cluster.command(1)
         os.chmod(self.key(1), 0o644)
-        refused(self, command, "can be read by others")
+        refused(self, command, "is accessible to other users")
         os.chmod(self.key(1), 0o600)
         command[command.index("--key") + 1] = self.key(2)
-        refused(self, command, "is that of node 1")
+        refused(self, command, f"does not list the key in {self.key(2)} for node 1")
         at = command.index("--allow")
-        refused(self, command[:at] + command[at + 2:], "--key and --allow belong together")
+        refused(self, command[:at] + command[at + 2:], "--key and --allow must be given together")
         with open(self.allow, "a") as file:
             file.write("5 nonsense\n")
         refused(self, self.cluster.command(1), "line 7")
@@ -345,7 +347,7 @@ class Joining(unittest.TestCase):
         refused(self, join + ["--listen", f"127.0.0.1:{port}", "--staged", "--weight", "2"],
                 "--weight")
         refused(self, join + ["--listen", f"127.0.0.1:{port}", "--members", "4=127.0.0.1:1"],
-                "either --members or --join")
+                "--members and --join cannot be combined")
         join[-1] = f"127.0.0.1:{port}"
         refused(self, join + ["--listen", f"127.0.0.1:{port}"], "no node of the cluster")
 

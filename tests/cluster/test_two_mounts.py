@@ -355,7 +355,7 @@ class ExcludingEachOther(TwoMounts):
         finally:
             holder.kill()
         self.assertEqual(output.split(), ["EIO", "EIO", "EAGAIN"])
-        self.assertIn("could not be renewed in time", third.tail(100))
+        self.assertIn("are lost: their lease expired", third.tail(100))
         third.stop()
 
     def test_a_killed_mount_releases_after_its_lease(self):

@@ -75,8 +75,8 @@ class Upgrade(unittest.TestCase):
         self.cluster.stop(node)
         self.cluster.old_nodes ^= {node}
         self.cluster.start(node)
-        # As the recipe says: the next one when every partition has all its homes again.
-        wait_for("the cluster to be whole", lambda: "every partition has all its homes"
+        # As the recipe says: the next one when all replicas are reachable again.
+        wait_for("the cluster to be whole", lambda: "all replicas of all partitions are reachable"
                  in run([harness.binary("kvfs-admin"), "status", "--peer", self.cluster.addresses[1],
                          "--cluster", self.cluster.name], check=False).stdout, 60)
         for worker in workers:

@@ -19,6 +19,7 @@ endfunction()
 
 kvfs_fuse_test(caching    PROCESSORS 1 COST 15 TIMEOUT 300)
 kvfs_fuse_test(churn      PROCESSORS 2 COST 25 TIMEOUT 600)
+kvfs_fuse_test(command_line PROCESSORS 1 COST 3 TIMEOUT 300)
 kvfs_fuse_test(commands   PROCESSORS 1 COST 15 TIMEOUT 300)
 kvfs_fuse_test(deleting   PROCESSORS 1 COST 5  TIMEOUT 300)
 kvfs_fuse_test(disk_full  PROCESSORS 2 COST 45 TIMEOUT 900)

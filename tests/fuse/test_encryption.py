@@ -61,6 +61,12 @@ class Encryption(unittest.TestCase):
         with open(path, "rb") as file:
             return file.read()
 
+    def test_backup_warns_that_it_is_not_encrypted(self):
+        self.mount("--encryption-key", self.key("key"))
+        done = run([binary("kvfs-admin"), "backup", self.mnt, os.path.join(self.base, "backups")])
+        self.assertIn("the store is encrypted, but the backup is not", done.stdout)
+        self.umount()
+
     def test_nothing_is_readable_and_only_the_key_opens(self):
         key = self.key("key")
         self.mount("--encryption-key", key)
@@ -76,10 +82,10 @@ class Encryption(unittest.TestCase):
         other = self.key("other")
         refused = self.mount("-o", f"encryption_key={other}", check=False)
         self.assertEqual(refused.returncode, 1, refused.stdout)
-        self.assertIn("the encryption key given is not that of", refused.stdout)
+        self.assertIn("wrong encryption key for", refused.stdout)
         os.chmod(key, 0o644)
         refused = self.mount("--encryption-key", key, check=False)
-        self.assertIn("can be read by others", refused.stdout)
+        self.assertIn("is accessible to other users", refused.stdout)
         os.chmod(key, 0o600)
 
         run([binary("kvfs-admin"), "fsck", "--data", self.data, "--encryption-key", key])

@@ -54,7 +54,7 @@ class Keep(harness.MountedTest):
         self.assertEqual(kvfs("clone", self.path("tree"), self.path("copy/tree"), check=False).returncode, 0)
         refused = kvfs("clone", self.path("tree"), self.path("tree/sub/inside"), check=False)
         self.assertEqual(refused.returncode, 1)
-        self.assertIn("lies in", refused.stdout)
+        self.assertIn("is inside the source", refused.stdout)
 
         shown = json.loads(kvfs("snapshot", self.path("tree"), "one", "--json").stdout)["path"]
         compare_trees(self, self.path("tree"), shown)
@@ -70,8 +70,8 @@ class Keep(harness.MountedTest):
                       kvfs("snapshot", "--list", self.mount.path).stdout)
         kvfs("snapshot", "--remove", self.mount.path, "one")
         self.assertFalse(os.path.exists(shown))
-        self.assertIn("no snapshot", kvfs("snapshot", "--remove", self.mount.path, "one",
-                                          check=False).stdout)
+        self.assertIn("the snapshot one does not exist",
+                      kvfs("snapshot", "--remove", self.mount.path, "one", check=False).stdout)
 
     def test_backup_into_a_new_store(self):
         make_tree(self.path("tree"))
@@ -111,7 +111,8 @@ class Keep(harness.MountedTest):
         admin("trash", "restore", self.path("a"))
         self.assertEqual(self.read("a/b/c"), b"deep")
         admin("trash", "empty", self.mount.path)
-        self.assertIn("nothing is kept", admin("trash", "list", self.mount.path).stdout)
+        self.assertIn(f"nothing from {self.mount.path} is in the trash",
+                      admin("trash", "list", self.mount.path).stdout)
 
     def test_quota(self):
         admin("quota", self.dir, "--bytes", "1M", "--files", "4")
@@ -138,7 +139,7 @@ class Keep(harness.MountedTest):
         admin("config", "set", "slow_log_millis", "250", *data)
         self.assertEqual(admin("config", "get", "slow_log_millis", *data).stdout, "250\n")
         for name, value, words in (("slow_log_millis", "soon", "milliseconds"),
-                                   ("memory", "1G", "start it anew"), ("colour", "red", "no option")):
+                                   ("memory", "1G", "restart it"), ("colour", "red", "unknown option")):
             refused = admin("config", "set", name, value, *data, check=False)
             self.assertEqual(refused.returncode, 1)
             self.assertIn(words, refused.stdout)

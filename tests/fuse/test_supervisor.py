@@ -201,7 +201,7 @@ class Supervisor(unittest.TestCase):
             return fd
 
         self.failing_starts(hold, os.close)
-        self.assertIn("could not start; another start in", self.log())
+        self.assertIn("could not start; restarting in", self.log())
         self.assertIn("is in use", self.log())
 
     def test_log_cannot_be_written_for_a_while(self):
@@ -267,7 +267,7 @@ class Supervisor(unittest.TestCase):
                     file.write(b"\xff" * 64)
         os.kill(self.supervisor, signal.SIGCONT)
         wait_for("the supervisor to end", lambda: harness.has_ended(self.supervisor))
-        self.assertIn("not started again", self.log())
+        self.assertIn("not restarting the daemon", self.log())
         self.assertDead()
         self.kvfs("umount", self.mnt)
         self.assertEqual(self.layers(), 0)
@@ -279,7 +279,7 @@ class Supervisor(unittest.TestCase):
         run(["umount", self.mnt])
         os.kill(self.supervisor, signal.SIGCONT)
         wait_for("the supervisor to end", lambda: harness.has_ended(self.supervisor))
-        self.assertIn("was unmounted meanwhile", self.log())
+        self.assertIn("was unmounted while the daemon was down", self.log())
         self.assertEqual(self.layers(), 0)
 
     def test_gives_up_when_the_data_is_mounted_elsewhere(self):
@@ -366,7 +366,7 @@ class Supervisor(unittest.TestCase):
             wait_for("dd to wait", lambda: self.waits_for_fuse(child.pid), 20)
             done = self.force([child])
             self.assertEqual(done.returncode, 1, "the daemon cannot have ended")
-            self.assertIn("waits for the disk", done.stdout)
+            self.assertIn("blocked on the disk", done.stdout)
         finally:
             run(["fsfreeze", "--unfreeze", disk.path])
         wait_for("all processes to end", lambda: not harness.kvfs_pids(self.base))

@@ -35,7 +35,7 @@ TEST_F(SecurityTest, AKeyFileIsForItsOwnerOnly) {
   ASSERT_EQ(chmod(Path("key").c_str(), 0640), 0);
   const auto readable = LoadKeyFile(Path("key"));
   EXPECT_EQ(readable.status().code(), Code::kInvalidArgument);
-  EXPECT_NE(readable.status().message().find("read by others"), std::string::npos);
+  EXPECT_NE(readable.status().message().find("accessible to other users"), std::string::npos);
 }
 
 TEST_F(SecurityTest, WhatIsNoKeyFileIsRefused) {

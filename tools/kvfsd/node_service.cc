@@ -224,6 +224,7 @@ class NodeServiceImpl final : public NodeService {
     node.gossip.on_event = LogEvent;
     node.addresses = &addresses_;
     node.access.is_on = security.keys != nullptr;
+    node.access.warn = [](const std::string& line) { spdlog::warn("{}", line); };
     node.access.own = security.allowed;
     node.access.client_number = [](const node::AccessKey& key) {
       return transport::ClientNumber(key, 0);
@@ -256,6 +257,7 @@ class NodeServiceImpl final : public NodeService {
     inodes_.emplace(node_->store(), env_.env().scheduler);
     transport::BusOptions bus;
     bus.self = self_;
+    bus.warn = [](const std::string& line) { spdlog::warn("{}", line); };
     bus.cluster = ToClusterId(cluster);
     bus.storage_epoch = node_->identity().storage_epochs.back();
     bus.allowed = BusAddressBook::ForBus(security.allowed);

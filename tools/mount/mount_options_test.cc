@@ -63,7 +63,7 @@ TEST(MountOptions, LevelsAreForMountsOfAClusterAndKeptByTheKernelToo) {
   EXPECT_EQ(options.levels.write, replication::Level::kAll);
   EXPECT_EQ(options.fuse.attr_seconds, 0);
   EXPECT_TRUE(CheckMountOptions(options).ok());
-  EXPECT_THAT(Refusal("write_level=most"), HasSubstr("'most' is no level"));
+  EXPECT_THAT(Refusal("write_level=most"), HasSubstr("'most' is not a consistency level"));
   EXPECT_EQ(CheckMountOptions(Parsed("read_level=one")).code(), Code::kInvalidArgument);
 }
 
@@ -157,7 +157,7 @@ TEST(MountOptions, HowOftenReferencesAreSwept) {
 
 TEST(MountOptions, WhatTheLogSaysAndHow) {
   EXPECT_EQ(Parsed("log_format=json").log_format, LogFormat::kJson);
-  EXPECT_THAT(Refusal("log_format=xml"), HasSubstr("text and json"));
+  EXPECT_THAT(Refusal("log_format=xml"), HasSubstr("use text or json"));
   EXPECT_EQ(Parsed("slow_log_millis=0").slow_log_millis, 0);
   EXPECT_THAT(Refusal("slow_log_millis=3600001"), HasSubstr("3,600,000"));
 }

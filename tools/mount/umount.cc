@@ -11,6 +11,7 @@
 #include <optional>
 #include <thread>
 
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -120,8 +121,8 @@ Status UmountGently(const MountEntry& mount, const std::optional<RunRecord>& rec
   if (WaitUntil(3000, gone)) {
     return CheckCleanEnd(mount, *record);
   }
-  std::fprintf(stderr, "kvfs umount: %s is unmounted; the daemon (pid %d) is still flushing data\n",
-               mount.mountpoint.c_str(), record->pid);
+  PrintLine(stderr, "kvfs umount: %s is unmounted; the daemon (pid %d) is still flushing data",
+            mount.mountpoint.c_str(), record->pid);
   if (WaitUntil(options.deadline_millis, gone)) {
     return CheckCleanEnd(mount, *record);
   }

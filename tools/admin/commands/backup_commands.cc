@@ -18,6 +18,7 @@
 #include "tools/backup/save.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/interrupts.h"
 #include "tools/common/os/paths.h"
 
@@ -171,8 +172,8 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
                {"new_bytes", counts.new_bytes},
                {"is_torn", snapshot->is_torn()}});
   } else {
-    PrintText(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
-              "; " + FormatSize(counts.new_bytes) + " of it new\n");
+    PrintLine(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
+              "; " + FormatSize(counts.new_bytes) + " of it new");
   }
   if (snapshot->is_torn()) {
     PrintToStderr(
@@ -209,8 +210,8 @@ Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {
                {"damaged", counts.damaged},
                {"in_the_way", counts.in_the_way}});
   } else {
-    PrintText(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
-              ", in " + request.directory + "\n");
+    PrintLine(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
+              ", in " + request.directory);
   }
   for (const std::string& path : counts.damaged) {
     PrintToStderr(path +
@@ -235,7 +236,7 @@ Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
     if (flags.json) {
       PrintJson({{"removed", backup.remove}, {"freed_bytes", freed}});
     } else {
-      PrintText("removed backup " + backup.remove + "; freed " + FormatSize(freed) + "\n");
+      PrintLine("removed backup " + backup.remove + "; freed " + FormatSize(freed));
     }
     return kExitOk;
   }
@@ -251,7 +252,7 @@ Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
     for (const RepositoryProblem& problem : checked.problems) {
       problems.push_back({{"path", problem.path}, {"problem", problem.text}});
       if (!flags.json) {
-        PrintText(problem.path + ": " + problem.text + "\n");
+        PrintLine(problem.path + ": " + problem.text);
       }
     }
     if (flags.json) {
@@ -260,9 +261,8 @@ Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
                  {"bytes", checked.bytes},
                  {"problems", problems}});
     } else {
-      PrintText(Plural(checked.backups, "backup") + ", " + Plural(checked.chunks, "chunk") + ", " +
-                FormatSize(checked.bytes) + ": " + Plural(checked.problems.size(), "problem") +
-                "\n");
+      PrintLine(Plural(checked.backups, "backup") + ", " + Plural(checked.chunks, "chunk") + ", " +
+                FormatSize(checked.bytes) + ": " + Plural(checked.problems.size(), "problem"));
     }
     return checked.problems.empty() ? kExitOk : kExitProblems;
   }

@@ -15,6 +15,7 @@
 #include "tools/admin/connect/every_node.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -176,8 +177,8 @@ Result<int> SupportBundleCommand(const AdminFlags& flags, const std::string& fil
   if (flags.json) {
     PrintJson({{"bundle", target}, {"files", bundle.names()}});
   } else {
-    PrintText(target + ": " + Plural(bundle.names().size(), "file") +
-              "; review the contents before you share the bundle\n");
+    PrintLine(target + ": " + Plural(bundle.names().size(), "file") +
+              "; review the contents before you share the bundle");
   }
   return kExitOk;
 }

@@ -3,6 +3,7 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -17,7 +18,7 @@ Result<int> CheckpointCommand(const AdminFlags& flags, const std::string& direct
   if (flags.json) {
     PrintJson({{"checkpoint", target}, {"of", data}});
   } else {
-    PrintText("created checkpoint " + target + ", an independent copy of " + data + "\n");
+    PrintLine("created checkpoint " + target + ", an independent copy of " + data);
   }
   return kExitOk;
 }

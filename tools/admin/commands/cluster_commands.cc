@@ -9,6 +9,7 @@
 #include "tools/admin/render/print.h"
 #include "tools/admin/render/ring_strips.h"
 #include "tools/admin/render/ring_svg.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {
@@ -42,7 +43,7 @@ Result<int> RingCommand(const AdminFlags& flags, bool svg) {
   KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   KVFS_ASSIGN_OR_RETURN(const ring::Layout layout, ring::DecodeLayout(response.ring().layout()));
   if (svg) {
-    PrintText(RingSvg(layout));
+    PrintRaw(RingSvg(layout));
   } else if (flags.json) {
     PrintJson(LayoutJson(layout));
   } else {
@@ -66,6 +67,10 @@ Result<int> KvGetCommand(const AdminFlags& flags, const KvFlags& kv) {
   KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   if (!response.kv_get().has_item()) {
     return Status::NotFound("there is no item '" + kv.ck + "' under partition key '" + kv.pk + "'");
+  }
+  if (!flags.json) {
+    PrintRaw(ToText(response.kv_get().item()));
+    return kExitOk;
   }
   return Print(flags, response.kv_get().item());
 }

@@ -15,6 +15,7 @@
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {
@@ -130,9 +131,9 @@ Result<int> CollectCommand(const AdminFlags& flags) {
   } else {
     PrintText(FormatTable({"NODE", "BEFORE", "AFTER"}, rows));
     if (here.has_sweep()) {
-      PrintText("chunk references: " + std::to_string(here.dropped_references()) +
+      PrintLine("chunk references: " + std::to_string(here.dropped_references()) +
                 " dropped as unused, " + std::to_string(here.skipped_references()) +
-                " skipped until the next run\n");
+                " skipped until the next run");
     }
   }
   return is_done && swept.ok() ? kExitOk : kExitProblems;

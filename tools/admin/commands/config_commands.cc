@@ -5,6 +5,7 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {
@@ -38,7 +39,7 @@ Result<int> ConfigCommand(const AdminFlags& flags, const std::string& name,
   if (flags.json) {
     PrintJson(options);
   } else if (!name.empty()) {
-    PrintText(options[name].get<std::string>() + "\n");
+    PrintRaw(options[name].get<std::string>() + "\n");
   } else {
     PrintText(facts.Text());
   }
@@ -52,7 +53,7 @@ Result<int> LogLevelCommand(const AdminFlags& flags, const std::string& level) {
   if (flags.json) {
     PrintJson({{"level", response.log_level().level()}});
   } else {
-    std::printf("%s\n", response.log_level().level().c_str());
+    PrintLine(stdout, "%s", response.log_level().level().c_str());
   }
   return kExitOk;
 }

@@ -6,6 +6,7 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -79,7 +80,7 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
   }
   Print(flags, response.conflicts());
   for (const std::string& copy : removed) {
-    PrintText("removed " + copy + "\n");
+    PrintLine("removed " + copy);
   }
   if (removed.empty()) {
     std::printf("resolved; no file was removed\n");

@@ -19,6 +19,7 @@
 #include "tools/admin/connect/long_request.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {
@@ -189,10 +190,8 @@ Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
       if (flags.json) {
         PrintJson({{"path", path}, {"converged", lack.empty()}, {"lack", lack}});
       } else {
-        PrintText(path +
-                  (lack.empty() ? ": converged: all replicas have the current version"
-                                : ": not converged before the timeout: " + lack) +
-                  "\n");
+        PrintLine(path + (lack.empty() ? ": converged: all replicas have the current version"
+                                       : ": not converged before the timeout: " + lack));
       }
       return lack.empty() ? kExitOk : kExitProblems;
     }

@@ -15,6 +15,7 @@
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -55,7 +56,7 @@ int Report(const admin::CopiedTree& copied, const std::string& what, bool is_jso
     out["path"] = what;
     PrintJson(out);
   } else {
-    PrintText(what + ": " + CopiedText(copied) + "\n");
+    PrintLine(what + ": " + CopiedText(copied));
   }
   if (copied.is_torn()) {
     PrintToStderr(what +
@@ -144,7 +145,7 @@ Result<int> SnapshotCommand(const SnapshotFlags& flags) {
     if (flags.json) {
       PrintJson({{"removed", shown}});
     } else {
-      PrintText("removed " + shown + "\n");
+      PrintLine("removed " + shown);
     }
     return kExitOk;
   }

@@ -40,7 +40,7 @@ Result<int> EngineDumpCommand(const AdminFlags& flags, const std::string& file) 
         if (flags.json) {
           lines.push_back(line);
         } else {
-          PrintText(line + "\n");
+          PrintRaw(line + "\n");
         }
       },
       cipher);

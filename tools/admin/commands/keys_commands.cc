@@ -12,6 +12,7 @@
 #include "tools/admin/render/print.h"
 #include "tools/cluster/security.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {
@@ -64,7 +65,7 @@ int PrintChange(const AdminFlags& flags, const admin::Key& key, const std::strin
     PrintJson(answer);
     return kExitOk;
   }
-  PrintText(what + " key: " + RoleText(key, subtrees) + "\n");
+  PrintLine(what + " key: " + RoleText(key, subtrees));
   for (const uint64_t node : response.silent()) {
     std::printf("node %llu is unreachable; it will apply the change when it returns\n",
                 static_cast<unsigned long long>(node));
@@ -101,7 +102,7 @@ Result<int> KeygenCommand(const AdminFlags& flags, const std::string& file) {
   if (flags.json) {
     PrintJson({{"file", file}, {"public_key", key}});
   } else {
-    std::printf("%s\n", key.c_str());
+    PrintLine(stdout, "%s", key.c_str());
   }
   return kExitOk;
 }
@@ -115,8 +116,8 @@ Result<int> EncryptionKeygenCommand(const AdminFlags& flags, const std::string& 
   if (flags.json) {
     PrintJson({{"file", file}});
   } else {
-    PrintText("created encryption key " + file +
-              "; keep a copy, because the data cannot be recovered without it\n");
+    PrintLine("created encryption key " + file +
+              "; keep a copy, because the data cannot be recovered without it");
   }
   return kExitOk;
 }
@@ -135,7 +136,7 @@ Result<int> RotateKeyCommand(const AdminFlags& flags, const KeySource& new_key) 
   if (flags.json) {
     PrintJson({{"data", data}});
   } else {
-    PrintText("changed the encryption key of " + data + "; the old key no longer opens it\n");
+    PrintLine("changed the encryption key of " + data + "; the old key no longer opens it");
   }
   return kExitOk;
 }

@@ -17,6 +17,8 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/cli/printable.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 
@@ -245,7 +247,7 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
     }
     removed.push_back(copy.path);
     if (!flags.json) {
-      PrintText("removed " + copy.path + "\n");
+      PrintLine("removed " + copy.path);
     }
   }
   // By the names of the copies, so that conflicts that were not merged stay listed.
@@ -260,7 +262,7 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
                {"base", is_three_way ? "ancestor" : ""},
                {"removed", removed}});
   } else {
-    PrintText(target.path + ": merged with " + Plural(copies.size(), "other version") +
+    PrintText(Printable(target.path) + ": merged with " + Plural(copies.size(), "other version") +
               (is_three_way ? ", from their common ancestor\n" : ", without a common ancestor\n"));
   }
   return kExitOk;

@@ -18,7 +18,7 @@ Result<int> MetricsCommand(const AdminFlags& flags) {
   request.mutable_metrics();
   KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
   if (!flags.json) {
-    PrintText(ops::PrometheusText(response.metrics()));
+    PrintRaw(ops::PrometheusText(response.metrics()));
     return kExitOk;
   }
   json metrics = json::array();

@@ -5,6 +5,7 @@
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -42,16 +43,16 @@ Result<int> QuotaCommand(const AdminFlags& flags, const QuotaFlags& quota) {
     return kExitOk;
   }
   if (!state.has_quota()) {
-    PrintText(path + " has no quota\n");
+    PrintLine(path + " has no quota");
     return kExitOk;
   }
   const auto limit = [](uint64_t value, const std::string& text) {
     return value == 0 ? std::string(", no limit") : " of " + text;
   };
-  PrintText(path + ": " + FormatSize(state.used_bytes()) +
+  PrintLine(path + ": " + FormatSize(state.used_bytes()) +
             limit(state.limit_bytes(), FormatSize(state.limit_bytes())) + "; " +
             Plural(state.used_files(), "file or directory", "files and directories") +
-            limit(state.limit_files(), std::to_string(state.limit_files())) + "\n");
+            limit(state.limit_files(), std::to_string(state.limit_files())));
   return kExitOk;
 }
 

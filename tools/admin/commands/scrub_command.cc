@@ -9,6 +9,7 @@
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/every_node.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {
@@ -61,17 +62,17 @@ Result<Position> ParsePosition(const std::string& text) {
 void PrintScrub(const std::string& name, const json& found) {
   const auto tell = [&](const char* list, const char* suffix) {
     for (const json& problem : found.value(list, json::array())) {
-      PrintText(name + ": " + problem["kind"].get<std::string>() + ": " +
-                problem["message"].get<std::string>() + suffix + "\n");
+      PrintLine(name + ": " + problem["kind"].get<std::string>() + ": " +
+                problem["message"].get<std::string>() + suffix);
     }
   };
   tell("problems", "");
   tell("mended", "; repaired from another replica");
   tell("of_no_use", "; harmless: the data is no longer in use, and compaction will remove it");
   if (found.contains("items")) {
-    PrintText(name + ": " + Plural(found["items"].get<uint64_t>(), "item") + ", " +
+    PrintLine(name + ": " + Plural(found["items"].get<uint64_t>(), "item") + ", " +
               Plural(found["chunks"].get<uint64_t>(), "chunk") + ", " +
-              Plural(found["references"].get<uint64_t>(), "reference") + " read and checked\n");
+              Plural(found["references"].get<uint64_t>(), "reference") + " read and checked");
   }
   std::fflush(stdout);  // the next node takes its time
 }

@@ -1,8 +1,6 @@
 // Warnings and per-file failures that a command reports without stopping.
 #pragma once
 
-#include <unistd.h>
-
 #include <cstdio>
 #include <string>
 
@@ -11,8 +9,6 @@
 namespace kvfs::tools {
 
 // Prints one line. A terminal does not get the control characters that a file name may contain.
-inline void PrintToStderr(const std::string& line) {
-  std::fprintf(stderr, "%s\n", (isatty(STDERR_FILENO) != 0 ? Coloured(line) : line).c_str());
-}
+inline void PrintToStderr(const std::string& line) { PrintLine(stderr, "%s", line.c_str()); }
 
 }  // namespace kvfs::tools

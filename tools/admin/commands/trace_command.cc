@@ -16,6 +16,7 @@
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/log/log_format.h"
 #include "tools/common/os/paths.h"
 
@@ -173,8 +174,8 @@ Result<int> TraceCommand(const AdminFlags& flags, const std::string& path,
     return kExitOk;
   }
   if (!seconds.has_value()) {
-    PrintText("chmod of " + canonical + " took " +
-              FormatMicros(static_cast<uint64_t>(took_micros)) + "\n");
+    PrintLine("chmod of " + canonical + " took " +
+              FormatMicros(static_cast<uint64_t>(took_micros)));
   }
   PrintText(hops.empty() ? "no node received a request for this file\n" : Text(hops));
   return kExitOk;

@@ -20,6 +20,7 @@
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -178,7 +179,7 @@ Result<int> TrashListCommand(const AdminFlags& flags, const std::string& path) {
                   " is in the trash; deleted files are kept only by a mount with -o trash=DAYS");
   } else {
     PrintText(FormatTable({"DELETED (UTC)", "SIZE", "FILE"}, rows));
-    PrintText(Plural(rows.size(), "file") + ", " + FormatSize(bytes) + "\n");
+    PrintLine(Plural(rows.size(), "file") + ", " + FormatSize(bytes));
   }
   return kExitOk;
 }
@@ -210,7 +211,7 @@ Result<int> TrashRestoreCommand(const AdminFlags& flags, const std::string& path
     KVFS_RETURN_IF_ERROR(MoveBack(place, file));
     restored.push_back(target);
     if (!flags.json) {
-      PrintText(target + "\n");
+      PrintRaw(target + "\n");
     }
   }
   if (flags.json) {
@@ -231,7 +232,7 @@ Result<int> TrashEmptyCommand(const AdminFlags& flags, const std::string& path) 
     bytes += file.size;
     removed.push_back(file.kept_at);
     if (!flags.json) {
-      PrintText("removed " + file.kept_at + "\n");
+      PrintLine("removed " + file.kept_at);
     }
   }
   if (place.inside == "/") {
@@ -241,7 +242,7 @@ Result<int> TrashEmptyCommand(const AdminFlags& flags, const std::string& path) 
   if (flags.json) {
     PrintJson({{"files", files.size()}, {"bytes", bytes}, {"removed", removed}});
   } else {
-    PrintText(Plural(files.size(), "file") + ", " + FormatSize(bytes) + " deleted\n");
+    PrintLine(Plural(files.size(), "file") + ", " + FormatSize(bytes) + " deleted");
   }
   return kExitOk;
 }

@@ -276,8 +276,8 @@ std::string ToText(const admin::ExplainResponse& explain) {
 std::string ToText(const admin::CheckResponse& check) {
   std::string out;
   for (const auto& problem : check.problems()) {
-    out += problem.kind() + ": " + problem.message() +
-           (problem.path().empty() ? "" : " (" + problem.path() + ")") +
+    out += problem.kind() + ": " + Printable(problem.message()) +
+           (problem.path().empty() ? "" : " (" + Printable(problem.path()) + ")") +
            (problem.repaired() ? " [repaired]" : "") + "\n";
   }
   if (check.problem_count() > static_cast<uint64_t>(check.problems_size())) {
@@ -304,8 +304,8 @@ std::string ToText(const admin::ConflictsResponse& conflicts) {
       char dot[48];
       std::snprintf(dot, sizeof dot, "%016lx:%lu", version.epoch(), version.counter());
       out += std::string("  ") + (i == 0 ? "winner    " : "other     ") + when + "  " +
-             (version.path().empty() ? "-" : version.path()) + "  (inode " + Count(version.ino()) +
-             ", " + Plural(version.size(), "byte") + ", version " + dot +
+             (version.path().empty() ? "-" : Printable(version.path())) + "  (inode " +
+             Count(version.ino()) + ", " + Plural(version.size(), "byte") + ", version " + dot +
              (version.is_there() || version.path().empty() ? ")" : ", no longer there)") + "\n";
     }
     if (conflict.has_ancestor()) {
