@@ -77,6 +77,14 @@ class Commands(unittest.TestCase):
         self.assertEqual(len(os.listdir(self.mnt)), 5)
         self.umount()
 
+    def test_umount_waits_for_the_daemon_of_a_mount_with_another_name(self):
+        self.assertMounted(self.mount("-o", "fsname=files"))
+        with open(os.path.join(self.mnt, "file"), "wb") as file:
+            file.write(os.urandom(8 << 20))
+        done = kvfs("umount", self.mnt)
+        self.assertFalse(os.path.exists(os.path.join(self.data, "kvfs.run")))
+        self.assertEqual(done.returncode, 0, done.stdout)
+
     def test_mount_helper(self):
         helper = os.path.join(harness.SOURCE, "packaging/mount.kvfs")
         environment = dict(os.environ, PATH=harness.BIN + ":" + os.environ["PATH"])

@@ -22,7 +22,7 @@ constexpr std::array kKernelValues =
 // What fstab, mount(8) and systemd say to each other, and names of what happens anyway.
 constexpr std::array kIgnored = std::to_array<std::string_view>(
     {"defaults", "auto", "noauto", "nofail", "user", "nouser", "users", "owner", "group", "_netdev",
-     "relatime", "atime", "diratime", "subtype=kvfs"});
+     "diratime", "subtype=kvfs"});
 
 template <size_t N>
 bool OneOf(const std::array<std::string_view, N>& words, std::string_view word) {
@@ -204,6 +204,9 @@ Status ParseWord(std::string_view word, MountOptions* options) {
   } else if (word == "noatime") {
     options->no_atime = true;
     options->kernel.emplace_back(word);
+  } else if (word == "atime" || word == "relatime") {
+    options->no_atime = false;
+    std::erase(options->kernel, "noatime");
   } else if (word == "nonempty") {
     options->nonempty = true;
   } else if (word == "allow_other") {

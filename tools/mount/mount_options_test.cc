@@ -119,6 +119,14 @@ TEST(MountOptions, NoatimeIsForTheKernelAndForUs) {
   EXPECT_THAT(options.kernel, testing::ElementsAre("noatime"));
 }
 
+TEST(MountOptions, AtimeOverridesAnEarlierNoatime) {
+  for (const char* words : {"noatime,atime", "noatime,relatime"}) {
+    EXPECT_FALSE(Parsed(words).no_atime) << words;
+    EXPECT_TRUE(Parsed(words).kernel.empty()) << words;
+  }
+  EXPECT_TRUE(Parsed("atime,noatime").no_atime);
+}
+
 TEST(MountOptions, ALaterWordWins) {
   MountOptions options = Parsed("ro,rw,memory=1G");
   EXPECT_FALSE(options.read_only);

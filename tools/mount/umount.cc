@@ -3,14 +3,18 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/mount.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <chrono>
+#include <climits>
 #include <cstdio>
 #include <optional>
 #include <thread>
 
+#include "fs/fuse/fuse_options.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
@@ -202,6 +206,18 @@ Status UmountForcibly(const MountEntry& mount, const std::optional<RunRecord>& r
   return status;
 }
 
+// The source of a mount is its data directory, unless -o fsname= replaced it. Then only the daemon
+// knows the directory, so this may wait for the daemon.
+std::string DataDirectoryOf(const MountEntry& mount) {
+  if (ReadRunRecord(mount.source).has_value()) {
+    return mount.source;
+  }
+  std::array<char, PATH_MAX> value{};
+  const ssize_t size =
+      getxattr(mount.mountpoint.c_str(), fs::kDataXattr, value.data(), value.size());
+  return size > 0 ? std::string(value.data(), static_cast<size_t>(size)) : mount.source;
+}
+
 }  // namespace
 
 Status Umount(const std::string& mountpoint, const UmountOptions& options) {
@@ -221,13 +237,17 @@ Status Umount(const std::string& mountpoint, const UmountOptions& options) {
     return Status::InvalidArgument(path + " is not a kvfs mount (its type is " + mount->type +
                                    "); use umount(8)");
   }
+  const std::string shown_source = mount->source;
+  if (!options.force) {
+    mount->source = DataDirectoryOf(*mount);
+  }
   const auto record = ReadRunRecord(mount->source);
   Status status = options.force ? UmountForcibly(*mount, record, options)
                                 : UmountGently(*mount, record, options);
   // What an earlier daemon left below it (see doc/guides/mounting.md). Its own daemon does this
   // too, if it still can.
   const auto below = MountAt(ReadMounts(), path);
-  if (below.has_value() && below->is_kvfs() && below->source == mount->source &&
+  if (below.has_value() && below->is_kvfs() && below->source == shown_source &&
       below->device_minor != mount->device_minor) {
     (void)TakeAwayDeadMounts(path);
   }
