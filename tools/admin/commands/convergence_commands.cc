@@ -233,7 +233,9 @@ Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& pat
     if (done || steady_clock::now() + kPollInterval > deadline) {
       line.Clear();
       if (flags.json) {
-        PrintJson(ConvergenceJson(found));
+        json result = ConvergenceJson(found);
+        result["converged"] = done;  // stricter than in `verify`
+        PrintJson(result);
       } else {
         PrintText(WaitResultText(found, done));
       }
