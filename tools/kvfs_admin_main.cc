@@ -43,7 +43,7 @@ or --peer to reach any cluster. A local daemon accepts only root and the
 user that it runs as. The connection options and --json can come before
 or after the command.
 
-Run 'kvfs-admin COMMAND --help' for options and examples. To mount,
+Run `kvfs-admin COMMAND --help` for options and examples. To mount,
 unmount, clone or take snapshots, use kvfs. The manual is in
 /usr/share/doc/kvfs-admin/doc, and in doc/ of the source tree.
 
@@ -158,7 +158,7 @@ class Commands {
     Add(keys, "add", "Authorize a key on all nodes", [this](CLI::App* sub) {
       sub->add_option("KEY", key_.key, "Public key, as printed by keygen")->required();
       auto* node =
-          sub->add_option("--node", key_.node, "Authorize the key for the node with this ID");
+          sub->add_option("--node", key_.node, "Authorize the key for the node with this id");
       sub->add_flag("--admin", key_.is_admin, "Allow administration as well as mounting")
           ->excludes(node);
       sub->add_flag("--read-only", key_.is_read_only, "Allow only reading")
@@ -272,11 +272,11 @@ class Commands {
       return apply(sub);
     });
     Add(app, "leave", "Move all data off nodes and remove them", [this, apply](CLI::App* sub) {
-      sub->add_option("NODES", plan_.remove, "IDs of the nodes to remove")->required();
+      sub->add_option("NODES", plan_.remove, "Ids of the nodes to remove")->required();
       return apply(sub);
     });
     Add(app, "replace", "Replace nodes with staged nodes", [this, apply](CLI::App* sub) {
-      sub->add_option("NODES", plan_.replace, "Pairs of node IDs, each as OLD=NEW")->required();
+      sub->add_option("NODES", plan_.replace, "Pairs of node ids, each as OLD=NEW")->required();
       return apply(sub);
     });
     Add(app, "transfers", "Show the progress of a membership change",

@@ -27,7 +27,7 @@ constexpr char kFooter[] = R"(Examples:
   kvfs mount --peers 10.0.0.1:7101 /mnt/team  # filesystem of a cluster
   kvfs umount ~/kvfs
 
-Run 'kvfs COMMAND --help' for the options of a command. For status, checks,
+Run `kvfs COMMAND --help` for the options of a command. For status, checks,
 backups and cluster administration, use kvfs-admin.)";
 
 constexpr char kMountFooter[] = R"(Mount options (-o), separated by commas:
@@ -115,7 +115,7 @@ constexpr char kSnapshotFooter[] = R"(Examples:
   kvfs snapshot --remove ~/kvfs before-the-upgrade
 
 A snapshot is a read-only clone at MOUNTPOINT/.snapshots/NAME. The exit
-codes are those of 'kvfs clone'.)";
+codes are those of `kvfs clone`.)";
 
 int Fail(const char* command, const Status& status) {
   PrintError(std::string("kvfs ") + command, status.message());
@@ -265,7 +265,7 @@ int Main(int argc, char** argv) {
   add(kStore, "--capacity", mount_flags.capacity, "SIZE",
       "Size limit of the data directory, shown by df (default: the size of the disk)");
   add(kStore, "--encryption-key", mount_flags.encryption_key, "FILE",
-      "Encrypt the data directory with this key, from 'kvfs-admin keygen --encryption' (default: "
+      "Encrypt the data directory with this key, from `kvfs-admin keygen --encryption` (default: "
       "no encryption)");
   add(kStore, "--encryption-key-command", mount_flags.encryption_key_command, "COMMAND",
       "Read the encryption key from the output of COMMAND");
@@ -279,10 +279,10 @@ int Main(int argc, char** argv) {
       "With --listen, on the first mount: join the cluster of these nodes (default: create a "
       "cluster)");
   add(kCluster, "--node-id", mount_flags.node_id, "N",
-      "With --join, after losing a disk: the previous node ID of this machine (default: a new ID)");
+      "With --join, after losing a disk: the previous node id of this machine (default: a new id)");
   mount
       ->add_flag("--staged", mount_flags.staged,
-                 "With --join: store no data until 'kvfs-admin join' adds this node")
+                 "With --join: store no data until `kvfs-admin join` adds this node")
       ->group(kCluster);
   mount
       ->add_flag(
@@ -291,7 +291,7 @@ int Main(int argc, char** argv) {
       ->group(kCluster);
   add(kCluster, "--cluster", mount_flags.cluster, "NAME", "Cluster name (default: kvfs)");
   add(kCluster, "--key", mount_flags.key, "FILE",
-      "Key pair of this machine, from 'kvfs-admin keygen'; write each peer as NODE=HOST:PORT");
+      "Key pair of this machine, from `kvfs-admin keygen`; write each peer as NODE=HOST:PORT");
   add(kCluster, "--allow", mount_flags.allow, "FILE", "File that lists the cluster's public keys");
   mount->footer(kMountFooter);
 

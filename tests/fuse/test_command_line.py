@@ -48,7 +48,7 @@ class Usage(unittest.TestCase):
             commands = commands_of(other)
             self.assertGreaterEqual(len(commands), 4)
             for command in commands:
-                self.assertIn(f"run '{other} {command}'", self.refusal(program, command),
+                self.assertIn(f"run `{other} {command}`", self.refusal(program, command),
                               "update tools/common/cli/programs.h")
 
     def test_only_close_words_are_suggested(self) -> None:

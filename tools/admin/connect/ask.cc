@@ -27,8 +27,8 @@ class SocketAsker final : public Asker {
     if (!response.ok() && response.error().code() == Code::kNotFound &&
         !MountOfData(ReadMounts(), data_).has_value()) {
       return Status::NotFound("no kvfs daemon is running for " + data_ +
-                              "; mount it with 'kvfs mount --data " + data_ +
-                              " MOUNTPOINT', or start its kvfsd");
+                              "; mount it with `kvfs mount --data " + data_ +
+                              " MOUNTPOINT`, or start its kvfsd");
     }
     return response;
   }

@@ -42,7 +42,7 @@ std::vector<std::string> OptionNames(const CLI::App& app) {
 
 int Complain(const std::string& program, const std::string& what, const std::string& meant = "") {
   PrintError(program, what + (meant.empty() ? "" : "; did you mean '" + meant + "'?"));
-  std::fprintf(stderr, "Run '%s --help' for usage.\n", program.c_str());
+  std::fprintf(stderr, "Run `%s --help` for usage.\n", program.c_str());
   return kExitFailed;
 }
 
@@ -64,7 +64,7 @@ int RejectCommand(const CLI::App& app, const std::string& program, const std::st
   const std::string other(app.get_parent() == nullptr ? ProgramWithCommand(word) : "");
   if (!other.empty()) {
     PrintError(program,
-               "'" + word + "' is a command of " + other + "; run '" + other + " " + word + "'");
+               "'" + word + "' is a command of " + other + "; run `" + other + " " + word + "`");
     return kExitFailed;
   }
   return Complain(program, "unknown command '" + word + "'",

@@ -71,7 +71,7 @@ Result<NodeAddress> ParseMember(std::string_view word) {
   const size_t equals = word.find('=');
   NodeAddress member;
   if (equals == std::string_view::npos || !ParseNode(word.substr(0, equals), &member.node)) {
-    return Wrong(word, "is not NODE=HOST:PORT, where NODE is a node ID of 1 or more");
+    return Wrong(word, "is not NODE=HOST:PORT, where NODE is a node id of 1 or more");
   }
   const std::string_view rest = word.substr(equals + 1);
   member.address = rest.substr(0, rest.find('/'));
@@ -114,7 +114,7 @@ Result<std::vector<NodeAddress>> ParseMembers(std::string_view list) {
     for (const NodeAddress& other : members) {
       if (other.node == member.node || other.address == member.address) {
         return Status::InvalidArgument("'" + std::string(word) +
-                                       "' repeats a node ID or an address");
+                                       "' repeats a node id or an address");
       }
     }
     members.push_back(std::move(member));
@@ -130,7 +130,7 @@ Result<NodeAddress> ParseNodePlace(std::string_view word) {
   NodeAddress node;
   if (!ParseNode(word.substr(0, word.find('/')), &node.node)) {
     return Wrong(word,
-                 "is not NODE[/zone=NAME][/weight=NUMBER], where NODE is a node ID of 1 or more");
+                 "is not NODE[/zone=NAME][/weight=NUMBER], where NODE is a node id of 1 or more");
   }
   KVFS_RETURN_IF_ERROR(ParseAttributes(word, &node));
   return node;
