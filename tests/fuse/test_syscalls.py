@@ -583,6 +583,17 @@ class Content(harness.MountedTest):
             self.assertGreater(os.stat(name).st_mtime, 1_000_000)
             self.assertEqual(self.read(f"file{size}"), b"x" * size)
 
+    def test_copy_file_range_over_existing_content(self):
+        for size in (50_000, 300_000):
+            data = os.urandom(size)
+            source = self.write("source", data)
+            for old_size in (100, 20_000, 200_000):
+                old = os.urandom(old_size)
+                with open(source, "rb") as reader, open(self.write("target", old), "r+b") as writer:
+                    while os.copy_file_range(reader.fileno(), writer.fileno(), size):
+                        pass
+                self.assertEqual(self.read("target"), data + old[size:], (size, old_size))
+
     def test_copy_file_range(self):
         source = os.urandom(700000)
         a = os.open(self.write("a", source), os.O_RDONLY)

@@ -101,7 +101,7 @@ Task<FsResult<ContentPlan>> ContentPlanner::Plan(FileState* state, Snapshot base
   const uint64_t cut_size = change->set_size.value_or(old.size);
   for (const PatchRun& run : *patch) {  // it is folded
     const uint64_t chunk = geometry.ChunkOf(run.offset);
-    if (run.offset < cut_size && !work.IsErased(chunk) && !change->shared.contains(chunk)) {
+    if (run.offset < cut_size && !work.IsErased(chunk)) {
       touched.insert(chunk);
     }
   }
@@ -123,6 +123,8 @@ Task<FsResult<ContentPlan>> ContentPlanner::Plan(FileState* state, Snapshot base
   if (cut_size < old.size && cut_size % geometry.chunk_bytes != 0) {
     touched.insert(geometry.ChunkOf(cut_size));
   }
+  // A shared chunk replaces all that was there, and must not be put with the old bytes.
+  std::erase_if(touched, [&](uint64_t chunk) { return change->shared.contains(chunk); });
   for (auto it = touched.begin(); it != touched.end();) {
     // Blocks lie only over chunks that are stored: where there are some, and they stay, no name is
     // needed.
