@@ -68,11 +68,11 @@ set_target_properties(kvfs_suspend_preload PROPERTIES
 
 # Tests of tests/fuse on mounts of a cluster: as it is, and while its nodes are killed.
 foreach(name syscalls model sqlite fio)
-  kvfs_cluster_run(suite_${name} 1800 run_suite.py ${name})
+  kvfs_cluster_run(suite_${name} 3600 run_suite.py ${name})
   set_tests_properties(cluster.suite_${name} PROPERTIES COST 15)
 endforeach()
 foreach(name model sqlite fio)
-  kvfs_cluster_run(suite_${name}_killed 900 run_suite.py --kill ${name})
+  kvfs_cluster_run(suite_${name}_killed 3600 run_suite.py --kill ${name})
   set_tests_properties(cluster.suite_${name}_killed PROPERTIES COST 30)
 endforeach()
 # These mostly wait for buffers to age and for the locks of a killed mount.

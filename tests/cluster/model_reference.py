@@ -66,6 +66,9 @@ def _beliefs() -> dict[Any, Cached]:
 class MaybeOld:
     """What the other mount has changed since this one was last seen to be up to date."""
     names: dict[tuple[int, str], Cached] = dataclasses.field(default_factory=_beliefs)
+    # The inodes that a name with Cached.OTHER may lead to.
+    former: dict[tuple[int, str], set[int]] = dataclasses.field(
+        default_factory=lambda: collections.defaultdict(set))
     permissions: dict[int, Cached] = dataclasses.field(default_factory=_beliefs)
     attributes: set[int] = dataclasses.field(default_factory=set)
     listings: set[int] = dataclasses.field(default_factory=set)
@@ -162,6 +165,7 @@ class Reference:
         if (old.names[key] | old.permissions[inode]) & ~harmless:
             self.record(who, "lookup", path, polled=True)
             old.names[key] = old.permissions[inode] = Cached.NOTHING
+            old.former.pop(key, None)
 
     def _locks_a_directory(self, who: Who) -> None:
         for other in self._move_was_hindered:
@@ -200,6 +204,7 @@ class Reference:
     def _name_removed(self, who: Who, key: tuple[int, str], status: os.stat_result) -> None:
         old = self._old[1 - who.mount]
         old.names[key] |= Cached.OTHER | old.permissions[status.st_ino]
+        old.former[key].add(status.st_ino)
         if status.st_mode & 0o666 != 0o666:
             old.names[key] |= Cached.RESTRICTED
         old.listings.add(key[0])
@@ -236,7 +241,21 @@ class Reference:
         if self._succeeds(who, call, path):
             self._name_removed(who, key, status)
 
+    def _candidates(self, who: Who, path: str) -> set[int]:
+        """The inodes that the mount may find under a name."""
+        status = self.find(who, path)
+        return self._old[who.mount].former[self._key(who, path)] | ({status.st_ino} if status else set())
+
+    def _ancestors(self, who: Who, path: str) -> set[int]:
+        parent = os.path.dirname(path)
+        return set() if parent == path else {self._parent(who, path).st_ino} | self._ancestors(who, parent)
+
     def rename(self, who: Who, source: str, target: str) -> None:
+        # The kernel answers by itself if it takes both for one inode, or one for the other's ancestor.
+        sources, targets = self._candidates(who, source), self._candidates(who, target)
+        if sources & (targets | self._ancestors(who, target)) or targets & self._ancestors(who, source):
+            self._resolve(who, source)
+            self._resolve(who, target)
         # A directory that moves must be writable, and the kernel checks that.
         self._resolve_to_change(who, source, Cached.OTHER)
         self._resolve_to_change(who, target, Cached.ANYTHING)
@@ -249,8 +268,9 @@ class Reference:
         for other in EVERYONE:
             if stat.S_ISDIR(moved.st_mode) and other.mount != who.mount:
                 self._move_was_hindered.setdefault(other, False)
-        names = self._old[who.mount].names
-        names[target_key] |= names[source_key]  # the kernel moves its cached entry, old or not
+        old = self._old[who.mount]
+        old.names[target_key] |= old.names[source_key]  # the kernel moves its cached entry, old or not
+        old.former[target_key] |= old.former[source_key]
         self._name_removed(who, source_key, moved)
         if replaced:
             self._name_removed(who, target_key, replaced)
