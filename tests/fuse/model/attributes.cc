@@ -75,9 +75,12 @@ void Model::OpUtimens() {
   if (special == 3) times[0].tv_nsec = times[1].tv_nsec = UTIME_NOW;
   Both("utimensat " + path + " special=" + std::to_string(special), [&](int side) {
     struct stat st;
+    // The path may lead through the symbolic link that it names, so a later walk would move its
+    // atime.
+    const int file = open(Full(side, path).c_str(), O_PATH | O_NOFOLLOW);
     Outcome outcome =
         FromCall(utimensat(AT_FDCWD, Full(side, path).c_str(), times, AT_SYMLINK_NOFOLLOW));
-    if (outcome.ok() && lstat(Full(side, path).c_str(), &st) == 0) {
+    if (outcome.ok() && fstat(file, &st) == 0) {
       // When reading moves the atime differs, so it is compared only where it was just set.
       for (const timespec& time :
            {times[0].tv_nsec == UTIME_OMIT ? timespec{} : st.st_atim, st.st_mtim}) {
@@ -85,6 +88,7 @@ void Model::OpUtimens() {
         outcome.data += std::to_string(time.tv_sec) + "." + std::to_string(time.tv_nsec) + " ";
       }
     }
+    if (file >= 0) close(file);
     return outcome;
   });
 }
