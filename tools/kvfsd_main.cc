@@ -22,7 +22,7 @@ namespace kvfs::tools {
 namespace {
 
 constexpr char kFooter[] =
-    R"(Example with three nodes on one machine (run each in its own terminal):
+    R"(Example: three nodes on one machine, each in its own terminal.
   M=1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103
   kvfsd --node-id 1 --members $M --data /srv/kvfs/1
   kvfsd --node-id 2 --members $M --data /srv/kvfs/2
@@ -144,8 +144,9 @@ Result<NodeServiceOptions> ToOptions(const Given& given) {
   NodeServiceOptions options;
   if (given.data.empty() || (given.members.empty() && given.listen.empty())) {
     return Status::InvalidArgument(
-        "missing options; pass --data and either --listen or --members, or set them in the "
-        "--config file (see `kvfsd --help`)");
+        std::string(given.data.empty() ? "no data directory; pass --data DIR"
+                                       : "no address; pass --listen HOST:PORT or --members") +
+        ", or set it in the --config file (see `kvfsd --help`)");
   }
   if (!given.members.empty() && given.node_id.empty()) {
     return Status::InvalidArgument(

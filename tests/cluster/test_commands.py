@@ -56,7 +56,7 @@ class Commands(unittest.TestCase):
                             ('memory = "much"', "'memory': 'much' is not a size"),
                             ('memory = "1K"', "'memory' must be between"),
                             ('replicas = 99', "'replicas' must be between 1 and 16"),
-                            ('log-format = "xml"', "'log-format': 'xml' is no format")):
+                            ('log-format = "xml"', "'log-format': 'xml' is not a log format")):
             with open(file, "w") as output:
                 output.write(good + line + "\n")
             self.refused([binary("kvfsd"), "--check-config", "--config", file], f"{file}:4: {words}")

@@ -63,7 +63,7 @@ zone = "a"
         self.write('data = "/a"\nnode-id = 1\nmembers = "1=nowhere"\n')
         refused(self, self.check(), "'nowhere' is not HOST:PORT")
         self.write('data = "/a"\n')
-        refused(self, self.check(), "either --listen or --members")
+        refused(self, self.check(), "--listen HOST:PORT or --members")
         self.write("")
         refused(self, [binary("kvfsd"), "--config", self.file + "x", "--check-config"], "cannot read")
         refused(self, [binary("kvfsd"), "--check-config"], "--config FILE")

@@ -90,7 +90,7 @@ Result<int64_t> ParseSlowMillis(std::string_view text) {
   if (error != std::errc() || end != text.data() + text.size() || millis < 0 ||
       millis > SlowLog::kMostMillis) {
     return Status::InvalidArgument("'" + std::string(text) +
-                                   "' is not a valid slow-log threshold; use 1 to 3600000 "
+                                   "' is not a valid slow-log threshold; use 1 to 3,600,000 "
                                    "milliseconds, or 0 to turn the slow log off");
   }
   return millis;

@@ -166,9 +166,9 @@ Result<int> TopCommand(const AdminFlags& flags, const TopFlags& top) {
         PrintJson({{"nodes", lines}});
       } else {
         std::fputs(top.count == 0 ? "\033[H\033[2J" : "", stdout);
-        PrintText(FormatTable({"NODE", "OPS/S", "P50", "P99", "REQ/S", "DISK WRITE", "CACHE", "CPU",
-                               "MEMORY"},
-                              rows) +
+        PrintText(FormatTable(
+                      {"NODE", "OPS/S", "P50", "P99", "REQ/S", "WRITE/S", "CACHE", "CPU", "MEMORY"},
+                      rows) +
                   "\n");
       }
       if (std::fflush(stdout) != 0 || ++pictures == top.count) {
