@@ -98,11 +98,11 @@ class ReplicaStore {
  private:
   struct Partition {
     explicit Partition(env::Scheduler* scheduler) : mutex(scheduler) {}
-    env::AsyncMutex mutex;          // Guards the rest.
-    std::optional<Epoch> promised;  // Empty until LoadPromise() has run.
-    Epoch durable;                  // The highest promise known to be on disk.
+    env::AsyncMutex mutex;                // Guards the rest.
+    std::optional<Epoch> promised;        // Empty until LoadPromise() has run.
+    Epoch durable;                        // The highest promise known to be on disk.
     std::atomic<bool> recovering{false};  // Error messages read it without the lock.
-    bool marked = false;  // The store has a marker of this boot.
+    bool marked = false;                  // The store has a marker of this boot.
     Position mark_position = 0;
     Position last_write = 0;     // By this process.
     Position checked_write = 0;  // last_write at the previous SyncIdlePartitions().
