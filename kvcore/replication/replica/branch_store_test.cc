@@ -339,5 +339,44 @@ TEST_F(HomeBranchTest, ATransactionIsNotTakenWithoutWhatItHasSeen) {
   EXPECT_TRUE(env_.Await(replica_.branches.ApplyPush(push))->held());
 }
 
+TEST_F(HomeBranchTest, EachKeyAndProcessWritesUnderItsOwnActor) {
+  // Offers `actor`, and returns the actor and counter of the write.
+  const auto accept = [&](Replica* replica, const Bytes& pk, uint64_t actor) {
+    Txn txn;
+    txn.pk = pk;
+    txn.writes.push_back({Write::Kind::kPut, "a", "x"});
+    const auto accepted =
+        env_.Await(replica->branches.Accept(ToProto(txn, {actor, 1}, 1, false), actor, 5));
+    return std::pair(accepted->push.actor(), accepted->push.count());
+  };
+  using Version = std::pair<uint64_t, uint64_t>;
+  EXPECT_EQ(accept(&replica_, "pk", 501), Version(501, 1));
+  EXPECT_EQ(accept(&replica_, "pk", 502), Version(501, 2));
+  EXPECT_EQ(accept(&replica_, "other", 503), Version(503, 1));
+  Replica restarted({}, &store_, &peers_, &env_);
+  EXPECT_EQ(accept(&restarted, "pk", 504), Version(504, 1));
+}
+
+TEST_F(HomeBranchTest, BranchIsKeptUntilTheTrunkHasTheDecidedMerge) {
+  const auto merge = [&](uint64_t seq, uint64_t count) {
+    const PkState previous = seq == 1 ? PkState() : PkState{kReign, seq - 1};
+    auto request = ApplyOf("pk", previous, {kReign, seq}, EncodeCounts({{kActor, count}}));
+    request.mutable_entries(0)->set_ck(kMergedCk);
+    return env_.Await(replica_.home.Apply(request))->applied();
+  };
+  const auto drop = [&](uint64_t decided_seq) {
+    return *env_.Await(replica_.branches.DropMerged("pk", {kReign, decided_seq}, true));
+  };
+  TakeInBeside(kAdd);
+  TakeInBeside(kOther);
+  ASSERT_TRUE(merge(1, 1));
+  EXPECT_FALSE(drop(1)) << "the merge lacks the second write";
+  ASSERT_TRUE(merge(2, 2));
+  EXPECT_FALSE(drop(3)) << "the local merge is not the decided one";
+  EXPECT_TRUE(*replica_.branches.Contains("pk"));
+  EXPECT_TRUE(drop(2));
+  EXPECT_FALSE(*replica_.branches.Contains("pk"));
+}
+
 }  // namespace
 }  // namespace kvfs::replication
