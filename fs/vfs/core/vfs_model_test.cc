@@ -203,6 +203,12 @@ class VfsModelTest : public ::testing::TestWithParam<uint64_t> {
     return result.ok() ? 0 : result.error().value();
   }
 
+  // Asks for one byte more than the model has, to see the end of the file.
+  bool HasModelContent(const Open& file) {
+    const Bytes& content = file.node->content;
+    return vfs.ReadHandle(file.ino, file.handle, 0, content.size() + 1) == content;
+  }
+
   void Step();
   void StepOnHandle();
   void CheckTree();
@@ -337,7 +343,7 @@ void VfsModelTest::StepOnHandle() {
       break;
     }
     case 2:
-      ASSERT_TRUE(vfs.ReadHandle(file.ino, file.handle) == file.node->content);
+      ASSERT_TRUE(HasModelContent(file));
       break;
     case 3:
       ASSERT_TRUE(vfs.Await(vfs->Fsync(file.ino, file.handle, false)).ok());
@@ -367,7 +373,10 @@ void VfsModelTest::CheckNode(const ModelRef& node, Ino ino, const std::string& p
   }
   if (!node->is_dir()) {
     EXPECT_EQ(attr->size, node->content.size()) << path;
-    EXPECT_TRUE(vfs.ReadFile(ino) == node->content) << path;
+    const auto opened = vfs.Await(vfs->Open(ino, O_RDONLY));
+    ASSERT_EQ(Error(opened), 0) << path;
+    EXPECT_TRUE(HasModelContent({node, ino, opened->handle})) << path;
+    EXPECT_TRUE(vfs.Await(vfs->Release(ino, opened->handle)).ok()) << path;
     return;
   }
   std::map<Bytes, Ino> listed;
@@ -427,7 +436,7 @@ TEST_P(VfsModelTest, AnswersAndTreesAreTheSame) {
   CheckTree();
   vfs.Advance(20'000'000);
   for (const Open& file : open) {
-    EXPECT_TRUE(vfs.ReadHandle(file.ino, file.handle) == file.node->content);
+    EXPECT_TRUE(HasModelContent(file));
     ASSERT_TRUE(vfs.Await(vfs->Release(file.ino, file.handle)).ok());
   }
   vfs.Remount();  // nothing is known any more
