@@ -68,7 +68,7 @@ def log(text):
     print(text, flush=True)
 
 
-def run(command, check=True, timeout=300, **kwargs):
+def run(command, check=True, timeout=size(300, long=1500), **kwargs):
     """Runs a command (list, or text for the shell); returns the completed process
     with its output (stdout and stderr together) as .stdout."""
     kwargs.setdefault("stdout", subprocess.PIPE)

@@ -257,7 +257,7 @@ class Names(harness.MountedTest):
         for i in range(entries):
             os.close(os.open(self.path(f"{i:06}"), os.O_CREAT | os.O_WRONLY))
         self.assertEqual(len(set(os.listdir(self.dir))), entries)
-        run(["rm", "-rf", self.dir], timeout=300 + entries // 100)
+        run(["rm", "-rf", self.dir])
         os.mkdir(self.dir)
 
 
