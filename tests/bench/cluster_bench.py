@@ -8,8 +8,8 @@ above 1 kvfs is ahead, whatever the unit. Cold rows mount anew and drop the page
 line is what replication alone allows (quorum_floor).
 
 Needs root, a release build, and Debian's glusterfs-server, moosefs-master, moosefs-chunkserver,
-moosefs-client. Nothing listens off the loopback interface: MooseFS, which refuses 127.0.0.0/8, runs in
-a network namespace that has nothing else.
+moosefs-client, moosefs-cli. Nothing listens off the loopback interface: MooseFS, which refuses
+127.0.0.0/8, runs in a network namespace that has nothing else.
 """
 
 import argparse
