@@ -201,6 +201,8 @@ class Sides(unittest.TestCase):
                                  f"{[text[:40] for text in lost[:10]]}") from None
         for side in sides:
             self.assertEqual(sorted(side.must_not_be & tree.keys()), [], "what was deleted is back")
+        # The trees agree before the jobs of the merges have recounted links and subdirectories.
+        self.cluster.admin(1, "wait-converged", "--timeout", "120")
         self.check()
         return sides
 
