@@ -113,7 +113,8 @@ TEST(Exchange, TenDifferencesInManyKeysTakeLittleOnTheWire) {
   std::set<Bytes> differing;
   for (int i = 0; i < keys;) {
     std::vector<replication::StoreWrite> ours, theirs;
-    for (const int end = std::min(keys, i + 1000); i < end; ++i) {
+    // A batch holds a lock per key, and ThreadSanitizer allows a thread 64 of them.
+    for (const int end = std::min(keys, i + 50); i < end; ++i) {
       const Bytes pk = "i" + std::to_string(i);
       ours.push_back(StatePut(pk, StateOf(1, 5)));
       theirs.push_back(StatePut(pk, StateOf(1, i % (keys / 10) == 7 ? 4 : 5)));
