@@ -255,7 +255,7 @@ exec sleep infinity
 
 def make_cgroup():
     """A control group for all that runs in the copy; none where there are no such groups."""
-    with open("/proc/mounts") as file:
+    with open("/proc/mounts", errors="surrogateescape") as file:
         roots = [line.split()[1] for line in file if line.split()[2] == "cgroup2"]
     if not roots:
         return None

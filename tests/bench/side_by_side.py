@@ -22,7 +22,8 @@ def run(*command, **more):
 
 
 def is_mounted(path):
-    return any(line.split()[4] == str(path) for line in open("/proc/self/mountinfo"))
+    return any(line.split()[4] == str(path)
+               for line in open("/proc/self/mountinfo", errors="surrogateescape"))
 
 
 def wait_until(condition, what, seconds=30):

@@ -98,10 +98,10 @@ def wait_for(what, condition, timeout=30):
 def mounts():
     """(source, mountpoint, type) of everything mounted."""
     found = []
-    with open("/proc/self/mounts") as file:
+    with open("/proc/self/mounts", "rb") as file:  # a mount point need not be valid UTF-8
         for line in file:
-            source, mountpoint, kind = line.split()[:3]
-            found.append((source, mountpoint.encode().decode("unicode_escape"), kind))
+            found.append(tuple(os.fsdecode(field.decode("unicode_escape").encode("latin-1"))
+                               for field in line.split(b" ")[:3]))
     return found
 
 
