@@ -28,7 +28,7 @@ void KernelNames::Forget(Ino ino) {
   const std::lock_guard lock(mutex_);
   if (auto names = by_inode_.extract(ino)) {
     for (const Entries::iterator& name : names.mapped()) {
-      entries_.erase(name);
+      EraseLocked(name);
     }
   }
 }
@@ -59,6 +59,22 @@ std::optional<Ino> KernelNames::DirectoryAt(const EntryName& entry) const {
   return found->second.ino;
 }
 
+std::map<Bytes, Ino> KernelNames::SubdirectoriesOf(Ino parent) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = subdirectories_.find(parent);
+  return found == subdirectories_.end() ? std::map<Bytes, Ino>() : found->second;
+}
+
+std::vector<Ino> KernelNames::Parents() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<Ino> parents;
+  parents.reserve(subdirectories_.size());
+  for (const auto& [parent, names] : subdirectories_) {
+    parents.push_back(parent);
+  }
+  return parents;
+}
+
 void KernelNames::SetDetached(const EntryName& entry, Ino directory) {
   const std::lock_guard lock(mutex_);
   detached_[entry] = directory;
@@ -76,10 +92,13 @@ void KernelNames::AddLocked(const EntryName& entry, InodeRef target) {
   // The kernel keeps one entry per directory, and moves it when it finds another name.
   const size_t limit = target.ino == target.home ? 1 : kMaxNamesPerInode;
   if (names.size() >= limit) {
-    entries_.erase(names.front());
+    EraseLocked(names.front());
     names.erase(names.begin());
   }
   names.push_back(entries_.emplace(entry, target).first);
+  if (target.ino == target.home) {
+    subdirectories_[entry.parent][entry.name] = target.ino;
+  }
 }
 
 std::optional<InodeRef> KernelNames::RemoveLocked(const EntryName& entry) {
@@ -93,8 +112,17 @@ std::optional<InodeRef> KernelNames::RemoveLocked(const EntryName& entry) {
   if (names->second.empty()) {
     by_inode_.erase(names);
   }
-  entries_.erase(found);
+  EraseLocked(found);
   return target;
+}
+
+void KernelNames::EraseLocked(Entries::iterator entry) {
+  const auto siblings = subdirectories_.find(entry->first.parent);
+  if (siblings != subdirectories_.end() && siblings->second.erase(entry->first.name) > 0 &&
+      siblings->second.empty()) {
+    subdirectories_.erase(siblings);
+  }
+  entries_.erase(entry);
 }
 
 }  // namespace kvfs::fs

@@ -38,6 +38,10 @@ class KernelNames {
   Ino InodeAt(const EntryName& entry) const;
   // Returns the inode that the entry leads to, if that is a directory.
   std::optional<Ino> DirectoryAt(const EntryName& entry) const;
+  // Returns the entries in `parent` that lead to directories, and those directories.
+  std::map<Bytes, Ino> SubdirectoriesOf(Ino parent) const;
+  // Returns the directories for which SubdirectoriesOf is not empty.
+  std::vector<Ino> Parents() const;
 
   // Records that a lookup has just contradicted the entry of a cached directory, which makes the
   // kernel detach that directory. TakeDetached returns the directory once.
@@ -52,11 +56,15 @@ class KernelNames {
 
   void AddLocked(const EntryName& entry, InodeRef target);
   std::optional<InodeRef> RemoveLocked(const EntryName& entry);
+  // Does not update by_inode_.
+  void EraseLocked(Entries::iterator entry);
 
   mutable std::mutex mutex_;  // guards the fields below
   Entries entries_;
   // Holds each element of entries_ exactly once, oldest first.
   std::unordered_map<Ino, std::vector<Entries::iterator>> by_inode_;
+  // The elements of entries_ that lead to directories, by parent. No inner map is empty.
+  std::map<Ino, std::map<Bytes, Ino>> subdirectories_;
   std::map<EntryName, Ino> detached_;
 };
 

@@ -85,6 +85,9 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
     ForgetAttributes(home);  // of what is not open the kernel's time-outs must do
   }
   if (!meaning.homes.empty() || meaning.everything) {
+    CheckSubdirectoriesSoon(meaning.everything
+                                ? kernel_names_.Parents()
+                                : std::vector(meaning.homes.begin(), meaning.homes.end()));
     for (const InodeRef& ref : files_->Remembered()) {
       if (meaning.everything || meaning.homes.contains(ref.home)) {
         FollowSoon(ref);

@@ -7,6 +7,7 @@
 #include <atomic>
 #include <map>
 #include <memory>
+#include <set>
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/namespace/namespace.h"
@@ -154,6 +155,11 @@ class VfsImpl final : public Vfs {
   // ---- directories that other mounts move (vfs_moves.cc)
   void OnEntryChanged(const EntryName& entry);
   Task<void> CheckDirectoryEntry(EntryName entry, Ino directory);
+  // For changes whose entries are not known: checks all subdirectories that the kernel has cached
+  // in these parents, one parent at a time, in the background.
+  void CheckSubdirectoriesSoon(const std::vector<Ino>& parents);
+  Task<void> CheckQueuedParents();
+  Task<void> CheckSubdirectories(Ino parent);
   // Called before the kernel is told that `entry` leads to `found`; 0 if it does not exist.
   Task<void> NoteLookup(EntryName entry, Ino found);
   // Moves the directory to its current path in the kernel's cache, if it still has one.
@@ -216,7 +222,9 @@ class VfsImpl final : public Vfs {
   KernelNames kernel_names_;                    // empty unless it is shared
   mutable KernelAttributes kernel_attributes_;  // the same
   std::atomic<int> entry_checks_{0};            // that are posted or running
-  std::mutex follow_mutex_;                     // guards following_
+  std::mutex follow_mutex_;                     // guards the next three
+  std::set<Ino> unchecked_parents_;
+  bool is_checking_parents_ = false;
   std::map<Ino, bool> following_;               // true: changed again since its revalidation began
   env::TaskSet background_;
   std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have

@@ -13,7 +13,7 @@
 namespace kvfs::fs {
 namespace {
 
-// Beyond this many at once, a moved directory is followed when its old name is next looked up.
+// Beyond this many at once, entries wait for the check of their whole parent.
 constexpr int kMaxEntryChecks = 256;
 // How long after a lookup the kernel has certainly detached the directory.
 constexpr int64_t kDetachMicros = 100'000;
@@ -24,8 +24,12 @@ constexpr int64_t kMaxFollowMicros = 500'000;
 
 void VfsImpl::OnEntryChanged(const EntryName& entry) {
   const std::optional<Ino> directory = kernel_names_.DirectoryAt(entry);
-  if (!directory || entry_checks_ >= kMaxEntryChecks) {
+  if (!directory) {
     ForgetNameSoon(entry.parent, entry.name);
+    return;
+  }
+  if (entry_checks_ >= kMaxEntryChecks) {
+    CheckSubdirectoriesSoon({entry.parent});
     return;
   }
   ++entry_checks_;
@@ -41,6 +45,50 @@ Task<void> VfsImpl::CheckDirectoryEntry(EntryName entry, Ino directory) {
     ForgetNameSoon(entry.parent, entry.name);
   }
   --entry_checks_;
+}
+
+void VfsImpl::CheckSubdirectoriesSoon(const std::vector<Ino>& parents) {
+  const std::lock_guard lock(follow_mutex_);
+  unchecked_parents_.insert(parents.begin(), parents.end());
+  if (!parents.empty() && !std::exchange(is_checking_parents_, true)) {
+    background_.Post(env::Priority::kForeground, [this] { return CheckQueuedParents(); });
+  }
+}
+
+Task<void> VfsImpl::CheckQueuedParents() {
+  while (true) {
+    Ino parent = 0;
+    {
+      const std::lock_guard lock(follow_mutex_);
+      if (unchecked_parents_.empty()) {
+        is_checking_parents_ = false;
+        co_return;
+      }
+      parent = unchecked_parents_.extract(unchecked_parents_.begin()).value();
+    }
+    co_await CheckSubdirectories(parent);
+  }
+}
+
+// Reads only the entries: a lookup would also read, and so subscribe to, each subdirectory.
+Task<void> VfsImpl::CheckSubdirectories(Ino parent) {
+  const std::map<Bytes, Ino> cached = kernel_names_.SubdirectoriesOf(parent);
+  for (auto next = cached.begin(); next != cached.end() && HasKernel(); ++next) {
+    const auto& [name, directory] = *next;
+    std::vector<client::ItemKey> wanted;
+    wanted.emplace_back(keys::DirectoryPk(parent),
+                        keys::Dentry(keys::NameHash(client_->info().name_hash_key, name), name));
+    const auto items = co_await client_->GetRecent(std::move(wanted));
+    if (!items.ok()) {
+      co_return;  // everything counts as changed when the nodes answer again
+    }
+    const std::optional<client::Item>& item = items->front();
+    const auto entry = DecodeDentry(item.has_value() ? item->value() : Bytes());
+    if (!entry.ok() || entry->ino() != directory) {
+      co_await FollowMove(directory);
+      ForgetNameSoon(parent, name);
+    }
+  }
 }
 
 Task<void> VfsImpl::NoteLookup(EntryName entry, Ino found) {

@@ -153,5 +153,43 @@ TEST(VfsMoves, KernelResolvesTheNewPathOfAMovedDirectory) {
   }
 }
 
+TEST(VfsMoves, MoveIsFollowedIfTheNotificationNamesNoEntry) {
+  using Told = testing::TellingClient::Told;
+  for (const Told told : {Told::kPks, Told::kThatThereIsSomething}) {
+    TwoMounts mounts;
+    for (const char* name : {"old", "stays"}) {
+      ASSERT_TRUE(mounts.Await(mounts[0]->MakeDirectory(kRootIno, name, 0755, mounts.who)).ok());
+      ASSERT_TRUE(mounts.Await(mounts[1]->Lookup(kRootIno, name)).ok());
+    }
+    mounts.Advance(10'000);
+    mounts[1].client.SetTold(told);
+    ASSERT_TRUE(
+        mounts.Await(mounts[0]->Rename(kRootIno, "old", kRootIno, "new", RenameMode::kReplace))
+            .ok());
+    mounts.Advance(10'000);
+    EXPECT_EQ(mounts[1].kernel.resolved, std::vector<std::string>{"/new"});
+  }
+}
+
+TEST(VfsMoves, EveryMoveOfABurstIsFollowed) {
+  constexpr size_t kDirectories = 300;  // more than are checked in parallel
+  TwoMounts mounts;
+  for (size_t i = 0; i < kDirectories; ++i) {
+    const Bytes name = std::to_string(i);
+    ASSERT_TRUE(mounts.Await(mounts[0]->MakeDirectory(kRootIno, name, 0755, mounts.who)).ok());
+    ASSERT_TRUE(mounts.Await(mounts[1]->Lookup(kRootIno, name)).ok());
+  }
+  mounts.Advance(10'000);
+  for (size_t i = 0; i < kDirectories; ++i) {
+    const Bytes name = std::to_string(i);
+    ASSERT_TRUE(
+        mounts.Await(mounts[0]->Rename(kRootIno, name, kRootIno, name + "x", RenameMode::kReplace))
+            .ok());
+  }
+  mounts.Advance(10'000);
+  const std::vector<std::string>& resolved = mounts[1].kernel.resolved;
+  EXPECT_EQ(std::set(resolved.begin(), resolved.end()).size(), kDirectories);
+}
+
 }  // namespace
 }  // namespace kvfs::fs
