@@ -18,6 +18,7 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
+#include "kvcore/client/local_replica.h"
 #include "kvcore/client/types.h"
 
 namespace kvfs::client {
@@ -83,6 +84,9 @@ class Client {
   virtual void SetChangeListener(ChangeListener listener) = 0;
   // The pk counts as used, though nothing of it is asked for now.
   virtual void KeepWatching(Bytes pk) = 0;
+
+  // Null unless the mount is local-first.
+  virtual LocalReplica* local_replica() = 0;
 };
 
 }  // namespace kvfs::client

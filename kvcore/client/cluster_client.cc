@@ -47,7 +47,8 @@ Result<std::optional<Item>> ItemOf(const pb::Entry& entry) {
 
 ItemCacheOptions RecentOf(const ClusterClientOptions& options) {
   ItemCacheOptions recent = options.recent;
-  if (options.read_level.has_value() && !IsWeak(*options.read_level)) {
+  if (options.is_beside_journal ||
+      (options.read_level.has_value() && !IsWeak(*options.read_level))) {
     recent.max_age_micros = 0;
   }
   return recent;
@@ -96,6 +97,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
                 .clock = parts_.clock,
                 .scheduler = parts_.scheduler}),
       keys_({.available = options.available,
+             .is_beside_journal = options.is_beside_journal,
              .read_level = options.read_level.value_or(Level::kQuorum),
              .write_level = options.write_level,
              .seen_pks = options.seen_pks,
@@ -182,10 +184,13 @@ Task<Status> ClusterClient::LoadInfo() {
   replication::Without without;
   without.available = options_.available;
   while (true) {
-    KVFS_CO_ASSIGN_OR_RETURN(
-        const auto items,
-        co_await coordinator_.Read(kClusterPk, cks, Left(deadline), Level::kQuorum, without));
-    const std::optional<Item>& item = items[0];
+    std::optional<Item> item = options_.info_item;
+    if (!item.has_value()) {
+      KVFS_CO_ASSIGN_OR_RETURN(
+          auto items,
+          co_await coordinator_.Read(kClusterPk, cks, Left(deadline), Level::kQuorum, without));
+      item = std::move(items[0]);
+    }
     if (item.has_value()) {
       pb::ClusterInfo info;
       if (!info.ParseFromString(item->value()) || info.chunk_bytes() < 4096 ||
@@ -232,6 +237,14 @@ Task<Result<bool>> ClusterClient::IsWhole(Bytes pk) {
       co_await coordinator_.Query(std::move(request), options_.merge_micros, Level::kAll);
   keys_.MarkStale(pk);  // whoever asks goes by what he reads after this
   co_return read.ok() && !read->former_homes();
+}
+
+Task<Result<replication::PkState>> ClusterClient::StateOf(Bytes pk) {
+  pb::ReadRequest request;
+  request.set_pk(std::move(pk));
+  KVFS_CO_ASSIGN_OR_RETURN(const pb::ReadReply reply,
+                           co_await ReadPk(std::move(request), Deadline()));
+  co_return replication::FromProto(reply.state());
 }
 
 Task<bool> ClusterClient::IsInReach(Bytes pk) {

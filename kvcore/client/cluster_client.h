@@ -49,6 +49,12 @@ struct ClusterClientOptions {
   // Goes on where no majority answers, with what a home can do alone: what was done so is merged
   // later. False: kUnavailable then.
   bool available = true;
+  // The client serves a local-first mount, which reads its own replica and journal. So reads do not
+  // merge journals and fail as soon as no majority answers, and the cache is not what the mount
+  // saw.
+  bool is_beside_journal = false;
+  // The cluster's settings, if they are at hand. Then Open sends no message.
+  std::optional<Item> info_item;
   // How many homes have to agree on what is read. None: a majority; but GetRecent may answer out of
   // memory, which it does at no level that promises the latest.
   std::optional<Level> read_level;
@@ -114,6 +120,10 @@ class ClusterClient final : public Client {
   HybridTime Now() override;
   void SetChangeListener(ChangeListener listener) override;
   void KeepWatching(Bytes pk) override { watcher_.Used(pk); }
+  LocalReplica* local_replica() override { return nullptr; }
+
+  // Returns the key's decided state, after completing the committed multi-key commits in it.
+  Task<Result<replication::PkState>> StateOf(Bytes pk);
 
   // A number for a node that is to come: above `above`, and never given out before.
   Task<Result<uint64_t>> AllocateNode(uint64_t above) { return ids_.AllocateNode(above); }

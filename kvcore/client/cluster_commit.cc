@@ -110,7 +110,7 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
   if (!commit.txns.empty() && !(commit.chunks.empty() && commit.drops.empty())) {
     // What this client has seen last is enough: whatever this commit goes by it has read by then.
     auto state = recent_.StateOf(commit.txns[0].pk);
-    if (!state.has_value()) {
+    if (!state.has_value() || options_.is_beside_journal) {
       pb::ReadRequest request;
       request.set_pk(commit.txns[0].pk);
       const auto now = co_await keys_.ReadForWrite(std::move(request), deadline);

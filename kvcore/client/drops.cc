@@ -9,28 +9,6 @@
 
 namespace kvfs::client {
 
-namespace pb = replication::pb;
-
-Task<Drops::Held> Drops::HeldAt(env::NodeId home, Bytes pk, replication::PkState state) {
-  pb::ReadRequest request;
-  request.set_pk(std::move(pk));
-  request.set_state_only(true);
-  request.set_to_reclaim(true);
-  Bytes body = request.SerializeAsString();
-  const auto answer =
-      co_await peers_->Call(home, replication::Method::kRead, std::move(body), options_.ask_micros);
-  if (!answer.ok()) {
-    co_return Held::kUnknown;
-  }
-  const auto reply = replication::Parse<pb::ReadReply>(*answer);
-  if (!reply.ok() || !reply->ok() || reply->former_homes()) {
-    co_return Held::kUnknown;
-  }
-  const bool is_held =
-      replication::FromProto(reply->state()) >= state && !reply->branch() && !reply->merged_work();
-  co_return is_held ? Held::kByAll : Held::kNotYet;
-}
-
 Task<Drops::HeldPks> Drops::HeldByAll(const Jobs* jobs) {
   std::map<Bytes, replication::PkState> left;  // the latest is at or beyond the others
   for (const DropJob& job : *jobs) {
@@ -43,13 +21,13 @@ Task<Drops::HeldPks> Drops::HeldByAll(const Jobs* jobs) {
   for (const auto& [pk, state] : left) {
     for (const env::NodeId home : placement_->HomesOf(
              replication::PartitionOf(replication::PlaceOf(pk), options_.partition_bits))) {
-      asked.emplace_back(&pk, HeldAt(home, pk, state));
+      asked.emplace_back(&pk, replication::AskToDrop(peers_, home, pk, state, options_.ask_micros));
     }
   }
   HeldPks all;
   for (auto& [pk, one] : asked) {
     const Held held = co_await one;
-    Held& of_pk = all.try_emplace(*pk, Held::kByAll).first->second;
+    Held& of_pk = all.try_emplace(*pk, Held::kGiven).first->second;
     of_pk = std::max(of_pk, held);
   }
   co_return all;
@@ -63,12 +41,12 @@ Task<Drops::Jobs> Drops::Try(Jobs jobs, int64_t patience_micros) {
     std::vector<Task<void>> dropping;
     bool is_near = false;  // a home is about to have it
     for (DropJob& job : jobs) {
-      Held all = Held::kByAll;
+      Held all = Held::kGiven;
       for (const Bytes& pk : job.pks) {
         all = std::max(all, held.at(pk));
       }
       is_near |= all == Held::kNotYet;
-      if (all == Held::kByAll) {
+      if (all == Held::kGiven) {
         dropping.push_back(chunks_->Drop(std::move(job.drops), job.stamp));
       } else {
         left.push_back(std::move(job));

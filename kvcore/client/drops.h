@@ -20,6 +20,7 @@
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/epoch.h"
 #include "kvcore/model/peers.h"
+#include "kvcore/replication/chunks/drop_check.h"
 #include "kvcore/replication/quorum/placement.h"
 
 namespace kvfs::client {
@@ -63,9 +64,8 @@ class Drops {
 
  private:
   using Jobs = std::deque<DropJob>;
-  enum class Held : uint8_t { kByAll, kNotYet, kUnknown };
+  using Held = replication::DropConsent;
   using HeldPks = std::map<Bytes, Held>;
-  Task<Held> HeldAt(env::NodeId home, Bytes pk, replication::PkState state);
   // Of each pk of the jobs, whether every home has what they left.
   Task<HeldPks> HeldByAll(const Jobs* jobs);
   // Drops what can go, and returns the rest.

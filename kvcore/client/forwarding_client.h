@@ -51,6 +51,7 @@ class ForwardingClient : public Client {
     base_->SetChangeListener(std::move(listener));
   }
   void KeepWatching(Bytes pk) override { base_->KeepWatching(std::move(pk)); }
+  LocalReplica* local_replica() override { return base_->local_replica(); }
 
  protected:
   Client* base() { return base_; }
@@ -66,6 +67,17 @@ class MajorityClient final : public ForwardingClient {
 
   Task<CommitResult> Submit(Commit commit) override {
     commit.needs_majority = true;
+    return ForwardingClient::Submit(std::move(commit));
+  }
+};
+
+// For work that several mounts may do at the same time: see Commit::prefers_majority.
+class PreferMajorityClient final : public ForwardingClient {
+ public:
+  using ForwardingClient::ForwardingClient;
+
+  Task<CommitResult> Submit(Commit commit) override {
+    commit.prefers_majority = true;
     return ForwardingClient::Submit(std::move(commit));
   }
 };

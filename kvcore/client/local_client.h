@@ -51,6 +51,7 @@ class LocalClient final : public Client {
   uint32_t ReplicasOf(ByteView /*pk*/) const override { return 1; }
   void SetChangeListener(ChangeListener /*listener*/) override {}
   void KeepWatching(Bytes /*pk*/) override {}
+  LocalReplica* local_replica() override { return nullptr; }
 
  private:
   const StoreInfo info_;

@@ -62,6 +62,8 @@ Task<Result<pb::ReadReply>> SingleKeyClient::Query(pb::ReadRequest request, int6
   SessionGuard::Route route(&guard_, pk, access);
   replication::Without fallback;
   fallback.available = options_.available;
+  fallback.gives_up = options_.is_beside_journal;
+  fallback.merges_journals = !options_.is_beside_journal;
   fallback.router = &route;
   auto reply =
       co_await parts_.coordinator->Query(std::move(request), deadline - Now(), level, fallback);

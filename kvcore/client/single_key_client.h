@@ -35,6 +35,7 @@ class SingleKeyClient {
   // See the fields of the same names in ClusterClientOptions.
   struct Options {
     bool available = true;
+    bool is_beside_journal = false;
     replication::Level read_level = replication::Level::kQuorum;
     replication::Level write_level = replication::Level::kQuorum;
     size_t seen_pks = 0;

@@ -230,8 +230,8 @@ Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
   }
   const char space = key[0];
   key.remove_prefix(1);
-  if (space == kNodeLocalSpace) {
-    parsed.kind = KeyKind::kNodeLocal;
+  if (space == kNodeLocalSpace || space == kJournalSpace) {
+    parsed.kind = space == kJournalSpace ? KeyKind::kJournal : KeyKind::kNodeLocal;
     parsed.ck = key;
     return parsed;
   }
@@ -277,7 +277,7 @@ Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
   } else if (parsed.ck.starts_with(kPkWorkCk)) {
     KVFS_RETURN_IF_ERROR(DecodePkWorkCk(parsed.ck).status());
     parsed.kind = KeyKind::kPkWork;
-  } else if (parsed.ck == kMergedCk) {
+  } else if (parsed.ck == kMergedCk || parsed.ck == kJournalCk) {
     parsed.kind = KeyKind::kMerged;
   } else if (parsed.ck == kStrongCk) {
     parsed.kind = KeyKind::kStrong;

@@ -4,6 +4,7 @@
 //   0x00 | name                                             a note of this node alone
 //   0x01 | place (u16, big-endian) | length of pk | pk | ck   an item
 //   0x02 | the same                                         an item of the pk's branch
+//   0x03 | table | ...                                      the journal (doc/formats/journal.md)
 //
 // `place` is the leading 16 bits of SHA-256(pk), for a chunk of its own hash; a
 // partition of 2^k is the range of places that share their top k bits, so one
@@ -18,6 +19,8 @@
 #include "kvcore/model/types.h"
 
 namespace kvfs::replication {
+
+inline constexpr char kJournalSpace = '\x03';
 
 inline constexpr size_t kMaxPkBytes = 64;
 inline constexpr size_t kMaxCkBytes = 1024;
@@ -49,6 +52,9 @@ inline constexpr char kPkWorkCk[] =
 inline constexpr char kMergedCk[] =
     "\xff"
     "m";  // how much of each branch has been merged into the pk
+inline constexpr char kJournalCk[] =
+    "\xff"
+    "j";  // the journal records that have been merged into the pk
 inline constexpr char kStrongCk[] =
     "\xff"
     "s";  // the pk takes nothing in without a majority
@@ -121,13 +127,14 @@ enum class KeyKind : uint8_t {
   kOutcome,        // of an operation on pk
   kExpired,        // up to where the outcomes of a session are forgotten
   kPkWork,         // ck, for DecodePkWorkCk
-  kMerged,         // how much of each branch of pk is merged
+  kMerged,         // how much of each branch of pk, or of the journal, is merged
   kStrong,         // pk is strong
   kBranchNote,     // of pk
   kBranchItem,     // of pk, or a line of work: ck as of kItem and kPkWork
   kBranchOutcome,  // ck, for DecodeBranchOutcomeCk
   kChunkData,      // pk = 'C' + hash
   kChunkRef,       // ck, for DecodeRefCk
+  kJournal,        // ck = the rest of the key
 };
 
 struct ParsedKey {

@@ -42,9 +42,12 @@ enum class Method : uint8_t {
   kMergeNow = 38,
   kRelay = 39,  // to several nodes of a site
   kWatch = 48,
-  kChanged = 49,  // one way, to clients
-  kSums = 40,     // of what places hold; kvcore/antientropy
-  kPlaces = 41,   // what places hold
+  kChanged = 49,       // one way, to clients
+  kSums = 40,          // of what places hold; kvcore/antientropy
+  kPlaces = 41,        // what places hold
+  kJournalFetch = 42,  // kvcore/journal
+  kJournalMerge = 43,
+  kJournalProgress = 44,  // as kJournalFetch, but without records and so on the request lane
 };
 
 // What may be passed on: it is the same for all homes, and does no harm if it comes twice.

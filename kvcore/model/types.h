@@ -150,6 +150,9 @@ struct Commit {
   // Refused at once where no majority answers, strong or not (kUnavailable): it is not worth a
   // conflict with what the other side does.
   bool needs_majority = false;
+  // On a local-first mount: goes to the trunk while a majority answers, because other machines may
+  // make the same commit at the same time.
+  bool prefers_majority = false;
   bool awaits_drops = false;  // over several nodes they are else done a moment later
 };
 

@@ -262,6 +262,12 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   coordinator_ = std::make_unique<replication::Coordinator>(coordinator, &*placement_, rpc_.get(),
                                                             env_.clock, env_.scheduler);
   drop_guard_ = std::make_unique<DropGuard>(coordinator_.get());
+  CreateJournal();
+  // Taking the life has synced what the previous process left.
+  if (Status opened = journal_->Open(); !opened.ok()) {
+    rpc_.reset();
+    co_return opened;
+  }
   if (gossip_ != nullptr) {
     gossip_->Start();  // says where the others are reached
   }
@@ -281,6 +287,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   primary_->Start();
   branches_->Start();
   chunk_hints_->Start();
+  journal_->Start();
   former_homes_->Start();
   if (access_ != nullptr) {
     access_->Start();
@@ -308,6 +315,7 @@ void ClusterNode::StartRouter() {
   router_.Connect({.replication = service_.get(),
                    .storage = storage_.get(),
                    .anti_entropy = &sums_,
+                   .journal = journal_.get(),
                    .watch = watch_.get(),
                    .layouts = keeper_.get(),
                    .access = access_.get(),
@@ -318,6 +326,34 @@ void ClusterNode::StartRouter() {
                    .transfers = [this] { return Transfers(); }});
   rpc_->Start(std::bind_front(&RequestRouter::Serve, &router_),
               std::bind_front(&RequestRouter::Notify, &router_));
+}
+
+void ClusterNode::CreateJournal() {
+  journal::Replicator::Parts parts;
+  parts.self = options_.self;
+  parts.placement = &*placement_;
+  parts.replica = &replica_->store;
+  parts.chunks = chunks_.get();
+  parts.primary = primary_.get();
+  parts.coordinator = coordinator_.get();
+  parts.peers = majority_.get();
+  parts.hybrid_clock = &hybrid_clock_;
+  parts.clock = env_.clock;
+  parts.scheduler = env_.scheduler;
+  parts.random = env_.random;
+  parts.raise_format = [this] {
+    return UpdateIdentity([](Identity* identity) { identity->has_journal = true; });
+  };
+  journal_ = std::make_unique<journal::Replicator>(options_.journal, std::move(parts));
+  replica_->store.set_journal(journal_.get());
+}
+
+Status ClusterNode::UpdateIdentity(const std::function<void(Identity*)>& change) {
+  const std::lock_guard lock(identity_mutex_);
+  KVFS_ASSIGN_OR_RETURN(Identity identity, LoadIdentity(&store_));
+  change(&identity);
+  std::vector<replication::StoreWrite> writes(1, IdentityWrite(identity));
+  return store_.Apply(std::move(writes), {}).status();
 }
 
 void ClusterNode::CreateAntiEntropy() {
@@ -402,7 +438,7 @@ replication::pb::TransfersReply ClusterNode::Transfers() const {
   progress.set_to_erase(eraser_->left());
   const uint64_t layout = layouts()->current().id().number;  // first: by no older one is one begun
   if (const auto branched = replica_->branches.List({}, 1);
-      branched.ok() && branched->empty() && !HidesChunks()) {
+      branched.ok() && branched->empty() && !HidesChunks() && !journal_->HasUnmergedRecords()) {
     progress.set_branchless_layout(layout);
   }
   return progress;
@@ -520,12 +556,14 @@ Task<void> ClusterNode::Stop() {
     Task<void> eraser = eraser_->Close();
     Task<void> former_homes = former_homes_->Close();
     Task<void> access = CloseAccess();
+    Task<void> journal = journal_->Close();
     co_await rpc_->Close();
     co_await primary;
     co_await rebuilder;
     co_await branches;
     co_await majority;
     co_await anti_entropy;
+    co_await journal;
     co_await coordinator_->Close();
     co_await scrubber;
     co_await hints;

@@ -18,6 +18,7 @@
 #include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/journal/replicator.h"
 #include "kvcore/model/number_source.h"
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/access/drop_guard.h"
@@ -59,6 +60,7 @@ struct ClusterNodeOptions {
   replication::ReachOptions majority;  // when the node goes on without one
   replication::ChunkHomeOptions chunks;
   replication::BranchesOptions branches;  // self and partition_bits are set here
+  journal::ReplicatorOptions journal;
   // The layouts it starts with, unless the store knows newer ones.
   std::shared_ptr<const ring::RingView> layouts;
   // They were told by a node of the cluster; else they follow from what this one was given.
@@ -113,6 +115,8 @@ class ClusterNode {
   Task<void> Stop();
 
   const Identity& identity() const { return identity_; }
+  // Changes the stored identity, without a sync. identity() stays as it was at the start.
+  Status UpdateIdentity(const std::function<void(Identity*)>& change);
   // Whether it has yet to become a member of the layout; also after a start anew.
   Result<bool> WantsToTakePart();
   Status HasTakenPart();
@@ -123,6 +127,7 @@ class ClusterNode {
   // Once it is started.
   replication::Peers* peers() { return rpc_.get(); }
   replication::Replica* replica() { return replica_.get(); }
+  journal::Replicator* journal() { return journal_.get(); }
   antientropy::MerkleStore* store() { return &store_; }
   engine::Db* db() { return db_.get(); }
   // For those who tell how the node is; once it is started.
@@ -156,6 +161,7 @@ class ClusterNode {
   // Says of a new store that it may be that of a node that has lost its own.
   Status MarkAsNew();
   void StartRouter();
+  void CreateJournal();
   void CreateAntiEntropy();
   void CreateRebalancing();
   bool IsAlive(env::NodeId node) const;
@@ -176,6 +182,7 @@ class ClusterNode {
   EngineLocalStore engine_store_;
   antientropy::MerkleStore store_;
   Identity identity_;
+  std::mutex identity_mutex_;  // held by UpdateIdentity
   versioning::HybridClock hybrid_clock_;
   std::optional<KeptLayouts> kept_;                 // when it was opened
   std::optional<client::RingPlacement> placement_;  // of these and what came after
@@ -199,6 +206,7 @@ class ClusterNode {
   std::unique_ptr<replication::StorageService> storage_;
   std::unique_ptr<replication::ChunkRepair> chunk_repair_;
   std::unique_ptr<replication::Coordinator> coordinator_;
+  std::unique_ptr<journal::Replicator> journal_;
   antientropy::Service sums_;
   antientropy::Scrubber scrubber_;
   std::unique_ptr<antientropy::AntiEntropy> anti_entropy_;

@@ -49,10 +49,8 @@ Task<client::ClusterUid> LearnClusterUid(ClusterNode* node, const std::atomic<bo
       const auto items = co_await coordinator.Read(kClusterPk, std::move(cks), kReadMicros);
       if (items.ok() && items->front().has_value()) {
         uid = client::ClusterUidOf(*items->front());
-        Identity identity = node->identity();
-        identity.cluster_uid = uid;
-        std::vector<replication::StoreWrite> writes(1, IdentityWrite(identity));
-        (void)node->store()->Apply(std::move(writes), {}).ok();  // else learnt at the next start
+        const auto remember = [uid](Identity* identity) { identity->cluster_uid = uid; };
+        (void)node->UpdateIdentity(remember).ok();  // else learnt at the next start
         break;
       }
     }

@@ -93,6 +93,9 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
   if (antientropy::Service::Serves(method)) {
     return Ready(services_.anti_entropy->Handle(method, body));
   }
+  if (journal::Replicator::Serves(method)) {
+    return services_.journal->Handle(from, method, std::move(body));
+  }
   if (method == Method::kRelay) {
     return Relay(from, std::move(body));
   }

@@ -11,6 +11,7 @@
 #include "kvcore/antientropy/service.h"
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/env.h"
+#include "kvcore/journal/replicator.h"
 #include "kvcore/membership/view.h"
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/access/drop_guard.h"
@@ -39,6 +40,7 @@ class RequestRouter {
     replication::Service* replication = nullptr;
     replication::StorageService* storage = nullptr;
     antientropy::Service* anti_entropy = nullptr;
+    journal::Replicator* journal = nullptr;
     WatchService* watch = nullptr;
     LayoutKeeper* layouts = nullptr;
     AccessKeeper* access = nullptr;  // Null if the cluster has no keys: everything is allowed.

@@ -53,6 +53,8 @@ class Reshaper {
     return true;
   }
 
+  bool keeps_full_replicas = false;  // as local-first mounts need
+
  private:
   std::shared_ptr<const ring::Layout> Draw(const ring::RingView& layouts) {
     std::vector<ring::Change> changes;
@@ -71,6 +73,9 @@ class Reshaper {
                     : there == nullptr ? ring::Change::Kind::kJoin
                                        : ring::Change::Kind::kSet;
       change.member = {.node = one, .weight = weight, .datacentre = "here", .zone = ""};
+    }
+    if (keeps_full_replicas) {
+      ring::KeepFullReplicas(layouts.newest().spec(), &changes);
     }
     auto plan = ring::PlanChange(layouts.newest(), changes);
     if (members < 3 || changes.empty() || !plan.ok() || layouts.next() != nullptr) {

@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -203,10 +204,17 @@ class SimNodes {
   void LoseDisk(size_t number) { ++disks_[number]; }
   // Up some tasks later.
   void Start(size_t number) { boots_.Start(Boot(number)); }
+  // How often it has lost its power or its disk.
+  int losses(size_t number) const { return losses_of_power_[number] + disks_[number]; }
+  // Keeps a node's object alive, for a mount that runs on it.
+  void Hold(const ClusterNode* node) { held_.insert(node); }
+  void Release(const ClusterNode* node) { held_.erase(node); }
+
   // Destroys dead nodes in which nothing runs any more. Not from within a task.
   void Bury() {
-    std::erase_if(dead_, [](Dead& dead) {
-      if (!dead.stopped.has_value() || dead.stopped->IsDone()) {
+    std::erase_if(dead_, [this](Dead& dead) {
+      if (!held_.contains(dead.node.get()) &&
+          (!dead.stopped.has_value() || dead.stopped->IsDone())) {
         dead.node.reset();
         return true;
       }
@@ -335,6 +343,7 @@ class SimNodes {
   std::vector<int> disks_;                           // of the machines, so far
   std::vector<int> losses_of_power_;                 // the same
   std::vector<Dead> dead_;
+  std::set<const ClusterNode*> held_;
   const bool gossip_;
   const std::function<void(ClusterNodeOptions*)> adjust_;
   SimAddressBook addresses_;

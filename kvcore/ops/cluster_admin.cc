@@ -9,6 +9,7 @@
 #include "kvcore/ops/admin_call.h"
 #include "kvcore/ops/cluster_picture.h"
 #include "kvcore/ops/compare_homes.h"
+#include "kvcore/ops/journal_status.h"
 #include "kvcore/ops/node_metrics.h"
 #include "kvcore/ops/store_admin.h"
 
@@ -41,8 +42,8 @@ void ClusterAdmin::RegisterWith(AdminService* service) {
        {AdminCommand::kMembers, AdminCommand::kRing, AdminCommand::kExplainKey,
         AdminCommand::kReport, AdminCommand::kEngineStats, AdminCommand::kRelay,
         AdminCommand::kCompareHomes, AdminCommand::kHints, AdminCommand::kVerify,
-        AdminCommand::kCheck, AdminCommand::kTrace, AdminCommand::kRepair,
-        AdminCommand::kCompact}) {
+        AdminCommand::kCheck, AdminCommand::kTrace, AdminCommand::kRepair, AdminCommand::kCompact,
+        AdminCommand::kJournal}) {
     service->Register(command, this);
   }
   service->RegisterStatus(this);
@@ -105,6 +106,9 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
       response.mutable_repair()->set_unheard(round.unheard);
       break;
     }
+    case AdminCommand::kJournal:
+      *response.mutable_journal() = DescribeJournal(*node_->journal());
+      break;
     case AdminCommand::kTrace:
       response = Trace(request.trace());
       break;
@@ -222,6 +226,9 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   }
   *status->mutable_cluster() = Summarise(node_->layouts()->newest(), lines);
   status->mutable_cluster()->set_node_id(node_->self());
+  if (node_->journal()->is_enabled()) {
+    *status->mutable_journal() = DescribeJournal(*node_->journal());
+  }
   for (admin::NodeStatus& line : lines) {
     *status->add_nodes() = std::move(line);
   }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvcore/base/plural.h"
+#include "kvcore/ring/plan.h"
 
 namespace kvfs::ops {
 namespace {
@@ -133,8 +134,8 @@ void WarnOfPlaces(const ring::Layout& layout, Warnings* warnings) {
         ++nodes;
       }
     }
-    if (nodes == 0) {
-      continue;  // one that was given up
+    if (nodes == 0 || datacentre.replication_factor == ring::kReplicasOnAllNodes) {
+      continue;  // one that was given up, or in which every node stores everything
     }
     const std::string subject =
         layout.spec().datacentres.size() > 1 ? "Data in datacentre " + datacentre.name : "Data";

@@ -23,7 +23,8 @@ Convergence AssessConvergence(admin::CompareHomesResponse comparison,
     result.differ_in_chunks += partition.differs_in_chunks() ? 1 : 0;
   }
   for (const admin::HintsResponse& of_node : hints) {
-    result.pending_handoffs += of_node.chunks() + of_node.unmerged_keys();
+    result.pending_handoffs +=
+        of_node.chunks() + of_node.unmerged_keys() + of_node.unmerged_changes();
   }
   return result;
 }
@@ -42,6 +43,9 @@ std::string DescribeFileLag(const admin::ExplainResponse& file,
     return Plural(file.dirty_bytes(), "byte is", "bytes are") + " not yet written back";
   }
   for (const auto& replica : record.homes()) {
+    if (!file.holders().empty() && std::ranges::count(file.holders(), replica.node_id()) == 0) {
+      return "node " + std::to_string(replica.node_id()) + " has not received it";
+    }
     if (!replica.answers() || replica.behind()) {
       return "node " + std::to_string(replica.node_id()) +
              (replica.answers() ? " has outdated metadata" : " is unreachable");

@@ -19,7 +19,7 @@ constexpr int64_t kAskMicros = 1'000'000;
 Result<std::vector<Change>> ChangesOf(const admin::ApplyRequest& request) {
   std::vector<Change> changes;
   for (const auto& told : request.changes()) {
-    if (told.kind() > static_cast<uint32_t>(Change::Kind::kSet)) {
+    if (told.kind() > static_cast<uint32_t>(Change::Kind::kSetDatacentre)) {
       return Status::InvalidArgument("unknown kind of layout change");
     }
     Change& change = changes.emplace_back();
@@ -29,6 +29,7 @@ Result<std::vector<Change>> ChangesOf(const admin::ApplyRequest& request) {
     change.member.datacentre = told.datacentre();
     change.member.zone = told.zone();
     change.replaced = told.replaced();
+    change.datacentre = {told.datacentre(), told.replicas()};
   }
   return changes;
 }
@@ -54,9 +55,12 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
     co_return ErrorResponse(
         Status::Conflict("the layout changed after the plan was made; run the command again"));
   }
-  const auto changes = ChangesOf(request);
+  auto changes = ChangesOf(request);
   if (!changes.ok()) {
     co_return ErrorResponse(changes.status());
+  }
+  if (node_->journal()->is_enabled()) {
+    ring::KeepFullReplicas(newest.spec(), &*changes);
   }
   auto plan = ring::PlanChange(newest, *changes);
   if (!plan.ok()) {

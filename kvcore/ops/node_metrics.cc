@@ -1,5 +1,7 @@
 #include "kvcore/ops/node_metrics.h"
 
+#include "kvcore/ops/journal_status.h"
+
 #include <array>
 #include <map>
 
@@ -32,6 +34,7 @@ constexpr std::array kNamedMethods =
                                 {Method::kBranchPage, "branch_page"},
                                 {Method::kMerge, "merge"},
                                 {Method::kMergeNow, "merge_now"},
+                                {Method::kJournalMerge, "journal_merge"},
                                 {Method::kRelay, "relay"},
                                 {Method::kListChunks, "list_chunks"},
                                 {Method::kDueWork, "due_work"},
@@ -96,6 +99,7 @@ Result<admin::HintsResponse> DescribeHints(node::ClusterNode* node) {
   hints.set_chunks(chunks);
   hints.set_chunks_bound(node->chunks()->max_hints());
   hints.set_unmerged_keys(unmerged.size());
+  hints.set_unmerged_changes(node->journal()->Summarize().unmerged);
   hints.set_unmerged_is_more(unmerged.size() == kMostUnmerged);
   for (const auto& [home, count] : node->primary()->Hints()) {
     admin::HomeBehind* const line = hints.add_behind();
@@ -122,6 +126,10 @@ void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
     }
     list->Gauge("kvfs_lagging_keys", "Partition keys with writes that another replica has missed.",
                 behind);
+  }
+  if (node->journal()->is_enabled()) {
+    AddJournalMetrics(DescribeJournal(*node->journal()), node->env().clock->WallNanos() / 1'000'000,
+                      list);
   }
   if (const auto suspects = node->replica()->store.RecoveringPartitions(); suspects.ok()) {
     list->Gauge("kvfs_rebuilding_partitions", "Partitions being recovered from other replicas.",

@@ -98,6 +98,22 @@ std::vector<Transfer> TransfersBetween(const Layout& current, const Layout& next
   return transfers;
 }
 
+void KeepFullReplicas(const LayoutSpec& spec, std::vector<Change>* changes) {
+  const Result<LayoutSpec> next = ApplyChanges(spec, *changes);
+  if (!next.ok()) {
+    return;  // PlanChange() reports it
+  }
+  for (const Datacentre& datacentre : next->datacentres) {
+    const auto nodes = std::ranges::count_if(next->members, [&](const Member& member) {
+      return member.datacentre == datacentre.name && member.weight > 0;
+    });
+    if (static_cast<uint64_t>(nodes) > datacentre.replication_factor) {
+      changes->push_back({.kind = Change::Kind::kSetDatacentre,
+                          .datacentre = {datacentre.name, kReplicasOnAllNodes}});
+    }
+  }
+}
+
 Result<Plan> PlanChange(const Layout& current, const std::vector<Change>& changes) {
   KVFS_ASSIGN_OR_RETURN(LayoutSpec spec, ApplyChanges(current.spec(), changes));
   KVFS_ASSIGN_OR_RETURN(Layout next, ComputeLayout(std::move(spec), &current));

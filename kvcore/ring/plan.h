@@ -27,6 +27,13 @@ struct Change {
 // kInvalidArgument: a change does not apply, or leaves what cannot be.
 Result<LayoutSpec> ApplyChanges(LayoutSpec spec, const std::vector<Change>& changes);
 
+// The replication factor that makes every node of a datacentre store everything.
+inline constexpr uint32_t kReplicasOnAllNodes = kMaxReplicationFactor;
+
+// Appends what makes every node store everything after `changes`, where it otherwise would not.
+// Local-first mounts depend on that.
+void KeepFullReplicas(const LayoutSpec& spec, std::vector<Change>* changes);
+
 // A partition that a member does not keep yet, and who could send it.
 struct Transfer {
   uint32_t partition = 0;

@@ -67,7 +67,7 @@ Status SimMessageBus::Send(Message message) {
   const Link key{message.from, message.to};
   const auto it = links_.find(key);
   const LinkOptions& link = it == links_.end() ? default_link_ : it->second;
-  if (cuts_.contains(key) || Happens(random_, link.loss)) {
+  if (cuts_.contains(key) || (passes_ && !passes_(message)) || Happens(random_, link.loss)) {
     return {};
   }
   if (Happens(random_, link.duplication)) {

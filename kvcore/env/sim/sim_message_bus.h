@@ -51,6 +51,8 @@ class SimMessageBus final : public MessageBus {
   std::vector<Link> Partition(const std::set<NodeId>& side);
   // What goes in this direction, under way included, arrives only when so much time has passed.
   void Clog(NodeId from, NodeId to, int64_t micros);
+  // Messages for which `passes` returns false are lost. An empty function lets all pass.
+  void SetFilter(std::function<bool(const Message&)> passes) { passes_ = std::move(passes); }
   // No link is cut or clogged any more.
   void MendAll();
 
@@ -67,6 +69,7 @@ class SimMessageBus final : public MessageBus {
   LinkOptions default_link_;
   std::map<Link, LinkOptions> links_;
   std::set<Link> cuts_;
+  std::function<bool(const Message&)> passes_;
   std::map<Link, int64_t> clogs_;  // the moment they end
   // Null: the node is known, but nobody listens.
   std::map<NodeId, std::shared_ptr<const Handler>> handlers_;

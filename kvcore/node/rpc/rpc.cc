@@ -20,7 +20,8 @@ Status StartedAnew(env::NodeId to) {
 }
 // The bytes of chunks do not hold up what is small.
 env::Lane LaneOf(Rpc::Method method) {
-  return method == Rpc::Method::kPutChunk || method == Rpc::Method::kReadChunk
+  return method == Rpc::Method::kPutChunk || method == Rpc::Method::kReadChunk ||
+                 method == Rpc::Method::kJournalFetch
              ? env::Lane::kBulk
              : env::Lane::kRequest;
 }

@@ -10,6 +10,7 @@ namespace kvfs::node {
 namespace {
 
 constexpr uint32_t kFormat = 3;
+constexpr uint32_t kFormatWithJournal = 4;
 constexpr size_t kClusterIdBytes = 16;
 // Numbers from 2^52 up are the filesystem's own (conflict copies).
 constexpr uint32_t kMaxInodeGrant = (1u << 20) - 1;
@@ -52,10 +53,11 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
   if (!record.ParseFromString(stored)) {
     return Status::Corruption("malformed node identity");
   }
-  if (record.format() != kFormat) {
+  if (record.format() != kFormat && record.format() != kFormatWithJournal) {
     return Status::InvalidArgument(
         "the store has items of format " + std::to_string(record.format()) +
-        ", but this version of kvfs reads format " + std::to_string(kFormat));
+        ", but this version of kvfs reads formats " + std::to_string(kFormat) + " and " +
+        std::to_string(kFormatWithJournal));
   }
   Identity identity;
   identity.cluster_id = record.cluster_id();
@@ -67,6 +69,7 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
   identity.storage_epochs.assign(record.storage_epochs().begin(), record.storage_epochs().end());
   identity.directory_identity = record.directory_identity();
   identity.in_cluster = record.in_cluster();
+  identity.has_journal = record.format() == kFormatWithJournal;
   identity.cluster_uid = record.cluster_uid();
   if (identity.cluster_id.size() != kClusterIdBytes || identity.chunk_bytes < 4096 ||
       identity.chunk_bytes > 64u << 20 || identity.partition_bits > 16 || identity.node_id == 0 ||
@@ -79,7 +82,7 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
 
 replication::StoreWrite IdentityWrite(const Identity& identity) {
   pb::Identity record;
-  record.set_format(kFormat);
+  record.set_format(identity.has_journal ? kFormatWithJournal : kFormat);
   record.set_cluster_id(identity.cluster_id);
   record.set_name_hash_k0(identity.name_hash_key.k0);
   record.set_name_hash_k1(identity.name_hash_key.k1);

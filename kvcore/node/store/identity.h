@@ -22,6 +22,7 @@ struct Identity {
   uint32_t inode_grant = 1;
   std::vector<uint64_t> storage_epochs;  // the present one last; never empty
   bool in_cluster = false;
+  bool has_journal = false;  // then the store has format 4, which older releases refuse
   uint64_t cluster_uid = 0;  // client::ClusterUid; 0 until the node has learnt it
   Bytes directory_identity;  // tells the directory from a copy of it; what it is made of is the
                              // caller's choice

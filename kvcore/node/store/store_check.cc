@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/journal/log/entry_check.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/versioning/version.h"
 
@@ -73,7 +74,7 @@ class Checker {
   // Branches come behind all partitions, and are few.
   static bool IsOfBranch(KeyKind kind) {
     return kind == KeyKind::kBranchNote || kind == KeyKind::kBranchItem ||
-           kind == KeyKind::kBranchOutcome;
+           kind == KeyKind::kBranchOutcome || kind == KeyKind::kJournal;
   }
 
   uint32_t PartitionOf(uint16_t place) const {
@@ -131,6 +132,11 @@ class Checker {
       case KeyKind::kBranchItem:
       case KeyKind::kBranchOutcome:
         break;  // of stores with several homes, whose dots come from elsewhere too
+      case KeyKind::kJournal:
+        if (const Status checked = journal::CheckEntry(key, entry.value()); !checked.ok()) {
+          Report("bad-item", checked.message(), key);
+        }
+        break;
       case KeyKind::kPkWork:
         CheckVersions(key, entry.value());
         break;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "kvcore/model/chunk_plan.h"
@@ -88,6 +89,30 @@ Result<std::vector<ChunkRef>> ChunkHome::WithoutLater(const ChunkId& id,
   return rest;
 }
 
+Task<std::vector<env::AsyncMutex::Guard>> ChunkHome::Lock(const std::vector<ChunkChange>* changes) {
+  std::set<size_t> stripes;
+  for (const ChunkChange& change : *changes) {
+    stripes.insert(change.id[0] % stripes_.size());
+  }
+  std::vector<env::AsyncMutex::Guard> guards;
+  for (const size_t stripe : stripes) {
+    auto guard = co_await stripes_[stripe]->Lock();
+    guards.push_back(std::move(guard));
+  }
+  co_return guards;
+}
+
+Status ChunkHome::PlanPut(const PkState& stamp, const versioning::Dot& dot, ChunkChange* change,
+                          std::vector<StoreWrite>* writes) {
+  KVFS_ASSIGN_OR_RETURN(change->puts, WithoutLater(change->id, change->puts, stamp, true));
+  StoreItems items(store_);
+  ChunkContext context;
+  context.dot = dot;
+  context.one_actor = true;  // whatever else the reference was, it is replaced
+  EncodePkState(stamp, &context.reference);
+  return PlanChunk(context, &items, change, writes);
+}
+
 Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request) {
   ChunkChange change;
   KVFS_CO_ASSIGN_OR_RETURN(change.id, ChunkIdOf(request.id()));
@@ -112,18 +137,9 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request) {
   {
     auto guard = co_await StripeOf(change.id).Lock();
     std::vector<StoreWrite> writes;
-    auto missing = WithoutLater(change.id, refs, stamp, true);
-    planned = missing.status();
     position = store_->LastPosition();
-    if (planned.ok() && !missing->empty()) {
-      change.puts = std::move(*missing);
-      StoreItems items(store_);
-      ChunkContext context;
-      context.dot = {storage_epoch_, counter};
-      context.one_actor = true;  // whatever else the reference was, it is replaced
-      EncodePkState(stamp, &context.reference);
-      planned = PlanChunk(context, &items, &change, &writes);
-    }
+    change.puts = refs;
+    planned = PlanPut(stamp, {storage_epoch_, counter}, &change, &writes);
     if (planned.ok() && request.hint()) {
       auto note = NoteHint(change.id, counter);
       planned = note.status();

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/model/chunk_plan.h"
 #include "kvcore/model/epoch.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/number_source.h"
@@ -43,6 +44,12 @@ class ChunkHome {
   // kInvalidArgument: not a request of ours, or bytes that are not what their name says.
   Task<Result<pb::PutChunkReply>> Put(pb::PutChunkRequest request);
   Task<Status> Drop(pb::DropChunkRequest request);
+
+  // For a caller that writes chunks in a batch of its own. PlanPut() requires the chunk's lock, and
+  // fails like PlanChunk().
+  Task<std::vector<env::AsyncMutex::Guard>> Lock(const std::vector<ChunkChange>* changes);
+  Status PlanPut(const PkState& stamp, const versioning::Dot& dot, ChunkChange* change,
+                 std::vector<StoreWrite>* writes);
   // As they lie here, checked by the store's checksums; whoever asked checks the hash. `size` 0:
   // the whole chunk, else bytes [offset, offset + size) of it.
   Task<Result<pb::ReadChunkReply>> Read(ChunkId id, uint32_t offset = 0, uint32_t size = 0);

@@ -57,8 +57,9 @@ struct Coordinator::Reading {
       : round(std::move(electorate), level), over(scheduler), is_late(scheduler) {}
 
   pb::ReadRequest request;  // does not change
-  std::mutex mutex;         // guards the two below
+  std::mutex mutex;         // guards the three below
   ReadRound round;
+  std::set<env::NodeId> with_journal;
   bool repairs = false;
   const env::Completion<bool> over;
   const env::Completion<bool> is_late;  // false: it is over before that
@@ -340,6 +341,9 @@ Task<void> Coordinator::ReadFrom(ReadRound::Ask ask, std::shared_ptr<Reading> re
   bool repair = false;
   {
     std::lock_guard lock(reading->mutex);
+    if (told.has_value() && told->journal()) {
+      reading->with_journal.insert(ask.home);
+    }
     more = reading->round.Answer(ask.home, std::move(told));
     if (reading->round.verdict() != ReadRound::Verdict::kOpen) {
       reading->over.SetNext(true);
@@ -408,7 +412,8 @@ Task<bool> Coordinator::Repair(Bytes pk, int64_t timeout_micros) {
   co_return false;
 }
 
-Task<std::optional<pb::ReadReply>> Coordinator::ReadAtOnce(pb::ReadRequest request, Level level) {
+Task<std::optional<pb::ReadReply>> Coordinator::ReadAtOnce(pb::ReadRequest request, Level level,
+                                                           std::set<env::NodeId>* with_journal) {
   Electorate electorate = ElectorateAt(
       level, options_.datacentre,
       placement_->ElectorateOf(PartitionOf(PlaceOf(request.pk()), options_.partition_bits)));
@@ -435,6 +440,7 @@ Task<std::optional<pb::ReadReply>> Coordinator::ReadAtOnce(pb::ReadRequest reque
   (void)co_await reading->over.Get();
   reading->is_late.SetNext(false);
   std::lock_guard lock(reading->mutex);
+  with_journal->merge(reading->with_journal);
   // Counted by older layouts it says nothing.
   if (reading->round.verdict() != ReadRound::Verdict::kDecided ||
       placement_->Version() != version) {
@@ -503,6 +509,25 @@ Task<Result<pb::ReadReply>> Coordinator::ReadDegraded(env::NodeId home, pb::Read
 
 Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t timeout_micros,
                                                Level level, Without without) {
+  const int64_t deadline = clock_->MonotonicMicros() + timeout_micros;
+  std::set<env::NodeId> with_journal;
+  auto reply = co_await QueryTrunk(request, timeout_micros, level, without, &with_journal);
+  if (!reply.ok() || reply->degraded() || with_journal.empty() || !without.merges_journals) {
+    co_return reply;
+  }
+  // A merged record may depend on one that is not merged yet, such as a name on its directory. A
+  // majority holds that one, so this read has met it.
+  for (const env::NodeId home : with_journal) {
+    const int64_t left = std::max<int64_t>(deadline - clock_->MonotonicMicros(), 1);
+    (void)(co_await MergeAt(home, request.pk(), std::min(left, options_.degraded_micros))).ok();
+  }
+  const int64_t left = std::max<int64_t>(deadline - clock_->MonotonicMicros(), 1);
+  co_return co_await QueryTrunk(std::move(request), left, level, without, &with_journal);
+}
+
+Task<Result<pb::ReadReply>> Coordinator::QueryTrunk(pb::ReadRequest request, int64_t timeout_micros,
+                                                    Level level, Without without,
+                                                    std::set<env::NodeId>* with_journal) {
   const uint32_t partition = PartitionOf(PlaceOf(request.pk()), options_.partition_bits);
   std::vector<env::NodeId> homes;  // of this round over all of them
   size_t next = 0;
@@ -549,11 +574,14 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
           last = reply.status();
         }
       }
+      if (without.gives_up && !others && !silent.empty()) {
+        co_return last;
+      }
       silent.clear();
       others = false;
       // Again: for all homes to agree, what the primary settles has to reach them.
       if (turn == 0 || level != Level::kQuorum) {
-        auto at_once = co_await ReadAtOnce(request, level);
+        auto at_once = co_await ReadAtOnce(request, level, with_journal);
         if (at_once.has_value()) {
           co_return std::move(*at_once);
         }
@@ -582,6 +610,9 @@ Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, int64_t 
       continue;
     }
     auto reply = Parse<pb::ReadReply>(*answer);
+    if (reply.ok() && reply->journal()) {
+      with_journal->insert(home);
+    }
     if (reply.ok() && reply->no_majority()) {
       silent.push_back(home);
     } else {

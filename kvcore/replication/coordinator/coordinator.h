@@ -59,6 +59,7 @@ struct Without {
   // refusal is not final, so the client cannot clear the obstacle and start a new operation.
   uint32_t skip_asserts_when_blocked = 0;
   Router* router = nullptr;  // borrowed; null: any replica may serve the request
+  bool merges_journals = false;  // a read first has the journal records that it meets merged
   PkState seen;  // the latest that the client was told of; who does it may be behind that
 };
 
@@ -135,7 +136,12 @@ class Coordinator {
   Task<void> RepairLater(Bytes pk);
   Task<pb::RepairReply::Outcome> RepairAt(env::NodeId home, Bytes pk, int64_t timeout_micros);
   // What the homes tell in one round; nothing where they differ or cannot be reached.
-  Task<std::optional<pb::ReadReply>> ReadAtOnce(pb::ReadRequest request, Level level);
+  Task<std::optional<pb::ReadReply>> ReadAtOnce(pb::ReadRequest request, Level level,
+                                                std::set<env::NodeId>* with_journal);
+  // Query() without merging. Adds the replicas that reported unmerged journal records.
+  Task<Result<pb::ReadReply>> QueryTrunk(pb::ReadRequest request, int64_t timeout_micros,
+                                         Level level, Without without,
+                                         std::set<env::NodeId>* with_journal);
 
   const CoordinatorOptions options_;
   const Placement* const placement_;

@@ -72,6 +72,9 @@ class Merger {
     EndedCommits();
     for (const auto& [ck, value] : branch_.items) {
       KVFS_RETURN_IF_ERROR(Item(ck, value));
+      if (CheckUserCk(ck).ok()) {
+        plan_.changed.push_back(ck);
+      }
     }
     KVFS_ASSIGN_OR_RETURN(const bool has_intents, HasIntents());
     if (has_intents && !branch_.items.empty()) {
@@ -82,9 +85,7 @@ class Merger {
     BranchCounts now = merged_;
     JoinInto(&now, branch_.held);
     Put(kMergedCk, EncodeCounts(now));
-    if (!plan_.work.empty()) {
-      Line();
-    }
+    AddMergeJob(pk_, context_, &plan_);
     return std::move(plan_);
   }
 
@@ -224,18 +225,6 @@ class Merger {
                        [&](const Dot& seen) { return !branch_.held.contains(seen.epoch); });
   }
 
-  void Line() {
-    Bytes value = EncodeMergedWork(plan_.work);
-    if (value.size() > kMaxWorkBytes) {
-      plan_.work = MergedWork();
-      plan_.work.all = true;
-      value = EncodeMergedWork(plan_.work);
-    }
-    Bytes encoded;
-    versioning::EncodeLone(context_.dot, context_.time, value, &encoded);
-    Put(kPkWorkCk + WorkCk(MergedWorkKey(pk_, context_.dot)), std::move(encoded));
-  }
-
   const Branch& branch_;
   const Bytes prefix_;
   const ByteView pk_;
@@ -305,6 +294,21 @@ void JoinInto(Branch* branch, const Branch& other) {
     }
   }
   branch->outcomes.insert(other.outcomes.begin(), other.outcomes.end());
+}
+
+void AddMergeJob(ByteView pk, const MergeContext& context, MergePlan* plan) {
+  if (plan->work.empty()) {
+    return;
+  }
+  Bytes value = EncodeMergedWork(plan->work);
+  if (value.size() > kMaxWorkBytes) {
+    plan->work = MergedWork();
+    plan->work.all = true;
+    value = EncodeMergedWork(plan->work);
+  }
+  StoreWrite& write = plan->writes.emplace_back();
+  write.key = PkPrefix(pk) + kPkWorkCk + WorkCk(MergedWorkKey(pk, context.dot));
+  versioning::EncodeLone(context.dot, context.time, value, &write.value);
 }
 
 Result<MergePlan> PlanMerge(const Branch& branch, ByteView pk, const MergeContext& context,

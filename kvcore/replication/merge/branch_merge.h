@@ -43,7 +43,13 @@ struct MergePlan {
   bool is_merged = false;  // everything has been taken in before; nothing to write
   std::vector<StoreWrite> writes;
   MergedWork work;  // of which there is a line among the writes, unless it is empty
+  std::vector<Bytes> changed;  // the items that watching clients are notified of
 };
+
+using MergePlanner = std::function<Result<MergePlan>(const MergeContext&)>;
+
+// Appends the background job for the plan's `work` to its writes, unless that is empty.
+void AddMergeJob(ByteView pk, const MergeContext& context, MergePlan* plan);
 Result<MergePlan> PlanMerge(const Branch& branch, ByteView pk, const MergeContext& context,
                             ItemSource* trunk);
 

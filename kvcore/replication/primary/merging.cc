@@ -11,13 +11,12 @@
 namespace kvfs::replication {
 
 Task<Result<PkState>> ReplicatedPrimary::MergeHeld(const Hold& hold, Bytes pk,
-                                                   const Branch& branch) {
+                                                   const MergePlanner& planner) {
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t counter, co_await parts_.dots->Take(1));
   MergeContext context;
   context.dot = {options_.storage_epoch, counter};
   context.time = parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000);
-  StoreItems items(parts_.store);
-  KVFS_CO_ASSIGN_OR_RETURN(const MergePlan plan, PlanMerge(branch, pk, context, &items));
+  KVFS_CO_ASSIGN_OR_RETURN(const MergePlan plan, planner(context));
   KVFS_CO_ASSIGN_OR_RETURN(const PkState previous, parts_.replica->store.StateOf(pk));
   if (plan.is_merged) {
     Status confirmed = co_await Confirm(hold);
@@ -26,12 +25,6 @@ Task<Result<PkState>> ReplicatedPrimary::MergeHeld(const Hold& hold, Bytes pk,
   }
   const PkState next = After(previous, hold.reign.epoch);
   const Bytes changed_pk = pk;
-  std::vector<Bytes> changed;
-  for (const auto& [ck, value] : branch.items) {
-    if (CheckUserCk(ck).ok()) {
-      changed.push_back(ck);
-    }
-  }
   pb::ApplyRequest apply;
   ToEntries(plan.writes, PkPrefix(pk).size(), apply.mutable_entries());
   apply.set_pk(std::move(pk));
@@ -42,10 +35,18 @@ Task<Result<PkState>> ReplicatedPrimary::MergeHeld(const Hold& hold, Bytes pk,
   apply.set_sync(true);
   Status replicated = co_await Replicate(hold, std::move(apply));
   KVFS_CO_RETURN_IF_ERROR(replicated);
-  if (parts_.changed && !changed.empty()) {
-    parts_.changed(changed_pk, changed, 0);
+  if (parts_.changed && !plan.changed.empty()) {
+    parts_.changed(changed_pk, plan.changed, 0);
   }
   co_return next;
+}
+
+Task<Result<PkState>> ReplicatedPrimary::MergeWith(Bytes pk, MergePlanner planner) {
+  if (const uint32_t partition = PartitionAt(pk); KnowsOfNoMajority(partition)) {
+    co_return NoQuorum(partition);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Hold hold, co_await LockSettled(pk));
+  co_return co_await MergeHeld(hold, std::move(pk), planner);
 }
 
 Task<pb::MergeReply> ReplicatedPrimary::Merge(Bytes pk, env::NodeId from) {
@@ -62,7 +63,11 @@ Task<pb::MergeReply> ReplicatedPrimary::Merge(Bytes pk, env::NodeId from) {
     if (!branch.ok()) {
       co_return branch.status();
     }
-    co_return co_await MergeHeld(hold, std::move(its_pk), *branch);
+    const MergePlanner planner = [&](const MergeContext& context) {
+      StoreItems items(parts_.store);
+      return PlanMerge(*branch, its_pk, context, &items);
+    };
+    co_return co_await MergeHeld(hold, its_pk, planner);
   };
   const Result<PkState> merged = co_await merge(std::move(pk), from);
   pb::MergeReply reply;

@@ -71,6 +71,9 @@ class ReplicatedPrimary {
 
   // Merges the branch that `from` holds of a pk into its trunk (merging.cc).
   Task<pb::MergeReply> Merge(Bytes pk, env::NodeId from);
+  // Has a majority durably apply what `planner` returns. It runs while the key is locked and the
+  // local trunk is decided. Returns the key's new state.
+  Task<Result<PkState>> MergeWith(Bytes pk, MergePlanner planner);
 
   // Brings homes that lag behind with the pk up to date, if this node reigns over it, is the one
   // that should, or is told to.
@@ -103,7 +106,7 @@ class ReplicatedPrimary {
   // Returns the error for a partition without a quorum, naming the replicas that are absent.
   Status NoQuorum(uint32_t partition);
   uint32_t PartitionAt(ByteView pk) const;
-  Task<Result<PkState>> MergeHeld(const Hold& hold, Bytes pk, const Branch& branch);
+  Task<Result<PkState>> MergeHeld(const Hold& hold, Bytes pk, const MergePlanner& planner);
   Task<Result<Hold>> LockSettled(Bytes pk);
   Task<Result<Epoch>> EnsureReign(uint32_t partition);
   bool Reigns(const Reign& reign);

@@ -70,6 +70,22 @@ uint32_t ReplicaStore::PartitionOfKey(ByteView pk) const {
   return PartitionOf(PlaceOf(pk), options_.partition_bits);
 }
 
+Task<Status> ReplicaStore::AdmitEntries(
+    const google::protobuf::RepeatedPtrField<pb::Entry>* entries) {
+  for (const pb::Entry& entry : *entries) {
+    if (journal_ != nullptr && entry.ck() == kJournalCk) {
+      co_return co_await journal_->AdmitTrunk(entry.value());
+    }
+  }
+  co_return Status::Ok();
+}
+
+void ReplicaStore::NotifyJournal(const Bytes& pk, const pb::ApplyRequest* request) {
+  if (journal_ != nullptr) {
+    journal_->OnTrunkChanged(pk, request);
+  }
+}
+
 Result<PkState> ReplicaStore::StateOf(ByteView pk) {
   if (const auto record = store_->Get(SwitchKey(pk)); record.status().code() != Code::kNotFound) {
     return record.ok() ? TransferInProgress() : record.status();

@@ -24,6 +24,7 @@
 #include "kvcore/model/local_store.h"
 #include "kvcore/proto/replication.pb.h"
 #include "kvcore/replication/replica/change_log.h"
+#include "kvcore/replication/replica/journal_hooks.h"
 
 namespace kvfs::replication {
 
@@ -44,6 +45,14 @@ class ReplicaStore {
   uint32_t partition_bits() const { return options_.partition_bits; }
   size_t partition_count() const { return partitions_.size(); }
   uint32_t PartitionOfKey(ByteView pk) const;
+
+  // Must be set before the first request. Null if the node has no journal.
+  void set_journal(JournalHooks* journal) { journal_ = journal; }
+  JournalHooks* journal() const { return journal_; }
+  // Waits, with no lock held, until the journal allows the trunk to get these entries.
+  Task<Status> AdmitEntries(const google::protobuf::RepeatedPtrField<pb::Entry>* entries);
+  // With the partition locked. See JournalHooks::OnTrunkChanged().
+  void NotifyJournal(const Bytes& pk, const pb::ApplyRequest* request);
 
   // Returns TransferInProgress() while a state transfer is replacing the key's entries.
   Result<PkState> StateOf(ByteView pk);
@@ -114,6 +123,7 @@ class ReplicaStore {
 
   const Options options_;
   LocalStore* const store_;
+  JournalHooks* journal_ = nullptr;
   ChangeLog change_log_;
   std::vector<std::unique_ptr<Partition>> partitions_;
 };

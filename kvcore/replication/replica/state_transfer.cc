@@ -191,6 +191,8 @@ Task<Status> StateTransfer::Fetch(Difference* difference, env::NodeId source, Pk
                                                    options_.page_timeout_micros));
     KVFS_CO_ASSIGN_OR_RETURN(const pb::PageReply page, Parse<pb::PageReply>(answer));
     if (page.valid()) {
+      const Status allowed = co_await replica_->AdmitEntries(&page.entries());
+      KVFS_CO_RETURN_IF_ERROR(allowed);
       const Status added = co_await difference->Add(&request, &page);
       KVFS_CO_RETURN_IF_ERROR(added);
     } else if (std::exchange(may_restart, false)) {
@@ -223,12 +225,16 @@ Status StateTransfer::BeginSwitch(Difference* difference, const Epoch& epoch, co
   }
   if (is_staged) {
     writes.push_back(WriteOf(SwitchKey(pk), EncodeStates(from, to)));
-    return replica_->Write(partition, epoch, std::move(writes), false).status();
+    KVFS_RETURN_IF_ERROR(replica_->Write(partition, epoch, std::move(writes), false).status());
+  } else {
+    KVFS_RETURN_IF_ERROR(RelabelLatest(pk, from, to, &changes));
+    AddWrites(pk, std::move(changes), &writes);
+    KVFS_RETURN_IF_ERROR(
+        replica_->Advance(partition, PkPrefix(pk), epoch, own, to, std::move(writes), false)
+            .status());
   }
-  KVFS_RETURN_IF_ERROR(RelabelLatest(pk, from, to, &changes));
-  AddWrites(pk, std::move(changes), &writes);
-  return replica_->Advance(partition, PkPrefix(pk), epoch, own, to, std::move(writes), false)
-      .status();
+  replica_->NotifyJournal(pk, nullptr);
+  return Status::Ok();
 }
 
 Task<Status> StateTransfer::FinishSwitch(Bytes pk) {

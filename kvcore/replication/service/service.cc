@@ -111,7 +111,10 @@ Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes
         break;
       }
       Bytes pk = request.pk();
-      const Status merged = co_await branches_->MergeNow(std::move(pk));
+      Status merged = co_await branches_->MergeNow(std::move(pk));
+      if (JournalHooks* const journal = replica_->store.journal(); journal && merged.ok()) {
+        merged = co_await journal->MergeNow(request.pk());
+      }
       pb::MergeReply reply;
       reply.set_merged(merged.ok());
       reply.set_code(static_cast<uint32_t>(merged.code()));

@@ -5,8 +5,8 @@
 #include <functional>
 #include <utility>
 
-#include "kvcore/env/parallel.h"
 #include "kvcore/model/chunk_plan.h"
+#include "kvcore/model/chunk_stage.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/store_items.h"
 #include "kvcore/model/transaction.h"
@@ -91,33 +91,6 @@ std::vector<uint32_t> Primary::PartitionsOf(const std::vector<uint16_t>& places,
   return touched;
 }
 
-Task<Status> Primary::StageChunks(std::vector<ChunkChange>* changes) {
-  std::vector<ChunkChange*> with_data;
-  for (ChunkChange& change : *changes) {
-    if (change.data.has_value()) {
-      with_data.push_back(&change);
-    }
-  }
-  std::vector<Status> outcomes(with_data.size());
-  std::function<void(size_t)> stage = [&](size_t i) { outcomes[i] = StageChunk(with_data[i]); };
-  co_await env::InParallel(scheduler_, with_data.size(), stage);
-  for (Status& outcome : outcomes) {
-    if (!outcome.ok()) {
-      co_return std::move(outcome);
-    }
-  }
-  co_return Status::Ok();
-}
-
-Status Primary::StageChunk(ChunkChange* change) {
-  // Only a guess: asked again under the lock.
-  KVFS_ASSIGN_OR_RETURN(const bool exists, store_->Contains(ChunkDataKey(change->id)));
-  if (!exists) {
-    KVFS_ASSIGN_OR_RETURN(change->staged, store_->StageLarge(*change->data));
-  }
-  return Status::Ok();
-}
-
 Task<CommitResult> Primary::Submit(Commit commit) {
   CommitResult result;
   result.status = Check(commit);
@@ -143,7 +116,7 @@ Task<CommitResult> Primary::Submit(Commit commit) {
     ready = first_dot.status();
   }
   if (ready.ok() && !(commit.sync && bytes <= options_.inline_sync_bytes)) {
-    ready = co_await StageChunks(&changes);
+    ready = co_await StageChunks(store_, scheduler_, &changes);
   }
 
   Position position = 0;
@@ -159,11 +132,7 @@ Task<CommitResult> Primary::Submit(Commit commit) {
     position = executed.ok() ? *executed : 0;
   }
   const bool happened = ready.ok() && result.status.ok();
-  for (const ChunkChange& change : changes) {
-    if (change.staged.has_value() && !(happened && change.staged_is_used)) {
-      store_->Unstage(*change.staged);
-    }
-  }
+  UnstageUnused(store_, happened, changes);
   if (!happened) {
     if (!ready.ok()) {
       result.status = std::move(ready);

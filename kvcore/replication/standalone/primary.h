@@ -66,9 +66,6 @@ class Primary {
   // The partitions a commit touches, ascending, each once.
   std::vector<uint32_t> PartitionsOf(const std::vector<uint16_t>& places,
                                      const std::vector<ChunkChange>& changes) const;
-  // Writes the bytes of chunks that are not in the store, before the locks are taken.
-  Task<Status> StageChunks(std::vector<ChunkChange>* changes);
-  Status StageChunk(ChunkChange* change);
   // With the partitions locked: checks and writes. `first_dot` and on are this commit's.
   Result<Position> Execute(const Commit& commit, const std::vector<uint16_t>& places,
                            std::vector<ChunkChange>* changes, uint64_t first_dot,

@@ -1,0 +1,36 @@
+// LocalReplica: what the client of a local-first mount offers beyond Client. Such a client reads
+// its own machine's replica, which may be behind the others, and its commits reach them later
+// (doc/design/local-first.md). Thread-safe.
+//
+// Without a majority the three waits below return OK at once: as on a quorum mount, locks are not
+// exact across a network partition.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "kvcore/base/task.h"
+#include "kvcore/client/types.h"
+
+namespace kvfs::client {
+
+class LocalReplica {
+ public:
+  virtual ~LocalReplica() = default;
+
+  // Waits until reads of `pk` show everything that a majority has decided.
+  virtual Task<Status> Refresh(Bytes pk) = 0;
+  // Waits until a majority has this machine's commits. Precedes handing a lock over. Fails with
+  // kBusy if they are still on their way after `timeout_micros`.
+  virtual Task<Status> Release(int64_t timeout_micros) = 0;
+  // Waits until this machine has all commits that a majority has. Follows taking a lock.
+  virtual Task<Status> Acquire() = 0;
+
+  // Returns 0 while all machines are reachable. Otherwise returns a number that stays the same for
+  // as long as the same machines are unreachable.
+  virtual uint64_t isolation() const = 0;
+  // Returns the nodes that are known to have the item's present version, in ascending order.
+  virtual Task<Result<std::vector<uint64_t>>> HoldersOf(ItemKey key) = 0;
+};
+
+}  // namespace kvfs::client

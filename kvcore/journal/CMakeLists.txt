@@ -1,0 +1,4 @@
+kvfs_module(kvfs_journal
+  FOLDERS log sync
+  DEPS kvfs_client
+  TEST_DEPS kvfs_env_sim kvfs_testing)

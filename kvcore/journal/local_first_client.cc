@@ -1,0 +1,460 @@
+#include "kvcore/journal/local_first_client.h"
+
+#include <algorithm>
+
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/pk_items.h"
+#include "kvcore/model/store_items.h"
+#include "kvcore/model/transaction.h"
+
+namespace kvfs::journal {
+namespace {
+
+using client::CommitResult;
+using client::Item;
+using Mode = Replicator::Mode;
+
+constexpr int64_t kTransferPollMicros = 5'000;
+constexpr int64_t kLingerMicros = 2'000'000;
+constexpr int64_t kAwaitMajorityMicros = 5'000'000;
+
+CommitResult FailedCommit(Status status) {
+  CommitResult result;
+  result.status = std::move(status);
+  return result;
+}
+
+}  // namespace
+
+LocalFirstClient::LocalFirstClient(const LocalFirstOptions& options, Replicator* replicator,
+                                   std::unique_ptr<client::ClusterClient> cluster)
+    : ForwardingClient(cluster.get()),
+      options_(options),
+      replicator_(replicator),
+      shared_(replicator->shared()),
+      cluster_(std::move(cluster)) {}
+
+Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
+    LocalFirstOptions options, Bytes cluster_id, Replicator* replicator,
+    client::ClusterClient::Parts parts) {
+  const Status enabled = co_await replicator->EnableCluster();
+  KVFS_CO_RETURN_IF_ERROR(enabled);
+  const Shared& shared = replicator->shared();
+  options.cluster.available = false;  // the journal takes the place of branches
+  options.cluster.is_beside_journal = true;
+  if (replicator->mode() == Mode::kLocal) {
+    KVFS_CO_ASSIGN_OR_RETURN(options.cluster.info_item,
+                             replication::StoreItems(shared.journal->store())
+                                 .Get({replication::kClusterPk, replication::kInfoCk}));
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(auto cluster, co_await client::ClusterClient::Open(
+                                             options.cluster, std::move(cluster_id), parts));
+  const std::function<bool()> is_warm = [replicator] {
+    return replicator->mode() != Mode::kCatchingUp;
+  };
+  (void)co_await shared.changed->Await(is_warm, options.warm_up_micros);
+  co_return std::unique_ptr<LocalFirstClient>(
+      new LocalFirstClient(options, replicator, std::move(cluster)));
+}
+
+Task<void> LocalFirstClient::Close() {
+  replicator_->SetListener(0, {});
+  // Peers fetch the last records within a round trip, but only while this node runs.
+  const Progress& progress = *shared_.progress;
+  const Frontier records = progress.Own(Stage::kDurable);
+  const std::function<bool()> is_sent = [&] { return progress.AllReachableHold(records); };
+  (void)co_await shared_.changed->Await(is_sent, kLingerMicros);
+  co_await cluster_->Close();
+}
+
+void LocalFirstClient::SetChangeListener(client::ChangeListener listener) {
+  replicator_->SetListener(info().storage_epoch, std::move(listener));
+}
+
+// ---- Views ----
+
+Task<Result<Journal::LockedView>> LocalFirstClient::LockView(Bytes pk) {
+  KVFS_CO_RETURN_IF_ERROR(replication::CheckUserPk(pk));
+  for (int64_t waited = 0;; waited += kTransferPollMicros) {
+    auto locked = co_await shared_.journal->LockView(pk);
+    if (locked.status().code() != Code::kUnavailable || shared_.is_closing() ||
+        waited >= options_.cluster.timeout_micros) {
+      co_return std::move(locked);
+    }
+    co_await env::SleepFor(shared_.scheduler, kTransferPollMicros);
+  }
+}
+
+Task<Result<Journal::LockedView>> LocalFirstClient::LockCurrentView(Bytes pk) {
+  KVFS_CO_ASSIGN_OR_RETURN(Journal::LockedView locked, co_await LockView(pk));
+  const KeyView& view = *locked.view;
+  const bool is_required = view.is_strong() || !shared_.journal->is_complete();
+  // A quorum mount's commit may have reached only a part of this replica.
+  const bool is_advisable = view.has_intents() || view.is_unknown();
+  if (!is_required && !(is_advisable && shared_.progress->ReachesMajority())) {
+    co_return std::move(locked);
+  }
+  locked = Journal::LockedView();
+  if (is_required) {
+    const Status reached = co_await RequireMajority();
+    KVFS_CO_RETURN_IF_ERROR(reached);
+  }
+  const Status refreshed = co_await CatchUpKey(pk);
+  if (is_required) {
+    KVFS_CO_RETURN_IF_ERROR(refreshed);
+  }
+  co_return co_await LockView(pk);
+}
+
+Task<Status> LocalFirstClient::RequireMajority() {
+  const std::function<bool()> reaches = [this] {
+    return is_remote() || shared_.progress->ReachesMajority();
+  };
+  const bool has_majority = co_await shared_.changed->Await(reaches, kAwaitMajorityMicros);
+  co_return has_majority ? Status::Ok() : NoMajorityError();
+}
+
+Task<Status> LocalFirstClient::CatchUpKey(Bytes pk) {
+  const int64_t deadline = Deadline();
+  KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState state, co_await cluster_->StateOf(pk));
+  const std::function<bool(const KeyView&)> is_current = [&](const KeyView& view) {
+    return view.state() >= state;
+  };
+  co_return co_await replicator_->feeder()->AwaitLocalTrunk(pk, is_current, deadline);
+}
+
+// A node that has left the layout may still have records that the trunk lacks.
+Task<Status> LocalFirstClient::MergeOwnRecords(Bytes pk) {
+  KVFS_CO_RETURN_IF_ERROR(replication::CheckUserPk(pk));
+  if (!replicator_->HasUnmergedRecords()) {
+    co_return Status::Ok();
+  }
+  co_return co_await replicator_->feeder()->Flush(std::move(pk), Deadline());
+}
+
+// ---- Reads ----
+
+Task<Result<std::optional<Item>>> LocalFirstClient::Get(client::ItemKey key) {
+  std::vector<client::ItemKey> keys(1, std::move(key));
+  KVFS_CO_ASSIGN_OR_RETURN(auto items, co_await GetMany(std::move(keys)));
+  co_return std::move(items[0]);
+}
+
+Task<Result<std::vector<std::optional<Item>>>> LocalFirstClient::GetMany(
+    std::vector<client::ItemKey> keys) {
+  if (is_remote()) {
+    for (const client::ItemKey& key : keys) {
+      const Status merged = co_await MergeOwnRecords(key.pk);
+      KVFS_CO_RETURN_IF_ERROR(merged);
+    }
+    co_return co_await cluster_->GetMany(std::move(keys));
+  }
+  std::vector<std::optional<Item>> items(keys.size());
+  std::vector<bool> is_read(keys.size());
+  for (size_t first = 0; first < keys.size(); ++first) {
+    if (is_read[first]) {
+      continue;
+    }
+    // All items of one key are read under one lock, so that they are of one moment.
+    KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked,
+                             co_await LockCurrentView(keys[first].pk));
+    for (size_t i = first; i < keys.size(); ++i) {
+      if (keys[i].pk == keys[first].pk) {
+        KVFS_CO_RETURN_IF_ERROR(replication::CheckUserCk(keys[i].ck));
+        KVFS_CO_ASSIGN_OR_RETURN(items[i], locked.view->Get(keys[i].ck));
+        is_read[i] = true;
+      }
+    }
+  }
+  co_return items;
+}
+
+Task<Result<client::ScanPage>> LocalFirstClient::Scan(Bytes pk, Bytes begin, Bytes end,
+                                                      uint32_t limit) {
+  if (is_remote()) {
+    const Status merged = co_await MergeOwnRecords(pk);
+    KVFS_CO_RETURN_IF_ERROR(merged);
+    co_return co_await cluster_->Scan(std::move(pk), std::move(begin), std::move(end), limit);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked, co_await LockCurrentView(pk));
+  co_return locked.view->Scan(begin, end, limit);
+}
+
+Task<Result<Bytes>> LocalFirstClient::ReadChunk(client::ChunkId id, uint64_t offset,
+                                                uint64_t size) {
+  Result<Bytes> bytes =
+      shared_.journal->store()->GetRange(replication::ChunkDataKey(id), offset, size);
+  if (bytes.ok()) {
+    co_return bytes;
+  }
+  if (!is_remote() && shared_.progress->ReachableMembers().size() < 2) {
+    const bool may_be_elsewhere = !shared_.progress->ReachesAll();
+    co_return bytes.status().code() == Code::kNotFound&& may_be_elsewhere
+        ? Status::Unavailable("chunk " + ToHex(AsBytes(id)) + " is only on unreachable nodes")
+        : bytes.status();
+  }
+  co_return co_await cluster_->ReadChunk(id, offset, size);
+}
+
+Task<bool> LocalFirstClient::IsInReach(Bytes pk) {
+  if (!is_remote()) {
+    co_return true;
+  }
+  co_return co_await cluster_->IsInReach(std::move(pk));
+}
+
+Task<Result<std::vector<client::WorkItem>>> LocalFirstClient::DueWork(int64_t now_millis,
+                                                                      uint32_t limit) {
+  if (replicator_->mode() != Mode::kLocal) {
+    co_return co_await cluster_->DueWork(now_millis, limit);
+  }
+  std::vector<client::WorkItem> due;
+  if (!shared_.progress->ReachesMajority()) {
+    co_return due;  // background jobs commit to the trunk
+  }
+  for (uint32_t partition = 0; partition < shared_.members->partition_count() && due.size() < limit;
+       ++partition) {
+    KVFS_CO_ASSIGN_OR_RETURN(
+        auto jobs, replication::DueLines(shared_.journal->store(), partition, info().partition_bits,
+                                         now_millis, limit - static_cast<uint32_t>(due.size())));
+    std::ranges::move(jobs, std::back_inserter(due));
+  }
+  co_return due;
+}
+
+Task<Result<bool>> LocalFirstClient::IsWhole(Bytes pk) {
+  if (!is_remote() && !shared_.progress->ReachesAll()) {
+    co_return false;
+  }
+  co_return co_await cluster_->IsWhole(std::move(pk));
+}
+
+Task<Result<client::SpaceInfo>> LocalFirstClient::Space() {
+  if (is_remote()) {
+    co_return co_await cluster_->Space();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto space, shared_.journal->store()->GetSpace());
+  co_return client::SpaceInfo{space.total_bytes, space.available_bytes};
+}
+
+// ---- Commits ----
+
+Task<CommitResult> LocalFirstClient::Submit(client::Commit commit) {
+  const Mode mode = replicator_->mode();
+  bool is_strong = false;
+  for (const client::Txn& txn : commit.txns) {
+    if (Status checked = replication::CheckTxn(txn); !checked.ok()) {
+      co_return FailedCommit(std::move(checked));
+    }
+    const auto locked = co_await LockView(txn.pk);
+    if (!locked.ok()) {
+      co_return FailedCommit(locked.status());
+    }
+    is_strong |= locked->view->is_strong() || txn.set_strong.has_value();
+  }
+  if (mode != Mode::kLocal || is_strong) {
+    const Status reached = co_await RequireMajority();
+    if (!reached.ok()) {
+      co_return FailedCommit(reached);
+    }
+    co_return co_await SubmitToTrunk(&commit, is_strong);
+  }
+  if (commit.needs_majority || commit.prefers_majority) {
+    CommitResult result = FailedCommit(NoMajorityError());
+    if (shared_.progress->ReachesMajority()) {
+      result = co_await SubmitToTrunk(&commit, false);
+    }
+    if (commit.needs_majority || result.status.code() != Code::kUnavailable) {
+      co_return result;
+    }
+  }
+  CommitResult result = co_await SubmitToJournal(&commit);
+  if (result.status.code() == Code::kNotFound) {
+    std::map<client::ChunkId, Bytes> bytes;
+    const Status supplied = co_await SupplyChunks(&commit, &bytes);
+    if (!supplied.ok()) {
+      co_return FailedCommit(supplied);
+    }
+    result = co_await SubmitToJournal(&commit);
+  }
+  co_return result;
+}
+
+Task<CommitResult> LocalFirstClient::SubmitToJournal(const client::Commit* commit) {
+  CommitResult result = co_await replicator_->Append(commit);
+  // A state transfer has begun since Submit() looked at the keys.
+  for (int64_t waited = 0; result.status.code() == Code::kUnavailable && !shared_.is_closing() &&
+                           waited < options_.cluster.timeout_micros;
+       waited += kTransferPollMicros) {
+    co_await env::SleepFor(shared_.scheduler, kTransferPollMicros);
+    result = co_await replicator_->Append(commit);
+  }
+  if (result.status.ok() && commit->sync) {
+    if (const Status held = co_await AwaitPeers(); !held.ok()) {
+      result.status = Status(Code::kOutcomeUnknown, held.message());
+    }
+  }
+  co_return result;
+}
+
+Task<Status> LocalFirstClient::SupplyChunks(client::Commit* commit,
+                                            std::map<client::ChunkId, Bytes>* bytes) {
+  std::set<client::ChunkId> supplied;
+  for (const client::ChunkPut& put : commit->chunks) {
+    if (put.data.has_value()) {
+      supplied.insert(put.id);
+    }
+  }
+  for (client::ChunkPut& put : commit->chunks) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_here,
+                             shared_.journal->store()->Contains(replication::ChunkDataKey(put.id)));
+    if (!is_here && supplied.insert(put.id).second) {
+      KVFS_CO_ASSIGN_OR_RETURN(Bytes data, co_await ReadChunk(put.id, 0, UINT32_MAX));
+      put.data = (*bytes)[put.id] = std::move(data);
+    }
+  }
+  co_return Status::Ok();
+}
+
+Task<CommitResult> LocalFirstClient::SubmitToTrunk(const client::Commit* commit, bool is_strong) {
+  const bool is_member = !is_remote();
+  Status ready;
+  if (is_strong) {
+    const Frontier records =
+        Ahead(shared_.journal->extent().applied, shared_.progress->Own(Stage::kMerged));
+    if (!records.empty()) {
+      ready = co_await replicator_->feeder()->AwaitMajority(records, Deadline());
+    }
+  }
+  for (size_t i = 0; i < commit->txns.size() && ready.ok(); ++i) {
+    const client::Txn& txn = commit->txns[i];
+    Result<bool> must_merge = replicator_->HasUnmergedRecords();
+    if (is_member) {
+      const auto locked = co_await LockView(txn.pk);
+      must_merge = locked.ok() ? locked->view->DependsOnUnmerged(txn) : locked.status();
+    }
+    if (!must_merge.ok()) {
+      ready = must_merge.status();
+    } else if (*must_merge) {
+      ready = co_await replicator_->feeder()->Flush(txn.pk, Deadline());
+    }
+  }
+  if (!ready.ok()) {
+    co_return FailedCommit(std::move(ready));
+  }
+  client::Commit sent = *commit;
+  sent.needs_majority = true;
+  CommitResult result = co_await cluster_->Submit(std::move(sent));
+  if (!is_member || !(result.status.ok() || result.status.code() == Code::kConflict)) {
+    co_return result;
+  }
+  // The mount reads its own replica next. That must show this commit, or what it conflicts with.
+  for (size_t i = 0; i < commit->txns.size(); ++i) {
+    const Bytes& pk = commit->txns[i].pk;
+    const bool is_state_known = result.status.ok() && commit->txns.size() == 1;
+    const std::function<bool(const KeyView&)> has_commit = [&](const KeyView& view) {
+      return view.state() >= result.states[0];
+    };
+    Task<Status> showing = is_state_known
+                               ? replicator_->feeder()->AwaitLocalTrunk(pk, has_commit, Deadline())
+                               : CatchUpKey(pk);
+    const Status shown = co_await showing;
+    if (!shown.ok()) {
+      co_return FailedCommit(
+          Status(result.status.ok() ? Code::kOutcomeUnknown : Code::kUnavailable, shown.message()));
+    }
+  }
+  co_return result;
+}
+
+// ---- Durability ----
+
+Task<Status> LocalFirstClient::Sync() {
+  if (replicator_->mode() != Mode::kLocal) {
+    const Status synced = co_await cluster_->Sync();
+    KVFS_CO_RETURN_IF_ERROR(synced);
+  }
+  const Status synced = co_await replicator_->Sync();
+  KVFS_CO_RETURN_IF_ERROR(synced);
+  co_return co_await AwaitPeers();
+}
+
+Task<Status> LocalFirstClient::AwaitPeers() {
+  if (!options_.sync_majority) {
+    co_return Status::Ok();
+  }
+  const Progress& progress = *shared_.progress;
+  const Frontier records = progress.Own(Stage::kDurable);
+  const std::function<bool()> is_held = [&] {
+    return progress.MajorityHolds(records) || progress.AllReachableHold(records);
+  };
+  // A long backlog takes its time, so only a standstill is an error.
+  for (Frontier before;;) {
+    const bool is_done = co_await shared_.changed->Await(is_held, options_.cluster.timeout_micros);
+    if (is_done) {
+      co_return Status::Ok();
+    }
+    const Frontier merged = Meet(progress.Own(Stage::kMerged), records);
+    if (std::exchange(before, merged) == merged || shared_.is_closing()) {
+      co_return Status::Unavailable("the other nodes do not confirm the data");
+    }
+  }
+}
+
+// ---- LocalReplica ----
+
+Task<Status> LocalFirstClient::Refresh(Bytes pk) {
+  if (is_remote() || !shared_.progress->ReachesMajority()) {
+    co_return Status::Ok();
+  }
+  const Status refreshed = co_await CatchUpKey(std::move(pk));
+  co_return shared_.progress->ReachesMajority() ? refreshed : Status::Ok();
+}
+
+Task<Status> LocalFirstClient::Release(int64_t timeout_micros) {
+  Frontier records =
+      Ahead(shared_.journal->extent().applied, shared_.progress->Own(Stage::kMerged));
+  if (records.empty()) {
+    co_return Status::Ok();
+  }
+  const Status held = co_await replicator_->feeder()->AwaitMajority(std::move(records),
+                                                                    shared_.Now() + timeout_micros);
+  if (held.code() != Code::kUnavailable) {
+    co_return held;
+  }
+  co_return shared_.progress->ReachesMajority() ? Status::Busy("the journal is still being sent")
+                                                : Status::Ok();
+}
+
+Task<Status> LocalFirstClient::Acquire() {
+  if (is_remote() || !shared_.progress->ReachesMajority()) {
+    co_return Status::Ok();
+  }
+  const Status caught_up = co_await replicator_->CatchUp(Deadline());
+  co_return shared_.progress->ReachesMajority() ? caught_up : Status::Ok();
+}
+
+uint64_t LocalFirstClient::isolation() const {
+  return is_remote() || shared_.progress->ReachesAll() ? 0 : shared_.progress->connectivity();
+}
+
+Task<Result<std::vector<uint64_t>>> LocalFirstClient::HoldersOf(client::ItemKey key) {
+  KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked, co_await LockView(key.pk));
+  KVFS_CO_ASSIGN_OR_RETURN(const std::optional<Item> item, locked.view->Get(key.ck));
+  const Journal::Extent extent = shared_.journal->extent();
+  Frontier records;  // that wrote the item and that some member may lack
+  for (const client::Sibling& one :
+       item.has_value() ? item->siblings : std::vector<client::Sibling>()) {
+    if (extent.applied.contains(one.dot.epoch) && !Has(extent.floor, one.dot)) {
+      Raise(&records, one.dot.epoch, one.dot.counter);
+    }
+  }
+  std::vector<uint64_t> holders = shared_.members->Get()->electorate.homes;
+  std::erase_if(holders, [&](env::NodeId node) {
+    return node != shared_.self() &&
+           !CoversAll(shared_.progress->OfPeer(node, Stage::kDurable), records);
+  });
+  co_return holders;
+}
+
+}  // namespace kvfs::journal

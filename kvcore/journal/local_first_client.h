@@ -1,0 +1,91 @@
+// LocalFirstClient: the Client of a mount that commits to its own node's journal and reads its own
+// node's replica (doc/design/local-first.md). What must be exact between machines goes to the trunk
+// through a ClusterClient.
+//
+// Borrows the node's parts; must be closed before the node. Thread-safe.
+#pragma once
+
+#include <memory>
+
+#include "kvcore/client/cluster_client.h"
+#include "kvcore/client/forwarding_client.h"
+#include "kvcore/journal/replicator.h"
+
+namespace kvfs::journal {
+
+struct LocalFirstOptions {
+  // Whether a sync also waits for a majority or, without one, for the reachable members.
+  bool sync_majority = false;
+  // How long Open() waits for a node that is catching up.
+  int64_t warm_up_micros = 10'000'000;
+  client::ClusterClientOptions cluster;
+};
+
+class LocalFirstClient final : public client::ForwardingClient, public client::LocalReplica {
+ public:
+  // Enables the journal if need be; fails like Replicator::EnableCluster(). `parts.peers` must be
+  // the node's own.
+  static Task<Result<std::unique_ptr<LocalFirstClient>>> Open(LocalFirstOptions options,
+                                                              Bytes cluster_id,
+                                                              Replicator* replicator,
+                                                              client::ClusterClient::Parts parts);
+  // Returns when nothing runs. No call may follow.
+  Task<void> Close();
+
+  // ---- Client ----
+  Task<client::CommitResult> Submit(client::Commit commit) override;
+  Task<Result<std::optional<client::Item>>> Get(client::ItemKey key) override;
+  Task<Result<std::vector<std::optional<client::Item>>>> GetMany(
+      std::vector<client::ItemKey> keys) override;
+  Task<Result<std::vector<std::optional<client::Item>>>> GetRecent(
+      std::vector<client::ItemKey> keys) override {
+    return GetMany(std::move(keys));
+  }
+  Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override;
+  Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override;
+  Task<bool> IsInReach(Bytes pk) override;
+  Task<Status> Sync() override;
+  Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override;
+  Task<Result<bool>> IsWhole(Bytes pk) override;
+  Task<Result<client::SpaceInfo>> Space() override;
+  void SetChangeListener(client::ChangeListener listener) override;
+  void KeepWatching(Bytes /*pk*/) override {}  // the local replica reports every change
+  client::LocalReplica* local_replica() override { return this; }
+
+  // ---- LocalReplica ----
+  Task<Status> Refresh(Bytes pk) override;
+  Task<Status> Release(int64_t timeout_micros) override;
+  Task<Status> Acquire() override;
+  uint64_t isolation() const override;
+  Task<Result<std::vector<uint64_t>>> HoldersOf(client::ItemKey key) override;
+
+ private:
+  LocalFirstClient(const LocalFirstOptions& options, Replicator* replicator,
+                   std::unique_ptr<client::ClusterClient> cluster);
+
+  int64_t Deadline() const { return shared_.Now() + options_.cluster.timeout_micros; }
+  bool is_remote() const { return replicator_->mode() == Replicator::Mode::kRemote; }
+
+  // Locks the key's view as it is, waiting out a state transfer.
+  Task<Result<Journal::LockedView>> LockView(Bytes pk);
+  // Locks a view that may be shown to the user: it is refreshed first where that is necessary.
+  Task<Result<Journal::LockedView>> LockCurrentView(Bytes pk);
+  // Brings the local trunk of the key up to date with a majority.
+  Task<Status> CatchUpKey(Bytes pk);
+  // Waits briefly for a majority, because a link may just be coming up.
+  Task<Status> RequireMajority();
+  Task<Status> MergeOwnRecords(Bytes pk);
+
+  Task<client::CommitResult> SubmitToJournal(const client::Commit* commit);
+  Task<client::CommitResult> SubmitToTrunk(const client::Commit* commit, bool is_strong);
+  // Fetches the chunks that the commit refers to and this node lacks into `bytes`.
+  Task<Status> SupplyChunks(client::Commit* commit, std::map<client::ChunkId, Bytes>* bytes);
+  Task<Status> AwaitPeers();
+
+  const LocalFirstOptions options_;
+  Replicator* const replicator_;
+  const Shared& shared_;
+  const std::unique_ptr<client::ClusterClient> cluster_;
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,43 @@
+#include "kvcore/journal/log/entry_check.h"
+
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/pending_item.h"
+
+namespace kvfs::journal {
+
+Result<pb::PendingDrop> ParseDrop(ByteView stored) {
+  pb::PendingDrop drop;
+  if (!drop.ParseFromArray(stored.data(), static_cast<int>(stored.size())) ||
+      (!drop.owner().empty() && !replication::CheckUserPk(drop.owner()).ok())) {
+    return Status::Corruption("malformed chunk drop in the journal");
+  }
+  KVFS_RETURN_IF_ERROR(CheckReference(drop.reference()));
+  return drop;
+}
+
+Status CheckEntry(ByteView key, ByteView value) {
+  switch (static_cast<Table>(key.size() < 2 ? '\0' : key[1])) {
+    case Table::kHead:
+    case Table::kPruned:
+      return DecodePair(value).status();
+    case Table::kDrop:
+      return ParseDrop(value).status();
+    case Table::kUnpruned:
+    case Table::kPeer:
+      return replication::DecodeCounts(value).status();
+    case Table::kPending:
+      return DecodePending(value).status();
+    case Table::kRecord: {
+      KVFS_ASSIGN_OR_RETURN(const pb::Record record, ParseRecord(value));
+      return key == RecordKey(DotOf(record))
+                 ? Status::Ok()
+                 : Status::Corruption("a journal record is stored under the wrong key");
+    }
+    case Table::kIndex:
+    case Table::kState:
+      return Status::Ok();
+  }
+  return Status::Corruption("unknown table in the journal");
+}
+
+}  // namespace kvfs::journal

@@ -1,0 +1,135 @@
+// Journal: the records that this node holds, and the pending items that follow from them. It adds
+// each record in one batch of the local store (doc/design/local-first.md). It sends no messages.
+//
+// Borrows its parts. Thread-safe. Lock order: the write lock, partitions in ascending order,
+// chunks.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <vector>
+
+#include "kvcore/env/clock.h"
+#include "kvcore/journal/log/view_cache.h"
+#include "kvcore/replication/chunks/chunk_home.h"
+#include "kvcore/versioning/hybrid_clock.h"
+
+namespace kvfs::journal {
+
+class Journal {
+ public:
+  struct Parts {
+    replication::ReplicaStore* replica = nullptr;
+    replication::ChunkHome* chunks = nullptr;
+    versioning::HybridClock* hybrid_clock = nullptr;
+    env::Clock* clock = nullptr;
+    env::Scheduler* scheduler = nullptr;
+  };
+
+  // The records that the journal holds.
+  struct Extent {
+    Frontier applied;
+    Frontier pruned;     // whose pending items are gone
+    Frontier floor;      // that this node no longer offers to its peers, or never had
+    uint64_t order = 0;  // Lamport clock
+    uint64_t own_bytes = 0;
+  };
+
+  // A key's view, with the lock that keeps it valid.
+  struct LockedView {
+    env::AsyncMutex::Guard guard;
+    std::shared_ptr<const KeyView> view;
+  };
+
+  // `actor` must never have been used before. Reusing one after a restart would repeat dots if the
+  // store was rolled back.
+  Journal(uint64_t actor, const Parts& parts);
+
+  // Reads the state of the journal from the store. Call it first.
+  Status Load();
+  // Durably marks the store as one with a journal.
+  Task<Status> Enable();
+
+  uint64_t actor() const { return actor_; }
+  bool is_enabled() const { return is_enabled_; }
+  // Whether the local trunk is known to contain everything that the journal lacks.
+  bool is_complete() const { return is_complete_; }
+  Extent extent() const;
+  uint64_t own_bytes() const;
+  uint64_t own_records() const;
+  bool HasApplied(const Frontier& records) const;
+  replication::LocalStore* store() const { return store_; }
+
+  // ---- Adding records ----
+
+  // Checks the commit against the views and appends it as a record of this actor. Does not sync.
+  // Fails as Client::Submit does, and like KeyView::Load.
+  Task<replication::CommitResult> Append(const replication::Commit* commit);
+
+  // Adds another actor's record. Returns false if the journal has it already. Fails with kConflict
+  // if a record that precedes it is missing, and with kNotFound if a chunk is, unless that chunk
+  // is among `unavailable`.
+  Task<Result<bool>> Apply(const pb::Record* record,
+                           const std::set<replication::ChunkId>* unavailable);
+
+  // ---- Reading ----
+
+  // Fails like KeyView::Load.
+  Task<Result<LockedView>> LockView(Bytes pk);
+  // These two require the lock of the key's partition.
+  Result<bool> HasUnmerged(const Bytes& pk);
+  void OnTrunkChanged(const Bytes& pk);
+
+  // ---- Upkeep ----
+
+  // Deletes the key's pending items among `cks`, and its index entries `records`, as far as they
+  // are within `upto`. The local trunk must contain those records.
+  Task<Status> PruneKey(Bytes pk, const std::set<Bytes>* cks, const std::vector<Dot>* records,
+                        const Frontier* upto);
+  Task<Status> RaisePruned(Frontier pruned);
+  // If the journal lacks records of `floor`, skips them and becomes incomplete: from then on only
+  // the trunk can supply them. `order` is a Lamport time after all of them.
+  Task<Status> RaiseFloor(Frontier floor, uint64_t order);
+  // Completing fails with kConflict if the floor has skipped records beyond `caught_up`.
+  Task<Status> SetComplete(bool is_complete, Frontier caught_up = {});
+
+  // Holds off new records.
+  auto LockWrites() { return write_lock_.Lock(); }
+  // Counts the records with drops that were added since the start.
+  uint64_t drop_count() const { return drop_count_; }
+
+ private:
+  using Writes = std::vector<replication::StoreWrite>;
+  using Guards = std::vector<env::AsyncMutex::Guard>;
+
+  Task<Guards> LockPartitions(std::vector<uint32_t> partitions);
+  // The part of Append() under the locks.
+  Status AppendLocked(const replication::Commit& commit, const std::vector<uint32_t>& partitions,
+                      std::vector<replication::ChunkChange>* chunks,
+                      replication::CommitResult* result);
+  // Adds the commit's chunk references to `record`. `seen` is the state of the owner's trunk.
+  Status AddReferences(const replication::Commit& commit, const replication::PkState& seen,
+                       pb::Record* record, uint64_t* new_bytes);
+  // Completes `writes`, which hold the record's pending items, and applies them.
+  Status Store(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
+               Writes writes, const replication::ApplyOptions& options);
+
+  const uint64_t actor_;
+  const Parts parts_;
+  replication::LocalStore* const store_;
+  ViewCache views_;
+  std::atomic<bool> is_enabled_{false};
+  std::atomic<bool> is_complete_{false};
+  std::atomic<uint64_t> drop_count_{0};
+
+  env::AsyncMutex write_lock_;
+  Frontier skipped_;  // the floors that this process has jumped to; guarded by write_lock_
+  // Changing extent_ requires both this and write_lock_; reading it requires either.
+  mutable std::mutex mutex_;
+  Extent extent_;
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,41 @@
+// The keys of the journal in the local store (doc/formats/journal.md). Pure functions.
+#pragma once
+
+#include <cstdint>
+
+#include "kvcore/journal/log/frontier.h"
+#include "kvcore/model/keys.h"
+
+namespace kvfs::journal {
+
+// The byte after replication::kJournalSpace.
+enum class Table : char {
+  kHead = 'a',      // actor -> its last record here
+  kDrop = 'd',      // reference, chunk -> pb::PendingDrop
+  kPruned = 'f',    // actor -> how far its records are pruned, and its floor
+  kUnpruned = 'h',  // pk -> frontier of its unpruned records
+  kIndex = 'i',     // pk, actor, counter of each unpruned record -> nothing
+  kPeer = 'n',      // node -> frontier that it last reported as durable
+  kPending = 'p',   // pk, ck -> PendingItem
+  kRecord = 'r',    // actor, counter -> pb::Record
+  kState = 's',     // exists once the journal is enabled
+};
+
+Bytes TablePrefix(Table table);
+// For the tables whose keys begin with an actor or a node.
+Bytes NumberKey(Table table, uint64_t number);
+// For the tables whose keys begin with a pk.
+Bytes PkKey(Table table, ByteView pk);
+
+Bytes RecordKey(const Dot& dot);
+Bytes IndexKey(ByteView pk, const Dot& dot);
+Bytes DropKey(const replication::ChunkId& id, const replication::ChunkRef& ref);
+
+// Returns the number in the last eight bytes of a key. Fails with kCorruption if it is too short.
+Result<uint64_t> LastNumberOf(ByteView key);
+
+// The values of kHead and kPruned: two numbers. Decoding fails with kCorruption.
+Bytes EncodePair(uint64_t first, uint64_t second);
+Result<std::pair<uint64_t, uint64_t>> DecodePair(ByteView value);
+
+}  // namespace kvfs::journal

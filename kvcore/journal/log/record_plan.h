@@ -1,0 +1,31 @@
+// Plans the writes that add one record to the local journal, and turns a transaction into part of
+// a record. Reads the store and never writes; the caller holds the locks of the keys and chunks.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "kvcore/journal/log/key_view.h"
+
+namespace kvfs::journal {
+
+// One transaction, planned on a view.
+struct PlannedTxn {
+  std::optional<size_t> failed_assert;  // if set, nothing else is
+  pb::KeyChange change;                 // without items if the transaction changes nothing
+  std::vector<PendingItem> before;      // one for each item of `change`
+};
+
+Result<PlannedTxn> PlanTransaction(const replication::Txn& txn, const KeyView& view);
+
+// Appends the writes of the record's pending items and index entry for one key. `before` has the
+// present pending item for each of the key's changes; `unpruned` is the key's present frontier.
+void PlanKey(const pb::Record& record, const pb::KeyChange& key, std::vector<PendingItem> before,
+             Frontier unpruned, std::vector<replication::StoreWrite>* writes);
+
+// Appends the writes that queue the record's drops. A put cancels the queued drop of the same
+// reference, because the chunk is in use again.
+Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
+                 std::vector<replication::StoreWrite>* writes);
+
+}  // namespace kvfs::journal

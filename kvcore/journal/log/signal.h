@@ -1,0 +1,38 @@
+// Signal: a condition variable for coroutines. Thread-safe; no waiter may outlive it.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <mutex>
+#include <vector>
+
+#include "kvcore/base/task.h"
+#include "kvcore/env/clock.h"
+#include "kvcore/env/completion.h"
+
+namespace kvfs::journal {
+
+class Signal {
+ public:
+  Signal(env::Clock* clock, env::Scheduler* scheduler) : clock_(clock), scheduler_(scheduler) {}
+
+  // Makes all waiters evaluate their conditions again. Call it after the change.
+  void Notify();
+  // Ends all present and future waits.
+  void Close();
+  bool is_closed() const { return is_closed_; }
+
+  // Waits until `holds` returns true, the time is over, or the signal is closed. Returns the last
+  // result of `holds`.
+  Task<bool> Await(std::function<bool()> holds, int64_t timeout_micros);
+
+ private:
+  env::Clock* const clock_;
+  env::Scheduler* const scheduler_;
+  std::atomic<bool> is_closed_{false};
+  std::mutex mutex_;  // guards waiters_
+  std::vector<env::Completion<bool>> waiters_;
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,384 @@
+#include "kvcore/journal/replicator.h"
+
+#include "kvcore/journal/sync/record_server.h"
+#include "kvcore/journal/sync/trunk_catch_up.h"
+#include "kvcore/model/cluster_items.h"
+
+namespace kvfs::journal {
+namespace {
+
+using replication::Method;
+
+constexpr int64_t kMaintainMicros = 1'000'000;
+constexpr int64_t kProbeMicros = 3'000'000;
+constexpr int64_t kMergeNowMicros = 4'000'000;
+// Less than a primary waits for a replica's answer.
+constexpr int64_t kAwaitStreamMicros = 100'000;
+constexpr int64_t kUnsurePatience = 10;
+
+uint64_t NewActor(env::Random* random) {
+  uint64_t actor = 0;
+  while (actor == 0) {
+    actor = random->Next();
+  }
+  return actor;
+}
+
+}  // namespace
+
+Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
+    : options_(options),
+      parts_(std::move(parts)),
+      changed_(parts_.clock, parts_.scheduler),
+      members_(parts_.placement, parts_.replica->partition_bits()),
+      journal_(NewActor(parts_.random), {.replica = parts_.replica,
+                                         .chunks = parts_.chunks,
+                                         .hybrid_clock = parts_.hybrid_clock,
+                                         .clock = parts_.clock,
+                                         .scheduler = parts_.scheduler}),
+      progress_(parts_.self, journal_.actor(), &members_, &changed_),
+      shared_{.journal = &journal_,
+              .progress = &progress_,
+              .members = &members_,
+              .changed = &changed_,
+              .replica = parts_.replica,
+              .chunks = parts_.chunks,
+              .coordinator = parts_.coordinator,
+              .peers = parts_.peers,
+              .clock = parts_.clock,
+              .scheduler = parts_.scheduler},
+      tasks_(parts_.scheduler),
+      syncer_(shared_, &tasks_),
+      stream_(shared_, &syncer_, &tasks_, [this](const pb::Record& record) { OnRecord(record); }),
+      feeder_(shared_, &syncer_, parts_.primary),
+      pruner_(shared_, &feeder_),
+      drops_(shared_),
+      throttle_(shared_, options.max_backlog_bytes) {}
+
+// ---- Life cycle ----
+
+Status Replicator::Open() {
+  KVFS_RETURN_IF_ERROR(journal_.Load());
+  const Journal::Extent extent = journal_.extent();
+  progress_.Advance(Stage::kDurable, extent.applied, extent.order);
+  progress_.Advance(Stage::kMerged, extent.pruned);
+  progress_.Advance(Stage::kMerged, extent.floor);
+  progress_.Advance(Stage::kPruned, extent.pruned);
+  progress_.Advance(Stage::kFloor, extent.floor);
+  return is_enabled() ? LoadPeerProgress(shared_) : Status::Ok();
+}
+
+void Replicator::Start() {
+  if (!is_enabled() || shared_.is_closing() || is_started_.exchange(true)) {
+    return;
+  }
+  tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
+  tasks_.Post(env::Priority::kForeground, [this] { return feeder_.Run(); });
+  tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
+  tasks_.Post(env::Priority::kForeground, [this] { return RunUpkeep(); });
+}
+
+Task<void> Replicator::Close() {
+  changed_.Close();
+  co_await tasks_.Drain();
+}
+
+Task<void> Replicator::KeepConnected() {
+  while (!shared_.is_closing()) {
+    const auto members = members_.Get();
+    for (const env::NodeId member : members->electorate.homes) {
+      stream_.Connect(member);
+    }
+    (void)co_await shared_.Sleep(kMaintainMicros);
+    (void)SavePeerProgress(shared_).ok();  // only status output depends on it
+  }
+}
+
+Task<void> Replicator::RunUpkeep() {
+  const std::function<bool()> can_catch_up = [this] {
+    return mode() == Mode::kCatchingUp && progress_.ReachesMajority();
+  };
+  while (!shared_.is_closing()) {
+    (void)co_await changed_.Await(can_catch_up, kMaintainMicros);
+    const Status updated = co_await UpdateCompleteness();
+    const Status dropped = co_await drops_.Process();
+    if (!updated.ok() || !dropped.ok() || can_catch_up()) {
+      (void)co_await shared_.Sleep(kMaintainMicros / 4);
+    }
+  }
+}
+
+Task<Status> Replicator::UpdateCompleteness() {
+  const Mode now = mode();
+  if (now == Mode::kRemote && journal_.is_complete()) {
+    co_return co_await journal_.SetComplete(false);
+  }
+  // During a layout change the data is being moved here anyway.
+  if (now != Mode::kCatchingUp || members_.Get()->electorate.sets.size() > 1 ||
+      !progress_.ReachesMajority()) {
+    co_return Status::Ok();
+  }
+  const Frontier floor = journal_.extent().floor;
+  Status status = co_await CatchUpTrunk(&shared_, &feeder_);
+  KVFS_CO_RETURN_IF_ERROR(status);
+  if (!CoversAll(progress_.Own(Stage::kPruned), floor)) {
+    co_return Status::Busy("the journal still has pending items below its floor");
+  }
+  status = co_await journal_.SetComplete(true, floor);
+  changed_.Notify();
+  Notify(std::vector<client::Change>(1));
+  co_return status;
+}
+
+// ---- Enabling ----
+
+Task<Status> Replicator::Enable() {
+  if (!is_enabled()) {
+    KVFS_CO_RETURN_IF_ERROR(parts_.raise_format());
+    const Status enabled = co_await journal_.Enable();
+    KVFS_CO_RETURN_IF_ERROR(enabled);
+    Start();
+  }
+  co_return Status::Ok();
+}
+
+Task<Result<bool>> Replicator::Probe(env::NodeId node) {
+  pb::FetchRequest request;
+  request.set_probe(true);
+  Bytes body = request.SerializeAsString();
+  const Result<Bytes> answer =
+      co_await parts_.peers->Call(node, Method::kJournalProgress, std::move(body), kProbeMicros);
+  const std::string name = "node " + std::to_string(node);
+  if (answer.status().code() == Code::kInvalidArgument) {
+    co_return Status::InvalidArgument(name + " does not support local_first (" +
+                                      answer.status().message() + "); upgrade all nodes first");
+  }
+  const auto reply = ParseMessage<pb::FetchReply>(answer);
+  if (!reply.ok()) {
+    co_return Status::Unavailable("the first local_first mount of a cluster needs all nodes, but " +
+                                  name + " does not answer; start it and try again");
+  }
+  co_return reply->is_enabled();
+}
+
+Task<Status> Replicator::EnableCluster() {
+  if (is_enabled()) {
+    co_return Status::Ok();
+  }
+  const auto members = members_.Get();
+  if (!members->stores_everything) {
+    co_return Status::InvalidArgument(
+        "local_first needs every node to store all data, but the cluster has more nodes than "
+        "replicas; run `kvfs-admin apply --replicas all --wait` first");
+  }
+  std::vector<Task<Result<bool>>> probes;
+  for (const env::NodeId node : members->electorate.homes) {
+    probes.push_back(Probe(node));
+  }
+  Status refusal;
+  bool is_enabled_elsewhere = false;
+  for (auto& probe : probes) {
+    const Result<bool> answer = co_await probe;
+    is_enabled_elsewhere |= answer.ok() && *answer;
+    if (!answer.ok() && refusal.code() != Code::kInvalidArgument) {
+      refusal = answer.status();
+    }
+  }
+  if (!refusal.ok() && !is_enabled_elsewhere) {
+    co_return refusal;
+  }
+  co_return co_await Enable();  // the other members follow when its first request arrives
+}
+
+// ---- Requests of peers ----
+
+bool Replicator::Serves(Method method) {
+  return method == Method::kJournalFetch || method == Method::kJournalMerge ||
+         method == Method::kJournalProgress;
+}
+
+Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes body) {
+  const Result<Bytes> message = std::move(body);
+  if (method == Method::kJournalMerge) {
+    KVFS_CO_ASSIGN_OR_RETURN(auto request, ParseMessage<pb::MergeRequest>(message));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await feeder_.ServeMerge(std::move(request)));
+    co_return reply.SerializeAsString();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(auto request, ParseMessage<pb::FetchRequest>(message));
+  if (request.probe()) {
+    pb::FetchReply reply;
+    reply.set_is_enabled(is_enabled());
+    co_return reply.SerializeAsString();
+  }
+  if (request.progress().session() == 0) {
+    co_return Status::InvalidArgument("invalid message from a peer: missing session");
+  }
+  const Status enabled = co_await Enable();
+  KVFS_CO_RETURN_IF_ERROR(enabled);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto reply,
+                           co_await ServeFetch(&shared_, from, std::move(request)));
+  stream_.Connect(from);
+  co_return reply.SerializeAsString();
+}
+
+// ---- State ----
+
+Replicator::Mode Replicator::mode() const {
+  const auto members = members_.Get();
+  if (!is_enabled() || !members->stores_everything || !members->electorate.Includes(parts_.self)) {
+    return Mode::kRemote;
+  }
+  return journal_.is_complete() ? Mode::kLocal : Mode::kCatchingUp;
+}
+
+Replicator::Summary Replicator::Summarize() const {
+  const Journal::Extent extent = journal_.extent();
+  return {.mode = mode(),
+          .unmerged = Distance(extent.applied, extent.pruned),
+          .peers = MeasureLag(shared_)};
+}
+
+bool Replicator::HasUnmergedRecords() const {
+  return !CoversAll(progress_.Own(Stage::kMerged), journal_.extent().applied);
+}
+
+// ---- For LocalFirstClient ----
+
+Task<replication::CommitResult> Replicator::Append(const replication::Commit* commit) {
+  co_await throttle_.Admit();
+  replication::CommitResult result = co_await journal_.Append(commit);
+  if (!result.status.ok()) {
+    result.versions.clear();
+  } else if (!commit->sync) {
+    syncer_.SyncSoon();
+  } else {
+    result.status = co_await syncer_.SyncNow();
+  }
+  co_return result;
+}
+
+Task<Status> Replicator::CatchUp(int64_t deadline) {
+  const std::vector<env::NodeId> nodes = progress_.ReachableMembers();
+  std::vector<std::pair<env::NodeId, Task<Status>>> calls;
+  for (const env::NodeId node : nodes) {
+    if (node != parts_.self) {
+      calls.emplace_back(node, stream_.Refresh(node));
+    }
+  }
+  std::set<env::NodeId> heard{parts_.self};
+  Frontier target;
+  for (auto& [node, call] : calls) {
+    const Status refreshed = co_await call;
+    if (refreshed.ok()) {
+      heard.insert(node);
+      JoinInto(&target, progress_.OfPeer(node, Stage::kDurable));
+    }
+  }
+  const std::function<bool()> is_decided = [&] {
+    return journal_.HasApplied(target) || !progress_.ReachesMajority();
+  };
+  (void)co_await changed_.Await(is_decided, deadline - shared_.Now());
+  const bool has_majority = members_.Get()->electorate.HasMajority(
+      [&](env::NodeId node) { return heard.contains(node); });
+  co_return has_majority&& journal_.HasApplied(target) ? Status::Ok() : NoMajorityError();
+}
+
+void Replicator::SetListener(uint64_t session, client::ChangeListener listener) {
+  const std::lock_guard lock(listener_mutex_);
+  own_session_ = listener ? session : 0;
+  listener_ = std::move(listener);
+}
+
+void Replicator::Notify(const std::vector<client::Change>& changes) {
+  const std::lock_guard lock(listener_mutex_);
+  if (listener_) {
+    listener_(changes);
+  }
+}
+
+void Replicator::OnRecord(const pb::Record& record) {
+  if (own_session_ == 0) {
+    return;
+  }
+  std::vector<client::Change> changes;
+  for (const pb::KeyChange& key : record.keys()) {
+    client::Change change{key.pk(), {}};
+    for (const pb::ItemChange& item : key.items()) {
+      if (!item.ck().starts_with(replication::kPkWorkCk)) {
+        change.cks.push_back(item.ck());
+      }
+    }
+    if (!change.cks.empty()) {
+      changes.push_back(std::move(change));
+    }
+  }
+  Notify(changes);
+}
+
+// ---- JournalHooks ----
+
+Task<Status> Replicator::AdmitTrunk(Bytes merged) {
+  KVFS_CO_ASSIGN_OR_RETURN(const Frontier records, replication::DecodeCounts(merged));
+  const Status enabled = co_await Enable();
+  KVFS_CO_RETURN_IF_ERROR(enabled);
+  // In the other modes no mount relies on the order in which this replica changes.
+  const std::function<bool()> is_safe = [&] {
+    return mode() != Mode::kLocal || journal_.HasApplied(records);
+  };
+  const bool has_records = co_await changed_.Await(is_safe, kAwaitStreamMicros);
+  if (has_records) {
+    co_return Status::Ok();
+  }
+  if (!progress_.MajorityHolds(records)) {
+    const int64_t now = shared_.Now();
+    if (deferring_until_.exchange(now + 2 * options_.defer_trunk_micros) < now) {
+      deferring_since_ = now;
+    }
+    // If the others are a majority, they probably have the records and have not reported it yet.
+    const bool is_needed = !members_.Get()->electorate.HasMajority(
+        [this](env::NodeId node) { return node != parts_.self && progress_.IsReachable(node); });
+    const int64_t patience = options_.defer_trunk_micros * (is_needed ? 1 : kUnsurePatience);
+    if (now - deferring_since_ >= patience) {
+      has_skipped_ahead_ = true;
+      co_return Status::Ok();
+    }
+  }
+  co_return Status::Unavailable("this replica is still receiving the journal");
+}
+
+void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request) {
+  journal_.OnTrunkChanged(pk);
+  const uint64_t session = own_session_;
+  if (session == 0) {
+    return;
+  }
+  std::vector<client::Change> changes(1, {pk, {}});
+  if (request == nullptr) {
+    Notify(changes);
+    return;
+  }
+  const Bytes own_outcomes = replication::OutcomeCk({session, 0}).substr(0, 2 + sizeof(session));
+  bool is_known = false;  // to the mount
+  bool has_intent = false;
+  for (const replication::pb::Entry& entry : request->entries()) {
+    is_known |= (entry.ck() == replication::kJournalCk && !has_skipped_ahead_) ||
+                (entry.ck().starts_with(own_outcomes) && !entry.erase());
+    has_intent |= entry.ck().starts_with(replication::kIntentTag);
+    if (replication::CheckUserCk(entry.ck()).ok()) {
+      changes[0].cks.push_back(entry.ck());
+    }
+  }
+  // The mount's client also completes the commits of other mounts.
+  if ((!is_known || has_intent) && !changes[0].cks.empty()) {
+    Notify(changes);
+  }
+}
+
+Task<Status> Replicator::MergeNow(Bytes pk) {
+  if (!is_enabled()) {
+    co_return Status::Ok();
+  }
+  co_return co_await feeder_.Flush(std::move(pk), shared_.Now() + kMergeNowMicros);
+}
+
+}  // namespace kvfs::journal

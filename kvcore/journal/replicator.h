@@ -1,0 +1,140 @@
+// Replicator: the journal of one cluster node with its background jobs
+// (doc/design/local-first.md). It does nothing until the journal is enabled, which the first
+// local-first mount of the cluster does.
+//
+// Owned by the node; borrows its parts. Thread-safe.
+#pragma once
+
+#include <functional>
+#include <mutex>
+
+#include "kvcore/client/client.h"
+#include "kvcore/journal/sync/drop_queue.h"
+#include "kvcore/journal/sync/journal_stream.h"
+#include "kvcore/journal/sync/lag.h"
+#include "kvcore/journal/sync/pruner.h"
+#include "kvcore/journal/sync/throttle.h"
+#include "kvcore/replication/replica/journal_hooks.h"
+
+namespace kvfs::journal {
+
+struct ReplicatorOptions {
+  // Unmerged writes of the local mount beyond which it is slowed down (see Throttle).
+  uint64_t max_backlog_bytes = uint64_t{1} << 30;
+  // How long a replica that is needed for a majority refuses a trunk ahead of its journal.
+  int64_t defer_trunk_micros = 1'000'000;
+};
+
+class Replicator final : public replication::JournalHooks {
+ public:
+  struct Parts {
+    env::NodeId self = 0;
+    const replication::Placement* placement = nullptr;
+    replication::ReplicaStore* replica = nullptr;
+    replication::ChunkHome* chunks = nullptr;
+    replication::ReplicatedPrimary* primary = nullptr;
+    replication::Coordinator* coordinator = nullptr;
+    replication::Peers* peers = nullptr;  // with a failure detector
+    versioning::HybridClock* hybrid_clock = nullptr;
+    env::Clock* clock = nullptr;
+    env::Scheduler* scheduler = nullptr;
+    env::Random* random = nullptr;
+    // Writes the store format that older releases refuse. Called before the journal's first write.
+    std::function<Status()> raise_format;
+  };
+
+  // How a local-first mount on this node can use the replica.
+  enum class Mode : uint8_t {
+    kRemote,      // not at all: the node does not store everything
+    kCatchingUp,  // after comparing each key with a majority
+    kLocal,
+  };
+
+  struct Summary {
+    Mode mode = Mode::kRemote;
+    uint64_t unmerged = 0;  // commits that this node's trunk may still lack
+    std::vector<PeerLag> peers;
+  };
+
+  Replicator(const ReplicatorOptions& options, Parts parts);
+
+  // Loads the journal. Call it before the node serves requests, and after syncing the store.
+  Status Open();
+  // Starts the background jobs if the journal is enabled.
+  void Start();
+  // Returns when nothing runs.
+  Task<void> Close();
+
+  // Enables the journal on all members. Fails with kInvalidArgument if the layout or an old release
+  // rules it out, and with kUnavailable if a member does not answer.
+  Task<Status> EnableCluster();
+
+  static bool Serves(replication::Method method);
+  Task<Result<Bytes>> Handle(env::NodeId from, replication::Method method, Bytes body);
+
+  bool is_enabled() const { return journal_.is_enabled(); }
+  Mode mode() const;
+  Summary Summarize() const;
+  // Whether this node has records that the trunk may lack.
+  bool HasUnmergedRecords() const;
+  // Whether a trunk state was ever accepted ahead of the journal, for want of another majority.
+  bool has_skipped_ahead() const { return has_skipped_ahead_; }
+
+  // ---- For LocalFirstClient ----
+
+  const Shared& shared() const { return shared_; }
+  TrunkFeeder* feeder() { return &feeder_; }
+  // Appends the commit to the journal, and makes it durable if it asks for that.
+  Task<replication::CommitResult> Append(const replication::Commit* commit);
+  Task<Status> Sync() { return syncer_.SyncNow(); }
+  // Waits until this node has every record that a majority had when it was called.
+  Task<Status> CatchUp(int64_t deadline);
+  // Reports the changes of the local replica, except those by the cluster client `session` and by
+  // Append(). An empty listener ends it; no call runs after that returns.
+  void SetListener(uint64_t session, client::ChangeListener listener);
+
+  // ---- JournalHooks ----
+
+  Task<Status> AdmitTrunk(Bytes merged) override;
+  void OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request) override;
+  Result<bool> HasUnmerged(const Bytes& pk) override { return journal_.HasUnmerged(pk); }
+  Task<Status> MergeNow(Bytes pk) override;
+
+ private:
+  Task<Status> Enable();
+  // Returns whether the node has enabled the journal.
+  Task<Result<bool>> Probe(env::NodeId node);
+  Task<void> KeepConnected();
+  // Catches up with the trunk and carries out drops.
+  Task<void> RunUpkeep();
+  Task<Status> UpdateCompleteness();
+  void OnRecord(const pb::Record& record);
+  void Notify(const std::vector<client::Change>& changes);
+
+  const ReplicatorOptions options_;
+  const Parts parts_;
+  Signal changed_;
+  Members members_;
+  Journal journal_;
+  Progress progress_;
+  const Shared shared_;
+  env::TaskSet tasks_;
+  LogSyncer syncer_;
+  JournalStream stream_;
+  TrunkFeeder feeder_;
+  Pruner pruner_;
+  DropQueue drops_;
+  Throttle throttle_;
+
+  std::atomic<bool> is_started_{false};
+  std::atomic<bool> has_skipped_ahead_{false};
+  // The period in which this replica has been refusing the trunk although it is needed.
+  std::atomic<int64_t> deferring_since_{0};
+  std::atomic<int64_t> deferring_until_{0};
+
+  std::atomic<uint64_t> own_session_{0};  // 0 while there is no listener
+  std::mutex listener_mutex_;             // held while the listener runs
+  client::ChangeListener listener_;
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,95 @@
+#include "kvcore/journal/sync/drop_queue.h"
+
+#include "kvcore/journal/log/entry_check.h"
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/pk_items.h"
+#include "kvcore/model/store_items.h"
+#include "kvcore/replication/chunks/drop_check.h"
+
+namespace kvfs::journal {
+namespace {
+
+constexpr size_t kDropPageEntries = 4096;
+constexpr size_t kConcurrentOwners = 16;
+constexpr int64_t kDropCheckMicros = 3'000'000;
+
+}  // namespace
+
+Task<Status> DropQueue::Process() {
+  const uint64_t count = shared_.journal->drop_count();
+  if (empty_at_ == count || !shared_.progress->ReachesAll()) {
+    co_return Status::Ok();
+  }
+  const Frontier pruned = shared_.progress->Own(Stage::kPruned);
+  const Bytes prefix = TablePrefix(Table::kDrop);
+  std::atomic<bool> is_empty{true};
+  for (Bytes next = prefix; !next.empty() && !shared_.is_closing();) {
+    std::map<Bytes, Entries> by_owner;
+    {
+      const auto entries = shared_.journal->store()->Scan(next, replication::PrefixEnd(prefix));
+      for (size_t i = 0; i < kDropPageEntries && entries->Valid(); ++i, entries->Next()) {
+        Bytes stored(entries->value());
+        KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(stored));
+        if (CountOf(pruned, drop.actor()) >= drop.counter()) {
+          by_owner[drop.owner()].emplace_back(entries->key(), std::move(stored));
+        } else {
+          is_empty = false;
+        }
+      }
+      KVFS_CO_RETURN_IF_ERROR(entries->status());
+      next = entries->Valid() ? Bytes(entries->key()) : Bytes();
+    }
+    const std::vector<std::pair<Bytes, Entries>> owners(std::move_iterator(by_owner.begin()),
+                                                        std::move_iterator(by_owner.end()));
+    const std::function<Task<Status>(size_t)> drop = [&](size_t i) -> Task<Status> {
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_done,
+                               co_await DropIfSafe(owners[i].first, &owners[i].second));
+      if (!is_done) {
+        is_empty = false;
+      }
+      co_return Status::Ok();
+    };
+    const Status dropped = co_await ForEachConcurrently(owners.size(), kConcurrentOwners, drop);
+    KVFS_CO_RETURN_IF_ERROR(dropped);
+  }
+  if (is_empty) {
+    empty_at_ = count;
+  }
+  co_return Status::Ok();
+}
+
+Task<Result<bool>> DropQueue::DropIfSafe(Bytes owner, const Entries* entries) {
+  if (!owner.empty()) {
+    const auto state = shared_.replica->StateOf(owner);
+    if (!state.ok()) {
+      co_return false;
+    }
+    for (const env::NodeId replica : shared_.members->ReplicasOf(owner)) {
+      const auto consent =
+          co_await replication::AskToDrop(shared_.peers, replica, owner, *state, kDropCheckMicros);
+      if (consent != replication::DropConsent::kGiven) {
+        co_return false;
+      }
+    }
+  }
+  replication::LocalStore* const store = shared_.journal->store();
+  for (const auto& [key, stored] : *entries) {
+    const auto guard = co_await shared_.journal->LockWrites();
+    KVFS_CO_ASSIGN_OR_RETURN(const auto present, replication::StoreItems(store).Read(key));
+    if (present != stored) {
+      continue;  // a later record has put the reference again
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(stored));
+    replication::pb::DropChunkRequest request;
+    request.set_id(drop.reference().id());
+    *request.add_refs() = drop.reference().ref();
+    *request.mutable_stamp() = drop.stamp();
+    const Status dropped = co_await shared_.chunks->Drop(std::move(request));
+    KVFS_CO_RETURN_IF_ERROR(dropped);
+    std::vector<replication::StoreWrite> writes(1, replication::WriteOf(key, std::nullopt));
+    KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
+  }
+  co_return true;
+}
+
+}  // namespace kvfs::journal

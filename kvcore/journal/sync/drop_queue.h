@@ -1,0 +1,28 @@
+// DropQueue: carries out the chunk drops of journal records on this node, once no machine can still
+// build on the dropped content. Each node does this for itself. One task uses it.
+#pragma once
+
+#include <optional>
+
+#include "kvcore/journal/sync/shared.h"
+
+namespace kvfs::journal {
+
+class DropQueue {
+ public:
+  explicit DropQueue(const Shared& shared) : shared_(shared) {}
+
+  // Goes through the queue once, unless it is known to be empty or a member is unreachable.
+  Task<Status> Process();
+
+ private:
+  using Entries = std::vector<std::pair<Bytes, Bytes>>;  // as stored
+
+  // Drops the entries of one owner if every replica allows it. Returns whether it did.
+  Task<Result<bool>> DropIfSafe(Bytes owner, const Entries* entries);
+
+  const Shared shared_;
+  std::optional<uint64_t> empty_at_;  // Journal::drop_count() when the queue was last empty
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,257 @@
+#include "kvcore/journal/sync/journal_stream.h"
+
+#include <algorithm>
+
+#include "kvcore/journal/sync/record_server.h"
+
+namespace kvfs::journal {
+namespace {
+
+constexpr uint32_t kMinFetchBytes = 128U << 10;
+constexpr uint32_t kFetchWaitMillis = 2'000;
+constexpr int64_t kMinTransferMicros = 3'000'000;
+constexpr int64_t kMaxTransferMicros = 60'000'000;
+// Replies are sized to take about this long, so that they do not delay other traffic for longer.
+constexpr int64_t kTargetTransferMicros = 700'000;
+constexpr int64_t kProbeCallMicros = 2'000'000;
+constexpr int64_t kRetryApplyMicros = 1'000'000;
+constexpr int64_t kReconnectMicros = 100'000;
+
+}  // namespace
+
+// The state of the stream from one peer. Only one Fetch() uses it at a time.
+struct JournalStream::Link {
+  env::NodeId peer = 0;
+  bool has_failed = true;
+  std::atomic<uint32_t> max_bytes{1U << 20};
+  std::atomic<int64_t> transfer_micros{kMinTransferMicros};  // time-out
+
+  void Adapt(const Result<pb::FetchReply>& reply, bool has_waited, int64_t took_micros) {
+    const bool is_full = reply.ok() && (reply->more() || reply->ByteSizeLong() >= max_bytes);
+    if (!reply.ok() && took_micros >= transfer_micros) {
+      transfer_micros = std::min(2 * transfer_micros, kMaxTransferMicros);
+    } else if (reply.ok() && !has_waited && took_micros < kTargetTransferMicros) {
+      transfer_micros = kMinTransferMicros;
+    }
+    if (is_full && took_micros < kTargetTransferMicros) {
+      max_bytes = std::min(2 * max_bytes, kMaxFetchBytes);
+    } else if (reply.status().code() == Code::kOutcomeUnknown ||
+               (is_full && !has_waited && took_micros > 2 * kTargetTransferMicros)) {
+      max_bytes = std::max(max_bytes / 2, kMinFetchBytes);
+    }
+  }
+};
+
+void JournalStream::Connect(env::NodeId peer) {
+  if (peer == shared_.self() || shared_.is_closing() || !IsWanted(peer)) {
+    return;
+  }
+  const std::lock_guard lock(mutex_);
+  if (connected_.insert(peer).second) {
+    tasks_->Post(env::Priority::kForeground, [this, peer] { return Run(peer); });
+  }
+}
+
+bool JournalStream::IsWanted(env::NodeId peer) const {
+  const Progress& progress = *shared_.progress;
+  if (!shared_.members->Get()->electorate.Includes(peer)) {
+    return shared_.is_member() &&
+           !shared_.journal->HasApplied(progress.OfPeer(peer, Stage::kDurable));
+  }
+  // A node that was removed stays in touch until the members have merged its records.
+  return shared_.is_member() ||
+         !CoversAll(progress.Own(Stage::kMerged), progress.Own(Stage::kDurable));
+}
+
+Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequest request,
+                                                 int64_t timeout_micros) {
+  *request.mutable_progress() = shared_.progress->ReportFor(peer);
+  const auto method = request.max_bytes() == 0 ? replication::Method::kJournalProgress
+                                               : replication::Method::kJournalFetch;
+  Bytes body = request.SerializeAsString();
+  const Result<Bytes> answer =
+      co_await shared_.peers->Call(peer, method, std::move(body), timeout_micros);
+  KVFS_CO_ASSIGN_OR_RETURN(pb::FetchReply reply, ParseMessage<pb::FetchReply>(answer));
+  for (const pb::Record& record : reply.records()) {
+    KVFS_CO_RETURN_IF_ERROR(CheckRecord(record));
+  }
+  if (!shared_.progress->Take(peer, reply.progress())) {
+    co_return Status::Busy("node " + std::to_string(peer) + " has restarted");
+  }
+  co_return reply;
+}
+
+Task<Status> JournalStream::Refresh(env::NodeId peer) {
+  pb::FetchRequest request;
+  co_return (co_await Call(peer, std::move(request), kMinTransferMicros)).status();
+}
+
+Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received) {
+  const Progress& progress = *shared_.progress;
+  pb::FetchRequest request;
+  // After a failure, a request without records tells a slow link from a dead one.
+  const bool is_probe = link->has_failed;
+  const bool may_wait = !is_probe && received.empty();
+  request.set_max_bytes(!is_probe && shared_.is_member() ? link->max_bytes.load() : 0);
+  request.set_wait_millis(may_wait ? kFetchWaitMillis : 0);
+  JoinInto(&received, Ahead(shared_.journal->extent().applied, progress.Own(Stage::kDurable)));
+  replication::ToProto(received, request.mutable_received());
+  for (const uint64_t actor : progress.LiveActors(link->peer)) {
+    request.add_direct(actor);
+  }
+  const int64_t began = shared_.Now();
+  const int64_t timeout =
+      is_probe ? kProbeCallMicros : int64_t{request.wait_millis()} * 1000 + link->transfer_micros;
+  Result<pb::FetchReply> reply = co_await Call(link->peer, std::move(request), timeout);
+  link->has_failed = !reply.ok();
+  if (!is_probe) {
+    link->Adapt(reply, may_wait, shared_.Now() - began);
+    shared_.progress->SetStalled(link->peer, !reply.ok());
+  } else if (reply.status().code() != Code::kBusy) {  // which follows a restart or a layout change
+    shared_.progress->SetReachable(link->peer, reply.ok());
+  }
+  co_return reply;
+}
+
+Task<void> JournalStream::Run(env::NodeId peer) {
+  Link link;
+  link.peer = peer;
+  std::optional<Task<Result<pb::FetchReply>>> ahead;
+  while (ahead.has_value() || (!shared_.is_closing() && IsWanted(peer))) {
+    if (!ahead.has_value()) {
+      ahead.emplace(Fetch(&link, {}));
+    }
+    Task<Result<pb::FetchReply>> fetching = std::move(*ahead);
+    ahead.reset();
+    Result<pb::FetchReply> reply = co_await fetching;
+    Status status = reply.status();
+    if (reply.ok()) {
+      if (reply->more() && !shared_.is_closing()) {  // keeps the link busy meanwhile
+        Frontier received;
+        for (const pb::Record& record : reply->records()) {
+          Raise(&received, record.actor(), record.counter());
+        }
+        ahead.emplace(Fetch(&link, std::move(received)));
+      }
+      status = co_await ApplyReply(&link, &*reply);
+    }
+    if (!status.ok()) {
+      if (ahead.has_value()) {
+        Task<Result<pb::FetchReply>>& useless = *ahead;
+        (void)(co_await useless).ok();
+        ahead.reset();
+      }
+      const bool is_down = !shared_.progress->IsReachable(peer);
+      (void)co_await shared_.Sleep(reply.ok() ? kRetryApplyMicros
+                                   : is_down  ? kReconnectMicros
+                                              : kReconnectMicros / 10);
+    }
+  }
+  shared_.progress->SetReachable(peer, false);
+  const std::lock_guard lock(mutex_);
+  connected_.erase(peer);
+}
+
+Task<Status> JournalStream::ApplyReply(const Link* link, pb::FetchReply* reply) {
+  Journal* const journal = shared_.journal;
+  const Frontier floor = shared_.progress->OfPeer(link->peer, Stage::kFloor);
+  const bool is_below_floor = shared_.is_member() && !journal->HasApplied(floor);
+  if (!is_below_floor && reply->records().empty()) {
+    co_return Status::Ok();
+  }
+  Status status;
+  if (is_below_floor) {
+    status = co_await journal->RaiseFloor(floor, reply->progress().order());
+    if (status.ok()) {
+      shared_.progress->Advance(Stage::kFloor, floor, reply->progress().order());
+    }
+  }
+  std::map<Bytes, Bytes> chunks;
+  for (pb::ChunkData& chunk : *reply->mutable_chunks()) {
+    chunks[chunk.id()] = std::move(*chunk.mutable_data());
+  }
+  for (int i = 0; i < reply->records_size() && status.ok() && !shared_.is_closing(); ++i) {
+    status = co_await ApplyRecord(link, &reply->records(i), &chunks);
+  }
+  const Status synced = co_await syncer_->SyncNow();
+  co_return status.ok() ? synced : status;
+}
+
+Task<Status> JournalStream::ApplyRecord(const Link* link, const pb::Record* record,
+                                        std::map<Bytes, Bytes>* received_chunks) {
+  const Frontier itself{{record->actor(), record->counter()}};
+  if (!record->puts().empty() && shared_.journal->HasApplied(itself)) {
+    co_return Status::Ok();
+  }
+  // Chunks are stored one by one, so a link that fails halfway through a large record loses little.
+  std::vector<replication::pb::PutChunkRequest> missing;
+  std::set<ByteView> checked;
+  for (const pb::Reference& reference : record->puts()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_here, shared_.journal->store()->Contains(
+                                                     replication::ChunkDataKey(IdOf(reference))));
+    if (is_here || !checked.insert(reference.id()).second) {
+      continue;
+    }
+    auto& put = missing.emplace_back();
+    put.set_id(reference.id());
+    *put.add_refs() = reference.ref();
+    *put.mutable_stamp() = record->put_stamp();
+    if (auto received = received_chunks->extract(reference.id())) {
+      put.set_data(std::move(received.mapped()));
+      put.set_has_data(true);
+    }
+  }
+  std::mutex mutex;  // guards unavailable
+  std::set<replication::ChunkId> unavailable;
+  const std::function<Task<Status>(size_t)> store = [&](size_t i) -> Task<Status> {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto id, replication::ChunkIdOf(missing[i].id()));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_stored,
+                             co_await StoreChunk(link, std::move(missing[i])));
+    if (!is_stored) {
+      const std::lock_guard lock(mutex);
+      unavailable.insert(id);
+    }
+    co_return Status::Ok();
+  };
+  if (!missing.empty()) {
+    const Status stored =
+        co_await ForEachConcurrently(missing.size(), link->max_bytes / kMinFetchBytes, store);
+    KVFS_CO_RETURN_IF_ERROR(stored);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_new,
+                           co_await shared_.journal->Apply(record, &unavailable));
+  if (is_new) {
+    on_record_(*record);
+  }
+  co_return Status::Ok();
+}
+
+Task<Result<bool>> JournalStream::StoreChunk(const Link* link,
+                                             replication::pb::PutChunkRequest put) {
+  if (!put.has_data()) {
+    replication::pb::ReadChunkRequest read;
+    read.set_id(put.id());
+    Bytes body = read.SerializeAsString();
+    const Result<Bytes> answer = co_await shared_.peers->Call(
+        link->peer, replication::Method::kReadChunk, std::move(body), 4 * link->transfer_micros);
+    // A later record has dropped the chunk, or the peer's copy is lost. In the second case reads
+    // and anti-entropy find another copy; the stream must not stop for it.
+    if (answer.status().code() == Code::kCorruption) {
+      co_return false;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(auto chunk, ParseMessage<replication::pb::ReadChunkReply>(answer));
+    if (!chunk.present()) {
+      co_return false;
+    }
+    put.set_data(std::move(*chunk.mutable_data()));
+    put.set_has_data(true);
+  }
+  const auto stored = co_await shared_.chunks->Put(std::move(put));
+  if (stored.status().code() == Code::kInvalidArgument) {  // the bytes do not match their hash
+    co_return false;
+  }
+  KVFS_CO_RETURN_IF_ERROR(stored.status());
+  co_return true;
+}
+
+}  // namespace kvfs::journal

@@ -1,0 +1,43 @@
+#include "kvcore/journal/sync/members.h"
+
+#include <set>
+
+#include "kvcore/model/keys.h"
+
+namespace kvfs::journal {
+
+std::shared_ptr<const MemberSet> Members::Get() const {
+  const uint64_t version = placement_->Version();
+  const std::lock_guard lock(mutex_);
+  if (cached_ != nullptr && cached_->electorate.version == version) {
+    return cached_;
+  }
+  std::set<env::NodeId> before;
+  std::set<env::NodeId> after;
+  size_t fewest_before = SIZE_MAX;
+  size_t fewest_after = SIZE_MAX;
+  for (uint32_t partition = 0; partition < partition_count(); ++partition) {
+    const auto sets = placement_->ElectorateOf(partition).sets;
+    before.insert(sets.front().begin(), sets.front().end());
+    after.insert(sets.back().begin(), sets.back().end());
+    fewest_before = std::min(fewest_before, sets.front().size());
+    fewest_after = std::min(fewest_after, sets.back().size());
+  }
+  MemberSet members;
+  members.stores_everything = fewest_before == before.size() && fewest_after == after.size();
+  members.electorate.version = version;
+  members.electorate.sets.emplace_back(before.begin(), before.end());
+  if (after != before) {
+    members.electorate.sets.emplace_back(after.begin(), after.end());
+  }
+  before.merge(after);
+  members.electorate.homes.assign(before.begin(), before.end());
+  cached_ = std::make_shared<const MemberSet>(std::move(members));
+  return cached_;
+}
+
+std::vector<env::NodeId> Members::ReplicasOf(ByteView pk) const {
+  return placement_->HomesOf(replication::PartitionOf(replication::PlaceOf(pk), partition_bits_));
+}
+
+}  // namespace kvfs::journal

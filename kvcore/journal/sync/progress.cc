@@ -1,0 +1,225 @@
+#include "kvcore/journal/sync/progress.h"
+
+#include <algorithm>
+
+namespace kvfs::journal {
+namespace {
+
+constexpr auto kDurableStage = static_cast<size_t>(Stage::kDurable);
+constexpr auto kMergedStage = static_cast<size_t>(Stage::kMerged);
+constexpr auto kPrunedStage = static_cast<size_t>(Stage::kPruned);
+constexpr auto kFloorStage = static_cast<size_t>(Stage::kFloor);
+
+}  // namespace
+
+Frontier Progress::Own(Stage stage) const {
+  const std::lock_guard lock(mutex_);
+  return own_[static_cast<size_t>(stage)];
+}
+
+bool Progress::AdvanceLocked(Stage stage, uint64_t actor, uint64_t counter) {
+  if (!Raise(&own_[static_cast<size_t>(stage)], actor, counter)) {
+    return false;
+  }
+  changed_in_[actor] = ++version_;
+  return true;
+}
+
+void Progress::Advance(Stage stage, const Frontier& frontier, uint64_t order) {
+  bool has_changed = false;
+  {
+    const std::lock_guard lock(mutex_);
+    order_ = std::max(order_, order);
+    for (const auto& [actor, counter] : frontier) {
+      has_changed |= AdvanceLocked(stage, actor, counter);
+    }
+  }
+  if (has_changed) {
+    changed_->Notify();
+  }
+}
+
+// ---- Exchange ----
+
+pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
+  const std::lock_guard lock(mutex_);
+  const Peer& known = peers_[peer];
+  pb::ProgressReport report;
+  report.set_session(session_);
+  report.set_base(known.acknowledged);
+  report.set_version(version_);
+  report.set_order(order_);
+  report.set_known_session(known.session);
+  report.set_known_version(known.version);
+  for (const auto& [actor, version] : changed_in_) {
+    if (version > known.acknowledged) {
+      pb::ActorProgress* const row = report.add_actors();
+      row->set_actor(actor);
+      row->set_durable(CountOf(own_[kDurableStage], actor));
+      row->set_merged(CountOf(own_[kMergedStage], actor));
+      row->set_pruned(CountOf(own_[kPrunedStage], actor));
+      row->set_floor(CountOf(own_[kFloorStage], actor));
+    }
+  }
+  return report;
+}
+
+bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
+  bool has_changed = false;
+  bool is_whole = false;
+  {
+    const std::lock_guard lock(mutex_);
+    Peer& known = peers_[peer];
+    if (known.session != report.session()) {
+      // A restarted peer may have lost its disk, so nothing that it said before counts.
+      known = Peer{.session = report.session(), .is_reachable = known.is_reachable};
+      has_changed = true;
+    }
+    known.acknowledged = report.known_session() == session_ ? report.known_version() : 0;
+    is_whole = report.base() <= known.version;
+    if (is_whole && report.version() > known.version) {
+      known.version = report.version();
+      has_changed = true;
+      for (const pb::ActorProgress& row : report.actors()) {
+        Raise(&known.stages[kDurableStage], row.actor(), row.durable());
+        Raise(&known.stages[kPrunedStage], row.actor(), row.pruned());
+        Raise(&known.stages[kFloorStage], row.actor(), row.floor());
+        AdvanceLocked(Stage::kMerged, row.actor(), row.merged());
+      }
+    }
+  }
+  if (has_changed) {
+    changed_->Notify();
+  }
+  return is_whole;
+}
+
+bool Progress::HasNewsFor(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found == peers_.end() || found->second.acknowledged < version_;
+}
+
+void Progress::Remember(env::NodeId peer, Frontier durable) {
+  const std::lock_guard lock(mutex_);
+  peers_[peer].stages[kDurableStage] = std::move(durable);
+}
+
+// ---- Peers ----
+
+Frontier Progress::OfPeer(env::NodeId peer, Stage stage) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found == peers_.end() ? Frontier() : found->second.stages[static_cast<size_t>(stage)];
+}
+
+void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(peers_[peer].is_reachable, is_reachable) == is_reachable) {
+      return;
+    }
+    ++connectivity_;
+  }
+  changed_->Notify();
+}
+
+void Progress::SetStalled(env::NodeId peer, bool is_stalled) {
+  const std::lock_guard lock(mutex_);
+  peers_[peer].is_stalled = is_stalled;
+}
+
+const Progress::Stages* Progress::StagesOf(env::NodeId node) const {
+  if (node == self_) {
+    return &own_;
+  }
+  const auto found = peers_.find(node);
+  return found != peers_.end() && found->second.is_reachable ? &found->second.stages : nullptr;
+}
+
+bool Progress::IsReachable(env::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  return StagesOf(node) != nullptr;
+}
+
+std::vector<env::NodeId> Progress::ReachableMembers() const {
+  std::vector<env::NodeId> nodes = members_->Get()->electorate.homes;
+  std::erase_if(nodes, [this](env::NodeId node) { return !IsReachable(node); });
+  return nodes;
+}
+
+bool Progress::ReachesMajority() const { return MajorityHolds({}); }
+
+bool Progress::ReachesAll() const {
+  const auto members = members_->Get();
+  return std::ranges::all_of(members->electorate.homes,
+                             [this](env::NodeId node) { return IsReachable(node); });
+}
+
+std::vector<uint64_t> Progress::LiveActors(env::NodeId except) const {
+  const std::lock_guard lock(mutex_);
+  std::vector<uint64_t> actors;
+  for (const auto& [node, peer] : peers_) {
+    if (node != except && peer.is_reachable && !peer.is_stalled) {
+      actors.push_back(peer.session);
+    }
+  }
+  return actors;
+}
+
+uint64_t Progress::connectivity() const {
+  const std::lock_guard lock(mutex_);
+  return connectivity_;
+}
+
+bool Progress::Holds(env::NodeId node, const Frontier& records) const {
+  const std::lock_guard lock(mutex_);
+  const Stages* const stages = StagesOf(node);
+  return stages != nullptr && CoversAll((*stages)[kDurableStage], records);
+}
+
+bool Progress::MajorityHolds(const Frontier& records) const {
+  return members_->Get()->electorate.HasMajority(
+      [&](env::NodeId node) { return Holds(node, records); });
+}
+
+bool Progress::AllReachableHold(const Frontier& records) const {
+  return std::ranges::all_of(ReachableMembers(),
+                             [&](env::NodeId node) { return Holds(node, records); });
+}
+
+Frontier Progress::HeldByMajority() const {
+  const auto members = members_->Get();
+  const std::lock_guard lock(mutex_);
+  Frontier held;
+  for (const auto& [actor, own] : Ahead(own_[kDurableStage], own_[kMergedStage])) {
+    uint64_t counter = own;
+    for (const std::vector<env::NodeId>& set : members->electorate.sets) {
+      std::vector<uint64_t> counters;
+      for (const env::NodeId node : set) {
+        const Stages* const stages = StagesOf(node);
+        counters.push_back(stages == nullptr ? 0 : CountOf((*stages)[kDurableStage], actor));
+      }
+      std::ranges::sort(counters, std::greater());
+      counter = std::min(counter, counters[set.size() / 2]);
+    }
+    Raise(&held, actor, counter);
+  }
+  return held;
+}
+
+Frontier Progress::PrunedByAll() const {
+  const auto members = members_->Get();
+  const std::lock_guard lock(mutex_);
+  Frontier pruned = own_[kPrunedStage];
+  for (const env::NodeId node : members->electorate.homes) {
+    if (node != self_) {
+      const auto found = peers_.find(node);
+      pruned =
+          found == peers_.end() ? Frontier() : Meet(pruned, found->second.stages[kPrunedStage]);
+    }
+  }
+  return pruned;
+}
+
+}  // namespace kvfs::journal

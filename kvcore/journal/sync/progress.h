@@ -1,0 +1,104 @@
+// Progress: how far this node and each peer are with the journal, and which peers are reachable.
+// Nodes exchange their tables as deltas, so an actor that has stopped writing costs no traffic.
+//
+// Borrows its constructor arguments. Thread-safe.
+#pragma once
+
+#include <array>
+#include <map>
+#include <mutex>
+#include <vector>
+
+#include "kvcore/journal/log/frontier.h"
+#include "kvcore/journal/log/signal.h"
+#include "kvcore/journal/sync/members.h"
+#include "kvcore/proto/journal.pb.h"
+
+namespace kvfs::journal {
+
+// The stages that a record goes through on a node.
+enum class Stage : uint8_t {
+  kDurable,  // on this node's disk; only such records are sent
+  kMerged,   // in the trunk, as decided by a majority; the same for the whole cluster
+  kPruned,   // in this node's copy of the trunk
+  kFloor,    // pruned by every member, and no longer sent
+};
+
+class Progress {
+ public:
+  // `changed` is notified of every change.
+  Progress(env::NodeId self, uint64_t session, const Members* members, Signal* changed)
+      : self_(self), session_(session), members_(members), changed_(changed) {}
+
+  env::NodeId self() const { return self_; }
+
+  // ---- This node ----
+
+  Frontier Own(Stage stage) const;
+  void Advance(Stage stage, const Frontier& frontier, uint64_t order = 0);
+
+  // ---- Exchange ----
+
+  pb::ProgressReport ReportFor(env::NodeId peer);
+  // Returns false if the report is a delta to a table that this node does not have.
+  bool Take(env::NodeId peer, const pb::ProgressReport& report);
+  bool HasNewsFor(env::NodeId peer) const;
+  // Seeds OfPeer(peer, kDurable) with what an earlier process knew, until the peer reports.
+  void Remember(env::NodeId peer, Frontier durable);
+
+  // ---- Peers ----
+
+  Frontier OfPeer(env::NodeId peer, Stage stage) const;
+  void SetReachable(env::NodeId peer, bool is_reachable);
+  // A peer is stalled while it answers but its records do not arrive.
+  void SetStalled(env::NodeId peer, bool is_stalled);
+  // This node counts as reachable.
+  bool IsReachable(env::NodeId node) const;
+  std::vector<env::NodeId> ReachableMembers() const;
+  bool ReachesMajority() const;
+  bool ReachesAll() const;
+  // Returns the actors of the peers other than `except` whose records arrive directly.
+  std::vector<uint64_t> LiveActors(env::NodeId except) const;
+  // Changes whenever a peer becomes reachable or unreachable. Never 0.
+  uint64_t connectivity() const;
+
+  // Whether a reachable node has the records on its disk.
+  bool Holds(env::NodeId node, const Frontier& records) const;
+  bool MajorityHolds(const Frontier& records) const;
+  bool AllReachableHold(const Frontier& records) const;
+  // Returns this node's durable records that a reachable majority holds.
+  Frontier HeldByMajority() const;
+  Frontier PrunedByAll() const;
+
+ private:
+  using Stages = std::array<Frontier, 4>;  // by Stage
+
+  struct Peer {
+    uint64_t session = 0;
+    uint64_t version = 0;       // of its table, as far as `stages` reflects it
+    uint64_t acknowledged = 0;  // version of this node's table that it has
+    bool is_reachable = false;
+    bool is_stalled = false;
+    Stages stages;
+  };
+
+  // These require mutex_.
+  bool AdvanceLocked(Stage stage, uint64_t actor, uint64_t counter);
+  // Returns null if the node is unreachable.
+  const Stages* StagesOf(env::NodeId node) const;
+
+  const env::NodeId self_;
+  const uint64_t session_;
+  const Members* const members_;
+  Signal* const changed_;
+
+  mutable std::mutex mutex_;  // guards the rest
+  Stages own_;
+  uint64_t order_ = 0;
+  uint64_t version_ = 1;
+  std::map<uint64_t, uint64_t> changed_in_;  // actor -> version of its latest change
+  uint64_t connectivity_ = 1;
+  std::map<env::NodeId, Peer> peers_;
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,101 @@
+#include "kvcore/journal/sync/record_server.h"
+
+#include <algorithm>
+
+#include "kvcore/journal/log/record_cursor.h"
+
+namespace kvfs::journal {
+namespace {
+
+constexpr uint32_t kMaxWaitMillis = 10'000;
+// Progress alone is not urgent, so its changes are gathered.
+constexpr int64_t kReportDelayMicros = 200'000;
+
+// The records that one request asks for.
+struct Wanted {
+  Frontier after;
+  Frontier upto;
+  // The part of `upto` that the peer does not fetch elsewhere. Other records are sent only if they
+  // precede these.
+  Frontier needed;
+};
+
+Wanted FindWanted(const Shared& shared, env::NodeId from, const pb::FetchRequest& request) {
+  Wanted wanted;
+  if (request.max_bytes() == 0) {
+    return wanted;
+  }
+  wanted.after = shared.progress->OfPeer(from, Stage::kDurable);
+  JoinInto(&wanted.after, replication::FromProto(request.received()));
+  wanted.upto = Ahead(shared.progress->Own(Stage::kDurable), wanted.after);
+  wanted.needed = wanted.upto;
+  for (const uint64_t actor : request.direct()) {
+    wanted.needed.erase(actor);
+  }
+  return wanted;
+}
+
+// Adds the bytes of the record's new chunks as far as they fit. The peer fetches the rest itself.
+void AddChunks(replication::LocalStore* store, const pb::Record& record, uint64_t max_bytes,
+               uint64_t* bytes, pb::FetchReply* reply) {
+  for (const pb::Reference& put : record.puts()) {
+    if (!put.is_new() || *bytes >= max_bytes) {
+      continue;
+    }
+    Result<Bytes> data = store->Get(replication::ChunkDataKey(IdOf(put)));
+    if (data.ok()) {
+      *bytes += data->size();
+      pb::ChunkData* const chunk = reply->add_chunks();
+      chunk->set_id(put.id());
+      chunk->set_data(std::move(*data));
+    }
+  }
+}
+
+Status AddRecords(replication::LocalStore* store, Wanted wanted, uint64_t max_bytes,
+                  pb::FetchReply* reply) {
+  RecordCursor cursor(store, wanted.after, wanted.upto);
+  uint64_t bytes = 0;
+  while (!CoversAll(wanted.after, wanted.needed)) {
+    KVFS_ASSIGN_OR_RETURN(std::optional<pb::Record> record, cursor.Next());
+    // A gap lies below the floor, which the peer learns from the same reply.
+    if (!record.has_value() || record->counter() != CountOf(wanted.after, record->actor()) + 1) {
+      break;
+    }
+    bytes += record->ByteSizeLong();
+    if (bytes > max_bytes && !reply->records().empty()) {
+      reply->set_more(true);
+      break;
+    }
+    AddChunks(store, *record, max_bytes, &bytes, reply);
+    wanted.after[record->actor()] = record->counter();
+    *reply->add_records() = std::move(*record);
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+Task<Result<pb::FetchReply>> ServeFetch(const Shared* shared, env::NodeId from,
+                                        pb::FetchRequest request) {
+  pb::FetchReply reply;
+  if (shared->progress->Take(from, request.progress())) {
+    const std::function<bool()> has_records = [&] {
+      return !FindWanted(*shared, from, request).needed.empty();
+    };
+    const std::function<bool()> has_news = [&] {
+      return shared->progress->HasNewsFor(from) || has_records();
+    };
+    const int64_t wait = int64_t{std::min(request.wait_millis(), kMaxWaitMillis)} * 1000;
+    const bool is_woken = co_await shared->changed->Await(has_news, wait);
+    if (is_woken) {
+      (void)co_await shared->changed->Await(has_records, std::min(wait, kReportDelayMicros));
+    }
+    KVFS_CO_RETURN_IF_ERROR(AddRecords(shared->journal->store(), FindWanted(*shared, from, request),
+                                       std::min(request.max_bytes(), kMaxFetchBytes), &reply));
+  }
+  *reply.mutable_progress() = shared->progress->ReportFor(from);
+  co_return reply;
+}
+
+}  // namespace kvfs::journal

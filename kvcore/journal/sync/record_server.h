@@ -1,0 +1,15 @@
+// Answers a peer's request for journal records. The server keeps no state for it: the request says
+// what the peer has, which is also its acknowledgement.
+#pragma once
+
+#include "kvcore/journal/sync/shared.h"
+
+namespace kvfs::journal {
+
+inline constexpr uint32_t kMaxFetchBytes = 8U << 20;
+
+// Waits until there are records for `from`, or other news, or the request's time is over.
+Task<Result<pb::FetchReply>> ServeFetch(const Shared* shared, env::NodeId from,
+                                        pb::FetchRequest request);
+
+}  // namespace kvfs::journal

@@ -1,0 +1,56 @@
+// What the background jobs of the journal have in common. The Replicator owns it.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+#include "kvcore/env/task_set.h"
+#include "kvcore/journal/log/journal.h"
+#include "kvcore/journal/sync/progress.h"
+#include "kvcore/model/peers.h"
+#include "kvcore/replication/coordinator/coordinator.h"
+
+namespace kvfs::journal {
+
+struct Shared {
+  Journal* journal = nullptr;
+  Progress* progress = nullptr;
+  const Members* members = nullptr;
+  Signal* changed = nullptr;  // of `progress`; closed when the node stops
+  replication::ReplicaStore* replica = nullptr;
+  replication::ChunkHome* chunks = nullptr;
+  replication::Coordinator* coordinator = nullptr;
+  replication::Peers* peers = nullptr;  // fails at once for unreachable nodes
+  env::Clock* clock = nullptr;
+  env::Scheduler* scheduler = nullptr;
+
+  env::NodeId self() const { return progress->self(); }
+  int64_t Now() const { return clock->MonotonicMicros(); }
+  bool is_closing() const { return changed->is_closed(); }
+  bool is_member() const { return members->Get()->electorate.Includes(self()); }
+  // Returns false if the node is stopping.
+  Task<bool> Sleep(int64_t micros) const;
+};
+
+// Runs `work` for each index below `count`, at most `width` at a time. After the first error no
+// more work is started; that error is returned.
+Task<Status> ForEachConcurrently(size_t count, size_t width,
+                                 std::function<Task<Status>(size_t)> work);
+
+template <typename Message>
+Result<Message> ParseMessage(const Result<Bytes>& body) {
+  Message message;
+  if (!body.ok()) {
+    return body.status();
+  }
+  if (!message.ParseFromString(*body)) {
+    return Status::InvalidArgument("invalid message from a peer: cannot be parsed");
+  }
+  return message;
+}
+
+// The error for work that needs a majority of the members.
+Status NoMajorityError();
+
+}  // namespace kvfs::journal

@@ -1,0 +1,249 @@
+#include "kvcore/journal/sync/trunk_feeder.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "kvcore/journal/log/record_cursor.h"
+#include "kvcore/journal/log/record_merge.h"
+
+namespace kvfs::journal {
+namespace {
+
+// Merging waits for a pause in the writing, up to a limit: it competes with the writer for the
+// processor, and a file that is rewritten meanwhile is merged only once.
+constexpr int64_t kQuietMicros = 300'000;
+constexpr int64_t kMaxDelayMicros = 3'000'000;
+constexpr int64_t kTakeOverMicros = 5'000'000;  // times the node's rank
+constexpr int64_t kFeederIdleMicros = 10'000'000;
+
+constexpr uint64_t kFeedBatchBytes = 8U << 20;
+constexpr size_t kFeedBatchKeys = 512;
+constexpr uint64_t kMergeTxnBytes = 512U << 10;
+constexpr size_t kConcurrentMerges = 64;
+constexpr int64_t kMergeCallMicros = 10'000'000;
+constexpr int64_t kAwaitRecordsMicros = 1'000'000;
+
+}  // namespace
+
+Task<void> TrunkFeeder::Run() {
+  const Progress& progress = *shared_.progress;
+  const auto feedable = [&] {
+    return Ahead(progress.HeldByMajority(), progress.Own(Stage::kMerged));
+  };
+  const std::function<bool()> has_work = [&] { return shared_.is_member() && !feedable().empty(); };
+  while (!shared_.is_closing()) {
+    const bool is_due = co_await shared_.changed->Await(has_work, kFeederIdleMicros);
+    if (!is_due) {
+      continue;
+    }
+    const std::vector<env::NodeId> members = progress.ReachableMembers();
+    if (const auto rank = std::ranges::find(members, shared_.self()) - members.begin(); rank > 0) {
+      const Frontier before = progress.Own(Stage::kMerged);
+      const std::function<bool()> need_not = [&] {
+        return progress.Own(Stage::kMerged) != before || progress.ReachableMembers() != members;
+      };
+      const bool is_spared = co_await shared_.changed->Await(need_not, rank * kTakeOverMicros);
+      if (is_spared) {
+        continue;
+      }
+    }
+    Frontier target;
+    for (int64_t waited = 0; waited < kMaxDelayMicros && target != feedable();
+         waited += kQuietMicros) {
+      target = feedable();
+      (void)co_await shared_.Sleep(kQuietMicros);
+    }
+    target = feedable();
+    Status fed;
+    while (fed.ok() && !shared_.is_closing() && !CoversAll(progress.Own(Stage::kMerged), target)) {
+      fed = co_await FeedBatch(target);
+    }
+  }
+}
+
+Task<Status> TrunkFeeder::FeedBatch(Frontier target) {
+  Frontier upto;
+  std::set<Bytes> pks;
+  {
+    RecordCursor cursor(shared_.journal->store(), shared_.progress->Own(Stage::kMerged), target);
+    for (uint64_t bytes = 0; bytes < kFeedBatchBytes && pks.size() < kFeedBatchKeys;) {
+      KVFS_CO_ASSIGN_OR_RETURN(const std::optional<pb::Record> record, cursor.Next());
+      if (!record.has_value()) {
+        upto = target;
+        break;
+      }
+      for (const pb::KeyChange& key : record->keys()) {
+        pks.insert(key.pk());
+      }
+      upto[record->actor()] = record->counter();
+      bytes += record->ByteSizeLong();
+    }
+  }
+  std::vector<Bytes> keys(pks.begin(), pks.end());
+  const Status merged = co_await Merge(std::move(keys), upto, /*prefer_holders=*/true);
+  if (merged.ok()) {
+    shared_.progress->Advance(Stage::kMerged, upto);
+  }
+  co_return merged;
+}
+
+Task<Status> TrunkFeeder::Merge(std::vector<Bytes> pks, Frontier upto, bool prefer_holders) {
+  const std::vector<env::NodeId> reachable = shared_.progress->ReachableMembers();
+  std::set<env::NodeId> holders;
+  for (const env::NodeId node : reachable) {
+    if (!prefer_holders || shared_.progress->Holds(node, upto)) {
+      holders.insert(node);
+    }
+  }
+  for (size_t turn = 0; !pks.empty(); ++turn) {
+    std::map<env::NodeId, std::vector<Bytes>> by_node;
+    for (Bytes& pk : pks) {
+      std::vector<env::NodeId> replicas = shared_.members->ReplicasOf(pk);
+      std::erase_if(replicas,
+                    [&](env::NodeId node) { return std::ranges::count(reachable, node) == 0; });
+      std::ranges::stable_partition(replicas,
+                                    [&](env::NodeId node) { return holders.contains(node); });
+      if (turn >= replicas.size() || shared_.is_closing()) {
+        co_return Status::Unavailable("no replica could merge the journal");
+      }
+      by_node[replicas[turn]].push_back(std::move(pk));
+    }
+    std::vector<Task<std::vector<Bytes>>> calls;
+    calls.reserve(by_node.size());
+    for (auto& [node, its_pks] : by_node) {
+      calls.push_back(MergeAt(node, std::move(its_pks), &upto));
+    }
+    pks.clear();
+    for (auto& call : calls) {
+      const std::vector<Bytes> left = co_await call;
+      pks.insert(pks.end(), left.begin(), left.end());
+    }
+  }
+  co_return Status::Ok();
+}
+
+Task<std::vector<Bytes>> TrunkFeeder::MergeAt(env::NodeId node, std::vector<Bytes> pks,
+                                              const Frontier* upto) {
+  pb::MergeRequest request;
+  replication::ToProto(*upto, request.mutable_upto());
+  request.mutable_pks()->Add(pks.begin(), pks.end());
+  Bytes body = request.SerializeAsString();
+  const Result<Bytes> answer = co_await shared_.peers->Call(
+      node, replication::Method::kJournalMerge, std::move(body), kMergeCallMicros);
+  const auto reply = ParseMessage<pb::MergeReply>(answer);
+  if (!reply.ok() || reply->merged_size() != request.pks_size()) {
+    co_return pks;
+  }
+  std::vector<Bytes> left;
+  for (int i = 0; i < request.pks_size(); ++i) {
+    if (!reply->merged(i)) {
+      left.push_back(request.pks(i));
+    }
+  }
+  co_return left;
+}
+
+Task<Result<pb::MergeReply>> TrunkFeeder::ServeMerge(pb::MergeRequest request) {
+  for (const Bytes& pk : request.pks()) {
+    KVFS_CO_RETURN_IF_ERROR(replication::CheckUserPk(pk));
+  }
+  const Frontier upto = replication::FromProto(request.upto());
+  const std::function<bool()> has_records = [&] { return shared_.journal->HasApplied(upto); };
+  const bool is_ready = co_await shared_.changed->Await(has_records, kAwaitRecordsMicros);
+  if (!is_ready) {
+    co_return Status::Unavailable("this node does not have the journal records yet");
+  }
+  pb::MergeReply reply;
+  reply.mutable_merged()->Resize(request.pks_size(), false);
+  const std::function<Task<Status>(size_t)> merge = [&](size_t i) -> Task<Status> {
+    const Status merged = co_await MergeHere(request.pks(static_cast<int>(i)), &upto);
+    reply.set_merged(static_cast<int>(i), merged.ok());
+    co_return Status::Ok();
+  };
+  (void)(co_await ForEachConcurrently(static_cast<size_t>(request.pks_size()), kConcurrentMerges,
+                                      merge))
+      .ok();
+  co_return reply;
+}
+
+Task<Status> TrunkFeeder::MergeHere(Bytes pk, const Frontier* upto) {
+  bool is_complete = false;
+  const replication::MergePlanner plan = [&](const replication::MergeContext& context) {
+    return PlanRecordMerge(shared_.journal->store(), pk, *upto, kMergeTxnBytes, context,
+                           &is_complete);
+  };
+  while (!is_complete) {
+    const auto merged = co_await primary_->MergeWith(pk, plan);
+    KVFS_CO_RETURN_IF_ERROR(merged.status());
+  }
+  co_return Status::Ok();
+}
+
+// ---- On demand ----
+
+Task<Status> TrunkFeeder::AwaitMajority(Frontier records, int64_t deadline) {
+  const Progress& progress = *shared_.progress;
+  if (!progress.Holds(shared_.self(), records)) {
+    const Status synced = co_await syncer_->SyncNow();
+    KVFS_CO_RETURN_IF_ERROR(synced);
+  }
+  const std::function<bool()> is_decided = [&] {
+    return progress.MajorityHolds(records) || !progress.ReachesMajority();
+  };
+  (void)co_await shared_.changed->Await(is_decided, deadline - shared_.Now());
+  co_return progress.MajorityHolds(records) ? Status::Ok() : NoMajorityError();
+}
+
+Task<Status> TrunkFeeder::Flush(Bytes pk, int64_t deadline) {
+  Frontier records;
+  {
+    KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked,
+                             co_await shared_.journal->LockView(pk));
+    records = Ahead(locked.view->unpruned(), locked.view->merged());
+  }
+  if (records.empty()) {
+    co_return Status::Ok();
+  }
+  Status status = co_await AwaitMajority(records, deadline);
+  KVFS_CO_RETURN_IF_ERROR(status);
+  std::vector<Bytes> pks(1, pk);
+  status = co_await Merge(std::move(pks), records, /*prefer_holders=*/false);
+  KVFS_CO_RETURN_IF_ERROR(status);
+  const std::function<bool(const KeyView&)> is_merged = [&](const KeyView& view) {
+    return CoversAll(view.merged(), records);
+  };
+  co_return co_await AwaitLocalTrunk(pk, is_merged, deadline);
+}
+
+Task<Status> TrunkFeeder::AwaitLocalTrunk(Bytes pk, std::function<bool(const KeyView&)> holds,
+                                          int64_t deadline) {
+  // The primary's message is usually on its way, so a repair is the second resort.
+  constexpr int64_t kRepairAfterMicros = 32'000;
+  constexpr int64_t kMaxPauseMicros = 500'000;
+  const std::vector<env::NodeId> replicas = shared_.members->ReplicasOf(pk);
+  if (std::ranges::count(replicas, shared_.self()) == 0) {
+    co_return Status::Ok();
+  }
+  bool may_repair = false;
+  for (int64_t pause = 500;; pause = std::min(2 * pause, kMaxPauseMicros)) {
+    {
+      const auto locked = co_await shared_.journal->LockView(pk);
+      if (locked.ok() && holds(*locked->view)) {
+        co_return Status::Ok();
+      }
+    }
+    const int64_t left = deadline - shared_.Now();
+    if (left <= 0 || shared_.is_closing() || !shared_.progress->ReachesMajority()) {
+      co_return Status::Unavailable("this node's replica could not be brought up to date");
+    }
+    if (std::exchange(may_repair, false)) {
+      (void)co_await shared_.coordinator->Repair(pk, std::min(left, kMergeCallMicros));
+    } else {
+      co_await env::SleepFor(shared_.scheduler, pause);
+      may_repair = pause >= kRepairAfterMicros;
+    }
+  }
+}
+
+}  // namespace kvfs::journal

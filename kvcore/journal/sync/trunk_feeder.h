@@ -1,0 +1,50 @@
+// TrunkFeeder: has the primaries merge journal records into the trunk once a majority holds them.
+// Requests name the records; each primary reads them from its own journal.
+//
+// The reachable member with the lowest id does this for all actors, and the others take over if it
+// makes no progress. Merging twice is harmless. Thread-safe.
+#pragma once
+
+#include <vector>
+
+#include "kvcore/journal/sync/log_syncer.h"
+#include "kvcore/replication/primary/replicated_primary.h"
+
+namespace kvfs::journal {
+
+class TrunkFeeder {
+ public:
+  TrunkFeeder(const Shared& shared, LogSyncer* syncer, replication::ReplicatedPrimary* primary)
+      : shared_(shared), syncer_(syncer), primary_(primary) {}
+
+  // The background job. Returns when the node stops.
+  Task<void> Run();
+
+  // Waits until a majority has `records` on disk. Fails with kUnavailable as soon as no majority is
+  // reachable, or at the deadline.
+  Task<Status> AwaitMajority(Frontier records, int64_t deadline);
+  // Merges the key's records that this node has now, and waits until its own trunk contains them.
+  Task<Status> Flush(Bytes pk, int64_t deadline);
+  // Waits until the local trunk of the key satisfies `holds`, and has it repaired if it lags.
+  Task<Status> AwaitLocalTrunk(Bytes pk, std::function<bool(const KeyView&)> holds,
+                               int64_t deadline);
+
+  // Answers a request of another node's feeder, or of this one's.
+  Task<Result<pb::MergeReply>> ServeMerge(pb::MergeRequest request);
+
+ private:
+  // Merges the next batch of records within `target`.
+  Task<Status> FeedBatch(Frontier target);
+  // Tries each key's replicas in turn. With `prefer_holders`, those that are known to have the
+  // records come first.
+  Task<Status> Merge(std::vector<Bytes> pks, Frontier upto, bool prefer_holders);
+  // Returns the keys that `node` did not merge.
+  Task<std::vector<Bytes>> MergeAt(env::NodeId node, std::vector<Bytes> pks, const Frontier* upto);
+  Task<Status> MergeHere(Bytes pk, const Frontier* upto);
+
+  const Shared shared_;
+  LogSyncer* const syncer_;
+  replication::ReplicatedPrimary* const primary_;
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,44 @@
+#include "kvcore/ops/journal_status.h"
+
+namespace kvfs::ops {
+
+admin::JournalStatus DescribeJournal(const journal::Replicator& journal) {
+  using Mode = journal::Replicator::Mode;
+  admin::JournalStatus status;
+  if (!journal.is_enabled()) {
+    return status;
+  }
+  const journal::Replicator::Summary summary = journal.Summarize();
+  status.set_mode(summary.mode == Mode::kLocal    ? "local"
+                  : summary.mode == Mode::kRemote ? "remote"
+                                                  : "catching-up");
+  status.set_unmerged_changes(summary.unmerged);
+  for (const journal::PeerLag& lag : summary.peers) {
+    admin::JournalPeer* const peer = status.add_peers();
+    peer->set_node_id(lag.node);
+    peer->set_is_reachable(lag.is_reachable);
+    peer->set_behind_changes(lag.behind.changes);
+    peer->set_behind_bytes(lag.behind.bytes);
+    peer->set_behind_since_millis(lag.behind.since_millis);
+    peer->set_ahead_changes(lag.ahead);
+  }
+  return status;
+}
+
+void AddJournalMetrics(const admin::JournalStatus& status, int64_t now_millis, MetricList* list) {
+  list->Gauge("kvfs_journal_unmerged_changes", "Local-first commits that are not merged yet.",
+              static_cast<double>(status.unmerged_changes()));
+  for (const admin::JournalPeer& peer : status.peers()) {
+    const MetricList::Labels labels{{"node", std::to_string(peer.node_id())}};
+    const int64_t since = peer.behind_since_millis();
+    list->Gauge("kvfs_journal_behind_changes", "Local-first commits that a node lacks.",
+                static_cast<double>(peer.behind_changes()), labels);
+    list->Gauge("kvfs_journal_behind_bytes", "Bytes of the local-first commits that a node lacks.",
+                static_cast<double>(peer.behind_bytes()), labels);
+    list->Gauge("kvfs_journal_behind_seconds",
+                "Age of the oldest local-first commit that a node lacks.",
+                since == 0 ? 0 : static_cast<double>(now_millis - since) / 1000, labels);
+  }
+}
+
+}  // namespace kvfs::ops

@@ -1,0 +1,14 @@
+// Describes a node's journal for kvfs-admin and the metrics.
+#pragma once
+
+#include "kvcore/journal/replicator.h"
+#include "kvcore/ops/metrics.h"
+
+namespace kvfs::ops {
+
+// The mode is empty if the journal is not enabled.
+admin::JournalStatus DescribeJournal(const journal::Replicator& journal);
+
+void AddJournalMetrics(const admin::JournalStatus& status, int64_t now_millis, MetricList* list);
+
+}  // namespace kvfs::ops
