@@ -99,7 +99,8 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
     file.fh = reply->handle;
     file.keep_cache = reply->keep_cache;
     // Whoever only reads has nothing to publish at close, and no locks but the kernel's own.
-    file.noflush = (file.flags & O_ACCMODE) == O_RDONLY && !server->options().is_shared;
+    file.noflush = (file.flags & O_ACCMODE) == O_RDONLY &&
+                   (!server->options().is_shared || server->options().has_local_locks);
     if (request.Open(file) != 0) {
       (void)co_await server->vfs().Release(ino, reply->handle);
     }

@@ -31,6 +31,7 @@ inline constexpr ByteView kConsistencyName = "user.kvfs.consistency";
 // record).
 inline constexpr ByteView kReplicasName = "user.kvfs.replicas";
 inline constexpr ByteView kChunksName = "user.kvfs.chunks";
+inline constexpr ByteView kHoldersName = "user.kvfs.holders";
 
 inline constexpr uint32_t kMaxXattrNameBytes = 255;
 inline constexpr uint32_t kMaxXattrValueBytes = 65536;

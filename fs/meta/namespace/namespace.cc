@@ -69,6 +69,7 @@ Task<Errno> Namespace::Initialise(Credentials owner) {
   ChangeSet changes;
   changes.Update(loaded);
   changes.Put(kRootIno, keys::Alive(), {});
+  changes.PreferMajority();
   const Errno done = co_await changes.Commit(client_);
   co_return done == kRetry ? Errno() : done;  // somebody else made it meanwhile
 }

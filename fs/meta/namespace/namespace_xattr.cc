@@ -65,7 +65,7 @@ Task<FsResult<Bytes>> Namespace::GetXattr(InodeRef ref, Bytes name) {
 
 Task<FsResult<Bytes>> Namespace::GetOwnXattr(InodeRef ref, Bytes name) {
   if (name != kConflictName && name != kConsistencyName && name != kReplicasName &&
-      name != kChunksName) {
+      name != kChunksName && name != kHoldersName) {
     co_return Errno(ENODATA);
   }
   auto inode = co_await Load(ref);
@@ -74,6 +74,21 @@ Task<FsResult<Bytes>> Namespace::GetOwnXattr(InodeRef ref, Bytes name) {
   }
   if (name == kReplicasName) {
     co_return std::to_string(client_->ReplicasOf(keys::DirectoryPk(ref.home)));
+  }
+  if (name == kHoldersName) {
+    client::LocalReplica* const replica = client_->local_replica();
+    if (replica == nullptr) {
+      co_return Errno(ENODATA);
+    }
+    const auto holders = co_await replica->HoldersOf(keys::RecordItem(ref));
+    if (!holders.ok()) {
+      co_return ToErrno(holders.status());
+    }
+    Bytes list;
+    for (const uint64_t node : *holders) {
+      list += (list.empty() ? "" : ",") + std::to_string(node);
+    }
+    co_return list;
   }
   if (name == kChunksName) {
     if (!S_ISREG(inode->record.mode())) {

@@ -26,22 +26,24 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       gate_(client, env.scheduler),
       client_(&gate_),
       majority_(&gate_),
+      prefer_majority_(&gate_),
       env_(env),
       files_(FileManager::Create(FileOptions(options), client_, env)),
       inodes_(RootOf(client)),
       open_set_(env.scheduler, files_.get(), &inodes_),
-      quotas_(client_, env.clock),
+      quotas_(&prefer_majority_, env.clock),
       namespace_(
           {.orphan_grace_micros = options.orphan_grace_micros, .is_shared = options.is_shared},
           client_, env, &open_set_),
-      conflicts_(client_, env, files_->contents()),
+      conflicts_(&prefer_majority_, env, files_->contents()),
       merged_(&majority_, env, files_->contents()),
       trash_(options.trash_micros, options.is_shared, client_, env, &namespace_, files_->contents(),
              [this](Ino directory, const Bytes& name) { ForgetNameSoon(directory, name); }),
-      atimes_(options.keeps_atime),
+      atimes_(options.keeps_atime && client->local_replica() == nullptr),
       worker_(env.scheduler, options.work_interval_micros, [this] { return RunWork(); }),
-      locks_(options.is_shared ? std::make_unique<LockManager>(options.locks, client, env)
-                               : nullptr),
+      locks_(options.is_shared && options.shares_locks
+                 ? std::make_unique<LockManager>(options.locks, client, env)
+                 : nullptr),
       lock_renewer_(env.scheduler, options.locks.lease_micros / 6, [this] { return RenewLocks(); }),
       orphan_holder_(env.scheduler, options.orphan_grace_micros / kHoldsPerGrace,
                      [this] { return files_->HoldOrphans(options_.orphan_grace_micros); }),
@@ -67,7 +69,9 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
   if (options_.is_shared) {
     client_->SetChangeListener(
         [this](const std::vector<client::Change>& changes) { OnChanges(changes); });
-    lock_renewer_.Start();
+    if (locks_ != nullptr) {
+      lock_renewer_.Start();
+    }
     if (options_.orphan_grace_micros > 0) {
       orphan_holder_.Start();
     }

@@ -37,6 +37,7 @@ struct VfsOptions {
   // mount, and both sides are to be kept: see NamespaceOptions and FileManagerOptions.
   bool is_shared = false;
   LockOptions locks;  // where it is shared
+  bool shares_locks = true;  // false: locks are left to the kernel, and bind only this machine
   // Where it is shared: in how long the mounts together sweep all references once. 0: this one
   // takes no part, as none does that is limited to a realm.
   int64_t sweep_micros = 0;

@@ -198,6 +198,7 @@ class VfsImpl final : public Vfs {
   GatedClient gate_;
   client::Client* const client_;  // the gate
   client::MajorityClient majority_;
+  client::PreferMajorityClient prefer_majority_;
   const env::Env env_;
   const std::unique_ptr<FileManager> files_;
   InodeTable inodes_;

@@ -51,7 +51,13 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
     co_return outcome;
   }
   if (!locks_->IsOwn(ino)) {
-    outcome = co_await Revalidate(file->ref);  // a lock over stale content would lose updates
+    // A lock over stale content would lose updates.
+    if (client::LocalReplica* const replica = client_->local_replica()) {
+      outcome = ToErrno(co_await replica->Acquire());
+    }
+    if (outcome.ok()) {
+      outcome = co_await Revalidate(file->ref);
+    }
     if (outcome.ok()) {
       locks_->WasRead(ino);
     }

@@ -7,18 +7,17 @@
 
 namespace kvfs::fs {
 
-bool AncestorKeeper::GoesOn(const pb::Inode& before, const LoadedInode& after) {
+bool AncestorKeeper::GoesOn(const pb::Inode& before, const LoadedInode& after, uint64_t branch) {
   const Ino ino = after.ref.ino;
-  const uint64_t branch = after.version.high;
   std::lock_guard lock(mutex_);
   return std::exchange(latest_[ino % latest_.size()], {ino, RevisionOf(after.record), branch}) ==
          Published{ino, RevisionOf(before), branch};
 }
 
 Task<void> AncestorKeeper::Keep(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
-                                const LoadedInode* after) {
+                                const LoadedInode* after, uint64_t branch) {
   // Blocks of an overlay, which a lone mount has left, go with the publish that replaces them.
-  if (GoesOn(*before, *after) || before->size() == 0 || before->content().overlay() != 0) {
+  if (GoesOn(*before, *after, branch) || before->size() == 0 || before->content().overlay() != 0) {
     co_return;
   }
   pb::Ancestor ancestor;

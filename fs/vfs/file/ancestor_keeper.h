@@ -19,19 +19,20 @@ class AncestorKeeper {
 
   // `after` has taken the place of `before` without a majority. That publish stands whatever
   // becomes of this: a conflict whose ancestor could not be kept is listed without one.
+  // `branch` names the period of isolation; only the first publish of each has an ancestor.
   Task<void> Keep(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
-                  const LoadedInode* after);
+                  const LoadedInode* after, uint64_t branch);
 
  private:
   struct Published {
     Ino ino = 0;
     Revision revision = 0;
-    uint64_t branch = 0;  // the actor of its dot
+    uint64_t branch = 0;
 
     bool operator==(const Published&) const = default;
   };
   // Whether `before` was published into the same branch, so that no other side has seen it.
-  bool GoesOn(const pb::Inode& before, const LoadedInode& after);
+  bool GoesOn(const pb::Inode& before, const LoadedInode& after, uint64_t branch);
 
   client::Client* const client_;
   env::Clock* const clock_;

@@ -202,8 +202,8 @@ Task<void> FileManagerImpl::PublishSealed(Pin pin) {
   // A later fsync could not tell whether other machines have lost these chunks with their power.
   auto guard = co_await pin->publishing.Lock();
   bool synced = false;
-  const Errno published =
-      co_await PublishDirtyLocked(pin.get(), Extent::kSealed, options_.is_shared, &synced);
+  const bool sync = options_.is_shared && client_->local_replica() == nullptr;
+  const Errno published = co_await PublishDirtyLocked(pin.get(), Extent::kSealed, sync, &synced);
   (void)published;  // noted in the state for its handles
 }
 

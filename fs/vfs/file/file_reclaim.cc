@@ -84,6 +84,7 @@ Task<FsResult<bool>> FileManagerImpl::DeleteOrphan(FileState* state) {
       // Too large for one commit: a piece is cut off first, as by a truncation.
       PublishOptions options;
       options.may_use_reserve = true;
+      options.prefers_majority = true;
       std::function<void()> no_action = [] {};
       const Errno published = co_await publisher_.Publish(state, &cut, options, no_action);
       if (!published.ok()) {
@@ -112,6 +113,7 @@ Task<FsResult<bool>> FileManagerImpl::EraseItems(LoadedInode inode,
   while (true) {
     client::Commit commit;
     commit.may_use_reserve = true;
+    commit.prefers_majority = true;
     client::Txn txn;
     txn.pk = pk;
     bool is_last = true;
@@ -294,6 +296,7 @@ Task<Errno> FileManagerImpl::EraseWork(InodeRef ref, client::WorkKey key) {
   client::Commit commit;
   commit.txns.push_back(std::move(txn));
   commit.may_use_reserve = true;
+  commit.prefers_majority = true;
   auto result = co_await client_->Submit(std::move(commit));
   co_return ToErrno(result.status);
 }

@@ -221,6 +221,7 @@ Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
       // What an earlier truncation has left goes first, so that it cannot come back.
       PublishOptions trim_options;
       trim_options.may_use_reserve = true;
+      trim_options.prefers_majority = options.prefers_majority;
       std::function<void()> no_action = [] {};
       const Errno trimmed = co_await Publish(state, nullptr, trim_options, no_action);
       if (!trimmed.ok()) {
@@ -294,7 +295,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   }
   // Over several disks the record may outlast a loss of power that its new chunks do not, and take
   // with it what was durable (doc/design/content.md).
-  const bool risks_content = is_shared_ && inode.record.size() > 0 && !plan->puts.empty();
+  client::LocalReplica* const replica = client_->local_replica();  // which has only one disk
+  const bool has_several_disks = is_shared_ && replica == nullptr;
+  const bool risks_content = has_several_disks && inode.record.size() > 0 && !plan->puts.empty();
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
   if (is_shared_) {
     AddRevision(static_cast<uint32_t>(client_->info().storage_epoch), &inode.record);
@@ -334,16 +337,19 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   commit.drops = std::move(plan->drops);
   commit.sync = options->sync || risks_content;
   commit.may_use_reserve = options->may_use_reserve;
+  commit.prefers_majority = options->prefers_majority;
   const bool is_synced = commit.sync;
   auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {
     inode.version = result.versions[0];
-    if (result.degraded) {  // `publishing` keeps what was before as it is
-      co_await ancestors_.Keep(&state->inode.record, state->inline_bytes, &inode);
+    const uint64_t isolation = replica == nullptr ? 0 : replica->isolation();
+    if (result.degraded || isolation != 0) {  // `publishing` keeps what was before as it is
+      const uint64_t branch = result.degraded ? inode.version.high : isolation;
+      co_await ancestors_.Keep(&state->inode.record, state->inline_bytes, &inode, branch);
     }
     std::lock_guard lock(state->mutex);
     Take(state, std::move(inode), plan, result.degraded);
-    state->may_be_lost = is_shared_ && !is_synced && !result.degraded;
+    state->may_be_lost = has_several_disks && !is_synced && !result.degraded;
     (*published)();
     co_return Errno();
   }

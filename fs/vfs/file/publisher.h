@@ -17,6 +17,7 @@ struct PublishOptions {
   std::vector<HeldAttributes> attributes;  // changed after that, in order
   bool sync = false;
   bool may_use_reserve = false;
+  bool prefers_majority = false;  // as in client::Commit
   // Of somebody who has the file open: where the version that he has written has lost a conflict,
   // it goes to the copy of that version, so that no file is a mixture.
   bool of_writer = false;

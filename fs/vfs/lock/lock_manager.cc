@@ -136,7 +136,16 @@ Task<Errno> LockManager::Read(File* file) {
   }
   file->is_known = false;
   client::ItemKey key(keys::DirectoryPk(file->ref.home), keys::Lock(file->ref.ino));
-  auto item = co_await client_->Get(std::move(key));
+  Status refreshed;
+  if (client::LocalReplica* const replica = client_->local_replica()) {
+    refreshed = co_await replica->Refresh(key.pk);
+  }
+  Result<std::optional<client::Item>> item = std::optional<client::Item>();
+  if (refreshed.ok()) {
+    item = co_await client_->Get(std::move(key));
+  } else {
+    item = refreshed;
+  }
   if (!item.ok()) {
     // Nor can others read and write perhaps, or renew: their leases begin anew.
     file->seen.clear();
@@ -241,6 +250,29 @@ Task<Errno> LockManager::Write(File* file, LockList mine, Others others) {
   if (next.locks.size() > options_.max_locks && next.locks.size() > file->record.locks.size()) {
     co_return Errno(ENOLCK);
   }
+  // The next holder must find what was written under the locks. A renewal hands nothing over, and
+  // must not wait behind a backlog.
+  const auto own = file->record.sessions.find(session_);
+  const bool hands_over = own != file->record.sessions.end() && !keep &&
+                          (own->second.keeps || next.locks.locks() != file->record.locks.locks());
+  if (client::LocalReplica* const replica = client_->local_replica(); replica && hands_over) {
+    const Status released = co_await replica->Release(options_.lease_micros / 6);
+    if (released.code() == Code::kBusy) {
+      LockRecord renewed = file->record;
+      renewed.sessions[session_].renewals = renewals_.fetch_add(1);
+      const Errno stored = co_await Store(file, std::move(renewed), /*keep=*/false);
+      std::lock_guard lock(mutex_);
+      file->is_unclear = true;
+      co_return stored.ok() ? Errno(EAGAIN) : stored;
+    }
+    if (!released.ok()) {
+      co_return ToErrno(released);
+    }
+  }
+  co_return co_await Store(file, std::move(next), keep);
+}
+
+Task<Errno> LockManager::Store(File* file, LockRecord next, bool keep) {
   client::Txn txn;
   txn.pk = keys::DirectoryPk(file->ref.home);
   client::Assert unchanged;
@@ -263,6 +295,7 @@ Task<Errno> LockManager::Write(File* file, LockList mine, Others others) {
   txn.writes.push_back(std::move(write));
   client::Commit commit;
   commit.may_use_reserve = next.locks.size() <= file->record.locks.size();
+  commit.prefers_majority = true;
   commit.txns.push_back(std::move(txn));
   const int64_t began = env_.clock->MonotonicMicros();
   const auto result = co_await client_->Submit(std::move(commit));

@@ -24,6 +24,7 @@
 
 #include "fs/meta/model/types.h"
 #include "fs/vfs/lock/lock_list.h"
+#include "fs/vfs/lock/lock_record.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/completion.h"
@@ -129,6 +130,8 @@ class LockManager {
   // Whether file->record has all of theirs; asked: one of them keeps its locks and is to tell them.
   enum class Others : uint8_t { kSame, kFewer, kAsked };
   Task<Errno> Write(File* file, LockList mine, Others others);
+  // Replaces the item with `next`. `keep`: it says that this mount keeps the locks.
+  Task<Errno> Store(File* file, LockRecord next, bool keep);
   // The item says that this mount keeps the locks, and nobody can have taken them away.
   bool Keeps(const File& file) const;
   bool KeepsLocked(const File& file) const;  // REQUIRES: mutex_ held
