@@ -197,6 +197,10 @@ class Commands {
     sub->add_option("--replace", plan_.replace, "Replace node OLD with node NEW")
         ->type_name("OLD=NEW...");
     sub->add_option("--remove", plan_.remove, "Remove nodes")->type_name("NODE...");
+    sub->add_option("--replicas", plan_.replicas,
+                    "Store all data on every node, as local_first mounts need")
+        ->transform(CLI::IsMember({"all"}, CLI::ignore_case).description(""))
+        ->type_name("all");
   }
 
   void AddBackups(CLI::App* app) {

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "tools/admin/commands/copy_commands.h"
+#include "tools/admin/commands/sync_command.h"
 #include "tools/cluster/security.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"
@@ -74,6 +75,15 @@ Mount options for cluster mounts only:
   gc=DAYS               Period of the search for unused chunks, which
                         the mounts share (default: 7; 0 opts out)
 
+Mount options with --listen only:
+  local_first           Work on this machine's replica, online or not,
+                        and send changes in the background; see
+                        doc/guides/local-first.md
+  fsync=disk|majority   With local_first: what fsync waits for
+                        (default: disk)
+  locks=cluster|local   With local_first: whether file locks exclude
+                        other machines too (default: cluster)
+
 Examples:
   kvfs mount ~/kvfs
   kvfs mount -o trash=7 --capacity 100G --data /srv/kvfs /mnt/files
@@ -88,13 +98,22 @@ Exit codes: 0 success, 1 failure.)";
 
 constexpr char kUmountFooter[] =
     R"(The command returns when the daemon has flushed all data and exited. If
-the mount is in use, it fails and lists the processes that use it.
+the mount is in use, it fails and lists the processes that use it. For a
+local_first mount it reports the changes that other machines still lack.
 
 With --force, those processes get errors, and the daemon is killed if it
 has not finished flushing after 10 seconds. Writes to files that were
 neither closed nor synced may be lost.
 
 Exit codes: 0 success, 1 failure.)";
+
+constexpr char kSyncFooter[] =
+    R"(The command writes buffered data, then waits until every reachable machine
+has the changes that were made before it started. Run it before you take
+the machine offline.
+
+Exit codes: 0 all machines have the changes, 1 failure, 2 a machine lacks
+some, because it is unreachable or the time-out has passed.)";
 
 constexpr char kCloneFooter[] = R"(Example:
   kvfs clone ~/kvfs/project ~/kvfs/project-before-the-upgrade
@@ -303,6 +322,18 @@ int Main(int argc, char** argv) {
                    "Unmount even if the filesystem is in use or not responding");
   umount->footer(kUmountFooter);
 
+  SyncFlags sync_flags;
+  CLI::App* sync =
+      app.add_subcommand("sync", "Wait until other machines have a local_first mount's changes");
+  sync->add_option("MOUNTPOINT", sync_flags.mountpoint,
+                   "Mount point of the filesystem (default: the only kvfs mount)");
+  sync->add_option("--timeout", sync_flags.timeout_seconds,
+                   "Give up after this many seconds (default: no limit)")
+      ->check(CLI::Range(0.001, 1e9).description(""))
+      ->type_name("SECONDS");
+  sync->add_flag("--json", sync_flags.json, "Print JSON (see doc/reference/json.md)");
+  sync->footer(kSyncFooter);
+
   std::string clone_from;
   std::string clone_to;
   bool json = false;
@@ -340,6 +371,10 @@ int Main(int argc, char** argv) {
   if (app.got_subcommand(umount)) {
     const Status status = Umount(mountpoint, umount_options);
     return status.ok() ? kExitOk : Fail("umount", status);
+  }
+  if (app.got_subcommand(sync)) {
+    const Result<int> done = SyncCommand(sync_flags);
+    return done.ok() ? *done : Fail("sync", done.error());
   }
   if (app.got_subcommand(clone)) {
     const Result<int> done = CloneCommand(clone_from, clone_to, json);

@@ -23,7 +23,6 @@ using replication::Method;
 
 constexpr uint64_t kInodesOfRealm = 1u << 18;  // at a time: with the gap, enough for 350,000 mounts
 constexpr uint64_t kInodeGapOfRealm = 1u << 20;
-constexpr uint64_t kInodeGap = 1u << 26;  // leaves room for 130 million mounts
 
 class ClusterStoreImpl final : public ClusterStore {
  public:

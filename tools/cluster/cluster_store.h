@@ -14,6 +14,9 @@
 
 namespace kvfs::tools {
 
+// ClusterClientOptions::inode_gap of a mount; it leaves room for 130 million mounts.
+inline constexpr uint64_t kInodeGap = 1U << 26;
+
 // kInvalidArgument: the cluster has no such datacentre, or `levels` has to name one.
 Status CheckDatacentre(const ring::LayoutSpec& spec, const ClusterLevels& levels);
 

@@ -429,6 +429,7 @@ class NodeServiceImpl final : public NodeService {
   }
 
   client::InodeReserve* inodes() override { return &*inodes_; }
+  node::ClusterNode* cluster_node() override { return node_.get(); }
   Status Health() override { return node_->db()->GetStats().background_error; }
 
   // Whether it makes sense to send requests here.

@@ -22,6 +22,10 @@
 #include "tools/common/os/secrets.h"
 #include "tools/observe/slow_log.h"
 
+namespace kvfs::node {
+class ClusterNode;
+}
+
 namespace kvfs::tools {
 
 struct NodeServiceOptions {
@@ -97,6 +101,7 @@ class NodeService {
   virtual void RegisterWith(ops::AdminService* service) = 0;
   // Inode numbers that are put by in its store.
   virtual client::InodeReserve* inodes() = 0;
+  virtual node::ClusterNode* cluster_node() = 0;
   // Whether its store takes writes.
   virtual Status Health() = 0;
   // Ends what runs and makes everything durable. The store stays locked until this goes.

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "kvcore/journal/replicator.h"
 #include "kvcore/node/access/access_list.h"
 #include "kvcore/ops/node_metrics.h"
 #include "tools/admin/render/key_text.h"
@@ -16,7 +17,10 @@ constexpr int64_t kMicrosPerMilli = 1000;
 std::string Millis(int64_t micros) { return std::to_string(micros / kMicrosPerMilli) + " ms"; }
 
 // These take as long as there is nothing to tell, or as what somebody asked for, a scrub say.
-bool MayTakeLong(Method method) { return method == Method::kWatch || method == Method::kAdmin; }
+bool MayTakeLong(Method method) {
+  return method == Method::kWatch || method == Method::kAdmin ||
+         journal::Replicator::Serves(method);
+}
 
 }  // namespace
 

@@ -5,6 +5,7 @@
 
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
+#include "kvcore/journal/log/keys.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/versioning/merge.h"
@@ -32,6 +33,9 @@ Result<bool> HoldsUserData(replication::LocalStore* store) {
   const auto all = store->Scan({}, {});
   for (; all->Valid(); all->Next()) {
     KVFS_ASSIGN_OR_RETURN(const auto key, replication::ParseKey(all->key(), false));
+    if (all->key().starts_with(journal::TablePrefix(journal::Table::kPending))) {
+      return true;
+    }
     if (key.kind != KeyKind::kItem && key.kind != KeyKind::kBranchItem) {
       continue;
     }

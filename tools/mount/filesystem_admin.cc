@@ -231,6 +231,13 @@ Task<AdminResponse> FilesystemAdmin::Explain(admin::ExplainRequest request) {
       co_return ops::ErrorResponse(placed);
     }
   }
+  if (client::LocalReplica* const replica = client_->local_replica()) {
+    const auto holders = co_await replica->HoldersOf(fs::keys::RecordItem(found->ref));
+    if (!holders.ok()) {
+      co_return ops::ErrorResponse(holders.status());
+    }
+    response.mutable_explain()->mutable_holders()->Add(holders->begin(), holders->end());
+  }
   response.mutable_explain()->set_path(request.path());
   response.mutable_explain()->set_dirty_bytes(vfs_->DirtyBytes(found->ref.ino));
   co_return response;

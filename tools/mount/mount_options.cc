@@ -68,6 +68,15 @@ Status ParseDays(std::string_view word, std::string_view value, int64_t* micros)
   return Status::Ok();
 }
 
+Status ParseChoice(std::string_view word, std::string_view value, const std::string& off,
+                   const std::string& on, bool* is_on) {
+  if (value != off && value != on) {
+    return Status::InvalidArgument("'" + std::string(word) + "': expected " + off + " or " + on);
+  }
+  *is_on = value == on;
+  return Status::Ok();
+}
+
 // CheckHttpAddress would advise --insecure, which a mount does not apply to HTTP.
 Status CheckHttpOption(std::string_view word, const std::string& address) {
   KVFS_RETURN_IF_ERROR(CheckHttpAddress(address, /*insecure=*/true));
@@ -148,6 +157,12 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     options->lock_lease_micros = static_cast<int64_t>(seconds * 1e6);
     return Status::Ok();
   }
+  if (key == "fsync") {
+    return ParseChoice(word, value, "disk", "majority", &options->sync_majority);
+  }
+  if (key == "locks") {
+    return ParseChoice(word, value, "cluster", "local", &options->fuse.has_local_locks);
+  }
   if (key == "read_level") {
     KVFS_ASSIGN_OR_RETURN(options->levels.read, replication::ParseLevel(value));
     return Status::Ok();
@@ -213,6 +228,8 @@ Status ParseWord(std::string_view word, MountOptions* options) {
     options->allow_other = true;
   } else if (word == "default_permissions") {
     options->default_permissions = true;
+  } else if (word == "local_first") {
+    options->local_first = true;
   } else if (word == "staged") {
     options->staged = true;
   } else if (word == "insecure") {
@@ -290,6 +307,20 @@ Status CheckMountOptions(const MountOptions& options) {
   }
   if (options.listen.empty() && options.node_id != 0) {
     return Status::InvalidArgument("--node-id (node_id=) needs --listen HOST:PORT");
+  }
+  if (options.local_first && (options.listen.empty() || options.staged)) {
+    return Status::InvalidArgument(
+        "local_first needs a replica on this machine; pass --listen HOST:PORT, without --staged");
+  }
+  if (options.local_first &&
+      (options.levels.read.has_value() || options.levels.write != replication::Level::kQuorum)) {
+    return Status::InvalidArgument(
+        "local_first cannot be combined with read_level or write_level; use fsync=majority to wait "
+        "for other machines");
+  }
+  if (!options.local_first &&
+      (options.explicit_names.contains("fsync") || options.explicit_names.contains("locks"))) {
+    return Status::InvalidArgument("fsync= and locks= apply only with local_first; remove them");
   }
   if (options.is_shared() && (options.fuse.writeback || options.fuse.cache_readdir)) {
     return Status::InvalidArgument(

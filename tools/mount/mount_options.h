@@ -37,6 +37,8 @@ struct MountOptions {
   bool read_only = false;
   bool nonempty = false;
   ClusterLevels levels;                    // of a mount of a cluster
+  bool local_first = false;                // with listen: commits do not wait for other machines
+  bool sync_majority = false;              // with local_first: fsync does
   int64_t lock_lease_micros = 15'000'000;  // of the locks of a mount of a cluster; 3 s .. 1 h
   int64_t gc_micros = 7 * 86'400'000'000;  // of a sweep over a cluster's references; 0: none
   int64_t trash_micros = 0;                // how long deleted files are kept; 0: not at all

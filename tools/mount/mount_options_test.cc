@@ -89,6 +89,20 @@ TEST(MountOptions, OnlyTheLastReadLevelSetsTheDefaultTimeouts) {
   EXPECT_THAT(ClusterTimeouts({"read_level=one,read_level=quorum"}), ElementsAre(0, 0, 0));
 }
 
+TEST(MountOptions, LocalFirstNeedsAReplicaAndNoLevels) {
+  const auto refusal = [](const std::string& list) {
+    return CheckMountOptions(Parsed(list)).message();
+  };
+  const std::string node = "listen=127.0.0.1:7101,";
+  const MountOptions options = Parsed(node + "local_first,fsync=majority,locks=local");
+  EXPECT_TRUE(CheckMountOptions(options).ok());
+  EXPECT_TRUE(options.local_first && options.sync_majority && options.fuse.has_local_locks);
+  EXPECT_THAT(refusal("local_first"), HasSubstr("pass --listen"));
+  EXPECT_THAT(refusal(node + "local_first,write_level=all"), HasSubstr("use fsync=majority"));
+  EXPECT_THAT(refusal(node + "locks=local"), HasSubstr("only with local_first"));
+  EXPECT_THAT(Refusal("fsync=all"), HasSubstr("expected disk or majority"));
+}
+
 TEST(MountOptions, NonLoopbackHttpGetsAdviceThatWorks) {
   for (const char* list : {"http=0.0.0.0:9101", "insecure,http=0.0.0.0:9101"}) {
     EXPECT_THAT(Refusal(list), HasSubstr("use http=127.0.0.1:PORT"));

@@ -22,6 +22,8 @@
 #include "fs/vfs/core/vfs.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "kvcore/node/cluster_node.h"
+#include "kvcore/node/local_first.h"
 #include "kvcore/node/node.h"
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/ops/store_admin.h"
@@ -36,6 +38,7 @@
 #include "tools/common/server/admin_server.h"
 #include "tools/mount/copy_admin.h"
 #include "tools/mount/filesystem_admin.h"
+#include "tools/mount/journal_admin.h"
 #include "tools/mount/mount_observation.h"
 #include "tools/mount/own_node.h"
 #include "tools/mount/run_record.h"
@@ -81,6 +84,7 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
   vfs.keeps_atime = !options.read_only && !options.no_atime;
   if (options.is_shared()) {
     vfs.is_shared = true;
+    vfs.shares_locks = !options.fuse.has_local_locks;
     vfs.locks.lease_micros = options.lock_lease_micros;
     vfs.locks.warn = [](const std::string& text) { spdlog::warn("{}", text); };
     vfs.orphan_grace_micros = kClusterOrphanMicros;
@@ -156,6 +160,11 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
     shown.emplace_back(name, list);
   }
   shown.emplace_back("listen", options.listen);
+  shown.emplace_back("local_first", options.local_first ? "true" : "false");
+  if (options.local_first) {
+    shown.emplace_back("fsync", options.sync_majority ? "majority" : "disk");
+    shown.emplace_back("locks", options.fuse.has_local_locks ? "local" : "cluster");
+  }
   shown.emplace_back("cluster", options.cluster);
   shown.emplace_back("key", options.key_file);
   shown.emplace_back("allow", options.allow_file);
@@ -208,6 +217,13 @@ class MountServiceImpl final : public MountService {
             return BlockingWait(node::Node::Open(ToNodeOptions(places_, options_), env_.env(),
                                                  places_.data_directory));
           }));
+    } else if (options_.local_first) {
+      journal::LocalFirstOptions local_first;
+      local_first.sync_majority = options_.sync_majority;
+      local_first.cluster.inode_gap = kInodeGap;
+      KVFS_ASSIGN_OR_RETURN(
+          local_first_, BlockingWait(node::OpenLocalFirstClient(own_node_->cluster_node(),
+                                                                own_node_->inodes(), local_first)));
     } else {
       ConnectionOptions connection;
       connection.peers = std::move(peers);
@@ -225,8 +241,12 @@ class MountServiceImpl final : public MountService {
     for (const std::string& warning : IgnoredOptionWarnings(options_)) {
       spdlog::warn("{}", warning);
     }
-    KVFS_RETURN_IF_ERROR(StartVfs());
-    Status status = StartMount();
+    Status status = StartVfs();
+    if (status.ok()) {
+      status = StartMount();
+    } else if (local_first_ == nullptr) {
+      return status;
+    }
     if (!status.ok()) {
       (void)TakeDown(false);
       return status;
@@ -245,7 +265,9 @@ class MountServiceImpl final : public MountService {
       if (own_node_ == nullptr) {
         continue;
       }
-      cluster_->Follow(own_node_->node(), own_node_->layout_version());
+      if (cluster_ != nullptr) {
+        cluster_->Follow(own_node_->node(), own_node_->layout_version());
+      }
       if (!(node_failure = own_node_->Look()).ok()) {
         spdlog::error("unmounting because the node failed: {}", node_failure.message());
         (void)TakeDown(true);
@@ -274,6 +296,9 @@ class MountServiceImpl final : public MountService {
 
  private:
   client::Client* store_client() {
+    if (local_first_ != nullptr) {
+      return local_first_.get();
+    }
     return cluster_ != nullptr ? cluster_->client() : node_->client();
   }
 
@@ -343,6 +368,10 @@ class MountServiceImpl final : public MountService {
     }
     if (own_node_ != nullptr) {
       own_node_->RegisterWith(&admin_);
+    }
+    if (local_first_ != nullptr) {
+      journal_admin_.emplace(own_node_->cluster_node()->journal(), vfs_.get());
+      journal_admin_->RegisterWith(&admin_);
     }
     filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),
                               store_admin_.has_value() ? &*store_admin_ : nullptr);
@@ -476,8 +505,12 @@ class MountServiceImpl final : public MountService {
       }
       node_.reset();
     }
-    if (cluster_ != nullptr) {
-      cluster_->Close();
+    if (options_.is_shared()) {
+      if (local_first_ != nullptr) {
+        BlockingWait(local_first_->Close());
+      } else {
+        cluster_->Close();
+      }
       if (own_node_ != nullptr) {
         Status stopped = own_node_->Stop();
         if (status.ok()) {
@@ -488,6 +521,7 @@ class MountServiceImpl final : public MountService {
         RemoveRunRecord(places_.data_directory);
       }
       cluster_.reset();
+      local_first_.reset();
       own_node_.reset();
     }
     return status;
@@ -500,12 +534,14 @@ class MountServiceImpl final : public MountService {
   SlowLog slow_log_;
   std::unique_ptr<node::Node> node_;       // one of the two
   std::unique_ptr<NodeService> own_node_;  // of the cluster, where this machine is one
-  std::unique_ptr<ClusterStore> cluster_;
+  std::unique_ptr<ClusterStore> cluster_;  // a cluster mount has one of these two
+  std::unique_ptr<journal::LocalFirstClient> local_first_;
   std::unique_ptr<fs::Vfs> vfs_;
   std::unique_ptr<fs::FuseMount> mount_;
   std::optional<StatusParts> status_;
   std::optional<ops::StoreAdmin> store_admin_;
   std::optional<FilesystemAdmin> filesystem_admin_;
+  std::optional<JournalAdmin> journal_admin_;
   std::optional<CopyAdmin> copy_admin_;
   std::optional<MountObservation> observation_;
   std::optional<ProcessAdmin> process_admin_;

@@ -15,6 +15,7 @@
 #include <thread>
 
 #include "fs/fuse/fuse_options.h"
+#include "tools/admin/commands/sync_command.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
@@ -242,8 +243,14 @@ Status Umount(const std::string& mountpoint, const UmountOptions& options) {
     mount->source = DataDirectoryOf(*mount);
   }
   const auto record = ReadRunRecord(mount->source);
+  const std::string unsent = !options.force && record.has_value() && record->DaemonLives()
+                                 ? DescribeUnsentChanges(mount->source)
+                                 : "";
   Status status = options.force ? UmountForcibly(*mount, record, options)
                                 : UmountGently(*mount, record, options);
+  if (status.ok() && !unsent.empty()) {
+    PrintError("kvfs umount", unsent);
+  }
   // What an earlier daemon left below it (see doc/guides/mounting.md). Its own daemon does this
   // too, if it still can.
   const auto below = MountAt(ReadMounts(), path);

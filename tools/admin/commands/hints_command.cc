@@ -36,6 +36,7 @@ json HintsJson(const NodeAnswer& answer) {
           {"chunks_bound", hints.chunks_bound()},
           {"unmerged_keys", hints.unmerged_keys()},
           {"unmerged_is_more", hints.unmerged_is_more()},
+          {"unmerged_changes", hints.unmerged_changes()},
           {"behind", behind}};
 }
 

@@ -76,8 +76,15 @@ Result<std::vector<Change>> ChangesOf(const PlanFlags& flags, const ring::Layout
       changes.push_back(std::move(change));
     }
   }
+  if (!flags.replicas.empty()) {
+    for (const ring::Datacentre& datacentre : layout.spec().datacentres) {
+      changes.push_back({.kind = Change::Kind::kSetDatacentre,
+                         .datacentre = {datacentre.name, ring::kReplicasOnAllNodes}});
+    }
+  }
   if (changes.empty()) {
-    return Status::InvalidArgument("no change was given; pass --add, --set, --replace or --remove");
+    return Status::InvalidArgument(
+        "no change was given; pass --add, --set, --replace, --remove or --replicas");
   }
   return changes;
 }
@@ -109,6 +116,11 @@ Result<Staged> Stage(Asker* asker, const PlanFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const auto response, asker->Ask(request));
   KVFS_ASSIGN_OR_RETURN(ring::Layout layout, ring::DecodeLayout(response.ring().layout()));
   KVFS_ASSIGN_OR_RETURN(std::vector<Change> changes, ChangesOf(flags, layout));
+  request.mutable_journal();  // nodes of older releases refuse this
+  if (const auto journal = asker->Ask(request);
+      journal.ok() && !journal->journal().mode().empty()) {
+    ring::KeepFullReplicas(layout.spec(), &changes);
+  }
   KVFS_ASSIGN_OR_RETURN(ring::Plan plan, ring::PlanChange(layout, changes));
   return Staged{std::move(layout), std::move(changes), std::move(plan)};
 }
@@ -233,6 +245,10 @@ Result<int> ApplyCommand(const AdminFlags& flags, const PlanFlags& plan_flags, b
     one->set_datacentre(change.member.datacentre);
     one->set_zone(change.member.zone);
     one->set_replaced(change.replaced);
+    if (change.kind == Change::Kind::kSetDatacentre) {
+      one->set_datacentre(change.datacentre.name);
+      one->set_replicas(change.datacentre.replication_factor);
+    }
   }
   KVFS_ASSIGN_OR_RETURN(const auto response, asker->Ask(request));
   const uint64_t number = response.apply().layout_number();

@@ -2,6 +2,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_journal.h"
 
 namespace kvfs::tools {
 
@@ -112,6 +113,9 @@ json ToJson(const admin::StatusResponse& status) {
   if (status.has_cluster()) {
     out["cluster"] = ClusterJson(status.cluster());
   }
+  if (status.has_journal()) {
+    out["journal"] = JournalJson(status.journal());
+  }
   if (status.has_filesystem()) {
     out["filesystem"] = FilesystemJson(status.filesystem());
   }
@@ -162,6 +166,7 @@ json ToJson(const admin::ExplainResponse& explain) {
           {"exclusive_bytes", explain.exclusive_bytes()},
           {"dirty_bytes", explain.dirty_bytes()},
           {"nodes", std::vector<uint64_t>(explain.nodes().begin(), explain.nodes().end())},
+          {"holders", std::vector<uint64_t>(explain.holders().begin(), explain.holders().end())},
           {"links", std::vector<std::string>(explain.links().begin(), explain.links().end())},
           {"epoch_number", explain.epoch_number()},
           {"epoch_node", explain.epoch_node()},

@@ -5,6 +5,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
@@ -152,7 +153,8 @@ std::string ToText(const admin::StatusResponse& status) {
   if (status.has_cluster()) {
     const std::string mount = facts.Text();
     const bool is_known = status.cluster().partitions() > 0;  // else there are warnings alone
-    return mount + (mount.empty() || !is_known ? "" : "\n") + ClusterText(status);
+    return mount + (mount.empty() || !is_known ? "" : "\n") + ClusterText(status) +
+           (status.has_journal() ? JournalText(status.journal()) : "");
   }
   const auto& store = status.store();
   facts.Heading("Store");
@@ -230,6 +232,9 @@ std::string ToText(const admin::ExplainResponse& explain) {
                            Count(explain.epoch_node()) + ", transaction " + Count(explain.seq())));
   if (!explain.nodes().empty()) {
     facts.Add("on nodes", NodeList(explain.nodes()));
+  }
+  if (!explain.holders().empty()) {
+    facts.Add("already on nodes", NodeList(explain.holders()));
   }
   for (const auto& version : explain.versions()) {
     facts.Add("version", "[" + Count(version.epoch()) + ", " + Count(version.counter()) + "]" +

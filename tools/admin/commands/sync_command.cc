@@ -1,0 +1,130 @@
+#include "tools/admin/commands/sync_command.h"
+
+#include <algorithm>
+#include <chrono>
+#include <thread>
+
+#include "kvcore/base/plural.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/admin/render/print.h"
+#include "tools/admin/render/render_journal.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/terminal.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr double kUmountSyncSeconds = 3;
+
+Result<admin::JournalStatus> AskForJournal(const std::string& data_directory, bool flush) {
+  ops::AdminRequest request;
+  request.mutable_journal()->set_flush(flush);
+  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
+  return response.journal();
+}
+
+Result<bool> IsLocalFirst(const std::string& data_directory) {
+  ops::AdminRequest request;
+  request.mutable_config();
+  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
+  return std::ranges::any_of(response.config().options(), [](const admin::ConfigOption& option) {
+    return option.name() == "local_first" && option.value() == "true";
+  });
+}
+
+struct SyncOutcome {
+  admin::JournalStatus journal;
+  int64_t flushed_millis = 0;
+
+  // Later changes do not count, or a program that keeps writing would prevent an end.
+  bool IsBehind(const admin::JournalPeer& peer) const {
+    return peer.behind_changes() > 0 && peer.behind_since_millis() <= flushed_millis;
+  }
+};
+
+Result<SyncOutcome> AwaitReachablePeers(const std::string& data_directory, double timeout_seconds) {
+  using std::chrono::steady_clock;
+  const auto began = steady_clock::now();
+  SyncOutcome outcome;
+  KVFS_ASSIGN_OR_RETURN(outcome.journal, AskForJournal(data_directory, /*flush=*/true));
+  outcome.flushed_millis = std::chrono::duration_cast<std::chrono::milliseconds>(
+                               std::chrono::system_clock::now().time_since_epoch())
+                               .count();
+  ProgressLine line;
+  for (uint64_t total = 0;;) {
+    bool is_waiting = false;
+    uint64_t left = 0;
+    for (const admin::JournalPeer& peer : outcome.journal.peers()) {
+      if (peer.is_reachable() && outcome.IsBehind(peer)) {
+        is_waiting = true;
+        left = std::max(left, peer.behind_bytes());
+      }
+    }
+    const std::chrono::duration<double> took = steady_clock::now() - began;
+    if (!is_waiting || (timeout_seconds > 0 && took.count() >= timeout_seconds)) {
+      line.Clear();
+      return outcome;
+    }
+    total = std::max(total, left);
+    line.Show("sending changes: " + ProgressText(total - left, total, total - left, took.count()));
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    KVFS_ASSIGN_OR_RETURN(outcome.journal, AskForJournal(data_directory, /*flush=*/false));
+  }
+}
+
+}  // namespace
+
+Result<int> SyncCommand(const SyncFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const std::string data_directory, LocateStore(flags.mountpoint));
+  KVFS_ASSIGN_OR_RETURN(const bool is_local_first, IsLocalFirst(data_directory));
+  if (!is_local_first) {
+    return Status::InvalidArgument(
+        "the filesystem of " + data_directory +
+        " is not mounted with -o local_first; use sync(1), or `kvfs-admin wait-converged` to wait "
+        "for all replicas");
+  }
+  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome,
+                        AwaitReachablePeers(data_directory, flags.timeout_seconds));
+  const bool is_everywhere = std::ranges::none_of(
+      outcome.journal.peers(), [&](const auto& peer) { return outcome.IsBehind(peer); });
+  if (flags.json) {
+    nlohmann::json out = JournalJson(outcome.journal);
+    out["synced"] = is_everywhere;
+    PrintJson(out);
+  } else {
+    for (const admin::JournalPeer& peer : outcome.journal.peers()) {
+      PrintLine(PeerLagText(peer));
+    }
+    PrintLine(is_everywhere ? "All machines have the changes of this one."
+                            : "Some machines lack changes; they get them when they reach a machine "
+                              "that has them.");
+  }
+  return is_everywhere ? kExitOk : kExitProblems;
+}
+
+std::string DescribeUnsentChanges(const std::string& data_directory) {
+  if (const auto is_local_first = IsLocalFirst(data_directory);
+      !is_local_first.ok() || !*is_local_first) {
+    return "";
+  }
+  const auto outcome = AwaitReachablePeers(data_directory, kUmountSyncSeconds);
+  if (!outcome.ok()) {
+    return "";
+  }
+  std::string lines;
+  uint64_t only_here = UINT64_MAX;
+  for (const admin::JournalPeer& peer : outcome->journal.peers()) {
+    only_here = std::min(only_here, peer.behind_changes());
+    lines += peer.behind_changes() > 0 ? "\n  " + PeerLagText(peer) : "";
+  }
+  if (lines.empty()) {
+    return "";
+  }
+  return (only_here > 0 ? Plural(only_here, "change has", "changes have") +
+                              " not left this machine; mount again when another one is reachable"
+                        : "another machine has all changes, and passes them on to the rest") +
+         lines;
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,67 @@
+#include "tools/admin/render/render_journal.h"
+
+#include <array>
+#include <ctime>
+
+#include "kvcore/base/plural.h"
+#include "tools/common/cli/size.h"
+
+namespace kvfs::tools {
+namespace {
+
+std::string LocalTimeText(int64_t millis) {
+  const time_t seconds = millis / 1000;
+  tm local{};
+  std::array<char, 32> text{};
+  localtime_r(&seconds, &local);
+  return {text.data(), strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S", &local)};
+}
+
+}  // namespace
+
+nlohmann::json JournalJson(const admin::JournalStatus& journal) {
+  nlohmann::json peers = nlohmann::json::array();
+  for (const admin::JournalPeer& peer : journal.peers()) {
+    peers.push_back({{"node_id", peer.node_id()},
+                     {"is_reachable", peer.is_reachable()},
+                     {"behind_changes", peer.behind_changes()},
+                     {"behind_bytes", peer.behind_bytes()},
+                     {"behind_since_millis", peer.behind_since_millis()},
+                     {"ahead_changes", peer.ahead_changes()}});
+  }
+  return {
+      {"mode", journal.mode()}, {"unmerged_changes", journal.unmerged_changes()}, {"peers", peers}};
+}
+
+std::string PeerLagText(const admin::JournalPeer& peer) {
+  std::string text = "node " + std::to_string(peer.node_id()) + ": ";
+  text += peer.is_reachable() ? "" : "unreachable; ";
+  if (peer.behind_changes() == 0) {
+    text += "up to date";
+  } else {
+    text += "lacks " + Plural(peer.behind_changes(), "change") + " (" +
+            FormatSize(peer.behind_bytes()) + ")";
+    if (peer.behind_since_millis() != 0) {
+      text += " since " + LocalTimeText(peer.behind_since_millis());
+    }
+  }
+  if (peer.ahead_changes() > 0) {
+    text += "; has " + Plural(peer.ahead_changes(), "change") + " that this node lacks";
+  }
+  return text;
+}
+
+std::string JournalText(const admin::JournalStatus& journal) {
+  std::string text = "\nLocal-first changes\n";
+  if (journal.mode() == "catching-up") {
+    text += "  this node is catching up, so its mount waits for a majority\n";
+  } else if (journal.mode() == "remote") {
+    text += "  this node does not store all data, so its mount waits for a majority\n";
+  }
+  for (const admin::JournalPeer& peer : journal.peers()) {
+    text += "  " + PeerLagText(peer) + "\n";
+  }
+  return text + "  " + Plural(journal.unmerged_changes(), "change") + " not merged yet\n";
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,27 @@
+#include "tools/mount/journal_admin.h"
+
+#include "kvcore/ops/journal_status.h"
+#include "tools/mount/filesystem_admin.h"
+
+namespace kvfs::tools {
+
+Task<ops::AdminResponse> JournalAdmin::Handle(ops::AdminRequest request) {
+  if (request.journal().flush()) {
+    const std::function<Task<fs::Errno>()> nothing = []() -> Task<fs::Errno> {
+      co_return fs::Errno();
+    };
+    const fs::Errno committed = co_await vfs_->WhileStill(nothing);
+    if (!committed.ok()) {
+      co_return ops::ErrorResponse(FromErrno(committed).Annotate("cannot write buffered data"));
+    }
+    const Status synced = co_await journal_->Sync();
+    if (!synced.ok()) {
+      co_return ops::ErrorResponse(synced);
+    }
+  }
+  ops::AdminResponse response;
+  *response.mutable_journal() = ops::DescribeJournal(*journal_);
+  co_return response;
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,26 @@
+// What a local-first mount adds to its node's answer about the journal: it first commits the
+// writes that are still buffered. Thread-safe; borrows its arguments.
+#pragma once
+
+#include "fs/vfs/core/vfs.h"
+#include "kvcore/journal/replicator.h"
+#include "kvcore/ops/admin_service.h"
+
+namespace kvfs::tools {
+
+class JournalAdmin final : public ops::AdminHandler {
+ public:
+  JournalAdmin(journal::Replicator* journal, fs::Vfs* vfs) : journal_(journal), vfs_(vfs) {}
+
+  // Replaces the node's handler, which must be registered.
+  void RegisterWith(ops::AdminService* service) {
+    service->Replace(ops::AdminCommand::kJournal, this);
+  }
+  Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
+
+ private:
+  journal::Replicator* const journal_;
+  fs::Vfs* const vfs_;
+};
+
+}  // namespace kvfs::tools
