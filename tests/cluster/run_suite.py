@@ -36,6 +36,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kill", action="store_true", help="kill -9 one node after the other meanwhile")
     parser.add_argument("--long", action="store_true", help="skip it without KVFS_LONG=1")
+    parser.add_argument("--local-first", action="store_true", help="each mount is a node, with -o local_first")
     parser.add_argument("name", help="of the file: test_NAME.py")
     parser.add_argument("tests", nargs="*", help="only these of its tests")
     arguments = parser.parse_args()
@@ -43,6 +44,10 @@ def main():
     if arguments.long and not harness.LONG:
         harness.log("SKIPPED: it takes minutes; set KVFS_LONG=1")
         sys.exit(harness.SKIP)
+    file = os.path.join(harness.SOURCE, "tests/fuse", f"test_{arguments.name}.py")
+    if arguments.local_first:
+        sys.exit(subprocess.call([sys.executable, file, *arguments.tests],
+                                 env={**os.environ, "KVFS_TEST_LOCAL_FIRST": "1"}))
     cluster = cluster_harness.Cluster().start_all()
     cluster.wait_until_all_count()
     environment = dict(os.environ)
@@ -51,7 +56,6 @@ def main():
         # Tests wait for the locks of a killed mount. While nodes are away, so short a lease could run
         # out under a living one.
         environment["KVFS_TEST_MOUNT_OPTIONS"] += " -o lock_lease=6"
-    file = os.path.join(harness.SOURCE, "tests/fuse", f"test_{arguments.name}.py")
     with subprocess.Popen([sys.executable, file, *arguments.tests], env=environment) as tests:
         if arguments.kill:
             kills = kill_until_the_end(cluster, tests)

@@ -8,6 +8,7 @@ runs between its batches.
 Environment:
   KVFS_BIN         where kvfs, kvfs-admin and the test programs are
   KVFS_TEST_TMP    where data directories are made
+  KVFS_TEST_LOCAL_FIRST=1  every mount is local-first, in a cluster of its own with two more nodes
   KVFS_TEST_MOUNT_OPTIONS  for every mount, before its own; tests/cluster runs these tests
                    on mounts of a cluster with it
   KVFS_TEST_LOCAL  1: no mount at all, the tests run on a plain directory; what
@@ -34,10 +35,12 @@ SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file_
 BIN = os.environ.get("KVFS_BIN", os.path.join(SOURCE, "build/dev/bin"))
 TMP = os.environ.get("KVFS_TEST_TMP", "/var/tmp")
 MOUNT_OPTIONS = os.environ.get("KVFS_TEST_MOUNT_OPTIONS", "").split()
-ON_CLUSTER = "--peers" in MOUNT_OPTIONS
+LOCAL_FIRST = os.environ.get("KVFS_TEST_LOCAL_FIRST") == "1"
+ON_CLUSTER = "--peers" in MOUNT_OPTIONS or LOCAL_FIRST
 LONG = os.environ.get("KVFS_LONG") == "1"
 PREFIX = "kvfs-test."
 SKIP = 77
+_peers = {}  # with LOCAL_FIRST: data directory of a mount -> base of its two other nodes
 
 
 def binary(name):
@@ -231,6 +234,8 @@ class Mount:
                 self.options = file.read().split("\n")
         command = [*self.on, binary("kvfs"), "mount", "--foreground", "--data", self.data,
                    self.path, *MOUNT_OPTIONS, *self.options]
+        if LOCAL_FIRST:
+            command += ["--listen", self._address(1), "-o", "local_first,lock_lease=6"]
         with open(self.log, "a") as output:
             child = subprocess.Popen(command, stdin=subprocess.DEVNULL,
                                      stdout=output, stderr=output, start_new_session=True, cwd="/")
@@ -247,7 +252,27 @@ class Mount:
 
         wait_for("the mount to answer", answers, timeout)
         self._child = child
+        if LOCAL_FIRST and self.data not in _peers:
+            self._start_peers()
         return self
+
+    def _address(self, node):
+        """Each store has a loopback address of its own, so that no ports need to be reserved."""
+        digest = hashlib.sha256(self.data.encode()).digest()
+        return f"127.{1 + digest[0] % 254}.{digest[1]}.{1 + digest[2] % 254}:{7100 + node}"
+
+    def _start_peers(self):
+        base = _peers[self.data] = make_base()
+        for node in (2, 3):
+            with open(os.path.join(base, f"{node}.log"), "a") as output:
+                subprocess.Popen([binary("kvfsd"), "--data", os.path.join(base, str(node)), "--listen",
+                                  self._address(node), "--join", self._address(1)],
+                                 stdin=subprocess.DEVNULL, stdout=output, stderr=output, cwd="/")
+
+        def are_members():
+            return run([binary("kvfs"), "sync", self.path], check=False).stdout.count("up to date") == 2
+
+        wait_for("two more nodes to join", are_members, 120)
 
     def tail(self, lines=30):
         try:
@@ -316,6 +341,8 @@ class Mount:
 
     def close(self):
         tear_down(self.base)
+        if self.data in _peers:
+            tear_down(_peers.pop(self.data))
 
 
 class MountedTest(unittest.TestCase):

@@ -73,8 +73,8 @@ Edits::Edits(const NodeWorkloadParts& given) : NodeWorkload(given) {
 
 Task<void> Edits::Setup() {
   for (Mount& mount : mounts_) {
-    [[maybe_unused]] const fs::Errno started = co_await mount.vfs->Start(who_);
-    assert(started.ok());
+    [[maybe_unused]] const bool is_ready = co_await mount.Ready();
+    assert(is_ready);
   }
   for (uint64_t i = 0; i < kFiles * kChunks; ++i) {
     co_await Edit(&mounts_.front(), i / kChunks, i % kChunks, "first " + std::to_string(i));
@@ -83,7 +83,7 @@ Task<void> Edits::Setup() {
 
 Task<void> Edits::Close() {
   for (Mount& mount : mounts_) {
-    (void)(co_await mount.vfs->Stop()).ok();
+    co_await mount.Stop();
   }
 }
 
@@ -127,7 +127,12 @@ Task<void> Edits::Settle(Mount* mount) {
 Task<void> Edits::Step(int client, int number) {
   Mount* const mount = &mounts_[static_cast<size_t>(client)];
   const uint64_t what = Uniform(random(), 10);
-  co_await env::SleepFor(mount->env.scheduler, static_cast<int64_t>(Uniform(random(), 2'000'000)));
+  co_await env::SleepFor(&parts().cluster->world().scheduler(),
+                         static_cast<int64_t>(Uniform(random(), 2'000'000)));
+  const bool is_ready = co_await mount->Ready();
+  if (!is_ready) {
+    co_return;
+  }
   if (client == 0 && number % 10 == 0) {
     co_await Part();
   } else if (what == 0) {
@@ -197,6 +202,12 @@ Task<Status> Edits::CheckReferences(Mount* mount) {
 }
 
 Task<std::string> Edits::Check() {
+  for (Mount& mount : mounts_) {
+    const bool is_ready = co_await mount.Ready();
+    if (!is_ready) {
+      co_return "a mount does not start";
+    }
+  }
   co_await env::SleepFor(mounts_.front().env.scheduler, 30'000'000);  // for drops that wait
   const Status checked = co_await CheckReferences(&mounts_.front());
   co_return checked.ok() ? std::string() : checked.ToString();

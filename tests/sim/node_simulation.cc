@@ -49,7 +49,9 @@ env::sim::FaultPlan DrawPlan(const NodeSimulationOptions& options, const SimNode
 
 // In a blackout it matters whether partitions have their disks in common.
 size_t MembersOf(const NodeSimulationOptions& options) {
-  return options.two_sites ? 5 : options.blackouts && options.seed % 2 == 0 ? 6 : 3;
+  return options.two_sites                                                               ? 5
+         : options.blackouts && options.seed % 2 == 0 && options.local_first_mounts == 0 ? 6
+                                                                                         : 3;
 }
 
 bool MayLackChunks(node::ClusterNode* node) {
@@ -70,11 +72,14 @@ NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeN
                    node->chunks.max_hints = kFewHints;
                  }
                }),
-      workload_(make({.cluster = &cluster_,
-                      .random = &random_,
-                      .clients = options.clients,
-                      .syncs = options.blackouts,
-                      .near = options.two_sites && options.seed % 2 == 0 ? "site1" : ""})),
+      workload_(make(
+          {.cluster = &cluster_,
+           .random = &random_,
+           .clients = options.clients,
+           .syncs = options.blackouts || (options.power_fails && options.local_first_mounts > 0),
+           .near = options.two_sites && options.seed % 2 == 0 ? "site1" : "",
+           .local_first_mounts = options.local_first_mounts,
+           .disks_work = !options.bad_disks})),
       tasks_(&cluster_.world().scheduler()),
       reshaper_(&cluster_, &random_, 3),
       nemesis_(&cluster_.world(), DrawPlan(options, cluster_, random_),
@@ -88,6 +93,9 @@ void NodeSimulation::Killed(size_t number) {
   holds_alone_.erase(number);
   if (node != nullptr && HoldsAlone(node)) {
     holds_alone_.insert(number);
+  }
+  if (node != nullptr) {
+    has_unmerged_records_[number] = node->journal()->HasUnmergedRecords();
   }
   cluster_.Killed(number);
 }
@@ -118,7 +126,9 @@ void NodeSimulation::LostPower(size_t number) {
 }
 
 void NodeSimulation::Started(size_t number) {
-  if (options_.wipe && MayForget(number) && Happens(random_, 0.3)) {
+  // Synced records survive a power loss, but not the loss of their only disk.
+  if (options_.wipe && MayForget(number) && !has_unmerged_records_[number] &&
+      Happens(random_, 0.3)) {
     has_forgotten_.insert(number);
     cluster_.LoseDisk(number);
     ++wiped_;
@@ -142,6 +152,7 @@ std::string NodeSimulation::Run() {
     tasks_.Start(Client(client));
   }
   if (options_.reshape) {
+    reshaper_.keeps_full_replicas = options_.local_first_mounts > 0;
     tasks_.Start(reshaper_.Run(&quiet_));
   }
   const int64_t end = Now() + kMinute + options_.operations * kSecond;
@@ -238,7 +249,8 @@ std::string NodeSimulation::WhatIsLeft() {
   for (size_t node = 0; node < hints.size(); ++node) {
     left += "; node " + std::to_string(node + 1) + " has " +
             std::to_string(hints[node].unmerged_keys()) + " branches and " +
-            std::to_string(hints[node].chunks()) + " hinted chunks";
+            std::to_string(hints[node].chunks()) + " hinted chunks and " +
+            std::to_string(hints[node].unmerged_changes()) + " unmerged records";
   }
   for (const auto& partition : comparison->partitions()) {
     left += "; the replicas of partition " + std::to_string(partition.partition()) + " differ";

@@ -25,6 +25,7 @@ struct NodeSimulationOptions {
   bool blackouts = false;    // of all nodes at once, and not of their clients
   bool bad_disks = false;    // they are full, fail, or flip bits
   bool two_sites = false;    // datacentres of three nodes and of two; not with `reshape`
+  size_t local_first_mounts = 0;  // of the clients, on the first nodes
 };
 
 class NodeSimulation {
@@ -68,6 +69,7 @@ class NodeSimulation {
   int done_ = 0;
   int wiped_ = 0;
   std::set<size_t> holds_alone_;    // of the dead nodes, those that held something that way
+  std::map<size_t, bool> has_unmerged_records_;  // when the node last died
   std::set<size_t> has_forgotten_;  // at some time
   bool quiet_ = false;
   uint64_t trace_hash_ = 0;

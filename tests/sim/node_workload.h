@@ -19,6 +19,8 @@ struct NodeWorkloadParts {
   bool syncs = false;  // whatever is not synced may be lost
   // The datacentre of the clients' second machine, if mounts there write at local-quorum.
   std::string near;
+  size_t local_first_mounts = 0;  // the first so many mounts are
+  bool disks_work = true;
 };
 
 class NodeWorkload {

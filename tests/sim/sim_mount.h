@@ -1,38 +1,49 @@
-// SimMount: a mount without a kernel, on one of the two machines that simulated nodes have for
-// their clients. Owned by a workload, which starts and stops its Vfs. Single-threaded.
+// SimMount: a mount without a kernel. A quorum mount runs on one of the two machines that simulated
+// nodes have for their clients. A local-first mount runs on a node and dies with it. Owned by a
+// workload. Single-threaded.
 #pragma once
 
 #include <memory>
 
 #include "fs/vfs/core/vfs.h"
-#include "kvcore/node/sim_nodes_test_support.h"
+#include "kvcore/journal/local_first_client.h"
 #include "tests/sim/node_workload.h"
 
 namespace kvfs::sim {
 
-struct SimMount {
-  SimMount(const NodeWorkloadParts& parts, size_t number)
-      : client(parts.cluster->AnotherClient(number % 2, OptionsAt(parts, number % 2))),
-        env(parts.cluster->world().machine(parts.cluster->nodes() + number % 2).env()) {
-    fs::VfsOptions options;
-    options.is_shared = true;
-    options.orphan_grace_micros = 60'000'000;
-    options.sweep_micros = 40'000'000;  // so that sweeps meet with all else
-    vfs = fs::Vfs::Create(options, client, env);
-  }
+class SimMount {
+ public:
+  // Local-first if `parts` says so for this number; then it runs on the node of the same number.
+  SimMount(const NodeWorkloadParts& parts, size_t number);
 
-  static client::ClusterClientOptions OptionsAt(const NodeWorkloadParts& parts, size_t machine) {
-    client::ClusterClientOptions options = node::test::SimNodes::ClientOptions();
-    if (machine == 1 && !parts.near.empty()) {
-      options.write_level = client::Level::kLocalQuorum;
-      options.coordinator.datacentre = parts.near;
-    }
-    return options;
-  }
+  static client::ClusterClientOptions OptionsAt(const NodeWorkloadParts& parts, size_t machine);
 
-  client::ClusterClient* client;
+  // Starts the mount, or starts it again if its node has died. Returns whether it is usable.
+  Task<bool> Ready();
+  // Stops it. Ready() starts a local-first mount again.
+  Task<void> Stop();
+
+  bool is_local_first() const { return is_local_first_; }
+  // How often it was started.
+  int starts() const { return starts_; }
+  // The node of a running local-first mount, also if that has died. Else null.
+  node::ClusterNode* node() const { return node_; }
+
+  client::Client* client = nullptr;
   env::Env env;
   std::unique_ptr<fs::Vfs> vfs;
+  journal::LocalFirstOptions local_first_options;
+
+ private:
+  Task<bool> OpenOnNode();
+
+  node::test::SimNodes* cluster_;
+  size_t number_;
+  bool is_local_first_;
+  int starts_ = 0;
+  node::ClusterNode* node_ = nullptr;
+  std::unique_ptr<client::InodeReserve> reserve_;
+  std::unique_ptr<journal::LocalFirstClient> local_first_;
 };
 
 }  // namespace kvfs::sim

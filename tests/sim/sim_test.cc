@@ -22,6 +22,7 @@
 #include "tests/sim/node_simulation.h"
 #include "tests/sim/own_files.h"
 #include "tests/sim/registers.h"
+#include "tests/sim/repositories.h"
 #include "tests/sim/sets.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/trees.h"
@@ -167,8 +168,9 @@ void Register(const std::string& name, SimRun run) {
 }
 
 // On whole nodes: as they are, and with each kind of trouble more.
+// `has_local_first`: all mounts are local-first or, in every second seed, all but one.
 template <typename Kind>
-void RegisterOnNodes(const std::string& name, SimRun run) {
+void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first = false) {
   const std::pair<std::string, NodeSimulationOptions> troubles[] = {
       {"", {}},
       {"LostDisks", {.wipe = true}},
@@ -180,10 +182,11 @@ void RegisterOnNodes(const std::string& name, SimRun run) {
       {"AllAtOnce", {.reshape = true, .wipe = true, .power_fails = true, .bad_disks = true}}};
   for (const auto& [trouble, its_options] : troubles) {
     run.seeds = SeedsOf(run, its_options.reshape ? 2 : 4);  // these take longer than others
-    run.run = [base = its_options](const SimulationOptions& given) {
+    run.run = [base = its_options, has_local_first](const SimulationOptions& given) {
       NodeSimulationOptions options = base;
       options.seed = given.seed;
       options.operations = given.operations;
+      options.local_first_mounts = has_local_first ? options.clients - given.seed % 2 : 0;
       NodeSimulation simulation(
           options, [](const NodeWorkloadParts& parts) { return std::make_unique<Kind>(parts); });
       Told told = Run(&simulation);
@@ -258,5 +261,8 @@ int main(int argc, char** argv) {
   kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("Trees", run);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("Edits", run);
   kvfs::sim::RegisterOnNodes<kvfs::sim::OwnFiles>("OwnFiles", run);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("LocalFirstTrees", run, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("LocalFirstEdits", run, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("LocalFirstRepositories", run, true);
   return RUN_ALL_TESTS();
 }

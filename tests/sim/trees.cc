@@ -30,9 +30,9 @@ Trees::Trees(const NodeWorkloadParts& given) : NodeWorkload(given) {
 
 Task<void> Trees::Setup() {
   for (Mount& mount : mounts_) {
-    const fs::Errno started = co_await mount.vfs->Start(who_);
-    if (!started.ok()) {
-      std::fprintf(stderr, "a mount does not start: errno %d\n", started.value());
+    const bool is_ready = co_await mount.Ready();
+    if (!is_ready) {
+      std::fprintf(stderr, "a mount does not start\n");
       std::abort();
     }
   }
@@ -40,7 +40,7 @@ Task<void> Trees::Setup() {
 
 Task<void> Trees::Close() {
   for (Mount& mount : mounts_) {
-    (void)(co_await mount.vfs->Stop()).ok();
+    co_await mount.Stop();
   }
 }
 
@@ -159,6 +159,18 @@ Task<void> Trees::ChangeDirectories(Mount* mount) {
 
 Task<void> Trees::Step(int client, int number) {
   Mount* const mount = &mounts_[static_cast<size_t>(client)];
+  const int starts = mount->starts();
+  const bool is_ready = co_await mount->Ready();
+  if (mount->starts() != starts) {  // it no longer knows their inode numbers
+    std::ranges::move(std::exchange(mount->files, {}), std::back_inserter(mount->earlier_files));
+  }
+  if (mount->is_local_first()) {  // its operations take no time, so the faults would pass it by
+    co_await env::SleepFor(&parts().cluster->world().scheduler(),
+                           static_cast<int64_t>(Uniform(random(), 500'000)));
+  }
+  if (!is_ready) {
+    co_return;
+  }
   const uint64_t what = Uniform(random(), 10);
   if (what < 3) {
     co_await ChangeDirectories(mount);
@@ -292,7 +304,9 @@ std::string Trees::Compare(const Tree& tree) const {
     }
   }
   for (const Mount& mount : mounts_) {
-    for (const OwnFile& file : mount.files) {
+    std::vector<OwnFile> files = mount.files;
+    files.insert(files.end(), mount.earlier_files.begin(), mount.earlier_files.end());
+    for (const OwnFile& file : files) {
       if (!held.contains(file.content)) {
         return file.name + " is lost, or not what was written last: " + file.content.substr(0, 20);
       }
@@ -302,6 +316,12 @@ std::string Trees::Compare(const Tree& tree) const {
 }
 
 Task<std::string> Trees::Check() {
+  for (Mount& mount : mounts_) {
+    const bool is_ready = co_await mount.Ready();
+    if (!is_ready) {
+      co_return "a mount does not start";
+    }
+  }
   Tree first;
   for (size_t i = 0; i < mounts_.size(); ++i) {
     Tree tree;

@@ -35,6 +35,7 @@ class Trees final : public NodeWorkload {
   struct Mount : SimMount {
     using SimMount::SimMount;
     std::vector<OwnFile> files;  // of which is known what they are
+    std::vector<OwnFile> earlier_files;  // the same, from before it was started again
   };
   using Tree = std::map<std::string, std::string>;  // path -> "dir", or what the file holds
 

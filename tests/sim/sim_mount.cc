@@ -1,0 +1,81 @@
+#include "tests/sim/sim_mount.h"
+
+#include "kvcore/node/local_first.h"
+
+namespace kvfs::sim {
+
+SimMount::SimMount(const NodeWorkloadParts& parts, size_t number)
+    : cluster_(parts.cluster), number_(number), is_local_first_(number < parts.local_first_mounts) {
+  if (!is_local_first_) {
+    client = cluster_->AnotherClient(number % 2, OptionsAt(parts, number % 2));
+    env = cluster_->world().machine(cluster_->nodes() + number % 2).env();
+  }
+}
+
+client::ClusterClientOptions SimMount::OptionsAt(const NodeWorkloadParts& parts, size_t machine) {
+  client::ClusterClientOptions options = node::test::SimNodes::ClientOptions();
+  if (machine == 1 && !parts.near.empty()) {
+    options.write_level = client::Level::kLocalQuorum;
+    options.coordinator.datacentre = parts.near;
+  }
+  return options;
+}
+
+Task<bool> SimMount::OpenOnNode() {
+  node_ = cluster_->node(number_);
+  if (node_ == nullptr) {
+    co_return false;
+  }
+  cluster_->Hold(node_);
+  env = node_->env();
+  reserve_ = std::make_unique<client::InodeReserve>(node_->store(), env.scheduler);
+  auto opened = co_await node::OpenLocalFirstClient(node_, reserve_.get(), local_first_options);
+  if (opened.ok()) {
+    local_first_ = std::move(*opened);
+    client = local_first_.get();
+  }
+  co_return opened.ok();
+}
+
+Task<bool> SimMount::Ready() {
+  if (vfs != nullptr && (!is_local_first_ || node_ == cluster_->node(number_))) {
+    co_return true;
+  }
+  bool is_started = true;
+  if (is_local_first_) {
+    co_await Stop();
+    is_started = co_await OpenOnNode();
+  }
+  if (is_started) {
+    fs::VfsOptions options;
+    options.is_shared = true;
+    options.orphan_grace_micros = 60'000'000;
+    options.sweep_micros = 40'000'000;  // so that sweeps meet with all else
+    vfs = fs::Vfs::Create(options, client, env);
+    const fs::Credentials owner{.uid = 1000, .gid = 1000, .umask = 022, .pid = 1};
+    is_started = (co_await vfs->Start(owner)).ok();
+  }
+  if (!is_started) {
+    co_await Stop();
+  }
+  starts_ += is_started ? 1 : 0;
+  co_return is_started;
+}
+
+Task<void> SimMount::Stop() {
+  if (vfs != nullptr) {
+    (void)(co_await vfs->Stop()).ok();
+    vfs.reset();
+  }
+  if (local_first_ != nullptr) {
+    co_await local_first_->Close();
+    local_first_.reset();
+    client = nullptr;
+  }
+  if (node_ != nullptr) {
+    reserve_.reset();
+    cluster_->Release(std::exchange(node_, nullptr));
+  }
+}
+
+}  // namespace kvfs::sim
