@@ -15,6 +15,7 @@ using client::Item;
 using Mode = Replicator::Mode;
 
 constexpr int64_t kTransferPollMicros = 5'000;
+constexpr int64_t kRetryMicros = 50'000;
 constexpr int64_t kLingerMicros = 2'000'000;
 constexpr int64_t kAwaitMajorityMicros = 5'000'000;
 
@@ -95,23 +96,31 @@ Task<Result<Journal::LockedView>> LocalFirstClient::LockCurrentView(Bytes pk) {
     co_return std::move(locked);
   }
   locked = Journal::LockedView();
+  const Attempt catch_up = [&] { return CatchUpKey(pk); };
   if (is_required) {
-    const Status reached = co_await RequireMajority();
-    KVFS_CO_RETURN_IF_ERROR(reached);
-  }
-  const Status refreshed = co_await CatchUpKey(pk);
-  if (is_required) {
+    const Status refreshed = co_await WithMajority(catch_up);
     KVFS_CO_RETURN_IF_ERROR(refreshed);
+  } else {
+    (void)(co_await catch_up()).ok();
   }
   co_return co_await LockView(pk);
 }
 
-Task<Status> LocalFirstClient::RequireMajority() {
+Task<Status> LocalFirstClient::WithMajority(const Attempt& attempt) {
   const std::function<bool()> reaches = [this] {
     return is_remote() || shared_.progress->ReachesMajority();
   };
-  const bool has_majority = co_await shared_.changed->Await(reaches, kAwaitMajorityMicros);
-  co_return has_majority ? Status::Ok() : NoMajorityError();
+  for (const int64_t deadline = Deadline();;) {
+    const bool has_majority = co_await shared_.changed->Await(reaches, kAwaitMajorityMicros);
+    if (!has_majority) {
+      co_return NoMajorityError();
+    }
+    Status status = co_await attempt();
+    if (status.code() != Code::kUnavailable || shared_.Now() >= deadline || shared_.is_closing()) {
+      co_return status;
+    }
+    co_await env::SleepFor(shared_.scheduler, kRetryMicros);
+  }
 }
 
 Task<Status> LocalFirstClient::CatchUpKey(Bytes pk) {
@@ -147,7 +156,14 @@ Task<Result<std::vector<std::optional<Item>>>> LocalFirstClient::GetMany(
       const Status merged = co_await MergeOwnRecords(key.pk);
       KVFS_CO_RETURN_IF_ERROR(merged);
     }
-    co_return co_await cluster_->GetMany(std::move(keys));
+    std::vector<std::optional<Item>> items;
+    const Attempt read = [&]() -> Task<Status> {
+      KVFS_CO_ASSIGN_OR_RETURN(items, co_await cluster_->GetMany(keys));
+      co_return Status::Ok();
+    };
+    const Status status = co_await WithMajority(read);
+    KVFS_CO_RETURN_IF_ERROR(status);
+    co_return items;
   }
   std::vector<std::optional<Item>> items(keys.size());
   std::vector<bool> is_read(keys.size());
@@ -174,7 +190,14 @@ Task<Result<client::ScanPage>> LocalFirstClient::Scan(Bytes pk, Bytes begin, Byt
   if (is_remote()) {
     const Status merged = co_await MergeOwnRecords(pk);
     KVFS_CO_RETURN_IF_ERROR(merged);
-    co_return co_await cluster_->Scan(std::move(pk), std::move(begin), std::move(end), limit);
+    client::ScanPage page;
+    const Attempt read = [&]() -> Task<Status> {
+      KVFS_CO_ASSIGN_OR_RETURN(page, co_await cluster_->Scan(pk, begin, end, limit));
+      co_return Status::Ok();
+    };
+    const Status status = co_await WithMajority(read);
+    KVFS_CO_RETURN_IF_ERROR(status);
+    co_return page;
   }
   KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked, co_await LockCurrentView(pk));
   co_return locked.view->Scan(begin, end, limit);
@@ -253,11 +276,14 @@ Task<CommitResult> LocalFirstClient::Submit(client::Commit commit) {
     is_strong |= locked->view->is_strong() || txn.set_strong.has_value();
   }
   if (mode != Mode::kLocal || is_strong) {
-    const Status reached = co_await RequireMajority();
-    if (!reached.ok()) {
-      co_return FailedCommit(reached);
-    }
-    co_return co_await SubmitToTrunk(&commit, is_strong);
+    CommitResult result;
+    const Attempt submit = [&]() -> Task<Status> {
+      result = co_await SubmitToTrunk(&commit, is_strong);
+      co_return result.status;
+    };
+    Status status = co_await WithMajority(submit);
+    result.status = std::move(status);
+    co_return result;
   }
   if (commit.needs_majority || commit.prefers_majority) {
     CommitResult result = FailedCommit(NoMajorityError());

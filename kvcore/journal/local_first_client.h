@@ -72,8 +72,10 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Task<Result<Journal::LockedView>> LockCurrentView(Bytes pk);
   // Brings the local trunk of the key up to date with a majority.
   Task<Status> CatchUpKey(Bytes pk);
-  // Waits briefly for a majority, because a link may just be coming up.
-  Task<Status> RequireMajority();
+  // Repeats `attempt` while it fails with kUnavailable, as it does in a layout change or a short
+  // outage. Gives up after a few seconds without a majority.
+  using Attempt = std::function<Task<Status>()>;
+  Task<Status> WithMajority(const Attempt& attempt);
   Task<Status> MergeOwnRecords(Bytes pk);
 
   Task<client::CommitResult> SubmitToJournal(const client::Commit* commit);

@@ -145,9 +145,17 @@ Task<Status> Replicator::Enable() {
 Task<Result<bool>> Replicator::Probe(env::NodeId node) {
   pb::FetchRequest request;
   request.set_probe(true);
-  Bytes body = request.SerializeAsString();
-  const Result<Bytes> answer =
-      co_await parts_.peers->Call(node, Method::kJournalProgress, std::move(body), kProbeMicros);
+  const Bytes body = request.SerializeAsString();
+  Result<Bytes> answer = Bytes();
+  // A node that joins changes the layout, and until both sides know that, calls are refused.
+  for (const int64_t deadline = shared_.Now() + 2 * kProbeMicros;;) {
+    answer = co_await parts_.peers->Call(node, Method::kJournalProgress, body, kProbeMicros);
+    if (answer.ok() || answer.status().code() == Code::kInvalidArgument ||
+        shared_.Now() >= deadline || shared_.is_closing()) {
+      break;
+    }
+    (void)co_await shared_.Sleep(kMaintainMicros / 20);
+  }
   const std::string name = "node " + std::to_string(node);
   if (answer.status().code() == Code::kInvalidArgument) {
     co_return Status::InvalidArgument(name + " does not support local_first (" +

@@ -474,6 +474,12 @@ TEST_F(LocalFirst, StrongDirectoryIsExact) {
   Write(kB, "strong/f", "at once");
   EXPECT_EQ(Read(kC, "strong/f"), "at once");
   Isolate(kA);
+  SimFiles on_a = Files(kA);
+  auto reading = on_a.Read("strong/f");
+  Sleep(4 * kSecond);
+  Heal();
+  EXPECT_TRUE(nodes_.Run(std::move(reading)).ok()) << "a short outage is waited out";
+  Isolate(kA);
   Sleep(3 * kSecond);
   EXPECT_EQ(Try(kA, &SimFiles::Write, "strong/f", "offline"), ETIMEDOUT);
 }
@@ -617,6 +623,15 @@ TEST(LocalFirstCluster, IsRefusedWithMoreNodesThanReplicas) {
   SimNodes nodes(5, 4);
   EXPECT_THAT(EnableOn(&nodes).message(), HasSubstr("--replicas all"));
   EXPECT_FALSE(nodes.node(0)->journal()->is_enabled());
+}
+
+TEST(LocalFirstCluster, AsksAgainIfTheFirstRequestFails) {
+  SimNodes nodes(5);
+  (void)nodes.world().bus().Partition({3});
+  auto enabling = nodes.node(0)->journal()->EnableCluster();
+  nodes.world().RunFor(2 * kSecond);
+  nodes.world().bus().MendAll();
+  EXPECT_TRUE(nodes.Run(std::move(enabling)).ok());
 }
 
 TEST(LocalFirstCluster, NeedsAllNodesOnce) {

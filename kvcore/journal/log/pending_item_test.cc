@@ -29,7 +29,7 @@ class PendingItemTest : public ::testing::Test {
   }
 
   std::vector<Bytes> VisibleOn(uint64_t trunk_seq, const Frontier& merged = {}) {
-    const versioning::VersionedValue trunk = {{kQuorumWrite}, {{kQuorumWrite, 0, false, "trunk"}}};
+    const versioning::VersionedValue trunk = {{{kQuorumWrite, 0, false, "trunk"}}, {kQuorumWrite}};
     replication::PkState state;
     state.seq = trunk_seq;
     std::vector<Bytes> values;
