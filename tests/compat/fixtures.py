@@ -19,6 +19,7 @@ import network  # noqa: E402
 from harness import binary, run  # noqa: E402
 
 RELEASES = os.path.join(HERE, "releases")
+FORMAT_4 = os.path.join(HERE, "formats", "4")
 CLUSTER_NAME = "compat"
 ENCRYPTION_KEY = "0123456789abcdef" * 4  # protects nothing but the fixture
 

@@ -13,7 +13,7 @@ import os
 import random
 import struct
 import sys
-from typing import Any
+from typing import Any, Callable
 
 import fixtures
 import harness
@@ -149,7 +149,8 @@ def record_backup(release: str) -> None:
         save(release, "backup", base, ["repository"], {"tree": tree})
 
 
-def diverge(cluster: Cluster, left: Mount, right: Mount) -> dict[str, Any]:
+def diverge(cluster: Cluster, left: Mount, right: Mount,
+            after_cut: Callable[[], None] = lambda: None) -> dict[str, Any]:
     """Populates a cluster, cuts machine 1 off, writes on both sides, and unmounts both."""
     populate(left.path)
     os.mkdir(os.path.join(left.path, "apart"))
@@ -160,14 +161,15 @@ def diverge(cluster: Cluster, left: Mount, right: Mount) -> dict[str, Any]:
                      if not path.startswith("apart")}
     cluster.admin(1, "wait-converged")
     cluster.network.partition([1], [node for node in cluster.addresses if node != 1])
+    after_cut()
     for side, mount in (("left", left), ("right", right)):
         put(os.path.join(mount.path, "apart/both"), f"{side}\n".encode(), 0)
         os.mkdir(os.path.join(mount.path, "apart", side))
         put(os.path.join(mount.path, "apart", side, "new"), chunks(side, 2))
         state[side] = describe(os.path.join(mount.path, "apart", side))
     os.unlink(os.path.join(right.path, "apart/deleted"))
-    hints = json.loads(cluster.admin(1, "hints", "--json"))
-    assert hints["nodes"][0]["unmerged_keys"] > 0, hints
+    hints = json.loads(cluster.admin(1, "hints", "--json"))["nodes"][0]
+    assert hints["unmerged_keys"] + hints.get("unmerged_changes", 0) > 0, hints
     left.stop()
     right.stop()
     return state

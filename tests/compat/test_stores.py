@@ -156,6 +156,13 @@ class Stores(unittest.TestCase):
             cluster.wait_until_all_count()
             self.check_merged(cluster, mounts, state)
 
+    def test_local_first_machines_with_unmerged_journals(self):
+        with fixtures.machines(2) as cluster:
+            state = fixtures.unpack(fixtures.FORMAT_4, "journals", cluster.base)
+            mounts = [fixtures.listening_mount(cluster, machine, "-o", "local_first") for machine in (1, 2)]
+            cluster.wait_until_all_count()
+            self.check_merged(cluster, mounts, state)
+
 
 if __name__ == "__main__":
     harness.main()

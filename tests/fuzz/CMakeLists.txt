@@ -13,7 +13,7 @@ target_compile_definitions(kvfs_fuzz_corpus_test PRIVATE
 
 add_executable(kvfs_make_corpus EXCLUDE_FROM_ALL make_corpus.cc)
 target_link_libraries(kvfs_make_corpus PRIVATE kvfs_flags kvfs_engine kvfs_ring kvfs_membership kvfs_transport
-  kvfs_replication)
+  kvfs_replication kvfs_journal)
 
 if(KVFS_FUZZ)
   add_custom_target(kvfs_fuzzers)

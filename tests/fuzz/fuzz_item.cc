@@ -29,6 +29,10 @@ void FuzzKey(ByteView input) {
   if (!key.ok()) {
     return;
   }
+  if (key->kind == KeyKind::kJournal) {
+    FUZZ_CHECK(replication::kJournalSpace + Bytes(key->ck) == input);
+    return;
+  }
   if (key->kind == KeyKind::kNodeLocal) {
     FUZZ_CHECK(replication::NodeLocalKey(key->ck) == input);
     return;

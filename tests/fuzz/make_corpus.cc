@@ -13,6 +13,8 @@
 #include "kvcore/engine/wal/batch_reader.h"
 #include "kvcore/engine/wal/log_writer.h"
 #include "kvcore/engine/wal/write_batch.h"
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/pending_item.h"
 #include "kvcore/membership/message.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/peers.h"
@@ -298,7 +300,48 @@ Bytes ReplicationInstall() {
          Replication(replication::Method::kPage, ask);
 }
 
+journal::pb::Record JournalRecord(uint64_t actor) {
+  journal::pb::Record record;
+  record.set_actor(actor);
+  record.set_counter(2);
+  record.set_order(5);
+  auto* dep = record.add_deps();
+  dep->set_actor(7);
+  dep->set_count(3);
+  auto* key = record.add_keys();
+  key->set_pk("directory");
+  key->mutable_seen()->set_seq(4);
+  auto* item = key->add_items();
+  item->set_ck("name");
+  item->set_value("value");
+  *item->add_context() = *dep;
+  record.add_puts()->set_id(Bytes(sizeof(replication::ChunkId), 'c'));
+  return record;
+}
+
+void MakeJournal(const std::filesystem::path& directory) {
+  const auto save_entry = [&](const char* name, const Bytes& key, const Bytes& value) {
+    Bytes input = "e";
+    PutLengthPrefixed(&input, key);
+    Save(directory, name, input + value);
+  };
+  journal::pb::FetchReply reply;
+  journal::PendingItem item;
+  for (const uint64_t actor : {8U, 9U}) {
+    const journal::pb::Record& record = *reply.add_records() = JournalRecord(actor);
+    journal::ApplyChange(record, {}, record.keys(0), record.keys(0).items(0), &item);
+  }
+  journal::pb::PendingDrop drop;
+  *drop.mutable_reference() = reply.records(0).puts(0);
+  Save(directory, "reply", "f" + reply.SerializeAsString());
+  save_entry("record", journal::RecordKey({8, 2}), reply.records(0).SerializeAsString());
+  save_entry("pending", TablePrefix(journal::Table::kPending), EncodePending(item));
+  save_entry("drop", TablePrefix(journal::Table::kDrop), drop.SerializeAsString());
+  save_entry("head", NumberKey(journal::Table::kHead, 8), journal::EncodePair(2, 300));
+}
+
 void MakeAll(const std::filesystem::path& root) {
+  MakeJournal(root / "journal");
   Save(root / "batch", "empty", Payload(0));
   Save(root / "batch", "all_tags", Payload(3));
   Save(root / "log", "small", Log(6, 0));

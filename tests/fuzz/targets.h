@@ -20,6 +20,7 @@ void FuzzRing(const uint8_t* data, size_t size);
 void FuzzWire(const uint8_t* data, size_t size);
 void FuzzReplication(const uint8_t* data, size_t size);
 void FuzzHttp(const uint8_t* data, size_t size);
+void FuzzJournal(const uint8_t* data, size_t size);
 
 struct Target {
   const char* name;  // the directory under corpus/
@@ -31,7 +32,7 @@ inline constexpr std::array kTargets = {
     Target{"blob", FuzzBlob},   Target{"manifest", FuzzManifest},
     Target{"item", FuzzItem},   Target{"ring", FuzzRing},
     Target{"wire", FuzzWire},   Target{"replication", FuzzReplication},
-    Target{"http", FuzzHttp},
+    Target{"http", FuzzHttp},   Target{"journal", FuzzJournal},
 };
 
 }  // namespace kvfs::fuzz

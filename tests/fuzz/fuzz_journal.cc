@@ -1,0 +1,59 @@
+// The journal's decoders; the first byte selects one. 'e' is a stored entry as a length-prefixed
+// key and a value, 'f' a reply of the record stream.
+#include "kvcore/base/coding.h"
+#include "kvcore/journal/log/entry_check.h"
+#include "kvcore/journal/log/pending_item.h"
+#include "tests/fuzz/check.h"
+#include "tests/fuzz/targets.h"
+
+namespace kvfs::fuzz {
+namespace {
+
+void FuzzJournalEntry(ByteView input) {
+  ByteView key;
+  if (GetLengthPrefixed(&input, &key)) {
+    const Status checked = journal::CheckEntry(key, input);
+    FUZZ_CHECK(checked.ok() || checked.code() == Code::kCorruption);
+  }
+}
+
+// A record that passes the check must never leave a pending item that cannot be read back.
+void FuzzFetchReply(ByteView input) {
+  journal::pb::FetchReply reply;
+  if (!reply.ParseFromArray(input.data(), static_cast<int>(input.size()))) {
+    return;
+  }
+  journal::PendingItem item;
+  for (const journal::pb::Record& record : reply.records()) {
+    if (!journal::CheckRecord(record).ok()) {
+      continue;
+    }
+    journal::Frontier deps;
+    for (const auto& dep : record.deps()) {
+      deps[dep.actor()] = dep.count();
+    }
+    for (const auto& key : record.keys()) {
+      for (const auto& change : key.items()) {
+        journal::ApplyChange(record, deps, key, change, &item);
+        const auto again = journal::DecodePending(journal::EncodePending(item));
+        FUZZ_CHECK(again.ok() && again->value == item.value);
+      }
+    }
+  }
+}
+
+}  // namespace
+
+void FuzzJournal(const uint8_t* data, size_t size) {
+  if (size == 0) {
+    return;
+  }
+  const ByteView input(reinterpret_cast<const char*>(data) + 1, size - 1);
+  if (data[0] == 'e') {
+    FuzzJournalEntry(input);
+  } else {
+    FuzzFetchReply(input);
+  }
+}
+
+}  // namespace kvfs::fuzz
