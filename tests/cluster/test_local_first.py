@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import random
+import re
 import shutil
 import sqlite3
 import subprocess
@@ -144,7 +145,10 @@ class Standing(LocalFirstTest):
         explained = json.loads(run([binary("kvfs-admin"), "explain", self.path(1, "train"), "--json"]).stdout)
         self.assertEqual(explained["holders"], [1])
         self.assertRegex(self.admin(1, "status"), r"node 3: unreachable; lacks \d+ changes")
-        self.assertRegex(self.admin(1, "metrics"), r'kvfs_journal_behind_bytes\{node="2"\} 1\d{6}')
+        metrics = self.admin(1, "metrics")
+        self.assertRegex(metrics, r'kvfs_journal_behind_bytes\{node="2"\} 1\d{6}')
+        manual = read(os.path.join(harness.SOURCE, "doc/reference/metrics.md"))
+        self.assertEqual(*(set(re.findall(r"kvfs_journal_\w+", text)) for text in (metrics, manual)))
 
         done = run([binary("kvfs"), "umount", self.path(1)])
         self.assertRegex(done.stdout, r"\d+ changes have not left this machine")

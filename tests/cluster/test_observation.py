@@ -246,6 +246,7 @@ class Observation(ObservationTest):
         for address in self.http:
             told |= set(re.findall(r"^# TYPE ([a-z_]+)", ask(address, "/metrics")[1], re.M))
         self.assertEqual(told - documented, set())
+        documented = {name for name in documented if "_journal_" not in name}  # see test_local_first.py
         # Some are told by a lone mount, or only after a minute.
         self.assertEqual(documented - told - {"kvfs_commits_total", "kvfs_commit_conflicts_total",
                                               "kvfs_antientropy_calm_age_seconds"}, set())

@@ -12,7 +12,7 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
     return std::ranges::find(commands, word) != commands.end();
   };
-  if (is_one_of({"clone", "mount", "snapshot", "umount"})) {
+  if (is_one_of({"clone", "mount", "snapshot", "sync", "umount"})) {
     return "kvfs";
   }
   if (is_one_of({"apply",          "backup",  "backups", "bench",      "checkpoint", "config",
