@@ -504,9 +504,10 @@ def copy_of_sources(test, destination, at_least=5000):
 
 # ---- running ----------------------------------------------------------------
 
-def require_mounting(program=binary("kvfs")):
+def require_mounting(program=None):
     """Ends the process if it cannot mount: as skipped, or as failed with CI=true, where a run that
     mounted nothing must not look green."""
+    program = program or binary("kvfs")
     if os.geteuid() != 0:
         reason = "mounting needs root"
     elif not os.path.exists("/dev/fuse"):
