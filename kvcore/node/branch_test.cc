@@ -111,6 +111,37 @@ class BranchTest : public ::testing::Test {
   ClusterClient* const far_;
 };
 
+class AfterPowerLoss : public BranchTest {
+ protected:
+  void ExpectWorkGoesOn(const std::vector<size_t>& lose_power, const std::set<env::NodeId>& away) {
+    ASSERT_TRUE(Submit(near_, {Put("dir", "old", "synced")}, /*sync=*/true).status.ok());
+    RunFor(100);
+    for (const size_t node : lose_power) {
+      cluster_.CutPower(node);
+    }
+    (void)cluster_.world().bus().Partition(away);
+    for (const size_t node : lose_power) {
+      cluster_.Start(node);
+    }
+    RunFor(1000);
+    EXPECT_EQ(Get(far_, "dir", "old"), "synced");
+    const int64_t began = cluster_.world().scheduler().NowMicros();
+    const CommitResult written = Submit(far_, Put("dir", "new", "offline"));
+    EXPECT_TRUE(written.status.ok() && written.degraded) << written.status.ToString();
+    EXPECT_LT(cluster_.world().scheduler().NowMicros() - began, 5'000'000);
+    Mend();
+    RunFor(30'000);
+    EXPECT_EQ(Get(near_, "dir", "new"), "offline");
+    ExpectAllAlike("dir");
+  }
+};
+
+TEST_F(AfterPowerLoss, ReplicaWorksAlone) { ExpectWorkGoesOn({0}, {2, 3}); }
+
+TEST_F(AfterPowerLoss, ReplicaDoesNotBlockASoundOne) { ExpectWorkGoesOn({0}, {3}); }
+
+TEST_F(AfterPowerLoss, TwoReplicasDoNotWaitForTheThird) { ExpectWorkGoesOn({0, 1, 2}, {3}); }
+
 // The trunk has no intent to carry out, and not because somebody else was faster.
 TEST_F(BranchTest, ACommitThatWasPreparedInABranchAndDecidedOnTheTrunkHappensWhole) {
   PrepareInBranchAndDecideOnTrunk(Put("prepared", "b", "2"));

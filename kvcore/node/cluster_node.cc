@@ -192,6 +192,9 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   replication::MajorityWatchOptions majority;
   majority.self = options_.self;
   majority.reach = options_.majority;
+  majority.is_recovering = [this](uint32_t partition) {
+    return replica_->store.IsRecovering(partition);
+  };
   majority_ = std::make_unique<replication::MajorityWatch>(majority, &*placement_, rpc_.get(),
                                                            env_.clock, env_.scheduler);
   former_homes_ = std::make_unique<FormerHomes>(

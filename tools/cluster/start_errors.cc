@@ -14,9 +14,7 @@ Status WithQuorumAdvice(const Status& error) {
   if (error.code() != Code::kUnavailable && error.code() != Code::kOutcomeUnknown) {
     return error;
   }
-  return {error.code(), error.message() +
-                            "; check that the other nodes are running and reachable (after a "
-                            "power loss, a replica cannot recover without them)"};
+  return {error.code(), error.message() + "; check that the other nodes are running and reachable"};
 }
 
 }  // namespace kvfs::tools

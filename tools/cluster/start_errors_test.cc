@@ -24,8 +24,7 @@ TEST(StartErrors, QuorumAdviceKeepsTheCause) {
   for (const Code code : {Code::kUnavailable, Code::kOutcomeUnknown}) {
     const Status advised = WithQuorumAdvice(Status(code, "the cause"));
     EXPECT_EQ(advised.code(), code);
-    EXPECT_THAT(advised.message(), AllOf(StartsWith("the cause; check that the other nodes"),
-                                         HasSubstr("power loss")));
+    EXPECT_THAT(advised.message(), StartsWith("the cause; check that the other nodes"));
   }
 }
 

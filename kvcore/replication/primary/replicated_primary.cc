@@ -97,7 +97,7 @@ ReplicatedPrimary::ReplicatedPrimary(const ReplicatedPrimaryOptions& options, co
           options.pusher, options.self, parts.peers, parts.scheduler,
           [this](const Reign& reign, const Epoch& promised) { EndReign(reign, promised); },
           [this](env::NodeId home, const Bytes& pk) { lagging_.Missed(home, pk); },
-          [this](uint32_t partition) { return KnowsOfNoMajority(partition); },
+          [this](uint32_t partition) { return FailedWithoutMajority(partition); },
           [this](env::NodeId home, bool is_full) { full_homes_.Note(home, is_full); }),
       tasks_(parts.scheduler) {
   const size_t count = size_t{1} << options.partition_bits;
@@ -459,6 +459,13 @@ bool ReplicatedPrimary::KnowsOfNoMajority(uint32_t partition) {
   return parts_.watch != nullptr && parts_.watch->KnowsOfNone(partition);
 }
 
+bool ReplicatedPrimary::FailedWithoutMajority(uint32_t partition) {
+  if (parts_.watch != nullptr) {
+    parts_.watch->OnFailure(partition);
+  }
+  return KnowsOfNoMajority(partition);
+}
+
 Status ReplicatedPrimary::NoQuorum(uint32_t partition) {
   AbsentReplicas absent = parts_.watch->AbsentFrom(partition);
   if (parts_.replica->store.IsRecovering(partition)) {
@@ -484,7 +491,7 @@ Task<pb::SubmitReply> ReplicatedPrimary::Submit(pb::SubmitRequest request, Realm
   }
   pb::SubmitReply reply = ReplyOf(decided);
   reply.set_time(time);
-  if (!reply.decided() && KnowsOfNoMajority(partition)) {
+  if (!reply.decided() && FailedWithoutMajority(partition)) {
     reply.set_no_majority(true);  // found out meanwhile
   }
   if (hold.ok() && hold->key->settled.has_value()) {
@@ -512,7 +519,7 @@ Task<pb::ReadReply> ReplicatedPrimary::Read(pb::ReadRequest request, Realm realm
     }
   }
   pb::ReadReply reply = ReadError(failed);
-  reply.set_no_majority(reply.no_majority() || KnowsOfNoMajority(partition));
+  reply.set_no_majority(reply.no_majority() || FailedWithoutMajority(partition));
   co_return reply;
 }
 

@@ -103,6 +103,8 @@ class ReplicatedPrimary {
   // were told.
   Task<bool> HandOver(env::NodeId home, Bytes pk);
   bool KnowsOfNoMajority(uint32_t partition);
+  // The same after a failed request, which makes this node look into it.
+  bool FailedWithoutMajority(uint32_t partition);
   // Returns the error for a partition without a quorum, naming the replicas that are absent.
   Status NoQuorum(uint32_t partition);
   uint32_t PartitionAt(ByteView pk) const;

@@ -16,14 +16,15 @@ constexpr int64_t kPingsPerSilence = 6;
 
 // One question to the homes of a partition, shared by who waits and who brings the answers.
 struct MajorityWatch::Asking {
-  Asking(Electorate its_electorate, env::NodeId its_self, env::Scheduler* scheduler)
+  Asking(Electorate its_electorate, env::NodeId self, env::NodeId its_vote,
+         env::Scheduler* scheduler)
       : electorate(std::move(its_electorate)),
-        self(its_self),
+        own_vote(its_vote),
         open(electorate.homes.size() - (electorate.Includes(self) ? 1 : 0)),
         over(scheduler) {}
 
   const Electorate electorate;
-  const env::NodeId self;
+  const env::NodeId own_vote;
   std::mutex mutex;  // guards the three below
   size_t open;       // that have not answered
   std::set<env::NodeId> sound;
@@ -41,7 +42,7 @@ struct MajorityWatch::Asking {
       sound.insert(home);
     }
     if (open == 0 || electorate.HasMajority(
-                         [&](env::NodeId one) { return one == self || sound.contains(one); })) {
+                         [&](env::NodeId one) { return one == own_vote || sound.contains(one); })) {
       over.Set(true);
     }
   }
@@ -85,7 +86,8 @@ Task<bool> MajorityWatch::AskHomes(uint32_t partition) {
     co_return true;
   }
   const int64_t began = Now();
-  const auto asking = std::make_shared<Asking>(electorate, options_.self, scheduler_);
+  const env::NodeId vote = OwnVote(partition);
+  const auto asking = std::make_shared<Asking>(electorate, options_.self, vote, scheduler_);
   for (const env::NodeId home : electorate.homes) {
     if (home != options_.self) {
       tasks_.Start(AskOne(home, partition, asking));
@@ -100,7 +102,7 @@ Task<bool> MajorityWatch::AskHomes(uint32_t partition) {
     absent = asking->absent;
   }
   std::lock_guard lock(mutex_);
-  const bool has_majority = reach_.Asked(partition, electorate, options_.self, sound, began, Now());
+  const bool has_majority = reach_.Asked(partition, electorate, vote, sound, began, Now());
   if (has_majority) {
     absent_.erase(partition);
   } else {
@@ -123,18 +125,39 @@ Task<void> MajorityWatch::AskInBackground(uint32_t partition) {
 
 bool MajorityWatch::KnowsOfNone(uint32_t partition) {
   const Electorate electorate = placement_->ElectorateOf(partition);
-  bool ask = false;
   {
     std::lock_guard lock(mutex_);
     if (!reach_.IsWithout(partition, electorate, options_.self, Now())) {
       return false;
     }
-    ask = !closing_ && reach_.IsDue(partition, Now()) && asking_.insert(partition).second;
   }
-  if (ask) {
-    tasks_.Start(AskInBackground(partition));
-  }
+  AskIfDue(partition);
   return true;
+}
+
+void MajorityWatch::OnFailure(uint32_t partition) {
+  // While all replicas are reachable, recovery is about to finish and is worth the wait.
+  const bool is_any_away =
+      std::ranges::any_of(placement_->HomesOf(partition), [this](env::NodeId node) {
+        return node != options_.self && detector_.HealthOf(node).is_unreachable;
+      });
+  if (is_any_away) {
+    AskIfDue(partition);
+  }
+}
+
+void MajorityWatch::AskIfDue(uint32_t partition) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (closing_ || !reach_.IsDue(partition, Now()) || !asking_.insert(partition).second) {
+      return;
+    }
+  }
+  tasks_.Start(AskInBackground(partition));
+}
+
+env::NodeId MajorityWatch::OwnVote(uint32_t partition) const {
+  return options_.is_recovering && options_.is_recovering(partition) ? 0 : options_.self;
 }
 
 Task<bool> MajorityWatch::IsWithout(uint32_t partition) {

@@ -24,6 +24,8 @@ struct MajorityWatchOptions {
   env::NodeId self = 0;
   ReachOptions reach;
   int64_t ask_micros = 300'000;  // what the homes get to answer
+  // Whether this node's replica of the partition may not vote. Empty: it always may.
+  std::function<bool(uint32_t partition)> is_recovering;
 };
 
 class MajorityWatch final : public Peers {
@@ -37,6 +39,9 @@ class MajorityWatch final : public Peers {
 
   // Whether it is known by now that no majority has answered for long. Asks them again meanwhile.
   bool KnowsOfNone(uint32_t partition);
+  // Call it when a request has failed for want of a majority. Replicas that are recovering look
+  // reachable, so only asking them tells that no majority is left.
+  void OnFailure(uint32_t partition);
   // Finds out; that may take as long as it takes to be sure.
   Task<bool> IsWithout(uint32_t partition);
   // Returns the other replicas that were absent when last asked; none if a majority answered.
@@ -49,6 +54,9 @@ class MajorityWatch final : public Peers {
   struct Asking;
 
   int64_t Now() { return clock_->MonotonicMicros(); }
+  // Returns this node's id if it counts towards a majority, else 0.
+  env::NodeId OwnVote(uint32_t partition) const;
+  void AskIfDue(uint32_t partition);
   // True: a majority answers.
   Task<bool> AskHomes(uint32_t partition);
   Task<void> AskOne(env::NodeId home, uint32_t partition, std::shared_ptr<Asking> asking);

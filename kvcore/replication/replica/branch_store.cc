@@ -30,7 +30,7 @@ Task<Result<BranchStore::Accepted>> BranchStore::Accept(pb::SubmitRequest reques
   Position position = 0;
   {
     auto guard = co_await replica_->Lock(partition);
-    KVFS_CO_RETURN_IF_ERROR(replica_->LoadPromiseIfServing(partition).status());
+    KVFS_CO_RETURN_IF_ERROR(replica_->CheckHasData(partition));
     KVFS_CO_RETURN_IF_ERROR(replica_->StateOf(request.pk()).status());
     KVFS_CO_RETURN_IF_ERROR(RefuseStrong(request.pk()));
     if (!realm.is_everything()) {
@@ -138,7 +138,7 @@ Task<Result<pb::ReadReply>> BranchStore::Read(pb::ReadRequest request, Realm rea
   Position position = 0;
   {
     auto guard = co_await replica_->Lock(partition);
-    KVFS_CO_RETURN_IF_ERROR(replica_->LoadPromiseIfServing(partition).status());
+    KVFS_CO_RETURN_IF_ERROR(replica_->CheckHasData(partition));
     KVFS_CO_RETURN_IF_ERROR(RefuseStrong(request.pk()));
     KVFS_CO_ASSIGN_OR_RETURN(const PkState state, replica_->StateOf(request.pk()));
     *reply.mutable_state() = ToProto(state);

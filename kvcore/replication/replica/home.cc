@@ -197,7 +197,8 @@ Task<Result<pb::ReadReply>> Home::Read(pb::ReadRequest request, Realm realm) {
   }
   const Position position = store_->LastPosition();
   guard.Release();
-  Status safe = co_await replica_->AwaitSafeToReply(partition, position, false);
+  // After a power loss this replica may serve an earlier state, whose chunks must still exist.
+  Status safe = co_await replica_->AwaitSafeToReply(partition, position, request.to_reclaim());
   KVFS_CO_RETURN_IF_ERROR(safe);
   co_return reply;
 }

@@ -177,6 +177,20 @@ TEST_F(HomeTest, AnswersForNothingThatMayBeLost) {
   EXPECT_TRUE(Must(replica.home.Promise(Partition() ^ 1, kFirst)).granted());
 }
 
+TEST_F(HomeTest, SyncsBeforeItAgreesToReclaiming) {
+  Replica replica(OfBoot("one"), &store_, &peers_, &env_);
+  EXPECT_TRUE(Must(replica.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());
+  EXPECT_TRUE(Must(replica.home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2"))).applied());
+  const uint64_t syncs = store_.syncs();
+  pb::ReadRequest read;
+  read.set_pk("pk");
+  EXPECT_TRUE(env_.Await(replica.home.Read(read)).ok());
+  EXPECT_EQ(store_.syncs(), syncs);
+  read.set_to_reclaim(true);
+  EXPECT_TRUE(env_.Await(replica.home.Read(read)).ok());
+  EXPECT_GT(store_.syncs(), syncs);
+}
+
 TEST_F(HomeTest, WhatIsIdleIsMadeDurableAndNoMoreAtStake) {
   Replica replica(OfBoot("one"), &store_, &peers_, &env_);
   EXPECT_TRUE(Must(replica.home.Apply(Entry({}, {kFirst, 1}, "1"))).applied());

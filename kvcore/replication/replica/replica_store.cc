@@ -20,6 +20,12 @@ Bytes PromiseKey(uint32_t partition) {
   return NodeLocalKey(name);
 }
 
+constexpr char kNewMarker[] = "new";  // Differs from every boot id.
+
+Status StillRecovering() {
+  return Status::Unavailable(std::string("the replica is ") + kRecoveringText);
+}
+
 }  // namespace
 
 StoreWrite PromiseWrite(uint32_t partition, const Epoch& epoch) {
@@ -39,7 +45,7 @@ Bytes UnsyncedKey(uint32_t partition) {
 StoreWrite RecoveringWrite(uint32_t partition) {
   StoreWrite write;
   write.key = UnsyncedKey(partition);
-  write.value = "new";  // Differs from every boot id.
+  write.value = kNewMarker;
   return write;
 }
 
@@ -125,6 +131,7 @@ Result<Epoch> ReplicaStore::LoadPromise(uint32_t partition) {
     }
     here.marked = mark.ok() && *mark == options_.boot_id;
     here.recovering = mark.ok() && !here.marked;
+    here.is_new = mark.ok() && *mark == kNewMarker;
     here.mark_position = store_->LastPosition();
     here.mark_is_pending = here.marked;  // It may be only in the page cache.
   }
@@ -135,9 +142,14 @@ Result<Epoch> ReplicaStore::LoadPromise(uint32_t partition) {
 Result<Epoch> ReplicaStore::LoadPromiseIfServing(uint32_t partition) {
   KVFS_ASSIGN_OR_RETURN(const Epoch promised, LoadPromise(partition));
   if (At(partition).recovering) {
-    return Status::Unavailable(std::string("the replica is ") + kRecoveringText);
+    return StillRecovering();
   }
   return promised;
+}
+
+Status ReplicaStore::CheckHasData(uint32_t partition) {
+  KVFS_RETURN_IF_ERROR(LoadPromise(partition).status());
+  return At(partition).recovering && At(partition).is_new ? StillRecovering() : Status::Ok();
 }
 
 Status ReplicaStore::CheckEpoch(uint32_t partition, const Epoch& epoch,

@@ -68,6 +68,9 @@ class ReplicaStore {
   Result<Epoch> LoadPromise(uint32_t partition);
   // Like LoadPromise(), but fails with kUnavailable while the partition is recovering.
   Result<Epoch> LoadPromiseIfServing(uint32_t partition);
+  // Like LoadPromise(), but fails with kUnavailable while a new store has yet to get the partition.
+  // A replica that only lost power passes: it has an earlier state, like any replica that lags.
+  Status CheckHasData(uint32_t partition);
   // Grants `epoch` in `reply` unless a higher one is promised. If `epoch` is new, appends the write
   // that promises it. Fails like LoadPromiseIfServing().
   Status CheckEpoch(uint32_t partition, const Epoch& epoch, std::vector<StoreWrite>* writes,
@@ -111,6 +114,7 @@ class ReplicaStore {
     std::optional<Epoch> promised;        // Empty until LoadPromise() has run.
     Epoch durable;                        // The highest promise known to be on disk.
     std::atomic<bool> recovering{false};  // Error messages read it without the lock.
+    bool is_new = false;                  // The store started out empty, rather than lost power.
     bool marked = false;                  // The store has a marker of this boot.
     Position mark_position = 0;
     Position last_write = 0;     // By this process.
