@@ -54,6 +54,11 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
     return replicator->mode() != Mode::kCatchingUp;
   };
   (void)co_await shared.changed->Await(is_warm, options.warm_up_micros);
+  // The first inode number takes round trips, or a second offline. No program should wait for it.
+  const Result<uint64_t> reserved = parts.reserve != nullptr ? parts.reserve->Left() : 0;
+  if ((reserved.ok() && *reserved > 0) || shared.progress->ReachesMajority()) {
+    (void)(co_await cluster->AllocateInode()).ok();
+  }
   co_return std::unique_ptr<LocalFirstClient>(
       new LocalFirstClient(options, replicator, std::move(cluster)));
 }

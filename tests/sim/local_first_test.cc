@@ -189,6 +189,31 @@ TEST_F(LocalFirst, SavedFileShowsElsewhereWithinOneRoundTrip) {
   EXPECT_TRUE(Within(100 * kMilli, [&] { return Read(kC, "f") == Chunks("a"); }));
 }
 
+TEST_F(LocalFirst, RenameAfterFsyncTravelsWithTheFile) {
+  SetRoundTrip(100 * kMilli);
+  Isolate(kC);  // so that it measures the link again
+  Sleep(10 * kSecond);
+  Heal();
+  Write(kA, "new", "saved");
+  EXPECT_EQ(Try(kA, &SimFiles::Sync), 0);
+  Sleep(kMilli / 2);
+  EXPECT_EQ(Try(kA, &SimFiles::Rename, "new", "f"), 0);
+  EXPECT_TRUE(Within(100 * kMilli, [&] { return Read(kC, "f") == "saved"; }));
+}
+
+TEST_F(LocalFirst, FirstCreateAfterMountingDoesNotWait) {
+  SetRoundTrip(100 * kMilli);
+  Sleep(15 * kSecond);
+  for (const char* name : {"online", "offline"}) {
+    nodes_.Run(mounts_[kA].Stop());
+    Mount(kA);
+    const int64_t began = Now();
+    Write(kA, name, "x");
+    EXPECT_LT(Now() - began, 50 * kMilli) << name;
+    Isolate(kA);
+  }
+}
+
 TEST_F(LocalFirst, FirstOperationAfterCutDoesNotPause) {
   Isolate(kA);
   const int64_t began = Now();

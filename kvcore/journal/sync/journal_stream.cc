@@ -25,6 +25,7 @@ struct JournalStream::Link {
   bool has_failed = true;
   std::atomic<uint32_t> max_bytes{1U << 20};
   std::atomic<int64_t> transfer_micros{kMinTransferMicros};  // time-out
+  int64_t round_trip_micros = INT64_MAX;                     // the quickest call since a failure
 
   void Adapt(const Result<pb::FetchReply>& reply, bool has_waited, int64_t took_micros) {
     const bool is_full = reply.ok() && (reply->more() || reply->ByteSizeLong() >= max_bytes);
@@ -94,6 +95,8 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   const bool may_wait = !is_probe && received.empty();
   request.set_max_bytes(!is_probe && shared_.is_member() ? link->max_bytes.load() : 0);
   request.set_wait_millis(may_wait ? kFetchWaitMillis : 0);
+  request.set_gather_micros(
+      static_cast<uint32_t>(std::min<int64_t>(link->round_trip_micros / 4, kMaxGatherMicros)));
   JoinInto(&received, Ahead(shared_.journal->extent().applied, progress.Own(Stage::kDurable)));
   replication::ToProto(received, request.mutable_received());
   for (const uint64_t actor : progress.LiveActors(link->peer)) {
@@ -104,6 +107,8 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
       is_probe ? kProbeCallMicros : int64_t{request.wait_millis()} * 1000 + link->transfer_micros;
   Result<pb::FetchReply> reply = co_await Call(link->peer, std::move(request), timeout);
   link->has_failed = !reply.ok();
+  link->round_trip_micros =
+      reply.ok() ? std::min(link->round_trip_micros, shared_.Now() - began) : INT64_MAX;
   if (!is_probe) {
     link->Adapt(reply, may_wait, shared_.Now() - began);
     shared_.progress->SetStalled(link->peer, !reply.ok());

@@ -87,9 +87,13 @@ Task<Result<pb::FetchReply>> ServeFetch(const Shared* shared, env::NodeId from,
       return shared->progress->HasNewsFor(from) || has_records();
     };
     const int64_t wait = int64_t{std::min(request.wait_millis(), kMaxWaitMillis)} * 1000;
+    const bool is_held = wait > 0 && !has_records();
     const bool is_woken = co_await shared->changed->Await(has_news, wait);
     if (is_woken) {
       (void)co_await shared->changed->Await(has_records, std::min(wait, kReportDelayMicros));
+    }
+    if (is_held && has_records()) {
+      (void)co_await shared->Sleep(std::min(request.gather_micros(), kMaxGatherMicros));
     }
     KVFS_CO_RETURN_IF_ERROR(AddRecords(shared->journal->store(), FindWanted(*shared, from, request),
                                        std::min(request.max_bytes(), kMaxFetchBytes), &reply));

@@ -6,6 +6,7 @@
 
 namespace kvfs::journal {
 
+inline constexpr uint32_t kMaxGatherMicros = 12'000;
 inline constexpr uint32_t kMaxFetchBytes = 8U << 20;
 
 // Waits until there are records for `from`, or other news, or the request's time is over.
