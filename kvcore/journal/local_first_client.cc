@@ -149,7 +149,8 @@ Task<Status> LocalFirstClient::MergeOwnRecords(Bytes pk) {
 // ---- Reads ----
 
 Task<Result<std::optional<Item>>> LocalFirstClient::Get(client::ItemKey key) {
-  std::vector<client::ItemKey> keys(1, std::move(key));
+  std::vector<client::ItemKey> keys;
+  keys.push_back(std::move(key));
   KVFS_CO_ASSIGN_OR_RETURN(auto items, co_await GetMany(std::move(keys)));
   co_return std::move(items[0]);
 }

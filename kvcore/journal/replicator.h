@@ -9,6 +9,7 @@
 #include <mutex>
 
 #include "kvcore/client/client.h"
+#include "kvcore/env/random.h"
 #include "kvcore/journal/sync/drop_queue.h"
 #include "kvcore/journal/sync/journal_stream.h"
 #include "kvcore/journal/sync/lag.h"

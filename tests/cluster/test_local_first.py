@@ -194,7 +194,8 @@ class Prefixes(LocalFirstTest):
             return run([*GIT, "rev-parse", "main"], cwd=self.path(3, "repository"), check=False).stdout
 
         def check():
-            checked = run([*GIT, "fsck", "--full", "--no-dangling"], cwd=self.path(3, "repository"), check=False)
+            checked = run([*GIT, "fsck", "--full", "--no-dangling"], cwd=self.path(3, "repository"),
+                          check=False)
             self.assertEqual(checked.returncode, 0, checked.stdout)
 
         self.assertEqual(self.sync(1).returncode, 0)

@@ -105,6 +105,9 @@ class RecordMerger {
     siblings.insert(std::ranges::lower_bound(siblings, dot, {}, &Sibling::dot),
                     SiblingOf(record, change));
     item->value.context = versioning::Join(item->value.context, {dot});
+    // Also if a later record resolves them: its author may have crashed before the steps that
+    // follow a resolution, such as recounting subdirectories.
+    item->why |= siblings.size() > 1 ? MergedItem::kSiblings : 0;
   }
 
   // The key's merged frontier already says which records the trunk has seen. Without this, an item

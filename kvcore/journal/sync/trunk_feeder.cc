@@ -102,8 +102,8 @@ Task<Status> TrunkFeeder::Merge(std::vector<Bytes> pks, Frontier upto, bool pref
       std::vector<env::NodeId> replicas = shared_.members->ReplicasOf(pk);
       std::erase_if(replicas,
                     [&](env::NodeId node) { return std::ranges::count(reachable, node) == 0; });
-      std::ranges::stable_partition(replicas,
-                                    [&](env::NodeId node) { return holders.contains(node); });
+      std::stable_partition(replicas.begin(), replicas.end(),
+                            [&](env::NodeId node) { return holders.contains(node); });
       if (turn >= replicas.size() || shared_.is_closing()) {
         co_return Status::Unavailable("no replica could merge the journal");
       }
