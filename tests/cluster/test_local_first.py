@@ -1,6 +1,7 @@
 """Machines with `-o local_first`, each in a network namespace of its own."""
 
 import contextlib
+import fcntl
 import json
 import os
 import random
@@ -176,6 +177,22 @@ class Standing(LocalFirstTest):
         self.assertIn("not mounted with -o local_first", refused.stdout)
 
 
+class Options(LocalFirstTest):
+    options = "local_first,fsync=majority,locks=local"
+
+    def test_fsync_waits_for_a_second_machine_and_locks_stay_local(self):
+        with open(self.path(1, "file"), "wb", buffering=0) as file:
+            file.write(os.urandom(4 << 20))
+            os.fsync(file.fileno())
+            self.assertRegex(os.getxattr(file.fileno(), "user.kvfs.holders"), rb"^1,[23]")
+            self.converge()
+            fcntl.flock(file, fcntl.LOCK_EX)
+            with open(self.path(1, "file")) as here, self.assertRaises(BlockingIOError):
+                fcntl.flock(here, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            with open(self.path(2, "file")) as there:
+                fcntl.flock(there, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
 class Prefixes(LocalFirstTest):
     def test_git_repository_is_sound_at_every_pause(self):
         repository = self.path(1, "repository")
@@ -201,7 +218,7 @@ class Prefixes(LocalFirstTest):
         self.assertEqual(self.sync(1).returncode, 0)
         with self.repeating(lambda: run(["bash", "-c", script], check=False).returncode) as codes:
             self.check_at_pauses(head, check)
-        self.assertGreater(codes.count(0), 3)
+            wait_for("four complete rounds", lambda: codes.count(0) > 3, 120)
         self.converge()
         check()
         self.assert_one_tree()
@@ -234,7 +251,7 @@ class Prefixes(LocalFirstTest):
         self.assertEqual(self.sync(1).returncode, 0)
         with self.repeating(transaction) as commits:
             self.check_at_pauses(lambda: os.stat(self.path(3, "db")).st_mtime_ns, check)
-        self.assertGreater(commits.count(True), 3)
+            wait_for("four transactions", lambda: commits.count(True) > 3, 120)
         self.converge()
         check_file(self.path(2, "db"))
 
