@@ -163,6 +163,15 @@ class Standing(LocalFirstTest):
         self.machines.admin(1, "scrub")
         self.assertEqual(run([binary("kvfs"), "umount", self.path(1)]).stdout, "")
 
+    def test_sync_waits_for_a_machine_that_has_just_come_back(self):
+        self.isolate(1)
+        self.wait_until_offline(1)
+        write(self.path(1, "late"), "written offline")
+        with subprocess.Popen([binary("kvfs"), "sync", self.path(1)], stdout=subprocess.DEVNULL) as sync:
+            time.sleep(0.2)
+            self.network.heal()
+        self.assertEqual(sync.returncode, 0)
+
     def test_a_quorum_mount_works_beside(self):
         self.mount(3).stop()
         self.machines.start(3)

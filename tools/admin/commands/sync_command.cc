@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <map>
 #include <thread>
 
 #include "kvcore/base/plural.h"
@@ -16,6 +17,9 @@ namespace kvfs::tools {
 namespace {
 
 constexpr double kUmountSyncSeconds = 3;
+// A machine that has just started or come back counts as unreachable until the next attempt to
+// connect to it, which may be 2 s away.
+constexpr std::chrono::seconds kReconnectTime{5};
 
 Result<admin::JournalStatus> AskForJournal(const std::string& data_directory, bool flush) {
   ops::AdminRequest request;
@@ -43,7 +47,9 @@ struct SyncOutcome {
   }
 };
 
-Result<SyncOutcome> AwaitReachablePeers(const std::string& data_directory, double timeout_seconds) {
+// Gives up on a peer once it has been unreachable for `patience`.
+Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout_seconds,
+                               std::chrono::seconds patience) {
   using std::chrono::steady_clock;
   const auto began = steady_clock::now();
   SyncOutcome outcome;
@@ -52,16 +58,20 @@ Result<SyncOutcome> AwaitReachablePeers(const std::string& data_directory, doubl
                                std::chrono::system_clock::now().time_since_epoch())
                                .count();
   ProgressLine line;
+  std::map<uint64_t, steady_clock::time_point> last_reachable;
   for (uint64_t total = 0;;) {
     bool is_waiting = false;
     uint64_t left = 0;
+    const auto now = steady_clock::now();
     for (const admin::JournalPeer& peer : outcome.journal.peers()) {
-      if (peer.is_reachable() && outcome.IsBehind(peer)) {
+      auto& seen = last_reachable.try_emplace(peer.node_id(), began).first->second;
+      seen = peer.is_reachable() ? now : seen;
+      if (now - seen <= patience && outcome.IsBehind(peer)) {
         is_waiting = true;
         left = std::max(left, peer.behind_bytes());
       }
     }
-    const std::chrono::duration<double> took = steady_clock::now() - began;
+    const std::chrono::duration<double> took = now - began;
     if (!is_waiting || (timeout_seconds > 0 && took.count() >= timeout_seconds)) {
       line.Clear();
       return outcome;
@@ -85,7 +95,7 @@ Result<int> SyncCommand(const SyncFlags& flags) {
         "for all replicas");
   }
   KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome,
-                        AwaitReachablePeers(data_directory, flags.timeout_seconds));
+                        AwaitPeers(data_directory, flags.timeout_seconds, kReconnectTime));
   const bool is_everywhere = std::ranges::none_of(
       outcome.journal.peers(), [&](const auto& peer) { return outcome.IsBehind(peer); });
   if (flags.json) {
@@ -108,7 +118,7 @@ std::string DescribeUnsentChanges(const std::string& data_directory) {
       !is_local_first.ok() || !*is_local_first) {
     return "";
   }
-  const auto outcome = AwaitReachablePeers(data_directory, kUmountSyncSeconds);
+  const auto outcome = AwaitPeers(data_directory, kUmountSyncSeconds, {});
   if (!outcome.ok()) {
     return "";
   }
