@@ -588,8 +588,12 @@ class RefusedKeyTest : public ::testing::Test {
       Node peer(&world_, peer_.Options(sender, {}));
       peer->SetPeer(1, listener.address(listener_.keys->public_key));
       if (revoke) {
-        EXPECT_TRUE(peer->Send(To(1, 1)).ok());
-        EXPECT_TRUE(listener.WaitFor(1));
+        // A lane that connected after the removal would be refused with another message.
+        for (const Lane lane : {Lane::kControl, Lane::kRequest, Lane::kBulk}) {
+          const uint64_t id = 100 + static_cast<uint64_t>(lane);
+          EXPECT_TRUE(peer->Send(To(1, id, "body", lane)).ok());
+          EXPECT_TRUE(listener.WaitFor(id));
+        }
         listener->SetAllowed({});
       }
       for (uint64_t id = 2; id < 5; ++id) {
