@@ -156,6 +156,7 @@ Status Check(const pb::BranchInstallRequest& request) { return CheckUserPk(reque
 Status Check(const pb::BranchReply& /*reply*/) { return Status::Ok(); }
 Status Check(const pb::BranchPageRequest& request) {
   KVFS_RETURN_IF_ERROR(CheckUserPk(request.pk()));
+  KVFS_RETURN_IF_ERROR(CheckHeld(request.have()));
   return CheckHeld(request.held());
 }
 Status Check(const pb::BranchPageReply& reply) {

@@ -216,7 +216,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   primary.storage_epoch = storage_epoch;
   primary.pusher = options_.pusher;
   primary.max_hints = options_.chunks.max_hints;
-  primary.max_branch_bytes = options_.home.max_branch_bytes;
+  primary.branch_slice_bytes = options_.home.branch_slice_bytes;
   replication::ReplicatedPrimary::Parts parts;
   parts.placement = &*placement_;
   parts.replica = replica_.get();

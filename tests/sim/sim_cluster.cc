@@ -169,17 +169,20 @@ Task<bool> SimCluster::Open(size_t number, Node* node) {
           .reach = {.degrade_after_micros = 300'000, .retry_micros = 100'000},
           .ask_micros = 100'000},
       this, node->rpc.get(), env.clock, env.scheduler);
+  const uint64_t slice_bytes = number % 2 == 0 ? 300 : 4U << 20;  // a few transactions, or all
   node->replica = std::make_unique<replication::Replica>(
       replication::HomeOptions{.partition_bits = kPartitionBits,
                                .page_bytes = 200,
                                .change_log_bytes = 4000,
-                               .boot_id = std::to_string(losses_of_power_[number])},
+                               .boot_id = std::to_string(losses_of_power_[number]),
+                               .branch_slice_bytes = slice_bytes},
       node->store.get(), node->watch.get(), env.scheduler);
   replication::ReplicatedPrimaryOptions options;
   options.self = id;
   options.partition_bits = kPartitionBits;
   options.storage_epoch = 1000 + id;
   options.max_keys = 2;
+  options.branch_slice_bytes = slice_bytes;
   node->primary = std::make_unique<replication::ReplicatedPrimary>(
       options, replication::ReplicatedPrimary::Parts{.placement = this,
                                                      .replica = node->replica.get(),

@@ -159,17 +159,21 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
   request.set_pk(pk);
   Status last = Status::Unavailable("no replica of the partition was contacted");
   for (const env::NodeId home : parts_.placement->HomesOf(PartitionAt(pk))) {
-    Bytes body = request.SerializeAsString();
-    const auto answer =
-        co_await parts_.watch->Call(home, Method::kMerge, std::move(body), options_.merge_micros);
-    const auto reply =
-        answer.ok() ? Parse<pb::MergeReply>(*answer) : Result<pb::MergeReply>(answer.status());
+    Result<pb::MergeReply> reply = Status::Unavailable("the node is stopping");
+    for (bool has_more = true; has_more && !closing_;) {
+      Bytes body = request.SerializeAsString();
+      const auto answer =
+          co_await parts_.watch->Call(home, Method::kMerge, std::move(body), options_.merge_micros);
+      reply =
+          answer.ok() ? Parse<pb::MergeReply>(*answer) : Result<pb::MergeReply>(answer.status());
+      has_more = reply.ok() && reply->has_more();
+    }
     if (!reply.ok()) {
       last = reply.status();
-    } else if (reply->merged()) {
+    } else if (reply->merged() && !reply->has_more()) {
       co_return std::pair<env::NodeId, PkState>(home, FromProto(reply->state()));
     } else {
-      last = Status(static_cast<Code>(reply->code()), reply->message());
+      last = Status::Unavailable(reply->message());
     }
   }
   co_return Status::Unavailable(last.message());

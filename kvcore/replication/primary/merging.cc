@@ -7,6 +7,7 @@
 #include "kvcore/model/store_items.h"
 #include "kvcore/replication/merge/branch_merge.h"
 #include "kvcore/replication/primary/replicated_primary.h"
+#include "kvcore/replication/replica/branch_fetch.h"
 
 namespace kvfs::replication {
 
@@ -50,22 +51,24 @@ Task<Result<PkState>> ReplicatedPrimary::MergeWith(Bytes pk, MergePlanner planne
 }
 
 Task<pb::MergeReply> ReplicatedPrimary::Merge(Bytes pk, env::NodeId from) {
-  const auto merge = [this](Bytes its_pk, env::NodeId holder) -> Task<Result<PkState>> {
+  bool has_more = false;
+  const auto merge = [this, &has_more](Bytes its_pk, env::NodeId holder) -> Task<Result<PkState>> {
     Bytes copy = its_pk;
     KVFS_CO_ASSIGN_OR_RETURN(const Hold hold, co_await LockSettled(std::move(copy)));
-    copy = its_pk;
-    const auto branch =
-        co_await FetchBranch(parts_.peers, std::move(copy), holder, 2 * options_.max_branch_bytes,
-                             options_.page_timeout_micros);
-    if (branch.status().code() == Code::kNotFound) {
+    StoreItems items(parts_.store);
+    BranchFetch fetch{
+        its_pk, holder, {}, options_.branch_slice_bytes, options_.page_timeout_micros};
+    KVFS_CO_ASSIGN_OR_RETURN(fetch.have, MergedOf(&items, its_pk));
+    const auto fetched = co_await FetchBranch(parts_.peers, std::move(fetch));
+    if (fetched.status().code() == Code::kNotFound) {
       co_return parts_.replica->store.StateOf(its_pk);
     }
-    if (!branch.ok()) {
-      co_return branch.status();
+    if (!fetched.ok()) {
+      co_return fetched.status();
     }
+    has_more = fetched->has_more;
     const MergePlanner planner = [&](const MergeContext& context) {
-      StoreItems items(parts_.store);
-      return PlanMerge(*branch, its_pk, context, &items);
+      return PlanMerge(fetched->branch, its_pk, context, &items);
     };
     co_return co_await MergeHeld(hold, its_pk, planner);
   };
@@ -74,6 +77,7 @@ Task<pb::MergeReply> ReplicatedPrimary::Merge(Bytes pk, env::NodeId from) {
   reply.set_merged(merged.ok());
   if (merged.ok()) {
     *reply.mutable_state() = ToProto(*merged);
+    reply.set_has_more(has_more);
   } else {
     reply.set_code(static_cast<uint32_t>(merged.status().code()));
     reply.set_message(merged.status().message());

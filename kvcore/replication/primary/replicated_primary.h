@@ -35,7 +35,7 @@ struct ReplicatedPrimaryOptions {
   uint32_t partition_bits = 8;
   uint64_t storage_epoch = 0;  // of the dots minted here
   PusherOptions pusher;
-  uint64_t max_branch_bytes = 32u << 20;  // of a pk's branch that is merged, as at homes
+  uint64_t branch_slice_bytes = 4u << 20;  // as in HomeOptions
   int64_t page_timeout_micros = 1'000'000;
   size_t max_hints = 100'000;              // keys that a home has missed something of; of each home
   int64_t hints_every_micros = 1'000'000;  // between two looks at whether it answers again

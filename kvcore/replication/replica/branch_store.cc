@@ -1,5 +1,6 @@
 #include "kvcore/replication/replica/branch_store.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "kvcore/model/expiry.h"
@@ -7,6 +8,8 @@
 #include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/replication/replica/branch_fetch.h"
+#include "kvcore/replication/replica/branch_log.h"
 #include "kvcore/replication/replica/branch_txn.h"
 #include "kvcore/versioning/merge.h"
 
@@ -125,7 +128,7 @@ Result<BranchStore::Accepted> BranchStore::AcceptLocked(const pb::SubmitRequest&
     entry->set_value(value);
     writes.push_back(BranchWrite(pk, ck, std::move(value)));
   }
-  KVFS_ASSIGN_OR_RETURN(*position, WriteWithinLimit(pk, std::move(writes), request.sync()));
+  KVFS_ASSIGN_OR_RETURN(*position, Write(pk, std::move(writes), request.sync()));
   accepted.push.set_actor(txn.dot().epoch);
   accepted.push.set_count(txn.dot().counter);
   info.adopted = state;
@@ -232,19 +235,26 @@ Task<Result<pb::BranchReply>> BranchStore::ApplyPush(pb::BranchPushRequest reque
 
 Task<Result<pb::BranchReply>> BranchStore::Pull(Bytes pk, env::NodeId source, bool sync) {
   const uint32_t partition = replica_->PartitionOfKey(pk);
-  auto fetched = co_await FetchBranch(peers_, pk, source, 2 * options_.max_branch_bytes,
-                                      options_.page_timeout_micros);
-  if (fetched.status().code() == Code::kNotFound) {
-    fetched = Branch();
-  }
-  if (!fetched.ok()) {
-    co_return fetched.status();
-  }
+  BranchFetch fetch{pk, source, {}, options_.slice_bytes, options_.page_timeout_micros};
   Position position = store_->LastPosition();
-  if (!fetched->held.empty()) {
+  for (bool has_more = true; has_more;) {
+    KVFS_CO_ASSIGN_OR_RETURN(const BranchView own, BranchView::Of(store_, pk));
+    JoinInto(&fetch.have, own.held());
+    const auto fetched = co_await FetchBranch(peers_, fetch);
+    if (fetched.status().code() == Code::kNotFound) {
+      break;
+    }
+    KVFS_CO_RETURN_IF_ERROR(fetched.status());
+    const Status admitted = co_await AdmitEvenIfFull(store_, options_.slice_bytes);
+    KVFS_CO_RETURN_IF_ERROR(admitted);
     auto guard = co_await replica_->Lock(partition);
     KVFS_CO_RETURN_IF_ERROR(replica_->LoadPromise(partition).status());
-    KVFS_CO_ASSIGN_OR_RETURN(position, Join(pk, *fetched, sync));
+    KVFS_CO_ASSIGN_OR_RETURN(const BranchView now, BranchView::Of(store_, pk));
+    if (!CoversAll(now.held(), fetch.have)) {  // A slice is valid only on top of the earlier ones.
+      co_return Status::Unavailable("the branch was merged while it was being copied");
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(position, Join(pk, fetched->branch, sync));
+    has_more = fetched->has_more;
   }
   Status safe = co_await replica_->AwaitSafeToReply(partition, position, sync);
   KVFS_CO_RETURN_IF_ERROR(safe);
@@ -261,15 +271,22 @@ Task<Result<pb::BranchPageReply>> BranchStore::ServePage(pb::BranchPageRequest r
     auto guard = co_await replica_->Lock(partition);
     KVFS_CO_RETURN_IF_ERROR(replica_->LoadPromise(partition).status());
     KVFS_CO_ASSIGN_OR_RETURN(const BranchView view, BranchView::Of(store_, request.pk()));
-    ToProto(view.held(), reply.mutable_held());
-    reply.set_valid(request.after().empty() || view.held() == FromProto(request.held()));
-    if (!reply.valid() || view.held().empty()) {
-      co_return reply;
+    const BranchLog log(store_, request.pk());
+    KVFS_CO_ASSIGN_OR_RETURN(const bool has_log, log.Exists());
+    if (has_log && request.accepts_slice() && request.after().empty()) {
+      KVFS_CO_RETURN_IF_ERROR(log.ReadPage(request, view.held(), options_.page_bytes, &reply));
+    } else {
+      ToProto(view.held(), reply.mutable_held());
+      reply.set_valid(request.cursor().empty() &&
+                      (request.after().empty() || view.held() == FromProto(request.held())));
+      if (!reply.valid() || view.held().empty()) {
+        co_return reply;
+      }
+      bool more = false;
+      KVFS_CO_RETURN_IF_ERROR(ReadAll(store_, BranchPrefix(request.pk()), request.after(),
+                                      options_.page_bytes, reply.mutable_entries(), &more));
+      reply.set_more(more);
     }
-    bool more = false;
-    KVFS_CO_RETURN_IF_ERROR(ReadAll(store_, BranchPrefix(request.pk()), request.after(),
-                                    options_.page_bytes, reply.mutable_entries(), &more));
-    reply.set_more(more);
     position = store_->LastPosition();
   }
   Status safe = co_await replica_->AwaitSafeToReply(partition, position, false);
@@ -302,29 +319,56 @@ Result<std::vector<Bytes>> BranchStore::List(ByteView after, size_t limit) const
 
 Task<Result<bool>> BranchStore::DropMerged(Bytes pk, PkState merged_in, bool is_replica) {
   const uint32_t partition = replica_->PartitionOfKey(pk);
-  auto guard = co_await replica_->Lock(partition);
-  KVFS_CO_RETURN_IF_ERROR(replica_->LoadPromiseIfServing(partition).status());
-  KVFS_CO_ASSIGN_OR_RETURN(const PkState state, replica_->StateOf(pk));
-  StoreItems items(store_);
-  KVFS_CO_ASSIGN_OR_RETURN(const BranchCounts merged, MergedOf(&items, pk));
-  KVFS_CO_ASSIGN_OR_RETURN(const BranchView view, BranchView::Of(store_, pk));
-  if (is_replica && (state < merged_in || !CoversAll(merged, view.held()))) {
-    co_return false;
+  while (true) {
+    {
+      auto guard = co_await replica_->Lock(partition);
+      KVFS_CO_RETURN_IF_ERROR(replica_->LoadPromiseIfServing(partition).status());
+      KVFS_CO_ASSIGN_OR_RETURN(const PkState state, replica_->StateOf(pk));
+      StoreItems items(store_);
+      KVFS_CO_ASSIGN_OR_RETURN(const BranchCounts merged, MergedOf(&items, pk));
+      KVFS_CO_ASSIGN_OR_RETURN(const BranchView view, BranchView::Of(store_, pk));
+      if (is_replica && (state < merged_in || !CoversAll(merged, view.held()))) {
+        co_return false;
+      }
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_gone, DropSome(pk));
+      if (is_gone) {
+        co_return true;
+      }
+    }
+    const Status admitted = co_await AdmitEvenIfFull(store_, options_.slice_bytes);
+    KVFS_CO_RETURN_IF_ERROR(admitted);
   }
+}
+
+// The note goes last, because a branch without one would never be looked at again.
+Result<bool> BranchStore::DropSome(const Bytes& pk) {
+  const uint32_t partition = replica_->PartitionOfKey(pk);
+  const Bytes note = BranchPrefix(pk) + kStateCk;
+  const BranchLog log(store_, pk);
+  KVFS_ASSIGN_OR_RETURN(const bool has_log, log.Exists());
   std::vector<StoreWrite> writes;
-  const Bytes prefix = BranchPrefix(pk);
-  const auto entries = store_->Scan(prefix, PrefixEnd(prefix));
-  for (; entries->Valid(); entries->Next()) {
-    StoreWrite& erase = writes.emplace_back();
-    erase.kind = StoreWrite::Kind::kDelete;
-    erase.key = Bytes(entries->key());
+  uint64_t bytes = 0;
+  const auto is_full = [&] { return has_log && bytes >= options_.slice_bytes; };
+  for (const Bytes& prefix : {BranchPrefix(pk), log.prefix()}) {
+    const auto entries = store_->Scan(prefix, PrefixEnd(prefix));
+    for (; entries->Valid() && !is_full(); entries->Next()) {
+      if (entries->key() != note) {
+        writes.push_back(WriteOf(Bytes(entries->key()), std::nullopt));
+        bytes += entries->key().size();
+      }
+    }
+    KVFS_RETURN_IF_ERROR(entries->status());
   }
-  KVFS_CO_RETURN_IF_ERROR(entries->status());
+  const bool is_last = !is_full();
+  KVFS_ASSIGN_OR_RETURN(const bool has_note, store_->Contains(note));
+  if (is_last && has_note) {
+    writes.push_back(WriteOf(note, std::nullopt));
+  }
   if (!writes.empty()) {
-    KVFS_CO_RETURN_IF_ERROR(replica_->Write(partition, {}, std::move(writes), false).status());
+    KVFS_RETURN_IF_ERROR(replica_->Write(partition, {}, std::move(writes), false).status());
   }
   infos_[partition].erase(pk);
-  co_return true;
+  return is_last;
 }
 
 Result<Position> BranchStore::Join(const Bytes& pk, const Branch& other, bool sync) {
@@ -355,31 +399,37 @@ Result<Position> BranchStore::Join(const Bytes& pk, const Branch& other, bool sy
   }
   JoinInto(&held, other.held);
   writes.push_back(BranchWrite(pk, ByteView(&kStateCk, 1), EncodeCounts(held)));
-  return WriteWithinLimit(pk, std::move(writes), sync);
+  return Write(pk, std::move(writes), sync);
 }
 
-Result<Position> BranchStore::WriteWithinLimit(const Bytes& pk, std::vector<StoreWrite> writes,
-                                               bool sync) {
-  uint64_t bytes = 0;
-  for (const StoreWrite& write : writes) {
-    bytes += BytesOf(write.key, write.value);
+Status BranchStore::Measure(const Bytes& pk, BranchInfo* info) {
+  KVFS_ASSIGN_OR_RETURN(info->has_log, BranchLog(store_, pk).Exists());
+  const Bytes prefix = BranchPrefix(pk);
+  const auto entries = store_->Scan(prefix, PrefixEnd(prefix));
+  for (; entries->Valid() && !info->has_log; entries->Next()) {
+    info->bytes += BytesOf(entries->key(), entries->value());
   }
+  return entries->status();
+}
+
+Result<Position> BranchStore::Write(const Bytes& pk, std::vector<StoreWrite> writes, bool sync) {
   BranchInfo& info = InfoOf(pk);
-  if (info.bytes == 0 || info.bytes + bytes > options_.max_branch_bytes) {
-    info.bytes = 0;
-    const Bytes prefix = BranchPrefix(pk);
-    const auto entries = store_->Scan(prefix, PrefixEnd(prefix));
-    for (; entries->Valid(); entries->Next()) {
-      info.bytes += BytesOf(entries->key(), entries->value());
-    }
-    KVFS_RETURN_IF_ERROR(entries->status());
-    if (info.bytes + bytes > options_.max_branch_bytes) {
-      return Status::NoSpace(
-          "the directory has reached the limit for writes without a quorum; bring the other nodes "
-          "back");
-    }
+  if (info.bytes == 0) {
+    KVFS_RETURN_IF_ERROR(Measure(pk, &info));
   }
-  info.bytes += bytes;
+  for (const StoreWrite& write : writes) {
+    info.bytes += BytesOf(write.key, write.value);
+  }
+  if (info.has_log || info.bytes > options_.slice_bytes) {
+    const BranchLog log(store_, pk);
+    KVFS_ASSIGN_OR_RETURN(std::vector<StoreWrite> batch, log.Append(writes));
+    if (!info.has_log) {
+      KVFS_ASSIGN_OR_RETURN(std::vector<StoreWrite> first, log.Start());
+      std::ranges::move(first, std::back_inserter(writes));
+      info.bytes = 0;  // The next write finds out whether this one has succeeded.
+    }
+    std::ranges::move(batch, std::back_inserter(writes));
+  }
   return replica_->Write(replica_->PartitionOfKey(pk), {}, std::move(writes), sync);
 }
 
@@ -428,43 +478,6 @@ Result<bool> BranchStore::IsInFlight(ByteView pk, const OpId& op) {
   }
   // All earlier transactions are decided, because a primary plans only on a decided state.
   return latest->changes.contains(OutcomeCk(op));
-}
-
-Task<Result<Branch>> FetchBranch(Peers* peers, Bytes pk, env::NodeId source, uint64_t max_bytes,
-                                 int64_t page_timeout_micros) {
-  Branch branch;
-  uint64_t bytes = 0;
-  pb::BranchPageRequest request;
-  request.set_pk(pk);
-  while (true) {
-    Bytes body = request.SerializeAsString();
-    KVFS_CO_ASSIGN_OR_RETURN(
-        const Bytes answer,
-        co_await peers->Call(source, Method::kBranchPage, std::move(body), page_timeout_micros));
-    KVFS_CO_ASSIGN_OR_RETURN(const pb::BranchPageReply page, Parse<pb::BranchPageReply>(answer));
-    if (!page.valid()) {
-      co_return Status::Unavailable("the branch grew while it was being fetched");
-    }
-    if (page.held().empty()) {
-      co_return Status::NotFound("no branch");
-    }
-    branch.held = FromProto(page.held());
-    for (const pb::Entry& entry : page.entries()) {
-      if (entry.ck() <= request.after()) {
-        co_return Status::InvalidArgument("invalid message from a peer: page out of order");
-      }
-      bytes += BytesOf(entry);
-      request.set_after(entry.ck());
-      KVFS_CO_RETURN_IF_ERROR(AddToBranch(entry.ck(), entry.value(), &branch));
-    }
-    if (bytes > max_bytes) {
-      co_return Status::NoSpace("the branch exceeds " + std::to_string(max_bytes) + " bytes");
-    }
-    if (!page.more() || page.entries().empty()) {
-      co_return branch;
-    }
-    *request.mutable_held() = page.held();
-  }
 }
 
 }  // namespace kvfs::replication

@@ -26,7 +26,7 @@ namespace kvfs::replication {
 class BranchStore {
  public:
   struct Options {
-    uint64_t max_branch_bytes = 0;  // Per partition key.
+    uint64_t slice_bytes = 0;  // A larger branch gets a BranchLog.
     uint64_t page_bytes = 0;
     int64_t page_timeout_micros = 0;
   };
@@ -46,7 +46,7 @@ class BranchStore {
   // if this process has no actor in the branch yet (rule 15). Errors:
   //   kUnavailable     the key is strong, or the outcome of an earlier attempt is not known here
   //   kOutcomeUnknown  a precondition failed here, but an earlier attempt may still succeed
-  //   kNoSpace         the disk or the branch is full
+  //   kNoSpace         the disk is full
   //   kReadOnly        the transaction writes outside `realm`
   Task<Result<Accepted>> Accept(pb::SubmitRequest request, uint64_t actor,
                                 versioning::HybridTime time, Realm realm = {});
@@ -58,7 +58,7 @@ class BranchStore {
   // Adds one transaction of another replica's branch. Replies `held` = false if an earlier one is
   // missing (rule 16); the sender then asks for Pull().
   Task<Result<pb::BranchReply>> ApplyPush(pb::BranchPushRequest request);
-  // Fetches the whole branch of `source` and joins it into the local one.
+  // Fetches the branch of `source` and joins it into the local one.
   Task<Result<pb::BranchReply>> Pull(Bytes pk, env::NodeId source, bool sync);
   // Answers one page request of FetchBranch().
   Task<Result<pb::BranchPageReply>> ServePage(pb::BranchPageRequest request);
@@ -77,7 +77,8 @@ class BranchStore {
   // What this process remembers about one branch.
   struct BranchInfo {
     uint64_t actor = 0;  // 0 until this process has accepted a transaction.
-    uint64_t bytes = 0;  // An upper bound on the size; 0 if not measured.
+    uint64_t bytes = 0;  // An upper bound on the size until it has a log; 0 if not measured.
+    bool has_log = false;
     PkState adopted;     // The trunk state whose latest transaction was copied into the branch.
   };
 
@@ -89,8 +90,11 @@ class BranchStore {
                                 versioning::HybridTime time, Position* position);
   // Joins `other` into the local branch.
   Result<Position> Join(const Bytes& pk, const Branch& other, bool sync);
-  // Writes to the branch. Returns kNoSpace if it would outgrow max_branch_bytes.
-  Result<Position> WriteWithinLimit(const Bytes& pk, std::vector<StoreWrite> writes, bool sync);
+  // Deletes a bounded part of a merged branch. Returns true when nothing is left.
+  Result<bool> DropSome(const Bytes& pk);
+  Status Measure(const Bytes& pk, BranchInfo* info);
+  // Writes to the branch, and to its log if it is large.
+  Result<Position> Write(const Bytes& pk, std::vector<StoreWrite> writes, bool sync);
   Status RefuseStrong(ByteView pk);
   // Returns what the trunk's latest transaction did, if that is recorded.
   Result<std::optional<LatestNote>> LatestOf(ByteView pk);
@@ -109,10 +113,5 @@ class BranchStore {
   Peers* const peers_;
   std::vector<std::map<Bytes, BranchInfo>> infos_;  // By partition, guarded by its lock.
 };
-
-// Fetches a consistent copy of the key's whole branch from `source`. Returns kNotFound if there is
-// none, kNoSpace if it exceeds `max_bytes`, and kUnavailable if it grew meanwhile.
-Task<Result<Branch>> FetchBranch(Peers* peers, Bytes pk, env::NodeId source, uint64_t max_bytes,
-                                 int64_t page_timeout_micros);
 
 }  // namespace kvfs::replication

@@ -26,8 +26,8 @@ struct HomeOptions {
   // Tells one boot of the machine from another: what an earlier one left unsynced may be lost.
   // Empty: nobody minds the power, and no loss is noticed.
   Bytes boot_id;
-  // Of one pk, what it takes in without a majority. 64 KiB .. 48 MiB: it travels whole.
-  uint64_t max_branch_bytes = 32u << 20;
+  // A branch above this size is merged and copied in slices of about this size. At most 16 MiB.
+  uint64_t branch_slice_bytes = 4u << 20;
   // Whether a home of the partition by an earlier layout may still hold a branch. Must not wait.
   // Empty: never.
   std::function<bool(uint32_t partition)> has_former_homes{};
