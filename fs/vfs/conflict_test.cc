@@ -147,6 +147,26 @@ TEST_F(ConflictTest, TwoDirectoriesOfOneNameBecomeOne) {
   ASSERT_NE(CopyOf(tree, "/d/sub/both"), "");
 }
 
+// A side that has resolved the name by itself can write it again after its inode was removed.
+TEST_F(ConflictTest, VersionOfNameWhoseDirectoryWasRemovedIsDropped) {
+  ASSERT_EQ(a().Mkdir("/d/new"), 0);
+  ASSERT_EQ(a().Write("/d/new/in", "kept"), 0);
+  ASSERT_EQ(b().Mkdir("/d/new"), 0);
+  const Ino gone = b().vfs.Walk("/d/new");
+  ChangeSet changes;
+  for (const Bytes& ck : {keys::Self(), keys::Alive(), keys::Times()}) {
+    changes.Erase(gone, ck);
+  }
+  const client::ItemKey self{keys::DirectoryPk(gone), keys::Self()};
+  changes.Put(gone, keys::Grave(), (*b().vfs.Await(b().vfs.store().client()->Get(self)))->value());
+  changes.PutWork(gone,
+                  keys::Work(keys::WorkKind::kGrave, {.ino = gone, .home = gone}, INT64_MAX / 2));
+  ASSERT_TRUE(b().vfs.Await(changes.Commit(b().vfs.store().client())).ok());
+  const auto tree = Resolved();
+  EXPECT_EQ(tree.at("/d/new/in"), "file kept");
+  EXPECT_EQ(CopyOf(tree, "/d/new"), "");
+}
+
 TEST_F(ConflictTest, ADirectoryKeepsTheNameAgainstAFile) {
   ASSERT_EQ(a().Mkdir("/d/n"), 0);
   ASSERT_EQ(a().Write("/d/n/in", "x"), 0);

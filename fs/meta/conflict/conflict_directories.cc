@@ -54,6 +54,29 @@ Task<Errno> ConflictResolver::ReadDirectory(Ino ino, DirectoryItems* items) {
   co_return 0;
 }
 
+Task<FsResult<bool>> ConflictResolver::IsRemovedDirectory(Ino ino, Ino home) {
+  const auto is_removed = [this, ino]() -> Task<FsResult<bool>> {
+    DirectoryItems items;
+    const Errno read = co_await ReadDirectory(ino, &items);
+    if (!read.ok()) {
+      co_return read;
+    }
+    co_return items.grave.has_value() && !items.self && !items.alive && !items.has_entries;
+  };
+  if (ino != home) {
+    co_return false;
+  }
+  const auto seems_removed = co_await is_removed();
+  if (!seems_removed.ok() || !*seems_removed) {
+    co_return seems_removed;
+  }
+  const auto is_whole = co_await client_->IsWhole(keys::DirectoryPk(ino));
+  if (!is_whole.ok() || !*is_whole) {
+    co_return false;
+  }
+  co_return co_await is_removed();
+}
+
 Task<Errno> ConflictResolver::ResolveDirectory(Ino ino, std::vector<pb::Link> hints) {
   const Errno done = co_await RetryOnConflict([&] { return TryDirectory(ino, &hints, false, 0); });
   co_return done;

@@ -225,6 +225,13 @@ Task<FsResult<bool>> ConflictResolver::TryEntry(Ino directory, Bytes ck,
   std::vector<DentryVersion> stay;
   merged.losers.push_back(merged.winner);
   for (const DentryVersion& version : merged.losers) {
+    const auto is_gone = co_await IsRemovedDirectory(version.dentry.ino(), version.dentry.home());
+    if (!is_gone.ok()) {
+      co_return is_gone.error();
+    }
+    if (*is_gone) {
+      continue;
+    }
     auto is_elsewhere = co_await IsElsewhere(&version, &here);
     if (!is_elsewhere.ok()) {
       co_return is_elsewhere.error();

@@ -82,6 +82,8 @@ class ConflictResolver final : public ConflictHandler {
   Task<FsResult<std::optional<client::Item>>> Get(Ino home, Bytes ck);
 
   // ---- entries
+  // Whether the inode is a directory that was removed, and that no side can bring back.
+  Task<FsResult<bool>> IsRemovedDirectory(Ino ino, Ino home);
   Task<FsResult<bool>> TryEntry(Ino directory, Bytes ck, std::vector<InodeRef>* involved);
   // Whether it is a directory that, as its record says, has another name than `here`.
   Task<FsResult<bool>> IsElsewhere(const DentryVersion* version, const Place* here);

@@ -180,15 +180,40 @@ Task<FsResult<NodeInfo>> Namespace::TryLookup(InodeRef dir, Bytes name, Freshnes
   if (freshness == Freshness::kRecent) {
     co_return kRetry;
   }
-  if (options_.is_shared && conflicts_ != nullptr) {
+  const Errno explained = co_await ExplainDanglingEntry(dir, name, &*entry);
+  co_return explained;
+}
+
+Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const FoundEntry* entry) {
+  const auto check_unchanged = [&]() -> Task<Errno> {
+    const auto again = co_await FindEntry(dir, name);
+    co_return !again.ok() ? again.error() : again->version == entry->version ? Errno() : kRetry;
+  };
+  Errno changed = co_await check_unchanged();
+  if (!changed.ok() || !options_.is_shared) {
+    co_return changed.ok() ? Errno(EIO) : changed;
+  }
+  // The inode's directory may be merged or copied later than the name. Both calls hasten that.
+  const Bytes home = keys::DirectoryPk(entry->ref().home);
+  const auto is_whole = co_await client_->IsWhole(home);
+  if (client::LocalReplica* const replica = client_->local_replica()) {
+    (void)(co_await replica->Refresh(home)).ok();
+  }
+  const auto arrived = co_await Load(entry->ref());
+  if (arrived.ok()) {
+    co_return kRetry;
+  }
+  if (conflicts_ != nullptr) {
     // One side may have removed what the other has named again.
     (void)co_await conflicts_->ResolveEntry(dir.ino, entry->ck);
   }
-  auto again = co_await FindEntry(dir, name);
-  if (!again.ok()) {
-    co_return again.error();
+  changed = co_await check_unchanged();
+  if (!changed.ok()) {
+    co_return changed;
   }
-  co_return again->version == entry->version ? Errno(EIO) : kRetry;
+  // A new directory that has not arrived is absent, as it would be if its name had not arrived.
+  const bool may_arrive = !is_whole.ok() || !*is_whole;
+  co_return Errno(may_arrive && entry->is_directory() ? ENOENT : EIO);
 }
 
 Task<FsResult<NodeInfo>> Namespace::LookupParent(InodeRef dir) {

@@ -219,6 +219,8 @@ class Namespace {
                                         Freshness freshness = Freshness::kNow);
 
   Task<FsResult<NodeInfo>> TryLookup(InodeRef dir, Bytes name, Freshness freshness);
+  // Returns the error for an entry whose inode was not found; kRetry if a new lookup may succeed.
+  Task<Errno> ExplainDanglingEntry(InodeRef dir, Bytes name, const FoundEntry* entry);
   Task<FsResult<Attr>> TrySetAttr(InodeRef ref, SetAttrRequest request);
   Task<Errno> TryTouchAtime(InodeRef ref, TimeSpec now);
 

@@ -196,7 +196,7 @@ TEST_F(VfsPartitionTest, ANameThatLeadsNowhereGoesOnceNobodyCanBringItsInode) {
   ASSERT_TRUE(nodes_.Run(nodes_.client()->Submit(std::move(commit))).status.ok());
   Sleep(2 * kSecond);
   Cut();
-  EXPECT_EQ(nodes_.Run(vfs_[kNear]->Lookup(kRootIno, "d")).error(), Errno(EIO));
+  EXPECT_EQ(nodes_.Run(vfs_[kNear]->Lookup(kRootIno, "d")).error(), Errno(ENOENT));
   EXPECT_EQ(Names(kNear), std::set<std::string>{"d"});
   Mend();
   Sleep(2 * kSecond);
