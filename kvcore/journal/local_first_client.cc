@@ -94,7 +94,7 @@ Task<Result<Journal::LockedView>> LocalFirstClient::LockView(Bytes pk) {
 Task<Result<Journal::LockedView>> LocalFirstClient::LockCurrentView(Bytes pk) {
   KVFS_CO_ASSIGN_OR_RETURN(Journal::LockedView locked, co_await LockView(pk));
   const KeyView& view = *locked.view;
-  const bool is_required = view.is_strong() || !shared_.journal->is_complete();
+  const bool is_required = view.is_strong() || replicator_->mode() != Mode::kLocal;
   // A quorum mount's commit may have reached only a part of this replica.
   const bool is_advisable = view.has_intents() || view.is_unknown();
   if (!is_required && !(is_advisable && shared_.progress->ReachesMajority())) {
@@ -215,6 +215,10 @@ Task<Result<Bytes>> LocalFirstClient::ReadChunk(client::ChunkId id, uint64_t off
       shared_.journal->store()->GetRange(replication::ChunkDataKey(id), offset, size);
   if (bytes.ok()) {
     co_return bytes;
+  }
+  const bool was_unstashing = co_await replicator_->AwaitStash(options_.cluster.timeout_micros);
+  if (was_unstashing) {
+    co_return bytes;  // a later record has dropped it, which the caller finds when it reads again
   }
   if (!is_remote() && shared_.progress->ReachableMembers().size() < 2) {
     const bool may_be_elsewhere = !shared_.progress->ReachesAll();
@@ -377,7 +381,7 @@ Task<CommitResult> LocalFirstClient::SubmitToTrunk(const client::Commit* commit,
   client::Commit sent = *commit;
   sent.needs_majority = true;
   CommitResult result = co_await cluster_->Submit(std::move(sent));
-  if (!is_member || !(result.status.ok() || result.status.code() == Code::kConflict)) {
+  if (is_remote() || !(result.status.ok() || result.status.code() == Code::kConflict)) {
     co_return result;
   }
   // The mount reads its own replica next. That must show this commit, or what it conflicts with.

@@ -49,7 +49,13 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
               .scheduler = parts_.scheduler},
       tasks_(parts_.scheduler),
       syncer_(shared_, &tasks_),
-      stream_(shared_, &syncer_, &tasks_, [this](const pb::Record& record) { OnRecord(record); }),
+      chunk_fetcher_(shared_),
+      stash_(shared_, [this](const pb::Record& record) { OnRecord(record); }),
+      stream_(shared_, {.syncer = &syncer_,
+                        .chunks = &chunk_fetcher_,
+                        .stash = &stash_,
+                        .tasks = &tasks_,
+                        .on_record = [this](const pb::Record& record) { OnRecord(record); }}),
       feeder_(shared_, &syncer_, parts_.primary),
       pruner_(shared_, &feeder_),
       drops_(shared_),
@@ -59,6 +65,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
 
 Status Replicator::Open() {
   KVFS_RETURN_IF_ERROR(journal_.Load());
+  KVFS_RETURN_IF_ERROR(stash_.Load());
   const Journal::Extent extent = journal_.extent();
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
   progress_.Advance(Stage::kMerged, extent.pruned);
@@ -99,8 +106,13 @@ Task<void> Replicator::RunUpkeep() {
     return mode() == Mode::kCatchingUp && progress_.ReachesMajority();
   };
   while (!shared_.is_closing()) {
+    if (stash_.is_applying()) {
+      (void)(co_await stash_.Apply({})).ok();
+      syncer_.SyncSoon();
+    }
     (void)co_await changed_.Await(can_catch_up, kMaintainMicros);
     const Status updated = co_await UpdateCompleteness();
+    (void)(co_await chunk_fetcher_.FetchMissing()).ok();
     const Status dropped = co_await drops_.Process();
     if (!updated.ok() || !dropped.ok() || can_catch_up()) {
       (void)co_await shared_.Sleep(kMaintainMicros / 4);
@@ -110,7 +122,8 @@ Task<void> Replicator::RunUpkeep() {
 
 Task<Status> Replicator::UpdateCompleteness() {
   const Mode now = mode();
-  if (now == Mode::kRemote && journal_.is_complete()) {
+  const uint64_t absences = absences_;
+  if (now != Mode::kLocal && journal_.is_complete()) {
     co_return co_await journal_.SetComplete(false);
   }
   // During a layout change the data is being moved here anyway.
@@ -124,6 +137,7 @@ Task<Status> Replicator::UpdateCompleteness() {
   if (!CoversAll(progress_.Own(Stage::kPruned), floor)) {
     co_return Status::Busy("the journal still has pending items below its floor");
   }
+  absences_at_catch_up_ = absences;
   status = co_await journal_.SetComplete(true, floor);
   changed_.Notify();
   Notify(std::vector<client::Change>(1));
@@ -234,9 +248,11 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
 Replicator::Mode Replicator::mode() const {
   const auto members = members_.Get();
   if (!is_enabled() || !members->stores_everything || !members->electorate.Includes(parts_.self)) {
+    absences_ += is_enabled() ? 1 : 0;
     return Mode::kRemote;
   }
-  return journal_.is_complete() ? Mode::kLocal : Mode::kCatchingUp;
+  return journal_.is_complete() && absences_ == absences_at_catch_up_ ? Mode::kLocal
+                                                                      : Mode::kCatchingUp;
 }
 
 Replicator::Summary Replicator::Summarize() const {
@@ -263,6 +279,14 @@ Task<replication::CommitResult> Replicator::Append(const replication::Commit* co
     result.status = co_await syncer_.SyncNow();
   }
   co_return result;
+}
+
+Task<bool> Replicator::AwaitStash(int64_t timeout_micros) {
+  const std::function<bool()> is_over = [this] { return !stash_.is_applying(); };
+  if (is_over()) {
+    co_return false;
+  }
+  co_return co_await changed_.Await(is_over, timeout_micros);
 }
 
 Task<Status> Replicator::CatchUp(int64_t deadline) {
@@ -356,6 +380,9 @@ Task<Status> Replicator::AdmitTrunk(Bytes merged) {
 
 void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request) {
   journal_.OnTrunkChanged(pk);
+  if (request == nullptr) {
+    (void)mode();  // counts an absence if the key was discarded after a layout change
+  }
   const uint64_t session = own_session_;
   if (session == 0) {
     return;

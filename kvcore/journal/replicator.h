@@ -88,6 +88,8 @@ class Replicator final : public replication::JournalHooks {
   // Appends the commit to the journal, and makes it durable if it asks for that.
   Task<replication::CommitResult> Append(const replication::Commit* commit);
   Task<Status> Sync() { return syncer_.SyncNow(); }
+  // Waits while stashed records are being applied. Returns whether it had to.
+  Task<bool> AwaitStash(int64_t timeout_micros);
   // Waits until this node has every record that a majority had when it was called.
   Task<Status> CatchUp(int64_t deadline);
   // Reports the changes of the local replica, except those by the cluster client `session` and by
@@ -106,7 +108,7 @@ class Replicator final : public replication::JournalHooks {
   // Returns whether the node has enabled the journal.
   Task<Result<bool>> Probe(env::NodeId node);
   Task<void> KeepConnected();
-  // Catches up with the trunk and carries out drops.
+  // Catches up with the stash and the trunk, fetches missing chunks and carries out drops.
   Task<void> RunUpkeep();
   Task<Status> UpdateCompleteness();
   void OnRecord(const pb::Record& record);
@@ -121,6 +123,8 @@ class Replicator final : public replication::JournalHooks {
   const Shared shared_;
   env::TaskSet tasks_;
   LogSyncer syncer_;
+  ChunkFetcher chunk_fetcher_;
+  RecordStash stash_;
   JournalStream stream_;
   TrunkFeeder feeder_;
   Pruner pruner_;
@@ -129,6 +133,10 @@ class Replicator final : public replication::JournalHooks {
 
   std::atomic<bool> is_started_{false};
   std::atomic<bool> has_skipped_ahead_{false};
+  // Counts the times that this node was seen outside the layout. Its replica falls behind then, so
+  // the journal's completeness holds only while no absence follows the latest catching up.
+  mutable std::atomic<uint64_t> absences_{0};
+  std::atomic<uint64_t> absences_at_catch_up_{0};
   // The period in which this replica has been refusing the trunk although it is needed.
   std::atomic<int64_t> deferring_since_{0};
   std::atomic<int64_t> deferring_until_{0};

@@ -43,6 +43,11 @@ inline client::Txn Put(Bytes pk, Bytes ck, Bytes value) {
   return txn;
 }
 
+inline bool MayLackChunks(ClusterNode* node) {
+  const auto noted = node->store()->Contains(antientropy::MayLackChunksKey());
+  return !noted.ok() || *noted;
+}
+
 // Node N is at "nN:1".
 class SimAddressBook final : public AddressBook {
  public:
@@ -165,6 +170,12 @@ class SimNodes {
   const replication::Placement& placement() const { return placement_; }
   size_t nodes() const { return nodes_.size(); }
   ClusterNode* node(size_t number) { return nodes_[number].get(); }
+  bool WasWiped(size_t number) const { return disks_[number] > 0; }
+  // Whether the node, in any of its runs, has accepted a trunk that was ahead of its journal.
+  bool HasSkippedAhead(size_t number) const {
+    return skipped_ahead_.contains(number) ||
+           (nodes_[number] != nullptr && nodes_[number]->journal()->has_skipped_ahead());
+  }
   bool AllUp() const {
     return std::all_of(nodes_.begin(), nodes_.end(),
                        [](const auto& node) { return node != nullptr; });
@@ -186,6 +197,9 @@ class SimNodes {
   }
   // The node's machine was killed: what ran on it goes to its end by itself.
   void Killed(size_t number) {
+    if (HasSkippedAhead(number)) {
+      skipped_ahead_.insert(number);
+    }
     ++lives_[number];
     if (nodes_[number] != nullptr) {
       ClusterNode* const node = nodes_[number].get();
@@ -342,6 +356,7 @@ class SimNodes {
   std::vector<int> lives_;                           // of the machines
   std::vector<int> disks_;                           // of the machines, so far
   std::vector<int> losses_of_power_;                 // the same
+  std::set<size_t> skipped_ahead_;
   std::vector<Dead> dead_;
   std::set<const ClusterNode*> held_;
   const bool gossip_;

@@ -16,6 +16,7 @@ namespace {
 
 using env::sim::Happens;
 using env::sim::Uniform;
+using node::test::MayLackChunks;
 using node::test::SimNodes;
 
 constexpr int64_t kMinute = 60 * kSecond;
@@ -24,6 +25,7 @@ constexpr int kLooks = 20;  // a minute apart
 // these.
 constexpr uint64_t kEngineBytes = 2u << 20;
 constexpr uint64_t kFewHints = 3;  // in every fourth seed
+constexpr uint64_t kTinySliceBytes = 1024;  // in every third seed
 
 env::sim::FaultPlan DrawPlan(const NodeSimulationOptions& options, const SimNodes& cluster,
                              env::Random& random) {
@@ -54,11 +56,6 @@ size_t MembersOf(const NodeSimulationOptions& options) {
                                                                                          : 3;
 }
 
-bool MayLackChunks(node::ClusterNode* node) {
-  const auto noted = node->store()->Contains(antientropy::MayLackChunksKey());
-  return !noted.ok() || *noted;
-}
-
 }  // namespace
 
 NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeNodeWorkload& make)
@@ -70,6 +67,9 @@ NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeN
                [seed = options.seed](node::ClusterNodeOptions* node) {
                  if (seed % 4 == 0) {
                    node->chunks.max_hints = kFewHints;
+                 }
+                 if (seed % 3 == 0) {
+                   node->home.branch_slice_bytes = node->home.page_bytes = kTinySliceBytes;
                  }
                }),
       workload_(make(

@@ -168,13 +168,14 @@ Task<void> Repositories::Step(int client, int number) {
   for (size_t writer = 0; writer < mounts_.size() && mount.is_local_first(); ++writer) {
     const journal::Replicator& journal = *mount.node()->journal();
     const bool was_local = journal.mode() == journal::Replicator::Mode::kLocal;
+    const bool had_chunks = !cluster.WasWiped(self) || !node::test::MayLackChunks(mount.node());
     const std::string wrong = co_await Inspect(self, writer);
     // The order of a quorum mount's writes is not promised, nor that of a trunk ahead of the
-    // journal.
-    const bool is_promised = parts().disks_work && cluster.node(self) == mount.node() &&
-                             was_local && journal.mode() == journal::Replicator::Mode::kLocal &&
-                             mounts_[writer].is_local_first() && !mounts_[writer].has_used_trunk &&
-                             (writer == self || !journal.has_skipped_ahead());
+    // journal, nor the content on a replaced disk that is still being filled.
+    const bool is_promised =
+        parts().disks_work && cluster.node(self) == mount.node() && had_chunks && was_local &&
+        journal.mode() == journal::Replicator::Mode::kLocal && mounts_[writer].is_local_first() &&
+        !mounts_[writer].has_used_trunk && (writer == self || !cluster.HasSkippedAhead(self));
     if (wrong_.empty() && !wrong.empty() && is_promised) {
       wrong_ =
           "mount " + std::to_string(self) + " at " + std::to_string(Now() / 1000) + " ms: " + wrong;

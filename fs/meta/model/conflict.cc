@@ -238,8 +238,9 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   }
   *record.mutable_lineage() = best.record->lineage();
   merged.content_stamp = best.stamp;
-  merged.may_lose_references = !merged.is_deleted && record.content().is_chunked() &&
-                               (contents.size() > 1 || best.record->gc_gen() != record.gc_gen());
+  merged.may_lose_references =
+      !merged.is_deleted && record.content().is_chunked() &&
+      (contents.size() > 1 || merged.was_deleted || best.record->gc_gen() != record.gc_gen());
   if (best.inline_content.has_value() || (!contents.empty() && HasChunks(record))) {
     merged.inline_content = ContentMark(record) + best.inline_content.value_or(Bytes());
   }

@@ -95,6 +95,28 @@ Task<FsResult<bool>> ConflictContent::PutReferences(InodeRef file, pb::Inode con
   co_return is_whole;
 }
 
+Task<Errno> ConflictContent::DropReferences(LoadedInode file) {
+  auto places = co_await PlacesOf(&file.record);
+  if (!places.ok()) {
+    co_return places.error();
+  }
+  for (size_t at = 0; at < places->size();) {
+    client::Commit commit;
+    commit.may_use_reserve = true;
+    client::Txn& txn = commit.txns.emplace_back();
+    txn.pk = keys::DirectoryPk(file.ref.home);
+    txn.asserts.push_back(AssertRecord(file));
+    for (; at < places->size() && commit.drops.size() < kMaxDropsPerCommit; ++at) {
+      commit.drops.push_back({.id = (*places)[at].id, .ref = ReferenceOf(file.ref, (*places)[at])});
+    }
+    const auto result = co_await client_->Submit(std::move(commit));
+    if (!result.status.ok()) {
+      co_return ToErrno(result.status);
+    }
+  }
+  co_return Errno();
+}
+
 Task<FsResult<std::vector<client::ChunkDrop>>> ConflictContent::Surplus(InodeRef original,
                                                                         pb::Inode lost,
                                                                         pb::Inode kept) {

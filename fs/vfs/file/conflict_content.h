@@ -21,6 +21,10 @@ class ConflictContent final : public ContentKeeper {
   Task<FsResult<std::vector<client::ChunkDrop>>> Surplus(InodeRef original, pb::Inode lost,
                                                          pb::Inode kept) override;
 
+  // Drops the references of a deleted file and leaves its record, so that a machine that has
+  // changed the file meanwhile can bring it back with its own chunks.
+  Task<Errno> DropReferences(LoadedInode file);
+
  private:
   // Each commit goes with `txns`.
   Task<FsResult<bool>> PutReferences(InodeRef file, pb::Inode content,

@@ -128,6 +128,8 @@ class FileManagerImpl final : public FileManager {
     int not_whole = 0;
   };
   Task<bool> IsWhole(Ino home, Wholeness* wholeness);
+  // Frees the chunks of an orphan while a machine is away. Only a local-first mount can.
+  Task<void> ReleaseChunks(InodeRef ref, client::WorkKey job);
   Task<FsResult<bool>> DoLine(const client::WorkItem* line, Wholeness* wholeness);
   Task<FsResult<bool>> DoWork(InodeRef ref, client::WorkKey key);
 
@@ -154,6 +156,9 @@ class FileManagerImpl final : public FileManager {
   std::function<bool(Ino)> is_held_;
   LineRunner run_line_;
   std::atomic<bool> is_interrupted_{false};
+  std::mutex released_mutex_;  // guards released_
+  // The orphans that ReleaseChunks has dealt with, each with the due time of its job.
+  std::map<Ino, int64_t> released_;
   FileTable files_;
   SpaceBudget space_;
   std::atomic<FileHandle> next_handle_{1};

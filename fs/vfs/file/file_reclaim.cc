@@ -75,10 +75,12 @@ Task<FsResult<bool>> FileManagerImpl::DeleteOrphan(FileState* state) {
     ContentPlan plan;
     if (base.content->chunked) {
       auto planned = co_await planner_.Plan(state, base, &cut);
-      if (!planned.ok()) {
+      // After ReleaseChunks the tree is gone. Garbage collection takes any reference that is left.
+      if (planned.ok()) {
+        plan = std::move(*planned);
+      } else if (planned.error() != Errno(ENOENT) || !options_.is_shared) {
         co_return planned.error();
       }
-      plan = std::move(*planned);
     }
     if (plan.content.chunked) {
       // Too large for one commit: a piece is cut off first, as by a truncation.
@@ -197,6 +199,10 @@ Task<FsResult<bool>> FileManagerImpl::RunDueWork() {
   // What cannot be done now stays at the head of the index: look past it, further each time.
   constexpr uint32_t kMostLines = kWorkPerCall << 12;
   const int64_t now = env_.clock->WallNanos() / kNanosPerMilli;
+  if (const auto* replica = client_->local_replica(); replica && replica->isolation() == 0) {
+    const std::lock_guard lock(released_mutex_);
+    released_.clear();
+  }
   Wholeness wholeness;
   Errno first;
   size_t tried = 0;
@@ -231,6 +237,30 @@ Task<FsResult<bool>> FileManagerImpl::RunDueWork() {
   co_return false;
 }
 
+Task<void> FileManagerImpl::ReleaseChunks(InodeRef ref, client::WorkKey job) {
+  const client::LocalReplica* const replica = client_->local_replica();
+  if (replica == nullptr || replica->isolation() == 0) {
+    co_return;
+  }
+  {
+    const std::lock_guard lock(released_mutex_);
+    if (const auto known = released_.find(ref.ino);
+        known != released_.end() && known->second == job.due_millis) {
+      co_return;
+    }
+  }
+  auto inode = co_await LoadInode(client_, ref);
+  Errno outcome = inode.ok() ? Errno() : inode.error();
+  if (inode.ok() && !inode->in_conflict && inode->record.nlink() == 0 &&
+      S_ISREG(inode->record.mode()) && OrphanWork(inode->record) == job) {
+    outcome = co_await keeper_.DropReferences(std::move(*inode));
+  }
+  if (outcome.ok() || outcome == Errno(ENOENT)) {  // ENOENT: another mount was first
+    const std::lock_guard lock(released_mutex_);
+    released_[ref.ino] = job.due_millis;
+  }
+}
+
 // One line of the work index. False: it is to be left for later.
 Task<FsResult<bool>> FileManagerImpl::DoLine(const client::WorkItem* line, Wholeness* wholeness) {
   const auto kind = static_cast<keys::WorkKind>(line->key.kind);
@@ -239,6 +269,9 @@ Task<FsResult<bool>> FileManagerImpl::DoLine(const client::WorkItem* line, Whole
               (kind == keys::WorkKind::kOrphan && !IsHeld(ref->ino)))) {
     const bool is_whole = co_await IsWhole(ref->home, wholeness);
     if (!is_whole) {
+      if (kind == keys::WorkKind::kOrphan) {
+        co_await ReleaseChunks(*ref, line->key);
+      }
       co_return false;
     }
   }

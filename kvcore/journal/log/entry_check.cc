@@ -21,9 +21,11 @@ Status CheckEntry(ByteView key, ByteView value) {
     case Table::kPruned:
       return DecodePair(value).status();
     case Table::kDrop:
+    case Table::kMissing:
       return ParseDrop(value).status();
     case Table::kUnpruned:
     case Table::kPeer:
+    case Table::kUnstashing:
       return replication::DecodeCounts(value).status();
     case Table::kPending:
       return DecodePending(value).status();

@@ -53,6 +53,19 @@ void FillReference(const replication::ChunkId& id, const replication::ChunkRef& 
   *reference->mutable_ref() = replication::ToProto(ref);
 }
 
+// A commit that writes nothing cannot conflict with a concurrent one that needs the chunks. Its
+// precondition is therefore checked again when the drops are carried out.
+void GuardDrops(const replication::Txn& txn, pb::Record* record) {
+  if (record->drops().empty() || txn.asserts.empty() ||
+      txn.asserts[0].kind != replication::Assert::Kind::kVersion) {
+    return;
+  }
+  pb::DropGuard* const guard = record->mutable_drop_guard();
+  guard->set_ck(txn.asserts[0].ck);
+  guard->set_version_high(txn.asserts[0].version.high);
+  guard->set_version_low(txn.asserts[0].version.low);
+}
+
 }  // namespace
 
 Journal::Journal(uint64_t actor, const Parts& parts)
@@ -191,6 +204,9 @@ Status Journal::AppendLocked(const replication::Commit& commit,
   if (planned.empty() && record.puts().empty() && record.drops().empty()) {
     return Status::Ok();
   }
+  if (planned.empty() && !commit.txns.empty()) {
+    GuardDrops(commit.txns[0], &record);
+  }
   record.set_actor(dot.epoch);
   record.set_counter(dot.counter);
   record.set_order(extent_.order + 1);
@@ -281,16 +297,13 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   return Status::Ok();
 }
 
-Task<Result<bool>> Journal::Apply(const pb::Record* record,
-                                  const std::set<replication::ChunkId>* unavailable) {
+Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missing) {
   // Deletions must arrive on a full disk too. The chunks were admitted when they were stored.
   const Status admitted = co_await replication::AdmitEvenIfFull(store_, 2 * record->ByteSizeLong());
   KVFS_CO_RETURN_IF_ERROR(admitted);
   std::vector<replication::ChunkPut> puts;
   for (const pb::Reference& put : record->puts()) {
-    if (!unavailable->contains(IdOf(put))) {
-      puts.push_back({IdOf(put), RefOf(put), std::nullopt});
-    }
+    puts.push_back({IdOf(put), RefOf(put), std::nullopt});
   }
   std::vector<ChunkChange> chunks = replication::GroupByChunk(puts, {});
   std::vector<uint32_t> partitions;
@@ -310,6 +323,10 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record,
   const Guards key_guards = co_await LockPartitions(partitions);
   const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
   Writes writes;
+  if (missing == MissingChunks::kNote) {
+    KVFS_CO_RETURN_IF_ERROR(PlanMissing(*record, store_, &chunks, &writes));
+  }
+  const bool lacks_chunks = !writes.empty();
   for (const pb::KeyChange& key : record->keys()) {
     KVFS_CO_ASSIGN_OR_RETURN(Frontier unpruned,
                              ReadFrontier(store_, PkKey(Table::kUnpruned, key.pk())));
@@ -322,6 +339,7 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record,
     PlanKey(*record, key, std::move(before), std::move(unpruned), &writes);
   }
   KVFS_CO_RETURN_IF_ERROR(Store(*record, &chunks, std::move(writes), {}));
+  missing_count_ += lacks_chunks ? 1 : 0;
   auto partition = partitions.begin();
   for (const pb::KeyChange& key : record->keys()) {
     views_.NoteRecord(*partition++, key.pk(), dot);

@@ -19,6 +19,12 @@
 
 namespace kvfs::journal {
 
+// What Journal::Apply does about chunks that the record puts and this node lacks.
+enum class MissingChunks : uint8_t {
+  kFail,  // with kNotFound
+  kNote,  // for ChunkFetcher::FetchMissing
+};
+
 class Journal {
  public:
   struct Parts {
@@ -70,10 +76,8 @@ class Journal {
   Task<replication::CommitResult> Append(const replication::Commit* commit);
 
   // Adds another actor's record. Returns false if the journal has it already. Fails with kConflict
-  // if a record that precedes it is missing, and with kNotFound if a chunk is, unless that chunk
-  // is among `unavailable`.
-  Task<Result<bool>> Apply(const pb::Record* record,
-                           const std::set<replication::ChunkId>* unavailable);
+  // if a record that precedes it is missing.
+  Task<Result<bool>> Apply(const pb::Record* record, MissingChunks missing);
 
   // ---- Reading ----
 
@@ -100,6 +104,8 @@ class Journal {
   auto LockWrites() { return write_lock_.Lock(); }
   // Counts the records with drops that were added since the start.
   uint64_t drop_count() const { return drop_count_; }
+  // Counts the records that were added without some of their chunks since the start.
+  uint64_t missing_count() const { return missing_count_; }
 
  private:
   using Writes = std::vector<replication::StoreWrite>;
@@ -124,6 +130,7 @@ class Journal {
   std::atomic<bool> is_enabled_{false};
   std::atomic<bool> is_complete_{false};
   std::atomic<uint64_t> drop_count_{0};
+  std::atomic<uint64_t> missing_count_{0};
 
   env::AsyncMutex write_lock_;
   Frontier skipped_;  // the floors that this process has jumped to; guarded by write_lock_

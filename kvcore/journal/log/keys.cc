@@ -38,8 +38,8 @@ Bytes IndexKey(ByteView pk, const Dot& dot) {
 }
 
 // The birth directory comes first, so that the drops of one directory are adjacent.
-Bytes DropKey(const replication::ChunkId& id, const replication::ChunkRef& ref) {
-  Bytes key = NumberKey(Table::kDrop, ref.home);
+Bytes ReferenceKey(Table table, const replication::ChunkId& id, const replication::ChunkRef& ref) {
+  Bytes key = NumberKey(table, ref.home);
   PutBigEndian64(&key, ref.ino);
   key.push_back(static_cast<char>(ref.level));
   PutBigEndian64(&key, ref.position);

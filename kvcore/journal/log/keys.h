@@ -10,15 +10,17 @@ namespace kvfs::journal {
 
 // The byte after replication::kJournalSpace.
 enum class Table : char {
-  kHead = 'a',      // actor -> its last record here
-  kDrop = 'd',      // reference, chunk -> pb::PendingDrop
-  kPruned = 'f',    // actor -> how far its records are pruned, and its floor
-  kUnpruned = 'h',  // pk -> frontier of its unpruned records
-  kIndex = 'i',     // pk, actor, counter of each unpruned record -> nothing
-  kPeer = 'n',      // node -> frontier that it last reported as durable
-  kPending = 'p',   // pk, ck -> PendingItem
-  kRecord = 'r',    // actor, counter -> pb::Record
-  kState = 's',     // exists once the journal is enabled
+  kHead = 'a',        // actor -> its last record here
+  kDrop = 'd',        // reference, chunk -> pb::PendingDrop
+  kPruned = 'f',      // actor -> how far its records are pruned, and its floor
+  kUnpruned = 'h',    // pk -> frontier of its unpruned records
+  kIndex = 'i',       // pk, actor, counter of each unpruned record -> nothing
+  kMissing = 'm',     // reference, chunk -> pb::PendingDrop of a chunk that is still to be fetched
+  kPeer = 'n',        // node -> frontier that it last reported as durable
+  kPending = 'p',     // pk, ck -> PendingItem
+  kRecord = 'r',      // actor, counter -> pb::Record
+  kState = 's',       // exists once the journal is enabled
+  kUnstashing = 'u',  // the frontier up to which stashed records are being applied
 };
 
 Bytes TablePrefix(Table table);
@@ -29,7 +31,8 @@ Bytes PkKey(Table table, ByteView pk);
 
 Bytes RecordKey(const Dot& dot);
 Bytes IndexKey(ByteView pk, const Dot& dot);
-Bytes DropKey(const replication::ChunkId& id, const replication::ChunkRef& ref);
+// For the tables whose keys are a chunk reference.
+Bytes ReferenceKey(Table table, const replication::ChunkId& id, const replication::ChunkRef& ref);
 
 // Returns the number in the last eight bytes of a key. Fails with kCorruption if it is too short.
 Result<uint64_t> LastNumberOf(ByteView key);

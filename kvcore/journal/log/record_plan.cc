@@ -1,6 +1,7 @@
 #include "kvcore/journal/log/record_plan.h"
 
 #include <map>
+#include <set>
 
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/model/pk_items.h"
@@ -113,23 +114,51 @@ void PlanKey(const pb::Record& record, const pb::KeyChange& key, std::vector<Pen
 
 Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
                  std::vector<replication::StoreWrite>* writes) {
-  for (const pb::Reference& put : record.puts()) {
-    Bytes key = DropKey(IdOf(put), RefOf(put));
+  const auto cancel = [&](Table table, const pb::Reference& reference) -> Status {
+    Bytes key = ReferenceKey(table, IdOf(reference), RefOf(reference));
     KVFS_ASSIGN_OR_RETURN(const bool is_queued, store->Contains(key));
     if (is_queued) {
       writes->push_back(WriteOf(std::move(key), std::nullopt));
     }
+    return Status::Ok();
+  };
+  for (const pb::Reference& put : record.puts()) {
+    KVFS_RETURN_IF_ERROR(cancel(Table::kDrop, put));
   }
   for (const pb::Reference& reference : record.drops()) {
+    KVFS_RETURN_IF_ERROR(cancel(Table::kMissing, reference));
     pb::PendingDrop drop;
     *drop.mutable_reference() = reference;
     drop.set_owner(record.owner());
     *drop.mutable_stamp() = record.drop_stamp();
     drop.set_actor(record.actor());
     drop.set_counter(record.counter());
-    writes->push_back(
-        WriteOf(DropKey(IdOf(reference), RefOf(reference)), drop.SerializeAsString()));
+    if (record.has_drop_guard()) {
+      *drop.mutable_guard() = record.drop_guard();
+    }
+    writes->push_back(WriteOf(ReferenceKey(Table::kDrop, IdOf(reference), RefOf(reference)),
+                              drop.SerializeAsString()));
   }
+  return Status::Ok();
+}
+
+Status PlanMissing(const pb::Record& record, replication::LocalStore* store,
+                   std::vector<replication::ChunkChange>* chunks,
+                   std::vector<replication::StoreWrite>* writes) {
+  std::set<replication::ChunkId> absent;
+  for (const pb::Reference& put : record.puts()) {
+    KVFS_ASSIGN_OR_RETURN(const bool is_here,
+                          store->Contains(replication::ChunkDataKey(IdOf(put))));
+    if (!is_here) {
+      absent.insert(IdOf(put));
+      pb::PendingDrop missing;
+      *missing.mutable_reference() = put;
+      *missing.mutable_stamp() = record.put_stamp();
+      writes->push_back(WriteOf(ReferenceKey(Table::kMissing, IdOf(put), RefOf(put)),
+                                missing.SerializeAsString()));
+    }
+  }
+  std::erase_if(*chunks, [&](const auto& chunk) { return absent.contains(chunk.id); });
   return Status::Ok();
 }
 

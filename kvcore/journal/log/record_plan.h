@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "kvcore/journal/log/key_view.h"
+#include "kvcore/model/chunk_plan.h"
 
 namespace kvfs::journal {
 
@@ -24,8 +25,14 @@ void PlanKey(const pb::Record& record, const pb::KeyChange& key, std::vector<Pen
              Frontier unpruned, std::vector<replication::StoreWrite>* writes);
 
 // Appends the writes that queue the record's drops. A put cancels the queued drop of the same
-// reference, because the chunk is in use again.
+// reference, because the chunk is in use again; a drop ends the search for a missing chunk.
 Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
                  std::vector<replication::StoreWrite>* writes);
+
+// Appends the writes that note the record's chunks that this node lacks, and removes those from
+// `chunks`.
+Status PlanMissing(const pb::Record& record, replication::LocalStore* store,
+                   std::vector<replication::ChunkChange>* chunks,
+                   std::vector<replication::StoreWrite>* writes);
 
 }  // namespace kvfs::journal

@@ -1,5 +1,7 @@
 #include "kvcore/journal/sync/drop_queue.h"
 
+#include <algorithm>
+
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/model/pk_items.h"
@@ -17,7 +19,7 @@ constexpr int64_t kDropCheckMicros = 3'000'000;
 
 Task<Status> DropQueue::Process() {
   const uint64_t count = shared_.journal->drop_count();
-  if (empty_at_ == count || !shared_.progress->ReachesAll()) {
+  if (empty_at_ == count || !shared_.progress->ReachesMajority()) {
     co_return Status::Ok();
   }
   const Frontier pruned = shared_.progress->Own(Stage::kPruned);
@@ -58,13 +60,32 @@ Task<Status> DropQueue::Process() {
   co_return Status::Ok();
 }
 
+Task<Result<bool>> DropQueue::IsStillWanted(const pb::PendingDrop* drop) {
+  if (!drop->has_guard() || drop->owner().empty()) {
+    co_return true;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked,
+                           co_await shared_.journal->LockView(drop->owner()));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto item, locked.view->Get(drop->guard().ck()));
+  const replication::VersionId version{drop->guard().version_high(), drop->guard().version_low()};
+  co_return !item.has_value() || item->version == version;
+}
+
 Task<Result<bool>> DropQueue::DropIfSafe(Bytes owner, const Entries* entries) {
   if (!owner.empty()) {
     const auto state = shared_.replica->StateOf(owner);
     if (!state.ok()) {
       co_return false;
     }
+    const std::vector<env::NodeId> reachable = shared_.progress->ReachableMembers();
+    if (!shared_.members->Get()->electorate.HasMajority(
+            [&](env::NodeId node) { return std::ranges::count(reachable, node) > 0; })) {
+      co_return false;
+    }
     for (const env::NodeId replica : shared_.members->ReplicasOf(owner)) {
+      if (std::ranges::count(reachable, replica) == 0) {
+        continue;
+      }
       const auto consent =
           co_await replication::AskToDrop(shared_.peers, replica, owner, *state, kDropCheckMicros);
       if (consent != replication::DropConsent::kGiven) {
@@ -80,12 +101,15 @@ Task<Result<bool>> DropQueue::DropIfSafe(Bytes owner, const Entries* entries) {
       continue;  // a later record has put the reference again
     }
     KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(stored));
-    replication::pb::DropChunkRequest request;
-    request.set_id(drop.reference().id());
-    *request.add_refs() = drop.reference().ref();
-    *request.mutable_stamp() = drop.stamp();
-    const Status dropped = co_await shared_.chunks->Drop(std::move(request));
-    KVFS_CO_RETURN_IF_ERROR(dropped);
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_wanted, co_await IsStillWanted(&drop));
+    if (is_wanted) {
+      replication::pb::DropChunkRequest request;
+      request.set_id(drop.reference().id());
+      *request.add_refs() = drop.reference().ref();
+      *request.mutable_stamp() = drop.stamp();
+      const Status dropped = co_await shared_.chunks->Drop(std::move(request));
+      KVFS_CO_RETURN_IF_ERROR(dropped);
+    }
     std::vector<replication::StoreWrite> writes(1, replication::WriteOf(key, std::nullopt));
     KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
   }

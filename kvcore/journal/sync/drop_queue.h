@@ -1,5 +1,6 @@
-// DropQueue: carries out the chunk drops of journal records on this node, once no machine can still
-// build on the dropped content. Each node does this for itself. One task uses it.
+// DropQueue: carries out the chunk drops of journal records on this node, once no reachable machine
+// can still build on the dropped content. An absent machine keeps its own copies until its
+// conflicts are resolved, and supplies them. Each node does this for itself. One task uses it.
 #pragma once
 
 #include <optional>
@@ -12,14 +13,15 @@ class DropQueue {
  public:
   explicit DropQueue(const Shared& shared) : shared_(shared) {}
 
-  // Goes through the queue once, unless it is known to be empty or a member is unreachable.
+  // Goes through the queue once, unless it is known to be empty or no majority is reachable.
   Task<Status> Process();
 
  private:
   using Entries = std::vector<std::pair<Bytes, Bytes>>;  // as stored
 
-  // Drops the entries of one owner if every replica allows it. Returns whether it did.
+  // Drops the entries of one owner if every reachable replica allows it. Returns whether it did.
   Task<Result<bool>> DropIfSafe(Bytes owner, const Entries* entries);
+  Task<Result<bool>> IsStillWanted(const pb::PendingDrop* drop);
 
   const Shared shared_;
   std::optional<uint64_t> empty_at_;  // Journal::drop_count() when the queue was last empty

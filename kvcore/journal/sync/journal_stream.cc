@@ -26,6 +26,9 @@ struct JournalStream::Link {
   std::atomic<uint32_t> max_bytes{1U << 20};
   std::atomic<int64_t> transfer_micros{kMinTransferMicros};  // time-out
   int64_t round_trip_micros = INT64_MAX;                     // the quickest call since a failure
+  // The records in the stash, and those to wait for before applying them. Both are usually empty.
+  Frontier stashed;
+  Frontier stash_until;
 
   void Adapt(const Result<pb::FetchReply>& reply, bool has_waited, int64_t took_micros) {
     const bool is_full = reply.ok() && (reply->more() || reply->ByteSizeLong() >= max_bytes);
@@ -49,7 +52,7 @@ void JournalStream::Connect(env::NodeId peer) {
   }
   const std::lock_guard lock(mutex_);
   if (connected_.insert(peer).second) {
-    tasks_->Post(env::Priority::kForeground, [this, peer] { return Run(peer); });
+    parts_.tasks->Post(env::Priority::kForeground, [this, peer] { return Run(peer); });
   }
 }
 
@@ -92,6 +95,7 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   pb::FetchRequest request;
   // After a failure, a request without records tells a slow link from a dead one.
   const bool is_probe = link->has_failed;
+  JoinInto(&received, link->stashed);
   const bool may_wait = !is_probe && received.empty();
   request.set_max_bytes(!is_probe && shared_.is_member() ? link->max_bytes.load() : 0);
   request.set_wait_millis(may_wait ? kFetchWaitMillis : 0);
@@ -99,8 +103,9 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
       static_cast<uint32_t>(std::min<int64_t>(link->round_trip_micros / 4, kMaxGatherMicros)));
   JoinInto(&received, Ahead(shared_.journal->extent().applied, progress.Own(Stage::kDurable)));
   replication::ToProto(received, request.mutable_received());
-  for (const uint64_t actor : progress.LiveActors(link->peer)) {
-    request.add_direct(actor);
+  if (link->stashed.empty()) {
+    const std::vector<uint64_t> direct = progress.LiveActors(link->peer);
+    request.mutable_direct()->Add(direct.begin(), direct.end());
   }
   const int64_t began = shared_.Now();
   const int64_t timeout =
@@ -157,11 +162,11 @@ Task<void> JournalStream::Run(env::NodeId peer) {
   connected_.erase(peer);
 }
 
-Task<Status> JournalStream::ApplyReply(const Link* link, pb::FetchReply* reply) {
+Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
   Journal* const journal = shared_.journal;
   const Frontier floor = shared_.progress->OfPeer(link->peer, Stage::kFloor);
   const bool is_below_floor = shared_.is_member() && !journal->HasApplied(floor);
-  if (!is_below_floor && reply->records().empty()) {
+  if (!is_below_floor && reply->records().empty() && link->stashed.empty()) {
     co_return Status::Ok();
   }
   Status status;
@@ -171,92 +176,59 @@ Task<Status> JournalStream::ApplyReply(const Link* link, pb::FetchReply* reply) 
       shared_.progress->Advance(Stage::kFloor, floor, reply->progress().order());
     }
   }
-  std::map<Bytes, Bytes> chunks;
+  ReceivedChunks chunks;
   for (pb::ChunkData& chunk : *reply->mutable_chunks()) {
-    chunks[chunk.id()] = std::move(*chunk.mutable_data());
+    chunks[chunk.id()] =
+        chunk.is_gone() ? std::nullopt : std::optional(std::move(*chunk.mutable_data()));
   }
   for (int i = 0; i < reply->records_size() && status.ok() && !shared_.is_closing(); ++i) {
     status = co_await ApplyRecord(link, &reply->records(i), &chunks);
   }
-  const Status synced = co_await syncer_->SyncNow();
+  if (status.ok() && !link->stashed.empty()) {
+    status = co_await Unstash(link);
+  }
+  const Status synced = co_await parts_.syncer->SyncNow();
   co_return status.ok() ? synced : status;
 }
 
-Task<Status> JournalStream::ApplyRecord(const Link* link, const pb::Record* record,
-                                        std::map<Bytes, Bytes>* received_chunks) {
+Task<Status> JournalStream::ApplyRecord(Link* link, const pb::Record* record,
+                                        ReceivedChunks* chunks) {
   const Frontier itself{{record->actor(), record->counter()}};
   if (!record->puts().empty() && shared_.journal->HasApplied(itself)) {
     co_return Status::Ok();
   }
-  // Chunks are stored one by one, so a link that fails halfway through a large record loses little.
-  std::vector<replication::pb::PutChunkRequest> missing;
-  std::set<ByteView> checked;
-  for (const pb::Reference& reference : record->puts()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_here, shared_.journal->store()->Contains(
-                                                     replication::ChunkDataKey(IdOf(reference))));
-    if (is_here || !checked.insert(reference.id()).second) {
-      continue;
-    }
-    auto& put = missing.emplace_back();
-    put.set_id(reference.id());
-    *put.add_refs() = reference.ref();
-    *put.mutable_stamp() = record->put_stamp();
-    if (auto received = received_chunks->extract(reference.id())) {
-      put.set_data(std::move(received.mapped()));
-      put.set_has_data(true);
-    }
+  const ChunkFetcher::Source source{link->peer, link->max_bytes / kMinFetchBytes,
+                                    4 * link->transfer_micros};
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_chunks,
+                           co_await parts_.chunks->FetchFor(record, chunks, source));
+  if (!has_chunks) {  // the peer has the record that dropped them, unless it has lost them
+    link->stash_until = shared_.progress->OfPeer(link->peer, Stage::kDurable);
   }
-  std::mutex mutex;  // guards unavailable
-  std::set<replication::ChunkId> unavailable;
-  const std::function<Task<Status>(size_t)> store = [&](size_t i) -> Task<Status> {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto id, replication::ChunkIdOf(missing[i].id()));
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_stored,
-                             co_await StoreChunk(link, std::move(missing[i])));
-    if (!is_stored) {
-      const std::lock_guard lock(mutex);
-      unavailable.insert(id);
-    }
+  if (!has_chunks || !link->stashed.empty()) {
+    const Status stashed = co_await parts_.stash->Add(record);
+    KVFS_CO_RETURN_IF_ERROR(stashed);
+    JoinInto(&link->stashed, itself);
     co_return Status::Ok();
-  };
-  if (!missing.empty()) {
-    const Status stored =
-        co_await ForEachConcurrently(missing.size(), link->max_bytes / kMinFetchBytes, store);
-    KVFS_CO_RETURN_IF_ERROR(stored);
   }
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_new,
-                           co_await shared_.journal->Apply(record, &unavailable));
+                           co_await shared_.journal->Apply(record, MissingChunks::kFail));
   if (is_new) {
-    on_record_(*record);
+    parts_.on_record(*record);
   }
   co_return Status::Ok();
 }
 
-Task<Result<bool>> JournalStream::StoreChunk(const Link* link,
-                                             replication::pb::PutChunkRequest put) {
-  if (!put.has_data()) {
-    replication::pb::ReadChunkRequest read;
-    read.set_id(put.id());
-    Bytes body = read.SerializeAsString();
-    const Result<Bytes> answer = co_await shared_.peers->Call(
-        link->peer, replication::Method::kReadChunk, std::move(body), 4 * link->transfer_micros);
-    // A later record has dropped the chunk, or the peer's copy is lost. In the second case reads
-    // and anti-entropy find another copy; the stream must not stop for it.
-    if (answer.status().code() == Code::kCorruption) {
-      co_return false;
-    }
-    KVFS_CO_ASSIGN_OR_RETURN(auto chunk, ParseMessage<replication::pb::ReadChunkReply>(answer));
-    if (!chunk.present()) {
-      co_return false;
-    }
-    put.set_data(std::move(*chunk.mutable_data()));
-    put.set_has_data(true);
+Task<Status> JournalStream::Unstash(Link* link) {
+  Frontier received = shared_.journal->extent().applied;
+  JoinInto(&received, link->stashed);
+  if (CoversAll(received, link->stash_until)) {
+    co_return co_await parts_.stash->Apply(std::exchange(link->stashed, {}));
   }
-  const auto stored = co_await shared_.chunks->Put(std::move(put));
-  if (stored.status().code() == Code::kInvalidArgument) {  // the bytes do not match their hash
-    co_return false;
+  if (!shared_.is_member() ||
+      !CoversAll(shared_.progress->OfPeer(link->peer, Stage::kDurable), link->stash_until)) {
+    link->stashed.clear();  // the rest will not come from this peer
   }
-  KVFS_CO_RETURN_IF_ERROR(stored.status());
-  co_return true;
+  co_return Status::Ok();
 }
 
 }  // namespace kvfs::journal

@@ -7,18 +7,23 @@
 #include <mutex>
 #include <set>
 
+#include "kvcore/journal/sync/chunk_fetcher.h"
 #include "kvcore/journal/sync/log_syncer.h"
+#include "kvcore/journal/sync/record_stash.h"
 
 namespace kvfs::journal {
 
 class JournalStream {
  public:
-  using RecordListener = std::function<void(const pb::Record&)>;
+  struct Parts {
+    LogSyncer* syncer = nullptr;
+    ChunkFetcher* chunks = nullptr;
+    RecordStash* stash = nullptr;
+    env::TaskSet* tasks = nullptr;
+    RecordListener on_record;  // called after each record is added; it must not wait
+  };
 
-  // `on_record` is called after each record is added; it must not wait.
-  JournalStream(const Shared& shared, LogSyncer* syncer, env::TaskSet* tasks,
-                RecordListener on_record)
-      : shared_(shared), syncer_(syncer), tasks_(tasks), on_record_(std::move(on_record)) {}
+  JournalStream(const Shared& shared, Parts parts) : shared_(shared), parts_(std::move(parts)) {}
 
   // Starts fetching from `peer`, unless that is running. It ends when nothing is left to exchange
   // with a node that is not a member, or while this node is not one.
@@ -35,16 +40,13 @@ class JournalStream {
   Task<Result<pb::FetchReply>> Fetch(Link* link, Frontier received);
   Task<Result<pb::FetchReply>> Call(env::NodeId peer, pb::FetchRequest request,
                                     int64_t timeout_micros);
-  Task<Status> ApplyReply(const Link* link, pb::FetchReply* reply);
-  Task<Status> ApplyRecord(const Link* link, const pb::Record* record,
-                           std::map<Bytes, Bytes>* received_chunks);
-  // Stores one chunk with the references of `record` to it. Returns false if `peer` lacks it.
-  Task<Result<bool>> StoreChunk(const Link* link, replication::pb::PutChunkRequest put);
+  Task<Status> ApplyReply(Link* link, pb::FetchReply* reply);
+  Task<Status> ApplyRecord(Link* link, const pb::Record* record, ReceivedChunks* chunks);
+  // Applies the link's stashed records if they are complete.
+  Task<Status> Unstash(Link* link);
 
   const Shared shared_;
-  LogSyncer* const syncer_;
-  env::TaskSet* const tasks_;
-  const RecordListener on_record_;
+  const Parts parts_;
   std::mutex mutex_;  // guards connected_
   std::set<env::NodeId> connected_;
 };

@@ -39,15 +39,19 @@ Wanted FindWanted(const Shared& shared, env::NodeId from, const pb::FetchRequest
 void AddChunks(replication::LocalStore* store, const pb::Record& record, uint64_t max_bytes,
                uint64_t* bytes, pb::FetchReply* reply) {
   for (const pb::Reference& put : record.puts()) {
-    if (!put.is_new() || *bytes >= max_bytes) {
-      continue;
+    const Bytes key = replication::ChunkDataKey(IdOf(put));
+    pb::ChunkData chunk;
+    if (put.is_new() && *bytes < max_bytes) {
+      Result<Bytes> data = store->Get(key);
+      chunk.set_is_gone(data.status().code() == Code::kNotFound);
+      chunk.set_data(data.ok() ? std::move(*data) : Bytes());
+    } else if (const Result<bool> is_here = store->Contains(key); is_here.ok()) {
+      chunk.set_is_gone(!*is_here);
     }
-    Result<Bytes> data = store->Get(replication::ChunkDataKey(IdOf(put)));
-    if (data.ok()) {
-      *bytes += data->size();
-      pb::ChunkData* const chunk = reply->add_chunks();
-      chunk->set_id(put.id());
-      chunk->set_data(std::move(*data));
+    if (chunk.is_gone() || !chunk.data().empty()) {
+      chunk.set_id(put.id());
+      *bytes += chunk.ByteSizeLong();
+      *reply->add_chunks() = std::move(chunk);
     }
   }
 }

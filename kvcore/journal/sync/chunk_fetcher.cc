@@ -1,0 +1,129 @@
+#include "kvcore/journal/sync/chunk_fetcher.h"
+
+#include <set>
+
+#include "kvcore/journal/log/entry_check.h"
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/pk_items.h"
+
+namespace kvfs::journal {
+namespace {
+
+constexpr size_t kMissingPerRound = 1024;
+constexpr size_t kConcurrentFetches = 8;
+constexpr int64_t kFetchMissingMicros = 10'000'000;
+
+replication::pb::PutChunkRequest PutOf(const pb::Reference& reference,
+                                       const replication::pb::PkState& stamp) {
+  replication::pb::PutChunkRequest put;
+  put.set_id(reference.id());
+  *put.add_refs() = reference.ref();
+  *put.mutable_stamp() = stamp;
+  return put;
+}
+
+}  // namespace
+
+Task<Result<bool>> ChunkFetcher::FetchFor(const pb::Record* record, ReceivedChunks* received,
+                                          Source source) {
+  std::atomic<bool> has_all{true};
+  std::vector<replication::pb::PutChunkRequest> puts;
+  std::set<ByteView> checked;
+  for (const pb::Reference& reference : record->puts()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_here, shared_.journal->store()->Contains(
+                                                     replication::ChunkDataKey(IdOf(reference))));
+    if (is_here || !checked.insert(reference.id()).second) {
+      continue;
+    }
+    const auto found = received->find(reference.id());
+    if (found != received->end() && !found->second.has_value()) {
+      has_all = false;
+      continue;
+    }
+    auto& put = puts.emplace_back(PutOf(reference, record->put_stamp()));
+    if (found != received->end()) {
+      put.set_data(std::move(*received->extract(found).mapped()));
+      put.set_has_data(true);
+    }
+  }
+  const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
+    Status fetched = co_await FetchOne(std::move(puts[i]), source);
+    if (fetched.code() != Code::kNotFound && fetched.code() != Code::kCorruption) {
+      co_return fetched;
+    }
+    has_all = false;
+    co_return Status::Ok();
+  };
+  if (!puts.empty()) {
+    const Status fetched = co_await ForEachConcurrently(puts.size(), source.width, fetch);
+    KVFS_CO_RETURN_IF_ERROR(fetched);
+  }
+  co_return has_all.load();
+}
+
+Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, Source source) {
+  if (!put.has_data()) {
+    replication::pb::ReadChunkRequest read;
+    read.set_id(put.id());
+    Bytes body = read.SerializeAsString();
+    const Result<Bytes> answer = co_await shared_.peers->Call(
+        source.peer, replication::Method::kReadChunk, std::move(body), source.timeout_micros);
+    KVFS_CO_ASSIGN_OR_RETURN(auto chunk, ParseMessage<replication::pb::ReadChunkReply>(answer));
+    if (!chunk.present()) {
+      co_return Status::NotFound("the peer does not have the chunk");
+    }
+    put.set_data(std::move(*chunk.mutable_data()));
+    put.set_has_data(true);
+  }
+  const auto stored = co_await shared_.chunks->Put(std::move(put));
+  co_return stored.status().code() == Code::kInvalidArgument
+      ? Status::Corruption("the peer's chunk does not match its hash")
+      : stored.status();
+}
+
+Task<bool> ChunkFetcher::FetchFromAny(pb::PendingDrop missing) {
+  bool is_nowhere = true;
+  const auto members = shared_.members->Get();
+  for (const env::NodeId member : members->electorate.homes) {
+    const Source source{.peer = member, .timeout_micros = kFetchMissingMicros};
+    const Status fetched = co_await FetchOne(PutOf(missing.reference(), missing.stamp()), source);
+    if (fetched.ok()) {
+      co_return true;
+    }
+    is_nowhere &= fetched.code() == Code::kNotFound;
+  }
+  co_return is_nowhere;
+}
+
+Task<Status> ChunkFetcher::FetchMissing() {
+  const uint64_t count = shared_.journal->missing_count();
+  if (complete_at_ == count || !shared_.is_member()) {
+    co_return Status::Ok();
+  }
+  replication::LocalStore* const store = shared_.journal->store();
+  std::vector<std::pair<Bytes, pb::PendingDrop>> missing;
+  {
+    const Bytes prefix = TablePrefix(Table::kMissing);
+    const auto entries = store->Scan(prefix, replication::PrefixEnd(prefix));
+    for (; entries->Valid() && missing.size() < kMissingPerRound; entries->Next()) {
+      KVFS_CO_ASSIGN_OR_RETURN(pb::PendingDrop entry, ParseDrop(entries->value()));
+      missing.emplace_back(entries->key(), std::move(entry));
+    }
+    KVFS_CO_RETURN_IF_ERROR(entries->status());
+  }
+  if (missing.empty()) {
+    complete_at_ = count;
+  }
+  const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
+    const bool is_done = co_await FetchFromAny(missing[i].second);
+    if (!is_done) {
+      co_return Status::Ok();
+    }
+    std::vector<replication::StoreWrite> writes(
+        1, replication::WriteOf(missing[i].first, std::nullopt));
+    co_return store->Apply(std::move(writes), {}).status();
+  };
+  co_return co_await ForEachConcurrently(missing.size(), kConcurrentFetches, fetch);
+}
+
+}  // namespace kvfs::journal

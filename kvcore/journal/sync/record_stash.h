@@ -1,0 +1,42 @@
+// RecordStash: records that are on this node's disk but not applied yet.
+//
+// While a machine is away, the others delete chunks that later records have dropped. A state
+// between such a chunk's put and its drop cannot be read. The machine therefore stashes the records
+// from the put on, and applies them when it has the rest and no longer needs the link. Thread-safe.
+#pragma once
+
+#include <atomic>
+#include <functional>
+
+#include "kvcore/journal/sync/shared.h"
+
+namespace kvfs::journal {
+
+using RecordListener = std::function<void(const pb::Record&)>;
+
+class RecordStash {
+ public:
+  // `on_record` is called after each record is applied; it must not wait.
+  RecordStash(const Shared& shared, RecordListener on_record)
+      : shared_(shared), on_record_(std::move(on_record)), apply_lock_(shared.scheduler) {}
+
+  // Finds out whether the previous process was interrupted in Apply(). Call it first.
+  Status Load();
+
+  Task<Status> Add(const pb::Record* record);
+  // Applies the stashed records `upto`, and those of an interrupted call.
+  Task<Status> Apply(Frontier upto);
+
+  // Whether the journal may be in a state that cannot be read.
+  bool is_applying() const { return is_applying_; }
+
+ private:
+  Task<Status> ApplyLocked(Frontier upto);
+
+  const Shared shared_;
+  const RecordListener on_record_;
+  env::AsyncMutex apply_lock_;
+  std::atomic<bool> is_applying_{false};
+};
+
+}  // namespace kvfs::journal
