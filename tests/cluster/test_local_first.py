@@ -9,14 +9,13 @@ import re
 import shutil
 import sqlite3
 import subprocess
-import threading
 import time
 import unittest
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
-import network
 from cluster_harness import binary, read, run, wait_for, write
+from linked_machines import LinkedMachines
 from test_machines import Machines
 
 GIT = ["git", "-c", "user.name=t", "-c", "user.email=t@t", "-c", "gc.auto=0"]
@@ -29,84 +28,7 @@ def content_or_none(path):
         return None
 
 
-class LocalFirstTest(unittest.TestCase):
-    count = 3  # machines, of which the first three are started
-    options = "local_first,lock_lease=3"
-
-    def setUp(self):
-        self.network = network.Network(self.count)
-        self.addCleanup(self.network.close)
-        self.machines = Machines(self.count, self.network)
-        self.addCleanup(harness.tear_down, self.machines.base)
-        self.path = self.machines.path
-        self.machines.start(1, "-o", self.options)
-        for machine in (2, 3):
-            self.join(machine)
-
-    def join(self, machine):
-        self.machines.start(machine, "-o", self.options, "--join", self.machines.addresses[0])
-        self.machines.wait_until_all_keep_everything(1, range(1, machine + 1))
-        wait_for("the new machine to work locally", lambda: self.journal(machine)["mode"] == "local", 60)
-
-    def mount(self, machine):
-        return self.machines.mounts[machine - 1]
-
-    def admin(self, machine, *words):
-        return run([*self.mount(machine).on, binary("kvfs-admin"), *words, "--data",
-                    self.mount(machine).data], check=False).stdout
-
-    def journal(self, machine):
-        return json.loads(self.admin(machine, "status", "--json"))["journal"]
-
-    def sync(self, machine, *words):
-        return run([binary("kvfs"), "sync", self.path(machine), *words], check=False)
-
-    def isolate(self, machine):
-        self.network.partition([machine], [other for other in self.network.machines if other != machine])
-
-    def wait_until_offline(self, machine):
-        """Returns when the machine has applied what had arrived, and gets nothing more."""
-        def is_offline():
-            peers = json.loads(self.sync(machine, "--json", "--timeout", "0.01").stdout)["peers"]
-            return not any(peer["is_reachable"] for peer in peers)
-
-        wait_for("the machine to notice the cut", is_offline)
-
-    def converge(self, timeout=120):
-        self.network.heal()
-        for machine in (1, 2, 3):
-            wait_for("all machines to have everything",
-                     lambda machine=machine: self.sync(machine).returncode == 0, timeout)
-        self.machines.admin(1, "wait-converged", "--timeout", str(timeout))
-
-    def assert_one_tree(self):
-        for machine in (2, 3):
-            harness.compare_trees(self, self.path(1), self.path(machine))
-        conflicts = json.loads(run([binary("kvfs-admin"), "conflicts", "list", self.path(1), "--json"],
-                                   check=False).stdout)
-        self.assertEqual(conflicts["conflicts"], [])
-
-    @contextlib.contextmanager
-    def repeating(self, step):
-        """Calls `step` in a loop on a thread; yields the list of its results."""
-        results, errors, stop = [], [], threading.Event()
-
-        def loop():
-            try:
-                while not stop.is_set():
-                    results.append(step())
-            except Exception as error:
-                errors.append(error)
-
-        thread = threading.Thread(target=loop)
-        thread.start()
-        try:
-            yield results
-        finally:
-            stop.set()
-            thread.join()
-        self.assertEqual(errors, [])
-
+class LocalFirstTest(LinkedMachines):
     def check_at_pauses(self, progress, check):
         """Stops the stream to machine 3 at random moments, while machine 1 is cut off and killed."""
         for turn in range(harness.size(4, long=30)):
@@ -282,43 +204,6 @@ class Prefixes(LocalFirstTest):
 
 
 class Offline(LocalFirstTest):
-    def test_many_files_in_one_directory(self):
-        count = harness.size(8_000, long=100_000)
-        self.isolate(1)
-        os.mkdir(self.path(1, "many"))
-        for number in range(count):
-            write(self.path(1, "many", str(number)), f"{number:4096}")
-        self.converge(timeout=600)
-        self.assertEqual(len(os.listdir(self.path(3, "many"))), count)
-        self.assertEqual(int(read(self.path(3, "many", str(count - 1)))), count - 1)
-
-    def test_a_flapping_link_causes_no_error(self):
-        def worker(machine):
-            turns = iter(range(1 << 30))
-
-            def step():
-                turn = next(turns)
-                name = self.path(machine, "common", f"{machine}-{turn % 20}")
-                write(name + ".tmp", str(turn) * (1 + turn % 3 * 3000))
-                os.rename(name + ".tmp", name)
-                self.assertEqual(read(name)[:len(str(turn))], str(turn))
-                os.makedirs(self.path(machine, f"own{machine}", str(turn % 7)), exist_ok=True)
-                self.assertIn(os.path.basename(name), os.listdir(self.path(machine, "common")))
-                time.sleep(0.02)
-
-            return step
-
-        os.mkdir(self.path(1, "common"))
-        self.assertEqual(self.sync(1).returncode, 0)
-        with self.repeating(worker(1)), self.repeating(worker(2)):
-            for _ in range(harness.size(2, long=15)):
-                self.isolate(1)
-                time.sleep(4)
-                self.network.heal()
-                time.sleep(2)
-        self.converge()
-        self.assert_one_tree()
-
     def test_both_edits_of_one_file_are_kept_with_their_ancestor(self):
         write(self.path(1, "plan"), "ancestor\n")
         self.converge()

@@ -5,6 +5,7 @@ add_library(kvfs_sim STATIC history.cc sim_cluster.cc simulation.cc workload.cc 
 target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_sim kvfs_tools_common)
 kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc DEPS kvfs_sim)
 kvfs_test(kvfs_sim_local_first_test LABEL unit SOURCES local_first_test.cc DEPS kvfs_sim)
+kvfs_test(kvfs_sim_offline_test LABEL unit SOURCES offline_test.cc DEPS kvfs_sim)
 kvfs_test(kvfs_sim_test LABEL sim TIMEOUT 900 SOURCES sim_test.cc DEPS kvfs_sim)
 
 # Of whole nodes also long runs: 10,000 operations and more under one plan of faults.

@@ -12,6 +12,14 @@ SimMount::SimMount(const NodeWorkloadParts& parts, size_t number)
   }
 }
 
+SimMount::SimMount(node::test::SimNodes* cluster, size_t machine,
+                   client::ClusterClientOptions options)
+    : client(cluster->AnotherClient(machine, std::move(options))),
+      env(cluster->world().machine(cluster->nodes() + machine).env()),
+      cluster_(cluster),
+      number_(machine),
+      is_local_first_(false) {}
+
 client::ClusterClientOptions SimMount::OptionsAt(const NodeWorkloadParts& parts, size_t machine) {
   client::ClusterClientOptions options = node::test::SimNodes::ClientOptions();
   if (machine == 1 && !parts.near.empty()) {

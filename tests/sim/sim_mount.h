@@ -15,6 +15,8 @@ class SimMount {
  public:
   // Local-first if `parts` says so for this number; then it runs on the node of the same number.
   SimMount(const NodeWorkloadParts& parts, size_t number);
+  // A quorum mount on the client machine `machine`.
+  SimMount(node::test::SimNodes* cluster, size_t machine, client::ClusterClientOptions options);
 
   static client::ClusterClientOptions OptionsAt(const NodeWorkloadParts& parts, size_t machine);
 
