@@ -79,7 +79,7 @@ class BranchStore {
     uint64_t actor = 0;  // 0 until this process has accepted a transaction.
     uint64_t bytes = 0;  // An upper bound on the size until it has a log; 0 if not measured.
     bool has_log = false;
-    PkState adopted;     // The trunk state whose latest transaction was copied into the branch.
+    PkState adopted;  // The trunk state whose latest transaction was copied into the branch.
   };
 
   // All of these require the partition lock.
