@@ -218,6 +218,25 @@ class Offline(LocalFirstTest):
         self.assertEqual(run([binary("kvfs-admin"), "conflicts", "ancestor", self.path(3, names[0])]).stdout,
                          "ancestor\n")
 
+    @unittest.skipUnless(harness.LONG, "a deleted file is kept for a minute; set KVFS_LONG=1")
+    def test_deleted_files_free_space_and_the_absent_machine_loses_nothing(self):
+        def used():
+            return int(run(["du", "-sk", self.mount(1).data], check=False).stdout.split()[-2]) << 10
+
+        content = os.urandom(200 << 20)  # the engine frees 64 MiB or more at once
+        with open(self.path(1, "film"), "wb") as file:
+            file.write(content)
+        self.converge()
+        before = used()
+        self.isolate(3)
+        os.rename(self.path(3, "film"), self.path(3, "kept"))
+        os.unlink(self.path(1, "film"))
+        wait_for("the space to come back", lambda: used() < before - len(content) // 2, 120)
+        self.converge()
+        wait_for("the file to come back", lambda: os.path.exists(self.path(1, "kept")))
+        with open(self.path(1, "kept"), "rb") as file:
+            self.assertTrue(file.read() == content)
+
     def test_a_small_edit_sends_little(self):
         with open(self.path(1, "image"), "wb") as file:
             for _ in range(harness.size(32, long=1024)):

@@ -58,6 +58,8 @@ size_t Holders(node::test::SimNodes* cluster, const client::ChunkId& id,
   return holders;
 }
 
+constexpr int64_t kYear3000Millis = 32'503'680'000'000;
+
 std::string Describe(const client::ChunkId& id, const client::ChunkRef& ref) {
   return "chunk " + std::to_string(ref.position) + " of inode " + std::to_string(ref.ino) + " (" +
          ToHex(AsBytes(id).substr(0, 4)) + ")";
@@ -175,10 +177,17 @@ Task<Status> Edits::CheckReferences(Mount* mount) {
         co_return Status::Corruption("inode " + std::to_string(record.ino()) + " lacks its patch");
       }
     }
+    // Local-first mounts free a deleted file's chunks before its record. Ancestors are never due.
+    const bool may_be_released = parts().local_first_mounts > 0 && record.nlink() == 0 &&
+                                 record.orphan_due_millis() < kYear3000Millis;
     for (uint64_t chunk = 0; chunk < content.tree.list.size(); ++chunk) {
       const client::ChunkId& id = content.tree.list[chunk];
       const client::ChunkRef ref{fs::kRootIno, record.ino(), 0, chunk};
       if (id == fs::kHole) {
+        continue;
+      }
+      if (may_be_released) {
+        is_stamped.erase({id, ref});
         continue;
       }
       const auto bytes = co_await client->ReadChunk(id, 0, 1);
