@@ -19,6 +19,8 @@ import unittest
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 
+PASSING = (0, harness.SKIP)
+
 
 def jobs_of(file: str) -> list[str]:
     """Returns the parts of a file that can run apart, as `Class` or `Class.test`."""
@@ -48,15 +50,17 @@ def select(jobs: list[str], names: list[str]) -> list[str]:
     return selected
 
 
-def run_job(file: str, job: str) -> int:
-    """Runs a job, prints its output in one piece, and returns its exit code."""
+def run_job(file: str, job: str) -> tuple[int, str]:
+    """Runs a job and returns its exit code and report. Prints the report unless the job failed."""
     began = time.monotonic()
     # A file, since a process that a failed test leaves behind would keep a pipe open.
     with tempfile.TemporaryFile("w+", errors="replace") as output:
         code = subprocess.call([sys.executable, file, job], stdout=output, stderr=output)
         output.seek(0)
-        harness.log(f"---- {job}: exit code {code} after {time.monotonic() - began:.0f} s\n{output.read()}")
-    return code
+        report = f"---- {job}: exit code {code} after {time.monotonic() - began:.0f} s\n{output.read()}"
+    if code in PASSING:
+        harness.log(report)
+    return code, report
 
 
 def main() -> int:
@@ -72,11 +76,12 @@ def main() -> int:
     if not jobs:
         sys.exit("no test is selected")
     with concurrent.futures.ThreadPoolExecutor(1 if harness.LONG else len(jobs)) as pool:
-        codes = list(pool.map(lambda job: run_job(arguments.file, job), jobs))
-    failed = [job for job, code in zip(jobs, codes) if code not in (0, harness.SKIP)]
+        results = list(pool.map(lambda job: run_job(arguments.file, job), jobs))
+    failed = {job: report for job, (code, report) in zip(jobs, results) if code not in PASSING}
     if failed:
-        sys.exit(f"FAILED: {', '.join(failed)}")
-    return 0 if 0 in codes else harness.SKIP
+        # Failures come last, where a log that is cut to its end still has them.
+        sys.exit("\n".join([*failed.values(), f"FAILED: {', '.join(failed)}"]))
+    return 0 if any(code == 0 for code, _ in results) else harness.SKIP
 
 
 if __name__ == "__main__":

@@ -534,7 +534,7 @@ def prepare():
 def main():
     """Runs the tests of the module it is called from, or says why it cannot."""
     prepare()
-    result = unittest.main(verbosity=2, exit=False).result
+    result = unittest.main(verbosity=2, exit=False, warnings=False).result
     for test, why in result.skipped:
         log(f"SKIPPED: {test}: {why}")
     if result.wasSuccessful() and result.testsRun == len(result.skipped):
