@@ -77,11 +77,6 @@ Task<FsResult<bool>> ConflictResolver::IsRemovedDirectory(Ino ino, Ino home) {
   co_return co_await is_removed();
 }
 
-Task<Errno> ConflictResolver::ResolveDirectory(Ino ino, std::vector<pb::Link> hints) {
-  const Errno done = co_await RetryOnConflict([&] { return TryDirectory(ino, &hints, false, 0); });
-  co_return done;
-}
-
 Task<Errno> ConflictResolver::EnsureDirectory(Ino ino, int depth) {
   DirectoryItems items;
   const Errno read = co_await ReadDirectory(ino, &items);
@@ -154,6 +149,13 @@ Task<FsResult<ConflictResolver::Place>> ConflictResolver::PlaceDirectory(
   }
   if (chosen) {
     co_return std::move(*chosen);
+  }
+  if (items->self && items->self->siblings.size() == 1 && items->alive) {
+    const InodeRef self{.ino = ino, .home = ino};
+    const Errno awaited = co_await AwaitOtherHalf(self, &*places);
+    if (!awaited.ok()) {
+      co_return awaited;
+    }
   }
   for (Place& place : *places) {
     const Errno there = co_await EnsureDirectory(place.link.parent(), depth);

@@ -48,11 +48,6 @@ Task<Errno> LeaveOutCopied(client::Client* client, InodeRef file, std::vector<Lo
 
 }  // namespace
 
-Task<Errno> ConflictResolver::ResolveFile(InodeRef ref, std::vector<pb::Link> hints) {
-  const Errno done = co_await RetryOnConflict([&] { return TryFile(ref, &hints); });
-  co_return done;
-}
-
 Task<FsResult<ConflictResolver::FileItems>> ConflictResolver::ReadFile(InodeRef ref) {
   FileItems items;
   const Bytes pk = keys::DirectoryPk(ref.home);
@@ -227,6 +222,39 @@ Task<FsResult<std::vector<ConflictResolver::Place>>> ConflictResolver::WithinRea
   co_return within;
 }
 
+// Such an inode is usually the half of a rename or removal whose other directory is merged later.
+// If that half is out of reach, a free name is restored, so that the content stays visible. A name
+// that is taken would make a conflict copy of what one writer has merely replaced.
+Task<Errno> ConflictResolver::AwaitOtherHalf(InodeRef ref, const std::vector<Place>* places) {
+  std::set<Ino> directories{ref.home};
+  for (const Place& place : *places) {
+    directories.insert(place.link.parent());
+  }
+  bool is_merged = true;
+  for (const Ino directory : directories) {
+    const Bytes pk = keys::DirectoryPk(directory);
+    const auto is_whole = co_await client_->IsWhole(pk);  // merges what it can
+    is_merged &= is_whole.ok() && *is_whole;
+    if (client::LocalReplica* const replica = client_->local_replica()) {
+      const Status refreshed = co_await replica->Refresh(pk);
+      is_merged &= refreshed.ok();
+    }
+  }
+  const auto now = co_await FindPlaces(ref.ino, *places);
+  if (!now.ok()) {
+    co_return now.error();
+  }
+  const auto version_of = [](const Place& place) {
+    return place.entry ? place.entry->version : client::VersionId{};
+  };
+  if (!std::ranges::equal(*now, *places, {}, version_of, version_of)) {
+    co_return kRetry;
+  }
+  const bool is_taken =
+      std::ranges::any_of(*places, [](const Place& place) { return place.entry.has_value(); });
+  co_return is_taken && !is_merged ? kPostponed : Errno();
+}
+
 Task<FsResult<ConflictResolver::Place>> ConflictResolver::ChoosePlace(InodeRef ref,
                                                                       std::vector<Place> places,
                                                                       VersionStamp stamp) {
@@ -345,6 +373,13 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     }
   }
   const bool needs_name = named.empty() && !merged.is_deleted;
+  const bool was_in_conflict = items->record->siblings.size() > 1;
+  if (needs_name && !was_in_conflict) {
+    const Errno awaited = co_await AwaitOtherHalf(ref, &*places);
+    if (!awaited.ok()) {
+      co_return awaited;
+    }
+  }
   if (needs_name) {
     auto chosen = co_await ChoosePlace(ref, std::move(*places), latest);
     if (!chosen.ok()) {
@@ -353,7 +388,6 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     named.push_back(std::move(*chosen));
   }
 
-  const bool was_in_conflict = items->record->siblings.size() > 1;
   LoadedInode inode{.ref = ref, .record = merged.record, .version = items->record->version};
   ChangeSet changes;
   if (was_in_conflict && !merged.is_deleted) {

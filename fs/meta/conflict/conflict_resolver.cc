@@ -61,12 +61,18 @@ void AddNote(pb::ConflictNote note, ChangeSet* changes) {
 }
 
 Task<Errno> ConflictResolver::ResolveInode(InodeRef ref) {
-  if (ref.ino == ref.home) {
-    const Errno done = co_await ResolveDirectory(ref.ino, {});
+  const auto done = co_await Resolve(ref, {});
+  co_return done.ok() ? Errno() : done.error();
+}
+
+Task<FsResult<bool>> ConflictResolver::Resolve(InodeRef ref, std::vector<pb::Link> hints) {
+  const Errno done = co_await RetryOnConflict([&] {
+    return ref.ino == ref.home ? TryDirectory(ref.ino, &hints, false, 0) : TryFile(ref, &hints);
+  });
+  if (!done.ok() && done != kPostponed) {
     co_return done;
   }
-  const Errno done = co_await ResolveFile(ref, {});
-  co_return done;
+  co_return done.ok();
 }
 
 Task<Errno> ConflictResolver::ResolveEntry(Ino directory, Bytes ck) {
@@ -394,15 +400,15 @@ Task<FsResult<bool>> ConflictResolver::ResolveItems(Ino home, std::vector<Bytes>
   }
   bool is_done = true;
   // The directory itself first: what is in it needs it.
-  const Errno self = co_await ResolveDirectory(home, {});
-  if (!self.ok()) {
-    co_return self;
-  }
-  for (const Ino ino : pass.files) {
-    const Errno done = co_await ResolveFile({.ino = ino, .home = home}, {});
+  std::vector<Ino> inodes(1, home);
+  inodes.insert(inodes.end(), pass.files.begin(), pass.files.end());
+  for (const Ino ino : inodes) {
+    const InodeRef ref{.ino = ino, .home = home};
+    const auto done = co_await Resolve(ref, {});
     if (!done.ok()) {
       co_return done;
     }
+    is_done = is_done && *done;
   }
   for (const Bytes& ck : pass.entries) {
     std::vector<InodeRef> involved;
@@ -424,11 +430,11 @@ Task<FsResult<bool>> ConflictResolver::ResolveItems(Ino home, std::vector<Bytes>
   }
   for (auto& [ino, named] : pass.named) {
     const InodeRef ref{.ino = ino, .home = named.first};
-    const Errno done = ref.ino == ref.home ? co_await ResolveDirectory(ino, named.second)
-                                           : co_await ResolveFile(ref, named.second);
+    const auto done = co_await Resolve(ref, named.second);
     if (!done.ok()) {
       co_return done;
     }
+    is_done = is_done && *done;
   }
   const Errno counted = co_await CountSubdirectories(home);
   if (!counted.ok()) {

@@ -76,10 +76,16 @@ class ConflictResolver final : public ConflictHandler {
   };
   struct Pass;  // of ResolveItems
 
+  // The result of a step that must wait for a merge. Resolve() reports it as unfinished work.
+  static constexpr Errno kPostponed = EINPROGRESS;
+
   int64_t NowMillis() const;
   Bytes EntryKey(ByteView name) const;
   Task<FsResult<std::vector<client::Item>>> ScanAll(Ino home, Bytes prefix);
   Task<FsResult<std::optional<client::Item>>> Get(Ino home, Bytes ck);
+
+  // Resolves a file or directory that was found under the names `hints`. False: it is postponed.
+  Task<FsResult<bool>> Resolve(InodeRef ref, std::vector<pb::Link> hints);
 
   // ---- entries
   // Whether the inode is a directory that was removed, and that no side can bring back.
@@ -93,7 +99,6 @@ class ConflictResolver final : public ConflictHandler {
   Task<FsResult<Bytes>> FreeName(Ino directory, Bytes name, VersionStamp stamp, Ino ino);
 
   // ---- files (conflict_files.cc)
-  Task<Errno> ResolveFile(InodeRef ref, std::vector<pb::Link> hints);
   Task<Errno> TryFile(InodeRef ref, const std::vector<pb::Link>* hints);
   Task<FsResult<FileItems>> ReadFile(InodeRef ref);
   Task<Errno> EraseStrays(InodeRef ref, const FileItems* items);
@@ -107,6 +112,9 @@ class ConflictResolver final : public ConflictHandler {
   // Those that are of the realm in which the inode may have names. Who may write an inode's records
   // can put there what he likes, so they do not give it names elsewhere.
   Task<FsResult<std::vector<Place>>> WithinRealm(InodeRef ref, std::vector<Place> candidates);
+  // Decides whether an inode without a conflict, to which none of `places` leads, gets a name.
+  // Returns kRetry if a merge has changed a place, and kPostponed if one still may.
+  Task<Errno> AwaitOtherHalf(InodeRef ref, const std::vector<Place>* places);
   // Where a nameless inode gets its name: the first of `places` that can be had, else lost+found.
   Task<FsResult<Place>> ChoosePlace(InodeRef ref, std::vector<Place> places, VersionStamp stamp);
   // Puts the entry there, if it is not there as it should be. `touch`: also if it is.
@@ -129,8 +137,6 @@ class ConflictResolver final : public ConflictHandler {
   Task<FsResult<bool>> RunAncestors(client::WorkItem line);
 
   // ---- directories (conflict_directories.cc)
-  // `hints`: names it was found under.
-  Task<Errno> ResolveDirectory(Ino ino, std::vector<pb::Link> hints);
   Task<Errno> TryMoves(Ino home);
   // `must_be`: also if nothing is in it.
   Task<Errno> TryDirectory(Ino ino, const std::vector<pb::Link>* hints, bool must_be, int depth);
