@@ -14,7 +14,6 @@ constexpr int64_t kProbeMicros = 3'000'000;
 constexpr int64_t kMergeNowMicros = 4'000'000;
 // Less than a primary waits for a replica's answer.
 constexpr int64_t kAwaitStreamMicros = 100'000;
-constexpr int64_t kUnsurePatience = 10;
 
 uint64_t NewActor(env::Random* random) {
   uint64_t actor = 0;
@@ -59,7 +58,8 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       feeder_(shared_, &syncer_, parts_.primary),
       pruner_(shared_, &feeder_),
       drops_(shared_),
-      throttle_(shared_, options.max_backlog_bytes) {}
+      throttle_(shared_, options.max_backlog_bytes),
+      lag_timer_(options.defer_trunk_micros) {}
 
 // ---- Life cycle ----
 
@@ -96,6 +96,7 @@ Task<void> Replicator::KeepConnected() {
     for (const env::NodeId member : members->electorate.homes) {
       stream_.Connect(member);
     }
+    (void)OverdueRecords(progress_.Own(Stage::kMerged));
     (void)co_await shared_.Sleep(kMaintainMicros);
     (void)SavePeerProgress(shared_).ok();  // only status output depends on it
   }
@@ -262,6 +263,14 @@ Replicator::Summary Replicator::Summarize() const {
           .peers = MeasureLag(shared_)};
 }
 
+std::optional<Frontier> Replicator::OverdueRecords(const Frontier& merged) {
+  if (progress_.ReachableMembers().size() < 2) {
+    lag_timer_.Reset();
+    return std::nullopt;
+  }
+  return lag_timer_.Observe(merged, journal_.extent().applied, shared_.Now());
+}
+
 bool Replicator::HasUnmergedRecords() const {
   return !CoversAll(progress_.Own(Stage::kMerged), journal_.extent().applied);
 }
@@ -361,19 +370,10 @@ Task<Status> Replicator::AdmitTrunk(Bytes merged) {
   if (has_records) {
     co_return Status::Ok();
   }
-  if (!progress_.MajorityHolds(records)) {
-    const int64_t now = shared_.Now();
-    if (deferring_until_.exchange(now + 2 * options_.defer_trunk_micros) < now) {
-      deferring_since_ = now;
-    }
-    // If the others are a majority, they probably have the records and have not reported it yet.
-    const bool is_needed = !members_.Get()->electorate.HasMajority(
-        [this](env::NodeId node) { return node != parts_.self && progress_.IsReachable(node); });
-    const int64_t patience = options_.defer_trunk_micros * (is_needed ? 1 : kUnsurePatience);
-    if (now - deferring_since_ >= patience) {
-      has_skipped_ahead_ = true;
-      co_return Status::Ok();
-    }
+  const std::optional<Frontier> overdue = OverdueRecords(records);
+  if (overdue.has_value() && !progress_.MajorityHolds(*overdue)) {
+    has_skipped_ahead_ = true;
+    co_return Status::Ok();
   }
   co_return Status::Unavailable("this replica is still receiving the journal");
 }

@@ -13,6 +13,7 @@
 #include "kvcore/journal/sync/drop_queue.h"
 #include "kvcore/journal/sync/journal_stream.h"
 #include "kvcore/journal/sync/lag.h"
+#include "kvcore/journal/sync/lag_timer.h"
 #include "kvcore/journal/sync/pruner.h"
 #include "kvcore/journal/sync/throttle.h"
 #include "kvcore/replication/replica/journal_hooks.h"
@@ -22,8 +23,9 @@ namespace kvfs::journal {
 struct ReplicatorOptions {
   // Unmerged writes of the local mount beyond which it is slowed down (see Throttle).
   uint64_t max_backlog_bytes = uint64_t{1} << 30;
-  // How long a replica that is needed for a majority refuses a trunk ahead of its journal.
-  int64_t defer_trunk_micros = 1'000'000;
+  // How long a journal may lag before a replica that a majority needs accepts a trunk ahead of it.
+  // It outlasts the stream's change to another peer, so that a crash does not break the order.
+  int64_t defer_trunk_micros = 10'000'000;
 };
 
 class Replicator final : public replication::JournalHooks {
@@ -111,6 +113,8 @@ class Replicator final : public replication::JournalHooks {
   // Catches up with the stash and the trunk, fetches missing chunks and carries out drops.
   Task<void> RunUpkeep();
   Task<Status> UpdateCompleteness();
+  // Returns the records that the journal has lacked for too long, given that `merged` are merged.
+  std::optional<Frontier> OverdueRecords(const Frontier& merged);
   void OnRecord(const pb::Record& record);
   void Notify(const std::vector<client::Change>& changes);
 
@@ -130,6 +134,7 @@ class Replicator final : public replication::JournalHooks {
   Pruner pruner_;
   DropQueue drops_;
   Throttle throttle_;
+  LagTimer lag_timer_;
 
   std::atomic<bool> is_started_{false};
   std::atomic<bool> has_skipped_ahead_{false};
@@ -137,9 +142,6 @@ class Replicator final : public replication::JournalHooks {
   // the journal's completeness holds only while no absence follows the latest catching up.
   mutable std::atomic<uint64_t> absences_{0};
   std::atomic<uint64_t> absences_at_catch_up_{0};
-  // The period in which this replica has been refusing the trunk although it is needed.
-  std::atomic<int64_t> deferring_since_{0};
-  std::atomic<int64_t> deferring_until_{0};
 
   std::atomic<uint64_t> own_session_{0};  // 0 while there is no listener
   std::mutex listener_mutex_;             // held while the listener runs

@@ -4,7 +4,9 @@ add_library(kvfs_sim STATIC history.cc sim_cluster.cc simulation.cc workload.cc 
   sim_files.cc repositories.cc)
 target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_sim kvfs_tools_common)
 kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc DEPS kvfs_sim)
-kvfs_test(kvfs_sim_local_first_test LABEL unit SOURCES local_first_test.cc DEPS kvfs_sim)
+file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
+set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_first)
+kvfs_test(kvfs_sim_local_first_test LABEL unit SOURCES ${local_first_tests} DEPS kvfs_sim)
 kvfs_test(kvfs_sim_offline_test LABEL unit SOURCES offline_test.cc DEPS kvfs_sim)
 kvfs_test(kvfs_sim_test LABEL sim TIMEOUT 900 SOURCES sim_test.cc DEPS kvfs_sim)
 

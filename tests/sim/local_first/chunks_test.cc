@@ -1,0 +1,117 @@
+// When chunks are sent and dropped.
+#include "fs/meta/model/keys.h"
+#include "tests/sim/local_first/machines_test_support.h"
+
+namespace kvfs::sim {
+namespace {
+
+TEST_F(LocalFirst, LateDropSparesChunkThatWasPutAgain) {
+  for (const char* const letter : {"x", "y", "x"}) {
+    EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks(letter)), 0);
+  }
+  Sleep(20 * kSecond);
+  EXPECT_EQ(CopiesOf('x'), 3);
+  EXPECT_EQ(CopiesOf('y'), 0);
+}
+
+TEST_F(LocalFirst, AbsentMachineSuppliesChunkThatTheOthersHaveDropped) {
+  Write(kA, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  Isolate(kB);
+  EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("y")), 0);
+  Sleep(20 * kSecond);
+  EXPECT_EQ(CopiesOf('x'), 1);
+  EXPECT_EQ(Try(kB, &SimFiles::WriteAt, "f", kChunkBytes, Chunks("w")), 0);
+  Heal();
+  EXPECT_EQ(CopiesOf('x'), 3);
+  std::set<Bytes> contents;
+  for (const std::string& name : Names(kC)) {
+    contents.insert(Read(kC, name));
+  }
+  EXPECT_TRUE(contents == std::set({Chunks("yz"), Chunks("xw")}));
+}
+
+// Longer than the list of chunks that an inode holds itself, so that it has a tree.
+constexpr std::string_view kLongFile = "xabcdefghijk";
+
+TEST_F(LocalFirst, DeletedFileFreesSpaceWhileMachineIsAway) {
+  Write(kA, "f", Chunks(kLongFile));
+  Sleep(10 * kSecond);
+  Isolate(kB);
+  EXPECT_EQ(Try(kA, &SimFiles::Unlink, "f"), 0);
+  Sleep(90 * kSecond);
+  EXPECT_EQ(CopiesOf('x'), 1);
+  EXPECT_TRUE(Read(kB, "f") == Chunks(kLongFile));
+  const fs::Ino ino = Find(kB, "f");
+  Heal();
+  EXPECT_EQ(CopiesOf('x'), 0);
+  const client::ItemKey record{fs::keys::DirectoryPk(fs::kRootIno), fs::keys::Inode(ino)};
+  EXPECT_FALSE(nodes_.Run(mounts_[kQuorum].client->Get(record))->has_value());
+}
+
+TEST_F(LocalFirst, FileRenamedOfflineReturnsWholeAfterItsSpaceWasFreed) {
+  Write(kA, "f", Chunks(kLongFile));
+  Sleep(10 * kSecond);
+  Isolate(kB);
+  EXPECT_EQ(Try(kB, &SimFiles::Rename, "f", "kept"), 0);
+  EXPECT_EQ(Try(kA, &SimFiles::Unlink, "f"), 0);
+  Sleep(90 * kSecond);
+  ASSERT_EQ(CopiesOf('x'), 1);
+  Heal();
+  EXPECT_EQ(CopiesOf('x'), 3);
+  EXPECT_TRUE(Read(kC, "kept") == Chunks(kLongFile));
+}
+
+TEST_F(LocalFirst, DropOfCommitWithoutWritesIsVoidIfItsItemHasChanged) {
+  Write(kA, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  const fs::Ino ino = Find(kA, "f");
+  const client::ItemKey key{fs::keys::DirectoryPk(fs::kRootIno), fs::keys::Inode(ino)};
+  Isolate(kB);
+  client::Commit commit;
+  client::Txn& txn = commit.txns.emplace_back();
+  txn.pk = key.pk;
+  txn.asserts.push_back({client::Assert::Kind::kVersion, key.ck,
+                         (*nodes_.Run(mounts_[kA].client->Get(key)))->version});
+  commit.drops.push_back({Sha256(Chunks("x")), {fs::kRootIno, ino, 0, 0}});
+  ASSERT_TRUE(nodes_.Run(mounts_[kA].client->Submit(commit)).status.ok());
+  EXPECT_EQ(Try(kB, &SimFiles::Rename, "f", "g"), 0);
+  Sleep(20 * kSecond);
+  ASSERT_EQ(CopiesOf('x'), 1);
+  Heal();
+  EXPECT_EQ(CopiesOf('x'), 1);
+}
+
+TEST_F(LocalFirst, ReturningMachineNeverShowsVersionWhoseChunksAreGone) {
+  Write(kA, "f", Chunks("a"));
+  Sleep(10 * kSecond);
+  Isolate(kB);
+  EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("b")), 0);
+  for (const char* const letters : {"cdefghij", "klmnopqr", "stuvwxyz"}) {
+    Write(kA, letters, Chunks(letters));  // more than one reply takes
+  }
+  EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("0")), 0);
+  Sleep(20 * kSecond);
+  ASSERT_EQ(CopiesOf('b'), 0);
+  SetRoundTrip(100 * kMilli);
+  bus().MendAll();
+  ASSERT_TRUE(Within(10 * kSecond, [&] { return CopiesOf('c') == 3; }));
+  Isolate(kB);
+  Sleep(5 * kSecond);
+  EXPECT_TRUE(Read(kB, "f") == Chunks("a"));
+  Heal();
+  EXPECT_TRUE(Read(kB, "f") == Chunks("0"));
+  EXPECT_EQ(CountKeys(kB, journal::Table::kMissing), 0);
+}
+
+TEST_F(LocalFirst, RecordLargerThanOneReplyArrivesWhole) {
+  const Bytes content = Chunks("abcdefghijklmnopqrstuvwx");
+  Write(kA, "f", content);
+  ASSERT_TRUE(Within(5 * kSecond, [&] { return CopiesOf('x') == 3; }));
+  Sleep(100 * kMilli);
+  Isolate(kC);
+  EXPECT_TRUE(Read(kC, "f") == content);
+}
+
+}  // namespace
+}  // namespace kvfs::sim

@@ -1,0 +1,158 @@
+// A fixture of three simulated machines with local-first mounts, and a quorum mount beside them.
+#pragma once
+
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/node/local_first.h"
+#include "tests/sim/sim_files.h"
+#include "tests/sim/sim_mount.h"
+
+namespace kvfs::sim {
+
+using journal::Stage;
+using node::test::SimNodes;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::StartsWith;
+using Mode = journal::Replicator::Mode;
+
+inline constexpr int64_t kMilli = 1000;
+inline constexpr int64_t kSecond = 1000 * kMilli;
+inline constexpr size_t kChunkBytes = 128U << 10;
+// The mounts; each of the first three is on the node of its index, whose id is one higher.
+enum Machine : size_t { kA, kB, kC, kQuorum };
+
+class LocalFirst : public ::testing::Test {
+ protected:
+  explicit LocalFirst(std::function<void(node::ClusterNodeOptions*)> adjust = {})
+      : nodes_(11, 3, /*shuffle=*/true, /*gossip=*/false, /*members=*/3, 1, std::move(adjust)) {
+    const NodeWorkloadParts parts{.cluster = &nodes_, .local_first_mounts = 3};
+    for (size_t number = 0; number <= kQuorum; ++number) {
+      mounts_.emplace_back(parts, number);
+    }
+    for (size_t number = 0; number <= kQuorum; ++number) {
+      Mount(number);
+    }
+    Sleep(2 * kSecond);
+  }
+
+  ~LocalFirst() override {
+    for (SimMount& mount : mounts_) {
+      nodes_.Run(mount.Stop());
+    }
+  }
+
+  void Mount(size_t machine) { ASSERT_TRUE(nodes_.Run(mounts_[machine].Ready())); }
+  void Boot(size_t machine) {
+    nodes_.Start(machine);
+    ASSERT_TRUE(Within(kSecond, [&] { return nodes_.node(machine) != nullptr; }));
+    Mount(machine);
+  }
+
+  env::sim::SimMessageBus& bus() { return nodes_.world().bus(); }
+  int64_t Now() { return nodes_.world().scheduler().NowMicros(); }
+  void Sleep(int64_t micros) { nodes_.world().RunFor(micros); }
+  bool Within(int64_t micros, const std::function<bool()>& holds) {
+    for (const int64_t end = Now() + micros; !holds(); Sleep(kMilli)) {
+      if (Now() >= end) {
+        return false;
+      }
+    }
+    return true;
+  }
+  void SetRoundTrip(int64_t micros) {
+    bus().SetDefaultLink({.min_delay_micros = micros / 2, .max_delay_micros = micros / 2});
+  }
+  void Isolate(size_t machine) { (void)bus().Partition({machine + 1}); }
+  void CutBetween(size_t one, size_t other) {
+    bus().Cut(one + 1, other + 1);
+    bus().Cut(other + 1, one + 1);
+  }
+  void Heal() {
+    bus().MendAll();
+    bus().SetFilter({});
+    Sleep(30 * kSecond);
+  }
+  // Records and chunks no longer reach the machine; everything else does.
+  void HoldBackStream(size_t machine) {
+    bus().SetFilter([machine](const env::Message& message) {
+      return message.to != machine + 1 || message.lane != env::Lane::kBulk;
+    });
+  }
+
+  SimFiles Files(size_t machine) { return SimFiles(mounts_[machine].vfs.get()); }
+  template <typename... Parameters, typename... Arguments>
+  int Try(size_t machine, Task<fs::Errno> (SimFiles::*call)(Parameters...),
+          Arguments... arguments) {
+    SimFiles files = Files(machine);
+    return nodes_.Run((files.*call)(arguments...)).value();
+  }
+  void Write(size_t machine, const std::string& path, const Bytes& content) {
+    ASSERT_EQ(Try(machine, &SimFiles::Write, path, content), 0) << path;
+  }
+  void MakeDirectory(size_t machine, const std::string& path) {
+    ASSERT_EQ(Try(machine, &SimFiles::MakeDirectory, path), 0) << path;
+  }
+  Bytes Read(size_t machine, const std::string& path) {
+    SimFiles files = Files(machine);
+    const auto content = nodes_.Run(files.Read(path));
+    return content.ok() ? *content : "errno " + std::to_string(content.error().value());
+  }
+  std::set<std::string> Names(size_t machine, const std::string& path = "") {
+    SimFiles files = Files(machine);
+    auto names = nodes_.Run(files.List(path));
+    return names.ok() ? *names : std::set<std::string>{"cannot be listed"};
+  }
+  fs::Ino Find(size_t machine, const std::string& path) {
+    SimFiles files = Files(machine);
+    const auto ino = nodes_.Run(files.Find(path));
+    return ino.ok() ? *ino : 0;
+  }
+
+  journal::Replicator& JournalOf(size_t machine) { return *nodes_.node(machine)->journal(); }
+  size_t CountKeys(size_t machine, journal::Table table) {
+    const Bytes prefix = journal::TablePrefix(table);
+    size_t count = 0;
+    for (auto keys = nodes_.node(machine)->store()->Scan(prefix, replication::PrefixEnd(prefix));
+         keys->Valid(); keys->Next()) {
+      ++count;
+    }
+    return count;
+  }
+  size_t CopiesOf(char letter) {
+    const Bytes key = replication::ChunkDataKey(Sha256(Bytes(kChunkBytes, letter)));
+    size_t copies = 0;
+    for (const size_t machine : {kA, kB, kC}) {
+      copies += *nodes_.node(machine)->store()->Contains(key) ? 1 : 0;
+    }
+    return copies;
+  }
+  static Bytes Chunks(std::string_view letters) {
+    Bytes bytes;
+    for (const char letter : letters) {
+      bytes.append(kChunkBytes, letter);
+    }
+    return bytes;
+  }
+
+  struct OpenFile {
+    fs::Vfs* vfs = nullptr;
+    fs::Ino ino = 0;
+    uint64_t handle = 0;
+  };
+  OpenFile Open(size_t machine, const std::string& path) {
+    fs::Vfs* const vfs = mounts_[machine].vfs.get();
+    const fs::Ino ino = Find(machine, path);
+    return {vfs, ino, nodes_.Run(vfs->Open(ino, O_RDWR))->handle};
+  }
+
+  const Bytes no_file_ = "errno " + std::to_string(ENOENT);
+  SimNodes nodes_;
+  std::vector<SimMount> mounts_;
+};
+
+}  // namespace kvfs::sim

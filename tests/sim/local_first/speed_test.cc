@@ -1,0 +1,108 @@
+// What a local-first mount waits for, and what slows it down.
+#include "tests/sim/local_first/machines_test_support.h"
+
+namespace kvfs::sim {
+namespace {
+
+TEST_F(LocalFirst, OperationsDoNotWaitForTheNetwork) {
+  SetRoundTrip(100 * kMilli);
+  const int64_t began = Now();
+  MakeDirectory(kA, "d");
+  Write(kA, "d/f", Chunks("ab"));
+  EXPECT_EQ(Try(kA, &SimFiles::Rename, "d/f", "g"), 0);
+  EXPECT_EQ(Read(kA, "g"), Chunks("ab"));
+  EXPECT_EQ(Try(kA, &SimFiles::RemoveDirectory, "d"), 0);
+  EXPECT_EQ(Try(kA, &SimFiles::Sync), 0);
+  EXPECT_LT(Now() - began, 50 * kMilli);
+}
+
+TEST_F(LocalFirst, ReadingSendsNoMessage) {
+  MakeDirectory(kA, "d");
+  Write(kA, "d/f", Chunks("ab"));
+  Sleep(10 * kSecond);
+  const uint64_t sent = bus().sent();
+  const int64_t began = Now();
+  EXPECT_EQ(Read(kB, "d/f"), Chunks("ab"));
+  EXPECT_THAT(Names(kB, "d"), ElementsAre("f"));
+  EXPECT_EQ(Read(kB, "d/missing"), no_file_);
+  EXPECT_EQ(bus().sent(), sent);
+  EXPECT_EQ(Now(), began);
+}
+
+TEST_F(LocalFirst, SavedFileShowsElsewhereWithinOneRoundTrip) {
+  SetRoundTrip(100 * kMilli);
+  Sleep(5 * kSecond);
+  Write(kA, "f", Chunks("a"));
+  EXPECT_TRUE(Within(100 * kMilli, [&] { return Read(kC, "f") == Chunks("a"); }));
+}
+
+TEST_F(LocalFirst, RenameAfterFsyncTravelsWithTheFile) {
+  SetRoundTrip(100 * kMilli);
+  Isolate(kC);  // so that it measures the link again
+  Sleep(10 * kSecond);
+  Heal();
+  Write(kA, "new", "saved");
+  EXPECT_EQ(Try(kA, &SimFiles::Sync), 0);
+  Sleep(kMilli / 2);
+  EXPECT_EQ(Try(kA, &SimFiles::Rename, "new", "f"), 0);
+  EXPECT_TRUE(Within(100 * kMilli, [&] { return Read(kC, "f") == "saved"; }));
+}
+
+TEST_F(LocalFirst, FirstCreateAfterMountingDoesNotWait) {
+  SetRoundTrip(100 * kMilli);
+  Sleep(15 * kSecond);
+  for (const char* name : {"online", "offline"}) {
+    nodes_.Run(mounts_[kA].Stop());
+    Mount(kA);
+    const int64_t began = Now();
+    Write(kA, name, "x");
+    EXPECT_LT(Now() - began, 50 * kMilli) << name;
+    Isolate(kA);
+  }
+}
+
+TEST_F(LocalFirst, FirstOperationAfterCutDoesNotPause) {
+  Isolate(kA);
+  const int64_t began = Now();
+  Write(kA, "f", "offline");
+  EXPECT_EQ(Try(kA, &SimFiles::Sync), 0);
+  EXPECT_LT(Now() - began, 50 * kMilli);
+}
+
+constexpr uint64_t kSmallBacklog = 100 * journal::Throttle::kRecordWeight;
+
+class LocalFirstWithSmallBacklog : public LocalFirst {
+ protected:
+  LocalFirstWithSmallBacklog()
+      : LocalFirst([](node::ClusterNodeOptions* options) {
+          options->journal.max_backlog_bytes = kSmallBacklog;
+        }) {}
+
+  uint64_t Unmerged() {
+    const journal::Shared& shared = JournalOf(kA).shared();
+    return journal::Distance(shared.journal->extent().applied,
+                             shared.progress->Own(Stage::kMerged));
+  }
+};
+
+TEST_F(LocalFirstWithSmallBacklog, FastWriterIsSlowedDown) {
+  SetRoundTrip(20 * kMilli);
+  for (int i = 0; i < 300; ++i) {
+    Write(kA, std::to_string(i), "x");
+    ASSERT_LE(Unmerged(), 100);
+  }
+}
+
+TEST_F(LocalFirstWithSmallBacklog, OfflineWriterIsNot) {
+  Isolate(kA);
+  Sleep(3 * kSecond);
+  const int64_t began = Now();
+  for (int i = 0; i < 300; ++i) {
+    Write(kA, std::to_string(i), "x");
+  }
+  EXPECT_LT(Now() - began, kSecond);
+  EXPECT_GT(Unmerged(), 300);
+}
+
+}  // namespace
+}  // namespace kvfs::sim
