@@ -156,6 +156,19 @@ class Stores(unittest.TestCase):
             cluster.wait_until_all_count()
             self.check_merged(cluster, mounts, state)
 
+    def test_cluster_with_a_branch_log(self):
+        with fixtures.machines(3) as cluster:
+            state = fixtures.unpack(fixtures.FORMAT_3, "branch_log", cluster.base)
+            cluster.start_all().wait_until_all_count()
+            mount = cluster.mount()
+            cluster.admin(1, "wait-converged", "--timeout", "120")
+            large = os.path.join(mount.path, "large")
+            for number in range(fixtures.LARGE_BRANCH_FILES):
+                self.assertEqual(int(read(os.path.join(large, str(number)))), number)
+            state["tree"] |= {path: facts for path, facts in fixtures.describe(mount.path).items()
+                              if path.startswith("large")}
+            self.check_merged(cluster, [mount], state)
+
     def test_local_first_machines_with_unmerged_journals(self):
         with fixtures.machines(2) as cluster:
             state = fixtures.unpack(fixtures.FORMAT_4, "journals", cluster.base)

@@ -1,5 +1,5 @@
 // BranchLog: the writes to a large branch in their order, so that it can be merged and copied in
-// slices (doc/design/replication.md, rule 31). A *batch* is one write to the branch; a *slice* is
+// slices (doc/design/replication.md, rule 32). A *batch* is one write to the branch; a *slice* is
 // a run of whole batches. Small branches have no log and travel whole.
 //
 // Borrows the store. All calls require the lock of the key's partition.

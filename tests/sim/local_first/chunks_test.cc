@@ -1,5 +1,6 @@
 // When chunks are sent and dropped.
 #include "fs/meta/model/keys.h"
+#include "kvcore/model/pk_items.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
 namespace kvfs::sim {
@@ -102,6 +103,22 @@ TEST_F(LocalFirst, ReturningMachineNeverShowsVersionWhoseChunksAreGone) {
   Heal();
   EXPECT_TRUE(Read(kB, "f") == Chunks("0"));
   EXPECT_EQ(CountKeys(kB, journal::Table::kMissing), 0);
+}
+
+TEST_F(LocalFirst, ChunkThatTheForwardingPeerLacksIsFetchedLater) {
+  Isolate(kC);
+  Write(kA, "f", Chunks("x"));
+  Sleep(10 * kSecond);
+  const Bytes key = replication::ChunkDataKey(Sha256(Chunks("x")));
+  std::vector<replication::StoreWrite> loss{replication::WriteOf(key, std::nullopt)};
+  ASSERT_TRUE(nodes_.node(kB)->store()->Apply(std::move(loss), {}).ok());
+  bus().MendAll();
+  Isolate(kA);
+  ASSERT_TRUE(Within(10 * kSecond, [&] { return CountKeys(kC, journal::Table::kMissing) == 1; }));
+  EXPECT_THAT(Names(kC), ElementsAre("f"));
+  bus().MendAll();
+  EXPECT_TRUE(Within(15 * kSecond, [&] { return CountKeys(kC, journal::Table::kMissing) == 0; }));
+  EXPECT_TRUE(*nodes_.node(kC)->store()->Contains(key));
 }
 
 TEST_F(LocalFirst, RecordLargerThanOneReplyArrivesWhole) {

@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+"""Records the fixture of a stored format that is newer than the last release.
+
+    record_format.py BIN_DIRECTORY journals     local-first machines with unmerged journals
+    record_format.py BIN_DIRECTORY branch_log   a machine with a branch that is merged in slices
+
+Needs root. A format is recorded once; never record it again to make a test pass."""
+
+import json
+import os
+import sys
+
+import fixtures
+import harness
+from harness import binary, run, wait_for
+from record_release import diverge, put, save
+
+
+def record_journals():
+    with fixtures.machines(2) as cluster:
+        left = fixtures.listening_mount(cluster, 1, "-o", "local_first,trash=7")
+        right = fixtures.listening_mount(cluster, 2, "-o", "local_first", "--join", cluster.addresses[1])
+
+        def journal(mount):
+            return json.loads(run([binary("kvfs"), "sync", mount.path, "--json"], check=False).stdout)
+
+        def wait_until_apart():
+            for mount in (left, right):
+                wait_for("the cut", lambda mount=mount: not journal(mount)["peers"][0]["is_reachable"], 60)
+
+        wait_for("machine 2 to keep everything", lambda: journal(right)["mode"] == "local", 60)
+        state = diverge(cluster, left, right, wait_until_apart)
+        save(fixtures.FORMAT_4, "journals", cluster.base, ["node1", "node2"], state)
+
+
+def record_branch_log():
+    with fixtures.machines(3) as cluster:
+        cluster.start_all().wait_until_all_count()
+        left = cluster.mount("left", options=("-o", "trash=7"))
+
+        def write_large_directory():
+            os.mkdir(os.path.join(left.path, "large"))
+            for number in range(fixtures.LARGE_BRANCH_FILES):
+                put(os.path.join(left.path, "large", str(number)), f"{number:4096}".encode())
+
+        state = diverge(cluster, left, cluster.mount("right", machine=2), write_large_directory)
+        for node in cluster.addresses:
+            cluster.stop(node)
+        save(fixtures.FORMAT_3, "branch_log", cluster.base, ["node1", "node2", "node3"], state)
+
+
+def main():
+    recorders = {"journals": record_journals, "branch_log": record_branch_log}
+    if len(sys.argv) != 3 or sys.argv[2] not in recorders:
+        sys.exit(__doc__)
+    harness.BIN = os.path.abspath(sys.argv[1])
+    harness.prepare()
+    recorders[sys.argv[2]]()
+
+
+if __name__ == "__main__":
+    main()
