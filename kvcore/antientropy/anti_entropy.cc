@@ -33,7 +33,7 @@ std::vector<uint16_t> PlacesOf(const Differences& differences) {
 Bytes MayLackChunksKey() { return replication::NodeLocalKey("new-store"); }
 
 Task<void> AntiEntropy::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

@@ -6,7 +6,6 @@
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
 
-#include <atomic>
 #include <map>
 #include <mutex>
 #include <vector>
@@ -14,6 +13,7 @@
 #include "kvcore/antientropy/exchange.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
 #include "kvcore/replication/coordinator/coordinator.h"
@@ -111,7 +111,7 @@ class AntiEntropy {
 
   const AntiEntropyOptions options_;
   const Parts parts_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   env::AsyncMutex comparing_;  // one round at a time
   mutable std::mutex mutex_;   // guards the two below
   Counts counts_;

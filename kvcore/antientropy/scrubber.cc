@@ -24,7 +24,7 @@ Bytes PositionKey() { return replication::NodeLocalKey("scrub"); }
 }  // namespace
 
 Task<void> Scrubber::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

@@ -5,7 +5,6 @@
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <mutex>
@@ -14,6 +13,7 @@
 #include <utility>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/types.h"
@@ -81,7 +81,7 @@ class Scrubber {
   mutable std::mutex mutex_;  // guards the next two
   std::set<replication::ChunkId> reported_;
   Counts counts_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   env::TaskSet tasks_;
 };
 

@@ -142,7 +142,7 @@ Task<void> Drops::Again() {
         runs_ = false;
         co_return;
       }
-      is_last = closing_;
+      is_last = static_cast<bool>(closing_);
       jobs.swap(waiting_);
       waiting_drops_ = 0;
     }
@@ -156,7 +156,7 @@ Task<void> Drops::Again() {
 }
 
 Task<void> Drops::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

@@ -10,13 +10,13 @@
 // for good. Owned by the ClusterClient; borrowed parts. Thread-safe.
 #pragma once
 
-#include <atomic>
 #include <deque>
 #include <map>
 #include <mutex>
 #include <vector>
 
 #include "kvcore/client/chunk_client.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/epoch.h"
 #include "kvcore/model/peers.h"
@@ -80,7 +80,7 @@ class Drops {
   ChunkClient* const chunks_;
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   std::mutex mutex_;  // guards the next six
   Jobs new_;          // not tried yet
   size_t new_drops_ = 0;

@@ -44,7 +44,7 @@ void IdAllocator::Start() {
 }
 
 Task<void> IdAllocator::Close() {
-  closing_ = true;
+  closing_.Set();
   return tasks_.Drain();
 }
 

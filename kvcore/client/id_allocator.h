@@ -21,6 +21,7 @@
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/random.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/coordinator/coordinator.h"
 
@@ -89,7 +90,7 @@ class IdAllocator {
   InodeBlock current_;
   InodeBlock spare_;  // fetched when half of current_ is used
   std::atomic<bool> prefetching_{false};
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   env::TaskSet tasks_;
 };
 

@@ -110,7 +110,7 @@ Status SessionGuard::Start(uint32_t cluster) {
 }
 
 Task<void> SessionGuard::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
   std::vector<SessionRecord> records;
   written_.ForEach([&records](const Bytes& pk, const replication::PkState& state) {

@@ -17,6 +17,7 @@
 
 #include "kvcore/client/branched_pks.h"
 #include "kvcore/client/seen_states.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/coordinator/coordinator.h"
 
@@ -94,7 +95,7 @@ class SessionGuard {
   const Parts parts_;
   SeenStates written_;  // the first state of each key's trunk with all of this client's writes
   std::atomic<bool> is_releasing_{false};
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   env::TaskSet tasks_;
 };
 

@@ -21,14 +21,6 @@ Task<void> SleepFor(Scheduler* scheduler, int64_t micros) {
   co_await over.Get();
 }
 
-Task<bool> SleepUnless(Scheduler* scheduler, int64_t micros, const std::atomic<bool>* over) {
-  constexpr int64_t kLookMicros = 100'000;
-  for (; micros > 0 && !*over; micros -= kLookMicros) {
-    co_await SleepFor(scheduler, std::min(micros, kLookMicros));
-  }
-  co_return !*over;
-}
-
 TaskSet::TaskSet(Scheduler* scheduler) : scheduler_(scheduler), state_(std::make_shared<State>()) {}
 
 TaskSet::~TaskSet() {

@@ -19,8 +19,6 @@ namespace kvfs::env {
 
 // Waits `micros` (>= 0).
 Task<void> SleepFor(Scheduler* scheduler, int64_t micros);
-// The same, but ends soon after `over` becomes true. False: it has.
-Task<bool> SleepUnless(Scheduler* scheduler, int64_t micros, const std::atomic<bool>* over);
 
 class TaskSet {
  public:

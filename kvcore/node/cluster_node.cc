@@ -538,7 +538,7 @@ Task<void> ClusterNode::CloseAccess() {
 }
 
 Task<void> ClusterNode::Stop() {
-  stopping_ = true;
+  stopping_.Set();
   router_.Close();
   if (bus_ != nullptr) {
     bus_->Close();

@@ -3,7 +3,6 @@
 // Composed from an Env, a directory and a message bus; the composition root owns it. Thread-safe.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -17,6 +16,7 @@
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/journal/replicator.h"
 #include "kvcore/model/number_source.h"
@@ -213,7 +213,7 @@ class ClusterNode {
   std::unique_ptr<Mover> mover_;
   std::unique_ptr<Eraser> eraser_;
   std::unique_ptr<FormerHomes> former_homes_;
-  std::atomic<bool> stopping_{false};
+  env::StopFlag stopping_;
   env::TaskSet tasks_;
   std::unique_ptr<DropGuard> drop_guard_;  // once it is started
 };

@@ -35,7 +35,7 @@ bool IsOnlyMemberBefore(const ring::Layout& layout, env::NodeId node, uint64_t l
 
 }  // namespace
 
-Task<client::ClusterUid> LearnClusterUid(ClusterNode* node, const std::atomic<bool>* stopping) {
+Task<client::ClusterUid> LearnClusterUid(ClusterNode* node, const env::StopFlag* stopping) {
   const env::Env& env = node->env();
   replication::CoordinatorOptions options;
   options.partition_bits = node->identity().partition_bits;

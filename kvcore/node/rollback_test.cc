@@ -100,7 +100,7 @@ TEST(ClusterUidTest, AllNodesAgreeAndAnotherClusterDiffers) {
   SimNodes cluster(1, 5);  // two of them are no replicas of the item
   const client::ClusterUid uid = cluster.client()->cluster_uid();
   EXPECT_NE(uid, client::kUnknownCluster);
-  const std::atomic<bool> stopping{false};
+  const env::StopFlag stopping;
   for (size_t i = 0; i < cluster.nodes(); ++i) {
     ClusterNode* const node = cluster.node(i);
     EXPECT_EQ(Must(LoadIdentity(node->store())).cluster_uid, client::kUnknownCluster);

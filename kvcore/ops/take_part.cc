@@ -47,7 +47,7 @@ Task<Status> Ask(node::ClusterNode* node, env::NodeId member, Bytes request) {
 
 }  // namespace
 
-Task<void> TakePart(node::ClusterNode* node, ring::Member self, const std::atomic<bool>* stopping,
+Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopFlag* stopping,
                     std::function<void(const std::string&)> tell) {
   std::string told;
   for (size_t turn = 0;; ++turn) {

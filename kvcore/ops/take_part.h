@@ -2,11 +2,11 @@
 // help: it has one of the members propose the layout with it in it (doc/design/ring.md).
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <string>
 
 #include "kvcore/base/task.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/ring/layout.h"
 
@@ -15,7 +15,7 @@ namespace kvfs::ops {
 // Goes on until the node is a member, or `stopping`. `self`: what it is to be; without a datacentre
 // in the only one there is. `tell`: why it is not yet, each time that changes; must not wait.
 // REQUIRES: the node is started, and not closed before this is done.
-Task<void> TakePart(node::ClusterNode* node, ring::Member self, const std::atomic<bool>* stopping,
+Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopFlag* stopping,
                     std::function<void(const std::string&)> tell);
 
 }  // namespace kvfs::ops

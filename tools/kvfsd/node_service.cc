@@ -348,7 +348,7 @@ class NodeServiceImpl final : public NodeService {
     }
     http_.reset();
     admin_server_.reset();
-    stopping_ = true;
+    stopping_.Set();
     Status status = BlockingWait(node_->Close());
     if (taking_part_.has_value()) {  // nothing answers any more
       BlockingWait(std::move(*taking_part_));
@@ -470,7 +470,7 @@ class NodeServiceImpl final : public NodeService {
   std::unique_ptr<HttpServer> http_;  // null: not asked for
   // Whether others were told of the same members; nothing once that is known.
   std::optional<Task<Status>> compared_;
-  std::atomic<bool> stopping_{false};
+  env::StopFlag stopping_;
   std::optional<Task<void>> learning_uid_;  // where the store did not know it
   std::optional<Task<void>> taking_part_;  // where it has to become a member
 };

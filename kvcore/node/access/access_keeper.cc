@@ -69,7 +69,7 @@ Result<std::unique_ptr<AccessKeeper>> AccessKeeper::Open(AccessOptions options, 
 }
 
 Task<void> AccessKeeper::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

@@ -5,7 +5,6 @@
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -17,6 +16,7 @@
 #include "kvcore/base/status.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/peers.h"
@@ -80,7 +80,7 @@ class AccessKeeper {
 
   const AccessOptions options_;
   const Parts parts_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   mutable LogLimiter refusals_;
   env::AsyncMutex changing_;  // one change at a time, until it is durable
   mutable std::mutex mutex_;  // guards the two below

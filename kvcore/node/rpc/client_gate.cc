@@ -110,7 +110,7 @@ void ClientGate::Leave(env::NodeId from, uint64_t bytes, uint64_t answer_bytes) 
 
 void ClientGate::Close() {
   std::lock_guard lock(mutex_);
-  closed_ = true;
+  closed_.Set();
   for (auto& [from, client] : clients_) {
     for (const Waiting& waiting : client.waiting) {
       waiting.turn.Set(NotAccepted());

@@ -16,6 +16,7 @@
 #include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/message_bus.h"
+#include "kvcore/env/stop_flag.h"
 
 namespace kvfs::node {
 
@@ -65,7 +66,7 @@ class ClientGate {
   const ClientLimits limits_;
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
-  std::atomic<bool> closed_{false};
+  env::StopFlag closed_;
   std::atomic<uint64_t> held_back_{0};
   std::mutex mutex_;  // guards the rest
   std::map<env::NodeId, Client> clients_;

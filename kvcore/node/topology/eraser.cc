@@ -17,7 +17,7 @@ constexpr size_t kCleanLooks = 60;
 }  // namespace
 
 Task<void> Eraser::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

@@ -9,6 +9,7 @@
 #include <functional>
 
 #include "kvcore/client/ring_placement.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
 #include "kvcore/replication/replica/state_transfer.h"
@@ -52,7 +53,7 @@ class Eraser {
 
   const EraserOptions options_;
   const Parts parts_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   std::atomic<uint32_t> left_{0};
   env::TaskSet tasks_;
 };

@@ -27,7 +27,7 @@ FormerHomes::FormerHomes(const FormerHomesOptions& options, Parts parts)
 }
 
 Task<void> FormerHomes::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

@@ -14,6 +14,7 @@
 
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/peers.h"
@@ -51,7 +52,7 @@ class FormerHomes {
 
   const FormerHomesOptions options_;
   const Parts parts_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   // Numbers of layouts: there is no branch by an earlier one, at any node, and at each.
   std::atomic<uint64_t> all_since_{1};
   std::atomic<uint64_t> outsiders_given_up_{0};  // the layout for which their time is over

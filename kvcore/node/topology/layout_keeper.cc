@@ -28,7 +28,7 @@ LayoutKeeper::LayoutKeeper(const ring::LayoutAgreement::Options& options, env::N
 }
 
 Task<void> LayoutKeeper::Close() {
-  closing_ = true;
+  closing_.Set();
   {
     auto guard = co_await mutex_.Lock();
     EndProposal(Closing());

@@ -14,6 +14,7 @@
 #include "kvcore/client/told_layouts.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/rpc/rpc.h"
 #include "kvcore/node/store/layout_note.h"
@@ -72,7 +73,7 @@ class LayoutKeeper {
   const env::NodeId self_;
   const Parts parts_;
   const int64_t tick_micros_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   std::atomic<bool> following_{false};
   std::atomic<bool> may_learn_{true};
   env::AsyncMutex mutex_;  // held until an output is carried out; guards the rest but tasks_

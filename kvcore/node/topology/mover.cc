@@ -24,7 +24,7 @@ Status Changed() { return Status::Unavailable("the cluster layout changed during
 }  // namespace
 
 Task<void> Mover::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

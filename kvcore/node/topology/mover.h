@@ -8,7 +8,6 @@
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -18,6 +17,7 @@
 
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
@@ -83,7 +83,7 @@ class Mover {
 
   const MoverOptions options_;
   const Parts parts_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   mutable std::mutex mutex_;  // guards the rest but tasks_
   uint64_t version_ = 0;      // of the layouts that the rest is about
   std::set<uint32_t> wanted_;

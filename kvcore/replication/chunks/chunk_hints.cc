@@ -12,7 +12,7 @@ constexpr size_t kAtOnce = 64;
 }
 
 Task<void> ChunkHints::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

@@ -5,10 +5,10 @@
 // Owned by the node; borrowed parts. Thread-safe.
 #pragma once
 
-#include <atomic>
 #include <map>
 #include <set>
 
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/replication/chunks/chunk_home.h"
@@ -50,7 +50,7 @@ class ChunkHints {
   Peers* const peers_;
   ChunkHome* const home_;
   env::Scheduler* const scheduler_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   // Of the walks alone: up to which number a home has been given its hints, so that it is not sent
   // them again and again while another home is away.
   std::map<env::NodeId, uint64_t> given_;

@@ -49,7 +49,7 @@ std::vector<env::NodeId> Branches::OthersOf(uint32_t partition) const {
 }
 
 Task<void> Branches::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 

@@ -6,13 +6,13 @@
 // Owned by the node; what it is built from is borrowed. Thread-safe, no locks held over a wait.
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <memory>
 #include <vector>
 
 #include "kvcore/env/clock.h"
 #include "kvcore/env/random.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/quorum/majority_watch.h"
 #include "kvcore/replication/quorum/placement.h"
@@ -75,7 +75,7 @@ class Branches {
 
   const BranchesOptions options_;
   const Parts parts_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   env::TaskSet tasks_;
 };
 

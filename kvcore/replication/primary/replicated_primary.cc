@@ -109,7 +109,7 @@ ReplicatedPrimary::ReplicatedPrimary(const ReplicatedPrimaryOptions& options, co
 ReplicatedPrimary::~ReplicatedPrimary() = default;
 
 Task<void> ReplicatedPrimary::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await pusher_.Close();
   co_await tasks_.Drain();
 }

@@ -8,7 +8,6 @@
 // Thread-safe. Locks: one per pk, held until a majority has answered.
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -17,6 +16,7 @@
 
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/model/number_source.h"
 #include "kvcore/model/outcome.h"
 #include "kvcore/model/transaction.h"
@@ -137,7 +137,7 @@ class ReplicatedPrimary {
   FullHomes full_homes_;
   Pusher pusher_;
   std::vector<std::unique_ptr<Partition>> partitions_;
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   env::TaskSet tasks_;
 };
 
