@@ -47,6 +47,9 @@ ring::LayoutStage StageOf(const pb::RpcHeader& header) {
 // How far beyond a life that a peer has seen there is none that another may have.
 constexpr uint64_t kBeyondLives = uint64_t{1} << 32;
 
+// A longer silence makes a peer unreachable (FailureDetector).
+constexpr int64_t kMaxRoundTripMicros = 1'000'000;
+
 Status Stopping() { return {Code::kOutcomeUnknown, "the node is stopping"}; }
 
 }  // namespace
@@ -173,16 +176,18 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
     co_return answer;
   }
   uint64_t number = 0;
+  const bool is_ping = replication::IsPing(method, body);
+  const int64_t began = env_.clock->MonotonicMicros();
   {
     std::lock_guard lock(mutex_);
     if (closing_) {
       co_return Status::Unavailable("the node is stopping");
     }
+    timeout_micros += is_ping ? 0 : round_trips_[to];
     number = ++last_number_;
     Pending& call = pending_
                         .emplace(number, Pending{to, method, std::move(body), done, 0, lives_[to],
-                                                 env_.clock->MonotonicMicros() + timeout_micros, 0,
-                                                 RequestOfCaller()})
+                                                 began + timeout_micros, 0, RequestOfCaller()})
                         .first->second;
     call.timer = StartTimer(to, done, timeout_micros);
     const Status sent = Send(number, &call);
@@ -197,6 +202,9 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
   std::lock_guard lock(mutex_);
   // Under whatever number it was sent last.
   std::erase_if(pending_, [&](const auto& entry) { return entry.second.done == done; });
+  if (is_ping && answer.ok()) {
+    round_trips_[to] = std::min(env_.clock->MonotonicMicros() - began, kMaxRoundTripMicros);
+  }
   Leave();
   co_return answer;
 }

@@ -109,6 +109,9 @@ class Rpc final : public replication::Peers {
   uint64_t last_number_ = 0;
   std::map<uint64_t, Pending> pending_;
   std::map<env::NodeId, uint64_t> lives_;  // of peers, the latest known
+  // How long each peer's last answered ping took. Time-outs are extended by it, because callers
+  // choose them for the peer's work and do not know the link.
+  std::map<env::NodeId, int64_t> round_trips_;
   Once once_;
   env::TaskSet tasks_;
 };

@@ -8,6 +8,7 @@
 #include "kvcore/env/request_scope.h"
 #include "kvcore/env/sim/sim_world.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/model/ping.h"
 #include "tests/support/units.h"
 
 namespace kvfs::node {
@@ -69,6 +70,24 @@ TEST_F(RpcTest, AnswersAndErrorsComeBack) {
   EXPECT_EQ(served_by_two_, 2);
   EXPECT_EQ(Call(1, "self").value(), "1:self");
   EXPECT_EQ(Call(9, "nobody").status().code(), Code::kUnavailable);
+}
+
+TEST_F(RpcTest, TimeOutAllowsForTheRoundTripOfTheLastPing) {
+  StartOne();
+  StartTwo();
+  ASSERT_TRUE(Call(2, "hello").ok());
+  const auto call = [&] { return world_.Run(one_->Call(2, Method::kRead, "", kSecond / 4)); };
+  const auto ping = [&] { return world_.Run(replication::Ping(one_.get(), 2, kSecond)); };
+  const env::sim::LinkOptions slow{.min_delay_micros = kSecond / 4,
+                                   .max_delay_micros = kSecond / 4};
+  world_.bus().SetDefaultLink(slow);
+  EXPECT_EQ(call().status().code(), Code::kOutcomeUnknown);
+  ASSERT_TRUE(ping().ok());
+  EXPECT_TRUE(call().ok());
+  world_.bus().SetDefaultLink({});
+  ASSERT_TRUE(ping().ok());
+  world_.bus().SetDefaultLink(slow);
+  EXPECT_EQ(call().status().code(), Code::kOutcomeUnknown);
 }
 
 TEST_F(RpcTest, SilenceIsAnUnknownOutcome) {

@@ -38,6 +38,20 @@ TEST_F(LockHandOver, HolderKeepsLockUntilMajorityHasItsWritesEvenBeyondTheLease)
   EXPECT_EQ(ReadAfterHandOver({kB + 1, kC + 1}, 2 * fs::LockOptions().lease_micros), "new");
 }
 
+TEST_F(LockHandOver, WorksOverSatelliteLink) {
+  SetRoundTrip(600 * kMilli);
+  EXPECT_EQ(ReadAfterHandOver({}, 0), "new");
+}
+
+TEST_F(LocalFirst, ConflictIsResolvedOverSatelliteLink) {
+  SetRoundTrip(600 * kMilli);
+  Write(kA, "f", "one");
+  Write(kB, "f", "two");
+  Sleep(60 * kSecond);
+  EXPECT_THAT(Names(kC), ElementsAre("f", StartsWith("f.conflict-")));
+  EXPECT_FALSE(JournalOf(kC).HasUnmergedRecords());
+}
+
 TEST_F(LocalFirst, LockExcludesOtherMountsOfBothKinds) {
   Write(kA, "f", "not merged yet");
   const OpenFile held = Open(kA, "f");
