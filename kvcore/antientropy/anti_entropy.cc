@@ -1,7 +1,6 @@
 #include "kvcore/antientropy/anti_entropy.h"
 
 #include <algorithm>
-#include <iterator>
 #include <utility>
 
 #include "kvcore/model/keys.h"
@@ -9,13 +8,7 @@
 namespace kvfs::antientropy {
 namespace {
 
-template <typename Thing>
-std::set<Thing> InBoth(const std::set<Thing>& first, const std::set<Thing>& again) {
-  std::set<Thing> both;
-  std::set_intersection(first.begin(), first.end(), again.begin(), again.end(),
-                        std::inserter(both, both.end()));
-  return both;
-}
+constexpr ptrdiff_t kPlacesPerBatch = 128;
 
 std::vector<uint16_t> PlacesOf(const Differences& differences) {
   std::set<uint16_t> places;
@@ -119,11 +112,11 @@ Task<AntiEntropy::Round> AntiEntropy::RunRound() {
   const auto shared = Shared();
   Step step{.number = 0, .of = 2 * shared.size()};
   for (const auto& [peer, partitions] : shared) {
-    const Status keys = co_await CompareKeys(peer, &partitions, step, &round);
+    const Status keys = co_await CompareTree(peer, Tree::kKeys, &partitions, step, &round);
     ++step.number;
     Status chunks = keys;
     if (keys.ok()) {
-      chunks = co_await CompareChunks(peer, &partitions, step, &round);
+      chunks = co_await CompareTree(peer, Tree::kChunks, &partitions, step, &round);
     }
     ++step.number;
     round.unheard += chunks.ok() ? 0 : 1;
@@ -134,59 +127,50 @@ Task<AntiEntropy::Round> AntiEntropy::RunRound() {
   co_return round;
 }
 
-Task<Result<Differences>> AntiEntropy::CompareTwice(env::NodeId peer, Tree tree,
-                                                    const std::vector<uint32_t>* partitions) {
+Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
+                                      const std::vector<uint32_t>* partitions, Step step,
+                                      Round* round) {
+  NoteProgress(step, 0, 0, *round);
   Exchange exchange(options_.exchange, parts_.store, parts_.service, parts_.peers);
-  KVFS_CO_ASSIGN_OR_RETURN(Differences first, co_await exchange.Compare(peer, tree, *partitions,
-                                                                        options_.partition_bits));
-  if (first.keys.empty() && first.chunks.empty()) {
-    co_return first;
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const Differences first,
+      co_await exchange.Compare(peer, tree, *partitions, options_.partition_bits));
+  const std::vector<uint16_t> places = PlacesOf(first);
+  if (places.empty()) {
+    co_return Status::Ok();
   }
   const bool goes_on =
       co_await env::SleepUnless(parts_.scheduler, options_.settle_micros, &closing_);
   if (!goes_on) {
     co_return Status::Unavailable("the node is stopping");
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const Differences again,
-                           co_await exchange.ComparePlaces(peer, tree, PlacesOf(first)));
-  first.keys = InBoth(first.keys, again.keys);
-  first.chunks = InBoth(first.chunks, again.chunks);
-  co_return first;
-}
-
-Task<Status> AntiEntropy::CompareKeys(env::NodeId peer, const std::vector<uint32_t>* partitions,
-                                      Step step, Round* round) {
-  NoteProgress(step, 0, 0, *round);
-  KVFS_CO_ASSIGN_OR_RETURN(const Differences found,
-                           co_await CompareTwice(peer, Tree::kKeys, partitions));
-  size_t tried = 0;
-  for (const Bytes& pk : found.keys) {
-    NoteProgress(step, tried, found.keys.size(), *round);
-    if (closing_ || ++tried > options_.most_heals) {
-      break;
-    }
-    const bool is_healed = co_await parts_.coordinator->Repair(pk, options_.heal_micros);
-    ++(is_healed ? round->healed : round->failed);
-  }
-  co_return Status::Ok();
-}
-
-Task<Status> AntiEntropy::CompareChunks(env::NodeId peer, const std::vector<uint32_t>* partitions,
-                                        Step step, Round* round) {
-  NoteProgress(step, 0, 0, *round);
-  KVFS_CO_ASSIGN_OR_RETURN(const Differences found,
-                           co_await CompareTwice(peer, Tree::kChunks, partitions));
   KVFS_CO_ASSIGN_OR_RETURN(const bool may_lack, parts_.store->Contains(MayLackChunksKey()));
+  const auto takes = may_lack ? replication::Takes::kAny : replication::Takes::kMajority;
   size_t tried = 0;
-  for (const replication::ChunkId& id : found.chunks) {
-    NoteProgress(step, tried, found.chunks.size(), *round);
-    if (closing_ || ++tried > options_.most_heals) {
-      break;
+  const auto may_try = [&] {
+    NoteProgress(step, tried, first.keys.size() + first.chunks.size(), *round);
+    return !closing_ && ++tried <= options_.most_heals;
+  };
+  // Each repair takes round trips, and meanwhile a lagging replica receives the rest by itself. So
+  // the second comparison of a batch comes just before its repairs.
+  for (auto at = places.begin(); at != places.end() && !closing_ && tried <= options_.most_heals;) {
+    const auto end = at + std::min(kPlacesPerBatch, places.end() - at);
+    std::vector<uint16_t> batch(std::exchange(at, end), end);
+    KVFS_CO_ASSIGN_OR_RETURN(const Differences again,
+                             co_await exchange.ComparePlaces(peer, tree, std::move(batch)));
+    for (const Bytes& pk : again.keys) {
+      if (first.keys.contains(pk) && may_try()) {
+        const bool is_healed = co_await parts_.coordinator->Repair(pk, options_.heal_micros);
+        ++(is_healed ? round->healed : round->failed);
+      }
     }
-    const auto healed = co_await parts_.chunks->RepairChunk(
-        id, may_lack ? replication::Takes::kAny : replication::Takes::kMajority);
-    round->healed += healed.ok() && *healed ? 1 : 0;
-    round->failed += healed.ok() ? 0 : 1;
+    for (const replication::ChunkId& id : again.chunks) {
+      if (first.chunks.contains(id) && may_try()) {
+        const auto healed = co_await parts_.chunks->RepairChunk(id, takes);
+        round->healed += healed.ok() && *healed ? 1 : 0;
+        round->failed += healed.ok() ? 0 : 1;
+      }
+    }
   }
   co_return Status::Ok();
 }

@@ -99,13 +99,9 @@ class AntiEntropy {
   void CountRound(const Round& round);
   Task<Round> RunRound();
   std::map<env::NodeId, std::vector<uint32_t>> Shared() const;
-  // What differs now and a moment later: the rest was only under way.
-  Task<Result<Differences>> CompareTwice(env::NodeId peer, Tree tree,
-                                         const std::vector<uint32_t>* partitions);
-  Task<Status> CompareKeys(env::NodeId peer, const std::vector<uint32_t>* partitions, Step step,
-                           Round* round);
-  Task<Status> CompareChunks(env::NodeId peer, const std::vector<uint32_t>* partitions, Step step,
-                             Round* round);
+  // Repairs what differs now and a moment later: the rest was only under way.
+  Task<Status> CompareTree(env::NodeId peer, Tree tree, const std::vector<uint32_t>* partitions,
+                           Step step, Round* round);
   // So much of what was found at this step is healed.
   void NoteProgress(Step step, size_t done, size_t found, const Round& round);
 

@@ -18,8 +18,14 @@ Status AddKeys(MerkleStore* store, uint16_t place, pb::PlacesReply* reply) {
   });
 }
 
-Status AddReferences(MerkleStore* store, uint16_t place, pb::PlacesReply* reply) {
+template <typename Filter>
+Status AddReferences(MerkleStore* store, uint16_t place, const Filter& is_hidden,
+                     pb::PlacesReply* reply) {
   return ForEachReference(store, place, [&](const auto& id, const auto& ref, const auto& stamp) {
+    const Result<bool> hidden = is_hidden ? is_hidden(id, ref) : false;
+    if (!hidden.ok() || *hidden) {
+      return Status(hidden.status());
+    }
     const Bytes bytes(AsBytes(id));
     const int count = reply->chunks_size();
     auto* const chunk = count > 0 && reply->chunks(count - 1).id() == bytes
@@ -35,7 +41,8 @@ Status AddReferences(MerkleStore* store, uint16_t place, pb::PlacesReply* reply)
 
 }  // namespace
 
-Result<pb::PlacesReply> Service::List(const pb::PlacesRequest& request) const {
+Result<pb::PlacesReply> Service::List(const pb::PlacesRequest& request,
+                                      const Filter& is_hidden) const {
   KVFS_ASSIGN_OR_RETURN(const Tree tree, TreeOf(request.tree()));
   pb::PlacesReply reply;
   size_t bytes = 0;
@@ -46,7 +53,7 @@ Result<pb::PlacesReply> Service::List(const pb::PlacesRequest& request) const {
     const auto at = static_cast<uint16_t>(place);
     pb::PlacesReply one;
     KVFS_RETURN_IF_ERROR(tree == Tree::kKeys ? AddKeys(store_, at, &one)
-                                             : AddReferences(store_, at, &one));
+                                             : AddReferences(store_, at, is_hidden, &one));
     bytes += one.ByteSizeLong();
     reply.MergeFrom(one);
     reply.set_places(reply.places() + 1);
@@ -68,7 +75,7 @@ Result<Bytes> Service::Handle(Method method, ByteView body) const {
     return reply.SerializeAsString();
   }
   KVFS_ASSIGN_OR_RETURN(const auto request, Parse<pb::PlacesRequest>(body));
-  KVFS_ASSIGN_OR_RETURN(const auto reply, List(request));
+  KVFS_ASSIGN_OR_RETURN(const auto reply, List(request, options_.is_being_dropped));
   return reply.SerializeAsString();
 }
 

@@ -36,7 +36,11 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
       engine_store_(db_.get()),
       store_(options_.partition_bits, options_.cluster_id, &engine_store_),
       hybrid_clock_(versioning::kMaxClockLeadMillis),
-      sums_(&store_),
+      sums_(&store_, {.is_being_dropped =
+                          [this](const replication::ChunkId& id, const replication::ChunkRef& ref) {
+                            return journal_->is_enabled() ? journal_->drops().Contains(id, ref)
+                                                          : false;
+                          }}),
       scrubber_(options_.scrubber,
                 {.store = &store_,
                  .clock = env.clock,

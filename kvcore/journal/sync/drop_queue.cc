@@ -17,12 +17,39 @@ constexpr int64_t kDropCheckMicros = 3'000'000;
 
 }  // namespace
 
+Frontier DropQueue::SafeRecords() {
+  const Progress& progress = *shared_.progress;
+  const uint64_t connectivity = progress.connectivity();
+  if (std::exchange(connectivity_, connectivity) != connectivity) {
+    barrier_.reset();  // a member that has returned may have records that name the chunks
+  }
+  // A node's own earlier records are durable when a received one is, so `durable` is read last.
+  Barrier now{.drops = progress.Own(Stage::kPruned), .earlier = shared_.journal->extent().applied};
+  for (const env::NodeId member : progress.ReachableMembers()) {
+    if (member != shared_.self()) {
+      now.drops = Meet(now.drops, progress.OfPeer(member, Stage::kPruned));
+      JoinInto(&now.earlier, progress.OfPeer(member, Stage::kDurable));
+    }
+  }
+  if (CoversAll(now.drops, now.earlier)) {
+    barrier_.reset();
+    return now.drops;
+  }
+  if (barrier_.has_value() && !CoversAll(now.drops, barrier_->earlier)) {
+    return {};
+  }
+  return std::exchange(barrier_, std::move(now)).value_or(Barrier()).drops;
+}
+
 Task<Status> DropQueue::Process() {
   const uint64_t count = shared_.journal->drop_count();
   if (empty_at_ == count || !shared_.progress->ReachesMajority()) {
     co_return Status::Ok();
   }
-  const Frontier pruned = shared_.progress->Own(Stage::kPruned);
+  const Frontier safe = SafeRecords();
+  if (safe.empty()) {
+    co_return Status::Ok();
+  }
   const Bytes prefix = TablePrefix(Table::kDrop);
   std::atomic<bool> is_empty{true};
   for (Bytes next = prefix; !next.empty() && !shared_.is_closing();) {
@@ -32,7 +59,7 @@ Task<Status> DropQueue::Process() {
       for (size_t i = 0; i < kDropPageEntries && entries->Valid(); ++i, entries->Next()) {
         Bytes stored(entries->value());
         KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(stored));
-        if (CountOf(pruned, drop.actor()) >= drop.counter()) {
+        if (CountOf(safe, drop.actor()) >= drop.counter()) {
           by_owner[drop.owner()].emplace_back(entries->key(), std::move(stored));
         } else {
           is_empty = false;
@@ -60,6 +87,11 @@ Task<Status> DropQueue::Process() {
   co_return Status::Ok();
 }
 
+Result<bool> DropQueue::Contains(const replication::ChunkId& id,
+                                 const replication::ChunkRef& ref) const {
+  return shared_.journal->store()->Contains(ReferenceKey(Table::kDrop, id, ref));
+}
+
 Task<Result<bool>> DropQueue::IsStillWanted(const pb::PendingDrop* drop) {
   if (!drop->has_guard() || drop->owner().empty()) {
     co_return true;
@@ -73,10 +105,6 @@ Task<Result<bool>> DropQueue::IsStillWanted(const pb::PendingDrop* drop) {
 
 Task<Result<bool>> DropQueue::DropIfSafe(Bytes owner, const Entries* entries) {
   if (!owner.empty()) {
-    const auto state = shared_.replica->StateOf(owner);
-    if (!state.ok()) {
-      co_return false;
-    }
     const std::vector<env::NodeId> reachable = shared_.progress->ReachableMembers();
     if (!shared_.members->Get()->electorate.HasMajority(
             [&](env::NodeId node) { return std::ranges::count(reachable, node) > 0; })) {
@@ -87,7 +115,7 @@ Task<Result<bool>> DropQueue::DropIfSafe(Bytes owner, const Entries* entries) {
         continue;
       }
       const auto consent =
-          co_await replication::AskToDrop(shared_.peers, replica, owner, *state, kDropCheckMicros);
+          co_await replication::AskToDropMerged(shared_.peers, replica, owner, kDropCheckMicros);
       if (consent != replication::DropConsent::kGiven) {
         co_return false;
       }

@@ -14,14 +14,28 @@ Task<Result<Reply>> CallReplica(Peers* peers, env::NodeId replica, Method method
   co_return Parse<Reply>(*answer);
 }
 
-}  // namespace
-
-Task<DropConsent> AskToDrop(Peers* peers, env::NodeId replica, Bytes pk, PkState state,
-                            int64_t timeout_micros) {
+pb::ReadRequest ReclaimRequest(const Bytes& pk) {
   pb::ReadRequest read;
   read.set_pk(pk);
   read.set_state_only(true);
   read.set_to_reclaim(true);
+  return read;
+}
+
+DropConsent ConsentOf(const Result<pb::ReadReply>& reply, const PkState& state, bool has_unmerged) {
+  if (!reply.ok() || !reply->ok() || reply->former_homes()) {
+    return DropConsent::kUnknown;
+  }
+  const bool is_given =
+      FromProto(reply->state()) >= state && !has_unmerged && !reply->merged_work();
+  return is_given ? DropConsent::kGiven : DropConsent::kNotYet;
+}
+
+}  // namespace
+
+Task<DropConsent> AskToDrop(Peers* peers, env::NodeId replica, Bytes pk, PkState state,
+                            int64_t timeout_micros) {
+  const pb::ReadRequest read = ReclaimRequest(pk);
   auto reply =
       co_await CallReplica<pb::ReadReply>(peers, replica, Method::kRead, read, timeout_micros);
   bool has_unmerged = reply.ok() && reply->branch();
@@ -36,12 +50,16 @@ Task<DropConsent> AskToDrop(Peers* peers, env::NodeId replica, Bytes pk, PkState
     reply =
         co_await CallReplica<pb::ReadReply>(peers, replica, Method::kRead, read, timeout_micros);
   }
-  if (!reply.ok() || !reply->ok() || reply->former_homes()) {
-    co_return DropConsent::kUnknown;
-  }
-  const bool is_given =
-      FromProto(reply->state()) >= state && !has_unmerged && !reply->merged_work();
-  co_return is_given ? DropConsent::kGiven : DropConsent::kNotYet;
+  co_return ConsentOf(reply, state, has_unmerged);
+}
+
+Task<DropConsent> AskToDropMerged(Peers* peers, env::NodeId replica, Bytes pk,
+                                  int64_t timeout_micros) {
+  pb::ReadRequest read = ReclaimRequest(pk);
+  read.set_without_journal(true);
+  const auto reply =
+      co_await CallReplica<pb::ReadReply>(peers, replica, Method::kRead, read, timeout_micros);
+  co_return ConsentOf(reply, PkState(), reply.ok() && reply->branch());
 }
 
 }  // namespace kvfs::replication

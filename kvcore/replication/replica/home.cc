@@ -163,7 +163,7 @@ Task<Result<pb::ReadReply>> Home::Read(pb::ReadRequest request, Realm realm) {
   *reply.mutable_state() = ToProto(state);
   reply.set_state_only(request.state_only());
   KVFS_CO_ASSIGN_OR_RETURN(const bool branch, branches_->Contains(request.pk()));
-  if (JournalHooks* const journal = replica_->journal()) {
+  if (JournalHooks* const journal = replica_->journal(); journal && !request.without_journal()) {
     KVFS_CO_ASSIGN_OR_RETURN(const bool has_records, journal->HasUnmerged(request.pk()));
     reply.set_journal(has_records);
   }

@@ -15,6 +15,77 @@ TEST_F(LocalFirst, LateDropSparesChunkThatWasPutAgain) {
   EXPECT_EQ(CopiesOf('y'), 0);
 }
 
+TEST_F(LocalFirst, SpaceReturnsWhileTheWriterStaysAheadOfTheLink) {
+  Write(kA, "f", Chunks("x"));
+  Sleep(10 * kSecond);
+  // Records take 4 s, as if they stood in a queue; other messages are quick.
+  bool is_due = false;
+  bus().SetFilter([&](const env::Message& message) {
+    if (message.lane != env::Lane::kBulk || message.from != kA + 1 || is_due) {
+      return true;
+    }
+    nodes_.world().scheduler().PostAfter(4 * kSecond, env::Priority::kForeground, [&, message] {
+      is_due = true;
+      (void)bus().Send(message).ok();
+      is_due = false;
+    });
+    return false;
+  });
+  for (int version = 0; version < 300; ++version) {
+    Write(kA, "f", std::to_string(version));
+    Sleep(200 * kMilli);
+  }
+  EXPECT_EQ(CopiesOf('x'), 0);
+  Heal();
+}
+
+TEST_F(LocalFirst, AntiEntropyDoesNotRestoreChunkThatThePeersAreAboutToDrop) {
+  Write(kA, "f", Chunks("x"));
+  Sleep(10 * kSecond);
+  const replication::ChunkId id = Sha256(Chunks("x"));
+  const replication::ChunkRef ref{fs::kRootIno, Find(kA, "f"), 0, 0};
+  replication::pb::DropChunkRequest drop;
+  drop.set_id(Bytes(AsBytes(id)));
+  *drop.add_refs() = replication::ToProto(ref);
+  drop.mutable_stamp()->mutable_epoch()->set_number(UINT64_MAX);
+  ASSERT_TRUE(nodes_.Run(nodes_.node(kA)->chunks()->Drop(drop)).ok());
+  const auto repair_with = [&](const std::optional<Bytes>& queued) {
+    for (const size_t machine : {kB, kC}) {
+      std::vector<replication::StoreWrite> writes{
+          replication::WriteOf(journal::ReferenceKey(journal::Table::kDrop, id, ref), queued)};
+      EXPECT_TRUE(nodes_.node(machine)->store()->Apply(std::move(writes), {}).ok());
+    }
+    return nodes_.Run(nodes_.node(kA)->anti_entropy()->CompareNow()).healed;
+  };
+  EXPECT_EQ(repair_with(Bytes()), 0);
+  EXPECT_EQ(CopiesOf('x'), 2);
+  EXPECT_EQ(repair_with(std::nullopt), 1);
+}
+
+TEST_F(LocalFirst, AntiEntropySkipsChunksThatArriveDuringItsRound) {
+  const auto put_chunks = [&](size_t machine) {
+    for (uint64_t number = 0; number < 3000; ++number) {
+      replication::pb::PutChunkRequest put;
+      put.set_data(std::to_string(number));
+      put.set_has_data(true);
+      put.set_id(Bytes(AsBytes(Sha256(put.data()))));
+      *put.add_refs() = replication::ToProto({fs::kRootIno, 1000, 0, number});
+      ASSERT_TRUE(nodes_.Run(nodes_.node(machine)->chunks()->Put(put)).ok());
+    }
+  };
+  Sleep(10 * kSecond);
+  SetRoundTrip(100 * kMilli);
+  put_chunks(kA);
+  put_chunks(kB);
+  const int64_t start = Now();
+  auto round = nodes_.node(kC)->anti_entropy()->CompareNow();
+  Sleep(10 * kSecond);
+  put_chunks(kC);
+  EXPECT_GT(nodes_.Run(std::move(round)).healed, 0);
+  // Asking the peers about each chunk would take 600 s.
+  EXPECT_LT(Now() - start, 90 * kSecond);
+}
+
 TEST_F(LocalFirst, AbsentMachineSuppliesChunkThatTheOthersHaveDropped) {
   Write(kA, "f", Chunks("xz"));
   Sleep(10 * kSecond);
