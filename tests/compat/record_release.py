@@ -107,6 +107,8 @@ def state_of(mount: Mount, small_write_as: str) -> dict[str, Any]:
 
 
 def save(release: str, name: str, base: str, directories: list[str], state: dict[str, Any]) -> None:
+    if os.path.exists(os.path.join(release, name + ".json")):
+        sys.exit(f"{release} has the fixture {name} already; a format is recorded once")
     run(["tar", "-C", base, "--sort=name", "--numeric-owner", "--mtime=@0",
          *(f"--exclude={pattern}" for pattern in NOT_ARCHIVED),
          "-cJf", os.path.join(release, name + ".tar.xz"), *directories])

@@ -120,7 +120,7 @@ class Stores(unittest.TestCase):
             self.assert_tree(third, tree)
             mount.stop()
 
-    def check_merged(self, cluster, mounts, state):
+    def check_merged(self, cluster, mounts, state, without=("apart",)):
         """Checks that the work of both sides of the recorded partition arrives on each mount."""
         cluster.admin(1, "wait-converged", "--timeout", "120")
         for mount in mounts:
@@ -133,7 +133,7 @@ class Stores(unittest.TestCase):
                              "old\n")
             for side in ("left", "right"):
                 self.assert_tree(os.path.join(apart, side), state[side])
-            self.assert_tree(mount.path, state["tree"], without=("apart",))
+            self.assert_tree(mount.path, state["tree"], without=without)
         self.assert_features_work(mounts[-1], state)
         self.assert_sound(mounts[0])
         for mount in mounts:
@@ -165,9 +165,7 @@ class Stores(unittest.TestCase):
             large = os.path.join(mount.path, "large")
             for number in range(fixtures.LARGE_BRANCH_FILES):
                 self.assertEqual(int(read(os.path.join(large, str(number)))), number)
-            state["tree"] |= {path: facts for path, facts in fixtures.describe(mount.path).items()
-                              if path.startswith("large")}
-            self.check_merged(cluster, [mount], state)
+            self.check_merged(cluster, [mount], state, without=("apart", "large"))
 
     def test_local_first_machines_with_unmerged_journals(self):
         with fixtures.machines(2) as cluster:

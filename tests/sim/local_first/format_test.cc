@@ -1,0 +1,61 @@
+// Journal entries that exist only for moments, so that no recorded store has them. They are spelled
+// out here as doc/formats/journal.md defines them, and must keep their meaning.
+#include "kvcore/base/coding.h"
+#include "kvcore/model/pk_items.h"
+#include "tests/sim/local_first/machines_test_support.h"
+
+namespace kvfs::sim {
+namespace {
+
+using Writes = std::vector<replication::StoreWrite>;
+
+TEST_F(LocalFirst, StoredStashIsAppliedAfterRestart) {
+  Isolate(kB);
+  MakeDirectory(kA, "d");
+  Writes writes;
+  journal::pb::Record last;
+  for (auto records = nodes_.node(kA)->store()->Scan("\x03r", "\x03s"); records->Valid();
+       records->Next()) {
+    ASSERT_TRUE(last.ParseFromString(Bytes(records->value())));
+    writes.push_back(replication::WriteOf(Bytes(records->key()), Bytes(records->value())));
+  }
+  Bytes frontier;
+  PutFixed64(&frontier, last.actor());
+  PutVarint64(&frontier, last.counter());
+  writes.push_back(replication::WriteOf("\x03u", frontier));
+  ASSERT_TRUE(nodes_.node(kB)->store()->Apply(std::move(writes), {}).ok());
+  nodes_.Kill(kB);
+  Boot(kB);
+  EXPECT_THAT(Names(kB), ElementsAre("d"));
+  EXPECT_EQ(CountKeys(kB, journal::Table::kUnstashing), 0);
+}
+
+TEST_F(LocalFirst, StoredNoteOfMissingChunkIsActedOnAfterRestart) {
+  replication::pb::PutChunkRequest put;
+  put.set_data(Chunks("x"));
+  put.set_has_data(true);
+  put.set_id(Bytes(AsBytes(Sha256(put.data()))));
+  *put.add_refs() = replication::ToProto({.home = 1, .ino = 2, .level = 0, .position = 3});
+  ASSERT_TRUE(nodes_.Run(nodes_.node(kA)->chunks()->Put(put)).ok());
+  const Bytes key = Bytes(
+                        "\x03m"
+                        "\0\0\0\0\0\0\0\1"
+                        "\0\0\0\0\0\0\0\2"
+                        "\0"
+                        "\0\0\0\0\0\0\0\3",
+                        27) +
+                    put.id();
+  EXPECT_EQ(key, journal::ReferenceKey(journal::Table::kMissing, Sha256(put.data()), {1, 2, 0, 3}));
+  journal::pb::PendingDrop note;
+  note.mutable_reference()->set_id(put.id());
+  *note.mutable_reference()->mutable_ref() = put.refs(0);
+  Writes writes{replication::WriteOf(key, note.SerializeAsString())};
+  ASSERT_TRUE(nodes_.node(kB)->store()->Apply(std::move(writes), {}).ok());
+  nodes_.Kill(kB);
+  Boot(kB);
+  EXPECT_TRUE(Within(5 * kSecond, [&] { return CountKeys(kB, journal::Table::kMissing) == 0; }));
+  EXPECT_EQ(CopiesOf('x'), 2);
+}
+
+}  // namespace
+}  // namespace kvfs::sim
