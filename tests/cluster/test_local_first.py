@@ -9,6 +9,7 @@ import re
 import shutil
 import sqlite3
 import subprocess
+import threading
 import time
 import unittest
 
@@ -29,6 +30,19 @@ def content_or_none(path):
 
 
 class LocalFirstTest(LinkedMachines):
+    def setUp(self):
+        super().setUp()
+        self.remounting = threading.Lock()
+
+    def writing(self, step):
+        """Repeats `step`, except while machine 1 remounts: it would write to the bare mount point."""
+        def guarded():
+            time.sleep(0.001)  # a Python lock is not fair
+            with self.remounting:
+                return step()
+
+        return self.repeating(guarded)
+
     def check_at_pauses(self, progress, check):
         """Stops the stream to machine 3 at random moments, while machine 1 is cut off and killed."""
         for turn in range(harness.size(4, long=30)):
@@ -41,7 +55,9 @@ class LocalFirstTest(LinkedMachines):
                 self.network.heal()
                 time.sleep(random.random() * 2)
             elif turn % 4 == 2:
-                self.mount(1).crash()
+                self.mount(1).kill()
+                with self.remounting:
+                    self.mount(1).start()
             self.isolate(3)
             self.wait_until_offline(3)
             check()
@@ -147,7 +163,7 @@ class Prefixes(LocalFirstTest):
             self.assertEqual(checked.returncode, 0, checked.stdout)
 
         self.assertEqual(self.sync(1).returncode, 0)
-        with self.repeating(lambda: run(["bash", "-c", script], check=False).returncode) as codes:
+        with self.writing(lambda: run(["bash", "-c", script], check=False).returncode) as codes:
             self.check_at_pauses(head, check)
             wait_for("four complete rounds", lambda: codes.count(0) > 3, 120)
         self.converge()
@@ -180,7 +196,7 @@ class Prefixes(LocalFirstTest):
 
         self.assertTrue(transaction())
         self.assertEqual(self.sync(1).returncode, 0)
-        with self.repeating(transaction) as commits:
+        with self.writing(transaction) as commits:
             self.check_at_pauses(lambda: os.stat(self.path(3, "db")).st_mtime_ns, check)
             wait_for("four transactions", lambda: commits.count(True) > 3, 120)
         self.converge()
@@ -289,6 +305,7 @@ class Enabling(unittest.TestCase):
             machines.start(4, "-o", "local_first")
         machines.start(4)
         machines.admin(1, "apply", "--replicas", "all", "--wait")
+        machines.wait_until_all_keep_everything(1, (1, 2, 3, 4))
         machines.wait_until_all_keep_everything(4, (1, 2, 3, 4))
         self.assertNotIn("are configured", machines.admin(1, "status"))
         machines.mounts[3].stop()
