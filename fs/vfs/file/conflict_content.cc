@@ -52,6 +52,8 @@ Task<FsResult<bool>> ConflictContent::AddReferences(InodeRef copy, pb::Inode con
 Task<FsResult<bool>> ConflictContent::RenewReferences(InodeRef file, pb::Inode content) {
   client::Txn stamping;
   stamping.pk = keys::DirectoryPk(file.home);
+  // A local-first commit is stamped with the latest state that the items it names build on.
+  stamping.asserts.push_back({.kind = client::Assert::Kind::kPresent, .ck = keys::Record(file)});
   return PutReferences(file, std::move(content), {stamping});
 }
 
@@ -88,7 +90,7 @@ Task<FsResult<bool>> ConflictContent::PutReferences(InodeRef file, pb::Inode con
       }
       is_whole = false;
     } else if (!result.status.ok()) {
-      co_return ToErrno(result.status);
+      co_return result.status.code() == Code::kConflict ? kUnresolved : ToErrno(result.status);
     }
     at = end;
   }

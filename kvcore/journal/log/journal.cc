@@ -198,7 +198,7 @@ Status Journal::AppendLocked(const replication::Commit& commit,
   const Dot dot{actor_, CountOf(extent_.applied, actor_) + 1};
   result->versions.assign(commit.txns.size(), {dot.epoch, dot.counter});
   uint64_t chunk_bytes = 0;
-  const PkState seen = planned.empty() ? PkState() : planned[commit.txns[0].pk].view->state();
+  const PkState seen = planned.empty() ? PkState() : planned[commit.txns[0].pk].txn.basis;
   KVFS_RETURN_IF_ERROR(AddReferences(commit, seen, &record, &chunk_bytes));
   std::erase_if(planned, [](const auto& one) { return one.second.txn.change.items().empty(); });
   if (planned.empty() && record.puts().empty() && record.drops().empty()) {

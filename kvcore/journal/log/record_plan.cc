@@ -39,6 +39,14 @@ class SlotReader {
     return slot->visible.empty() == (precondition.kind == Assert::Kind::kAbsent);
   }
 
+  replication::PkState Basis() const {
+    replication::PkState basis = view_->state();
+    for (const auto& [ck, slot] : slots_) {
+      basis = std::max(basis, slot.pending.seen);
+    }
+    return basis;
+  }
+
  private:
   const KeyView* const view_;
   std::map<Bytes, KeyView::Slot> slots_;
@@ -92,8 +100,9 @@ Result<PlannedTxn> PlanTransaction(const replication::Txn& txn, const KeyView& v
       entry->set_actor(seen.epoch);
       entry->set_count(seen.counter);
     }
-    plan.before.push_back(std::move(slot->pending));
+    plan.before.push_back({std::move(slot->pending.value), slot->pending.seen});
   }
+  plan.basis = slots.Basis();
   return plan;
 }
 

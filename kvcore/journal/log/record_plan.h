@@ -15,6 +15,9 @@ struct PlannedTxn {
   std::optional<size_t> failed_assert;  // if set, nothing else is
   pb::KeyChange change;                 // without items if the transaction changes nothing
   std::vector<PendingItem> before;      // one for each item of `change`
+  // The latest trunk state that the items of the transaction build on. The authors of pending items
+  // may have seen a later one than this node has.
+  replication::PkState basis;
 };
 
 Result<PlannedTxn> PlanTransaction(const replication::Txn& txn, const KeyView& view);

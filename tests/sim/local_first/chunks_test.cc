@@ -1,6 +1,7 @@
 // When chunks are sent and dropped.
 #include "fs/meta/model/keys.h"
 #include "kvcore/model/pk_items.h"
+#include "kvcore/proto/rpc.pb.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
 namespace kvfs::sim {
@@ -13,6 +14,58 @@ TEST_F(LocalFirst, LateDropSparesChunkThatWasPutAgain) {
   Sleep(20 * kSecond);
   EXPECT_EQ(CopiesOf('x'), 3);
   EXPECT_EQ(CopiesOf('y'), 0);
+}
+
+// C learns of a quorum mount's write only through A's journal, and the mount's drop waits for C.
+class LaggingTrunk : public LocalFirst {
+ protected:
+  void HoldBackTrunk() {
+    bus().SetFilter([](const env::Message& message) {
+      node::pb::RpcHeader header;
+      (void)header.ParseFromString(message.header);
+      const auto method = static_cast<replication::Method>(header.method());
+      return message.to != kC + 1 || header.is_reply() ||
+             (method != replication::Method::kApply && method != replication::Method::kInstall);
+    });
+  }
+  void Edit(size_t machine, uint64_t chunk, std::string_view letter) {
+    EXPECT_EQ(Try(machine, &SimFiles::WriteAt, "f", chunk * kChunkBytes, Chunks(letter)), 0);
+  }
+};
+
+TEST_F(LaggingTrunk, DropOfQuorumMountSparesChunkThatWasPutAgain) {
+  Write(kA, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  HoldBackTrunk();
+  Edit(kQuorum, 0, "y");
+  Sleep(kSecond);
+  Edit(kA, 1, "w");
+  Sleep(kSecond);
+  ASSERT_TRUE(Read(kC, "f") == Chunks("yw"));
+  Edit(kC, 0, "x");
+  Heal();
+  EXPECT_EQ(CopiesOf('x'), 3);
+  EXPECT_THAT(Names(kA), ElementsAre("f"));
+}
+
+TEST_F(LaggingTrunk, DropOfQuorumMountSparesChunkOfWinningVersion) {
+  Write(kA, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  HoldBackTrunk();
+  Edit(kQuorum, 0, "y");
+  Sleep(kSecond);
+  SetRoundTrip(20 * kMilli);
+  Edit(kA, 1, "v");
+  Sleep(kMilli);
+  Edit(kC, 1, "w");
+  Sleep(100 * kMilli);  // C has both versions, and resolves them before anyone else can
+  SimFiles files = Files(kC);
+  auto resolving = files.Read("f");
+  Sleep(10 * kMilli);
+  Heal();
+  (void)nodes_.Run(std::move(resolving));
+  EXPECT_EQ(CopiesOf('x'), 3);
+  EXPECT_TRUE(Read(kA, "f") == Chunks("xw"));
 }
 
 TEST_F(LocalFirst, SpaceReturnsWhileTheWriterStaysAheadOfTheLink) {
