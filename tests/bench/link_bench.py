@@ -4,7 +4,7 @@
   programs    tar, git, an editor and SQLite, beside a standalone mount and Syncthing; also the time
               until the third machine has the result, and until the replicas have merged it
   calls       rows of fs_bench beside a standalone mount and, with --rtt 0, MooseFS
-  sustained   the backlog and memory under continuous writing, and CPU time when idle
+  sustained   the backlog, memory and disk under continuous writing, and CPU time when idle
 
 Needs root, a release build, and Debian's vde-switch, vde-wirefilter, iputils-ping and syncthing.
 All machines are network namespaces on this host.
@@ -170,17 +170,18 @@ def sustained(arguments):
     system = LocalFirst(arguments.work, arguments.rtt)
     try:
         system.up()
-        pids, written, backlog = system.pids(), 0, 0
+        pids, written, backlog, stored = system.pids(), 0, 0, 0
         end = time.monotonic() + 600 * arguments.scale
         while time.monotonic() < end:
             for number in range(200):
                 size = 1 << 20 if number % 10 == 0 else 4096
                 written += (system.mount / str(number)).write_bytes(os.urandom(size))
-            peers = system.status(1)["journal"]["peers"]
-            backlog = max(backlog, *(peer["behind_bytes"] for peer in peers))
+            status = system.status(1)
+            backlog = max(backlog, *(peer["behind_bytes"] for peer in status["journal"]["peers"]))
+            stored = max(stored, *(node.get("used_bytes") or 0 for node in status["nodes"]))
         system.drain()
         print(f"written {written >> 20} MiB; largest backlog {backlog >> 20} MiB; "
-              f"drained {time.monotonic() - end:.0f} s later")
+              f"largest store {stored >> 20} MiB; drained {time.monotonic() - end:.0f} s later")
         print("peak memory, MiB:", *(f"{peak_memory_mib(pid):.0f}" for pid in pids))
         time.sleep(90)  # replaced chunks are deleted after a minute
         before = [cpu_seconds(pid) for pid in pids]
