@@ -408,7 +408,9 @@ class Image:
             raise AssertionError(f"mount {image}: {done.stdout}")
 
     def close(self):
-        run(["umount", self.path])
+        # The loop device of an image inside this one lets go of its file a moment after its unmount.
+        wait_for(f"{self.path} to be unmounted",
+                 lambda: run(["umount", self.path], check=False).returncode == 0)
 
 
 # ---- files held open ---------------------------------------------------------
