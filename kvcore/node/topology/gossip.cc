@@ -12,8 +12,6 @@
 namespace kvfs::node {
 namespace {
 
-// Time-outs are some hundred milliseconds; a tick that is late by this does no harm.
-constexpr int64_t kMostWaitMicros = 50'000;
 constexpr int64_t kLeastWaitMicros = 1'000;
 constexpr int64_t kPersistAgainMicros = 1'000'000;
 // Nobody waits for an older message.
@@ -95,6 +93,9 @@ void Gossip::Receive(const env::Message& message) {
 }
 
 bool Gossip::Add(Output out) {
+  if (sleep_.has_value() && membership_.NextTick() < sleep_->until) {
+    sleep_->woken.Set(true);
+  }
   const membership::View& now = membership_.view();
   if (now.version() != view_->version()) {
     view_ = std::make_shared<const membership::View>(now);
@@ -186,7 +187,8 @@ void Gossip::Send(membership::Membership::Envelope envelope) {
 
 Task<void> Gossip::Run() {
   while (!closing_) {
-    int64_t wait = kMostWaitMicros;
+    const env::Completion<bool> woken(env_.scheduler);
+    int64_t wait = 0;
     bool start = false;
     {
       const std::lock_guard lock(mutex_);
@@ -194,12 +196,16 @@ Task<void> Gossip::Run() {
       if (now >= membership_.NextTick()) {
         start = Add(membership_.Tick(now));
       }
-      wait = std::clamp(membership_.NextTick() - now, kLeastWaitMicros, kMostWaitMicros);
+      wait = closing_ ? 0 : std::max(membership_.NextTick() - now, kLeastWaitMicros);
+      sleep_ = Sleep{now + wait, woken};
     }
     if (start) {
       tasks_.Start(Deliver());
     }
-    co_await env::SleepFor(env_.scheduler, wait);
+    const auto timer =
+        env_.scheduler->PostAfter(wait, env::Priority::kForeground, [woken] { woken.Set(false); });
+    (void)co_await woken.Get();
+    env_.scheduler->Cancel(timer);
   }
 }
 
@@ -215,7 +221,13 @@ void Gossip::Leave() {
 }
 
 Task<void> Gossip::Close() {
-  closing_ = true;
+  {
+    const std::lock_guard lock(mutex_);
+    closing_ = true;
+    if (sleep_.has_value()) {
+      sleep_->woken.Set(true);
+    }
+  }
   return tasks_.Drain();
 }
 

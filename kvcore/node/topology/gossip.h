@@ -11,9 +11,11 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/membership/membership.h"
@@ -52,6 +54,12 @@ class Gossip {
  private:
   using Output = membership::Membership::Output;
 
+  // The wait of Run() for the next tick.
+  struct Sleep {
+    int64_t until = 0;
+    env::Completion<bool> woken;
+  };
+
   Gossip(GossipOptions options, env::Env env, replication::LocalStore* store,
          AddressBook* addresses, uint64_t incarnation);
   void Receive(const env::Message& message);
@@ -74,6 +82,7 @@ class Gossip {
   bool reached_is_new_ = false;                   // and not in the store yet
   std::deque<Output> outputs_;                    // to be carried out, in this order
   bool delivering_ = false;
+  std::optional<Sleep> sleep_;
   env::TaskSet tasks_;
 };
 
