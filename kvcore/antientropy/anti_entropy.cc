@@ -1,6 +1,7 @@
 #include "kvcore/antientropy/anti_entropy.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "kvcore/model/keys.h"
@@ -58,6 +59,16 @@ Task<AntiEntropy::Round> AntiEntropy::CompareNow() {
   const Round round = co_await RunRound();
   CountRound(round);
   co_return round;
+}
+
+Task<Result<std::set<replication::ChunkId>>> AntiEntropy::FindChunksMissingOn(env::NodeId peer) {
+  std::vector<uint32_t> partitions(size_t{1} << options_.partition_bits);
+  std::iota(partitions.begin(), partitions.end(), 0);
+  Exchange exchange(options_.exchange, parts_.store, parts_.service, parts_.peers);
+  KVFS_CO_ASSIGN_OR_RETURN(Differences found,
+                           co_await exchange.Compare(peer, Tree::kChunks, std::move(partitions),
+                                                     options_.partition_bits));
+  co_return std::move(found.chunks_missing_there);
 }
 
 void AntiEntropy::CountRound(const Round& round) {

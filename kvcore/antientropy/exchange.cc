@@ -34,10 +34,8 @@ std::optional<replication::PkState> StampIn(
   return found == refs.end() ? std::nullopt : std::optional(found->second);
 }
 
-Status MissingChunks(const pb::PlacesReply& own, const pb::PlacesReply& other,
-                     std::set<replication::ChunkId>* found) {
-  KVFS_ASSIGN_OR_RETURN(const References here, ReferencesOf(own));
-  KVFS_ASSIGN_OR_RETURN(const References there, ReferencesOf(other));
+void MissingChunks(const References& here, const References& there,
+                   std::set<replication::ChunkId>* found) {
   for (const auto& [id, refs] : there) {
     const auto same = here.find(id);
     for (const auto& [ref, stamp] : refs) {
@@ -47,6 +45,14 @@ Status MissingChunks(const pb::PlacesReply& own, const pb::PlacesReply& other,
       }
     }
   }
+}
+
+Status DifferingChunks(const pb::PlacesReply& own, const pb::PlacesReply& other,
+                       Differences* found) {
+  KVFS_ASSIGN_OR_RETURN(const References here, ReferencesOf(own));
+  KVFS_ASSIGN_OR_RETURN(const References there, ReferencesOf(other));
+  MissingChunks(here, there, &found->chunks);
+  MissingChunks(/*here=*/there, /*there=*/here, &found->chunks_missing_there);
   return Status::Ok();
 }
 
@@ -98,7 +104,7 @@ Task<Result<Differences>> Exchange::ComparePlaces(env::NodeId peer, Tree tree,
       request.mutable_places()->ExtractSubrange(0, static_cast<int>(part.places()), nullptr);
     }
     KVFS_CO_RETURN_IF_ERROR(tree == Tree::kKeys ? DifferingKeys(here, there, &found.keys)
-                                                : MissingChunks(here, there, &found.chunks));
+                                                : DifferingChunks(here, there, &found));
     at += told;
   }
   co_return found;

@@ -55,9 +55,10 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
                         .stash = &stash_,
                         .tasks = &tasks_,
                         .on_record = [this](const pb::Record& record) { OnRecord(record); }}),
-      feeder_(shared_, &syncer_, parts_.primary),
+      feeder_(shared_, &syncer_, parts_.primary, options.await_follower_micros),
       pruner_(shared_, &feeder_),
-      drops_(shared_),
+      audit_(shared_, parts_.compare_chunks),
+      drops_(shared_, &audit_),
       throttle_(shared_, options.max_backlog_bytes),
       lag_timer_(options.defer_trunk_micros) {}
 
@@ -66,6 +67,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
 Status Replicator::Open() {
   KVFS_RETURN_IF_ERROR(journal_.Load());
   KVFS_RETURN_IF_ERROR(stash_.Load());
+  KVFS_RETURN_IF_ERROR(audit_.Load());
   const Journal::Extent extent = journal_.extent();
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
   progress_.Advance(Stage::kMerged, extent.pruned);
@@ -82,6 +84,7 @@ void Replicator::Start() {
   tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
   tasks_.Post(env::Priority::kForeground, [this] { return feeder_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
+  tasks_.Post(env::Priority::kForeground, [this] { return audit_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return RunUpkeep(); });
 }
 
@@ -298,7 +301,7 @@ Task<bool> Replicator::AwaitStash(int64_t timeout_micros) {
   co_return co_await changed_.Await(is_over, timeout_micros);
 }
 
-Task<Status> Replicator::CatchUp(int64_t deadline) {
+Task<std::set<env::NodeId>> Replicator::ExchangeProgress() {
   const std::vector<env::NodeId> nodes = progress_.ReachableMembers();
   std::vector<std::pair<env::NodeId, Task<Status>>> calls;
   for (const env::NodeId node : nodes) {
@@ -307,13 +310,20 @@ Task<Status> Replicator::CatchUp(int64_t deadline) {
     }
   }
   std::set<env::NodeId> heard{parts_.self};
-  Frontier target;
   for (auto& [node, call] : calls) {
     const Status refreshed = co_await call;
     if (refreshed.ok()) {
       heard.insert(node);
-      JoinInto(&target, progress_.OfPeer(node, Stage::kDurable));
     }
+  }
+  co_return heard;
+}
+
+Task<Status> Replicator::CatchUp(int64_t deadline) {
+  const std::set<env::NodeId> heard = co_await ExchangeProgress();
+  Frontier target;
+  for (const env::NodeId node : heard) {
+    JoinInto(&target, progress_.OfPeer(node, Stage::kDurable));
   }
   const std::function<bool()> is_decided = [&] {
     return journal_.HasApplied(target) || !progress_.ReachesMajority();
@@ -366,14 +376,22 @@ Task<Status> Replicator::AdmitTrunk(Bytes merged) {
   const std::function<bool()> is_safe = [&] {
     return mode() != Mode::kLocal || journal_.HasApplied(records);
   };
-  const bool has_records = co_await changed_.Await(is_safe, kAwaitStreamMicros);
-  if (has_records) {
+  const bool is_in_order = co_await changed_.Await(is_safe, kAwaitStreamMicros);
+  if (is_in_order) {
+    if (!journal_.HasApplied(records)) {
+      progress_.NoteGap();
+    }
     co_return Status::Ok();
   }
   const std::optional<Frontier> overdue = OverdueRecords(records);
   if (overdue.has_value() && !progress_.MajorityHolds(*overdue)) {
-    has_skipped_ahead_ = true;
-    co_return Status::Ok();
+    // The mount can build on the trunk at once, so a peer must first know to keep its chunks.
+    progress_.NoteGap();
+    const std::set<env::NodeId> told = co_await ExchangeProgress();
+    if (told.size() > 1) {
+      has_skipped_ahead_ = true;
+      co_return Status::Ok();
+    }
   }
   co_return Status::Unavailable("this replica is still receiving the journal");
 }

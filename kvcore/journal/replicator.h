@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <mutex>
+#include <set>
 
 #include "kvcore/client/client.h"
 #include "kvcore/env/random.h"
@@ -26,6 +27,8 @@ struct ReplicatorOptions {
   // How long a journal may lag before a replica that a majority needs accepts a trunk ahead of it.
   // It outlasts the stream's change to another peer, so that a crash does not break the order.
   int64_t defer_trunk_micros = 10'000'000;
+  // How long merging waits for a reachable member that a majority does not need (see TrunkFeeder).
+  int64_t await_follower_micros = 60'000'000;
 };
 
 class Replicator final : public replication::JournalHooks {
@@ -44,6 +47,7 @@ class Replicator final : public replication::JournalHooks {
     env::Random* random = nullptr;
     // Writes the store format that older releases refuse. Called before the journal's first write.
     std::function<Status()> raise_format;
+    ChunkAudit::Compare compare_chunks;
   };
 
   // How a local-first mount on this node can use the replica.
@@ -111,6 +115,8 @@ class Replicator final : public replication::JournalHooks {
   // Returns whether the node has enabled the journal.
   Task<Result<bool>> Probe(env::NodeId node);
   Task<void> KeepConnected();
+  // Calls the reachable members. Returns those that answered, and this node.
+  Task<std::set<env::NodeId>> ExchangeProgress();
   // Catches up with the stash and the trunk, fetches missing chunks and carries out drops.
   Task<void> RunUpkeep();
   Task<Status> UpdateCompleteness();
@@ -133,6 +139,7 @@ class Replicator final : public replication::JournalHooks {
   JournalStream stream_;
   TrunkFeeder feeder_;
   Pruner pruner_;
+  ChunkAudit audit_;
   DropQueue drops_;
   Throttle throttle_;
   LagTimer lag_timer_;

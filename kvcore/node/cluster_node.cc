@@ -351,6 +351,9 @@ void ClusterNode::CreateJournal() {
   parts.raise_format = [this] {
     return UpdateIdentity([](Identity* identity) { identity->has_journal = true; });
   };
+  parts.compare_chunks = [this](env::NodeId peer) {
+    return anti_entropy_->FindChunksMissingOn(peer);
+  };
   journal_ = std::make_unique<journal::Replicator>(options_.journal, std::move(parts));
   replica_->store.set_journal(journal_.get());
 }

@@ -1,5 +1,7 @@
 #include "kvcore/journal/log/entry_check.h"
 
+#include <algorithm>
+
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/pending_item.h"
 
@@ -15,6 +17,15 @@ Result<pb::PendingDrop> ParseDrop(ByteView stored) {
   return drop;
 }
 
+Result<pb::Receipt> ParseReceipt(ByteView stored) {
+  pb::Receipt receipt;
+  if (!receipt.ParseFromArray(stored.data(), static_cast<int>(stored.size())) ||
+      !std::is_sorted(receipt.lacking().begin(), receipt.lacking().end())) {
+    return Status::Corruption("malformed chunk receipt in the journal");
+  }
+  return receipt;
+}
+
 Status CheckEntry(ByteView key, ByteView value) {
   switch (static_cast<Table>(key.size() < 2 ? '\0' : key[1])) {
     case Table::kHead:
@@ -23,6 +34,8 @@ Status CheckEntry(ByteView key, ByteView value) {
     case Table::kDrop:
     case Table::kMissing:
       return ParseDrop(value).status();
+    case Table::kReceipt:
+      return ParseReceipt(value).status();
     case Table::kUnpruned:
     case Table::kPeer:
     case Table::kUnstashing:

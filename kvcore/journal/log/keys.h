@@ -11,6 +11,7 @@ namespace kvfs::journal {
 // The byte after replication::kJournalSpace.
 enum class Table : char {
   kHead = 'a',        // actor -> its last record here
+  kReceipt = 'c',     // node -> pb::Receipt
   kDrop = 'd',        // reference, chunk -> pb::PendingDrop
   kPruned = 'f',      // actor -> how far its records are pruned, and its floor
   kUnpruned = 'h',    // pk -> frontier of its unpruned records

@@ -47,7 +47,7 @@ Task<Result<bool>> ChunkFetcher::FetchFor(const pb::Record* record, ReceivedChun
     }
   }
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
-    Status fetched = co_await FetchOne(std::move(puts[i]), source);
+    Status fetched = co_await FetchOne(std::move(puts[i]), DotOf(*record), source);
     if (fetched.code() != Code::kNotFound && fetched.code() != Code::kCorruption) {
       co_return fetched;
     }
@@ -61,7 +61,8 @@ Task<Result<bool>> ChunkFetcher::FetchFor(const pb::Record* record, ReceivedChun
   co_return has_all.load();
 }
 
-Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, Source source) {
+Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,
+                                    Source source) {
   if (!put.has_data()) {
     replication::pb::ReadChunkRequest read;
     read.set_id(put.id());
@@ -75,7 +76,7 @@ Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, Source
     put.set_data(std::move(*chunk.mutable_data()));
     put.set_has_data(true);
   }
-  const auto stored = co_await shared_.chunks->Put(std::move(put));
+  const auto stored = co_await shared_.chunks->Put(std::move(put), record);
   co_return stored.status().code() == Code::kInvalidArgument
       ? Status::Corruption("the peer's chunk does not match its hash")
       : stored.status();
@@ -86,7 +87,8 @@ Task<bool> ChunkFetcher::FetchFromAny(pb::PendingDrop missing) {
   const auto members = shared_.members->Get();
   for (const env::NodeId member : members->electorate.homes) {
     const Source source{.peer = member, .timeout_micros = kFetchMissingMicros};
-    const Status fetched = co_await FetchOne(PutOf(missing.reference(), missing.stamp()), source);
+    const Status fetched =
+        co_await FetchOne(PutOf(missing.reference(), missing.stamp()), std::nullopt, source);
     if (fetched.ok()) {
       co_return true;
     }

@@ -32,7 +32,8 @@ class ChunkFetcher {
  private:
   // Fails with kNotFound if the source lacks the chunk, and with kCorruption if its copy is
   // damaged.
-  Task<Status> FetchOne(replication::pb::PutChunkRequest put, Source source);
+  Task<Status> FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,
+                        Source source);
   // Returns true if the chunk is here now, or no member has it.
   Task<bool> FetchFromAny(pb::PendingDrop missing);
 

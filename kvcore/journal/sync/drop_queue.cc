@@ -17,15 +17,37 @@ constexpr int64_t kDropCheckMicros = 3'000'000;
 
 }  // namespace
 
-Frontier DropQueue::SafeRecords() {
-  const Progress& progress = *shared_.progress;
-  const uint64_t connectivity = progress.connectivity();
-  if (std::exchange(connectivity_, connectivity) != connectivity) {
+void DropQueue::UpdateMembers() {
+  std::vector<env::NodeId> reachable;
+  std::vector<env::NodeId> absent;
+  const auto members = shared_.members->Get();
+  for (const env::NodeId member : members->electorate.homes) {
+    (shared_.progress->IsReachable(member) ? reachable : absent).push_back(member);
+  }
+  if (reachable != reachable_ || absent != absent_) {
+    reachable_ = std::move(reachable);
+    absent_ = std::move(absent);
+    idle_at_.reset();
     barrier_.reset();  // a member that has returned may have records that name the chunks
   }
+}
+
+Result<bool> DropQueue::IsHeldByAbsentMembers(const pb::PendingDrop& drop) const {
+  for (const env::NodeId member : absent_) {
+    Result<bool> is_held =
+        audit_->IsHeldBy(member, IdOf(drop.reference()), RefOf(drop.reference()));
+    if (!is_held.ok() || !*is_held) {
+      return is_held;
+    }
+  }
+  return true;
+}
+
+Frontier DropQueue::SafeRecords() {
+  const Progress& progress = *shared_.progress;
   // A node's own earlier records are durable when a received one is, so `durable` is read last.
   Barrier now{.drops = progress.Own(Stage::kPruned), .earlier = shared_.journal->extent().applied};
-  for (const env::NodeId member : progress.ReachableMembers()) {
+  for (const env::NodeId member : reachable_) {
     if (member != shared_.self()) {
       now.drops = Meet(now.drops, progress.OfPeer(member, Stage::kPruned));
       JoinInto(&now.earlier, progress.OfPeer(member, Stage::kDurable));
@@ -43,7 +65,13 @@ Frontier DropQueue::SafeRecords() {
 
 Task<Status> DropQueue::Process() {
   const uint64_t count = shared_.journal->drop_count();
-  if (empty_at_ == count || !shared_.progress->ReachesMajority()) {
+  UpdateMembers();
+  const auto is_reachable = [&](env::NodeId node) {
+    return std::ranges::count(reachable_, node) > 0;
+  };
+  const auto has_receipt = [&](env::NodeId node) { return audit_->HasReceipt(node); };
+  if (idle_at_ == count || !shared_.members->Get()->electorate.HasMajority(is_reachable) ||
+      !std::ranges::all_of(absent_, has_receipt)) {
     co_return Status::Ok();
   }
   const Frontier safe = SafeRecords();
@@ -51,7 +79,7 @@ Task<Status> DropQueue::Process() {
     co_return Status::Ok();
   }
   const Bytes prefix = TablePrefix(Table::kDrop);
-  std::atomic<bool> is_empty{true};
+  std::atomic<bool> is_idle{true};
   for (Bytes next = prefix; !next.empty() && !shared_.is_closing();) {
     std::map<Bytes, Entries> by_owner;
     {
@@ -59,10 +87,13 @@ Task<Status> DropQueue::Process() {
       for (size_t i = 0; i < kDropPageEntries && entries->Valid(); ++i, entries->Next()) {
         Bytes stored(entries->value());
         KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(stored));
-        if (CountOf(safe, drop.actor()) >= drop.counter()) {
+        if (CountOf(safe, drop.actor()) < drop.counter()) {
+          is_idle = false;
+          continue;
+        }
+        KVFS_CO_ASSIGN_OR_RETURN(const bool is_held, IsHeldByAbsentMembers(drop));
+        if (is_held) {
           by_owner[drop.owner()].emplace_back(entries->key(), std::move(stored));
-        } else {
-          is_empty = false;
         }
       }
       KVFS_CO_RETURN_IF_ERROR(entries->status());
@@ -74,15 +105,15 @@ Task<Status> DropQueue::Process() {
       KVFS_CO_ASSIGN_OR_RETURN(const bool is_done,
                                co_await DropIfSafe(owners[i].first, &owners[i].second));
       if (!is_done) {
-        is_empty = false;
+        is_idle = false;
       }
       co_return Status::Ok();
     };
     const Status dropped = co_await ForEachConcurrently(owners.size(), kConcurrentOwners, drop);
     KVFS_CO_RETURN_IF_ERROR(dropped);
   }
-  if (is_empty) {
-    empty_at_ = count;
+  if (is_idle) {
+    idle_at_ = count;
   }
   co_return Status::Ok();
 }
@@ -105,13 +136,8 @@ Task<Result<bool>> DropQueue::IsStillWanted(const pb::PendingDrop* drop) {
 
 Task<Result<bool>> DropQueue::DropIfSafe(Bytes owner, const Entries* entries) {
   if (!owner.empty()) {
-    const std::vector<env::NodeId> reachable = shared_.progress->ReachableMembers();
-    if (!shared_.members->Get()->electorate.HasMajority(
-            [&](env::NodeId node) { return std::ranges::count(reachable, node) > 0; })) {
-      co_return false;
-    }
     for (const env::NodeId replica : shared_.members->ReplicasOf(owner)) {
-      if (std::ranges::count(reachable, replica) == 0) {
+      if (std::ranges::count(absent_, replica) > 0) {
         continue;
       }
       const auto consent =

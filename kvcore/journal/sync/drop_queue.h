@@ -1,19 +1,20 @@
 // DropQueue: carries out the chunk drops of journal records on this node, once no reachable machine
 // can still build on the dropped content. An absent machine keeps its own copies until its
-// conflicts are resolved, and supplies them. Each node does this for itself. One task uses it.
+// conflicts are resolved, and supplies them; chunks that it may lack wait for its return. Each node
+// does this for itself. One task uses it.
 #pragma once
 
 #include <optional>
 
-#include "kvcore/journal/sync/shared.h"
+#include "kvcore/journal/sync/chunk_audit.h"
 
 namespace kvfs::journal {
 
 class DropQueue {
  public:
-  explicit DropQueue(const Shared& shared) : shared_(shared) {}
+  DropQueue(const Shared& shared, const ChunkAudit* audit) : shared_(shared), audit_(audit) {}
 
-  // Goes through the queue once, unless it is known to be empty or no majority is reachable.
+  // Goes through the queue once, unless nothing in it can be dropped or no majority is reachable.
   Task<Status> Process();
   // Whether the reference is waiting to be dropped. Thread-safe.
   Result<bool> Contains(const replication::ChunkId& id, const replication::ChunkRef& ref) const;
@@ -27,16 +28,22 @@ class DropQueue {
     Frontier earlier;  // all that they had then; no later record can name what `drops` dropped
   };
 
+  void UpdateMembers();
   // Returns the records whose drops no unmerged record of a reachable member is concurrent with.
   Frontier SafeRecords();
+  Result<bool> IsHeldByAbsentMembers(const pb::PendingDrop& drop) const;
   // Drops the entries of one owner if every reachable replica allows it. Returns whether it did.
   Task<Result<bool>> DropIfSafe(Bytes owner, const Entries* entries);
   Task<Result<bool>> IsStillWanted(const pb::PendingDrop* drop);
 
   const Shared shared_;
-  std::optional<uint64_t> empty_at_;  // Journal::drop_count() when the queue was last empty
+  const ChunkAudit* const audit_;
+  // The members for which the next two hold.
+  std::vector<env::NodeId> reachable_;
+  std::vector<env::NodeId> absent_;
+  // Journal::drop_count() when the queue last held only drops that wait for an absent member.
+  std::optional<uint64_t> idle_at_;
   std::optional<Barrier> barrier_;
-  uint64_t connectivity_ = 0;  // Progress::connectivity() when barrier_ was taken
 };
 
 }  // namespace kvfs::journal

@@ -1,5 +1,4 @@
-// LagTimer: tells whether this node's journal has been behind the trunk for a long time, although
-// it could fetch records. Thread-safe.
+// LagTimer: tells whether a journal has lacked records for a long time. Thread-safe.
 #pragma once
 
 #include <mutex>
@@ -13,19 +12,19 @@ class LagTimer {
  public:
   explicit LagTimer(int64_t limit_micros) : limit_micros_(limit_micros) {}
 
-  // Notes that the trunk has the records `merged`, and the journal `applied`. Returns the records
+  // Notes that the journal should have the records `wanted`, and has `applied`. Returns the records
   // that the journal has lacked for longer than the limit, if there are any.
-  std::optional<Frontier> Observe(const Frontier& merged, const Frontier& applied, int64_t now) {
+  std::optional<Frontier> Observe(const Frontier& wanted, const Frontier& applied, int64_t now) {
     const std::lock_guard lock(mutex_);
     if (CoversAll(applied, awaited_)) {
-      awaited_ = Ahead(merged, applied);
+      awaited_ = Ahead(wanted, applied);
       since_ = now;
     }
     const bool is_overdue = !awaited_.empty() && now - since_ >= limit_micros_;
     return is_overdue ? std::optional(awaited_) : std::nullopt;
   }
 
-  // Starts again. Call it while no peer is reachable.
+  // Starts again.
   void Reset() {
     const std::lock_guard lock(mutex_);
     awaited_.clear();

@@ -39,6 +39,15 @@ void Progress::Advance(Stage stage, const Frontier& frontier, uint64_t order) {
   }
 }
 
+void Progress::NoteGap() {
+  {
+    const std::lock_guard lock(mutex_);
+    ++gaps_;
+    ++version_;
+  }
+  changed_->Notify();
+}
+
 // ---- Exchange ----
 
 pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
@@ -49,6 +58,7 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
   report.set_base(known.acknowledged);
   report.set_version(version_);
   report.set_order(order_);
+  report.set_gaps(gaps_);
   report.set_known_session(known.session);
   report.set_known_version(known.version);
   for (const auto& [actor, version] : changed_in_) {
@@ -76,6 +86,7 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
       has_changed = true;
     }
     known.acknowledged = report.known_session() == session_ ? report.known_version() : 0;
+    known.gaps = std::max(known.gaps, report.gaps());
     is_whole = report.base() <= known.version;
     if (is_whole && report.version() > known.version) {
       known.version = report.version();
@@ -111,6 +122,15 @@ Frontier Progress::OfPeer(env::NodeId peer, Stage stage) const {
   const std::lock_guard lock(mutex_);
   const auto found = peers_.find(peer);
   return found == peers_.end() ? Frontier() : found->second.stages[static_cast<size_t>(stage)];
+}
+
+std::optional<uint64_t> Progress::GenerationOf(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  if (found == peers_.end() || found->second.session == 0) {
+    return std::nullopt;
+  }
+  return found->second.session + found->second.gaps;  // sessions are random
 }
 
 void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
@@ -204,6 +224,19 @@ Frontier Progress::HeldByMajority() const {
       counter = std::min(counter, counters[set.size() / 2]);
     }
     Raise(&held, actor, counter);
+  }
+  return held;
+}
+
+Frontier Progress::HeldByFollowers() const {
+  const auto members = members_->Get();
+  const std::lock_guard lock(mutex_);
+  Frontier held = own_[kDurableStage];
+  for (const env::NodeId node : members->electorate.homes) {
+    const Stages* const stages = StagesOf(node);
+    if (stages != nullptr && CoversAll((*stages)[kDurableStage], own_[kMergedStage])) {
+      held = Meet(held, (*stages)[kDurableStage]);
+    }
   }
   return held;
 }

@@ -7,6 +7,7 @@
 #include <array>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <vector>
 
 #include "kvcore/journal/log/frontier.h"
@@ -36,6 +37,8 @@ class Progress {
 
   Frontier Own(Stage stage) const;
   void Advance(Stage stage, const Frontier& frontier, uint64_t order = 0);
+  // Notes that this node is about to show content whose chunks it may lack.
+  void NoteGap();
 
   // ---- Exchange ----
 
@@ -49,6 +52,8 @@ class Progress {
   // ---- Peers ----
 
   Frontier OfPeer(env::NodeId peer, Stage stage) const;
+  // A number that changes when the peer restarts or notes a gap. Empty until the peer reports.
+  std::optional<uint64_t> GenerationOf(env::NodeId peer) const;
   void SetReachable(env::NodeId peer, bool is_reachable);
   // A peer is stalled while it answers but its records do not arrive.
   void SetStalled(env::NodeId peer, bool is_stalled);
@@ -68,6 +73,8 @@ class Progress {
   bool AllReachableHold(const Frontier& records) const;
   // Returns this node's durable records that a reachable majority holds.
   Frontier HeldByMajority() const;
+  // Returns the records that all followers hold: the reachable members that lack no merged record.
+  Frontier HeldByFollowers() const;
   Frontier PrunedByAll() const;
 
  private:
@@ -77,6 +84,7 @@ class Progress {
     uint64_t session = 0;
     uint64_t version = 0;       // of its table, as far as `stages` reflects it
     uint64_t acknowledged = 0;  // version of this node's table that it has
+    uint64_t gaps = 0;
     bool is_reachable = false;
     bool is_stalled = false;
     Stages stages;
@@ -95,6 +103,7 @@ class Progress {
   mutable std::mutex mutex_;  // guards the rest
   Stages own_;
   uint64_t order_ = 0;
+  uint64_t gaps_ = 0;
   uint64_t version_ = 1;
   std::map<uint64_t, uint64_t> changed_in_;  // actor -> version of its latest change
   uint64_t connectivity_ = 1;

@@ -26,12 +26,17 @@ constexpr int64_t kAwaitRecordsMicros = 1'000'000;
 
 }  // namespace
 
+Frontier TrunkFeeder::Feedable() {
+  const Progress& progress = *shared_.progress;
+  const Frontier held = progress.HeldByMajority();
+  const Frontier followed = progress.HeldByFollowers();
+  const bool is_overdue = follower_lag_.Observe(held, followed, shared_.Now()).has_value();
+  return Ahead(is_overdue ? held : Meet(held, followed), progress.Own(Stage::kMerged));
+}
+
 Task<void> TrunkFeeder::Run() {
   const Progress& progress = *shared_.progress;
-  const auto feedable = [&] {
-    return Ahead(progress.HeldByMajority(), progress.Own(Stage::kMerged));
-  };
-  const std::function<bool()> has_work = [&] { return shared_.is_member() && !feedable().empty(); };
+  const std::function<bool()> has_work = [&] { return shared_.is_member() && !Feedable().empty(); };
   while (!shared_.is_closing()) {
     const bool is_due = co_await shared_.changed->Await(has_work, kFeederIdleMicros);
     if (!is_due) {
@@ -49,12 +54,12 @@ Task<void> TrunkFeeder::Run() {
       }
     }
     Frontier target;
-    for (int64_t waited = 0; waited < kMaxDelayMicros && target != feedable();
+    for (int64_t waited = 0; waited < kMaxDelayMicros && target != Feedable();
          waited += kQuietMicros) {
-      target = feedable();
+      target = Feedable();
       (void)co_await shared_.Sleep(kQuietMicros);
     }
-    target = feedable();
+    target = Feedable();
     Status fed;
     while (fed.ok() && !shared_.is_closing() && !CoversAll(progress.Own(Stage::kMerged), target)) {
       fed = co_await FeedBatch(target);

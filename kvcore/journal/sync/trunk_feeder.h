@@ -1,12 +1,17 @@
 // TrunkFeeder: has the primaries merge journal records into the trunk once a majority holds them.
 // Requests name the records; each primary reads them from its own journal.
 //
+// It also waits for the other *followers*, the reachable members that lack no merged record. A
+// replica that stays behind the trunk can neither vote nor free space, and the wait makes Throttle
+// bound its backlog. A follower that lags for too long is left behind until it has caught up.
+//
 // The reachable member with the lowest id does this for all actors, and the others take over if it
 // makes no progress. Merging twice is harmless. Thread-safe.
 #pragma once
 
 #include <vector>
 
+#include "kvcore/journal/sync/lag_timer.h"
 #include "kvcore/journal/sync/log_syncer.h"
 #include "kvcore/replication/primary/replicated_primary.h"
 
@@ -14,8 +19,9 @@ namespace kvfs::journal {
 
 class TrunkFeeder {
  public:
-  TrunkFeeder(const Shared& shared, LogSyncer* syncer, replication::ReplicatedPrimary* primary)
-      : shared_(shared), syncer_(syncer), primary_(primary) {}
+  TrunkFeeder(const Shared& shared, LogSyncer* syncer, replication::ReplicatedPrimary* primary,
+              int64_t await_follower_micros)
+      : shared_(shared), syncer_(syncer), primary_(primary), follower_lag_(await_follower_micros) {}
 
   // The background job. Returns when the node stops.
   Task<void> Run();
@@ -33,6 +39,8 @@ class TrunkFeeder {
   Task<Result<pb::MergeReply>> ServeMerge(pb::MergeRequest request);
 
  private:
+  // Returns the unmerged records that the background job may merge now.
+  Frontier Feedable();
   // Merges the next batch of records within `target`.
   Task<Status> FeedBatch(Frontier target);
   // Tries each key's replicas in turn. With `prefer_holders`, those that are known to have the
@@ -45,6 +53,7 @@ class TrunkFeeder {
   const Shared shared_;
   LogSyncer* const syncer_;
   replication::ReplicatedPrimary* const primary_;
+  LagTimer follower_lag_;
 };
 
 }  // namespace kvfs::journal

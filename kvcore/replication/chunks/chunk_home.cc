@@ -113,7 +113,8 @@ Status ChunkHome::PlanPut(const PkState& stamp, const versioning::Dot& dot, Chun
   return PlanChunk(context, &items, change, writes);
 }
 
-Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request) {
+Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request,
+                                               std::optional<versioning::Dot> record) {
   ChunkChange change;
   KVFS_CO_ASSIGN_OR_RETURN(change.id, ChunkIdOf(request.id()));
   KVFS_CO_ASSIGN_OR_RETURN(const auto refs, RefsOf(request.refs()));
@@ -124,7 +125,6 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request) {
   }
   Status admitted = co_await store_->Admit(request.data().size() + 200 * refs.size());
   KVFS_CO_RETURN_IF_ERROR(admitted);
-  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t counter, co_await dots_->Take(1));
   if (request.has_data()) {
     change.data = request.data();
     KVFS_CO_ASSIGN_OR_RETURN(const bool exists, store_->Contains(ChunkDataKey(change.id)));
@@ -139,9 +139,15 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request) {
     std::vector<StoreWrite> writes;
     position = store_->LastPosition();
     change.puts = refs;
-    planned = PlanPut(stamp, {storage_epoch_, counter}, &change, &writes);
+    const Result<uint64_t> counter = co_await dots_->Take(1);  // under the lock, for Mark()
+    planned = counter.status();
+    if (planned.ok()) {
+      const versioning::Dot own{storage_epoch_, *counter};
+      planned = PlanPut(stamp, record.value_or(own), &change, &writes);
+      put_count_ += record.has_value() ? 0 : 1;
+    }
     if (planned.ok() && request.hint()) {
-      auto note = NoteHint(change.id, counter);
+      auto note = NoteHint(change.id, *counter);
       planned = note.status();
       if (note.ok()) {
         writes.push_back(std::move(*note));
@@ -168,6 +174,23 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request) {
   }
   reply.set_stored(true);
   co_return reply;
+}
+
+Result<std::optional<versioning::Dot>> ChunkHome::DotOf(const ChunkId& id, const ChunkRef& ref) {
+  KVFS_ASSIGN_OR_RETURN(const auto stored, StoreItems(store_).Read(ChunkRefKey(id, ref)));
+  versioning::VersionedValue value;
+  if (stored.has_value()) {
+    KVFS_ASSIGN_OR_RETURN(value, versioning::Decode(*stored));
+  }
+  return value.siblings.empty() ? std::nullopt : std::optional(value.siblings[0].dot);
+}
+
+Task<Result<uint64_t>> ChunkHome::Mark() {
+  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t mark, co_await dots_->Take(1));
+  for (const auto& stripe : stripes_) {  // waits for the puts that have an earlier dot
+    const auto guard = co_await stripe->Lock();
+  }
+  co_return mark;
 }
 
 Task<Status> ChunkHome::Drop(pb::DropChunkRequest request) {

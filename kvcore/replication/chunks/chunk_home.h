@@ -10,6 +10,7 @@
 // held over reads and one Apply of the store.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -42,8 +43,18 @@ class ChunkHome {
             env::Scheduler* scheduler, const ChunkHomeOptions& options = {});
 
   // kInvalidArgument: not a request of ours, or bytes that are not what their name says.
-  Task<Result<pb::PutChunkReply>> Put(pb::PutChunkRequest request);
+  // `record` is the journal record that puts the references, if one does.
+  Task<Result<pb::PutChunkReply>> Put(pb::PutChunkRequest request,
+                                      std::optional<versioning::Dot> record = std::nullopt);
   Task<Status> Drop(pb::DropChunkRequest request);
+
+  // Returns the dot of a reference, if it exists: that of the journal record which put it, or else
+  // one of this store.
+  Result<std::optional<versioning::Dot>> DotOf(const ChunkId& id, const ChunkRef& ref);
+  // Returns a counter that separates this store's dots of earlier references from later ones.
+  Task<Result<uint64_t>> Mark();
+  // Counts the puts since the start that no journal record made.
+  uint64_t put_count() const { return put_count_; }
 
   // For a caller that writes chunks in a batch of its own. PlanPut() requires the chunk's lock, and
   // fails like PlanChunk().
@@ -95,6 +106,7 @@ class ChunkHome {
   const uint64_t storage_epoch_;
   LocalStore* const store_;
   NumberSource* const dots_;
+  std::atomic<uint64_t> put_count_{0};
   std::mutex hints_mutex_;              // guards the next
   std::optional<uint64_t> hint_count_;  // counted when first asked for; no less than there are
   std::vector<std::unique_ptr<env::AsyncMutex>> stripes_;

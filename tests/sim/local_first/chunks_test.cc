@@ -68,28 +68,41 @@ TEST_F(LaggingTrunk, DropOfQuorumMountSparesChunkOfWinningVersion) {
   EXPECT_TRUE(Read(kA, "f") == Chunks("xw"));
 }
 
-TEST_F(LocalFirst, SpaceReturnsWhileTheWriterStaysAheadOfTheLink) {
-  Write(kA, "f", Chunks("x"));
-  Sleep(10 * kSecond);
-  // Records take 4 s, as if they stood in a queue; other messages are quick.
-  bool is_due = false;
-  bus().SetFilter([&](const env::Message& message) {
-    if (message.lane != env::Lane::kBulk || message.from != kA + 1 || is_due) {
-      return true;
-    }
-    nodes_.world().scheduler().PostAfter(4 * kSecond, env::Priority::kForeground, [&, message] {
-      is_due = true;
-      (void)bus().Send(message).ok();
-      is_due = false;
+class WriterAheadOfTheLink : public LocalFirst {
+ protected:
+  // Returns how many copies of a file's first version are left after a minute of rewriting it. The
+  // records for `machines` take 4 s, as if they stood in a queue; other messages are quick.
+  size_t CopiesLeftWhileDelaying(const std::set<size_t>& machines) {
+    Write(kA, "f", Chunks("x"));
+    Sleep(10 * kSecond);
+    bool is_due = false;
+    bus().SetFilter([&](const env::Message& message) {
+      if (message.lane != env::Lane::kBulk || !machines.contains(message.to - 1) || is_due) {
+        return true;
+      }
+      nodes_.world().scheduler().PostAfter(4 * kSecond, env::Priority::kForeground, [&, message] {
+        is_due = true;
+        (void)bus().Send(message).ok();
+        is_due = false;
+      });
+      return false;
     });
-    return false;
-  });
-  for (int version = 0; version < 300; ++version) {
-    Write(kA, "f", std::to_string(version));
-    Sleep(200 * kMilli);
+    for (int version = 0; version < 300; ++version) {
+      Write(kA, "f", std::to_string(version));
+      Sleep(200 * kMilli);
+    }
+    const size_t copies = CopiesOf('x');
+    Heal();
+    return copies;
   }
-  EXPECT_EQ(CopiesOf('x'), 0);
-  Heal();
+};
+
+TEST_F(WriterAheadOfTheLink, SpaceReturnsWhileAllPeersLag) {
+  EXPECT_EQ(CopiesLeftWhileDelaying({kB, kC}), 0);
+}
+
+TEST_F(WriterAheadOfTheLink, SpaceReturnsWhileOnePeerLags) {
+  EXPECT_EQ(CopiesLeftWhileDelaying({kC}), 0);
 }
 
 TEST_F(LocalFirst, AntiEntropyDoesNotRestoreChunkThatThePeersAreAboutToDrop) {
@@ -154,6 +167,106 @@ TEST_F(LocalFirst, AbsentMachineSuppliesChunkThatTheOthersHaveDropped) {
     contents.insert(Read(kC, name));
   }
   EXPECT_TRUE(contents == std::set({Chunks("yz"), Chunks("xw")}));
+}
+
+// B shows a file whose first chunk it lacks, and edits the second while A overwrites the first.
+class AbsentMachineLacksChunk : public LocalFirst {
+ protected:
+  using Method = replication::Method;
+
+  void WithholdFromB(std::set<Method> methods) {
+    bus().SetFilter([methods = std::move(methods)](const env::Message& message) {
+      node::pb::RpcHeader header;
+      (void)header.ParseFromString(message.header);
+      return (message.to != kB + 1 && message.from != kB + 1) ||
+             !methods.contains(static_cast<Method>(header.method()));
+    });
+  }
+  void ExpectThatBothEditsSurvive() {
+    ASSERT_THAT(Names(kB), ElementsAre("f"));
+    Isolate(kB);
+    ASSERT_EQ(CopiesOf('x'), 2);
+    EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("y")), 0);
+    Sleep(20 * kSecond);
+    EXPECT_EQ(Try(kB, &SimFiles::WriteAt, "f", kChunkBytes, Chunks("w")), 0);
+    Heal();
+    std::set<Bytes> contents;
+    for (const std::string& name : Names(kC)) {
+      contents.insert(Read(kC, name));
+    }
+    EXPECT_TRUE(contents == std::set({Chunks("yz"), Chunks("xw")}));
+  }
+};
+
+TEST_F(AbsentMachineLacksChunk, ThatQuorumMountWroteAfterTheAudit) {
+  Sleep(10 * kSecond);
+  WithholdFromB({Method::kPutChunk, Method::kReadChunk, Method::kSums});
+  Write(kQuorum, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  ExpectThatBothEditsSurvive();
+}
+
+TEST_F(AbsentMachineLacksChunk, ThatQuorumMountWroteBeforeTheAudit) {
+  WithholdFromB({Method::kPutChunk, Method::kReadChunk});
+  Write(kQuorum, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  ExpectThatBothEditsSurvive();
+}
+
+TEST_F(AbsentMachineLacksChunk, AfterItsDiskWasReplaced) {
+  Write(kA, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  WithholdFromB({Method::kReadChunk, Method::kSums});
+  nodes_.Kill(kB);
+  nodes_.LoseDisk(kB);
+  Boot(kB);
+  ASSERT_TRUE(Within(60 * kSecond, [&] { return JournalOf(kB).mode() == Mode::kLocal; }));
+  Sleep(10 * kSecond);
+  for (const size_t machine : {kA, kC}) {  // they must not go back to the old receipt
+    Isolate(kB);
+    nodes_.Kill(machine);
+    Boot(machine);
+  }
+  ExpectThatBothEditsSurvive();
+}
+
+TEST_F(AbsentMachineLacksChunk, AfterItsTrunkSkippedAhead) {
+  Sleep(10 * kSecond);
+  WithholdFromB({Method::kJournalFetch, Method::kReadChunk, Method::kSums});
+  Sleep(5 * kSecond);  // for the open requests to end
+  Write(kA, "f", Chunks("xz"));
+  AwaitMerge(kA);
+  nodes_.Kill(kA);
+  Sleep(20 * kSecond);
+  Write(kQuorum, "g", "needs B");
+  EXPECT_EQ(Try(kQuorum, &SimFiles::Unlink, "g"), 0);
+  ASSERT_TRUE(JournalOf(kB).has_skipped_ahead());
+  Sleep(5 * kSecond);
+  Isolate(kB);
+  Boot(kA);
+  ExpectThatBothEditsSurvive();
+}
+
+TEST_F(LocalFirst, AuditedChunkOfQuorumMountIsDroppedWhileMachineIsAway) {
+  Write(kQuorum, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  Isolate(kB);
+  nodes_.Kill(kA);  // the receipt outlasts a restart
+  Boot(kA);
+  EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("y")), 0);
+  Sleep(20 * kSecond);
+  EXPECT_EQ(CopiesOf('x'), 1);
+}
+
+TEST_F(LocalFirst, ContentWrittenAndReplacedWhileMachineIsAwayIsDropped) {
+  Sleep(10 * kSecond);
+  Isolate(kB);
+  Write(kA, "f", Chunks("x"));
+  Sleep(10 * kSecond);
+  ASSERT_EQ(CopiesOf('x'), 2);
+  Write(kA, "f", Chunks("y"));
+  Sleep(20 * kSecond);
+  EXPECT_EQ(CopiesOf('x'), 0);
 }
 
 // Longer than the list of chunks that an inode holds itself, so that it has a tree.

@@ -107,7 +107,8 @@ TEST_F(LocalFirst, NoticeFollowsTheChangeOfTheLocalReplica) {
   EXPECT_EQ(read(), "old");
   HoldBackStream(kC);
   Write(kA, "f", "new");
-  Sleep(10 * kSecond);  // the primary has merged it
+  AwaitMerge(kA);
+  Sleep(10 * kSecond);
   EXPECT_EQ(read(), "old");
   Heal();
   EXPECT_EQ(read(), "new");

@@ -1,5 +1,5 @@
-// Journal entries that exist only for moments, so that no recorded store has them. They are spelled
-// out here as doc/formats/journal.md defines them, and must keep their meaning.
+// Journal entries that no recorded store has. They are spelled out here as doc/formats/journal.md
+// defines them, and must keep their meaning.
 #include "kvcore/base/coding.h"
 #include "kvcore/model/pk_items.h"
 #include "tests/sim/local_first/machines_test_support.h"
@@ -55,6 +55,23 @@ TEST_F(LocalFirst, StoredNoteOfMissingChunkIsActedOnAfterRestart) {
   Boot(kB);
   EXPECT_TRUE(Within(5 * kSecond, [&] { return CountKeys(kB, journal::Table::kMissing) == 0; }));
   EXPECT_EQ(CopiesOf('x'), 2);
+}
+
+TEST_F(LocalFirst, StoredReceiptSparesTheChunksThatItLists) {
+  Write(kA, "f", Chunks("xz"));
+  Sleep(10 * kSecond);
+  Isolate(kB);
+  Sleep(5 * kSecond);
+  const Bytes key("\x03\x63\0\0\0\0\0\0\0\2", 10);
+  const Bytes receipt = "\x10\x01\x1a\x20" + Bytes(AsBytes(Sha256(Chunks("x"))));
+  Writes writes{replication::WriteOf(key, receipt)};
+  ASSERT_TRUE(nodes_.node(kA)->store()->Apply(std::move(writes), {}).ok());
+  nodes_.Kill(kA);
+  Boot(kA);
+  Write(kA, "f", Chunks("y"));
+  Sleep(20 * kSecond);
+  EXPECT_EQ(CopiesOf('x'), 2);
+  EXPECT_EQ(CopiesOf('z'), 1);
 }
 
 }  // namespace

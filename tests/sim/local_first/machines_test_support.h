@@ -114,6 +114,10 @@ class LocalFirst : public ::testing::Test {
   }
 
   journal::Replicator& JournalOf(size_t machine) { return *nodes_.node(machine)->journal(); }
+  // Long enough for the members to leave a follower behind.
+  void AwaitMerge(size_t machine) {
+    ASSERT_TRUE(Within(90 * kSecond, [&] { return !JournalOf(machine).HasUnmergedRecords(); }));
+  }
   size_t CountKeys(size_t machine, journal::Table table) {
     const Bytes prefix = journal::TablePrefix(table);
     size_t count = 0;

@@ -74,6 +74,7 @@ TEST_F(LocalFirst, ReplicaDefersTrunkThatIsAheadOfItsJournal) {
   HoldBackStream(kC);
   Write(kA, "objects/1", "object");
   Write(kA, "refs/main", "1");
+  AwaitMerge(kA);
   Sleep(20 * kSecond);
   EXPECT_EQ(Read(kQuorum, "refs/main"), "1");
   EXPECT_EQ(Read(kC, "refs/main"), no_file_);
@@ -99,7 +100,7 @@ class NeededReplica : public LocalFirst {
 TEST_F(NeededReplica, KeepsTheOrderWhenTheAuthorCrashes) {
   HoldBackStream(kC);
   Write(kA, "f", Chunks("a"));
-  Sleep(kSecond);
+  AwaitMerge(kA);
   nodes_.Kill(kA);
   ExpectOrderIsKept();
 }
@@ -117,6 +118,7 @@ TEST_F(NeededReplica, KeepsTheOrderWhenItReturns) {
 TEST_F(LocalFirst, LaggingReplicaStillMakesMajority) {
   HoldBackStream(kC);
   Write(kA, "f", "merged without C");
+  AwaitMerge(kA);
   Sleep(10 * kSecond);
   nodes_.Kill(kA);
   Sleep(3 * kSecond);

@@ -93,6 +93,21 @@ TEST_F(LocalFirstWithSmallBacklog, FastWriterIsSlowedDown) {
   }
 }
 
+TEST_F(LocalFirstWithSmallBacklog, ThirdMachineSlowsTheWriterDownForOneMinuteAtMost) {
+  HoldBackStream(kC);
+  const int64_t began = Now();
+  int files = 0;
+  for (; Now() - began < 55 * kSecond; ++files) {
+    Write(kA, std::to_string(files), "x");
+  }
+  EXPECT_LT(Unmerged(), 150);
+  EXPECT_LT(files, 150);
+  EXPECT_TRUE(Within(20 * kSecond, [&] { return Unmerged() == 0; }));
+  Write(kA, "later", "x");
+  EXPECT_TRUE(Within(5 * kSecond, [&] { return Unmerged() == 0; }));
+  EXPECT_THAT(Names(kC), IsEmpty());
+}
+
 TEST_F(LocalFirstWithSmallBacklog, OfflineWriterIsNot) {
   Isolate(kA);
   Sleep(3 * kSecond);
