@@ -11,6 +11,7 @@ using replication::Method;
 
 constexpr int64_t kMaintainMicros = 1'000'000;
 constexpr int64_t kProbeMicros = 3'000'000;
+constexpr int64_t kCompleteMicros = 30'000'000;
 constexpr int64_t kMergeNowMicros = 4'000'000;
 // Less than a primary waits for a replica's answer.
 constexpr int64_t kAwaitStreamMicros = 100'000;
@@ -141,8 +142,15 @@ Task<Status> Replicator::UpdateCompleteness() {
   if (!CoversAll(progress_.Own(Stage::kPruned), floor)) {
     co_return Status::Busy("the journal still has pending items below its floor");
   }
-  absences_at_catch_up_ = absences;
-  status = co_await journal_.SetComplete(true, floor);
+  // The trunk may be ahead of the journal by now, and was copied without its chunks.
+  is_completing_ = true;
+  progress_.NoteGap();
+  status = co_await CatchUp(shared_.Now() + kCompleteMicros);
+  if (status.ok()) {
+    absences_at_catch_up_ = absences;
+    status = co_await journal_.SetComplete(true, floor);
+  }
+  is_completing_ = false;
   changed_.Notify();
   Notify(std::vector<client::Change>(1));
   co_return status;
@@ -372,15 +380,12 @@ Task<Status> Replicator::AdmitTrunk(Bytes merged) {
   KVFS_CO_ASSIGN_OR_RETURN(const Frontier records, replication::DecodeCounts(merged));
   const Status enabled = co_await Enable();
   KVFS_CO_RETURN_IF_ERROR(enabled);
-  // In the other modes no mount relies on the order in which this replica changes.
+  // Otherwise no mount relies on the order in which this replica changes.
   const std::function<bool()> is_safe = [&] {
-    return mode() != Mode::kLocal || journal_.HasApplied(records);
+    return (!is_completing_ && mode() != Mode::kLocal) || journal_.HasApplied(records);
   };
   const bool is_in_order = co_await changed_.Await(is_safe, kAwaitStreamMicros);
   if (is_in_order) {
-    if (!journal_.HasApplied(records)) {
-      progress_.NoteGap();
-    }
     co_return Status::Ok();
   }
   const std::optional<Frontier> overdue = OverdueRecords(records);

@@ -146,6 +146,7 @@ class Replicator final : public replication::JournalHooks {
 
   std::atomic<bool> is_started_{false};
   std::atomic<bool> has_skipped_ahead_{false};
+  std::atomic<bool> is_completing_{false};  // the journal is catching up with the copied trunk
   // Counts the times that this node was seen outside the layout. Its replica falls behind then, so
   // the journal's completeness holds only while no absence follows the latest catching up.
   mutable std::atomic<uint64_t> absences_{0};

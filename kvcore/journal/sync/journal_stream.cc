@@ -171,7 +171,6 @@ Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
   }
   Status status;
   if (is_below_floor) {
-    shared_.progress->NoteGap();
     status = co_await journal->RaiseFloor(floor, reply->progress().order());
     if (status.ok()) {
       shared_.progress->Advance(Stage::kFloor, floor, reply->progress().order());

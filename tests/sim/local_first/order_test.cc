@@ -85,6 +85,11 @@ TEST_F(LocalFirst, ReplicaDefersTrunkThatIsAheadOfItsJournal) {
 
 class NeededReplica : public LocalFirst {
  protected:
+  NeededReplica()
+      : LocalFirst([](node::ClusterNodeOptions* options) {
+          options->journal.await_follower_micros = 0;
+        }) {}
+
   // C lacks A's file and is needed for a majority, but gets the records only after some seconds.
   void ExpectOrderIsKept() {
     SimFiles files = Files(kQuorum);

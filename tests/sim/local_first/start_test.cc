@@ -56,6 +56,19 @@ TEST_F(LocalFirst, JournalIsEmptyOnceAllMembersHaveMergedIt) {
   }
 }
 
+TEST_F(LocalFirst, WipedMachineAsksMajorityUntilItsJournalReachesItsTrunk) {
+  nodes_.Kill(kC);
+  nodes_.LoseDisk(kC);
+  Write(kA, "f", "merged without C");
+  AwaitMerge(kA);
+  HoldBackStream(kC);
+  Boot(kC);
+  EXPECT_FALSE(Within(40 * kSecond, [&] { return JournalOf(kC).mode() == Mode::kLocal; }));
+  EXPECT_EQ(Read(kC, "f"), "merged without C");
+  Heal();
+  EXPECT_EQ(JournalOf(kC).mode(), Mode::kLocal);
+}
+
 TEST_F(LocalFirst, WipedMachineCatchesUpThroughTheTrunk) {
   MakeDirectory(kA, "d");
   Write(kA, "d/f", Chunks("a"));
