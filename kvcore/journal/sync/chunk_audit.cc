@@ -10,8 +10,9 @@
 namespace kvfs::journal {
 namespace {
 
-constexpr int64_t kAuditPauseMicros = 2'000'000;
-constexpr int64_t kMaxAuditBackoffMicros = 300'000'000;
+constexpr int64_t kAuditIdleMicros = 2'000'000;
+constexpr int64_t kRepeatAuditMicros = 60'000'000;
+constexpr int64_t kMinAuditPauseMicros = 1'000'000;
 // The pause after an audit, as a multiple of its duration.
 constexpr int64_t kAuditPauseFactor = 20;
 constexpr int64_t kAuditSyncMicros = 5'000'000;
@@ -56,6 +57,10 @@ Result<bool> ChunkAudit::IsHeldBy(env::NodeId member, const replication::ChunkId
          !std::binary_search(receipt->lacking().begin(), receipt->lacking().end(), AsBytes(id));
 }
 
+bool ChunkAudit::IsInSync(env::NodeId member) const {
+  return shared_.progress->Holds(member, shared_.journal->extent().applied);
+}
+
 bool ChunkAudit::IsDue(env::NodeId member) const {
   const std::optional<uint64_t> generation = shared_.progress->GenerationOf(member);
   const auto found = attempts_.find(member);
@@ -64,35 +69,44 @@ bool ChunkAudit::IsDue(env::NodeId member) const {
   }
   const Attempt& last = found->second;
   const int64_t waited = shared_.Now() - last.ended;
-  const bool has_changed =
-      generation != last.generation || shared_.chunks->put_count() != last.puts;
-  return waited >= last.pause_micros &&
-         (has_changed || (!last.is_clean && waited >= last.backoff_micros));
+  if (waited < last.pause_micros) {
+    return false;
+  }
+  if (generation != last.generation || shared_.chunks->put_count() != last.puts) {
+    return true;
+  }
+  // The stream supplies missing chunks soon, anti-entropy later, and some are garbage here.
+  return !last.is_clean &&
+         (waited >= kRepeatAuditMicros || (!last.was_in_sync && IsInSync(member)));
+}
+
+std::vector<env::NodeId> ChunkAudit::DueMembers() const {
+  std::vector<env::NodeId> members;
+  if (shared_.members->Get()->stores_everything) {
+    members = shared_.progress->ReachableMembers();
+    std::erase_if(members, [this](env::NodeId member) { return !IsDue(member); });
+  }
+  return members;
 }
 
 Task<void> ChunkAudit::Run() {
+  const std::function<bool()> has_work = [this] { return !DueMembers().empty(); };
   while (!shared_.is_closing()) {
-    const std::vector<env::NodeId> reachable = shared_.progress->ReachableMembers();
-    for (const env::NodeId member : reachable) {
-      if (shared_.is_closing() || !shared_.members->Get()->stores_everything || !IsDue(member)) {
-        continue;
-      }
+    const std::vector<env::NodeId> members = DueMembers();
+    for (const env::NodeId member : members) {
       Attempt& attempt = attempts_[member];
-      const uint64_t generation = shared_.progress->GenerationOf(member).value_or(0);
-      const bool is_new = std::exchange(attempt.generation, generation) != generation;
+      attempt.generation = shared_.progress->GenerationOf(member).value_or(0);
       attempt.puts = shared_.chunks->put_count();
+      const bool was_in_sync = IsInSync(member);
       const int64_t began = shared_.Now();
-      const Result<bool> is_clean = co_await Audit(member, generation);
+      const Result<bool> is_clean = co_await Audit(member, attempt.generation);
       attempt.ended = shared_.Now();
-      attempt.pause_micros = (is_clean.ok() ? kAuditPauseFactor : 1) * (attempt.ended - began);
-      // A reference that was left behind on this node stays a difference for days.
-      const bool is_repeated = !is_new && !attempt.is_clean;
-      attempt.backoff_micros = is_repeated
-                                   ? std::min(2 * attempt.backoff_micros, kMaxAuditBackoffMicros)
-                                   : kAuditPauseMicros;
       attempt.is_clean = is_clean.ok() && *is_clean;
+      attempt.was_in_sync = is_clean.ok() && was_in_sync && IsInSync(member);
+      attempt.pause_micros = std::max(
+          kMinAuditPauseMicros, (is_clean.ok() ? kAuditPauseFactor : 1) * (attempt.ended - began));
     }
-    (void)co_await shared_.Sleep(kAuditPauseMicros);
+    (void)co_await shared_.changed->Await(has_work, kAuditIdleMicros);
   }
 }
 

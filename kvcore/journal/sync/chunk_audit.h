@@ -10,6 +10,7 @@
 #include <map>
 #include <mutex>
 #include <set>
+#include <vector>
 
 #include "kvcore/journal/sync/shared.h"
 
@@ -39,13 +40,15 @@ class ChunkAudit {
   struct Attempt {
     uint64_t generation = 0;
     uint64_t puts = 0;  // ChunkHome::put_count() before it
-    bool is_clean = false;
+    bool is_clean = false;     // the member lacked nothing
+    bool was_in_sync = false;  // it ran to its end while no record was in transit
     int64_t ended = 0;
     int64_t pause_micros = 0;  // before the next one
-    int64_t backoff_micros = 0;
   };
 
+  bool IsInSync(env::NodeId member) const;
   bool IsDue(env::NodeId member) const;
+  std::vector<env::NodeId> DueMembers() const;
   // Returns whether the member lacks nothing.
   Task<Result<bool>> Audit(env::NodeId member, uint64_t generation);
   // Durably replaces the member's receipt. Null deletes it.

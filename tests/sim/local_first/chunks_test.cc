@@ -19,7 +19,10 @@ TEST_F(LocalFirst, LateDropSparesChunkThatWasPutAgain) {
 // C learns of a quorum mount's write only through A's journal, and the mount's drop waits for C.
 class LaggingTrunk : public LocalFirst {
  protected:
-  void HoldBackTrunk() {
+  // The quorum mount replaces chunk x by y, which does not reach C's trunk.
+  LaggingTrunk() {
+    Write(kA, "f", Chunks("xz"));
+    Sleep(10 * kSecond);
     bus().SetFilter([](const env::Message& message) {
       node::pb::RpcHeader header;
       (void)header.ParseFromString(message.header);
@@ -27,6 +30,8 @@ class LaggingTrunk : public LocalFirst {
       return message.to != kC + 1 || header.is_reply() ||
              (method != replication::Method::kApply && method != replication::Method::kInstall);
     });
+    Edit(kQuorum, 0, "y");
+    Sleep(kSecond);
   }
   void Edit(size_t machine, uint64_t chunk, std::string_view letter) {
     EXPECT_EQ(Try(machine, &SimFiles::WriteAt, "f", chunk * kChunkBytes, Chunks(letter)), 0);
@@ -34,11 +39,6 @@ class LaggingTrunk : public LocalFirst {
 };
 
 TEST_F(LaggingTrunk, DropOfQuorumMountSparesChunkThatWasPutAgain) {
-  Write(kA, "f", Chunks("xz"));
-  Sleep(10 * kSecond);
-  HoldBackTrunk();
-  Edit(kQuorum, 0, "y");
-  Sleep(kSecond);
   Edit(kA, 1, "w");
   Sleep(kSecond);
   ASSERT_TRUE(Read(kC, "f") == Chunks("yw"));
@@ -49,11 +49,6 @@ TEST_F(LaggingTrunk, DropOfQuorumMountSparesChunkThatWasPutAgain) {
 }
 
 TEST_F(LaggingTrunk, DropOfQuorumMountSparesChunkOfWinningVersion) {
-  Write(kA, "f", Chunks("xz"));
-  Sleep(10 * kSecond);
-  HoldBackTrunk();
-  Edit(kQuorum, 0, "y");
-  Sleep(kSecond);
   SetRoundTrip(20 * kMilli);
   Edit(kA, 1, "v");
   Sleep(kMilli);
@@ -254,6 +249,21 @@ TEST_F(LocalFirst, AuditedChunkOfQuorumMountIsDroppedWhileMachineIsAway) {
   nodes_.Kill(kA);  // the receipt outlasts a restart
   Boot(kA);
   EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("y")), 0);
+  Sleep(20 * kSecond);
+  EXPECT_EQ(CopiesOf('x'), 1);
+}
+
+TEST_F(LocalFirst, ChunkThatWasInTransitDuringTheAuditIsDroppedWhileMachineIsAway) {
+  HoldBackStream(kB);
+  Write(kA, "f", Chunks("x"));
+  nodes_.Kill(kB);  // a restart calls for an audit
+  Boot(kB);
+  Sleep(2 * kSecond);
+  bus().SetFilter({});
+  ASSERT_TRUE(Within(10 * kSecond, [&] { return CopiesOf('x') == 3; }));
+  Sleep(3 * kSecond);
+  Isolate(kB);
+  Write(kA, "f", Chunks("y"));
   Sleep(20 * kSecond);
   EXPECT_EQ(CopiesOf('x'), 1);
 }

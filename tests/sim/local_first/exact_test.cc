@@ -52,6 +52,15 @@ TEST_F(LocalFirst, ConflictIsResolvedOverSatelliteLink) {
   EXPECT_FALSE(JournalOf(kC).HasUnmergedRecords());
 }
 
+TEST_F(LocalFirst, FilesSyncAtOneSecondRoundTrip) {
+  SetRoundTrip(kSecond);
+  for (const char* const letters : {"ab", "cd", "ef"}) {
+    Sleep(20 * kSecond);
+    Write(kA, "f", Chunks(letters));
+    EXPECT_TRUE(Within(10 * kSecond, [&] { return Read(kC, "f") == Chunks(letters); }));
+  }
+}
+
 TEST_F(LocalFirst, LockExcludesOtherMountsOfBothKinds) {
   Write(kA, "f", "not merged yet");
   const OpenFile held = Open(kA, "f");
