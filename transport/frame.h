@@ -17,6 +17,9 @@ inline constexpr size_t kMaxDataFrames = 256;
 
 using ClusterId = std::array<char, 16>;
 
+// The numbers of clients have the highest bit set.
+constexpr bool IsNode(env::NodeId number) { return number != 0 && number >> 63 == 0; }
+
 struct FrameHeader {
   uint16_t version = kProtocolVersion;
   env::Lane lane = env::Lane::kRequest;

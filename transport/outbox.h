@@ -21,6 +21,7 @@ struct Outgoing {
   Bytes body;
   std::vector<Bytes> data;
   int64_t expires_micros = 0;  // of no use to anybody afterwards
+  bool is_relayed = false;     // it wraps another message
   size_t Size() const;
 };
 

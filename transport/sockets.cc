@@ -2,6 +2,7 @@
 
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/timerfd.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,7 +11,6 @@
 #include <cstring>
 #include <utility>
 
-#include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
 #include "transport/nonblocking.h"
 #include "transport/zap.h"
@@ -25,6 +25,7 @@ constexpr int kConnectMillis = 2'000;
 constexpr int kSilenceMillis = 10'000;  // of a connection, before it is given up
 constexpr int kProbeSeconds = 2;
 constexpr int kHandshakeMillis = 5'000;
+constexpr uint64_t kTickEvent = UINT64_MAX;
 
 // Up to here it is cheaper to copy the parts into one.
 constexpr size_t kPackedBytes = 16u << 10;
@@ -88,15 +89,22 @@ Sockets::Sockets(const BusOptions& options, Switchboard* switchboard, std::share
       switchboard_(switchboard),
       inbox_(std::move(inbox)),
       clock_(clock),
-      session_(session) {}
+      session_(session),
+      resolver_(options.look_up,
+                [this] {
+                  has_resolved_ = true;
+                  Wake();
+                }),
+      listener_(&options_, &resolver_) {}
 
 Sockets::~Sockets() {
+  resolver_.Close();
   stopping_ = true;
   for (std::thread& thread : threads_) {
     Wake();  // each that ends wakes the next
     thread.join();
   }
-  for (const int fd : {wake_fd_, epoll_fd_}) {
+  for (const int fd : {wake_fd_, tick_fd_, epoll_fd_}) {
     if (fd >= 0) {
       close(fd);
     }
@@ -107,7 +115,12 @@ Status Sockets::Start() {
   wake_fd_ = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   epoll_fd_ = epoll_create1(EPOLL_CLOEXEC);
   epoll_event woken{.events = EPOLLIN | EPOLLET, .data = {.u64 = 0}};
-  if (wake_fd_ < 0 || epoll_fd_ < 0 || epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, wake_fd_, &woken) != 0) {
+  tick_fd_ = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+  epoll_event ticked{.events = EPOLLIN | EPOLLET, .data = {.u64 = kTickEvent}};
+  const itimerspec each_second{.it_interval = {1, 0}, .it_value = {1, 0}};
+  if (wake_fd_ < 0 || epoll_fd_ < 0 || epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, wake_fd_, &woken) != 0 ||
+      timerfd_settime(tick_fd_, 0, &each_second, nullptr) != 0 ||
+      epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, tick_fd_, &ticked) != 0) {
     return Status::IoError("cannot set up sockets: " + std::string(std::strerror(errno)));
   }
   try {
@@ -166,8 +179,9 @@ zmq::socket_t Sockets::NewSocket(zmq::socket_type type, const std::string& addre
   return socket;
 }
 
-zmq::socket_t Sockets::NewDealer(const Switchboard::Connection& connection, env::Lane lane) {
-  zmq::socket_t dealer = NewSocket(zmq::socket_type::dealer, connection.address.address);
+zmq::socket_t Sockets::NewDealer(const Switchboard::Connection& connection,
+                                 const std::string& endpoint, env::Lane lane) {
+  zmq::socket_t dealer = NewSocket(zmq::socket_type::dealer, endpoint);
   // Answers are read as they come, and bounded in the inbox. With a mark libzmq 4.3.4 stops
   // reading at it, and aborts if the connection is replaced meanwhile, as after this process or
   // the peer was stopped for long (its issue 3937).
@@ -175,12 +189,8 @@ zmq::socket_t Sockets::NewDealer(const Switchboard::Connection& connection, env:
   dealer.set(zmq::sockopt::immediate, 1);
   dealer.set(zmq::sockopt::reconnect_ivl, options_.reconnect_millis);
   dealer.set(zmq::sockopt::reconnect_ivl_max, options_.most_reconnect_millis);
-  Bytes id = "kvfs";
-  PutFixed64(&id, options_.self);
-  PutFixed64(&id, session_);
-  PutFixed64(&id, connection.generation);
-  id.push_back(static_cast<char>(lane));
-  dealer.set(zmq::sockopt::routing_id, id);
+  dealer.set(zmq::sockopt::routing_id,
+             MakeRoutingId(options_.self, session_, connection.generation, lane));
   if (options_.keys != nullptr) {
     dealer.set(zmq::sockopt::curve_serverkey, zmq::buffer(connection.address.public_key));
   }
@@ -202,13 +212,7 @@ Status Sockets::Listen() {
   } catch (const zmq::error_t&) {
     return Status::IoError("cannot create a socket");
   }
-  try {
-    socket.bind("tcp://" + options_.listen);
-    listen_address_ = socket.get(zmq::sockopt::last_endpoint).substr(sizeof("tcp://") - 1);
-  } catch (const zmq::error_t& error) {
-    const std::string message = "cannot listen on " + options_.listen + ": " + error.what();
-    return error.num() == EADDRINUSE ? Status::Busy(message) : Status::InvalidArgument(message);
-  }
+  KVFS_RETURN_IF_ERROR(listener_.Start(socket));
   Add(router_);
   return Status::Ok();
 }
@@ -235,19 +239,21 @@ std::shared_ptr<Sockets::Line> Sockets::FindLine(uint64_t number) {
 void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connection) {
   Link link;
   link.generation = connection.generation;
+  link.endpoint = ChooseEndpoint(connection);
   for (int lane = 0; lane < env::kLaneCount; ++lane) {
     auto line = std::make_shared<Line>();
     line->key = key;
+    line->server_key = connection.address.public_key;
     line->lane = static_cast<env::Lane>(lane);
     try {
-      line->socket = NewDealer(connection, line->lane);
+      line->socket = NewDealer(connection, link.endpoint, line->lane);
     } catch (const zmq::error_t&) {
       const std::lock_guard lock(mutex_);
       unconnected_.insert(key);  // out of descriptors
       return;
     }
     try {
-      line->socket.connect("tcp://" + connection.address.address);
+      line->socket.connect("tcp://" + link.endpoint);
     } catch (const zmq::error_t&) {
       // An address that is none stays unconnected; its messages expire.
     }
@@ -276,6 +282,13 @@ void Sockets::Loop() {
       uint64_t count = 0;
       [[maybe_unused]] const ssize_t woken = read(wake_fd_, &count, sizeof(count));
       ServeLeft();
+      if (has_resolved_.exchange(false)) {
+        DialResolved();
+      }
+    } else if (event.data.u64 == kTickEvent) {
+      uint64_t count = 0;
+      [[maybe_unused]] const ssize_t ticks = read(tick_fd_, &count, sizeof(count));
+      Tick();
     } else if (const auto line = FindLine(event.data.u64)) {
       Serve(line.get());
     }
@@ -341,16 +354,26 @@ void Sockets::Send(const LinkKey& key, env::Lane lane) {
 }
 
 void Sockets::SendOver(const std::shared_ptr<Line>& line, const LinkKey& key) {
-  // Neither: it is about to be connected, which sends what waits.
   if (line != nullptr) {
     const std::lock_guard lock(line->mutex);
     Flush(line.get());
     LeaveInput(line);
-  } else if (router_ != nullptr) {
-    const std::lock_guard lock(router_->mutex);
-    FlushVisitor(key);
-    LeaveInput(router_);
+    if (!line->blocked) {
+      return;
+    }
   }
+  if (router_ == nullptr || key.node == 0 || (line != nullptr && IsConnected(key))) {
+    return;
+  }
+  {
+    const std::lock_guard lock(router_->mutex);
+    const bool is_visiting = FlushVisitor(key);
+    LeaveInput(router_);
+    if (is_visiting) {
+      return;
+    }
+  }
+  FlushThroughRelay(key);
 }
 
 void Sockets::Flush(Line* line) {
@@ -368,19 +391,23 @@ void Sockets::Flush(Line* line) {
 
 // Answers to who came to us. What finds no room waits: a burst of answers is more than libzmq takes
 // at a time, and the ROUTER does not say when there is room again.
-void Sockets::FlushVisitor(const LinkKey& key) {
+bool Sockets::FlushVisitor(const LinkKey& key) {
   bool is_full = false;
-  for (int i = 0; i < env::kLaneCount; ++i) {
+  std::optional<Bytes> latest = switchboard_->RoutingId(key.node);
+  for (int i = 0; i < env::kLaneCount && latest.has_value(); ++i) {
     const auto lane = static_cast<env::Lane>(i);
-    const auto routing_id = switchboard_->RoutingId(key.node, lane);
-    if (!routing_id) {
-      continue;
-    }
     while (auto message = switchboard_->Pop(key, lane, clock_->MonotonicMicros())) {
-      const SendResult result = SendParts(router_->socket, &*routing_id, &*message, Packed::kYes);
-      if (result == SendResult::kFull) {
+      const Bytes routing_id = OnLane(*latest, lane);
+      SendResult result = SendParts(router_->socket, &routing_id, &*message, Packed::kYes);
+      if (result == SendResult::kFailed) {  // that lane may not have connected yet
+        result = SendParts(router_->socket, &*latest, &*message, Packed::kYes);
+      }
+      if (result == SendResult::kFailed && switchboard_->ForgetVisit(key.node, *latest)) {
+        latest.reset();
+      }
+      if (result == SendResult::kFull || !latest.has_value()) {
         switchboard_->PutBack(key, lane, std::move(*message));
-        is_full = true;
+        is_full = latest.has_value();
         break;
       }
       switchboard_->Count(result == SendResult::kSent ? &BusStats::sent : &BusStats::undeliverable);
@@ -392,6 +419,7 @@ void Sockets::FlushVisitor(const LinkKey& key) {
     any_full_ = true;
     Wake();  // a thread that tries again
   }
+  return latest.has_value();
 }
 
 void Sockets::RetryFull() {
@@ -470,6 +498,13 @@ void Sockets::ServeLeft() {
 }
 
 void Sockets::Deliver(env::Message message, Inbox::Where where) {
+  if (message.type == kRelayOfferType || message.type == kRelayedType) {
+    std::optional<env::Message> inner = TakeRelayMessage(std::move(message));
+    if (!inner.has_value()) {
+      return;
+    }
+    message = std::move(*inner);
+  }
   switchboard_->Count(inbox_->Deliver(std::move(message), where) ? &BusStats::received
                                                                  : &BusStats::overload);
 }
@@ -557,21 +592,38 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
     }
   }
   if (line->is_router) {
-    switchboard_->Visited(header->sender, header->lane, routing_id);
+    switchboard_->Visited(header->sender, routing_id);
+  } else if (MaySpeakOn(*line, header->sender)) {
+    switchboard_->Heard(line->key);
+  } else {
+    return drop(&BusStats::impostors);
   }
+  return ToMessage(*header, views);
+}
+
+bool Sockets::MaySpeakOn(const Line& dealer, env::NodeId sender) const {
+  if (options_.keys == nullptr || dealer.key.node != 0) {
+    return options_.keys == nullptr || sender == dealer.key.node;
+  }
+  // A client learns from the first reply which node has the key.
+  return router_ == nullptr || switchboard_->NodeOfKey(dealer.server_key) == sender;
+}
+
+env::Message Sockets::ToMessage(const FrameHeader& header,
+                                const std::vector<ByteView>& parts) const {
   env::Message message;
-  message.from = header->sender;
+  message.from = header.sender;
   message.to = options_.self;
-  message.header = Bytes(views[1]);
-  for (size_t i = 2; i < views.size(); ++i) {
-    message.data.emplace_back(views[i]);
+  message.header = Bytes(parts[1]);
+  for (size_t i = 2; i < parts.size(); ++i) {
+    message.data.emplace_back(parts[i]);
   }
-  message.lane = header->lane;
-  message.type = header->type;
-  message.request_id = header->request_id;
-  message.layout_number = header->layout_number;
-  message.remaining_millis = header->remaining_millis;
-  message.storage_epoch = header->storage_epoch;
+  message.lane = header.lane;
+  message.type = header.type;
+  message.request_id = header.request_id;
+  message.layout_number = header.layout_number;
+  message.remaining_millis = header.remaining_millis;
+  message.storage_epoch = header.storage_epoch;
   return message;
 }
 
@@ -600,12 +652,8 @@ void Sockets::WarnOfDroppedMessage(zmq::message_t* part, const std::string& prob
 void Sockets::RefuseVersion(const Bytes& routing_id) {
   Outgoing answer;
   answer.body = "this node speaks protocol version " + std::to_string(kProtocolVersion);
-  answer.header = EncodeHeader({.lane = env::Lane::kControl,
-                                .type = env::kVersionRefused,
-                                .cluster = options_.cluster,
-                                .sender = options_.self,
-                                .storage_epoch = options_.storage_epoch},
-                               answer.body, {});
+  answer.header =
+      EncodeHeader(OwnHeader(env::Lane::kControl, env::kVersionRefused), answer.body, {});
   (void)SendParts(router_->socket, &routing_id, &answer, Packed::kNo);  // as every version has it
 }
 

@@ -23,6 +23,8 @@
 #include "kvcore/base/log_limiter.h"
 #include "kvcore/env/clock.h"
 #include "transport/inbox.h"
+#include "transport/listener.h"
+#include "transport/relay.h"
 #include "transport/switchboard.h"
 
 namespace kvfs::transport {
@@ -43,7 +45,7 @@ class Sockets {
   void Follow();
   // There is something to send on this lane: sends what finds room.
   void Send(const LinkKey& key, env::Lane lane);
-  const std::string& listen_address() const { return listen_address_; }
+  const Listener& listener() const { return listener_; }
 
  private:
   struct Line {
@@ -51,19 +53,22 @@ class Sockets {
     zmq::socket_t socket;
     bool is_router = false;
     LinkKey key;  // of a DEALER
+    PublicKey server_key{};
     env::Lane lane = env::Lane::kControl;
     bool blocked = false;  // has something to send, and the socket will say when there is room
     bool is_left = false;  // among left_, and a thread is woken for it
   };
   struct Link {
     uint64_t generation = 0;
+    std::string endpoint;  // the numeric address that it connects to; empty while none is known
     std::array<std::shared_ptr<Line>, env::kLaneCount> lines;
   };
 
   Status Listen();
   // These two throw zmq::error_t, for example when the process is out of descriptors.
   zmq::socket_t NewSocket(zmq::socket_type type, const std::string& address);
-  zmq::socket_t NewDealer(const Switchboard::Connection& connection, env::Lane lane);
+  zmq::socket_t NewDealer(const Switchboard::Connection& connection, const std::string& endpoint,
+                          env::Lane lane);
   // Has the threads wait for it.
   void Add(std::shared_ptr<Line> line) noexcept;
   std::shared_ptr<Line> FindLine(uint64_t number);
@@ -73,7 +78,8 @@ class Sockets {
   void Follow(const LinkKey& key);
   // Returns the DEALER of a link, or null if there is none.
   std::shared_ptr<Line> LineOf(const LinkKey& key, env::Lane lane);
-  // Sends what is queued for `key` over `line`, or over the ROUTER if `line` is null.
+  // Sends what is queued for `key` over `line`. If that is null or not connected, sends it over
+  // the peer's connection to the ROUTER, or else through a relay.
   void SendOver(const std::shared_ptr<Line>& line, const LinkKey& key);
   // Something has come, or there is room: on a thread that has nothing else to do.
   void Serve(Line* line);
@@ -82,18 +88,36 @@ class Sockets {
   // The five below: REQUIRES the line's mutex. What has come, at most a burst; false: that was all.
   bool Receive(Line* line, std::vector<env::Message>* messages);
   void Flush(Line* line);
-  void FlushVisitor(const LinkKey& key);
+  bool FlushVisitor(const LinkKey& key);  // false: the peer has no connection to the ROUTER
   // Whether something has come, or there is room again.
   static bool HasNews(Line* line);
   // For whoever has used a socket and has other things to do: a thread here sees to its news.
   void LeaveInput(const std::shared_ptr<Line>& line);
   std::optional<env::Message> Understand(std::vector<zmq::message_t> parts, Line* line);
+  bool MaySpeakOn(const Line& dealer, env::NodeId sender) const;
+  env::Message ToMessage(const FrameHeader& header, const std::vector<ByteView>& parts) const;
   void RefuseVersion(const Bytes& routing_id);
   bool MayWarnAbout(const Bytes& subject);
   void WarnOfUnknownKey(const Bytes& address, const Bytes& key);
   // Logs that `part` is dropped because of its sender's key; `problem` follows the key.
   void WarnOfDroppedMessage(zmq::message_t* part, const std::string& problem);
   void Deliver(env::Message message, Inbox::Where where);
+
+  // ---- sockets_routes.cc; these require that no line's mutex is held ----
+  std::vector<std::string> EndpointsOf(const PeerAddress& peer) const;
+  // Also has the peer's names looked up again.
+  std::string ChooseEndpoint(const Switchboard::Connection& connection);
+  bool IsConnected(const LinkKey& key);
+  std::map<LinkKey, std::string> DialledEndpoints();
+  // Redials the links whose names have new addresses.
+  void DialResolved();
+  void Tick();
+  FrameHeader OwnHeader(env::Lane lane, uint16_t type) const;
+  void SendOwn(env::NodeId to, env::Lane lane, Outgoing message);
+  void OfferRelay(const std::vector<DirectPeer>& peers);
+  void FlushThroughRelay(const LinkKey& key);
+  // Returns the message inside, if there is one for this node.
+  std::optional<env::Message> TakeRelayMessage(env::Message message);
 
   const BusOptions options_;
   Switchboard* const switchboard_;
@@ -103,10 +127,13 @@ class Sockets {
 
   std::optional<zmq::context_t> context_;  // declared before the sockets, which must close first
   int wake_fd_ = -1;
+  int tick_fd_ = -1;
   int epoll_fd_ = -1;
   std::atomic<bool> stopping_{false};
   std::atomic<int> busy_{0};  // threads that carry something out
-  std::string listen_address_;
+  std::atomic<bool> has_resolved_{false};
+  Resolver resolver_;
+  Listener listener_;  // guarded by the ROUTER's mutex
   LogLimiter refusals_;
   std::shared_ptr<Line> zap_;     // null without keys
   std::shared_ptr<Line> router_;  // null for a client

@@ -3,15 +3,35 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/base/coding.h"
+
 namespace kvfs::transport {
 namespace {
 
 constexpr size_t kMaxUnknownAddresses = 64;
+constexpr int kOfferTicks = 4;
 
 }  // namespace
 
 Bytes UserIdOf(const PublicKey& key, env::NodeId node) {
   return std::to_string(node) + ":" + std::to_string(ClientNumber(key, 0));
+}
+
+Bytes MakeRoutingId(env::NodeId self, uint64_t session, uint64_t generation, env::Lane lane) {
+  Bytes id = "kvfs";
+  PutFixed64(&id, self);
+  PutFixed64(&id, session);
+  PutFixed64(&id, generation);
+  id.push_back(static_cast<char>(lane));
+  return id;
+}
+
+Bytes OnLane(Bytes routing_id, env::Lane lane) {
+  // Other ids may be guessed, and their neighbours belong to other peers.
+  if (routing_id.starts_with("kvfs")) {
+    routing_id.back() = static_cast<char>(lane);
+  }
+  return routing_id;
 }
 
 Switchboard::Link Switchboard::MakeLink() const {
@@ -27,10 +47,13 @@ void Switchboard::SetPeer(env::NodeId node, PeerAddress address) {
   const LinkKey key{.node = node, .address = {}};
   const auto [at, is_new] = links_.try_emplace(key, MakeLink());
   Link& link = at->second;
-  if (link.address && link.address->address == address.address &&
-      link.address->public_key == address.public_key) {
+  if (link.address == address) {
     return;
   }
+  if (link.address && link.address->public_key != address.public_key) {
+    link.routing_id.clear();  // that connection belongs to the old key
+  }
+  link.attempt = 0;
   visitors_ -= !is_new && !link.address ? 1 : 0;
   link.address = std::move(address);
   link.generation = next_generation_++;
@@ -65,6 +88,7 @@ Status Switchboard::Push(env::NodeId node, env::Lane lane, Outgoing message, int
   if (at == links_.end()) {
     return Status::Unavailable("no address of node " + std::to_string(node) + " is known");
   }
+  at->second.watch.OnSent();
   return PushLocked(&at->second, lane, std::move(message), now_micros);
 }
 
@@ -86,6 +110,7 @@ Status Switchboard::PushTo(const PeerAddress& address, env::Lane lane, Outgoing 
     changed_.insert(key);
     *is_new = true;
   }
+  at->second.watch.OnSent();
   return PushLocked(&at->second, lane, std::move(message), now_micros);
 }
 
@@ -146,7 +171,7 @@ std::optional<Switchboard::Connection> Switchboard::ConnectionOf(const LinkKey& 
   if (at == links_.end() || !at->second.address) {
     return std::nullopt;
   }
-  return Connection{*at->second.address, at->second.generation};
+  return Connection{*at->second.address, at->second.generation, at->second.attempt};
 }
 
 std::optional<Outgoing> Switchboard::Pop(const LinkKey& key, env::Lane lane, int64_t now_micros) {
@@ -169,13 +194,16 @@ void Switchboard::PutBack(const LinkKey& key, env::Lane lane, Outgoing message) 
   }
 }
 
-void Switchboard::Visited(env::NodeId node, env::Lane lane, const Bytes& routing_id) {
+bool Switchboard::PushOwn(env::NodeId node, env::Lane lane, Outgoing message, int64_t now_micros) {
+  const std::lock_guard lock(mutex_);
+  const auto at = links_.find({.node = node, .address = {}});
+  return at != links_.end() && PushLocked(&at->second, lane, std::move(message), now_micros).ok();
+}
+
+void Switchboard::Visited(env::NodeId node, const Bytes& routing_id) {
   const std::lock_guard lock(mutex_);
   const LinkKey key{.node = node, .address = {}};
   auto at = links_.find(key);
-  if (at != links_.end() && at->second.address) {
-    return;
-  }
   if (at == links_.end()) {
     if (visitors_ >= options_.max_visitors) {
       // The one that was not heard of for longest makes room.
@@ -192,24 +220,87 @@ void Switchboard::Visited(env::NodeId node, env::Lane lane, const Bytes& routing
     at = links_.emplace(key, MakeLink()).first;
     ++visitors_;
   }
-  at->second.last_visit = ++visits_;
-  at->second.routing_ids[Index(lane)] = routing_id;
+  Link& link = at->second;
+  link.last_visit = ++visits_;
+  const auto shared_part = [](ByteView id) { return id.substr(0, id.size() - 1); };
+  link.watch.OnHeard(shared_part(link.routing_id) != shared_part(routing_id));
+  link.routing_id = routing_id;
 }
 
-std::optional<Bytes> Switchboard::RoutingId(env::NodeId node, env::Lane lane) const {
+void Switchboard::Heard(const LinkKey& key) {
+  const std::lock_guard lock(mutex_);
+  if (const auto at = links_.find(key); at != links_.end()) {
+    at->second.watch.OnHeard(false);
+  }
+}
+
+std::optional<Bytes> Switchboard::RoutingId(env::NodeId node) const {
   const std::lock_guard lock(mutex_);
   const auto at = links_.find({.node = node, .address = {}});
-  if (at == links_.end() || at->second.address) {
-    return std::nullopt;
+  return at == links_.end() || at->second.routing_id.empty() ? std::nullopt
+                                                             : std::optional(at->second.routing_id);
+}
+
+bool Switchboard::ForgetVisit(env::NodeId node, const Bytes& routing_id) {
+  const std::lock_guard lock(mutex_);
+  const auto at = links_.find({.node = node, .address = {}});
+  if (at == links_.end() || !at->second.address) {
+    return false;
   }
-  // Whoever came on one lane only is answered there.
-  const auto& ids = at->second.routing_ids;
-  if (!ids[Index(lane)].empty()) {
-    return ids[Index(lane)];
+  if (at->second.routing_id == routing_id) {
+    at->second.routing_id.clear();
   }
-  const auto any =
-      std::find_if(ids.begin(), ids.end(), [](const Bytes& id) { return !id.empty(); });
-  return any == ids.end() ? std::nullopt : std::optional(*any);
+  return true;
+}
+
+void Switchboard::Tick(const LinkKey& key, bool is_connected, size_t address_count) {
+  const std::lock_guard lock(mutex_);
+  const auto at = links_.find(key);
+  if (at == links_.end()) {
+    return;
+  }
+  Link& link = at->second;
+  link.relay_ticks = std::max(link.relay_ticks - 1, 0);
+  const LinkWatch::Action action = link.watch.Tick(is_connected, address_count);
+  if (link.watch.is_silent()) {
+    link.routing_id.clear();
+  }
+  if (action != LinkWatch::Action::kNone) {
+    link.attempt += action == LinkWatch::Action::kTryNext ? 1 : 0;
+    link.generation = next_generation_++;
+    changed_.insert(key);
+  }
+}
+
+void Switchboard::Redial(const LinkKey& key) {
+  const std::lock_guard lock(mutex_);
+  if (const auto at = links_.find(key); at != links_.end()) {
+    at->second.generation = next_generation_++;
+    changed_.insert(key);
+  }
+}
+
+void Switchboard::NoteRelay(env::NodeId relay, const std::vector<env::NodeId>& nodes) {
+  const std::lock_guard lock(mutex_);
+  for (const env::NodeId node : nodes) {
+    const auto at = links_.find({.node = node, .address = {}});
+    if (at != links_.end() && node != relay) {
+      at->second.relay = relay;
+      at->second.relay_ticks = kOfferTicks;
+    }
+  }
+}
+
+env::NodeId Switchboard::RelayOf(env::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  const auto at = links_.find({.node = node, .address = {}});
+  return at == links_.end() || at->second.relay_ticks == 0 ? 0 : at->second.relay;
+}
+
+bool Switchboard::IsAllowed(env::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  return options_.keys == nullptr ||
+         std::ranges::any_of(allowed_, [node](const auto& key) { return key.second == node; });
 }
 
 std::optional<env::NodeId> Switchboard::NodeOfKey(const PublicKey& key) const {

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "transport/link_watch.h"
 #include "transport/outbox.h"
 #include "transport/zmq_message_bus.h"
 
@@ -29,6 +30,11 @@ struct LinkKey {
 // For whom the owner of a key may speak, "node:lowest client number"; what ZeroMQ hands on with
 // each of his messages.
 Bytes UserIdOf(const PublicKey& key, env::NodeId node);
+
+// The routing id of a DEALER ends in its lane, after a part that the DEALERs of one link share.
+Bytes MakeRoutingId(env::NodeId self, uint64_t session, uint64_t generation, env::Lane lane);
+// Returns the id of the link's DEALER for `lane`.
+Bytes OnLane(Bytes routing_id, env::Lane lane);
 
 class Switchboard {
  public:
@@ -51,14 +57,31 @@ class Switchboard {
   struct Connection {
     PeerAddress address;
     uint64_t generation = 0;  // another one: connect anew
+    size_t attempt = 0;       // selects one of the peer's addresses
   };
   std::optional<Connection> ConnectionOf(const LinkKey& key) const;
   // The next message of a lane that is still of use.
   std::optional<Outgoing> Pop(const LinkKey& key, env::Lane lane, int64_t now_micros);
   void PutBack(const LinkKey& key, env::Lane lane, Outgoing message);
-  // A node that came to us: where to answer it, unless its own address is known.
-  void Visited(env::NodeId node, env::Lane lane, const Bytes& routing_id);
-  std::optional<Bytes> RoutingId(env::NodeId node, env::Lane lane) const;  // of a visitor
+  // Queues a message of the bus itself, to which no answer is expected. Returns whether it did.
+  bool PushOwn(env::NodeId node, env::Lane lane, Outgoing message, int64_t now_micros);
+  // A node that came to us: where to answer it, unless a connection to its own address works.
+  void Visited(env::NodeId node, const Bytes& routing_id);
+  // Notes a message that came over one of the link's own connections.
+  void Heard(const LinkKey& key);
+  // Returns the routing id of the node's latest visit.
+  std::optional<Bytes> RoutingId(env::NodeId node) const;
+  // Forgets that routing id, if the node has an address, since its messages can wait for that.
+  // Returns whether it has one.
+  bool ForgetVisit(env::NodeId node, const Bytes& routing_id);
+  // Call it once a second for each link with an address, and follow afterwards.
+  void Tick(const LinkKey& key, bool is_connected, size_t address_count);
+  void Redial(const LinkKey& key);
+  void NoteRelay(env::NodeId relay, const std::vector<env::NodeId>& nodes);
+  // Returns a node that has lately offered to forward to `node`, or 0.
+  env::NodeId RelayOf(env::NodeId node) const;
+  // Whether the node has an allowed key, or needs none.
+  bool IsAllowed(env::NodeId node) const;
   // Whether who was let in as this user (UserIdOf) has been shut out since.
   bool IsRevoked(const Bytes& user_id) const;
   // Returns the allowed or revoked key that has this user id. Takes linear time.
@@ -74,7 +97,11 @@ class Switchboard {
     std::optional<PeerAddress> address;
     uint64_t generation = 0;
     uint64_t last_visit = 0;
-    std::array<Bytes, env::kLaneCount> routing_ids;
+    size_t attempt = 0;
+    Bytes routing_id;
+    env::NodeId relay = 0;
+    int relay_ticks = 0;  // for which its offer still holds
+    LinkWatch watch;
     std::vector<Outbox> outboxes;  // by lane
   };
 

@@ -11,11 +11,6 @@ namespace {
 
 Status Invalid(const std::string& what) { return Status::InvalidArgument("transport: " + what); }
 
-bool IsLoopback(const std::string& address) {
-  const std::string host = address.substr(0, address.rfind(':'));
-  return host == "localhost" || host == "[::1]" || host.rfind("127.", 0) == 0;
-}
-
 Status Check(const BusOptions& options) {
   const auto is_size = [](size_t bytes) { return bytes >= (64u << 10) && bytes <= (1u << 30); };
   if (options.self == 0) {
@@ -41,16 +36,20 @@ Status Check(const BusOptions& options) {
   if (options.max_visitors < 1 || options.max_visitors > 100'000) {
     return Invalid("the limit on clients must be between 1 and 100,000");
   }
-  if (!options.listen.empty() && options.keys == nullptr && !options.insecure &&
-      !IsLoopback(options.listen)) {
-    return Invalid(options.listen +
-                   " is reachable from other machines; pass --key and --allow, or --insecure on a "
-                   "trusted network");
-  }
-  return Status::Ok();
+  return CheckExposure(options.listen, options.keys != nullptr, options.insecure);
 }
 
 }  // namespace
+
+Status CheckExposure(const std::string& listen, bool has_keys, bool insecure) {
+  if (!listen.empty() && !has_keys && !insecure && !IsLoopback(listen)) {
+    return Status::InvalidArgument(
+        listen +
+        " is reachable from other machines; pass --key and --allow, or --insecure on a "
+        "trusted network");
+  }
+  return Status::Ok();
+}
 
 KeyPair NewKeyPair() {
   char public_text[41];
@@ -59,6 +58,18 @@ KeyPair NewKeyPair() {
   if (zmq_curve_keypair(public_text, secret_text) != 0 ||
       zmq_z85_decode(keys.public_key.data(), public_text) == nullptr ||
       zmq_z85_decode(keys.secret_key.data(), secret_text) == nullptr) {
+    std::abort();  // a libzmq without CURVE
+  }
+  return keys;
+}
+
+KeyPair KeyPairOf(const std::array<uint8_t, 32>& secret_key) {
+  std::array<char, 41> public_text{};
+  std::array<char, 41> secret_text{};
+  KeyPair keys{.secret_key = secret_key};
+  if (zmq_z85_encode(secret_text.data(), secret_key.data(), secret_key.size()) == nullptr ||
+      zmq_curve_public(public_text.data(), secret_text.data()) != 0 ||
+      zmq_z85_decode(keys.public_key.data(), public_text.data()) == nullptr) {
     std::abort();  // a libzmq without CURVE
   }
   return keys;
@@ -181,7 +192,11 @@ void ZmqMessageBus::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
 }
 
 const std::string& ZmqMessageBus::listen_address() const {
-  return core_->sockets()->listen_address();
+  return core_->sockets()->listener().address();
+}
+
+const std::string& ZmqMessageBus::local_address() const {
+  return core_->sockets()->listener().local_address();
 }
 
 BusStats ZmqMessageBus::GetStats() const { return core_->switchboard()->GetStats(); }

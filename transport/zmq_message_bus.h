@@ -13,10 +13,13 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "kvcore/base/status.h"
 #include "kvcore/env/env.h"
+#include "transport/address.h"
 #include "transport/frame.h"
+#include "transport/resolver.h"
 
 namespace kvfs::transport {
 
@@ -27,6 +30,7 @@ struct KeyPair {
   std::array<uint8_t, 32> secret_key{};
 };
 KeyPair NewKeyPair();
+KeyPair KeyPairOf(const std::array<uint8_t, 32>& secret_key);
 
 // Numbers of clients, which have no place of their own, have the highest bit. With keys the upper
 // half tells the client's key from others; the lower one is drawn anew each time it starts.
@@ -39,6 +43,9 @@ inline constexpr env::NodeId kClientKey = 0;
 struct PeerAddress {
   std::string address;     // "host:port", an IPv6 host in brackets
   PublicKey public_key{};  // of its key pair; unused without keys
+  std::vector<std::string> alternatives{};  // tried in turn while `address` does not answer
+
+  bool operator==(const PeerAddress&) const = default;
 };
 
 struct BusOptions {
@@ -48,6 +55,9 @@ struct BusOptions {
   // "host:port", port 0 = any free one; empty: a client, which is answered on the connections it
   // made.
   std::string listen;
+  // Start although `listen` is not an address of this machine now, and listen once it is.
+  bool may_be_away = false;
+  LookUpFunction look_up = Resolve;
   // Every connection is then authenticated and encrypted, and only `allowed` may come.
   std::shared_ptr<const KeyPair> keys;
   // Whose keys may connect, and as which node, or kClientKey.
@@ -95,6 +105,9 @@ struct BusStats {
   uint64_t unauthorized = 0;  // unknown keys: connections refused, messages of keys taken back
 };
 
+// Fails with kInvalidArgument if other machines could connect to `listen` without a key.
+Status CheckExposure(const std::string& listen, bool has_keys, bool insecure);
+
 class ZmqMessageBus final : public env::MessageBus {
  public:
   // kInvalidArgument: an option out of its bounds, or an address that others can reach without
@@ -120,6 +133,8 @@ class ZmqMessageBus final : public env::MessageBus {
 
   // Where this one listens, with the port it got; empty for a client.
   const std::string& listen_address() const;
+  // Where programs on this machine reach it, on whatever network the machine is.
+  const std::string& local_address() const;
   BusStats GetStats() const;
 
  private:

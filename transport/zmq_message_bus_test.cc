@@ -1,4 +1,4 @@
-// Real sockets over loopback. Waits have deadlines; nothing sleeps.
+// Real sockets over loopback. Waits have deadlines.
 #include "transport/zmq_message_bus.h"
 
 #include <gtest/gtest.h>
@@ -18,6 +18,7 @@
 
 #include "kvcore/base/hash.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "transport/relay.h"
 
 namespace kvfs::transport {
 namespace {
@@ -695,6 +696,178 @@ TEST(ZmqMessageBus, SaysWhyItCannotListen) {
   options.listen = "";
   options.self = 0;
   EXPECT_EQ(ZmqMessageBus::Open(options, world.env()).status().code(), Code::kInvalidArgument);
+}
+
+// ---- names, moves and NAT --------------------------------------------------
+
+// A name server whose answers the test sets. Lookups of other names hang until the test ends.
+class Names {
+ public:
+  ~Names() { Set("", {}); }
+  void Set(const std::string& name, std::vector<std::string> addresses) {
+    const std::lock_guard lock(state_->mutex);
+    state_->addresses[name] = std::move(addresses);
+    state_->changed.notify_all();
+  }
+  LookUpFunction LookUp() const {
+    return [state = state_](const std::string& name) -> Result<std::vector<std::string>> {
+      std::unique_lock lock(state->mutex);
+      state->changed.wait(
+          lock, [&] { return state->addresses.contains(name) || state->addresses.contains(""); });
+      return state->addresses[name];
+    };
+  }
+
+ private:
+  struct State {
+    std::mutex mutex;
+    std::condition_variable changed;
+    std::map<std::string, std::vector<std::string>> addresses;
+  };
+  const std::shared_ptr<State> state_ = std::make_shared<State>();
+};
+
+// Nothing listens there.
+constexpr char kNowhere[] = "127.0.0.1:1";
+
+// Sends until the message arrives.
+bool Reaches(Node* from, Node* to, const Message& message) {
+  const size_t before = to->Count();
+  return Eventually([&] {
+    (void)(*from)->Send(message).ok();
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    return to->Count() > before;
+  });
+}
+
+TEST(ZmqMessageBus, SlowLookupDelaysNeitherOtherPeersNorClosing) {
+  World world;
+  Names names;
+  Node b(&world, Listening(2));
+  names.Set("quick:1", {b->listen_address()});
+  Node a(&world, {.self = 1, .look_up = names.LookUp()});
+  a->SetPeer(3, {"slow:1"});
+  ASSERT_TRUE(a->Send(To(3, 1)).ok());
+  a->SetPeer(2, {"quick:1"});
+  ASSERT_TRUE(a->Send(To(2, 2)).ok());
+  EXPECT_TRUE(b.WaitFor(2));
+}
+
+TEST(ZmqMessageBus, NameIsLookedUpAgainWhenItsAddressStopsAnswering) {
+  World world;
+  Names names;
+  Node a(&world, {.self = 1, .look_up = names.LookUp()});
+  {
+    Node before(&world, Listening(2));
+    names.Set("peer:1", {before->listen_address()});
+    a->SetPeer(2, {"peer:1"});
+    ASSERT_TRUE(Reaches(&a, &before, To(2, 1)));
+  }
+  Node after(&world, {.self = 2, .listen = "127.0.0.2:0"});
+  names.Set("peer:1", {after->listen_address()});
+  EXPECT_TRUE(Reaches(&a, &after, To(2, 2)));
+}
+
+TEST(ZmqMessageBus, AlternativeAddressIsTried) {
+  World world;
+  Node a(&world, Listening(1));
+  Node b(&world, Listening(2));
+  a->SetPeer(2, {.address = kNowhere, .alternatives = {b->listen_address()}});
+  EXPECT_TRUE(Reaches(&a, &b, To(2, 1)));
+}
+
+TEST(ZmqMessageBus, OwnNameIsBoundOnceItResolves) {
+  World world;
+  Names names;
+  std::string address;
+  {
+    Node probe(&world, {.self = 2, .listen = "127.0.0.3:0"});
+    address = probe->listen_address();
+  }
+  names.Set("home:1", {});
+  BusOptions options{.self = 2, .listen = "home:1", .look_up = names.LookUp(), .insecure = true};
+  EXPECT_EQ(ZmqMessageBus::Open(options, world.env()).status().code(), Code::kInvalidArgument);
+  options.may_be_away = true;
+  Node b(&world, options);
+  Node a(&world, Listening(1));
+  a->SetPeer(2, {b->local_address()});
+  EXPECT_TRUE(Reaches(&a, &b, To(2, 1)));
+  names.Set("home:1", {address});
+  Node c(&world, Listening(3));
+  c->SetPeer(2, {address});
+  ASSERT_TRUE(Eventually([&] {
+    (void)c->Send(To(2, 2)).ok();
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    return c->GetStats().sent > 0;
+  }));
+  EXPECT_TRUE(b.WaitFor(2));
+}
+
+// Nodes 2 and 3 can connect to node 1, and nobody can connect to them.
+class BehindNat : public ::testing::Test {
+ protected:
+  BehindNat() {
+    for (env::NodeId id = 1; id <= 3; ++id) {
+      allowed_[keys_[id].keys->public_key] = id;
+    }
+    for (env::NodeId id = 1; id <= 3; ++id) {
+      nodes_.try_emplace(id, &world_, keys_[id].Options(id, allowed_));
+    }
+    for (auto& [id, node] : nodes_) {
+      for (auto& [peer, other] : nodes_) {
+        if (peer != id) {
+          node->SetPeer(
+              peer, {peer == 1 ? other->listen_address() : kNowhere, keys_[peer].keys->public_key});
+        }
+      }
+    }
+    EXPECT_TRUE(Reaches(&node(2), &node(1), To(1, 0)));
+    EXPECT_TRUE(node(3)->Send(To(1, 3)).ok());
+    EXPECT_TRUE(node(1).WaitFor(3));
+  }
+  Node& node(env::NodeId id) { return nodes_.at(id); }
+
+  World world_;
+  std::map<env::NodeId, Keyed> keys_;
+  std::map<PublicKey, env::NodeId> allowed_;
+  std::map<env::NodeId, Node> nodes_;
+};
+
+TEST_F(BehindNat, NodeIsReachedOverItsOwnConnections) {
+  for (int lane = 0; lane < env::kLaneCount; ++lane) {
+    const auto id = 10 + static_cast<uint64_t>(lane);
+    ASSERT_TRUE(node(1)->Send(To(2, id, "body", static_cast<Lane>(lane))).ok());
+    EXPECT_TRUE(node(2).WaitFor(id));
+  }
+}
+
+TEST_F(BehindNat, TwoNodesTalkThroughTheThird) {
+  Message message = To(3, 7, "hello", Lane::kBulk);
+  message.data = {Bytes(200'000, 'x'), "end"};
+  ASSERT_TRUE(Reaches(&node(2), &node(3), message));
+  const auto got = node(3).WaitFor(7);
+  EXPECT_EQ(std::tie(got->from, got->header, got->data, got->lane, got->type),
+            std::tuple(2, "hello", message.data, Lane::kBulk, 7));
+  EXPECT_TRUE(Reaches(&node(3), &node(2), To(2, 8)));
+}
+
+TEST_F(BehindNat, RemovedKeyIsNotHeardThroughTheRelay) {
+  allowed_.erase(keys_[2].keys->public_key);
+  node(3)->SetAllowed(allowed_);
+  EXPECT_TRUE(Eventually([&] {
+    (void)node(2)->Send(To(3, 7)).ok();
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    return node(3)->GetStats().impostors > 0;
+  }));
+  EXPECT_EQ(node(3).Count(), 0);
+}
+
+TEST(PlanOffers, ConnectsOnlyPairsWithANodeThatAcceptsNoConnections) {
+  using Offers = std::map<env::NodeId, std::vector<env::NodeId>>;
+  EXPECT_EQ(PlanOffers({{2, false}, {3, false}}), Offers());
+  EXPECT_EQ(PlanOffers({{2, true}, {3, true}}), (Offers{{2, {3}}, {3, {2}}}));
+  EXPECT_EQ(PlanOffers({{2, true}, {3, false}, {4, false}}),
+            (Offers{{2, {3, 4}}, {3, {2}}, {4, {2}}}));
 }
 
 // ---- failures that cppzmq reports by throwing ------------------------------

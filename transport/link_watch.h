@@ -1,0 +1,39 @@
+// LinkWatch: decides when the connections to a peer are replaced. TCP takes 10 s to give up a
+// connection whose address has gone, and libzmq never redials after a failed handshake.
+// A pure state machine; a tick is one second.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace kvfs::transport {
+
+class LinkWatch {
+ public:
+  enum class Action : uint8_t {
+    kNone,
+    kRedial,   // at the same address
+    kTryNext,  // of the peer's addresses
+  };
+
+  void OnSent() { has_sent_ = true; }
+  // Notes a message that came directly from the peer.
+  void OnHeard(bool is_new_connection);
+  Action Tick(bool is_connected, size_t address_count);
+
+  // Whether the peer has long answered nothing that was sent to it.
+  bool is_silent() const;
+
+ private:
+  void ResetSilence();
+
+  bool has_sent_ = false;  // since the last tick
+  bool was_connected_ = false;
+  bool has_peer_redialled_ = false;
+  int silent_ticks_ = 0;   // since the first message that has no answer
+  int sending_ticks_ = 0;  // those of them in which a message was sent
+  int dialling_ticks_ = 0;
+  size_t failed_dials_ = 0;
+};
+
+}  // namespace kvfs::transport

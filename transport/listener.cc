@@ -1,0 +1,105 @@
+#include "transport/listener.h"
+
+#include <net/if.h>
+
+#include <algorithm>
+
+#include "transport/address.h"
+
+namespace kvfs::transport {
+namespace {
+
+constexpr std::chrono::seconds kFirstLookUpTime{30};
+constexpr std::chrono::seconds kLaterLookUpTime{2};
+constexpr unsigned kRetriesPerLookUp = 5;
+
+// Returns the address that was bound, with the port that it got.
+Result<std::string> Bind(zmq::socket_ref router, const std::string& address) {
+  try {
+    router.set(zmq::sockopt::ipv6, address.starts_with('[') ? 1 : 0);
+    // With "*", libzmq falls back to IPv4 on a kernel without IPv6.
+    router.bind("tcp://" + (HostOf(address) == "::" ? "*:" + PortOf(address) : address));
+    return router.get(zmq::sockopt::last_endpoint).substr(sizeof("tcp://") - 1);
+  } catch (const zmq::error_t& error) {
+    const std::string message = "cannot listen on " + address + ": " + error.what();
+    return error.num() == EADDRINUSE ? Status::Busy(message) : Status::InvalidArgument(message);
+  }
+}
+
+}  // namespace
+
+std::vector<std::string> Listener::Endpoints() const {
+  const std::string& listen = options_->listen;
+  if (!is_name_) {
+    return {listen};
+  }
+  std::vector<std::string> endpoints = resolver_->Cached(listen);
+  if (IsLoopback(listen)) {  // whatever the name server says
+    std::erase_if(endpoints, [](const std::string& one) { return !IsLoopback(one); });
+  } else if (std::ranges::any_of(
+                 endpoints, [](const std::string& one) { return HostOf(one) == "127.0.1.1"; })) {
+    // Debian maps the machine's own name to this address, which no other machine can use.
+    return {"[::]:" + PortOf(listen)};
+  }
+  return endpoints;
+}
+
+Status Listener::BindAll(zmq::socket_ref router) {
+  Status worst;
+  for (const std::string& endpoint : Endpoints()) {
+    if (bound_.contains(endpoint)) {
+      continue;
+    }
+    const Result<std::string> bound = Bind(router, endpoint);
+    if (bound.ok()) {
+      bound_.insert(endpoint);
+      if (address_.empty()) {
+        address_ = *bound;
+      }
+    } else if (worst.code() != Code::kBusy) {
+      worst = bound.status();
+    }
+  }
+  return worst;
+}
+
+Status Listener::Start(zmq::socket_ref router) {
+  const std::string& listen = options_->listen;
+  // libzmq also takes the name of an interface.
+  is_name_ =
+      !IsNumeric(listen) && !IsWildcard(listen) && if_nametoindex(HostOf(listen).c_str()) == 0;
+  Status status;
+  if (is_name_) {
+    resolver_->Refresh(listen);
+    status = resolver_->Await(listen, options_->may_be_away ? kLaterLookUpTime : kFirstLookUpTime);
+  }
+  status = status.ok()
+               ? BindAll(router)
+               : Status::InvalidArgument("cannot listen on " + listen + ": " + status.message());
+  if (status.code() == Code::kBusy || (bound_.empty() && !options_->may_be_away)) {
+    return status.ok() ? Status::InvalidArgument("cannot listen on " + listen) : status;
+  }
+  if (bound_.empty() && options_->warn) {
+    options_->warn(status.message() + "; making only outgoing connections until that changes");
+  }
+  const std::string first = address_;
+  if (is_name_ || bound_.empty()) {
+    address_ = listen;
+  }
+  if (!first.empty() && (IsLoopback(first) || IsWildcard(first))) {
+    local_address_ = IsLoopback(first) ? first : "127.0.0.1:" + PortOf(first);
+    return Status::Ok();
+  }
+  const Result<std::string> local = Bind(router, "127.0.0.1:0");
+  local_address_ = local.ok() ? *local : address_;  // loopback may be down
+  return Status::Ok();
+}
+
+void Listener::Retry(zmq::socket_ref router) {
+  if (is_name_ && ++retries_ % kRetriesPerLookUp == 0) {
+    resolver_->Refresh(options_->listen);
+  }
+  (void)BindAll(router).ok();
+}
+
+}  // namespace kvfs::transport

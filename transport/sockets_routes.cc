@@ -1,0 +1,177 @@
+// The part of Sockets that finds a way to each peer: it replaces connections that do not work, and
+// sends through another node where there is no connection (doc/design/transport.md).
+#include <algorithm>
+
+#include "transport/nonblocking.h"
+#include "transport/relay.h"
+#include "transport/sockets.h"
+
+namespace kvfs::transport {
+namespace {
+
+constexpr int64_t kOfferMicros = 1'000'000;
+
+}  // namespace
+
+// ---- Dialling ----
+
+std::vector<std::string> Sockets::EndpointsOf(const PeerAddress& peer) const {
+  std::vector<std::string> endpoints = resolver_.Cached(peer.address);
+  for (const std::string& address : peer.alternatives) {
+    for (std::string& endpoint : resolver_.Cached(address)) {
+      if (std::ranges::count(endpoints, endpoint) == 0) {
+        endpoints.push_back(std::move(endpoint));
+      }
+    }
+  }
+  return endpoints;
+}
+
+std::string Sockets::ChooseEndpoint(const Switchboard::Connection& connection) {
+  resolver_.Refresh(connection.address.address);
+  for (const std::string& address : connection.address.alternatives) {
+    resolver_.Refresh(address);
+  }
+  const std::vector<std::string> endpoints = EndpointsOf(connection.address);
+  return endpoints.empty() ? "" : endpoints[connection.attempt % endpoints.size()];
+}
+
+bool Sockets::IsConnected(const LinkKey& key) {
+  // The control lane carries too little to fill up, so room means a finished handshake.
+  const std::shared_ptr<Line> line = LineOf(key, env::Lane::kControl);
+  if (line == nullptr) {
+    return false;
+  }
+  const std::lock_guard lock(line->mutex);
+  const bool has_room = IsReady(line->socket, ZMQ_POLLOUT);
+  LeaveInput(line);
+  return has_room;
+}
+
+std::map<LinkKey, std::string> Sockets::DialledEndpoints() {
+  std::map<LinkKey, std::string> endpoints;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [key, link] : links_) {
+    endpoints.emplace(key, link.endpoint);
+  }
+  return endpoints;
+}
+
+void Sockets::DialResolved() {
+  {
+    // Waits for a Follow() that has read the old addresses and not yet stored its link.
+    const std::lock_guard lock(following_);
+    for (const auto& [key, endpoint] : DialledEndpoints()) {
+      const auto connection = switchboard_->ConnectionOf(key);
+      const auto endpoints =
+          connection.has_value() ? EndpointsOf(connection->address) : std::vector<std::string>();
+      if (!endpoints.empty() && std::ranges::count(endpoints, endpoint) == 0 && !IsConnected(key)) {
+        switchboard_->Redial(key);
+      }
+    }
+  }
+  Follow();
+}
+
+void Sockets::Tick() {
+  std::vector<DirectPeer> direct;
+  for (const auto& [key, endpoint] : DialledEndpoints()) {
+    const auto connection = switchboard_->ConnectionOf(key);
+    if (!connection.has_value()) {
+      continue;
+    }
+    const bool is_connected = IsConnected(key);
+    switchboard_->Tick(key, is_connected, EndpointsOf(connection->address).size());
+    if (key.node != 0 && (is_connected || switchboard_->RoutingId(key.node).has_value())) {
+      direct.push_back({key.node, !is_connected});
+    }
+  }
+  Follow();
+  if (router_ != nullptr) {
+    OfferRelay(direct);
+    const std::lock_guard lock(router_->mutex);
+    listener_.Retry(router_->socket);
+    LeaveInput(router_);
+  }
+}
+
+// ---- Relaying ----
+
+FrameHeader Sockets::OwnHeader(env::Lane lane, uint16_t type) const {
+  return {.lane = lane,
+          .type = type,
+          .cluster = options_.cluster,
+          .sender = options_.self,
+          .storage_epoch = options_.storage_epoch};
+}
+
+void Sockets::SendOwn(env::NodeId to, env::Lane lane, Outgoing message) {
+  if (switchboard_->PushOwn(to, lane, std::move(message), clock_->MonotonicMicros())) {
+    const LinkKey key{.node = to, .address = {}};
+    SendOver(LineOf(key, lane), key);
+  }
+}
+
+void Sockets::OfferRelay(const std::vector<DirectPeer>& peers) {
+  for (const auto& [node, reachable] : PlanOffers(peers)) {
+    Outgoing offer;
+    offer.body = EncodeNodes(reachable);
+    offer.header = EncodeHeader(OwnHeader(env::Lane::kControl, kRelayOfferType), offer.body, {});
+    offer.expires_micros = clock_->MonotonicMicros() + kOfferMicros;
+    SendOwn(node, env::Lane::kControl, std::move(offer));
+  }
+}
+
+void Sockets::FlushThroughRelay(const LinkKey& key) {
+  const env::NodeId relay = switchboard_->RelayOf(key.node);
+  for (int i = 0; i < env::kLaneCount && relay != 0; ++i) {
+    const auto lane = static_cast<env::Lane>(i);
+    while (auto message = switchboard_->Pop(key, lane, clock_->MonotonicMicros())) {
+      std::vector<Bytes>& parts = message->data;
+      if (message->is_relayed || parts.size() + 2 >= kMaxDataFrames) {  // one hop at most
+        switchboard_->Count(&BusStats::undeliverable);
+        continue;
+      }
+      parts.insert(parts.begin(), {std::move(message->header), std::move(message->body)});
+      SendOwn(
+          relay, lane,
+          Wrap(OwnHeader(lane, kRelayedType), key.node, std::move(parts), message->expires_micros));
+    }
+  }
+}
+
+std::optional<env::Message> Sockets::TakeRelayMessage(env::Message message) {
+  const std::vector<env::NodeId> nodes = DecodeNodes(message.header);
+  if (router_ == nullptr || !IsNode(message.from) || nodes.empty()) {
+    switchboard_->Count(&BusStats::malformed);
+    return std::nullopt;
+  }
+  if (message.type == kRelayOfferType) {
+    switchboard_->NoteRelay(message.from, nodes);
+    return std::nullopt;
+  }
+  const std::vector<ByteView> parts(message.data.begin(), message.data.end());
+  const auto inner = DecodeHeader(parts, options_.cluster);
+  if (!inner.ok() || !IsNode(inner->sender)) {
+    switchboard_->Count(&BusStats::malformed);
+    return std::nullopt;
+  }
+  // A node forwards only what it got from the author. The receiver trusts it to, and checks that
+  // it still accepts that author.
+  const bool is_for_self = nodes[0] == options_.self;
+  if (is_for_self ? !switchboard_->IsAllowed(inner->sender) : inner->sender != message.from) {
+    switchboard_->Count(&BusStats::impostors);
+    return std::nullopt;
+  }
+  if (is_for_self) {
+    return ToMessage(*inner, parts);
+  }
+  const int64_t lifetime =
+      inner->remaining_millis == 0 ? options_.send_micros : int64_t{inner->remaining_millis} * 1000;
+  SendOwn(nodes[0], message.lane,
+          Wrap(OwnHeader(message.lane, kRelayedType), nodes[0], std::move(message.data),
+               clock_->MonotonicMicros() + lifetime));
+  return std::nullopt;
+}
+
+}  // namespace kvfs::transport
