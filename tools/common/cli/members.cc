@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "kvcore/base/hash.h"
+#include "tools/common/os/text_input.h"
 
 namespace kvfs::tools {
 namespace {
@@ -15,7 +16,7 @@ std::vector<std::string_view> Split(std::string_view list) {
   std::vector<std::string_view> words;
   while (true) {
     const size_t comma = list.find(',');
-    words.push_back(list.substr(0, comma));
+    words.push_back(Trim(list.substr(0, comma)));
     if (comma == std::string_view::npos) {
       return words;
     }

@@ -1,7 +1,11 @@
 #include "tools/common/os/paths.h"
 
+#include <pwd.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -34,12 +38,33 @@ Result<std::string> DefaultDataDirectory(uid_t uid) {
   return std::string(home) + "/.local/share/kvfs";
 }
 
+std::string ExpandHome(const std::string& path) {
+  if (!path.starts_with('~') || access(path.c_str(), F_OK) == 0) {
+    return path;
+  }
+  const size_t slash = std::min(path.find('/'), path.size());
+  const std::string user = path.substr(1, slash - 1);
+  const char* const home = std::getenv("HOME");
+  if (user.empty() && home != nullptr && home[0] == '/') {
+    return home + path.substr(slash);
+  }
+  passwd entry{};
+  passwd* found = nullptr;
+  std::array<char, 4096> buffer{};
+  if (user.empty()) {
+    getpwuid_r(geteuid(), &entry, buffer.data(), buffer.size(), &found);
+  } else {
+    getpwnam_r(user.c_str(), &entry, buffer.data(), buffer.size(), &found);
+  }
+  return found == nullptr ? path : entry.pw_dir + path.substr(slash);
+}
+
 Result<std::string> CanonicalPath(const std::string& path) {
   if (path.empty()) {
     return Status::InvalidArgument("the path is empty");
   }
   std::error_code error;
-  stdfs::path absolute = stdfs::absolute(path, error);
+  stdfs::path absolute = stdfs::absolute(ExpandHome(path), error);
   if (error) {
     return FromError(path, error);
   }
@@ -105,6 +130,20 @@ Status MakeDirectories(const std::string& path) {
     return Status::InvalidArgument(path + " is not a directory");
   }
   return Status::Ok();
+}
+
+Status CheckCanMakeDirectory(const std::string& path) {
+  KVFS_ASSIGN_OR_RETURN(stdfs::path existing, ResolvedPath(path));
+  struct stat attr {};
+  while (stat(existing.c_str(), &attr) != 0 && existing != existing.root_path()) {
+    existing = existing.parent_path();
+  }
+  if (!S_ISDIR(attr.st_mode)) {
+    return Status::InvalidArgument(existing.string() + " is not a directory");
+  }
+  return access(existing.c_str(), W_OK | X_OK) == 0
+             ? Status::Ok()
+             : ErrnoStatus("cannot write to " + existing.string(), errno);
 }
 
 Status ErrnoStatus(const std::string& what, int error) {

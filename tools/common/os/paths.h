@@ -13,6 +13,10 @@ namespace kvfs::tools {
 // (default ~/.local/share). InvalidArgument if neither it nor $HOME is set.
 Result<std::string> DefaultDataDirectory(uid_t uid);
 
+// Replaces a leading "~" or "~USER" by the home directory, which the shell does not do in a file
+// or after '='. A path that exists as written is kept: earlier releases have created such paths.
+std::string ExpandHome(const std::string& path);
+
 // Absolute, without symbolic links, "." and "..", as far as the path exists; the rest is taken as
 // written. Does not touch the last component, so it does not wait for a mount that hangs there.
 Result<std::string> CanonicalPath(const std::string& path);
@@ -27,6 +31,9 @@ std::string EscapedPath(const std::string& path);
 
 // mkdir -p with mode 0700 for what is missing.
 Status MakeDirectories(const std::string& path);
+
+// Fails if `path` neither is a writable directory nor could be made one.
+Status CheckCanMakeDirectory(const std::string& path);
 
 // "cannot VERB PATH: Permission denied".
 Status ErrnoStatus(const std::string& what, int error);

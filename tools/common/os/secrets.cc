@@ -12,6 +12,7 @@
 
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/text_input.h"
 
 namespace kvfs::tools {
 namespace {
@@ -53,11 +54,17 @@ Result<std::string> OutputOf(const std::string& command) {
   return output;
 }
 
+Result<SecretKey> ParseSecretKey(std::string_view text) {
+  KVFS_ASSIGN_OR_RETURN(const std::vector<TextLine> lines, SplitLines(text));
+  return SecretKey::Parse(lines.size() == 1 && lines[0].words.size() == 1 ? lines[0].words[0]
+                                                                          : text);
+}
+
 }  // namespace
 
 Result<std::string> ReadSecretFile(const std::string& path) {
   prctl(PR_SET_DUMPABLE, 0);
-  const env::posix::UniqueFd fd(open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  const env::posix::UniqueFd fd(open(ExpandHome(path).c_str(), O_RDONLY | O_CLOEXEC));
   struct stat attr {};
   if (fd.get() < 0 || fstat(fd.get(), &attr) != 0) {
     return ErrnoStatus("cannot read " + path, errno);
@@ -96,7 +103,7 @@ Result<std::shared_ptr<const SecretKey>> LoadEncryptionKey(const KeySource& sour
   prctl(PR_SET_DUMPABLE, 0);
   KVFS_ASSIGN_OR_RETURN(std::string text, source.command.empty() ? ReadSecretFile(source.file)
                                                                  : OutputOf(source.command));
-  const Result<SecretKey> key = SecretKey::Parse(text);
+  const Result<SecretKey> key = ParseSecretKey(text);
   Wipe(&text);
   if (!key.ok()) {
     const std::string what =
