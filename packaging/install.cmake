@@ -11,9 +11,9 @@ else()
   set(kvfs_sbin ${CMAKE_INSTALL_PREFIX}/sbin)
 endif()
 
-# Installs a systemd unit with the paths of this installation.
-function(kvfs_install_unit source)
-  set(directory ${CMAKE_INSTALL_PREFIX}/lib/systemd/system)
+# Installs a systemd unit with the paths of this installation. `manager` is system or user.
+function(kvfs_install_unit source manager)
+  set(directory ${CMAKE_INSTALL_PREFIX}/lib/systemd/${manager})
   file(INSTALL ${source} DESTINATION ${directory})
   file(READ ${source} text)
   string(REPLACE /etc/kvfs ${kvfs_etc} text "${text}")

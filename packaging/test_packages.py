@@ -73,8 +73,9 @@ class Inside(unittest.TestCase):
         self.assertEqual(explained, known)
         # Each of them is taken, with the value that stands there, where it does not contradict.
         for line in re.findall(r"^#([a-z-]+ = .*)$", text.split("[[members]]")[0], re.M):
-            if line.split()[0] in ("join", "zone", "datacentre", "key", "allow", "listen"):
-                continue  # go with other members
+            if line.split()[0] in ("join", "zone", "datacentre", "key", "allow", "listen",
+                                   "advertise", "encryption-key", "encryption-key-command"):
+                continue  # go with other members, or name files
             with open("/tmp/one.toml", "w") as file:
                 file.write(text.replace(f"#{line}", line))
             run(["kvfsd", "--check-config", "--config", "/tmp/one.toml"])

@@ -20,6 +20,7 @@
 #include "tools/admin/commands/merge_command.h"
 #include "tools/admin/commands/metrics_command.h"
 #include "tools/admin/commands/quota_command.h"
+#include "tools/admin/commands/remove_command.h"
 #include "tools/admin/commands/scrub_command.h"
 #include "tools/admin/commands/status_command.h"
 #include "tools/admin/commands/trace_command.h"
@@ -279,6 +280,10 @@ class Commands {
       sub->add_option("NODES", plan_.remove, "Ids of the nodes to remove")->required();
       return apply(sub);
     });
+    Add(app, "remove", "Remove a lost machine and revoke its key", [this](CLI::App* sub) -> Run {
+      sub->add_option("MACHINE", machine_, "Name or node id of the machine")->required();
+      return [this] { return RemoveCommand(flags_, machine_); };
+    });
     Add(app, "replace", "Replace nodes with staged nodes", [this, apply](CLI::App* sub) {
       sub->add_option("NODES", plan_.replace, "Pairs of node ids, each as OLD=NEW")->required();
       return apply(sub);
@@ -482,6 +487,7 @@ class Commands {
   bool for_encryption_ = false;
   KvFlags kv_;
   PlanFlags plan_;
+  std::string machine_;
   BackupFlags backup_;
   QuotaFlags quota_;
   TopFlags top_;

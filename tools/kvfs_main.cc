@@ -6,7 +6,6 @@
 
 #include "tools/admin/commands/copy_commands.h"
 #include "tools/admin/commands/sync_command.h"
-#include "tools/cluster/security.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/help.h"
@@ -15,7 +14,8 @@
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
-#include "tools/common/os/paths.h"
+#include "tools/mount/invite_command.h"
+#include "tools/mount/join_command.h"
 #include "tools/mount/mount_command.h"
 #include "tools/mount/mount_options.h"
 #include "tools/mount/umount.h"
@@ -26,6 +26,8 @@ namespace {
 constexpr char kFooter[] = R"(Examples:
   kvfs mount ~/kvfs                           # standalone filesystem
   kvfs mount --peers 10.0.0.1:7101 /mnt/team  # filesystem of a cluster
+  kvfs invite ~/kvfs                          # prints a token, and then
+  kvfs join TOKEN ~/kvfs                      # on another machine
   kvfs umount ~/kvfs
 
 Run `kvfs COMMAND --help` for the options of a command. For status, checks,
@@ -34,7 +36,8 @@ backups and cluster administration, use kvfs-admin.)";
 constexpr char kMountFooter[] = R"(Mount options (-o), separated by commas:
   data=DIR, capacity=SIZE, memory=SIZE, encryption_key=FILE,
   encryption_key_command=COMMAND, cluster=NAME, key=FILE, allow=FILE,
-  listen=HOST:PORT, join=HOST:PORT (repeatable), node_id=N, staged,
+  listen=HOST:PORT, advertise=HOST:PORT, join=HOST:PORT (repeatable),
+  node_id=N, staged,
   insecure              Same as the options above
   ro, rw                Mount read-only or read-write (default: rw)
   nonempty              Allow a mount point that is not empty
@@ -107,6 +110,26 @@ neither closed nor synced may be lost.
 
 Exit codes: 0 success, 1 failure.)";
 
+constexpr char kInviteFooter[] = R"(Example:
+  kvfs invite ~/kvfs | ssh laptop kvfs join - kvfs
+
+Only the token goes to standard output. It works once, and gives full access
+to all files, so pass it on like a password.
+
+The first invitation of a standalone mount creates its keys and remounts it
+as a local-first mount that listens for other machines. The mount must not
+be in use then, and this cannot be undone. Later mounts need no options.
+
+Exit codes: 0 success, 1 failure.)";
+
+constexpr char kJoinFooter[] =
+    R"(The command mounts the filesystem, local-first and with encrypted
+connections, and shows progress until this machine has its copy. Ctrl-C ends
+only the waiting. Afterwards `kvfs mount MOUNTPOINT` is enough; options given
+with -o are not remembered.
+
+Exit codes: 0 success, 1 failure.)";
+
 constexpr char kSyncFooter[] =
     R"(The command writes buffered data, then waits until every reachable machine
 has the changes that were made before it started. Run it before you take
@@ -145,6 +168,7 @@ struct MountFlags {
   std::string mountpoint;
   std::string peers;
   std::string listen;
+  std::string advertise;
   std::string join;
   std::string node_id;
   bool staged = false;
@@ -160,35 +184,6 @@ struct MountFlags {
   std::vector<std::string> lists;
   bool foreground = false;
 };
-
-// What only a mount of a cluster has: its name and keys, from flags or from -o.
-Status SettleCluster(const MountFlags& flags, MountOptions* options) {
-  for (const auto& [flag, value] :
-       {std::pair{&flags.cluster, &options->cluster}, std::pair{&flags.key, &options->key_file},
-        std::pair{&flags.allow, &options->allow_file}}) {
-    if (!flag->empty()) {
-      *value = *flag;
-    }
-  }
-  if (!options->is_shared()) {
-    return options->cluster.empty() && options->key_file.empty() && options->allow_file.empty()
-               ? Status::Ok()
-               : Status::InvalidArgument(
-                     "--cluster, --key and --allow apply only to a cluster; add --peers or "
-                     "--listen");
-  }
-  if (options->cluster.empty()) {
-    options->cluster = kDefaultCluster;
-  }
-  KVFS_RETURN_IF_ERROR(ClusterIdOf(options->cluster).status());
-  // Read anew by the daemon, which has another working directory; what is wrong is said here.
-  KVFS_RETURN_IF_ERROR(LoadSecurity(options->key_file, options->allow_file).status());
-  if (!options->key_file.empty()) {
-    KVFS_ASSIGN_OR_RETURN(options->key_file, CanonicalPath(options->key_file));
-    KVFS_ASSIGN_OR_RETURN(options->allow_file, CanonicalPath(options->allow_file));
-  }
-  return Status::Ok();
-}
 
 Status ParseFlags(const MountFlags& flags, MountOptions* options) {
   if (!flags.peers.empty()) {
@@ -212,6 +207,9 @@ Status ParseFlags(const MountFlags& flags, MountOptions* options) {
   if (!flags.node_id.empty()) {
     KVFS_RETURN_IF_ERROR(ParseMountOptions("node_id=" + flags.node_id, options));
   }
+  if (!flags.advertise.empty()) {
+    KVFS_RETURN_IF_ERROR(ParseMountOptions("advertise=" + flags.advertise, options));
+  }
   options->listen = listen;
   options->staged = options->staged || flags.staged;
   options->insecure = options->insecure || flags.insecure;
@@ -222,9 +220,9 @@ Status ParseFlags(const MountFlags& flags, MountOptions* options) {
     }
     options->join = std::move(*join);
   }
-  KVFS_RETURN_IF_ERROR(SettleCluster(flags, options));
   for (const auto& [flag, value] :
-       {std::pair{&flags.data, &options->data},
+       {std::pair{&flags.cluster, &options->cluster}, std::pair{&flags.key, &options->key_file},
+        std::pair{&flags.allow, &options->allow_file}, std::pair{&flags.data, &options->data},
         std::pair{&flags.encryption_key, &options->encryption.file},
         std::pair{&flags.encryption_key_command, &options->encryption.command}}) {
     if (!flag->empty()) {
@@ -242,7 +240,7 @@ Status ParseFlags(const MountFlags& flags, MountOptions* options) {
       *value = *size;
     }
   }
-  return CheckMountOptions(*options);
+  return Status::Ok();
 }
 
 int RunMount(const MountFlags& flags) {
@@ -252,6 +250,75 @@ int RunMount(const MountFlags& flags) {
     status = Mount(flags.mountpoint, options, flags.foreground);
   }
   return status.ok() ? kExitOk : Fail("mount", status);
+}
+
+void AddMachineOptions(CLI::App* command, std::string* name, std::string* listen,
+                       std::string* advertise) {
+  command->add_option("--name", *name, "Name of this machine (default: its host name)")
+      ->type_name("NAME");
+  command
+      ->add_option("--listen", *listen,
+                   "Address to listen on (default: all, with the first free port from 7101)")
+      ->type_name("HOST:PORT");
+  command
+      ->add_option("--advertise", *advertise,
+                   "Address that other machines connect to, such as a forwarded port (default: "
+                   "this machine's current one)")
+      ->type_name("HOST:PORT");
+}
+
+CLI::App* AddInviteCommand(CLI::App* app, InviteFlags* flags) {
+  CLI::App* invite =
+      app->add_subcommand("invite", "Print a token with which another machine can join");
+  invite->add_option("MOUNTPOINT", flags->mountpoint,
+                     "Mount point of the filesystem (default: the only kvfs mount)");
+  invite
+      ->add_option("--expires", flags->lifetime_seconds,
+                   "Time for which the token is valid, such as 90s, 10m or 2d (default: 1h)")
+      ->transform(CLI::AsNumberWithUnit(std::map<std::string, uint32_t>{
+                                            {"s", 1}, {"m", 60}, {"h", 3600}, {"d", 86'400}})
+                      .description(""))
+      ->check(CLI::Range(1, 30 * 86'400).description(""))
+      ->type_name("TIME");
+  AddMachineOptions(invite, &flags->name, &flags->listen, &flags->advertise);
+  invite->footer(kInviteFooter);
+  return invite;
+}
+
+CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags) {
+  CLI::App* join = app->add_subcommand("join", "Join another machine's filesystem with its token");
+  join->add_option("TOKEN", flags->token,
+                   "Output of `kvfs invite`; - or none reads it from standard input")
+      ->required();
+  join->add_option("MOUNTPOINT", flags->mountpoint, "Empty directory; created if missing");
+  join->add_option("--data", flags->data, "Data directory (default: as for `kvfs mount`)")
+      ->type_name("DIR");
+  AddMachineOptions(join, &flags->name, &flags->listen, &flags->advertise);
+  join->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
+      ->allow_extra_args(false)
+      ->type_name("OPTION,...");
+  join->footer(kJoinFooter);
+  return join;
+}
+
+int RunInvite(const InviteFlags& flags) {
+  const Result<std::string> token = Invite(flags);
+  if (!token.ok()) {
+    return Fail("invite", token.status());
+  }
+  PrintLine(*token);
+  return kExitOk;
+}
+
+int RunJoin(JoinFlags flags) {
+  if (flags.mountpoint.empty() && (flags.token == "-" || flags.token.starts_with("kvfs1_"))) {
+    return Fail("join", Status::InvalidArgument("no mount point; run `kvfs join TOKEN ~/kvfs`"));
+  }
+  if (flags.mountpoint.empty()) {
+    flags.mountpoint = std::exchange(flags.token, "-");
+  }
+  const Status status = Join(flags);
+  return status.ok() ? kExitOk : Fail("join", status);
 }
 
 int Main(int argc, char** argv) {
@@ -293,7 +360,11 @@ int Main(int argc, char** argv) {
       "Mount a cluster as a client, through any of these nodes; the data directory then holds only "
       "the log and runtime files");
   add(kCluster, "--listen", mount_flags.listen, "HOST:PORT",
-      "Also run a cluster node, which other machines reach at this address; existing data is kept");
+      "Also run a cluster node, listening at this address, or at all with [::]:PORT; existing data "
+      "is kept");
+  add(kCluster, "--advertise", mount_flags.advertise, "HOST:PORT",
+      "Address that other machines connect to (default: that of --listen, or for a wildcard this "
+      "machine's current one)");
   add(kCluster, "--join", mount_flags.join, "HOST:PORT,...",
       "With --listen, on the first mount: join the cluster of these nodes (default: create a "
       "cluster)");
@@ -321,6 +392,11 @@ int Main(int argc, char** argv) {
   umount->add_flag("--force", umount_options.force,
                    "Unmount even if the filesystem is in use or not responding");
   umount->footer(kUmountFooter);
+
+  InviteFlags invite_flags;
+  CLI::App* invite = AddInviteCommand(&app, &invite_flags);
+  JoinFlags join_flags;
+  CLI::App* join = AddJoinCommand(&app, &join_flags);
 
   SyncFlags sync_flags;
   CLI::App* sync =
@@ -371,6 +447,12 @@ int Main(int argc, char** argv) {
   if (app.got_subcommand(umount)) {
     const Status status = Umount(mountpoint, umount_options);
     return status.ok() ? kExitOk : Fail("umount", status);
+  }
+  if (app.got_subcommand(invite)) {
+    return RunInvite(invite_flags);
+  }
+  if (app.got_subcommand(join)) {
+    return RunJoin(join_flags);
   }
   if (app.got_subcommand(sync)) {
     const Result<int> done = SyncCommand(sync_flags);

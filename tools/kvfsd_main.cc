@@ -15,6 +15,7 @@
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
+#include "tools/common/os/paths.h"
 #include "tools/kvfsd/config_file.h"
 #include "tools/kvfsd/node_service.h"
 
@@ -64,8 +65,8 @@ Status ParseSizeFlag(const std::string& text, const char* name, uint64_t* value)
 
 // The options as they are given, by their names. Numbers and lists are read later.
 struct Given {
-  std::string data, node_id, members, join, listen, cluster, replicas, zone, datacentre, weight,
-      memory, capacity, max_hints, move_rate, scrub_interval, scrub_rate, client_requests,
+  std::string data, node_id, members, join, listen, advertise, cluster, replicas, zone, datacentre,
+      weight, memory, capacity, max_hints, move_rate, scrub_interval, scrub_rate, client_requests,
       client_bytes, client_rate, key, allow, encryption_key, encryption_key_command, http,
       log_format, slow_log_millis;
   bool insecure = false;
@@ -79,6 +80,7 @@ struct Given {
             {"members", &members},
             {"join", &join},
             {"listen", &listen},
+            {"advertise", &advertise},
             {"cluster", &cluster},
             {"replicas", &replicas},
             {"zone", &zone},
@@ -152,7 +154,7 @@ Result<NodeServiceOptions> ToOptions(const Given& given) {
     return Status::InvalidArgument(
         "--node-id is required with --members, to select this node's entry");
   }
-  options.data = given.data;
+  options.data = ExpandHome(given.data);
   if (!given.node_id.empty()) {
     KVFS_RETURN_IF_ERROR(ParseNumberFlag(given.node_id, "--node-id", &options.node));
     if (options.node == 0) {
@@ -174,6 +176,7 @@ Result<NodeServiceOptions> ToOptions(const Given& given) {
     options.join = std::move(*join);
   }
   options.listen = given.listen;
+  options.advertise = given.advertise;
   if (!given.cluster.empty()) {
     options.cluster = given.cluster;
   }
@@ -240,6 +243,9 @@ Result<NodeServiceOptions> Settle(Given given) {
   if (!options.ok()) {
     return config.Locate(options.error());
   }
+  if (given.check_config) {
+    KVFS_RETURN_IF_ERROR(CheckNodeFiles(*options));
+  }
   return options;
 }
 
@@ -275,14 +281,17 @@ int Main(int argc, char** argv) {
   constexpr char kNode[] = "Node";
   add(kNode, "--data", given.data, "DIR", "Data directory; created if missing");
   add(kNode, "--listen", given.listen, "HOST:PORT",
-      "Address to listen on (default: this node's address in --members). Without --members, other "
-      "nodes connect to this address");
+      "Address to listen on (default: this node's address in --members). [::]:PORT listens on "
+      "all addresses");
+  add(kNode, "--advertise", given.advertise, "HOST:PORT",
+      "Address that other nodes connect to, without --members (default: that of --listen, or for a "
+      "wildcard this machine's current one)");
   add(kNode, "--node-id", given.node_id, "N",
       "Unique node id, from 1; required with --members (default: assigned by the cluster)");
   add(kNode, "--config", given.config, "FILE",
       "Read options from a TOML file; the command line takes precedence");
   app.add_flag("--check-config", given.check_config,
-               "Check the --config file and the options, then exit")
+               "Check the --config file, the options and the files that they name, then exit")
       ->group(kNode);
   constexpr char kCluster[] = "Cluster";
   add(kCluster, "--members", given.members, "N=HOST:PORT,...", "All nodes of a new cluster");

@@ -88,6 +88,15 @@ Membership::Output Membership::Start(const std::vector<Peer>& known, std::vector
   return out;
 }
 
+Membership::Output Membership::Move(std::string address) {
+  Output out;
+  if (!leaving_ && address != self_.address) {
+    self_.address = std::move(address);
+    RaiseIncarnation(self_.incarnation, &out);
+  }
+  return out;
+}
+
 Membership::Output Membership::Leave(int64_t now_micros) {
   (void)now_micros;
   Output out;

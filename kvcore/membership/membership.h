@@ -57,6 +57,8 @@ class Membership {
   // At NextTick() or later.
   Output Tick(int64_t now_micros);
   int64_t NextTick() const;
+  // Announces a new address of this node.
+  Output Move(std::string address);
   // Tells some members that this one goes. Afterwards only Step may be called.
   Output Leave(int64_t now_micros);
   // It was taken out of the layout and will not come back under this id.

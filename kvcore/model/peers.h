@@ -33,6 +33,7 @@ enum class Method : uint8_t {
   kLayout = 18,     // one way: of the agreement on layouts
   kTransfers = 19,  // how far a node is with a change of the layout
   kAccess = 20,     // whose keys are let in
+  kRedeem = 21,     // an invitation, by a guest
   kList = 32,
   kRepair = 33,
   kBranchPush = 34,

@@ -102,6 +102,7 @@ class ClusterNode {
 
   // What kvfs-admin asks of the node; before Start.
   void SetAdmin(RequestRouter::AdminHandler admin) { router_.SetAdmin(std::move(admin)); }
+  void SetRedeem(RequestRouter::RedeemHandler redeem) { router_.SetRedeem(std::move(redeem)); }
   // Takes requests from now on. Once; not after Close has begun.
   Task<Status> Start(env::MessageBus* bus);
   // Whether this node was told of the same members as those that answer within `micros`.
@@ -150,6 +151,8 @@ class ClusterNode {
   replication::pb::TransfersReply Transfers() const;
   // Whose keys are let in; null where there are none. Once it is started.
   AccessKeeper* access() { return access_.get(); }
+  Gossip* gossip() { return gossip_.get(); }  // null without an address book
+  LayoutKeeper* layout_keeper() { return keeper_.get(); }
   // What this node believes of the others; null without gossip. Once it is started.
   std::shared_ptr<const membership::View> view() const {
     return gossip_ == nullptr ? nullptr : gossip_->view();

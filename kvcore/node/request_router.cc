@@ -108,6 +108,9 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
   if (method == Method::kTransfers) {
     return Ready(services_.transfers().SerializeAsString());
   }
+  if (method == Method::kRedeem && redeem_) {
+    return redeem_(std::move(body));
+  }
   if (method == Method::kAdmin) {
     return Administer(std::move(body));
   }

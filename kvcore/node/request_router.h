@@ -59,6 +59,8 @@ class RequestRouter {
   void Connect(Services services) { services_ = std::move(services); }
   // Sets the handler of kvfs-admin's requests, before the first one. Without it they are refused.
   void SetAdmin(AdminHandler admin) { admin_ = std::move(admin); }
+  using RedeemHandler = std::function<Task<Result<Bytes>>(Bytes)>;
+  void SetRedeem(RedeemHandler redeem) { redeem_ = std::move(redeem); }
   // Fails the client requests that wait for admission, and all later ones.
   void Close() { gate_.Close(); }
 
@@ -88,6 +90,7 @@ class RequestRouter {
   env::Clock* const clock_;
   Services services_;
   AdminHandler admin_;
+  RedeemHandler redeem_;
   RequestMeters meters_;
   ClientGate gate_;
   TraceBook traces_;

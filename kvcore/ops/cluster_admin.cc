@@ -27,6 +27,22 @@ auto StateOrder(const admin::HomeOfKey& home) {
   return std::make_tuple(home.epoch_number(), home.epoch_node(), home.seq());
 }
 
+// Leaves out the nodes that were removed together with their keys.
+std::vector<admin::NodeStatus> DescribeNamedNodes(node::ClusterNode* node,
+                                                  const membership::View& view) {
+  std::vector<admin::NodeStatus> lines = DescribeNodes(node->layouts()->newest(), view);
+  if (node->access() != nullptr) {
+    auto names = node->access()->NodeNames();
+    std::erase_if(lines, [&](const admin::NodeStatus& line) {
+      return !line.in_layout() && !names.contains(line.node_id());
+    });
+    for (admin::NodeStatus& line : lines) {
+      line.set_name(names[line.node_id()]);
+    }
+  }
+  return lines;
+}
+
 }  // namespace
 
 ClusterAdmin::ClusterAdmin(node::ClusterNode* node, std::string version)
@@ -55,8 +71,7 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
   AdminResponse response;
   switch (request.command_case()) {
     case AdminCommand::kMembers: {
-      const auto view = node_->view();
-      for (auto& line : DescribeNodes(node_->layouts()->newest(), *view)) {
+      for (auto& line : DescribeNamedNodes(node_, *node_->view())) {
         *response.mutable_members()->add_nodes() = std::move(line);
       }
       break;
@@ -107,7 +122,7 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
       break;
     }
     case AdminCommand::kJournal:
-      *response.mutable_journal() = DescribeJournal(*node_->journal());
+      *response.mutable_journal() = DescribeJournal(node_);
       break;
     case AdminCommand::kTrace:
       response = Trace(request.trace());
@@ -206,7 +221,7 @@ Task<Result<Bytes>> ClusterAdmin::AskForReport(env::NodeId node) {
 
 Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   const auto view = node_->view();
-  std::vector<admin::NodeStatus> lines = DescribeNodes(node_->layouts()->newest(), *view);
+  std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *view);
   // All at once. Those that are believed to be away are not asked: they would be waited for.
   std::vector<admin::NodeStatus*> asked;
   std::vector<Task<Result<Bytes>>> answers;
@@ -227,7 +242,7 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   *status->mutable_cluster() = Summarise(node_->layouts()->newest(), lines);
   status->mutable_cluster()->set_node_id(node_->self());
   if (node_->journal()->is_enabled()) {
-    *status->mutable_journal() = DescribeJournal(*node_->journal());
+    *status->mutable_journal() = DescribeJournal(node_);
   }
   for (admin::NodeStatus& line : lines) {
     *status->add_nodes() = std::move(line);
@@ -329,7 +344,13 @@ AdminResponse ClusterAdmin::Trace(const admin::TraceRequest& request) {
   return response;
 }
 
-Task<Result<client::Client*>> ClusterAdmin::OpenClient(client::Level level) {
+Task<Result<uint64_t>> ClusterAdmin::AllocateNode(uint64_t above) {
+  KVFS_CO_ASSIGN_OR_RETURN(client::ClusterClient* const client,
+                           co_await OpenClient(client::Level::kQuorum));
+  co_return co_await client->AllocateNode(above);
+}
+
+Task<Result<client::ClusterClient*>> ClusterAdmin::OpenClient(client::Level level) {
   const auto lock = co_await opening_.Lock();
   std::unique_ptr<client::ClusterClient>& client = clients_[level];
   if (client == nullptr) {

@@ -33,6 +33,8 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
 
   // No command may come afterwards. Returns when nothing runs.
   Task<void> Close();
+  // Returns a node id above `above` that was never used. Needs a majority.
+  Task<Result<uint64_t>> AllocateNode(uint64_t above);
 
  private:
   Result<admin::NodeStatus> Report();
@@ -44,7 +46,7 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
   // Merged partition keys that no mount has looked at yet; at most kMostUnmerged.
   Task<uint64_t> CountToSettle();
   // The node as a client of its own cluster, at this level; opened when first needed.
-  Task<Result<client::Client*>> OpenClient(client::Level level);
+  Task<Result<client::ClusterClient*>> OpenClient(client::Level level);
 
   node::ClusterNode* const node_;
   const std::string version_;

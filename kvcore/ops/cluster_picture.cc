@@ -38,6 +38,9 @@ StateNames NamesOf(State state) {
 
 std::string Name(const NodeStatus& line) {
   std::string name = "Node " + std::to_string(line.node_id());
+  if (!line.name().empty()) {
+    name += " (" + line.name() + ")";
+  }
   if (!line.zone().empty()) {
     name += " (zone " + line.zone() + ")";
   }

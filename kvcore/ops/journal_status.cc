@@ -2,7 +2,8 @@
 
 namespace kvfs::ops {
 
-admin::JournalStatus DescribeJournal(const journal::Replicator& journal) {
+admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
+  const journal::Replicator& journal = *node->journal();
   using Mode = journal::Replicator::Mode;
   admin::JournalStatus status;
   if (!journal.is_enabled()) {
@@ -13,9 +14,12 @@ admin::JournalStatus DescribeJournal(const journal::Replicator& journal) {
                   : summary.mode == Mode::kRemote ? "remote"
                                                   : "catching-up");
   status.set_unmerged_changes(summary.unmerged);
+  auto names = node->access() == nullptr ? std::map<env::NodeId, std::string>()
+                                         : node->access()->NodeNames();
   for (const journal::PeerLag& lag : summary.peers) {
     admin::JournalPeer* const peer = status.add_peers();
     peer->set_node_id(lag.node);
+    peer->set_name(names[lag.node]);
     peer->set_is_reachable(lag.is_reachable);
     peer->set_behind_changes(lag.behind.changes);
     peer->set_behind_bytes(lag.behind.bytes);

@@ -1,13 +1,13 @@
 // Describes a node's journal for kvfs-admin and the metrics.
 #pragma once
 
-#include "kvcore/journal/replicator.h"
+#include "kvcore/node/cluster_node.h"
 #include "kvcore/ops/metrics.h"
 
 namespace kvfs::ops {
 
 // The mode is empty if the journal is not enabled.
-admin::JournalStatus DescribeJournal(const journal::Replicator& journal);
+admin::JournalStatus DescribeJournal(node::ClusterNode* node);
 
 void AddJournalMetrics(const admin::JournalStatus& status, int64_t now_millis, MetricList* list);
 

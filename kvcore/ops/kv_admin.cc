@@ -63,7 +63,7 @@ Task<AdminResponse> KvAdmin::Handle(AdminRequest request) {
   }
 }
 
-Task<Result<client::Client*>> KvAdmin::At(std::string level) {
+Task<Result<client::ClusterClient*>> KvAdmin::At(std::string level) {
   replication::Level wanted = replication::Level::kQuorum;
   if (!level.empty()) {
     KVFS_CO_ASSIGN_OR_RETURN(wanted, replication::ParseLevel(level));

@@ -5,7 +5,7 @@
 #include <functional>
 #include <string>
 
-#include "kvcore/client/client.h"
+#include "kvcore/client/cluster_client.h"
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/replication/quorum/level.h"
 
@@ -15,7 +15,8 @@ class KvAdmin final : public AdminHandler {
  public:
   // One that reads and writes at this level. Asked for at each command: a node opens one when it is
   // first needed.
-  using ClientSource = std::function<Task<Result<client::Client*>>(replication::Level level)>;
+  using ClientSource =
+      std::function<Task<Result<client::ClusterClient*>>(replication::Level level)>;
 
   // Numbered partition keys with the tag `pk_tag` belong to the filesystem.
   KvAdmin(ClientSource client, char pk_tag) : client_(std::move(client)), pk_tag_(pk_tag) {}
@@ -28,7 +29,7 @@ class KvAdmin final : public AdminHandler {
   Task<AdminResponse> Scan(admin::KvScanRequest request);
   Task<AdminResponse> Write(Bytes pk, client::Write write, bool force, std::string level);
   // The client for the level of this name.
-  Task<Result<client::Client*>> At(std::string level);
+  Task<Result<client::ClusterClient*>> At(std::string level);
 
   const ClientSource client_;
   const char pk_tag_;

@@ -34,6 +34,33 @@ Result<std::vector<Change>> ChangesOf(const admin::ApplyRequest& request) {
   return changes;
 }
 
+// Whether this node is left alone by `next` and holds every decided write. A majority of two
+// replicas is both of them.
+bool IsSoleSurvivor(const ring::RingView& layouts, const ring::Layout& next, env::NodeId self) {
+  const auto needed_self = [&](const ring::Layout& layout) {
+    const std::vector<uint32_t> counts = layout.PartitionsPerMember();
+    const ring::Member* const own = layout.FindMember(self);
+    return own != nullptr && layout.members().size() <= 2 &&
+           counts[static_cast<size_t>(own - layout.members().data())] == layout.partition_count();
+  };
+  return next.members().size() == 1 && needed_self(next) && needed_self(layouts.current()) &&
+         needed_self(layouts.newest());
+}
+
+// After its disk was replaced, a node is a member before it has the data.
+Status CheckHasFullCopy(node::ClusterNode* node) {
+  KVFS_ASSIGN_OR_RETURN(const bool may_lack,
+                        node->store()->Contains(antientropy::MayLackChunksKey()));
+  const bool is_filling = node->journal()->is_enabled()
+                              ? node->journal()->mode() != journal::Replicator::Mode::kLocal
+                              : may_lack && !node->IsSound();
+  return !is_filling
+             ? Status::Ok()
+             : Status::Unavailable(
+                   "this machine does not have a full copy yet, so removing the other would "
+                   "lose data; start that machine, or restore a backup");
+}
+
 }  // namespace
 
 void LayoutAdmin::RegisterWith(AdminService* service) {
@@ -78,7 +105,12 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
   AdminResponse response;
   response.mutable_apply()->set_layout_number(plan->next.id().number);
   auto next = std::make_shared<const ring::Layout>(std::move(plan->next));
-  const Status decided = co_await node_->ProposeLayout(std::move(next));
+  Status decided;
+  if (!request.is_lost() || !IsSoleSurvivor(*layouts, *next, node_->self())) {
+    decided = co_await node_->ProposeLayout(std::move(next));
+  } else if (decided = CheckHasFullCopy(node_); decided.ok()) {
+    decided = co_await node_->layout_keeper()->Impose(std::move(next));
+  }
   if (!decided.ok()) {
     co_return ErrorResponse(decided);
   }

@@ -128,8 +128,7 @@ void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
                 behind);
   }
   if (node->journal()->is_enabled()) {
-    AddJournalMetrics(DescribeJournal(*node->journal()), node->env().clock->WallNanos() / 1'000'000,
-                      list);
+    AddJournalMetrics(DescribeJournal(node), node->env().clock->WallNanos() / 1'000'000, list);
   }
   if (const auto suspects = node->replica()->store.RecoveringPartitions(); suspects.ok()) {
     list->Gauge("kvfs_rebuilding_partitions", "Partitions being recovered from other replicas.",

@@ -98,6 +98,32 @@ class Network:
         link = _run(*self.on(machine), "ip", "-s", "-j", "link", "show", "eth0")
         return json.loads(link)[0]["stats64"]["rx"]["bytes"]
 
+    def readdress(self, machine, host):
+        """Replaces the machine's address by another of the subnet, which it returns, or by none."""
+        self._in(self._name(machine), "ip", "address", "flush", "dev", "eth0")
+        if host is not None:
+            self._in(self._name(machine), "ip", "address", "add", f"{self.address(host)}/24", "dev", "eth0")
+        return host and self.address(host)
+
+    def put_behind_nat(self, machine):
+        """Gives the machine's address to a router. Every machine behind one has the same private one."""
+        inside, router = self._name(machine), self._add(f"router{machine}")
+        self._in(inside, "ip", "link", "set", "eth0", "netns", router)
+        for name, command in (
+                (router, f"ip address add {self.address(machine)}/24 dev eth0"),
+                (router, "ip link set eth0 up"),
+                (router, f"ip link add lan type veth peer name eth0 netns {inside}"),
+                (router, "ip address add 192.168.1.1/24 dev lan"),
+                (router, "ip link set lan up"),
+                (router, "nft add table ip nat"),
+                (router, "nft add chain ip nat out { type nat hook postrouting priority 100 ; }"),
+                (router, "nft add rule ip nat out oifname eth0 masquerade"),
+                (inside, "ip address add 192.168.1.2/24 dev eth0"),
+                (inside, "ip link set eth0 up"),
+                (inside, "ip route add default via 192.168.1.1")):
+            self._in(name, *command.split())
+        self._in(router, "sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward")
+
     # ---- links ---------------------------------------------------------------
 
     def cut(self, here, there, percent=100):

@@ -68,6 +68,43 @@ zone = "a"
         refused(self, [binary("kvfsd"), "--config", self.file + "x", "--check-config"], "cannot read")
         refused(self, [binary("kvfsd"), "--check-config"], "--config FILE")
 
+    def test_the_check_reads_the_files_that_a_start_would(self):
+        key, allow = os.path.join(self.base, "key"), os.path.join(self.base, "allow")
+        self.write(f'data = "{self.base}/data"\nlisten = "192.0.2.1:7101"\n')
+        refused(self, self.check(), "reachable from other machines")
+        with_keys = self.check("--key", key, "--allow", allow)
+        refused(self, with_keys, f"cannot read {key}")
+        public = run([binary("kvfs-admin"), "keygen", key]).stdout.strip()
+        for text, words in (("1 nonsense", "line 1 must be"), (f"client {public}", "does not list the key")):
+            cluster_harness.write(allow, text)
+            refused(self, with_keys, words)
+        cluster_harness.write(allow, f"1 {public}")
+        refused(self, [*with_keys, "--join", "192.0.2.2:7101"], "has no node id")
+        refused(self, [*with_keys, "--encryption-key", key], "is not a key")
+        refused(self, [*with_keys, "--data", os.path.join(allow, "data")], "is not a directory")
+        self.assertIn("ok", run(with_keys).stdout)
+
+    def test_a_node_starts_from_files_as_people_write_them(self):
+        [port] = cluster_harness.free_ports(1)
+        key, secret = os.path.join(self.base, "key"), os.path.join(self.base, "secret")
+        public = run([binary("kvfs-admin"), "keygen", key]).stdout.strip()
+        run([binary("kvfs-admin"), "keygen", "--encryption", secret])
+        cluster_harness.write(os.path.join(self.base, "allow"), f"1\t{public.upper()}  the only node # yes\n")
+        self.write(f'data = "~/data"\nkey = "~/key"\nallow = "~/allow"\nencryption-key = "~/secret"\n'
+                   f'node-id = 1\nmembers = " 1=localhost:{port} "\n')
+        for path in (key, secret, os.path.join(self.base, "allow"), self.file):
+            text = cluster_harness.read(path)
+            with open(path, "w", encoding="utf-8-sig", newline="\r\n") as file:
+                file.write(text)
+        cluster = Cluster(1, base=self.base)
+        cluster.command = lambda node: ["env", f"HOME={self.base}", binary("kvfsd"), "--config", self.file]
+        cluster.start(1)
+        self.assertTrue(os.path.exists(os.path.join(self.base, "data", "KEY")))
+        members = run(["env", f"HOME={self.base}", binary("kvfs-admin"), f"--peer=1=localhost:{port}",
+                       "--key=~/key", "--allow=~/allow", "members"])
+        self.assertIn(f"localhost:{port}", members.stdout)
+        cluster.stop(1)
+
 
 class Keys(unittest.TestCase):
     def setUp(self):
@@ -343,7 +380,8 @@ class Joining(unittest.TestCase):
         join = [binary("kvfsd"), "--node-id", "4", "--data", self.cluster.data(4), "--cluster",
                 self.cluster.name, "--join", self.cluster.addresses[1]]
         refused(self, join, "--listen HOST:PORT")
-        refused(self, join + ["--listen", f"0.0.0.0:{port}"], "--listen HOST:PORT")
+        refused(self, join + ["--listen", f"0.0.0.0:{port}"], "reachable from other machines")
+        refused(self, join + ["--listen", f"127.0.0.1:{port}", "--advertise", f"0.0.0.0:{port}"], "wildcard")
         refused(self, join + ["--listen", f"127.0.0.1:{port}", "--staged", "--weight", "2"],
                 "--weight")
         refused(self, join + ["--listen", f"127.0.0.1:{port}", "--members", "4=127.0.0.1:1"],

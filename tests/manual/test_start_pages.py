@@ -7,11 +7,11 @@ A page's `console` blocks are run in order, as root:
     > MORE              a further line of the command
 
 The lines after a command are its output. Spacing is ignored, a line `...` stands for any lines, and
-VARYING lists what differs between runs. A public key in the output stands for the real one in later
+VARYING lists what differs between runs. A token in the output stands for the real one in later
 commands. The comments `<!-- test: disconnect NAME -->` and `<!-- test: reconnect -->` do to the
 network what the text asks of the reader.
 
-Every machine has its own network namespace, mount table, home directory and /var/lib, so default
+Every machine has its own network namespace, host name, mount table, home directory and /var/lib, so default
 directories and commands without a target reach nothing outside the test."""
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ MACHINES = ("first", "second", "third")
 CLONE_NEWNS = 0x20000
 MNT_DETACH = 2
 
-PUBLIC_KEY = r"\b[0-9a-f]{64}\b"
+TOKEN = r"kvfs1_\S+"
 VARYING = (
-    PUBLIC_KEY,
+    TOKEN,
     r"conflict-[0-9a-f]+-\d{8}T\d{6}Z-[0-9a-f]+",
     r"layout \d+",
     r"\d+ (?:items|references)",
@@ -125,9 +125,11 @@ class Machine:
         self._home = directory / "home"
         for name in ("home", "bin", "lib"):
             (directory / name).mkdir(parents=True)
-        script = 'mount --bind "$1" bin && mount --bind lib /var/lib && echo ready && exec cat'
+        script = ('hostname "$2" && mount --bind "$1" bin && mount --bind lib /var/lib && '
+                  'echo ready && exec cat')
         self._holder = subprocess.Popen(
-            [*on_network, "unshare", "--mount", "sh", "-c", script, "sh", os.path.abspath(harness.BIN)],
+            [*on_network, "unshare", "--mount", "--uts", "sh", "-c", script, "sh",
+             os.path.abspath(harness.BIN), directory.name],
             cwd=directory, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         if self._holder.stdout.readline() != "ready\n":
             raise AssertionError(f"cannot set up the namespaces of {directory}")
@@ -136,7 +138,7 @@ class Machine:
         """Returns the exit code, and the output as it would be with /root as the home directory."""
         environment = {"HOME": str(self._home), "LC_ALL": "C",
                        "PATH": f"{self._directory}/bin:{os.environ['PATH']}"}
-        done = harness.run(["nsenter", f"--target={self._holder.pid}", "--mount", "--net",
+        done = harness.run(["nsenter", f"--target={self._holder.pid}", "--mount", "--net", "--uts",
                             "bash", "-o", "pipefail", "-ec", f"cd\n{command}"],
                            check=False, timeout=120, env=environment, stdin=subprocess.DEVNULL)
         return done.returncode, done.stdout.replace(str(self._home), "/root")
@@ -158,19 +160,19 @@ class StartPages(unittest.TestCase):
         for number, name in enumerate(names, 1):
             machines[name] = Machine(Path(base, name), links.on(number))
             self.addCleanup(machines[name].close)
-        real_keys: dict[str, str] = {}
+        real_tokens: dict[str, str] = {}
         for step in steps:
             if step.machine:
                 for name in names if step.machine == "each" else [step.machine]:
-                    self.run_step(step, machines[name], real_keys)
+                    self.run_step(step, machines[name], real_tokens)
             elif step.command == "reconnect":
                 links.heal()
             else:
                 away = names.index(step.command.removeprefix("disconnect ")) + 1
                 links.partition([away], [other for other in links.machines if other != away])
 
-    def run_step(self, step: Step, machine: Machine, real_keys: dict[str, str]) -> None:
-        command = re.sub(PUBLIC_KEY, lambda key: real_keys[key[0]], step.command)
+    def run_step(self, step: Step, machine: Machine, real_tokens: dict[str, str]) -> None:
+        command = re.sub(TOKEN, lambda token: real_tokens[token[0]], step.command)
         shown = "\n".join(step.output)
         began = time.monotonic()
         patience = POLL_SECONDS if POLLED.fullmatch(command) else 0
@@ -182,7 +184,7 @@ class StartPages(unittest.TestCase):
                 self.fail(f"{step.where}: `{command}` exited with {code} and printed\n{output}\n"
                           f"The page shows\n{shown}")
             time.sleep(0.1)
-        real_keys.update(zip(re.findall(PUBLIC_KEY, shown), re.findall(PUBLIC_KEY, output)))
+        real_tokens.update(zip(re.findall(TOKEN, shown), re.findall(TOKEN, output)))
         harness.log(f"{step.machine}# {command}  ({time.monotonic() - began:.1f} s)\n{output}".rstrip())
 
     def test_one_machine(self) -> None:

@@ -49,7 +49,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
     bus.self = security.keys == nullptr
                    ? transport::ClientNumber(env_.random->Next())
                    : transport::ClientNumber(security.keys->public_key, env_.random->Next());
-    KVFS_RETURN_IF_ERROR(CheckPeers());
+    KVFS_RETURN_IF_ERROR(CheckPeerKeys(options_.peers, security));
     std::memcpy(bus.cluster.data(), cluster_id_.data(), bus.cluster.size());
     const env::NodeId self = bus.self;
     KVFS_ASSIGN_OR_RETURN(bus_, transport::ZmqMessageBus::Open(std::move(bus), env_));
@@ -88,7 +88,12 @@ class ClusterConnectionImpl final : public ClusterConnection {
     }
   }
   void SetPeer(env::NodeId node, const std::string& address) override {
-    bus_->SetPeer(node, {.address = address, .public_key = KeyOf(node)});
+    transport::PeerAddress peer{.address = address, .public_key = KeyOf(node)};
+    // A node may know itself by an address that this machine cannot use.
+    if (const auto found = found_.find(node); found != found_.end() && found->second != address) {
+      peer.alternatives.push_back(std::exchange(peer.address, found->second));
+    }
+    bus_->SetPeer(node, std::move(peer));
   }
   void SetLayout(const ring::LayoutStage& layout) override { rpc_->SetLayout(layout); }
   void SetClusterUid(client::ClusterUid uid) override { guard_->SetUid(uid); }
@@ -99,20 +104,6 @@ class ClusterConnectionImpl final : public ClusterConnection {
   }
 
  private:
-  Status CheckPeers() const {
-    for (const NodeAddress& peer : options_.peers) {
-      if (options_.security.keys != nullptr && options_.security.nodes.count(peer.node) == 0) {
-        return Status::InvalidArgument(
-            peer.node == 0
-                ? "the address " + peer.address +
-                      " has no node id; with keys, write each node as NODE=HOST:PORT"
-                : "the --allow file has no key for node " + std::to_string(peer.node) + " at " +
-                      peer.address + "; add the node's public key, or correct the node id");
-      }
-    }
-    return Status::Ok();
-  }
-
   // Nobody has the key of all zeros.
   transport::PublicKey KeyOf(env::NodeId node) const {
     const std::lock_guard lock(keys_mutex_);
@@ -180,6 +171,28 @@ class ClusterConnectionImpl final : public ClusterConnection {
 };
 
 }  // namespace
+
+Status CheckAdvertisedAddress(const std::string& address) {
+  if (transport::IsWildcard(address)) {
+    return Status::InvalidArgument(
+        "--advertise needs an address that other machines can connect to, not a wildcard");
+  }
+  return CheckAddress(address);
+}
+
+Status CheckPeerKeys(const std::vector<NodeAddress>& peers, const Security& security) {
+  for (const NodeAddress& peer : peers) {
+    if (security.keys != nullptr && security.nodes.count(peer.node) == 0) {
+      return Status::InvalidArgument(
+          peer.node == 0
+              ? "the address " + peer.address +
+                    " has no node id; with keys, write each node as NODE=HOST:PORT"
+              : "the --allow file has no key for node " + std::to_string(peer.node) + " at " +
+                    peer.address + "; add the node's public key, or correct the node id");
+    }
+  }
+  return Status::Ok();
+}
 
 Result<std::unique_ptr<ClusterConnection>> ClusterConnection::Connect(ConnectionOptions options,
                                                                       env::Env env) {

@@ -31,6 +31,11 @@ struct ConnectionOptions {
   client::ClusterUid cluster_uid = client::kUnknownCluster;
 };
 
+// Fails with kInvalidArgument unless other machines could connect to the address.
+Status CheckAdvertisedAddress(const std::string& address);
+// Fails with kInvalidArgument if there are keys and one of the peers has none.
+Status CheckPeerKeys(const std::vector<NodeAddress>& peers, const Security& security);
+
 class ClusterConnection {
  public:
   // kUnavailable: none of the peers answers. kInvalidArgument: with keys, a peer without a number

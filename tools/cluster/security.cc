@@ -12,12 +12,13 @@
 #include "kvcore/base/hash.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/secrets.h"
+#include "tools/common/os/text_input.h"
 
 namespace kvfs::tools {
 namespace {
 
-constexpr char kPublic[] = "public ";
-constexpr char kSecret[] = "secret ";
+constexpr char kPublic[] = "public";
+constexpr char kSecret[] = "secret";
 constexpr char kClient[] = "client";
 constexpr char kAdmin[] = "admin";
 
@@ -33,38 +34,32 @@ Result<std::string> ReadAll(const std::string& path) {
   return content;
 }
 
-std::vector<std::string_view> Words(std::string_view line) {
-  std::vector<std::string_view> words;
-  constexpr std::string_view kBlank = " \t\r";
-  for (size_t begin = line.find_first_not_of(kBlank); begin != std::string_view::npos;) {
-    const size_t end = std::min(line.find_first_of(kBlank, begin), line.size());
-    words.push_back(line.substr(begin, end - begin));
-    begin = line.find_first_not_of(kBlank, end);
-  }
-  return words;
-}
-
-// A word in front of the line with the key; empty: there is none.
-std::string_view After(std::string_view text, std::string_view word) {
-  while (!text.empty()) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    if (text.substr(0, end).starts_with(word)) {
-      return text.substr(word.size(), end - word.size());
-    }
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return {};
+// Parses the key on the line that begins with `label`.
+bool ParseLabelledKey(const std::vector<TextLine>& lines, std::string_view label,
+                      std::array<uint8_t, 32>* key) {
+  return std::ranges::any_of(lines, [&](const TextLine& line) {
+    return line.words.size() == 2 && EqualsIgnoringCase(line.words[0], label) &&
+           ParseKeyText(line.words[1], key);
+  });
 }
 
 Status AddLine(const std::vector<std::string_view>& words, Security* security) {
   node::Grant grant;
-  if (words.size() != 2 || !ParseKeyText(words[1], &grant.key)) {
+  if (words.size() < 2 || !ParseKeyText(words[1], &grant.key)) {
     return Status::InvalidArgument(
         "must be 'NODE KEY', 'client KEY' or 'admin KEY', where KEY has 64 hexadecimal digits");
   }
-  if (words[0] == kAdmin) {
+  node::AccessKey second;
+  if (std::any_of(words.begin() + 2, words.end(),
+                  [&](std::string_view word) { return ParseKeyText(word, &second); })) {
+    return Status::InvalidArgument("has two keys; put each on a line of its own");
+  }
+  if (words.size() == 3 && node::IsMachineName(words[2])) {
+    grant.name = words[2];
+  }
+  if (EqualsIgnoringCase(words[0], kAdmin)) {
     grant.role = node::Role::kAdmin;
-  } else if (words[0] != kClient) {
+  } else if (!EqualsIgnoringCase(words[0], kClient)) {
     const auto [end, error] =
         std::from_chars(words[0].data(), words[0].data() + words[0].size(), grant.node);
     if (error != std::errc() || end != words[0].data() + words[0].size() || grant.node == 0 ||
@@ -104,23 +99,31 @@ bool ParseKeyText(std::string_view text, std::array<uint8_t, 32>* key) {
   return true;
 }
 
+Status WriteKeyFile(const std::string& path, const transport::KeyPair& keys) {
+  std::string text = "# A kvfs key pair. It grants access to the cluster: keep it secret.\n";
+  text += kPublic + (" " + KeyText(keys.public_key)) + "\n";
+  text += kSecret + (" " + KeyText(keys.secret_key)) + "\n";
+  Status written = WriteSecretFile(path, text);
+  Wipe(&text);
+  return written;
+}
+
 Result<std::string> MakeKeyFile(const std::string& path) {
   const transport::KeyPair keys = transport::NewKeyPair();
-  const std::string public_text = KeyText(keys.public_key);
-  std::string text = "# A kvfs key pair. It grants access to the cluster: keep it secret.\n" +
-                     (kPublic + public_text) + "\n" + kSecret + KeyText(keys.secret_key) + "\n";
-  const Status written = WriteSecretFile(path, text);
-  Wipe(&text);
-  KVFS_RETURN_IF_ERROR(written);
-  return public_text;
+  KVFS_RETURN_IF_ERROR(WriteKeyFile(path, keys));
+  return KeyText(keys.public_key);
 }
 
 Result<transport::KeyPair> LoadKeyFile(const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(std::string text, ReadSecretFile(path));
   transport::KeyPair keys;
-  const bool good = ParseKeyText(After(text, kPublic), &keys.public_key) &&
-                    ParseKeyText(After(text, kSecret), &keys.secret_key);
+  const auto lines = SplitLines(text);
+  const bool good = lines.ok() && ParseLabelledKey(*lines, kPublic, &keys.public_key) &&
+                    ParseLabelledKey(*lines, kSecret, &keys.secret_key);
   Wipe(&text);
+  if (!lines.ok()) {
+    return Status::InvalidArgument(path + " " + lines.status().message());
+  }
   if (!good) {
     return Status::InvalidArgument(
         path + " is not a key pair file; create one with `kvfs-admin keygen FILE`");
@@ -130,15 +133,11 @@ Result<transport::KeyPair> LoadKeyFile(const std::string& path) {
 
 Result<Security> ParseAllowList(std::string_view text) {
   Security security;
-  for (size_t number = 1; !text.empty(); ++number) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    const auto words = Words(text.substr(0, end));
-    if (!words.empty() && words[0].front() != '#') {
-      if (const Status added = AddLine(words, &security); !added.ok()) {
-        return Status::InvalidArgument("line " + std::to_string(number) + " " + added.message());
-      }
+  KVFS_ASSIGN_OR_RETURN(const std::vector<TextLine> lines, SplitLines(text));
+  for (const TextLine& line : lines) {
+    if (const Status added = AddLine(line.words, &security); !added.ok()) {
+      return Status::InvalidArgument("line " + std::to_string(line.number) + " " + added.message());
     }
-    text.remove_prefix(std::min(end + 1, text.size()));
   }
   return security;
 }
@@ -151,7 +150,7 @@ Result<Security> LoadSecurity(const std::string& key_file, const std::string& al
     return Status::InvalidArgument("--key and --allow must be given together");
   }
   KVFS_ASSIGN_OR_RETURN(const transport::KeyPair keys, LoadKeyFile(key_file));
-  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadAll(allow_file));
+  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadAll(ExpandHome(allow_file)));
   Result<Security> security = ParseAllowList(text);
   if (!security.ok()) {
     return security.error().Annotate(allow_file);

@@ -23,13 +23,15 @@ struct Security {
 
 // Makes a key pair in a file that must not exist, with mode 0600. Its public key as text.
 Result<std::string> MakeKeyFile(const std::string& path);
+Status WriteKeyFile(const std::string& path, const transport::KeyPair& keys);
 // kInvalidArgument: others can read it, or it is not as MakeKeyFile leaves it.
 Result<transport::KeyPair> LoadKeyFile(const std::string& path);
 // 64 hexadecimal digits. False: something else.
 bool ParseKeyText(std::string_view text, std::array<uint8_t, 32>* key);
 std::string KeyText(const std::array<uint8_t, 32>& key);
 // Lines of "NUMBER KEY" for nodes, "client KEY" for who mounts, and "admin KEY" for who
-// administrates too; what begins with '#' is a comment. kInvalidArgument naming the line.
+// administrates too; one more word is a name, and any other text a comment.
+// kInvalidArgument naming the line.
 Result<Security> ParseAllowList(std::string_view text);
 
 // Both files or, where both names are empty, nothing. kInvalidArgument: only one is named, or they

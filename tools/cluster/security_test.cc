@@ -63,12 +63,25 @@ TEST(AllowList, NamesNodesAndClients) {
   EXPECT_EQ(admin->allowed.front().role, node::Role::kAdmin);
 }
 
+TEST(AllowList, AcceptsCommentsNamesAndWindowsText) {
+  const auto security = ParseAllowList("\xef\xbb\xbf\x31 " + std::string(64, 'A') + " desktop\r\n" +
+                                       "Client " + std::string(64, 'b') + "   may mount\r\n" +
+                                       "ADMIN " + std::string(64, 'c') + "# mine\r\n");
+  ASSERT_TRUE(security.ok()) << security.status().message();
+  ASSERT_EQ(security->allowed.size(), 3);
+  EXPECT_EQ(security->allowed[0].name, "desktop");
+  EXPECT_EQ(security->allowed[1].role, node::Role::kClient);
+  EXPECT_EQ(security->allowed[1].name, "");
+  EXPECT_EQ(security->allowed[2].role, node::Role::kAdmin);
+}
+
 TEST(AllowList, WhatIsWrongIsNamedByItsLine) {
   const std::string key(64, 'a');
   const std::string other(64, 'b');
   for (const std::string& line :
-       {std::string("1"), "1 " + key + "0", "1 " + key + " more", "0 " + key, "x " + key,
-        "-1 " + key, std::string("1 ") + std::string(64, 'g'), "9223372036854775808 " + key}) {
+       {std::string("1"), "1 " + key + "0", "1 " + key + " 2 " + std::string(64, 'c'), "0 " + key,
+        "x " + key, "-1 " + key, std::string("1 ") + std::string(64, 'g'),
+        "9223372036854775808 " + key}) {
     const auto list = ParseAllowList("2 " + other + "\n" + line);
     ASSERT_FALSE(list.ok()) << line;
     EXPECT_EQ(list.status().message().rfind("line 2 ", 0), 0u) << list.status().message();

@@ -84,7 +84,13 @@ class BusAddressBook final : public node::AddressBook {
   // One whose key is not known, or was taken back, is not spoken to.
   void Reach(env::NodeId node, const std::string& address) {
     if (const auto key = KeyOf(node)) {
-      bus_->SetPeer(node, {.address = address, .public_key = *key});
+      transport::PeerAddress peer{.address = address, .public_key = *key};
+      for (const auto& [seed, its_node] : seeds_) {  // it may know itself by an address behind NAT
+        if (its_node == node && seed != address) {
+          peer.alternatives.push_back(seed);
+        }
+      }
+      bus_->SetPeer(node, std::move(peer));
     } else {
       bus_->RemovePeer(node);
     }

@@ -21,9 +21,12 @@
 #include "kvcore/node/own_cluster.h"
 #include "kvcore/ops/access_admin.h"
 #include "kvcore/ops/cluster_admin.h"
+#include "kvcore/ops/invitation_admin.h"
 #include "kvcore/ops/layout_admin.h"
 #include "kvcore/ops/take_part.h"
+#include "tools/cluster/connection.h"
 #include "tools/cluster/security.h"
+#include "tools/cluster/token.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
@@ -54,6 +57,7 @@ constexpr uint32_t kMaxClientRequests = 65'536;
 constexpr uint64_t kMinClientBytes = 1u << 20;
 // Nodes that are there answer as soon as they have found this one again: their bus tries every 2 s.
 constexpr int64_t kCompareMicros = 4'000'000;
+constexpr int64_t kAddressCheckMicros = 2'000'000;
 constexpr timespec kLookAgain{.tv_sec = 0, .tv_nsec = 100'000'000};
 
 int SchedulerThreads() {
@@ -67,6 +71,42 @@ const NodeAddress* Find(const NodeServiceOptions& options) {
     }
   }
   return nullptr;
+}
+
+std::string ListenAddressOf(const NodeServiceOptions& options) {
+  return options.listen.empty() ? Find(options)->address : options.listen;
+}
+
+// The host name outlasts a change of address where the network resolves it.
+std::vector<std::string> AddressesForInvitation(const NodeServiceOptions& options) {
+  constexpr size_t kMaxAddresses = 4;
+  if (!options.members.empty()) {
+    return {Find(options)->address};
+  }
+  std::vector<std::string> addresses{AdvertisedAddress(options)};
+  if (transport::IsWildcard(options.listen)) {
+    const std::string port = transport::PortOf(options.listen);
+    std::vector<std::string> more = transport::OwnAddresses(port);
+    more.resize(std::min(more.size(), kMaxAddresses));
+    if (node::IsMachineName(transport::HostName())) {
+      more.push_back(transport::HostName() + ":" + port);
+    }
+    std::erase(more, addresses[0]);
+    addresses.insert(addresses.end(), more.begin(), more.end());
+  }
+  return addresses;
+}
+
+Status CheckKey(const NodeServiceOptions& options, const Security& security, uint64_t node) {
+  const auto own = security.nodes.find(node);
+  if (security.keys != nullptr &&
+      (own == security.nodes.end() || own->second != security.keys->public_key)) {
+    return Status::InvalidArgument(
+        options.allow_file + " does not list the key in " + options.key_file + " for node " +
+        std::to_string(node) +
+        "; add its public key under that node id, or correct --key or --node-id");
+  }
+  return Status::Ok();
 }
 
 // What was left unsynced in another boot of this machine may be lost.
@@ -128,6 +168,7 @@ ProcessAdmin::Options ShownOptions(const NodeServiceOptions& options) {
       {"cluster", options.cluster},
       {"replicas", std::to_string(options.replicas)},
       {"listen", options.listen},
+      {"advertise", options.advertise},
       {"zone", options.zone},
       {"datacentre", options.datacentre},
       {"memory", FormatSize(options.memory_bytes)},
@@ -183,7 +224,7 @@ class NodeServiceImpl final : public NodeService {
     KVFS_ASSIGN_OR_RETURN(const Security security,
                           LoadSecurity(options_.key_file, options_.allow_file));
     if (options_.node != 0) {
-      KVFS_RETURN_IF_ERROR(CheckKey(security, options_.node));
+      KVFS_RETURN_IF_ERROR(CheckKey(options_, security, options_.node));
     }
     // A store's lock comes first: the process that holds it may also hold the addresses.
     const bool has_store = access((options_.data + "/FORMAT").c_str(), F_OK) == 0;
@@ -213,9 +254,10 @@ class NodeServiceImpl final : public NodeService {
     if (has_store && MayChangeStore(options_, opened)) {
       KVFS_RETURN_IF_ERROR(CheckCanStart(security));
     }
+    const bool has_started_before = !MayChangeStore(options_, opened);
     KVFS_ASSIGN_OR_RETURN(StartPlan plan, PlanStart(options_, security, env_.env(), &opened));
     self_ = plan.self.node;
-    KVFS_RETURN_IF_ERROR(CheckKey(security, self_));
+    KVFS_RETURN_IF_ERROR(CheckKey(options_, security, self_));
     node.gossip.self = plan.self;
     node.gossip.known = std::move(plan.known);
     for (const auto& [address, seed] : plan.seeds) {
@@ -226,6 +268,10 @@ class NodeServiceImpl final : public NodeService {
     node.access.is_on = security.keys != nullptr;
     node.access.warn = [](const std::string& line) { spdlog::warn("{}", line); };
     node.access.own = security.allowed;
+    if (security.keys != nullptr) {
+      node.access.own.push_back(
+          {.key = GuestKeysOf(GuestSecretOf(*security.keys)).public_key, .is_guest = true});
+    }
     node.access.client_number = [](const node::AccessKey& key) {
       return transport::ClientNumber(key, 0);
     };
@@ -257,6 +303,7 @@ class NodeServiceImpl final : public NodeService {
     inodes_.emplace(node_->store(), env_.env().scheduler);
     transport::BusOptions bus;
     bus.self = self_;
+    bus.may_be_away = has_started_before;
     bus.warn = [](const std::string& line) { spdlog::warn("{}", line); };
     bus.cluster = ToClusterId(cluster);
     bus.storage_epoch = node_->identity().storage_epochs.back();
@@ -276,6 +323,7 @@ class NodeServiceImpl final : public NodeService {
     cluster_admin_.emplace(node_.get(), kVersion);
     layout_admin_.emplace(node_.get());
     access_admin_.emplace(node_.get());
+    AcceptInvitations(security);
     RegisterWith(&admin_);
     process_admin_.RegisterWith(&admin_);
     bus_metrics_.emplace(bus_.get(), guard_.get());
@@ -303,6 +351,7 @@ class NodeServiceImpl final : public NodeService {
   uint64_t node() const override { return self_; }
   uint64_t layout_version() const override { return node_->layouts()->stage().version(); }
   const std::string& listen_address() const override { return bus_->listen_address(); }
+  const std::string& local_address() const override { return bus_->local_address(); }
 
   Status Run() override {
     sigset_t signals;
@@ -331,9 +380,11 @@ class NodeServiceImpl final : public NodeService {
     cluster_admin_->RegisterWith(service);
     layout_admin_->RegisterWith(service);
     access_admin_->RegisterWith(service);
+    invitation_admin_->RegisterWith(service);
   }
 
   Status Look() override {
+    FollowOwnAddress();
     if (!compared_.has_value() || !compared_->IsDone()) {
       return Status::Ok();
     }
@@ -372,7 +423,7 @@ class NodeServiceImpl final : public NodeService {
  private:
   Result<std::unique_ptr<transport::ZmqMessageBus>> Listen(transport::BusOptions bus,
                                                            const Security& security) {
-    bus.listen = options_.listen.empty() ? Find(options_)->address : options_.listen;
+    bus.listen = ListenAddressOf(options_);
     bus.keys = security.keys;
     bus.insecure = options_.insecure;
     auto opened = transport::ZmqMessageBus::Open(std::move(bus), env_.env());
@@ -391,6 +442,32 @@ class NodeServiceImpl final : public NodeService {
       KVFS_RETURN_IF_ERROR(CheckHttpCanListen(options_.http, options_.insecure));
     }
     return options_.check_start ? options_.check_start() : Status::Ok();
+  }
+
+  void AcceptInvitations(const Security& security) {
+    ops::InvitationAdmin::Parts parts;
+    parts.node = node_.get();
+    parts.describe_node = [this, keys = security.keys] {
+      admin::Invitation invitation;
+      invitation.set_cluster(options_.cluster);
+      invitation.set_public_key(Bytes(AsBytes(keys->public_key)));
+      invitation.set_guest_secret(GuestSecretOf(*keys));
+      for (const std::string& address : AddressesForInvitation(options_)) {
+        invitation.add_addresses(address);
+      }
+      return invitation;
+    };
+    parts.allocate_node = [this](uint64_t above) { return cluster_admin_->AllocateNode(above); };
+    invitation_admin_.emplace(std::move(parts));
+    node_->SetRedeem([this](Bytes body) { return invitation_admin_->Redeem(std::move(body)); });
+  }
+
+  void FollowOwnAddress() {
+    const int64_t now = env_.env().clock->MonotonicMicros();
+    if (options_.members.empty() && now >= next_address_check_) {
+      next_address_check_ = now + kAddressCheckMicros;
+      node_->gossip()->Move(AdvertisedAddress(options_));
+    }
   }
 
   Task<void> LearnUid() {
@@ -412,18 +489,6 @@ class NodeServiceImpl final : public NodeService {
       taking_part_.emplace(ops::TakePart(
           node_.get(), std::move(self), &stopping_,
           [](const std::string& why) { spdlog::info("this node stores no data yet: {}", why); }));
-    }
-    return Status::Ok();
-  }
-
-  Status CheckKey(const Security& security, uint64_t node) const {
-    const auto own = security.nodes.find(node);
-    if (security.keys != nullptr &&
-        (own == security.nodes.end() || own->second != security.keys->public_key)) {
-      return Status::InvalidArgument(
-          options_.allow_file + " does not list the key in " + options_.key_file + " for node " +
-          std::to_string(node) +
-          "; add its public key under that node id, or correct --key or --node-id");
     }
     return Status::Ok();
   }
@@ -451,6 +516,7 @@ class NodeServiceImpl final : public NodeService {
   const NodeServiceOptions options_;
   uint64_t self_ = 0;
   bool stopped_ = false;
+  int64_t next_address_check_ = 0;
   const ServiceNotifier notifier_ = ServiceNotifier::FromEnvironment();
   env::posix::PosixEnv env_;
   SlowLog own_slow_log_;
@@ -465,6 +531,7 @@ class NodeServiceImpl final : public NodeService {
   std::optional<ops::ClusterAdmin> cluster_admin_;
   std::optional<ops::LayoutAdmin> layout_admin_;
   std::optional<ops::AccessAdmin> access_admin_;
+  std::optional<ops::InvitationAdmin> invitation_admin_;
   ProcessAdmin process_admin_;
   std::unique_ptr<AdminServer> admin_server_;
   std::unique_ptr<HttpServer> http_;  // null: not asked for
@@ -474,11 +541,6 @@ class NodeServiceImpl final : public NodeService {
   std::optional<Task<void>> learning_uid_;  // where the store did not know it
   std::optional<Task<void>> taking_part_;  // where it has to become a member
 };
-
-bool IsWildcard(const std::string& address) {
-  return address.starts_with("0.0.0.0:") || address.starts_with("[::]:") ||
-         address.starts_with("*:");
-}
 
 Status CheckPlace(const NodeServiceOptions& options) {
   for (const std::string& name : {options.zone, options.datacentre}) {
@@ -497,12 +559,14 @@ Status CheckPlace(const NodeServiceOptions& options) {
           "--weight and --staged cannot be combined; set the weight later with `kvfs-admin join "
           "NODE/weight=N`");
     }
-    if (options.listen.empty() || IsWildcard(options.listen)) {
-      return Status::InvalidArgument(
-          "without --members, pass --listen HOST:PORT with an address that other nodes can reach, "
-          "not a wildcard");
+    if (options.listen.empty()) {
+      return Status::InvalidArgument("without --members, pass --listen HOST:PORT");
     }
     return Status::Ok();
+  }
+  if (!options.advertise.empty()) {
+    return Status::InvalidArgument(
+        "--advertise and --members cannot be combined; put the address into --members");
   }
   const NodeAddress* const own = Find(options);
   if (own == nullptr) {
@@ -571,10 +635,25 @@ Status CheckNodeServiceOptions(const NodeServiceOptions& options) {
   if (!options.listen.empty()) {
     KVFS_RETURN_IF_ERROR(CheckAddress(options.listen));
   }
+  if (!options.advertise.empty()) {
+    KVFS_RETURN_IF_ERROR(CheckAdvertisedAddress(options.advertise));
+  }
   if (!options.http.empty()) {
     KVFS_RETURN_IF_ERROR(CheckHttpAddress(options.http, options.insecure));
   }
   return ClusterIdOf(options.cluster).status();
+}
+
+Status CheckNodeFiles(const NodeServiceOptions& options) {
+  KVFS_ASSIGN_OR_RETURN(const Security security,
+                        LoadSecurity(options.key_file, options.allow_file));
+  KVFS_ASSIGN_OR_RETURN(const env::NodeId node, NodeIdOf(options, security));
+  KVFS_RETURN_IF_ERROR(CheckKey(options, security, node));
+  KVFS_RETURN_IF_ERROR(CheckPeerKeys(options.join, security));
+  KVFS_RETURN_IF_ERROR(transport::CheckExposure(ListenAddressOf(options), security.keys != nullptr,
+                                                options.insecure));
+  KVFS_RETURN_IF_ERROR(LoadEncryptionKey(options.encryption).status());
+  return CheckCanMakeDirectory(options.data);
 }
 
 Status CheckHttpCanListen(const std::string& address, bool insecure) {

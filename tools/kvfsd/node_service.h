@@ -37,6 +37,9 @@ struct NodeServiceOptions {
   std::vector<NodeAddress> join;
   // Empty: the node's address among the members. Without these: also where others reach it.
   std::string listen;
+  // Where others reach it, if not at `listen`. Empty with a wildcard: the machine's current
+  // address.
+  std::string advertise;
   // Where this node stands and how much it takes. Among members the list says it, and these must
   // say the same.
   std::string zone;
@@ -78,6 +81,9 @@ struct NodeServiceOptions {
 // kInvalidArgument: bounds, or a node that is no member.
 Status CheckNodeServiceOptions(const NodeServiceOptions& options);
 
+// Checks the files that the options name as a start would, without changing or locking anything.
+Status CheckNodeFiles(const NodeServiceOptions& options);
+
 // Fails if an HTTP server could not listen at `address` now; never with kBusy.
 Status CheckHttpCanListen(const std::string& address, bool insecure);
 
@@ -91,6 +97,8 @@ class NodeService {
   // Of the layouts that it goes by; it grows with each change.
   virtual uint64_t layout_version() const = 0;
   virtual const std::string& listen_address() const = 0;
+  // Where programs on this machine reach it.
+  virtual const std::string& local_address() const = 0;
   // Serves until SIGTERM or SIGINT comes, then ends what runs and makes everything durable.
   virtual Status Run() = 0;
 

@@ -57,26 +57,10 @@ Result<StartPlan> PlanOfMembers(const NodeServiceOptions& options) {
   return plan;
 }
 
-// The node's own, where nobody gave it one: with keys the list says whose they are.
-Result<env::NodeId> NumberOf(const NodeServiceOptions& options, const Security& security) {
-  if (options.node != 0 || security.keys == nullptr) {
-    return options.node;
-  }
-  const auto own = std::find_if(
-      security.nodes.begin(), security.nodes.end(),
-      [&security](const auto& node) { return node.second == security.keys->public_key; });
-  if (own == security.nodes.end()) {
-    return Status::InvalidArgument(
-        options.allow_file + " does not list the key in " + options.key_file +
-        " for any node; add a line 'NODE KEY' with an unused node id and the public key");
-  }
-  return own->first;
-}
-
 membership::Peer SelfOf(const NodeServiceOptions& options, env::NodeId node) {
   NodeAddress self;
   self.node = node;
-  self.address = options.listen;
+  self.address = AdvertisedAddress(options);
   self.zone = options.zone;
   self.datacentre = options.datacentre;
   return PeerOf(self);
@@ -112,7 +96,7 @@ ConnectionOptions ToSeeds(const NodeServiceOptions& options, const Security& sec
 Status CheckNotRunning(env::NodeId number, const NodeServiceOptions& options,
                        const ToldCluster& told, ClusterConnection* connection) {
   const auto known = std::ranges::find(told.nodes, number, &NodeAddress::node);
-  if (known == told.nodes.end() || known->address == options.listen) {
+  if (known == told.nodes.end() || known->address == AdvertisedAddress(options)) {
     return Status::Ok();
   }
   connection->LearnKeys(told.public_keys);
@@ -132,7 +116,8 @@ Result<env::NodeId> NewNumber(const NodeServiceOptions& options, const Security&
   std::string advice;
   for (const NodeAddress& node : told.nodes) {
     highest = std::max(highest, node.node);
-    if (node.address == options.listen && told.layouts.newest().FindMember(node.node) != nullptr) {
+    if (node.address == AdvertisedAddress(options) &&
+        told.layouts.newest().FindMember(node.node) != nullptr) {
       advice = fmt::format(
           "node {0} was last seen at this address; if this machine is node {0} and has lost its "
           "disk, start it on an empty data directory with --node-id {0} added",
@@ -157,7 +142,7 @@ Result<env::NodeId> NewNumber(const NodeServiceOptions& options, const Security&
 
 Result<StartPlan> PlanOfJoin(const NodeServiceOptions& options, const Security& security,
                              env::Env env) {
-  KVFS_ASSIGN_OR_RETURN(env::NodeId number, NumberOf(options, security));
+  KVFS_ASSIGN_OR_RETURN(env::NodeId number, NodeIdOf(options, security));
   KVFS_ASSIGN_OR_RETURN(const auto connection,
                         ClusterConnection::Connect(ToSeeds(options, security), env));
   auto told = AskForCluster(connection.get());
@@ -196,7 +181,7 @@ Result<StartPlan> PlanOfFounder(NodeServiceOptions options, env::NodeId number) 
   options.node = number;
   NodeAddress& self = options.members.emplace_back();
   self.node = number;
-  self.address = options.listen;
+  self.address = AdvertisedAddress(options);
   self.zone = options.zone;
   self.datacentre = options.datacentre;
   self.weight = options.weight.value_or(1);
@@ -220,14 +205,15 @@ bool HasNeverGrown(const node::OpenedStore& opened) {
 Result<bool> JoinsAnotherCluster(const NodeServiceOptions& options, const Security& security,
                                  env::Env env, const node::OpenedStore& opened) {
   const bool names_known_node = std::ranges::any_of(options.join, [&](const NodeAddress& seed) {
-    return seed.address == options.listen ||
+    return seed.address == AdvertisedAddress(options) ||
            std::ranges::any_of(opened.addresses,
                                [&](const auto& known) { return known.second == seed.address; });
   });
   const bool is_alone = HasNeverGrown(opened);
   ConnectionOptions seeds = ToSeeds(options, security);
-  std::erase_if(seeds.peers,
-                [&](const NodeAddress& seed) { return seed.address == options.listen; });
+  std::erase_if(seeds.peers, [&](const NodeAddress& seed) {
+    return seed.address == AdvertisedAddress(options);
+  });
   if (seeds.peers.empty() || (names_known_node && !is_alone)) {
     return false;
   }
@@ -283,7 +269,7 @@ Result<StartPlan> PlanOfLateJoin(const NodeServiceOptions& options, const Securi
 // Turns a standalone store into the first node of a new cluster.
 Result<StartPlan> PlanOfConversion(const NodeServiceOptions& options, const Security& security,
                                    env::Env env, node::OpenedStore* opened) {
-  KVFS_ASSIGN_OR_RETURN(const env::NodeId given, NumberOf(options, security));
+  KVFS_ASSIGN_OR_RETURN(const env::NodeId given, NodeIdOf(options, security));
   if (given != 0) {
     opened->identity->node_id = given;
   }
@@ -301,7 +287,7 @@ Result<StartPlan> PlanAlone(const NodeServiceOptions& options, const Security& s
     if (joins) {
       return PlanOfJoin(options, security, env);
     }
-    KVFS_ASSIGN_OR_RETURN(const env::NodeId number, NumberOf(options, security));
+    KVFS_ASSIGN_OR_RETURN(const env::NodeId number, NodeIdOf(options, security));
     return PlanOfFounder(options, number == 0 ? 1 : number);
   }
   if (!opened->identity->in_cluster) {
@@ -321,6 +307,35 @@ Result<StartPlan> PlanAlone(const NodeServiceOptions& options, const Security& s
 }
 
 }  // namespace
+
+std::string AdvertisedAddress(const NodeServiceOptions& options) {
+  if (!options.advertise.empty() || !transport::IsWildcard(options.listen)) {
+    return options.advertise.empty() ? options.listen : options.advertise;
+  }
+  const std::string port = transport::PortOf(options.listen);
+  for (const std::string& address : transport::OwnAddresses(port)) {
+    if (options.listen.starts_with('[') || !address.starts_with('[')) {
+      return address;
+    }
+  }
+  return transport::HostName() + ":" + port;  // there is no network
+}
+
+// The node's own, where nobody gave it one: with keys the list says whose they are.
+Result<env::NodeId> NodeIdOf(const NodeServiceOptions& options, const Security& security) {
+  if (options.node != 0 || security.keys == nullptr) {
+    return options.node;
+  }
+  const auto own = std::find_if(
+      security.nodes.begin(), security.nodes.end(),
+      [&security](const auto& node) { return node.second == security.keys->public_key; });
+  if (own == security.nodes.end()) {
+    return Status::InvalidArgument(
+        options.allow_file + " does not list the key in " + options.key_file +
+        " for any node; add a line 'NODE KEY' with an unused node id and the public key");
+  }
+  return own->first;
+}
 
 bool MayChangeStore(const NodeServiceOptions& options, const node::OpenedStore& opened) {
   return !opened.layouts.has_value() || (!options.join.empty() && HasNeverGrown(opened));

@@ -23,6 +23,11 @@ struct StartPlan {
   std::map<std::string, env::NodeId> seeds;  // addresses to ask for others; node 0: not known
 };
 
+// Returns the address that a node without --members tells the others at this moment.
+std::string AdvertisedAddress(const NodeServiceOptions& options);
+// Returns the node's id according to the options or its key; 0 if neither gives one.
+Result<env::NodeId> NodeIdOf(const NodeServiceOptions& options, const Security& security);
+
 // Whether PlanStart may convert or erase the store, or the start give it an identity.
 bool MayChangeStore(const NodeServiceOptions& options, const node::OpenedStore& opened);
 

@@ -14,13 +14,13 @@ Task<ops::AdminResponse> JournalAdmin::Handle(ops::AdminRequest request) {
     if (!committed.ok()) {
       co_return ops::ErrorResponse(FromErrno(committed).Annotate("cannot write buffered data"));
     }
-    const Status synced = co_await journal_->Sync();
+    const Status synced = co_await node_->journal()->Sync();
     if (!synced.ok()) {
       co_return ops::ErrorResponse(synced);
     }
   }
   ops::AdminResponse response;
-  *response.mutable_journal() = ops::DescribeJournal(*journal_);
+  *response.mutable_journal() = ops::DescribeJournal(node_);
   co_return response;
 }
 

@@ -3,14 +3,14 @@
 #pragma once
 
 #include "fs/vfs/core/vfs.h"
-#include "kvcore/journal/replicator.h"
+#include "kvcore/node/cluster_node.h"
 #include "kvcore/ops/admin_service.h"
 
 namespace kvfs::tools {
 
 class JournalAdmin final : public ops::AdminHandler {
  public:
-  JournalAdmin(journal::Replicator* journal, fs::Vfs* vfs) : journal_(journal), vfs_(vfs) {}
+  JournalAdmin(node::ClusterNode* node, fs::Vfs* vfs) : node_(node), vfs_(vfs) {}
 
   // Replaces the node's handler, which must be registered.
   void RegisterWith(ops::AdminService* service) {
@@ -19,7 +19,7 @@ class JournalAdmin final : public ops::AdminHandler {
   Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
 
  private:
-  journal::Replicator* const journal_;
+  node::ClusterNode* const node_;
   fs::Vfs* const vfs_;
 };
 

@@ -12,6 +12,7 @@
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
+#include "tools/mount/settings.h"
 
 namespace kvfs::tools {
 namespace {
@@ -150,11 +151,11 @@ Result<MountPlaces> PrepareMount(const std::string& mountpoint, const MountOptio
   KVFS_ASSIGN_OR_RETURN(places.mountpoint, ResolvedPath(places.mountpoint));
   KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(places.mountpoint));
   std::string data = options.data;
-  if (data.empty()) {
+  if (data.empty() && options.peers.empty()) {
+    KVFS_ASSIGN_OR_RETURN(data, RecallDataDirectory(places.mountpoint));
+  } else if (data.empty()) {
     KVFS_ASSIGN_OR_RETURN(data, DefaultDataDirectory(geteuid()));
-    if (!options.peers.empty()) {
-      data += "-mounts/" + EscapedPath(places.mountpoint);
-    }
+    data += "-mounts/" + EscapedPath(places.mountpoint);
   }
   KVFS_ASSIGN_OR_RETURN(places.data_directory, ResolvedPath(data));
   KVFS_RETURN_IF_ERROR(CheckApart(places));

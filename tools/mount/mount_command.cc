@@ -1,6 +1,7 @@
 #include "tools/mount/mount_command.h"
 
 #include <signal.h>
+#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include <utility>
@@ -13,6 +14,7 @@
 #include "tools/mount/mount_service.h"
 #include "tools/mount/own_node.h"
 #include "tools/mount/restart_policy.h"
+#include "tools/mount/settings.h"
 
 namespace kvfs::tools {
 namespace {
@@ -29,12 +31,66 @@ void PrepareProcess() {
   [[maybe_unused]] int result = chdir("/");  // keeps nothing busy
 }
 
+// Adds the remembered settings and checks the result.
+Status SettleOptions(const MountPlaces& places, MountOptions* options) {
+  KVFS_RETURN_IF_ERROR(ApplySettings(places.data_directory, options));
+  if (!options->is_shared() &&
+      !(options->cluster.empty() && options->key_file.empty() && options->allow_file.empty())) {
+    return Status::InvalidArgument(
+        "--cluster, --key and --allow apply only to a cluster; add --peers or --listen");
+  }
+  if (options->is_shared()) {
+    if (options->cluster.empty()) {
+      options->cluster = kDefaultCluster;
+    }
+    KVFS_RETURN_IF_ERROR(ClusterIdOf(options->cluster).status());
+    // Read anew by the daemon, which has another working directory; what is wrong is said here.
+    KVFS_RETURN_IF_ERROR(LoadSecurity(options->key_file, options->allow_file).status());
+  }
+  if (!options->key_file.empty()) {
+    KVFS_ASSIGN_OR_RETURN(options->key_file, CanonicalPath(options->key_file));
+    KVFS_ASSIGN_OR_RETURN(options->allow_file, CanonicalPath(options->allow_file));
+  }
+  KVFS_RETURN_IF_ERROR(CheckMountOptions(*options));
+  return options->listen.empty() ? Status::Ok()
+                                 : CheckNodeServiceOptions(OwnNodeOptions(places, *options));
+}
+
+// Returns the options of a standalone mount, as `kvfs invite` may have changed them since.
+MountOptions AfterInvitation(const MountPlaces& places, const MountOptions& options) {
+  MountOptions invited = options;
+  invited.fuse.writeback = false;
+  invited.fuse.cache_readdir = false;
+  const bool is_invited =
+      !options.is_shared() && SettleOptions(places, &invited).ok() && invited.is_shared();
+  return is_invited ? invited : options;
+}
+
+// Serves until the end, and mounts again when `kvfs invite` asks for that.
+Status RunService(std::unique_ptr<MountService> service, const MountPlaces& places,
+                  const MountOptions& options, const MountService::Circumstances& circumstances) {
+  for (bool is_standalone = !options.is_shared();;) {
+    Status status = service->Run();
+    if (!status.ok() || !is_standalone || !IsRemountRequested(places.data_directory)) {
+      return status;
+    }
+    service.reset();
+    const MountOptions invited = AfterInvitation(places, options);
+    auto started = MountService::Start(places, invited, circumstances);
+    is_standalone = !started.ok() || !invited.is_shared();
+    if (!started.ok()) {
+      spdlog::error("cannot listen for other machines: {}", started.status().message());
+      started = MountService::Start(places, options, circumstances);
+    }
+    KVFS_ASSIGN_OR_RETURN(service, std::move(started));
+  }
+}
+
 Status ServeInForeground(const MountPlaces& places, const MountOptions& options) {
   PrepareProcess();
   LogToStderr(options.log_format);
-  KVFS_ASSIGN_OR_RETURN(auto service,
-                        MountService::Start(places, options, MountService::Circumstances{}));
-  return service->Run();
+  KVFS_ASSIGN_OR_RETURN(auto service, MountService::Start(places, options, {}));
+  return RunService(std::move(service), places, options, {});
 }
 
 Result<std::unique_ptr<MountService>> StartService(const MountPlaces& places,
@@ -46,9 +102,10 @@ Result<std::unique_ptr<MountService>> StartService(const MountPlaces& places,
                              MountService::Circumstances{.log_to_file = true, .again = again});
 }
 
-int ServeInBackground(const MountPlaces& places, const MountOptions& options,
-                      const std::string& log, ReadyReport* report, bool again) {
+int ServeInBackground(const MountPlaces& places, const MountOptions& given, const std::string& log,
+                      ReadyReport* report, bool again) {
   PrepareProcess();
+  const MountOptions options = AfterInvitation(places, given);
   auto service = StartService(places, options, again);
   if (!service.ok()) {
     report->Failed(service.error().message());
@@ -58,7 +115,7 @@ int ServeInBackground(const MountPlaces& places, const MountOptions& options,
     return MayHeal(service.error().code()) ? kExitFailed : kServerCannotHeal;
   }
   report->Ready();
-  const Status status = (*service)->Run();
+  const Status status = RunService(std::move(*service), places, options, {.log_to_file = true});
   return status.ok()                           ? kExitOk
          : status.code() == Code::kUnavailable ? kServerStartAgain
                                                : kExitFailed;
@@ -68,10 +125,8 @@ int ServeInBackground(const MountPlaces& places, const MountOptions& options,
 
 Status Mount(const std::string& mountpoint, const MountOptions& options, bool foreground) {
   KVFS_ASSIGN_OR_RETURN(MountPlaces places, PrepareMount(mountpoint, options));
-  if (!options.listen.empty()) {
-    KVFS_RETURN_IF_ERROR(CheckNodeServiceOptions(OwnNodeOptions(places, options)));
-  }
   MountOptions settled = options;
+  KVFS_RETURN_IF_ERROR(SettleOptions(places, &settled));
   settled.data = places.data_directory;
   settled.supervised = !foreground;
   // Here, where a command may ask the user; a daemon that is started again has the key from us.

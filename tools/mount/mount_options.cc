@@ -115,8 +115,8 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     return value.empty() ? Status::InvalidArgument("'" + std::string(word) + "' needs a value")
                          : Status::Ok();
   }
-  if (key == "listen") {
-    options->listen = value;
+  if (key == "listen" || key == "advertise") {
+    (key == "listen" ? options->listen : options->advertise) = value;
     return CheckAddress(value);
   }
   if (key == "join") {  // once for each, as a comma ends the word
@@ -307,6 +307,9 @@ Status CheckMountOptions(const MountOptions& options) {
   }
   if (options.listen.empty() && options.node_id != 0) {
     return Status::InvalidArgument("--node-id (node_id=) needs --listen HOST:PORT");
+  }
+  if (options.listen.empty() && !options.advertise.empty()) {
+    return Status::InvalidArgument("--advertise (advertise=) needs --listen HOST:PORT");
   }
   if (options.local_first && (options.listen.empty() || options.staged)) {
     return Status::InvalidArgument(

@@ -23,6 +23,7 @@ struct MountOptions {
   std::string data;                // empty: the default directory
   std::vector<NodeAddress> peers;  // of a cluster that this machine is no node of
   std::string listen;              // HOST:PORT; empty: this machine is no node of a cluster
+  std::string advertise;           // with listen: see NodeServiceOptions
   std::vector<NodeAddress> join;   // with listen: nodes of the cluster that there is
   uint64_t node_id = 0;            // with listen; 0: the store's, or a new one
   bool staged = false;             // with join: somebody else says when it keeps data

@@ -160,6 +160,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
     shown.emplace_back(name, list);
   }
   shown.emplace_back("listen", options.listen);
+  shown.emplace_back("advertise", options.advertise);
   shown.emplace_back("local_first", options.local_first ? "true" : "false");
   if (options.local_first) {
     shown.emplace_back("fsync", options.sync_majority ? "majority" : "disk");
@@ -209,7 +210,7 @@ class MountServiceImpl final : public MountService {
       own.slow_log = &slow_log_;
       KVFS_ASSIGN_OR_RETURN(own_node_, OpenStoreOf(places_, circumstances_.again,
                                                    [&] { return NodeService::Start(own); }));
-      peers.push_back({own_node_->node(), own_node_->listen_address()});
+      peers.push_back({own_node_->node(), own_node_->local_address()});
     }
     if (!options_.is_shared()) {
       KVFS_ASSIGN_OR_RETURN(
@@ -370,7 +371,7 @@ class MountServiceImpl final : public MountService {
       own_node_->RegisterWith(&admin_);
     }
     if (local_first_ != nullptr) {
-      journal_admin_.emplace(own_node_->cluster_node()->journal(), vfs_.get());
+      journal_admin_.emplace(own_node_->cluster_node(), vfs_.get());
       journal_admin_->RegisterWith(&admin_);
     }
     filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),

@@ -10,6 +10,7 @@ NodeServiceOptions OwnNodeOptions(const MountPlaces& places, const MountOptions&
   node.data = places.data_directory;
   node.node = options.node_id;
   node.listen = options.listen;
+  node.advertise = options.advertise;
   node.join = options.join;
   node.takes_part = !options.staged;
   node.key_file = options.key_file;

@@ -108,14 +108,7 @@ Status CheckCleanEnd(const MountEntry& mount, const RunRecord& before) {
 
 Status UmountGently(const MountEntry& mount, const std::optional<RunRecord>& record,
                     const UmountOptions& options) {
-  FlushPages(mount.mountpoint);
-  // The daemon itself uses the mount for a moment when it follows a moved directory.
-  Status unmounted;
-  (void)WaitUntil(300, [&] {
-    unmounted = UnmountOnce(mount.mountpoint);
-    return unmounted.code() != Code::kBusy;
-  });
-  KVFS_RETURN_IF_ERROR(unmounted);
+  KVFS_RETURN_IF_ERROR(Detach(mount.mountpoint));
   if (!record.has_value()) {
     return Status::Ok();  // the daemon was dead, or belongs to somebody else
   }
@@ -220,6 +213,22 @@ std::string DataDirectoryOf(const MountEntry& mount) {
 }
 
 }  // namespace
+
+Status Detach(const std::string& mountpoint) {
+  FlushPages(mountpoint);
+  // The daemon itself uses the mount for a moment when it follows a moved directory.
+  Status unmounted;
+  (void)WaitUntil(300, [&] {
+    unmounted = UnmountOnce(mountpoint);
+    return unmounted.code() != Code::kBusy;
+  });
+  return unmounted;
+}
+
+bool IsMounted(const std::string& mountpoint) {
+  const auto mount = MountAt(ReadMounts(), mountpoint);
+  return mount.has_value() && mount->is_kvfs();
+}
 
 Status Umount(const std::string& mountpoint, const UmountOptions& options) {
   KVFS_ASSIGN_OR_RETURN(std::string path, CanonicalPath(mountpoint));

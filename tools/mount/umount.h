@@ -16,6 +16,10 @@ struct UmountOptions {
   int64_t force_deadline_millis = 10'000;
 };
 
+// Unmounts without waiting for the daemon. Fails like Umount().
+Status Detach(const std::string& mountpoint);
+bool IsMounted(const std::string& mountpoint);
+
 // kBusy names the processes that use the mount.
 Status Umount(const std::string& mountpoint, const UmountOptions& options);
 

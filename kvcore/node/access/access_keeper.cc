@@ -75,7 +75,19 @@ Task<void> AccessKeeper::Close() {
 
 std::vector<Grant> AccessKeeper::Allowed() const {
   const std::lock_guard lock(mutex_);
-  return list_.Allowed();
+  std::vector<Grant> allowed = list_.Allowed();
+  std::erase_if(allowed, [](const Grant& grant) { return grant.is_guest; });
+  return allowed;
+}
+
+std::map<env::NodeId, std::string> AccessKeeper::NodeNames() const {
+  std::map<env::NodeId, std::string> names;
+  for (const Grant& grant : Allowed()) {
+    if (grant.role == Role::kNode) {
+      names[grant.node] = grant.name;
+    }
+  }
+  return names;
 }
 
 void AccessKeeper::Publish(const AccessList& list) {
@@ -227,6 +239,11 @@ Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method) 
         "the client's key is no longer allowed; add it again with `kvfs-admin keys add`");
   }
   const Grant& grant = client->second;
+  if (grant.is_guest) {
+    return method == Method::kRedeem
+               ? Result<replication::Realm>(grant.realm)
+               : Refuse(grant, Status::InvalidArgument("a token only allows `kvfs join`"));
+  }
   if (grant.is_read_only && Changes(method)) {
     return Refuse(grant,
                   Status::ReadOnly("the client's key is read-only; use a key with write access"));

@@ -52,7 +52,9 @@ class AccessKeeper {
   void Start() { tasks_.Start(Compare()); }
   Task<void> Close();
 
-  std::vector<Grant> Allowed() const;
+  std::vector<Grant> Allowed() const;  // without guests
+  // Has an entry for each node with a key; the name may be empty.
+  std::map<env::NodeId, std::string> NodeNames() const;
   // Durable here, in force, and told to the others when it is done: those that did not answer, who
   // learn of it when they do.
   Task<Result<std::vector<env::NodeId>>> Add(Grant grant);

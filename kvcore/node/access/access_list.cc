@@ -41,6 +41,16 @@ bool IsSound(const Grant& grant) {
 
 }  // namespace
 
+bool IsMachineName(std::string_view name) {
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  const auto is_allowed = [&](char c) {
+    return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '.' ||
+           c == '-' || c == '_';
+  };
+  return name.size() <= AccessList::kMaxNameBytes && std::ranges::all_of(name, is_allowed) &&
+         !std::ranges::all_of(name, is_digit);
+}
+
 AccessList::AccessList(const std::vector<Grant>& own) {
   for (const Grant& grant : own) {
     own_[grant.key] = grant;

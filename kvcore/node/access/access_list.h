@@ -38,11 +38,16 @@ struct Grant {
   bool is_read_only = false;  // of a kClient: changes nothing
   replication::Realm realm;   // of a kClient: what it is limited to
   bool is_removed = false;
+  bool is_guest = false;  // of a kClient that is never shared: it may only present an invitation
   // Of the change, in milliseconds of some clock or later than all that were known; 0: of a file.
   uint64_t stamp = 0;
 
   bool operator==(const Grant&) const = default;
 };
+
+// Whether `name` has 1 to 64 letters, digits, dots, dashes or underscores, and is not a number,
+// which would mean a node id.
+bool IsMachineName(std::string_view name);
 
 class AccessList {
  public:

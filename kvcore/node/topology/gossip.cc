@@ -209,6 +209,17 @@ Task<void> Gossip::Run() {
   }
 }
 
+void Gossip::Move(std::string address) {
+  bool start = false;
+  {
+    const std::lock_guard lock(mutex_);
+    start = Add(membership_.Move(std::move(address)));
+  }
+  if (start) {
+    tasks_.Start(Deliver());
+  }
+}
+
 void Gossip::Leave() {
   bool start = false;
   {

@@ -43,6 +43,8 @@ class Gossip {
   Gossip& operator=(const Gossip&) = delete;
 
   void Start();
+  // Announces that this node is reached at `address`, if that is new.
+  void Move(std::string address);
   // Tells some members that this node goes, so that they need not find out.
   void Leave();
   // No message may come any more. Returns when nothing runs.

@@ -120,6 +120,25 @@ Task<Status> LayoutKeeper::Propose(std::shared_ptr<const ring::Layout> next) {
   co_return co_await done.Get();
 }
 
+Task<Status> LayoutKeeper::Impose(std::shared_ptr<const ring::Layout> next) {
+  auto guard = co_await mutex_.Lock();
+  ring::AgreementMessage decided;
+  decided.kind = Kind::kDecided;
+  decided.number = next->id().number;
+  decided.layout = next;
+  Output out = closing_ ? Output() : agreement_.Step(self_, decided);
+  if (!out.persist.has_value()) {
+    co_return Status::Conflict("the layout has changed meanwhile; run the command again");
+  }
+  Status saved = co_await SaveLayouts(std::move(*out.persist), nullptr, parts_.store);
+  KVFS_CO_RETURN_IF_ERROR(AfterSaving(saved));
+  GoOver(ring::RingView(std::move(next)));
+  if (out.proposal.has_value()) {
+    EndProposal(*out.proposal);
+  }
+  co_return Status::Ok();
+}
+
 void LayoutKeeper::Take(env::NodeId from, Bytes body) {
   if (!closing_) {
     tasks_.Start(TakeNow(from, std::move(body)));

@@ -40,6 +40,10 @@ class LayoutKeeper {
   // change is not complete; kUnavailable: no majority of the members answers, and it may be decided
   // later; kInvalidArgument.
   Task<Status> Propose(std::shared_ptr<const ring::Layout> next);
+  // Durably puts `next` in force without a vote or a transition. The caller must know that this
+  // node holds every decided write, and that the other members are gone. kConflict: `next` does not
+  // follow the newest layout.
+  Task<Status> Impose(std::shared_ptr<const ring::Layout> next);
   // A message of the agreement.
   void Take(env::NodeId from, Bytes body);
   // `from` goes by newer layouts.

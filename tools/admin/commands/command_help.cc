@@ -42,6 +42,7 @@ constexpr CommandHelp kHelp[] = {
     {"apply", kMembers, Asks::kCluster, "apply --add 4/zone=rack-2 --set 1/weight=2 --wait"},
     {"join", kMembers, Asks::kCluster, "join 4 5 --wait"},
     {"leave", kMembers, Asks::kCluster, "leave 2 --wait                # then stop node 2"},
+    {"remove", kMembers, Asks::kCluster, "remove laptop                 # also one of only two"},
     {"replace", kMembers, Asks::kCluster, "replace 3=5 --wait            # node 3 may be dead"},
     {"verify", kCare, Asks::kCluster, "verify && echo replicas are in sync"},
     {"wait-converged", kCare, Asks::kCluster,

@@ -40,4 +40,7 @@ std::string ToText(const admin::KvScanResponse& page);
 std::string ClusterText(const admin::StatusResponse& status);
 std::string ToText(const admin::ConflictsResponse& conflicts);
 
+// Returns "node 2 (laptop)", or "node 2" if the name is empty.
+std::string NodeLabel(uint64_t node, const std::string& name);
+
 }  // namespace kvfs::tools

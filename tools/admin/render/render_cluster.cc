@@ -123,11 +123,30 @@ std::string WarningsText(const admin::ClusterStatus& cluster) {
   return out;
 }
 
+// Formats a table with one row for each node, and adds their names if any has one.
+std::string NodeTable(const google::protobuf::RepeatedPtrField<admin::NodeStatus>& nodes,
+                      std::vector<std::string> header, std::vector<std::vector<std::string>> rows) {
+  if (std::ranges::any_of(nodes, [](const auto& node) { return !node.name().empty(); })) {
+    header.insert(header.begin() + 1, "NAME");
+    auto row = rows.begin();
+    for (const auto& node : nodes) {
+      row->insert(row->begin() + 1, Short(node.name(), kShownName));
+      ++row;
+    }
+  }
+  return FormatTable(header, rows);
+}
+
 }  // namespace
+
+std::string NodeLabel(uint64_t node, const std::string& name) {
+  return "node " + std::to_string(node) + (name.empty() ? "" : " (" + Printable(name) + ")");
+}
 
 json NodeJson(const admin::NodeStatus& node) {
   json out = {
       {"node_id", node.node_id()},
+      {"name", node.name()},
       {"code", node.code()},
       {"state", node.state()},
       {"address", node.address()},
@@ -220,7 +239,8 @@ std::string ClusterText(const admin::StatusResponse& status) {
                     answers ? Count(node.unmerged_keys()) : "?"});
   }
   out +=
-      FormatTable({"NODE", "ST", "ADDRESS", "ZONE", "PARTS", "USED", "CAPACITY", "UNMERGED"}, rows);
+      NodeTable(status.nodes(),
+                {"NODE", "ST", "ADDRESS", "ZONE", "PARTS", "USED", "CAPACITY", "UNMERGED"}, rows);
   out += "\n" + StateLegend(status.nodes()) +
          "PARTS = partitions stored, UNMERGED = partition keys written without a quorum\n\n";
   if (cluster.not_whole() == 0) {
@@ -262,7 +282,7 @@ std::string ToText(const admin::MembersResponse& members) {
       row.erase(row.begin() + kDatacentreColumn);
     }
   }
-  return FormatTable(header, rows) + "\n" + StateLegend(members.nodes());
+  return NodeTable(members.nodes(), header, rows) + "\n" + StateLegend(members.nodes());
 }
 
 json ToJson(const admin::ExplainKeyResponse& explain) {

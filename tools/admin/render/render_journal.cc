@@ -4,6 +4,7 @@
 #include <ctime>
 
 #include "kvcore/base/plural.h"
+#include "tools/admin/render/render.h"
 #include "tools/common/cli/size.h"
 
 namespace kvfs::tools {
@@ -23,6 +24,7 @@ nlohmann::json JournalJson(const admin::JournalStatus& journal) {
   nlohmann::json peers = nlohmann::json::array();
   for (const admin::JournalPeer& peer : journal.peers()) {
     peers.push_back({{"node_id", peer.node_id()},
+                     {"name", peer.name()},
                      {"is_reachable", peer.is_reachable()},
                      {"behind_changes", peer.behind_changes()},
                      {"behind_bytes", peer.behind_bytes()},
@@ -34,7 +36,7 @@ nlohmann::json JournalJson(const admin::JournalStatus& journal) {
 }
 
 std::string PeerLagText(const admin::JournalPeer& peer) {
-  std::string text = "node " + std::to_string(peer.node_id()) + ": ";
+  std::string text = NodeLabel(peer.node_id(), peer.name()) + ": ";
   text += peer.is_reachable() ? "" : "unreachable; ";
   if (peer.behind_changes() == 0) {
     text += "up to date";

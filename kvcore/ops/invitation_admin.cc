@@ -1,0 +1,214 @@
+#include "kvcore/ops/invitation_admin.h"
+
+#include <algorithm>
+
+#include "kvcore/base/coding.h"
+#include "kvcore/base/hash.h"
+#include "kvcore/model/ping.h"
+#include "kvcore/model/pk_items.h"
+#include "kvcore/model/store_items.h"
+
+namespace kvfs::ops {
+namespace {
+
+using node::Grant;
+using node::pb::IssuedInvitation;
+
+constexpr uint32_t kMaxLifetimeSeconds = 30 * 86'400;
+// Until then a refusal can say that the invitation was used or has expired.
+constexpr int64_t kKeepExpiredMillis = int64_t{30} * 86'400'000;
+constexpr int64_t kInviterPingMicros = 2'000'000;
+constexpr size_t kMaxNameStem = 58;  // leaves room for a suffix
+
+Bytes InvitationPrefix() { return replication::NodeLocalKey("invitation/"); }
+// A copy of the store must not be enough to use the invitation.
+Bytes InvitationKey(ByteView code) { return InvitationPrefix() + ToHex(AsBytes(Sha256(code))); }
+
+Status EraseOldInvitations(replication::LocalStore* store, int64_t now_millis) {
+  const Bytes prefix = InvitationPrefix();
+  std::vector<replication::StoreWrite> writes;
+  const auto rows = store->Scan(prefix, replication::PrefixEnd(prefix));
+  for (; rows->Valid(); rows->Next()) {
+    IssuedInvitation issued;
+    if (!issued.ParseFromString(Bytes(rows->value())) ||
+        issued.expires_millis() < now_millis - kKeepExpiredMillis) {
+      writes.push_back(replication::WriteOf(Bytes(rows->key()), std::nullopt));
+    }
+  }
+  KVFS_RETURN_IF_ERROR(rows->status());
+  return store->Apply(std::move(writes), {}).status();
+}
+
+Task<std::set<env::NodeId>> ReachableAmong(replication::Peers* peers, std::set<env::NodeId> nodes) {
+  std::vector<std::pair<env::NodeId, Task<Status>>> pings;
+  pings.reserve(nodes.size());
+  for (const env::NodeId node : nodes) {
+    pings.emplace_back(node, replication::Ping(peers, node, kInviterPingMicros));
+  }
+  for (auto& [node, ping] : pings) {
+    const Status answered = co_await ping;
+    if (!answered.ok()) {
+      nodes.erase(node);
+    }
+  }
+  co_return nodes;
+}
+
+std::string UnusedName(const std::string& wanted, const std::vector<Grant>& allowed) {
+  std::string name = wanted;
+  for (int number = 2; std::ranges::count(allowed, name, &Grant::name) > 0; ++number) {
+    name = wanted.substr(0, kMaxNameStem) + "-" + std::to_string(number);
+  }
+  return name;
+}
+
+Status CheckUsable(const IssuedInvitation& issued, const Bytes& key, int64_t now_millis) {
+  if (!issued.used_by().empty() && issued.used_by() != key) {
+    return Status::AlreadyExists("the token was already used by " + issued.name());
+  }
+  if (now_millis >= issued.expires_millis()) {
+    return Status::InvalidArgument("the token has expired");
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+Task<AdminResponse> InvitationAdmin::Handle(AdminRequest request) {
+  const auto invitation = co_await Issue(request.invite().lifetime_seconds());
+  if (!invitation.ok()) {
+    co_return ErrorResponse(invitation.status());
+  }
+  AdminResponse response;
+  *response.mutable_invite() = *invitation;
+  co_return response;
+}
+
+Task<Result<admin::Invitation>> InvitationAdmin::Issue(uint32_t lifetime_seconds) {
+  if (node_->access() == nullptr) {
+    co_return Status::InvalidArgument(
+        "this cluster does not use keys, so it needs no invitation; add a machine with `kvfs mount "
+        "--listen HOST:PORT --join HOST:PORT --insecure`");
+  }
+  if (lifetime_seconds < 1 || lifetime_seconds > kMaxLifetimeSeconds) {
+    co_return Status::InvalidArgument("an invitation can last from 1 second to 30 days");
+  }
+  admin::Invitation invitation = parts_.describe_node();
+  invitation.set_node_id(node_->self());
+  PutFixed64(invitation.mutable_code(), node_->env().random->Next());
+  PutFixed64(invitation.mutable_code(), node_->env().random->Next());
+  KVFS_CO_RETURN_IF_ERROR(EraseOldInvitations(node_->store(), NowMillis()));
+  IssuedInvitation issued;
+  issued.set_expires_millis(NowMillis() + int64_t{lifetime_seconds} * 1000);
+  const Status saved = co_await Save(InvitationKey(invitation.code()), &issued);
+  KVFS_CO_RETURN_IF_ERROR(saved);
+  co_return invitation;
+}
+
+Task<Status> InvitationAdmin::Save(Bytes key, const IssuedInvitation* invitation) {
+  std::vector<replication::StoreWrite> writes(
+      1, replication::WriteOf(std::move(key), invitation->SerializeAsString()));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto position,
+                           node_->store()->Apply(std::move(writes), {.will_sync = true}));
+  co_return co_await node_->store()->Sync(position);
+}
+
+Task<Result<Grant>> InvitationAdmin::Place(Grant grant) {
+  const std::vector<Grant> allowed = node_->access()->Allowed();
+  const auto layouts = node_->layouts();
+  const auto namesake = std::ranges::find_if(
+      allowed, [&](const Grant& other) { return other.node != 0 && other.name == grant.name; });
+  const env::NodeId former = namesake == allowed.end() ? 0 : namesake->node;
+  std::set<env::NodeId> nodes;
+  for (const ring::Member& member : layouts->newest().members()) {
+    nodes.insert(member.node);
+  }
+  const std::set<env::NodeId> members = nodes;
+  if (former != 0) {
+    nodes.insert(former);
+  }
+  const std::set<env::NodeId> reachable = co_await ReachableAmong(node_->peers(), nodes);
+  const auto votes = std::ranges::count_if(
+      members, [&](env::NodeId member) { return reachable.contains(member); });
+  const bool has_majority = static_cast<size_t>(votes) > members.size() / 2;
+  // Two machines may share a default host name, and one may merely be asleep. So a member is taken
+  // for lost only where there is no other way to join.
+  if (former != 0 && !reachable.contains(former) && (!has_majority || !members.contains(former))) {
+    grant.node = former;
+    co_return grant;
+  }
+  if (!has_majority) {
+    co_return Status::Unavailable(
+        "adding a machine needs more than half of the present ones, but only " +
+        std::to_string(votes) + " of " + std::to_string(members.size()) +
+        " are reachable; start the others, or remove a lost one with `kvfs-admin remove`");
+  }
+  env::NodeId highest = *members.rbegin();
+  for (const Grant& other : allowed) {
+    highest = std::max(highest, other.node);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(grant.node, co_await parts_.allocate_node(highest));
+  grant.name = UnusedName(grant.name, allowed);
+  co_return grant;
+}
+
+Task<Status> InvitationAdmin::Allow(Grant grant) {
+  node::AccessKeeper* const access = node_->access();
+  const std::vector<Grant> allowed = access->Allowed();
+  const auto holder = std::ranges::find(allowed, grant.node, &Grant::node);
+  if (holder != allowed.end() && holder->key == grant.key) {
+    co_return Status::Ok();
+  }
+  if (holder != allowed.end()) {
+    const auto removed = co_await access->Remove(holder->key);
+    KVFS_CO_RETURN_IF_ERROR(removed.status());
+  }
+  co_return (co_await access->Add(std::move(grant))).status();
+}
+
+Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
+  admin::RedeemRequest request;
+  Grant grant;
+  if (!request.ParseFromString(body) || request.public_key().size() != grant.key.size() ||
+      !node::IsMachineName(request.name()) || node_->access() == nullptr) {
+    co_return Status::InvalidArgument("malformed request to join");
+  }
+  const auto guard = co_await redeeming_.Lock();
+  const Bytes key = InvitationKey(request.code());
+  KVFS_CO_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(node_->store()).Read(key));
+  IssuedInvitation issued;
+  if (!stored.has_value() || !issued.ParseFromString(*stored)) {
+    co_return Status::NotFound("the inviting machine does not know the token");
+  }
+  KVFS_CO_RETURN_IF_ERROR(CheckUsable(issued, request.public_key(), NowMillis()));
+  // Its first use is its only one: a key that was removed since must not come back.
+  if (issued.used_by().empty()) {
+    std::ranges::copy(request.public_key(), grant.key.begin());
+    grant.role = node::Role::kNode;
+    grant.name = request.name();
+    KVFS_CO_ASSIGN_OR_RETURN(grant, co_await Place(grant));
+    issued.set_used_by(request.public_key());
+    issued.set_name(grant.name);
+    issued.set_has_replaced(node_->layouts()->newest().FindMember(grant.node) != nullptr);
+    Status status = co_await Save(key, &issued);
+    KVFS_CO_RETURN_IF_ERROR(status);
+    status = co_await Allow(grant);
+    KVFS_CO_RETURN_IF_ERROR(status);
+  }
+  admin::RedeemResponse response;
+  response.set_has_replaced(issued.has_replaced());
+  for (const Grant& other : node_->access()->Allowed()) {
+    if (other.node != 0) {
+      admin::Key* const listed = response.add_nodes();
+      listed->set_public_key(Bytes(AsBytes(other.key)));
+      listed->set_node_id(other.node);
+      listed->set_name(other.name);
+    }
+  }
+  if (std::ranges::count(response.nodes(), request.public_key(), &admin::Key::public_key) == 0) {
+    co_return Status::AlreadyExists("the token was already used by " + issued.name());
+  }
+  co_return response.SerializeAsString();
+}
+
+}  // namespace kvfs::ops

@@ -1,0 +1,48 @@
+// InvitationAdmin: issues invitations to the cluster, and gives the machine that presents one a
+// node id and a place in the list of keys (doc/design/joining.md). An invitation is stored only on
+// the node that issued it, which is why it can work only once.
+//
+// Borrows its parts. Thread-safe.
+#pragma once
+
+#include <functional>
+
+#include "kvcore/node/cluster_node.h"
+#include "kvcore/ops/admin_service.h"
+#include "kvcore/proto/node.pb.h"
+
+namespace kvfs::ops {
+
+class InvitationAdmin final : public AdminHandler {
+ public:
+  struct Parts {
+    node::ClusterNode* node = nullptr;
+    // Returns an invitation with the keys and addresses that lead to this node.
+    std::function<admin::Invitation()> describe_node;
+    // Returns a node id above the given one that was never used. Needs a majority.
+    std::function<Task<Result<uint64_t>>(uint64_t)> allocate_node;
+  };
+
+  explicit InvitationAdmin(Parts parts)
+      : parts_(std::move(parts)), node_(parts_.node), redeeming_(node_->env().scheduler) {}
+
+  void RegisterWith(AdminService* service) { service->Register(AdminCommand::kInvite, this); }
+  Task<AdminResponse> Handle(AdminRequest request) override;
+
+  // Answers a RedeemRequest. Repeating one with the same key gives the same result.
+  Task<Result<Bytes>> Redeem(Bytes body);
+
+ private:
+  Task<Result<admin::Invitation>> Issue(uint32_t lifetime_seconds);
+  // Chooses the node id and name of the new machine. Changes no key.
+  Task<Result<node::Grant>> Place(node::Grant grant);
+  Task<Status> Allow(node::Grant grant);
+  Task<Status> Save(Bytes key, const node::pb::IssuedInvitation* invitation);
+  int64_t NowMillis() const { return node_->env().clock->WallNanos() / 1'000'000; }
+
+  const Parts parts_;
+  node::ClusterNode* const node_;
+  env::AsyncMutex redeeming_;
+};
+
+}  // namespace kvfs::ops

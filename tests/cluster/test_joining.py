@@ -1,0 +1,256 @@
+"""`kvfs invite`, `kvfs join` and `kvfs-admin remove`, on machines that move, sleep and sit behind NAT."""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import subprocess
+import time
+import unittest
+
+import cluster_harness
+import harness
+import network
+from cluster_harness import binary, read, wait_for, write
+
+NAMES = {1: "desktop", 2: "laptop", 3: "tablet"}
+
+
+def content(path):
+    try:
+        return read(path)
+    except FileNotFoundError:
+        return None
+
+
+class Household(unittest.TestCase):
+    """Machines in network namespaces, each with a home directory. Only machine 1 has a mount."""
+
+    count = 2
+
+    def setUp(self):
+        self.network = network.Network(self.count)
+        self.addCleanup(self.network.close)
+        self.base = cluster_harness.make_base()
+        self.addCleanup(harness.tear_down, self.base)
+        self.addCleanup(self.forget_data_directories)
+        for machine in self.network.machines:
+            os.makedirs(self.home(machine))
+        os.mkdir(self.path(1))
+        self.kvfs(1, "mount", "--data", self.data(1), self.path(1))
+
+    def forget_data_directories(self):
+        links = "/var/lib/kvfs-mounts"
+        for name in os.listdir(links) if os.path.isdir(links) else ():
+            with contextlib.suppress(OSError):
+                if os.readlink(os.path.join(links, name)).startswith(self.base):
+                    os.unlink(os.path.join(links, name))
+
+    def home(self, machine):
+        return os.path.join(self.base, NAMES[machine])
+
+    def data(self, machine):
+        return os.path.join(self.home(machine), "data")
+
+    def path(self, machine, *names):
+        return os.path.join(self.home(machine), "kvfs", *names)
+
+    def call(self, machine, program, *words, code=0, **options):
+        done = subprocess.run([*self.network.on(machine), "unshare", "--uts", "sh", "-c",
+                               'hostname "$0" && exec "$@"', NAMES[machine], binary(program), *words],
+                              capture_output=True, text=True, timeout=120, check=False, **options)
+        if code is not None:
+            self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done
+
+    def kvfs(self, machine, *words, **options):
+        return self.call(machine, "kvfs", *words, **options)
+
+    def admin(self, machine, *words, **options):
+        return self.call(machine, "kvfs-admin", *words, "--data", self.data(machine), **options)
+
+    def invite(self, *words):
+        return self.kvfs(1, "invite", self.path(1), *words).stdout
+
+    def join(self, machine, token, *words, **options):
+        return self.kvfs(machine, "join", token, self.path(machine), "--data", self.data(machine), *words,
+                         **options)
+
+    def nodes(self, machine):
+        nodes = json.loads(self.admin(machine, "members", "--json").stdout)["nodes"]
+        return {node["name"]: node for node in nodes}
+
+    def assert_syncs(self, source, target, seconds=20):
+        name = f"from-{source}-at-{time.monotonic()}"
+        write(self.path(source, name), name)
+        wait_for(f"machine {target} to get the file", lambda: content(self.path(target, name)) == name,
+                 seconds)
+
+    def lose(self, machine):
+        self.kvfs(machine, "umount", self.path(machine))
+
+
+class Joining(Household):
+    def test_two_commands_and_then_plain_mounts(self):
+        write(self.path(1, "old"), "from standalone days")
+        token = self.invite()
+        self.assertRegex(token, r"\Akvfs1_[-\w]+\n\Z")
+        joined = self.join(2, token)
+        self.assertIn("joined as laptop", joined.stdout)
+        self.assertIn("works offline", joined.stdout)
+        self.assert_syncs(2, 1)
+        self.assertIn("node 2 (laptop): up to date", self.kvfs(1, "sync", self.path(1)).stdout)
+        self.assertRegex(self.admin(2, "status").stdout, r"1 +desktop +UN")
+        keys = json.loads(self.admin(1, "keys", "list", "--json").stdout)["keys"]
+        self.assertEqual([key["name"] for key in keys], ["desktop", "laptop"])
+
+        for machine in (1, 2):
+            self.kvfs(machine, "umount", self.path(machine))
+        self.kvfs(2, "mount", self.path(2))
+        self.assertEqual(read(self.path(2, "old")), "from standalone days")
+        write(self.path(2, "alone"), "offline")
+        self.kvfs(1, "mount", self.path(1))
+        wait_for("the offline write", lambda: content(self.path(1, "alone")) == "offline")
+
+    def test_bad_tokens_are_refused_with_the_reason_and_change_nothing(self):
+        used, expiring = self.invite(), self.invite("--expires", "1s")
+        expired_at = time.monotonic() + 1
+        self.kvfs(2, "join", self.path(2), "--data", self.data(2), input=used.replace("\n", "\r\n"))
+        self.lose(2)
+        shutil.rmtree(self.home(2))
+        os.mkdir(self.home(2))
+        time.sleep(max(0, expired_at - time.monotonic()))
+        for token, reason in ((used, "already used by laptop"), (expiring, "has expired"),
+                              (used[:-9], "incomplete or mistyped"), ("10.0.0.1:7101", "not a token")):
+            self.assertIn(reason, self.join(2, token, code=1).stderr)
+            self.assertEqual(os.listdir(self.home(2)), [])
+
+    def test_a_mistake_on_the_new_machine_leaves_the_token_unused(self):
+        token = self.invite()
+        os.mkdir(self.path(2))
+        write(self.path(2, "mine"), "x")
+        self.assertIn("is not empty", self.join(2, token, code=1).stderr)
+        os.unlink(self.path(2, "mine"))
+        self.assertIn("not a valid machine name", self.join(2, token, "--name", "a b", code=1).stderr)
+        self.assertIn("unknown mount option", self.join(2, token, "-o", "nonsense", code=1).stderr)
+        self.assertIn("joined as work", self.join(2, token, "--name", "work").stdout)
+
+    def test_a_mount_in_use_stays_standalone(self):
+        with open(self.path(1, "open"), "w"):
+            refused = self.kvfs(1, "invite", self.path(1), code=1)
+        self.assertEqual(refused.stdout, "")
+        self.assertIn("is in use", refused.stderr)
+        self.kvfs(1, "umount", self.path(1))
+        self.kvfs(1, "mount", "--data", self.data(1), self.path(1))
+        self.assertIn("standalone", self.admin(1, "members", code=1).stderr)
+
+    def test_the_daemon_listens_again_after_a_crash(self):
+        self.join(2, self.invite())
+        daemon = max(harness.kvfs_pids(self.home(1)))
+        os.kill(daemon, signal.SIGKILL)
+        wait_for("the restart", lambda: harness.has_ended(daemon) and
+                 self.admin(1, "members", code=None).returncode == 0)
+        self.assert_syncs(1, 2)
+
+
+class LostMachines(Household):
+    def setUp(self):
+        super().setUp()
+        write(self.path(1, "shared"), "x" * 300_000)
+        self.join(2, self.invite())
+
+    def test_one_of_two_is_removed_and_locked_out(self):
+        self.assertIn("is running", self.admin(1, "remove", "laptop", code=1).stderr)
+        self.assertIn("node 2 (laptop)", self.admin(1, "remove", "lapdog", code=1).stderr)
+        self.lose(2)
+        self.assertIn("revoked its key", self.admin(1, "remove", "laptop").stdout)
+        self.assertEqual(list(self.nodes(1)), ["desktop"])
+        # A strong directory needs a majority.
+        os.mkdir(self.path(1, "strong"))
+        os.setxattr(self.path(1, "strong"), "user.kvfs.consistency", b"strong")
+        write(self.path(1, "strong", "file"), "alone")
+
+        self.kvfs(2, "mount", self.path(2))
+        write(self.path(2, "stolen"), "x")
+        wait_for("the refusal", lambda: "is not allowed" in read(os.path.join(self.data(1), "kvfs.log")))
+        self.assertEqual(self.kvfs(2, "sync", self.path(2), code=None).returncode, 2)
+        self.assertEqual(sorted(os.listdir(self.path(1))), ["shared", "strong"])
+        self.assertNotIn("strong", os.listdir(self.path(2)))
+
+    def test_a_machine_with_a_new_disk_joins_again(self):
+        self.lose(2)
+        shutil.rmtree(self.data(2))
+        self.assertIn("missing or empty", self.kvfs(2, "mount", self.path(2), code=1).stderr)
+        write(self.path(1, "meanwhile"), "y")
+        joined = self.join(2, self.invite())
+        self.assertIn("replaces the unreachable laptop", joined.stderr)
+        self.assertIn("works offline", joined.stdout)
+        self.assertEqual({name: node["node_id"] for name, node in self.nodes(1).items()},
+                         {"desktop": 1, "laptop": 2})
+        self.assert_syncs(2, 1)
+        self.lose(1)
+        self.assertEqual((read(self.path(2, "shared")), read(self.path(2, "meanwhile"))),
+                         ("x" * 300_000, "y"))
+
+    def test_another_machine_is_refused_while_half_are_away(self):
+        self.lose(2)
+        shutil.rmtree(self.data(2))
+        refused = self.join(2, self.invite(), "--name", "other", code=1)
+        self.assertIn("only 1 of 2 are reachable", refused.stderr)
+
+
+class Moving(Household):
+    def setUp(self):
+        super().setUp()
+        self.join(2, self.invite())
+        self.assert_syncs(2, 1)
+
+    def test_machines_find_each_other_after_each_has_changed_its_address(self):
+        for mover, host in ((2, 102), (1, 101)):
+            address = self.network.readdress(mover, host)
+            began = time.monotonic()
+            self.assert_syncs(2, 1)
+            self.assert_syncs(1, 2)
+            harness.log(f"in sync {time.monotonic() - began:.1f} s after machine {mover} moved")
+            wait_for("the new address to be known", lambda mover=mover, address=address:
+                     self.nodes(3 - mover)[NAMES[mover]]["address"] == f"{address}:7101")
+
+    def test_a_suspended_machine_wakes_up_at_another_address(self):
+        pids = harness.kvfs_pids(self.home(2))
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        self.network.readdress(2, 102)
+        write(self.path(1, "overnight"), "x")
+        wait_for("the desktop to notice", lambda: self.nodes(1)["laptop"]["state"] != "up")
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+        wait_for("the file", lambda: content(self.path(2, "overnight")) == "x", 20)
+
+    def test_a_mount_starts_away_from_its_address_and_without_any(self):
+        self.lose(2)
+        self.network.readdress(2, None)
+        self.kvfs(2, "mount", self.path(2), "--listen", f"{self.network.address(2)}:7101")
+        write(self.path(2, "on-the-train"), "x")
+        self.network.readdress(2, 102)
+        wait_for("the file", lambda: content(self.path(1, "on-the-train")) == "x", 20)
+
+
+class BehindNat(Household):
+    count = 3
+
+    def test_two_machines_behind_nat_sync_through_the_third(self):
+        for machine in (2, 3):
+            self.network.put_behind_nat(machine)
+            self.assertIn("works offline", self.join(machine, self.invite()).stdout)
+        for source, target in ((2, 3), (3, 2), (1, 3)):
+            self.assert_syncs(source, target)
+        for machine in (1, 2, 3):
+            wait_for("all to be up", lambda machine=machine:
+                     [node["state"] for node in self.nodes(machine).values()] == ["up"] * 3)
+        self.assertEqual(self.kvfs(2, "sync", self.path(2)).returncode, 0)
+        self.admin(3, "wait-converged", "--timeout", "60")
+
+
+if __name__ == "__main__":
+    harness.main()

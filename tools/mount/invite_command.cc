@@ -1,0 +1,124 @@
+#include "tools/mount/invite_command.h"
+
+#include <unistd.h>
+
+#include <chrono>
+#include <map>
+#include <thread>
+
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/cluster/connection.h"
+#include "tools/cluster/token.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/mount/run_record.h"
+#include "tools/mount/settings.h"
+#include "tools/mount/umount.h"
+
+namespace kvfs::tools {
+namespace {
+
+using DaemonOptions = std::map<std::string, std::string>;
+
+Result<DaemonOptions> AskForOptions(const std::string& data_directory) {
+  ops::AdminRequest request;
+  request.mutable_config();
+  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
+  DaemonOptions options;
+  for (const admin::ConfigOption& option : response.config().options()) {
+    options[option.name()] = option.value();
+  }
+  return options;
+}
+
+Result<Settings> FounderSettings(const InviteFlags& flags) {
+  Settings settings;
+  settings.keys = transport::NewKeyPair();
+  settings.cluster = kDefaultCluster;
+  node::Grant& self = settings.nodes.emplace_back();
+  self.key = settings.keys.public_key;
+  self.node = 1;
+  KVFS_ASSIGN_OR_RETURN(self.name, ChooseMachineName(flags.name));
+  KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(flags.listen));
+  if (!flags.advertise.empty()) {
+    KVFS_RETURN_IF_ERROR(CheckAdvertisedAddress(flags.advertise));
+  }
+  settings.advertise = flags.advertise;
+  return settings;
+}
+
+// Waits until the daemon serves a mount again, and returns its options. The conversion of a large
+// store takes its time, so only the daemon's end is a failure.
+Result<DaemonOptions> AwaitRemount(const std::string& data_directory, const RunRecord& daemon) {
+  while (daemon.DaemonLives()) {
+    // The daemon replaces its record after it has mounted and opened its socket.
+    if (const auto record = ReadRunRecord(data_directory);
+        record.has_value() && IsMounted(daemon.mountpoint)) {
+      if (auto options = AskForOptions(data_directory); options.ok()) {
+        return options;
+      }
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+  return Status::Unavailable(
+      daemon.mountpoint +
+      " was unmounted, but its daemon did not mount it again; run `kvfs mount --data " +
+      data_directory + " " + daemon.mountpoint + "`, and then repeat this command");
+}
+
+Status StartListening(const InviteFlags& flags, const std::string& data_directory) {
+  KVFS_ASSIGN_OR_RETURN(const auto lock, RequestRemount(data_directory));
+  const std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
+  KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(data_directory));
+  if (!daemon.has_value() || options.contains("cluster")) {
+    return Status::Busy("the mount of " + data_directory + " is changing; try again");
+  }
+  KVFS_ASSIGN_OR_RETURN(const Settings settings, FounderSettings(flags));
+  KVFS_RETURN_IF_ERROR(SaveSettings(data_directory, settings));
+  [[maybe_unused]] const int left = chdir("/");
+  if (const Status detached = Detach(daemon->mountpoint); !detached.ok()) {
+    RemoveSettings(data_directory);
+    return detached.Annotate("the first invitation has to remount the filesystem");
+  }
+  KVFS_ASSIGN_OR_RETURN(options, AwaitRemount(data_directory, *daemon));
+  if (!options.contains("cluster")) {
+    RemoveSettings(data_directory);
+    return Status::Unavailable(
+        "the daemon could not start to listen, and is standalone again; see its log, by default " +
+        data_directory + "/kvfs.log");
+  }
+  if (const Status kept = RememberDataDirectory(daemon->mountpoint, data_directory); !kept.ok()) {
+    PrintError("kvfs invite", kept.message() + "; pass --data to later mounts");
+  }
+  PrintError("kvfs invite", daemon->mountpoint + " is now local-first, and listens on port " +
+                                transport::PortOf(settings.listen) + " as " +
+                                settings.nodes[0].name);
+  return Status::Ok();
+}
+
+}  // namespace
+
+Result<std::string> Invite(const InviteFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const std::string data_directory, LocateStore(flags.mountpoint));
+  KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(data_directory));
+  if (!options["peers"].empty()) {
+    return Status::InvalidArgument(
+        "this mount is only a client of its cluster; run the command on a machine that stores the "
+        "data");
+  }
+  if (!options.contains("cluster")) {
+    KVFS_RETURN_IF_ERROR(StartListening(flags, data_directory));
+  } else if (!flags.name.empty() || !flags.listen.empty() || !flags.advertise.empty()) {
+    return Status::InvalidArgument(
+        "--name, --listen and --advertise apply only to the first invitation of a standalone "
+        "mount; pass addresses to `kvfs mount` instead");
+  }
+  ops::AdminRequest request;
+  request.mutable_invite()->set_lifetime_seconds(flags.lifetime_seconds);
+  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
+  std::string token = EncodeToken(response.invite());
+  KVFS_RETURN_IF_ERROR(DecodeToken(token).status());
+  return token;
+}
+
+}  // namespace kvfs::tools

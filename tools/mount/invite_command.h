@@ -1,0 +1,23 @@
+// `kvfs invite`: prints a token with which another machine joins a mounted filesystem.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "kvcore/base/status.h"
+
+namespace kvfs::tools {
+
+struct InviteFlags {
+  std::string mountpoint;  // empty: the only kvfs mount
+  uint32_t lifetime_seconds = 3600;
+  // These three apply only to a standalone mount, and may be empty.
+  std::string name;
+  std::string listen;
+  std::string advertise;
+};
+
+// Returns the token. A standalone mount is first remounted as the first machine of a cluster.
+Result<std::string> Invite(const InviteFlags& flags);
+
+}  // namespace kvfs::tools

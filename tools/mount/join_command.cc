@@ -1,0 +1,307 @@
+#include "tools/mount/join_command.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <filesystem>
+#include <iostream>
+#include <thread>
+
+#include "kvcore/base/plural.h"
+#include "kvcore/env/posix/blocking_wait.h"
+#include "kvcore/env/posix/posix_env.h"
+#include "kvcore/node/node.h"
+#include "kvcore/node/store/engine_local_store.h"
+#include "kvcore/node/store/opened_store.h"
+#include "tools/admin/connect/long_request.h"
+#include "tools/cluster/connection.h"
+#include "tools/cluster/token.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
+#include "tools/common/os/text_input.h"
+#include "tools/kvfsd/unused_store.h"
+#include "tools/mount/mount_checks.h"
+#include "tools/mount/settings.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr int64_t kFindInviterMillis = 10'000;
+constexpr int64_t kRedeemMicros = 20'000'000;
+constexpr int kRedeemAttempts = 3;
+constexpr std::chrono::seconds kStallTime{60};
+constexpr std::streamsize kMaxTokenInput = 16 << 10;
+
+// Removes a directory again, unless it existed before or is to be kept.
+class NewDirectory {
+ public:
+  explicit NewDirectory(std::string path) : path_(std::move(path)) {
+    std::error_code error;
+    is_kept_ = std::filesystem::symlink_status(path_, error).type() !=
+               std::filesystem::file_type::not_found;
+  }
+  NewDirectory(const NewDirectory&) = delete;
+  NewDirectory& operator=(const NewDirectory&) = delete;
+  ~NewDirectory() {
+    if (!is_kept_) {
+      rmdir(path_.c_str());
+    }
+  }
+  Status Make() const { return is_kept_ ? Status::Ok() : MakeDirectories(path_); }
+  void Keep() { is_kept_ = true; }
+
+ private:
+  const std::string path_;
+  bool is_kept_ = false;
+};
+
+Result<admin::Invitation> ReadInvitation(const std::string& argument) {
+  if (argument != "-") {
+    return DecodeToken(argument);
+  }
+  std::string text(kMaxTokenInput, '\0');
+  if (isatty(STDIN_FILENO) != 0) {
+    std::cerr << "token: ";
+    std::cin.getline(text.data(), kMaxTokenInput);
+    return DecodeToken(text.c_str());
+  }
+  std::cin.read(text.data(), kMaxTokenInput);
+  text.resize(static_cast<size_t>(std::cin.gcount()));
+  return DecodeToken(text);
+}
+
+// Opens the store, creating it if there is none, and fails if it has files or other members.
+Status CheckStoreIsUnused(const std::string& directory, const MountOptions& options, env::Env env) {
+  node::NodeOptions store;
+  store.holder = "kvfs join";
+  store.encryption_key = options.encryption_key;
+  KVFS_ASSIGN_OR_RETURN(
+      const node::OpenedStore opened,
+      env::posix::BlockingWait(node::OpenStore(node::EngineOptions(store), env, directory)));
+  node::EngineLocalStore local(opened.db.get());
+  KVFS_ASSIGN_OR_RETURN(const bool is_used, HoldsUserData(&local));
+  if (opened.layouts.has_value() && opened.layouts->view.newest().id().number > 1) {
+    return Status::InvalidArgument(directory +
+                                   " already belongs to a cluster; mount it with `kvfs mount`, or "
+                                   "join with --data and a new directory");
+  }
+  if (is_used) {
+    return Status::InvalidArgument(
+        directory +
+        " holds files of its own; join with --data and a new directory, and copy them there");
+  }
+  return Status::Ok();
+}
+
+Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const std::string& name,
+                                     Settings* settings, env::Env env) {
+  ConnectionOptions guest;
+  guest.cluster = invitation.cluster();
+  guest.find_millis = kFindInviterMillis;
+  guest.peers = settings->join;
+  guest.security.keys =
+      std::make_shared<const transport::KeyPair>(GuestKeysOf(invitation.guest_secret()));
+  std::ranges::copy(invitation.public_key(), guest.security.nodes[invitation.node_id()].begin());
+  const auto connection = ClusterConnection::Connect(std::move(guest), env);
+  if (connection.status().code() == Code::kUnavailable) {
+    std::string addresses;
+    for (const std::string& address : invitation.addresses()) {
+      addresses += (addresses.empty() ? "" : ", ") + address;
+    }
+    return Status::Unavailable("the inviting machine does not answer at " + addresses +
+                               "; check that it is mounted and that its firewall admits the port. "
+                               "If only this machine is reachable, invite from here instead");
+  }
+  KVFS_RETURN_IF_ERROR(connection.status());
+  // The address that works is tried first from now on.
+  std::stable_partition(settings->join.begin(), settings->join.end(), [&](const NodeAddress& seed) {
+    return seed.address == (*connection)->found().begin()->second;
+  });
+  admin::RedeemRequest request;
+  request.set_code(invitation.code());
+  request.set_public_key(Bytes(AsBytes(settings->keys.public_key)));
+  request.set_name(name);
+  Result<Bytes> answer = Status(Code::kOutcomeUnknown, "");
+  for (int i = 0; i < kRedeemAttempts && answer.status().code() == Code::kOutcomeUnknown; ++i) {
+    answer = env::posix::BlockingWait((*connection)
+                                          ->peers()
+                                          ->Call(invitation.node_id(), replication::Method::kRedeem,
+                                                 request.SerializeAsString(), kRedeemMicros));
+  }
+  const Status status = answer.status();
+  if (status.code() == Code::kUnavailable) {
+    return status;
+  }
+  admin::RedeemResponse response;
+  if (!status.ok() || !response.ParseFromString(*answer)) {
+    return Status::InvalidArgument(
+        (status.ok() ? "the inviting machine's reply is malformed" : status.message()) +
+        "; run `kvfs invite` there for a new token");
+  }
+  return response;
+}
+
+// Obtains this machine's place in the cluster, and saves it in the data directory.
+Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invitation,
+                          const std::string& data_directory, const MountOptions& options) {
+  KVFS_ASSIGN_OR_RETURN(const std::string name, ChooseMachineName(flags.name));
+  Settings settings;
+  settings.keys = transport::NewKeyPair();
+  settings.cluster = invitation.cluster();
+  settings.advertise = flags.advertise;
+  for (const std::string& address : invitation.addresses()) {
+    settings.join.push_back({.node = invitation.node_id(), .address = address});
+  }
+  env::posix::PosixEnv env(2);
+  std::error_code error;
+  const bool has_files = !std::filesystem::is_empty(data_directory, error) && !error;
+  KVFS_RETURN_IF_ERROR(has_files ? CheckStoreIsUnused(data_directory, options, env.env())
+                                 : CheckCanMakeDirectory(data_directory));
+  KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(flags.listen));
+  KVFS_ASSIGN_OR_RETURN(const auto response, Redeem(invitation, name, &settings, env.env()));
+  node::Grant self;
+  for (const admin::Key& key : response.nodes()) {
+    node::Grant& grant = settings.nodes.emplace_back();
+    std::copy_n(key.public_key().begin(), std::min(key.public_key().size(), grant.key.size()),
+                grant.key.begin());
+    grant.node = key.node_id();
+    grant.name = key.name();
+    self = grant.key == settings.keys.public_key ? grant : self;
+  }
+  if (response.has_replaced()) {
+    PrintError("kvfs join",
+               "this machine replaces the unreachable " + self.name + ", whose key is revoked");
+  } else if (self.name != name) {
+    PrintError("kvfs join",
+               "the name " + name +
+                   " is taken; if that machine is gone for good, run `kvfs-admin remove " + name +
+                   "`");
+  }
+  // The engine creates a store only in an empty directory.
+  KVFS_RETURN_IF_ERROR(MakeDirectories(data_directory));
+  KVFS_RETURN_IF_ERROR(CheckStoreIsUnused(data_directory, options, env.env()));
+  KVFS_RETURN_IF_ERROR(SaveSettings(data_directory, settings));
+  return self;
+}
+
+// In a process of its own, because a daemon cannot be forked from one that has had threads.
+Status RunMountCommand(const JoinFlags& flags, const MountPlaces& places) {
+  std::error_code error;
+  std::vector<std::string> command{std::filesystem::read_symlink("/proc/self/exe", error), "mount",
+                                   "--data", places.data_directory, places.mountpoint};
+  for (const std::string& list : flags.option_lists) {
+    command.insert(command.end(), {"-o", list});
+  }
+  const Outcome outcome = RunCommand(command);
+  if (outcome.exit_code == 0) {
+    return Status::Ok();
+  }
+  return Status::IoError(
+      std::string(Trim(outcome.output)) +
+      "\nThis machine was admitted and needs no new token. Fix the cause, then run `kvfs mount " +
+      places.mountpoint + "`.");
+}
+
+// A machine that replaces a member gets its content from anti-entropy. Returns whether it has all.
+bool AwaitRepair(const std::string& data_directory) {
+  ops::AdminRequest repair;
+  repair.mutable_repair();
+  ops::AdminRequest progress;
+  progress.mutable_repair()->set_only_progress(true);
+  for (uint64_t copied = 0;;) {
+    const auto done = Watch<Result<ops::AdminResponse>>(
+        [&] { return Ask(data_directory, repair); },
+        [&](double) {
+          const auto now = Ask(data_directory, progress);
+          return "copying: " + Plural(copied + (now.ok() ? now->repair().healed() : 0), "piece");
+        });
+    if (!done.ok() || done->repair().healed() == 0) {
+      return done.ok() && done->repair().failed() + done->repair().unheard() == 0;
+    }
+    copied += done->repair().healed();
+  }
+}
+
+// Returns whether the machine has all metadata, and the content that a layout change brings.
+bool AwaitCopy(const std::string& data_directory, uint64_t self) {
+  using std::chrono::steady_clock;
+  const auto began = steady_clock::now();
+  auto last_progress = began;
+  ProgressLine line;
+  for (uint64_t work = 0; steady_clock::now() - last_progress < kStallTime;) {
+    ops::AdminRequest request;
+    request.mutable_journal();
+    const auto journal = Ask(data_directory, request);
+    request.mutable_transfers();
+    const auto answer = Ask(data_directory, request);
+    if (!journal.ok() || !answer.ok()) {
+      break;
+    }
+    for (const admin::NodeTransfers& node : answer->transfers().nodes()) {
+      if (node.node_id() != self) {
+        continue;
+      }
+      if (journal->journal().mode() == "local" && !node.in_transition()) {
+        line.Clear();
+        return true;
+      }
+      const uint64_t done = node.moved() + node.moved_keys() + node.moved_chunks();
+      if (std::exchange(work, done) != done) {
+        last_progress = steady_clock::now();
+      }
+      const std::chrono::duration<double> took = steady_clock::now() - began;
+      line.Show("copying: " +
+                ProgressText(node.moved(), node.wanted(), node.moved_bytes(), took.count()));
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(200));
+  }
+  line.Clear();
+  return false;
+}
+
+}  // namespace
+
+Status Join(const JoinFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const admin::Invitation invitation, ReadInvitation(flags.token));
+  MountOptions options;
+  for (const std::string& list : flags.option_lists) {
+    KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options));
+  }
+  options.data = flags.data.empty() ? options.data : flags.data;
+  if (options.data.empty()) {  // not a remembered one, which may have been lost
+    KVFS_ASSIGN_OR_RETURN(options.data, DefaultDataDirectory(geteuid()));
+  }
+  UseOwnNode("[::]:1", &options);  // so that the other options are checked as for such a mount
+  options.local_first = true;
+  KVFS_RETURN_IF_ERROR(CheckMountOptions(options));
+  if (!flags.advertise.empty()) {
+    KVFS_RETURN_IF_ERROR(CheckAdvertisedAddress(flags.advertise));
+  }
+  KVFS_ASSIGN_OR_RETURN(options.encryption_key, LoadEncryptionKey(options.encryption));
+  KVFS_ASSIGN_OR_RETURN(const std::string wanted, CanonicalPath(flags.mountpoint));
+  NewDirectory mountpoint(wanted);
+  KVFS_RETURN_IF_ERROR(mountpoint.Make());
+  KVFS_ASSIGN_OR_RETURN(const MountPlaces places, PrepareMount(wanted, options));
+  KVFS_ASSIGN_OR_RETURN(const node::Grant self,
+                        Enrol(flags, invitation, places.data_directory, options));
+  mountpoint.Keep();
+  if (const Status kept = RememberDataDirectory(places.mountpoint, places.data_directory);
+      !kept.ok()) {
+    PrintError("kvfs join", kept.message() + "; pass --data to later mounts");
+  }
+  KVFS_RETURN_IF_ERROR(RunMountCommand(flags, places));
+  PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + "); " +
+            places.mountpoint + " is mounted");
+  std::fflush(stdout);
+  PrintLine(
+      AwaitCopy(places.data_directory, self.node) && AwaitRepair(places.data_directory)
+          ? "this machine now works offline too"
+          : "the copying goes on in the background; `kvfs-admin status` shows when it is done");
+  return Status::Ok();
+}
+
+}  // namespace kvfs::tools

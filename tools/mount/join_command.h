@@ -1,0 +1,26 @@
+// `kvfs join`: makes this machine a member of the cluster that a token names, and mounts it.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "kvcore/base/status.h"
+
+namespace kvfs::tools {
+
+struct JoinFlags {
+  std::string token;  // "-": on standard input
+  std::string mountpoint;
+  // The rest may be empty.
+  std::string data;
+  std::string name;
+  std::string listen;
+  std::string advertise;
+  std::vector<std::string> option_lists;  // as for `kvfs mount -o`
+};
+
+// Returns when the machine has its copy, or when the copying has stalled; it then goes on in the
+// background. Whatever can be checked on this machine is checked before the token is used up.
+Status Join(const JoinFlags& flags);
+
+}  // namespace kvfs::tools

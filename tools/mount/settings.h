@@ -1,0 +1,47 @@
+// What `kvfs invite` and `kvfs join` remember, so that a plain `kvfs mount` is enough afterwards:
+// the machine's keys and network options in its data directory, and that directory for the mount
+// point (doc/reference/options.md).
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "kvcore/base/status.h"
+#include "kvcore/env/posix/unique_fd.h"
+#include "tools/cluster/security.h"
+#include "tools/mount/mount_options.h"
+
+namespace kvfs::tools {
+
+struct Settings {
+  transport::KeyPair keys;
+  std::vector<node::Grant> nodes;  // this machine included
+  std::string cluster;
+  std::string listen;
+  std::string advertise;  // may be empty
+  std::vector<NodeAddress> join;
+};
+
+// Returns `wanted` if it is not empty, and else the first free port from 7101 on, at all addresses.
+// Fails if a node could not listen there now.
+Result<std::string> ChooseListenAddress(const std::string& wanted);
+// Returns `wanted` if it is not empty, and else the host name. Fails if it is not a valid name.
+Result<std::string> ChooseMachineName(const std::string& wanted);
+
+// Durably replaces the settings of a data directory.
+Status SaveSettings(const std::string& data_directory, const Settings& settings);
+void RemoveSettings(const std::string& data_directory);
+// Adds the directory's settings, if it has any, to the options that the user has not given.
+Status ApplySettings(const std::string& data_directory, MountOptions* options);
+
+// While the returned lock is held, a standalone daemon that is unmounted mounts again with the
+// settings. Fails with kBusy if another process holds it.
+Result<env::posix::UniqueFd> RequestRemount(const std::string& data_directory);
+bool IsRemountRequested(const std::string& data_directory);
+
+// Makes `data_directory` the default for the mount point.
+Status RememberDataDirectory(const std::string& mountpoint, const std::string& data_directory);
+// Returns the default data directory for a mount point. Fails if a remembered one is missing.
+Result<std::string> RecallDataDirectory(const std::string& mountpoint);
+
+}  // namespace kvfs::tools
