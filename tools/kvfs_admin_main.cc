@@ -338,10 +338,11 @@ class Commands {
   void AddConflicts(CLI::App* app) {
     CLI::App* conflicts =
         AddGroup(app, &flags_, "conflicts", "Manage conflicts left by network partitions");
-    Add(conflicts, "list", "List the conflicts of a mount", [this](CLI::App* sub) {
-      sub->add_option("MOUNTPOINT", path_, "Mount point (default: the only local mount)");
-      return Run([this] { return ConflictsCommand(flags_, path_, admin::ConflictsRequest::LIST); });
-    });
+    Add(conflicts, "list", "List the open conflicts of a mount or directory",
+        [this](CLI::App* sub) {
+          sub->add_option("PATH", path_, "Any path on a mount (default: the only local mount)");
+          return Run([this] { return ListConflictsCommand(flags_, path_); });
+        });
     Add(conflicts, "show", "Show the conflicts of one file", [this](CLI::App* sub) {
       sub->add_option("PATH", path_, "File, or one of its conflict copies")->required();
       return Run([this] { return ConflictsCommand(flags_, path_, admin::ConflictsRequest::LIST); });
@@ -353,27 +354,50 @@ class Commands {
               ->required();
           return Run([this] { return AncestorCommand(path_); });
         });
-    Add(conflicts, "resolve", "Resolve the conflicts of one file", [this](CLI::App* sub) {
+    Add(conflicts, "diff", "Show how the versions of a file differ", [this](CLI::App* sub) {
       sub->add_option("PATH", path_, "File, or one of its conflict copies")->required();
-      auto* which = sub->add_option_group("which");
-      which->add_flag("--newest", newest_,
-                      "Remove the conflict copies, unless one was edited or is the only version");
-      which->add_flag("--keep-both", keep_both_, "Keep the conflict copies as ordinary files");
-      which
-          ->add_option("--merge", value_,
-                       "Merge the versions by running COMMAND MINE BASE THEIRS, which must leave "
-                       "the result in MINE, as 'git merge-file' does")
-          ->type_name("COMMAND");
-      which->require_option(1);
-      return Run([this] {
-        if (!newest_ && !keep_both_) {
-          return MergeCommand(flags_, path_, value_);
-        }
-        return ConflictsCommand(
-            flags_, path_,
-            newest_ ? admin::ConflictsRequest::NEWEST : admin::ConflictsRequest::KEEP_BOTH);
-      });
+      return Run([this] { return DiffCommand(path_); });
     });
+    Add(conflicts, "resolve", "Resolve the conflicts of a file or directory",
+        [this](CLI::App* sub) {
+          sub->add_option(
+              "PATH", path_,
+              "File, or one of its conflict copies; with --newest or --keep-both also a directory");
+          auto* which = sub->add_option_group("which");
+          which->add_flag(
+              "--newest", newest_,
+              "Remove the conflict copies, unless one was edited or is the only version");
+          which->add_flag("--keep-both", keep_both_, "Keep the conflict copies as ordinary files");
+          which->add_flag("--keep", merge_.keeps_path,
+                          "Give the file the content of PATH, and remove the conflict copies");
+          auto* merge = which
+                            ->add_option("--merge", merge_.command,
+                                         "Merge the versions line by line, or by running COMMAND "
+                                         "MINE BASE THEIRS, which must leave "
+                                         "the result in MINE, as 'git merge-file' does")
+                            ->expected(0, 1)
+                            ->type_name("[COMMAND]");
+          which->require_option(1);
+          sub->add_flag("--markers", merge_.allows_markers,
+                        "With --merge and no command: write colliding lines between markers")
+              ->needs(merge);
+          return Run([this]() -> Result<int> {
+            if (path_.empty()) {  // --merge has taken the only argument
+              path_ = std::exchange(merge_.command, "");
+            }
+            if (path_.empty() || (merge_.allows_markers && !merge_.command.empty())) {
+              return Status::InvalidArgument(
+                  path_.empty() ? "PATH is required; `kvfs-admin conflicts list` shows the files"
+                                : "--markers applies only to --merge without a command");
+            }
+            if (!newest_ && !keep_both_) {
+              return MergeCommand(flags_, path_, merge_);
+            }
+            return ConflictsCommand(
+                flags_, path_,
+                newest_ ? admin::ConflictsRequest::NEWEST : admin::ConflictsRequest::KEEP_BOTH);
+          });
+        });
   }
 
   void AddCare(CLI::App* app) {
@@ -487,6 +511,7 @@ class Commands {
   bool for_encryption_ = false;
   KvFlags kv_;
   PlanFlags plan_;
+  MergeFlags merge_;
   std::string machine_;
   BackupFlags backup_;
   QuotaFlags quota_;

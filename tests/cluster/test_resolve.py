@@ -12,7 +12,12 @@ from cluster_harness import binary, read, run, wait_for, write
 from test_machines import Machines
 
 # Each test has a directory of its name. In it, both machines write the file "f" while apart.
-CREATED_ON_BOTH = ("name_conflict", "loser_written_last", "directory_has_the_name")
+CREATED_ON_BOTH = ("name_conflict", "loser_written_last", "directory_has_the_name", "keep_a_name_conflicts_copy")
+LINES = {"base": "a\nb\nc\nd\n", "one": "A\nb\nc\nd\n", "two": "a\nb\nc\nD\n"}
+
+
+def version(case, name):
+    return LINES[name] if case == "line_merge" else name
 
 
 class Resolve(unittest.TestCase):
@@ -27,19 +32,19 @@ class Resolve(unittest.TestCase):
         for case in cases:
             os.mkdir(machines.path(1, case))
             if case not in CREATED_ON_BOTH:
-                write(machines.path(1, case, "f"), "base")
+                write(machines.path(1, case, "f"), version(case, "base"))
         machines.admin(1, "wait-converged")
 
         machines.mounts[1].stop()
         for case in cases:
-            write(machines.path(1, case, "f"), "one")
+            write(machines.path(1, case, "f"), version(case, "one"))
         machines.mounts[0].stop()
         machines.start(2)
         for case in cases:
             if case == "directory_has_the_name":
                 os.mkdir(machines.path(2, case, "f"))
             else:
-                write(machines.path(2, case, "f"), "two")
+                write(machines.path(2, case, "f"), version(case, "two"))
         machines.mounts[1].stop()
         machines.start(1, "-o", "trash=1")
         write(machines.path(1, "loser_written_last", "f"), "one, and a day of work")
@@ -88,6 +93,41 @@ class Resolve(unittest.TestCase):
         self.assertIn(f"removed {self.copy}\n", self.resolve("--newest"))
         self.assertFalse(os.path.exists(self.copy))
         self.assert_only_file_left("two")
+
+    def test_whole_directory(self):
+        listed = json.loads(self.admin("conflicts", "list", self.directory, "--json"))["conflicts"]
+        self.assertEqual(listed, self.listed())
+        self.assertIn(f"removed {self.copy}\n", self.admin("conflicts", "resolve", self.directory, "--newest"))
+        self.assert_only_file_left("two")
+
+    def test_settled_by_hand(self):
+        self.assertEqual(len(self.listed()), 1)
+        os.unlink(self.copy)
+        self.assertEqual(self.admin("conflicts", "list", self.directory), "no conflicts\n")
+        self.assertIn("no longer there", self.admin("conflicts", "show", self.file))
+        self.admin("conflicts", "resolve", self.directory, "--keep-both")
+        self.assertEqual(self.admin("conflicts", "show", self.file), "no conflicts\n")
+
+    def test_keep_the_file(self):
+        self.admin("conflicts", "resolve", "--keep", self.file)
+        self.assert_only_file_left("two")
+
+    def test_keep_a_name_conflicts_copy(self):
+        self.resolve("--keep")
+        self.assert_only_file_left("one")
+
+    def test_line_merge(self):
+        self.assertIn("-A\n+a\n b\n c\n-d\n+D\n", self.admin("conflicts", "diff", self.file))
+        self.admin("conflicts", "resolve", "--merge", self.file)
+        self.assert_only_file_left("A\nb\nc\nD\n")
+
+    def test_colliding_lines(self):
+        write(self.file, "two\n")
+        write(self.copy, "one\n")
+        self.assertIn("--markers", self.resolve("--merge", code=2))
+        self.assertEqual((read(self.file), read(self.copy)), ("two\n", "one\n"))
+        self.resolve("--merge", "--markers", code=2)
+        self.assert_only_file_left(f"<<<<<<< f\ntwo\n=======\none\n>>>>>>> {os.path.basename(self.copy)}\n")
 
     def test_name_conflict(self):
         answer = json.loads(self.resolve("--newest", "--json"))

@@ -138,9 +138,10 @@ Status CheckCopiesRemovable(const fs::ListedConflict& conflict, const fs::Vfs& v
   return Status::Ok();
 }
 
-// Reads only the index of conflicts and resolves no paths, so the cost is a few reads however large
-// the filesystem is.
-Task<AdminResponse> CountConflicts(client::Client* client, uint32_t limit) {
+// Telling whether a conflict was settled by hand takes round trips, so it is done only for a few.
+// The cost is therefore bounded however large the filesystem is.
+Task<AdminResponse> CountConflicts(client::Client* client, env::Env env, uint32_t limit) {
+  constexpr uint32_t kMostChecked = 10;
   const Bytes prefix = fs::keys::ConflictNotePrefix();
   fs::ItemPages pages(client, fs::keys::ConflictsPk(client->info().realm), prefix,
                       fs::keys::PrefixEnd(prefix), limit + 1);
@@ -151,6 +152,11 @@ Task<AdminResponse> CountConflicts(client::Client* client, uint32_t limit) {
       co_return ops::ErrorResponse(FromErrno(items.error()).Annotate("cannot count the conflicts"));
     }
     count += static_cast<uint32_t>(items->size());
+  }
+  if (count > 0 && count <= kMostChecked) {
+    const fs::ConflictFilter open{.skips_settled = true};
+    const auto listed = co_await fs::ListConflicts(client, env, Bytes(), limit, open);
+    count = listed.ok() ? static_cast<uint32_t>(listed->size()) : count;
   }
   AdminResponse response;
   response.mutable_conflicts()->set_count(std::min(count, limit));
@@ -272,9 +278,10 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
   constexpr size_t kMostListed = 1000;
   constexpr uint32_t kMostBytes = 1u << 20;
   if (request.only_count()) {
-    co_return co_await CountConflicts(client_, kMostListed);
+    co_return co_await CountConflicts(client_, env_, kMostListed);
   }
-  auto found = co_await fs::ListConflicts(client_, env_, request.path(), kMostListed);
+  const fs::ConflictFilter filter{request.descends(), request.skips_settled()};
+  auto found = co_await fs::ListConflicts(client_, env_, request.path(), kMostListed, filter);
   if (!found.ok()) {
     co_return ops::ErrorResponse(FromErrno(found.error()).Annotate(request.path()));
   }

@@ -136,6 +136,8 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
       listed.ancestor = std::move(*ancestor);
     }
   }
+  size_t copies = 0;
+  size_t gone_copies = 0;
   InodeRef file;  // what has the winner's name now
   for (const auto& version : note.versions()) {
     ListedVersion& one = listed.versions.emplace_back();
@@ -157,6 +159,10 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     if (one.is_there && note.kind() == pb::ConflictNote::NAME) {  // what is noted is the name's
       one.size = found->attr.size;
     }
+    if (listed.versions.size() > 1 && one.path != listed.versions.front().path) {
+      ++copies;
+      gone_copies += (found.ok() ? !one.is_there : found.error() == Errno(ENOENT)) ? 1 : 0;
+    }
     if (listed.versions.size() == 1) {
       file = found.ok() ? found->ref : InodeRef();
     } else if (one.is_there) {
@@ -171,6 +177,9 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
       }
     }
   }
+  listed.is_settled =
+      (note.kind() == pb::ConflictNote::CONTENT || note.kind() == pb::ConflictNote::NAME) &&
+      copies > 0 && gone_copies == copies;
   co_return listed;
 }
 
@@ -189,7 +198,8 @@ Task<Errno> ReleaseAncestor(client::Client* client, env::Clock* clock, LoadedIno
 }  // namespace
 
 Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client, env::Env env,
-                                                          Bytes path, size_t limit) {
+                                                          Bytes path, size_t limit,
+                                                          ConflictFilter filter) {
   constexpr uint32_t kPageItems = 256;
   Namespace names({}, client, env, nullptr);
   Ino wanted = 0;
@@ -215,12 +225,14 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
         co_return listed.error();
       }
       const bool is_wanted =
-          path.empty() || std::any_of(listed->versions.begin(), listed->versions.end(),
-                                      [&](const ListedVersion& version) {
-                                        return version.path == path ||
-                                               (wanted != 0 && version.ino == wanted);
-                                      });
-      if (is_wanted && found.size() < limit) {
+          path.empty() ||
+          std::any_of(listed->versions.begin(), listed->versions.end(),
+                      [&](const ListedVersion& version) {
+                        return version.path == path ||
+                               (filter.descends && version.path.starts_with(path + "/")) ||
+                               (wanted != 0 && version.ino == wanted);
+                      });
+      if (is_wanted && !(filter.skips_settled && listed->is_settled) && found.size() < limit) {
         found.push_back(std::move(*listed));
       }
     }

@@ -44,12 +44,19 @@ struct ListedConflict {
   client::HybridTime time = 0;
   std::vector<ListedVersion> versions;  // the winner first
   std::optional<LoadedInode> ancestor;  // what they were made from; it has no name
+  bool is_settled = false;              // it had conflict copies, and all were removed or renamed
+};
+
+struct ConflictFilter {
+  bool descends = false;  // also those below the path
+  bool skips_settled = false;
 };
 
 // All of them, oldest first, at most `limit`; with `path` those of which one version is, or was, at
 // that path or is the inode there now.
 Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client, env::Env env,
-                                                          Bytes path, size_t limit);
+                                                          Bytes path, size_t limit,
+                                                          ConflictFilter filter = {});
 
 // Bytes [offset, offset + size) of the ancestor of a listed conflict, cut at its end. ENOENT: the
 // conflict has been settled since.

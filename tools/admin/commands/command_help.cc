@@ -58,7 +58,9 @@ constexpr CommandHelp kHelp[] = {
     {"conflicts list", "", Asks::kDaemon, "conflicts list ~/kvfs"},
     {"conflicts show", "", Asks::kDaemon, "conflicts show ~/kvfs/plan.txt"},
     {"conflicts ancestor", "", Asks::kDaemon, "conflicts ancestor ~/kvfs/plan.txt"},
+    {"conflicts diff", "", Asks::kDaemon, "conflicts diff ~/kvfs/plan.txt"},
     {"conflicts resolve", "", Asks::kDaemon,
+     "conflicts resolve --merge --markers ~/kvfs/plan.txt\n"
      "conflicts resolve --newest ~/kvfs/plan.txt\n"
      "conflicts resolve --merge 'git merge-file' ~/kvfs/plan.txt"},
     {"backup", kKeep, Asks::kNobody, "backup ~/kvfs /media/disk/backups"},

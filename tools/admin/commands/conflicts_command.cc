@@ -14,45 +14,63 @@ namespace {
 
 using nlohmann::json;
 
-// Asks the mount that --data names, or else the only local one.
-Result<int> ListConflictsOfDefaultMount(const AdminFlags& flags) {
-  if (!flags.peer.empty()) {
-    return Status::InvalidArgument(
-        "only a mount can list conflicts; pass a mount point instead of --peer");
-  }
+constexpr int kConflictsPerReply = 1000;
+
+// A request about a path, and the mount to send it to.
+struct ConflictQuery {
+  AdminFlags mounted;
+  std::string mountpoint;
   ops::AdminRequest request;
-  request.mutable_conflicts()->set_action(admin::ConflictsRequest::LIST);
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(flags, request));
-  return Print(flags, response.conflicts());
+};
+
+Result<ConflictQuery> QueryAbout(const AdminFlags& flags, const std::string& path) {
+  // The path may no longer exist.
+  KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
+  ConflictQuery query{.mounted = flags, .mountpoint = MountPointOf(canonical)};
+  auto data = StoreOfFile(canonical);
+  if (!data.ok() && StoreOfFile(query.mountpoint).ok()) {
+    data = StoreOfFile(query.mountpoint);
+  }
+  KVFS_ASSIGN_OR_RETURN(query.mounted.store, data);
+  query.mounted.peer.clear();
+  const std::string inside = PathInMount(canonical);
+  query.request.mutable_conflicts()->set_path(inside == "/" ? "" : inside);
+  return query;
 }
 
 }  // namespace
 
+Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& path) {
+  ConflictQuery query{.mounted = flags};
+  if (!path.empty()) {
+    KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
+    KVFS_RETURN_IF_ERROR(StoreOfFile(canonical).status());  // a typo must not say "no conflicts"
+    KVFS_ASSIGN_OR_RETURN(query, QueryAbout(flags, path));
+  } else if (!flags.peer.empty()) {
+    return Status::InvalidArgument(
+        "only a mount can list conflicts; pass a mount point instead of --peer");
+  }
+  query.request.mutable_conflicts()->set_descends(true);
+  query.request.mutable_conflicts()->set_skips_settled(true);
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(query.mounted, query.request));
+  return Print(flags, response.conflicts());
+}
+
 Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
                              admin::ConflictsRequest::Action action) {
-  if (path.empty() && action == admin::ConflictsRequest::LIST) {
-    return ListConflictsOfDefaultMount(flags);
+  KVFS_ASSIGN_OR_RETURN(ConflictQuery query, QueryAbout(flags, path));
+  const std::string& mountpoint = query.mountpoint;
+  admin::ConflictsRequest* const request = query.request.mutable_conflicts();
+  if (action == admin::ConflictsRequest::LIST) {
+    KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
+    KVFS_RETURN_IF_ERROR(StoreOfFile(canonical).status());
   }
-  // The path may no longer exist.
-  KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
-  const std::string mountpoint = MountPointOf(canonical);
-  auto data = StoreOfFile(canonical);
-  if (!data.ok() && action != admin::ConflictsRequest::LIST && StoreOfFile(mountpoint).ok()) {
-    data = StoreOfFile(mountpoint);
+  request->set_action(action);
+  KVFS_ASSIGN_OR_RETURN(auto response, AskOnce(query.mounted, query.request));
+  if (response.conflicts().conflicts().empty()) {
+    request->set_descends(true);
+    KVFS_ASSIGN_OR_RETURN(response, AskOnce(query.mounted, query.request));
   }
-  KVFS_RETURN_IF_ERROR(data.status());
-  const std::string inside = PathInMount(canonical);
-  if (inside == "/" && action != admin::ConflictsRequest::LIST) {
-    return Status::InvalidArgument(
-        path + " is a mount point; name a file that `kvfs-admin conflicts list` shows");
-  }
-  ops::AdminRequest request;
-  request.mutable_conflicts()->set_path(inside == "/" ? "" : inside);
-  request.mutable_conflicts()->set_action(action);
-  AdminFlags mounted = flags;
-  mounted.store = *data;
-  mounted.peer.clear();
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(mounted, request));
   if (action == admin::ConflictsRequest::LIST) {
     return Print(flags, response.conflicts());
   }
@@ -84,6 +102,9 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
   }
   if (removed.empty()) {
     std::printf("resolved; no file was removed\n");
+  }
+  if (response.conflicts().conflicts_size() >= kConflictsPerReply) {
+    PrintLine("there may be more conflicts; run the command again");
   }
   return kExitOk;
 }

@@ -9,8 +9,11 @@
 
 namespace kvfs::tools {
 
-// `path` is inside a mount. For LIST it may also be the mount point, or empty for the
-// default mount.
+// Lists the open conflicts at or below `path`, which is empty for the default mount.
+Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& path);
+
+// Shows (LIST) or resolves the conflicts of `path`. For a directory that has none of its own, these
+// are the conflicts below it.
 Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
                              admin::ConflictsRequest::Action action);
 

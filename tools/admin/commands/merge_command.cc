@@ -107,7 +107,7 @@ Status Install(const std::string& merged, const Input& target, WorkDirectory* wo
                               "in " + target.saved + ", the merged one in " + merged};
 }
 
-// The conflicts of contents of one file, oldest first, and whom to ask about them.
+// The conflicts between versions of one file, oldest first, and whom to ask about them.
 struct FileConflicts {
   std::string data;
   std::string mountpoint;
@@ -123,7 +123,8 @@ Result<FileConflicts> ConflictsOf(const std::string& path) {
   file.request.mutable_conflicts()->set_path(PathInMount(canonical));
   KVFS_ASSIGN_OR_RETURN(const auto found, Ask(file.data, file.request));
   for (const auto& conflict : found.conflicts().conflicts()) {
-    if (conflict.kind() == "content" && !conflict.versions().empty()) {
+    if ((conflict.kind() == "content" || conflict.kind() == "name") &&
+        !conflict.versions().empty()) {
       file.conflicts.push_back(conflict);
     }
   }
@@ -147,7 +148,64 @@ Status WriteAncestor(const FileConflicts& file, const admin::ConflictAncestor& a
   return out->flush() ? Status::Ok() : Status::IoError("cannot write the common ancestor");
 }
 
+struct Versions {
+  Input target;
+  std::vector<Input> copies;
+  bool is_three_way = true;
+};
+
+// Writing into anything else would follow a link or block.
+bool IsPlainFile(const std::string& path) {
+  std::error_code error;
+  return stdfs::is_regular_file(stdfs::symlink_status(path, error));
+}
+
+Result<Versions> VersionsOf(const FileConflicts& file, const std::string& path) {
+  Versions found;
+  for (const auto& conflict : file.conflicts) {
+    // An editor may have replaced the winner by now, so whatever has its name counts.
+    const std::string winner = file.mountpoint + conflict.versions(0).path();
+    // A copy can have conflicts of its own. One run merges into one file.
+    if (!IsPlainFile(winner) || (!found.copies.empty() && winner != found.target.path)) {
+      continue;
+    }
+    found.target.path = winner;
+    for (const auto& version : conflict.versions()) {
+      const std::string copy = file.mountpoint + version.path();
+      if (version.is_there() && copy != winner && IsPlainFile(copy)) {
+        found.copies.push_back({.path = copy, .ancestor = conflict.ancestor()});
+        found.is_three_way = found.is_three_way && conflict.has_ancestor();
+      }
+    }
+  }
+  if (found.copies.empty()) {
+    return Status::NotFound(
+        path + " has no conflicting versions to merge; see `kvfs-admin conflicts list`");
+  }
+  return found;
+}
+
+// Exits with 0, with 1 if the result has markers, or with 2 for binary files. $4 and $5 are labels.
+constexpr char kLineMerge[] =
+    R"(diff3 --merge --show-overlap -L "$4" -L ancestor -L "$5" "$1" "$2" "$3" > "$1.merged"
+status=$?; mv "$1.merged" "$1" && exit $status; exit 2)";
+
+std::string NameOf(const Input& input) { return stdfs::path(input.path).filename(); }
+
 }  // namespace
+
+Result<int> DiffCommand(const std::string& path) {
+  KVFS_ASSIGN_OR_RETURN(const FileConflicts file, ConflictsOf(path));
+  KVFS_ASSIGN_OR_RETURN(const Versions versions, VersionsOf(file, path));
+  for (const Input& copy : versions.copies) {
+    const Outcome outcome = RunCommand({"diff", "-u", copy.path, versions.target.path});
+    if (outcome.exit_code != 0 && outcome.exit_code != 1) {
+      return Status::IoError("cannot compare " + copy.path + " with diff: " + outcome.output);
+    }
+    PrintRaw(outcome.output);
+  }
+  return kExitOk;
+}
 
 Result<int> AncestorCommand(const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(const FileConflicts file, ConflictsOf(path));
@@ -164,33 +222,16 @@ Result<int> AncestorCommand(const std::string& path) {
   return kExitOk;
 }
 
-Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
-                         const std::string& command) {
+Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const MergeFlags& how) {
   KVFS_ASSIGN_OR_RETURN(FileConflicts file, ConflictsOf(path));
-  Input target;
-  std::vector<Input> copies;
-  bool is_three_way = true;
-  for (const auto& conflict : file.conflicts) {
-    if (conflict.versions_size() < 2 || !conflict.versions(0).is_there()) {
-      continue;
-    }
-    // A copy can have conflicts of its own. One run merges into one file.
-    const std::string winner = file.mountpoint + conflict.versions(0).path();
-    if (!copies.empty() && winner != target.path) {
-      continue;
-    }
-    target.path = winner;
-    for (const auto& version : conflict.versions()) {
-      if (version.is_there() && file.mountpoint + version.path() != target.path) {
-        copies.push_back(
-            {.path = file.mountpoint + version.path(), .ancestor = conflict.ancestor()});
-        is_three_way = is_three_way && conflict.has_ancestor();
-      }
-    }
-  }
-  if (copies.empty()) {
-    return Status::NotFound(
-        path + " has no conflicting versions to merge; see `kvfs-admin conflicts list`");
+  KVFS_ASSIGN_OR_RETURN(Versions versions, VersionsOf(file, path));
+  auto& [target, copies, is_three_way] = versions;
+  KVFS_ASSIGN_OR_RETURN(const std::string named, CanonicalPath(path));
+  if (how.keeps_path && named != target.path &&
+      std::ranges::count(copies, named, &Input::path) == 0) {
+    return Status::InvalidArgument(path +
+                                   " is another name of one of the versions; pass a path that "
+                                   "`kvfs-admin conflicts show` prints");
   }
 
   WorkDirectory work;
@@ -205,15 +246,32 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
   KVFS_RETURN_IF_ERROR(Copy(target.path, target.saved));
   KVFS_RETURN_IF_ERROR(Copy(target.saved, mine));
   int number = 0;
+  bool has_markers = false;
   for (Input& copy : copies) {
     std::ofstream base_file(base, std::ios::binary | std::ios::trunc);
     KVFS_RETURN_IF_ERROR(WriteAncestor(file, copy.ancestor, &base_file));
     copy.saved = work.path() + "/copy-" + std::to_string(++number);
     KVFS_RETURN_IF_ERROR(Copy(copy.path, copy.saved));
     KVFS_RETURN_IF_ERROR(Copy(copy.saved, theirs));
+    if (how.keeps_path) {
+      KVFS_RETURN_IF_ERROR(copy.path == named ? Copy(theirs, mine) : Status::Ok());
+      continue;
+    }
+    const bool is_built_in = how.command.empty();
     const Outcome outcome =
-        RunCommand({"sh", "-c", command + " \"$@\"", "merge", mine, base, theirs});
-    if (outcome.exit_code != 0) {
+        is_built_in
+            ? RunCommand({"sh", "-c", kLineMerge, "merge", mine, base, theirs, NameOf(target),
+                          NameOf(copy)})
+            : RunCommand({"sh", "-c", how.command + " \"$@\"", "merge", mine, base, theirs});
+    const bool collides = is_built_in && outcome.exit_code == 1;
+    has_markers = has_markers || collides;
+    if (collides && !how.allows_markers) {
+      PrintToStderr(copy.path +
+                    ": both sides changed the same lines; nothing was changed. Add --markers to "
+                    "get both in the file");
+      return kExitProblems;
+    }
+    if (outcome.exit_code != 0 && !collides) {
       std::fputs(outcome.output.c_str(), stderr);
       PrintToStderr(copy.path + ": the merge command exited with " +
                     std::to_string(outcome.exit_code) + "; nothing was changed");
@@ -239,7 +297,9 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
       return kExitProblems;
     }
   }
-  KVFS_RETURN_IF_ERROR(Install(mine, target, &work));
+  if (!how.keeps_path || named != target.path) {
+    KVFS_RETURN_IF_ERROR(Install(mine, target, &work));
+  }
   std::vector<std::string> removed;
   for (const Input& copy : copies) {
     if (unlink(copy.path.c_str()) != 0) {
@@ -260,12 +320,18 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
     PrintJson({{"merged", target.path},
                {"copies", copies.size()},
                {"base", is_three_way ? "ancestor" : ""},
+               {"markers", has_markers},
                {"removed", removed}});
+  } else if (how.keeps_path) {
+    PrintLine(target.path + ": kept the version in " + stdfs::path(named).filename().string());
   } else {
     PrintText(Printable(target.path) + ": merged with " + Plural(copies.size(), "other version") +
               (is_three_way ? ", from their common ancestor\n" : ", without a common ancestor\n"));
   }
-  return kExitOk;
+  if (has_markers && !flags.json) {
+    PrintToStderr(target.path + ": edit the lines between <<<<<<< and >>>>>>>");
+  }
+  return has_markers ? kExitProblems : kExitOk;
 }
 
 }  // namespace kvfs::tools

@@ -9,12 +9,21 @@
 
 namespace kvfs::tools {
 
-// Runs `command MINE BASE THEIRS` by the shell for each conflict copy of the file, as `git
-// merge-file` is called: it leaves the result in MINE and ends with 0. Then that is the file's
-// content, and the copy goes. BASE is their common ancestor, empty where none is known.
-// kExitProblems: the command did not get on with one; then nothing is changed.
-Result<int> MergeCommand(const AdminFlags& flags, const std::string& path,
-                         const std::string& command);
+struct MergeFlags {
+  // Run by the shell as `command MINE BASE THEIRS`, like `git merge-file`: it leaves the result in
+  // MINE and ends with 0. Empty: the line merge of diff3.
+  std::string command;
+  bool allows_markers = false;  // of the line merge, where both sides changed the same lines
+  bool keeps_path = false;      // no merge: the result is the version that the path names
+};
+
+// Merges each conflict copy into the file. Then the result is the file's content, and the copies
+// go. BASE is their common ancestor, empty where none is known. kExitProblems: the result has
+// markers, or there is none; then nothing is changed.
+Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const MergeFlags& how);
+
+// Prints a unified diff from each conflict copy to the file.
+Result<int> DiffCommand(const std::string& path);
 
 // Writes the common ancestor of the latest conflict of contents to the standard output. kNotFound:
 // none is known.

@@ -301,7 +301,11 @@ std::string ToText(const admin::ConflictsResponse& conflicts) {
   constexpr int kMillisBits = 16;
   std::string out;
   for (const auto& conflict : conflicts.conflicts()) {
-    out += conflict.kind() + "\n";
+    out += conflict.kind() + " conflict" +
+           (conflict.versions().empty() || conflict.versions(0).path().empty()
+                ? ""
+                : ": " + Printable(conflict.versions(0).path())) +
+           "\n";
     for (int i = 0; i < conflict.versions_size(); ++i) {
       const auto& version = conflict.versions(i);
       const std::string when =
