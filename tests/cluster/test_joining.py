@@ -14,6 +14,7 @@ import harness
 import network
 from cluster_harness import binary, read, wait_for, write
 
+NOBODY = 65534
 NAMES = {1: "desktop", 2: "laptop", 3: "tablet"}
 
 
@@ -152,6 +153,37 @@ class Joining(Household):
         wait_for("the restart", lambda: harness.has_ended(daemon) and
                  self.admin(1, "members", code=None).returncode == 0)
         self.assert_syncs(1, 2)
+
+
+class OrdinaryUser(Household):
+    def test_plain_commands_work_with_the_default_directory(self):
+        os.chmod("/dev/fuse", 0o666)
+        os.chmod(self.base, 0o755)
+        os.chown(self.home(2), NOBODY, NOBODY)
+
+        def as_user(*words):
+            return cluster_harness.run([*self.network.on(2), "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}",
+                                        "--clear-groups", *words], cwd="/", timeout=120,
+                                       env={"HOME": self.home(2), "PATH": os.environ["PATH"]}).stdout
+
+        os.chmod(self.path(1), 0o777)
+        self.assertIn("works offline", as_user(binary("kvfs"), "join", self.invite(), self.path(2)))
+        as_user(binary("kvfs"), "umount", self.path(2))
+        as_user(binary("kvfs"), "mount", self.path(2))
+        as_user("touch", self.path(2, "mine"))
+        wait_for("the file", lambda: os.path.exists(self.path(1, "mine")))
+        self.assertRegex(as_user(binary("kvfs"), "invite", self.path(2)), r"\Akvfs1_")
+
+
+class Ipv6(Household):
+    def test_machines_without_ipv4(self):
+        for machine in (1, 2):
+            self.network.readdress(machine, None)
+            cluster_harness.run([*self.network.on(machine), "ip", "address", "add", f"fd00:97::{machine}/64",
+                                 "dev", "eth0", "nodad"])
+        self.join(2, self.invite())
+        self.assertEqual(self.nodes(1)["laptop"]["address"], "[fd00:97::2]:7101")
+        self.assert_syncs(2, 1)
 
 
 class LostMachines(Household):

@@ -1,10 +1,13 @@
-// What comes from other nodes: frames ('f', then lengths and parts) and messages of membership
-// ('m'). Whatever decodes encodes to the same bytes.
+// What comes from other nodes: frames ('f', then lengths and parts), lists of nodes to relay to
+// ('r'), tokens ('t') and messages of membership ('m').
+// Whatever decodes encodes to the same bytes.
 #include "kvcore/base/coding.h"
 #include "kvcore/membership/membership.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
+#include "tools/cluster/token.h"
 #include "transport/frame.h"
+#include "transport/relay.h"
 
 namespace kvfs::fuzz {
 namespace {
@@ -45,6 +48,16 @@ void FuzzMembership(ByteView input) {
   }
 }
 
+// As text, and as the content behind a valid checksum.
+void FuzzToken(ByteView input) {
+  (void)tools::DecodeToken("kvfs1_" + Bytes(input)).ok();
+  admin::Invitation invitation;
+  if (invitation.ParseFromString(Bytes(input))) {
+    const auto decoded = tools::DecodeToken(tools::EncodeToken(invitation));
+    FUZZ_CHECK(!decoded.ok() || decoded->SerializeAsString() == invitation.SerializeAsString());
+  }
+}
+
 }  // namespace
 
 void FuzzWire(const uint8_t* data, size_t size) {
@@ -54,6 +67,11 @@ void FuzzWire(const uint8_t* data, size_t size) {
   const ByteView input(reinterpret_cast<const char*>(data) + 1, size - 1);
   if (data[0] == 'f') {
     FuzzFrame(input);
+  } else if (data[0] == 'r') {
+    const std::vector<env::NodeId> nodes = transport::DecodeNodes(input);
+    FUZZ_CHECK(nodes.empty() || transport::EncodeNodes(nodes) == input);
+  } else if (data[0] == 't') {
+    FuzzToken(input);
   } else {
     FuzzMembership(input);
   }
