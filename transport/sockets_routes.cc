@@ -164,6 +164,7 @@ std::optional<env::Message> Sockets::TakeRelayMessage(env::Message message) {
     return std::nullopt;
   }
   if (is_for_self) {
+    switchboard_->HeardThrough(message.from, inner->sender);
     return ToMessage(*inner, parts);
   }
   const int64_t lifetime =

@@ -200,8 +200,7 @@ bool Switchboard::PushOwn(env::NodeId node, env::Lane lane, Outgoing message, in
   return at != links_.end() && PushLocked(&at->second, lane, std::move(message), now_micros).ok();
 }
 
-void Switchboard::Visited(env::NodeId node, const Bytes& routing_id) {
-  const std::lock_guard lock(mutex_);
+Switchboard::Link* Switchboard::LinkOfSender(env::NodeId node) {
   const LinkKey key{.node = node, .address = {}};
   auto at = links_.find(key);
   if (at == links_.end()) {
@@ -220,8 +219,20 @@ void Switchboard::Visited(env::NodeId node, const Bytes& routing_id) {
     at = links_.emplace(key, MakeLink()).first;
     ++visitors_;
   }
-  Link& link = at->second;
-  link.last_visit = ++visits_;
+  at->second.last_visit = ++visits_;
+  return &at->second;
+}
+
+void Switchboard::HeardThrough(env::NodeId relay, env::NodeId node) {
+  const std::lock_guard lock(mutex_);
+  Link* const link = LinkOfSender(node);
+  link->relay = relay;
+  link->relay_ticks = kOfferTicks;
+}
+
+void Switchboard::Visited(env::NodeId node, const Bytes& routing_id) {
+  const std::lock_guard lock(mutex_);
+  Link& link = *LinkOfSender(node);
   const auto shared_part = [](ByteView id) { return id.substr(0, id.size() - 1); };
   link.watch.OnHeard(shared_part(link.routing_id) != shared_part(routing_id));
   link.routing_id = routing_id;

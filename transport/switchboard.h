@@ -78,6 +78,8 @@ class Switchboard {
   void Tick(const LinkKey& key, bool is_connected, size_t address_count);
   void Redial(const LinkKey& key);
   void NoteRelay(env::NodeId relay, const std::vector<env::NodeId>& nodes);
+  // Notes a forwarded message, so that it can be answered before gossip has introduced its sender.
+  void HeardThrough(env::NodeId relay, env::NodeId node);
   // Returns a node that has lately offered to forward to `node`, or 0.
   env::NodeId RelayOf(env::NodeId node) const;
   // Whether the node has an allowed key, or needs none.
@@ -106,6 +108,8 @@ class Switchboard {
   };
 
   Link MakeLink() const;
+  // Adds a visitor if the node has no link. Requires mutex_.
+  Link* LinkOfSender(env::NodeId node);
   Status PushLocked(Link* link, env::Lane lane, Outgoing message, int64_t now_micros);
 
   const BusOptions options_;

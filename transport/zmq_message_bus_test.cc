@@ -851,6 +851,13 @@ TEST_F(BehindNat, TwoNodesTalkThroughTheThird) {
   EXPECT_TRUE(Reaches(&node(3), &node(2), To(2, 8)));
 }
 
+TEST_F(BehindNat, NodeThatIsNotKnownYetIsAnsweredThroughTheRelay) {
+  node(3)->RemovePeer(2);
+  ASSERT_TRUE(Reaches(&node(2), &node(3), To(3, 7)));
+  ASSERT_TRUE(node(3)->Send(To(2, 8)).ok());
+  EXPECT_TRUE(node(2).WaitFor(8));
+}
+
 TEST_F(BehindNat, RemovedKeyIsNotHeardThroughTheRelay) {
   allowed_.erase(keys_[2].keys->public_key);
   node(3)->SetAllowed(allowed_);

@@ -75,6 +75,7 @@ Status RunService(std::unique_ptr<MountService> service, const MountPlaces& plac
       return status;
     }
     service.reset();
+    spdlog::info("mounting again as a cluster node, for `kvfs invite`");
     const MountOptions invited = AfterInvitation(places, options);
     auto started = MountService::Start(places, invited, circumstances);
     is_standalone = !started.ok() || !invited.is_shared();
