@@ -162,8 +162,8 @@ class OrdinaryUser(Household):
         os.chown(self.home(2), NOBODY, NOBODY)
 
         def as_user(*words):
-            return cluster_harness.run([*self.network.on(2), "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}",
-                                        "--clear-groups", *words], cwd="/", timeout=120,
+            user = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
+            return cluster_harness.run([*self.network.on(2), *user, *words], cwd="/", timeout=120,
                                        env={"HOME": self.home(2), "PATH": os.environ["PATH"]}).stdout
 
         os.chmod(self.path(1), 0o777)

@@ -39,7 +39,7 @@ class ChunkAudit {
   // The latest audit of one member.
   struct Attempt {
     uint64_t generation = 0;
-    uint64_t puts = 0;  // ChunkHome::put_count() before it
+    uint64_t puts = 0;         // ChunkHome::put_count() before it
     bool is_clean = false;     // the member lacked nothing
     bool was_in_sync = false;  // it ran to its end while no record was in transit
     int64_t ended = 0;
