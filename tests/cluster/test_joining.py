@@ -164,7 +164,7 @@ class OrdinaryUser(Household):
         def as_user(*words):
             user = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
             return cluster_harness.run([*self.network.on(2), *user, *words], cwd="/", timeout=120,
-                                       env={"HOME": self.home(2), "PATH": os.environ["PATH"]}).stdout
+                                       env={**os.environ, "HOME": self.home(2), "XDG_DATA_HOME": ""}).stdout
 
         os.chmod(self.path(1), 0o777)
         self.assertIn("works offline", as_user(binary("kvfs"), "join", self.invite(), self.path(2)))
