@@ -87,6 +87,8 @@ class Inside(unittest.TestCase):
             done = run(["systemd-analyze", "verify", path], check=False)
             said = [line for line in done.stdout.splitlines() if "kvfs" in line]
             self.assertEqual((done.returncode, said), (0, []), done.stdout)
+        shutil.copy("/lib/systemd/user/kvfs@.service", "/tmp/kvfs@home-someone.service")
+        run(["systemd-analyze", "verify", "/tmp/kvfs@home-someone.service"])
         # Of 100; what is left is that it needs the network and a user of its own.
         done = run(["systemd-analyze", "security", "--offline=true", "--threshold=30",
                     "/lib/systemd/system/kvfsd.service"], check=False)

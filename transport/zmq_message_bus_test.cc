@@ -803,6 +803,20 @@ TEST(ZmqMessageBus, OwnNameIsBoundOnceItResolves) {
   EXPECT_TRUE(b.WaitFor(2));
 }
 
+TEST(ZmqMessageBus, DebiansOwnNameListensOnAllAddresses) {
+  World world;
+  Names names;
+  names.Set("desktop:0", {"127.0.1.1:0"});
+  const Keyed keyed;
+  BusOptions options = keyed.Options(2, {{keyed.keys->public_key, 1}});
+  options.listen = "desktop:0";
+  options.look_up = names.LookUp();
+  Node b(&world, options);
+  Node a(&world, keyed.Options(1, {}));
+  a->SetPeer(2, {"127.0.0.9:" + PortOf(b->local_address()), keyed.keys->public_key});
+  EXPECT_TRUE(Reaches(&a, &b, To(2, 1)));
+}
+
 // Nodes 2 and 3 can connect to node 1, and nobody can connect to them.
 class BehindNat : public ::testing::Test {
  protected:

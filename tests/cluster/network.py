@@ -105,8 +105,10 @@ class Network:
             self._in(self._name(machine), "ip", "address", "add", f"{self.address(host)}/24", "dev", "eth0")
         return host and self.address(host)
 
-    def put_behind_nat(self, machine):
-        """Gives the machine's address to a router. Every machine behind one has the same private one."""
+    def put_behind_nat(self, machine, forward=None):
+        """Gives the machine's address to a router. Every machine behind one has the same private one.
+
+        The router passes its port `forward` on to the machine's port 7101."""
         inside, router = self._name(machine), self._add(f"router{machine}")
         self._in(inside, "ip", "link", "set", "eth0", "netns", router)
         for name, command in (
@@ -122,6 +124,10 @@ class Network:
                 (inside, "ip link set eth0 up"),
                 (inside, "ip route add default via 192.168.1.1")):
             self._in(name, *command.split())
+        if forward:
+            self._in(router, "nft", "add chain ip nat in { type nat hook prerouting priority -100 ; }")
+            self._in(router, "nft",
+                     f"add rule ip nat in iifname eth0 tcp dport {forward} dnat to 192.168.1.2:7101")
         self._in(router, "sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward")
 
     # ---- links ---------------------------------------------------------------

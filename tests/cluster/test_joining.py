@@ -146,6 +146,27 @@ class Joining(Household):
         self.kvfs(1, "mount", "--data", self.data(1), self.path(1))
         self.assertIn("standalone", self.admin(1, "members", code=1).stderr)
 
+    def test_the_remembered_options_can_be_edited(self):
+        self.invite()
+        self.lose(1)
+        options = os.path.join(self.data(1), "mount.conf")
+        saved = read(options)
+        write(options, saved + "insecure\n")
+        self.assertIn("mount.conf: line 5", self.kvfs(1, "mount", self.path(1), code=1).stderr)
+        write(options, "\ufeff" + saved + "advertise = home.test:17101  # the router\r\n")
+        self.kvfs(1, "mount", self.path(1))
+        self.assertEqual(self.nodes(1)["desktop"]["address"], "home.test:17101")
+
+    def test_a_cluster_with_keys_made_by_hand_invites_too(self):
+        self.lose(1)
+        key, allow = os.path.join(self.home(1), "key"), os.path.join(self.home(1), "allow")
+        write(allow, "7 " + self.call(1, "kvfs-admin", "keygen", key).stdout)
+        self.kvfs(1, "mount", "--data", self.data(1), self.path(1), "--key", key, "--allow", allow,
+                  "--listen", "0.0.0.0:7101")
+        self.assertIn("(node 8)", self.join(2, self.invite()).stdout)
+        self.assert_syncs(2, 1)
+        self.assert_syncs(1, 2)
+
     def test_the_daemon_listens_again_after_a_crash(self):
         self.join(2, self.invite())
         daemon = max(harness.kvfs_pids(self.home(1)))
@@ -232,6 +253,25 @@ class LostMachines(Household):
         self.assertIn("only 1 of 2 are reachable", refused.stderr)
 
 
+class ThreeMachines(Household):
+    count = 3
+
+    def test_a_namesake_joins_beside_a_sleeping_machine_until_that_is_removed(self):
+        for machine in (2, 3):
+            self.join(machine, self.invite())
+        self.lose(3)
+        shutil.rmtree(self.data(3))
+        key = os.path.join(self.home(3), "disk.key")
+        self.call(3, "kvfs-admin", "keygen", "--encryption", key)
+        joined = self.join(3, self.invite(), "-o", f"encryption_key={key}")
+        self.assertIn("joined as tablet-2 (node 4)", joined.stdout)
+        self.assertIn("kvfs-admin remove tablet", joined.stderr)
+        self.assertTrue(os.path.exists(os.path.join(self.data(3), "KEY")))
+        self.admin(2, "remove", "tablet")
+        wait_for("the removal", lambda: list(self.nodes(1)) == ["desktop", "laptop", "tablet-2"])
+        self.assert_syncs(3, 2)
+
+
 class Moving(Household):
     def setUp(self):
         super().setUp()
@@ -266,6 +306,16 @@ class Moving(Household):
         write(self.path(2, "on-the-train"), "x")
         self.network.readdress(2, 102)
         wait_for("the file", lambda: content(self.path(1, "on-the-train")) == "x", 20)
+
+
+class ForwardedPort(Household):
+    def test_the_inviter_advertises_its_routers_port(self):
+        self.network.put_behind_nat(1, forward=17101)
+        self.network.put_behind_nat(2)
+        public = f"{self.network.address(1)}:17101"
+        self.join(2, self.invite("--advertise", public))
+        self.assertEqual(self.nodes(2)["desktop"]["address"], public)
+        self.assert_syncs(1, 2)
 
 
 class BehindNat(Household):

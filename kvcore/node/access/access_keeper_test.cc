@@ -192,5 +192,22 @@ TEST_F(AccessKeeperTest, WhatIsNotDurableIsNotInForce) {
   EXPECT_EQ(let_in_[1], 5u);
 }
 
+TEST_F(AccessKeeperTest, GuestMayOnlyRedeemAndIsNotListed) {
+  AccessOptions options;
+  options.own = {Of(10, Role::kClient), Of(12, Role::kClient)};
+  options.own[1].is_guest = true;
+  options.client_number = NumberOf;
+  const auto keeper = AccessKeeper::Open(
+      options, {.store = &stores_[4], .clock = &clock_, .scheduler = &scheduler_});
+  ASSERT_TRUE(keeper.ok());
+  for (int number = 0; number < 256; ++number) {
+    const auto method = static_cast<Method>(number);
+    EXPECT_EQ((*keeper)->Check(NumberOf(KeyStartingWith(12)), method).ok(),
+              method == Method::kRedeem)
+        << number;
+  }
+  EXPECT_EQ((*keeper)->Allowed(), std::vector{options.own[0]});
+}
+
 }  // namespace
 }  // namespace kvfs::node
