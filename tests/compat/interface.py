@@ -97,7 +97,7 @@ class Probe:
         done = run([binary(words[0]), *words[1:], "--help"])
         self.facts.add(f"command {name}")
         text = done.stdout.split("\nExamples:")[0]
-        for flags, value in re.findall(r"^  (-[\w-]+(?:, -[\w-]+)?)( [A-Z])?", text, re.M):
+        for flags, value in re.findall(r"^  (-[\w-]+(?:, -[\w-]+)?)( \[?[A-Z])?", text, re.M):
             self.facts.update(f"option {name} {flag}{' VALUE' if value else ''}"
                               for flag in flags.split(", "))
         if re.search(r"^Usage: .* COMMAND \.\.\.$", text, re.M):
