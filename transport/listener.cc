@@ -13,7 +13,8 @@ constexpr std::chrono::seconds kFirstLookUpTime{30};
 constexpr std::chrono::seconds kLaterLookUpTime{2};
 constexpr unsigned kRetriesPerLookUp = 5;
 
-// Returns the address that was bound, with the port that it got.
+// Returns the address that was bound, with the port that it got. Fails with kNotFound if the
+// machine does not have the address.
 Result<std::string> Bind(zmq::socket_ref router, const std::string& address) {
   try {
     router.set(zmq::sockopt::ipv6, address.starts_with('[') ? 1 : 0);
@@ -22,6 +23,9 @@ Result<std::string> Bind(zmq::socket_ref router, const std::string& address) {
     return router.get(zmq::sockopt::last_endpoint).substr(sizeof("tcp://") - 1);
   } catch (const zmq::error_t& error) {
     const std::string message = "cannot listen on " + address + ": " + error.what();
+    if (error.num() == EADDRNOTAVAIL || error.num() == ENODEV) {
+      return Status::NotFound(message);
+    }
     return error.num() == EADDRINUSE ? Status::Busy(message) : Status::InvalidArgument(message);
   }
 }
@@ -73,11 +77,16 @@ Status Listener::Start(zmq::socket_ref router) {
     resolver_->Refresh(listen);
     status = resolver_->Await(listen, options_->may_be_away ? kLaterLookUpTime : kFirstLookUpTime);
   }
-  status = status.ok()
-               ? BindAll(router)
-               : Status::InvalidArgument("cannot listen on " + listen + ": " + status.message());
-  if (status.code() == Code::kBusy || (bound_.empty() && !options_->may_be_away)) {
-    return status.ok() ? Status::InvalidArgument("cannot listen on " + listen) : status;
+  const std::string failure = "cannot listen on " + listen + ": ";
+  status = status.ok() ? BindAll(router) : Status::NotFound(failure + status.message());
+  if (status.ok() && bound_.empty()) {
+    status = Status::NotFound(failure + "the name has no usable address");
+  }
+  if (status.code() == Code::kBusy) {
+    return status;
+  }
+  if (bound_.empty() && !(options_->may_be_away && status.code() == Code::kNotFound)) {
+    return Status::InvalidArgument(status.message());
   }
   if (bound_.empty() && options_->warn) {
     options_->warn(status.message() + "; making only outgoing connections until that changes");

@@ -693,6 +693,8 @@ TEST(ZmqMessageBus, SaysWhyItCannotListen) {
   EXPECT_EQ(ZmqMessageBus::Open(options, world.env()).status().code(), Code::kBusy);
   options.listen = "127.0.0.1";
   EXPECT_EQ(ZmqMessageBus::Open(options, world.env()).status().code(), Code::kInvalidArgument);
+  options.may_be_away = true;  // which excuses only an address that the machine does not have
+  EXPECT_EQ(ZmqMessageBus::Open(options, world.env()).status().code(), Code::kInvalidArgument);
   options.listen = "";
   options.self = 0;
   EXPECT_EQ(ZmqMessageBus::Open(options, world.env()).status().code(), Code::kInvalidArgument);
