@@ -47,7 +47,7 @@ class Usage(unittest.TestCase):
         for program, other in (("kvfs", "kvfs-admin"), ("kvfs-admin", "kvfs")):
             commands = commands_of(other)
             self.assertGreaterEqual(len(commands), 4)
-            for command in commands:
+            for command in set(commands) - set(commands_of(program)):
                 self.assertIn(f"run `{other} {command}`", self.refusal(program, command),
                               "update tools/common/cli/programs.h")
 

@@ -7,18 +7,19 @@
 
 namespace kvfs::tools {
 
-// Returns the program that has the top-level command `word`, or an empty view.
+// Returns the program that has the top-level command `word`, or an empty view. Both have `join`,
+// so neither asks about that.
 inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
     return std::ranges::find(commands, word) != commands.end();
   };
-  if (is_one_of({"clone", "mount", "snapshot", "sync", "umount"})) {
+  if (is_one_of({"clone", "invite", "mount", "snapshot", "sync", "umount"})) {
     return "kvfs";
   }
   if (is_one_of({"apply",          "backup",  "backups", "bench",      "checkpoint", "config",
                  "conflicts",      "engine",  "explain", "fsck",       "gc",         "hints",
-                 "join",           "keygen",  "keys",    "kv",         "leave",      "log-level",
-                 "members",        "metrics", "plan",    "profile",    "quota",      "repair",
+                 "keygen",         "keys",    "kv",      "leave",      "log-level",  "members",
+                 "metrics",        "plan",    "profile", "quota",      "remove",     "repair",
                  "replace",        "restore", "ring",    "rotate-key", "scrub",      "status",
                  "support-bundle", "top",     "trace",   "transfers",  "trash",      "verify",
                  "wait-converged"})) {
