@@ -12,7 +12,8 @@ from cluster_harness import binary, read, run, wait_for, write
 from test_machines import Machines
 
 # Each test has a directory of its name. In it, both machines write the file "f" while apart.
-CREATED_ON_BOTH = ("name_conflict", "loser_written_last", "directory_has_the_name", "keep_a_name_conflicts_copy")
+CREATED_ON_BOTH = ("name_conflict", "loser_written_last", "directory_has_the_name",
+                   "keep_a_name_conflicts_copy")
 LINES = {"base": "a\nb\nc\nd\n", "one": "A\nb\nc\nd\n", "two": "a\nb\nc\nD\n"}
 
 
@@ -97,7 +98,8 @@ class Resolve(unittest.TestCase):
     def test_whole_directory(self):
         listed = json.loads(self.admin("conflicts", "list", self.directory, "--json"))["conflicts"]
         self.assertEqual(listed, self.listed())
-        self.assertIn(f"removed {self.copy}\n", self.admin("conflicts", "resolve", self.directory, "--newest"))
+        said = self.admin("conflicts", "resolve", self.directory, "--newest")
+        self.assertIn(f"removed {self.copy}\n", said)
         self.assert_only_file_left("two")
 
     def test_settled_by_hand(self):
