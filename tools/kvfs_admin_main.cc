@@ -1,4 +1,6 @@
 // kvfs-admin: looks after a store.
+#include <algorithm>
+#include <array>
 #include <functional>
 #include <optional>
 #include <string>
@@ -363,29 +365,36 @@ class Commands {
           sub->add_option(
               "PATH", path_,
               "File, or one of its conflict copies; with --newest or --keep-both also a directory");
-          auto* which = sub->add_option_group("which");
-          which->add_flag(
-              "--newest", newest_,
-              "Remove the conflict copies, unless one was edited or is the only version");
-          which->add_flag("--keep-both", keep_both_, "Keep the conflict copies as ordinary files");
-          which->add_flag("--keep", merge_.keeps_path,
-                          "Give the file the content of PATH, and remove the conflict copies");
-          auto* merge = which
-                            ->add_option("--merge", merge_.command,
-                                         "Merge the versions line by line, or by running COMMAND "
-                                         "MINE BASE THEIRS, which must leave "
-                                         "the result in MINE, as 'git merge-file' does")
-                            ->expected(0, 1)
-                            ->type_name("[COMMAND]");
-          which->require_option(1);
+          // Not an option group: CLI11 would take an empty argument for the group's name.
+          const std::array which{
+              sub->add_flag(
+                  "--newest", newest_,
+                  "Remove the conflict copies, unless one was edited or is the only version"),
+              sub->add_flag("--keep-both", keep_both_,
+                            "Keep the conflict copies as ordinary files"),
+              sub->add_flag("--keep", merge_.keeps_path,
+                            "Give the file the content of PATH, and remove the conflict copies"),
+              sub->add_option(
+                     "--merge", merge_.command,
+                     "Merge the versions line by line, or by running COMMAND MINE BASE "
+                     "THEIRS, which must leave the result in MINE, as 'git merge-file' does")
+                  ->expected(0, 1)
+                  ->default_str(kLineMergeCommand)
+                  ->type_name("[COMMAND]")};
           sub->add_flag("--markers", merge_.allows_markers,
                         "With --merge and no command: write colliding lines between markers")
-              ->needs(merge);
-          return Run([this]() -> Result<int> {
-            if (path_.empty()) {  // --merge has taken the only argument
-              path_ = std::exchange(merge_.command, "");
+              ->needs(which.back());
+          return Run([this, which]() -> Result<int> {
+            if (std::ranges::count_if(which, [](auto* option) { return !option->empty(); }) != 1) {
+              return Status::InvalidArgument(
+                  "pass exactly one of --newest, --keep-both, --keep and --merge");
             }
-            if (path_.empty() || (merge_.allows_markers && !merge_.command.empty())) {
+            if (path_.empty()) {  // --merge has taken the only argument
+              path_ = merge_.command == kLineMergeCommand
+                          ? ""
+                          : std::exchange(merge_.command, kLineMergeCommand);
+            }
+            if (path_.empty() || (merge_.allows_markers && merge_.command != kLineMergeCommand)) {
               return Status::InvalidArgument(
                   path_.empty() ? "PATH is required; `kvfs-admin conflicts list` shows the files"
                                 : "--markers applies only to --merge without a command");

@@ -257,7 +257,7 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
       KVFS_RETURN_IF_ERROR(copy.path == named ? Copy(theirs, mine) : Status::Ok());
       continue;
     }
-    const bool is_built_in = how.command.empty();
+    const bool is_built_in = how.command == kLineMergeCommand;
     const Outcome outcome =
         is_built_in
             ? RunCommand({"sh", "-c", kLineMerge, "merge", mine, base, theirs, NameOf(target),

@@ -9,9 +9,12 @@
 
 namespace kvfs::tools {
 
+// Selects the built-in line merge. An empty command must not: it is usually an unset variable.
+inline constexpr char kLineMergeCommand[] = "diff3";
+
 struct MergeFlags {
   // Run by the shell as `command MINE BASE THEIRS`, like `git merge-file`: it leaves the result in
-  // MINE and ends with 0. Empty: the line merge of diff3.
+  // MINE and ends with 0.
   std::string command;
   bool allows_markers = false;  // of the line merge, where both sides changed the same lines
   bool keeps_path = false;      // no merge: the result is the version that the path names
