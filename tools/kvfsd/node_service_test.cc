@@ -67,8 +67,11 @@ TEST(NodeServiceOptions, WhoJoinsSaysWhereItIsReached) {
   options.node = 4;
   options.join = {{0, "127.0.0.1:1"}};
   EXPECT_FALSE(CheckNodeServiceOptions(options).ok());
-  options.listen = "0.0.0.0:4";
+  options.listen = "0.0.0.0:4";  // it advertises its current address
+  EXPECT_TRUE(CheckNodeServiceOptions(options).ok());
+  options.advertise = "0.0.0.0:4";
   EXPECT_FALSE(CheckNodeServiceOptions(options).ok());
+  options.advertise.clear();
   options.listen = "127.0.0.1:4";
   options.zone = "a";
   EXPECT_TRUE(CheckNodeServiceOptions(options).ok()) << CheckNodeServiceOptions(options).message();
