@@ -6,6 +6,7 @@
 #include <cstring>
 #include <utility>
 
+#include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/fsck/fsck.h"
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
@@ -98,6 +99,7 @@ void Describe(const fs::ListedConflict& conflict, admin::Conflict* out) {
     one->set_ino(version.ino);
     one->set_path(version.path);
     one->set_size(version.size);
+    one->set_machine(version.machine);
     one->set_is_there(version.is_there);
   }
   if (conflict.ancestor.has_value()) {
@@ -161,6 +163,26 @@ Task<AdminResponse> CountConflicts(client::Client* client, env::Env env, uint32_
   AdminResponse response;
   response.mutable_conflicts()->set_count(std::min(count, limit));
   response.mutable_conflicts()->set_count_is_more(count > limit);
+  co_return response;
+}
+
+Task<AdminResponse> RecordRival(client::Client* client, env::Env env,
+                                admin::ConflictsRequest request) {
+  const Bytes& path = request.path();
+  const size_t slash = path.rfind('/');
+  fs::Namespace names({}, client, env, nullptr);
+  const auto directory = co_await fs::FindPath(&names, path.substr(0, slash));
+  fs::FsResult<Bytes> name = directory.ok() ? fs::Errno(EIO) : directory.error();
+  if (directory.ok()) {
+    fs::ConflictResolver resolver(client, env, nullptr);
+    name = co_await resolver.RecordRival(directory->ino, path.substr(slash + 1), directory->ino,
+                                         request.rival());
+  }
+  if (!name.ok()) {
+    co_return ops::ErrorResponse(FromErrno(name.error()).Annotate(path));
+  }
+  AdminResponse response;
+  response.mutable_conflicts()->set_rival_name(*name);
   co_return response;
 }
 
@@ -279,6 +301,9 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
   constexpr uint32_t kMostBytes = 1u << 20;
   if (request.only_count()) {
     co_return co_await CountConflicts(client_, env_, kMostListed);
+  }
+  if (!request.rival().empty()) {
+    co_return co_await RecordRival(client_, env_, std::move(request));
   }
   const fs::ConflictFilter filter{request.descends(), request.skips_settled()};
   auto found = co_await fs::ListConflicts(client_, env_, request.path(), kMostListed, filter);

@@ -13,11 +13,17 @@ namespace {
 
 // An ancestor is an orphan that is not due before somebody settles the conflict.
 constexpr int64_t kNeverMillis = INT64_MAX / 2;
+constexpr int64_t kNameConflictMillis = 60'000;
 
-std::optional<Revision> CommonToAll(const MergedInode& merged) {
-  std::optional<Revision> common = RevisionOf(merged.record);
-  for (const LostContent& lost : merged.lost) {
-    common = std::min(common, CommonRevision(merged.record, lost.record));  // nothing is least
+std::optional<Revision> CommonToAll(const std::vector<pb::Inode>& contents) {
+  const pb::Inode winner = AncestryOf(contents.front());
+  std::optional<Revision> common = RevisionOf(winner);
+  for (size_t i = 1; i < contents.size(); ++i) {
+    const pb::Inode lost = AncestryOf(contents[i]);
+    if (lost.ino() != winner.ino()) {
+      return std::nullopt;
+    }
+    common = std::min(common, CommonRevision(winner, lost));  // nothing is least
   }
   return common;
 }
@@ -39,13 +45,20 @@ pb::Inode OrphanOf(const pb::Ancestor& ancestor, InodeRef ref, const pb::Inode& 
 
 }  // namespace
 
-Task<Errno> ConflictResolver::PutAncestor(InodeRef original, const MergedInode* merged,
+Task<Errno> ConflictResolver::PutAncestor(const std::vector<pb::Inode>* contents, client::Dot dot,
                                           pb::ConflictNote* note, ChangeSet* changes) {
-  const std::optional<Revision> common = CommonToAll(*merged);
+  const pb::Inode& winner = contents->front();
+  const InodeRef original{.ino = winner.ino(), .home = winner.home()};
+  const std::optional<Revision> common = CommonToAll(*contents);
   if (!common.has_value()) {
     co_return 0;
   }
-  const auto item = co_await Get(original.home, keys::Ancestor(original.ino, *common));
+  // It lies in the birth directory of the version whose side saved it.
+  const Bytes ck = keys::Ancestor(AncestryOf(winner).ino(), *common);
+  auto item = co_await Get(original.home, ck);
+  if (const Ino other = contents->back().home(); item.ok() && !*item && other != original.home) {
+    item = co_await Get(other, ck);
+  }
   if (!item.ok()) {
     co_return item.error();
   }
@@ -54,9 +67,8 @@ Task<Errno> ConflictResolver::PutAncestor(InodeRef original, const MergedInode* 
   if (!item->has_value() || !ancestor.ParseFromString((*item)->value())) {
     co_return 0;
   }
-  const client::Dot& dot = merged->lost.front().stamp.dot;
   const InodeRef ref{.ino = CopyIno(CopyIno(original.ino, dot), dot), .home = original.home};
-  const pb::Inode record = OrphanOf(ancestor, ref, merged->record);
+  const pb::Inode record = OrphanOf(ancestor, ref, winner);
   if (!RecordFits(record)) {
     co_return 0;
   }
@@ -84,6 +96,16 @@ Task<FsResult<bool>> ConflictResolver::RunAncestors(client::WorkItem line) {
   const auto ref = keys::ParseWorkId(line.key.id);
   if (!ref) {
     co_return Errno(EIO);
+  }
+  if (line.value == kOfSuccessor) {
+    // The conflict would be over a name, which the line does not know. Its job gets time to run.
+    ChangeSet later;
+    later.AllowReserve();
+    later.EraseWork(ref->home, line.key);
+    later.PutWork(ref->home,
+                  keys::Work(keys::WorkKind::kAncestors, *ref, NowMillis() + kNameConflictMillis));
+    const Errno put_off = co_await later.Commit(client_);
+    co_return put_off.ok() ? FsResult<bool>(true) : put_off;
   }
   const auto file = co_await LoadResolved(client_, this, *ref, Freshness::kNow);
   if (!file.ok() && file.error() != Errno(ENOENT)) {

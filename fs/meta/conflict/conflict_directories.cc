@@ -352,7 +352,10 @@ Task<Errno> ConflictResolver::TryDirectory(Ino ino, const std::vector<pb::Link>*
       LookAgain(ref, others, &changes);
     }
     std::erase_if(others, [](const Place& other) { return !other.is_here; });
-    if (comes_back || !others.empty()) {
+    if (comes_back && record.has_conflict() && IsConflictName(place->link.name())) {
+      // It was united with another one, and entries have arrived late.
+      PutUniteWork(ino, record.conflict().ino(), 0, &changes);
+    } else if (comes_back || !others.empty()) {
       if (comes_back) {
         note.set_kind(pb::ConflictNote::EDIT_AND_DELETE);
       }

@@ -381,7 +381,7 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     }
   }
   if (needs_name) {
-    auto chosen = co_await ChoosePlace(ref, std::move(*places), latest);
+    auto chosen = co_await ChoosePlace(ref, *places, latest);
     if (!chosen.ok()) {
       co_return chosen.error();
     }
@@ -390,6 +390,29 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
 
   LoadedInode inode{.ref = ref, .record = merged.record, .version = items->record->version};
   ChangeSet changes;
+  bool has_met_occupant = false;
+  const auto taken = std::ranges::find_if(*places, [&](const Place& place) {
+    return needs_name && place.entry && place.link.parent() == named.front().link.parent();
+  });
+  if (taken != places->end() && merged.lost.empty()) {
+    inode.record.set_nlink(1);
+    *inode.record.mutable_sole_link() = taken->link;
+    Rival returning{.inode = inode, .xattrs = items->xattrs};
+    if (merged.inline_content) {
+      returning.inline_content = merged.inline_content->substr(ContentMark(inode.record).size());
+    }
+    NamedVersion version{.ref = ref, .stamp = latest, .place = named.front().link};
+    const auto met = co_await MeetOccupant(&returning, &*taken, std::move(version), &changes);
+    if (!met.ok()) {
+      co_return met.error();
+    }
+    has_met_occupant = *met;
+    if (returning.inode.record.nlink() == 0) {  // it is a duplicate
+      inode = std::move(returning.inode);
+      named.clear();
+      merged.is_deleted = true;
+    }
+  }
   if (was_in_conflict && !merged.is_deleted) {
     LookAgain(ref, missing, &changes);
   } else if (was_in_conflict) {
@@ -420,11 +443,19 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     changes.PutWork(ref.home, OrphanWork(inode.record));
   } else if (!merged.is_deleted) {
     inode.record.clear_orphan_due_millis();
+    inode.record.clear_former_link();
   }
   if (!was_in_conflict && changes.empty() && EncodeInode(inode.record) == items->record->value()) {
     co_return 0;
   }
 
+  const Bytes kept_inline =
+      merged.inline_content ? merged.inline_content->substr(ContentMark(inode.record).size()) : "";
+  for (auto lost = merged.lost.begin(); lost != merged.lost.end();) {
+    const bool is_same =
+        co_await HaveSameBytes(&lost->record, &lost->inline_content, &inode.record, &kept_inline);
+    lost = is_same ? merged.lost.erase(lost) : std::next(lost);
+  }
   const Errno looked = co_await LeaveOutCopied(client_, ref, &merged.lost);
   if (!looked.ok()) {
     co_return looked;
@@ -449,13 +480,17 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
     }
   }
   if (!merged.lost.empty()) {
-    const Errno kept = co_await PutAncestor(ref, &merged, &note, &changes);
+    std::vector<pb::Inode> contents(1, merged.record);
+    for (const LostContent& lost : merged.lost) {
+      contents.push_back(lost.record);
+    }
+    const Errno kept = co_await PutAncestor(&contents, merged.lost[0].stamp.dot, &note, &changes);
     if (!kept.ok()) {
       co_return kept;
     }
     note.set_kind(pb::ConflictNote::CONTENT);
     AddNote(std::move(note), &changes);
-  } else if (touch || needs_name) {
+  } else if ((touch || needs_name) && !has_met_occupant) {
     note.set_kind(pb::ConflictNote::EDIT_AND_DELETE);
     AddNote(std::move(note), &changes);
   }

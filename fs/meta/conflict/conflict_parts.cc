@@ -6,6 +6,7 @@
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/model/keys.h"
+#include "fs/meta/model/lineage.h"
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
 #include "fs/meta/model/posix_acl.h"
@@ -23,6 +24,7 @@ void Describe(const VersionStamp& stamp, const pb::Inode& content, Ino ino, cons
   *version->mutable_place() = place;
   version->set_size(content.size());
   version->set_root(content.content().tree_root());
+  version->set_writer(content.writer());
 }
 
 void ConflictResolver::PutEntry(InodeRef ref, uint32_t mode, const Place& place, bool touch,
@@ -173,7 +175,7 @@ Task<Errno> ConflictResolver::PutCopy(InodeRef original, const LostContent* lost
   record.set_size(lost->record.size());
   record.set_allocated_bytes(lost->record.allocated_bytes());
   *record.mutable_content() = lost->record.content();
-  *record.mutable_lineage() = lost->record.lineage();
+  CopyHistory(lost->record, &record);
   *record.mutable_mtime() = lost->record.mtime();
   record.clear_orphan_due_millis();
   pb::ConflictOrigin* origin = record.mutable_conflict();

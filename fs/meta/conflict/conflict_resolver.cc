@@ -283,41 +283,50 @@ Task<FsResult<bool>> ConflictResolver::TryEntry(Ino directory, Bytes ck,
   changes.TouchDirectory(directory, WallTime(env_.clock), client_->Now());
   const Ino winner = merged.winner.dentry.ino();
   const bool is_directory = winner == merged.winner.dentry.home();
-  pb::ConflictNote note;
-  const auto add_version = [&](const DentryVersion& version, ByteView name) {
-    auto* told = note.add_versions();
-    told->set_dot_epoch(version.stamp.dot.epoch);
-    told->set_dot_counter(version.stamp.dot.counter);
-    told->set_time(version.stamp.time);
-    told->set_ino(version.dentry.ino());
-    told->mutable_place()->set_parent(directory);
-    told->mutable_place()->set_name(Bytes(name));
-  };
-  note.set_kind(pb::ConflictNote::NAME);
-  note.set_ino(winner);
-  note.set_home(merged.winner.dentry.home());
-  add_version(merged.winner, parts->name);
+  const InodeRef winner_ref{.ino = winner, .home = merged.winner.dentry.home()};
+  std::vector<NamedVersion> rivals;
+  rivals.push_back({.ref = winner_ref, .stamp = merged.winner.stamp, .place = here.link});
+  bool unites = false;
   for (const DentryVersion& loser : merged.losers) {
-    auto name = co_await FreeName(directory, Bytes(parts->name), loser.stamp, loser.dentry.ino());
+    const InodeRef ref{.ino = loser.dentry.ino(), .home = loser.dentry.home()};
+    pb::Link place = here.link;
+    place.set_link_id(loser.dentry.link_id());
+    const auto is_dropped = co_await DropIfDuplicate(ref, place, winner_ref, &changes);
+    if (!is_dropped.ok()) {
+      co_return is_dropped;
+    }
+    if (*is_dropped) {
+      continue;
+    }
+    auto name = co_await FreeName(directory, Bytes(parts->name), loser.stamp, ref.ino);
     if (!name.ok()) {
       co_return name.error();
     }
-    add_version(loser, *name);
+    place.set_name(*name);
+    rivals.push_back({.ref = ref, .stamp = loser.stamp, .place = std::move(place)});
     auto moved = co_await MoveLoser(directory, parts->name, &loser, *name, winner, &changes);
     if (!moved.ok() || !*moved) {
       co_return moved;  // its record has yet to come; both names stay as they are
     }
-    if (is_directory && loser.dentry.ino() == loser.dentry.home()) {
-      note.set_kind(pb::ConflictNote::DIRECTORIES);
-      const Bytes id = keys::UniteId(loser.dentry.ino(), winner);
-      const client::WorkKey line{.due_millis = NowMillis(),
-                                 .kind = static_cast<uint8_t>(keys::WorkKind::kUnite),
-                                 .id = id};
-      changes.PutWork(winner, line);
+    if (is_directory && ref.ino == ref.home) {
+      unites = true;
+      PutUniteWork(ref.ino, winner, 0, &changes);
     }
   }
-  if (!merged.losers.empty()) {
+  if (unites) {
+    pb::ConflictNote note;
+    note.set_kind(pb::ConflictNote::DIRECTORIES);
+    note.set_ino(winner);
+    note.set_home(winner);
+    for (const NamedVersion& rival : rivals) {
+      Describe(rival.stamp, {}, rival.ref.ino, rival.place, &note);
+    }
     AddNote(std::move(note), &changes);
+  } else if (rivals.size() > 1) {
+    const Errno noted = co_await NoteRivals(std::move(rivals), &changes);
+    if (!noted.ok()) {
+      co_return noted;
+    }
   }
   const Errno done = co_await changes.Commit(client_);
   if (!done.ok()) {

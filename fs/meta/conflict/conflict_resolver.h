@@ -37,6 +37,9 @@ class ContentKeeper {
   // References of `original` to what only `lost` consists of, and `kept` does not, to be dropped.
   virtual Task<FsResult<std::vector<client::ChunkDrop>>> Surplus(InodeRef original, pb::Inode lost,
                                                                  pb::Inode kept) = 0;
+  // Reads two contents of one size, each with its inline bytes. False also if one cannot be read.
+  virtual Task<bool> Compare(const pb::Inode* a, const Bytes* inline_a, const pb::Inode* b,
+                             const Bytes* inline_b) = 0;
 };
 
 class ConflictResolver final : public ConflictHandler {
@@ -51,6 +54,11 @@ class ConflictResolver final : public ConflictHandler {
   // Items of one directory's pk. False: something is to be looked at again later.
   using Hints = std::vector<pb::SettleWork::Hint>;
   Task<FsResult<bool>> ResolveItems(Ino home, std::vector<Bytes> cks, Hints hints = {});
+
+  // Records a conflict between the file `name` and another. Returns the conflict name, in
+  // `directory`, to which the caller has to move the other.
+  Task<FsResult<Bytes>> RecordRival(Ino directory, Bytes name, Ino rival_directory,
+                                    Bytes rival_name);
 
   // A line of the work index, if it is one of ours. False: it is not, or is left for later.
   // REQUIRES of one of kind kAncestors: its partition key has just been found whole.
@@ -75,6 +83,19 @@ class ConflictResolver final : public ConflictHandler {
     std::vector<client::Item> links, xattrs;
   };
   struct Pass;  // of ResolveItems
+  // A file that contests a name.
+  struct Rival {
+    LoadedInode inode;
+    Bytes inline_content;
+    std::vector<client::Item> xattrs;
+  };
+  // One side of a conflict over a name, and where it is put.
+  struct NamedVersion {
+    InodeRef ref;
+    VersionStamp stamp;
+    pb::Link place;
+    std::optional<pb::Inode> record;  // absent: as it is stored
+  };
 
   // The result of a step that must wait for a merge. Resolve() reports it as unfinished work.
   static constexpr Errno kPostponed = EINPROGRESS;
@@ -130,10 +151,34 @@ class ConflictResolver final : public ConflictHandler {
                       const std::vector<std::pair<Bytes, Bytes>>* xattrs, const Place* beside,
                       pb::ConflictNote* note, ChangeSet* changes);
 
+  // ---- files under one name (conflict_duplicates.cc)
+  // Returns nullopt for a directory, and for a file that is absent, incomplete or in conflict.
+  Task<FsResult<std::optional<Rival>>> LoadRival(InodeRef ref);
+  Task<bool> HaveSameBytes(const pb::Inode* a, const Bytes* inline_a, const pb::Inode* b,
+                           const Bytes* inline_b);
+  // Whether the winner has the loser's type, content and extended attributes.
+  Task<bool> IsDuplicate(const Rival* loser, const Rival* winner);
+  // Takes the link from the loser's record. The caller writes that record and the entry.
+  void DropDuplicate(LoadedInode* loser, const pb::Link& link, LoadedInode winner,
+                     ChangeSet* changes);
+  // The two together, for stored inodes. Also writes the loser's record.
+  Task<FsResult<bool>> DropIfDuplicate(InodeRef loser, pb::Link link, InodeRef winner,
+                                       ChangeSet* changes);
+  // Unlinks `name` in `from` if it is a duplicate of `name` in `to`.
+  Task<FsResult<bool>> TryDropEntry(Ino from, Ino to, Bytes name);
+  static FsResult<NamedVersion> NamedVersionOf(const client::Item& entry, pb::Link place);
+  Task<FsResult<NamedVersion>> FindNamed(Ino directory, Bytes name);
+  // Adds the note of a conflict over a name. REQUIRES: two versions or more, the winner first.
+  Task<Errno> NoteRivals(std::vector<NamedVersion> versions, ChangeSet* changes);
+  // Settles between a file that comes back and the one that has its name now. False: none has.
+  Task<FsResult<bool>> MeetOccupant(Rival* returning, const Place* taken, NamedVersion version,
+                                    ChangeSet* changes);
+
   // ---- common ancestors (conflict_ancestors.cc)
-  // Gives what all contents were made from an inode, if it was kept. REQUIRES: some have lost.
-  Task<Errno> PutAncestor(InodeRef original, const MergedInode* merged, pb::ConflictNote* note,
-                          ChangeSet* changes);
+  // Gives what all contents were made from an inode, if it was kept. `contents` has the winner
+  // first, and `dot` is that of the second.
+  Task<Errno> PutAncestor(const std::vector<pb::Inode>* contents, client::Dot dot,
+                          pb::ConflictNote* note, ChangeSet* changes);
   Task<FsResult<bool>> RunAncestors(client::WorkItem line);
 
   // ---- directories (conflict_directories.cc)
@@ -156,6 +201,9 @@ class ConflictResolver final : public ConflictHandler {
   Task<FsResult<Ino>> LostAndFound(InodeRef ref);
   // Moves what is in `from` into `to`, and removes it.
   Task<Errno> Unite(Ino from, Ino to, int depth);
+  void PutUniteWork(Ino from, Ino to, int64_t after_millis, ChangeSet* changes);
+  // Notes in the record of `from` that it has lost its name to `to`.
+  Task<Errno> TryMarkLoser(Ino from, Ino to);
   Task<FsResult<bool>> UniteEntry(Ino from, Ino to, const client::Item* entry, int depth);
 
   // ---- lines

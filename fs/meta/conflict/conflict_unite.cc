@@ -3,6 +3,7 @@
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
+#include "fs/meta/model/look_again.h"
 
 namespace kvfs::fs {
 
@@ -41,12 +42,34 @@ Task<Errno> ConflictResolver::Unite(Ino from, Ino to, int depth) {
   auto named = co_await names_.Lookup(parent, place.name());
   if (named.ok() && named->ref.ino == from) {
     auto removed = co_await names_.RemoveDirectory(parent, place.name());
-    // Somebody has put something into it meanwhile: it stays, under its name.
-    if (!removed.ok() && removed.error() != Errno(ENOTEMPTY) && removed.error() != Errno(ENOENT)) {
+    if (!removed.ok() && removed.error() == Errno(ENOTEMPTY)) {  // somebody still writes into it
+      ChangeSet changes;
+      PutUniteWork(from, to, kLookAgainMillis[0], &changes);
+      co_return co_await changes.Commit(client_);
+    }
+    if (!removed.ok() && removed.error() != Errno(ENOENT)) {
       co_return removed.error();
     }
   }
   co_return 0;
+}
+
+void ConflictResolver::PutUniteWork(Ino from, Ino to, int64_t after_millis, ChangeSet* changes) {
+  const client::WorkKey line{.due_millis = NowMillis() + after_millis,
+                             .kind = static_cast<uint8_t>(keys::WorkKind::kUnite),
+                             .id = keys::UniteId(from, to)};
+  changes->PutWork(to, line);
+}
+
+Task<Errno> ConflictResolver::TryMarkLoser(Ino from, Ino to) {
+  auto self = co_await LoadResolved(client_, this, {.ino = from, .home = from}, Freshness::kNow);
+  if (!self.ok()) {
+    co_return self.error() == Errno(ENOENT) ? Errno() : self.error();
+  }
+  self->record.mutable_conflict()->set_ino(to);
+  ChangeSet changes;
+  changes.Update(*self);
+  co_return co_await changes.Commit(client_);
 }
 
 // False: it went by itself.
@@ -81,9 +104,18 @@ Task<FsResult<bool>> ConflictResolver::UniteEntry(Ino from, Ino to, const client
     }
     const bool is_directory = dentry->ino() == dentry->home();
     const bool other_is_directory = other->ino() == other->home();
-    auto free = co_await FreeName(to, name, stamp, dentry->ino());
+    const auto is_dropped = co_await RetryOnConflict([&] { return TryDropEntry(from, to, name); });
+    if (!is_dropped.ok() || *is_dropped) {
+      co_return is_dropped;
+    }
+    FsResult<Bytes> free = Bytes();
+    if (is_directory) {
+      free = co_await FreeName(to, name, stamp, dentry->ino());
+    } else {
+      free = co_await RecordRival(to, name, from, name);
+    }
     if (!free.ok()) {
-      co_return free.error();
+      co_return free.error() == Errno(ENOENT) ? FsResult<bool>(false) : free.error();
     }
     if (is_directory && !other_is_directory) {
       // The directory keeps the name.
@@ -104,6 +136,11 @@ Task<FsResult<bool>> ConflictResolver::UniteEntry(Ino from, Ino to, const client
     co_return moved.error();
   }
   if (unite_with != 0) {
+    const Errno marked =
+        co_await RetryOnConflict([&] { return TryMarkLoser(dentry->ino(), unite_with); });
+    if (!marked.ok()) {
+      co_return marked;
+    }
     const Errno united = co_await Unite(dentry->ino(), unite_with, depth + 1);
     if (!united.ok()) {
       co_return united;

@@ -103,6 +103,18 @@ void ChangeSet::TouchDirectory(Ino home, TimeSpec now, client::HybridTime set_at
   commit_.txns[On(home)].writes.push_back(PutDirectoryTimes(now, set_at));
 }
 
+uint64_t BranchOf(const client::CommitResult& result, client::Client* client) {
+  if (result.degraded && !result.versions.empty()) {
+    return result.versions.front().high;
+  }
+  const client::LocalReplica* const replica = client->local_replica();
+  if (replica == nullptr || client->ReplicasOf(keys::DirectoryPk(kRootIno)) < 2) {
+    return 0;
+  }
+  const uint64_t isolation = replica->isolation();
+  return isolation != 0 ? isolation : kBranchInTouch;
+}
+
 Task<Errno> ChangeSet::Commit(client::Client* client) {
   if (record_too_large_) {
     co_return EIO;
@@ -119,6 +131,7 @@ Task<Errno> ChangeSet::Commit(client::Client* client) {
   }
   client::CommitResult result = co_await client->Submit(std::move(commit_));
   if (result.status.code() != Code::kConflict) {
+    branch_ = result.status.ok() ? BranchOf(result, client) : 0;
     co_return ToErrno(result.status);
   }
   if (result.failed_txn < otherwise_.size() &&

@@ -20,6 +20,11 @@ inline constexpr Errno kRetry = EAGAIN;
 // An item has several siblings, and what becomes of them cannot be written down now.
 inline constexpr Errno kUnresolved = ETIMEDOUT;
 
+// The branch of a local-first commit while all machines seem to be reachable.
+inline constexpr uint64_t kBranchInTouch = UINT64_MAX;
+// As ChangeSet::branch(), for any commit that has succeeded.
+uint64_t BranchOf(const client::CommitResult& result, client::Client* client);
+
 class ChangeSet {
  public:
   // The directory whose transaction decides the outcome is the one named first.
@@ -64,6 +69,8 @@ class ChangeSet {
   bool empty() const { return commit_.txns.empty() && notes_.empty(); }
   // Once. The errno of the assert that failed, or of the store.
   Task<Errno> Commit(client::Client* client);
+  // After a commit that no majority has decided: a number for the period of isolation. Else 0.
+  uint64_t branch() const { return branch_; }
 
  private:
   size_t On(Ino home) { return OnPk(keys::DirectoryPk(home)); }
@@ -73,6 +80,7 @@ class ChangeSet {
   client::Commit commit_;
   std::vector<std::vector<Errno>> otherwise_;  // per transaction and assert
   std::vector<client::Write> notes_;           // where they go the client says
+  uint64_t branch_ = 0;
   bool record_too_large_ = false;
   bool in_conflict_ = false;
   bool is_frozen_ = false;

@@ -236,7 +236,7 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   } else {
     record.clear_content();
   }
-  *record.mutable_lineage() = best.record->lineage();
+  CopyHistory(*best.record, &record);
   merged.content_stamp = best.stamp;
   merged.may_lose_references =
       !merged.is_deleted && record.content().is_chunked() &&

@@ -81,6 +81,7 @@ std::string UtcText(client::HybridTime time);
 
 // `name.conflict-<node>-<time>-<hash>.ext`, at most kMaxNameBytes.
 Bytes ConflictName(ByteView name, const VersionStamp& stamp);
+inline bool IsConflictName(ByteView name) { return name.find(".conflict-") != ByteView::npos; }
 
 // The number of a conflict copy: of kCopyInoBit and up, which AllocateInode never reaches.
 inline constexpr Ino kCopyInoBit = Ino{1} << 52;

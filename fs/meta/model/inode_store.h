@@ -18,6 +18,8 @@ namespace kvfs::fs {
 
 // An encoded record is never larger; a change that would make it so is EIO, not a bigger record.
 inline constexpr size_t kMaxRecordBytes = 1024;
+// A longer machine name is cut, so that the largest record fits.
+inline constexpr size_t kMaxWriterBytes = 32;
 
 // Protobuf <-> value of an item. Decoding takes hostile bytes: kCorruption.
 Result<pb::Inode> DecodeInode(ByteView value);

@@ -9,15 +9,8 @@ constexpr int kWriterBits = 32;
 
 uint32_t WriterOf(Revision revision) { return static_cast<uint32_t>(revision); }
 
-}  // namespace
-
-Revision RevisionOf(const pb::Inode& record) {
-  return record.lineage().empty() ? 0 : *record.lineage().rbegin();
-}
-
-void AddRevision(uint32_t writer, pb::Inode* record) {
-  const uint64_t count = (RevisionOf(*record) >> kWriterBits) + 1;
-  auto& lineage = *record->mutable_lineage();
+void Advance(uint32_t writer, google::protobuf::RepeatedField<uint64_t>& lineage) {
+  const uint64_t count = (lineage.empty() ? 0 : *lineage.rbegin() >> kWriterBits) + 1;
   const auto own = std::ranges::find(lineage, writer, WriterOf);
   if (own != lineage.end()) {
     lineage.erase(own);
@@ -25,6 +18,44 @@ void AddRevision(uint32_t writer, pb::Inode* record) {
     lineage.erase(lineage.begin());
   }
   lineage.Add(count << kWriterBits | writer);
+}
+
+}  // namespace
+
+Revision RevisionOf(const pb::Inode& record) {
+  return record.lineage().empty() ? 0 : *record.lineage().rbegin();
+}
+
+void AddRevision(uint32_t writer, pb::Inode* record) {
+  Advance(writer, *record->mutable_lineage());
+  if (record->has_ancestry()) {
+    Advance(writer, *record->mutable_ancestry()->mutable_lineage());
+  }
+}
+
+pb::Inode AncestryOf(const pb::Inode& record) {
+  pb::Inode whole;
+  whole.set_ino(record.has_ancestry() ? record.ancestry().origin() : record.ino());
+  *whole.mutable_lineage() = record.has_ancestry() ? record.ancestry().lineage() : record.lineage();
+  return whole;
+}
+
+void Succeed(uint32_t writer, const pb::Inode& predecessor, pb::Inode* record) {
+  const pb::Inode before = AncestryOf(predecessor);
+  pb::Ancestry* const ancestry = record->mutable_ancestry();
+  ancestry->set_origin(before.ino());
+  *ancestry->mutable_lineage() = before.lineage();
+  Advance(writer, *ancestry->mutable_lineage());
+}
+
+void CopyHistory(const pb::Inode& from, pb::Inode* to) {
+  *to->mutable_lineage() = from.lineage();
+  to->set_writer(from.writer());
+  if (from.has_ancestry()) {
+    *to->mutable_ancestry() = from.ancestry();
+  } else {
+    to->clear_ancestry();
+  }
 }
 
 bool Precedes(const pb::Inode& earlier, const pb::Inode& later) {

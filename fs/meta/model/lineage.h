@@ -21,6 +21,14 @@ Revision RevisionOf(const pb::Inode& record);
 // The content has been published once more, by the mount that has drawn the number `writer`.
 void AddRevision(uint32_t writer, pb::Inode* record);
 
+// The ancestry is a lineage that goes on from one inode to the next where a file replaces another.
+// Returns a record with the ancestry's origin as inode number, and its lineage.
+pb::Inode AncestryOf(const pb::Inode& record);
+// Makes `record` the next revision of `predecessor`, whose name it takes.
+void Succeed(uint32_t writer, const pb::Inode& predecessor, pb::Inode* record);
+// Gives `to` the lineage, ancestry and writer that belong to the content of `from`.
+void CopyHistory(const pb::Inode& from, pb::Inode* to);
+
 // Whether `later` has come from `earlier` by one publish or more, as far as its lineage goes back.
 bool Precedes(const pb::Inode& earlier, const pb::Inode& later);
 

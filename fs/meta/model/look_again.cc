@@ -6,11 +6,8 @@
 
 namespace kvfs::fs {
 
-void LookAgainAt(InodeRef ref, const std::vector<pb::Link>& places, int64_t now_millis,
-                 ChangeSet* changes) {
-  if (places.empty()) {
-    return;
-  }
+std::pair<client::WorkKey, Bytes> LookAgainLine(InodeRef ref, const std::vector<pb::Link>& places,
+                                                int64_t now_millis) {
   pb::SettleWork work;
   work.set_attempt(1);
   for (const pb::Link& place : places) {
@@ -21,7 +18,15 @@ void LookAgainAt(InodeRef ref, const std::vector<pb::Link>& places, int64_t now_
   }
   client::WorkKey line = keys::Work(keys::WorkKind::kSettle, ref, now_millis + kLookAgainMillis[0]);
   line.id.push_back('h');  // beside that of a merged pk
-  changes->PutWork(ref.home, std::move(line), work.SerializeAsString());
+  return {std::move(line), work.SerializeAsString()};
+}
+
+void LookAgainAt(InodeRef ref, const std::vector<pb::Link>& places, int64_t now_millis,
+                 ChangeSet* changes) {
+  if (!places.empty()) {
+    auto [line, work] = LookAgainLine(ref, places, now_millis);
+    changes->PutWork(ref.home, std::move(line), std::move(work));
+  }
 }
 
 }  // namespace kvfs::fs

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "fs/meta/model/change_set.h"
@@ -13,6 +14,10 @@ namespace kvfs::fs {
 
 // Between two looks; the first is counted from when the line was put.
 inline constexpr std::array<int64_t, 4> kLookAgainMillis = {2'000, 10'000, 60'000, 600'000};
+
+// The key and value of the line that LookAgainAt puts.
+std::pair<client::WorkKey, Bytes> LookAgainLine(InodeRef ref, const std::vector<pb::Link>& places,
+                                                int64_t now_millis);
 
 // Puts a line of work that has the inode resolved with whatever names of it are at `places` by
 // then.

@@ -18,6 +18,8 @@
 #include "fs/meta/model/quota_meter.h"
 #include "fs/meta/model/types.h"
 #include "fs/meta/model/xattr_names.h"
+#include "fs/meta/namespace/ancestor_keeper.h"
+#include "fs/meta/namespace/vacated_names.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/async_mutex.h"
@@ -249,6 +251,11 @@ class Namespace {
   Task<FsResult<Removed>> DropLink(LoadedInode* file, uint64_t link_id, bool is_replaced,
                                    Moment moment, env::AsyncMutex::Guard* guard,
                                    ChangeSet* changes);
+  // Continues in `file` the ancestry of the regular file that has the name (`replaced`), or has
+  // just had it. Returns that file's record.
+  std::optional<pb::Inode> Succeed(InodeRef dir, ByteView name, const pb::Inode* replaced,
+                                   pb::Inode* file);
+  void NoteVacated(InodeRef dir, ByteView name, const pb::Inode& file);
   // Takes an empty directory apart (not its entry).
   Task<FsResult<Removed>> DropDirectory(LoadedInode* directory, Moment moment, ChangeSet* changes);
   Task<Errno> EraseXattrs(const LoadedInode* inode, ChangeSet* changes);
@@ -306,6 +313,8 @@ class Namespace {
   // Held by moves of directories between directories: nothing else changes who is above whom. Those
   // of other mounts are found out at the commit (TryReplace).
   env::AsyncMutex move_lock_;
+  VacatedNames vacated_;
+  AncestorKeeper ancestors_{client_, env_.clock};
 };
 
 }  // namespace kvfs::fs

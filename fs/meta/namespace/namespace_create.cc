@@ -142,6 +142,7 @@ Task<FsResult<NodeInfo>> Namespace::TryMake(InodeRef dir, Bytes name, NewInode w
   dentry.set_link_id(link->link_id());
   changes.TouchDirectory(dir.ino, moment.now, moment.set_at);
   changes.Put(dir.ino, DentryKey(name), EncodeDentry(dentry));
+  const std::optional<pb::Inode> predecessor = Succeed(dir, name, nullptr, &child.record);
   changes.Update(child);
   if (!what.inline_content.empty()) {
     changes.Put(child.ref.home, keys::Inline(child.ref.ino), std::move(what.inline_content));
@@ -167,6 +168,9 @@ Task<FsResult<NodeInfo>> Namespace::TryMake(InodeRef dir, Bytes name, NewInode w
   const Errno done = co_await changes.Commit(client_);
   if (!done.ok()) {
     co_return done;
+  }
+  if (predecessor && changes.branch() != 0) {
+    co_await ancestors_.KeepReplaced(&*predecessor, &child, changes.branch());
   }
   co_return NodeInfo{.ref = child.ref, .attr = AttrOf(child.record)};
 }

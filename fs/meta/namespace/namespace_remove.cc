@@ -65,7 +65,7 @@ Task<FsResult<Namespace::Removal>> Namespace::BeginRemoval(InodeRef dir, Bytes n
 
 Task<FsResult<Removed>> Namespace::TryUnlink(InodeRef dir, Bytes name, ExpectedInode expected,
                                              Freshness freshness) {
-  auto removal = co_await BeginRemoval(dir, std::move(name), expected, false, freshness);
+  auto removal = co_await BeginRemoval(dir, name, expected, false, freshness);
   if (!removal.ok()) {
     co_return removal.error();
   }
@@ -79,7 +79,28 @@ Task<FsResult<Removed>> Namespace::TryUnlink(InodeRef dir, Bytes name, ExpectedI
   if (!done.ok()) {
     co_return done;
   }
+  NoteVacated(dir, name, removal->inode.record);
   co_return removed;
+}
+
+void Namespace::NoteVacated(InodeRef dir, ByteView name, const pb::Inode& file) {
+  if (options_.is_shared && S_ISREG(file.mode())) {
+    vacated_.Add(dir.ino, name, file, WallTime(env_.clock).seconds);
+  }
+}
+
+std::optional<pb::Inode> Namespace::Succeed(InodeRef dir, ByteView name, const pb::Inode* replaced,
+                                            pb::Inode* file) {
+  if (!options_.is_shared || !S_ISREG(file->mode())) {
+    return std::nullopt;
+  }
+  std::optional<pb::Inode> predecessor =
+      replaced != nullptr ? *replaced : vacated_.Find(dir.ino, name, WallTime(env_.clock).seconds);
+  if (!predecessor || !S_ISREG(predecessor->mode()) || predecessor->ino() == file->ino()) {
+    return std::nullopt;
+  }
+  fs::Succeed(static_cast<uint32_t>(client_->info().storage_epoch), *predecessor, file);
+  return predecessor;
 }
 
 Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, uint64_t link_id, bool is_replaced,

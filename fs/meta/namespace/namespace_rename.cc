@@ -195,6 +195,9 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
   if (options_.is_shared) {
     NoteOtherPlace(from->inode, from_ino, from->name, moment.now, &changes);
   }
+  const pb::Inode unmoved = from->inode.record;
+  const std::optional<pb::Inode> predecessor =
+      Succeed(to->dir, to->name, to_exists ? &to->inode.record : nullptr, &from->inode.record);
   MoveLink(&from->inode, from->entry, to->dir, to->name, moment, &changes);
 
   env::AsyncMutex::Guard guard;
@@ -229,6 +232,10 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
   const Errno done = co_await changes.Commit(client_);
   if (!done.ok()) {
     co_return done;
+  }
+  NoteVacated(from->dir, from->name, unmoved);
+  if (predecessor && changes.branch() != 0) {
+    co_await ancestors_.KeepReplaced(&*predecessor, &from->inode, changes.branch());
   }
   co_return outcome;
 }

@@ -145,6 +145,7 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     one.time = version.time();
     one.ino = version.ino();
     one.size = version.size();
+    one.machine = version.writer();
     if (!version.has_place() || version.place().parent() == 0) {
       continue;
     }

@@ -33,6 +33,7 @@ struct ListedVersion {
   Ino ino = 0;
   std::string path;  // where it was put
   uint64_t size = 0;
+  std::string machine;    // that wrote it; empty: not known
   bool is_there = false;  // and is still found
   // Only set for copies that are there.
   KeepReason keep_reason = KeepReason::kNone;

@@ -37,6 +37,8 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
           client_, env, &open_set_),
       conflicts_(&prefer_majority_, env, files_->contents()),
       merged_(&majority_, env, files_->contents()),
+      conflict_watch_(client->local_replica() != nullptr ? client_ : &majority_,
+                      options.report_conflict),
       trash_(options.trash_micros, options.is_shared, client_, env, &namespace_, files_->contents(),
              [this](Ino directory, const Bytes& name) { ForgetNameSoon(directory, name); }),
       atimes_(options.keeps_atime && client->local_replica() == nullptr),
@@ -119,6 +121,7 @@ Task<void> VfsImpl::RunWork() {
     co_await trash_.Expire();
   }
   if (options_.is_shared) {
+    co_await conflict_watch_.Poll();
     // The kernel has pages of what is open, and reads them without asking.
     for (const InodeRef& ref : files_->Remembered()) {
       client_->KeepWatching(keys::DirectoryPk(ref.home));

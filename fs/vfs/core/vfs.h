@@ -36,6 +36,8 @@ struct VfsOptions {
   // opened, and the kernel keeps no pages across opens. They may do so while parted from this
   // mount, and both sides are to be kept: see NamespaceOptions and FileManagerOptions.
   bool is_shared = false;
+  // If set, is called with a line for the log about each new conflict.
+  std::function<void(const std::string&)> report_conflict;
   LockOptions locks;  // where it is shared
   bool shares_locks = true;  // false: locks are left to the kernel, and bind only this machine
   // Where it is shared: in how long the mounts together sweep all references once. 0: this one

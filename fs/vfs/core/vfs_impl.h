@@ -10,6 +10,7 @@
 #include <set>
 
 #include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/conflict/conflict_watch.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/core/atime_queue.h"
 #include "fs/vfs/core/foreign_changes.h"
@@ -209,6 +210,7 @@ class VfsImpl final : public Vfs {
   ConflictResolver conflicts_;  // that somebody comes upon
   // That the work index tells of. Without a majority each side would resolve them in its own way.
   ConflictResolver merged_;
+  ConflictWatch conflict_watch_;
   Trash trash_;
   HandleTable handles_;
   AtimeQueue atimes_;

@@ -56,6 +56,50 @@ TEST_P(AncestorTest, StaysUntilTheConflictIsSettled) {
   EXPECT_FALSE(chunk->present);
 }
 
+TEST_P(AncestorTest, IsKnownWhereEditorsSaveByRename) {
+  const auto rename = [this](Side side, const std::string& from, const std::string& to) {
+    ASSERT_TRUE(
+        nodes_.Run(vfs_[side]->Rename(kRootIno, from, kRootIno, to, RenameMode::kReplace)).ok());
+  };
+  const auto save_as_sed = [&](Side side, char letter) {
+    const std::string temporary = std::string("sed") + letter;
+    ASSERT_EQ(WriteFile(side, kRootIno, temporary, Text(letter)), 0);
+    rename(side, temporary, "file");
+  };
+  const auto save_as_vim = [&](Side side, char letter) {
+    rename(side, "file", "file~");
+    Fill(side, letter);
+    ASSERT_TRUE(nodes_.Run(vfs_[side]->Unlink(kRootIno, "file~")).ok());
+  };
+  save_as_sed(kNear, 'p');
+  Sleep(kSecond);
+  Cut();
+  save_as_vim(kFar, 'a');
+  Fill(kFar, 'b');
+  save_as_sed(kFar, 'c');
+  save_as_sed(kNear, 'm');
+  save_as_vim(kNear, 'n');
+  Heal();
+  Sleep(100 * kSecond);
+  ASSERT_EQ(Conflicts().size(), 1U);
+  ExpectAncestor('p');
+  EXPECT_EQ(Names(kFar).size(), 2U);
+  EXPECT_EQ(Count(keys::Tag::kAncestor), 0U);
+}
+
+TEST_P(AncestorTest, IsKnownWhereOneSideWritesInPlaceAndTheOtherRenames) {
+  Cut();
+  Fill(kFar, 'a');
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "new", Text('n')), 0);
+  ASSERT_TRUE(
+      nodes_.Run(vfs_[kNear]->Rename(kRootIno, "new", kRootIno, "file", RenameMode::kReplace))
+          .ok());
+  Heal();
+  ASSERT_EQ(Conflicts().size(), 1U);
+  EXPECT_EQ(Conflicts().back().versions.size(), 2U);
+  ExpectAncestor('o');
+}
+
 TEST_P(AncestorTest, IsWhatBothSidesHadLast) {
   Cut();
   Fill(kFar, 'a');

@@ -1,10 +1,12 @@
 #include "fs/vfs/file/conflict_content.h"
 
 #include <algorithm>
+#include <deque>
 #include <tuple>
 
 #include "fs/meta/model/keys.h"
 #include "fs/vfs/file/content_planner.h"
+#include "fs/vfs/file/content_reader.h"
 
 namespace kvfs::fs {
 namespace {
@@ -95,6 +97,47 @@ Task<FsResult<bool>> ConflictContent::PutReferences(InodeRef file, pb::Inode con
     at = end;
   }
   co_return is_whole;
+}
+
+Task<bool> ConflictContent::Compare(const pb::Inode* a, const Bytes* inline_a, const pb::Inode* b,
+                                    const Bytes* inline_b) {
+  const auto is_plain = [](const pb::Inode* record) {
+    return HasChunks(*record) && !HasInlineBytes(*record) && record->content().overlay() == 0 &&
+           record->content().untrimmed_chunks() == 0;
+  };
+  // Chunks are named by their bytes, so two trees of one shape tell without being read.
+  if (is_plain(a) && is_plain(b) && a->content().tree_depth() == b->content().tree_depth()) {
+    co_return ContentMark(*a) == ContentMark(*b);
+  }
+  std::deque<FileState> files;
+  for (const auto& [record, bytes] : {std::pair(a, inline_a), std::pair(b, inline_b)}) {
+    auto content = ParseContent(*record, chunks_->geometry());
+    if (!content.ok()) {
+      co_return false;
+    }
+    FileState& file =
+        files.emplace_back(InodeRef{.ino = record->ino(), .home = record->home()}, nullptr);
+    file.content = std::make_shared<const Content>(std::move(*content));
+    file.inline_bytes = std::make_shared<const Bytes>(*bytes);
+  }
+  ContentReader reader(client_, chunks_);
+  const uint64_t step = chunks_->geometry().chunk_bytes;
+  for (uint64_t begin = 0; begin < a->size(); begin += step) {
+    std::vector<Bytes> read;
+    for (FileState& file : files) {
+      const Snapshot snapshot = file.TakeSnapshot();
+      const auto pieces =
+          co_await reader.Read(&file, snapshot, begin, std::min(begin + step, a->size()), true);
+      if (!pieces.ok()) {
+        co_return false;
+      }
+      read.push_back(JoinPieces(*pieces));
+    }
+    if (read[0] != read[1]) {
+      co_return false;
+    }
+  }
+  co_return true;
 }
 
 Task<Errno> ConflictContent::DropReferences(LoadedInode file) {

@@ -21,6 +21,9 @@ class ConflictContent final : public ContentKeeper {
   Task<FsResult<std::vector<client::ChunkDrop>>> Surplus(InodeRef original, pb::Inode lost,
                                                          pb::Inode kept) override;
 
+  Task<bool> Compare(const pb::Inode* a, const Bytes* inline_a, const pb::Inode* b,
+                     const Bytes* inline_b) override;
+
   // Drops the references of a deleted file and leaves its record, so that a machine that has
   // changed the file meanwhile can bring it back with its own chunks.
   Task<Errno> DropReferences(LoadedInode file);

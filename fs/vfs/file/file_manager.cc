@@ -34,7 +34,7 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
       planner_(client, env.random, env.scheduler, &chunks_, &reader_, options.fold_blocks,
                options.unfolded_bytes),
       publisher_(client, env.clock, env.scheduler, &planner_, &chunks_, options.fold_after_micros,
-                 options.is_shared),
+                 options.is_shared, options.machine),
       keeper_(client, &chunks_),
       files_(env.scheduler),
       space_(client, env.clock, &files_.dirty_bytes),

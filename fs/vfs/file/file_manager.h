@@ -50,6 +50,7 @@ struct FileManagerOptions {
   // (NamespaceOptions::is_shared). So each publish marks the content (conflict.h: ContentMark), and
   // small writes go into a patch, not into overlay blocks: those of two sides would mix.
   bool is_shared = false;
+  std::string machine;  // this machine's name, which a shared store records with each content
 };
 
 inline constexpr int kHoldsPerGrace = 4;  // so half of it is always left

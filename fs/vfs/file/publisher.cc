@@ -6,6 +6,7 @@
 #include "fs/meta/model/conflict.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/lineage.h"
+#include "fs/meta/model/look_again.h"
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/appends.h"
 
@@ -301,6 +302,16 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
   if (is_shared_) {
     AddRevision(static_cast<uint32_t>(client_->info().storage_epoch), &inode.record);
+    inode.record.set_writer(machine_.substr(0, kMaxWriterBytes));
+  }
+  client::Txn txn;
+  if (options->of_writer && inode.record.nlink() == 0 && inode.record.has_former_link()) {
+    // It is no duplicate any more. The resolver finds it a name.
+    inode.record.set_nlink(1);
+    *inode.record.mutable_sole_link() = inode.record.former_link();
+    txn.work_puts.push_back(
+        LookAgainLine(state->ref, {inode.record.former_link()}, clock_->WallNanos() / 1'000'000));
+    inode.record.clear_former_link();
   }
   if (options->mtime) {
     const client::HybridTime set_at = client_->Now();
@@ -317,7 +328,6 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   if (inode.in_conflict) {
     co_return kUnresolved;
   }
-  client::Txn txn;
   txn.pk = keys::DirectoryPk(state->ref.home);
   txn.asserts.push_back(AssertRecord(inode));
   txn.writes = std::move(plan->writes);
@@ -342,9 +352,8 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {
     inode.version = result.versions[0];
-    const uint64_t isolation = replica == nullptr ? 0 : replica->isolation();
-    if (result.degraded || isolation != 0) {  // `publishing` keeps what was before as it is
-      const uint64_t branch = result.degraded ? inode.version.high : isolation;
+    if (const uint64_t branch = BranchOf(result, client_); branch != 0) {
+      // `publishing` keeps what was before as it is.
       co_await ancestors_.Keep(&state->inode.record, state->inline_bytes, &inode, branch);
     }
     std::lock_guard lock(state->mutex);

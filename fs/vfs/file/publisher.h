@@ -6,8 +6,8 @@
 #include <functional>
 
 #include "fs/meta/model/attributes.h"
+#include "fs/meta/namespace/ancestor_keeper.h"
 #include "fs/meta/namespace/namespace.h"
-#include "fs/vfs/file/ancestor_keeper.h"
 #include "fs/vfs/file/content_planner.h"
 
 namespace kvfs::fs {
@@ -27,10 +27,11 @@ struct PublishOptions {
 
 class Publisher {
  public:
-  // An overlay is folded when it has lain idle for `fold_after_micros`. `is_shared` as in
-  // FileManagerOptions.
+  // An overlay is folded when it has lain idle for `fold_after_micros`. `is_shared` and `machine`
+  // as in FileManagerOptions.
   Publisher(client::Client* client, env::Clock* clock, env::Scheduler* scheduler,
-            ContentPlanner* planner, ChunkReader* chunks, int64_t fold_after_micros, bool is_shared)
+            ContentPlanner* planner, ChunkReader* chunks, int64_t fold_after_micros, bool is_shared,
+            std::string machine)
       : client_(client),
         clock_(clock),
         scheduler_(scheduler),
@@ -38,6 +39,7 @@ class Publisher {
         chunks_(chunks),
         fold_after_micros_(fold_after_micros),
         is_shared_(is_shared),
+        machine_(std::move(machine)),
         ancestors_(client, clock) {}
 
   void SetConflictHandler(ConflictHandler* handler) { conflicts_ = handler; }
@@ -75,6 +77,7 @@ class Publisher {
   ChunkReader* const chunks_;
   const int64_t fold_after_micros_;
   const bool is_shared_;
+  const std::string machine_;
   AncestorKeeper ancestors_;
   ConflictHandler* conflicts_ = nullptr;
   QuotaMeter* quotas_ = nullptr;

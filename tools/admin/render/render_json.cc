@@ -203,6 +203,7 @@ json ToJson(const admin::ConflictsResponse& conflicts) {
                           {"inode", version.ino()},
                           {"path", version.path()},
                           {"size", version.size()},
+                          {"machine", version.machine()},
                           {"there", version.is_there()}});
     }
     json ancestor;

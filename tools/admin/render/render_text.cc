@@ -312,10 +312,12 @@ std::string ToText(const admin::ConflictsResponse& conflicts) {
           UtcTime(static_cast<int64_t>((version.time() >> kMillisBits) / 1000));
       char dot[48];
       std::snprintf(dot, sizeof dot, "%016lx:%lu", version.epoch(), version.counter());
-      out += std::string("  ") + (i == 0 ? "winner    " : "other     ") + when + "  " +
-             (version.path().empty() ? "-" : Printable(version.path())) + "  (inode " +
-             Count(version.ino()) + ", " + Plural(version.size(), "byte") + ", version " + dot +
-             (version.is_there() || version.path().empty() ? ")" : ", no longer there)") + "\n";
+      out +=
+          std::string("  ") + (i == 0 ? "winner    " : "other     ") + when + "  " +
+          (version.path().empty() ? "-" : Printable(version.path())) + "  (" +
+          (version.machine().empty() ? "" : "written on " + Printable(version.machine()) + ", ") +
+          "inode " + Count(version.ino()) + ", " + Plural(version.size(), "byte") + ", version " +
+          dot + (version.is_there() || version.path().empty() ? ")" : ", no longer there)") + "\n";
     }
     if (conflict.has_ancestor()) {
       out += "  ancestor  " + UtcTime(conflict.ancestor().mtime_seconds()) + "  (" +

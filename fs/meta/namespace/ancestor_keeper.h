@@ -1,6 +1,6 @@
 // AncestorKeeper: writes down what a file held when it was first published without a majority,
 // which is the common ancestor if the other side writes it too (doc/design/conflict-resolution.md).
-// Owned by the Publisher; borrows client and clock; thread-safe.
+// Owned by the Publisher and the Namespace; borrows client and clock; thread-safe.
 #pragma once
 
 #include <array>
@@ -13,6 +13,9 @@
 
 namespace kvfs::fs {
 
+// The value of a line of kind kAncestors whose inode has been replaced by another.
+inline constexpr char kOfSuccessor[] = "s";
+
 class AncestorKeeper {
  public:
   AncestorKeeper(client::Client* client, env::Clock* clock) : client_(client), clock_(clock) {}
@@ -22,6 +25,8 @@ class AncestorKeeper {
   // `branch` names the period of isolation; only the first publish of each has an ancestor.
   Task<void> Keep(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
                   const LoadedInode* after, uint64_t branch);
+  // The same where `after` is another inode, which has taken the name of `before`.
+  Task<void> KeepReplaced(const pb::Inode* before, const LoadedInode* after, uint64_t branch);
 
  private:
   struct Published {
@@ -33,12 +38,16 @@ class AncestorKeeper {
   };
   // Whether `before` was published into the same branch, so that no other side has seen it.
   bool GoesOn(const pb::Inode& before, const LoadedInode& after, uint64_t branch);
+  bool IsWorthKeeping(const pb::Inode& before, const LoadedInode& after, uint64_t branch);
+  Task<void> Save(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
+                  const LoadedInode* after);
 
   client::Client* const client_;
   env::Clock* const clock_;
-  std::mutex mutex_;  // guards latest_
+  std::mutex mutex_;  // guards what follows
   // By inode number. Of a file that another has displaced, one revision more is kept.
   std::array<Published, 1021> latest_;
+  int64_t allowance_spent_micros_ = 0;  // a token bucket for kBranchInTouch
 };
 
 }  // namespace kvfs::fs
