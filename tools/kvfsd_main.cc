@@ -67,7 +67,7 @@ Status ParseSizeFlag(const std::string& text, const char* name, uint64_t* value)
 struct Given {
   std::string data, node_id, members, join, listen, advertise, cluster, replicas, zone, datacentre,
       weight, memory, capacity, max_hints, move_rate, scrub_interval, scrub_rate, client_requests,
-      client_bytes, client_rate, key, allow, encryption_key, encryption_key_command, http,
+      client_bytes, client_rate, bwlimit, key, allow, encryption_key, encryption_key_command, http,
       log_format, slow_log_millis;
   bool insecure = false;
   bool staged = false;
@@ -95,6 +95,7 @@ struct Given {
             {"client-requests", &client_requests},
             {"client-bytes", &client_bytes},
             {"client-rate", &client_rate},
+            {"bwlimit", &bwlimit},
             {"key", &key},
             {"allow", &allow},
             {"http", &http},
@@ -208,6 +209,7 @@ Result<NodeServiceOptions> ToOptions(const Given& given) {
   KVFS_RETURN_IF_ERROR(ParseSizeFlag(given.client_bytes, "--client-bytes", &options.client_bytes));
   KVFS_RETURN_IF_ERROR(
       ParseSizeFlag(given.client_rate, "--client-rate", &options.client_bytes_per_second));
+  KVFS_RETURN_IF_ERROR(ParseSizeFlag(given.bwlimit, "--bwlimit", &options.bandwidth_limit));
   options.key_file = given.key;
   options.allow_file = given.allow;
   options.encryption = {given.encryption_key, given.encryption_key_command};
@@ -328,6 +330,8 @@ int Main(int argc, char** argv) {
       "Total size of one client's concurrent requests (default: 64M)");
   add(kBounds, "--client-rate", given.client_rate, "SIZE",
       "Bytes per second that one client may read and write (default: unlimited)");
+  add(kBounds, "--bwlimit", given.bwlimit, "SIZE",
+      "Bytes per second of background transfer to other nodes, and from them (default: unlimited)");
   constexpr char kSecurity[] = "Security";
   add(kSecurity, "--key", given.key, "FILE",
       "This node's key pair, to authenticate and encrypt cluster traffic; needs --allow");

@@ -33,8 +33,8 @@ std::string_view CodeName(Code code) {
 }
 
 Reason ReasonFromWire(unsigned number) {
-  return number <= static_cast<unsigned>(Reason::kDamagedBlob) ? static_cast<Reason>(number)
-                                                               : Reason::kNone;
+  return number <= static_cast<unsigned>(Reason::kThrottled) ? static_cast<Reason>(number)
+                                                             : Reason::kNone;
 }
 
 std::string Status::ToString() const {

@@ -37,6 +37,7 @@ enum class Reason : unsigned char {
   kNoMajority = 1,     // kUnavailable: the primary cannot reach a majority of the replicas
   kStrongRefusal = 2,  // kUnavailable: the key is strong and cannot be used without a majority
   kDamagedBlob = 3,    // kCorruption: the damaged bytes are in a blob file
+  kThrottled = 4,      // kBusy: the node is at its bandwidth limit; ask again
 };
 
 // Converts a reason received from a peer. Returns kNone for one that only a newer release knows.

@@ -16,6 +16,7 @@
 #include "kvcore/journal/sync/lag.h"
 #include "kvcore/journal/sync/lag_timer.h"
 #include "kvcore/journal/sync/pruner.h"
+#include "kvcore/journal/sync/record_server.h"
 #include "kvcore/journal/sync/throttle.h"
 #include "kvcore/replication/replica/journal_hooks.h"
 
@@ -29,6 +30,8 @@ struct ReplicatorOptions {
   int64_t defer_trunk_micros = 10'000'000;
   // How long merging waits for a reachable member that a majority does not need (see TrunkFeeder).
   int64_t await_follower_micros = 60'000'000;
+  // The size at which a reply with records is cut, in both directions.
+  uint32_t max_fetch_bytes = kMaxFetchBytes;
 };
 
 class Replicator final : public replication::JournalHooks {

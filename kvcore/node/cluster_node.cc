@@ -201,6 +201,8 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   };
   majority_ = std::make_unique<replication::MajorityWatch>(majority, &*placement_, rpc_.get(),
                                                            env_.clock, env_.scheduler);
+  paced_ = std::make_unique<BandwidthLimit>(options_.background_bytes_per_second, majority_.get(),
+                                            env_, &stopping_);
   former_homes_ = std::make_unique<FormerHomes>(
       options_.former_homes, FormerHomes::Parts{.placement = &*placement_,
                                                 .peers = rpc_.get(),
@@ -244,7 +246,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   replication::ChunkHintsOptions hints;
   hints.self = options_.self;
   hints.partition_bits = options_.partition_bits;
-  chunk_hints_ = std::make_unique<replication::ChunkHints>(hints, &*placement_, majority_.get(),
+  chunk_hints_ = std::make_unique<replication::ChunkHints>(hints, &*placement_, paced_.get(),
                                                            chunks_.get(), env_.scheduler);
   replication::BranchesOptions branches = options_.branches;
   branches.self = options_.self;
@@ -327,6 +329,7 @@ void ClusterNode::StartRouter() {
                    .layouts = keeper_.get(),
                    .access = access_.get(),
                    .drop_guard = drop_guard_.get(),
+                   .bandwidth = paced_.get(),
                    .peers = rpc_.get(),
                    .placement = &*placement_,
                    .members = [this] { return view(); },
@@ -343,7 +346,7 @@ void ClusterNode::CreateJournal() {
   parts.chunks = chunks_.get();
   parts.primary = primary_.get();
   parts.coordinator = coordinator_.get();
-  parts.peers = majority_.get();
+  parts.peers = paced_.get();
   parts.hybrid_clock = &hybrid_clock_;
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
@@ -354,7 +357,11 @@ void ClusterNode::CreateJournal() {
   parts.compare_chunks = [this](env::NodeId peer) {
     return anti_entropy_->FindChunksMissingOn(peer);
   };
-  journal_ = std::make_unique<journal::Replicator>(options_.journal, std::move(parts));
+  journal::ReplicatorOptions options = options_.journal;
+  if (const uint64_t rate = options_.background_bytes_per_second; rate != 0) {
+    options.max_fetch_bytes = std::min<uint64_t>(options.max_fetch_bytes, rate / 4);  // no bursts
+  }
+  journal_ = std::make_unique<journal::Replicator>(options, std::move(parts));
   replica_->store.set_journal(journal_.get());
 }
 
@@ -371,8 +378,8 @@ void ClusterNode::CreateAntiEntropy() {
   repair.self = options_.self;
   repair.partition_bits = options_.partition_bits;
   repair.is_alive = [this](env::NodeId node) { return IsAlive(node); };
-  chunk_repair_ = std::make_unique<replication::ChunkRepair>(repair, &*placement_, majority_.get(),
-                                                             chunks_.get());
+  chunk_repair_ =
+      std::make_unique<replication::ChunkRepair>(repair, &*placement_, paced_.get(), chunks_.get());
   antientropy::AntiEntropyOptions options = options_.anti_entropy;
   options.self = options_.self;
   options.partition_bits = options_.partition_bits;

@@ -83,6 +83,7 @@ struct ClusterNodeOptions {
   antientropy::ScrubberOptions scrubber;
   AccessOptions access;  // whose keys are let in
   ClientLimits clients;  // what each client may have of the node
+  uint64_t background_bytes_per_second = 0;  // see BandwidthLimit; 0: no limit
   // How often partitions that lie idle are made durable (Replica::Tidy).
   int64_t tidy_micros = 60'000'000;
 };
@@ -199,6 +200,7 @@ class ClusterNode {
   std::unique_ptr<LayoutKeeper> keeper_;
   std::unique_ptr<WatchService> watch_;
   std::unique_ptr<replication::MajorityWatch> majority_;  // over rpc_: who calls peers calls this
+  std::unique_ptr<BandwidthLimit> paced_;  // over majority_, for background transfers
   std::unique_ptr<replication::Replica> replica_;
   std::unique_ptr<replication::ReplicatedPrimary> primary_;
   std::unique_ptr<replication::Branches> branches_;

@@ -22,10 +22,14 @@ RequestRouter::RequestRouter(Options options, const env::Env& env)
       traces_(env.clock) {}
 
 Task<Result<Bytes>> RequestRouter::Serve(env::NodeId from, Method method, Bytes body) {
-  if (!IsClient(from)) {
-    return Meter(from, method, std::move(body), 0);
+  if (IsClient(from)) {
+    return Admit(from, method, std::move(body));
   }
-  return Admit(from, method, std::move(body));
+  if (from != options_.self && services_.bandwidth->Limits(method)) {
+    return services_.bandwidth->Serve(
+        method, [this, from, method, body] { return Meter(from, method, body, 0); });
+  }
+  return Meter(from, method, std::move(body), 0);
 }
 
 void RequestRouter::Notify(env::NodeId from, Method method, Bytes body) {

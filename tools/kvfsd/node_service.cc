@@ -183,6 +183,7 @@ ProcessAdmin::Options ShownOptions(const NodeServiceOptions& options) {
       {"client-rate", options.client_bytes_per_second == 0
                           ? "unlimited"
                           : FormatSize(options.client_bytes_per_second)},
+      {"bwlimit", options.bandwidth_limit == 0 ? "unlimited" : FormatSize(options.bandwidth_limit)},
       {"key", options.key_file},
       {"allow", options.allow_file},
       {"encryption-key", options.encryption.file},
@@ -287,6 +288,10 @@ class NodeServiceImpl final : public NodeService {
     node.layouts = std::make_shared<const ring::RingView>(std::move(plan.layouts));
     node.chunks.max_hints = options_.max_hints;
     node.mover.bytes_per_second = options_.move_bytes_per_second;
+    node.background_bytes_per_second = options_.bandwidth_limit;
+    if (options_.bandwidth_limit != 0) {  // the mover also paces metadata
+      node.mover.bytes_per_second = std::min(node.mover.bytes_per_second, options_.bandwidth_limit);
+    }
     node.scrubber.interval_seconds = options_.scrub_interval_seconds;
     node.scrubber.bytes_per_second = options_.scrub_bytes_per_second;
     node.scrubber.on_damage = [](const std::string& words) { spdlog::warn("{}", words); };
@@ -624,6 +629,11 @@ Status CheckNodeServiceOptions(const NodeServiceOptions& options) {
   }
   if (options.max_hints < 1 || options.max_hints >> 32 != 0) {
     return Status::InvalidArgument("max-hints must be between 1 and 4294967295");
+  }
+  if (options.bandwidth_limit != 0 &&
+      (options.bandwidth_limit < kMinRate || options.bandwidth_limit > kMaxMemory)) {
+    return Status::InvalidArgument(
+        "bwlimit must be between 64 KiB and 1 TiB per second, such as 500K or 2M");
   }
   if (options.move_bytes_per_second < kMinRate || options.move_bytes_per_second > kMaxMemory) {
     return Status::InvalidArgument("move-rate must be between 64 KiB and 1 TiB per second");

@@ -255,7 +255,8 @@ Result<StartPlan> PlanOfLateJoin(const NodeServiceOptions& options, const Securi
     return Status::InvalidArgument(
         options.data +
         " holds files of its own, which cannot be brought into the cluster that --join names; join "
-        "with an empty data directory and copy them, or remove --join and have the others join "
+        "with an empty data directory and run `kvfs import`, or remove --join and have the others "
+        "join "
         "this machine");
   }
   KVFS_ASSIGN_OR_RETURN(StartPlan plan, PlanOfJoin(options, security, env));

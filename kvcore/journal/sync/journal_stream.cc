@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "kvcore/journal/sync/record_server.h"
+#include "kvcore/model/keys.h"
 
 namespace kvfs::journal {
 namespace {
@@ -17,12 +18,31 @@ constexpr int64_t kProbeCallMicros = 2'000'000;
 constexpr int64_t kRetryApplyMicros = 1'000'000;
 constexpr int64_t kReconnectMicros = 100'000;
 
+// Whether the store has nearly all chunks that are new in the reply's records, as when two machines
+// have imported the same files. Returns nullopt if there are none.
+std::optional<bool> HasNewChunks(replication::LocalStore* store, const pb::FetchReply& reply) {
+  constexpr int kToleratedOneIn = 8;
+  int all = 0;
+  int lacking = 0;
+  for (const pb::Record& record : reply.records()) {
+    for (const pb::Reference& put : record.puts()) {
+      if (put.is_new()) {
+        const Result<bool> is_here = store->Contains(replication::ChunkDataKey(IdOf(put)));
+        ++all;
+        lacking += is_here.ok() && *is_here ? 0 : 1;
+      }
+    }
+  }
+  return all == 0 ? std::nullopt : std::optional(lacking * kToleratedOneIn <= all);
+}
+
 }  // namespace
 
 // The state of the stream from one peer. Only one Fetch() uses it at a time.
 struct JournalStream::Link {
   env::NodeId peer = 0;
   bool has_failed = true;
+  bool omits_chunks = false;
   std::atomic<uint32_t> max_bytes{1U << 20};
   std::atomic<int64_t> transfer_micros{kMinTransferMicros};  // time-out
   int64_t round_trip_micros = INT64_MAX;                     // the quickest call since a failure
@@ -97,7 +117,10 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   const bool is_probe = link->has_failed;
   JoinInto(&received, link->stashed);
   const bool may_wait = !is_probe && received.empty();
-  request.set_max_bytes(!is_probe && shared_.is_member() ? link->max_bytes.load() : 0);
+  request.set_max_bytes(!is_probe && shared_.is_member()
+                            ? std::min(link->max_bytes.load(), shared_.max_fetch_bytes)
+                            : 0);
+  request.set_omits_chunks(link->omits_chunks);
   request.set_wait_millis(may_wait ? kFetchWaitMillis : 0);
   request.set_gather_micros(
       static_cast<uint32_t>(std::min<int64_t>(link->round_trip_micros / 4, kMaxGatherMicros)));
@@ -114,6 +137,12 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   link->has_failed = !reply.ok();
   link->round_trip_micros =
       reply.ok() ? std::min(link->round_trip_micros, shared_.Now() - began) : INT64_MAX;
+  if (reply.ok() && reply->more()) {  // a backlog; else another peer may just have been quicker
+    link->omits_chunks =
+        HasNewChunks(shared_.journal->store(), *reply).value_or(link->omits_chunks);
+  } else {
+    link->omits_chunks = false;
+  }
   if (!is_probe) {
     link->Adapt(reply, may_wait, shared_.Now() - began);
     shared_.progress->SetStalled(link->peer, !reply.ok());

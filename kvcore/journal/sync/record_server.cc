@@ -10,6 +10,8 @@ namespace {
 constexpr uint32_t kMaxWaitMillis = 10'000;
 // Progress alone is not urgent, so its changes are gathered.
 constexpr int64_t kReportDelayMicros = 200'000;
+// What an omitted chunk counts in a reply, so that a peer that lacks them soon asks anew.
+constexpr uint64_t kOmittedChunkBytes = 64U << 10;
 
 // The records that one request asks for.
 struct Wanted {
@@ -37,11 +39,12 @@ Wanted FindWanted(const Shared& shared, env::NodeId from, const pb::FetchRequest
 
 // Adds the bytes of the record's new chunks as far as they fit. The peer fetches the rest itself.
 void AddChunks(replication::LocalStore* store, const pb::Record& record, uint64_t max_bytes,
-               uint64_t* bytes, pb::FetchReply* reply) {
+               bool omits_chunks, uint64_t* bytes, pb::FetchReply* reply) {
   for (const pb::Reference& put : record.puts()) {
     const Bytes key = replication::ChunkDataKey(IdOf(put));
     pb::ChunkData chunk;
-    if (put.is_new() && *bytes < max_bytes) {
+    *bytes += omits_chunks && put.is_new() ? kOmittedChunkBytes : 0;
+    if (!omits_chunks && put.is_new() && *bytes < max_bytes) {
       Result<Bytes> data = store->Get(key);
       chunk.set_is_gone(data.status().code() == Code::kNotFound);
       chunk.set_data(data.ok() ? std::move(*data) : Bytes());
@@ -57,7 +60,7 @@ void AddChunks(replication::LocalStore* store, const pb::Record& record, uint64_
 }
 
 Status AddRecords(replication::LocalStore* store, Wanted wanted, uint64_t max_bytes,
-                  pb::FetchReply* reply) {
+                  bool omits_chunks, pb::FetchReply* reply) {
   RecordCursor cursor(store, wanted.after, wanted.upto);
   uint64_t bytes = 0;
   while (!CoversAll(wanted.after, wanted.needed)) {
@@ -71,7 +74,7 @@ Status AddRecords(replication::LocalStore* store, Wanted wanted, uint64_t max_by
       reply->set_more(true);
       break;
     }
-    AddChunks(store, *record, max_bytes, &bytes, reply);
+    AddChunks(store, *record, max_bytes, omits_chunks, &bytes, reply);
     wanted.after[record->actor()] = record->counter();
     *reply->add_records() = std::move(*record);
   }
@@ -100,7 +103,8 @@ Task<Result<pb::FetchReply>> ServeFetch(const Shared* shared, env::NodeId from,
       (void)co_await shared->Sleep(std::min(request.gather_micros(), kMaxGatherMicros));
     }
     KVFS_CO_RETURN_IF_ERROR(AddRecords(shared->journal->store(), FindWanted(*shared, from, request),
-                                       std::min(request.max_bytes(), kMaxFetchBytes), &reply));
+                                       std::min(request.max_bytes(), shared->max_fetch_bytes),
+                                       request.omits_chunks(), &reply));
   }
   *reply.mutable_progress() = shared->progress->ReportFor(from);
   co_return reply;

@@ -24,6 +24,7 @@ struct Shared {
   replication::Peers* peers = nullptr;  // fails at once for unreachable nodes
   env::Clock* clock = nullptr;
   env::Scheduler* scheduler = nullptr;
+  uint32_t max_fetch_bytes = 0;  // as in ReplicatorOptions
 
   env::NodeId self() const { return progress->self(); }
   int64_t Now() const { return clock->MonotonicMicros(); }

@@ -1,0 +1,89 @@
+#include "kvcore/node/rpc/bandwidth_limit.h"
+
+#include <algorithm>
+
+namespace kvfs::node {
+namespace {
+
+using replication::Method;
+
+// Well below the time-outs of the callers.
+constexpr int64_t kMostHoldMicros = 1'000'000;
+constexpr int64_t kWorthWaitingMicros = 2'000;
+
+bool IsFetch(Method method) {
+  return method == Method::kReadChunk || method == Method::kJournalFetch;
+}
+
+// Booked in advance, so that concurrent requests do not all pass at once.
+int64_t ExpectedBytes(Method method) { return method == Method::kReadChunk ? 128 << 10 : 0; }
+
+int64_t SizeOf(const Result<Bytes>& reply) {
+  return reply.ok() ? static_cast<int64_t>(reply->size()) : 0;
+}
+
+}  // namespace
+
+std::optional<int64_t> BandwidthLimit::Reserve(Direction direction, int64_t bytes,
+                                               int64_t most_micros) {
+  if (rate_ == 0) {
+    return 0;
+  }
+  const int64_t now = env_.clock->MonotonicMicros();
+  const std::lock_guard lock(mutex_);
+  int64_t& free_at = free_at_micros_[direction];
+  const int64_t wait = std::max<int64_t>(free_at - now, 0);
+  if (wait > most_micros) {
+    return std::nullopt;
+  }
+  free_at = now + wait + bytes * 1'000'000 / static_cast<int64_t>(rate_);
+  return wait;
+}
+
+Task<bool> BandwidthLimit::Wait(int64_t micros) const {
+  if (micros < kWorthWaitingMicros) {
+    co_return true;
+  }
+  co_return co_await env::SleepUnless(env_.scheduler, micros, stop_);
+}
+
+Task<Result<Bytes>> BandwidthLimit::Call(env::NodeId to, Method method, Bytes body,
+                                         int64_t timeout_micros) {
+  const bool is_fetch = IsFetch(method);
+  if (is_fetch || method == Method::kPutChunk) {
+    const int64_t bytes = is_fetch ? ExpectedBytes(method) : static_cast<int64_t>(body.size());
+    const bool goes_on =
+        co_await Wait(Reserve(is_fetch ? kIn : kOut, bytes, INT64_MAX).value_or(0));
+    if (!goes_on) {
+      co_return Status::Unavailable("the node is stopping");
+    }
+  }
+  if (!is_fetch) {
+    co_return co_await peers_->Call(to, method, std::move(body), timeout_micros);
+  }
+  for (;;) {
+    Bytes copy = body;
+    Result<Bytes> reply = co_await peers_->Call(to, method, std::move(copy), timeout_micros);
+    if (reply.status().reason() != Reason::kThrottled || *stop_) {
+      Reserve(kIn, SizeOf(reply) - ExpectedBytes(method), INT64_MAX);
+      co_return reply;
+    }
+  }
+}
+
+bool BandwidthLimit::Limits(Method method) const { return rate_ != 0 && IsFetch(method); }
+
+Task<Result<Bytes>> BandwidthLimit::Serve(Method method,
+                                          std::function<Task<Result<Bytes>>()> answer) {
+  const std::optional<int64_t> wait = Reserve(kOut, ExpectedBytes(method), kMostHoldMicros);
+  const bool goes_on = co_await Wait(wait.value_or(kMostHoldMicros / 2));
+  if (!wait.has_value() || !goes_on) {
+    co_return Status(Code::kBusy, "the node is at its bandwidth limit",
+                     goes_on ? Reason::kThrottled : Reason::kNone);
+  }
+  Result<Bytes> reply = co_await answer();
+  Reserve(kOut, SizeOf(reply) - ExpectedBytes(method), INT64_MAX);
+  co_return reply;
+}
+
+}  // namespace kvfs::node
