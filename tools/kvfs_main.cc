@@ -14,6 +14,7 @@
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
+#include "tools/import/import_command.h"
 #include "tools/mount/invite_command.h"
 #include "tools/mount/join_command.h"
 #include "tools/mount/mount_command.h"
@@ -75,6 +76,8 @@ Mount options for cluster mounts only:
   datacentre=NAME       Datacentre of this machine
   lock_lease=S          Seconds for which locks outlive a killed mount
                         (default: 15)
+  bwlimit=SIZE          With --listen: bytes per second of background transfer,
+                        in each direction (default: unlimited)
   gc=DAYS               Period of the search for unused chunks, which
                         the mounts share (default: 7; 0 opts out)
 
@@ -158,6 +161,18 @@ constexpr char kSnapshotFooter[] = R"(Examples:
 
 A snapshot is a read-only clone at MOUNTPOINT/.snapshots/NAME. The exit
 codes are those of `kvfs clone`.)";
+
+constexpr char kImportFooter[] = R"(Examples:
+  kvfs import --dry-run ~/Documents ~/kvfs/Documents
+  kvfs import ~/Documents ~/kvfs/Documents
+
+Copies what is in SOURCE into DESTINATION, with owners, modes, times, links
+and extended attributes. SOURCE is only read. Equal files are left alone, so
+an interrupted import can be run again. A file that differs is kept beside
+the other as a conflict copy.
+
+Exit codes: 0 success, also with conflicts; 1 failure; 2 some files were
+left out.)";
 
 int Fail(const char* command, const Status& status) {
   PrintError(std::string("kvfs ") + command, status.message());
@@ -301,6 +316,19 @@ CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags) {
   return join;
 }
 
+CLI::App* AddImportCommand(CLI::App* app, ImportFlags* flags) {
+  CLI::App* command = app->add_subcommand("import", "Copy an existing directory into a mount");
+  command->add_option("SOURCE", flags->source, "Directory to read")->required();
+  command
+      ->add_option("DESTINATION", flags->destination,
+                   "Directory on a kvfs mount; created if missing")
+      ->required();
+  command->add_flag("--dry-run,-n", flags->dry_run, "Only show what would be done");
+  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  command->footer(kImportFooter);
+  return command;
+}
+
 int RunInvite(const InviteFlags& flags) {
   const Result<std::string> token = Invite(flags);
   if (!token.ok()) {
@@ -398,6 +426,9 @@ int Main(int argc, char** argv) {
   JoinFlags join_flags;
   CLI::App* join = AddJoinCommand(&app, &join_flags);
 
+  ImportFlags import_flags;
+  CLI::App* import_command = AddImportCommand(&app, &import_flags);
+
   SyncFlags sync_flags;
   CLI::App* sync =
       app.add_subcommand("sync", "Wait until other machines have a local_first mount's changes");
@@ -453,6 +484,10 @@ int Main(int argc, char** argv) {
   }
   if (app.got_subcommand(join)) {
     return RunJoin(join_flags);
+  }
+  if (app.got_subcommand(import_command)) {
+    const Result<int> done = ImportCommand(import_flags);
+    return done.ok() ? *done : Fail("import", done.error());
   }
   if (app.got_subcommand(sync)) {
     const Result<int> done = SyncCommand(sync_flags);

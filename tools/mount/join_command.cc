@@ -20,10 +20,10 @@
 #include "tools/cluster/token.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
-#include "tools/common/os/process.h"
-#include "tools/common/os/text_input.h"
 #include "tools/kvfsd/unused_store.h"
+#include "tools/mount/former_store.h"
 #include "tools/mount/mount_checks.h"
 #include "tools/mount/settings.h"
 
@@ -74,8 +74,15 @@ Result<admin::Invitation> ReadInvitation(const std::string& argument) {
   return DecodeToken(text);
 }
 
-// Opens the store, creating it if there is none, and fails if it has files or other members.
-Status CheckStoreIsUnused(const std::string& directory, const MountOptions& options, env::Env env) {
+// What the data directory held before.
+struct FormerStore {
+  std::string place;  // to which it is moved; empty if it has no files, and is used as it is
+  bool is_node = false;
+};
+
+// Opens the store, creating it if there is none, and fails if it has other members.
+Result<FormerStore> InspectStore(const std::string& directory, const MountOptions& options,
+                                 env::Env env) {
   node::NodeOptions store;
   store.holder = "kvfs join";
   store.encryption_key = options.encryption_key;
@@ -89,12 +96,11 @@ Status CheckStoreIsUnused(const std::string& directory, const MountOptions& opti
                                    " already belongs to a cluster; mount it with `kvfs mount`, or "
                                    "join with --data and a new directory");
   }
+  FormerStore former{.is_node = opened.layouts.has_value()};
   if (is_used) {
-    return Status::InvalidArgument(
-        directory +
-        " holds files of its own; join with --data and a new directory, and copy them there");
+    KVFS_ASSIGN_OR_RETURN(former.place, PlaceForFormerStore(directory));
   }
-  return Status::Ok();
+  return former;
 }
 
 Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const std::string& name,
@@ -147,20 +153,25 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
 
 // Obtains this machine's place in the cluster, and saves it in the data directory.
 Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invitation,
-                          const std::string& data_directory, const MountOptions& options) {
+                          const std::string& data_directory, const MountOptions& options,
+                          FormerStore* former) {
   KVFS_ASSIGN_OR_RETURN(const std::string name, ChooseMachineName(flags.name));
   Settings settings;
   settings.keys = transport::NewKeyPair();
   settings.cluster = invitation.cluster();
   settings.advertise = flags.advertise;
+  settings.bandwidth_limit = options.bandwidth_limit;
   for (const std::string& address : invitation.addresses()) {
     settings.join.push_back({.node = invitation.node_id(), .address = address});
   }
   env::posix::PosixEnv env(2);
   std::error_code error;
   const bool has_files = !std::filesystem::is_empty(data_directory, error) && !error;
-  KVFS_RETURN_IF_ERROR(has_files ? CheckStoreIsUnused(data_directory, options, env.env())
-                                 : CheckCanMakeDirectory(data_directory));
+  if (has_files) {
+    KVFS_ASSIGN_OR_RETURN(*former, InspectStore(data_directory, options, env.env()));
+  } else {
+    KVFS_RETURN_IF_ERROR(CheckCanMakeDirectory(data_directory));
+  }
   KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(flags.listen));
   KVFS_ASSIGN_OR_RETURN(const auto response, Redeem(invitation, name, &settings, env.env()));
   node::Grant self;
@@ -181,29 +192,17 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
                    " is taken; if that machine is gone for good, run `kvfs-admin remove " + name +
                    "`");
   }
+  if (!former->place.empty()) {
+    if (rename(data_directory.c_str(), former->place.c_str()) != 0) {
+      return ErrnoStatus("cannot move " + data_directory + " to " + former->place, errno);
+    }
+    PrintLine("moved this machine's store to " + former->place + "; its files will be imported");
+  }
   // The engine creates a store only in an empty directory.
   KVFS_RETURN_IF_ERROR(MakeDirectories(data_directory));
-  KVFS_RETURN_IF_ERROR(CheckStoreIsUnused(data_directory, options, env.env()));
+  KVFS_RETURN_IF_ERROR(InspectStore(data_directory, options, env.env()).status());
   KVFS_RETURN_IF_ERROR(SaveSettings(data_directory, settings));
   return self;
-}
-
-// In a process of its own, because a daemon cannot be forked from one that has had threads.
-Status RunMountCommand(const JoinFlags& flags, const MountPlaces& places) {
-  std::error_code error;
-  std::vector<std::string> command{std::filesystem::read_symlink("/proc/self/exe", error), "mount",
-                                   "--data", places.data_directory, places.mountpoint};
-  for (const std::string& list : flags.option_lists) {
-    command.insert(command.end(), {"-o", list});
-  }
-  const Outcome outcome = RunCommand(command);
-  if (outcome.exit_code == 0) {
-    return Status::Ok();
-  }
-  return Status::IoError(
-      std::string(Trim(outcome.output)) +
-      "\nThis machine was admitted and needs no new token. Fix the cause, then run `kvfs mount " +
-      places.mountpoint + "`.");
 }
 
 // A machine that replaces a member gets its content from anti-entropy. Returns whether it has all.
@@ -283,17 +282,31 @@ Status Join(const JoinFlags& flags) {
   }
   KVFS_ASSIGN_OR_RETURN(options.encryption_key, LoadEncryptionKey(options.encryption));
   KVFS_ASSIGN_OR_RETURN(const std::string wanted, CanonicalPath(flags.mountpoint));
+  if (const auto mount = MountAt(ReadMounts(), wanted);
+      mount && mount->is_kvfs() && access(wanted.c_str(), F_OK) == 0) {
+    return Status::Busy(wanted + " is mounted; run `kvfs umount " + wanted +
+                        "` and join again. The token is still valid, and no file is lost");
+  }
   NewDirectory mountpoint(wanted);
   KVFS_RETURN_IF_ERROR(mountpoint.Make());
   KVFS_ASSIGN_OR_RETURN(const MountPlaces places, PrepareMount(wanted, options));
+  FormerStore former;
   KVFS_ASSIGN_OR_RETURN(const node::Grant self,
-                        Enrol(flags, invitation, places.data_directory, options));
+                        Enrol(flags, invitation, places.data_directory, options, &former));
   mountpoint.Keep();
   if (const Status kept = RememberDataDirectory(places.mountpoint, places.data_directory);
       !kept.ok()) {
     PrintError("kvfs join", kept.message() + "; pass --data to later mounts");
   }
-  KVFS_RETURN_IF_ERROR(RunMountCommand(flags, places));
+  const std::string how_to_merge = "\nTo import the earlier files, run `kvfs mount --data " +
+                                   former.place + " DIR` and `kvfs import DIR " +
+                                   places.mountpoint + "`.";
+  if (const Status mounted = RunMountCommand(places, flags.option_lists); !mounted.ok()) {
+    return Status::IoError(
+        mounted.message() +
+        "\nThis machine was admitted and needs no new token. Fix the cause, then run `kvfs mount " +
+        places.mountpoint + "`." + (former.place.empty() ? "" : how_to_merge));
+  }
   PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + "); " +
             places.mountpoint + " is mounted");
   std::fflush(stdout);
@@ -301,6 +314,15 @@ Status Join(const JoinFlags& flags) {
       AwaitCopy(places.data_directory, self.node) && AwaitRepair(places.data_directory)
           ? "this machine now works offline too"
           : "the copying goes on in the background; `kvfs-admin status` shows when it is done");
+  if (former.place.empty()) {
+    return Status::Ok();
+  }
+  const Status merged =
+      MergeFormerStore(former.place, former.is_node, places.mountpoint, flags.option_lists);
+  if (!merged.ok()) {
+    return {merged.code(), merged.message() + how_to_merge};
+  }
+  PrintLine("you can delete " + former.place + ", unless you need its snapshots or trash");
   return Status::Ok();
 }
 

@@ -13,6 +13,7 @@ namespace {
 constexpr uint64_t kMinMemory = 64u << 20;
 constexpr uint64_t kMaxMemory = uint64_t{1} << 40;
 constexpr uint64_t kMinCapacity = 256u << 20;
+constexpr uint64_t kMinBandwidth = 64U << 10;
 
 // Understood by mount(2) through libfuse.
 constexpr std::array kKernelFlags = std::to_array<std::string_view>(
@@ -95,12 +96,14 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     options->data = value;
     return value.empty() ? Status::InvalidArgument("data= needs a directory") : Status::Ok();
   }
-  if (key == "capacity" || key == "memory") {
+  if (key == "capacity" || key == "memory" || key == "bwlimit") {
     Result<uint64_t> size = ParseSize(value);
     if (!size.ok()) {
       return size.error().Annotate("option " + std::string(key));
     }
-    (key == "capacity" ? options->capacity_bytes : options->memory_bytes) = *size;
+    (key == "capacity" ? options->capacity_bytes
+     : key == "memory" ? options->memory_bytes
+                       : options->bandwidth_limit) = *size;
     return Status::Ok();
   }
   if (key == "encryption_key" || key == "encryption_key_command") {
@@ -310,6 +313,14 @@ Status CheckMountOptions(const MountOptions& options) {
   }
   if (options.listen.empty() && !options.advertise.empty()) {
     return Status::InvalidArgument("--advertise (advertise=) needs --listen HOST:PORT");
+  }
+  if (options.listen.empty() && options.bandwidth_limit != 0) {
+    return Status::InvalidArgument(
+        "bwlimit= limits the transfers between nodes; remove it, or pass --listen HOST:PORT");
+  }
+  if (options.bandwidth_limit != 0 && options.bandwidth_limit < kMinBandwidth) {
+    return Status::InvalidArgument(
+        "bwlimit= must be at least 64 KiB per second; write it with a unit, such as 500K or 2M");
   }
   if (options.local_first && (options.listen.empty() || options.staged)) {
     return Status::InvalidArgument(

@@ -34,6 +34,7 @@ struct MountOptions {
   KeySource encryption;            // of the data directory; none: it is not encrypted
   std::shared_ptr<const SecretKey> encryption_key;  // read from there before the daemon is started
   uint64_t capacity_bytes = 0;                      // 0: the disk's
+  uint64_t bandwidth_limit = 0;  // of background transfers, in bytes per second; 0: none
   uint64_t memory_bytes = 512u << 20;               // 64 MiB .. 1 TiB
   bool read_only = false;
   bool nonempty = false;

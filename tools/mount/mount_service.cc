@@ -42,6 +42,7 @@
 #include "tools/mount/mount_observation.h"
 #include "tools/mount/own_node.h"
 #include "tools/mount/run_record.h"
+#include "tools/mount/settings.h"
 #include "tools/mount/status_parts.h"
 #include "tools/observe/pages.h"
 #include "tools/observe/process_admin.h"
@@ -87,6 +88,7 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
     vfs.shares_locks = !options.fuse.has_local_locks;
     vfs.locks.lease_micros = options.lock_lease_micros;
     vfs.locks.warn = [](const std::string& text) { spdlog::warn("{}", text); };
+    vfs.report_conflict = vfs.locks.warn;
     vfs.orphan_grace_micros = kClusterOrphanMicros;
     vfs.sweep_micros = options.read_only ? 0 : options.gc_micros;
     vfs.work_interval_micros = kClusterWorkMicros;
@@ -161,6 +163,8 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
   }
   shown.emplace_back("listen", options.listen);
   shown.emplace_back("advertise", options.advertise);
+  shown.emplace_back(
+      "bwlimit", options.bandwidth_limit == 0 ? "unlimited" : FormatSize(options.bandwidth_limit));
   shown.emplace_back("local_first", options.local_first ? "true" : "false");
   if (options.local_first) {
     shown.emplace_back("fsync", options.sync_majority ? "majority" : "disk");
@@ -304,7 +308,9 @@ class MountServiceImpl final : public MountService {
   }
 
   Status StartVfs() {
-    vfs_ = fs::Vfs::Create(ToVfsOptions(options_), store_client(), env_.env());
+    fs::VfsOptions vfs = ToVfsOptions(options_);
+    vfs.files.machine = MachineName(options_);
+    vfs_ = fs::Vfs::Create(vfs, store_client(), env_.env());
     const fs::Errno error =
         BlockingWait(vfs_->Start(fs::Credentials{.uid = geteuid(), .gid = getegid()}));
     if (!error.ok()) {

@@ -21,6 +21,7 @@ NodeServiceOptions OwnNodeOptions(const MountPlaces& places, const MountOptions&
   node.datacentre = options.levels.datacentre;
   node.memory_bytes = std::max(kLeastMemory, 2 * DivideMemory(options.memory_bytes).store);
   node.capacity_bytes = options.capacity_bytes;
+  node.bandwidth_limit = options.bandwidth_limit;
   node.insecure = options.insecure;
   node.has_admin_socket = false;  // the mount's is there
   return node;

@@ -38,6 +38,9 @@ std::string OptionsText(const Settings& settings) {
   if (!settings.advertise.empty()) {
     text += "advertise=" + settings.advertise + "\n";
   }
+  if (settings.bandwidth_limit != 0) {
+    text += "bwlimit=" + std::to_string(settings.bandwidth_limit) + "\n";
+  }
   for (const NodeAddress& seed : settings.join) {
     text += "join=" + std::to_string(seed.node) + "=" + seed.address + "\n";
   }
@@ -72,12 +75,12 @@ Result<MountOptions> ParseSettings(std::string_view text) {
     }
     const std::string name = option.substr(0, option.find('='));
     const bool is_known = name == "local_first" || name == "cluster" || name == "listen" ||
-                          name == "advertise" || name == "join";
+                          name == "advertise" || name == "join" || name == "bwlimit";
     const Status parsed =
         is_known && option.find(',') == std::string::npos
             ? ParseMountOptions(option, &saved)
             : Status::InvalidArgument(
-                  "expected one of listen=, advertise=, join=, cluster= and local_first");
+                  "expected one of listen=, advertise=, join=, cluster=, bwlimit= and local_first");
     if (!parsed.ok()) {
       return parsed.Annotate("line " + std::to_string(line.number));
     }
@@ -133,6 +136,18 @@ Result<std::string> ChooseMachineName(const std::string& wanted) {
                                  "'-' or '_', and not only digits");
 }
 
+std::string MachineName(const MountOptions& options) {
+  const Result<Security> security = LoadSecurity(options.key_file, options.allow_file);
+  if (security.ok() && security->keys != nullptr) {
+    for (const node::Grant& grant : security->allowed) {
+      if (grant.key == security->keys->public_key && !grant.name.empty()) {
+        return grant.name;
+      }
+    }
+  }
+  return *ChooseMachineName("");
+}
+
 Status SaveSettings(const std::string& data_directory, const Settings& settings) {
   RemoveSettings(data_directory);
   Status written = WriteSettingsFiles(data_directory, settings);
@@ -172,6 +187,9 @@ Status ApplySettings(const std::string& data_directory, MountOptions* options) {
   fill(&options->join, saved->join);
   fill(&options->key_file, data_directory + kKeyFile);
   fill(&options->allow_file, data_directory + kAllowFile);
+  if (!options->explicit_names.contains("bwlimit")) {
+    options->bandwidth_limit = saved->bandwidth_limit;
+  }
   options->local_first = options->local_first || saved->local_first;
   return Status::Ok();
 }

@@ -20,6 +20,7 @@ struct Settings {
   std::string listen;
   std::string advertise;  // may be empty
   std::vector<NodeAddress> join;
+  uint64_t bandwidth_limit = 0;
 };
 
 // Returns `wanted` if it is not empty, and else the first free port from 7101 on, at all addresses.
@@ -27,6 +28,8 @@ struct Settings {
 Result<std::string> ChooseListenAddress(const std::string& wanted);
 // Returns `wanted` if it is not empty, and else the host name. Fails if it is not a valid name.
 Result<std::string> ChooseMachineName(const std::string& wanted);
+// Returns the name that the allow-list gives to the mount's key, and else the host name.
+std::string MachineName(const MountOptions& options);
 
 // Durably replaces the settings of a data directory.
 Status SaveSettings(const std::string& data_directory, const Settings& settings);

@@ -1,0 +1,1 @@
+kvfs_module(kvfs_tools_import DEPS kvfs_tools_common kvfs_tools_admin)

@@ -1,0 +1,147 @@
+#include "tools/import/import_command.h"
+
+#include <unistd.h>
+
+#include <array>
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+
+#include "fs/vfs/tree/trash.h"
+#include "kvcore/base/plural.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/admin/render/print.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/common/os/interrupts.h"
+#include "tools/common/os/mounts.h"
+#include "tools/common/os/paths.h"
+#include "tools/import/tree_import.h"
+
+namespace kvfs::tools {
+namespace {
+
+namespace stdfs = std::filesystem;
+using std::chrono::steady_clock;
+
+constexpr std::chrono::milliseconds kProgressInterval{100};
+
+// Returns "/a/b" if `path` lies below `directory`, and else an empty string.
+std::string PathBelow(const std::string& directory, const std::string& path) {
+  const std::string prefix = directory == "/" ? directory : directory + "/";
+  return path.starts_with(prefix) ? path.substr(prefix.size() - 1) : "";
+}
+
+std::string MachineId(const std::string& data_directory) {
+  std::string machine;
+  std::getline(std::ifstream("/etc/machine-id"), machine);
+  std::array<char, 256> host{};
+  gethostname(host.data(), host.size() - 1);
+  return std::to_string(std::hash<std::string>()(machine + host.data() + data_directory));
+}
+
+Result<ImportJob> PlanImport(const ImportFlags& flags) {
+  ImportJob job{.is_dry_run = flags.dry_run};
+  KVFS_ASSIGN_OR_RETURN(job.source, ResolvedPath(flags.source));
+  KVFS_ASSIGN_OR_RETURN(job.destination, ResolvedPath(flags.destination));
+  std::error_code error;
+  if (!stdfs::is_directory(job.source, error)) {
+    return error
+               ? ErrnoStatus("cannot read " + flags.source, error.value())
+               : Status::InvalidArgument(flags.source + " is not a directory; copy it with cp -a");
+  }
+  const bool exists = stdfs::exists(job.destination, error);
+  if (exists && !stdfs::is_directory(job.destination, error)) {
+    return Status::InvalidArgument(flags.destination + " is not a directory");
+  }
+  const std::string parent = stdfs::path(job.destination).parent_path();
+  KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfFile(exists ? job.destination : parent));
+  const std::string mountpoint = MountPointOf(job.destination);
+  const bool holds_mount = !PathBelow(job.source, mountpoint).empty();
+  if (job.source == job.destination || !PathBelow(job.destination, job.source).empty() ||
+      (!holds_mount && !PathBelow(job.source, job.destination).empty())) {
+    return Status::InvalidArgument(flags.source + " and " + flags.destination +
+                                   " overlap; choose a destination outside the source");
+  }
+  // As in `kvfs import ~ ~/kvfs`.
+  job.excluded = {PathBelow(job.source, mountpoint), PathBelow(job.source, data)};
+  if (const auto mount = MountAt(ReadMounts(), job.source); mount && mount->is_kvfs()) {
+    job.excluded.insert({"/" + Bytes(fs::kSnapshotsName), "/" + Bytes(fs::kTrashName)});
+  }
+  job.machine_id = MachineId(data);
+  const std::string inside = job.destination.substr(mountpoint.size());
+  job.record_conflict = [data, inside](const std::string& path,
+                                       const std::string& rival) -> Result<std::string> {
+    ops::AdminRequest request;
+    request.mutable_conflicts()->set_path(inside + path);
+    request.mutable_conflicts()->set_rival(rival);
+    KVFS_ASSIGN_OR_RETURN(const auto response, Ask(data, request));
+    if (response.conflicts().rival_name().empty()) {
+      return Status::Unavailable("the mount runs an older kvfs");
+    }
+    return response.conflicts().rival_name();
+  };
+  job.report_failure = [](const std::string& message) { PrintError("kvfs import", message); };
+  return job;
+}
+
+void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTotals& totals) {
+  std::vector<std::string> conflicts;
+  conflicts.reserve(totals.conflicts.size());
+  for (const std::string& path : totals.conflicts) {
+    conflicts.push_back(job.destination + path);
+  }
+  if (totals.incomplete > 0) {
+    PrintError("kvfs import", "no permission to keep the owner or all attributes of " +
+                                  Plural(totals.incomplete, "file") + "; only root can");
+  }
+  if (flags.json) {
+    PrintJson({{"dry_run", flags.dry_run},
+               {"copied", totals.copied},
+               {"bytes", totals.bytes},
+               {"unchanged", totals.unchanged},
+               {"failed", totals.failed},
+               {"conflicts", conflicts}});
+    return;
+  }
+  for (const std::string& path : conflicts) {
+    PrintLine("differs: " + path);
+  }
+  PrintLine((flags.dry_run ? "would import " : "imported ") + Plural(totals.copied, "file") + " (" +
+            FormatSize(totals.bytes) + "); " + std::to_string(totals.unchanged) + " already there" +
+            (totals.failed == 0 ? "" : "; " + std::to_string(totals.failed) + " left out"));
+  if (!conflicts.empty() && !flags.dry_run) {
+    PrintLine("kept both versions of " + Plural(conflicts.size(), "file") +
+              "; see `kvfs-admin conflicts list`");
+  }
+}
+
+}  // namespace
+
+Result<int> ImportCommand(const ImportFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(ImportJob job, PlanImport(flags));
+  const Interrupts interrupts;
+  ProgressLine line;
+  const auto began = steady_clock::now();
+  auto shown = began;
+  job.progress = [&](const ImportTotals& totals, uint64_t bytes_read) {
+    if (const auto now = steady_clock::now(); now - shown >= kProgressInterval) {
+      shown = now;
+      const std::chrono::duration<double> took = now - began;
+      line.Show(Plural(totals.copied + totals.unchanged, "file") + ", " + FormatSize(bytes_read) +
+                ", " + ProgressText(0, 0, bytes_read, took.count()));
+    }
+    return !interrupts.Came();
+  };
+  ImportTotals totals;
+  const Status status = ImportTree(job, &totals);
+  line.Clear();
+  if (status.ok() || totals.copied > 0) {
+    PrintTotals(flags, job, totals);
+  }
+  KVFS_RETURN_IF_ERROR(status);
+  return totals.failed == 0 ? kExitOk : kExitProblems;
+}
+
+}  // namespace kvfs::tools

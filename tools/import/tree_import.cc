@@ -1,0 +1,299 @@
+#include "tools/import/tree_import.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <cstring>
+#include <map>
+#include <utility>
+
+#include "tools/import/local_files.h"
+
+namespace kvfs::tools {
+namespace {
+
+using env::posix::UniqueFd;
+
+constexpr int kAttempts = 5;
+constexpr std::string_view kConflictMark = ".conflict-";
+// A conflict name keeps at least this much of the original.
+constexpr size_t kStemBytes = 128;
+
+// Another machine that imports the same tree has made, moved or merged the entry meanwhile.
+bool IsRace(int error) { return error == ENOENT || error == EEXIST || error == ESTALE; }
+
+bool IsFatal(int error) {
+  return error == EINTR || error == ENOSPC || error == EDQUOT || error == ENOTCONN ||
+         error == ETIMEDOUT || error == EROFS;
+}
+
+// A directory of the destination. In a dry run it may be absent.
+struct Target {
+  Target* parent = nullptr;
+  std::string name;  // of the topmost: its whole path
+  std::string path;  // below the destination
+  UniqueFd fd;
+  std::multimap<std::string, std::string> conflict_copies;  // by the start of their stems
+
+  int parent_fd() const { return parent == nullptr ? AT_FDCWD : parent->fd.get(); }
+  int Open() {
+    fd = OpenQuietly(parent_fd(), name, O_DIRECTORY);
+    return fd.get() >= 0 ? 0 : errno;
+  }
+  // The name may lead to another directory by now, with which this one is being merged.
+  void Reopen() {
+    if (parent != nullptr) {
+      parent->Reopen();
+    }
+    if (UniqueFd again = OpenQuietly(parent_fd(), name, O_DIRECTORY); again.get() >= 0) {
+      fd = std::move(again);
+    }
+  }
+};
+
+class Importer {
+ public:
+  Importer(const ImportJob& job, ImportTotals* totals)
+      : job_(job),
+        totals_(totals),
+        temporary_prefix_(".kvfs-import-" + job.machine_id + "-"),
+        temporary_(temporary_prefix_ + std::to_string(getpid())) {}
+
+  Status Run() {
+    DirectoryEntry source{.directory = AT_FDCWD, .name = job_.source};
+    if (const int error = Stat(&source); error != 0) {
+      return ErrnoStatus("cannot read " + job_.source, error);
+    }
+    if (!job_.is_dry_run && mkdir(job_.destination.c_str(), S_IRWXU) != 0 && errno != EEXIST) {
+      return ErrnoStatus("cannot create " + job_.destination, errno);
+    }
+    Target root{.name = job_.destination};
+    root_ = &root;
+    int error = Fill(source, "", &root);
+    if (error == 0 && !job_.is_dry_run && fsync(root.fd.get()) != 0) {
+      error = errno;
+    }
+    root_ = nullptr;
+    if (error == EINTR) {
+      return Status::Unavailable("interrupted; run the command again to go on");
+    }
+    return error == 0 ? Status::Ok()
+                      : ErrnoStatus("cannot import " + job_.source + stopped_at_, error);
+  }
+
+ private:
+  // Imports the entries and then the attributes of a directory at `path` below the source.
+  int Fill(const DirectoryEntry& source, const std::string& path, Target* target) {
+    const UniqueFd from = OpenQuietly(source.directory, source.name, O_DIRECTORY);
+    std::vector<std::string> names;
+    int error = from.get() < 0 ? errno : ListNames(from.get(), &names);
+    error = error != 0 ? error : Prepare(target);
+    for (size_t i = 0; error == 0 && i < names.size(); ++i) {
+      const std::string below = path + "/" + names[i];
+      if (!job_.excluded.contains(below)) {
+        error = Report(below, Import({.directory = from.get(), .name = names[i]}, below, target));
+      }
+    }
+    if (error != 0 || job_.is_dry_run) {
+      return error;
+    }
+    return Retrying(target, [&] {
+      bool is_incomplete = false;
+      const int failure =
+          CopyAttributes({.directory = from.get(), .name = ".", .attr = source.attr},
+                         {.directory = target->fd.get(), .name = "."}, &is_incomplete);
+      totals_->incomplete += is_incomplete ? 1 : 0;
+      return failure;
+    });
+  }
+
+  // Opens a directory, notes its conflict copies, and removes what a killed run has left.
+  int Prepare(Target* target) {
+    int error = job_.is_dry_run ? target->Open() : Retrying(target, [&] { return target->Open(); });
+    if (error != 0) {
+      return job_.is_dry_run && error != EACCES ? 0 : error;
+    }
+    std::vector<std::string> names;
+    error = ListNames(target->fd.get(), &names);
+    for (const std::string& name : names) {
+      if (const size_t mark = name.rfind(kConflictMark); mark != std::string::npos) {
+        target->conflict_copies.emplace(name.substr(0, std::min(mark, kStemBytes)), name);
+      } else if (name.starts_with(temporary_prefix_) && !job_.is_dry_run) {
+        Remove(*target, name);
+      }
+    }
+    return IsRace(error) ? 0 : error;
+  }
+
+  // Returns only errors that end the import.
+  int Report(const std::string& path, int error) {
+    if (IsFatal(error)) {
+      stopped_at_ = stopped_at_.empty() ? path : stopped_at_;
+      return error;
+    }
+    if (error != 0) {
+      ++totals_->failed;
+      job_.report_failure(job_.source + path + ": " +
+                          (error == kSourceChanged ? "it changed while it was read"
+                                                   : std::string(std::strerror(error))));
+    }
+    return Count(0) ? 0 : EINTR;
+  }
+
+  template <typename Attempt>
+  static int Retrying(Target* target, const Attempt& attempt) {
+    int error = attempt();
+    for (int i = 1; i < kAttempts && IsRace(error); ++i) {
+      target->Reopen();
+      error = attempt();
+    }
+    return error;
+  }
+
+  int Import(DirectoryEntry source, const std::string& path, Target* target) {
+    if (const int error = Stat(&source); error != 0) {
+      return error;
+    }
+    std::string name;
+    if (const int error = Retrying(target, [&] { return Place(source, target, &name); });
+        error != 0) {
+      return error;
+    }
+    const std::string placed = target->path + "/" + name;
+    if (S_ISDIR(source.attr.st_mode)) {
+      Target below{.parent = target, .name = name, .path = placed};
+      return Fill(source, path, &below);
+    }
+    if (source.attr.st_nlink > 1) {
+      links_.try_emplace({source.attr.st_dev, source.attr.st_ino}, placed.substr(1));
+    }
+    return 0;
+  }
+
+  // Finds an entry equal to `source`, or makes one. Sets `name` to that entry's.
+  int Place(const DirectoryEntry& source, Target* target, std::string* name) {
+    const bool is_directory = S_ISDIR(source.attr.st_mode);
+    DirectoryEntry there{.directory = target->fd.get(), .name = source.name};
+    int error = target->fd.get() < 0 ? ENOENT : Stat(&there);
+    const bool is_taken = error == 0;
+    if (is_taken) {
+      bool is_found = false;
+      error = FindEqual(source, *target, &there, &is_found);
+      if (error != 0 || is_found) {
+        *name = there.name;
+        bool is_incomplete = false;
+        if (error == 0 && !is_directory && !job_.is_dry_run) {
+          error = CopyXattrs(source, there, &is_incomplete);
+        }
+        totals_->unchanged += error == 0 && !is_directory ? 1 : 0;
+        return error;
+      }
+    } else if (error != ENOENT) {
+      return error;
+    }
+    *name = source.name;
+    error = job_.is_dry_run ? 0 : Create(source, *target, is_taken, name);
+    if (error == 0 && is_taken) {
+      totals_->conflicts.push_back(target->path + "/" + source.name);
+    }
+    if (error == 0 && !is_directory) {
+      ++totals_->copied;
+      totals_->bytes += S_ISREG(source.attr.st_mode) ? source.attr.st_size : 0;
+    }
+    return error;
+  }
+
+  // Compares `source` with `there`, and then with its conflict copies.
+  int FindEqual(const DirectoryEntry& source, const Target& target, DirectoryEntry* there,
+                bool* is_found) {
+    int error = Compare(source, *there, counter_, is_found);
+    for (const size_t end : {source.name.size(), source.name.rfind('.')}) {
+      const auto [first, last] =
+          target.conflict_copies.equal_range(source.name.substr(0, std::min(end, kStemBytes)));
+      for (auto copy = first; copy != last && error == 0 && !*is_found; ++copy) {
+        there->name = copy->second;
+        error = Stat(there) == 0 ? Compare(source, *there, counter_, is_found) : 0;
+      }
+    }
+    return error;
+  }
+
+  int Create(const DirectoryEntry& source, const Target& target, bool is_taken, std::string* name) {
+    const int directory = target.fd.get();
+    AllowWriting(directory);
+    if (S_ISDIR(source.attr.st_mode) && !is_taken) {
+      return CopyContent(source, directory, *name, counter_);
+    }
+    int error = Stage(source, directory);
+    if (error == 0 && is_taken) {
+      const Result<std::string> copy = job_.record_conflict(target.path + "/" + *name, temporary_);
+      if (copy.ok()) {
+        *name = *copy;
+      } else {
+        error = copy.status().code() == Code::kNotFound ? ENOENT : EIO;
+      }
+    }
+    if (error == 0 &&
+        renameat2(directory, temporary_.c_str(), directory, name->c_str(), RENAME_NOREPLACE) != 0) {
+      error = errno;
+    }
+    if (error != 0) {
+      Remove(target, temporary_);
+    }
+    return error;
+  }
+
+  // Makes a complete copy under the temporary name.
+  int Stage(const DirectoryEntry& source, int directory) {
+    const auto link = links_.find({source.attr.st_dev, source.attr.st_ino});
+    // Where the link fails, as across the border of a quota, the file is copied.
+    if (link != links_.end() &&
+        linkat(root_->fd.get(), link->second.c_str(), directory, temporary_.c_str(), 0) == 0) {
+      return 0;
+    }
+    int error = CopyContent(source, directory, temporary_, counter_);
+    if (error == 0 && !S_ISDIR(source.attr.st_mode)) {
+      bool is_incomplete = false;
+      error = CopyAttributes(source, {.directory = directory, .name = temporary_}, &is_incomplete);
+      totals_->incomplete += is_incomplete ? 1 : 0;
+    }
+    return error;
+  }
+
+  // An earlier run may have made the directory read-only. Fill sets its mode again.
+  static void AllowWriting(int directory) {
+    struct stat attr {};
+    if (geteuid() != 0 && fstat(directory, &attr) == 0 && (attr.st_mode & S_IWUSR) == 0) {
+      fchmod(directory, attr.st_mode | S_IWUSR);
+    }
+  }
+
+  static void Remove(const Target& target, const std::string& name) {
+    if (unlinkat(target.fd.get(), name.c_str(), 0) != 0 && errno == EISDIR) {
+      unlinkat(target.fd.get(), name.c_str(), AT_REMOVEDIR);
+    }
+  }
+
+  bool Count(uint64_t bytes) { return job_.progress(*totals_, bytes_read_ += bytes); }
+
+  const ImportJob& job_;
+  ImportTotals* const totals_;
+  const std::string temporary_prefix_;
+  const std::string temporary_;
+  const ByteCounter counter_ = [this](uint64_t bytes) { return Count(bytes); };
+  Target* root_ = nullptr;
+  // Where each source inode with several names was put first, relative to the destination.
+  std::map<std::pair<dev_t, ino_t>, std::string> links_;
+  uint64_t bytes_read_ = 0;
+  std::string stopped_at_;
+};
+
+}  // namespace
+
+Status ImportTree(const ImportJob& job, ImportTotals* totals) {
+  return Importer(job, totals).Run();
+}
+
+}  // namespace kvfs::tools

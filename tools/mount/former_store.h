@@ -1,0 +1,25 @@
+// A store with files of its own cannot become a replica of another cluster. `kvfs join` sets it
+// aside, and imports its files into the new mount.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "kvcore/base/status.h"
+#include "tools/mount/mount_checks.h"
+
+namespace kvfs::tools {
+
+// Returns where the data directory can be moved. Changes nothing.
+Result<std::string> PlaceForFormerStore(const std::string& data_directory);
+
+// Runs `kvfs mount` in a process of its own, because a daemon cannot be forked from one that has
+// had threads.
+Status RunMountCommand(const MountPlaces& places, const std::vector<std::string>& option_lists);
+
+// Imports the files of the store at `former` into `mountpoint`. `is_node`: it is a cluster of one.
+// Leaves the store in place, with its snapshots and trash.
+Status MergeFormerStore(const std::string& former, bool is_node, const std::string& mountpoint,
+                        std::vector<std::string> option_lists);
+
+}  // namespace kvfs::tools
