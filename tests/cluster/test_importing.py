@@ -63,9 +63,8 @@ class Importing(test_joining.Household):
                          **options)
         return json.loads(done.stdout)
 
-    def conflicts(self, machine, kind="name"):
-        listed = json.loads(self.admin(machine, "conflicts", "list", "--json").stdout)["conflicts"]
-        return [conflict for conflict in listed if conflict["kind"] == kind]
+    def conflicts(self, machine):
+        return json.loads(self.admin(machine, "conflicts", "list", "--json").stdout)["conflicts"]
 
     def make_two_trees(self, **size):
         """Returns the contents of the merged tree."""

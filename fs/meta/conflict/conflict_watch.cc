@@ -41,7 +41,8 @@ Task<void> ConflictWatch::Poll() {
   size_t found = 0;
   for (const client::Item& item : page->items) {
     pb::ConflictNote note;
-    if (item.siblings.front().time < since_ || !note.ParseFromString(item.value())) {
+    if (item.siblings.front().time < since_ || !note.ParseFromString(item.value()) ||
+        note.kind() == pb::ConflictNote::DIRECTORIES) {  // which need nobody's attention
       continue;
     }
     seen_.insert(item.ck);

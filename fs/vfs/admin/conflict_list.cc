@@ -179,7 +179,8 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     }
   }
   listed.is_settled =
-      (note.kind() == pb::ConflictNote::CONTENT || note.kind() == pb::ConflictNote::NAME) &&
+      (note.kind() == pb::ConflictNote::CONTENT || note.kind() == pb::ConflictNote::NAME ||
+       note.kind() == pb::ConflictNote::DIRECTORIES) &&
       copies > 0 && gone_copies == copies;
   co_return listed;
 }
