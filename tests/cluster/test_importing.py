@@ -75,11 +75,11 @@ class Importing(test_joining.Household):
         return sorted({*contents(self.source(1)), *contents(self.source(2))})
 
     def assert_merged(self, expected):
-        for machine in (1, 2):
+        for tree in (self.path(1, "t"), self.path(2, "t")):
             try:
-                wait_for("one tree", lambda machine=machine: contents(self.path(machine, "t")) == expected, 90)
+                wait_for("one tree", lambda tree=tree: contents(tree) == expected, 90)
             finally:
-                self.assertEqual(contents(self.path(machine, "t")), expected)
+                self.assertEqual(contents(tree), expected)
         conflicts = self.conflicts(1)
         self.assertEqual([conflict["versions"][0]["path"] for conflict in conflicts], ["/t/d1/below/f1"])
         self.assertEqual({version["machine"] for version in conflicts[0]["versions"]}, {"desktop", "laptop"})
@@ -177,8 +177,8 @@ class OneMachine(Importing):
         for directory in (self.base, self.data(1)):
             os.chmod(directory, 0o755)
         program = shutil.copy(binary("kvfs"), self.base)
-        done = subprocess.run([program, "import", self.source(1), self.path(1, "t")], user=test_joining.NOBODY,
-                              capture_output=True, text=True, check=False)
+        done = subprocess.run([program, "import", self.source(1), self.path(1, "t")],
+                              user=test_joining.NOBODY, capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 2, done.stderr)
         self.assertIn("secret: Permission denied", done.stderr)
         self.assertIn("no permission to keep the owner", done.stderr)
