@@ -4,6 +4,7 @@
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/model/keys.h"
+#include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
 
 namespace kvfs::fs {
