@@ -247,6 +247,17 @@ TEST_F(LayoutChangeTest, OneThatSleptThroughItDoesNotEraseTheLastCopy) {
   EXPECT_TRUE(Eventually([&] { return Misplaced().empty(); })) << Misplaced();
 }
 
+TEST_F(LayoutChangeTest, LastCopyOnAReplicaThatWasAwaySpreadsWhenItReturns) {
+  PutAllOnFirst();
+  cluster_.Kill(0);
+  cluster_.world().RunFor(20 * kSecond);
+  ASSERT_TRUE(Apply(1, {Join(4)}).ok());
+  ASSERT_TRUE(Eventually([&] { return IsOver(2); })) << Transfers();
+  cluster_.world().RunFor(200 * kSecond);
+  Restart(0);
+  EXPECT_TRUE(Eventually([&] { return Misplaced().empty(); })) << Misplaced();
+}
+
 TEST_F(LayoutChangeTest, ALostDiskGetsChunksBackOfPartitionsThatStay) {
   PutAllOnFirst();
   env::sim::SimFault fault;  // so that the change takes long

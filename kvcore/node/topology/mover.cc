@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/antientropy/anti_entropy.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/ring/transition.h"
@@ -299,8 +300,20 @@ replication::Hears Mover::WhomToHear(uint32_t partition) {
 }
 
 Task<Status> Mover::MoveChunks(uint32_t partition) {
-  KVFS_CO_ASSIGN_OR_RETURN(const auto missed,
-                           co_await parts_.chunks->Missed(partition, WhomToHear(partition)));
+  const replication::Hears hears = WhomToHear(partition);
+  const std::vector<env::NodeId> old = parts_.placement->ElectorateOf(partition).sets.front();
+  const auto are_alive = [&] {
+    return std::ranges::all_of(
+        old, [this](env::NodeId node) { return node == options_.self || parts_.is_alive(node); });
+  };
+  const bool were_alive = are_alive();
+  KVFS_CO_ASSIGN_OR_RETURN(const auto missed, co_await parts_.chunks->Missed(partition, hears));
+  // A replica that was not asked may have the only copy of a chunk.
+  if (hears != replication::Hears::kAllAlive || !were_alive || !are_alive()) {
+    std::vector<replication::StoreWrite> writes(1);
+    writes[0].key = antientropy::MayLackChunksKey();
+    KVFS_CO_RETURN_IF_ERROR(parts_.store->Apply(std::move(writes), {}).status());
+  }
   const uint64_t version = parts_.placement->Version();
   for (const replication::ChunkId& id : missed) {
     if (closing_ || parts_.placement->Version() != version) {
