@@ -15,6 +15,7 @@
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
+#include "tools/common/log/trouble_log.h"
 #include "tools/common/os/paths.h"
 #include "tools/kvfsd/config_file.h"
 #include "tools/kvfsd/node_service.h"
@@ -253,6 +254,7 @@ Result<NodeServiceOptions> Settle(Given given) {
 
 Status Serve(const NodeServiceOptions& options) {
   InstallCrashTrace();
+  RaiseDescriptorLimit();
   LogToStderr(options.log_format);
   signal(SIGPIPE, SIG_IGN);
   sigset_t signals;
@@ -306,7 +308,7 @@ int Main(int argc, char** argv) {
   add(kCluster, "--cluster", given.cluster, "NAME",
       "Cluster name; nodes and data directories of other clusters are refused (default: kvfs)");
   add(kCluster, "--replicas", given.replicas, "N",
-      "Copies of the data per datacentre, fixed when the cluster is created (default: 3)");
+      "Copies of the data per datacentre, when the cluster is created (default: 3)");
   add(kCluster, "--zone", given.zone, "NAME", "Failure domain of this node, such as a rack");
   add(kCluster, "--datacentre", given.datacentre, "NAME", "Datacentre of this node");
   add(kCluster, "--weight", given.weight, "N", "Relative share of the data (default: 1)");

@@ -8,6 +8,7 @@
 
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/log/log.h"
+#include "tools/common/log/trouble_log.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/launcher.h"
 #include "tools/mount/mount_checks.h"
@@ -21,6 +22,7 @@ namespace {
 
 void PrepareProcess() {
   InstallCrashTrace();
+  RaiseDescriptorLimit();
   signal(SIGPIPE, SIG_IGN);
   sigset_t signals;
   sigemptyset(&signals);

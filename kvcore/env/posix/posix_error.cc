@@ -16,6 +16,8 @@ Code CodeOf(int error) {
       return Code::kAlreadyExists;
     case ENOSPC:
     case EDQUOT:
+    case EMFILE:  // like a full disk, these pass without a restart, and nothing is damaged
+    case ENFILE:
       return Code::kNoSpace;
     case EROFS:
       return Code::kReadOnly;

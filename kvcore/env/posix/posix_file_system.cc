@@ -85,8 +85,13 @@ Status PosixFileSystem::CreateDirectory(const std::string& path) {
 }
 
 Status PosixFileSystem::SyncDirectory(const std::string& path) {
-  KVFS_ASSIGN_OR_RETURN(const UniqueFd fd, Open(path, O_RDONLY | O_DIRECTORY));
-  while (::fsync(fd.get()) != 0) {
+  const Result<UniqueFd> opened = Open(path, O_RDONLY | O_DIRECTORY);
+  if (opened.status().code() == Code::kNoSpace) {
+    ::sync();  // needs no descriptor; a failure here would stop all writes for good
+    return {};
+  }
+  KVFS_RETURN_IF_ERROR(opened.status());
+  while (::fsync(opened->get()) != 0) {
     if (errno != EINTR) {
       return ErrnoToStatus(errno, "fsync", path);
     }
