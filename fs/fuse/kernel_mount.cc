@@ -30,7 +30,10 @@ constexpr std::array kAttributes = std::to_array<Attribute>({
     {"nodev", MOUNT_ATTR_NODEV, 0},
     {"exec", 0, MOUNT_ATTR_NOEXEC},
     {"noexec", MOUNT_ATTR_NOEXEC, 0},
-    {"noatime", MOUNT_ATTR_NOATIME, 0},
+    {"noatime", MOUNT_ATTR_NOATIME, MOUNT_ATTR__ATIME},
+    {"strictatime", MOUNT_ATTR_STRICTATIME, MOUNT_ATTR__ATIME},
+    {"nodiratime", MOUNT_ATTR_NODIRATIME, 0},
+    {"nosymfollow", MOUNT_ATTR_NOSYMFOLLOW, 0},
 });
 
 const Attribute* FindAttribute(std::string_view word) {

@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -69,6 +70,10 @@ class Supervisor {
 
   int Run() {
     setsid();
+    // Whatever the caller has open would stay busy for as long as the mount exists.
+    [[maybe_unused]] const int result = chdir("/");
+    close_range(STDERR_FILENO + 1, ready_fd_ - 1, 0);
+    close_range(std::max(ready_fd_, STDERR_FILENO) + 1, ~0U, 0);
     prctl(PR_SET_NAME, "kvfs-supervisor");
     sigset_t signals = StopSignals();
     sigaddset(&signals, SIGCHLD);

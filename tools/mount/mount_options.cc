@@ -18,19 +18,27 @@ constexpr uint64_t kMinBandwidth = 64U << 10;
 // Understood by mount(2) through libfuse.
 constexpr std::array kKernelFlags = std::to_array<std::string_view>(
     {"suid", "nosuid", "dev", "nodev", "exec", "noexec", "sync", "async", "dirsync"});
+// libfuse knows none of these, so only root's mounts get them. The first three change nothing.
+constexpr std::array kRootFlags =
+    std::to_array<std::string_view>({"nodiratime", "strictatime", "lazytime", "nosymfollow"});
 constexpr std::array kKernelValues =
     std::to_array<std::string_view>({"context", "fscontext", "defcontext", "rootcontext"});
 // What fstab, mount(8) and systemd say to each other, and names of what happens anyway.
 constexpr std::array kIgnored = std::to_array<std::string_view>(
-    {"defaults", "auto", "noauto", "nofail", "user", "nouser", "users", "owner", "group", "_netdev",
-     "diratime", "subtype=kvfs"});
+    {"defaults",   "auto",          "noauto",     "nofail",    "user",     "nouser",
+     "users",      "owner",         "group",      "_netdev",   "diratime", "subtype=kvfs",
+     "norelatime", "nostrictatime", "nolazytime", "symfollow", "iversion", "noiversion",
+     "nomand",     "silent",        "loud"});
 
 template <size_t N>
 bool OneOf(const std::array<std::string_view, N>& words, std::string_view word) {
   return std::find(words.begin(), words.end(), word) != words.end();
 }
 
-Status WithoutMeaning(std::string_view word) {
+Status WithoutMeaning(std::string_view word, const MountOptions& options) {
+  if (options.is_sloppy) {
+    return Status::Ok();
+  }
   return Status::InvalidArgument("unknown mount option '" + std::string(word) +
                                  "'; see `kvfs mount --help`");
 }
@@ -203,7 +211,7 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     options->kernel.emplace_back(word);
     return Status::Ok();
   }
-  return WithoutMeaning(word);
+  return WithoutMeaning(word, *options);
 }
 
 Status ParseWord(std::string_view word, MountOptions* options) {
@@ -241,10 +249,12 @@ Status ParseWord(std::string_view word, MountOptions* options) {
     options->fuse.writeback = true;
   } else if (word == "cache_readdir") {
     options->fuse.cache_readdir = true;
-  } else if (OneOf(kKernelFlags, word)) {
+  } else if (word == "sloppy") {
+    options->is_sloppy = true;
+  } else if (OneOf(kKernelFlags, word) || OneOf(kRootFlags, word)) {
     options->kernel.emplace_back(word);
   } else {
-    return WithoutMeaning(word);
+    return WithoutMeaning(word, *options);
   }
   return Status::Ok();
 }
@@ -376,6 +386,14 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
   warn_if(options.read_only && options.is_shared(), "gc", "read-only");
   warn_if(options.read_only, "trash", "read-only");
   return warnings;
+}
+
+Status ReduceForLibfuse(std::vector<std::string>* words) {
+  if (std::ranges::count(*words, "nosymfollow") > 0) {
+    return Status::InvalidArgument("only a mount by root can have nosymfollow; remove the option");
+  }
+  std::erase_if(*words, [](const std::string& word) { return OneOf(kRootFlags, word); });
+  return Status::Ok();
 }
 
 std::vector<std::string> LibfuseOptions(const MountOptions& options, bool is_root) {

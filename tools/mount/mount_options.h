@@ -37,6 +37,7 @@ struct MountOptions {
   uint64_t bandwidth_limit = 0;  // of background transfers, in bytes per second; 0: none
   uint64_t memory_bytes = 512u << 20;               // 64 MiB .. 1 TiB
   bool read_only = false;
+  bool is_sloppy = false;  // unknown options that follow are ignored
   bool nonempty = false;
   ClusterLevels levels;                    // of a mount of a cluster
   bool local_first = false;                // with listen: commits do not wait for other machines
@@ -79,6 +80,8 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options);
 // The options for libfuse. Root mounts for everybody; others for themselves. The kernel always
 // checks permissions (default_permissions).
 std::vector<std::string> LibfuseOptions(const MountOptions& options, bool is_root);
+// Removes from such words those that libfuse does not know. Fails if one of them matters.
+Status ReduceForLibfuse(std::vector<std::string>* words);
 
 // How the memory of `--memory` is divided, bytes.
 struct MemoryPlan {

@@ -32,6 +32,7 @@
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
+#include "tools/common/log/trouble_log.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -266,8 +267,10 @@ class MountServiceImpl final : public MountService {
     std::array<pollfd, 2> sources{pollfd{.fd = signals_, .events = POLLIN, .revents = 0},
                                   pollfd{.fd = mount_->ended_fd(), .events = POLLIN, .revents = 0}};
     Status node_failure;
-    while (poll(sources.data(), sources.size(), own_node_ == nullptr ? -1 : kLookMillis) <= 0) {
+    TroubleLog trouble;  // a node has its own
+    while (poll(sources.data(), sources.size(), kLookMillis) <= 0) {
       if (own_node_ == nullptr) {
+        trouble.Look(Health());
         continue;
       }
       if (cluster_ != nullptr) {
@@ -331,7 +334,7 @@ class MountServiceImpl final : public MountService {
     fs::FuseOptions fuse = options_.fuse;
     fuse.data_directory = places_.data_directory;
     if (fuse.source.empty()) {
-      fuse.source = places_.data_directory;
+      fuse.source = SourceOf(places_.data_directory);
     }
     fuse.mount_options = LibfuseOptions(options_, geteuid() == 0);
     return fuse;
@@ -345,8 +348,8 @@ class MountServiceImpl final : public MountService {
     if (!options_.http.empty()) {
       KVFS_RETURN_IF_ERROR(CheckHttpCanListen(options_.http, false));
     }
-    const fs::FuseOptions fuse = BaseFuseOptions();
-    KVFS_ASSIGN_OR_RETURN(auto kernel_mount, MakeKernelMount(fuse));
+    fs::FuseOptions fuse = BaseFuseOptions();
+    KVFS_ASSIGN_OR_RETURN(auto kernel_mount, MakeKernelMount(&fuse));
     return fs::FuseMount::Create(fuse, nullptr, places_.mountpoint, std::move(kernel_mount))
         .status();
   }
@@ -358,7 +361,7 @@ class MountServiceImpl final : public MountService {
     fuse.tell_ended = [this](const fs::OperationMeters::Operation& operation) {
       LogIfSlow(operation, &slow_log_);
     };
-    KVFS_ASSIGN_OR_RETURN(auto kernel_mount, MakeKernelMount(fuse));
+    KVFS_ASSIGN_OR_RETURN(auto kernel_mount, MakeKernelMount(&fuse));
     KVFS_ASSIGN_OR_RETURN(mount_, fs::FuseMount::Create(fuse, vfs_.get(), places_.mountpoint,
                                                         std::move(kernel_mount)));
     alarm(kAnswerSeconds);  // if it never answers, the process ends
@@ -428,17 +431,19 @@ class MountServiceImpl final : public MountService {
   }
 
   // Null if libfuse has to mount. What a dead daemon left at the mount point stays as a cover where
-  // it can be mounted upon, and is taken away where it cannot.
-  Result<std::unique_ptr<fs::KernelMount>> MakeKernelMount(const fs::FuseOptions& fuse) {
+  // it can be mounted upon, and is taken away where it cannot. Leaves in `fuse` what libfuse takes.
+  Result<std::unique_ptr<fs::KernelMount>> MakeKernelMount(fs::FuseOptions* fuse) {
     if (geteuid() == 0) {
-      auto made = fs::KernelMount::Create(fuse.source, fuse.mount_options);
+      auto made = fs::KernelMount::Create(fuse->source, fuse->mount_options);
       if (made.ok()) {
+        fuse->mount_options.clear();
         KVFS_RETURN_IF_ERROR(circumstances_.again ? KeepOneDeadMount(places_) : Status::Ok());
       }
       if (made.ok() || made.error().code() != Code::kUnavailable) {
         return made;
       }
     }
+    KVFS_RETURN_IF_ERROR(ReduceForLibfuse(&fuse->mount_options));
     if (circumstances_.again) {
       KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(places_.mountpoint));
     }

@@ -88,10 +88,19 @@ std::optional<MountEntry> MountOf(const std::vector<MountEntry>& mounts, std::st
   return best == nullptr ? std::nullopt : std::optional(*best);
 }
 
+std::string SourceOf(std::string_view data_directory) {
+  constexpr size_t kMostBytes = 255;
+  constexpr size_t kKeptBytes = 200;
+  return data_directory.size() <= kMostBytes
+             ? std::string(data_directory)
+             : std::string(data_directory.substr(0, kKeptBytes)) + "..." +
+                   std::to_string(std::hash<std::string_view>()(data_directory));
+}
+
 std::optional<MountEntry> MountOfData(const std::vector<MountEntry>& mounts,
                                       std::string_view data_directory) {
   auto it = std::find_if(mounts.rbegin(), mounts.rend(), [&](const MountEntry& entry) {
-    return entry.is_kvfs() && entry.source == data_directory;
+    return entry.is_kvfs() && entry.source == SourceOf(data_directory);
   });
   return it == mounts.rend() ? std::nullopt : std::optional(*it);
 }

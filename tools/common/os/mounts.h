@@ -30,6 +30,8 @@ std::vector<MountEntry> ReadMounts();
 std::optional<MountEntry> MountAt(const std::vector<MountEntry>& mounts, std::string_view path);
 // What canonical `path` lies in.
 std::optional<MountEntry> MountOf(const std::vector<MountEntry>& mounts, std::string_view path);
+// What a mount of the data directory shows as its source, of which the kernel takes 255 bytes.
+std::string SourceOf(std::string_view data_directory);
 // A kvfs mount of the data directory.
 std::optional<MountEntry> MountOfData(const std::vector<MountEntry>& mounts,
                                       std::string_view data_directory);
