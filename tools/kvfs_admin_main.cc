@@ -14,6 +14,7 @@
 #include "tools/admin/commands/config_commands.h"
 #include "tools/admin/commands/conflicts_command.h"
 #include "tools/admin/commands/convergence_commands.h"
+#include "tools/admin/commands/disaster_commands.h"
 #include "tools/admin/commands/engine_commands.h"
 #include "tools/admin/commands/explain_command.h"
 #include "tools/admin/commands/fsck_command.h"
@@ -81,6 +82,10 @@ class Commands {
       sub->add_option("DIR", flags_.store, "Mount point or data directory (same as --data)");
       sub->add_flag("--repair", fsck_.repair,
                     "Repair what can be repaired; unmount a standalone store first");
+      sub->add_flag("--idle", fsck_.is_idle,
+                    "With --repair, in a cluster where no mount is changing anything: also repair "
+                    "names and link counts")
+          ->needs("--repair");
       sub->add_flag("--skip-bytes", fsck_.skip_bytes, "Do not read chunk content");
       AddEncryptionKey(sub);
       return Run([this] { return FsckCommand(flags_, fsck_); });
@@ -200,10 +205,13 @@ class Commands {
     sub->add_option("--replace", plan_.replace, "Replace node OLD with node NEW")
         ->type_name("OLD=NEW...");
     sub->add_option("--remove", plan_.remove, "Remove nodes")->type_name("NODE...");
+    sub->add_option("--remove-datacentre", plan_.remove_datacentres,
+                    "Remove all nodes of a datacentre")
+        ->type_name("NAME...");
     sub->add_option("--replicas", plan_.replicas,
-                    "Store all data on every node, as local_first mounts need")
-        ->transform(CLI::IsMember({"all"}, CLI::ignore_case).description(""))
-        ->type_name("all");
+                    "Copies per datacentre, or in one as DATACENTRE=N; all stores everything on "
+                    "every node, as local_first mounts need")
+        ->type_name("N|all...");
   }
 
   void AddBackups(CLI::App* app) {
@@ -290,6 +298,21 @@ class Commands {
       sub->add_option("NODES", plan_.replace, "Pairs of node ids, each as OLD=NEW")->required();
       return apply(sub);
     });
+    Add(app, "abort", "Abort a membership change whose new nodes are lost",
+        [this](CLI::App*) -> Run { return [this] { return AbortCommand(flags_); }; });
+    Add(app, "recover", "Make the reachable nodes the cluster, after a disaster",
+        [this](CLI::App* sub) {
+          sub->add_flag("--yes", confirm_.yes, "Do not ask for confirmation");
+          sub->add_flag("--dry-run", confirm_.dry_run, "Only show what may be lost");
+          return Run([this] { return RecoverCommand(flags_, confirm_); });
+        });
+    Add(app, "salvage", "Make a node that was declared lost mountable by itself",
+        [this](CLI::App* sub) {
+          sub->add_option("DIR", path_, "Data directory of the stopped node")->required();
+          sub->add_flag("--yes", confirm_.yes, "Do not ask for confirmation");
+          AddEncryptionKey(sub);
+          return Run([this] { return SalvageCommand(flags_, path_, confirm_); });
+        });
     Add(app, "transfers", "Show the progress of a membership change",
         [this](CLI::App*) -> Run { return [this] { return TransfersCommand(flags_); }; });
   }
@@ -531,6 +554,7 @@ class Commands {
   std::optional<double> seconds_;
   std::string name_;
   std::string value_;
+  ConfirmFlags confirm_;
   bool watch_ = false;
   bool wait_ = false;
   bool newest_ = false;

@@ -94,6 +94,9 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
                              RaiseCounter(NodeLocalKey("dots"), now_micros, &store_));
     const bool is_clock_behind = next_dot > now_micros + replication::kDotBlock;
     if (identity_.directory_identity != directory_identity || is_clock_behind) {
+      if (identity_.directory_identity != directory_identity) {
+        KVFS_CO_RETURN_IF_ERROR(MarkAsOutdated());  // durable when the identity is
+      }
       RenewStorageEpoch(&identity_, env_.random, std::move(directory_identity));
       Status saved = co_await SaveIdentity(identity_, &store_);
       KVFS_CO_RETURN_IF_ERROR(saved);
@@ -150,6 +153,33 @@ Status ClusterNode::MarkAsNew() {
   return store_.Apply(std::move(writes), {}).status();
 }
 
+Status ClusterNode::MarkAsOutdated() {
+  std::vector<replication::StoreWrite> writes(1);
+  writes[0].key = antientropy::MayLackChunksKey();
+  for (uint32_t partition = 0; partition >> options_.partition_bits == 0; ++partition) {
+    const Result<Bytes> marker = store_.Get(replication::UnsyncedKey(partition));
+    if (!marker.ok() || *marker != replication::RecoveringWrite(partition).value) {
+      writes.push_back(replication::OutdatedWrite(partition));
+    }
+  }
+  return store_.Apply(std::move(writes), {}).status();
+}
+
+Task<Status> ClusterNode::RequireRecovery(ring::RingView view) {
+  const auto before = layouts();
+  for (uint32_t partition = 0; partition < view.current().partition_count(); ++partition) {
+    if (view.current().Keeps(options_.self, partition)) {
+      const bool is_new = !before->current().Keeps(options_.self, partition);
+      const Status marked =
+          co_await replica_->store.RequireRecovery(partition, is_new, view.stage().version());
+      KVFS_CO_RETURN_IF_ERROR(marked);
+    }
+  }
+  std::vector<replication::StoreWrite> writes(1);
+  writes[0].key = antientropy::MayLackChunksKey();
+  co_return store_.Apply(std::move(writes), {}).status();  // durable when the layout is
+}
+
 Result<bool> ClusterNode::WantsToTakePart() { return store_.Contains(TakesPartKey()); }
 
 Status ClusterNode::HasTakenPart() {
@@ -183,6 +213,8 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   layouts.clock = env_.clock;
   layouts.scheduler = env_.scheduler;
   layouts.changed = options_.on_layout;
+  layouts.before_force = [this](ring::RingView view) { return RequireRecovery(std::move(view)); };
+  layouts.after_force = [this] { rebuilder_->Start(); };
   keeper_ = std::make_unique<LayoutKeeper>(options_.agreement, options_.self, *kept_, layouts);
   keeper_->SetMayLearn(!is_new_ || options_.layouts_are_told);
   rpc_->OnNewerLayout([this](env::NodeId from) { keeper_->Seen(from); });
@@ -282,16 +314,16 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   }
   CreateAntiEntropy();
   CreateRebalancing();
-  StartRouter();  // requests arrive from here on, so all that serves them must exist
-  anti_entropy_->Start();
-  keeper_->Start();
-  mover_->Start();
-  eraser_->Start();
   replication::RebuilderOptions rebuild;
   rebuild.self = options_.self;
   rebuilder_ = std::make_unique<replication::Rebuilder>(rebuild, &*placement_, &replica_->store,
                                                         &replica_->transfer, rpc_.get(),
                                                         env_.random, env_.scheduler);
+  StartRouter();  // requests arrive from here on, so all that serves them must exist
+  anti_entropy_->Start();
+  keeper_->Start();
+  mover_->Start();
+  eraser_->Start();
   rebuilder_->Start();
   primary_->Start();
   branches_->Start();

@@ -164,6 +164,10 @@ class ClusterNode {
   Task<Status> Identify(const std::string& directory);
   // Says of a new store that it may be that of a node that has lost its own.
   Status MarkAsNew();
+  // Says of a copy of a store that it may be older than what the node has acknowledged.
+  Status MarkAsOutdated();
+  // Lost nodes may have held the only majority of a write, so all replicas of `view` must compare.
+  Task<Status> RequireRecovery(ring::RingView view);
   void StartRouter();
   void CreateJournal();
   void CreateAntiEntropy();

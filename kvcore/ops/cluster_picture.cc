@@ -68,7 +68,10 @@ void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* 
     return;  // it was taken out, or had nothing yet: nobody misses it
   }
   if (!line.in_layout()) {
-    warnings->Add("joining", Name(line) + " is up but not in the layout, so it stores no data.",
+    warnings->Add("joining",
+                  Name(line) +
+                      (line.datacentre().empty() ? "" : " of datacentre " + line.datacentre()) +
+                      " is up but not in the layout, so it stores no data.",
                   "Add it with `kvfs-admin join " + std::to_string(line.node_id()) +
                       "`, or stop it if you have removed it.");
   }
@@ -233,12 +236,14 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
   }
   uint32_t without_majority = 0;
   uint32_t not_whole = 0;
+  uint32_t out_of_reach = 0;
   for (uint32_t partition = 0; partition < layout.partition_count(); ++partition) {
     const auto homes = layout.PreferenceList(partition);
     const auto gone = static_cast<size_t>(std::count_if(
         homes.begin(), homes.end(), [&](env::NodeId node) { return away.count(node) > 0; }));
     without_majority += homes.size() - gone <= homes.size() / 2 ? 1 : 0;
     not_whole += gone > 0 ? 1 : 0;
+    out_of_reach += gone == homes.size() ? 1 : 0;
   }
   status.set_without_majority(without_majority);
   status.set_not_whole(not_whole);
@@ -248,7 +253,15 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
                  "No quorum for " + std::to_string(without_majority) + " of " +
                      Plural(layout.partition_count(), "partition") +
                      ": too many replicas are unreachable.",
-                 "Bring back the nodes listed below. Writes accepted meanwhile are then merged.");
+                 "Bring back the nodes listed below. Writes accepted meanwhile are then merged. "
+                 "If they are lost for good, run `kvfs-admin recover`.");
+  }
+  if (out_of_reach > 0) {
+    warnings.Add("out-of-reach",
+                 "No replica of " + std::to_string(out_of_reach) + " of " +
+                     Plural(layout.partition_count(), "partition") +
+                     " is reachable, so their directories and content cannot be used here.",
+                 "Bring back the nodes listed below; `kvfs-admin ring` shows which hold what.");
   }
   for (const NodeStatus& line : lines) {
     WarnOfNode(line, layout.id(), &warnings);

@@ -1,10 +1,13 @@
 #include "kvcore/ops/layout_admin.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "kvcore/proto/storage.pb.h"
+#include "kvcore/ring/forced_layout.h"
 #include "kvcore/ring/plan.h"
 #include "kvcore/ring/transition.h"
 
@@ -61,10 +64,56 @@ Status CheckHasFullCopy(node::ClusterNode* node) {
                    "lose data; start that machine, or restore a backup");
 }
 
+// A node is never placed elsewhere than its own options say.
+Status CheckPlace(const ring::Member& member, const membership::View& view) {
+  const auto found = view.peers().find(member.node);
+  if (found == view.peers().end()) {
+    return Status::Ok();
+  }
+  const membership::Peer& peer = found->second.peer;
+  for (const auto& [what, said, wanted] :
+       {std::tuple("datacentre", &peer.datacentre, &member.datacentre),
+        std::tuple("zone", &peer.zone, &member.zone)}) {
+    if (!said->empty() && *said != *wanted) {
+      return Status::InvalidArgument(
+          "node " + std::to_string(member.node) + " says that it is in " + what + " " + *said +
+          ", not in '" + *wanted + "'; add it there, or restart it with another --" + what);
+    }
+  }
+  return Status::Ok();
+}
+
+Status CheckMayForce(bool is_abort, const ring::RingView& layouts,
+                     const std::set<env::NodeId>& lost, const ring::LossEstimate& loss) {
+  if (!is_abort) {
+    return loss.needs_force
+               ? Status::Ok()
+               : Status::InvalidArgument(
+                     "a majority is reachable everywhere, so nothing has to be forced; "
+                     "take out dead nodes with `kvfs-admin leave`");
+  }
+  if (layouts.next() == nullptr) {
+    return Status::InvalidArgument("no layout change is in progress");
+  }
+  for (const env::NodeId node : lost) {
+    if (layouts.current().FindMember(node) != nullptr) {
+      return Status::Unavailable("node " + std::to_string(node) +
+                                 " of the old layout is unreachable; start it, or give it up with "
+                                 "`kvfs-admin recover`, which also ends the change");
+    }
+  }
+  // Otherwise the change could complete meanwhile, and the old replicas erase their data.
+  return loss.stuck > 0 ? Status::Ok()
+                        : Status::Busy(
+                              "the change can still complete; wait for it and change the layout "
+                              "back, or stop the new nodes first");
+}
+
 }  // namespace
 
 void LayoutAdmin::RegisterWith(AdminService* service) {
   service->Register(AdminCommand::kApply, this);
+  service->Register(AdminCommand::kForce, this);
   service->Register(AdminCommand::kTransfers, this);
 }
 
@@ -72,7 +121,7 @@ Task<AdminResponse> LayoutAdmin::Handle(AdminRequest request) {
   if (request.has_apply()) {
     return Apply(request.apply());
   }
-  return Transfers();
+  return request.has_force() ? Force(request.force()) : Transfers();
 }
 
 Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
@@ -101,6 +150,11 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
           "node " + std::to_string(member.node) +
           " is not up; start it with kvfsd --join, wait a few seconds and try again"));
     }
+    if (newest.FindMember(member.node) == nullptr && view != nullptr) {
+      if (const Status placed = CheckPlace(member, *view); !placed.ok()) {
+        co_return ErrorResponse(placed);
+      }
+    }
   }
   AdminResponse response;
   response.mutable_apply()->set_layout_number(plan->next.id().number);
@@ -113,6 +167,65 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
   }
   if (!decided.ok()) {
     co_return ErrorResponse(decided);
+  }
+  co_return response;
+}
+
+Task<std::set<env::NodeId>> LayoutAdmin::FindLost() {
+  const auto layouts = node_->layouts();
+  std::map<env::NodeId, Task<Status>> asked;
+  for (const ring::Layout* const layout : {&layouts->current(), &layouts->newest()}) {
+    for (const ring::Member& member : layout->members()) {
+      if (member.node != node_->self() && !asked.contains(member.node)) {
+        asked.emplace(member.node, node_->layout_keeper()->LearnFrom(member.node));
+      }
+    }
+  }
+  std::set<env::NodeId> lost;
+  for (auto& entry : asked) {
+    Task<Status>& one = entry.second;
+    const Status answered = co_await one;
+    if (!answered.ok()) {
+      lost.insert(entry.first);
+    }
+  }
+  co_return lost;
+}
+
+Task<AdminResponse> LayoutAdmin::Force(admin::ForceRequest request) {
+  AdminResponse response;
+  admin::ForceResponse* const out = response.mutable_force();
+  if (request.is_probe()) {
+    co_return response;
+  }
+  const auto layouts = node_->layouts();
+  const std::set<env::NodeId> lost = co_await FindLost();
+  const ring::LossEstimate loss = ring::EstimateLoss(*layouts, lost);
+  const Status allowed = CheckMayForce(request.is_abort(), *layouts, lost, loss);
+  auto next = allowed.ok() ? ring::ForceLayout(*layouts, lost) : allowed;
+  if (!next.ok()) {
+    co_return ErrorResponse(next.status());
+  }
+  if (layouts->stage() != node_->layouts()->stage() || node_->layout_keeper()->is_expelled() ||
+      (request.confirmed_hash() != 0 && request.confirmed_hash() != next->id().hash)) {
+    co_return ErrorResponse(Status::Conflict(
+        "the layout or the reachable nodes have changed meanwhile; run the command again"));
+  }
+  out->set_layout_number(next->id().number);
+  out->set_layout_hash(next->id().hash);
+  out->mutable_lost()->Add(lost.begin(), lost.end());
+  for (const ring::Member& member : next->members()) {
+    out->add_survivors(member.node);
+  }
+  out->set_partitions(next->partition_count());
+  out->set_gone(loss.gone);
+  out->set_at_risk(loss.at_risk);
+  if (request.confirmed_hash() != 0) {
+    auto forced = std::make_shared<const ring::Layout>(std::move(*next));
+    const Status imposed = co_await node_->layout_keeper()->Impose(std::move(forced));
+    if (!imposed.ok()) {
+      co_return ErrorResponse(imposed);
+    }
   }
   co_return response;
 }

@@ -5,6 +5,8 @@
 // Thread-safe.
 #pragma once
 
+#include <set>
+
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/ops/admin_service.h"
 
@@ -19,6 +21,9 @@ class LayoutAdmin final : public AdminHandler {
 
  private:
   Task<AdminResponse> Apply(admin::ApplyRequest request);
+  Task<AdminResponse> Force(admin::ForceRequest request);
+  // Returns the members that do not answer, after taking any newer layout from the others.
+  Task<std::set<env::NodeId>> FindLost();
   Task<AdminResponse> Transfers();
 
   node::ClusterNode* const node_;

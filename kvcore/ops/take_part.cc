@@ -1,5 +1,6 @@
 #include "kvcore/ops/take_part.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -30,6 +31,12 @@ Result<Bytes> RequestFor(const ring::Layout& layout, const ring::Member& self) {
           "the cluster has several datacentres; restart this node with its datacentre set");
     }
     change->set_datacentre(layout.spec().datacentres.front().name);
+  } else if (std::ranges::count(layout.spec().datacentres, self.datacentre,
+                                &ring::Datacentre::name) == 0) {
+    // It changes every quorum, and the name may be a typo.
+    return Status::InvalidArgument("datacentre " + self.datacentre +
+                                   " is new; add it with `kvfs-admin join " +
+                                   std::to_string(self.node) + "`");
   }
   return request.SerializeAsString();
 }

@@ -67,9 +67,16 @@ Status Apply(const Change& change, LayoutSpec* spec) {
 }  // namespace
 
 Result<LayoutSpec> ApplyChanges(LayoutSpec spec, const std::vector<Change>& changes) {
+  const std::vector<Member> before = spec.members;
   for (const Change& change : changes) {
     KVFS_RETURN_IF_ERROR(Apply(change, &spec));
   }
+  std::erase_if(spec.datacentres, [&](const Datacentre& datacentre) {
+    const auto has_member = [&datacentre](const std::vector<Member>& members) {
+      return std::ranges::count(members, datacentre.name, &Member::datacentre) > 0;
+    };
+    return !spec.members.empty() && has_member(before) && !has_member(spec.members);
+  });
   KVFS_RETURN_IF_ERROR(Validate(spec));
   return spec;
 }

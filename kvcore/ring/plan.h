@@ -24,6 +24,7 @@ struct Change {
   Datacentre datacentre;
 };
 
+// A datacentre goes with its last member.
 // kInvalidArgument: a change does not apply, or leaves what cannot be.
 Result<LayoutSpec> ApplyChanges(LayoutSpec spec, const std::vector<Change>& changes);
 

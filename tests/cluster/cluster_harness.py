@@ -151,11 +151,11 @@ class Cluster:
         self.children[node] = child
         return self
 
-    def join(self, node):
+    def join(self, node, options=()):
         """Starts a node more, which keeps nothing yet."""
         self.addresses[node] = f"127.0.0.1:{free_ports(1)[0]}"
         self.joined.add(node)
-        return self.start(node)
+        return self.start(node, options=options)
 
     def admin(self, node, *command, timeout=300, check=True):
         """What kvfs-admin prints, asking a node."""

@@ -30,6 +30,7 @@
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
+#include "tools/common/log/trouble_log.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/server/admin_server.h"
 #include "tools/common/server/http_server.h"
@@ -259,6 +260,12 @@ class NodeServiceImpl final : public NodeService {
     KVFS_ASSIGN_OR_RETURN(StartPlan plan, PlanStart(options_, security, env_.env(), &opened));
     self_ = plan.self.node;
     KVFS_RETURN_IF_ERROR(CheckKey(options_, security, self_));
+    if (!options_.datacentre.empty() && options_.datacentre != plan.self.datacentre) {
+      spdlog::warn(
+          "the layout has this node in datacentre {0}, not in {1}; to move it, run "
+          "`kvfs-admin apply --set {2}/datacentre={1}`",
+          plan.self.datacentre, options_.datacentre, self_);
+    }
     node.gossip.self = plan.self;
     node.gossip.known = std::move(plan.known);
     for (const auto& [address, seed] : plan.seeds) {
@@ -390,6 +397,13 @@ class NodeServiceImpl final : public NodeService {
 
   Status Look() override {
     FollowOwnAddress();
+    trouble_.Look(Health());
+    if (node_->layout_keeper()->is_expelled()) {
+      return Status::InvalidArgument(
+          "the cluster has declared this node lost, and refuses it. Its data is untouched: read it "
+          "with `kvfs-admin salvage " +
+          options_.data + "`, or join again with an empty data directory");
+    }
     if (!compared_.has_value() || !compared_->IsDone()) {
       return Status::Ok();
     }
@@ -522,6 +536,7 @@ class NodeServiceImpl final : public NodeService {
   uint64_t self_ = 0;
   bool stopped_ = false;
   int64_t next_address_check_ = 0;
+  TroubleLog trouble_;
   const ServiceNotifier notifier_ = ServiceNotifier::FromEnvironment();
   env::posix::PosixEnv env_;
   SlowLog own_slow_log_;

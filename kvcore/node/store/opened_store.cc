@@ -5,9 +5,11 @@
 #include <vector>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/client/cluster_uid.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/number_source.h"
+#include "kvcore/model/store_items.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/proto/node.pb.h"
 #include "kvcore/proto/storage.pb.h"
@@ -106,7 +108,41 @@ Result<std::vector<StoreWrite>> ClusterItems(const Identity& identity, const ver
   return writes;
 }
 
+// Clients derive the uid from the version of the item `info`, so that is written anew.
+Status RenewClusterUid(const env::Env& env, Identity* identity, LocalStore* store) {
+  replication::StoreItems items(store);
+  const replication::ItemKey key(replication::kClusterPk, replication::kInfoCk);
+  KVFS_ASSIGN_OR_RETURN(const auto before, items.Get(key));
+  if (!before.has_value()) {
+    return Status::InvalidArgument(
+        "this node has no replica of the cluster's settings, so its files cannot be read; try "
+        "another lost node");
+  }
+  RenewStorageEpoch(identity, env.random, identity->directory_identity);
+  identity->cluster_uid = env.random->Next() | 1;  // in case the second batch is lost
+  std::vector<StoreWrite> writes{IdentityWrite(*identity), KnownNodesWrite({}), {}};
+  writes.back().key = replication::PkPrefix(key.pk) + key.ck;
+  versioning::HybridClock clock(0);
+  versioning::EncodeLone({identity->storage_epochs.back(), 1},
+                         clock.Now(env.clock->WallNanos() / 1'000'000), before->value(),
+                         &writes.back().value);
+  KVFS_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
+  KVFS_ASSIGN_OR_RETURN(const auto after, items.Get(key));
+  identity->cluster_uid = client::ClusterUidOf(after.value());
+  return store->Apply({IdentityWrite(*identity)}, {}).status();
+}
+
 }  // namespace
+
+Task<Status> SecedeStore(ring::Layout alone, env::Env env, OpenedStore* opened) {
+  EngineLocalStore store(opened->db.get());
+  // The new uid first: with the new layout alone, the node could pass for a survivor.
+  KVFS_CO_RETURN_IF_ERROR(RenewClusterUid(env, &*opened->identity, &store));
+  const ring::AgreementState state{.decided =
+                                       std::make_shared<const ring::Layout>(std::move(alone))};
+  Bytes encoded = ring::Encode(state);
+  co_return co_await SaveLayouts(std::move(encoded), nullptr, &store);
+}
 
 StoreWrite KnownNodesWrite(const std::map<env::NodeId, std::string>& addresses) {
   pb::KnownNodes known;

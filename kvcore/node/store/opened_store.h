@@ -34,6 +34,10 @@ using WorkOwner = std::function<std::optional<Bytes>(const replication::WorkKey&
 // REQUIRES: `opened` has an identity that is not `in_cluster`.
 Task<Status> FoundCluster(Bytes cluster_id, WorkOwner owner, env::Env env, OpenedStore* opened);
 
+// Makes the store that of a new cluster with the layout `alone`, which its former cluster refuses.
+// Durable when it is done. REQUIRES: `opened` has an identity.
+Task<Status> SecedeStore(ring::Layout alone, env::Env env, OpenedStore* opened);
+
 // Where others are reached, as it is kept. Not durable by itself.
 replication::StoreWrite KnownNodesWrite(const std::map<env::NodeId, std::string>& addresses);
 

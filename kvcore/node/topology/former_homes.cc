@@ -6,6 +6,7 @@
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/proto/storage.pb.h"
+#include "kvcore/ring/forced_layout.h"
 
 namespace kvfs::node {
 namespace {
@@ -15,6 +16,9 @@ constexpr int64_t kCallMicros = 1'000'000;
 
 // So that a node which starts while another is away need not ask it again. Without it, it does.
 Bytes NoteKey() { return replication::NodeLocalKey("former-homes"); }
+
+// Those that a forced layout leaves out are refused, so their branches never arrive.
+bool IsForced(uint64_t number) { return number % ring::kLayoutsPerGeneration == 0; }
 
 }  // namespace
 
@@ -37,7 +41,7 @@ std::vector<env::NodeId> FormerHomes::Unheard(const ring::RingView& layouts) con
   if (all_since_ >= number) {
     return unheard;
   }
-  if (outsiders_given_up_ < number) {
+  if (outsiders_given_up_ < number && !IsForced(number)) {
     unheard = parts_.others();
     std::erase_if(unheard,
                   [&](env::NodeId node) { return layouts.current().FindMember(node) != nullptr; });
@@ -47,7 +51,7 @@ std::vector<env::NodeId> FormerHomes::Unheard(const ring::RingView& layouts) con
   }
   std::lock_guard lock(mutex_);
   std::erase_if(unheard, [&](env::NodeId node) {
-    return since_.contains(node) && since_.at(node) >= number;
+    return lost_.contains(node) || (since_.contains(node) && since_.at(node) >= number);
   });
   return unheard;
 }
@@ -79,9 +83,21 @@ Task<void> FormerHomes::Run() {
     }
     const auto layouts = parts_.placement->view();
     const int64_t now = parts_.clock->MonotonicMicros();
+    std::vector<env::NodeId> known;
     if (number != layouts->current().id().number) {
       number = layouts->current().id().number;
+      if (IsForced(number)) {
+        known = parts_.others();
+      }
       changed_micros = now;
+    }
+    {
+      std::lock_guard lock(mutex_);
+      lost_.insert(known.begin(), known.end());
+      std::erase_if(lost_, [&](env::NodeId node) {
+        return layouts->current().FindMember(node) != nullptr ||
+               layouts->newest().FindMember(node) != nullptr;
+      });
     }
     if (now - changed_micros >= options_.outsiders_micros) {
       outsiders_given_up_ = number;

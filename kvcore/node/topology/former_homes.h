@@ -10,6 +10,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <set>
 #include <vector>
 
 #include "kvcore/client/ring_placement.h"
@@ -56,8 +57,9 @@ class FormerHomes {
   // Numbers of layouts: there is no branch by an earlier one, at any node, and at each.
   std::atomic<uint64_t> all_since_{1};
   std::atomic<uint64_t> outsiders_given_up_{0};  // the layout for which their time is over
-  mutable std::mutex mutex_;                     // guards the next
+  mutable std::mutex mutex_;                     // guards the next two
   std::map<env::NodeId, uint64_t> since_;
+  std::set<env::NodeId> lost_;  // outsiders of a forced layout; later changes do not wait for them
   env::TaskSet tasks_;
 };
 

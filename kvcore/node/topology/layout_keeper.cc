@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "kvcore/ring/forced_layout.h"
+
 namespace kvfs::node {
 namespace {
 
@@ -122,17 +124,37 @@ Task<Status> LayoutKeeper::Propose(std::shared_ptr<const ring::Layout> next) {
 
 Task<Status> LayoutKeeper::Impose(std::shared_ptr<const ring::Layout> next) {
   auto guard = co_await mutex_.Lock();
-  ring::AgreementMessage decided;
-  decided.kind = Kind::kDecided;
-  decided.number = next->id().number;
-  decided.layout = next;
-  Output out = closing_ ? Output() : agreement_.Step(self_, decided);
-  if (!out.persist.has_value()) {
+  if (closing_ || next->id().number <= agreement_.decided().id().number) {
     co_return Status::Conflict("the layout has changed meanwhile; run the command again");
   }
-  Status saved = co_await SaveLayouts(std::move(*out.persist), nullptr, parts_.store);
+  co_return co_await Adopt(self_, ring::RingView(std::move(next)));
+}
+
+Task<Status> LayoutKeeper::Adopt(env::NodeId from, ring::RingView view) {
+  const bool is_forced =
+      ring::GenerationOf(view.newest()) > ring::GenerationOf(agreement_.decided());
+  if (is_forced && parts_.before_force) {
+    const Status prepared = co_await parts_.before_force(view);
+    KVFS_CO_RETURN_IF_ERROR(prepared);
+  }
+  std::shared_ptr<const ring::Layout> previous;
+  if (view.next() != nullptr) {
+    previous = std::make_shared<const ring::Layout>(view.current());
+  }
+  ring::AgreementMessage decided;
+  decided.kind = Kind::kDecided;
+  decided.number = view.newest().id().number;
+  decided.layout = view.shared_newest();
+  Output out = agreement_.Step(from, decided);
+  if (!out.persist.has_value()) {
+    co_return Status::InvalidArgument("the layout does not follow the current one");
+  }
+  Status saved = co_await SaveLayouts(std::move(*out.persist), std::move(previous), parts_.store);
   KVFS_CO_RETURN_IF_ERROR(AfterSaving(saved));
-  GoOver(ring::RingView(std::move(next)));
+  GoOver(std::move(view));
+  if (is_forced && parts_.after_force) {
+    parts_.after_force();
+  }
   if (out.proposal.has_value()) {
     EndProposal(*out.proposal);
   }
@@ -196,30 +218,20 @@ Task<Status> LayoutKeeper::LearnFrom(env::NodeId node) {
   if (newest.partition_count() != own->newest().partition_count()) {
     co_return Status::InvalidArgument("the layout belongs to another cluster");
   }
-  std::shared_ptr<const ring::Layout> previous;
-  if (told.view.next() != nullptr) {
-    previous = std::make_shared<const ring::Layout>(told.view.current());
-  }
   if (newest.id().number == own->newest().id().number) {
     guard.Release();
     Status completed = co_await Complete(newest.id());
     co_return completed;
   }
-  ring::AgreementMessage decided;
-  decided.kind = Kind::kDecided;
-  decided.number = newest.id().number;
-  decided.layout = told.view.shared_newest();
-  Output out = agreement_.Step(node, decided);
-  if (!out.persist.has_value()) {
-    co_return Status::InvalidArgument("the layout does not follow the current one");
+  // Following would erase what only this node may hold.
+  const bool is_member =
+      own->current().FindMember(self_) != nullptr || own->newest().FindMember(self_) != nullptr;
+  if (ring::GenerationOf(newest) > ring::GenerationOf(own->newest()) && is_member &&
+      newest.FindMember(self_) == nullptr) {
+    is_expelled_ = true;
+    co_return Status::InvalidArgument("this node was declared lost");
   }
-  Status saved = co_await SaveLayouts(std::move(*out.persist), std::move(previous), parts_.store);
-  KVFS_CO_RETURN_IF_ERROR(AfterSaving(saved));
-  GoOver(std::move(told.view));
-  if (out.proposal.has_value()) {
-    EndProposal(*out.proposal);
-  }
-  co_return Status::Ok();
+  co_return co_await Adopt(node, std::move(told.view));
 }
 
 Task<Status> LayoutKeeper::Complete(ring::LayoutId layout) {

@@ -31,6 +31,9 @@ class LayoutKeeper {
     env::Scheduler* scheduler = nullptr;
     // Told of the layouts in force when these have changed; must not wait. May be empty.
     std::function<void(const ring::LayoutStage&)> changed{};
+    // Awaited before a node passes a forced layout, with the view that it is about to take.
+    std::function<Task<Status>(ring::RingView)> before_force{};
+    std::function<void()> after_force{};
   };
   LayoutKeeper(const ring::LayoutAgreement::Options& options, env::NodeId self,
                const KeptLayouts& kept, Parts parts);
@@ -40,10 +43,12 @@ class LayoutKeeper {
   // change is not complete; kUnavailable: no majority of the members answers, and it may be decided
   // later; kInvalidArgument.
   Task<Status> Propose(std::shared_ptr<const ring::Layout> next);
-  // Durably puts `next` in force without a vote or a transition. The caller must know that this
-  // node holds every decided write, and that the other members are gone. kConflict: `next` does not
-  // follow the newest layout.
+  // Durably puts `next` in force without a vote or a transition. Unless it is a forced layout, the
+  // caller must know that this node holds every decided write, and that the other members are gone.
+  // kConflict: `next` does not follow the newest layout.
   Task<Status> Impose(std::shared_ptr<const ring::Layout> next);
+  // Whether the cluster has forced a layout without this node, which must then stop.
+  bool is_expelled() const { return is_expelled_; }
   // A message of the agreement.
   void Take(env::NodeId from, Bytes body);
   // `from` goes by newer layouts.
@@ -71,6 +76,8 @@ class LayoutKeeper {
   Task<Status> CarryOut(Output out);
   // What could not be saved is taken back, and the own proposal ends. REQUIRES: mutex_ held.
   Status AfterSaving(Status saved);
+  // Takes `view`, whose newest layout `from` says is decided. REQUIRES: mutex_ held.
+  Task<Status> Adopt(env::NodeId from, ring::RingView view);
   void EndProposal(Status outcome);
   void GoOver(ring::RingView view);
 
@@ -80,6 +87,7 @@ class LayoutKeeper {
   env::StopFlag closing_;
   std::atomic<bool> following_{false};
   std::atomic<bool> may_learn_{true};
+  std::atomic<bool> is_expelled_{false};
   env::AsyncMutex mutex_;  // held until an output is carried out; guards the rest but tasks_
   ring::LayoutAgreement agreement_;
   ring::AgreementState durable_;

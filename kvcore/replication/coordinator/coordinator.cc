@@ -24,6 +24,11 @@ Status NotMerged(env::NodeId holder) {
                              " accepted writes without a quorum, and they must be merged first");
 }
 
+Status OutOfReach(uint32_t partition) {
+  return Status::Unavailable("no replica of partition " + std::to_string(partition) +
+                             " is reachable from here");
+}
+
 // Returns the error of a failed call. `cause` is why a replica last declined the request, if one
 // did: that tells the user more than the silence of whichever replica happened to be asked last.
 Status WithCause(const Status& failed, const std::string& cause) {
@@ -165,6 +170,31 @@ bool Coordinator::WaitedForStrong(int64_t began) const {
   return clock_->MonotonicMicros() - began >= options_.strong_micros;
 }
 
+Task<bool> Coordinator::IsOutOfReach(uint32_t partition, int64_t heard) {
+  if (clock_->MonotonicMicros() - heard < options_.out_of_reach_micros) {
+    co_return false;
+  }
+  const std::vector<env::NodeId> homes = placement_->HomesOf(partition);
+  std::vector<env::NodeId> nodes = placement_->FallbacksOf(partition);
+  if (nodes.empty()) {
+    co_return false;
+  }
+  nodes.insert(nodes.begin(), homes.begin(), homes.end());
+  std::vector<Task<Result<Bytes>>> asked;
+  for (const env::NodeId node : nodes) {
+    asked.push_back(peers_->Call(node, Method::kSpace, {}, kSilentMicros));
+  }
+  size_t first = asked.size();  // that has answered
+  for (size_t i = 0; i < asked.size(); ++i) {
+    auto& one = asked[i];
+    const auto answer = co_await one;
+    const Code code = answer.status().code();
+    first =
+        code == Code::kOutcomeUnknown || code == Code::kUnavailable ? first : std::min(first, i);
+  }
+  co_return first >= homes.size() && first < asked.size();
+}
+
 Task<std::set<env::NodeId>> Coordinator::SilentOf(std::vector<env::NodeId> homes, Bytes pk) {
   pb::ReadRequest request;
   request.set_pk(std::move(pk));
@@ -205,6 +235,7 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
   size_t next = 0;  // of this round over all of them
   const int64_t began = clock_->MonotonicMicros();
   const int64_t deadline = began + timeout_micros;
+  int64_t heard = began;
   Sweep sweep;
   sweep.attempt = first_attempt ? 1 : 2;
   sweep.may_have_happened = !first_attempt;
@@ -248,6 +279,11 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
     int64_t left = deadline - clock_->MonotonicMicros();
     if (left > 0 && next == homes.size()) {
       next = 0;
+      const bool is_out_of_reach = co_await IsOutOfReach(partition, heard);
+      if (is_out_of_reach) {
+        result.status = OutOfReach(partition);
+        break;
+      }
       // All have been asked. Only where none of those that answer reaches a majority it is done
       // without.
       const bool is_cut_off = !sweep.others && !sweep.without.empty();
@@ -295,6 +331,7 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
     const auto answer = co_await peers_->Call(sweep.home, Method::kSubmit, std::move(body),
                                               std::min(options_.attempt_micros, left));
     ++sweep.asked;
+    heard = answer.ok() ? clock_->MonotonicMicros() : heard;
     if (Took(answer, &sweep, &result)) {
       co_return result;
     }
@@ -557,8 +594,15 @@ Task<Result<pb::ReadReply>> Coordinator::QueryTrunk(pb::ReadRequest request, int
     co_await env::SleepFor(scheduler_, options_.retry_micros);
   }
   Status unfit;  // why the router last rejected every replica that reaches no majority
+  int64_t heard = began;
   for (size_t turn = 0;; ++turn) {
     const bool is_new_round = next == homes.size();
+    if (is_new_round && turn > 0) {
+      const bool is_out_of_reach = co_await IsOutOfReach(partition, heard);
+      if (is_out_of_reach) {
+        co_return OutOfReach(partition);
+      }
+    }
     if (is_new_round) {
       homes = placement_->HomesOf(partition);
       next = 0;
@@ -609,6 +653,7 @@ Task<Result<pb::ReadReply>> Coordinator::QueryTrunk(pb::ReadRequest request, int
       last = Status::Unavailable(WithCause(answer.status(), cause).message());
       continue;
     }
+    heard = clock_->MonotonicMicros();
     auto reply = Parse<pb::ReadReply>(*answer);
     if (reply.ok() && reply->journal()) {
       with_journal->insert(home);

@@ -33,6 +33,8 @@ struct CoordinatorOptions {
   int64_t repair_micros = 1'000'000;    // before the primary is told that a home lags
   // How long a majority is waited for where no home reaches one and the pk is strong.
   int64_t strong_micros = 5'000'000;
+  // How long a partition is waited for if none of its replicas answers, but another node does.
+  int64_t out_of_reach_micros = 2'000'000;
   int64_t blocked_micros = 300'000;  // see Without::skip_asserts_when_blocked
   std::string datacentre;  // the own one; empty: the only one there is
 };
@@ -125,6 +127,9 @@ class Coordinator {
   Task<std::set<env::NodeId>> SilentOf(std::vector<env::NodeId> homes, Bytes pk);
   // Enough for a strong pk.
   bool WaitedForStrong(int64_t began) const;
+  // `heard`: when a replica of the partition last answered, or the request began. A client that
+  // reaches nobody goes on waiting: its own link, or the whole cluster, may be restarting.
+  Task<bool> IsOutOfReach(uint32_t partition, int64_t heard);
   // Took, having asked `home` to do it without a majority.
   Task<bool> TookDegraded(env::NodeId home, pb::SubmitRequest request, int64_t left, Sweep* sweep,
                           CommitResult* result);

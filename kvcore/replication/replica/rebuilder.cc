@@ -121,6 +121,7 @@ Rebuilder::Rebuilder(const RebuilderOptions& options, const Placement* placement
       peers_(peers),
       random_(random),
       scheduler_(scheduler),
+      running_(scheduler),
       tasks_(scheduler) {}
 
 Task<void> Rebuilder::Close() {
@@ -129,6 +130,8 @@ Task<void> Rebuilder::Close() {
 }
 
 Task<void> Rebuilder::Run() {
+  const auto guard = co_await running_.Lock();
+  done_ = false;
   while (!closing_) {
     const Status finished = co_await transfer_->FinishInterrupted();
     const auto suspects = store_->RecoveringPartitions();
@@ -242,7 +245,7 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
   const Electorate electorate = placement_->ElectorateOf(partition);
   if (!electorate.Includes(options_.self)) {
     // What is still here of what this node kept once counts for nobody.
-    Status ended = co_await store_->EndRecovery(partition, {});
+    Status ended = co_await store_->EndRecovery(partition, {}, electorate.version);
     co_return ended;
   }
   Standing& standing = standings_.at(partition);
@@ -280,7 +283,8 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
   if (placement_->Version() != electorate.version) {
     co_return Status::Unavailable("the cluster layout changed during the request");
   }
-  co_return co_await store_->EndRecovery(partition, promised);
+  standing.epoch.reset();  // a later recovery needs one of its own
+  co_return co_await store_->EndRecovery(partition, promised, electorate.version);
 }
 
 }  // namespace kvfs::replication

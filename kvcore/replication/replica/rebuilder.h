@@ -60,7 +60,7 @@ class Rebuilder {
   Rebuilder(const RebuilderOptions& options, const Placement* placement, ReplicaStore* store,
             StateTransfer* transfer, Peers* peers, env::Random* random, env::Scheduler* scheduler);
 
-  // Goes on until nothing is suspect any more.
+  // Goes on until nothing is suspect any more. To be called again when more has become so.
   void Start() { tasks_.Start(Run()); }
   bool IsDone() const { return done_; }
   // Returns when nothing runs.
@@ -90,6 +90,7 @@ class Rebuilder {
   Peers* const peers_;
   env::Random* const random_;
   env::Scheduler* const scheduler_;
+  env::AsyncMutex running_;  // held by Run
   // Kept from one attempt at a partition to the next: a new epoch stops whoever reigns.
   struct Standing {
     std::optional<Epoch> epoch;

@@ -49,6 +49,12 @@ StoreWrite RecoveringWrite(uint32_t partition) {
   return write;
 }
 
+StoreWrite OutdatedWrite(uint32_t partition) {
+  StoreWrite write = RecoveringWrite(partition);
+  write.value = "outdated";
+  return write;
+}
+
 StoreWrite StateWrite(ByteView prefix, const PkState& state) {
   StoreWrite write;
   write.key = Bytes(prefix) + kStateCk;
@@ -287,12 +293,30 @@ Task<Result<Epoch>> ReplicaStore::BeginRecovery(uint32_t partition, env::NodeId 
   co_return epoch;
 }
 
-Task<Status> ReplicaStore::EndRecovery(uint32_t partition, Epoch promised) {
+Task<Status> ReplicaStore::RequireRecovery(uint32_t partition, bool is_new, uint64_t version) {
+  Partition& here = At(partition);
+  auto guard = co_await here.mutex.Lock();
+  KVFS_CO_RETURN_IF_ERROR(LoadPromise(partition).status());
+  is_new = is_new || (here.recovering && here.is_new);
+  std::vector<StoreWrite> writes(1, is_new ? RecoveringWrite(partition) : OutdatedWrite(partition));
+  KVFS_CO_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
+  here.recovering = true;
+  here.is_new = is_new;
+  here.marked = false;
+  here.mark_is_pending = false;
+  here.required_version = version;
+  co_return Status::Ok();
+}
+
+Task<Status> ReplicaStore::EndRecovery(uint32_t partition, Epoch promised, uint64_t version) {
   Partition& here = At(partition);
   Position position = 0;
   {
     auto guard = co_await here.mutex.Lock();
     KVFS_CO_ASSIGN_OR_RETURN(const Epoch before, LoadPromise(partition));
+    if (version < here.required_version) {
+      co_return StillRecovering();
+    }
     promised = std::max(promised, before);
     std::vector<StoreWrite> writes(1, PromiseWrite(partition, promised));
     StoreWrite& marker = writes.emplace_back();
@@ -303,6 +327,9 @@ Task<Status> ReplicaStore::EndRecovery(uint32_t partition, Epoch promised) {
   Status synced = co_await store_->Sync(position);
   KVFS_CO_RETURN_IF_ERROR(synced);
   auto guard = co_await here.mutex.Lock();
+  if (version < here.required_version) {
+    co_return StillRecovering();
+  }
   here.durable = std::max(here.durable, promised);
   here.recovering = false;
   here.marked = true;

@@ -104,8 +104,12 @@ class ReplicaStore {
   // Durably promises and returns a new epoch of node `self`, numbered higher than `above` and than
   // every epoch known here. No epoch is returned twice, even after a crash.
   Task<Result<Epoch>> BeginRecovery(uint32_t partition, env::NodeId self, uint64_t above);
-  // Durably returns the partition to service, with at least `promised` as its promise.
-  Task<Status> EndRecovery(uint32_t partition, Epoch promised);
+  // Takes the partition out of service, as after a power loss, until a recovery by the layouts of
+  // `version` or later ones has ended. `is_new`: this node has not held it. Does not sync.
+  Task<Status> RequireRecovery(uint32_t partition, bool is_new, uint64_t version);
+  // Durably returns the partition to service, with at least `promised` as its promise. `version` is
+  // that of the layouts by which it was recovered.
+  Task<Status> EndRecovery(uint32_t partition, Epoch promised, uint64_t version = 0);
 
  private:
   struct Partition {
@@ -116,6 +120,7 @@ class ReplicaStore {
     std::atomic<bool> recovering{false};  // Error messages read it without the lock.
     bool is_new = false;                  // The store started out empty, rather than lost power.
     bool marked = false;                  // The store has a marker of this boot.
+    uint64_t required_version = 0;        // See RequireRecovery().
     Position mark_position = 0;
     Position last_write = 0;     // By this process.
     Position checked_write = 0;  // last_write at the previous SyncIdlePartitions().
@@ -138,6 +143,8 @@ StoreWrite PromiseWrite(uint32_t partition, const Epoch& epoch);
 // Returns the write that marks a partition as recovering. A new store needs it, because the store
 // may replace a lost disk.
 StoreWrite RecoveringWrite(uint32_t partition);
+// The same for a store that has the partition, but perhaps not its latest state.
+StoreWrite OutdatedWrite(uint32_t partition);
 // Returns the key of the partition's unsynced marker.
 Bytes UnsyncedKey(uint32_t partition);
 // Returns the key of the record that exists while staged changes are being moved into `pk`.

@@ -11,6 +11,7 @@
 namespace kvfs::tools {
 
 struct FsckFlags {
+  bool is_idle = false;  // no mount of the cluster is changing the tree
   bool repair = false;
   bool skip_bytes = false;
 };

@@ -24,7 +24,8 @@ struct PlanFlags {
   std::vector<std::string> set;      // the same
   std::vector<std::string> replace;  // "2=5"
   std::vector<std::string> remove;   // "2"
-  std::string replicas;              // "all", or empty
+  std::vector<std::string> remove_datacentres;
+  std::vector<std::string> replicas;  // "all", "3" or "west=2"
 };
 Result<int> PlanCommand(const AdminFlags& flags, const PlanFlags& changes);
 // Has it decided. `wait`: returns when everything is where it is to be.

@@ -1,9 +1,12 @@
 // kvfs-admin plan, apply, join, leave, replace, transfers. A plan is computed here, from the layout
 // that a node tells; what is applied the node computes again, to the same end.
+#include <strings.h>
 #include <time.h>
 
 #include <algorithm>
+#include <charconv>
 #include <chrono>
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -22,11 +25,22 @@ namespace {
 using nlohmann::json;
 using ring::Change;
 
-// What the word does not say is as `known`, if that is a member; else a node that says no
-// datacentre is in the only one there is.
-Result<Change> ChangeOf(Change::Kind kind, const std::string& word, const ring::Layout& layout,
+// The layout, and where the nodes outside it say that they are.
+struct Cluster {
+  ring::Layout layout;
+  std::map<uint64_t, admin::NodeStatus> outsiders;
+};
+
+// What the word does not say is as the node itself says, or else as `known`, if that is a member;
+// else a node that says no datacentre is in the only one there is.
+Result<Change> ChangeOf(Change::Kind kind, const std::string& word, const Cluster& cluster,
                         std::optional<uint64_t> known = {}) {
-  KVFS_ASSIGN_OR_RETURN(const NodeAddress node, ParseNodePlace(word));
+  const ring::Layout& layout = cluster.layout;
+  KVFS_ASSIGN_OR_RETURN(NodeAddress node, ParseNodePlace(word));
+  if (const auto said = cluster.outsiders.find(node.node); said != cluster.outsiders.end()) {
+    node.zone = node.zone.empty() ? said->second.zone() : node.zone;
+    node.datacentre = node.datacentre.empty() ? said->second.datacentre() : node.datacentre;
+  }
   Change change;
   change.kind = kind;
   if (const ring::Member* const member = layout.FindMember(known.value_or(node.node))) {
@@ -50,7 +64,7 @@ Result<Change> ChangeOf(Change::Kind kind, const std::string& word, const ring::
   return change;
 }
 
-Result<Change> Replacement(const std::string& word, const ring::Layout& layout) {
+Result<Change> Replacement(const std::string& word, const Cluster& cluster) {
   const size_t equals = word.find('=');
   if (equals == std::string::npos) {
     return Status::InvalidArgument("invalid replacement '" + word +
@@ -58,33 +72,82 @@ Result<Change> Replacement(const std::string& word, const ring::Layout& layout) 
   }
   KVFS_ASSIGN_OR_RETURN(const NodeAddress old, ParseNodePlace(word.substr(0, equals)));
   KVFS_ASSIGN_OR_RETURN(
-      Change change, ChangeOf(Change::Kind::kReplace, word.substr(equals + 1), layout, old.node));
+      Change change, ChangeOf(Change::Kind::kReplace, word.substr(equals + 1), cluster, old.node));
   change.replaced = old.node;
   return change;
 }
 
-Result<std::vector<Change>> ChangesOf(const PlanFlags& flags, const ring::Layout& layout) {
+// Appends the change for "all", "N" or "DATACENTRE=N".
+Status AddReplicas(const std::string& word, std::vector<ring::Datacentre> datacentres,
+                   std::vector<Change>* changes) {
+  const size_t equals = word.rfind('=');
+  const std::string count = word.substr(equals + 1);
+  uint32_t replicas = ring::kReplicasOnAllNodes;
+  const auto [end, error] = std::from_chars(count.data(), count.data() + count.size(), replicas);
+  if (strcasecmp(count.c_str(), "all") != 0 &&
+      (error != std::errc() || *end != '\0' || replicas < 1 ||
+       replicas > ring::kMaxReplicationFactor)) {
+    return Status::InvalidArgument("invalid --replicas '" + word +
+                                   "'; expected 1 to 16 or all, optionally after DATACENTRE=");
+  }
+  std::erase_if(datacentres, [&](const ring::Datacentre& datacentre) {
+    return equals != std::string::npos && datacentre.name != word.substr(0, equals);
+  });
+  for (const ring::Datacentre& datacentre : datacentres) {
+    changes->push_back(
+        {.kind = Change::Kind::kSetDatacentre, .datacentre = {datacentre.name, replicas}});
+  }
+  return datacentres.empty()
+             ? Status::InvalidArgument("--replicas '" + word + "' names an unknown datacentre")
+             : Status::Ok();
+}
+
+Status AddRemoval(const std::string& datacentre, const ring::Layout& layout,
+                  std::vector<Change>* changes) {
+  const size_t before = changes->size();
+  for (const ring::Member& member : layout.members()) {
+    if (member.datacentre == datacentre) {
+      changes->push_back({.kind = Change::Kind::kLeave, .member = member});
+    }
+  }
+  return changes->size() > before
+             ? Status::Ok()
+             : Status::InvalidArgument("no member is in datacentre '" + datacentre +
+                                       "'; `kvfs-admin ring` lists them");
+}
+
+Result<std::vector<Change>> ChangesOf(const PlanFlags& flags, const Cluster& cluster) {
   std::vector<Change> changes;
+  std::vector<ring::Datacentre> datacentres = cluster.layout.spec().datacentres;
   for (const auto& [kind, words] :
        {std::pair{Change::Kind::kJoin, &flags.add}, std::pair{Change::Kind::kSet, &flags.set},
         std::pair{Change::Kind::kReplace, &flags.replace},
         std::pair{Change::Kind::kLeave, &flags.remove}}) {
     for (const std::string& word : *words) {
       KVFS_ASSIGN_OR_RETURN(Change change, kind == Change::Kind::kReplace
-                                               ? Replacement(word, layout)
-                                               : ChangeOf(kind, word, layout));
-      changes.push_back(std::move(change));
+                                               ? Replacement(word, cluster)
+                                               : ChangeOf(kind, word, cluster));
+      const std::string& name = change.member.datacentre;
+      if (std::ranges::count(datacentres, name, &ring::Datacentre::name) == 0) {
+        datacentres.push_back({name, datacentres.front().replication_factor});
+        changes.push_back({.kind = Change::Kind::kSetDatacentre, .datacentre = datacentres.back()});
+      }
+      changes.push_back(change);
+      if (kind == Change::Kind::kReplace) {  // which alone would take over the old node's place
+        changes.push_back({.kind = Change::Kind::kSet, .member = change.member});
+      }
     }
   }
-  if (!flags.replicas.empty()) {
-    for (const ring::Datacentre& datacentre : layout.spec().datacentres) {
-      changes.push_back({.kind = Change::Kind::kSetDatacentre,
-                         .datacentre = {datacentre.name, ring::kReplicasOnAllNodes}});
-    }
+  for (const std::string& name : flags.remove_datacentres) {
+    KVFS_RETURN_IF_ERROR(AddRemoval(name, cluster.layout, &changes));
+  }
+  for (const std::string& word : flags.replicas) {
+    KVFS_RETURN_IF_ERROR(AddReplicas(word, datacentres, &changes));
   }
   if (changes.empty()) {
     return Status::InvalidArgument(
-        "no change was given; pass --add, --set, --replace, --remove or --replicas");
+        "no change was given; pass --add, --set, --replace, --remove, --remove-datacentre or "
+        "--replicas");
   }
   return changes;
 }
@@ -115,11 +178,24 @@ Result<Staged> Stage(Asker* asker, const PlanFlags& flags) {
   request.mutable_ring();
   KVFS_ASSIGN_OR_RETURN(const auto response, asker->Ask(request));
   KVFS_ASSIGN_OR_RETURN(ring::Layout layout, ring::DecodeLayout(response.ring().layout()));
-  KVFS_ASSIGN_OR_RETURN(std::vector<Change> changes, ChangesOf(flags, layout));
+  Cluster cluster{layout};
+  request.mutable_members();
+  KVFS_ASSIGN_OR_RETURN(const auto members, asker->Ask(request));
+  for (const admin::NodeStatus& node : members.members().nodes()) {
+    if (!node.in_layout()) {
+      cluster.outsiders[node.node_id()] = node;
+    }
+  }
+  KVFS_ASSIGN_OR_RETURN(std::vector<Change> changes, ChangesOf(flags, cluster));
   request.mutable_journal();  // nodes of older releases refuse this
   if (const auto journal = asker->Ask(request);
       journal.ok() && !journal->journal().mode().empty()) {
+    const size_t asked = changes.size();
     ring::KeepFullReplicas(layout.spec(), &changes);
+    if (changes.size() > asked && !flags.replicas.empty()) {
+      return Status::InvalidArgument(
+          "local-first mounts need all data on every node; pass --replicas all, or leave it out");
+    }
   }
   KVFS_ASSIGN_OR_RETURN(ring::Plan plan, ring::PlanChange(layout, changes));
   return Staged{std::move(layout), std::move(changes), std::move(plan)};

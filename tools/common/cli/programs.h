@@ -16,13 +16,14 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
   if (is_one_of({"clone", "import", "invite", "mount", "snapshot", "sync", "umount"})) {
     return "kvfs";
   }
-  if (is_one_of({"apply",          "backup",  "backups", "bench",      "checkpoint", "config",
-                 "conflicts",      "engine",  "explain", "fsck",       "gc",         "hints",
-                 "keygen",         "keys",    "kv",      "leave",      "log-level",  "members",
-                 "metrics",        "plan",    "profile", "quota",      "remove",     "repair",
-                 "replace",        "restore", "ring",    "rotate-key", "scrub",      "status",
-                 "support-bundle", "top",     "trace",   "transfers",  "trash",      "verify",
-                 "wait-converged"})) {
+  if (is_one_of({"abort",      "apply",     "backup",    "backups",        "bench",
+                 "checkpoint", "config",    "conflicts", "engine",         "explain",
+                 "fsck",       "gc",        "hints",     "keygen",         "keys",
+                 "kv",         "leave",     "log-level", "members",        "metrics",
+                 "plan",       "profile",   "quota",     "recover",        "remove",
+                 "repair",     "replace",   "restore",   "ring",           "rotate-key",
+                 "salvage",    "scrub",     "status",    "support-bundle", "top",
+                 "trace",      "transfers", "trash",     "verify",         "wait-converged"})) {
     return "kvfs-admin";
   }
   return {};

@@ -1,0 +1,90 @@
+"""Nodes get over passing trouble without a restart."""
+
+import json
+import os
+import resource
+import socket
+import time
+
+from cluster_harness import Cluster, binary, read, run, together, wait_for
+import harness
+from operated_cluster import OperatedCluster, contents, fill
+
+
+class NoRestart(OperatedCluster):
+    def test_node_that_once_ran_without_its_keys_is_reached_again(self):
+        cluster = Cluster(3)
+        self.addCleanup(cluster.close)
+        allow = os.path.join(cluster.base, "allow")
+        keys = {node: ("--key", os.path.join(cluster.base, f"key{node}"), "--allow", allow)
+                for node in (1, 2, 3)}
+        with open(allow, "w") as file:
+            for node, options in keys.items():
+                file.write(f"{node} {run([binary('kvfs-admin'), 'keygen', options[1]]).stdout}")
+
+        def all_answer(asked):
+            done = run([binary("kvfs-admin"), "status", "--json", "--data", cluster.data(asked)], check=False)
+            return [node["answers"] for node in json.loads(done.stdout)["nodes"]] == [True] * 3
+
+        for node, options in keys.items():
+            cluster.start(node, options=options)
+        wait_for("all to answer", lambda: all_answer(1))
+        cluster.stop(3)
+        cluster.start(3)
+        time.sleep(3)  # the fault itself: the others dial it, and their handshakes fail
+        cluster.stop(3)
+        cluster.start(3, options=keys[3])
+        wait_for("all to answer again", lambda: all(map(all_answer, keys)), 60)
+
+    def test_node_survives_running_out_of_descriptors(self):
+        self.start(1)
+        pid = self.cluster.children[1].pid
+        soft, hard = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        self.assertEqual(soft, hard)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, hard))
+        wait_for("the log line", lambda: "out of file descriptors" in read(self.cluster.log(1)))
+        host, port = self.cluster.addresses[1].split(":")
+        with socket.create_connection((host, int(port))):
+            # More than a memtable and a blob file hold, so that the engine needs new files.
+            large = run(["dd", "if=/dev/urandom", f"of={self.mount.path}/large", "bs=1M", "count=300",
+                         "conv=fsync"], check=False)
+        self.assertIn("No space left", large.stdout)
+
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (soft, hard))
+        wait_for("the log line", lambda: "are available again" in read(self.cluster.log(1)))
+        wait_for("writes to work", lambda: run(["dd", "if=/dev/urandom", f"of={self.mount.path}/large",
+                                                "bs=1M", "count=9", "conv=fsync"],
+                                               check=False).returncode == 0, 60)
+        self.assertEqual(fill(self.mount.path, "later"), self.contents_of_a_new_mount())
+        self.cluster.admin(1, "fsck")
+
+    def test_second_mount_a_leaves_a_cluster_mount_alone(self):
+        self.start(1)
+        path = os.path.join(self.cluster.base, "from-fstab")
+        os.mkdir(path)
+        options = f"cluster={self.cluster.name},data={self.cluster.base}/fstab-data"
+        for _ in range(2):
+            run([os.path.join(harness.SOURCE, "packaging/mount.kvfs"), self.cluster.peers, path, "-o",
+                 options], env=dict(os.environ, PATH=f"{harness.BIN}:{os.environ['PATH']}"))
+            self.assertEqual(len(run(["findmnt", "-n", "-M", path]).stdout.splitlines()), 1)
+        self.assertEqual(len(contents(path)), 24)
+
+    def test_200_clients_on_one_node(self):
+        self.cluster = Cluster(1)
+        self.addCleanup(self.cluster.close)
+        command = self.cluster.command
+        self.cluster.command = lambda node: ["prlimit", "--nofile=128:", *command(node)]
+        self.cluster.start_all().wait_until_all_count()
+        mounts = [self.cluster.mount(f"client{i}-", options=("--memory", "64M"))
+                  for i in range(harness.size(70, long=200))]
+
+        def work(number):
+            return lambda: fill(mounts[number].path, f"of{number}-", 1)
+
+        together(*map(work, range(len(mounts))))
+        self.assertEqual(len(contents(mounts[0].path)), 2 * len(mounts))
+        self.assertNotIn("out of file descriptors", read(self.cluster.log(1)))
+
+
+if __name__ == "__main__":
+    harness.main()
