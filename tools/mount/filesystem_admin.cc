@@ -11,6 +11,7 @@
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/namespace/paths.h"
+#include "fs/vfs/admin/cluster_check.h"
 #include "fs/vfs/admin/conflict_list.h"
 #include "fs/vfs/admin/explain.h"
 #include "fs/vfs/tree/quotas.h"
@@ -273,8 +274,12 @@ Task<AdminResponse> FilesystemAdmin::Explain(admin::ExplainRequest request) {
 
 Task<AdminResponse> FilesystemAdmin::Check(AdminRequest request) {
   AdminResponse response;
-  std::vector<fs::Ino> homes;  // none: only what names lead to is walked
-  if (store_ != nullptr) {
+  fs::FsResult<fs::FsckReport> report = fs::Errno(EINVAL);
+  if (store_ == nullptr) {
+    const auto repair = static_cast<fs::ClusterRepair>(std::min(
+        request.check().cluster_repair(), static_cast<uint32_t>(fs::ClusterRepair::kIdle)));
+    report = co_await fs::CheckClusterFilesystem(client_, env_, repair, &walk_);
+  } else {
     response = co_await store_->Handle(std::move(request));
     if (response.code() != 0 || response.check().next_place() < node::kEndOfPlaces) {
       co_return response;  // names are looked at with the last piece
@@ -283,10 +288,10 @@ Task<AdminResponse> FilesystemAdmin::Check(AdminRequest request) {
     if (!pks.ok()) {
       co_return ops::ErrorResponse(pks.error());
     }
-    homes = fs::HomesAmong(*pks);
+    std::vector<fs::Ino> homes = fs::HomesAmong(*pks);
+    report =
+        co_await fs::CheckFilesystem(client_, env_, std::move(homes), /*repair=*/false, &walk_);
   }
-  auto report =
-      co_await fs::CheckFilesystem(client_, env_, std::move(homes), /*repair=*/false, &walk_);
   walk_.directories = 0;
   if (!report.ok()) {
     co_return ops::ErrorResponse(

@@ -53,6 +53,9 @@ Task<Errno> Repairer::Repair(FsckProblem* problem) {
       }
       done = co_await EraseItem(problem->directory, problem->key, false);
       break;
+    case FsckProblem::Kind::kMissingContent:  // the walk over the names finds neither
+    case FsckProblem::Kind::kMissingReference:
+      co_return EINVAL;
     case FsckProblem::Kind::kStrayItem:
       done = co_await EraseItem(problem->directory, problem->key, false);
       break;
@@ -382,6 +385,10 @@ const char* KindName(FsckProblem::Kind kind) {
       return "wrong-place";
     case FsckProblem::Kind::kSecondName:
       return "second-name";
+    case FsckProblem::Kind::kMissingContent:
+      return "missing-content";
+    case FsckProblem::Kind::kMissingReference:
+      return "missing-reference";
     case FsckProblem::Kind::kNotAlive:
       return "not-alive";
     case FsckProblem::Kind::kStrayItem:

@@ -37,6 +37,8 @@ struct FsckProblem {
     kNotAlive,             // a directory that takes no new names
     kStrayItem,            // content, xattr or link of an inode that does not exist
     kDuplicateInode,       // a file with the number of another file or of a directory
+    kMissingContent,       // a file that names a chunk which the cluster lacks
+    kMissingReference,     // a file without a reference to a chunk that it names
   };
   Kind kind = Kind::kUnreadable;
   InodeRef inode;     // that the problem is with

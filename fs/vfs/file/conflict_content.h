@@ -27,13 +27,13 @@ class ConflictContent final : public ContentKeeper {
   // Drops the references of a deleted file and leaves its record, so that a machine that has
   // changed the file meanwhile can bring it back with its own chunks.
   Task<Errno> DropReferences(LoadedInode file);
+  // All chunks and nodes; none where the content is inline.
+  Task<FsResult<std::vector<PlacedChunk>>> PlacesOf(const pb::Inode* record);
 
  private:
   // Each commit goes with `txns`.
   Task<FsResult<bool>> PutReferences(InodeRef file, pb::Inode content,
                                      std::vector<client::Txn> txns);
-  // All chunks and nodes; none where the content is inline.
-  Task<FsResult<std::vector<PlacedChunk>>> PlacesOf(const pb::Inode* record);
 
   client::Client* const client_;
   ChunkReader* const chunks_;

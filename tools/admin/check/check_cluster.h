@@ -1,13 +1,19 @@
-// `fsck --peer`: checks a cluster's filesystem as a client of the cluster, while its mounts go on.
+// fsck of a cluster: the store of each node, then the filesystem.
 #pragma once
 
-#include "kvcore/base/status.h"
-#include "kvcore/proto/admin.pb.h"
+#include <functional>
+
+#include "kvcore/ops/admin_service.h"
+#include "tools/admin/check/check_directory.h"
 #include "tools/admin/connect/admin_flags.h"
 
 namespace kvfs::tools {
 
-// With `repair`, also repairs the damage of inode numbers that were used twice.
-Result<admin::CheckResponse> CheckCluster(const AdminFlags& flags, bool repair);
+using AskMount = std::function<Result<ops::AdminResponse>(const ops::AdminRequest&)>;
+
+// A mount walks the filesystem if `ask_mount` is set; else this process does, as a client. Nodes
+// that cannot be checked are named on standard error.
+Result<admin::CheckResponse> CheckCluster(const AdminFlags& cluster, const FsckFlags& fsck,
+                                          const AskMount& ask_mount);
 
 }  // namespace kvfs::tools

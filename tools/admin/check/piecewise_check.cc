@@ -11,7 +11,9 @@ namespace {
 constexpr uint64_t kPieceBytes = 64u << 20;
 constexpr int kMostProblems = 1000;  // as one answer has them
 
-void Add(admin::CheckResponse piece, admin::CheckResponse* sum) {
+}  // namespace
+
+void AddCheck(admin::CheckResponse piece, admin::CheckResponse* sum) {
   for (admin::Problem& problem : *piece.mutable_problems()) {
     if (sum->problems_size() < kMostProblems) {
       *sum->add_problems() = std::move(problem);
@@ -25,8 +27,6 @@ void Add(admin::CheckResponse piece, admin::CheckResponse* sum) {
   sum->set_inodes(sum->inodes() + piece.inodes());
   sum->set_next_place(piece.next_place());
 }
-
-}  // namespace
 
 Result<admin::CheckResponse> CheckInPieces(const PiecewiseCheck& check,
                                            const Interrupts* interrupts) {
@@ -49,7 +49,7 @@ Result<admin::CheckResponse> CheckInPieces(const PiecewiseCheck& check,
     request.mutable_check()->set_begin_place(sum.next_place());
     request.mutable_check()->set_budget_bytes(kPieceBytes);
     KVFS_ASSIGN_OR_RETURN(auto response, check.ask(request));
-    Add(std::move(*response.mutable_check()), &sum);
+    AddCheck(std::move(*response.mutable_check()), &sum);
     // 0: who was asked keeps nothing itself, or knows no pieces.
     if (sum.next_place() == 0) {
       sum.set_next_place(node::kEndOfPlaces);

@@ -17,6 +17,8 @@ struct PiecewiseCheck {
   uint32_t begin_place = 0;
 };
 
+void AddCheck(admin::CheckResponse piece, admin::CheckResponse* sum);
+
 // Of all pieces together. `interrupts` may be null: then a signal ends the program. Where
 // `next_place` of it is less than node::kEndOfPlaces, it was interrupted there.
 Result<admin::CheckResponse> CheckInPieces(const PiecewiseCheck& check,

@@ -1,5 +1,6 @@
 #include "tools/admin/commands/fsck_command.h"
 
+#include <algorithm>
 #include <functional>
 #include <optional>
 #include <string>
@@ -17,52 +18,55 @@
 namespace kvfs::tools {
 namespace {
 
-// The data directory of a mount with --peers holds no store that a repair could open.
-Status RefuseRepairOfClientMount(const std::string& data) {
-  AdminFlags mount;
-  mount.store = data;
-  const auto cluster = WithCluster(mount);
-  if (!cluster.ok() || cluster->peer.empty()) {
-    return Status::Ok();
-  }
-  const std::string keys =
-      cluster->key.empty() ? "" : " --key " + cluster->key + " --allow " + cluster->allow;
-  return Status::InvalidArgument(
-      "this mount is a client of a cluster and has no local store to repair; run fsck without "
-      "--repair to check it, `kvfs-admin scrub` to repair damaged chunks, or `kvfs-admin fsck "
-      "--repair --peer " +
-      cluster->peer + " --cluster " + cluster->cluster + keys +
-      "` to repair duplicate inode numbers");
+Result<ops::AdminResponse> AskWithProgress(const std::string& data,
+                                           const ops::AdminRequest& request) {
+  const std::function<Result<ops::AdminResponse>()> ask = [&] { return Ask(data, request); };
+  return Watch(ask, [&](double seconds) {
+    ops::AdminRequest walk;  // the directory walk is part of the last piece
+    walk.mutable_walk_progress();
+    const auto progress = Ask(data, walk);
+    return !progress.ok() || progress->walk_progress().directories() == 0
+               ? std::string()
+               : WalkText(progress->walk_progress().directories(), progress->walk_progress().all(),
+                          seconds);
+  });
+}
+
+// Whether a mount of a cluster runs on the data directory.
+bool IsClusterMount(const std::string& data) {
+  ops::AdminRequest request;
+  request.mutable_config();
+  const auto response = Ask(data, request);
+  const auto has = [&response](const char* name) {
+    return std::ranges::any_of(response->config().options(),
+                               [name](const auto& option) { return option.name() == name; });
+  };
+  return response.ok() && has("mountpoint") && has("cluster");
+}
+
+Result<int> Report(const AdminFlags& flags, const Result<admin::CheckResponse>& check) {
+  KVFS_RETURN_IF_ERROR(check.status());
+  Print(flags, *check);
+  return ops::HasProblems(*check) ? kExitProblems : kExitOk;
 }
 
 }  // namespace
 
 Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck) {
   if (flags.store.empty() && !flags.peer.empty()) {
-    KVFS_ASSIGN_OR_RETURN(const admin::CheckResponse check, CheckCluster(flags, fsck.repair));
-    Print(flags, check);
-    return ops::HasProblems(check) ? kExitProblems : kExitOk;
+    return Report(flags, CheckCluster(flags, fsck, nullptr));
   }
   KVFS_ASSIGN_OR_RETURN(const std::string data, LocateStore(flags.store));
-  if (fsck.repair) {
-    KVFS_RETURN_IF_ERROR(RefuseRepairOfClientMount(data));
+  const AskMount ask = [&data](const auto& request) { return AskWithProgress(data, request); };
+  if (IsClusterMount(data)) {
+    KVFS_ASSIGN_OR_RETURN(const AdminFlags cluster, WithCluster(flags));
+    return Report(flags, CheckCluster(cluster, fsck, ask));
   }
   // Only a repair must stop cleanly. Signals have to be blocked before any thread starts.
   std::optional<Interrupts> caught;  // can be neither copied nor moved
   const Interrupts* const interrupts = fsck.repair ? &caught.emplace() : nullptr;
   PiecewiseCheck pieces;
-  pieces.ask = [&](const ops::AdminRequest& request) {
-    const std::function<Result<ops::AdminResponse>()> ask = [&] { return Ask(data, request); };
-    return Watch(ask, [&](double seconds) {
-      ops::AdminRequest walk;  // the directory walk is part of the last piece
-      walk.mutable_walk_progress();
-      const auto progress = Ask(data, walk);
-      return !progress.ok() || progress->walk_progress().directories() == 0
-                 ? std::string()
-                 : WalkText(progress->walk_progress().directories(),
-                            progress->walk_progress().all(), seconds);
-    });
-  };
+  pieces.ask = ask;
   pieces.what = "checking";
   pieces.skip_chunk_bytes = fsck.skip_bytes;
   auto check = fsck.repair ? Result<admin::CheckResponse>(Status::NotFound(""))
@@ -75,8 +79,7 @@ Result<int> FsckCommand(const AdminFlags& flags, const FsckFlags& fsck) {
     return Status::Unavailable(
         "interrupted; no repair was left incomplete; run the command again to finish");
   }
-  Print(flags, *check);
-  return ops::HasProblems(*check) ? kExitProblems : kExitOk;
+  return Report(flags, check);
 }
 
 }  // namespace kvfs::tools
