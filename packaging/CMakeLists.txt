@@ -33,6 +33,7 @@ install(CODE "kvfs_install_configuration(\"${here}/etc/kvfsd.toml\")" COMPONENT 
 kvfs_install_manual(kvfsd node)
 
 install(TARGETS kvfs-admin RUNTIME DESTINATION bin COMPONENT admin)
+install(FILES prometheus/kvfs-alerts.yml DESTINATION share/kvfs COMPONENT admin)
 kvfs_install_manual(kvfs-admin admin)
 
 # Manual pages and completion, which the programs know themselves.

@@ -47,6 +47,20 @@ need_packages() {
     "${missing[@]}" >/dev/null || die "could not install: ${missing[*]}"
 }
 
+# Unpacks promtool into build/tools. Installing its package would start a Prometheus server.
+need_promtool() {
+  local tools=$KVFS_ROOT/build/tools
+  [ ! -x "$tools/promtool" ] || return 0
+  mkdir -p "$tools"
+  (
+    cd "$tools" || exit
+    apt-get download -qq prometheus 2>/dev/null ||
+      { as_root apt-get update -q >/dev/null && apt-get download -qq prometheus; } || exit
+    dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x --strip-components=3 ./usr/bin/promtool &&
+      rm prometheus_*.deb
+  ) || die "could not unpack promtool from the package prometheus into $tools"
+}
+
 # Configures a preset and builds it, or only the targets named after it.
 build_preset() {
   local preset=$1 targets=() target

@@ -57,6 +57,12 @@ class Scrubber {
   // At once. False: it is whole. kUnavailable: nobody who answers has it whole.
   Task<Result<bool>> Mend(replication::ChunkId id);
   Counts GetCounts() const;
+  // Since the last pass ended, or the store was made. Nothing if no passes are scheduled.
+  std::optional<int64_t> AgeSeconds() const {
+    const int64_t ended = ended_wall_seconds_;
+    return options_.interval_seconds == 0 || ended == 0 ? std::nullopt
+                                                        : std::optional(WallSeconds() - ended);
+  }
 
  private:
   Task<void> Run();
@@ -74,7 +80,8 @@ class Scrubber {
   const ScrubberOptions options_;
   const Parts parts_;
   // These three are Run's alone.
-  int64_t ended_wall_seconds_ = 0;  // the last pass; before the first, when the node began
+  std::atomic<int64_t> ended_wall_seconds_ =
+      0;                            // the last pass; before the first, when the node began
   Bytes next_key_;                  // empty: no pass is under way
   bool is_in_unreadable_ = false;   // the last step ended in it
 

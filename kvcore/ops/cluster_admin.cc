@@ -301,6 +301,7 @@ void ClusterAdmin::AddMetrics(MetricList* list) {
   admin::EngineStats engine;
   FillEngineStats(node_->db()->GetStats(), &engine);
   AddEngineMetrics(engine, list);
+  AddSpaceMetrics(node_->db()->GetSpace(), list);
   AddNodeMetrics(node_, list);
 }
 

@@ -127,6 +127,15 @@ uint64_t PercentileMicros(const std::vector<uint64_t>& counts, double percent) {
   return 0;
 }
 
+void AddSpaceMetrics(const Result<env::SpaceInfo>& space, MetricList* list) {
+  if (space.ok()) {
+    list->Gauge("kvfs_disk_capacity_bytes", "Size of the disk, or the store's capacity.",
+                static_cast<double>(space->total_bytes));
+    list->Gauge("kvfs_disk_available_bytes", "Space that is left for new data.",
+                static_cast<double>(space->available_bytes));
+  }
+}
+
 void AddEngineMetrics(const admin::EngineStats& stats, MetricList* list) {
   const auto bytes = [](uint64_t value) { return static_cast<double>(value); };
   const auto level_name = [](int level) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kvcore/base/latency.h"
+#include "kvcore/env/file_system.h"
 #include "kvcore/proto/admin.pb.h"
 
 namespace kvfs::ops {
@@ -45,5 +46,6 @@ uint64_t PercentileMicros(const std::vector<uint64_t>& counts, double percent);
 
 // What the engine counts.
 void AddEngineMetrics(const admin::EngineStats& stats, MetricList* list);
+void AddSpaceMetrics(const Result<env::SpaceInfo>& space, MetricList* list);
 
 }  // namespace kvfs::ops

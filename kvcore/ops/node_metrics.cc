@@ -81,6 +81,25 @@ void AddMembers(const membership::View& view, MetricList* list) {
   }
 }
 
+void AddReplicas(const ring::Layout& layout, const membership::View& view, MetricList* list) {
+  const auto is_down = [&view](env::NodeId node) { return !view.IsAlive(node); };
+  double incomplete = 0;
+  double without_quorum = 0;
+  for (uint32_t partition = 0; partition < layout.partition_count(); ++partition) {
+    const std::vector<env::NodeId> replicas = layout.PreferenceList(partition);
+    const size_t down = std::ranges::count_if(replicas, is_down);
+    incomplete += down > 0 ? 1 : 0;
+    without_quorum += 2 * down >= replicas.size() ? 1 : 0;
+  }
+  list->Gauge(
+      "kvfs_layout_nodes_down", "Members of the layout that are down or stopped.",
+      static_cast<double>(std::ranges::count_if(layout.members(), is_down, &ring::Member::node)));
+  list->Gauge("kvfs_underreplicated_partitions", "Partitions with a replica on such a node.",
+              incomplete);
+  list->Gauge("kvfs_partitions_without_quorum", "Partitions without a majority of live replicas.",
+              without_quorum);
+}
+
 }  // namespace
 
 std::string MethodName(Method method) {
@@ -113,6 +132,7 @@ void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
   AddRequests(node->requests(), list);
   if (const auto view = node->view(); view != nullptr) {
     AddMembers(*view, list);
+    AddReplicas(node->layouts()->newest(), *view, list);
   }
   if (const auto hints = DescribeHints(node); hints.ok()) {
     list->Gauge("kvfs_hinted_chunks", "Chunks awaiting hinted handoff.",
@@ -139,6 +159,10 @@ void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
   const antientropy::Scrubber::Counts scrubbed = node->scrubber()->GetCounts();
   list->Counter("kvfs_scrub_passes_total", "Background scrubs completed.",
                 static_cast<double>(scrubbed.passes));
+  if (const auto age = node->scrubber()->AgeSeconds()) {
+    list->Gauge("kvfs_scrub_age_seconds", "Seconds since the last background scrub ended.",
+                static_cast<double>(*age));
+  }
   list->Counter("kvfs_scrub_read_bytes_total", "Bytes read by background scrubs.",
                 static_cast<double>(scrubbed.read_bytes));
   list->Counter("kvfs_mended_chunks_total",

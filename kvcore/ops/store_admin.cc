@@ -91,6 +91,7 @@ void StoreAdmin::AddMetrics(MetricList* list) {
   admin::EngineStats engine;
   FillEngineStats(node_->db()->GetStats(), &engine);
   AddEngineMetrics(engine, list);
+  AddSpaceMetrics(node_->db()->GetSpace(), list);
   const replication::Primary::Stats commits = node_->GetCommitStats();
   list->Counter("kvfs_commits_total", "Transactions committed.",
                 static_cast<double>(commits.commits));

@@ -318,12 +318,20 @@ class Observation(ObservationTest):
         for node, zone in ((1, "a"), (2, "b"), (3, "c")):
             self.assertRegex(words, rf"node {node} \([^)]*{zone}\): 256 partitions")
 
-    def test_fsck_repair_of_a_client_mount_names_the_alternatives(self):
-        done = self.admin("fsck", "--repair", self.mount.path, peer=False, check=False)
-        self.assertEqual(done.returncode, 1, done.stdout)
-        self.assertIn("has no local store to repair", done.stdout)
-        advice = re.search(r"`kvfs-admin (fsck --repair --peer [^`]*)`", done.stdout)[1]
-        self.admin(*advice.split(), peer=False)
+    def test_fsck_repairs_through_a_client_mount(self):
+        self.assertIn("no problems", self.admin("fsck", "--repair", self.mount.path, peer=False).stdout)
+
+    def test_prometheus_accepts_the_metrics_and_the_alert_rules(self):
+        promtool = os.path.join(harness.SOURCE, "build/tools/promtool")  # see packaging/check
+        texts = [ask(address, "/metrics")[1] for address in self.http]
+        for text in texts:
+            run([promtool, "check", "metrics"], input=text)
+        rules = os.path.join(harness.SOURCE, "packaging/prometheus/kvfs-alerts.yml")
+        run([promtool, "check", "rules", rules])
+        run([promtool, "test", "rules", os.path.join(harness.SOURCE, "tests/cluster/alerts_test.yml")])
+        documented = cluster_harness.read(os.path.join(harness.SOURCE, "doc/reference/metrics.md"))
+        for name in re.findall(r"kvfs_\w+", cluster_harness.read(rules)):
+            self.assertIn(f"`{name}`", documented)
 
     def test_conflicts_list_needs_no_mount_point(self):
         self.assertEqual(self.asks("conflicts", "list", "--data", self.mount.data, peer=False),

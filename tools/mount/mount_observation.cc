@@ -73,6 +73,8 @@ void MountObservation::AddMetrics(ops::MetricList* list) {
   list->Gauge("kvfs_mount_open_files", "Open files.", number(stats.files.open_files));
   list->Gauge("kvfs_mount_remembered_inodes", "Inodes referenced by the kernel.",
               number(stats.remembered_inodes));
+  list->Counter("kvfs_mount_conflicts_total", "Conflicts recorded since the mount started.",
+                number(stats.new_conflicts));
   list->Counter("kvfs_mount_cache_hits_total", "Chunk cache hits.", number(stats.files.cache_hits));
   list->Counter("kvfs_mount_cache_misses_total", "Chunk cache misses.",
                 number(stats.files.cache_misses));

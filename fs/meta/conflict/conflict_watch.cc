@@ -51,6 +51,7 @@ Task<void> ConflictWatch::Poll() {
       report_("new conflict: " + text + "; see `kvfs-admin conflicts list`");
     }
   }
+  count_ += found;
   if (found > kMostReportsPerPoll) {
     report_("and " + std::to_string(found - kMostReportsPerPoll) + " more new conflicts");
   }

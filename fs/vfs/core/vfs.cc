@@ -237,7 +237,8 @@ Task<FsResult<FsSpace>> VfsImpl::StatFs() {
 Vfs::Stats VfsImpl::GetStats() const {
   return {.files = files_->GetStats(),
           .remembered_inodes = inodes_.size(),
-          .operations = operations_.load(std::memory_order_relaxed)};
+          .operations = operations_.load(std::memory_order_relaxed),
+          .new_conflicts = conflict_watch_.count()};
 }
 
 }  // namespace kvfs::fs

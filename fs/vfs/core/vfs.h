@@ -201,6 +201,7 @@ class Vfs {
     FileManager::Stats files;
     uint64_t remembered_inodes = 0;
     uint64_t operations = 0;
+    uint64_t new_conflicts = 0;  // as reported to VfsOptions::report_conflict
   };
   virtual Stats GetStats() const = 0;
 };
