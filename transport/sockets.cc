@@ -129,7 +129,7 @@ Status Sockets::Start() {
   } catch (const zmq::error_t& error) {
     return Status::IoError("cannot set up sockets: " + std::string(error.what()));
   }
-  if (options_.keys != nullptr) {
+  if (!options_.listen.empty()) {
     zap_ = std::make_shared<Line>();
     try {
       zap_->socket = zmq::socket_t(*context_, zmq::socket_type::rep);
@@ -138,8 +138,6 @@ Status Sockets::Start() {
       return Status::IoError("cannot set up authentication");
     }
     Add(zap_);
-  }
-  if (!options_.listen.empty()) {
     KVFS_RETURN_IF_ERROR(Listen());
   }
   for (int i = 0; i < options_.threads; ++i) {
@@ -207,8 +205,8 @@ Status Sockets::Listen() {
     socket.set(zmq::sockopt::router_handover, 1);  // a peer that comes again takes its place over
     if (options_.keys != nullptr) {
       socket.set(zmq::sockopt::curve_server, 1);
-      socket.set(zmq::sockopt::zap_domain, kZapDomain);
     }
+    socket.set(zmq::sockopt::zap_domain, kZapDomain);
   } catch (const zmq::error_t&) {
     return Status::IoError("cannot create a socket");
   }
@@ -437,7 +435,7 @@ void Sockets::RetryFull() {
 void Sockets::Serve(Line* line) {
   if (line == zap_.get()) {
     const std::lock_guard lock(line->mutex);
-    AnswerZap(line->socket, switchboard_,
+    AnswerZap(line->socket, options_.keys != nullptr, switchboard_,
               [this](const Bytes& address, const Bytes& key) { WarnOfUnknownKey(address, key); });
     return;
   }

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstring>
 
+#include "transport/descriptor_budget.h"
 #include "transport/nonblocking.h"
 
 namespace kvfs::transport {
@@ -51,10 +52,10 @@ bool MaySpeakFor(ByteView user_id, env::NodeId sender) {
 }
 
 void AnswerZap(
-    zmq::socket_ref socket, Switchboard* switchboard,
+    zmq::socket_ref socket, bool has_keys, Switchboard* switchboard,
     const std::function<void(const Bytes& address, const Bytes& key)>& refused) noexcept {
   for (auto question = ReceiveAll(socket); !question.empty(); question = ReceiveAll(socket)) {
-    const auto user = Judge(question, *switchboard);
+    const auto user = has_keys ? Judge(question, *switchboard) : Bytes();
     if (!user) {
       switchboard->Count(&BusStats::unauthorized);
       if (question.size() == 7) {
@@ -62,13 +63,16 @@ void AnswerZap(
       }
     }
     const Bytes request_id = question.size() > 1 ? question[1] : Bytes();
-    const std::array<Bytes, 6> answer = {
+    std::array<Bytes, 6> answer = {
         "1.0",
         request_id,
         user ? "200" : "300",  // "later": so that who is allowed later gets in
         user ? "" : "not allowed",
         user.value_or(""),
         ""};
+    if (user && IsOverDescriptorBudget()) {
+      answer[2] = "400";  // unlike 300, this ends the connection at once
+    }
     for (size_t i = 0; i < answer.size(); ++i) {
       if (TrySend(socket, zmq::message_t(answer[i]), i + 1 < answer.size()) != SendResult::kSent) {
         return;

@@ -14,8 +14,9 @@ inline constexpr char kZapDomain[] = "kvfs";
 
 // Answers all questions that wait on the REP socket. A client is allowed if its CURVE key is; its
 // user id is then the number of its node. Counts those that are not, and passes their
-// address and key to `refused`.
-void AnswerZap(zmq::socket_ref socket, Switchboard* switchboard,
+// address and key to `refused`. Without keys everyone is allowed. Nobody is while the process is
+// short of file descriptors.
+void AnswerZap(zmq::socket_ref socket, bool has_keys, Switchboard* switchboard,
                const std::function<void(const Bytes& address, const Bytes& key)>& refused) noexcept;
 
 // Whether who was let in with this user id may send as `sender`: as the node whose key he has, or

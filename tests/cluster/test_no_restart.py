@@ -58,6 +58,33 @@ class NoRestart(OperatedCluster):
         self.assertEqual(fill(self.mount.path, "later"), self.contents_of_a_new_mount())
         self.cluster.admin(1, "fsck")
 
+    def test_clients_beyond_the_budget_wait_while_the_others_work(self):
+        self.start(1)
+        pid = self.cluster.children[1].pid
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        host, port = self.cluster.addresses[1].split(":")
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (400, limits[1]))
+        # The connections of `kvfs-admin` would end too soon; these are ZeroMQ's greeting and READY.
+        greeting = b"\xff" + bytes(8) + b"\x7f\x03\x00NULL".ljust(55, b"\0")
+        ready = b"\x05READY\x0bSocket-Type\0\0\0\x06DEALER"
+        admitted = []
+        for _ in range(400):
+            client = socket.create_connection((host, int(port)), timeout=30)
+            self.addCleanup(client.close)
+            client.sendall(greeting + bytes([4, len(ready)]) + ready)
+            with client.makefile("rb") as answer:
+                is_ready = answer.read(72)[66:] == b"\x05READY"
+            if is_ready:
+                admitted.append(client)
+            else:
+                client.close()
+        self.assertTrue(200 < len(admitted) <= 300, len(admitted))
+        fill(self.mount.path, "meanwhile")
+
+        for client in admitted:
+            client.close()
+        self.assertEqual(len(self.contents_of_a_new_mount()), 48)
+
     def test_second_mount_a_leaves_a_cluster_mount_alone(self):
         self.start(1)
         path = os.path.join(self.cluster.base, "from-fstab")

@@ -1,13 +1,11 @@
 #include "tools/common/log/trouble_log.h"
 
 #include <spdlog/spdlog.h>
-#include <sys/eventfd.h>
 #include <sys/resource.h>
 
-#include <cerrno>
 #include <utility>
 
-#include "kvcore/env/posix/unique_fd.h"
+#include "transport/descriptor_budget.h"
 
 namespace kvfs::tools {
 
@@ -23,8 +21,7 @@ void TroubleLog::Look(const Status& store_error) {
   if (!std::exchange(is_read_only_, !store_error.ok()) && is_read_only_) {
     spdlog::error("the store is read-only until a restart: {}", store_error.message());
   }
-  const env::posix::UniqueFd probe(eventfd(0, EFD_CLOEXEC));
-  const bool lacks = probe.get() < 0 && (errno == EMFILE || errno == ENFILE);
+  const bool lacks = transport::IsOverDescriptorBudget();
   if (std::exchange(lacks_descriptors_, lacks) == lacks) {
     return;
   }
@@ -35,8 +32,9 @@ void TroubleLog::Look(const Status& store_error) {
   rlimit limit{};
   getrlimit(RLIMIT_NOFILE, &limit);
   spdlog::error(
-      "out of file descriptors (limit {}); new connections wait and writes may fail until some are "
-      "closed. Raise the hard limit, as with LimitNOFILE=",
+      "running out of file descriptors (limit {}); new connections are refused, and writes may "
+      "fail, "
+      "until some are closed. Raise the hard limit, as with LimitNOFILE=",
       limit.rlim_cur);
 }
 
