@@ -213,6 +213,26 @@ class LostMachines(Household):
         write(self.path(1, "shared"), "x" * 300_000)
         self.join(2, self.invite())
 
+    def test_fsck_finds_nothing_with_or_without_the_other(self):
+        for is_away in (False, True):
+            if is_away:
+                self.lose(2)
+            write(self.path(1, "deleted"), "x" * 10_000)
+            os.unlink(self.path(1, "deleted"))
+            self.assertIn("no problems", self.admin(1, "fsck").stdout)
+
+    def test_a_machine_that_was_declared_lost_is_salvaged(self):
+        self.lose(1)
+        write(self.path(2, "late"), "only here")
+        self.lose(2)
+        self.kvfs(1, "mount", self.path(1))
+        self.admin(1, "recover", "--yes")
+        self.call(2, "kvfs-admin", "salvage", self.data(2), input="yes\n")
+        self.kvfs(2, "mount", self.path(2))
+        self.kvfs(1, "import", self.path(2), self.path(1))
+        self.assertEqual(read(self.path(1, "late")), "only here")
+        self.assertEqual(len(json.loads(self.admin(1, "ring", "--json").stdout)["members"]), 1)
+
     def test_one_of_two_is_removed_and_locked_out(self):
         self.assertIn("is running", self.admin(1, "remove", "laptop", code=1).stderr)
         self.assertIn("node 2 (laptop)", self.admin(1, "remove", "lapdog", code=1).stderr)

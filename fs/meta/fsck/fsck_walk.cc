@@ -68,6 +68,10 @@ Task<Errno> FsckWalk::Run() {
   if (!work.ok()) {
     co_return work;
   }
+  const Errno rechecked = co_await RecheckOrphans();
+  if (!rechecked.ok()) {
+    co_return rechecked;
+  }
   const Errno judged = co_await JudgeFiles();
   if (judged.ok()) {
     co_await FindDuplicates();
@@ -441,6 +445,33 @@ Task<Errno> FsckWalk::ReadOrphanWork() {
     }
   }
   co_return 0;
+}
+
+Task<Errno> FsckWalk::RecheckOrphans() {
+  std::vector<std::pair<InodeRef, int64_t>> unlisted;
+  for (const auto& [ref, file] : files_) {
+    if (file.has_record && file.nlink == 0 &&
+        !orphan_work_.contains({ref.ino, file.orphan_due_millis})) {
+      unlisted.emplace_back(ref, file.orphan_due_millis);
+    }
+  }
+  for (const auto& [ref, due] : unlisted) {
+    const auto is_whole = co_await client_->IsWhole(keys::DirectoryPk(ref.home));
+    if (!is_whole.ok() || !*is_whole) {
+      orphan_work_.emplace(ref.ino, due);
+    }
+  }
+  if (unlisted.empty()) {
+    co_return 0;
+  }
+  const Errno read = co_await ReadOrphanWork();
+  for (const auto& [ref, due] : unlisted) {
+    const auto now = co_await LoadInode(client_, ref);
+    if (!now.ok() || now->record.orphan_due_millis() != due) {
+      orphan_work_.emplace(ref.ino, due);
+    }
+  }
+  co_return read;
 }
 
 Task<Errno> FsckWalk::JudgeFiles() {

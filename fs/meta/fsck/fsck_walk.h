@@ -99,6 +99,8 @@ class FsckWalk {
   Task<Errno> ReadForeignHomes();
   Task<Errno> JudgeFiles();
   Task<Errno> ReadOrphanWork();
+  // Counts an orphan as queued if its job may await a merge, or has run since the walk saw it.
+  Task<Errno> RecheckOrphans();
   void JudgeFile(InodeRef ref, const FileFacts& facts);
   Task<void> FindDuplicates();
   void Report(FsckProblem::Kind kind, InodeRef inode, Ino directory, Bytes key, std::string where,

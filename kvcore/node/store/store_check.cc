@@ -22,7 +22,8 @@ bool IsKnownNote(ByteView name) {
       {"identity", "dots", "inodes", "lives", "incarnation", "new-store", "known-nodes",
        "takes-part", "inode-reserve", "scrub", "former-homes", "access", "boot"});
   constexpr std::array kPrefixes =
-      std::to_array<ByteView>({"promise", "unsynced", "chunk-hint", "merkle-", "layout", "staged"});
+      std::to_array<ByteView>({"promise", "unsynced", "chunk-hint", "merkle-", "layout", "staged",
+ "branch-log", "invitation/"});
   return std::find(kNames.begin(), kNames.end(), name) != kNames.end() ||
          std::any_of(kPrefixes.begin(), kPrefixes.end(),
                      [&](ByteView prefix) { return name.starts_with(prefix); });

@@ -30,8 +30,8 @@ Status CheckNodes(const AdminFlags& cluster, const FsckFlags& fsck, admin::Check
     pieces.ask = [&](const auto& piece) { return AskNode(asker.get(), node.node_id(), piece); };
     pieces.what = "checking " + name;
     pieces.skip_chunk_bytes = fsck.skip_bytes;
-    auto check = node.state() == "up" ? CheckInPieces(pieces, nullptr)
-                                      : Status::Unavailable("it is " + node.state());
+    auto check =
+        node.state() == "up" ? CheckInPieces(pieces, nullptr) : Status::Unavailable("it is not up");
     if (check.status().code() == Code::kCorruption) {
       admin::Problem* const problem = sum->add_problems();
       problem->set_kind("damaged");

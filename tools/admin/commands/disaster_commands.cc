@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <fstream>
 #include <iostream>
 #include <thread>
 
@@ -17,6 +18,7 @@
 #include "tools/admin/connect/every_node.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/os/secrets.h"
 #include "tools/common/os/text_input.h"
 
 namespace kvfs::tools {
@@ -134,6 +136,27 @@ Result<int> Force(const AdminFlags& flags, Asker* asker, const admin::ForceRespo
   return kExitOk;
 }
 
+// Removes the former cluster's addresses from what `kvfs join` has saved. Returns false if the
+// directory has no such settings.
+Result<bool> ForgetSeeds(const std::string& data_directory) {
+  const std::string path = data_directory + "/mount.conf";
+  std::ifstream file(path);
+  std::string kept;
+  for (std::string line; std::getline(file, line);) {
+    kept += Trim(line).starts_with("join") ? "" : line + "\n";
+  }
+  if (!file.eof()) {
+    return false;
+  }
+  const std::string temporary = path + ".tmp";
+  unlink(temporary.c_str());
+  KVFS_RETURN_IF_ERROR(WriteSecretFile(temporary, kept));
+  if (rename(temporary.c_str(), path.c_str()) != 0) {
+    return Status::IoError("cannot replace " + path + "; remove its join lines by hand");
+  }
+  return true;
+}
+
 }  // namespace
 
 Result<int> RecoverCommand(const AdminFlags& flags, const ConfirmFlags& confirm) {
@@ -191,11 +214,13 @@ Result<int> SalvageCommand(const AdminFlags& flags, const std::string& data_dire
   (flags.json ? std::cerr : std::cout) << summary;
   KVFS_RETURN_IF_ERROR(Confirm(confirm));
   KVFS_RETURN_IF_ERROR(BlockingWait(node::SecedeStore(std::move(alone), env.env(), &opened)));
+  KVFS_ASSIGN_OR_RETURN(const bool has_settings, ForgetSeeds(data_directory));
   if (flags.json) {
     PrintJson({{"node_id", opened.identity->node_id}, {"partitions", held}});
   } else {
     PrintLine("Mount it with `kvfs mount --data " + data_directory +
-              " --listen 127.0.0.1:7199 DIR` and its --cluster, then run `kvfs import`.");
+              (has_settings ? " DIR`" : " --listen 127.0.0.1:7199 DIR` and its --cluster") +
+              ", then run `kvfs import`.");
   }
   return kExitOk;
 }
