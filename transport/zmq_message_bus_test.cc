@@ -291,7 +291,14 @@ TEST(ZmqMessageBus, AClientThatWasStoppedWithFullQueuesGoesOn) {
     Message flood = To(client, 2, "flood");
     flood.data = {Bytes(50'000, 'x')};
     ASSERT_EQ(kill(child, SIGSTOP), 0);
-    EXPECT_TRUE(Eventually([&] { return !node->Send(flood).ok(); }));
+    // In bursts: on a busy machine, one message per time slice expires before the outbox is full.
+    EXPECT_TRUE(Eventually([&] {
+      int taken = 0;
+      while (taken < 1000 && node->Send(flood).ok()) {
+        ++taken;
+      }
+      return taken < 1000;
+    }));
     if (round % 2 == 0) {
       ASSERT_EQ(kill(child, SIGCONT), 0);  // it reads while the connection goes
     }
