@@ -174,9 +174,11 @@ class Cluster:
         """A home counts for a majority once it has heard from the others that it has lost nothing;
         a new one too, moments after its start."""
         def counts():
-            nodes = json.loads(self.admin(asked, "status", "--json", check=False))["nodes"]
+            status = self.admin(asked, "status", "--json", check=False)
+            if not status:  # The node does not answer yet.
+                return False
             return all(node["code"] == "UN" and node.get("suspect_partitions") == 0
-                       for node in nodes)
+                       for node in json.loads(status)["nodes"])
 
         wait_for("all nodes to count", counts, 120)
 
