@@ -273,8 +273,8 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
 }
 
 Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
-                                                   replication::PkState stamp, bool sync,
-                                                   int64_t deadline, bool available) {
+                                                   replication::PkState stamp, int64_t deadline,
+                                                   bool available) {
   const std::vector<ChunkDrop> no_drops;
   const std::vector<replication::ChunkChange> changes = replication::GroupByChunk(puts, no_drops);
   Status first;
@@ -286,7 +286,8 @@ Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
       pb::PutChunkRequest request;
       request.set_id(Bytes(AsBytes(change.id)));
       *request.mutable_stamp() = replication::ToProto(stamp);
-      request.set_sync(sync);
+      // The record that names the chunk lies on other disks, which may sync at any moment.
+      request.set_sync(true);
       for (const ChunkRef& ref : change.puts) {
         *request.add_refs() = replication::ToProto(ref);
       }

@@ -59,8 +59,9 @@ class ChunkClient {
   // Every put with this stamp (replication/chunk_home.h). kNotFound: one without bytes, of a chunk
   // that nobody has. kUnavailable: no majority by `deadline`; some may have happened. `available`:
   // what fewer homes have, or fallbacks, is enough, if they see to it that the others get it.
-  Task<Result<Stored>> Put(std::vector<ChunkPut> puts, replication::PkState stamp, bool sync,
-                           int64_t deadline, bool available = false);
+  // The puts are durable on success.
+  Task<Result<Stored>> Put(std::vector<ChunkPut> puts, replication::PkState stamp, int64_t deadline,
+                           bool available = false);
   // What cannot be reached keeps its references, and the bytes with them.
   Task<void> Drop(std::vector<ChunkDrop> drops, replication::PkState stamp);
   // Of a chunk; cut at its end. Size 0: all of it.

@@ -25,7 +25,6 @@
 #include "kvcore/client/op_tracker.h"
 #include "kvcore/client/single_key_client.h"
 #include "kvcore/client/two_phase_committer.h"
-#include "kvcore/client/unsynced_chunks.h"
 #include "kvcore/client/watcher.h"
 #include "kvcore/client/wide_writes.h"
 #include "kvcore/env/clock.h"
@@ -161,9 +160,6 @@ class ClusterClient final : public Client {
   Task<Result<Bytes>> Ask(env::NodeId node, replication::Method method, Bytes body);
   Task<std::vector<std::pair<env::NodeId, Result<Bytes>>>> AskAll(std::vector<env::NodeId> nodes,
                                                                   replication::Method method);
-  // Makes the chunks durable that this client has put; only their homes are asked, if all of them
-  // answer.
-  Task<Status> SyncChunks();
 
   const ClusterClientOptions options_;
   const Parts parts_;
@@ -171,7 +167,6 @@ class ClusterClient final : public Client {
   ClusterUid cluster_uid_ = kUnknownCluster;  // set by Open
   OpTracker ops_;
   ItemCache recent_;
-  UnsyncedChunks unsynced_;
   versioning::HybridClock hybrid_clock_;
   GuardedPeers peers_;
   replication::Coordinator coordinator_;

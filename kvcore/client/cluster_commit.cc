@@ -21,12 +21,6 @@ CommitResult Failed(Status status) {
   return result;
 }
 
-// More references to chunks that are there, for a record that a later commit writes.
-bool GoesAhead(const Commit& commit) {
-  return std::ranges::any_of(commit.chunks, [](const ChunkPut& put) { return !put.data; }) &&
-         std::ranges::all_of(commit.txns, [](const Txn& txn) { return txn.writes.empty(); });
-}
-
 Status CheckTxns(const std::vector<Txn>& txns) {
   for (size_t i = 0; i < txns.size(); ++i) {
     KVFS_RETURN_IF_ERROR(replication::CheckTxn(txns[i]));
@@ -100,8 +94,6 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
   // Else the drops may outlast a loss of power that the transactions do not
   // (doc/design/content.md).
   commit.sync |= !commit.drops.empty();
-  // Else the power may fail before that commit, and the client live on (doc/decisions/0116).
-  commit.sync |= GoesAhead(commit);
   // As of now: who commits after this has happened finds a later state, and what he puts again is
   // not taken away by the drops of this commit, however late they come.
   replication::PkState put_stamp;
@@ -123,26 +115,12 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
   }
   bool chunks_degraded = false;
   if (!commit.chunks.empty()) {
-    const auto put = co_await chunks_.Put(commit.chunks, put_stamp, commit.sync, deadline,
-                                          keys_.AllowsDegradedWrites());
+    const auto put =
+        co_await chunks_.Put(commit.chunks, put_stamp, deadline, keys_.AllowsDegradedWrites());
     if (!put.ok()) {
       co_return Failed(put.status());
     }
     chunks_degraded = put->degraded;
-    if (!commit.sync) {
-      for (const ChunkPut& chunk : commit.chunks) {
-        unsynced_.Add(put->degraded ? UnsyncedChunks::kAnywhere
-                                    : replication::PartitionOf(replication::PlaceOf(chunk.id),
-                                                               options_.partition_bits));
-      }
-    }
-  }
-  if (commit.sync) {
-    // Those of earlier commits: this one may be about them.
-    Status synced = co_await SyncChunks();
-    if (!synced.ok()) {
-      co_return Failed(std::move(synced));
-    }
   }
   CommitResult result;
   std::vector<Bytes> pks;

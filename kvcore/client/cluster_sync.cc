@@ -1,7 +1,6 @@
 // ClusterClient: making durable what was acknowledged before.
 
 #include <algorithm>
-#include <set>
 
 #include "kvcore/client/cluster_client.h"
 
@@ -9,32 +8,8 @@ namespace kvfs::client {
 
 using replication::Method;
 
-Task<Status> ClusterClient::SyncChunks() {
-  const UnsyncedChunks::Seen chunks = unsynced_.BeforeSync();
-  if (chunks.partitions.empty()) {
-    co_return Status::Ok();
-  }
-  if (chunks.partitions.back() != UnsyncedChunks::kAnywhere) {
-    const uint64_t version = parts_.placement->Version();
-    std::set<env::NodeId> homes;
-    for (const uint32_t partition : chunks.partitions) {
-      const std::vector<env::NodeId> its = parts_.placement->HomesOf(partition);
-      homes.insert(its.begin(), its.end());
-    }
-    std::vector<env::NodeId> asked(homes.begin(), homes.end());
-    const auto answers = co_await AskAll(std::move(asked), Method::kSync);
-    if (std::ranges::all_of(answers, [](const auto& answer) { return answer.second.ok(); }) &&
-        parts_.placement->Version() == version) {
-      unsynced_.Synced(chunks);
-      co_return Status::Ok();
-    }
-  }
-  co_return co_await Sync();
-}
-
 Task<Status> ClusterClient::Sync() {
   co_await keys_.Sync();
-  const UnsyncedChunks::Seen chunks = unsynced_.BeforeSync();
   const int64_t deadline = Deadline();
   std::vector<env::NodeId> synced;
   Status last;
@@ -60,7 +35,6 @@ Task<Status> ClusterClient::Sync() {
     }
   }
   if (last.ok()) {
-    unsynced_.Synced(chunks);
     co_return last;
   }
   if (keys_.AllowsDegradedWrites() && !synced.empty()) {
@@ -78,7 +52,6 @@ Task<Status> ClusterClient::Sync() {
       co_return last.Annotate("cannot sync to enough replicas");
     }
   }
-  unsynced_.Synced(chunks);
   co_return Status::Ok();
 }
 

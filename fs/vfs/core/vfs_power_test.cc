@@ -79,6 +79,12 @@ TEST_F(PowerTest, SyncedInlineContentIsNotReplacedByChunksThatAreLost) {
   ExpectOldOrNew("small");
 }
 
+TEST_F(PowerTest, NewFileThatWasOnlyClosedIsNotLeftWithoutItsChunks) {
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks(kNew)), 0);
+  Blackout(Synced::kHomesOfTheRecord);
+  EXPECT_TRUE(ReadFile(kFar, "/file") == Chunks(kNew));
+}
+
 // As for a conflict copy or a clone, whose record comes later, and the drops of the original's.
 TEST_F(PowerTest, ReferencesThatGoAheadOfTheirRecordAreDurable) {
   const Bytes content(5000, 'c');
@@ -189,7 +195,16 @@ TEST_F(PowerTest, AChunkThatIsLeftOnOneHomeComesBackToAll) {
   const size_t away = *homes.begin() - 1;
   const size_t forgetful = *homes.rbegin() - 1;
   nodes_.Kill(away);
-  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("a")), 0);
+  for (const env::NodeId home : homes) {  // unsynced, as a client of release 8a5aa48 puts it
+    replication::pb::PutChunkRequest put;
+    put.set_id(Bytes(AsBytes(Sha256(Chunks("a")))));
+    put.set_data(Chunks("a"));
+    put.set_has_data(true);
+    put.add_refs()->set_ino(2);
+    if (home - 1 != away) {
+      ASSERT_TRUE(nodes_.Run(nodes_.node(home - 1)->chunks()->Put(std::move(put))).ok());
+    }
+  }
   nodes_.CutPower(forgetful);
   Sleep(30 * kSecond);
   nodes_.Start(away);

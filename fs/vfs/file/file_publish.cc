@@ -199,7 +199,7 @@ Task<void> FileManagerImpl::PublishSealed(Pin pin) {
     std::lock_guard lock(pin->mutex);
     pin->background_publish = false;
   }
-  // A later fsync could not tell whether other machines have lost these chunks with their power.
+  // A later fsync could not tell whether other machines have lost this commit with their power.
   auto guard = co_await pin->publishing.Lock();
   bool synced = false;
   const bool sync = options_.is_shared && client_->local_replica() == nullptr;

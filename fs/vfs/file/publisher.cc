@@ -294,11 +294,8 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
     std::lock_guard lock(state->mutex);
     inode = state->inode;
   }
-  // Over several disks the record may outlast a loss of power that its new chunks do not, and take
-  // with it what was durable (doc/design/content.md).
   client::LocalReplica* const replica = client_->local_replica();  // which has only one disk
   const bool has_several_disks = is_shared_ && replica == nullptr;
-  const bool risks_content = has_several_disks && inode.record.size() > 0 && !plan->puts.empty();
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
   if (is_shared_) {
     AddRevision(static_cast<uint32_t>(client_->info().storage_epoch), &inode.record);
@@ -345,7 +342,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   commit.chunks = std::move(plan->puts);
   commit.txns.push_back(std::move(txn));
   commit.drops = std::move(plan->drops);
-  commit.sync = options->sync || risks_content;
+  commit.sync = options->sync;
   commit.may_use_reserve = options->may_use_reserve;
   commit.prefers_majority = options->prefers_majority;
   const bool is_synced = commit.sync;
