@@ -104,6 +104,13 @@ Assert AssertThere(const OpId& op) {
 
 }  // namespace
 
+Txn Renew(const Txn& txn, const Bytes& deciding_pk, const OpId& op) {
+  Txn renew = Prepare(txn, deciding_pk, op);
+  renew.asserts.assign(1, AssertThere(op));
+  renew.writes.resize(1);
+  return renew;
+}
+
 Txn Carry(const Bytes& pk, const Intent& intent) {
   Txn txn = intent.txn;
   txn.pk = pk;

@@ -35,6 +35,9 @@ replication::Txn EraseNew(const replication::Txn& txn, const replication::Versio
 // In all others: leaves the intent in the pk of `txn`, whose asserts are checked.
 replication::Txn Prepare(const replication::Txn& txn, const Bytes& deciding_pk,
                          const replication::OpId& op);
+// Writes the intent of Prepare() again; a conflict if it is gone.
+replication::Txn Renew(const replication::Txn& txn, const Bytes& deciding_pk,
+                       const replication::OpId& op);
 // Does what an intent says, and takes it away with the last write, by which the store knows such
 // a transaction; a conflict if that was done before.
 replication::Txn Carry(const Bytes& pk, const Intent& intent);

@@ -79,7 +79,8 @@ Task<CommitResult> SingleKeyClient::Submit(Txn txn, bool sync, int64_t deadline,
                                            SkipIntentCheck skip) {
   const OpId op = parts_.ops->Begin();
   const Bytes pk = txn.pk;
-  CommitResult result = co_await SubmitAs(op, std::move(txn), sync, deadline, skip);
+  Task<CommitResult> submitted = SubmitAs(op, std::move(txn), sync, deadline, skip, nullptr);
+  CommitResult result = co_await submitted;
   if (result.status.code() == Code::kConflict) {
     parts_.ops->Finish(op.sequence);
   } else {
@@ -90,7 +91,8 @@ Task<CommitResult> SingleKeyClient::Submit(Txn txn, bool sync, int64_t deadline,
 }
 
 Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_t deadline,
-                                             SkipIntentCheck skip) {
+                                             SkipIntentCheck skip,
+                                             std::function<Task<Status>()> before_degraded) {
   const Bytes pk = txn.pk;
   parts_.watcher->Used(pk);
   SessionGuard::Route route(&guard_, pk, SessionGuard::Access::kWrite);
@@ -100,6 +102,7 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
   fallback.skip_asserts = skip == SkipIntentCheck::kAlways ? 1 : 0;
   fallback.skip_asserts_when_blocked = skip != SkipIntentCheck::kNever ? 1 : 0;
   fallback.router = &route;
+  fallback.before_write = std::move(before_degraded);
   fallback.seen = seen_.Latest(pk);
   const ItemCache::Ticket ticket = parts_.cache->Begin(pk, Now());
   const std::vector<Write> writes = txn.writes;

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 
 #include "kvcore/client/branched_pks.h"
@@ -76,8 +77,9 @@ class SingleKeyClient {
   // Submits `txn` as a new operation, and finishes that operation.
   Task<CommitResult> Submit(Txn txn, bool sync, int64_t deadline,
                             SkipIntentCheck skip = SkipIntentCheck::kNever);
-  // Submits `txn` as `op`, which stays open.
-  Task<CommitResult> SubmitAs(OpId op, Txn txn, bool sync, int64_t deadline, SkipIntentCheck skip);
+  // Submits `txn` as `op`, which stays open. For `before_degraded`, see Without::before_write.
+  Task<CommitResult> SubmitAs(OpId op, Txn txn, bool sync, int64_t deadline, SkipIntentCheck skip,
+                              std::function<Task<Status>()> before_degraded);
   // Finishes `op` now or, if this client has a branch of `pk`, after the merge, which needs the
   // outcome.
   void FinishAfterMerge(const Bytes& pk, OpId op);

@@ -17,6 +17,7 @@ namespace {
 // power loss must not keep a later step and lose an earlier one (doc/decisions/0116).
 constexpr bool kSyncSteps = true;
 constexpr uint32_t kMaxIntents = 1000;
+constexpr int64_t kMergeMicros = 2'000'000;
 
 // AssertNoIntent() is the first precondition of every transaction that can meet an intent.
 bool BlockedByIntent(const CommitResult& result) {
@@ -126,8 +127,10 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
   if (!failure.has_value() && !blocked_pk.has_value()) {
     Txn decide = txns->front();
     decide.asserts.insert(decide.asserts.begin(), AssertNoIntent());
-    CommitResult result =
-        co_await parts_.keys->SubmitAs(op, std::move(decide), kSyncSteps, deadline, blockers->skip);
+    Task<CommitResult> decision =
+        parts_.keys->SubmitAs(op, std::move(decide), kSyncSteps, deadline, blockers->skip,
+                              [=, this] { return RenewIntents(txns, op, deadline); });
+    CommitResult result = co_await decision;
     if (result.status.code() == Code::kOutcomeUnknown) {
       co_return result;  // `op` stays open: clients that find the intents need its outcome
     }
@@ -178,6 +181,26 @@ Task<std::vector<CommitResult>> TwoPhaseCommitter::PrepareAll(const std::vector<
     results.push_back(co_await step);
   }
   co_return results;
+}
+
+Task<Status> TwoPhaseCommitter::RenewIntents(const std::vector<Txn>* txns, OpId op,
+                                             int64_t deadline) {
+  std::vector<Task<CommitResult>> steps;
+  for (size_t i = 1; i < txns->size(); ++i) {
+    const Txn& txn = (*txns)[i];
+    if (!txn.is_new_pk) {
+      steps.push_back(parts_.keys->Submit(Renew(txn, txns->front().pk, op), kSyncSteps, deadline));
+    }
+  }
+  Status failure;
+  for (Task<CommitResult>& step : steps) {
+    const CommitResult renewed = co_await step;
+    // After a conflict the intent is applied, removed or in another branch (rule 29).
+    if (!renewed.status.ok() && renewed.status.code() != Code::kConflict) {
+      failure = Status::Unavailable(renewed.status.message());
+    }
+  }
+  co_return failure;
 }
 
 Task<CommitResult> TwoPhaseCommitter::ApplyAll(const std::vector<Txn>* txns, OpId op,
@@ -311,6 +334,9 @@ Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers, int
         }
         KVFS_CO_ASSIGN_OR_RETURN(decision, co_await ForceDecision(&intent, deadline));
       }
+      if (decision == Decision::kAborted) {
+        KVFS_CO_ASSIGN_OR_RETURN(decision, co_await ConfirmAbort(&intent, deadline));
+      }
       if (decision == Decision::kCommitted) {
         Status applied = co_await ApplyIntent(pk, &intent, deadline);
         KVFS_CO_RETURN_IF_ERROR(applied);
@@ -365,6 +391,15 @@ Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ForceDecision(const
     co_return Decision::kAborted;
   }
   co_return Status::Unavailable(result.status.message());
+}
+
+Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ConfirmAbort(const Intent* intent,
+                                                                          int64_t deadline) {
+  const int64_t wait = std::clamp<int64_t>(deadline - Now(), 1, kMergeMicros);
+  (void)co_await parts_.coordinator->MergeNow(intent->deciding_pk, wait);
+  KVFS_CO_ASSIGN_OR_RETURN(const Decision decision, co_await ReadDecision(intent, deadline));
+  // The commit's client may have acknowledged the abort since, which erases the outcome.
+  co_return decision == Decision::kCommitted ? decision : Decision::kAborted;
 }
 
 Task<Status> TwoPhaseCommitter::ApplyIntent(Bytes pk, const Intent* intent, int64_t deadline) {

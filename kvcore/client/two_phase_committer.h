@@ -89,6 +89,9 @@ class TwoPhaseCommitter {
   // Step 1. Returns one result for each transaction after the first.
   Task<std::vector<CommitResult>> PrepareAll(const std::vector<Txn>* txns, OpId op,
                                              int64_t deadline, SkipIntentCheck skip);
+  // Precedes step 2 without a majority. The other side of the network partition may abort the
+  // commit and remove its intents; written again on this side, they return with the decision.
+  Task<Status> RenewIntents(const std::vector<Txn>* txns, OpId op, int64_t deadline);
   // Step 3. Returns `result`, the result of step 2, extended by the other keys.
   Task<CommitResult> ApplyAll(const std::vector<Txn>* txns, OpId op, int64_t deadline,
                               CommitResult result);
@@ -104,6 +107,8 @@ class TwoPhaseCommitter {
   Task<Result<Decision>> ReadDecision(const Intent* intent, int64_t deadline);
   // Aborts the intent's commit, unless it is already decided. Never returns kPending.
   Task<Result<Decision>> ForceDecision(const Intent* intent, int64_t deadline);
+  // Reads the decision again after the reachable branches, which override an abort, are merged.
+  Task<Result<Decision>> ConfirmAbort(const Intent* intent, int64_t deadline);
   Task<Status> ApplyIntent(Bytes pk, const Intent* intent, int64_t deadline);
 
   Task<void> Backoff();

@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 
@@ -152,6 +153,43 @@ TEST_F(BranchTest, ACommitThatWasPreparedInABranchAndDecidedOnTheTrunkHappensWho
   RunFor(30'000);
   EXPECT_EQ(Get(near_, "deciding", "a"), "1");
   EXPECT_EQ(Get(near_, "prepared", "b"), "2");
+}
+
+// The network is cut at each moment between the first and the second step.
+TEST_F(BranchTest, CommitDecidedInABranchIsWholeAfterAnAbortAndTheDeathOfItsClient) {
+  const auto has_intent = [&](size_t node, const Bytes& pk) {
+    const Bytes intents = replication::PkPrefix(pk) + replication::kIntentTag;
+    return cluster_.node(node)->store()->Scan(intents, replication::PrefixEnd(intents))->Valid();
+  };
+  int decided_in_branch = 0;
+  for (int delay = 0; delay < 4000; delay += 250) {
+    const Bytes deciding = "deciding" + std::to_string(delay);
+    const Bytes prepared = "prepared" + std::to_string(delay);
+    const auto is_in_branch = [&] {
+      return *cluster_.node(2)->replica()->branches.Contains(deciding);
+    };
+    Commit commit;
+    commit.txns = {Put(deciding, "a", "1"), Put(prepared, "b", "1")};
+    Task<CommitResult> committing = cluster_.AnotherClient(1)->Submit(std::move(commit));
+    cluster_.world().scheduler().RunUntil([&] { return has_intent(2, prepared); });
+    cluster_.world().RunFor(delay);
+    Cut({3});
+    cluster_.world().scheduler().RunUntil([&] { return committing.IsDone() || is_in_branch(); });
+    decided_in_branch += is_in_branch() ? 1 : 0;
+    Cut({});  // the client alone; node 3 stays cut off
+    ASSERT_TRUE(Submit(near_, Put(prepared, "aborts", "x")).status.ok());
+    Mend();
+    Cut({});
+    while (!committing.IsDone()) {  // until the client has given up, as if it had died
+      ASSERT_TRUE(Submit(near_, Put(prepared, "meets the intent", "x")).status.ok());
+      RunFor(is_in_branch() ? 1 : 5000);
+    }
+    RunFor(10'000);
+    EXPECT_EQ(Get(near_, deciding, "a"), Get(near_, prepared, "b")) << "after " << delay << " us";
+    Mend();
+    RunFor(10'000);
+  }
+  EXPECT_GT(decided_in_branch, 0);
 }
 
 TEST_F(BranchTest, AnIntentThatIsCarriedOutLateReplacesOnlyWhatItHasSeen) {

@@ -217,7 +217,13 @@ Task<std::set<env::NodeId>> Coordinator::SilentOf(std::vector<env::NodeId> homes
 }
 
 Task<bool> Coordinator::TookDegraded(env::NodeId home, pb::SubmitRequest request, int64_t left,
-                                     Sweep* sweep, CommitResult* result) {
+                                     const Without* without, Sweep* sweep, CommitResult* result) {
+  if (without->before_write) {
+    result->status = co_await without->before_write();
+    if (!result->status.ok()) {
+      co_return false;
+    }
+  }
   Bytes body = request.SerializeAsString();
   const auto taken = co_await peers_->Call(home, Method::kSubmit, std::move(body),
                                            std::min(options_.degraded_micros, left));
@@ -259,7 +265,8 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
     }
     if (holder.ok() && without.available) {
       pb::SubmitRequest degraded = without_majority();
-      const bool took = co_await TookDegraded(*holder, std::move(degraded), left, &sweep, &result);
+      const bool took =
+          co_await TookDegraded(*holder, std::move(degraded), left, &without, &sweep, &result);
       if (took) {
         co_return result;
       }
@@ -295,7 +302,7 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
         if (chosen.ok()) {
           pb::SubmitRequest degraded = without_majority();
           const bool took =
-              co_await TookDegraded(*chosen, std::move(degraded), left, &sweep, &result);
+              co_await TookDegraded(*chosen, std::move(degraded), left, &without, &sweep, &result);
           if (took) {
             co_return result;
           }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -62,6 +63,8 @@ struct Without {
   uint32_t skip_asserts_when_blocked = 0;
   Router* router = nullptr;  // borrowed; null: any replica may serve the request
   bool merges_journals = false;  // a read first has the journal records that it meets merged
+  // Awaited before each attempt to write without a majority, which is left out if this fails.
+  std::function<Task<Status>()> before_write;
   PkState seen;  // the latest that the client was told of; who does it may be behind that
 };
 
@@ -131,8 +134,8 @@ class Coordinator {
   // reaches nobody goes on waiting: its own link, or the whole cluster, may be restarting.
   Task<bool> IsOutOfReach(uint32_t partition, int64_t heard);
   // Took, having asked `home` to do it without a majority.
-  Task<bool> TookDegraded(env::NodeId home, pb::SubmitRequest request, int64_t left, Sweep* sweep,
-                          CommitResult* result);
+  Task<bool> TookDegraded(env::NodeId home, pb::SubmitRequest request, int64_t left,
+                          const Without* without, Sweep* sweep, CommitResult* result);
   Task<Result<pb::MergeReply>> MergeAt(env::NodeId home, Bytes pk, int64_t timeout_micros);
   void Start(std::vector<ReadRound::Ask> asks, std::shared_ptr<Reading> reading);
   Task<void> ReadFrom(ReadRound::Ask ask, std::shared_ptr<Reading> reading);
