@@ -1,5 +1,6 @@
 // kvfsd: one node of a cluster.
 #include <signal.h>
+#include <spdlog/spdlog.h>
 
 #include <charconv>
 #include <cstdio>
@@ -18,6 +19,7 @@
 #include "tools/common/log/trouble_log.h"
 #include "tools/common/os/paths.h"
 #include "tools/kvfsd/config_file.h"
+#include "tools/kvfsd/damaged_store.h"
 #include "tools/kvfsd/node_service.h"
 
 namespace kvfs::tools {
@@ -252,7 +254,21 @@ Result<NodeServiceOptions> Settle(Given given) {
   return options;
 }
 
-Status Serve(const NodeServiceOptions& options) {
+Status RunNode(const NodeServiceOptions& given, bool* has_started) {
+  KVFS_ASSIGN_OR_RETURN(const NodeServiceOptions options, ResumeRebuild(given));
+  KVFS_ASSIGN_OR_RETURN(const auto service, NodeService::Start(options));
+  KVFS_RETURN_IF_ERROR(FinishRebuild(options));
+  *has_started = true;
+  PrintLine(stdout, "kvfsd: node %llu of cluster %s is ready on %s",
+            static_cast<unsigned long long>(service->node()), options.cluster.c_str(),
+            service->listen_address().c_str());
+  std::fflush(stdout);
+  KVFS_RETURN_IF_ERROR(service->Run());
+  std::printf("kvfsd: stopped\n");
+  return Status::Ok();
+}
+
+Status Serve(NodeServiceOptions options) {
   InstallCrashTrace();
   RaiseDescriptorLimit();
   LogToStderr(options.log_format);
@@ -262,14 +278,25 @@ Status Serve(const NodeServiceOptions& options) {
   sigaddset(&signals, SIGTERM);
   sigaddset(&signals, SIGINT);
   sigprocmask(SIG_BLOCK, &signals, nullptr);  // before there are other threads
-  KVFS_ASSIGN_OR_RETURN(const auto service, NodeService::Start(options));
-  PrintLine(stdout, "kvfsd: node %llu of cluster %s is ready on %s",
-            static_cast<unsigned long long>(service->node()), options.cluster.c_str(),
-            service->listen_address().c_str());
-  std::fflush(stdout);
-  KVFS_RETURN_IF_ERROR(service->Run());
-  std::printf("kvfsd: stopped\n");
-  return Status::Ok();
+  while (true) {
+    bool has_started = false;
+    Status status = RunNode(options, &has_started);
+    if (status.code() != Code::kCorruption || !options.may_rebuild) {
+      return status;
+    }
+    const Status begun = BeginRebuild(options);
+    if (begun.ok()) {
+      spdlog::error("the store is damaged ({}); rebuilding it", status.message());
+      continue;
+    }
+    const std::string message =
+        status.message() + "; the store cannot be rebuilt: " + begun.message();
+    if (!has_started) {
+      return Status::Corruption(message);
+    }
+    spdlog::error("{}; serving what is readable until the next start", message);
+    options.may_rebuild = false;
+  }
 }
 
 int Main(int argc, char** argv) {

@@ -90,7 +90,8 @@ uint64_t Scrubber::Step() {
   if (!std::exchange(is_in_unreadable_, is_unreadable) && is_unreadable) {
     Count(&Counts::failures);
     Tell("scrub cannot read the stored keys: " + entries->status().ToString() +
-         "; to rebuild this node from the other replicas, restart it on an empty data directory");
+         "; kvfsd rebuilds its store from the other replicas, and a mount must join again with an "
+         "empty data directory");
   }
   if (is_unreadable) {  // on at the next place
     next_key_.resize(first_place.size());

@@ -33,8 +33,13 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
                .on_request = options_.on_request},
               env),
       db_(std::move(db)),
+      opened_at_(db_->LastPosition()),
       engine_store_(db_.get()),
       store_(options_.partition_bits, options_.cluster_id, &engine_store_),
+      rollbacks_({.store = &store_,
+                  .scheduler = env.scheduler,
+                  .durable_position = [this] { return db_->SyncedPosition(); },
+                  .on_rollback = std::bind_front(&ClusterNode::RecoverFromRollback, this)}),
       hybrid_clock_(versioning::kMaxClockLeadMillis),
       sums_(&store_, {.is_being_dropped =
                           [this](const replication::ChunkId& id, const replication::ChunkRef& ref) {
@@ -180,6 +185,27 @@ Task<Status> ClusterNode::RequireRecovery(ring::RingView view) {
   co_return store_.Apply(std::move(writes), {}).status();  // durable when the layout is
 }
 
+Task<Status> ClusterNode::RecoverFromRollback(env::NodeId witness) {
+  const uint64_t version = layouts()->stage().version();
+  for (uint32_t partition = 0; partition >> options_.partition_bits == 0; ++partition) {
+    const Status marked = co_await replica_->store.RequireRecovery(partition, false, version);
+    KVFS_CO_RETURN_IF_ERROR(marked);
+  }
+  std::vector<replication::StoreWrite> writes(1);
+  writes[0].key = antientropy::MayLackChunksKey();
+  KVFS_CO_RETURN_IF_ERROR(store_.Apply(std::move(writes), {}).status());
+  if (options_.on_rollback) {
+    options_.on_rollback(witness);
+  }
+  rebuilder_->Start();
+  co_return Status::Ok();
+}
+
+Status ClusterNode::KeyDamage() const {
+  const Status failure = db_->GetStats().background_error;
+  return failure.code() == Code::kCorruption ? failure : engine_store_.key_damage();
+}
+
 Result<bool> ClusterNode::WantsToTakePart() { return store_.Contains(TakesPartKey()); }
 
 Status ClusterNode::HasTakenPart() {
@@ -192,6 +218,8 @@ Status ClusterNode::HasTakenPart() {
 Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   KVFS_CO_RETURN_IF_ERROR(NoteBoot(options_.home.boot_id, &store_));  // durable when the life is
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t life, co_await lives_->Take(1));
+  const Status recorded = co_await rollbacks_.Start(life, opened_at_);
+  KVFS_CO_RETURN_IF_ERROR(recorded);
   bus_ = std::make_unique<BusFork>(bus, options_.self);
   env_.bus = bus_->Branch(kRpcType);
   if (options_.addresses != nullptr) {
@@ -202,6 +230,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   }
   const uint64_t storage_epoch = identity_.storage_epochs.back();
   rpc_ = std::make_unique<Rpc>(env_, options_.self, life);
+  rpc_->SetInspector(&rollbacks_);
   if (Status opened = StartAccess(); !opened.ok()) {
     rpc_.reset();  // Stop() takes it as the sign that all the parts below exist
     co_return opened;
@@ -292,7 +321,10 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   branch_parts.clock = env_.clock;
   branch_parts.scheduler = env_.scheduler;
   branch_parts.changed = changed;
-  branch_parts.hides_chunks = [this] { return HidesChunks(); };
+  branch_parts.hides_chunks = [this] {
+    // The members may have stopped waiting for a removed node, and dropped what it builds on.
+    return HidesChunks() || (IsRemoved() && !eraser_->HasHandedOverChunks());
+  };
   branches_ = std::make_unique<replication::Branches>(branches, branch_parts);
   service_ =
       std::make_unique<replication::Service>(replica_.get(), primary_.get(), branches_.get());
@@ -365,7 +397,12 @@ void ClusterNode::StartRouter() {
                    .peers = rpc_.get(),
                    .placement = &*placement_,
                    .members = [this] { return view(); },
-                   .transfers = [this] { return Transfers(); }});
+                   .transfers =
+                       [this](env::NodeId from) {
+                         former_homes_->NoteContact(from);
+                         return Transfers();
+                       },
+                   .is_intact = [this] { return IsSound() && KeyDamage().ok(); }});
   rpc_->Start(std::bind_front(&RequestRouter::Serve, &router_),
               std::bind_front(&RequestRouter::Notify, &router_));
 }
@@ -427,6 +464,12 @@ void ClusterNode::CreateAntiEntropy() {
   anti_entropy_ = std::make_unique<antientropy::AntiEntropy>(options, parts);
 }
 
+bool ClusterNode::IsRemoved() const {
+  const auto view = layouts();
+  return view->current().FindMember(options_.self) == nullptr &&
+         view->newest().FindMember(options_.self) == nullptr;
+}
+
 bool ClusterNode::HidesChunks() const {
   const auto hints = chunks_->HintCount();
   if (hints.ok() && *hints == 0) {
@@ -479,6 +522,12 @@ void ClusterNode::CreateRebalancing() {
   erasing.repair = chunk_repair_.get();
   erasing.store = &store_;
   erasing.scheduler = env_.scheduler;
+  erasing.may_start = [this] {
+    // Until the members wait for its branches, a sweep takes the chunks handed over for surplus.
+    const auto branches = replica_->branches.List({}, 1);
+    return !IsRemoved() || (branches.ok() && branches->empty()) ||
+           former_homes_->HasContactedMembers();
+  };
   eraser_ = std::make_unique<Eraser>(eraser, erasing);
 }
 
@@ -501,6 +550,7 @@ Task<void> ClusterNode::Tidy() {
       co_return;
     }
     (void)(co_await replica_->Tidy()).ok();  // else the next time
+    (void)rollbacks_.Save().ok();
   }
 }
 
@@ -592,6 +642,7 @@ Task<void> ClusterNode::Stop() {
   Task<void> gossip = CloseGossip();
   if (rpc_ != nullptr) {
     watch_->Close();
+    co_await rollbacks_.Close();  // it starts the rebuilder
     // All at once: what one of them waits for is ended by the other.
     Task<void> primary = primary_->Close();
     Task<void> rebuilder = rebuilder_->Close();
@@ -631,6 +682,7 @@ Task<Status> ClusterNode::Close() {
     gossip_->Leave();
   }
   co_await Stop();
+  KVFS_CO_RETURN_IF_ERROR(rollbacks_.Save());
   KVFS_CO_RETURN_IF_ERROR(dots_->Close());
   KVFS_CO_RETURN_IF_ERROR(lives_->Close());
   Status synced = co_await store_.Sync(store_.LastPosition());

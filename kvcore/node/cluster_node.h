@@ -32,6 +32,7 @@
 #include "kvcore/node/topology/gossip.h"
 #include "kvcore/node/topology/layout_keeper.h"
 #include "kvcore/node/topology/mover.h"
+#include "kvcore/node/topology/rollback_detector.h"
 #include "kvcore/node/watch/watch_service.h"
 #include "kvcore/replication/chunks/chunk_hints.h"
 #include "kvcore/replication/chunks/chunk_home.h"
@@ -72,6 +73,8 @@ struct ClusterNodeOptions {
   std::function<void(const ring::LayoutStage&)> on_layout{};
   // Told of every request that was carried out; must not wait. May be empty.
   std::function<void(const ServedRequest&)> on_request{};
+  // Called when `witness` has shown that the store was rolled back; must not wait. May be empty.
+  std::function<void(env::NodeId witness)> on_rollback{};
   MoverOptions mover;    // self and partition_bits are the node's
   EraserOptions eraser;  // the same
   FormerHomesOptions former_homes;
@@ -126,6 +129,9 @@ class ClusterNode {
   const client::RingPlacement* placement() const { return &*placement_; }
   // Everything it keeps counts: nothing is suspect. Once it is started.
   bool IsSound() const { return rebuilder_->IsDone(); }
+  // Returns the damage that a read or the engine has met in the store's keys, if any. The node
+  // cannot repair that, as it does chunks.
+  Status KeyDamage() const;
   // Once it is started.
   replication::Peers* peers() { return rpc_.get(); }
   replication::Replica* replica() { return replica_.get(); }
@@ -168,6 +174,8 @@ class ClusterNode {
   Status MarkAsOutdated();
   // Lost nodes may have held the only majority of a write, so all replicas of `view` must compare.
   Task<Status> RequireRecovery(ring::RingView view);
+  // Has all partitions compared with the other replicas before they count again.
+  Task<Status> RecoverFromRollback(env::NodeId witness);
   void StartRouter();
   void CreateJournal();
   void CreateAntiEntropy();
@@ -177,6 +185,7 @@ class ClusterNode {
   std::vector<env::NodeId> OtherNodes() const;
   // It has some for their homes, and is asked for none, as it keeps no partition.
   bool HidesChunks() const;
+  bool IsRemoved() const;  // or not yet added: it is in no layout in force
   Status StartAccess();
   Task<void> Tidy();
   Task<void> CloseGossip();
@@ -187,8 +196,10 @@ class ClusterNode {
   env::Env env_;
   RequestRouter router_;
   std::unique_ptr<engine::Db> db_;
+  const engine::Position opened_at_;  // before this process wrote anything
   EngineLocalStore engine_store_;
   antientropy::MerkleStore store_;
+  RollbackDetector rollbacks_;
   Identity identity_;
   std::mutex identity_mutex_;  // held by UpdateIdentity
   versioning::HybridClock hybrid_clock_;

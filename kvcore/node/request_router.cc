@@ -110,7 +110,7 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
     return Ready(Members(realm));
   }
   if (method == Method::kTransfers) {
-    return Ready(services_.transfers().SerializeAsString());
+    return Ready(services_.transfers(from).SerializeAsString());
   }
   if (method == Method::kRedeem && redeem_) {
     return redeem_(std::move(body));
@@ -146,6 +146,7 @@ Bytes RequestRouter::Members(const replication::Realm& realm) const {
   replication::pb::MembersReply reply;
   reply.set_realm(realm.number);
   reply.set_realm_numbers(realm.first_of_home);
+  reply.set_is_intact(services_.is_intact());
   client::TellLayouts(*services_.placement->view(), &reply);
   std::map<env::NodeId, AccessKey> keys;
   if (services_.access != nullptr) {

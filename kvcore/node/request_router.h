@@ -50,7 +50,8 @@ class RequestRouter {
     replication::Peers* peers = nullptr;  // For relayed requests.
     const client::RingPlacement* placement = nullptr;
     std::function<std::shared_ptr<const membership::View>()> members;  // Null without gossip.
-    std::function<replication::pb::TransfersReply()> transfers;
+    std::function<replication::pb::TransfersReply(env::NodeId from)> transfers;
+    std::function<bool()> is_intact;  // See MembersReply.
   };
 
   RequestRouter(Options options, const env::Env& env);

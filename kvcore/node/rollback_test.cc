@@ -1,4 +1,4 @@
-// Cluster uids, and numbers after a node's disk was rolled back in place, on simulated nodes.
+// Cluster uids, and a node whose disk was rolled back in place, on simulated nodes.
 #include <gtest/gtest.h>
 
 #include <map>
@@ -14,16 +14,22 @@ namespace {
 using test::Must;
 using test::SimNodes;
 
-// A cluster of one node, so that no other replica remembers what the disk forgets.
+// By default a cluster of one node, so that no other replica remembers what the disk forgets.
 class RollbackTest : public ::testing::Test {
  protected:
   using Disk = std::map<std::string, Bytes>;
 
-  // Stops the node and returns its files. LOCK is left out, as after a restore by rsync.
+  explicit RollbackTest(size_t nodes = 1) : cluster_(1, nodes) {}
+
+  // Stops the node and returns its files.
   Disk Stop() {
     cluster_.Kill(0);
     cluster_.world().RunFor(5 * kSecond);
     cluster_.Bury();
+    return Snapshot();
+  }
+  // LOCK is left out, as after a restore by rsync.
+  Disk Snapshot() {
     Disk disk;
     for (const std::string& name : Must(files().List("/disk0"))) {
       if (name != "LOCK") {
@@ -36,6 +42,8 @@ class RollbackTest : public ::testing::Test {
     cluster_.Start(0);
     cluster_.world().RunFor(5 * kSecond);
     ASSERT_TRUE(cluster_.AllUp());
+    ASSERT_TRUE(cluster_.Run(cluster_.node(0)->CompareLayouts(kSecond)).ok());  // as kvfsd does
+    cluster_.world().RunFor(5 * kSecond);
   }
   void RollBackTo(const Disk& backup) {
     for (const auto& [name, bytes] : Stop()) {
@@ -56,7 +64,7 @@ class RollbackTest : public ::testing::Test {
   }
   env::FileSystem& files() { return cluster_.world().files(); }
 
-  SimNodes cluster_{1, 1};
+  SimNodes cluster_;
 };
 
 TEST_F(RollbackTest, DotsGoOnAboveTheForgottenOnes) {
@@ -94,6 +102,72 @@ TEST_F(RollbackTest, RestoredCounterDoesNotRepeatItsInodeBlocks) {
   RollBackTo(backup);
   const uint64_t next = allocate();
   EXPECT_GE(std::max(next, forgotten) - std::min(next, forgotten), options.inode_block);
+}
+
+// Node 3 is cut off, so node 1 cannot recover, and only node 2 knows what node 1 has acknowledged.
+class WitnessedRollbackTest : public RollbackTest {
+ protected:
+  WitnessedRollbackTest() : RollbackTest(3) { (void)cluster_.world().bus().Partition({3}); }
+
+  void WriteDurably() {
+    client::Commit commit;
+    commit.txns.push_back(test::Put("pk", "ck", "value"));
+    commit.sync = true;
+    ASSERT_TRUE(cluster_.Run(cluster_.client()->Submit(std::move(commit))).status.ok());
+    cluster_.world().RunFor(70 * kSecond);
+  }
+  bool IsRecovering() {
+    return !Must(cluster_.node(0)->replica()->store.RecoveringPartitions()).empty();
+  }
+};
+
+TEST_F(WitnessedRollbackTest, NodeDoesNotOutvoteWhatItForgot) {
+  const Disk backup = Stop();
+  Start();
+  WriteDurably();
+  RollBackTo(backup);
+  ASSERT_TRUE(IsRecovering());
+
+  cluster_.world().bus().MendAll();
+  cluster_.world().RunFor(10 * kSecond);
+  EXPECT_FALSE(IsRecovering());
+  cluster_.Kill(1);
+  EXPECT_TRUE(Must(cluster_.Run(cluster_.client()->Get({"pk", "ck"}))).has_value());
+}
+
+TEST_F(WitnessedRollbackTest, SnapshotOfARunningNodeIsNoticedAfterTheWitnessRestarted) {
+  const Disk backup = Snapshot();
+  WriteDurably();
+  cluster_.world().RunFor(70 * kSecond);
+  cluster_.Kill(1);
+  cluster_.Start(1);
+  RollBackTo(backup);
+  EXPECT_TRUE(IsRecovering());
+}
+
+TEST_F(WitnessedRollbackTest, WritesAndRestartsOutOfReachDoNotHideIt) {
+  const Disk backup = Stop();
+  Start();
+  WriteDurably();
+  (void)cluster_.world().bus().Partition({1, cluster_.ClientId(0)});
+  RollBackTo(backup);
+  for (int i = 0; i < 50; ++i) {
+    Write();
+  }
+  Stop();
+  cluster_.world().bus().MendAll();
+  (void)cluster_.world().bus().Partition({3});
+  Start();
+  EXPECT_TRUE(IsRecovering());
+}
+
+TEST_F(WitnessedRollbackTest, RestartsAreNoRollback) {
+  for (int i = 0; i < 3; ++i) {
+    WriteDurably();
+    Stop();
+    Start();
+    EXPECT_FALSE(IsRecovering());
+  }
 }
 
 TEST(ClusterUidTest, AllNodesAgreeAndAnotherClusterDiffers) {

@@ -1,6 +1,7 @@
-"""The recipes of doc/operations/recovery.md for lost sites, lost majorities and restored disks."""
+"""The recipes of doc/operations/recovery.md for lost sites, lost majorities and bad disks."""
 
 import errno
+import glob
 import json
 import os
 import shutil
@@ -105,6 +106,42 @@ class Disasters(OperatedCluster):
         self.assertEqual((len(expected), contents(machines.path(1))), (48, expected))
 
     def test_restored_node_does_not_outvote_what_it_forgot(self):
+        def restore(backup, data):
+            os.rename(data, data + ".old")
+            os.rename(backup, data)
+
+        self.forget_a_write(restore)
+        self.cluster.start(1).start(3)
+        self.wait_for_state(1, "up", 3)
+        self.assertEqual(self.recovering_partitions(1), 256)
+        self.cluster.start(2)
+        self.assert_write_is_back()
+
+    def test_node_that_was_rolled_back_in_place_catches_up_first(self):
+        def roll_back(backup, data):  # LOCK stays the same file, as in a disk image
+            for path in set(glob.glob(f"{data}/*")) - {f"{data}/LOCK"}:
+                os.remove(path)
+            shutil.copytree(backup, data, dirs_exist_ok=True)
+
+        self.forget_a_write(roll_back)
+        self.cluster.start(2).start(1)
+        wait_for("the log to say it", lambda: "rolled back" in self.cluster.tail(1))
+        self.assertEqual(self.recovering_partitions(1), 256)
+        self.cluster.start(3)
+        self.assert_write_is_back()
+
+    def recovering_partitions(self, node):
+        status = wait_for("the status", lambda: self.cluster.admin(node, "status", "--json", check=False))
+        return json.loads(status)["nodes"][node - 1]["suspect_partitions"]
+
+    def assert_write_is_back(self):
+        self.cluster.wait_until_all_count()
+        self.cluster.admin(1, "wait-converged")
+        self.cluster.stop(2)
+        self.assertEqual(contents(os.path.join(self.cluster.mount("again").path, "strong")), self.expected)
+
+    def forget_a_write(self, put_back):
+        """Leaves all nodes stopped, node 1 put back to before a write that only node 2 has now."""
         self.start(3)
         strong = self.make_strong()
         self.cluster.admin(1, "wait-converged")
@@ -113,21 +150,58 @@ class Disasters(OperatedCluster):
         shutil.copytree(self.cluster.data(1), backup)
         self.cluster.start(1).wait_until_all_count()
         self.cluster.stop(3)
-        expected = fill(strong)  # only nodes 1 and 2 have this
+        self.expected = fill(strong)  # only nodes 1 and 2 have this
         self.mount.stop()
         for node in (1, 2):
             self.cluster.stop(node)
-        os.rename(self.cluster.data(1), self.cluster.data(1) + ".old")
-        os.rename(backup, self.cluster.data(1))
+        put_back(backup, self.cluster.data(1))
 
-        self.cluster.start(1).start(3)
-        self.wait_for_state(1, "up", 3)
-        status = json.loads(self.cluster.admin(1, "status", "--json", check=False))
-        self.assertEqual(status["nodes"][0]["suspect_partitions"], 256)
-        self.cluster.start(2).wait_until_all_count()
+    def damage(self, node, pattern):
+        """Overwrites 16 bytes near the start of the store's files with such names."""
+        paths = glob.glob(os.path.join(self.cluster.data(node), pattern))
+        self.assertTrue(paths)
+        for path in paths:
+            with open(path, "r+b") as file:
+                file.seek(os.path.getsize(path) // 2 if pattern == "*.sst" else 20)
+                file.write(b"#" * 16)
+
+    def assert_is_rebuilt(self, node, expected):
+        wait_for("the new store", lambda: "filling a new store" in self.cluster.tail(node), 60)
+        self.cluster.wait_until_all_count()
+        self.cluster.admin(node, "wait-converged")
+        self.cluster.admin(node, "scrub")
+        self.assertTrue(os.path.exists(os.path.join(self.cluster.data(node), "damaged", "FORMAT")))
+        self.cluster.stop(node)
+        self.cluster.start(node).stop(3)
+        self.assertEqual(self.contents_of_a_new_mount(), expected)
+
+    def test_node_with_a_damaged_table_is_rebuilt_when_all_others_are_up(self):
+        expected = self.start(3)
         self.cluster.admin(1, "wait-converged")
-        self.cluster.stop(2)
-        self.assertEqual(contents(os.path.join(self.cluster.mount("again").path, "strong")), expected)
+        self.cluster.stop(1)
+        self.cluster.start(1).wait_until_all_count()  # a start writes the log into a table
+        for node in (3, 1):
+            self.cluster.stop(node)
+        self.damage(1, "*.sst")
+        self.cluster.start(3).start(1, options=("--scrub-interval", "1"))
+        self.assert_is_rebuilt(1, expected)
+
+    def test_store_that_does_not_open_is_rebuilt_once_and_only_from_all_others(self):
+        expected = self.start(3)
+        self.cluster.admin(1, "wait-converged")
+        for node in (1, 3):
+            self.cluster.stop(node)
+        self.damage(1, "MANIFEST-*")
+        names = sorted(os.listdir(self.cluster.data(1)))
+        refused = run(self.cluster.command(1), check=False, timeout=60)
+        self.assertEqual((refused.returncode, sorted(os.listdir(self.cluster.data(1)))), (1, names))
+        self.assertIn("node 3 is unreachable", refused.stdout)
+
+        self.cluster.start(3).start(1)
+        self.assert_is_rebuilt(1, expected)
+        self.cluster.start(3).stop(1)
+        self.damage(1, "MANIFEST-*")
+        self.assertIn("rebuilt before", run(self.cluster.command(1), check=False, timeout=60).stdout)
 
     def test_directory_without_a_reachable_replica_fails_at_once(self):
         network = Network(4)

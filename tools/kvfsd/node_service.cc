@@ -38,6 +38,7 @@
 #include "tools/common/server/watchdog.h"
 #include "tools/kvfsd/bus_address_book.h"
 #include "tools/kvfsd/bus_metrics.h"
+#include "tools/kvfsd/damaged_store.h"
 #include "tools/kvfsd/request_log.h"
 #include "tools/kvfsd/start_plan.h"
 #include "tools/observe/pages.h"
@@ -161,6 +162,13 @@ void LogLayout(const ring::LayoutStage& stage) {
   }
 }
 
+void LogRollback(env::NodeId witness) {
+  spdlog::warn(
+      "the data directory is older than node {} has known it, so the disk was rolled back or has "
+      "lost data; this node counts again when it has caught up with the other replicas",
+      witness);
+}
+
 // As `kvfs-admin config` shows them.
 ProcessAdmin::Options ShownOptions(const NodeServiceOptions& options) {
   ProcessAdmin::Options shown{
@@ -248,6 +256,7 @@ class NodeServiceImpl final : public NodeService {
     node::ClusterNodeOptions node;
     node.pk_tag = fs::keys::kDirectoryPkTag;
     node.engine = node::EngineOptions(store);
+    node.engine.allows_other_files = options_.is_rebuilding;
     KVFS_ASSIGN_OR_RETURN(node::OpenedStore opened,
                           BlockingWait(node::OpenStore(node.engine, env_.env(), options_.data)));
     if (options_.opened) {
@@ -287,6 +296,7 @@ class NodeServiceImpl final : public NodeService {
       addresses_.SetAllowed(allowed);
     };
     node.on_layout = LogLayout;
+    node.on_rollback = LogRollback;
     node.on_request = [this](const node::ServedRequest& served) {
       LogIfSlow(served, self_, slow_log_);
     };
@@ -373,8 +383,13 @@ class NodeServiceImpl final : public NodeService {
     notifier_.Ready("node " + std::to_string(self_) + " of cluster " + options_.cluster + ", on " +
                     listen_address());
     Watchdog watchdog(&notifier_, env_.env().clock, env_.env().scheduler);
+    DamageWatch damage(options_, node_.get());
     while (true) {
       watchdog.Look();
+      if (Status damaged = damage.Look(); !damaged.ok()) {
+        (void)Stop().ok();
+        return damaged;
+      }
       if (sigtimedwait(&signals, nullptr, &kLookAgain) > 0) {
         spdlog::info("received a stop signal; shutting down");
         notifier_.Stopping();

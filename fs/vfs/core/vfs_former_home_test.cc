@@ -2,6 +2,7 @@
 // nothing: as a member without weight, or as none.
 #include <gtest/gtest.h>
 
+#include "fs/vfs/gc/reference_sweeper.h"
 #include "fs/vfs/sides_test_support.h"
 #include "kvcore/ring/plan.h"
 
@@ -33,9 +34,9 @@ class FormerHomeTest : public SidesTest, public ::testing::WithParamInterface<Ki
     Sleep(30 * kSecond);
     EXPECT_EQ(near_->layouts()->current().id().number, 2u);
   }
-  void WriteFar(std::string_view letters) {
+  void WriteFar(std::string_view letters, uint64_t offset = 0) {
     const Open open = OpenFile(kFar, "/file");
-    Write(kFar, open, 0, Chunks(letters));
+    Write(kFar, open, offset, Chunks(letters));
     Close(kFar, open);
   }
   // So that handing chunks over takes longer than merging a branch.
@@ -105,6 +106,25 @@ TEST_P(FormerHomeTest, AConflictWaitsForChunksThatItStillHas) {
   Heal();
   ReadFile(kNear, "/file");
   EXPECT_TRUE(Contents() == std::set({Chunks("n"), Chunks(kMany)}));
+}
+
+TEST_P(FormerHomeTest, LateReturnBringsBackChunksThatTheOthersHaveDropped) {
+  ASSERT_TRUE(Holders('a').contains(former_));
+  ChangeLayout();
+  WriteFar("f", Chunks("a").size());
+  Sleep(600 * kSecond);
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("n")), 0);
+  Sleep(30 * kSecond);
+  ASSERT_EQ(Holders('a').size() == 1, GetParam() == Kind::kLeave);
+  MendSlowly();
+  ReferenceSweeper sweeper(client_, &nodes_.world().scheduler());
+  for (int look = 0; look < 200; ++look) {  // a reader resolves the conflict as soon as it can
+    ReadFile(kNear, "/file");
+    (void)nodes_.Run(sweeper.SweepPartitions(0, UINT32_MAX)).ok();
+    Sleep(kSecond / 4);
+  }
+  EXPECT_TRUE(Contents() == std::set({Chunks("n"), Chunks("af")}));
+  EXPECT_TRUE(IsWhole());
 }
 
 TEST_P(FormerHomeTest, OnlyAMemberIsWaitedForWithoutEnd) {

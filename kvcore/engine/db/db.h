@@ -115,6 +115,8 @@ class Db {
   // callers share one fdatasync.
   virtual Task<Status> Sync(Position position) = 0;
   virtual Position LastPosition() const = 0;
+  // Returns a position up to which everything is durable; 0 until the first sync or flush.
+  virtual Position SyncedPosition() const = 0;
   // Whether syncs follow each other closely these moments. Every one of them waits for the blobs of
   // all batches before it, synced or not; so values that are small enough for a batch are then
   // better written in it.

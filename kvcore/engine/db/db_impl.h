@@ -68,6 +68,7 @@ class DbImpl final : public Db {
   Result<Position> Write(const WriteBatch& batch) override;
   Task<Status> Sync(Position position) override;
   Position LastPosition() const override { return last_sequence_.load(std::memory_order_acquire); }
+  Position SyncedPosition() const override { return sync_.SyncedPosition(); }
   bool SyncsOften() const override;
 
   // db_read.cc

@@ -42,7 +42,11 @@ Result<std::unique_ptr<env::FileLock>> Claim(const Options& options, env::FileSy
     }
     KVFS_RETURN_IF_ERROR(files->CreateDirectory(directory));
   }
-  KVFS_RETURN_IF_ERROR(CheckDirectory(files, directory));
+  KVFS_ASSIGN_OR_RETURN(const bool has_store,
+                        files->Exists(FilePath(directory, FileKind::kFormat)));
+  if (has_store || !options.allows_other_files) {
+    KVFS_RETURN_IF_ERROR(CheckDirectory(files, directory));
+  }
   auto lock = files->LockFile(FilePath(directory, FileKind::kLock), options.holder);
   if (!lock.ok() && options.read_only && lock.error().code() == Code::kReadOnly) {
     return std::unique_ptr<env::FileLock>();

@@ -57,6 +57,8 @@ struct Options {
   std::string holder = "kvfs";
   // Refuses every write, touches no file.
   bool read_only = false;
+  // Lets a new store be made in a directory that holds other files.
+  bool allows_other_files = false;
   // Opens an encrypted store; a store that is made with one is encrypted. Null: not encrypted.
   std::shared_ptr<const SecretKey> encryption_key;
   // What follows from it; Db::Open fills it in.

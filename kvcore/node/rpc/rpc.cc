@@ -245,6 +245,9 @@ Status Rpc::Send(uint64_t number, Pending* call) {
     SayLayout(&header);
     pending.layout = layout_.id.hash == 0 ? 0 : layout_.version();
   }
+  if (inspector_ != nullptr) {
+    inspector_->OnSend(pending.to, &header);
+  }
   env::Message message;
   message.from = self_;
   message.to = pending.to;
@@ -266,6 +269,9 @@ void Rpc::Receive(env::Message message) {
     if (notices_) {
       notices_(message.from, static_cast<Method>(header.method()), std::move(message.data[0]));
     }
+    return;
+  }
+  if (inspector_ != nullptr && !inspector_->OnReceive(message.from, header)) {
     return;
   }
   bool is_newer = false;
@@ -405,6 +411,9 @@ void Rpc::Reply(env::NodeId to, const pb::RpcHeader& request, pb::RpcHeader repl
   {
     std::lock_guard lock(mutex_);
     SayLayout(&reply);
+  }
+  if (inspector_ != nullptr) {
+    inspector_->OnSend(to, &reply);
   }
   env::Message message;
   message.from = self_;

@@ -44,6 +44,16 @@ class Rpc final : public replication::Peers {
   // Told who goes by newer layouts, whenever a message says so. Must not wait. Before Start.
   using Newer = std::function<void(env::NodeId from)>;
   void OnNewerLayout(Newer newer) { newer_ = std::move(newer); }
+  // Sees the headers of all requests and replies. Must neither wait nor call back.
+  class Inspector {
+   public:
+    virtual ~Inspector() = default;
+    virtual void OnSend(env::NodeId to, pb::RpcHeader* header) = 0;
+    // Returns false to have the message dropped.
+    virtual bool OnReceive(env::NodeId from, const pb::RpcHeader& header) = 0;
+  };
+  // Before Start and the first call. The inspector outlives this object's Close().
+  void SetInspector(Inspector* inspector) { inspector_ = inspector; }
   // Whether anybody has been heard who goes by the layouts of this node.
   bool HasMetSame();
   // Requests are taken from now on; what is told one way is dropped where there is no `notices`.
@@ -100,6 +110,7 @@ class Rpc final : public replication::Peers {
   Handler handler_;                 // set once, before anything is received
   Newer newer_;                     // the same
   Notices notices_;                 // the same
+  Inspector* inspector_ = nullptr;  // the same; may be null
   std::mutex mutex_;                // guards the rest
   bool closing_ = false;
   ring::LayoutStage layout_;           // hash 0: none

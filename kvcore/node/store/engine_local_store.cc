@@ -27,21 +27,6 @@ BlobPointer StagedPointer(ByteView staged) {
   return pointer;
 }
 
-class Scanner final : public replication::StoreIterator {
- public:
-  explicit Scanner(std::unique_ptr<engine::Iterator> iterator) : iterator_(std::move(iterator)) {
-    iterator_->SeekToFirst();
-  }
-  bool Valid() const override { return iterator_->Valid(); }
-  void Next() override { iterator_->Next(); }
-  ByteView key() const override { return iterator_->key(); }
-  ByteView value() const override { return iterator_->value(); }
-  Status status() const override { return iterator_->status(); }
-
- private:
-  const std::unique_ptr<engine::Iterator> iterator_;
-};
-
 bool GoesIntoTheLog(const std::vector<StoreWrite>& writes,
                     const replication::ApplyOptions& options) {
   if (!options.will_sync) {
@@ -66,6 +51,56 @@ size_t EncodedBytes(const std::vector<StoreWrite>& writes, bool inline_large) {
 }
 
 }  // namespace
+
+class EngineLocalStore::Scanner final : public replication::StoreIterator {
+ public:
+  Scanner(EngineLocalStore* store, std::unique_ptr<engine::Iterator> iterator)
+      : store_(store), iterator_(std::move(iterator)) {
+    iterator_->SeekToFirst();
+    store_->RecordIfDamage(iterator_->status());
+  }
+  bool Valid() const override { return iterator_->Valid(); }
+  void Next() override {
+    const bool has_failed_at_value = !iterator_->status().ok();
+    iterator_->Next();
+    if (!iterator_->Valid() && !has_failed_at_value) {
+      store_->RecordIfDamage(iterator_->status());
+    }
+  }
+  ByteView key() const override { return iterator_->key(); }
+  ByteView value() const override { return iterator_->value(); }
+  Status status() const override { return iterator_->status(); }
+
+ private:
+  EngineLocalStore* const store_;
+  const std::unique_ptr<engine::Iterator> iterator_;
+};
+
+Status EngineLocalStore::key_damage() const {
+  const std::lock_guard lock(mutex_);
+  return key_damage_;
+}
+
+void EngineLocalStore::RecordIfDamage(const Status& status) {
+  if (status.code() == Code::kCorruption) {
+    const std::lock_guard lock(mutex_);
+    key_damage_ = key_damage_.ok() ? status : key_damage_;
+  }
+}
+
+Result<BlobPointer> EngineLocalStore::FindBlob(ByteView key) {
+  Result<BlobPointer> pointer = db_->GetBlobPointer(key);
+  RecordIfDamage(pointer.status());
+  return pointer;
+}
+
+Result<Bytes> EngineLocalStore::Get(ByteView key) {
+  Result<Bytes> value = db_->Get(key);
+  if (value.status().code() == Code::kCorruption) {
+    (void)FindBlob(key).ok();
+  }
+  return value;
+}
 
 Result<Bytes> EngineLocalStore::StageLarge(ByteView value) {
   Bytes staged;
@@ -119,7 +154,7 @@ Result<replication::Position> EngineLocalStore::Apply(std::vector<StoreWrite> wr
           batch.Delete(write.key);
           break;
         case StoreWrite::Kind::kDeleteLarge: {
-          const Result<BlobPointer> pointer = db_->GetBlobPointer(write.key);
+          const Result<BlobPointer> pointer = FindBlob(write.key);
           if (pointer.ok()) {
             batch.DeleteBlob(write.key, *pointer);
             break;
@@ -170,7 +205,7 @@ Result<bool> EngineLocalStore::Contains(ByteView key) {
 }
 
 Result<replication::LocalStore::ValueSize> EngineLocalStore::SizeOf(ByteView key) {
-  const Result<BlobPointer> pointer = db_->GetBlobPointer(key);
+  const Result<BlobPointer> pointer = FindBlob(key);
   if (pointer.ok()) {
     return ValueSize{pointer->raw_size, pointer->stored_size};
   }
@@ -185,7 +220,7 @@ std::unique_ptr<replication::StoreIterator> EngineLocalStore::Scan(ByteView begi
   engine::ReadOptions options;
   options.lower_bound = Bytes(begin);
   options.upper_bound = Bytes(end);
-  return std::make_unique<Scanner>(db_->NewIterator(options));
+  return std::make_unique<Scanner>(this, db_->NewIterator(options));
 }
 
 Result<replication::LocalStore::Space> EngineLocalStore::GetSpace() {

@@ -4,6 +4,8 @@
 // time: each of those syncs covers them too. Borrowed Db. Thread-safe.
 #pragma once
 
+#include <mutex>
+
 #include "kvcore/engine/db/db.h"
 #include "kvcore/model/local_store.h"
 
@@ -21,7 +23,7 @@ class EngineLocalStore final : public replication::LocalStore {
   Task<Status> Sync(replication::Position position) override { return db_->Sync(position); }
   replication::Position LastPosition() const override { return db_->LastPosition(); }
 
-  Result<Bytes> Get(ByteView key) override { return db_->Get(key); }
+  Result<Bytes> Get(ByteView key) override;
   Result<Bytes> GetRange(ByteView key, uint64_t offset, uint64_t size) override {
     return db_->GetRange(key, offset, size);
   }
@@ -30,8 +32,20 @@ class EngineLocalStore final : public replication::LocalStore {
   std::unique_ptr<replication::StoreIterator> Scan(ByteView begin, ByteView end) override;
   Result<Space> GetSpace() override;
 
+  // Returns the first damage that a read has met in the engine's tables. Damaged large values do
+  // not count.
+  Status key_damage() const;
+
  private:
+  class Scanner;
+
+  // Looks `key` up without reading a large value, and records damage.
+  Result<engine::BlobPointer> FindBlob(ByteView key);
+  void RecordIfDamage(const Status& status);
+
   engine::Db* const db_;
+  mutable std::mutex mutex_;  // guards key_damage_
+  Status key_damage_;
 };
 
 }  // namespace kvfs::node

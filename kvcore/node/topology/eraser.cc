@@ -39,7 +39,7 @@ Task<void> Eraser::Run() {
     const uint64_t version = view->stage().version();
     // What was under way when the layouts changed may have come after that.
     const bool is_clean = version == clean_version && look % kCleanLooks != 0;
-    if (view->next() != nullptr || is_clean) {
+    if (view->next() != nullptr || is_clean || !parts_.may_start()) {
       continue;
     }
     std::vector<uint32_t> foreign;
@@ -55,10 +55,15 @@ Task<void> Eraser::Run() {
     };
     say(foreign.size());
     size_t gone = 0;
+    bool has_chunks = false;
     for (const uint32_t partition : foreign) {
-      const auto erased = co_await Erase(partition, version);
-      gone += erased.ok() && *erased ? 1 : 0;
+      const auto left = co_await Erase(partition, version);
+      gone += left.ok() && !left->keys && !left->chunks ? 1 : 0;
+      has_chunks |= !left.ok() || left->chunks;
       say(foreign.size() - gone);
+    }
+    if (!has_chunks) {
+      chunkless_version_ = version;
     }
     if (gone == foreign.size()) {
       clean_version = version;
@@ -76,41 +81,41 @@ Task<Result<bool>> Eraser::EraseChunk(replication::ChunkId id, std::function<boo
   co_return co_await parts_.chunks->Discard(id, std::move(is_foreign));
 }
 
-Task<Result<bool>> Eraser::Erase(uint32_t partition, uint64_t version) {
+Task<Result<Eraser::Left>> Eraser::Erase(uint32_t partition, uint64_t version) {
   auto [at, end] = replication::PartitionRange(partition, options_.partition_bits);
   const std::function<bool()> is_foreign = [this, partition, version] {
     return IsForeign(partition, version);
   };
-  bool all = true;
+  Left left;
   for (size_t count = 1; !closing_ && is_foreign(); ++count) {
     Bytes key;
     {
       const auto entries = parts_.store->Scan(at, end);
       if (!entries->Valid()) {
         KVFS_CO_RETURN_IF_ERROR(entries->status());
-        co_return all;
+        co_return left;
       }
       key = Bytes(entries->key());
     }
     KVFS_CO_ASSIGN_OR_RETURN(const auto parsed, replication::ParseKey(key, false));
     const Bytes pk(parsed.pk);
     const Bytes prefix = replication::PkPrefix(parsed.place, pk);
-    bool erased = false;
     if (parsed.kind == KeyKind::kChunkData || parsed.kind == KeyKind::kChunkRef) {
       const replication::ChunkId id = replication::ChunkIdOfPk(pk);
-      KVFS_CO_ASSIGN_OR_RETURN(erased, co_await EraseChunk(id, is_foreign));
-    } else if (parsed.kind == KeyKind::kWork) {
-      erased = true;  // each line goes with its pk, which may yet be this node's again
-    } else {
-      KVFS_CO_ASSIGN_OR_RETURN(erased, co_await parts_.transfer->Discard(pk, is_foreign));
+      KVFS_CO_ASSIGN_OR_RETURN(const bool erased, co_await EraseChunk(id, is_foreign));
+      left.chunks |= !erased;
+    } else if (parsed.kind != KeyKind::kWork) {
+      // Each line of work goes with its pk, which may yet be this node's again.
+      KVFS_CO_ASSIGN_OR_RETURN(const bool erased,
+                               co_await parts_.transfer->Discard(pk, is_foreign));
+      left.keys |= !erased;  // a pk with a branch stays until that is merged
     }
-    all = all && erased;  // a pk with a branch stays until that is merged
     at = replication::PrefixEnd(prefix);
     if (count % options_.at_once == 0) {
       (void)co_await env::SleepUnless(parts_.scheduler, options_.pause_micros, &closing_);
     }
   }
-  co_return false;
+  co_return Left{.keys = true, .chunks = true};
 }
 
 }  // namespace kvfs::node

@@ -33,6 +33,7 @@ class Eraser {
     replication::ChunkRepair* repair = nullptr;
     replication::LocalStore* store = nullptr;
     env::Scheduler* scheduler = nullptr;
+    std::function<bool()> may_start;  // asked before each pass
   };
   Eraser(const EraserOptions& options, const Parts& parts)
       : options_(options), parts_(parts), tasks_(parts.scheduler) {}
@@ -40,6 +41,10 @@ class Eraser {
   void Start() { tasks_.Start(Run()); }
   // Partitions of which something is left, when it looked last.
   uint32_t left() const { return left_; }
+  // Whether all chunks that this node no longer keeps have been handed over and erased.
+  bool HasHandedOverChunks() const {
+    return chunkless_version_ == parts_.placement->view()->stage().version();
+  }
   // Returns when nothing runs.
   Task<void> Close();
 
@@ -47,14 +52,19 @@ class Eraser {
   Task<void> Run();
   // Whether one layout is in force, the one of this version, and gives the node no such partition.
   bool IsForeign(uint32_t partition, uint64_t version) const;
-  // True: nothing is left of it.
-  Task<Result<bool>> Erase(uint32_t partition, uint64_t version);
+  struct Left {
+    bool keys = false;
+    bool chunks = false;
+  };
+  // Returns what remains of the partition.
+  Task<Result<Left>> Erase(uint32_t partition, uint64_t version);
   Task<Result<bool>> EraseChunk(replication::ChunkId id, std::function<bool()> is_foreign);
 
   const EraserOptions options_;
   const Parts parts_;
   env::StopFlag closing_;
   std::atomic<uint32_t> left_{0};
+  std::atomic<uint64_t> chunkless_version_{0};  // of the layouts by which no chunk was left
   env::TaskSet tasks_;
 };
 

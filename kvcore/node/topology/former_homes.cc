@@ -38,18 +38,24 @@ Task<void> FormerHomes::Close() {
 std::vector<env::NodeId> FormerHomes::Unheard(const ring::RingView& layouts) const {
   const uint64_t number = layouts.current().id().number;
   std::vector<env::NodeId> unheard;
-  if (all_since_ >= number) {
-    return unheard;
-  }
-  if (outsiders_given_up_ < number && !IsForced(number)) {
+  const bool has_heard_all = all_since_ >= number;
+  if (!has_heard_all && outsiders_given_up_ < number && !IsForced(number)) {
     unheard = parts_.others();
-    std::erase_if(unheard,
-                  [&](env::NodeId node) { return layouts.current().FindMember(node) != nullptr; });
   }
-  for (const ring::Member& member : layouts.current().members()) {
-    unheard.push_back(member.node);
-  }
+  const int64_t now = parts_.clock->MonotonicMicros();
   std::lock_guard lock(mutex_);
+  for (const auto& [node, micros] : contact_micros_) {
+    if (now - micros < options_.outsiders_micros && std::ranges::count(unheard, node) == 0) {
+      unheard.push_back(node);
+    }
+  }
+  std::erase_if(unheard,
+                [&](env::NodeId node) { return layouts.current().FindMember(node) != nullptr; });
+  for (const ring::Member& member : layouts.current().members()) {
+    if (!has_heard_all) {
+      unheard.push_back(member.node);
+    }
+  }
   std::erase_if(unheard, [&](env::NodeId node) {
     return lost_.contains(node) || (since_.contains(node) && since_.at(node) >= number);
   });
@@ -63,19 +69,40 @@ bool FormerHomes::MayHoldBranch(uint32_t partition) const {
   });
 }
 
-Task<void> FormerHomes::Ask(env::NodeId node) {
+void FormerHomes::NoteContact(env::NodeId node) {
+  if (parts_.placement->view()->current().id().number > 1) {  // before, no node was removed
+    std::lock_guard lock(mutex_);
+    contact_micros_[node] = parts_.clock->MonotonicMicros();
+  }
+}
+
+bool FormerHomes::HasContactedMembers() const {
+  const auto layouts = parts_.placement->view();
+  const uint64_t number = layouts->current().id().number;
+  std::lock_guard lock(mutex_);
+  return all_since_ >= number || outsiders_given_up_ >= number ||
+         std::ranges::all_of(layouts->current().members(), [&](const ring::Member& member) {
+           return answered_in_.contains(member.node) && answered_in_.at(member.node) >= number;
+         });
+}
+
+Task<void> FormerHomes::Ask(env::NodeId node, uint64_t layout) {
   const auto answer =
       co_await parts_.peers->Call(node, replication::Method::kTransfers, Bytes(), kCallMicros);
   replication::pb::TransfersReply reply;
   if (answer.ok() && reply.ParseFromString(*answer)) {
+    NoteContact(node);
     std::lock_guard lock(mutex_);
     since_[node] = reply.branchless_layout();
+    answered_in_[node] = layout;
   }
 }
 
 Task<void> FormerHomes::Run() {
-  uint64_t number = 0;
-  int64_t changed_micros = 0;
+  // A forced layout may be replaced between two looks, or before the first.
+  uint64_t number = parts_.placement->view()->current().id().number;
+  int64_t changed_micros = parts_.clock->MonotonicMicros();
+  std::vector<env::NodeId> known = IsForced(number) ? parts_.others() : std::vector<env::NodeId>();
   while (true) {
     const bool goes_on = co_await env::SleepUnless(parts_.scheduler, kLookMicros, &closing_);
     if (!goes_on) {
@@ -83,10 +110,9 @@ Task<void> FormerHomes::Run() {
     }
     const auto layouts = parts_.placement->view();
     const int64_t now = parts_.clock->MonotonicMicros();
-    std::vector<env::NodeId> known;
     if (number != layouts->current().id().number) {
-      number = layouts->current().id().number;
-      if (IsForced(number)) {
+      const uint64_t before = std::exchange(number, layouts->current().id().number);
+      if (number / ring::kLayoutsPerGeneration != before / ring::kLayoutsPerGeneration) {
         known = parts_.others();
       }
       changed_micros = now;
@@ -94,6 +120,7 @@ Task<void> FormerHomes::Run() {
     {
       std::lock_guard lock(mutex_);
       lost_.insert(known.begin(), known.end());
+      known.clear();
       std::erase_if(lost_, [&](env::NodeId node) {
         return layouts->current().FindMember(node) != nullptr ||
                layouts->newest().FindMember(node) != nullptr;
@@ -104,7 +131,7 @@ Task<void> FormerHomes::Run() {
     }
     std::vector<Task<void>> asked;
     for (const env::NodeId node : Unheard(*layouts)) {
-      asked.push_back(Ask(node));
+      asked.push_back(Ask(node, number));
     }
     for (Task<void>& one : asked) {
       co_await one;

@@ -23,8 +23,8 @@
 namespace kvfs::node {
 
 struct FormerHomesOptions {
-  // How long after a change those are waited for that are no members: who was taken out may be dead
-  // for good. 0 .. a year.
+  // How long after a change, or their last contact, those are waited for that are no members: who
+  // was taken out may be dead for good. 0 .. a year.
   int64_t outsiders_micros = 600'000'000;
 };
 
@@ -43,12 +43,18 @@ class FormerHomes {
   void Start() { tasks_.Start(Run()); }
   // Whether a node that is no home of the partition has yet to say so.
   bool MayHoldBranch(uint32_t partition) const;
+  // Records that `node` has sent this node a kTransfers request or reply. A removed node that
+  // returns late is thereby waited for again.
+  void NoteContact(env::NodeId node);
+  // Whether every member has had such a request from this node under the present layout, or has
+  // been waited for as long as an outsider is.
+  bool HasContactedMembers() const;
   // Returns when nothing runs.
   Task<void> Close();
 
  private:
   Task<void> Run();
-  Task<void> Ask(env::NodeId node);
+  Task<void> Ask(env::NodeId node, uint64_t layout);
   std::vector<env::NodeId> Unheard(const ring::RingView& layouts) const;
 
   const FormerHomesOptions options_;
@@ -57,8 +63,10 @@ class FormerHomes {
   // Numbers of layouts: there is no branch by an earlier one, at any node, and at each.
   std::atomic<uint64_t> all_since_{1};
   std::atomic<uint64_t> outsiders_given_up_{0};  // the layout for which their time is over
-  mutable std::mutex mutex_;                     // guards the next two
+  mutable std::mutex mutex_;                     // guards the next four
   std::map<env::NodeId, uint64_t> since_;
+  std::map<env::NodeId, uint64_t> answered_in_;    // the layout of the last answered request
+  std::map<env::NodeId, int64_t> contact_micros_;  // see NoteContact()
   std::set<env::NodeId> lost_;  // outsiders of a forced layout; later changes do not wait for them
   env::TaskSet tasks_;
 };

@@ -161,6 +161,10 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
   for (const env::NodeId home : parts_.placement->HomesOf(PartitionAt(pk))) {
     Result<pb::MergeReply> reply = Status::Unavailable("the node is stopping");
     for (bool has_more = true; has_more && !closing_;) {
+      // Before each call: the reply to the last may have brought the layout that removes this node.
+      if (parts_.hides_chunks && parts_.hides_chunks()) {
+        co_return Status::Unavailable("this node must hand its chunks to their replicas first");
+      }
       Bytes body = request.SerializeAsString();
       const auto answer =
           co_await parts_.watch->Call(home, Method::kMerge, std::move(body), options_.merge_micros);
@@ -187,9 +191,6 @@ Task<Status> Branches::MergeNow(Bytes pk) {
     }
     if (parts_.watch->KnowsOfNone(PartitionAt(pk))) {
       co_return Status::Unavailable(DescribeNoQuorum(parts_.watch->AbsentFrom(PartitionAt(pk))));
-    }
-    if (parts_.hides_chunks && parts_.hides_chunks()) {
-      co_return Status::Unavailable("hinted chunks must be delivered to their replicas first");
     }
     const bool is_home = parts_.placement->ElectorateOf(PartitionAt(pk)).Includes(options_.self);
     KVFS_CO_ASSIGN_OR_RETURN(const auto merged, co_await MergeAtPrimary(pk));
