@@ -61,8 +61,8 @@ Result<std::vector<std::string>> StoreFiles(const std::string& data, env::FileSy
     const auto parsed = engine::ParseFileName(name);
     return !parsed.has_value() || parsed->kind == FileKind::kLock;
   });
-  std::ranges::partition(
-      names, [](const std::string& name) { return name != MakeFileName(FileKind::kFormat); });
+  std::ranges::sort(
+      names, {}, [](const std::string& name) { return name == MakeFileName(FileKind::kFormat); });
   return names;
 }
 
