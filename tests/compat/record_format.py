@@ -3,6 +3,7 @@
 
     record_format.py BIN_DIRECTORY journals     local-first machines with unmerged journals
     record_format.py BIN_DIRECTORY branch_log   a machine with a branch that is merged in slices
+    record_format.py BIN_DIRECTORY positions    nodes that have witnessed each other's restarts
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
@@ -49,8 +50,21 @@ def record_branch_log():
         save(fixtures.FORMAT_3, "branch_log", cluster.base, ["node1", "node2", "node3"], state)
 
 
+def record_positions():
+    with fixtures.machines(3) as cluster:
+        cluster.start_all().wait_until_all_count()
+        for node in cluster.addresses:
+            cluster.stop(node)
+            cluster.start(node).wait_until_all_count()
+        left = cluster.mount("left", options=("-o", "trash=7"))
+        state = diverge(cluster, left, cluster.mount("right", machine=2))
+        for node in cluster.addresses:
+            cluster.stop(node)
+        save(fixtures.FORMAT_3, "positions", cluster.base, ["node1", "node2", "node3"], state)
+
+
 def main():
-    recorders = {"journals": record_journals, "branch_log": record_branch_log}
+    recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

@@ -167,6 +167,14 @@ class Stores(unittest.TestCase):
                 self.assertEqual(int(read(os.path.join(large, str(number)))), number)
             self.check_merged(cluster, [mount], state, without=("apart", "large"))
 
+    def test_cluster_with_witnessed_positions(self):
+        with fixtures.machines(3) as cluster:
+            state = fixtures.unpack(fixtures.FORMAT_3, "positions", cluster.base)
+            cluster.start_all().wait_until_all_count()
+            self.check_merged(cluster, [cluster.mount()], state)
+            for node in cluster.addresses:
+                self.assertNotIn("rolled back", cluster.tail(node))
+
     def test_local_first_machines_with_unmerged_journals(self):
         with fixtures.machines(2) as cluster:
             state = fixtures.unpack(fixtures.FORMAT_4, "journals", cluster.base)
