@@ -1,5 +1,8 @@
 #include "kvcore/node/topology/rollback_detector.h"
 
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+
 #include <utility>
 #include <vector>
 
@@ -13,6 +16,18 @@ namespace {
 constexpr int kMaxStarts = 256;
 
 Bytes PositionsKey() { return replication::NodeLocalKey("positions"); }
+
+// By default the order of a map depends on addresses, and a simulated run would not repeat.
+Bytes Encode(const pb::StorePositions& positions) {
+  Bytes bytes;
+  {
+    google::protobuf::io::StringOutputStream stream(&bytes);
+    google::protobuf::io::CodedOutputStream coded(&stream);
+    coded.SetSerializationDeterministic(true);
+    positions.SerializeToCodedStream(&coded);
+  }
+  return bytes;
+}
 
 }  // namespace
 
@@ -46,7 +61,7 @@ Status RollbackDetector::Save() {
 Result<replication::Position> RollbackDetector::Write() {
   std::vector<replication::StoreWrite> writes(1);
   writes[0].key = PositionsKey();
-  writes[0].value = positions_.SerializeAsString();
+  writes[0].value = Encode(positions_);
   auto written = parts_.store->Apply(std::move(writes), {});
   is_changed_ = !written.ok();
   return written;
