@@ -70,7 +70,9 @@ bool FormerHomes::MayHoldBranch(uint32_t partition) const {
 }
 
 void FormerHomes::NoteContact(env::NodeId node) {
-  if (parts_.placement->view()->current().id().number > 1) {  // before, no node was removed
+  const auto layouts = parts_.placement->view();
+  // No node was removed before the second layout.
+  if (layouts->current().id().number > 1 && layouts->current().FindMember(node) == nullptr) {
     std::lock_guard lock(mutex_);
     contact_micros_[node] = parts_.clock->MonotonicMicros();
   }
@@ -95,6 +97,9 @@ Task<void> FormerHomes::Ask(env::NodeId node, uint64_t layout) {
     std::lock_guard lock(mutex_);
     since_[node] = reply.branchless_layout();
     answered_in_[node] = layout;
+    if (reply.branchless_layout() >= layout) {
+      contact_micros_.erase(node);  // it has nothing left to bring, in later layouts either
+    }
   }
 }
 
