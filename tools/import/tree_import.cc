@@ -4,9 +4,11 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdio>
 #include <cstring>
 #include <map>
+#include <thread>
 #include <utility>
 
 #include "tools/import/local_files.h"
@@ -17,6 +19,8 @@ namespace {
 using env::posix::UniqueFd;
 
 constexpr int kAttempts = 5;
+constexpr std::chrono::seconds kMoveTimeout{10};
+constexpr std::chrono::milliseconds kMovePoll{20};
 constexpr std::string_view kConflictMark = ".conflict-";
 // A conflict name keeps at least this much of the original.
 constexpr size_t kStemBytes = 128;
@@ -194,7 +198,7 @@ class Importer {
       return error;
     }
     *name = source.name;
-    error = job_.is_dry_run ? 0 : Create(source, *target, is_taken, name);
+    error = job_.is_dry_run ? 0 : Create(source, target, is_taken, name);
     if (error == 0 && is_taken) {
       totals_->conflicts.push_back(target->path + "/" + source.name);
     }
@@ -220,15 +224,16 @@ class Importer {
     return error;
   }
 
-  int Create(const DirectoryEntry& source, const Target& target, bool is_taken, std::string* name) {
-    const int directory = target.fd.get();
+  int Create(const DirectoryEntry& source, Target* target, bool is_taken, std::string* name) {
+    const int directory = target->fd.get();
     AllowWriting(directory);
     if (S_ISDIR(source.attr.st_mode) && !is_taken) {
       return CopyContent(source, directory, *name, counter_);
     }
-    int error = Stage(source, directory);
+    bool is_staged = false;
+    int error = Stage(source, directory, &is_staged);
     if (error == 0 && is_taken) {
-      const Result<std::string> copy = job_.record_conflict(target.path + "/" + *name, temporary_);
+      const Result<std::string> copy = job_.record_conflict(target->path + "/" + *name, temporary_);
       if (copy.ok()) {
         *name = *copy;
       } else {
@@ -239,21 +244,33 @@ class Importer {
         renameat2(directory, temporary_.c_str(), directory, name->c_str(), RENAME_NOREPLACE) != 0) {
       error = errno;
     }
-    if (error != 0) {
-      Remove(target, temporary_);
+    if (error != 0 && Remove(*target, temporary_) == ENOENT && is_staged) {
+      RemoveMoved(target);
     }
     return error;
   }
 
-  // Makes a complete copy under the temporary name.
-  int Stage(const DirectoryEntry& source, int directory) {
+  // A merge of two directories has moved the temporary file. This mount may see it arrive later.
+  void RemoveMoved(Target* target) const {
+    const auto deadline = std::chrono::steady_clock::now() + kMoveTimeout;
+    target->Reopen();
+    while (Remove(*target, temporary_) == ENOENT && std::chrono::steady_clock::now() < deadline) {
+      std::this_thread::sleep_for(kMovePoll);
+      target->Reopen();
+    }
+  }
+
+  // Makes a complete copy under the temporary name. Sets `is_staged` once the content is there.
+  int Stage(const DirectoryEntry& source, int directory, bool* is_staged) {
     const auto link = links_.find({source.attr.st_dev, source.attr.st_ino});
     // Where the link fails, as across the border of a quota, the file is copied.
     if (link != links_.end() &&
         linkat(root_->fd.get(), link->second.c_str(), directory, temporary_.c_str(), 0) == 0) {
+      *is_staged = true;
       return 0;
     }
     int error = CopyContent(source, directory, temporary_, counter_);
+    *is_staged = error == 0;
     if (error == 0 && !S_ISDIR(source.attr.st_mode)) {
       bool is_incomplete = false;
       error = CopyAttributes(source, {.directory = directory, .name = temporary_}, &is_incomplete);
@@ -270,10 +287,11 @@ class Importer {
     }
   }
 
-  static void Remove(const Target& target, const std::string& name) {
-    if (unlinkat(target.fd.get(), name.c_str(), 0) != 0 && errno == EISDIR) {
-      unlinkat(target.fd.get(), name.c_str(), AT_REMOVEDIR);
-    }
+  static int Remove(const Target& target, const std::string& name) {
+    const bool is_removed =
+        unlinkat(target.fd.get(), name.c_str(), 0) == 0 ||
+        (errno == EISDIR && unlinkat(target.fd.get(), name.c_str(), AT_REMOVEDIR) == 0);
+    return is_removed ? 0 : errno;
   }
 
   bool Count(uint64_t bytes) { return job_.progress(*totals_, bytes_read_ += bytes); }

@@ -324,6 +324,12 @@ Task<Errno> ConflictResolver::TryDirectory(Ino ino, const std::vector<pb::Link>*
       co_return EIO;
     }
   }
+  if (items.grave && !record.has_conflict()) {  // the side that kept it may not know that it lost
+    if (const auto buried = DecodeInode(items.grave->value());
+        buried.ok() && buried->has_conflict()) {
+      *record.mutable_conflict() = buried->conflict();
+    }
+  }
   record.set_nlink(1);
   const bool comes_back = !items.self || !items.alive;
   std::vector<Place> others;
@@ -352,10 +358,13 @@ Task<Errno> ConflictResolver::TryDirectory(Ino ino, const std::vector<pb::Link>*
       LookAgain(ref, others, &changes);
     }
     std::erase_if(others, [](const Place& other) { return !other.is_here; });
-    if (comes_back && record.has_conflict() && IsConflictName(place->link.name())) {
-      // It was united with another one, and entries have arrived late.
+    // It was being united with another one, and changes have arrived late.
+    const bool unites = (comes_back || was_in_conflict) && record.has_conflict() &&
+                        IsConflictName(place->link.name());
+    if (unites) {
       PutUniteWork(ino, record.conflict().ino(), 0, &changes);
-    } else if (comes_back || !others.empty()) {
+    }
+    if (comes_back ? !unites : !others.empty()) {
       if (comes_back) {
         note.set_kind(pb::ConflictNote::EDIT_AND_DELETE);
       }

@@ -10,9 +10,6 @@
 namespace kvfs::fs {
 namespace {
 
-// Longer than the period in which a mount puts off the reclaiming of the orphans that it has open.
-constexpr int64_t kDuplicateGraceMillis = 60'000;
-
 bool HasAllXattrs(const std::vector<client::Item>& own, const std::vector<client::Item>& wanted) {
   return std::ranges::all_of(wanted, [&own](const client::Item& xattr) {
     return std::ranges::any_of(own, [&xattr](const client::Item& other) {
@@ -88,7 +85,7 @@ void ConflictResolver::DropDuplicate(LoadedInode* loser, const pb::Link& link, L
   record.set_nlink(record.nlink() - 1);
   if (record.nlink() == 0) {
     *record.mutable_former_link() = link;
-    record.set_orphan_due_millis(NowMillis() + kDuplicateGraceMillis);
+    record.set_orphan_due_millis(NowMillis() + kGraceMillis);
     changes->PutWork(loser->ref.home, OrphanWork(record));
   }
   // As a change of the winner, this outweighs a concurrent delete, which did not mean the loser.

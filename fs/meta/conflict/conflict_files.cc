@@ -32,6 +32,23 @@ void EraseNames(const Places& places, ChangeSet* changes) {
   }
 }
 
+// Takes out of `named` the names that yield to another name of the same link, and returns them.
+template <typename Places>
+Places TakeYielding(Places* named) {
+  Places kept;
+  Places yielding;
+  for (const auto& place : *named) {
+    const bool yields = place.link.yields() && place.entry->siblings.size() == 1 &&
+                        std::ranges::any_of(*named, [&](const auto& other) {
+                          return !other.link.yields() &&
+                                 other.link.link_id() == place.link.link_id();
+                        });
+    (yields ? yielding : kept).push_back(place);
+  }
+  *named = std::move(kept);
+  return yielding;
+}
+
 // A version may have its copy already: of a writer who has found it lost, or of a side that has
 // resolved the conflict by itself.
 Task<Errno> LeaveOutCopied(client::Client* client, InodeRef file, std::vector<LostContent>* lost) {
@@ -390,6 +407,8 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
 
   LoadedInode inode{.ref = ref, .record = merged.record, .version = items->record->version};
   ChangeSet changes;
+  const std::vector<Place> yielding = TakeYielding(&named);
+  EraseNames(yielding, &changes);
   bool has_met_occupant = false;
   const auto taken = std::ranges::find_if(*places, [&](const Place& place) {
     return needs_name && place.entry && place.link.parent() == named.front().link.parent();
@@ -423,7 +442,8 @@ Task<Errno> ConflictResolver::TryFile(InodeRef ref, const std::vector<pb::Link>*
   const bool touch = was_in_conflict && merged.was_deleted && !merged.is_deleted;
   PutLinks(ref, *items, &named, &inode.record, &changes);
   for (const Place& place : named) {
-    PutEntry(ref, inode.record.mode(), place, touch && place.link.parent() != ref.home, &changes);
+    const bool rewrites = (touch || !yielding.empty()) && place.link.parent() != ref.home;
+    PutEntry(ref, inode.record.mode(), place, rewrites, &changes);
   }
   std::vector<std::pair<Bytes, Bytes>> xattrs;
   MergeXattrs(ref, *items, merged.owner_conflict, &inode.record, &xattrs, &changes);

@@ -15,7 +15,8 @@ ConflictResolver::ConflictResolver(client::Client* client, env::Env env, Content
     : client_(client),
       env_(env),
       contents_(contents),
-      names_({.is_shared = true}, client, env, nullptr) {}
+      names_({.orphan_grace_micros = kGraceMillis * 1000, .is_shared = true, .renames_yield = true},
+             client, env, nullptr) {}
 
 int64_t ConflictResolver::NowMillis() const { return env_.clock->WallNanos() / 1'000'000; }
 

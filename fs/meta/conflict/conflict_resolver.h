@@ -82,6 +82,10 @@ class ConflictResolver final : public ConflictHandler {
     std::optional<client::Item> record, content;
     std::vector<client::Item> links, xattrs;
   };
+  // How long the files and directories that the resolver removes are kept. Longer than the period in
+  // which a mount puts off the reclaiming of the orphans that it has open.
+  static constexpr int64_t kGraceMillis = 60'000;
+
   struct Pass;  // of ResolveItems
   // A file that contests a name.
   struct Rival {

@@ -104,6 +104,13 @@ Task<FsResult<bool>> ConflictResolver::UniteEntry(Ino from, Ino to, const client
     }
     const bool is_directory = dentry->ino() == dentry->home();
     const bool other_is_directory = other->ino() == other->home();
+    for (const pb::Dentry* rival : {&*dentry, &*other}) {  // records with siblings are never equal
+      const InodeRef ref{.ino = rival->ino(), .home = rival->home()};
+      const auto inode = co_await LoadResolved(client_, this, ref, Freshness::kNow);
+      if (!inode.ok() && inode.error() != Errno(ENOENT)) {
+        co_return inode.error();
+      }
+    }
     const auto is_dropped = co_await RetryOnConflict([&] { return TryDropEntry(from, to, name); });
     if (!is_dropped.ok() || *is_dropped) {
       co_return is_dropped;

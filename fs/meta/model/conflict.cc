@@ -198,6 +198,9 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   for (const RecordVersion& version : records) {
     const pb::Inode& other = version.record;
     merged.was_deleted |= IsDeleted(other);
+    if (!record.has_conflict() && other.has_conflict()) {
+      *record.mutable_conflict() = other.conflict();
+    }
     JoinTime(record.mutable_atime(), other.atime());
     JoinTime(record.mutable_mtime(), other.mtime());
     JoinTime(record.mutable_ctime(), other.ctime());

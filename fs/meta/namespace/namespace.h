@@ -63,6 +63,8 @@ struct NamespaceOptions {
   bool is_shared = false;
   // Of who removes snapshots: unlinks and removes directories there too.
   bool may_remove_frozen = false;
+  // For the conflict resolver: a rename of a file gives way to a concurrent rename or unlink.
+  bool renames_yield = false;
 };
 
 struct LostContent;  // conflict.h

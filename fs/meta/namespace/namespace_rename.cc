@@ -293,12 +293,15 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
   link.set_parent(dir.ino);
   link.set_name(Bytes(name));
   link.set_link_id(entry.dentry.link_id());
+  link.set_yields(options_.renames_yield && !entry.is_directory());
+  if (!link.yields()) {  // a new ctime outweighs a concurrent unlink
+    SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
+  }
   if (inode->record.has_sole_link()) {
     *inode->record.mutable_sole_link() = std::move(link);
   } else {
     changes->Put(inode->ref.home, keys::Link(inode->ref.ino, link.link_id()), EncodeLink(link));
   }
-  SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
   changes->Update(*inode);
 }
 
