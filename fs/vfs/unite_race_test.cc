@@ -23,10 +23,7 @@ class UniteRaceTest : public ::testing::Test {
   ConflictSide::Tree Race(const std::function<int(ConflictSide&)>& work) {
     const testing::Contents base = fork_.b.Contents();
     const std::unique_ptr<ConflictSide> trunk = fork_.Merge();
-    for (int second = 0; second < 3; ++second) {  // not so long that the tombstone goes
-      EXPECT_TRUE(trunk->vfs.Await(trunk->vfs->RunWorkNow()).ok());
-      trunk->vfs.Advance(1'000'000);
-    }
+    WorkBriefly(trunk.get());
     EXPECT_EQ(trunk->WholeTree(), With("/d/temporary"));
     EXPECT_EQ(work(fork_.b), 0);
     ConflictSide merged(5, testing::MergeContents(base, trunk->Contents(), fork_.b.Contents(),
@@ -46,7 +43,14 @@ class UniteRaceTest : public ::testing::Test {
     return {{"/d", "dir"}, {"/d/both", "file same"}, {path, "file same"}};
   }
 
- private:
+  // Runs the due jobs, but not for so long that a directory tombstone goes.
+  static void WorkBriefly(ConflictSide* side) {
+    for (int second = 0; second < 3; ++second) {
+      EXPECT_TRUE(side->vfs.Await(side->vfs->RunWorkNow()).ok());
+      side->vfs.Advance(1'000'000);
+    }
+  }
+
   ConflictFork fork_;
 };
 
@@ -72,6 +76,22 @@ TEST_F(UniteRaceTest, LinkedFileKeepsBothNames) {
 
 TEST_F(UniteRaceTest, ChmodLeavesNoSecondDirectory) {
   EXPECT_EQ(Race([](ConflictSide& side) { return side.Chmod("/d", 0700); }), With("/d/temporary"));
+}
+
+// A local-first mount decides on the name in its journal, whose keys are merged one by one.
+TEST_F(UniteRaceTest, JobThatArrivesBeforeTheLosersNewNameWaitsForIt) {
+  const std::unique_ptr<ConflictSide> local = fork_.Merge();
+  const testing::Contents base = local->vfs.store().memory().Contents();
+  ASSERT_EQ(local->vfs.Walk("/d"), fork_.a.vfs.Walk("/d"));
+  const testing::Contents journal = local->vfs.store().memory().Contents();
+  const Bytes loser = keys::DirectoryPk(fork_.b.vfs.Walk("/d"));
+  const std::function<bool(ByteView)> is_late = [&](ByteView pk) { return pk == loser; };
+  ConflictSide early(5, testing::MergeContents(base, base, journal, std::not_fn(is_late)));
+  WorkBriefly(&early);
+  ConflictSide all(6, testing::MergeContents(base, early.Contents(), journal, is_late, false));
+  ResolveAll(&all);
+  ExpectWhole(&all);
+  EXPECT_EQ(all.WholeTree(), With("/d/temporary"));
 }
 
 }  // namespace

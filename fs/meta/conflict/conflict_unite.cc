@@ -6,6 +6,24 @@
 #include "fs/meta/model/look_again.h"
 
 namespace kvfs::fs {
+namespace {
+
+// Returns true if a directory without a record was removed, and false if its key may yet be merged.
+Task<bool> IsRemoved(client::Client* client, Ino directory) {
+  const Bytes pk = keys::DirectoryPk(directory);
+  const auto grave = co_await client->Get({pk, keys::Grave()});
+  if (grave.ok() && grave->has_value()) {
+    co_return true;
+  }
+  const auto is_whole = co_await client->IsWhole(pk);
+  if (!is_whole.ok() || !*is_whole) {
+    co_return false;
+  }
+  const auto self = co_await client->Get({pk, keys::Self()});
+  co_return self.ok() && !self->has_value();
+}
+
+}  // namespace
 
 // By ordinary renames, then rmdir: after a crash the one is emptier and the other fuller, both have
 // names, and the line of the work index has it go on.
@@ -16,13 +34,26 @@ Task<Errno> ConflictResolver::Unite(Ino from, Ino to, int depth) {
   if (depth > kDeepest || from == to) {
     co_return 0;
   }
+  const auto go_on_later = [&]() -> Task<Errno> {
+    ChangeSet changes;
+    PutUniteWork(from, to, kLookAgainMillis[0], &changes);
+    co_return co_await changes.Commit(client_);
+  };
   const InodeRef to_ref{.ino = to, .home = to};
   auto target = co_await LoadInode(client_, to_ref);
   auto source = co_await LoadInode(client_, {.ino = from, .home = from});
   for (const auto* side : {&target, &source}) {
-    if (!side->ok()) {
-      co_return side->error() == Errno(ENOENT) ? Errno() : side->error();
+    if (side->ok()) {
+      continue;
     }
+    if (side->error() != Errno(ENOENT)) {
+      co_return side->error();
+    }
+    const bool is_removed = co_await IsRemoved(client_, side == &target ? to : from);
+    if (is_removed) {
+      co_return 0;
+    }
+    co_return co_await go_on_later();
   }
   ItemPages pages(client_, pk, keys::DentryPrefix(), keys::DentryEnd(), kPageItems);
   while (pages.HasMore()) {
@@ -40,18 +71,14 @@ Task<Errno> ConflictResolver::Unite(Ino from, Ino to, int depth) {
   const pb::Link place = source->record.sole_link();
   const InodeRef parent{.ino = place.parent(), .home = place.parent()};
   auto named = co_await names_.Lookup(parent, place.name());
-  if (named.ok() && named->ref.ino == from) {
-    auto removed = co_await names_.RemoveDirectory(parent, place.name());
-    if (!removed.ok() && removed.error() == Errno(ENOTEMPTY)) {  // somebody still writes into it
-      ChangeSet changes;
-      PutUniteWork(from, to, kLookAgainMillis[0], &changes);
-      co_return co_await changes.Commit(client_);
-    }
-    if (!removed.ok() && removed.error() != Errno(ENOENT)) {
-      co_return removed.error();
-    }
+  if (!named.ok() || named->ref.ino != from) {  // the record's new name has yet to be merged
+    co_return co_await go_on_later();
   }
-  co_return 0;
+  auto removed = co_await names_.RemoveDirectory(parent, place.name());
+  if (!removed.ok() && (removed.error() == Errno(ENOTEMPTY) || removed.error() == Errno(ENOENT))) {
+    co_return co_await go_on_later();  // somebody still writes into it, or has moved it
+  }
+  co_return removed.ok() ? Errno() : removed.error();
 }
 
 void ConflictResolver::PutUniteWork(Ino from, Ino to, int64_t after_millis, ChangeSet* changes) {
