@@ -177,6 +177,12 @@ class Reference:
             harmless = Cached.NOTHING  # the kernel decides by the owner that it has cached
         self._resolve(who, path, harmless)
 
+    def _resolve_if_missing(self, who: Who, path: str, *others: str) -> None:
+        """The kernel refuses by itself to take a cached name out of, or into, a closed directory."""
+        modes = [stat.S_IMODE(self._parent(who, name).st_mode) for name in (path, *others)]
+        if not self.find(who, path) and set(modes) != {0o777}:
+            self._resolve(who, path)
+
     def _resolve_to_create(self, who: Who, path: str) -> None:
         # The kernel answers EEXIST by itself for a name that it believes to exist.
         self._resolve_to_change(who, path,
@@ -237,6 +243,7 @@ class Reference:
 
     def remove(self, who: Who, call: str, path: str) -> None:
         self._resolve_to_change(who, path, ~Cached.MISSING)
+        self._resolve_if_missing(who, path)
         key, status = self._key(who, path), self.find(who, path)
         if self._succeeds(who, call, path):
             self._name_removed(who, key, status)
@@ -259,6 +266,7 @@ class Reference:
         # A directory that moves must be writable, and the kernel checks that.
         self._resolve_to_change(who, source, Cached.OTHER)
         self._resolve_to_change(who, target, Cached.ANYTHING)
+        self._resolve_if_missing(who, source, target)
         source_key, target_key = self._key(who, source), self._key(who, target)
         moved, replaced = self.find(who, source), self.find(who, target)
         if not self._succeeds(who, "rename", source, target):
