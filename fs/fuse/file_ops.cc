@@ -94,7 +94,8 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
       co_return;
     }
   }
-  FsResult<OpenReply> reply = co_await server->vfs().Open(ino, VfsFlags(file.flags), attempt);
+  FsResult<OpenReply> reply =
+      co_await server->vfs().Open(ino, VfsFlags(file.flags), attempt, request.who());
   if (reply.ok()) {
     file.fh = reply->handle;
     file.keep_cache = reply->keep_cache;

@@ -1,10 +1,13 @@
 #include "fs/fuse/notifier.h"
 
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <linux/openat2.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <chrono>
 #include <climits>
@@ -72,16 +75,19 @@ void Notifier::ForgetPages(Ino ino, std::function<void()> done) {
   Post(ino, drop_pages, std::move(done));
 }
 
-void Notifier::GrowFile(Ino ino, uint64_t size, char last_byte, std::function<void()> done) {
-  // No notification sets the size, but storing a byte in the page cache extends the file to it.
-  const auto store = [this, ino, size, last_byte] {
-    char byte = last_byte;
-    fuse_bufvec bytes{};
-    bytes.count = 1;
-    bytes.buf[0].size = 1;
-    bytes.buf[0].mem = &byte;
-    (void)fuse_lowlevel_notify_store(session_, ino, static_cast<off_t>(size - 1), &bytes,
-                                     FUSE_BUF_NO_SPLICE);
+// No notification sets the size, but one that stores bytes in the page cache first extends the file
+// to them. The byte must not arrive: it could land in a page that a write is about to send. So its
+// address is null, and the kernel fails with EFAULT once it has raised the size.
+void Notifier::GrowFile(Ino ino, uint64_t size, std::function<void()> done) {
+  const auto store = [this, ino, size] {
+    fuse_notify_store_out range{.nodeid = ino, .offset = size - 1, .size = 1, .padding = 0};
+    fuse_out_header header{.len = sizeof(fuse_out_header) + sizeof(range) + 1,
+                           .error = FUSE_NOTIFY_STORE,
+                           .unique = 0};
+    const std::array<iovec, 3> message{
+        {{&header, sizeof(header)}, {&range, sizeof(range)}, {nullptr, 1}}};
+    [[maybe_unused]] const ssize_t written =
+        writev(fuse_session_fd(session_), message.data(), message.size());
   };
   Post(ino, store, std::move(done));
 }

@@ -32,7 +32,7 @@ class Notifier final : public KernelCache {
   void ForgetName(Ino directory, Bytes name) override;
   void ForgetAttributes(Ino ino) override;
   void ForgetPages(Ino ino, std::function<void()> done) override;
-  void GrowFile(Ino ino, uint64_t size, char last_byte, std::function<void()> done) override;
+  void GrowFile(Ino ino, uint64_t size, std::function<void()> done) override;
   void ResolvePath(std::string path, std::function<void()> done) override;
 
  private:

@@ -25,7 +25,7 @@ class NotedKernel final : public KernelCache {
       scheduler_->Post(env::Priority::kForeground, std::move(done));
     }
   }
-  void GrowFile(Ino ino, uint64_t size, char, std::function<void()> done) override {
+  void GrowFile(Ino ino, uint64_t size, std::function<void()> done) override {
     sizes[ino] = size;
     scheduler_->Post(env::Priority::kForeground, std::move(done));
   }

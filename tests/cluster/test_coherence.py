@@ -143,6 +143,26 @@ class Appends(TwoMounts):
                 counts[writer] += 1
             self.assertEqual(counts, dict.fromkeys(range(4), len(sizes)))
 
+    def test_notice_of_a_longer_file_leaves_a_write_in_progress_alone(self):
+        """The write waits in the page cache, where the other mount's version of the file ends."""
+        paths = self.make("log")
+        daemon, lines = self.one.pid(), [b"1" * 500_000 + b"\n", b"2" * 50_000 + b"\n"]
+        flags = os.O_WRONLY | os.O_APPEND
+        with opened(paths[0], flags) as one, opened(paths[1], flags) as two:
+            for _ in range(60):
+                os.kill(daemon, signal.SIGSTOP)
+                try:
+                    os.write(two, lines[1])
+                    os.fsync(two)
+                    writer = threading.Thread(target=os.write, args=(one, lines[0]))
+                    writer.start()
+                finally:
+                    os.kill(daemon, signal.SIGCONT)
+                writer.join()
+                os.fsync(one)
+        found = collections.Counter(get(paths[1]).splitlines(keepends=True))
+        self.assertTrue(found == dict.fromkeys(lines, 60), [(len(line), n) for line, n in found.items()])
+
     def test_large_direct_append_keeps_its_order(self):
         """The kernel sends the parts of such a write in parallel."""
         paths = self.make("log")

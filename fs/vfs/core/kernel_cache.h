@@ -22,7 +22,7 @@ class KernelCache {
   virtual void ForgetPages(Ino ino, std::function<void()> done) = 0;
   // Raises the kernel's cached size of the file to `size` (> 0), which mmap, sendfile and
   // copy_file_range use even when the attributes are invalid. Calls `done` as ForgetPages does.
-  virtual void GrowFile(Ino ino, uint64_t size, char last_byte, std::function<void()> done) = 0;
+  virtual void GrowFile(Ino ino, uint64_t size, std::function<void()> done) = 0;
   // Makes the kernel resolve a directory's path ("/a/b", from the root of the mount), which moves
   // the directory there in its cache. Calls `done` as ForgetPages does.
   virtual void ResolvePath(std::string path, std::function<void()> done) = 0;

@@ -139,7 +139,8 @@ class Vfs {
                                                  Credentials who,
                                                  PathAttempt attempt = PathAttempt::kFirst) = 0;
   virtual Task<FsResult<OpenReply>> Open(Ino ino, int flags,
-                                         PathAttempt attempt = PathAttempt::kFirst) = 0;
+                                         PathAttempt attempt = PathAttempt::kFirst,
+                                         Credentials who = {}) = 0;
   virtual Task<FsResult<ReadPieces>> Read(Ino ino, uint64_t handle, uint64_t offset,
                                           uint64_t size) = 0;
   // Bytes taken: all of them, or an error.

@@ -21,7 +21,8 @@ Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t
     if (created.ok() || created.error() != Errno(EEXIST) || (flags & O_EXCL) != 0) {
       co_return created;
     }
-    const OpenIntent intent{.flags = flags, .attempt = path_attempt, .unchecked = who};
+    const OpenIntent intent{
+        .flags = flags, .attempt = path_attempt, .is_unchecked = true, .who = who};
     auto opened = co_await TryOpenExisting(*dir, name, intent);
     if (opened.ok() || opened.error() != Errno(ENOENT)) {
       co_return opened;
@@ -92,12 +93,12 @@ Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, O
   co_return CreateReply{.attr = told->attr, .open = *open};
 }
 
-Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt) {
+Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt, Credentials who) {
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();
   }
-  const OpenIntent intent{.flags = flags, .attempt = attempt, .is_by_inode = true};
+  const OpenIntent intent{.flags = flags, .attempt = attempt, .is_by_inode = true, .who = who};
   auto open = co_await OpenRef(*ref, intent);
   if (!open.ok() && open.error() == Errno(ENOENT)) {
     co_return Errno(ESTALE);  // the kernel looks its name up again

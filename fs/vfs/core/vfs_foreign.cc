@@ -4,7 +4,6 @@
 
 #include "fs/vfs/core/foreign_changes.h"
 #include "fs/vfs/core/vfs_impl.h"
-#include "fs/vfs/file/content_reader.h"
 #include "kvcore/env/completion.h"
 
 namespace kvfs::fs {
@@ -141,32 +140,28 @@ Task<void> VfsImpl::Announce(InodeRef ref, Attr current, bool has_old_pages) {
   if ((!has_old_pages && !staleness.may_be_shorter) || current.size == 0 || !HasKernel()) {
     co_return;
   }
-  const Bytes last_byte = co_await ByteAt(ref, current.size - 1);
-  if (last_byte.empty()) {
-    co_return;  // truncated meanwhile, or unreadable, which a read will report
-  }
   const env::Completion<bool> grown(env_.scheduler);
   if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
-    kernel_->GrowFile(ref.ino, current.size, last_byte[0], [grown] { grown.Set(true); });
+    kernel_->GrowFile(ref.ino, current.size, [grown] { grown.Set(true); });
   } else {
     grown.Set(false);
   }
   (void)co_await grown.Get();
-  const Bytes byte_now = co_await ByteAt(ref, current.size - 1);
-  if (byte_now != last_byte) {
-    co_await DropPages(ref.ino);  // a write or truncation has overtaken the stored byte
+  if (files_->SizeOf(ref.ino) < current.size) {
+    co_await DropPages(ref.ino);  // a truncation has overtaken the new size
   }
-}
-
-Task<Bytes> VfsImpl::ByteAt(InodeRef ref, uint64_t offset) {
-  const auto pieces = co_await files_->Read(ref, offset, 1);
-  co_return pieces.ok() ? JoinPieces(*pieces) : Bytes();
 }
 
 Task<Errno> VfsImpl::Revalidate(InodeRef ref) {
   const auto refreshed = co_await files_->Refresh(ref);
   if (!refreshed.ok()) {
     co_return refreshed.error();
+  }
+  if (!*refreshed) {  // the kernel has a size even of a file that was only created here
+    const Errno loaded = co_await files_->LoadNow(ref);
+    if (!loaded.ok() && loaded != Errno(ESTALE)) {
+      co_return loaded;
+    }
   }
   co_await UpdateKernel(ref);
   co_return Errno();

@@ -63,7 +63,8 @@ class VfsImpl final : public Vfs {
 
   Task<FsResult<CreateReply>> CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
                                          Credentials who, PathAttempt attempt) override;
-  Task<FsResult<OpenReply>> Open(Ino ino, int flags, PathAttempt attempt) override;
+  Task<FsResult<OpenReply>> Open(Ino ino, int flags, PathAttempt attempt,
+                                 Credentials who) override;
   Task<FsResult<ReadPieces>> Read(Ino ino, uint64_t handle, uint64_t offset,
                                   uint64_t size) override;
   Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data,
@@ -134,8 +135,9 @@ class VfsImpl final : public Vfs {
     int flags = 0;
     Freshness freshness = Freshness::kNow;
     PathAttempt attempt = PathAttempt::kFirst;
-    bool is_by_inode = false;              // the kernel has resolved the name, not this call
-    std::optional<Credentials> unchecked;  // the caller, if the kernel has not checked permissions
+    bool is_by_inode = false;   // the kernel has resolved the name, not this call
+    bool is_unchecked = false;  // the kernel has not checked permissions
+    Credentials who;
   };
   // Opens by place; ENOENT if the inode is gone.
   Task<FsResult<OpenReply>> OpenRef(InodeRef ref, OpenIntent intent);
@@ -174,8 +176,6 @@ class VfsImpl final : public Vfs {
   // Brings the kernel's pages and attributes of a file up to what this mount knows of it.
   Task<void> UpdateKernel(InodeRef ref);
   Task<void> Announce(InodeRef ref, Attr current, bool has_old_pages);
-  // Returns no byte beyond the end of the file or on an error.
-  Task<Bytes> ByteAt(InodeRef ref, uint64_t offset);
   Task<void> DropPages(Ino ino);
   bool HasKernel();
   // What is read from now on, here and by way of the kernel's pages, is no older than this call.

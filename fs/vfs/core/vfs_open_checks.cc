@@ -62,8 +62,8 @@ Task<Errno> VfsImpl::CheckOpened(InodeRef ref, OpenIntent intent) {
   if (!options_.is_shared) {
     co_return Errno();
   }
-  if (intent.unchecked &&
-      !IsCertainlyAllowed(record, *intent.unchecked, intent.flags, intent.attempt)) {
+  const bool is_allowed = IsCertainlyAllowed(record, intent.who, intent.flags, intent.attempt);
+  if (intent.is_unchecked && !is_allowed) {
     co_return intent.attempt == PathAttempt::kRepeated ? EACCES : ESTALE;
   }
   const bool may_be_outdated = intent.is_by_inode && intent.attempt == PathAttempt::kFirst;
@@ -82,8 +82,12 @@ Task<Errno> VfsImpl::CheckOpened(InodeRef ref, OpenIntent intent) {
   }
   Attr attr = AttrOf(record);
   files_->Overlay(&attr, 0);
-  const bool has_other_access = kernel_attributes_.TakeOtherAccess(attr);
-  co_return (may_be_outdated && has_other_access) ? Errno(ESTALE) : Errno();
+  if (!kernel_attributes_.TakeOtherAccess(attr)) {
+    co_return Errno();
+  }
+  // A retry that the kernel has refused makes the thread's next open look like a retry too, so the
+  // kernel's check cannot be trusted here either.
+  co_return may_be_outdated ? Errno(ESTALE) : Errno(is_allowed ? 0 : EACCES);
 }
 
 Task<Errno> VfsImpl::CheckCachedNames(const LoadedInode* file, PathAttempt attempt) {

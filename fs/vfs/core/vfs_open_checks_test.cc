@@ -45,7 +45,7 @@ TEST_F(OpenChecksTest, OwnWritesDoNotMakeTheMountRaiseTheSize) {
   ASSERT_TRUE(mounts_.Write(1, ino_, writer, 0, Bytes(300'000, 'x')));
   ASSERT_TRUE(mounts_.Flush(1, ino_, writer));
   EXPECT_EQ(Open(), 0);
-  EXPECT_TRUE(mounts_[1].kernel.sizes.empty()) << "that reads the last byte from a node";
+  EXPECT_TRUE(mounts_[1].kernel.sizes.empty());
 }
 
 TEST_F(OpenChecksTest, KernelGetsTheNewSizeBeforeOpenReturns) {
@@ -111,6 +111,30 @@ TEST_F(OpenChecksTest, ModeThatTheKernelMayHaveDiscardedIsCheckedAgainOnce) {
   chmod.mode = 0640;
   ASSERT_TRUE(mounts_.Await(mounts_[1]->SetAttr(ino_, chmod, mounts_.who)).ok());
   EXPECT_EQ(Open(), 0) << "the mount's own chmod needs no second attempt";
+}
+
+TEST_F(OpenChecksTest, RetryNoticesARevokedPermission) {
+  SetAttrRequest chmod;
+  chmod.set_mode = true;
+  for (const auto& [mode, error] : {std::pair(0666, 0), std::pair(0600, EACCES)}) {
+    chmod.mode = mode;
+    ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, chmod, mounts_.who)).ok());
+    const Credentials other{.uid = 2000, .gid = mounts_.who.gid + 1};
+    const auto opened =
+        mounts_.Await(mounts_[1]->Open(ino_, O_RDONLY, PathAttempt::kRepeated, other));
+    EXPECT_EQ(opened.ok() ? 0 : opened.error().value(), error) << mode;
+  }
+}
+
+TEST_F(OpenChecksTest, LockGivesTheKernelTheSizeOfAFileThatWasOnlyCreatedHere) {
+  const auto made =
+      mounts_.Await(mounts_[1]->CreateFile(kRootIno, "new", 0666, O_RDWR, mounts_.who));
+  const Ino ino = made->attr.ino;
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->Lookup(kRootIno, "new")).ok());
+  const uint64_t writer = mounts_.Open(0, ino);
+  ASSERT_TRUE(mounts_.Write(0, ino, writer, 0, "written") && mounts_.Flush(0, ino, writer));
+  ASSERT_TRUE(mounts_.Await(mounts_[1]->SetLock(ino, made->open.handle, {}, nullptr)).ok());
+  EXPECT_EQ(mounts_[1].kernel.sizes[ino], 7u);
 }
 
 TEST_F(OpenChecksTest, CreateDoesNotOpenAnotherUsersFile) {
