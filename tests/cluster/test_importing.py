@@ -75,13 +75,21 @@ class Importing(test_joining.Household):
         return sorted({*contents(self.source(1)), *contents(self.source(2))})
 
     def assert_merged(self, expected):
-        for tree in (self.path(1, "t"), self.path(2, "t")):
-            try:
-                wait_for("one tree", lambda tree=tree: contents(tree) == expected, 90)
-            finally:
-                self.assertEqual(contents(tree), expected)
-        conflicts = self.conflicts(1)
-        self.assertEqual([conflict["versions"][0]["path"] for conflict in conflicts], ["/t/d1/below/f1"])
+        """The tree can look complete while directories are still being merged, so all is polled at once."""
+        wanted = [["t"], ["t"], ["/t/d1/below/f1"], expected, expected]
+        found, conflicts = [], []
+
+        def is_merged():
+            conflicts[:] = self.conflicts(1)
+            found[:] = [os.listdir(self.path(1)), os.listdir(self.path(2)),
+                        [conflict["versions"][0]["path"] for conflict in conflicts],
+                        contents(self.path(1, "t")), contents(self.path(2, "t"))]
+            return found == wanted
+
+        try:
+            wait_for("one tree", is_merged, 120)
+        finally:
+            self.assertEqual(found, wanted)
         self.assertEqual({version["machine"] for version in conflicts[0]["versions"]}, {"desktop", "laptop"})
 
 
