@@ -162,6 +162,15 @@ Task<FsResult<bool>> ConflictResolver::UniteEntry(Ino from, Ino to, const client
       unite_with = is_directory ? other->ino() : 0;
     }
   }
+  if (unite_with != 0) {
+    // Once the directory has moved, the job of `from` no longer finds it if a later step fails.
+    ChangeSet changes;
+    PutUniteWork(dentry->ino(), unite_with, kLookAgainMillis[0], &changes);
+    const Errno queued = co_await changes.Commit(client_);
+    if (!queued.ok()) {
+      co_return queued;
+    }
+  }
   auto moved = co_await names_.Rename(from_ref, name, to_ref, new_name, RenameMode::kNoReplace);
   if (!moved.ok()) {
     if (moved.error() == Errno(ENOENT)) {
