@@ -3,7 +3,7 @@ set(CMAKE_UNITY_BUILD OFF) # each file of rows has its own sizes, under the same
 # fs_bench DIR: a benchmark of any directory.
 find_package(SQLite3 REQUIRED)
 add_executable(fs_bench fs_bench.cc mixed_load.cc parallel_rows.cc posix_util.cc program_rows.cc
-                        small_file_rows.cc stream_rows.cc workload.cc)
+                        server_rows.cc small_file_rows.cc stream_rows.cc workload.cc)
 target_link_libraries(fs_bench PRIVATE kvfs_flags CLI11::CLI11 nlohmann_json::nlohmann_json
                                        SQLite::SQLite3)
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """cluster_bench.py [--runs N] [--rows a,b] [--scale F] [--json FILE] [--work DIR] [--peers a,b]
+                 [--variants nocto,listen]
 
 A kvfs cluster of three nodes that keep three replicas, beside GlusterFS (three bricks, replica 3)
 and MooseFS (three chunk servers, goal 3), each whole on this machine and mounted here. They
@@ -31,9 +32,10 @@ NODES = (1, 2, 3)
 class KvfsCluster:
     name = "kvfs"
     programs = ()
+    options = ""
 
     def __init__(self, work):
-        self.work, self.mount = work / "kvfs.nodes", work / "kvfs"
+        self.work, self.mount = work / f"{self.name}.nodes", work / self.name
         self.mount.mkdir()
         self.nodes = []
 
@@ -48,7 +50,8 @@ class KvfsCluster:
                 [BINARIES / "kvfsd", "--node-id", str(node), "--members", members, "--cluster", "bench",
                  "--data", self.work / f"node{node}", *self.more_options(node)], stdout=log, stderr=log))
             log.close()
-        self.command = f"{BINARIES}/kvfs mount --peers {peers} --cluster bench {self.mount}"
+        self.command = (f"{BINARIES}/kvfs mount --peers {peers} --cluster bench "
+                        f"--data {self.work}/client {self.options} {self.mount}")
         run("sh", "-c", self.command)
 
     def more_options(self, node):
@@ -66,6 +69,37 @@ class KvfsCluster:
             node.wait(60)
         self.nodes = []
         shutil.rmtree(self.work, ignore_errors=True)
+
+
+class KvfsNocto(KvfsCluster):
+    name = "nocto"
+    options = "-o nocto"
+
+
+class KvfsListen(KvfsCluster):
+    """Three mounts that are the nodes. The first is measured."""
+
+    name = "listen"
+
+    def up(self):
+        first, *others = free_ports(len(NODES))
+        mount = f"{BINARIES}/kvfs mount --cluster bench"
+        self.work.mkdir()
+        self.command = f"{mount} --listen 127.0.0.1:{first} --data {self.work}/data {self.mount}"
+        run("sh", "-c", self.command, stdout=subprocess.DEVNULL)
+        for port in others:
+            (self.work / f"mount{port}").mkdir()
+            run("sh", "-c", f"{mount} --listen 127.0.0.1:{port} --join 127.0.0.1:{first} "
+                f"--data {self.work}/data{port} {self.work}/mount{port}", stdout=subprocess.DEVNULL)
+        wait_until(lambda: os.getxattr(self.mount, "user.kvfs.replicas") == b"3", "three replicas", 90)
+        run(BINARIES / "kvfs-admin", "--peers", f"127.0.0.1:{first}", "--cluster", "bench",
+            "wait-converged", stdout=subprocess.DEVNULL)
+
+    def down(self):
+        for mount in (self.mount, *self.work.glob("mount*")):
+            if is_mounted(mount):
+                run(BINARIES / "kvfs", "umount", mount, stdout=subprocess.DEVNULL)
+        super().down()
 
 
 class Gluster:
@@ -205,6 +239,7 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     add_options(parser, "cluster_bench", runs=3)
     parser.add_argument("--peers", default="GlusterFS,MooseFS", help="only these")
+    parser.add_argument("--variants", default="", help="further kinds of kvfs mount")
     arguments = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("cluster_bench needs root: it mounts, and drops the page cache")
@@ -215,7 +250,9 @@ def main():
         for program in system.programs:
             if shutil.which(program) is None:
                 sys.exit(f"no {program}: install {system.name}'s packages")
-    compare(arguments, lambda work: [system(work) for system in (KvfsCluster, *peers)])
+    variants = [kind for kind in (KvfsNocto, KvfsListen) if kind.name in arguments.variants.split(",")]
+    compare(arguments, lambda work: [system(work) for system in (KvfsCluster, *variants, *peers)],
+            len(variants), with_memory=True)
     print(flush=True)
     run(BINARIES / "quorum_floor", arguments.work.parent)
 

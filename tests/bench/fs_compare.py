@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""fs_compare.py [--runs N] [--rows a,b] [--scale F] [--json FILE] [--work DIR]
+"""fs_compare.py [--runs N] [--rows a,b] [--scale F] [--json FILE] [--work DIR] [--xattr]
 
 kvfs beside the price of FUSE alone: libfuse's passthrough_ll, once with its defaults
 (pt_ll), once with write-back and long time-outs (pt_ll_wb), on one disk and in one
@@ -73,19 +73,22 @@ def build_passthrough(work):
         work / "passthrough_ll", *flags.split(), "-ldl")
 
 
-def make_systems(work):
+def make_systems(work, options=()):
     build_passthrough(work)
-    return [Kvfs(work), Passthrough("pt_ll", work, []), Passthrough("pt_ll_wb", work, [WRITE_BACK])]
+    return [Kvfs(work), Passthrough("pt_ll", work, [*options]),
+            Passthrough("pt_ll_wb", work, [WRITE_BACK, *options])]
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     add_options(parser, "fs_compare", runs=5)
+    parser.add_argument("--xattr", action="store_true",
+                        help="passthrough serves extended attributes, as kvfs does")
     arguments = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("fs_compare needs root: it mounts and drops the page cache")
-    compare(arguments, make_systems)
+    compare(arguments, lambda work: make_systems(work, ["xattr"] if arguments.xattr else []))
 
 
 if __name__ == "__main__":

@@ -159,6 +159,12 @@ std::vector<Row> ProgramRows() {
        ListLong},
       {"untar", "untar 5,000 files", "s", false, PrepareUntar, Untar},
       {"grep", "`grep -r`, cold", "s", true, tree, Grep},
+      {"grep_warm", "`grep -r` again", "s", false,
+       [](Workload& w) {
+         w.NeedTree();
+         Grep(w);
+       },
+       Grep},
       {"du", "`du`, cold", "s", true, tree, DiskUsage},
       {"rm_rf", "`rm -rf`", "s", false, tree, Remove},
       {"git_clone", "git clone", "s", false, [](Workload& w) { w.NeedRepository(); }, Clone},

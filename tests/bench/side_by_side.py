@@ -4,6 +4,7 @@ A system has a `name`, the directory `mount`, `up()`, `down()`, and `again()`: t
 that has its client forget what it has in memory."""
 
 import json
+import os
 import pathlib
 import shutil
 import statistics
@@ -14,7 +15,7 @@ import time
 from table import figure, ratio
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BINARIES = ROOT / "build/release/bin"
+BINARIES = pathlib.Path(os.environ.get("KVFS_BIN", ROOT / "build/release/bin"))
 
 
 def run(*command, **more):
@@ -43,24 +44,30 @@ def add_options(parser, name, runs):
                         help="everything lies here; removed at the end")
 
 
-def fs_bench(system, arguments, under=(), quiet=False):
+def fs_bench(system, arguments, under=(), quiet=False, with_memory=False):
     """The rows of one run, for which the system is brought up. `under`: a command that runs it."""
     try:
         system.up()  # only then does a cluster know how it is mounted again
         command = [*under, BINARIES / "fs_bench", system.mount, "--json", "--label", system.name,
                    "--scale", arguments.scale, "--scratch", arguments.work, "--before-cold",
-                   f"{system.again()} && sync && echo 3 > /proc/sys/vm/drop_caches"]
+                   f"{system.again()} && sync && echo 3 > /proc/sys/vm/drop_caches",
+                   "--pids", f"pgrep -f ' {system.mount}[)]?$' || true"]
         if arguments.rows:
             command += ["--rows", arguments.rows]
         out = run(*command, stdout=subprocess.PIPE, text=True,
                   stderr=subprocess.DEVNULL if quiet else None).stdout
     finally:
         system.down()
-    return json.loads(out)["rows"]
+    result = json.loads(out)
+    if with_memory:
+        result["rows"]["memory"] = {"label": "peak memory of the mount", "unit": "MiB",
+                                    "median": result["peak_memory_mib"]}
+    return result["rows"]
 
 
-def compare(arguments, make_systems):
-    """Prints the table. `make_systems(work)`: kvfs first, then its peers."""
+def compare(arguments, make_systems, variants=0, with_memory=False):
+    """Prints the table. `make_systems(work)`: kvfs first, then `variants` other kinds of kvfs mount,
+    which the ratio leaves out, then the peers."""
     work = arguments.work
     work.mkdir(parents=True)  # not one that is there: it is removed at the end
     values, rows, systems = {}, {}, []
@@ -68,7 +75,8 @@ def compare(arguments, make_systems):
         systems = make_systems(work)
         for number in range(arguments.runs):
             for system in systems:
-                for key, row in fs_bench(system, arguments, quiet=number > 0).items():
+                measured = fs_bench(system, arguments, quiet=number > 0, with_memory=with_memory)
+                for key, row in measured.items():
                     rows[key] = row
                     values.setdefault(key, {}).setdefault(system.name, []).append(row["median"])
     finally:
@@ -78,7 +86,7 @@ def compare(arguments, make_systems):
           + " | ratio to the better |\n|---" + "|---" * (len(systems) + 1) + "|")
     for key, row in rows.items():
         kvfs, *peers = [statistics.median(values[key][system.name]) for system in systems]
-        worst = min(ratio(row["unit"], kvfs, peer) for peer in peers)
+        worst = min(ratio(row["unit"], kvfs, peer) for peer in peers[variants:])
         print(f"| {row['label']}, {row['unit']} | {figure(kvfs)} | "
               + " | ".join(map(figure, peers)) + f" | {worst:.2f} |")
     if arguments.json:

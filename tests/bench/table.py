@@ -17,7 +17,7 @@ def figure(value):
 
 def ratio(unit, one, other):
     """How much better `one` is than `other`."""
-    return other / one if unit in ("s", "ms") else one / other
+    return other / one if unit in ("s", "ms", "MiB") else one / other
 
 
 def main(paths):

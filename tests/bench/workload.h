@@ -83,5 +83,6 @@ std::vector<Row> SmallFileRows();
 std::vector<Row> StreamRows();
 std::vector<Row> ProgramRows();
 std::vector<Row> ParallelRows();
+std::vector<Row> ServerRows();
 
 }  // namespace kvfs::bench
