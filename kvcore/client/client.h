@@ -45,6 +45,10 @@ class Client {
   // Items of pk with ck in [begin, end) in order; an empty `end` means "to the last". At most
   // `limit` of them (1..10,000).
   virtual Task<Result<ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) = 0;
+  // As Scan, but only as fresh as GetRecent.
+  virtual Task<Result<ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) = 0;
+  // Returns a cached copy of any age, if there is one. It is a hint for prefetching.
+  virtual std::optional<Item> Peek(const ItemKey& key) = 0;
 
   // Bytes [offset, offset + size) of a chunk, cut at its end. kNotFound if nobody has it.
   virtual Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) = 0;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
 #include <string>
 #include <utility>
 
@@ -10,7 +9,6 @@
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/versioning/merge.h"
 
 namespace kvfs::client {
 
@@ -22,7 +20,6 @@ namespace pb = replication::pb;
 namespace {
 
 constexpr int64_t kAskMicros = 5'000'000;
-constexpr uint32_t kMaxScanItems = 10'000;
 
 uint64_t NonZero(env::Random* random) {
   uint64_t number = 0;
@@ -30,19 +27,6 @@ uint64_t NonZero(env::Random* random) {
     number = random->Next();
   }
   return number;
-}
-
-// Nothing where users are to see no item.
-Result<std::optional<Item>> ItemOf(const pb::Entry& entry) {
-  KVFS_ASSIGN_OR_RETURN(versioning::VersionedValue value, versioning::Decode(entry.value()));
-  std::optional<Item> item;
-  if (!IsAbsent(value)) {
-    item.emplace();
-    item->ck = entry.ck();
-    item->version = IdOf(value);
-    item->siblings = std::move(value.siblings);
-  }
-  return item;
 }
 
 ItemCacheOptions RecentOf(const ClusterClientOptions& options) {
@@ -120,6 +104,11 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
            .clock = parts_.clock,
            .scheduler = parts_.scheduler,
            .random = parts_.random}),
+      reader_({.keys = &keys_,
+               .committer = &committer_,
+               .cache = &recent_,
+               .watcher = &watcher_,
+               .clock = parts_.clock}),
       ids_({.realm = options.realm,
             .inode_block = options.inode_block,
             .inode_gap = options.inode_gap,
@@ -160,7 +149,7 @@ void ClusterClient::SetChangeListener(ChangeListener listener) {
   }
   watcher_.SetListener([this, listener = std::move(listener)](const std::vector<Change>& changes) {
     for (const Change& change : changes) {
-      change.pk.empty() ? recent_.Clear() : recent_.Drop(change.pk);
+      change.pk.empty() ? recent_.Clear() : recent_.Expire(change.pk);
     }
     listener(changes);
   });
@@ -243,7 +232,7 @@ Task<Result<replication::PkState>> ClusterClient::StateOf(Bytes pk) {
   pb::ReadRequest request;
   request.set_pk(std::move(pk));
   KVFS_CO_ASSIGN_OR_RETURN(const pb::ReadReply reply,
-                           co_await ReadPk(std::move(request), Deadline()));
+                           co_await reader_.Read(std::move(request), Deadline()));
   co_return replication::FromProto(reply.state());
 }
 
@@ -262,235 +251,29 @@ Task<bool> ClusterClient::IsInReach(Bytes pk) {
   co_return std::ranges::any_of(homes, is_heard);
 }
 
-Task<Result<pb::ReadReply>> ClusterClient::ReadPk(pb::ReadRequest request, int64_t deadline) {
-  watcher_.Used(request.pk());
-  co_await committer_.WaitForApply(request.pk());
-  const ItemCache::Ticket ticket = recent_.Begin(request.pk(), parts_.clock->MonotonicMicros());
-  AddIntentRange(&request);
-  while (true) {
-    pb::ReadRequest copy = request;
-    KVFS_CO_ASSIGN_OR_RETURN(pb::ReadReply reply, co_await keys_.Read(std::move(copy), deadline));
-    if (reply.pages_size() != request.ranges_size()) {
-      co_return Status::InvalidArgument("invalid reply from a peer: wrong number of ranges");
-    }
-    bool is_stale = false;
-    const pb::Page met = std::move(*reply.mutable_pages(reply.pages_size() - 1));
-    reply.mutable_pages()->RemoveLast();
-    if (met.entries_size() > 0) {
-      KVFS_CO_ASSIGN_OR_RETURN(is_stale,
-                               co_await committer_.ApplyCommitted(request.pk(), &met, deadline));
-    }
-    if (!is_stale) {
-      // What is strong is asked for each time; what is open here, or on one side only, is not for
-      // keeping.
-      recent_.SetKept(request.pk(), !reply.strong());
-      if (reply.degraded() || met.entries_size() > 0) {
-        recent_.Drop(request.pk());
-      } else {
-        recent_.Saw(request.pk(), ticket, replication::FromProto(reply.state()));
-      }
-      co_return reply;
-    }
-  }
-}
-
-Task<Result<std::vector<std::optional<Item>>>> ClusterClient::ReadAlong(Bytes pk,
-                                                                        std::vector<Bytes> cks,
-                                                                        int64_t deadline) {
-  pb::ReadRequest request;
-  request.set_pk(pk);
-  std::set<char> tags;  // keys of one tag share a range
-  for (const Bytes& ck : cks) {
-    KVFS_CO_RETURN_IF_ERROR(replication::CheckUserCk(ck));
-    request.add_cks(ck);
-    if (ck[0] != '\xff') {
-      tags.insert(ck[0]);
-    }
-  }
-  for (const char tag : tags) {
-    if (const uint32_t limit = recent_.ReadAlong(pk, tag); limit > 0) {
-      pb::Range* const range = request.add_ranges();
-      range->set_begin(Bytes(1, tag));
-      range->set_end(Bytes(1, static_cast<char>(tag + 1)));
-      range->set_limit(limit);
-    }
-  }
-  const ItemCache::Ticket ticket = recent_.Begin(pk, parts_.clock->MonotonicMicros());
-  pb::ReadRequest sent = request;
-  KVFS_CO_ASSIGN_OR_RETURN(const pb::ReadReply reply, co_await ReadPk(std::move(sent), deadline));
-
-  std::map<Bytes, std::optional<Item>> found;
-  for (const Bytes& ck : cks) {
-    found[ck];
-  }
-  const auto take = [&found](const pb::Entry& entry) {
-    auto item = ItemOf(entry);
-    if (item.ok()) {
-      found[entry.ck()] = std::move(*item);
-    }
-    return item.status();
-  };
-  for (const pb::Entry& entry : reply.entries()) {
-    KVFS_CO_RETURN_IF_ERROR(take(entry));
-  }
-  std::vector<ItemCache::Range> whole;
-  for (int i = 0; i < reply.pages_size(); ++i) {
-    for (const pb::Entry& entry : reply.pages(i).entries()) {
-      KVFS_CO_RETURN_IF_ERROR(take(entry));
-    }
-    if (reply.pages(i).more()) {
-      recent_.NoteMore(pk, request.ranges(i).begin()[0], request.ranges(i).limit());
-    } else {
-      whole.push_back({request.ranges(i).begin(), request.ranges(i).end()});
-    }
-  }
-  std::vector<std::optional<Item>> items;
-  items.reserve(cks.size());
-  for (const Bytes& ck : cks) {
-    items.push_back(found[ck]);
-  }
-  ItemCache::Found all(std::make_move_iterator(found.begin()),
-                       std::make_move_iterator(found.end()));
-  recent_.Read(pk, ticket, replication::FromProto(reply.state()), std::move(all), std::move(whole));
-  co_return items;
-}
-
-Task<Result<std::vector<std::optional<Item>>>> ClusterClient::GetRecent(std::vector<ItemKey> keys) {
-  const int64_t deadline = Deadline();
-  const int64_t now = parts_.clock->MonotonicMicros();
-  std::vector<std::optional<Item>> items(keys.size());
-  std::map<Bytes, std::vector<size_t>> by_pk;  // indices in keys of what has to be asked for
-  for (size_t i = 0; i < keys.size(); ++i) {
-    if (auto known = recent_.Find(keys[i].pk, keys[i].ck, now)) {
-      watcher_.Used(keys[i].pk);
-      items[i] = std::move(*known);
-    } else {
-      by_pk[keys[i].pk].push_back(i);
-    }
-  }
-  for (const auto& [pk, indices] : by_pk) {
-    KVFS_CO_RETURN_IF_ERROR(replication::CheckUserPk(pk));
-    std::vector<Bytes> cks;
-    for (const size_t i : indices) {
-      cks.push_back(keys[i].ck);
-    }
-    KVFS_CO_ASSIGN_OR_RETURN(auto read, co_await ReadAlong(pk, std::move(cks), deadline));
-    for (size_t i = 0; i < indices.size(); ++i) {
-      items[indices[i]] = std::move(read[i]);
-    }
-  }
-  co_return items;
-}
-
-Task<Result<std::vector<std::optional<Item>>>> ClusterClient::GetOfPk(Bytes pk,
-                                                                      std::vector<Bytes> cks,
-                                                                      int64_t deadline) {
-  KVFS_CO_RETURN_IF_ERROR(replication::CheckUserPk(pk));
-  pb::ReadRequest request;
-  request.set_pk(std::move(pk));
-  for (const Bytes& ck : cks) {
-    KVFS_CO_RETURN_IF_ERROR(replication::CheckUserCk(ck));
-    request.add_cks(ck);
-  }
-  const Bytes asked = request.pk();
-  const ItemCache::Ticket ticket = recent_.Begin(asked, parts_.clock->MonotonicMicros());
-  KVFS_CO_ASSIGN_OR_RETURN(const pb::ReadReply reply,
-                           co_await ReadPk(std::move(request), deadline));
-  std::map<ByteView, const pb::Entry*> entries;
-  for (const pb::Entry& entry : reply.entries()) {
-    entries[entry.ck()] = &entry;
-  }
-  std::vector<std::optional<Item>> items(cks.size());
-  ItemCache::Found kept;
-  for (size_t i = 0; i < cks.size(); ++i) {
-    const auto found = entries.find(cks[i]);
-    if (found != entries.end()) {
-      KVFS_CO_ASSIGN_OR_RETURN(items[i], ItemOf(*found->second));
-    }
-    if (found == entries.end() ||
-        found->second->value().size() <= options_.recent.max_value_bytes) {
-      kept.emplace_back(cks[i], items[i]);
-    }
-  }
-  recent_.Read(asked, ticket, replication::FromProto(reply.state()), std::move(kept), {});
-  co_return items;
-}
-
 Task<Result<std::optional<Item>>> ClusterClient::Get(ItemKey key) {
-  std::vector<Bytes> cks(1, key.ck);
-  auto items = co_await GetOfPk(std::move(key.pk), std::move(cks), Deadline());
-  if (!items.ok()) {
-    co_return items.status();
-  }
-  co_return std::move((*items)[0]);
+  std::vector<ItemKey> keys;
+  keys.push_back(std::move(key));
+  KVFS_CO_ASSIGN_OR_RETURN(auto items, co_await GetMany(std::move(keys)));
+  co_return std::move(items[0]);
 }
 
 Task<Result<std::vector<std::optional<Item>>>> ClusterClient::GetMany(std::vector<ItemKey> keys) {
-  const int64_t deadline = Deadline();
-  std::map<Bytes, std::vector<size_t>> by_pk;  // indices in keys
-  for (size_t i = 0; i < keys.size(); ++i) {
-    by_pk[keys[i].pk].push_back(i);
-  }
-  std::vector<Task<Result<std::vector<std::optional<Item>>>>> reads;
-  reads.reserve(by_pk.size());
-  for (const auto& [pk, indices] : by_pk) {
-    std::vector<Bytes> cks;
-    for (const size_t i : indices) {
-      cks.push_back(keys[i].ck);
-    }
-    reads.push_back(GetOfPk(pk, std::move(cks), deadline));
-  }
-  std::vector<std::optional<Item>> items(keys.size());
-  Status first;
-  auto pk = by_pk.begin();
-  for (auto& read : reads) {  // all of them: none may be left running
-    auto found = co_await read;
-    if (!found.ok()) {
-      first = first.ok() ? found.status() : first;
-    } else {
-      for (size_t i = 0; i < pk->second.size(); ++i) {
-        items[pk->second[i]] = std::move((*found)[i]);
-      }
-    }
-    ++pk;
-  }
-  if (!first.ok()) {
-    co_return first;
-  }
-  co_return items;
+  return reader_.Get(std::move(keys), ItemReader::Source::kReplicas, Deadline());
+}
+
+Task<Result<std::vector<std::optional<Item>>>> ClusterClient::GetRecent(std::vector<ItemKey> keys) {
+  return reader_.Get(std::move(keys), ItemReader::Source::kCacheOrReplicas, Deadline());
 }
 
 Task<Result<ScanPage>> ClusterClient::Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) {
-  KVFS_CO_RETURN_IF_ERROR(replication::CheckUserPk(pk));
-  limit = std::clamp(limit, 1u, kMaxScanItems);
-  const int64_t deadline = Deadline();
-  ScanPage page;
-  // Whole states are compared, so each page is of one moment; the next may be of a later one.
-  while (true) {
-    pb::ReadRequest request;
-    request.set_pk(pk);
-    pb::Range* const range = request.add_ranges();
-    range->set_begin(begin);
-    range->set_end(end);
-    range->set_limit(limit - static_cast<uint32_t>(page.items.size()));
-    KVFS_CO_ASSIGN_OR_RETURN(const pb::ReadReply reply,
-                             co_await ReadPk(std::move(request), deadline));
-    const pb::Page& part = reply.pages(0);
-    for (const pb::Entry& entry : part.entries()) {
-      KVFS_CO_ASSIGN_OR_RETURN(std::optional<Item> item, ItemOf(entry));
-      if (item.has_value() && item->ck[0] != kIntentTag) {
-        page.items.push_back(std::move(*item));
-      }
-    }
-    page.more = part.more();
-    if (!part.more() || page.items.size() >= limit || part.entries().empty()) {
-      co_return page;
-    }
-    if (!page.items.empty()) {
-      co_return page;  // the homes cut it short; what follows is of another moment
-    }
-    begin = part.entries(part.entries_size() - 1).ck() + '\0';
-  }
+  return reader_.Scan(std::move(pk), {std::move(begin), std::move(end)}, limit,
+                      ItemReader::Source::kReplicas, Deadline());
+}
+
+Task<Result<ScanPage>> ClusterClient::ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) {
+  return reader_.Scan(std::move(pk), {std::move(begin), std::move(end)}, limit,
+                      ItemReader::Source::kCacheOrReplicas, Deadline());
 }
 
 // ---- chunks ----------------------------------------------------------------

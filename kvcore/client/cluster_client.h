@@ -21,6 +21,7 @@
 #include "kvcore/client/id_allocator.h"
 #include "kvcore/client/inode_reserve.h"
 #include "kvcore/client/item_cache.h"
+#include "kvcore/client/item_reader.h"
 #include "kvcore/client/near_writes.h"
 #include "kvcore/client/op_tracker.h"
 #include "kvcore/client/single_key_client.h"
@@ -102,6 +103,8 @@ class ClusterClient final : public Client {
   Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override;
   Task<Result<std::vector<std::optional<Item>>>> GetRecent(std::vector<ItemKey> keys) override;
   Task<Result<ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override;
+  Task<Result<ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override;
+  std::optional<Item> Peek(const ItemKey& key) override { return recent_.Peek(key.pk, key.ck); }
   Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) override;
   Task<Result<ChunkInfo>> GetChunkInfo(ChunkId id) override;
   Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override { return chunks_.Copies(id); }
@@ -136,21 +139,10 @@ class ClusterClient final : public Client {
   Task<void> Close();
 
  private:
-  using ReadReply = replication::pb::ReadReply;
-
   ClusterClient(ClusterClientOptions options, Bytes cluster_id, Parts parts);
   Task<Status> LoadInfo();
   int64_t Deadline() const { return parts_.clock->MonotonicMicros() + options_.timeout_micros; }
   int64_t Left(int64_t deadline) const { return deadline - parts_.clock->MonotonicMicros(); }
-
-  // What is asked for as it is when nothing that has happened is still to be written there. The
-  // request's own ranges keep their pages; the intents met are not among them.
-  Task<Result<ReadReply>> ReadPk(replication::pb::ReadRequest request, int64_t deadline);
-  // The items with the given tags too, where they are not many, for what is asked for next.
-  Task<Result<std::vector<std::optional<Item>>>> ReadAlong(Bytes pk, std::vector<Bytes> cks,
-                                                           int64_t deadline);
-  Task<Result<std::vector<std::optional<Item>>>> GetOfPk(Bytes pk, std::vector<Bytes> cks,
-                                                         int64_t deadline);
 
   // ---- commits (cluster_commit.cc) -----------------------------------------
   Task<CommitResult> SubmitWidely(Commit commit, int64_t deadline);
@@ -177,6 +169,7 @@ class ClusterClient final : public Client {
   Watcher watcher_;
   SingleKeyClient keys_;
   TwoPhaseCommitter committer_;
+  ItemReader reader_;
   IdAllocator ids_;
 };
 

@@ -2,28 +2,47 @@
 
 #include <algorithm>
 
+#include "kvcore/model/keys.h"
+
 namespace kvfs::client {
 
-std::optional<std::optional<Item>> ItemCache::Find(const Bytes& pk, const Bytes& ck,
-                                                   int64_t now_micros) const {
-  std::lock_guard lock(mutex_);
+const KnownItems* ItemCache::FreshItems(const Bytes& pk, int64_t now_micros) const {
   const auto at = pks_.find(pk);
-  if (at == pks_.end() || !at->second.state.has_value() ||
-      now_micros - at->second.as_of_micros >= options_.max_age_micros) {
+  const bool is_fresh = at != pks_.end() && at->second.as_of_micros.has_value() &&
+                        now_micros - *at->second.as_of_micros < options_.max_age_micros;
+  return is_fresh ? &at->second.items : nullptr;
+}
+
+std::optional<std::vector<std::optional<Item>>> ItemCache::FindAll(const Bytes& pk,
+                                                                   const std::vector<Bytes>& cks,
+                                                                   int64_t now_micros) const {
+  std::lock_guard lock(mutex_);
+  const KnownItems* const known = FreshItems(pk, now_micros);
+  if (known == nullptr) {
     return std::nullopt;
   }
-  const Content& content = at->second;
-  if (const auto found = content.items.find(ck); found != content.items.end()) {
-    return found->second;
+  std::vector<std::optional<Item>> items;
+  for (const Bytes& ck : cks) {
+    auto found = known->Find(ck);
+    if (!found.has_value()) {
+      return std::nullopt;
+    }
+    items.push_back(std::move(*found));
   }
-  const bool is_absent =
-      std::any_of(content.ranges.begin(), content.ranges.end(),
-                  [&](const Range& range) { return range.begin <= ck && ck < range.end; });
-  std::optional<std::optional<Item>> answer;
-  if (is_absent) {
-    answer.emplace();
-  }
-  return answer;
+  return items;
+}
+
+std::optional<ScanPage> ItemCache::Scan(const Bytes& pk, const Range& range, uint32_t limit,
+                                        int64_t now_micros) const {
+  std::lock_guard lock(mutex_);
+  const KnownItems* const known = FreshItems(pk, now_micros);
+  return known == nullptr ? std::nullopt : known->Scan(range, limit);
+}
+
+std::optional<Item> ItemCache::Peek(const Bytes& pk, const Bytes& ck) const {
+  std::lock_guard lock(mutex_);
+  const auto at = pks_.find(pk);
+  return at == pks_.end() ? std::nullopt : at->second.items.Find(ck).value_or(std::nullopt);
 }
 
 ItemCache::Ticket ItemCache::Begin(const Bytes& pk, int64_t now_micros) {
@@ -38,7 +57,7 @@ ItemCache::Ticket ItemCache::Begin(const Bytes& pk, int64_t now_micros) {
   } else {
     used_.splice(used_.begin(), used_, at->second.use);
   }
-  return {at->second.change, now_micros};
+  return {at->second.change, now_micros, at->second.expiries};
 }
 
 ItemCache::Content* ItemCache::Open(const Bytes& pk, const Ticket& ticket, const PkState& state,
@@ -73,15 +92,16 @@ ItemCache::Content* ItemCache::Open(const Bytes& pk, const Ticket& ticket, const
     Forget(&content);
   }
   content.state = state;
-  content.as_of_micros =
-      goes_on ? std::max(content.as_of_micros, ticket.began_micros) : ticket.began_micros;
+  if (ticket.expiries == content.expiries) {
+    content.as_of_micros = std::max(content.as_of_micros, std::optional(ticket.began_micros));
+  }
   return &content;
 }
 
 void ItemCache::Forget(Content* content) {
-  items_ -= content->items.size();
-  content->items.clear();
-  content->ranges.clear();
+  bytes_ -= std::exchange(content->counted_bytes, 0);
+  content->items = KnownItems();
+  content->as_of_micros.reset();
   content->state.reset();
 }
 
@@ -90,25 +110,17 @@ void ItemCache::ThrowAway(Content* content) {
   content->change = ++last_change_;
 }
 
-void ItemCache::Put(Content* content, Bytes ck, std::optional<Item> item) {
-  const auto [at, is_new] = content->items.insert_or_assign(std::move(ck), std::move(item));
-  items_ += is_new ? 1 : 0;
-}
-
-void ItemCache::Lose(Content* content, const Bytes& ck) {
-  items_ -= content->items.erase(ck);
-  std::erase_if(content->ranges,
-                [&](const Range& range) { return range.begin <= ck && ck < range.end; });
-}
-
 void ItemCache::Bound(Content* content) {
-  if (content->items.size() > options_.max_items_of_pk) {
+  constexpr size_t kBytesPerPk = 384;
+  bytes_ -= std::exchange(content->counted_bytes, content->items.bytes());
+  bytes_ += content->counted_bytes;
+  if (content->counted_bytes > options_.max_bytes) {
+    content->is_too_large = true;
     ThrowAway(content);
   }
-  // A key counts as an item, too.
-  while (items_ + pks_.size() > options_.max_items && pks_.size() > 1) {
+  while (bytes_ + pks_.size() * kBytesPerPk > options_.max_bytes && pks_.size() > 1) {
     const auto oldest = pks_.find(used_.back());
-    items_ -= oldest->second.items.size();
+    bytes_ -= oldest->second.counted_bytes;
     pks_.erase(oldest);
     used_.pop_back();
   }
@@ -121,15 +133,14 @@ void ItemCache::Read(const Bytes& pk, const Ticket& ticket, const PkState& state
   if (content == nullptr) {
     return;
   }
-  for (auto& [ck, item] : found) {
-    Put(content, std::move(ck), std::move(item));
-  }
   for (Range& range : ranges) {
-    const bool is_known = std::any_of(
-        content->ranges.begin(), content->ranges.end(),
-        [&](const Range& known) { return known.begin == range.begin && known.end == range.end; });
-    if (!is_known) {
-      content->ranges.push_back(std::move(range));
+    content->items.MarkComplete(std::move(range));
+  }
+  for (auto& [ck, item] : found) {
+    if (item.has_value() && item->value().size() > options_.max_value_bytes) {
+      content->items.PutWithoutValue(ck);
+    } else {
+      content->items.Put(ck, std::move(item));
     }
   }
   Bound(content);
@@ -141,15 +152,19 @@ void ItemCache::Saw(const Bytes& pk, const Ticket& ticket, const PkState& state)
 }
 
 void ItemCache::Wrote(const Bytes& pk, const Ticket& ticket, const PkState& after,
-                      const std::vector<Write>& writes, const VersionId& version, HybridTime time) {
+                      const std::vector<Write>& writes, const VersionId& version, HybridTime time,
+                      bool was_empty) {
   std::lock_guard lock(mutex_);
   Content* const content = Open(pk, ticket, after, true);
   if (content == nullptr) {
     return;
   }
+  if (was_empty) {
+    content->items.MarkComplete({Bytes(), Bytes(1, replication::kEndOfUserCks)});
+  }
   for (const Write& write : writes) {
     if (write.value.size() > options_.max_value_bytes) {
-      Lose(content, write.ck);
+      content->items.PutWithoutValue(write.ck);
       continue;
     }
     std::optional<Item> item;
@@ -162,7 +177,7 @@ void ItemCache::Wrote(const Bytes& pk, const Ticket& ticket, const PkState& afte
                                 .tombstone = false,
                                 .value = write.value});
     }
-    Put(content, write.ck, std::move(item));
+    content->items.Put(write.ck, std::move(item));
   }
   Bound(content);
 }
@@ -183,32 +198,44 @@ void ItemCache::SetKept(const Bytes& pk, bool kept) {
   ThrowAway(&at->second);
 }
 
-uint32_t ItemCache::ReadAlong(const Bytes& pk, char tag) {
-  constexpr uint32_t kItemsPerQuestion = 8;  // cost less than another question
-  constexpr uint32_t kGrowth = 16;
+uint32_t ItemCache::ReadAheadLimit(const Bytes& pk, int64_t now_micros) const {
   std::lock_guard lock(mutex_);
   const auto at = pks_.find(pk);
-  if (at == pks_.end()) {
-    return options_.read_along;
-  }
-  const auto many = at->second.many.find(tag);
-  if (many == at->second.many.end()) {
-    return options_.read_along;
-  }
-  Many& known = many->second;
-  const uint32_t next = std::min<uint32_t>(known.limit * kGrowth,
-                                           static_cast<uint32_t>(options_.max_items_of_pk / 2));
-  if (next <= known.limit || ++known.asked < known.limit / kItemsPerQuestion) {
+  if (options_.max_age_micros == 0 || (at != pks_.end() && !at->second.kept)) {
     return 0;
   }
-  known.asked = 0;
-  return next;
+  const KnownItems* const known = FreshItems(pk, now_micros);
+  return static_cast<uint32_t>(std::clamp<size_t>(
+      known == nullptr ? 0 : known->size(), options_.min_read_ahead, options_.max_read_ahead));
 }
 
-void ItemCache::NoteMore(const Bytes& pk, char tag, uint32_t limit) {
+std::vector<ItemCache::Range> ItemCache::ReadAheadRanges(const Bytes& pk,
+                                                         const std::vector<Bytes>& cks) const {
+  std::lock_guard lock(mutex_);
+  const auto at = pks_.find(pk);
+  std::vector<Range> ranges;
+  if (at != pks_.end() && at->second.is_too_large) {
+    return ranges;
+  }
+  for (const Bytes& ck : cks) {
+    const auto has_tag = [&ck](const Range& range) { return range.begin[0] == ck[0]; };
+    // A key that is only a tag names a single item.
+    if (ck.size() < 2 || std::ranges::any_of(ranges, has_tag)) {
+      continue;
+    }
+    const Range of_tag{Bytes(1, ck[0]), Bytes(1, static_cast<char>(ck[0] + 1))};
+    if (auto gap = at == pks_.end() ? of_tag : at->second.items.GapAround(ck, of_tag)) {
+      ranges.push_back(std::move(*gap));
+    }
+  }
+  return ranges;
+}
+
+void ItemCache::Expire(const Bytes& pk) {
   std::lock_guard lock(mutex_);
   if (const auto at = pks_.find(pk); at != pks_.end()) {
-    at->second.many[tag] = {limit, 0};
+    at->second.as_of_micros.reset();
+    ++at->second.expiries;
   }
 }
 
@@ -223,12 +250,12 @@ void ItemCache::Clear() {
   std::lock_guard lock(mutex_);
   pks_.clear();
   used_.clear();
-  items_ = 0;
+  bytes_ = 0;
 }
 
-size_t ItemCache::items() const {
+size_t ItemCache::bytes() const {
   std::lock_guard lock(mutex_);
-  return items_;
+  return bytes_;
 }
 
 }  // namespace kvfs::client

@@ -25,8 +25,8 @@ class ItemCacheTest : public ::testing::Test {
  protected:
   // The value; "-": it is absent; "?": not known.
   Bytes Find(const Bytes& ck, int64_t now = kSecond, const Bytes& pk = kPk) const {
-    const auto found = cache_.Find(pk, ck, now);
-    return !found.has_value() ? "?" : !found->has_value() ? "-" : (*found)->value();
+    const auto found = cache_.FindAll(pk, {ck}, now);
+    return !found.has_value() ? "?" : !found->front().has_value() ? "-" : found->front()->value();
   }
   void Read(uint64_t seq, const Bytes& ck, const Bytes& value, const Bytes& pk = kPk) {
     ItemCache::Found found;
@@ -43,7 +43,7 @@ class ItemCacheTest : public ::testing::Test {
                  {9, 100 + seq}, 50 + seq);
   }
 
-  ItemCacheOptions options_{.max_age_micros = kSecond, .max_items = 20, .max_items_of_pk = 10};
+  ItemCacheOptions options_{.max_age_micros = kSecond, .max_bytes = 2'800};
   ItemCache cache_{options_};
 };
 
@@ -73,10 +73,10 @@ TEST_F(ItemCacheTest, OwnWritesInARowKeepTheRest) {
   EXPECT_EQ(Find("a"), "one");
   EXPECT_EQ(Find("dx"), "new");
   EXPECT_EQ(Find("dz"), "-");
-  const auto item = cache_.Find(kPk, "dy", kSecond);
-  EXPECT_EQ((*item)->version, (VersionId{9, 106}));
-  EXPECT_EQ((*item)->siblings[0].dot, (Dot{9, 106}));
-  EXPECT_EQ((*item)->siblings[0].time, 56u);
+  const auto item = cache_.Peek(kPk, "dy");
+  EXPECT_EQ(item->version, (VersionId{9, 106}));
+  EXPECT_EQ(item->siblings[0].dot, (Dot{9, 106}));
+  EXPECT_EQ(item->siblings[0].time, 56u);
   cache_.Wrote(kPk, cache_.Begin(kPk, kSecond), State(7), {{Write::Kind::kErase, "dx", {}}}, {}, 1);
   EXPECT_EQ(Find("dx"), "-");
 }
@@ -170,12 +170,13 @@ TEST_F(ItemCacheTest, IsBounded) {
   for (int i = 0; i < 11; ++i) {
     Read(1, "a" + std::to_string(i), "x");
   }
-  EXPECT_EQ(cache_.items(), 0u) << "more than of one pk";
+  EXPECT_EQ(cache_.bytes(), 0u) << "more than of one pk";
+  EXPECT_TRUE(cache_.ReadAheadRanges(kPk, {"a1"}).empty());
   for (int i = 0; i < 30; ++i) {
     const Bytes pk = "pk" + std::to_string(i);
     Read(1, "a", "x", pk);
     Read(1, "b", "x", pk);
-    EXPECT_LE(cache_.items(), 20u);
+    EXPECT_LE(cache_.bytes(), options_.max_bytes);
     EXPECT_EQ(Find("b", kSecond, pk), "x");
   }
   EXPECT_EQ(Find("b", kSecond, "pk28"), "x");
@@ -187,26 +188,38 @@ TEST_F(ItemCacheTest, ContentIsNotKeptNorTakenForAbsent) {
   Write(5, "dx", "short");
   Write(6, "dx", Bytes(options_.max_value_bytes + 1, 'x'));
   EXPECT_EQ(Find("dx"), "?");
-  EXPECT_EQ(Find("dy"), "?");
+  EXPECT_EQ(Find("dy"), "-");
+  EXPECT_FALSE(cache_.Scan(kPk, {"d", "e"}, 10, kSecond).has_value());
 }
 
-TEST_F(ItemCacheTest, ReadsMoreAlongOnceThatIsWorthIt) {
-  ItemCache cache({.max_items_of_pk = 10'000, .read_along = 64});
-  EXPECT_EQ(cache.ReadAlong(kPk, 'd'), 64u);
-  (void)cache.Begin(kPk, kSecond);
-  EXPECT_EQ(cache.ReadAlong(kPk, 'd'), 64u);
-  cache.NoteMore(kPk, 'd', 64);
-  cache.Drop(kPk);
-  for (int i = 1; i < 64 / 8; ++i) {
-    EXPECT_EQ(cache.ReadAlong(kPk, 'd'), 0u);
+TEST(ItemCache, ReadAheadGrowsWithTheCachedItemsAndContinuesBehindThem) {
+  using Ranges = std::vector<ItemCache::Range>;
+  ItemCache cache({.min_read_ahead = 2, .max_read_ahead = 4});
+  EXPECT_EQ(cache.ReadAheadRanges(kPk, {"dx", "dy", "s"}), (Ranges{{"d", "e"}}));
+  std::vector<uint32_t> limits;
+  for (const Bytes ck : {"d1", "d2", "d3", "d4", "d5"}) {
+    cache.Read(kPk, cache.Begin(kPk, 0), State(1), {{ck, Made(ck, "x")}}, {{"d", ck}});
+    limits.push_back(cache.ReadAheadLimit(kPk, 0));
   }
-  EXPECT_EQ(cache.ReadAlong(kPk, 'd'), 1024u);
-  EXPECT_EQ(cache.ReadAlong(kPk, 'd'), 0u);
-  EXPECT_EQ(cache.ReadAlong(kPk, 'i'), 64u);
-  cache.NoteMore(kPk, 'd', 5'000);
-  for (int i = 0; i < 10'000; ++i) {
-    ASSERT_EQ(cache.ReadAlong(kPk, 'd'), 0u) << "there are more than are ever kept";
-  }
+  EXPECT_EQ(limits, (std::vector<uint32_t>{2, 2, 3, 4, 4}));
+  EXPECT_EQ(cache.ReadAheadRanges(kPk, {"d1", "dx"}), (Ranges{{"d5", "e"}}));
+  cache.Expire(kPk);
+  EXPECT_EQ(cache.ReadAheadLimit(kPk, 0), 2u);
+  cache.SetKept(kPk, false);
+  EXPECT_EQ(cache.ReadAheadLimit(kPk, 0), 0u);
+}
+
+TEST_F(ItemCacheTest, ExpiredItemsReturnOnlyAfterALaterRequestConfirmsThem) {
+  Read(4, "a", "one");
+  const auto earlier = cache_.Begin(kPk, kSecond);
+  cache_.Expire(kPk);
+  cache_.Saw(kPk, earlier, State(4));
+  EXPECT_EQ(Find("a"), "?");
+  cache_.Wrote(kPk, earlier, State(5), {{Write::Kind::kPut, "b", "own"}}, {}, 1);
+  EXPECT_EQ(Find("b"), "?");
+  cache_.Saw(kPk, cache_.Begin(kPk, kSecond), State(5));
+  EXPECT_EQ(Find("a"), "one");
+  EXPECT_EQ(Find("b"), "own");
 }
 
 TEST(ItemCache, KeepsNothingWhereItIsToKeepNothing) {
@@ -214,7 +227,7 @@ TEST(ItemCache, KeepsNothingWhereItIsToKeepNothing) {
   ItemCache::Found found;
   found.emplace_back("a", Made("a", "x"));
   cache.Read(kPk, cache.Begin(kPk, 0), State(1), std::move(found), {});
-  EXPECT_FALSE(cache.Find(kPk, "a", 0).has_value());
+  EXPECT_FALSE(cache.FindAll(kPk, {"a"}, 0).has_value());
 }
 
 }  // namespace

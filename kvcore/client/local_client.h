@@ -44,6 +44,10 @@ class LocalClient final : public Client {
 
   // A standalone store has one replica, which is always current, and no other writer.
   Task<Result<std::vector<std::optional<Item>>>> GetRecent(std::vector<ItemKey> keys) override;
+  Task<Result<ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
+    return Scan(std::move(pk), std::move(begin), std::move(end), limit);
+  }
+  std::optional<Item> Peek(const ItemKey& /*key*/) override { return std::nullopt; }
   Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override;
   Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) override;
   Task<bool> IsInReach(Bytes pk) override;

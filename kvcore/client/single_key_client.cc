@@ -106,6 +106,7 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
   fallback.seen = seen_.Latest(pk);
   const ItemCache::Ticket ticket = parts_.cache->Begin(pk, Now());
   const std::vector<Write> writes = txn.writes;
+  const bool was_empty = txn.is_new_pk;
   std::optional<pb::SubmitRequest> offer;  // for the replicas in this client's datacentre
   if (options_.write_level == Level::kLocalQuorum && fallback.available) {
     offer = replication::DegradedRequest(txn, op, /*attempt=*/2, sync, parts_.ops->Watermark(),
@@ -140,7 +141,8 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
   const bool touches_intent = std::ranges::any_of(
       writes, [](const Write& write) { return write.ck[0] == replication::kIntentTag; });
   if (result.status.ok() && !result.degraded && result.time != 0 && !touches_intent) {
-    parts_.cache->Wrote(pk, ticket, result.states[0], writes, result.versions[0], result.time);
+    parts_.cache->Wrote(pk, ticket, result.states[0], writes, result.versions[0], result.time,
+                        was_empty);
   } else {
     parts_.cache->Drop(pk);
   }

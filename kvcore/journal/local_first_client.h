@@ -41,6 +41,10 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
       std::vector<client::ItemKey> keys) override {
     return GetMany(std::move(keys));
   }
+  Task<Result<client::ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end,
+                                            uint32_t limit) override {
+    return Scan(std::move(pk), std::move(begin), std::move(end), limit);
+  }
   Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override;
   Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override;
   Task<bool> IsInReach(Bytes pk) override;

@@ -90,6 +90,10 @@ class TellingClient final : public client::ForwardingClient {
       std::vector<client::ItemKey> keys) override {
     return GetMany(std::move(keys));
   }
+  Task<Result<client::ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end,
+                                            uint32_t limit) override {
+    return Scan(std::move(pk), std::move(begin), std::move(end), limit);
+  }
   Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
     if (cut_off_) {
       co_return Away();
