@@ -73,7 +73,7 @@ Task<CommitResult> TwoPhaseCommitter::Submit(std::vector<Txn> txns, bool sync, i
     co_await WaitForApply(txn.pk);
   }
   if (txns.size() == 1) {
-    co_return co_await SubmitOnePhase(std::move(txns[0]), sync, deadline);
+    co_return co_await groups_.Submit(std::move(txns[0]), sync, deadline);
   }
   Blockers blockers;
   while (true) {

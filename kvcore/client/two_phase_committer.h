@@ -13,11 +13,13 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
 #include <vector>
 
+#include "kvcore/client/group_committer.h"
 #include "kvcore/client/intent.h"
 #include "kvcore/client/op_tracker.h"
 #include "kvcore/client/single_key_client.h"
@@ -51,7 +53,10 @@ class TwoPhaseCommitter {
     env::Random* random = nullptr;
   };
   TwoPhaseCommitter(const Options& options, const Parts& parts)
-      : options_(options), parts_(parts), tasks_(parts.scheduler) {}
+      : options_(options),
+        parts_(parts),
+        groups_(parts.scheduler, std::bind_front(&TwoPhaseCommitter::SubmitOnePhase, this)),
+        tasks_(parts.scheduler) {}
 
   // Commits all of `txns` or none: one or more, on distinct keys. A single one takes one phase.
   // Without `sync`, step 3 may go on in the background, and the result then has no states and
@@ -116,6 +121,7 @@ class TwoPhaseCommitter {
 
   const Options options_;
   const Parts parts_;
+  GroupCommitter groups_;
   std::mutex mutex_;                             // guards applying_
   std::map<Bytes, BackgroundApplies> applying_;  // by partition key
   env::TaskSet tasks_;

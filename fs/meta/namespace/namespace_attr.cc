@@ -80,7 +80,7 @@ Task<Errno> Namespace::TouchAtimeAt(InodeRef ref, TimeSpec when) {
 }
 
 Task<Errno> Namespace::TryTouchAtime(InodeRef ref, TimeSpec now) {
-  auto inode = co_await Load(ref);
+  auto inode = co_await Load(ref, Freshness::kRecent);
   if (!inode.ok()) {
     co_return inode.error();
   }

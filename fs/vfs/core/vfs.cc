@@ -1,6 +1,8 @@
 #include "fs/vfs/core/vfs.h"
 
 #include <algorithm>
+#include <iterator>
+#include <span>
 #include <utility>
 
 #include "fs/meta/model/keys.h"
@@ -155,11 +157,29 @@ Task<Errno> VfsImpl::RunWorkNow() {
 uint64_t VfsImpl::DirtyBytes(Ino ino) const { return files_->DirtyBytes(ino); }
 
 Task<void> VfsImpl::WriteAtimes() {
-  for (const AtimeQueue::Touch& touch : atimes_.TakeAll()) {
-    // A failure costs an access time: the file may be gone, the store full.
-    const Errno done = co_await namespace_.TouchAtimeAt(touch.ref, touch.when);
-    if (done == ETIMEDOUT) {
-      break;  // so would the others, one after the other
+  // Concurrent updates in one directory share a transaction.
+  constexpr size_t kAtOnce = 48;
+  std::vector<AtimeQueue::Touch> touches = atimes_.TakeAll();
+  std::ranges::stable_sort(touches, {}, [](const auto& touch) { return touch.ref.home; });
+  bool is_reachable = true;
+  for (size_t first = 0; first < touches.size() && is_reachable; first += kAtOnce) {
+    const auto batch = std::span(touches).subspan(first, std::min(kAtOnce, touches.size() - first));
+    if (options_.is_shared) {  // one read per directory fills the cache for all
+      std::vector<InodeRef> refs;
+      std::ranges::transform(batch, std::back_inserter(refs), &AtimeQueue::Touch::ref);
+      const auto loaded = co_await LoadInodes(client_, std::move(refs), Freshness::kRecent);
+      if (!loaded.ok() && loaded.error() == ETIMEDOUT) {
+        break;
+      }
+    }
+    std::vector<Task<Errno>> updates;
+    for (const AtimeQueue::Touch& touch : batch) {
+      updates.push_back(namespace_.TouchAtimeAt(touch.ref, touch.when));
+    }
+    for (Task<Errno>& update : updates) {
+      // A failure costs an access time: the file may be gone, the store full.
+      const Errno done = co_await update;
+      is_reachable = is_reachable && done != ETIMEDOUT;
     }
   }
 }

@@ -12,6 +12,14 @@ namespace {
 constexpr uint32_t kWorkPerCall = 64;
 constexpr uint32_t kItemsPerCommit = 1000;
 constexpr int64_t kNanosPerMilli = 1'000'000;
+constexpr size_t kOrphansAtOnce = 32;
+
+// Whether `job` reclaims a file of a directory whose replicas are known to be in sync.
+bool IsOrphanIn(const client::WorkItem& job, const std::map<Ino, bool>& in_sync) {
+  const auto ref = keys::ParseWorkId(job.key.id);
+  return job.key.kind == static_cast<uint8_t>(keys::WorkKind::kOrphan) && ref.has_value() &&
+         in_sync.contains(ref->home) && in_sync.at(ref->home);
+}
 
 }  // namespace
 
@@ -23,19 +31,22 @@ Task<Errno> FileManagerImpl::ReclaimOrphan(InodeRef ref) {
 // A crash anywhere leaves the record, perhaps with less content, and the line of the work index:
 // it is done again from there.
 Task<FsResult<bool>> FileManagerImpl::TryReclaim(InodeRef ref) {
-  auto inode = co_await LoadInode(client_, ref);
-  if (inode.ok() && !S_ISREG(inode->record.mode())) {  // a symlink, FIFO, ...: no content here
-    if (inode->record.nlink() != 0) {
-      co_return false;
-    }
-    auto erased = co_await EraseItems(std::move(*inode), {}, {});
-    co_return erased;
-  }
   Pin pin = files_.Acquire(ref);
   FileState* state = pin.get();
   auto ops = co_await state->ops.Lock();
   auto publishing = co_await state->publishing.Lock();
   const Errno loaded = co_await publisher_.Reload(state);
+  if (loaded == Errno(EINVAL)) {  // a symlink, FIFO, ...: no content here
+    auto inode = co_await LoadInode(client_, ref);
+    if (!inode.ok() && inode.error() != Errno(ENOENT)) {
+      co_return inode.error();
+    }
+    if (!inode.ok() || S_ISREG(inode->record.mode()) || inode->record.nlink() != 0) {
+      co_return false;
+    }
+    auto erased = co_await EraseItems(std::move(*inode), {}, {});
+    co_return erased;
+  }
   if (!loaded.ok()) {
     if (loaded != Errno(ESTALE)) {
       co_return loaded;
@@ -212,15 +223,26 @@ Task<FsResult<bool>> FileManagerImpl::RunDueWork() {
       co_return ToErrno(due.error());
     }
     size_t done = 0;
-    for (; tried < due->size(); ++tried) {
+    while (tried < due->size()) {
       if (is_interrupted_) {
         co_return false;
       }
-      auto worked = co_await DoLine(&(*due)[tried], &wholeness);
-      if (worked.ok()) {
-        done += *worked ? 1 : 0;
-      } else if (first.ok()) {
-        first = worked.error();
+      // Orphans that are reclaimed together share transactions. They only read `wholeness`.
+      std::vector<Task<FsResult<bool>>> running;
+      while (tried < due->size() && running.size() < kOrphansAtOnce &&
+             IsOrphanIn((*due)[tried], wholeness.known)) {
+        running.push_back(DoLine(&(*due)[tried++], &wholeness));
+      }
+      if (running.empty()) {
+        running.push_back(DoLine(&(*due)[tried++], &wholeness));
+      }
+      for (Task<FsResult<bool>>& job : running) {
+        const auto worked = co_await job;
+        if (worked.ok()) {
+          done += *worked ? 1 : 0;
+        } else if (first.ok()) {
+          first = worked.error();
+        }
       }
     }
     const bool is_more = due->size() == limit;
