@@ -70,6 +70,8 @@ Mount options for standalone mounts only:
   cache_readdir         Let the kernel cache directory listings
 
 Mount options for cluster mounts only:
+  nocto                 Open files for reading without asking the nodes; they
+                        may be up to two seconds old (default: cto)
   read_level=LEVEL, write_level=LEVEL
                         Consistency level: one, local-quorum, quorum,
                         each-quorum or all (default: quorum)

@@ -90,6 +90,9 @@ class ClusterStoreImpl final : public ClusterStore {
     client::ClusterClientOptions options;
     options.read_level = levels_.read;
     options.write_level = levels_.write;
+    if (!levels_.is_close_to_open) {
+      options.recent.max_value_bytes = fs::kMaxInlineBytes;
+    }
     options.branched.directory = data_directory_;
     options.coordinator.datacentre = levels_.datacentre;
     options.partition_bits = layout.spec().partition_bits;

@@ -249,6 +249,8 @@ Status ParseWord(std::string_view word, MountOptions* options) {
     options->fuse.writeback = true;
   } else if (word == "cache_readdir") {
     options->fuse.cache_readdir = true;
+  } else if (word == "cto" || word == "nocto") {
+    options->levels.is_close_to_open = word == "cto";
   } else if (word == "sloppy") {
     options->is_sloppy = true;
   } else if (OneOf(kKernelFlags, word) || OneOf(kRootFlags, word)) {
@@ -351,6 +353,11 @@ Status CheckMountOptions(const MountOptions& options) {
         "writeback and cache_readdir apply only to a standalone mount; remove them to mount a "
         "cluster");
   }
+  if (!options.levels.is_close_to_open && options.levels.read.has_value() &&
+      !IsWeak(*options.levels.read)) {
+    return Status::InvalidArgument(
+        "nocto reads from the cache, which this read_level turns off; remove one of the two");
+  }
   if (!options.is_shared() && !options.levels.IsDefault()) {
     return Status::InvalidArgument(
         "read_level, write_level and datacentre apply only to a cluster mount; remove them, or "
@@ -385,6 +392,9 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
   }
   warn_if(options.read_only && options.is_shared(), "gc", "read-only");
   warn_if(options.read_only, "trash", "read-only");
+  if (!options.levels.is_close_to_open && (!options.is_shared() || options.local_first)) {
+    warnings.emplace_back("the option nocto has no effect on a standalone or local-first mount");
+  }
   return warnings;
 }
 

@@ -86,6 +86,9 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
   vfs.keeps_atime = !options.read_only && !options.no_atime;
   if (options.is_shared()) {
     vfs.is_shared = true;
+    if (!options.levels.is_close_to_open) {
+      vfs.open_freshness = fs::Freshness::kRecent;
+    }
     vfs.shares_locks = !options.fuse.has_local_locks;
     vfs.locks.lease_micros = options.lock_lease_micros;
     vfs.locks.warn = [](const std::string& text) { spdlog::warn("{}", text); };
@@ -178,6 +181,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
                                        ? std::string(LevelName(*options.levels.read))
                                        : "");
   shown.emplace_back("write_level", std::string(LevelName(options.levels.write)));
+  shown.emplace_back("cto", options.levels.is_close_to_open ? "true" : "false");
   shown.emplace_back("datacentre", options.levels.datacentre);
   shown.emplace_back("gc", std::to_string(options.gc_micros / 3'600'000'000) + " hours");
   shown.emplace_back("lock_lease", std::to_string(options.lock_lease_micros / 1'000'000));

@@ -216,13 +216,21 @@ Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const Foun
   co_return Errno(may_arrive && entry->is_directory() ? ENOENT : EIO);
 }
 
-Task<FsResult<NodeInfo>> Namespace::LookupParent(InodeRef dir) {
-  auto self = co_await Load(dir);
+Task<FsResult<InodeRef>> Namespace::ParentOf(InodeRef dir, Freshness freshness) {
+  auto self = co_await Load(dir, freshness);
   if (!self.ok()) {
     co_return self.error();
   }
   const Ino above = dir == RootOf(client_) ? dir.ino : self->record.sole_link().parent();
-  const InodeRef ref{.ino = above, .home = above};
+  co_return InodeRef{.ino = above, .home = above};
+}
+
+Task<FsResult<NodeInfo>> Namespace::LookupParent(InodeRef dir) {
+  const auto above = co_await ParentOf(dir, Freshness::kNow);
+  if (!above.ok()) {
+    co_return above.error();
+  }
+  const InodeRef ref = *above;
   auto parent = co_await Load(ref);
   if (!parent.ok()) {
     co_return parent.error();
@@ -247,14 +255,16 @@ Task<FsResult<Ino>> Namespace::AllocateInode() {
 }
 
 Task<FsResult<Bytes>> Namespace::ReadSymlink(InodeRef ref) {
-  auto item = co_await client_->Get({keys::DirectoryPk(ref.home), keys::Inline(ref.ino)});
-  if (!item.ok()) {
-    co_return ToErrno(item.error());
+  std::vector<client::ItemKey> wanted;
+  wanted.push_back({keys::DirectoryPk(ref.home), keys::Inline(ref.ino)});
+  auto items = co_await client_->GetRecent(std::move(wanted));  // a target never changes
+  if (!items.ok()) {
+    co_return ToErrno(items.error());
   }
-  if (!item->has_value()) {
+  if (!items->front().has_value()) {
     co_return Errno(ENOENT);
   }
-  co_return (*item)->value();
+  co_return items->front()->value();
 }
 
 }  // namespace kvfs::fs

@@ -132,6 +132,7 @@ class Namespace {
   Task<FsResult<NodeInfo>> Lookup(InodeRef dir, Bytes name,
                                   Freshness freshness = Freshness::kRecent);
   Task<FsResult<NodeInfo>> LookupParent(InodeRef dir);  // ".."
+  Task<FsResult<InodeRef>> ParentOf(InodeRef dir, Freshness freshness);
   Task<FsResult<Attr>> GetAttr(InodeRef ref, Freshness freshness = Freshness::kNow);
   // Everything but the size.
   Task<FsResult<Attr>> SetAttr(InodeRef ref, SetAttrRequest request, Credentials who);
@@ -162,7 +163,7 @@ class Namespace {
   // Entries after `cookie` (0 = from the start; "." and ".." are not included), at most `limit`, or
   // a few more where names share a cookie.
   Task<FsResult<DirPage>> ReadDirectory(InodeRef dir, uint64_t cookie, uint32_t limit,
-                                        bool with_attrs);
+                                        bool with_attrs, Freshness freshness = Freshness::kNow);
 
   // Names and values as the kernel passes them. `create`/`replace` as in setxattr(2).
   Task<Errno> SetXattr(InodeRef ref, Bytes name, Bytes value, bool create, bool replace,
@@ -225,7 +226,7 @@ class Namespace {
   Task<FsResult<NodeInfo>> TryLookup(InodeRef dir, Bytes name, Freshness freshness);
   // Returns the error for an entry whose inode was not found; kRetry if a new lookup may succeed.
   Task<Errno> ExplainDanglingEntry(InodeRef dir, Bytes name, const FoundEntry* entry);
-  Task<FsResult<Attr>> TrySetAttr(InodeRef ref, SetAttrRequest request);
+  Task<FsResult<Attr>> TrySetAttr(InodeRef ref, SetAttrRequest request, Freshness freshness);
   Task<Errno> TryTouchAtime(InodeRef ref, TimeSpec now);
 
   Task<FsResult<NodeInfo>> Make(InodeRef dir, Bytes name, NewInode what, Credentials who);

@@ -12,12 +12,14 @@
 namespace kvfs::fs {
 
 Task<FsResult<Attr>> Namespace::SetAttr(InodeRef ref, SetAttrRequest request, Credentials) {
-  auto attr = co_await RetryOnConflict([&] { return TrySetAttr(ref, request); });
+  auto attr = co_await RecentThenNow(
+      [&](Freshness freshness) { return TrySetAttr(ref, request, freshness); });
   co_return attr;
 }
 
-Task<FsResult<Attr>> Namespace::TrySetAttr(InodeRef ref, SetAttrRequest request) {
-  auto inode = co_await Load(ref);
+Task<FsResult<Attr>> Namespace::TrySetAttr(InodeRef ref, SetAttrRequest request,
+                                           Freshness freshness) {
+  auto inode = co_await Load(ref, freshness);
   if (!inode.ok()) {
     co_return inode.error();
   }

@@ -23,7 +23,7 @@ FsResult<DirEntry> ToEntry(const client::Item& item) {
 }  // namespace
 
 Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, uint32_t limit,
-                                                 bool with_attrs) {
+                                                 bool with_attrs, Freshness freshness) {
   constexpr uint32_t kMaxScanItems = 10'000;
   if (limit == 0) {
     co_return Errno(EINVAL);
@@ -31,8 +31,10 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
   const Bytes pk = keys::DirectoryPk(dir.ino);
   DirPage page;
   const uint32_t wanted = std::min(limit, kMaxScanItems);
+  const auto scan =
+      freshness == Freshness::kRecent ? &client::Client::ScanRecent : &client::Client::Scan;
   auto scanned =
-      co_await client_->Scan(pk, keys::DentryFrom(cookie + 1), keys::DentryEnd(), wanted);
+      co_await (client_->*scan)(pk, keys::DentryFrom(cookie + 1), keys::DentryEnd(), wanted);
   if (!scanned.ok()) {
     co_return ToErrno(scanned.error());
   }
@@ -50,7 +52,7 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
     const uint64_t last = page.entries.back().cookie;
     Bytes begin = scanned->items.back().ck;
     begin.push_back('\0');
-    auto rest = co_await client_->Scan(pk, begin, keys::DentryFrom(last + 1), kMaxScanItems);
+    auto rest = co_await (client_->*scan)(pk, begin, keys::DentryFrom(last + 1), kMaxScanItems);
     if (!rest.ok()) {
       co_return ToErrno(rest.error());
     }
@@ -72,7 +74,12 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
   for (const DirEntry& entry : page.entries) {
     refs.push_back(entry.ref);
   }
-  auto inodes = co_await LoadInodes(client_, std::move(refs));
+  auto inodes = co_await LoadInodes(client_, refs, freshness);
+  const auto is_missing = [](const auto& inode) { return !inode.has_value(); };
+  if (freshness == Freshness::kRecent && inodes.ok() && std::ranges::any_of(*inodes, is_missing)) {
+    // The cached copy of a file's birth directory may be older than the file.
+    inodes = co_await LoadInodes(client_, refs);
+  }
   if (!inodes.ok()) {
     co_return inodes.error();
   }

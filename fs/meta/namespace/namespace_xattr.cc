@@ -23,14 +23,16 @@ uint32_t ListedBytes(ByteView name) { return static_cast<uint32_t>(name.size() +
 }  // namespace
 
 Task<FsResult<std::optional<Bytes>>> Namespace::ReadXattr(const LoadedInode* inode, Bytes name) {
-  client::ItemKey key{keys::DirectoryPk(inode->ref.home), keys::Xattr(inode->ref.ino, name)};
-  auto item = co_await client_->Get(std::move(key));
-  if (!item.ok()) {
-    co_return ToErrno(item.error());
+  // The cache is never older than the record, which changes with each of its attributes.
+  std::vector<client::ItemKey> wanted;
+  wanted.push_back({keys::DirectoryPk(inode->ref.home), keys::Xattr(inode->ref.ino, name)});
+  auto items = co_await client_->GetRecent(std::move(wanted));
+  if (!items.ok()) {
+    co_return ToErrno(items.error());
   }
   std::optional<Bytes> value;
-  if (item->has_value()) {
-    value = (*item)->value();
+  if (items->front().has_value()) {
+    value = items->front()->value();
   }
   co_return value;
 }
@@ -44,9 +46,7 @@ Task<FsResult<Bytes>> Namespace::GetXattr(InodeRef ref, Bytes name) {
   if (!bit.ok()) {
     co_return bit.error();
   }
-  // The kernel asks for capabilities by itself, before the first write and after each change of the
-  // attributes; these are as recent.
-  auto inode = co_await Load(ref, *bit == kXattrCapability ? Freshness::kRecent : Freshness::kNow);
+  auto inode = co_await Load(ref, Freshness::kRecent);
   if (!inode.ok()) {
     co_return inode.error();
   }
@@ -168,7 +168,7 @@ Task<FsResult<std::vector<Bytes>>> Namespace::XattrNames(Ino home, Ino ino, Byte
 }
 
 Task<FsResult<std::vector<Bytes>>> Namespace::ListXattrs(InodeRef ref) {
-  auto inode = co_await Load(ref);
+  auto inode = co_await Load(ref, Freshness::kRecent);
   if (!inode.ok()) {
     co_return inode.error();
   }

@@ -31,6 +31,10 @@ class KeptPages {
     }
     marks_[ino] = *mark;
   }
+  bool Contains(Ino ino) const {
+    std::lock_guard lock(mutex_);
+    return marks_.contains(ino);
+  }
   bool AreOf(Ino ino, std::optional<uint64_t> mark) const {
     std::lock_guard lock(mutex_);
     const auto at = marks_.find(ino);

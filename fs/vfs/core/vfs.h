@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/types.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/core/kernel_cache.h"
@@ -47,6 +48,9 @@ struct VfsOptions {
   int64_t trash_micros = 0;
   // Whether reads move access times (as with relatime).
   bool keeps_atime = true;
+  // Of files that are opened for reading, and of listings. kRecent gives up close-to-open
+  // consistency.
+  Freshness open_freshness = Freshness::kNow;
 };
 
 struct NodeReply {

@@ -61,12 +61,13 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
     }
   }
   if (cookie <= kDotCookie) {
-    auto parent = co_await namespace_.LookupParent(*ref);
+    // This read also confirms or discards the cached entries, so a listing starts up to date.
+    auto parent = co_await namespace_.ParentOf(*ref, options_.open_freshness);
     if (!parent.ok()) {
       co_return parent.error();
     }
     const DirEntry above{
-        .name = "..", .ref = parent->ref, .type = kDirectoryType, .cookie = kDotDotCookie};
+        .name = "..", .ref = *parent, .type = kDirectoryType, .cookie = kDotDotCookie};
     if (!sink(above, nullptr)) {
       co_return 0;
     }
@@ -74,7 +75,8 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
   cookie = std::max(cookie, kDotDotCookie);
   for (uint32_t limit = kFirstPage;; limit = std::min(limit * 2, kMaxPage)) {
     const uint64_t released_before = files_->ReleasedCount();
-    auto page = co_await namespace_.ReadDirectory(*ref, cookie, limit, with_attrs);
+    auto page =
+        co_await namespace_.ReadDirectory(*ref, cookie, limit, with_attrs, Freshness::kRecent);
     if (!page.ok()) {
       co_return page.error();
     }

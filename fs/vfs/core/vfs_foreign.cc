@@ -158,7 +158,7 @@ Task<Errno> VfsImpl::Revalidate(InodeRef ref) {
     co_return refreshed.error();
   }
   if (!*refreshed) {  // the kernel has a size even of a file that was only created here
-    const Errno loaded = co_await files_->LoadNow(ref);
+    const Errno loaded = co_await files_->Load(ref, Freshness::kNow);
     if (!loaded.ok() && loaded != Errno(ESTALE)) {
       co_return loaded;
     }

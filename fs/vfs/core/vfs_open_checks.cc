@@ -41,7 +41,12 @@ Task<Errno> VfsImpl::CheckOpened(InodeRef ref, OpenIntent intent) {
   Freshness freshness = intent.freshness;
   if (options_.is_shared && freshness == Freshness::kNow) {
     // Whatever others have closed before is seen from here on. The attributes are known then.
-    const Errno loaded = co_await files_->LoadNow(ref);
+    const bool only_reads = (intent.flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
+    if (only_reads && !kept_pages_.Contains(ref.ino)) {
+      files_->PrefetchSmall(ref);
+    }
+    const Errno loaded =
+        co_await files_->Load(ref, only_reads ? options_.open_freshness : Freshness::kNow);
     if (!loaded.ok()) {
       co_return loaded == Errno(ESTALE) ? Errno(ENOENT) : loaded;
     }

@@ -118,7 +118,7 @@ Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
   co_return true;
 }
 
-Task<Errno> FileManagerImpl::LoadNow(InodeRef ref) {
+Task<Errno> FileManagerImpl::Load(InodeRef ref, Freshness freshness) {
   Pin pin = files_.Acquire(ref);
   auto guard = co_await pin->publishing.Lock();
   {
@@ -127,7 +127,7 @@ Task<Errno> FileManagerImpl::LoadNow(InodeRef ref) {
       co_return ESTALE;
     }
   }
-  const Errno loaded = co_await publisher_.Reload(pin.get());
+  const Errno loaded = co_await publisher_.Reload(pin.get(), freshness);
   co_return loaded;
 }
 

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/quota_meter.h"
 #include "fs/meta/model/types.h"
 #include "kvcore/base/task.h"
@@ -95,7 +96,10 @@ class FileManager {
   // store says now. What is buffered stays, over that. False: nothing is remembered.
   virtual Task<FsResult<bool>> Refresh(InodeRef ref) = 0;
   // The same for a file that was just opened: it is read if nothing was remembered. ESTALE.
-  virtual Task<Errno> LoadNow(InodeRef ref) = 0;
+  virtual Task<Errno> Load(InodeRef ref, Freshness freshness) = 0;
+  // Starts to fetch the content of a file of one chunk, as its cached record names it, so that the
+  // content arrives together with the reply to Load.
+  virtual void PrefetchSmall(InodeRef ref) = 0;
   // A name of the content that is remembered, the same whenever the content is. Nothing: what the
   // kernel holds may be of another, since something is buffered or others have changed the file.
   virtual std::optional<uint64_t> ContentMark(Ino ino) const = 0;

@@ -30,7 +30,8 @@ class FileManagerImpl final : public FileManager {
   Task<FsResult<uint64_t>> CopyRange(InodeRef from, uint64_t from_offset, InodeRef to,
                                      uint64_t to_offset, uint64_t size) override;
   Task<FsResult<bool>> Refresh(InodeRef ref) override;
-  Task<Errno> LoadNow(InodeRef ref) override;
+  Task<Errno> Load(InodeRef ref, Freshness freshness) override;
+  void PrefetchSmall(InodeRef ref) override;
   std::optional<uint64_t> ContentMark(Ino ino) const override;
   Task<void> UpdateKernel(Ino ino, const KernelUpdate* update) override;
   uint64_t SizeOf(Ino ino) const override;

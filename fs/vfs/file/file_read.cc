@@ -151,6 +151,21 @@ Task<void> FileManagerImpl::ReadAhead(Pin pin, uint64_t first, uint64_t count) {
   }
 }
 
+void FileManagerImpl::PrefetchSmall(InodeRef ref) {
+  const auto item = client_->Peek(keys::RecordItem(ref));
+  if (!item.has_value()) {
+    return;
+  }
+  const auto record = DecodeInode(item->value());
+  if (!record.ok() || record->size() > chunks_.geometry().chunk_bytes) {
+    return;
+  }
+  const auto content = ParseContent(*record, chunks_.geometry());
+  if (content.ok() && !content->tree.list.empty() && content->tree.list.front() != kHole) {
+    background_.Start(FetchChunk(content->tree.list.front()));
+  }
+}
+
 Task<void> FileManagerImpl::FetchChunk(ChunkId id) {
   const auto bytes = co_await chunks_.ReadWhole(id);
   (void)bytes.ok();  // whoever reads will be told

@@ -110,7 +110,7 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
   }
   if (HasInlineBytes(inode->record) && !is_same) {
     if (!both.has_value()) {
-      auto items = co_await client_->GetMany(std::move(wanted));
+      auto items = co_await GetItems(client_, std::move(wanted), freshness);
       if (!items.ok()) {
         co_return ToErrno(items.error());
       }
