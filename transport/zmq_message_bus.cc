@@ -98,6 +98,17 @@ class ZmqMessageBus::Core {
   Sockets* sockets() { return &sockets_; }
   const BusOptions& options() const { return options_; }
 
+  void SetPartner(const Core& other) {
+    const std::lock_guard lock(partner_mutex_);
+    partner_ = other.options_.self;
+    partner_inbox_ = other.inbox_;
+  }
+  // Returns null unless `node` is the paired bus.
+  std::shared_ptr<Inbox> InboxOf(env::NodeId node) {
+    const std::lock_guard lock(partner_mutex_);
+    return node == partner_ ? partner_inbox_ : nullptr;
+  }
+
   // Checks, encodes and sends on the caller's thread.
   template <typename Push>
   Status Send(const LinkKey& to, env::Message message, const Push& push) {
@@ -108,6 +119,14 @@ class ZmqMessageBus::Core {
     if (message.data.size() >= kMaxDataFrames || bytes > options_.max_message_bytes) {
       return Invalid("a message of " + std::to_string(bytes) + " bytes in " +
                      std::to_string(message.data.size()) + " frames is too large");
+    }
+    if (const std::shared_ptr<Inbox> inbox = InboxOf(to.node)) {
+      message.from = options_.self;
+      message.storage_epoch = options_.storage_epoch;
+      // Not on this thread: the sender may hold a lock that the reply needs.
+      return inbox->Deliver(std::move(message), Inbox::Where::kElsewhere)
+                 ? Status::Ok()
+                 : Status::Unavailable("the send queue for the peer is full");
     }
     const int64_t now = clock_->MonotonicMicros();
     Outgoing out;
@@ -137,6 +156,9 @@ class ZmqMessageBus::Core {
   env::Clock* const clock_;
   Switchboard switchboard_;
   const std::shared_ptr<Inbox> inbox_;
+  std::mutex partner_mutex_;  // guards the next two
+  env::NodeId partner_ = 0;
+  std::shared_ptr<Inbox> partner_inbox_;
   Sockets sockets_;  // last: its threads end first
 };
 
@@ -176,6 +198,13 @@ Status ZmqMessageBus::SendTo(const PeerAddress& peer, env::Message message) {
     return status;
   });
 }
+
+void ZmqMessageBus::PairWith(ZmqMessageBus* other) {
+  other->core_->SetPartner(*core_);
+  core_->SetPartner(*other->core_);
+}
+
+env::NodeId ZmqMessageBus::self() const { return core_->options().self; }
 
 void ZmqMessageBus::SetPeer(env::NodeId node, PeerAddress address) {
   core_->switchboard()->SetPeer(node, std::move(address));

@@ -124,6 +124,11 @@ class ZmqMessageBus final : public env::MessageBus {
   // To whoever answers there; message.to is 0.
   Status SendTo(const PeerAddress& peer, env::Message message);
 
+  // Passes messages between this bus and `other`, which is in the same process, without sockets.
+  // Replaces an earlier pairing of either. Each bus's scheduler must outlive the other's last Send.
+  void PairWith(ZmqMessageBus* other);
+  env::NodeId self() const;
+
   // Where a node is reached; replaces what was known.
   void SetPeer(env::NodeId node, PeerAddress address);
   void RemovePeer(env::NodeId node);

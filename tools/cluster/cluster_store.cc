@@ -47,9 +47,10 @@ class ClusterStoreImpl final : public ClusterStore {
         follower->Seen(from);
       }
     };
+    const env::NodeId local_node = options.local_bus == nullptr ? 0 : options.local_bus->self();
     KVFS_ASSIGN_OR_RETURN(connection_, ClusterConnection::Connect(std::move(options), env_));
     KVFS_ASSIGN_OR_RETURN(ToldCluster told, AskForCluster(connection_.get()));
-    return Open(std::move(told));
+    return Open(std::move(told), local_node);
   }
 
   client::ClusterClient* client() override { return client_.get(); }
@@ -76,7 +77,7 @@ class ClusterStoreImpl final : public ClusterStore {
   }
 
  private:
-  Status Open(ToldCluster told) {
+  Status Open(ToldCluster told, env::NodeId local_node) {
     connection_->LearnKeys(told.public_keys);
     for (const NodeAddress& node : told.nodes) {
       connection_->SetPeer(node.node, node.address);
@@ -95,6 +96,7 @@ class ClusterStoreImpl final : public ClusterStore {
     }
     options.branched.directory = data_directory_;
     options.coordinator.datacentre = levels_.datacentre;
+    options.coordinator.local_node = local_node;
     options.partition_bits = layout.spec().partition_bits;
     options.replicas = 0;  // also of nodes that are yet to come
     for (const ring::Datacentre& datacentre : layout.spec().datacentres) {

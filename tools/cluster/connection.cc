@@ -64,6 +64,9 @@ class ClusterConnectionImpl final : public ClusterConnection {
     env_.bus = guard_.get();
     KVFS_RETURN_IF_ERROR(Find(self));
     is_connected_ = true;
+    if (options_.local_bus != nullptr) {
+      bus_->PairWith(options_.local_bus);
+    }
     for (const auto& [node, address] : found_) {
       SetPeer(node, address);
     }

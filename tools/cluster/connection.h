@@ -17,6 +17,7 @@
 #include "kvcore/ring/ring_view.h"
 #include "tools/cluster/security.h"
 #include "tools/common/cli/members.h"
+#include "transport/zmq_message_bus.h"
 
 namespace kvfs::tools {
 
@@ -29,6 +30,8 @@ struct ConnectionOptions {
   int64_t find_millis = 30'000;  // how long to wait for the first that answers
   // Where it is known, nodes of other clusters with the same name are refused.
   client::ClusterUid cluster_uid = client::kUnknownCluster;
+  // The bus of a node in this process, which is then reached without sockets. May be null.
+  transport::ZmqMessageBus* local_bus = nullptr;
 };
 
 // Fails with kInvalidArgument unless other machines could connect to the address.

@@ -63,7 +63,8 @@ constexpr int64_t kAddressCheckMicros = 2'000'000;
 constexpr timespec kLookAgain{.tv_sec = 0, .tv_nsec = 100'000'000};
 
 int SchedulerThreads() {
-  return static_cast<int>(std::clamp(std::thread::hardware_concurrency(), 2u, 8u));
+  // Requests need a thread while a sync, a flush and a compaction each hold one.
+  return static_cast<int>(std::clamp(std::thread::hardware_concurrency(), 4u, 8u));
 }
 
 const NodeAddress* Find(const NodeServiceOptions& options) {
@@ -374,6 +375,7 @@ class NodeServiceImpl final : public NodeService {
   uint64_t layout_version() const override { return node_->layouts()->stage().version(); }
   const std::string& listen_address() const override { return bus_->listen_address(); }
   const std::string& local_address() const override { return bus_->local_address(); }
+  transport::ZmqMessageBus* bus() override { return bus_.get(); }
 
   Status Run() override {
     sigset_t signals;

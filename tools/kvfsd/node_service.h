@@ -21,6 +21,7 @@
 #include "tools/common/log/log_format.h"
 #include "tools/common/os/secrets.h"
 #include "tools/observe/slow_log.h"
+#include "transport/zmq_message_bus.h"
 
 namespace kvfs::node {
 class ClusterNode;
@@ -102,6 +103,7 @@ class NodeService {
   virtual const std::string& listen_address() const = 0;
   // Where programs on this machine reach it.
   virtual const std::string& local_address() const = 0;
+  virtual transport::ZmqMessageBus* bus() = 0;
   // Serves until SIGTERM or SIGINT comes, then ends what runs and makes everything durable.
   virtual Status Run() = 0;
 

@@ -238,6 +238,7 @@ class MountServiceImpl final : public MountService {
       ConnectionOptions connection;
       connection.peers = std::move(peers);
       connection.cluster = options_.cluster;
+      connection.local_bus = own_node_ == nullptr ? nullptr : own_node_->bus();
       KVFS_ASSIGN_OR_RETURN(connection.security,
                             LoadSecurity(options_.key_file, options_.allow_file));
       KVFS_ASSIGN_OR_RETURN(

@@ -464,6 +464,11 @@ Task<std::optional<pb::ReadReply>> Coordinator::ReadAtOnce(pb::ReadRequest reque
   if (electorate.homes.empty()) {
     co_return std::nullopt;
   }
+  // The first replica stays first: as the primary, it is the most likely to be up to date.
+  if (const auto local = std::ranges::find(electorate.homes, options_.local_node);
+      local != electorate.homes.begin() && local != electorate.homes.end()) {
+    std::rotate(electorate.homes.begin() + 1, local, local + 1);
+  }
   const uint64_t version = electorate.version;
   const auto reading = std::make_shared<Reading>(std::move(electorate), level, scheduler_);
   reading->request = std::move(request);

@@ -38,6 +38,7 @@ struct CoordinatorOptions {
   int64_t out_of_reach_micros = 2'000'000;
   int64_t blocked_micros = 300'000;  // see Without::skip_asserts_when_blocked
   std::string datacentre;  // the own one; empty: the only one there is
+  env::NodeId local_node = 0;  // in this process, and so among the first to be read; 0: none
 };
 
 // Decides for one request which replica may serve it without a majority. A client uses this to
