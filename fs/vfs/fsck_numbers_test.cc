@@ -39,7 +39,7 @@ class FsckNumbersTest : public ::testing::Test {
     const env::Env env = fs_.store().env();
     Geometry geometry;
     geometry.chunk_bytes = client->info().chunk_bytes;
-    ChunkReader chunks(client, env.scheduler, geometry, 1 << 20);
+    ChunkReader chunks(client, env, geometry, 1 << 20);
     ConflictContent contents(client, &chunks);
     const auto report =
         fs_.Await(offline ? CheckFilesystem(client, env, {}, true, nullptr, &contents)

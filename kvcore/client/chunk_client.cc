@@ -1,6 +1,7 @@
 #include "kvcore/client/chunk_client.h"
 
 #include <algorithm>
+#include <deque>
 #include <optional>
 #include <set>
 #include <string>
@@ -279,9 +280,15 @@ Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
   const std::vector<replication::ChunkChange> changes = replication::GroupByChunk(puts, no_drops);
   Status first;
   Stored all;
-  for (size_t next = 0; next < changes.size() && first.ok();) {
-    std::vector<Task<Result<Stored>>> window;
-    for (uint64_t bytes = 0; next < changes.size() && bytes < options_.window_bytes; ++next) {
+  struct Sent {
+    Task<Result<Stored>> task;
+    uint64_t bytes;
+    int64_t began_micros;
+  };
+  std::deque<Sent> in_flight;
+  uint64_t bytes_in_flight = 0;
+  for (size_t next = 0; (next < changes.size() && first.ok()) || !in_flight.empty();) {
+    for (; next < changes.size() && first.ok() && bytes_in_flight < window_.bytes(); ++next) {
       const replication::ChunkChange& change = changes[next];
       pb::PutChunkRequest request;
       request.set_id(Bytes(AsBytes(change.id)));
@@ -295,16 +302,22 @@ Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
         request.set_data(Bytes(*change.data));
         request.set_has_data(true);
       }
-      bytes += 1024 + request.data().size();
-      window.push_back(PutOne(std::move(request), deadline, available));
+      // At least so much that a full window stays within a node's limit on waiting requests.
+      const uint64_t bytes = 4096 + request.data().size();
+      const int64_t now = clock_->MonotonicMicros();
+      bytes_in_flight += bytes;
+      in_flight.push_back({PutOne(std::move(request), deadline, available), bytes, now});
     }
-    for (Task<Result<Stored>>& task : window) {
-      const auto put = co_await task;
-      if (first.ok()) {
-        first = put.status();
-      }
-      all.degraded |= put.ok() && put->degraded;
+    Sent& oldest = in_flight.front();
+    const auto put = co_await oldest.task;
+    if (put.ok()) {
+      window_.OnTransferred(oldest.bytes, bytes_in_flight, oldest.began_micros,
+                            clock_->MonotonicMicros());
     }
+    first = first.ok() ? put.status() : first;
+    all.degraded |= put.ok() && put->degraded;
+    bytes_in_flight -= oldest.bytes;
+    in_flight.pop_front();
   }
   if (!first.ok()) {
     co_return first;

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "kvcore/client/transfer_window.h"
 #include "kvcore/client/types.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
@@ -35,7 +36,10 @@ struct ChunkClientOptions {
   // How long a put that some home has stored waits for a majority before it goes on without.
   int64_t degrade_micros = 1'000'000;
   int64_t retry_micros = 50'000;
-  uint64_t window_bytes = 4u << 20;  // put at a time
+  // Bounds on the bytes that one commit has in flight (TransferWindow).
+  uint64_t min_window_bytes = 2u << 20;
+  uint64_t max_window_bytes = 12u << 20;
+  env::NodeId local_node = 0;        // in this process, and so read first; 0: none
   std::string datacentre;            // the own one: to others goes one message each; empty: any
   // Of puts; never less than a majority.
   replication::Level level = replication::Level::kQuorum;
@@ -51,6 +55,7 @@ class ChunkClient {
         clock_(clock),
         scheduler_(scheduler),
         relay_(peers),
+        window_(options.min_window_bytes, options.max_window_bytes),
         tasks_(scheduler) {}
 
   struct Stored {
@@ -122,6 +127,7 @@ class ChunkClient {
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
   replication::SiteRelay relay_;
+  TransferWindow window_;
   env::TaskSet tasks_;
 };
 

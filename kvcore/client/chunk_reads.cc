@@ -56,7 +56,8 @@ Task<Result<Bytes>> ChunkClient::ReadAt(std::vector<env::NodeId> nodes, ChunkId 
 
 Task<Result<Bytes>> ChunkClient::Find(ChunkId id, Part part, int64_t deadline, Absence absence) {
   while (true) {
-    const std::vector<env::NodeId> homes = HomesOf(id);
+    std::vector<env::NodeId> homes = HomesOf(id);
+    std::ranges::stable_partition(homes, [&](auto node) { return node == options_.local_node; });
     auto bytes = co_await ReadAt(homes, id, part);
     if (bytes.ok()) {
       co_return bytes;

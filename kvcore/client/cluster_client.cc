@@ -43,6 +43,7 @@ ChunkClientOptions ChunksOf(const ClusterClientOptions& options) {
   chunks.partition_bits = options.partition_bits;
   chunks.level = options.write_level;
   chunks.datacentre = options.coordinator.datacentre;
+  chunks.local_node = options.coordinator.local_node;
   return chunks;
 }
 

@@ -24,8 +24,8 @@ constexpr uint64_t kChunks = 4;  // of each; the record names them all
 constexpr size_t kReplicas = 3;
 constexpr uint32_t kPageItems = 100;
 
-Task<Status> Sweep(client::Client* client, env::Scheduler* scheduler) {
-  fs::ReferenceSweeper sweeper(client, scheduler);
+Task<Status> Sweep(client::Client* client, env::Env env) {
+  fs::ReferenceSweeper sweeper(client, env);
   const auto dropped = co_await sweeper.SweepPartitions(0, 1u << client->info().partition_bits);
   co_return dropped.status();
 }
@@ -138,7 +138,7 @@ Task<void> Edits::Step(int client, int number) {
   if (client == 0 && number % 10 == 0) {
     co_await Part();
   } else if (what == 0) {
-    (void)(co_await Sweep(mount->client, mount->env.scheduler)).ok();
+    (void)(co_await Sweep(mount->client, mount->env)).ok();
   } else if (what == 1) {
     co_await Settle(mount);
   } else {
@@ -152,7 +152,7 @@ Task<void> Edits::Step(int client, int number) {
 
 Task<Status> Edits::CheckReferences(Mount* mount) {
   client::Client* const client = mount->client;
-  const Status swept = co_await Sweep(client, mount->env.scheduler);
+  const Status swept = co_await Sweep(client, mount->env);
   KVFS_CO_RETURN_IF_ERROR(swept);
   std::map<std::pair<client::ChunkId, client::ChunkRef>, bool> is_stamped;
   for (auto next = std::make_optional<client::ReferenceCursor>(); next.has_value();) {

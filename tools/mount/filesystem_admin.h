@@ -26,7 +26,7 @@ class FilesystemAdmin final : public ops::AdminHandler {
         env_(env),
         vfs_(vfs),
         store_(store),
-        sweeper_(client, env.scheduler) {}
+        sweeper_(client, env) {}
 
   // Takes kCheck over from the store's handler, if there is one, which must be registered before.
   void RegisterWith(ops::AdminService* service);

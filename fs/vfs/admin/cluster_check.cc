@@ -204,7 +204,7 @@ Task<FsResult<FsckReport>> CheckClusterFilesystem(client::Client* client, env::E
                                                   ClusterRepair repair, FsckProgress* progress) {
   Geometry geometry;
   geometry.chunk_bytes = client->info().chunk_bytes;
-  ChunkReader chunks(client, env.scheduler, geometry, kCheckCacheBytes);
+  ChunkReader chunks(client, env, geometry, kCheckCacheBytes);
   ConflictContent contents(client, &chunks);
   FsResult<FsckReport> report = Errno(EIO);
   if (repair == ClusterRepair::kInUse) {

@@ -269,7 +269,7 @@ Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
     }
     state.inline_bytes = std::make_shared<const Bytes>(std::move(*bytes));
   }
-  ChunkReader chunks(client, env.scheduler, geometry, kCacheBytes);
+  ChunkReader chunks(client, env, geometry, kCacheBytes);
   ContentReader reader(client, &chunks);
   const Snapshot snapshot = state.TakeSnapshot();
   const auto pieces = co_await reader.Read(&state, snapshot, offset, end, true);

@@ -67,7 +67,7 @@ TreeCopies::TreeCopies(client::Client* client, env::Env env, Vfs* vfs, const Vfs
       env_(env),
       vfs_(vfs),
       is_shared_(options.is_shared),
-      chunks_(client, env.scheduler, GeometryOf(client), kNodeCacheBytes),
+      chunks_(client, env, GeometryOf(client), kNodeCacheBytes),
       contents_(client, &chunks_),
       names_({.orphan_grace_micros = options.orphan_grace_micros,
               .is_shared = options.is_shared,

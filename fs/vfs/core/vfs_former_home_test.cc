@@ -117,7 +117,7 @@ TEST_P(FormerHomeTest, LateReturnBringsBackChunksThatTheOthersHaveDropped) {
   Sleep(30 * kSecond);
   ASSERT_EQ(Holders('a').size() == 1, GetParam() == Kind::kLeave);
   MendSlowly();
-  ReferenceSweeper sweeper(client_, &nodes_.world().scheduler());
+  ReferenceSweeper sweeper(client_, nodes_.world().machine(nodes_.nodes()).env());
   for (int look = 0; look < 200; ++look) {  // a reader resolves the conflict as soon as it can
     ReadFile(kNear, "/file");
     (void)nodes_.Run(sweeper.SweepPartitions(0, UINT32_MAX)).ok();

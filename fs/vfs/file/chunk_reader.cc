@@ -1,59 +1,101 @@
 #include "fs/vfs/file/chunk_reader.h"
 
+#include <deque>
+
 namespace kvfs::fs {
 namespace {
 
-constexpr size_t kStripes = 64;
+constexpr uint64_t kMinWindowChunks = 8;
+constexpr uint64_t kMaxWindowBytes = 16u << 20;
+
+uint64_t OffsetOfPart(uint32_t part) {
+  return part == ChunkCache::kWhole ? 0 : uint64_t{part} * ChunkCache::kPartBytes;
+}
 
 }  // namespace
 
-ChunkReader::ChunkReader(client::Client* client, env::Scheduler* scheduler,
-                         const Geometry& geometry, uint64_t cache_bytes)
-    : client_(client), geometry_(geometry), cache_(cache_bytes) {
-  for (size_t i = 0; i < kStripes; ++i) {
-    reading_.push_back(std::make_unique<env::AsyncMutex>(scheduler));
-  }
+ChunkReader::ChunkReader(client::Client* client, env::Env env, const Geometry& geometry,
+                         uint64_t cache_bytes)
+    : client_(client),
+      env_(env),
+      geometry_(geometry),
+      cache_(cache_bytes),
+      window_(kMinWindowChunks * geometry.chunk_bytes, std::min(kMaxWindowBytes, cache_bytes / 4)) {
 }
 
-Task<Result<ChunkCache::Entry>> ChunkReader::ReadThrough(ChunkId id, uint32_t part) {
-  auto guard = co_await reading_[id[0] % kStripes]->Lock();
-  if (ChunkCache::Entry cached = cache_.Find(id, part)) {
-    co_return cached;
+std::optional<ChunkReader::Part> ChunkReader::FindCached(const ChunkId& id, uint32_t part) {
+  if (ChunkCache::Entry whole = cache_.Find(id, ChunkCache::kWhole)) {
+    return Part{std::move(whole), 0};
+  }
+  if (ChunkCache::Entry piece = part == ChunkCache::kWhole ? nullptr : cache_.Find(id, part)) {
+    return Part{std::move(piece), OffsetOfPart(part)};
+  }
+  return std::nullopt;
+}
+
+Task<Result<ChunkReader::Part>> ChunkReader::ReadThrough(ChunkId id, uint32_t part,
+                                                         env::AsyncMutex* turn) {
+  auto guard = co_await turn->Lock();
+  if (auto cached = FindCached(id, part)) {
+    co_return std::move(*cached);
   }
   const bool whole = part == ChunkCache::kWhole;
+  const int64_t began = env_.clock->MonotonicMicros();
   auto bytes = co_await client_->ReadChunk(
-      id, whole ? 0 : uint64_t{part} * ChunkCache::kPartBytes,
+      id, OffsetOfPart(part),
       whole ? std::max<uint64_t>(geometry_.chunk_bytes, geometry_.fan_out * sizeof(ChunkId))
             : ChunkCache::kPartBytes);
   if (!bytes.ok()) {
     co_return bytes.error();
   }
-  auto entry = std::make_shared<const Bytes>(std::move(*bytes));
-  cache_.Insert(id, part, entry);
-  co_return ChunkCache::Entry(std::move(entry));
-}
-
-Task<Result<ChunkCache::Entry>> ChunkReader::ReadWhole(ChunkId id) {
-  if (ChunkCache::Entry cached = cache_.Find(id, ChunkCache::kWhole)) {
-    co_return cached;
+  if (whole) {
+    std::lock_guard lock(mutex_);
+    window_.OnTransferred(geometry_.chunk_bytes, reading_.size() * geometry_.chunk_bytes, began,
+                          env_.clock->MonotonicMicros());
   }
-  auto read = co_await ReadThrough(id, ChunkCache::kWhole);
+  Part read{std::make_shared<const Bytes>(std::move(*bytes)), OffsetOfPart(part)};
+  cache_.Insert(id, part, read.bytes);
   co_return read;
 }
 
+Task<Result<ChunkCache::Entry>> ChunkReader::ReadWhole(ChunkId id) {
+  KVFS_CO_ASSIGN_OR_RETURN(Part whole, co_await ReadPart(id, ChunkCache::kWhole));
+  co_return std::move(whole.bytes);
+}
+
 Task<Result<ChunkReader::Part>> ChunkReader::ReadPart(ChunkId id, uint32_t part) {
-  if (ChunkCache::Entry cached = cache_.Find(id, ChunkCache::kWhole)) {
-    co_return Part{std::move(cached), 0};
+  if (auto cached = FindCached(id, part)) {
+    co_return std::move(*cached);
   }
-  const uint64_t offset = uint64_t{part} * ChunkCache::kPartBytes;
-  if (ChunkCache::Entry cached = cache_.Find(id, part)) {
-    co_return Part{std::move(cached), offset};
+  std::shared_ptr<env::AsyncMutex> turn;
+  {
+    std::lock_guard lock(mutex_);
+    std::shared_ptr<env::AsyncMutex>& shared = reading_[id];
+    if (shared == nullptr) {
+      shared = std::make_shared<env::AsyncMutex>(env_.scheduler);
+    }
+    turn = shared;
   }
-  auto read = co_await ReadThrough(id, part);
-  if (!read.ok()) {
-    co_return read.error();
+  auto read = co_await ReadThrough(id, part, turn.get());
+  std::lock_guard lock(mutex_);
+  if (std::exchange(turn, nullptr).use_count() == 2) {
+    reading_.erase(id);
   }
-  co_return Part{std::move(*read), offset};
+  co_return read;
+}
+
+Task<void> ChunkReader::Prefetch(std::vector<ChunkId> ids) {
+  std::erase(ids, kHole);
+  std::deque<Task<Result<ChunkCache::Entry>>> in_flight;
+  for (size_t next = 0; next < ids.size() || !in_flight.empty();) {
+    while (next < ids.size() && in_flight.size() < window_chunks()) {
+      in_flight.push_back(ReadWhole(ids[next++]));
+    }
+    Task<Result<ChunkCache::Entry>>& oldest = in_flight.front();
+    const auto read = co_await oldest;
+    next = read.ok() ? next : ids.size();  // each of the others might wait for its time-out
+    in_flight.pop_front();
+  }
 }
 
 Task<Status> ChunkReader::Fetch(NodeSet* nodes) {

@@ -3,7 +3,9 @@
 #pragma once
 
 #include <array>
+#include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <vector>
 
@@ -12,14 +14,15 @@
 #include "fs/vfs/file/chunk_cache.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
+#include "kvcore/client/transfer_window.h"
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/env/env.h"
 
 namespace kvfs::fs {
 
 class ChunkReader {
  public:
-  ChunkReader(client::Client* client, env::Scheduler* scheduler, const Geometry& geometry,
-              uint64_t cache_bytes);
+  ChunkReader(client::Client* client, env::Env env, const Geometry& geometry, uint64_t cache_bytes);
 
   // The whole chunk. kNotFound: it was given back; whoever named it has an old record.
   Task<Result<ChunkCache::Entry>> ReadWhole(ChunkId id);
@@ -30,6 +33,11 @@ class ChunkReader {
     uint64_t offset = 0;  // of bytes->front() in the chunk
   };
   Task<Result<Part>> ReadPart(ChunkId id, uint32_t part);
+
+  // Brings chunks into the cache, as many at a time as the link takes. Ignores holes and errors.
+  Task<void> Prefetch(std::vector<ChunkId> ids);
+  // Returns how many chunks must be in flight to fill the link to the store.
+  uint64_t window_chunks() const { return window_.bytes() / geometry_.chunk_bytes; }
 
   // Reads what `nodes` misses.
   Task<Status> Fetch(NodeSet* nodes);
@@ -45,13 +53,17 @@ class ChunkReader {
   const ChunkCache& cache() const { return cache_; }
 
  private:
-  Task<Result<ChunkCache::Entry>> ReadThrough(ChunkId id, uint32_t part);
+  std::optional<Part> FindCached(const ChunkId& id, uint32_t part);
+  Task<Result<Part>> ReadThrough(ChunkId id, uint32_t part, env::AsyncMutex* turn);
 
   client::Client* const client_;
+  const env::Env env_;
   const Geometry geometry_;
   ChunkCache cache_;
+  client::TransferWindow window_;
+  std::mutex mutex_;  // guards reading_, and the copying of its pointers
   // Held over a read from the store, so that others find the result in the cache.
-  std::vector<std::unique_ptr<env::AsyncMutex>> reading_;
+  std::map<ChunkId, std::shared_ptr<env::AsyncMutex>> reading_;
 };
 
 }  // namespace kvfs::fs

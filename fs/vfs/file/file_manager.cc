@@ -29,7 +29,7 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
       client_(client),
       env_(env),
       generation_bytes_(std::min(kMaxGenerationBytes, options.write_buffer_bytes / 4)),
-      chunks_(client, env.scheduler, GeometryOf(client->info()), options.chunk_cache_bytes),
+      chunks_(client, env, GeometryOf(client->info()), options.chunk_cache_bytes),
       reader_(client, &chunks_),
       planner_(client, env.random, env.scheduler, &chunks_, &reader_, options.fold_blocks,
                options.unfolded_bytes),

@@ -120,7 +120,11 @@ bool FileManagerImpl::NoteRead(const Pin& pin, uint64_t offset, uint64_t end) {
     }
     const uint64_t chunks = geometry.ChunkCount(pin->content->size);
     first = std::max(pin->fetched_up_to, geometry.ChunkOf(offset) + 1);
-    const uint64_t until = std::min(chunks, geometry.ChunkCount(end) + options_.read_ahead_chunks);
+    // Beyond the minimum, the distance grows with the length of the run, up to what fills the link.
+    const uint64_t least = options_.read_ahead_chunks;
+    const uint64_t ahead =
+        std::max(least, std::min(least * pin->reads_in_order, chunks_.window_chunks()));
+    const uint64_t until = std::min(chunks, geometry.ChunkCount(end) + ahead);
     if (first >= until) {
       return true;
     }

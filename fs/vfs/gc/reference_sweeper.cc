@@ -13,9 +13,9 @@ constexpr uint64_t kNodeCacheBytes = 8u << 20;  // the trees of 32 GiB
 
 }  // namespace
 
-ReferenceSweeper::ReferenceSweeper(client::Client* client, env::Scheduler* scheduler)
+ReferenceSweeper::ReferenceSweeper(client::Client* client, env::Env env)
     : client_(client),
-      nodes_(client, scheduler, {.chunk_bytes = client->info().chunk_bytes}, kNodeCacheBytes) {}
+      nodes_(client, env, {.chunk_bytes = client->info().chunk_bytes}, kNodeCacheBytes) {}
 
 Task<Result<SweptPage>> ReferenceSweeper::Sweep(client::ReferenceCursor cursor) {
   KVFS_CO_ASSIGN_OR_RETURN(auto page, co_await client_->ListReferences(cursor));

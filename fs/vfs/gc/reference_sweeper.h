@@ -21,7 +21,7 @@ struct SweptPage {
 
 class ReferenceSweeper {
  public:
-  ReferenceSweeper(client::Client* client, env::Scheduler* scheduler);
+  ReferenceSweeper(client::Client* client, env::Env env);
 
   // One page of Client::ListReferences, whose errors it has.
   Task<Result<SweptPage>> Sweep(client::ReferenceCursor cursor);

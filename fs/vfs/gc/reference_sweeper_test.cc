@@ -46,7 +46,7 @@ class ListingClient final : public client::ForwardingClient {
 class ReferenceSweeperTest : public SidesTest {
  protected:
   Task<Result<uint64_t>> SweepAll(client::Client* client) {
-    ReferenceSweeper sweeper(client, Env().scheduler);
+    ReferenceSweeper sweeper(client, Env());
     co_return co_await sweeper.SweepPartitions(0, 1u << client->info().partition_bits);
   }
   uint64_t Sweep() { return node::test::Must(nodes_.Run(SweepAll(client_))); }

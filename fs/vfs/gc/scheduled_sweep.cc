@@ -17,7 +17,7 @@ ScheduledSweep::ScheduledSweep(int64_t interval_micros, client::Client* client, 
     : step_micros_(interval_micros >> client->info().partition_bits),
       client_(client),
       clock_(env.clock),
-      sweeper_(client, env.scheduler),
+      sweeper_(client, env),
       looker_(env.scheduler, std::clamp(step_micros_, kLeastLookMicros, kMostLookMicros),
               [this] { return Look(); }) {}
 

@@ -136,7 +136,7 @@ Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
     return check;
   }
   fs::FsckProgress progress;
-  FsckContents contents((*node)->client(), env.env().scheduler);
+  FsckContents contents((*node)->client(), env.env());
   const std::function<fs::FsResult<fs::FsckReport>()> walk = [&] {
     return BlockingWait(fs::CheckFilesystem((*node)->client(), env.env(), fs::HomesAmong(*pks),
                                             flags.repair, &progress, contents.get()));

@@ -8,8 +8,8 @@ namespace kvfs::tools {
 
 class FsckContents {
  public:
-  FsckContents(client::Client* client, env::Scheduler* scheduler)
-      : chunks_(client, scheduler, GeometryOf(*client), kNodeCacheBytes),
+  FsckContents(client::Client* client, env::Env env)
+      : chunks_(client, env, GeometryOf(*client), kNodeCacheBytes),
         contents_(client, &chunks_) {}
 
   fs::ContentKeeper* get() { return &contents_; }
