@@ -17,6 +17,17 @@ namespace kvfs::client {
 using replication::Method;
 namespace pb = replication::pb;
 
+namespace {
+
+// Keeps the first error in `all`, or else whether any put lacked a majority.
+void KeepWorst(const Result<ChunkClient::Stored>& put, Result<ChunkClient::Stored>* all) {
+  if (all->ok() && (!put.ok() || put->degraded)) {
+    *all = put;
+  }
+}
+
+}  // namespace
+
 // What the homes of one chunk answer to one put.
 class ChunkClient::Round {
  public:
@@ -129,8 +140,7 @@ std::vector<env::NodeId> ChunkClient::HomesOf(const ChunkId& id) const {
 Task<Result<Bytes>> ChunkClient::CallAgain(env::NodeId home, Method method,
                                            std::shared_ptr<const Bytes> body, int64_t micros) {
   const int64_t began = clock_->MonotonicMicros();
-  Bytes first = *body;
-  auto answer = co_await peers_->Call(home, method, std::move(first), micros);
+  auto answer = co_await batcher_.Call(home, method, body, micros);
   const int64_t left = micros - (clock_->MonotonicMicros() - began);
   if (answer.status().code() == Code::kOutcomeUnknown && left > micros / 2) {
     Bytes second = *body;
@@ -273,23 +283,13 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
   }
 }
 
-Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
-                                                   replication::PkState stamp, int64_t deadline,
-                                                   bool available) {
-  const std::vector<ChunkDrop> no_drops;
-  const std::vector<replication::ChunkChange> changes = replication::GroupByChunk(puts, no_drops);
-  Status first;
-  Stored all;
-  struct Sent {
-    Task<Result<Stored>> task;
-    uint64_t bytes;
-    int64_t began_micros;
-  };
-  std::deque<Sent> in_flight;
-  uint64_t bytes_in_flight = 0;
-  for (size_t next = 0; (next < changes.size() && first.ok()) || !in_flight.empty();) {
-    for (; next < changes.size() && first.ok() && bytes_in_flight < window_.bytes(); ++next) {
-      const replication::ChunkChange& change = changes[next];
+Task<Result<ChunkClient::Stored>> ChunkClient::PutBatch(
+    std::span<const replication::ChunkChange> changes, replication::PkState stamp, int64_t deadline,
+    bool available) {
+  std::vector<Task<Result<Stored>>> puts;
+  {
+    const ChunkBatcher::Cork cork(&batcher_);
+    for (const replication::ChunkChange& change : changes) {
       pb::PutChunkRequest request;
       request.set_id(Bytes(AsBytes(change.id)));
       *request.mutable_stamp() = replication::ToProto(stamp);
@@ -302,25 +302,57 @@ Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
         request.set_data(Bytes(*change.data));
         request.set_has_data(true);
       }
-      // At least so much that a full window stays within a node's limit on waiting requests.
-      const uint64_t bytes = 4096 + request.data().size();
+      puts.push_back(PutOne(std::move(request), deadline, available));
+    }
+  }
+  Result<Stored> all = Stored();
+  for (Task<Result<Stored>>& task : puts) {
+    const Result<Stored> put = co_await task;
+    KeepWorst(put, &all);
+  }
+  co_return all;
+}
+
+Task<Result<ChunkClient::Stored>> ChunkClient::Put(std::vector<ChunkPut> puts,
+                                                   replication::PkState stamp, int64_t deadline,
+                                                   bool available) {
+  constexpr uint64_t kBatchBytes = 1u << 20;
+  // Keeps a window of small puts within a node's limit on waiting requests.
+  constexpr uint64_t kMinPutBytes = 4096;
+  struct Sent {
+    Task<Result<Stored>> task;
+    uint64_t bytes;
+    int64_t began_micros;
+  };
+  const std::vector<ChunkDrop> no_drops;
+  const std::vector<replication::ChunkChange> changes = replication::GroupByChunk(puts, no_drops);
+  const int64_t timeout = deadline - clock_->MonotonicMicros();
+  Result<Stored> all = Stored();
+  std::deque<Sent> in_flight;
+  uint64_t bytes_in_flight = 0;
+  for (size_t next = 0; (next < changes.size() && all.ok()) || !in_flight.empty();) {
+    // Without a majority each put waits for a time-out, which says nothing about the link.
+    const uint64_t window = all.ok() && all->degraded ? options_.max_window_bytes : window_.bytes();
+    while (next < changes.size() && all.ok() && bytes_in_flight < window) {
+      const size_t first = next;
+      uint64_t bytes = 0;
+      for (; next < changes.size() && bytes < std::min(kBatchBytes, window / 2); ++next) {
+        bytes += std::max(kMinPutBytes, changes[next].data.value_or("").size());
+      }
+      const auto batch = std::span(changes).subspan(first, next - first);
       const int64_t now = clock_->MonotonicMicros();
       bytes_in_flight += bytes;
-      in_flight.push_back({PutOne(std::move(request), deadline, available), bytes, now});
+      in_flight.push_back({PutBatch(batch, stamp, now + timeout, available), bytes, now});
     }
     Sent& oldest = in_flight.front();
-    const auto put = co_await oldest.task;
-    if (put.ok()) {
+    const Result<Stored> put = co_await oldest.task;
+    if (put.ok() && !put->degraded) {
       window_.OnTransferred(oldest.bytes, bytes_in_flight, oldest.began_micros,
                             clock_->MonotonicMicros());
     }
-    first = first.ok() ? put.status() : first;
-    all.degraded |= put.ok() && put->degraded;
+    KeepWorst(put, &all);
     bytes_in_flight -= oldest.bytes;
     in_flight.pop_front();
-  }
-  if (!first.ok()) {
-    co_return first;
   }
   co_return all;
 }
@@ -336,7 +368,8 @@ Task<void> ChunkClient::Drop(std::vector<ChunkDrop> drops, replication::PkState 
   const std::vector<replication::ChunkChange> changes = replication::GroupByChunk(no_puts, drops);
   for (size_t next = 0; next < changes.size();) {
     std::vector<Task<void>> window;
-    for (size_t count = 0; next < changes.size() && count < kAtATime; ++next, ++count) {
+    const size_t end = std::min(next + kAtATime, changes.size());
+    for (const ChunkBatcher::Cork cork(&batcher_); next < end; ++next) {
       pb::DropChunkRequest request;
       request.set_id(Bytes(AsBytes(changes[next].id)));
       *request.mutable_stamp() = replication::ToProto(stamp);

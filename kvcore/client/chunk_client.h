@@ -8,9 +8,11 @@
 
 #include <memory>
 #include <mutex>
+#include <span>
 #include <string>
 #include <vector>
 
+#include "kvcore/client/chunk_batcher.h"
 #include "kvcore/client/transfer_window.h"
 #include "kvcore/client/types.h"
 #include "kvcore/env/clock.h"
@@ -37,7 +39,7 @@ struct ChunkClientOptions {
   int64_t degrade_micros = 1'000'000;
   int64_t retry_micros = 50'000;
   // Bounds on the bytes that one commit has in flight (TransferWindow).
-  uint64_t min_window_bytes = 2u << 20;
+  uint64_t min_window_bytes = 512u << 10;
   uint64_t max_window_bytes = 12u << 20;
   env::NodeId local_node = 0;        // in this process, and so read first; 0: none
   std::string datacentre;            // the own one: to others goes one message each; empty: any
@@ -56,7 +58,8 @@ class ChunkClient {
         scheduler_(scheduler),
         relay_(peers),
         window_(options.min_window_bytes, options.max_window_bytes),
-        tasks_(scheduler) {}
+        tasks_(scheduler),
+        batcher_(peers, clock, scheduler, &tasks_) {}
 
   struct Stored {
     bool degraded = false;  // some by fewer than a majority
@@ -64,11 +67,13 @@ class ChunkClient {
   // Every put with this stamp (replication/chunk_home.h). kNotFound: one without bytes, of a chunk
   // that nobody has. kUnavailable: no majority by `deadline`; some may have happened. `available`:
   // what fewer homes have, or fallbacks, is enough, if they see to it that the others get it.
-  // The puts are durable on success.
+  // The puts are durable on success. The deadline moves on while they make progress.
   Task<Result<Stored>> Put(std::vector<ChunkPut> puts, replication::PkState stamp, int64_t deadline,
                            bool available = false);
   // What cannot be reached keeps its references, and the bytes with them.
   Task<void> Drop(std::vector<ChunkDrop> drops, replication::PkState stamp);
+  // Has the drops that start while the result exists share messages.
+  ChunkBatcher::Cork Cork() { return ChunkBatcher::Cork(&batcher_); }
   // Of a chunk; cut at its end. Size 0: all of it.
   struct Part {
     uint32_t offset = 0;
@@ -95,6 +100,9 @@ class ChunkClient {
 
   uint32_t PartitionOf(const ChunkId& id) const;
   std::vector<env::NodeId> HomesOf(const ChunkId& id) const;
+  // Puts `changes` with one message per node.
+  Task<Result<Stored>> PutBatch(std::span<const replication::ChunkChange> changes,
+                                replication::PkState stamp, int64_t deadline, bool available);
   Task<Result<Stored>> PutOne(replication::pb::PutChunkRequest request, int64_t deadline,
                               bool available);
   // Has `homes`, which have stored it, hand it to the others, and fallbacks with them until they
@@ -129,6 +137,7 @@ class ChunkClient {
   replication::SiteRelay relay_;
   TransferWindow window_;
   env::TaskSet tasks_;
+  ChunkBatcher batcher_;
 };
 
 }  // namespace kvfs::client

@@ -121,6 +121,7 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
       co_return Failed(put.status());
     }
     chunks_degraded = put->degraded;
+    deadline = Deadline();  // a slow link may have used up the first
   }
   CommitResult result;
   std::vector<Bytes> pks;

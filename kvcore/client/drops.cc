@@ -40,7 +40,7 @@ Task<Drops::Jobs> Drops::Try(Jobs jobs, int64_t patience_micros) {
     Jobs left;
     std::vector<Task<void>> dropping;
     bool is_near = false;  // a home is about to have it
-    for (DropJob& job : jobs) {
+    for (const auto cork = chunks_->Cork(); DropJob& job : jobs) {
       Held all = Held::kGiven;
       for (const Bytes& pk : job.pks) {
         all = std::max(all, held.at(pk));

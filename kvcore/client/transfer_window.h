@@ -29,7 +29,7 @@ class TransferWindow {
       fastest_micros_ = latency;
       fastest_at_micros_ = now_micros;
     }
-    if (latency > std::min(2 * fastest_micros_, kMaxLatencyMicros)) {
+    if (latency > std::min(2 * fastest_micros_ + kQueueMicros, kMaxLatencyMicros)) {
       bytes_ -= std::min(size / 2, bytes_ - min_bytes_);
     } else if (4 * in_flight >= bytes_) {  // a window that is hardly used has not been tested
       bytes_ = std::min(bytes_ + size, max_bytes_);
@@ -37,6 +37,7 @@ class TransferWindow {
   }
 
  private:
+  static constexpr int64_t kQueueMicros = 40'000;  // keeps the nodes busy on a short link
   static constexpr int64_t kMemoryMicros = 10'000'000;   // the route may change
   static constexpr int64_t kMaxLatencyMicros = 700'000;  // well below the time-outs of requests
 

@@ -60,18 +60,57 @@ Result<Bytes> StorageService::Info(const Bytes& body) {
   return reply.SerializeAsString();
 }
 
+Task<Result<Bytes>> StorageService::Put(pb::PutChunkRequest request) {
+  auto more = std::move(*request.mutable_more());
+  bool sync_at_end = false;
+  if (!more.empty()) {
+    sync_at_end = request.sync();
+    request.set_sync(false);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(pb::PutChunkReply reply, co_await chunks_->Put(std::move(request)));
+  for (pb::PutChunkRequest& next : more) {
+    sync_at_end = sync_at_end || next.sync();
+    next.set_sync(false);
+    const auto stored = co_await chunks_->Put(std::move(next));
+    if (!stored.ok()) {
+      break;  // the client sends it again singly, and gets the error then
+    }
+    *reply.add_more() = *stored;
+  }
+  if (sync_at_end) {
+    Status synced = co_await store_->Sync(store_->LastPosition());
+    KVFS_CO_RETURN_IF_ERROR(synced);
+  }
+  co_return reply.SerializeAsString();
+}
+
+Task<Result<Bytes>> StorageService::Drop(pb::DropChunkRequest request) {
+  auto more = std::move(*request.mutable_more());
+  Status dropped = co_await chunks_->Drop(std::move(request));
+  KVFS_CO_RETURN_IF_ERROR(dropped);
+  pb::Batch reply;
+  for (pb::DropChunkRequest& next : more) {
+    dropped = co_await chunks_->Drop(std::move(next));
+    if (!dropped.ok()) {
+      break;
+    }
+    reply.add_more();
+  }
+  co_return reply.SerializeAsString();
+}
+
 Task<Result<Bytes>> StorageService::Handle(Method method, Bytes body, Realm realm) {
   switch (method) {
     case Method::kPutChunk: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Read<pb::PutChunkRequest>(body));
-      KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await chunks_->Put(std::move(request)));
-      co_return reply.SerializeAsString();
+      co_return co_await Put(std::move(request));
     }
     case Method::kDropChunk: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Read<pb::DropChunkRequest>(body));
-      Status dropped = co_await chunks_->Drop(std::move(request));
-      KVFS_CO_RETURN_IF_ERROR(dropped);
-      co_return Bytes();
+      if (!realm.is_everything()) {
+        request.clear_more();  // only the first drop was checked against the subtree
+      }
+      co_return co_await Drop(std::move(request));
     }
     case Method::kReadChunk: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Read<pb::ReadChunkRequest>(body));

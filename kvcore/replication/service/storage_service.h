@@ -21,6 +21,9 @@ class StorageService {
   Task<Result<Bytes>> Handle(Method method, Bytes body, Realm realm = {});
 
  private:
+  // These two also run the requests that are appended to `request` (pb::Batch).
+  Task<Result<Bytes>> Put(pb::PutChunkRequest request);
+  Task<Result<Bytes>> Drop(pb::DropChunkRequest request);
   Result<Bytes> DueWork(const Bytes& body, const Realm& realm);
   Result<Bytes> Info(const Bytes& body);
 
