@@ -19,6 +19,7 @@ ChunkReader::ChunkReader(client::Client* client, env::Env env, const Geometry& g
     : client_(client),
       env_(env),
       geometry_(geometry),
+      max_prefetch_chunks_(cache_bytes / 2 / geometry.chunk_bytes),
       cache_(cache_bytes),
       window_(kMinWindowChunks * geometry.chunk_bytes, std::min(kMaxWindowBytes, cache_bytes / 4)) {
 }
@@ -84,18 +85,21 @@ Task<Result<ChunkReader::Part>> ChunkReader::ReadPart(ChunkId id, uint32_t part)
   co_return read;
 }
 
-Task<void> ChunkReader::Prefetch(std::vector<ChunkId> ids) {
+Task<Status> ChunkReader::Prefetch(std::vector<ChunkId> ids) {
   std::erase(ids, kHole);
+  ids.resize(std::min(ids.size(), max_prefetch_chunks_));
+  Status failure;
   std::deque<Task<Result<ChunkCache::Entry>>> in_flight;
-  for (size_t next = 0; next < ids.size() || !in_flight.empty();) {
-    while (next < ids.size() && in_flight.size() < window_chunks()) {
+  for (size_t next = 0; (next < ids.size() && failure.ok()) || !in_flight.empty();) {
+    while (next < ids.size() && failure.ok() && in_flight.size() < window_chunks()) {
       in_flight.push_back(ReadWhole(ids[next++]));
     }
     Task<Result<ChunkCache::Entry>>& oldest = in_flight.front();
     const auto read = co_await oldest;
-    next = read.ok() ? next : ids.size();  // each of the others might wait for its time-out
+    failure = failure.ok() ? read.status() : failure;
     in_flight.pop_front();
   }
+  co_return failure;
 }
 
 Task<Status> ChunkReader::Fetch(NodeSet* nodes) {

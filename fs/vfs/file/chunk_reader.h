@@ -34,8 +34,8 @@ class ChunkReader {
   };
   Task<Result<Part>> ReadPart(ChunkId id, uint32_t part);
 
-  // Brings chunks into the cache, as many at a time as the link takes. Ignores holes and errors.
-  Task<void> Prefetch(std::vector<ChunkId> ids);
+  // Brings chunks into the cache, as many at a time as the link takes. Skips holes.
+  Task<Status> Prefetch(std::vector<ChunkId> ids);
   // Returns how many chunks must be in flight to fill the link to the store.
   uint64_t window_chunks() const { return window_.bytes() / geometry_.chunk_bytes; }
 
@@ -59,6 +59,7 @@ class ChunkReader {
   client::Client* const client_;
   const env::Env env_;
   const Geometry geometry_;
+  const size_t max_prefetch_chunks_;  // more would push each other out of the cache
   ChunkCache cache_;
   client::TransferWindow window_;
   std::mutex mutex_;  // guards reading_, and the copying of its pointers

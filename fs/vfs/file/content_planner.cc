@@ -125,6 +125,12 @@ Task<FsResult<ContentPlan>> ContentPlanner::Plan(FileState* state, Snapshot base
   }
   // A shared chunk replaces all that was there, and must not be put with the old bytes.
   std::erase_if(touched, [&](uint64_t chunk) { return change->shared.contains(chunk); });
+  if (change->data_extends && !change->may_leave_blocks && old.chunked && touched.size() > 1) {
+    const Status fetched = co_await PrefetchBases(&work, &touched);
+    if (!fetched.ok()) {
+      co_return ToErrno(fetched);
+    }
+  }
   for (auto it = touched.begin(); it != touched.end();) {
     // Blocks lie only over chunks that are stored: where there are some, and they stay, no name is
     // needed.
@@ -176,6 +182,20 @@ Task<FsResult<ContentPlan>> ContentPlanner::Plan(FileState* state, Snapshot base
     co_return planned;
   }
   co_return std::move(work.plan);
+}
+
+Task<Status> ContentPlanner::PrefetchBases(const Work* work, const std::set<uint64_t>* touched) {
+  const Geometry& geometry = chunks_->geometry();
+  std::vector<ChunkId> bases;
+  for (const uint64_t chunk : *touched) {
+    const uint64_t start = geometry.StartOf(chunk);
+    if (!work->change->data->Covers(start, start + geometry.LengthIn(chunk, work->new_size))) {
+      KVFS_CO_ASSIGN_OR_RETURN(const std::vector<ChunkId> ids,
+                               co_await chunks_->FindChunks(&work->old().tree, chunk, 1));
+      bases.push_back(ids.front());
+    }
+  }
+  co_return co_await chunks_->Prefetch(std::move(bases));
 }
 
 void ContentPlanner::PlanInline(Work* work) const {

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "fs/chunk/tree_change.h"
@@ -67,6 +68,8 @@ class ContentPlanner {
   // What planning of one change works on.
   struct Work;
 
+  // Fetches the old bytes of the partly written chunks together.
+  Task<Status> PrefetchBases(const Work* work, const std::set<uint64_t>* touched);
   void PlanInline(Work* work) const;
   // False: the change does not fit into the patch.
   Task<FsResult<bool>> PlanPatch(Work* work, const std::vector<PatchRun>* present);

@@ -92,7 +92,6 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> TryPublish(FileState* state, const ContentChange* change,
                          const PublishOptions* options, const std::function<void()>* published);
   // The oldest generation, if there is one.
-  Task<Errno> PublishOldest(FileState* state, bool sync);
   Task<Errno> PublishOldestLocked(FileState* state, bool sync);
   Task<void> PublishSealed(Pin pin);
   // After a sync: that what was published without one was still there.

@@ -19,12 +19,6 @@ void FinishAppends(FileState* state, FileHandle handle) {
 
 }  // namespace
 
-Task<Errno> FileManagerImpl::PublishOldest(FileState* state, bool sync) {
-  auto guard = co_await state->publishing.Lock();
-  const Errno published = co_await PublishOldestLocked(state, sync);
-  co_return published;
-}
-
 // ESTALE: the file is not there.
 Task<Errno> FileManagerImpl::TryPublish(FileState* state, const ContentChange* change,
                                         const PublishOptions* options,

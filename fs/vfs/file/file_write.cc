@@ -109,7 +109,12 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
     pin->last_write = mtime;
     pin->dirty_end = std::max(pin->dirty_end, offset + data.size());
     // A generation may outgrow its size, within a bound, to keep an appended write in one commit.
-    const uint64_t limit = generation_bytes_ * (generation.unfinished_by != 0 ? 2 : 1);
+    uint64_t limit = generation_bytes_ * (generation.unfinished_by != 0 ? 2 : 1);
+    // The link to a majority is idle between two commits, so a backlog goes in few large ones.
+    if (options_.is_shared && client_->local_replica() == nullptr && pin->dirty.size() > 1 &&
+        !append) {
+      limit = options_.write_buffer_bytes / 2;
+    }
     if (generation.buffer.memory_bytes() >= limit ||
         generation.buffer.chunk_count() >= kMaxGenerationChunks) {
       generation.sealed = true;
@@ -150,7 +155,11 @@ Task<Errno> FileManagerImpl::MakeRoom(uint64_t bytes) {
       if (!is_dirty) {
         break;
       }
-      const Errno published = co_await PublishOldest(state, /*sync=*/options_.is_shared);
+      auto guard = co_await state->publishing.Lock();
+      if (files_.dirty_bytes.load(std::memory_order_relaxed) + wanted <= bound) {
+        co_return Errno();  // the commit that held the lock has made room
+      }
+      const Errno published = co_await PublishOldestLocked(state, /*sync=*/options_.is_shared);
       if (!published.ok()) {
         last = published;
         break;
