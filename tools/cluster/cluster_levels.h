@@ -13,7 +13,6 @@ struct ClusterLevels {
   std::optional<replication::Level> read;  // none: a majority, and names may be a moment old
   replication::Level write = replication::Level::kQuorum;
   std::string datacentre;  // where this machine stands; empty: in the only one there is
-  bool is_close_to_open = true;  // false: opens may use the cache, which then keeps small files
 
   bool IsDefault() const {
     return !read.has_value() && write == replication::Level::kQuorum && datacentre.empty();

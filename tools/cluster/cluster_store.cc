@@ -27,11 +27,12 @@ constexpr uint64_t kInodeGapOfRealm = 1u << 20;
 class ClusterStoreImpl final : public ClusterStore {
  public:
   ClusterStoreImpl(env::Env env, client::InodeReserve* reserve, ClusterLevels levels,
-                   std::string data_directory)
+                   std::string data_directory, client::ItemCacheOptions cache)
       : env_(env),
         reserve_(reserve),
         levels_(std::move(levels)),
-        data_directory_(std::move(data_directory)) {}
+        data_directory_(std::move(data_directory)),
+        cache_(cache) {}
   ~ClusterStoreImpl() override { Close(); }
 
   Status Connect(ConnectionOptions options) {
@@ -91,9 +92,7 @@ class ClusterStoreImpl final : public ClusterStore {
     client::ClusterClientOptions options;
     options.read_level = levels_.read;
     options.write_level = levels_.write;
-    if (!levels_.is_close_to_open) {
-      options.recent.max_value_bytes = fs::kMaxInlineBytes;
-    }
+    options.recent = cache_;
     options.branched.directory = data_directory_;
     options.coordinator.datacentre = levels_.datacentre;
     options.coordinator.local_node = local_node;
@@ -154,6 +153,7 @@ class ClusterStoreImpl final : public ClusterStore {
   client::InodeReserve* const reserve_;
   const ClusterLevels levels_;
   const std::string data_directory_;
+  const client::ItemCacheOptions cache_;
   std::unique_ptr<ClusterConnection> connection_;
   std::optional<client::RingPlacement> placement_;
   std::optional<client::LayoutFollower> follower_;
@@ -188,9 +188,10 @@ Status CheckDatacentre(const ring::LayoutSpec& spec, const ClusterLevels& levels
 Result<std::unique_ptr<ClusterStore>> ClusterStore::Connect(ConnectionOptions options, env::Env env,
                                                             client::InodeReserve* reserve,
                                                             ClusterLevels levels,
-                                                            std::string data_directory) {
+                                                            std::string data_directory,
+                                                            client::ItemCacheOptions cache) {
   auto store = std::make_unique<ClusterStoreImpl>(env, reserve, std::move(levels),
-                                                  std::move(data_directory));
+                                                  std::move(data_directory), cache);
   KVFS_RETURN_IF_ERROR(store->Connect(std::move(options)));
   return std::unique_ptr<ClusterStore>(std::move(store));
 }

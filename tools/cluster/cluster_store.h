@@ -29,7 +29,8 @@ class ClusterStore {
   static Result<std::unique_ptr<ClusterStore>> Connect(ConnectionOptions options, env::Env env,
                                                        client::InodeReserve* reserve = nullptr,
                                                        ClusterLevels levels = {},
-                                                       std::string data_directory = {});
+                                                       std::string data_directory = {},
+                                                       client::ItemCacheOptions cache = {});
   virtual ~ClusterStore() = default;
 
   virtual client::ClusterClient* client() = 0;

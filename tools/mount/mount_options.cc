@@ -250,7 +250,7 @@ Status ParseWord(std::string_view word, MountOptions* options) {
   } else if (word == "cache_readdir") {
     options->fuse.cache_readdir = true;
   } else if (word == "cto" || word == "nocto") {
-    options->levels.is_close_to_open = word == "cto";
+    options->is_close_to_open = word == "cto";
   } else if (word == "sloppy") {
     options->is_sloppy = true;
   } else if (OneOf(kKernelFlags, word) || OneOf(kRootFlags, word)) {
@@ -353,7 +353,7 @@ Status CheckMountOptions(const MountOptions& options) {
         "writeback and cache_readdir apply only to a standalone mount; remove them to mount a "
         "cluster");
   }
-  if (!options.levels.is_close_to_open && options.levels.read.has_value() &&
+  if (!options.is_close_to_open && options.levels.read.has_value() &&
       !IsWeak(*options.levels.read)) {
     return Status::InvalidArgument(
         "nocto reads from the cache, which this read_level turns off; remove one of the two");
@@ -392,7 +392,7 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
   }
   warn_if(options.read_only && options.is_shared(), "gc", "read-only");
   warn_if(options.read_only, "trash", "read-only");
-  if (!options.levels.is_close_to_open && (!options.is_shared() || options.local_first)) {
+  if (!options.is_close_to_open && (!options.is_shared() || options.local_first)) {
     warnings.emplace_back("the option nocto has no effect on a standalone or local-first mount");
   }
   return warnings;
@@ -423,11 +423,12 @@ std::vector<std::string> LibfuseOptions(const MountOptions& options, bool is_roo
 }
 
 MemoryPlan DivideMemory(uint64_t total) {
-  // A quarter stays for buffers in flight, tables being built and the remembered inodes.
+  // The rest stays for buffers in flight, tables being built and the remembered inodes.
   const uint64_t eighth = total / 8;
   return MemoryPlan{.store = 3 * eighth,
                     .write_buffer = std::min<uint64_t>(eighth, uint64_t{16} << 30),
-                    .chunk_cache = 2 * eighth};
+                    .chunk_cache = 2 * eighth,
+                    .item_cache = eighth / 2};
 }
 
 }  // namespace kvfs::tools

@@ -40,6 +40,7 @@ struct MountOptions {
   bool is_sloppy = false;  // unknown options that follow are ignored
   bool nonempty = false;
   ClusterLevels levels;                    // of a mount of a cluster
+  bool is_close_to_open = true;            // false: opens for reading may use the cache
   bool local_first = false;                // with listen: commits do not wait for other machines
   bool sync_majority = false;              // with local_first: fsync does
   int64_t lock_lease_micros = 15'000'000;  // of the locks of a mount of a cluster; 3 s .. 1 h
@@ -88,6 +89,7 @@ struct MemoryPlan {
   uint64_t store = 0;  // memtables and block cache
   uint64_t write_buffer = 0;
   uint64_t chunk_cache = 0;
+  uint64_t item_cache = 0;  // of a cluster mount
 };
 MemoryPlan DivideMemory(uint64_t total);
 

@@ -43,6 +43,18 @@ TEST(MountOptions, TakesOursAndTheKernels) {
   EXPECT_TRUE(options.allow_other);
 }
 
+TEST(MountOptions, NoctoNeedsTheCacheOfAQuorumMount) {
+  EXPECT_TRUE(Parsed("nocto,cto").is_close_to_open);
+  MountOptions options = Parsed("nocto");
+  EXPECT_FALSE(options.is_close_to_open);
+  EXPECT_THAT(IgnoredOptionWarnings(options), ElementsAre(HasSubstr("nocto")));
+  UsePeers({}, &options);
+  EXPECT_THAT(IgnoredOptionWarnings(options), IsEmpty());
+  EXPECT_TRUE(CheckMountOptions(options).ok());
+  ASSERT_TRUE(ParseMountOptions("read_level=quorum", &options).ok());
+  EXPECT_THAT(CheckMountOptions(options).message(), HasSubstr("nocto"));
+}
+
 TEST(MountOptions, ClusterAndKeys) {
   const MountOptions options = Parsed("cluster=home,key=/etc/kvfs/key,allow=/etc/kvfs/allow");
   EXPECT_EQ(options.cluster, "home");

@@ -86,7 +86,7 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
   vfs.keeps_atime = !options.read_only && !options.no_atime;
   if (options.is_shared()) {
     vfs.is_shared = true;
-    if (!options.levels.is_close_to_open) {
+    if (!options.is_close_to_open) {
       vfs.open_freshness = fs::Freshness::kRecent;
     }
     vfs.shares_locks = !options.fuse.has_local_locks;
@@ -98,6 +98,15 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
     vfs.work_interval_micros = kClusterWorkMicros;
   }
   return vfs;
+}
+
+client::ItemCacheOptions ToCacheOptions(const MountOptions& options) {
+  client::ItemCacheOptions cache;
+  cache.max_bytes = DivideMemory(options.memory_bytes).item_cache;
+  if (!options.is_close_to_open) {
+    cache.max_value_bytes = fs::kMaxInlineBytes;
+  }
+  return cache;
 }
 
 // Opens the store. One whose mount was just taken away is waited for: its daemon writes back.
@@ -181,7 +190,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
                                        ? std::string(LevelName(*options.levels.read))
                                        : "");
   shown.emplace_back("write_level", std::string(LevelName(options.levels.write)));
-  shown.emplace_back("cto", options.levels.is_close_to_open ? "true" : "false");
+  shown.emplace_back("cto", options.is_close_to_open ? "true" : "false");
   shown.emplace_back("datacentre", options.levels.datacentre);
   shown.emplace_back("gc", std::to_string(options.gc_micros / 3'600'000'000) + " hours");
   shown.emplace_back("lock_lease", std::to_string(options.lock_lease_micros / 1'000'000));
@@ -244,7 +253,8 @@ class MountServiceImpl final : public MountService {
       KVFS_ASSIGN_OR_RETURN(
           cluster_, ClusterStore::Connect(std::move(connection), env_.env(),
                                           own_node_ == nullptr ? nullptr : own_node_->inodes(),
-                                          options_.levels, places_.data_directory));
+                                          options_.levels, places_.data_directory,
+                                          ToCacheOptions(options_)));
     }
     if (own_node_ == nullptr) {
       KVFS_RETURN_IF_ERROR(start_log());

@@ -9,8 +9,7 @@ namespace kvfs::tools {
 class FsckContents {
  public:
   FsckContents(client::Client* client, env::Env env)
-      : chunks_(client, env, GeometryOf(*client), kNodeCacheBytes),
-        contents_(client, &chunks_) {}
+      : chunks_(client, env, GeometryOf(*client), kNodeCacheBytes), contents_(client, &chunks_) {}
 
   fs::ContentKeeper* get() { return &contents_; }
 
