@@ -75,11 +75,25 @@ Task<Result<pb::ReadReply>> SingleKeyClient::Query(pb::ReadRequest request, int6
 
 // ---- writes ----------------------------------------------------------------
 
+std::optional<SingleKeyClient::FollowUp> SingleKeyClient::MakeFollowUp(OpId op, const Txn& txn) {
+  // At local-quorum, the earlier transaction must reach the local replicas first.
+  if (branched_.Find(txn.pk).has_value() || options_.write_level == Level::kLocalQuorum) {
+    return std::nullopt;
+  }
+  parts_.watcher->Used(txn.pk);
+  FollowUp follow_up;
+  follow_up.request = replication::ToProto(txn, op, /*attempt=*/1, /*sync=*/true);
+  follow_up.request.set_settled(parts_.ops->Watermark());
+  follow_up.ticket = parts_.cache->Begin(txn.pk, Now());
+  return follow_up;
+}
+
 Task<CommitResult> SingleKeyClient::Submit(Txn txn, bool sync, int64_t deadline,
-                                           SkipIntentCheck skip) {
+                                           SkipIntentCheck skip, FollowUp* follow_up) {
   const OpId op = parts_.ops->Begin();
   const Bytes pk = txn.pk;
-  Task<CommitResult> submitted = SubmitAs(op, std::move(txn), sync, deadline, skip, nullptr);
+  Task<CommitResult> submitted =
+      SubmitAs(op, std::move(txn), sync, deadline, skip, nullptr, follow_up);
   CommitResult result = co_await submitted;
   if (result.status.code() == Code::kConflict) {
     parts_.ops->Finish(op.sequence);
@@ -92,7 +106,8 @@ Task<CommitResult> SingleKeyClient::Submit(Txn txn, bool sync, int64_t deadline,
 
 Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_t deadline,
                                              SkipIntentCheck skip,
-                                             std::function<Task<Status>()> before_degraded) {
+                                             std::function<Task<Status>()> before_degraded,
+                                             FollowUp* follow_up) {
   const Bytes pk = txn.pk;
   parts_.watcher->Used(pk);
   SessionGuard::Route route(&guard_, pk, SessionGuard::Access::kWrite);
@@ -104,7 +119,9 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
   fallback.router = &route;
   fallback.before_write = std::move(before_degraded);
   fallback.seen = seen_.Latest(pk);
-  const ItemCache::Ticket ticket = parts_.cache->Begin(pk, Now());
+  const bool is_follow_up = follow_up != nullptr && follow_up->request.pk() == pk;
+  const ItemCache::Ticket ticket =
+      is_follow_up ? follow_up->ticket : parts_.cache->Begin(pk, Now());
   const std::vector<Write> writes = txn.writes;
   const bool was_empty = txn.is_new_pk;
   std::optional<pb::SubmitRequest> offer;  // for the replicas in this client's datacentre
@@ -115,7 +132,7 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
 
   CommitResult result = co_await parts_.coordinator->Submit(
       std::move(txn), op, /*first_attempt=*/true, sync, std::max<int64_t>(deadline - Now(), 1),
-      parts_.ops->Watermark(), fallback);
+      parts_.ops->Watermark(), fallback, follow_up);
   env::NodeId holder = result.degraded ? route.replica() : 0;
   if (offer.has_value() && result.status.ok() && !result.degraded) {
     result = co_await parts_.near->Hold(std::move(*offer), std::move(result), deadline, &holder);

@@ -72,14 +72,23 @@ class SingleKeyClient {
   // Makes the next Read of `pk` ask a majority, whatever the configured level.
   void MarkStale(const Bytes& pk) { seen_.Doubt(pk); }
 
+  // Discards the cached items of `pk`, which a write with an unknown outcome may have changed.
+  void Invalidate(const Bytes& pk) { parts_.cache->Drop(pk); }
+
   // Whether a write may be accepted without a majority.
   bool AllowsDegradedWrites() const { return options_.available && !IsWide(options_.write_level); }
+  struct FollowUp : replication::FollowUp {
+    ItemCache::Ticket ticket;  // from before it was sent
+  };
+  // Prepares the synced `txn` as a follow-up. Returns nullopt if it may have to go to a branch.
+  std::optional<FollowUp> MakeFollowUp(OpId op, const Txn& txn);
   // Submits `txn` as a new operation, and finishes that operation.
   Task<CommitResult> Submit(Txn txn, bool sync, int64_t deadline,
-                            SkipIntentCheck skip = SkipIntentCheck::kNever);
+                            SkipIntentCheck skip = SkipIntentCheck::kNever,
+                            FollowUp* follow_up = nullptr);
   // Submits `txn` as `op`, which stays open. For `before_degraded`, see Without::before_write.
   Task<CommitResult> SubmitAs(OpId op, Txn txn, bool sync, int64_t deadline, SkipIntentCheck skip,
-                              std::function<Task<Status>()> before_degraded);
+                              std::function<Task<Status>()> before_degraded, FollowUp* follow_up);
   // Finishes `op` now or, if this client has a branch of `pk`, after the merge, which needs the
   // outcome.
   void FinishAfterMerge(const Bytes& pk, OpId op);

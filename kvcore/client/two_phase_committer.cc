@@ -37,6 +37,11 @@ Status AsDefiniteFailure(const Status& status) {
   return status.code() == Code::kOutcomeUnknown ? Status::Unavailable(status.message()) : status;
 }
 
+// Whether the step has happened, or was refused for good.
+bool IsDecided(const CommitResult& step) {
+  return step.status.ok() || step.status.code() == Code::kConflict;
+}
+
 Status ContentionTimeout() {
   return Status::Unavailable("too many concurrent changes to the same directories; try again");
 }
@@ -108,8 +113,20 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
                                                                   bool sync, int64_t deadline,
                                                                   Blockers* blockers) {
   const OpId op = parts_.ops->Begin();
+  Txn decide = txns->front();
+  decide.asserts.insert(decide.asserts.begin(), AssertNoIntent());
+  // With a single key to prepare, its primary can send the decision on.
+  auto forwarded = txns->size() == 2 ? parts_.keys->MakeFollowUp(op, decide) : std::nullopt;
+  SingleKeyClient::FollowUp* const follow_up = forwarded.has_value() ? &*forwarded : nullptr;
   const std::vector<CommitResult> prepared =
-      co_await PrepareAll(txns, op, deadline, blockers->skip);
+      co_await PrepareAll(txns, op, deadline, blockers->skip, follow_up);
+  if (follow_up != nullptr && follow_up->answer.has_value() && !IsDecided(prepared.front())) {
+    // Both steps may have run, so nothing is rolled back and `op` stays open.
+    parts_.keys->Invalidate(decide.pk);
+    CommitResult unknown;
+    unknown.status = Status(Code::kOutcomeUnknown, prepared.front().status.message());
+    co_return unknown;
+  }
   std::optional<CommitResult> failure;  // ends the commit
   std::optional<Bytes> blocked_pk;      // ends only this attempt
   for (size_t i = 1; i < txns->size() && !failure.has_value(); ++i) {
@@ -125,11 +142,9 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
   }
 
   if (!failure.has_value() && !blocked_pk.has_value()) {
-    Txn decide = txns->front();
-    decide.asserts.insert(decide.asserts.begin(), AssertNoIntent());
-    Task<CommitResult> decision =
-        parts_.keys->SubmitAs(op, std::move(decide), kSyncSteps, deadline, blockers->skip,
-                              [=, this] { return RenewIntents(txns, op, deadline); });
+    Task<CommitResult> decision = parts_.keys->SubmitAs(
+        op, std::move(decide), kSyncSteps, deadline, blockers->skip,
+        [=, this] { return RenewIntents(txns, op, deadline); }, follow_up);
     CommitResult result = co_await decision;
     if (result.status.code() == Code::kOutcomeUnknown) {
       co_return result;  // `op` stays open: clients that find the intents need its outcome
@@ -166,15 +181,15 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
   co_return failure;
 }
 
-Task<std::vector<CommitResult>> TwoPhaseCommitter::PrepareAll(const std::vector<Txn>* txns, OpId op,
-                                                              int64_t deadline,
-                                                              SkipIntentCheck skip) {
+Task<std::vector<CommitResult>> TwoPhaseCommitter::PrepareAll(
+    const std::vector<Txn>* txns, OpId op, int64_t deadline, SkipIntentCheck skip,
+    SingleKeyClient::FollowUp* follow_up) {
   std::vector<Task<CommitResult>> steps;
   for (size_t i = 1; i < txns->size(); ++i) {
     const Txn& txn = (*txns)[i];
     // No other client knows a new key before the decision, so it is written without an intent.
     Txn prepare = txn.is_new_pk ? WriteNew(txn) : Prepare(txn, txns->front().pk, op);
-    steps.push_back(parts_.keys->Submit(std::move(prepare), kSyncSteps, deadline, skip));
+    steps.push_back(parts_.keys->Submit(std::move(prepare), kSyncSteps, deadline, skip, follow_up));
   }
   std::vector<CommitResult> results;
   for (Task<CommitResult>& step : steps) {

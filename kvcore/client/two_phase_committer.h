@@ -93,7 +93,8 @@ class TwoPhaseCommitter {
                                                  int64_t deadline, Blockers* blockers);
   // Step 1. Returns one result for each transaction after the first.
   Task<std::vector<CommitResult>> PrepareAll(const std::vector<Txn>* txns, OpId op,
-                                             int64_t deadline, SkipIntentCheck skip);
+                                             int64_t deadline, SkipIntentCheck skip,
+                                             SingleKeyClient::FollowUp* follow_up);
   // Precedes step 2 without a majority. The other side of the network partition may abort the
   // commit and remove its intents; written again on this side, they return with the decision.
   Task<Status> RenewIntents(const std::vector<Txn>* txns, OpId op, int64_t deadline);

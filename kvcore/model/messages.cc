@@ -186,6 +186,10 @@ Status Check(const pb::SubmitRequest& request) {
   if (request.set_strong() > kMakeAvailable) {
     return Bad("invalid consistency mode");
   }
+  pb::SubmitRequest follow_up;
+  if (!follow_up.ParseFromString(request.follow_up()) || follow_up.follow_up_node() != 0) {
+    return Bad("invalid follow-up");
+  }
   return CheckTxn(TxnOf(request));
 }
 Status Check(const pb::RelayRequest& request) {

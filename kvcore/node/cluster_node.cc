@@ -326,8 +326,8 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     return HidesChunks() || (IsRemoved() && !eraser_->HasHandedOverChunks());
   };
   branches_ = std::make_unique<replication::Branches>(branches, branch_parts);
-  service_ =
-      std::make_unique<replication::Service>(replica_.get(), primary_.get(), branches_.get());
+  service_ = std::make_unique<replication::Service>(replica_.get(), primary_.get(), branches_.get(),
+                                                    majority_.get());
   storage_ = std::make_unique<replication::StorageService>(options_.partition_bits, chunks_.get(),
                                                            &store_);
   replication::CoordinatorOptions coordinator;

@@ -206,8 +206,25 @@ TEST_F(RealmTest, ChunksAreForWhoKnowsThemAndStayForTheOthers) {
               Code::kReadOnly);
   }
   EXPECT_EQ(*nodes_.Run(nodes_.client()->ReadChunk(id, 0, data.size())), data);
+  const pb::DropChunkRequest outside = drop;
   drop.mutable_refs(0)->set_home(kTop);
-  EXPECT_TRUE(Ask(1, Method::kDropChunk, drop.SerializeAsString()).ok());
+  *drop.add_more() = outside;
+  for (env::NodeId node = 1; node <= 3; ++node) {
+    EXPECT_TRUE(Ask(node, Method::kDropChunk, drop.SerializeAsString()).ok());
+  }
+  EXPECT_TRUE(nodes_.Run(nodes_.client()->ReadChunk(id, 0, data.size())).ok());
+}
+
+TEST_F(RealmTest, FollowUpIsNotSentOn) {
+  pb::SubmitRequest request =
+      replication::ToProto(test::Put(PkOfHome(kTop), "a", "inside"), {77, 1}, 1, false);
+  request.set_follow_up(
+      replication::ToProto(test::Put(PkOfHome(kSecret), "a", "outside"), {77, 2}, 1, false)
+          .SerializeAsString());
+  request.set_follow_up_node(2);
+  ASSERT_TRUE(Ask(1, Method::kSubmit, request.SerializeAsString()).ok());
+  EXPECT_EQ(ValueAt(kTop, "a"), "inside");
+  EXPECT_EQ(ValueAt(kSecret, "a"), "secret");
 }
 
 // A home that was away does not know what has been made since, and reaches no majority that does.

@@ -233,8 +233,42 @@ Task<bool> Coordinator::TookDegraded(env::NodeId home, pb::SubmitRequest request
   co_return took;
 }
 
+Task<Result<Bytes>> Coordinator::SendWith(FollowUp* follow_up, env::NodeId home,
+                                          pb::SubmitRequest request, int64_t timeout_micros) {
+  if (follow_up != nullptr) {
+    const auto electorate_of = [this](const Bytes& pk) {
+      return placement_->ElectorateOf(PartitionOf(PlaceOf(pk), options_.partition_bits));
+    };
+    const Electorate next = electorate_of(follow_up->request.pk());
+    follow_up->node = next.homes.front();
+    if (follow_up->node != options_.local_node &&
+        next.SiteOf(follow_up->node) == electorate_of(request.pk()).SiteOf(home)) {
+      request.set_follow_up(follow_up->request.SerializeAsString());
+      request.set_follow_up_node(follow_up->node);
+    }
+  }
+  Bytes body = request.SerializeAsString();
+  auto answer = co_await peers_->Call(home, Method::kSubmit, std::move(body), timeout_micros);
+  const Code code = answer.status().code();
+  const bool was_refused = code == Code::kUnavailable || code == Code::kBusy ||
+                           code == Code::kInvalidArgument || code == Code::kReadOnly;
+  if (request.follow_up_node() == 0 || was_refused) {
+    co_return answer;
+  }
+  pb::SubmitReply reply;
+  const bool is_answered = answer.ok() && reply.ParseFromString(*answer);
+  if (is_answered && !reply.follow_up_reply().empty()) {
+    follow_up->answer.emplace(reply.follow_up_reply());
+  } else if (!is_answered || reply.has_follow_up_reply()) {
+    follow_up->answer.emplace(
+        Status(Code::kOutcomeUnknown, "the reply to a forwarded transaction was lost"));
+  }
+  co_return answer;
+}
+
 Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, bool sync,
-                                       int64_t timeout_micros, uint64_t settled, Without without) {
+                                       int64_t timeout_micros, uint64_t settled, Without without,
+                                       FollowUp* follow_up) {
   CommitResult result;
   const uint32_t partition = PartitionOf(PlaceOf(txn.pk), options_.partition_bits);
   std::vector<env::NodeId> homes = placement_->HomesOf(partition);
@@ -248,6 +282,15 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
   sweep.may_be_in_branch = !first_attempt && without.available;
   sweep.homes = homes.size();
   result.status = Status::Unavailable("no replica of the partition was contacted");
+  if (follow_up != nullptr && follow_up->request.pk() == txn.pk) {
+    sweep.home = follow_up->node;
+    if (follow_up->answer.has_value() && Took(*follow_up->answer, &sweep, &result)) {
+      co_return result;
+    }
+    sweep.without.clear();
+    sweep.others = false;
+    follow_up = nullptr;
+  }
   const auto without_majority = [&] {
     if (sweep.blocked_since.has_value() &&
         clock_->MonotonicMicros() - *sweep.blocked_since >= options_.blocked_micros) {
@@ -334,9 +377,10 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
     }
     pb::SubmitRequest request = ToProto(txn, op, sweep.attempt, sync);
     request.set_settled(settled);
-    Bytes body = request.SerializeAsString();
-    const auto answer = co_await peers_->Call(sweep.home, Method::kSubmit, std::move(body),
-                                              std::min(options_.attempt_micros, left));
+    // A follow-up is a first attempt, so it travels only once, and not with a retry.
+    const auto answer =
+        co_await SendWith(sweep.asked == 0 && sweep.attempt == 1 ? follow_up : nullptr, sweep.home,
+                          std::move(request), std::min(options_.attempt_micros, left));
     ++sweep.asked;
     heard = answer.ok() ? clock_->MonotonicMicros() : heard;
     if (Took(answer, &sweep, &result)) {

@@ -54,6 +54,14 @@ class Router {
   virtual Task<Result<env::NodeId>> Choose(std::vector<env::NodeId> candidates) = 0;
 };
 
+// The first attempt of a transaction, sent on by the primary of an earlier transaction as soon as
+// that has committed. Pass it to the Submit of the earlier one, then to its own.
+struct FollowUp {
+  pb::SubmitRequest request;
+  env::NodeId node = 0;                 // that it was addressed to
+  std::optional<Result<Bytes>> answer;  // empty: it has not run, and never will
+};
+
 // What may be done where no majority answers.
 struct Without {
   bool available = false;     // have it done by a home that reaches no majority
@@ -84,7 +92,8 @@ class Coordinator {
   // `timeout_micros`: submit it again; kUnavailable: it certainly did not and will not happen.
   // `settled`: operations of the session with lower sequences are, and may be forgotten.
   Task<CommitResult> Submit(Txn txn, OpId op, bool first_attempt, bool sync, int64_t timeout_micros,
-                            uint64_t settled = 0, Without without = {});
+                            uint64_t settled = 0, Without without = {},
+                            FollowUp* follow_up = nullptr);
 
   // The items of some keys of one pk as they are at one moment, in the order of `cks`:
   // linearizable, unless `level` is a weak one.
@@ -125,6 +134,9 @@ class Coordinator {
  private:
   struct Reading;
   struct Sweep;
+  // Sends `request` to `home`, with the follow-up if that shortens its way.
+  Task<Result<Bytes>> SendWith(FollowUp* follow_up, env::NodeId home, pb::SubmitRequest request,
+                               int64_t timeout_micros);
   // What became of one request for a decision. True: that is all.
   bool Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* result) const;
   // Those that do not answer a question that takes no time. All at once.

@@ -18,6 +18,24 @@ Task<Result<Bytes>> Serialized(Task<Result<Message>> task) {
 
 }  // namespace
 
+Task<pb::SubmitReply> Service::Submit(pb::SubmitRequest request, Realm realm) {
+  constexpr int64_t kFollowUpMicros = 1'000'000;  // less than the client waits for this node
+  Bytes follow_up = std::move(*request.mutable_follow_up());
+  const env::NodeId node = request.follow_up_node();
+  pb::SubmitReply reply = co_await primary_->Submit(std::move(request), realm);
+  // The other node sees this one as the sender, so it could not confine a restricted client.
+  if (node == 0 || peers_ == nullptr || !realm.is_everything() || !reply.decided() ||
+      reply.outcome().conflict()) {
+    co_return reply;
+  }
+  Result<Bytes> answer =
+      co_await peers_->Call(node, Method::kSubmit, std::move(follow_up), kFollowUpMicros);
+  if (answer.status().code() != Code::kUnavailable && answer.status().code() != Code::kBusy) {
+    reply.set_follow_up_reply(answer.ok() ? std::move(*answer) : Bytes());
+  }
+  co_return reply;
+}
+
 Task<Result<Bytes>> Service::Handle(env::NodeId from, Method method, Bytes body, Realm realm) {
   switch (method) {
     case Method::kPromise: {
@@ -61,7 +79,7 @@ Task<Result<Bytes>> Service::Handle(env::NodeId from, Method method, Bytes body,
         const pb::SubmitReply taken = co_await branches_->Submit(std::move(request), realm);
         co_return taken.SerializeAsString();
       }
-      const pb::SubmitReply reply = co_await primary_->Submit(std::move(request), realm);
+      const pb::SubmitReply reply = co_await Submit(std::move(request), realm);
       co_return reply.SerializeAsString();
     }
     case Method::kRead: {
