@@ -107,6 +107,24 @@ Message To(env::NodeId to, uint64_t request_id, Bytes body = "body", Lane lane =
 
 // ---- delivery --------------------------------------------------------------
 
+TEST(ZmqMessageBus, PairedBusesNeedNoAddressesAndMayEndSeparately) {
+  World world;
+  Node node(&world, Listening(1));
+  {
+    Node client(&world, {.self = 2, .storage_epoch = 99});
+    client->PairWith(node.operator->());
+    ASSERT_TRUE(client->Send(To(1, 10)).ok());
+    const auto request = node.WaitFor(10);
+    ASSERT_TRUE(request);
+    EXPECT_EQ(request->from, 2u);
+    EXPECT_EQ(request->storage_epoch, 99u);
+    ASSERT_TRUE(node->Send(To(2, 11)).ok());
+    EXPECT_TRUE(client.WaitFor(11));
+    EXPECT_FALSE(client->Send(To(3, 12)).ok());
+  }
+  EXPECT_TRUE(node->Send(To(2, 13)).ok()) << "it is lost, as any message may be";
+}
+
 TEST(ZmqMessageBus, CarriesEverythingOnEveryLane) {
   World world;
   BusOptions options = Listening(1);

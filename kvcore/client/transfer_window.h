@@ -37,7 +37,7 @@ class TransferWindow {
   }
 
  private:
-  static constexpr int64_t kQueueMicros = 40'000;  // keeps the nodes busy on a short link
+  static constexpr int64_t kQueueMicros = 40'000;        // keeps the nodes busy on a short link
   static constexpr int64_t kMemoryMicros = 10'000'000;   // the route may change
   static constexpr int64_t kMaxLatencyMicros = 700'000;  // well below the time-outs of requests
 

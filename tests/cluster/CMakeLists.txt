@@ -52,6 +52,7 @@ kvfs_cluster_test(flapping        PROCESSORS 1 COST 40 TIMEOUT 600 FILE partitio
 kvfs_cluster_test(promises        PROCESSORS 1 COST 20 TIMEOUT 600)
 kvfs_cluster_test(reshaping       PROCESSORS 2 COST 25 TIMEOUT 600)
 kvfs_cluster_test(resolve         PROCESSORS 1 COST 25 TIMEOUT 400)
+kvfs_cluster_test(round_trips     PROCESSORS 2 COST 25 TIMEOUT 600)
 kvfs_cluster_test(signals         PROCESSORS 1 COST 25 TIMEOUT 600)
 kvfs_cluster_test(start           PROCESSORS 1 COST 45 TIMEOUT 600)
 kvfs_cluster_test(power_loss      PROCESSORS 1 COST 15 TIMEOUT 300)
