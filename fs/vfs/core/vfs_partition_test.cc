@@ -345,9 +345,10 @@ TEST_F(VfsPartitionTest, AMkdirIsNotHeldUpByWhatItsFirstAttemptHasLeft) {
 
 // Lines of work lie in the store, for whoever comes to them.
 TEST_F(VfsPartitionTest, AMountThatEndsLeavesWhatIsDueToOthers) {
-  constexpr uint32_t kFiles = 300;
+  constexpr uint32_t kFiles = 900;
   const auto due = [this] {
-    return nodes_.Run(client_->DueWork(Env().clock->WallNanos() / 1'000'000, 2 * kFiles))->size();
+    const int64_t in_an_hour = Env().clock->WallNanos() / 1'000'000 + 3'600'000;
+    return nodes_.Run(client_->DueWork(in_an_hour, 2 * kFiles))->size();
   };
   for (uint32_t number = 0; number < kFiles; ++number) {
     const std::string name = std::to_string(number);
@@ -358,13 +359,18 @@ TEST_F(VfsPartitionTest, AMountThatEndsLeavesWhatIsDueToOthers) {
     vfs_[kNear]->Forget(open.ino, 1);
   }
   nodes_.world().bus().SetDefaultLink({.min_delay_micros = 20'000, .max_delay_micros = 20'000});
-  Sleep(70 * kSecond);  // their grace is over, and both mounts are at them
+  // Waits until the grace is over and the mounts have begun to reclaim the files.
+  const int64_t deadline = Now() + 100 * kSecond;
+  while (due() == kFiles && Now() < deadline) {
+    Sleep(kSecond / 2);
+  }
   ASSERT_GT(due(), kFiles / 2);
   ASSERT_LT(due(), kFiles);
 
   const int64_t began = Now();
   EXPECT_TRUE(nodes_.Run(vfs_[kNear]->Stop()).ok());
   EXPECT_LT(Now() - began, 2 * kSecond);
+  EXPECT_GT(due(), kFiles / 2);
   Sleep(200 * kSecond);
   EXPECT_EQ(due(), 0u);
 }
