@@ -92,7 +92,7 @@ class KvfsListen(KvfsCluster):
             run("sh", "-c", f"{mount} --listen 127.0.0.1:{port} --join 127.0.0.1:{first} "
                 f"--data {self.work}/data{port} {self.work}/mount{port}", stdout=subprocess.DEVNULL)
         wait_until(lambda: os.getxattr(self.mount, "user.kvfs.replicas") == b"3", "three replicas", 90)
-        run(BINARIES / "kvfs-admin", "--peers", f"127.0.0.1:{first}", "--cluster", "bench",
+        run(BINARIES / "kvfs-admin", "--peer", f"127.0.0.1:{first}", "--cluster", "bench",
             "wait-converged", stdout=subprocess.DEVNULL)
 
     def down(self):
