@@ -238,7 +238,8 @@ class Namespace {
                       ChangeSet* changes);
   // What is to be answered where a directory takes no names, for `error` to put one there.
   Task<Errno> WhyNoNames(InodeRef dir, Errno error);
-  Task<FsResult<NodeInfo>> TryLink(InodeRef ref, InodeRef new_dir, Bytes new_name);
+  Task<FsResult<NodeInfo>> TryLink(InodeRef ref, InodeRef new_dir, Bytes new_name,
+                                   Freshness freshness);
 
   // EISDIR, ENOTDIR: the name leads to the other kind.
   Task<FsResult<Removal>> BeginRemoval(InodeRef dir, Bytes name, ExpectedInode expected,

@@ -233,7 +233,8 @@ Task<FsResult<NodeInfo>> Namespace::Link(InodeRef ref, InodeRef new_dir, Bytes n
   if (const Errno bad = CheckName(new_name); !bad.ok()) {
     co_return bad;
   }
-  auto linked = co_await RetryOnConflict([&] { return TryLink(ref, new_dir, new_name); });
+  auto linked = co_await RecentThenNow(
+      [&](Freshness freshness) { return TryLink(ref, new_dir, new_name, freshness); });
   if (!linked.ok()) {
     co_return co_await WhyNoNames(new_dir, linked.error());
   }
@@ -248,8 +249,9 @@ Task<Errno> Namespace::WhyNoNames(InodeRef dir, Errno error) {
   co_return directory.ok() && directory->record.is_frozen() ? Errno(EROFS) : error;
 }
 
-Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Bytes new_name) {
-  auto file = co_await Load(ref);
+Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Bytes new_name,
+                                            Freshness freshness) {
+  auto file = co_await Load(ref, freshness);
   if (!file.ok()) {
     co_return file.error();
   }
