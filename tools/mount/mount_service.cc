@@ -86,6 +86,9 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
   vfs.keeps_atime = !options.read_only && !options.no_atime;
   if (options.is_shared()) {
     vfs.is_shared = true;
+    if (!options.local_first) {
+      vfs.files.chunk_cache_bytes /= 2;  // makes room for the item cache and for chunks in flight
+    }
     if (!options.is_close_to_open) {
       vfs.open_freshness = fs::Freshness::kRecent;
     }

@@ -231,6 +231,7 @@ TEST_F(RoundTripTest, ChangeInOneDirectoryTakesOneTransaction) {
   const std::vector<std::function<void()>> operations = {
       [&] { Do(vfs_->SetAttr(ino, {.set_mode = true}, who_)); },
       [&] { Do(vfs_->Rename(dir_, "a", dir_, "b", RenameMode())); },
+      [&] { Do(vfs_->Link(ino, dir_, "c")); }, [&] { Do(vfs_->Unlink(dir_, "c")); },
       [&] { Do(vfs_->Unlink(dir_, "b")); }};
   for (const auto& operation : operations) {
     EXPECT_EQ(RoundTrips(operation), 1);
@@ -306,6 +307,17 @@ TEST_F(RoundTripTest, AccessTimesAndDeletedFilesShareTransactions) {
   for (const Ino ino : deleted) {
     EXPECT_FALSE(nodes_.Run(LoadInode(nodes_.client(), {.ino = ino, .home = dir_})).ok());
   }
+}
+
+TEST_F(RoundTripTest, OverwrittenChunksAreNeitherReadAgainNorKept) {
+  const Ino ino = Unpack("database", 1U << 20);
+  const uint64_t handle = Get(vfs_->Open(ino, O_RDWR)).handle;
+  for (char fill = 'a'; fill < 'u'; ++fill) {
+    Do(vfs_->Write(ino, handle, 4096, Bytes(40'000, fill)));
+    EXPECT_EQ(RoundTrips([&] { Do(vfs_->Fsync(ino, handle, false)); }), fill == 'a' ? 3 : 2);
+  }
+  EXPECT_LT(vfs_->GetStats().files.cached_bytes, 256U << 10) << "only the latest version";
+  Close(ino, handle);
 }
 
 TEST_F(RoundTripTest, ChunksOfALargeFileArePipelined) {

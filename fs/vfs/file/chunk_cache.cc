@@ -44,6 +44,15 @@ void ChunkCache::Insert(const ChunkId& id, uint32_t part, Entry bytes) {
   }
 }
 
+void ChunkCache::Erase(const ChunkId& id) {
+  Shard& shard = ShardOf(id);
+  std::lock_guard lock(shard.mutex);
+  if (const auto slot = shard.slots.extract({id, kWhole})) {
+    shard.bytes -= slot.mapped()->bytes->capacity() + kSlotOverhead;
+    shard.recency.erase(slot.mapped());
+  }
+}
+
 uint64_t ChunkCache::bytes() const {
   uint64_t sum = 0;
   for (const Shard& shard : shards_) {

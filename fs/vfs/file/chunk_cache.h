@@ -29,6 +29,8 @@ class ChunkCache {
   // `part`: which kPartBytes of the chunk, or kWhole. Null if it is not here.
   Entry Find(const ChunkId& id, uint32_t part);
   void Insert(const ChunkId& id, uint32_t part, Entry bytes);
+  // Evicts the whole chunk, if it is cached.
+  void Erase(const ChunkId& id);
 
   uint64_t bytes() const;
   uint64_t hits() const { return hits_.load(std::memory_order_relaxed); }

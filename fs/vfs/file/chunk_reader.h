@@ -48,6 +48,7 @@ class ChunkReader {
   void Remember(const ChunkId& id, ChunkCache::Entry bytes) {
     cache_.Insert(id, ChunkCache::kWhole, std::move(bytes));
   }
+  void Evict(const ChunkId& id) { cache_.Erase(id); }
 
   const Geometry& geometry() const { return geometry_; }
   const ChunkCache& cache() const { return cache_; }

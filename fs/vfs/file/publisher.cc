@@ -341,7 +341,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   client::Commit commit;
   commit.chunks = std::move(plan->puts);
   commit.txns.push_back(std::move(txn));
-  commit.drops = std::move(plan->drops);
+  commit.drops = plan->drops;
   commit.sync = options->sync;
   commit.may_use_reserve = options->may_use_reserve;
   commit.prefers_majority = options->prefers_majority;
@@ -401,6 +401,9 @@ void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan, boo
     state->overlay.Set(chunk, blocks);
   }
   state->overlay.Keep(plan->last_block, std::move(plan->last_block_bytes));
+  for (const client::ChunkDrop& replaced : plan->drops) {
+    chunks_->Evict(replaced.id);
+  }
   for (auto& [id, bytes] : plan->remember) {
     chunks_->Remember(id, std::move(bytes));
   }
