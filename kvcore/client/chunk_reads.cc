@@ -57,7 +57,8 @@ Task<Result<Bytes>> ChunkClient::ReadAt(std::vector<env::NodeId> nodes, ChunkId 
 Task<Result<Bytes>> ChunkClient::Find(ChunkId id, Part part, int64_t deadline, Absence absence) {
   while (true) {
     std::vector<env::NodeId> homes = HomesOf(id);
-    std::ranges::stable_partition(homes, [&](auto node) { return node == options_.local_node; });
+    std::stable_partition(homes.begin(), homes.end(),
+                          [&](auto node) { return node == options_.local_node; });
     auto bytes = co_await ReadAt(homes, id, part);
     if (bytes.ok()) {
       co_return bytes;
