@@ -34,7 +34,7 @@ class RoundTrips(unittest.TestCase):
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=60) as reply:
                 text = reply.read().decode()
             for method, count in re.findall(r'kvfs_request_seconds_count\{.*?="(.*?)"\} (\S+)', text):
-                counts[method] += float(count)
+                counts[method, port] += float(count)
         return counts
 
     def per_file(self, *command):
@@ -43,7 +43,9 @@ class RoundTrips(unittest.TestCase):
         run(command)
         counts = self.requests() - before
         harness.log(f"{command[0]}: {dict(counts)}")
-        return counts["read"] / 2 / FILES, counts["submit"] / FILES
+        # A read goes to two nodes, or to all if one is slow, so a sum would depend on timing.
+        reads = max(counts["read", port] for port in self.ports)
+        return reads / FILES, sum(counts["submit", port] for port in self.ports) / FILES
 
     def test_programs(self):
         source = os.path.join(self.cluster.base, "source")
