@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "kvcore/base/coding.h"
 #include "kvcore/env/completion.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
@@ -24,6 +25,18 @@ void KeepWorst(const Result<ChunkClient::Stored>& put, Result<ChunkClient::Store
   if (all->ok() && (!put.ok() || put->degraded)) {
     *all = put;
   }
+}
+
+// Returns the encoding of `request` with `data` in it, which is copied only once.
+Bytes EncodePut(pb::PutChunkRequest request, std::optional<ByteView> data) {
+  constexpr char kDataTag = pb::PutChunkRequest::kDataFieldNumber << 3 | 2;  // length-delimited
+  request.set_has_data(data.has_value());
+  Bytes body = request.SerializeAsString();
+  if (data.has_value()) {
+    body += kDataTag;
+    PutLengthPrefixed(&body, *data);
+  }
+  return body;
 }
 
 }  // namespace
@@ -209,19 +222,18 @@ Task<Status> ChunkClient::HintAt(env::NodeId node, std::shared_ptr<const Bytes> 
   co_return answer.status();
 }
 
-Task<Status> ChunkClient::Hint(std::vector<env::NodeId> homes, pb::PutChunkRequest request) {
+Task<Status> ChunkClient::Hint(std::vector<env::NodeId> homes, pb::PutChunkRequest request,
+                               std::optional<ByteView> data) {
   KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, replication::ChunkIdOf(request.id()));
   const ChunkCopies fallbacks = co_await CopiesAt(placement_->FallbacksOf(PartitionOf(id)), id);
   std::vector<env::NodeId> nodes = homes;
   nodes.insert(nodes.end(), fallbacks.holders.begin(), fallbacks.holders.end());
-  if (request.has_data()) {
+  if (data.has_value()) {
     nodes.insert(nodes.end(), fallbacks.lacking.begin(), fallbacks.lacking.end());
   }
   request.set_hint(true);
-  const auto whole = std::make_shared<const Bytes>(request.SerializeAsString());
-  request.clear_data();
-  request.set_has_data(false);
-  const auto bare = std::make_shared<const Bytes>(request.SerializeAsString());
+  const auto whole = std::make_shared<const Bytes>(EncodePut(request, data));
+  const auto bare = std::make_shared<const Bytes>(EncodePut(request, std::nullopt));
 
   const size_t wanted = std::max(homes.size(), HomesOf(id).size() / 2 + 1);
   Status last =
@@ -235,13 +247,15 @@ Task<Status> ChunkClient::Hint(std::vector<env::NodeId> homes, pb::PutChunkReque
   co_return kept > 0 ? Status::Ok() : last;
 }
 
-Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest request, int64_t deadline,
-                                                      bool available) {
+Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest request,
+                                                      std::optional<ByteView> data,
+                                                      int64_t deadline, bool available) {
+  Bytes fetched;  // holds `data` if the caller had none
   KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, replication::ChunkIdOf(request.id()));
   for (int attempt = 0;; ++attempt) {
     auto electorate = ElectorateAt(std::max(options_.level, replication::Level::kQuorum), {},
                                    placement_->ElectorateOf(PartitionOf(id)));
-    Bytes body = request.SerializeAsString();
+    Bytes body = EncodePut(request, data);
     const auto round = co_await PutOnce(std::move(electorate), std::move(body), available);
     if (round->has_majority()) {
       co_return Stored{.degraded = false};
@@ -256,7 +270,7 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
     }
     // Not at the first attempt: a lost message is no silence.
     if (available && attempt > 0) {
-      Status hinted = co_await Hint(round->holders(), request);
+      Status hinted = co_await Hint(round->holders(), request, data);
       if (hinted.ok()) {
         co_return Stored{.degraded = true};
       }
@@ -275,8 +289,8 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
       if (!bytes.ok()) {
         co_return bytes.status();
       }
-      request.set_data(std::move(*bytes));
-      request.set_has_data(true);
+      fetched = std::move(*bytes);
+      data = fetched;
       continue;
     }
     co_await env::SleepFor(scheduler_, options_.retry_micros);
@@ -298,11 +312,7 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutBatch(
       for (const ChunkRef& ref : change.puts) {
         *request.add_refs() = replication::ToProto(ref);
       }
-      if (change.data.has_value()) {
-        request.set_data(Bytes(*change.data));
-        request.set_has_data(true);
-      }
-      puts.push_back(PutOne(std::move(request), deadline, available));
+      puts.push_back(PutOne(std::move(request), change.data, deadline, available));
     }
   }
   Result<Stored> all = Stored();

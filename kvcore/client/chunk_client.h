@@ -103,11 +103,12 @@ class ChunkClient {
   // Puts `changes` with one message per node.
   Task<Result<Stored>> PutBatch(std::span<const replication::ChunkChange> changes,
                                 replication::PkState stamp, int64_t deadline, bool available);
-  Task<Result<Stored>> PutOne(replication::pb::PutChunkRequest request, int64_t deadline,
-                              bool available);
+  Task<Result<Stored>> PutOne(replication::pb::PutChunkRequest request,
+                              std::optional<ByteView> data, int64_t deadline, bool available);
   // Has `homes`, which have stored it, hand it to the others, and fallbacks with them until they
   // are as many as a majority. OK: at least one does.
-  Task<Status> Hint(std::vector<env::NodeId> homes, replication::pb::PutChunkRequest request);
+  Task<Status> Hint(std::vector<env::NodeId> homes, replication::pb::PutChunkRequest request,
+                    std::optional<ByteView> data);
   // `available`: ends before all have answered, where the others are silent for long.
   Task<std::shared_ptr<Round>> PutOnce(replication::Electorate electorate, Bytes body,
                                        bool available);

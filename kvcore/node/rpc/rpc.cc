@@ -50,6 +50,10 @@ constexpr uint64_t kBeyondLives = uint64_t{1} << 32;
 // A longer silence makes a peer unreachable (FailureDetector).
 constexpr int64_t kMaxRoundTripMicros = 1'000'000;
 
+// A request to a known incarnation is hardly ever sent again, so a large one is not copied for
+// that.
+constexpr size_t kMaxKeptBytes = 64u << 10;
+
 Status Stopping() { return {Code::kOutcomeUnknown, "the node is stopping"}; }
 
 }  // namespace
@@ -256,7 +260,8 @@ Status Rpc::Send(uint64_t number, Pending* call) {
   message.remaining_millis = static_cast<uint32_t>(std::clamp<int64_t>(
       (pending.deadline_micros - env_.clock->MonotonicMicros()) / 1000, 1, UINT32_MAX));
   message.header = header.SerializeAsString();
-  message.data.push_back(pending.body);
+  pending.can_resend = pending.life == 0 || pending.body.size() <= kMaxKeptBytes;
+  message.data.push_back(pending.can_resend ? pending.body : std::move(pending.body));
   return env_.bus->Send(std::move(message));
 }
 
@@ -365,6 +370,12 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
     life_ = header.outlived_by() + kBeyondLives;
   }
   const bool is_outlived = header.outlived_by() != 0 && header.outlived_by() < life_;
+  if (is_outlived && !found->second.can_resend) {
+    env_.scheduler->Cancel(found->second.timer);
+    found->second.done.SetNext(Status::Unavailable("node " + std::to_string(from) +
+                                                   " refused the request; send it again"));
+    return;
+  }
   if (header.wrong_life() || is_outlived) {
     // Nobody has carried it out, so this is no repetition.
     const uint64_t number = ++last_number_;

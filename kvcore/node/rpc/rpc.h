@@ -78,6 +78,7 @@ class Rpc final : public replication::Peers {
     int64_t deadline_micros = 0;
     uint64_t layout = 0;   // the version it was sent by; 0: none
     uint64_t request = 0;  // that it is for (env::RequestScope)
+    bool can_resend = true;  // false: `body` has gone to the bus
   };
 
   // What a call is for: the request that the caller works for. What nobody asked for, like repair,

@@ -203,6 +203,18 @@ TEST_F(RpcTest, ADelayedRequestDoesNotReachTheNextLife) {
   EXPECT_EQ(served_by_two_, 1);
 }
 
+TEST_F(RpcTest, LargeRequestOfARestartedSenderIsServedWholeOrNotAtAll) {
+  const Bytes large(100'000, 'x');
+  StartOne(1000);
+  StartTwo();
+  EXPECT_EQ(Call(2, large).value(), "1:" + large);
+  Close(&one_);
+  StartOne(5);
+  EXPECT_EQ(Call(2, large).status().code(), Code::kUnavailable);
+  EXPECT_EQ(served_by_two_, 1);
+  EXPECT_EQ(Call(2, large).value(), "1:" + large);
+}
+
 TEST_F(RpcTest, ClosingAnswersWhoWaits) {
   StartOne();
   StartTwo();
