@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""cluster_counts.py [--count N] [--binaries DIR] [--work DIR]
+"""cluster_counts.py [--count N] [--rm-rf] [--binaries DIR] [--work DIR]
 
 What one operation of a mount of three nodes costs, all on this machine: requests that the nodes
 carried out, by kind, synced writes of their stores, and how often a thread of the nodes or of the
@@ -17,7 +17,7 @@ import urllib.request
 
 import cluster_bench
 from cluster_bench import NODES, KvfsCluster, free_ports
-from side_by_side import BINARIES
+from side_by_side import BINARIES, run
 
 SMALL, LARGE = b"s" * 4096, os.urandom(20_000)
 # For what goes on behind the last operations; and a node gives the same metrics for a second.
@@ -113,10 +113,28 @@ def rows(root):
     ]
 
 
+def rm_rf_rows(cluster, count):
+    """One row: a fresh mount removes a directory of `count` files."""
+    directory = cluster.mount / "many"
+
+    def fill():
+        directory.mkdir()
+        for i in range(count):
+            write(directory / str(i), SMALL)
+        run("sh", "-c", cluster.again())
+
+    def remove_once(i):
+        if i == 0:
+            run("rm", "-rf", directory)
+
+    return [("`rm -rf`, per file", remove_once, fill, None)]
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--count", type=int, default=300, help="of each operation")
+    parser.add_argument("--rm-rf", action="store_true", help="only remove a directory of N files")
     parser.add_argument("--binaries", type=pathlib.Path, default=BINARIES)
     parser.add_argument("--work", type=pathlib.Path, default=pathlib.Path("/tmp/cluster_counts"))
     arguments = parser.parse_args()
@@ -126,7 +144,8 @@ def main():
     try:
         cluster.up()
         print("| operation | woken | CPU, µs | ops/s | synced | requests |\n|---|---|---|---|---|---|")
-        for name, operation, prepare, finish in rows(cluster.mount):
+        chosen = rm_rf_rows(cluster, arguments.count) if arguments.rm_rf else rows(cluster.mount)
+        for name, operation, prepare, finish in chosen:
             if prepare:
                 prepare()
             time.sleep(SETTLE_SECONDS)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""fs_profile.py --rows a,b [--scale F] [--functions N] [--work DIR]
+"""fs_profile.py --rows a,b [--scale F] [--functions N] [--work DIR] [--cluster]
 
 Where the time of rows of fs_bench goes, on kvfs and on the peers of fs_compare.py: who has the
 processors, what the kernel asks of the daemon, and how long it waits for each answer. Tracing slows
@@ -15,6 +15,7 @@ import shutil
 import subprocess
 import sys
 
+from cluster_bench import KvfsCluster, MooseFs
 from fs_compare import make_systems
 from side_by_side import fs_bench, run
 from table import figure
@@ -51,7 +52,7 @@ def processor_millis(lines):
     """Two counters: by who ran, and by the functions of the daemon."""
     users, functions = collections.Counter(), collections.Counter()
     for thread, address, function in SAMPLE.findall(lines):
-        if thread.startswith(("kvfs", "fuse", "passthrough")):
+        if thread.startswith(("kvfs", "fuse", "ZMQ", "passthrough", "mfs")):
             user = "daemon in the kernel" if int(address, 16) >> 63 else "daemon"
             functions[function] += SAMPLE_SECONDS * 1e3
         elif thread == "swapper":
@@ -83,6 +84,8 @@ def main():
     parser.add_argument("--functions", type=int, default=0, help="so many of the daemon's busiest")
     parser.add_argument("--work", type=pathlib.Path, default=pathlib.Path("/tmp/fs_profile"),
                         help="everything lies here; removed at the end")
+    parser.add_argument("--cluster", action="store_true",
+                        help="three nodes beside MooseFS; \"daemon\" then includes the servers")
     arguments = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("fs_profile needs root: it mounts and traces the kernel")
@@ -91,7 +94,8 @@ def main():
     perf = ["perf", "record", "-q", "-a", "-N", "-k", "monotonic", "-m", "16M", "-e", EVENTS, "-o", trace]
     report = collections.defaultdict(list)
     try:
-        for system in make_systems(arguments.work):
+        work = arguments.work
+        for system in (KvfsCluster(work), MooseFs(work)) if arguments.cluster else make_systems(work):
             for row in fs_bench(system, arguments, under=perf).values():
                 report[row["label"]] += describe(system.name, row, read_trace(trace, row),
                                                  arguments.functions)
