@@ -60,6 +60,9 @@ class Client {
   virtual Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) = 0;
   // Whether any of the homes of pk answers.
   virtual Task<bool> IsInReach(Bytes pk) = 0;
+  // Starts the work that the first transaction on `pk` would wait for. Stores no item, and may have
+  // no effect.
+  virtual void WarmUp(Bytes pk) = 0;
   // How many nodes are to keep the pk.
   virtual uint32_t ReplicasOf(ByteView pk) const = 0;
 

@@ -112,6 +112,7 @@ class ClusterClient final : public Client {
     return chunks_.List(std::move(cursor));
   }
   Task<bool> IsInReach(Bytes pk) override;
+  void WarmUp(Bytes pk) override { coordinator_.WarmUp(std::move(pk)); }
   uint32_t ReplicasOf(ByteView pk) const override;
   Task<Status> Sync() override;
   Task<Result<uint64_t>> AllocateInode() override { return ids_.AllocateInode(); }

@@ -42,6 +42,7 @@ class ForwardingClient : public Client {
     return base_->ListReferences(std::move(cursor));
   }
   Task<bool> IsInReach(Bytes pk) override { return base_->IsInReach(std::move(pk)); }
+  void WarmUp(Bytes pk) override { base_->WarmUp(std::move(pk)); }
   uint32_t ReplicasOf(ByteView pk) const override { return base_->ReplicasOf(pk); }
   Task<Status> Sync() override { return base_->Sync(); }
   Task<Result<uint64_t>> AllocateInode() override { return base_->AllocateInode(); }

@@ -51,6 +51,7 @@ class LocalClient final : public Client {
   Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override;
   Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) override;
   Task<bool> IsInReach(Bytes pk) override;
+  void WarmUp(Bytes /*pk*/) override {}
   Task<Result<bool>> IsWhole(Bytes pk) override;
   uint32_t ReplicasOf(ByteView /*pk*/) const override { return 1; }
   void SetChangeListener(ChangeListener /*listener*/) override {}

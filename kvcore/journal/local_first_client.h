@@ -48,6 +48,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override;
   Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override;
   Task<bool> IsInReach(Bytes pk) override;
+  void WarmUp(Bytes /*pk*/) override {}
   Task<Status> Sync() override;
   Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override;
   Task<Result<bool>> IsWhole(Bytes pk) override;

@@ -19,6 +19,7 @@
 #include "fs/meta/model/types.h"
 #include "fs/meta/model/xattr_names.h"
 #include "fs/meta/namespace/ancestor_keeper.h"
+#include "fs/meta/namespace/directory_numbers.h"
 #include "fs/meta/namespace/vacated_names.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
@@ -319,6 +320,8 @@ class Namespace {
   env::AsyncMutex move_lock_;
   VacatedNames vacated_;
   AncestorKeeper ancestors_{client_, env_.clock};
+  DirectoryNumbers directory_numbers_{client_,
+                                      options_.is_shared && client_->local_replica() == nullptr};
 };
 
 }  // namespace kvfs::fs

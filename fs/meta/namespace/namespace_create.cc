@@ -38,24 +38,11 @@ Task<FsResult<NodeInfo>> Namespace::MakeDirectory(InodeRef dir, Bytes name, uint
 // Each attempt has a number of its own: one that is refused may leave its records behind.
 Task<FsResult<NodeInfo>> Namespace::TryMakeDirectory(InodeRef dir, Bytes name, uint32_t mode,
                                                      Credentials who) {
-  // Its number says on which nodes it lies: on one side of a broken network, on some of this side.
-  constexpr int kMostNumbers = 256;
-  NewInode what{.ino = 0, .mode = (mode & ~uint32_t{S_IFMT}) | S_IFDIR, .rdev = 0};
-  for (int tried = 0; tried < kMostNumbers; ++tried) {
-    const auto ino = co_await AllocateInode();
-    if (!ino.ok()) {
-      co_return ino.error();
-    }
-    what.ino = *ino;
-    const bool is_in_reach = co_await client_->IsInReach(keys::DirectoryPk(*ino));
-    if (is_in_reach) {
-      break;
-    }
-    const bool may_succeed = co_await client_->IsInReach(keys::DirectoryPk(dir.ino));
-    if (!may_succeed) {
-      break;
-    }
+  const auto ino = co_await directory_numbers_.Take(dir.ino);
+  if (!ino.ok()) {
+    co_return ino.error();
   }
+  NewInode what{.ino = *ino, .mode = (mode & ~uint32_t{S_IFMT}) | S_IFDIR, .rdev = 0};
   auto made = co_await TryMake(dir, std::move(name), std::move(what), who);
   co_return made;
 }

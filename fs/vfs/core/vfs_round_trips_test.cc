@@ -17,6 +17,8 @@ class RoundTripTest : public ::testing::Test {
  protected:
   using Method = replication::Method;
   static constexpr int64_t kRoundTripMicros = 20'000;
+  static constexpr env::sim::LinkOptions kFarLink{.min_delay_micros = kRoundTripMicros / 2,
+                                                  .max_delay_micros = kRoundTripMicros / 2};
 
   RoundTripTest()
       : nodes_(1, 3, true, false, 0, 1, [this](node::ClusterNodeOptions* options) {
@@ -28,11 +30,9 @@ class RoundTripTest : public ::testing::Test {
           };
         }) {
     nodes_.world().bus().SetDefaultLink({.min_delay_micros = 1, .max_delay_micros = 1});
-    const env::sim::LinkOptions far{.min_delay_micros = kRoundTripMicros / 2,
-                                    .max_delay_micros = kRoundTripMicros / 2};
     for (env::NodeId node = 1; node <= 3; ++node) {
-      nodes_.world().bus().SetLink(node, nodes_.ClientId(0), far);
-      nodes_.world().bus().SetLink(nodes_.ClientId(0), node, far);
+      nodes_.world().bus().SetLink(node, nodes_.ClientId(0), kFarLink);
+      nodes_.world().bus().SetLink(nodes_.ClientId(0), node, kFarLink);
     }
     Mount();
     dir_ = Get(vfs_->MakeDirectory(kRootIno, "dir", 0755, who_)).attr.ino;
@@ -246,6 +246,25 @@ TEST_F(RoundTripTest, MkdirAndRmdirTakeOneForTheirTwoTransactions) {
     EXPECT_EQ(RoundTrips([&] { Do(vfs_->RemoveDirectory(dir_, "sub")); }), 1);
     EXPECT_EQ(served_[Method::kSubmit], 2);
     nodes_.world().RunFor(2 * kRoundTripMicros);  // for the step after the reply
+  }
+}
+
+TEST_F(RoundTripTest, DistantNodesAddOneRoundTripPerTransaction) {
+  Unpack("first", 100);
+  nodes_.world().bus().SetDefaultLink(kFarLink);
+  EXPECT_EQ(RoundTrips([&] { Unpack("a", 100); }), 4);
+  EXPECT_EQ(RoundTrips([&] { ReadBack("a", 100); }), 1);
+  EXPECT_EQ(RoundTrips([&] { Do(vfs_->Rename(dir_, "a", dir_, "b", RenameMode())); }), 2);
+  EXPECT_EQ(RoundTrips([&] { Do(vfs_->Unlink(dir_, "b")); }), 2);
+}
+
+// The fourth is from one primary to the other, unless one node is both.
+TEST_F(RoundTripTest, MkdirAndRmdirTakeAtMostFourWithDistantNodes) {
+  nodes_.world().bus().SetDefaultLink(kFarLink);
+  Do(vfs_->MakeDirectory(dir_, "first", 0755, who_));
+  for (int i = 0; i < 20; ++i) {
+    EXPECT_LE(RoundTrips([&] { Do(vfs_->MakeDirectory(dir_, "sub", 0755, who_)); }), 4);
+    EXPECT_LE(RoundTrips([&] { Do(vfs_->RemoveDirectory(dir_, "sub")); }), 4);
   }
 }
 

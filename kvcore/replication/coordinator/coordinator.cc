@@ -476,6 +476,22 @@ Task<void> Coordinator::RepairLater(Bytes pk) {
   repairs_ = false;
 }
 
+Task<void> Coordinator::AskToRecover(Bytes pk) {
+  const std::vector<env::NodeId> replicas =
+      placement_->HomesOf(PartitionOf(PlaceOf(pk), options_.partition_bits));
+  if (replicas.empty()) {
+    co_return;
+  }
+  pb::ReadRequest request;
+  request.set_pk(std::move(pk));
+  request.set_settled(true);
+  request.set_recover_only(true);
+  Bytes body = request.SerializeAsString();
+  const auto answer = co_await peers_->Call(replicas.front(), Method::kRead, std::move(body),
+                                            options_.attempt_micros);
+  (void)answer.ok();  // after a failure, the first transaction recovers the key
+}
+
 Task<pb::RepairReply::Outcome> Coordinator::RepairAt(env::NodeId home, Bytes pk,
                                                      int64_t timeout_micros) {
   pb::RepairRequest request;

@@ -107,6 +107,9 @@ class Coordinator {
   Task<Result<pb::ReadReply>> Query(pb::ReadRequest request, int64_t timeout_micros,
                                     Level level = Level::kQuorum, Without without = {});
 
+  // Asks the first replica to become primary and recover `pk`, without waiting for it.
+  void WarmUp(Bytes pk) { tasks_.Start(AskToRecover(std::move(pk))); }
+
   // Has a primary settle the pk and give it to the homes that lag: the first home, and the next
   // only where that one cannot. Each gets `timeout_micros`. True: all homes that answer agree.
   Task<bool> Repair(Bytes pk, int64_t timeout_micros);
@@ -134,6 +137,7 @@ class Coordinator {
  private:
   struct Reading;
   struct Sweep;
+  Task<void> AskToRecover(Bytes pk);
   // Sends `request` to `home`, with the follow-up if that shortens its way.
   Task<Result<Bytes>> SendWith(FollowUp* follow_up, env::NodeId home, pb::SubmitRequest request,
                                int64_t timeout_micros);

@@ -508,6 +508,9 @@ Task<pb::ReadReply> ReplicatedPrimary::Read(pb::ReadRequest request, Realm realm
   Bytes pk = request.pk();
   auto hold = co_await LockSettled(std::move(pk));
   Status failed = hold.status();
+  if (hold.ok() && request.recover_only()) {
+    co_return pb::ReadReply();
+  }
   if (hold.ok()) {
     auto read = co_await parts_.replica->home.Read(std::move(request), realm);
     failed = read.status();
