@@ -43,11 +43,10 @@ double Pgbench(Workload& w) {
   script += "pg_ctl start -l \"$PGDATA/log\" -o \"-h '' -k '$PGDATA'\"\n";
   script += "pgbench -i -q -s " + std::to_string(w.Scaled(10)) + "\n";
   script += "pgbench -c 4 -T " + Seconds(w) + "\n";
-  // PostgreSQL refuses to run as root.
-  const std::string as_user =
-      geteuid() == 0 ? "chown postgres " + data + " && runuser -u postgres -- " : "";
-  return NumberAfter("tps = ", CaptureShell("mkdir " + data + " && " + as_user + "sh -c " +
-                                            Quote(script) + " 2>&1"));
+  // PostgreSQL refuses to run as root, and must own its files. Root takes another name in a user
+  // namespace, because passthrough_ll would give a real second user's files to root.
+  const std::string as_user = geteuid() == 0 ? "unshare --map-user=postgres " : "";
+  return NumberAfter("tps = ", CaptureShell(as_user + "sh -c " + Quote(script) + " 2>&1"));
 }
 
 }  // namespace
