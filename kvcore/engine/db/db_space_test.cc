@@ -261,6 +261,35 @@ TEST_F(DbSpaceTest, RecoversByItselfWhenSpaceReturns) {
   EXPECT_TRUE(machine_.scheduler->Run(db_->Verify()).ok());
 }
 
+// Repairs and deletes may use the reserve, so only the number of unflushed memtables stops them.
+TEST_F(DbSpaceTest, MemoryStaysBoundedWhileFlushesFindNoSpace) {
+  options_.memtable_bytes = 64 << 10;
+  for (const uint64_t reserve : {uint64_t{0}, uint64_t{kMiB}}) {
+    SCOPED_TRACE(reserve);
+    options_.reserve_bytes = reserve;
+    Open();
+    machine_.files->Inject({.for_ever = true, .path_part = ".sst", .code = Code::kNoSpace});
+    const auto repair = [&](int number) {
+      WriteBatch batch;
+      batch.Put(Key(number), RandomValue(&machine_, 2000));
+      batch.AllowReserve();
+      const Status status = db_->Write(batch).status();
+      machine_.scheduler->RunUntilIdle();
+      return status;
+    };
+    Status written;
+    for (int i = 0; i < 2000 && written.ok(); ++i) {
+      written = repair(i);
+    }
+    EXPECT_EQ(written.code(), Code::kNoSpace) << written.ToString();
+    EXPECT_LT(db_->GetStats().memtable_bytes, 10 * options_.memtable_bytes);
+
+    machine_.files->ClearFaults();
+    machine_.scheduler->RunFor(3'000'000);
+    EXPECT_TRUE(repair(0).ok());
+  }
+}
+
 TEST_F(DbSpaceTest, TheCapacityHolds) {
   options_.reserve_bytes = 64 * kMiB;
   options_.capacity_bytes = 24 * kMiB;

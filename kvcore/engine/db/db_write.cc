@@ -51,7 +51,7 @@ Status DbImpl::CheckWritable(uint64_t bytes, bool may_use_reserve) {
   }
   uint64_t own = 0;
   uint64_t promised = 0;
-  if (options_.capacity_bytes != 0 || options_.reserve_bytes != 0) {
+  {
     const std::lock_guard lock(mutex_);
     own = OwnBytes();
     promised = MemtableBytes();
