@@ -39,7 +39,7 @@ Task<void> AntiEntropy::Run() {
       co_return;
     }
     const replication::Electorate before = parts_.placement->ElectorateOf(0);
-    const Round round = co_await CompareNow();
+    Round round = co_await CompareNow();
     // Else partitions were left out.
     const bool was_of_all =
         before.sets.size() == 1 && before.version == parts_.placement->Version();
@@ -49,8 +49,9 @@ Task<void> AntiEntropy::Run() {
       std::vector<replication::StoreWrite> writes(1);
       writes[0].kind = replication::StoreWrite::Kind::kDelete;
       writes[0].key = MayLackChunksKey();
-      (void)parts_.store->Apply(std::move(writes), {}).ok();  // else the next time
+      env::KeepWorst(&round.error, parts_.store->Apply(std::move(writes), {}).status());
     }
+    env::Job(options_.jobs, {"anti-entropy", "repair replicas"}).Report(round.error, pause);
   }
 }
 
@@ -131,6 +132,9 @@ Task<AntiEntropy::Round> AntiEntropy::RunRound() {
     }
     ++step.number;
     round.unheard += chunks.ok() ? 0 : 1;
+    if (!chunks.ok() && !env::IsUnanswered(chunks)) {
+      env::KeepWorst(&round.error, chunks.Annotate("comparing with node " + std::to_string(peer)));
+    }
     if (closing_) {
       break;
     }
@@ -173,6 +177,11 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
       if (first.keys.contains(pk) && may_try()) {
         const bool is_healed = co_await parts_.coordinator->Repair(pk, options_.heal_micros);
         ++(is_healed ? round->healed : round->failed);
+        if (!is_healed) {
+          env::KeepWorst(&round->error,
+                         Status::Unavailable("a key that differs on node " + std::to_string(peer) +
+                                             " could not be brought up to date on all replicas"));
+        }
       }
     }
     for (const replication::ChunkId& id : again.chunks) {
@@ -180,6 +189,7 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
         const auto healed = co_await parts_.chunks->RepairChunk(id, takes);
         round->healed += healed.ok() && *healed ? 1 : 0;
         round->failed += healed.ok() ? 0 : 1;
+        env::KeepWorst(&round->error, healed.status());
       }
     }
   }

@@ -13,6 +13,7 @@
 #include "kvcore/antientropy/exchange.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
@@ -32,6 +33,7 @@ struct AntiEntropyOptions {
   int64_t heal_micros = 10'000'000;  // for one partition key
   size_t most_heals = 100'000;       // in one round; the rest waits for the next
   ExchangeOptions exchange;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 // A note of a store that is new, as it is also after the disk of a node was lost, or whose machine
@@ -75,6 +77,7 @@ class AntiEntropy {
     size_t unheard = 0;  // other homes that did not answer, or not to the end
     size_t healed = 0;   // partition keys and chunks
     size_t failed = 0;   // to be tried in the next round
+    Status error;        // the worst one; a peer that does not answer is none
 
     // Everybody was heard, and there was nothing to do.
     bool IsCalm() const { return unheard + healed + failed == 0; }

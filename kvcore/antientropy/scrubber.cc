@@ -19,6 +19,8 @@ constexpr uint64_t kEntryBytes = 256;
 // Room for all that one step can find. What reads find beyond it they will find again.
 constexpr size_t kMostReported = 2 * kStepBytes / kEntryBytes;
 
+constexpr env::JobKind kScrubJob{"scrub", "verify stored data"};
+
 Bytes PositionKey() { return replication::NodeLocalKey("scrub"); }
 
 }  // namespace
@@ -35,6 +37,8 @@ Task<void> Scrubber::Run() {
     pause_micros = kIdleMicros;
     if (IsDue()) {
       pause_micros = 1 + static_cast<int64_t>(Step() * 1'000'000 / options_.bytes_per_second);
+    } else {
+      env::Job(parts_.jobs, kScrubJob).ReportIdle();
     }
     co_await MendReported();
   }
@@ -86,6 +90,7 @@ uint64_t Scrubber::Step() {
       next_key_ = Bytes(entries->key()) + '\0';
     }
   }
+  env::Job(parts_.jobs, kScrubJob).Report(entries->status(), 0);
   const bool is_unreadable = !entries->status().ok();
   if (!std::exchange(is_in_unreadable_, is_unreadable) && is_unreadable) {
     Count(&Counts::failures);

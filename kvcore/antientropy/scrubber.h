@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
@@ -36,6 +37,7 @@ class Scrubber {
     env::Scheduler* scheduler = nullptr;
     // As ChunkRepair::MendChunk.
     std::function<Task<Result<bool>>(replication::ChunkId)> mend;
+    env::JobBoard* jobs = nullptr;  // may be null
   };
   // Since the start of the node.
   struct Counts {

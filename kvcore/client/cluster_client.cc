@@ -60,6 +60,12 @@ Options WithPartitionBits(Options options, uint32_t partition_bits) {
   return options;
 }
 
+DropsOptions DropsOptionsOf(const ClusterClientOptions& options) {
+  DropsOptions drops = WithPartitionBits(options.drops, options.partition_bits);
+  drops.jobs = options.jobs;
+  return drops;
+}
+
 }  // namespace
 
 ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Parts parts)
@@ -74,8 +80,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
       wide_(options.write_level, options.partition_bits, &peers_, parts_.clock, parts_.scheduler),
       near_(NearOf(options), &peers_, parts_.clock, parts_.scheduler),
       chunks_(ChunksOf(options), &peers_, &peers_, parts_.clock, parts_.scheduler),
-      drops_(WithPartitionBits(options.drops, options.partition_bits), &peers_, &peers_, &chunks_,
-             parts_.clock, parts_.scheduler),
+      drops_(DropsOptionsOf(options), &peers_, &peers_, &chunks_, parts_.clock, parts_.scheduler),
       watcher_(options.watcher, options.partition_bits, ops_.session(),
                {.nodes = parts_.nodes,
                 .peers = &peers_,
@@ -113,7 +118,8 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
       ids_({.realm = options.realm,
             .inode_block = options.inode_block,
             .inode_gap = options.inode_gap,
-            .timeout_micros = options.timeout_micros},
+            .timeout_micros = options.timeout_micros,
+            .jobs = options.jobs},
            {.coordinator = &coordinator_,
             .ops = &ops_,
             .reserve = parts_.reserve,

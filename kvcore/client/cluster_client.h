@@ -29,6 +29,7 @@
 #include "kvcore/client/watcher.h"
 #include "kvcore/client/wide_writes.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
 #include "kvcore/replication/coordinator/coordinator.h"
 #include "kvcore/replication/quorum/level.h"
@@ -78,6 +79,7 @@ struct ClusterClientOptions {
   DropsOptions drops;
   WatcherOptions watcher;
   ItemCacheOptions recent;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 class ClusterClient final : public Client {

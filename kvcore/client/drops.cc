@@ -146,7 +146,13 @@ Task<void> Drops::Again() {
       jobs.swap(waiting_);
       waiting_drops_ = 0;
     }
+    const size_t waiting = jobs.size();
     Jobs left = co_await Try(std::move(jobs), 0);
+    env::Job(options_.jobs, {"drop", "free replaced content on the replicas"})
+        .Report(left.size() < waiting
+                    ? Status::Ok()
+                    : Status::Unavailable("a replica is unreachable or has unmerged writes"),
+                options_.again_micros);
     for (DropJob& job : left) {
       if (!is_last) {
         Later(std::move(job));

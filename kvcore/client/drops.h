@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "kvcore/client/chunk_client.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/epoch.h"
@@ -34,6 +35,7 @@ struct DropsOptions {
   // References of commits that were not tried yet, and of those that are tried again. Who brings
   // more than the first waits until they have gone. 1 .. 10 M
   size_t max_waiting = 100'000;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 struct DropJob {

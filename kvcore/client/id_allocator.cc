@@ -161,12 +161,16 @@ Task<void> IdAllocator::KeepReserveFilled() {
   bool running = true;
   while (running) {
     const auto left = parts_.reserve->Left();
+    Status status = left.status();
     if (left.ok() && *left < kReserveInodes / 2) {
       const auto block = co_await FetchBlock(kReserveInodes, kBackgroundFetchMicros);
+      status = block.status();
       if (block.ok()) {
-        (void)(co_await parts_.reserve->PutBy(*block)).ok();  // the next round retries
+        status = co_await parts_.reserve->PutBy(*block);
       }
     }
+    env::Job(options_.jobs, {"inode-reserve", "reserve inode numbers for offline work"})
+        .Report(status, kReserveCheckMicros);
     running = co_await env::SleepUnless(parts_.scheduler, kReserveCheckMicros, &closing_);
   }
 }

@@ -20,6 +20,7 @@
 #include "kvcore/client/types.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
@@ -35,6 +36,7 @@ class IdAllocator {
     uint64_t inode_block = 0;
     uint64_t inode_gap = 0;
     int64_t timeout_micros = 0;
+    env::JobBoard* jobs = nullptr;  // may be null
   };
   struct Parts {
     replication::Coordinator* coordinator = nullptr;

@@ -3,6 +3,7 @@
 #include "kvcore/journal/sync/record_server.h"
 #include "kvcore/journal/sync/trunk_catch_up.h"
 #include "kvcore/model/cluster_items.h"
+#include "kvcore/model/job_messages.h"
 
 namespace kvfs::journal {
 namespace {
@@ -47,6 +48,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
               .peers = parts_.peers,
               .clock = parts_.clock,
               .scheduler = parts_.scheduler,
+              .jobs = parts_.jobs,
               .max_fetch_bytes = options.max_fetch_bytes},
       tasks_(parts_.scheduler),
       syncer_(shared_, &tasks_),
@@ -103,7 +105,7 @@ Task<void> Replicator::KeepConnected() {
     }
     (void)OverdueRecords(progress_.Own(Stage::kMerged));
     (void)co_await shared_.Sleep(kMaintainMicros);
-    (void)SavePeerProgress(shared_).ok();  // only status output depends on it
+    env::Job(parts_.jobs, kSaveJob).Report(SavePeerProgress(shared_), kMaintainMicros);
   }
 }
 
@@ -113,16 +115,34 @@ Task<void> Replicator::RunUpkeep() {
   };
   while (!shared_.is_closing()) {
     if (stash_.is_applying()) {
-      (void)(co_await stash_.Apply({})).ok();
+      const Status applied = co_await stash_.Apply({});
+      env::Job(parts_.jobs, kUnstashJob).Report(applied, kMaintainMicros);
       syncer_.SyncSoon();
+    } else {
+      env::Job(parts_.jobs, kUnstashJob).ReportIdle();
     }
     (void)co_await changed_.Await(can_catch_up, kMaintainMicros);
+    const Mode before = mode();
     const Status updated = co_await UpdateCompleteness();
-    (void)(co_await chunk_fetcher_.FetchMissing()).ok();
-    const Status dropped = co_await drops_.Process();
-    if (!updated.ok() || !dropped.ok() || can_catch_up()) {
+    ReportCatchUp(before, updated);
+    const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
+    env::Job(parts_.jobs, kFetchJob).ReportPass(fetched, kMaintainMicros);
+    const Result<bool> dropped = co_await drops_.Process();
+    env::Job(parts_.jobs, kDropJob).ReportPass(dropped, kMaintainMicros);
+    if (!updated.ok() || can_catch_up()) {
       (void)co_await shared_.Sleep(kMaintainMicros / 4);
     }
+  }
+}
+
+void Replicator::ReportCatchUp(Mode before, const Status& outcome) const {
+  const env::Job job(parts_.jobs, kCatchUpJob);
+  if (!outcome.ok()) {
+    job.Report(outcome, kMaintainMicros / 4);
+  } else if (before == Mode::kCatchingUp && !progress_.ReachesMajority()) {
+    job.Report(NoMajorityError(), kMaintainMicros);
+  } else {
+    job.ReportPass(before == Mode::kCatchingUp && mode() == Mode::kLocal, kMaintainMicros);
   }
 }
 
@@ -248,6 +268,7 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   if (request.progress().session() == 0) {
     co_return Status::InvalidArgument("invalid message from a peer: missing session");
   }
+  parts_.jobs->SetStuckOn(from, replication::DecodeJobs(request.stuck_jobs()));
   const Status enabled = co_await Enable();
   KVFS_CO_RETURN_IF_ERROR(enabled);
   KVFS_CO_ASSIGN_OR_RETURN(const auto reply,

@@ -48,6 +48,7 @@ class Replicator final : public replication::JournalHooks {
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
     env::Random* random = nullptr;
+    env::JobBoard* jobs = nullptr;
     // Writes the store format that older releases refuse. Called before the journal's first write.
     std::function<Status()> raise_format;
     ChunkAudit::Compare compare_chunks;
@@ -123,6 +124,7 @@ class Replicator final : public replication::JournalHooks {
   // Catches up with the stash and the trunk, fetches missing chunks and carries out drops.
   Task<void> RunUpkeep();
   Task<Status> UpdateCompleteness();
+  void ReportCatchUp(Mode before, const Status& outcome) const;
   // Returns the records that the journal has lacked for too long, given that `merged` are merged.
   std::optional<Frontier> OverdueRecords(const Frontier& merged);
   void OnRecord(const pb::Record& record);

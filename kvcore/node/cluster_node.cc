@@ -27,6 +27,7 @@ Bytes TakesPartKey() { return NodeLocalKey("takes-part"); }
 ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db> db, env::Env env)
     : options_(std::move(options)),
       env_(env),
+      jobs_(env.clock, options_.log_job),
       router_({.self = options_.self,
                .pk_tag = options_.pk_tag,
                .clients = options_.clients,
@@ -50,7 +51,8 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
                 {.store = &store_,
                  .clock = env.clock,
                  .scheduler = env.scheduler,
-                 .mend = [this](replication::ChunkId id) { return chunk_repair_->MendChunk(id); }}),
+                 .mend = [this](replication::ChunkId id) { return chunk_repair_->MendChunk(id); },
+                 .jobs = &jobs_}),
       tasks_(env.scheduler) {}
 
 Task<Result<std::unique_ptr<ClusterNode>>> ClusterNode::Open(ClusterNodeOptions options,
@@ -241,6 +243,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   layouts.placement = &*placement_;
   layouts.clock = env_.clock;
   layouts.scheduler = env_.scheduler;
+  layouts.jobs = &jobs_;
   layouts.changed = options_.on_layout;
   layouts.before_force = [this](ring::RingView view) { return RequireRecovery(std::move(view)); };
   layouts.after_force = [this] { rebuilder_->Start(); };
@@ -278,6 +281,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   home.partition_bits = options_.partition_bits;
   replica_ = std::make_unique<replication::Replica>(home, &store_, majority_.get(), env_.scheduler);
   replication::ReplicatedPrimaryOptions primary;
+  primary.jobs = &jobs_;
   primary.self = options_.self;
   primary.partition_bits = options_.partition_bits;
   primary.storage_epoch = storage_epoch;
@@ -305,11 +309,13 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   chunks_ = std::make_unique<replication::ChunkHome>(storage_epoch, &store_, dots_.get(),
                                                      env_.scheduler, chunks);
   replication::ChunkHintsOptions hints;
+  hints.jobs = &jobs_;
   hints.self = options_.self;
   hints.partition_bits = options_.partition_bits;
   chunk_hints_ = std::make_unique<replication::ChunkHints>(hints, &*placement_, paced_.get(),
                                                            chunks_.get(), env_.scheduler);
   replication::BranchesOptions branches = options_.branches;
+  branches.jobs = &jobs_;
   branches.self = options_.self;
   branches.partition_bits = options_.partition_bits;
   replication::Branches::Parts branch_parts;
@@ -347,6 +353,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   CreateAntiEntropy();
   CreateRebalancing();
   replication::RebuilderOptions rebuild;
+  rebuild.jobs = &jobs_;
   rebuild.self = options_.self;
   rebuilder_ = std::make_unique<replication::Rebuilder>(rebuild, &*placement_, &replica_->store,
                                                         &replica_->transfer, rpc_.get(),
@@ -379,6 +386,7 @@ Status ClusterNode::StartAccess() {
   parts.peers = rpc_.get();
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
+  parts.jobs = &jobs_;
   parts.others = [this] { return OtherNodes(); };
   KVFS_ASSIGN_OR_RETURN(access_, AccessKeeper::Open(options_.access, std::move(parts)));
   return Status::Ok();
@@ -420,6 +428,7 @@ void ClusterNode::CreateJournal() {
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
   parts.random = env_.random;
+  parts.jobs = &jobs_;
   parts.raise_format = [this] {
     return UpdateIdentity([](Identity* identity) { identity->has_journal = true; });
   };
@@ -450,6 +459,7 @@ void ClusterNode::CreateAntiEntropy() {
   chunk_repair_ =
       std::make_unique<replication::ChunkRepair>(repair, &*placement_, paced_.get(), chunks_.get());
   antientropy::AntiEntropyOptions options = options_.anti_entropy;
+  options.jobs = &jobs_;
   options.self = options_.self;
   options.partition_bits = options_.partition_bits;
   antientropy::AntiEntropy::Parts parts;
@@ -498,6 +508,7 @@ bool ClusterNode::IsAlive(env::NodeId node) const {
 
 void ClusterNode::CreateRebalancing() {
   MoverOptions mover = options_.mover;
+  mover.jobs = &jobs_;
   mover.self = options_.self;
   mover.partition_bits = options_.partition_bits;
   Mover::Parts moving;
@@ -513,6 +524,7 @@ void ClusterNode::CreateRebalancing() {
   moving.newer = [this](env::NodeId node) { keeper_->Seen(node); };
   mover_ = std::make_unique<Mover>(mover, std::move(moving));
   EraserOptions eraser = options_.eraser;
+  eraser.jobs = &jobs_;
   eraser.self = options_.self;
   eraser.partition_bits = options_.partition_bits;
   Eraser::Parts erasing;
@@ -549,8 +561,9 @@ Task<void> ClusterNode::Tidy() {
     if (!goes_on) {
       co_return;
     }
-    (void)(co_await replica_->Tidy()).ok();  // else the next time
-    (void)rollbacks_.Save().ok();
+    Status worst = co_await replica_->Tidy();
+    env::KeepWorst(&worst, rollbacks_.Save());
+    env::Job(&jobs_, {"tidy", "sync idle partitions"}).Report(worst, options_.tidy_micros);
   }
 }
 

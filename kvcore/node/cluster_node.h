@@ -89,6 +89,7 @@ struct ClusterNodeOptions {
   uint64_t background_bytes_per_second = 0;  // see BandwidthLimit; 0: no limit
   // How often partitions that lie idle are made durable (Replica::Tidy).
   int64_t tidy_micros = 60'000'000;
+  env::JobBoard::Logger log_job{};  // may be empty
 };
 
 class ClusterNode {
@@ -125,6 +126,8 @@ class ClusterNode {
   // Whether it has yet to become a member of the layout; also after a start anew.
   Result<bool> WantsToTakePart();
   Status HasTakenPart();
+  // Also for the jobs of a mount in the same process.
+  env::JobBoard* jobs() { return &jobs_; }
   const env::Env& env() const { return env_; }
   const client::RingPlacement* placement() const { return &*placement_; }
   // Everything it keeps counts: nothing is suspect. Once it is started.
@@ -194,6 +197,7 @@ class ClusterNode {
 
   const ClusterNodeOptions options_;
   env::Env env_;
+  env::JobBoard jobs_;
   RequestRouter router_;
   std::unique_ptr<engine::Db> db_;
   const engine::Position opened_at_;  // before this process wrote anything

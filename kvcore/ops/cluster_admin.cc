@@ -51,6 +51,7 @@ ClusterAdmin::ClusterAdmin(node::ClusterNode* node, std::string version)
       started_micros_(node->env().clock->MonotonicMicros()),
       placement_(node->placement(), [node] { return node->view(); }),
       kv_([this](client::Level level) { return OpenClient(level); }, node->pk_tag()),
+      jobs_(node->jobs()),
       opening_(node->env().scheduler) {}
 
 void ClusterAdmin::RegisterWith(AdminService* service) {
@@ -65,6 +66,7 @@ void ClusterAdmin::RegisterWith(AdminService* service) {
   service->RegisterStatus(this);
   service->RegisterMetrics(this);
   kv_.RegisterWith(service);
+  jobs_.RegisterWith(service);
 }
 
 Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
@@ -202,6 +204,7 @@ Result<admin::NodeStatus> ClusterAdmin::Report() {
   report.set_suspect_partitions(static_cast<uint32_t>(suspects.size()));
   report.set_layout_number(node_->layouts()->newest().id().number);
   report.set_layout_hash(node_->layouts()->newest().id().hash);
+  *report.mutable_stuck_jobs() = replication::EncodeJobs(node_->jobs()->ListStuck());
   return report;
 }
 
@@ -241,6 +244,7 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   }
   *status->mutable_cluster() = Summarise(node_->layouts()->newest(), lines);
   status->mutable_cluster()->set_node_id(node_->self());
+  status->set_jobs_node(node_->self());
   if (node_->journal()->is_enabled()) {
     *status->mutable_journal() = DescribeJournal(node_);
   }

@@ -15,6 +15,7 @@
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/node/topology/routed_placement.h"
 #include "kvcore/ops/admin_service.h"
+#include "kvcore/ops/job_status.h"
 #include "kvcore/ops/kv_admin.h"
 
 namespace kvfs::ops {
@@ -53,6 +54,7 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
   const int64_t started_micros_;
   const node::RoutedPlacement placement_;
   KvAdmin kv_;
+  JobStatus jobs_;
   env::AsyncMutex opening_;  // guards the one below
   std::map<client::Level, std::unique_ptr<client::ClusterClient>> clients_;
 };

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvcore/base/plural.h"
+#include "kvcore/ops/job_status.h"
 #include "kvcore/ring/plan.h"
 
 namespace kvfs::ops {
@@ -101,6 +102,11 @@ void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* 
   if (line.read_only()) {
     warnings->Add("read-only", Name(line) + " is read-only: " + line.read_only_reason() + ".",
                   "Check its disk, then restart the node.");
+  }
+  for (const env::JobState& job : FailingJobs(line.stuck_jobs())) {
+    warnings->Add("job-failing",
+                  Name(line) + " cannot " + job.activity + ": " + job.last_error.message() + ".",
+                  AdviceFor(job));
   }
   if (line.suspect_partitions() > 0) {
     warnings->Add("rebuilding",
@@ -217,6 +223,7 @@ void AddReport(const NodeStatus& report, NodeStatus* line) {
   line->set_suspect_partitions(report.suspect_partitions());
   line->set_layout_number(report.layout_number());
   line->set_layout_hash(report.layout_hash());
+  *line->mutable_stuck_jobs() = report.stuck_jobs();
   if (report.has_compared_millis_ago()) {
     line->set_compared_millis_ago(report.compared_millis_ago());
   }

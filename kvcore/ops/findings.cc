@@ -4,6 +4,7 @@
 #include <string>
 
 #include "kvcore/base/plural.h"
+#include "kvcore/ops/job_status.h"
 
 namespace kvfs::ops {
 namespace {
@@ -32,7 +33,7 @@ bool IsDamageToDeadBlob(const Result<admin::CheckResponse>& items, const Status&
 }  // namespace
 
 bool HasProblems(const admin::StatusResponse& status) {
-  return status.store().read_only() ||
+  return status.store().read_only() || !FailingJobs(status.jobs()).empty() ||
          std::any_of(status.cluster().warnings().begin(), status.cluster().warnings().end(),
                      [](const auto& warning) { return !warning.is_note(); });
 }

@@ -1,5 +1,7 @@
 #include "kvcore/ops/journal_status.h"
 
+#include "kvcore/ops/job_status.h"
+
 namespace kvfs::ops {
 
 admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
@@ -14,6 +16,7 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
                   : summary.mode == Mode::kRemote ? "remote"
                                                   : "catching-up");
   status.set_unmerged_changes(summary.unmerged);
+  *status.mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->ListStuck());
   auto names = node->access() == nullptr ? std::map<env::NodeId, std::string>()
                                          : node->access()->NodeNames();
   for (const journal::PeerLag& lag : summary.peers) {
@@ -25,6 +28,9 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
     peer->set_behind_bytes(lag.behind.bytes);
     peer->set_behind_since_millis(lag.behind.since_millis);
     peer->set_ahead_changes(lag.ahead);
+    if (lag.is_reachable) {
+      *peer->mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->StuckOn(lag.node));
+    }
   }
   return status;
 }
@@ -42,6 +48,12 @@ void AddJournalMetrics(const admin::JournalStatus& status, int64_t now_millis, M
     list->Gauge("kvfs_journal_behind_seconds",
                 "Age of the oldest local-first commit that a node lacks.",
                 since == 0 ? 0 : static_cast<double>(now_millis - since) / 1000, labels);
+    for (const env::JobState& job : replication::DecodeJobs(peer.stuck_jobs())) {
+      MetricList::Labels of_job = LabelsOf(job);
+      of_job.push_back(labels.front());
+      list->Gauge("kvfs_journal_peer_job_state", "Stuck job of another node: 1 blocked, 2 failing.",
+                  static_cast<double>(job.health), of_job);
+    }
   }
 }
 

@@ -1,5 +1,6 @@
 #include "kvcore/ops/metrics.h"
 
+#include <algorithm>
 #include <array>
 #include <cmath>
 #include <cstdio>
@@ -64,10 +65,11 @@ void AppendHistogram(const std::string& name, const admin::MetricSample& sample,
 
 admin::MetricSample* MetricList::Add(admin::Metric::Kind kind, const char* name, const char* help,
                                      const Labels& labels) {
-  admin::Metric* metric = nullptr;
-  if (!out_->metrics().empty() && out_->metrics().rbegin()->name() == name) {
-    metric = out_->mutable_metrics(out_->metrics_size() - 1);
-  } else {
+  auto& metrics = *out_->mutable_metrics();
+  const auto known = std::find_if(metrics.rbegin(), metrics.rend(),
+                                  [name](const admin::Metric& one) { return one.name() == name; });
+  admin::Metric* metric = known == metrics.rend() ? nullptr : &*known;
+  if (metric == nullptr) {
     metric = out_->add_metrics();
     metric->set_name(name);
     metric->set_help(help);

@@ -14,7 +14,7 @@
 
 namespace kvfs::ops {
 
-// Takes metrics in; samples of one name must follow each other.
+// Takes metrics in, and groups the samples by name.
 class MetricList {
  public:
   using Labels = std::vector<std::pair<std::string, std::string>>;

@@ -27,12 +27,13 @@ constexpr uint64_t kInodeGapOfRealm = 1u << 20;
 class ClusterStoreImpl final : public ClusterStore {
  public:
   ClusterStoreImpl(env::Env env, client::InodeReserve* reserve, ClusterLevels levels,
-                   std::string data_directory, client::ItemCacheOptions cache)
+                   std::string data_directory, client::ItemCacheOptions cache, env::JobBoard* jobs)
       : env_(env),
         reserve_(reserve),
         levels_(std::move(levels)),
         data_directory_(std::move(data_directory)),
-        cache_(cache) {}
+        cache_(cache),
+        jobs_(jobs) {}
   ~ClusterStoreImpl() override { Close(); }
 
   Status Connect(ConnectionOptions options) {
@@ -93,6 +94,7 @@ class ClusterStoreImpl final : public ClusterStore {
     options.read_level = levels_.read;
     options.write_level = levels_.write;
     options.recent = cache_;
+    options.jobs = jobs_;
     options.branched.directory = data_directory_;
     options.coordinator.datacentre = levels_.datacentre;
     options.coordinator.local_node = local_node;
@@ -154,6 +156,7 @@ class ClusterStoreImpl final : public ClusterStore {
   const ClusterLevels levels_;
   const std::string data_directory_;
   const client::ItemCacheOptions cache_;
+  env::JobBoard* const jobs_;
   std::unique_ptr<ClusterConnection> connection_;
   std::optional<client::RingPlacement> placement_;
   std::optional<client::LayoutFollower> follower_;
@@ -189,9 +192,10 @@ Result<std::unique_ptr<ClusterStore>> ClusterStore::Connect(ConnectionOptions op
                                                             client::InodeReserve* reserve,
                                                             ClusterLevels levels,
                                                             std::string data_directory,
-                                                            client::ItemCacheOptions cache) {
+                                                            client::ItemCacheOptions cache,
+                                                            env::JobBoard* jobs) {
   auto store = std::make_unique<ClusterStoreImpl>(env, reserve, std::move(levels),
-                                                  std::move(data_directory), cache);
+                                                  std::move(data_directory), cache, jobs);
   KVFS_RETURN_IF_ERROR(store->Connect(std::move(options)));
   return std::unique_ptr<ClusterStore>(std::move(store));
 }

@@ -30,7 +30,8 @@ class ClusterStore {
                                                        client::InodeReserve* reserve = nullptr,
                                                        ClusterLevels levels = {},
                                                        std::string data_directory = {},
-                                                       client::ItemCacheOptions cache = {});
+                                                       client::ItemCacheOptions cache = {},
+                                                       env::JobBoard* jobs = nullptr);
   virtual ~ClusterStore() = default;
 
   virtual client::ClusterClient* client() = 0;

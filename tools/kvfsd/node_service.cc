@@ -296,6 +296,7 @@ class NodeServiceImpl final : public NodeService {
     node.access.changed = [this](const std::vector<node::Grant>& allowed) {
       addresses_.SetAllowed(allowed);
     };
+    node.log_job = LogJob;
     node.on_layout = LogLayout;
     node.on_rollback = LogRollback;
     node.on_request = [this](const node::ServedRequest& served) {

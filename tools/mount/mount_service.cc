@@ -26,6 +26,7 @@
 #include "kvcore/node/local_first.h"
 #include "kvcore/node/node.h"
 #include "kvcore/ops/admin_service.h"
+#include "kvcore/ops/job_status.h"
 #include "kvcore/ops/store_admin.h"
 #include "tools/cluster/cluster_store.h"
 #include "tools/cluster/start_errors.h"
@@ -208,6 +209,7 @@ class MountServiceImpl final : public MountService {
         options_(options),
         circumstances_(circumstances),
         env_(SchedulerThreads()),
+        own_jobs_(env_.env().clock, LogJob),
         slow_log_(options.slow_log_millis, env_.env()) {}
   ~MountServiceImpl() override {
     if (signals_ >= 0) {
@@ -257,7 +259,7 @@ class MountServiceImpl final : public MountService {
           cluster_, ClusterStore::Connect(std::move(connection), env_.env(),
                                           own_node_ == nullptr ? nullptr : own_node_->inodes(),
                                           options_.levels, places_.data_directory,
-                                          ToCacheOptions(options_)));
+                                          ToCacheOptions(options_), jobs()));
     }
     if (own_node_ == nullptr) {
       KVFS_RETURN_IF_ERROR(start_log());
@@ -328,8 +330,13 @@ class MountServiceImpl final : public MountService {
     return cluster_ != nullptr ? cluster_->client() : node_->client();
   }
 
+  env::JobBoard* jobs() {
+    return own_node_ != nullptr ? own_node_->cluster_node()->jobs() : &own_jobs_;
+  }
+
   Status StartVfs() {
     fs::VfsOptions vfs = ToVfsOptions(options_);
+    vfs.jobs = jobs();
     vfs.files.machine = MachineName(options_);
     vfs_ = fs::Vfs::Create(vfs, store_client(), env_.env());
     const fs::Errno error =
@@ -396,6 +403,8 @@ class MountServiceImpl final : public MountService {
     }
     if (own_node_ != nullptr) {
       own_node_->RegisterWith(&admin_);
+    } else {
+      job_status_.RegisterWith(&admin_);
     }
     if (local_first_ != nullptr) {
       journal_admin_.emplace(own_node_->cluster_node(), vfs_.get());
@@ -561,6 +570,8 @@ class MountServiceImpl final : public MountService {
   const MountOptions options_;
   const Circumstances circumstances_;
   env::posix::PosixEnv env_;
+  env::JobBoard own_jobs_;  // unless the process runs a node, which has one
+  ops::JobStatus job_status_{&own_jobs_};
   SlowLog slow_log_;
   std::unique_ptr<node::Node> node_;       // one of the two
   std::unique_ptr<NodeService> own_node_;  // of the cluster, where this machine is one

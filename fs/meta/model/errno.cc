@@ -1,5 +1,7 @@
 #include "fs/meta/model/errno.h"
 
+#include <system_error>
+
 namespace kvfs::fs {
 
 Errno ToErrno(const Status& status) {
@@ -28,6 +30,23 @@ Errno ToErrno(const Status& status) {
       return EIO;
   }
   return EIO;
+}
+
+Status ToJobStatus(Errno error) {
+  switch (error.value()) {
+    case 0:
+      return Status::Ok();
+    case ENOSPC:
+      return Status::NoSpace("the store is full");
+    case EROFS:  // a read-only key, or a store that reports its state itself
+      return Status::Busy("the store takes no writes from this mount");
+    case EIO:
+      return Status::IoError("stored data cannot be read or written");
+    case ETIMEDOUT:
+      return Status::Unavailable("too few replicas answer");
+    default:
+      return Status::Busy(std::generic_category().message(error.value()));
+  }
 }
 
 }  // namespace kvfs::fs

@@ -28,5 +28,7 @@ using FsResult = Result<T, Errno>;
 // kNotFound -> ENOENT, kNoSpace -> ENOSPC, kReadOnly -> EROFS, kUnavailable and kOutcomeUnknown ->
 // ETIMEDOUT, kConflict -> EAGAIN (callers retry before it gets here), else EIO.
 Errno ToErrno(const Status& status);
+// For the report of a background job. An errno that is no fault of the store becomes kBusy.
+Status ToJobStatus(Errno error);
 
 }  // namespace kvfs::fs

@@ -17,6 +17,17 @@ FileManagerOptions FileOptions(const VfsOptions& options) {
   return files;
 }
 
+LockOptions LockOptionsOf(const VfsOptions& options) {
+  LockOptions locks = options.locks;
+  locks.jobs = options.jobs;
+  return locks;
+}
+
+constexpr env::JobKind kFileWorkJob{"file-work", "reclaim deleted files or resolve conflicts"};
+constexpr env::JobKind kHoldOrphansJob{"hold-orphans", "keep deleted files that are still open"};
+constexpr env::JobKind kQuotaJob{"quota", "update the usage of quotas"};
+constexpr env::JobKind kTrashJob{"trash", "expire files in the trash"};
+
 }  // namespace
 
 std::unique_ptr<Vfs> Vfs::Create(const VfsOptions& options, client::Client* client, env::Env env) {
@@ -46,12 +57,12 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       atimes_(options.keeps_atime && client->local_replica() == nullptr),
       worker_(env.scheduler, options.work_interval_micros, [this] { return RunWork(); }),
       locks_(options.is_shared && options.shares_locks
-                 ? std::make_unique<LockManager>(options.locks, client, env)
+                 ? std::make_unique<LockManager>(LockOptionsOf(options), client, env)
                  : nullptr),
       lock_renewer_(env.scheduler, options.locks.lease_micros / 6, [this] { return RenewLocks(); }),
       orphan_holder_(env.scheduler, options.orphan_grace_micros / kHoldsPerGrace,
-                     [this] { return files_->HoldOrphans(options_.orphan_grace_micros); }),
-      sweep_(options.sweep_micros, client_, env),
+                     [this] { return HoldOrphans(); }),
+      sweep_(options.sweep_micros, client_, env, options.jobs),
       background_(env.scheduler) {
   namespace_.SetQuotaMeter(&quotas_);
   files_->SetQuotaMeter(&quotas_);
@@ -101,7 +112,7 @@ Task<Errno> VfsImpl::Stop() {
   co_await worker_.Stop();
   co_await WriteAtimes();
   const Errno drained = co_await files_->Drain(/*sync=*/true);
-  co_await quotas_.Flush();
+  co_await FlushQuotas();
   if (locks_ != nullptr) {
     co_await lock_renewer_.Stop();
     co_await locks_->Close();
@@ -109,18 +120,32 @@ Task<Errno> VfsImpl::Stop() {
   co_return drained;
 }
 
+Task<void> VfsImpl::HoldOrphans() {
+  const Errno held = co_await files_->HoldOrphans(options_.orphan_grace_micros);
+  env::Job(options_.jobs, kHoldOrphansJob)
+      .Report(ToJobStatus(held), options_.orphan_grace_micros / kHoldsPerGrace);
+}
+
+Task<void> VfsImpl::FlushQuotas() {
+  const Errno flushed = co_await quotas_.Flush();
+  env::Job(options_.jobs, kQuotaJob).Report(ToJobStatus(flushed), options_.work_interval_micros);
+}
+
 Task<void> VfsImpl::RunWork() {
   constexpr int kMaxRounds = 64;  // then others get their turn
   for (int round = 0; round < kMaxRounds; ++round) {
     auto more = co_await files_->RunDueWork();
+    env::Job(options_.jobs, kFileWorkJob)
+        .Report(ToJobStatus(more.ok() ? Errno() : more.error()), options_.work_interval_micros);
     if (!more.ok() || !*more) {
       break;
     }
   }
   co_await WriteAtimes();
-  co_await quotas_.Flush();
-  if (trash_.is_on()) {
-    co_await trash_.Expire();
+  co_await FlushQuotas();
+  if (trash_.is_on() && trash_.TakeExpiryTurn()) {
+    const Errno expired = co_await trash_.Expire();
+    env::Job(options_.jobs, kTrashJob).Report(ToJobStatus(expired), Trash::kExpiryPauseMicros);
   }
   if (options_.is_shared) {
     co_await conflict_watch_.Poll();

@@ -23,6 +23,7 @@
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/job_board.h"
 
 namespace kvfs::fs {
 
@@ -51,6 +52,7 @@ struct VfsOptions {
   // Of files that are opened for reading, and of listings. kRecent gives up close-to-open
   // consistency.
   Freshness open_freshness = Freshness::kNow;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 struct NodeReply {

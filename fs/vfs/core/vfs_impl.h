@@ -193,6 +193,8 @@ class VfsImpl final : public Vfs {
   Task<void> TakeNumbers();
   // The periodic job: the work index, and access times.
   Task<void> RunWork();
+  Task<void> HoldOrphans();
+  Task<void> FlushQuotas();
   Task<void> WriteAtimes();
 
   const VfsOptions options_;

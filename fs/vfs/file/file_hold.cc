@@ -34,9 +34,9 @@ Task<Errno> TryPutOff(client::Client* client, InodeRef ref, int64_t due_millis) 
 
 }  // namespace
 
-Task<void> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
+Task<Errno> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
   // All at once: a directory that is out of reach must not hold up the others.
-  std::vector<Task<void>> holding;
+  std::vector<Task<Errno>> holding;
   std::map<Ino, std::vector<InodeRef>> by_home;
   for (const InodeRef& ref : files_.All()) {
     if (!IsOpen(ref.ino)) {
@@ -51,16 +51,20 @@ Task<void> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
   for (auto& [home, open] : by_home) {
     holding.push_back(HoldOrphansAmong(std::move(open), grace_micros / 1000));
   }
-  for (Task<void>& one : holding) {
-    co_await one;
+  Errno first;
+  for (Task<Errno>& one : holding) {
+    const Errno held = co_await one;
+    first = first.ok() ? held : first;
   }
+  co_return first;
 }
 
-Task<void> FileManagerImpl::HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis) {
+Task<Errno> FileManagerImpl::HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis) {
   const auto inodes = co_await LoadInodes(client_, std::move(open));
   if (!inodes.ok()) {
-    co_return;
+    co_return inodes.error();
   }
+  Errno first;
   for (const std::optional<LoadedInode>& inode : *inodes) {
     const int64_t due = env_.clock->WallNanos() / 1'000'000 + grace_millis;
     if (!inode.has_value() || inode->in_conflict ||
@@ -73,9 +77,11 @@ Task<void> FileManagerImpl::HoldOrphansAmong(std::vector<InodeRef> open, int64_t
     const Errno held =
         co_await RetryOnConflict([&] { return TryPutOff(client_, inode->ref, due); });
     if (held == ETIMEDOUT) {
-      co_return;  // so would the others, one after the other
+      co_return held;  // so would the others, one after the other
     }
+    first = first.ok() ? held : first;
   }
+  co_return first;
 }
 
 }  // namespace kvfs::fs

@@ -130,7 +130,7 @@ class FileManager {
   // Keeps other mounts from doing so with orphans that are open here: they are due a whole grace
   // from now, unless most of it is left. To be called kHoldsPerGrace times in each; what fails, the
   // next call does. One read for each directory with open files.
-  virtual Task<void> HoldOrphans(int64_t grace_micros) = 0;
+  virtual Task<Errno> HoldOrphans(int64_t grace_micros) = 0;
   // Orphans for which `is_held` says true are left alone by RunDueWork, as are open ones: somebody
   // may yet open them. To be set before the first call.
   virtual void SetHeld(std::function<bool(Ino)> is_held) = 0;

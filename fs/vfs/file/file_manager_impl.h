@@ -41,7 +41,7 @@ class FileManagerImpl final : public FileManager {
   uint64_t ReleasedCount() const override { return files_.released(); }
   Task<Errno> Publish(InodeRef ref, FileHandle handle) override;
   Task<Errno> ReclaimOrphan(InodeRef ref) override;
-  Task<void> HoldOrphans(int64_t grace_micros) override;
+  Task<Errno> HoldOrphans(int64_t grace_micros) override;
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
   void SetLineRunner(LineRunner run) override { run_line_ = std::move(run); }
   void SetConflictHandler(ConflictHandler* handler) override {
@@ -113,7 +113,7 @@ class FileManagerImpl final : public FileManager {
                                      uint64_t to_offset, uint64_t size);
 
   // ---- holding; the files have one home
-  Task<void> HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis);
+  Task<Errno> HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis);
 
   // ---- reclaiming
   // True: deleted, together with its line of the work index. EBUSY: somebody has it open.

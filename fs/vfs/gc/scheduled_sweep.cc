@@ -13,13 +13,15 @@ constexpr int64_t kMostLookMicros = 60'000'000;  // so that mounts that are shor
 
 }  // namespace
 
-ScheduledSweep::ScheduledSweep(int64_t interval_micros, client::Client* client, env::Env env)
+ScheduledSweep::ScheduledSweep(int64_t interval_micros, client::Client* client, env::Env env,
+                               env::JobBoard* jobs)
     : step_micros_(interval_micros >> client->info().partition_bits),
+      look_micros_(std::clamp(step_micros_, kLeastLookMicros, kMostLookMicros)),
+      job_(jobs, {"sweep", "collect unused content"}),
       client_(client),
       clock_(env.clock),
       sweeper_(client, env),
-      looker_(env.scheduler, std::clamp(step_micros_, kLeastLookMicros, kMostLookMicros),
-              [this] { return Look(); }) {}
+      looker_(env.scheduler, look_micros_, [this] { return Look(); }) {}
 
 Task<void> ScheduledSweep::Stop() {
   sweeper_.Interrupt();
@@ -27,18 +29,24 @@ Task<void> ScheduledSweep::Stop() {
 }
 
 Task<void> ScheduledSweep::Look() {
-  const std::optional<uint32_t> partition = co_await Claim();
-  if (partition.has_value()) {
-    (void)(co_await sweeper_.SweepPartitions(*partition, *partition + 1)).ok();
-  }
+  const Result<bool> swept = co_await SweepNext();
+  // A client with a read-only key leaves the sweep to the others.
+  job_.ReportPass(swept.status().code() == Code::kReadOnly ? false : swept, look_micros_);
 }
 
-Task<std::optional<uint32_t>> ScheduledSweep::Claim() {
+Task<Result<bool>> ScheduledSweep::SweepNext() {
+  KVFS_CO_ASSIGN_OR_RETURN(const std::optional<uint32_t> partition, co_await Claim());
+  if (partition.has_value()) {
+    const auto swept = co_await sweeper_.SweepPartitions(*partition, *partition + 1);
+    KVFS_CO_RETURN_IF_ERROR(swept.status());
+  }
+  co_return partition.has_value();
+}
+
+Task<Result<std::optional<uint32_t>>> ScheduledSweep::Claim() {
   const client::ItemKey key = keys::SweepItem();
   const auto item = co_await client_->Get(key);
-  if (!item.ok()) {
-    co_return std::nullopt;
-  }
+  KVFS_CO_RETURN_IF_ERROR(item.status());
   pb::Sweep sweep;
   if (item->has_value() && !sweep.ParseFromString((*item)->value())) {
     sweep.Clear();  // it begins anew
@@ -47,7 +55,7 @@ Task<std::optional<uint32_t>> ScheduledSweep::Claim() {
   const int64_t now = clock_->WallNanos() / 1'000'000;
   const int64_t step = step_micros_ / 1000;
   if (now - step < sweep.began_millis() && sweep.began_millis() < now + step) {
-    co_return std::nullopt;
+    co_return std::optional<uint32_t>();
   }
   sweep.set_partition((sweep.partition() + 1) % (1u << client_->info().partition_bits));
   sweep.set_began_millis(now);
@@ -60,6 +68,9 @@ Task<std::optional<uint32_t>> ScheduledSweep::Claim() {
                          item->has_value() ? (*item)->version : client::VersionId{}});
   txn.writes.push_back({client::Write::Kind::kPut, key.ck, sweep.SerializeAsString()});
   const auto result = co_await client_->Submit(std::move(commit));
+  if (result.status.code() != Code::kConflict) {  // another mount was first
+    KVFS_CO_RETURN_IF_ERROR(result.status);
+  }
   co_return result.status.ok() ? std::optional(sweep.partition()) : std::nullopt;
 }
 

@@ -10,23 +10,29 @@
 #include "fs/vfs/gc/reference_sweeper.h"
 #include "fs/vfs/util/periodic.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/job_board.h"
 
 namespace kvfs::fs {
 
 class ScheduledSweep {
  public:
   // `interval_micros`: of a round over all partitions, each of which gets a second at least.
-  ScheduledSweep(int64_t interval_micros, client::Client* client, env::Env env);
+  ScheduledSweep(int64_t interval_micros, client::Client* client, env::Env env,
+                 env::JobBoard* jobs = nullptr);
 
   void Start() { looker_.Start(); }
   Task<void> Stop();
 
  private:
   Task<void> Look();
+  // Returns whether it was this mount's turn.
+  Task<Result<bool>> SweepNext();
   // The next partition, if it is due and this mount has got it.
-  Task<std::optional<uint32_t>> Claim();
+  Task<Result<std::optional<uint32_t>>> Claim();
 
   const int64_t step_micros_;  // from one partition to the next
+  const int64_t look_micros_;
+  const env::Job job_;
   client::Client* const client_;
   env::Clock* const clock_;
   ReferenceSweeper sweeper_;

@@ -30,6 +30,8 @@ uint64_t NonZero(env::Random* random) {
   return number;
 }
 
+constexpr env::JobKind kRenewLocksJob{"lock-renewal", "renew file locks"};
+
 }  // namespace
 
 void LockWait::Interrupt() {
@@ -757,6 +759,9 @@ void LockManager::Renew() {
         due.push_back(file);
       }
     }
+    if (std::ranges::none_of(files_, [](const auto& entry) { return entry.second->is_renewing; })) {
+      env::Job(options_.jobs, kRenewLocksJob).ReportIdle();
+    }
   }
   for (FilePtr& file :
        due) {  // each by itself: one that hangs must not cost the others their lease
@@ -767,7 +772,8 @@ void LockManager::Renew() {
 Task<void> LockManager::RenewFile(FilePtr file) {
   {
     auto guard = co_await file->storing.Lock();
-    (void)co_await WriteMine(file.get());  // else the next time
+    const Errno renewed = co_await WriteMine(file.get());
+    env::Job(options_.jobs, kRenewLocksJob).Report(ToJobStatus(renewed), options_.lease_micros / 6);
   }
   std::lock_guard lock(mutex_);
   file->is_renewing = false;

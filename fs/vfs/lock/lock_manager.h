@@ -29,6 +29,7 @@
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
@@ -45,6 +46,7 @@ struct LockOptions {
   int64_t most_poll_micros = 1'000'000;
   // Told, for people, of locks that were lost or taken away. May be empty.
   std::function<void(const std::string&)> warn;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 // One call that waits for a lock. Shared by it and by whoever may end it.

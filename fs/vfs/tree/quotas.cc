@@ -117,7 +117,7 @@ Task<Errno> Quotas::Refresh(Ino project, int64_t bytes, int64_t files) {
   co_return done;
 }
 
-Task<void> Quotas::Flush() {
+Task<Errno> Quotas::Flush() {
   std::vector<std::pair<Ino, Known>> counted;
   {
     std::lock_guard lock(mutex_);
@@ -127,10 +127,13 @@ Task<void> Quotas::Flush() {
       }
     }
   }
+  Errno first;
   for (const auto& [project, known] : counted) {
     // What cannot be added now is added the next time.
-    (void)co_await Refresh(project, known.bytes, known.files);
+    const Errno added = co_await Refresh(project, known.bytes, known.files);
+    first = first.ok() ? added : first;
   }
+  co_return first;
 }
 
 void Quotas::Forget(Ino project) {

@@ -32,7 +32,7 @@ class Quotas final : public QuotaMeter {
   Task<Errno> Admit(Ino project, uint64_t bytes, uint64_t files) override;
   void Note(Ino project, int64_t bytes, int64_t files) override;
   // Adds what was counted here to the items. To be called every few seconds, and last of all.
-  Task<void> Flush();
+  Task<Errno> Flush();
   // Of the directory: what is known, and what was counted here and not added yet. Somebody counts
   // anew.
   void Forget(Ino project);

@@ -157,27 +157,28 @@ Task<Errno> Trash::Keep(InodeRef file, bool is_deleted) {
   co_return Errno();  // that many versions are enough
 }
 
-Task<void> Trash::Expire() {
-  constexpr int64_t kPauseMicros = 60'000'000;
+bool Trash::TakeExpiryTurn() {
+  std::lock_guard lock(mutex_);
+  const int64_t now = env_.clock->MonotonicMicros();
+  if (now < next_expiry_micros_) {
+    return false;
+  }
+  next_expiry_micros_ = now + kExpiryPauseMicros;
+  return true;
+}
+
+Task<Errno> Trash::Expire() {
   constexpr uint32_t kMostHours = 10'000;
   constexpr uint64_t kTwentieth = 20;
   constexpr int kMillisShift = 16;  // of a hybrid time
   constexpr int64_t kMicrosPerMilli = 1000;
-  {
-    std::lock_guard lock(mutex_);
-    const int64_t now = env_.clock->MonotonicMicros();
-    if (now < next_expiry_micros_) {
-      co_return;
-    }
-    next_expiry_micros_ = now + kPauseMicros;
-  }
   auto top = co_await names_->Lookup(names_->Root(), Bytes(kTrashName));
   if (!top.ok()) {
-    co_return;  // nothing has been deleted yet
+    co_return top.error() == ENOENT ? Errno() : top.error();  // ENOENT: nothing was deleted yet
   }
   auto page = co_await names_->ReadDirectory(top->ref, 0, kMostHours, false);
   if (!page.ok()) {
-    co_return;  // the next time
+    co_return page.error();
   }
   std::vector<Bytes> hours;
   for (const DirEntry& entry : page->entries) {
@@ -191,16 +192,19 @@ Task<void> Trash::Expire() {
   const Bytes first_kept = HourText(client_->Now() - keep);
   const auto space = co_await client_->Space();
   bool is_short = space.ok() && space->available_bytes < space->total_bytes / kTwentieth;
+  Errno removed;
   for (const Bytes& hour : hours) {
     if (hour >= first_kept && !is_short) {
       break;
     }
     is_short = is_short && hour < first_kept;  // one of those that are not due, then look again
-    if (!(co_await RemoveTree(names_, top->ref, hour)).ok()) {
+    removed = co_await RemoveTree(names_, top->ref, hour);
+    if (!removed.ok()) {
       break;  // another mount may be at it
     }
   }
   ForgetPlaces();
+  co_return removed;
 }
 
 }  // namespace kvfs::fs

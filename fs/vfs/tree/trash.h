@@ -48,8 +48,11 @@ class Trash {
   // Directories have other names now.
   void ForgetPlaces();
   // Removes what has been kept for long enough; and of the rest the oldest hour, if less than a
-  // twentieth of the space is free. To be called now and then.
-  Task<void> Expire();
+  // twentieth of the space is free.
+  Task<Errno> Expire();
+  static constexpr int64_t kExpiryPauseMicros = 60'000'000;
+  // Returns true once in each such pause; Expire() is due then.
+  bool TakeExpiryTurn();
 
  private:
   // Where files of the directory go; nothing: nowhere.

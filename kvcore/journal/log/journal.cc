@@ -1,6 +1,7 @@
 #include "kvcore/journal/log/journal.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record_plan.h"
@@ -88,11 +89,17 @@ Status Journal::Load() {
         Raise(&extent_.applied, actor, counter);
         extent_.order = std::max(extent_.order, order);
       }));
-  return ReadActorTable(store_, Table::kPruned,
-                        [&](uint64_t actor, uint64_t pruned, uint64_t floor) {
-                          Raise(&extent_.pruned, actor, pruned);
-                          Raise(&extent_.floor, actor, floor);
-                        });
+  KVFS_RETURN_IF_ERROR(
+      ReadActorTable(store_, Table::kPruned, [&](uint64_t actor, uint64_t pruned, uint64_t floor) {
+        Raise(&extent_.pruned, actor, pruned);
+        Raise(&extent_.floor, actor, floor);
+      }));
+  // What the assertions below rely on is an error when it comes from the disk.
+  return CoversAll(extent_.applied, extent_.pruned) && CoversAll(extent_.applied, extent_.floor)
+             ? Status::Ok()
+             : Status::Corruption(
+                   "the journal has pruned records that it never had; join again with an empty "
+                   "data directory");
 }
 
 Task<Status> Journal::Enable() {
@@ -277,6 +284,9 @@ Status Journal::AddReferences(const replication::Commit& commit, const PkState& 
 Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks, Writes writes,
                       const replication::ApplyOptions& options) {
   const Dot dot = DotOf(record);
+  assert(dot.counter == CountOf(extent_.applied, dot.epoch) + 1 && "records have no gaps");
+  assert(CoversAll(extent_.applied, replication::FromProto(record.deps())) &&
+         "a record follows its dependencies");
   for (ChunkChange& chunk : *chunks) {
     KVFS_RETURN_IF_ERROR(
         parts_.chunks->PlanPut(replication::FromProto(record.put_stamp()), dot, &chunk, &writes));
@@ -408,6 +418,7 @@ Task<Status> Journal::PruneKey(Bytes pk, const std::set<Bytes>* cks,
 
 Task<Status> Journal::RaisePruned(Frontier pruned) {
   const auto guard = co_await write_lock_.Lock();
+  assert(CoversAll(extent_.applied, pruned) && "only applied records are pruned");
   Writes writes;
   for (const auto& [actor, counter] : Ahead(pruned, extent_.pruned)) {
     writes.push_back(WriteOf(NumberKey(Table::kPruned, actor),

@@ -105,6 +105,12 @@ Task<void> ChunkAudit::Run() {
       attempt.was_in_sync = is_clean.ok() && was_in_sync && IsInSync(member);
       attempt.pause_micros = std::max(
           kMinAuditPauseMicros, (is_clean.ok() ? kAuditPauseFactor : 1) * (attempt.ended - began));
+      env::Job(shared_.jobs, kAuditJob, member).Report(is_clean.status(), attempt.pause_micros);
+    }
+    for (const auto& [member, attempt] : attempts_) {
+      if (!shared_.progress->IsReachable(member)) {
+        env::Job(shared_.jobs, kAuditJob, member).ReportIdle();
+      }
     }
     (void)co_await shared_.changed->Await(has_work, kAuditIdleMicros);
   }

@@ -82,25 +82,27 @@ Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::o
       : stored.status();
 }
 
-Task<bool> ChunkFetcher::FetchFromAny(pb::PendingDrop missing) {
-  bool is_nowhere = true;
+Task<Status> ChunkFetcher::FetchFromAny(pb::PendingDrop missing) {
+  Status worst;
   const auto members = shared_.members->Get();
   for (const env::NodeId member : members->electorate.homes) {
     const Source source{.peer = member, .timeout_micros = kFetchMissingMicros};
     const Status fetched =
         co_await FetchOne(PutOf(missing.reference(), missing.stamp()), std::nullopt, source);
     if (fetched.ok()) {
-      co_return true;
+      co_return fetched;
     }
-    is_nowhere &= fetched.code() == Code::kNotFound;
+    if (fetched.code() != Code::kNotFound) {
+      env::KeepWorst(&worst, fetched);
+    }
   }
-  co_return is_nowhere;
+  co_return worst;
 }
 
-Task<Status> ChunkFetcher::FetchMissing() {
+Task<Result<bool>> ChunkFetcher::FetchMissing() {
   const uint64_t count = shared_.journal->missing_count();
   if (complete_at_ == count || !shared_.is_member()) {
-    co_return Status::Ok();
+    co_return false;
   }
   replication::LocalStore* const store = shared_.journal->store();
   std::vector<std::pair<Bytes, pb::PendingDrop>> missing;
@@ -115,17 +117,24 @@ Task<Status> ChunkFetcher::FetchMissing() {
   }
   if (missing.empty()) {
     complete_at_ = count;
+    co_return false;
   }
+  std::vector<Status> outcomes(missing.size());
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
-    const bool is_done = co_await FetchFromAny(missing[i].second);
-    if (!is_done) {
-      co_return Status::Ok();
+    outcomes[i] = co_await FetchFromAny(missing[i].second);
+    if (!outcomes[i].ok()) {
+      co_return Status::Ok();  // the other chunks may be within reach
     }
     std::vector<replication::StoreWrite> writes(
         1, replication::WriteOf(missing[i].first, std::nullopt));
     co_return store->Apply(std::move(writes), {}).status();
   };
-  co_return co_await ForEachConcurrently(missing.size(), kConcurrentFetches, fetch);
+  Status worst = co_await ForEachConcurrently(missing.size(), kConcurrentFetches, fetch);
+  for (const Status& outcome : outcomes) {
+    env::KeepWorst(&worst, outcome);
+  }
+  KVFS_CO_RETURN_IF_ERROR(worst);
+  co_return true;
 }
 
 }  // namespace kvfs::journal

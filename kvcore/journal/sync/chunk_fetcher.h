@@ -27,15 +27,16 @@ class ChunkFetcher {
   Task<Result<bool>> FetchFor(const pb::Record* record, ReceivedChunks* received, Source source);
 
   // Asks all reachable members for the chunks without which records were applied.
-  Task<Status> FetchMissing();
+  // Returns whether there were any, or why one is still missing.
+  Task<Result<bool>> FetchMissing();
 
  private:
   // Fails with kNotFound if the source lacks the chunk, and with kCorruption if its copy is
   // damaged.
   Task<Status> FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,
                         Source source);
-  // Returns true if the chunk is here now, or no member has it.
-  Task<bool> FetchFromAny(pb::PendingDrop missing);
+  // Succeeds if the chunk is here now, or no member has it.
+  Task<Status> FetchFromAny(pb::PendingDrop missing);
 
   const Shared shared_;
   std::optional<uint64_t> complete_at_;  // Journal::missing_count() when nothing was missing

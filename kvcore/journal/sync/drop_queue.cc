@@ -1,6 +1,7 @@
 #include "kvcore/journal/sync/drop_queue.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
@@ -63,22 +64,41 @@ Frontier DropQueue::SafeRecords() {
   return std::exchange(barrier_, std::move(now)).value_or(Barrier()).drops;
 }
 
-Task<Status> DropQueue::Process() {
-  const uint64_t count = shared_.journal->drop_count();
-  UpdateMembers();
+Status DropQueue::CheckMembers() const {
   const auto is_reachable = [&](env::NodeId node) {
     return std::ranges::count(reachable_, node) > 0;
   };
-  const auto has_receipt = [&](env::NodeId node) { return audit_->HasReceipt(node); };
-  if (idle_at_ == count || !shared_.members->Get()->electorate.HasMajority(is_reachable) ||
-      !std::ranges::all_of(absent_, has_receipt)) {
-    co_return Status::Ok();
+  if (!shared_.members->Get()->electorate.HasMajority(is_reachable)) {
+    return NoMajorityError();
+  }
+  for (const env::NodeId member : absent_) {
+    if (!audit_->HasReceipt(member)) {
+      return Status::Unavailable("node " + std::to_string(member) +
+                                 " is unreachable, and may need this node's copies");
+    }
+  }
+  return Status::Ok();
+}
+
+Task<Result<bool>> DropQueue::Process() {
+  const uint64_t count = shared_.journal->drop_count();
+  UpdateMembers();
+  if (idle_at_ == count) {
+    co_return false;
+  }
+  const Bytes prefix = TablePrefix(Table::kDrop);
+  if (const Status allowed = CheckMembers(); !allowed.ok()) {
+    const auto entries = shared_.journal->store()->Scan(prefix, replication::PrefixEnd(prefix));
+    KVFS_CO_RETURN_IF_ERROR(entries->Valid() ? allowed : entries->status());
+    idle_at_ = count;
+    co_return false;
   }
   const Frontier safe = SafeRecords();
   if (safe.empty()) {
-    co_return Status::Ok();
+    co_return false;
   }
-  const Bytes prefix = TablePrefix(Table::kDrop);
+  assert(CoversAll(shared_.progress->Own(Stage::kPruned), safe) && "drops follow pruning");
+  std::atomic<bool> has_dropped{false};
   std::atomic<bool> is_idle{true};
   for (Bytes next = prefix; !next.empty() && !shared_.is_closing();) {
     std::map<Bytes, Entries> by_owner;
@@ -104,7 +124,9 @@ Task<Status> DropQueue::Process() {
     const std::function<Task<Status>(size_t)> drop = [&](size_t i) -> Task<Status> {
       KVFS_CO_ASSIGN_OR_RETURN(const bool is_done,
                                co_await DropIfSafe(owners[i].first, &owners[i].second));
-      if (!is_done) {
+      if (is_done) {
+        has_dropped = true;
+      } else {
         is_idle = false;
       }
       co_return Status::Ok();
@@ -115,7 +137,7 @@ Task<Status> DropQueue::Process() {
   if (is_idle) {
     idle_at_ = count;
   }
-  co_return Status::Ok();
+  co_return has_dropped.load();
 }
 
 Result<bool> DropQueue::Contains(const replication::ChunkId& id,

@@ -14,8 +14,9 @@ class DropQueue {
  public:
   DropQueue(const Shared& shared, const ChunkAudit* audit) : shared_(shared), audit_(audit) {}
 
-  // Goes through the queue once, unless nothing in it can be dropped or no majority is reachable.
-  Task<Status> Process();
+  // Goes through the queue once, and returns whether it dropped anything. Fails with kUnavailable
+  // while absent members hold up the whole queue.
+  Task<Result<bool>> Process();
   // Whether the reference is waiting to be dropped. Thread-safe.
   Result<bool> Contains(const replication::ChunkId& id, const replication::ChunkRef& ref) const;
 
@@ -29,6 +30,8 @@ class DropQueue {
   };
 
   void UpdateMembers();
+  // Returns why the members that are absent now rule out all drops.
+  Status CheckMembers() const;
   // Returns the records whose drops no unmerged record of a reachable member is concurrent with.
   Frontier SafeRecords();
   Result<bool> IsHeldByAbsentMembers(const pb::PendingDrop& drop) const;

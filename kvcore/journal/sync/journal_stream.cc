@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "kvcore/journal/sync/record_server.h"
+#include "kvcore/model/job_messages.h"
 #include "kvcore/model/keys.h"
 
 namespace kvfs::journal {
@@ -90,6 +91,7 @@ bool JournalStream::IsWanted(env::NodeId peer) const {
 Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequest request,
                                                  int64_t timeout_micros) {
   *request.mutable_progress() = shared_.progress->ReportFor(peer);
+  *request.mutable_stuck_jobs() = replication::EncodeJobs(shared_.jobs->ListStuck());
   const auto method = request.max_bytes() == 0 ? replication::Method::kJournalProgress
                                                : replication::Method::kJournalFetch;
   Bytes body = request.SerializeAsString();
@@ -155,8 +157,10 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
 Task<void> JournalStream::Run(env::NodeId peer) {
   Link link;
   link.peer = peer;
+  const env::Job job(shared_.jobs, kReceiveJob, peer);
   std::optional<Task<Result<pb::FetchReply>>> ahead;
   while (ahead.has_value() || (!shared_.is_closing() && IsWanted(peer))) {
+    const bool is_probe = !ahead.has_value() && link.has_failed;
     if (!ahead.has_value()) {
       ahead.emplace(Fetch(&link, {}));
     }
@@ -181,11 +185,20 @@ Task<void> JournalStream::Run(env::NodeId peer) {
         ahead.reset();
       }
       const bool is_down = !shared_.progress->IsReachable(peer);
-      (void)co_await shared_.Sleep(reply.ok() ? kRetryApplyMicros
-                                   : is_down  ? kReconnectMicros
-                                              : kReconnectMicros / 10);
+      const int64_t pause = reply.ok() ? kRetryApplyMicros
+                            : is_down  ? kReconnectMicros
+                                       : kReconnectMicros / 10;
+      if (is_down && env::IsUnanswered(status)) {
+        job.ReportIdle();  // a machine that is off is normal, and shown as such
+      } else {
+        job.Report(status, pause);
+      }
+      (void)co_await shared_.Sleep(pause);
+    } else if (!is_probe) {  // a probe also succeeds while the records do not get through
+      job.ReportPass(!reply->records().empty(), 0);
     }
   }
+  job.ReportIdle();
   shared_.progress->SetReachable(peer, false);
   const std::lock_guard lock(mutex_);
   connected_.erase(peer);

@@ -33,6 +33,7 @@ Task<void> LogSyncer::Run() {
     (void)co_await shared_.changed->Await(has_peer, kOfflineGatherMicros);
     const uint64_t served = requests_;
     const Status synced = co_await SyncNow();
+    env::Job(shared_.jobs, kSyncJob).Report(synced, kOfflineGatherMicros);
     if (synced.ok() && (requests_ -= served) == 0) {
       co_return;
     }

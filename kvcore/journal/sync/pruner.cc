@@ -1,5 +1,7 @@
 #include "kvcore/journal/sync/pruner.h"
 
+#include <cassert>
+
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/model/pk_items.h"
@@ -13,6 +15,7 @@ constexpr size_t kConcurrentPrunes = 32;
 constexpr size_t kDeleteBatchRecords = 1024;
 constexpr int64_t kRepairMicros = 10'000'000;
 constexpr int64_t kPrunePauseMicros = 200'000;
+constexpr int64_t kRetryPruneMicros = 1'000'000;
 constexpr int64_t kPrunerIdleMicros = 10'000'000;
 
 // What one batch of records has done to one key.
@@ -52,14 +55,24 @@ Task<void> Pruner::Run() {
            !CoversAll(shared_.progress->Own(Stage::kPruned), target)) {
       status = co_await PruneBatch(target);
     }
-    const Status deleted = co_await DeleteRecords(Deletable());
-    if (!status.ok() || !deleted.ok()) {
-      (void)co_await shared_.Sleep(5 * kPrunePauseMicros);
+    const Frontier deletable = Deletable();
+    const Status deleted = co_await DeleteRecords(deletable);
+    env::KeepWorst(&status, deleted);
+    const env::Job job(shared_.jobs, kPruneJob);
+    if (target.empty() && deletable.empty()) {
+      job.ReportIdle();
+    } else {
+      job.Report(status, kRetryPruneMicros);
+    }
+    if (!status.ok()) {
+      (void)co_await shared_.Sleep(kRetryPruneMicros);
     }
   }
 }
 
 Task<Status> Pruner::PruneBatch(Frontier target) {
+  assert(CoversAll(shared_.progress->Own(Stage::kMerged), target) &&
+         "only merged records are pruned");
   Frontier upto = shared_.progress->Own(Stage::kPruned);
   std::vector<PrunedKey> keys;
   {
@@ -108,6 +121,7 @@ Task<Status> Pruner::DeleteRecords(Frontier upto) {
   if (upto.empty()) {
     co_return Status::Ok();
   }
+  assert(CoversAll(shared_.journal->extent().pruned, upto) && "only pruned records are deleted");
   // The floor rises first, so that no peer is offered a record that is gone.
   Status status = co_await shared_.journal->RaiseFloor(upto, 0);
   KVFS_CO_RETURN_IF_ERROR(status);

@@ -1,6 +1,7 @@
 #include "kvcore/journal/sync/record_server.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "kvcore/journal/log/record_cursor.h"
 
@@ -69,6 +70,7 @@ Status AddRecords(replication::LocalStore* store, Wanted wanted, uint64_t max_by
     if (!record.has_value() || record->counter() != CountOf(wanted.after, record->actor()) + 1) {
       break;
     }
+    assert(Has(wanted.upto, DotOf(*record)) && "only durable records are sent");
     bytes += record->ByteSizeLong();
     if (bytes > max_bytes && !reply->records().empty()) {
       reply->set_more(true);

@@ -7,6 +7,7 @@
 
 #include "kvcore/env/task_set.h"
 #include "kvcore/journal/log/journal.h"
+#include "kvcore/journal/sync/jobs.h"
 #include "kvcore/journal/sync/progress.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/replication/coordinator/coordinator.h"
@@ -24,6 +25,7 @@ struct Shared {
   replication::Peers* peers = nullptr;  // fails at once for unreachable nodes
   env::Clock* clock = nullptr;
   env::Scheduler* scheduler = nullptr;
+  env::JobBoard* jobs = nullptr;
   uint32_t max_fetch_bytes = 0;  // as in ReplicatorOptions
 
   env::NodeId self() const { return progress->self(); }

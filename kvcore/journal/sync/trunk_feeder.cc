@@ -1,11 +1,13 @@
 #include "kvcore/journal/sync/trunk_feeder.h"
 
 #include <algorithm>
+#include <cassert>
 #include <map>
 #include <set>
 
 #include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/journal/log/record_merge.h"
+#include "kvcore/model/job_messages.h"
 
 namespace kvfs::journal {
 namespace {
@@ -37,7 +39,11 @@ Frontier TrunkFeeder::Feedable() {
 Task<void> TrunkFeeder::Run() {
   const Progress& progress = *shared_.progress;
   const std::function<bool()> has_work = [&] { return shared_.is_member() && !Feedable().empty(); };
+  const env::Job job(shared_.jobs, kMergeJob);
   while (!shared_.is_closing()) {
+    if (Ahead(progress.HeldByMajority(), progress.Own(Stage::kMerged)).empty()) {
+      job.ReportIdle();
+    }
     const bool is_due = co_await shared_.changed->Await(has_work, kFeederIdleMicros);
     if (!is_due) {
       continue;
@@ -50,6 +56,7 @@ Task<void> TrunkFeeder::Run() {
       };
       const bool is_spared = co_await shared_.changed->Await(need_not, rank * kTakeOverMicros);
       if (is_spared) {
+        job.ReportIdle();
         continue;
       }
     }
@@ -63,11 +70,13 @@ Task<void> TrunkFeeder::Run() {
     Status fed;
     while (fed.ok() && !shared_.is_closing() && !CoversAll(progress.Own(Stage::kMerged), target)) {
       fed = co_await FeedBatch(target);
+      job.Report(fed, kQuietMicros);
     }
   }
 }
 
 Task<Status> TrunkFeeder::FeedBatch(Frontier target) {
+  assert(shared_.progress->Holds(shared_.self(), target) && "only durable records are merged");
   Frontier upto;
   std::set<Bytes> pks;
   {
@@ -101,6 +110,7 @@ Task<Status> TrunkFeeder::Merge(std::vector<Bytes> pks, Frontier upto, bool pref
       holders.insert(node);
     }
   }
+  Status cause;
   for (size_t turn = 0; !pks.empty(); ++turn) {
     std::map<env::NodeId, std::vector<Bytes>> by_node;
     for (Bytes& pk : pks) {
@@ -110,26 +120,28 @@ Task<Status> TrunkFeeder::Merge(std::vector<Bytes> pks, Frontier upto, bool pref
       std::stable_partition(replicas.begin(), replicas.end(),
                             [&](env::NodeId node) { return holders.contains(node); });
       if (turn >= replicas.size() || shared_.is_closing()) {
-        co_return Status::Unavailable("no replica could merge the journal");
+        co_return Status::Unavailable("no replica could merge the journal" +
+                                      (cause.ok() ? "" : ": " + cause.message()));
       }
       by_node[replicas[turn]].push_back(std::move(pk));
     }
-    std::vector<Task<std::vector<Bytes>>> calls;
+    std::vector<Task<Unmerged>> calls;
     calls.reserve(by_node.size());
     for (auto& [node, its_pks] : by_node) {
       calls.push_back(MergeAt(node, std::move(its_pks), &upto));
     }
     pks.clear();
     for (auto& call : calls) {
-      const std::vector<Bytes> left = co_await call;
-      pks.insert(pks.end(), left.begin(), left.end());
+      const Unmerged left = co_await call;
+      pks.insert(pks.end(), left.pks.begin(), left.pks.end());
+      env::KeepWorst(&cause, left.cause);
     }
   }
   co_return Status::Ok();
 }
 
-Task<std::vector<Bytes>> TrunkFeeder::MergeAt(env::NodeId node, std::vector<Bytes> pks,
-                                              const Frontier* upto) {
+Task<TrunkFeeder::Unmerged> TrunkFeeder::MergeAt(env::NodeId node, std::vector<Bytes> pks,
+                                                 const Frontier* upto) {
   pb::MergeRequest request;
   replication::ToProto(*upto, request.mutable_upto());
   request.mutable_pks()->Add(pks.begin(), pks.end());
@@ -137,13 +149,17 @@ Task<std::vector<Bytes>> TrunkFeeder::MergeAt(env::NodeId node, std::vector<Byte
   const Result<Bytes> answer = co_await shared_.peers->Call(
       node, replication::Method::kJournalMerge, std::move(body), kMergeCallMicros);
   const auto reply = ParseMessage<pb::MergeReply>(answer);
+  Unmerged left;
+  left.cause = reply.ok() ? replication::StatusFromWire(reply->error_code(), reply->error())
+                          : reply.status();
+  left.cause = left.cause.Annotate("node " + std::to_string(node));
   if (!reply.ok() || reply->merged_size() != request.pks_size()) {
-    co_return pks;
+    left.pks = std::move(pks);
+    co_return left;
   }
-  std::vector<Bytes> left;
   for (int i = 0; i < request.pks_size(); ++i) {
     if (!reply->merged(i)) {
-      left.push_back(request.pks(i));
+      left.pks.push_back(request.pks(i));
     }
   }
   co_return left;
@@ -159,16 +175,19 @@ Task<Result<pb::MergeReply>> TrunkFeeder::ServeMerge(pb::MergeRequest request) {
   if (!is_ready) {
     co_return Status::Unavailable("this node does not have the journal records yet");
   }
-  pb::MergeReply reply;
-  reply.mutable_merged()->Resize(request.pks_size(), false);
+  std::vector<Status> outcomes(static_cast<size_t>(request.pks_size()));
   const std::function<Task<Status>(size_t)> merge = [&](size_t i) -> Task<Status> {
-    const Status merged = co_await MergeHere(request.pks(static_cast<int>(i)), &upto);
-    reply.set_merged(static_cast<int>(i), merged.ok());
-    co_return Status::Ok();
+    outcomes[i] = co_await MergeHere(request.pks(static_cast<int>(i)), &upto);
+    co_return Status::Ok();  // the other keys may still merge
   };
-  (void)(co_await ForEachConcurrently(static_cast<size_t>(request.pks_size()), kConcurrentMerges,
-                                      merge))
-      .ok();
+  Status worst = co_await ForEachConcurrently(outcomes.size(), kConcurrentMerges, merge);
+  pb::MergeReply reply;
+  for (const Status& outcome : outcomes) {
+    reply.add_merged(outcome.ok());
+    env::KeepWorst(&worst, outcome);
+  }
+  reply.set_error_code(static_cast<uint32_t>(worst.code()));
+  reply.set_error(worst.message());
   co_return reply;
 }
 
@@ -232,15 +251,18 @@ Task<Status> TrunkFeeder::AwaitLocalTrunk(Bytes pk, std::function<bool(const Key
   }
   bool may_repair = false;
   for (int64_t pause = 500;; pause = std::min(2 * pause, kMaxPauseMicros)) {
+    Status unreadable;
     {
       const auto locked = co_await shared_.journal->LockView(pk);
+      unreadable = locked.status();
       if (locked.ok() && holds(*locked->view)) {
         co_return Status::Ok();
       }
     }
     const int64_t left = deadline - shared_.Now();
     if (left <= 0 || shared_.is_closing() || !shared_.progress->ReachesMajority()) {
-      co_return Status::Unavailable("this node's replica could not be brought up to date");
+      co_return Status::Unavailable("this node's replica could not be brought up to date" +
+                                    (unreadable.ok() ? "" : ": " + unreadable.message()));
     }
     if (std::exchange(may_repair, false)) {
       (void)co_await shared_.coordinator->Repair(pk, std::min(left, kMergeCallMicros));

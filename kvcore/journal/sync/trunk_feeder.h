@@ -46,8 +46,12 @@ class TrunkFeeder {
   // Tries each key's replicas in turn. With `prefer_holders`, those that are known to have the
   // records come first.
   Task<Status> Merge(std::vector<Bytes> pks, Frontier upto, bool prefer_holders);
-  // Returns the keys that `node` did not merge.
-  Task<std::vector<Bytes>> MergeAt(env::NodeId node, std::vector<Bytes> pks, const Frontier* upto);
+  // The keys that a node did not merge, and why.
+  struct Unmerged {
+    std::vector<Bytes> pks;
+    Status cause;
+  };
+  Task<Unmerged> MergeAt(env::NodeId node, std::vector<Bytes> pks, const Frontier* upto);
   Task<Status> MergeHere(Bytes pk, const Frontier* upto);
 
   const Shared shared_;

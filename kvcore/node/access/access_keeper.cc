@@ -209,8 +209,15 @@ Task<void> AccessKeeper::Compare() {
       co_return;
     }
     const std::vector<env::NodeId> others = parts_.others();
+    const env::Job job(parts_.jobs, {"keys", "exchange access keys"});
+    Status exchanged;
     if (!others.empty()) {
-      (void)(co_await Exchange(others[next_++ % others.size()])).ok();  // the next one, then
+      exchanged = co_await Exchange(others[next_++ % others.size()]);
+    }
+    if (others.empty() || env::IsUnanswered(exchanged)) {
+      job.ReportIdle();
+    } else {
+      job.Report(exchanged, options_.compare_micros);
     }
   }
 }

@@ -16,6 +16,7 @@
 #include "kvcore/base/status.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
@@ -45,6 +46,7 @@ class AccessKeeper {
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
     std::function<std::vector<env::NodeId>()> others{};  // nodes that may be there
+    env::JobBoard* jobs = nullptr;  // may be null
   };
   // kCorruption: the note in the store.
   static Result<std::unique_ptr<AccessKeeper>> Open(AccessOptions options, Parts parts);

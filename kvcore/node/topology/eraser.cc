@@ -56,12 +56,16 @@ Task<void> Eraser::Run() {
     say(foreign.size());
     size_t gone = 0;
     bool has_chunks = false;
+    Status worst;
     for (const uint32_t partition : foreign) {
       const auto left = co_await Erase(partition, version);
       gone += left.ok() && !left->keys && !left->chunks ? 1 : 0;
+      env::KeepWorst(&worst, left.status());
       has_chunks |= !left.ok() || left->chunks;
       say(foreign.size() - gone);
     }
+    env::Job(options_.jobs, {"erase", "erase partitions that have moved away"})
+        .Report(worst, options_.look_micros);
     if (!has_chunks) {
       chunkless_version_ = version;
     }

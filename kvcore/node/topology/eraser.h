@@ -9,6 +9,7 @@
 #include <functional>
 
 #include "kvcore/client/ring_placement.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
@@ -22,6 +23,7 @@ struct EraserOptions {
   int64_t look_micros = 1'000'000;
   int64_t pause_micros = 5'000;  // after `at_once` keys or chunks, so that others get their turn
   size_t at_once = 32;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 class Eraser {

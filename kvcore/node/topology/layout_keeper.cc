@@ -73,6 +73,7 @@ void LayoutKeeper::EndProposal(Status outcome) {
 // Else a message that comes again would be answered as if it had been saved, and a layout that is
 // told again be taken for known.
 Status LayoutKeeper::AfterSaving(Status saved) {
+  env::Job(parts_.jobs, {"layout", "save the cluster's layout"}).Report(saved, tick_micros_);
   if (saved.ok()) {
     durable_ = agreement_.state();
   } else {

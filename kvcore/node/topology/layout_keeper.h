@@ -14,6 +14,7 @@
 #include "kvcore/client/told_layouts.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/rpc/rpc.h"
@@ -34,6 +35,7 @@ class LayoutKeeper {
     // Awaited before a node passes a forced layout, with the view that it is about to take.
     std::function<Task<Status>(ring::RingView)> before_force{};
     std::function<void()> after_force{};
+    env::JobBoard* jobs = nullptr;  // may be null
   };
   LayoutKeeper(const ring::LayoutAgreement::Options& options, env::NodeId self,
                const KeptLayouts& kept, Parts parts);

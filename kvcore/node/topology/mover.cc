@@ -22,6 +22,8 @@ ring::LayoutStage StageOf(const replication::pb::TransfersReply& reply) {
 
 Status Changed() { return Status::Unavailable("the cluster layout changed during the request"); }
 
+constexpr env::JobKind kMoveJob{"move", "move partitions"};
+
 }  // namespace
 
 Task<void> Mover::Close() {
@@ -58,7 +60,10 @@ Task<void> Mover::Run() {
     auto view = parts_.placement->view();
     if (view->next() != nullptr) {
       co_await Look(std::move(view));
-    } else if (look % kCalmLooks == 0) {
+      continue;
+    }
+    env::Job(options_.jobs, kMoveJob).ReportIdle();
+    if (look % kCalmLooks == 0) {
       const std::vector<env::NodeId> keepers = view->Keepers();
       const env::NodeId one = keepers[look / kCalmLooks % keepers.size()];
       co_await AskForNews(one);
@@ -97,18 +102,20 @@ Task<void> Mover::Look(std::shared_ptr<const ring::RingView> view) {
       }
     }
   }
-  co_await MoveMine(view);
-  co_await AskOthers(view);
+  Status worst = co_await MoveMine(view);
+  const Status completed = co_await AskOthers(view);
+  env::KeepWorst(&worst, completed);
+  env::Job(options_.jobs, kMoveJob).Report(worst, options_.look_micros);
 }
 
-Task<void> Mover::MoveMine(std::shared_ptr<const ring::RingView> view) {
+Task<Status> Mover::MoveMine(std::shared_ptr<const ring::RingView> view) {
   std::vector<uint32_t> left;
   {
     std::lock_guard lock(mutex_);
     std::set_difference(wanted_.begin(), wanted_.end(), moved_.begin(), moved_.end(),
                         std::back_inserter(left));
   }
-  std::string trouble;
+  Status trouble;
   for (size_t next = 0; next < left.size() && !closing_;) {
     std::vector<std::pair<uint32_t, Task<Status>>> moves;
     for (; next < left.size() && moves.size() < options_.at_once; ++next) {
@@ -123,19 +130,23 @@ Task<void> Mover::MoveMine(std::shared_ptr<const ring::RingView> view) {
       }
       if (moved.ok()) {
         moved_.insert(partition);
+        if (trouble.ok()) {  // a pass can take hours
+          env::Job(options_.jobs, kMoveJob).Report(moved, 0);
+        }
       } else {
-        trouble = "partition " + std::to_string(partition) + ": " + moved.message();
+        env::KeepWorst(&trouble, moved.Annotate("partition " + std::to_string(partition)));
       }
     }
     if (parts_.placement->Version() != view->stage().version()) {
-      co_return;
+      co_return Status::Ok();
     }
   }
   std::lock_guard lock(mutex_);
-  trouble_ = trouble;
+  trouble_ = trouble.message();
+  co_return trouble;
 }
 
-Task<void> Mover::AskOthers(std::shared_ptr<const ring::RingView> view) {
+Task<Status> Mover::AskOthers(std::shared_ptr<const ring::RingView> view) {
   std::vector<env::NodeId> asked;
   std::vector<Task<Result<Bytes>>> answers;
   for (const env::NodeId node : view->Keepers()) {
@@ -162,15 +173,16 @@ Task<void> Mover::AskOthers(std::shared_ptr<const ring::RingView> view) {
   {
     std::lock_guard lock(mutex_);
     if (version_ != view->stage().version()) {
-      co_return;
+      co_return Status::Ok();
     }
     moved[options_.self] = moved_;
   }
   // Who is believed to be there and does not answer is waited for.
   const auto still = ring::StillMoving(*view, moved, parts_.is_alive);
   if (still.empty() && !closing_) {
-    (void)(co_await parts_.complete(view->stage().id)).ok();  // else the next time
+    co_return co_await parts_.complete(view->stage().id);
   }
+  co_return Status::Ok();
 }
 
 Task<Status> Mover::Move(uint32_t partition) {

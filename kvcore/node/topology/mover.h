@@ -17,6 +17,7 @@
 
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/proto/storage.pb.h"
@@ -38,6 +39,7 @@ struct MoverOptions {
   size_t at_once = 4;  // partitions; 1 .. 64
   // What is fetched at the most, so that clients are served meanwhile; 64 KiB .. 2^40.
   uint64_t bytes_per_second = 64u << 20;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 class Mover {
@@ -67,9 +69,9 @@ class Mover {
   Task<void> Run();
   // One look: fetches what is missing, asks the others, and ends the transition if it is over.
   Task<void> Look(std::shared_ptr<const ring::RingView> view);
-  Task<void> MoveMine(std::shared_ptr<const ring::RingView> view);
+  Task<Status> MoveMine(std::shared_ptr<const ring::RingView> view);
   Task<void> AskForNews(env::NodeId node);
-  Task<void> AskOthers(std::shared_ptr<const ring::RingView> view);
+  Task<Status> AskOthers(std::shared_ptr<const ring::RingView> view);
   // OK: everything of the partition is here, on the disk.
   Task<Status> Move(uint32_t partition);
   Task<Status> MoveKeys(uint32_t partition, const replication::Electorate& electorate);

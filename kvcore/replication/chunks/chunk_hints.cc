@@ -22,15 +22,18 @@ Task<void> ChunkHints::Run() {
     if (!goes_on) {
       co_return;
     }
-    (void)(co_await HandOver()).ok();  // what could not be done now is found again
+    const Result<bool> handed = co_await HandOver();
+    env::Job(options_.jobs, {"chunk-handoff", "hand content over to its replicas"})
+        .ReportPass(handed, options_.every_micros);
   }
 }
 
-Task<Status> ChunkHints::HandOver() {
+Task<Result<bool>> ChunkHints::HandOver() {
   ChunkId after{};
   std::set<env::NodeId> away;
   std::set<env::NodeId> asked;
   uint64_t latest = 0;
+  Status worst;
   while (!closing_) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto hints, home_->Hints(after, kAtOnce));
     if (hints.empty()) {
@@ -39,7 +42,7 @@ Task<Status> ChunkHints::HandOver() {
     after = hints.back().id;
     for (const ChunkHome::Hint& hint : hints) {
       latest = std::max(latest, hint.number);
-      const bool is_given = co_await Give(hint, &away, &asked);
+      const bool is_given = co_await Give(hint, &away, &asked, &worst);
       if (is_given) {
         Status forgotten = co_await home_->ForgetHint(hint);
         KVFS_CO_RETURN_IF_ERROR(forgotten);
@@ -51,11 +54,12 @@ Task<Status> ChunkHints::HandOver() {
       given_[home] = latest;
     }
   }
-  co_return Status::Ok();
+  KVFS_CO_RETURN_IF_ERROR(worst);
+  co_return !asked.empty();
 }
 
 Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,
-                            std::set<env::NodeId>* asked) {
+                            std::set<env::NodeId>* asked, Status* worst) {
   std::vector<env::NodeId> homes =
       placement_->HomesOf(PartitionOf(PlaceOf(hint.id), options_.partition_bits));
   const bool is_fallback = std::erase(homes, options_.self) == 0;
@@ -68,14 +72,16 @@ Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,
   }
   const auto puts = home_->PutsOf(hint.id);
   if (!puts.ok()) {
+    env::KeepWorst(worst, puts.status());
     co_return false;
   }
   for (const env::NodeId home : homes) {
     asked->insert(home);
     // The copy of a fallback goes, and may be the only one on a disk.
-    const bool has_taken =
+    const Status taken =
         co_await GiveChunk(peers_, home, *puts, /*sync=*/is_fallback, options_.call_micros);
-    if (!has_taken) {
+    if (!taken.ok()) {
+      env::KeepWorst(worst, taken.Annotate("node " + std::to_string(home)));
       away->insert(home);
       is_given = false;
     }
@@ -83,18 +89,19 @@ Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,
   co_return is_given;
 }
 
-Task<bool> GiveChunk(Peers* peers, env::NodeId home, std::vector<pb::PutChunkRequest> puts,
-                     bool sync, int64_t call_micros) {
+Task<Status> GiveChunk(Peers* peers, env::NodeId home, std::vector<pb::PutChunkRequest> puts,
+                       bool sync, int64_t call_micros) {
   for (pb::PutChunkRequest& put : puts) {
     put.set_sync(sync);
     Bytes body = put.SerializeAsString();
     const auto answer = co_await peers->Call(home, Method::kPutChunk, std::move(body), call_micros);
+    KVFS_CO_RETURN_IF_ERROR(answer.status());
     pb::PutChunkReply reply;
-    if (!answer.ok() || !reply.ParseFromString(*answer) || !reply.stored()) {
-      co_return false;
+    if (!reply.ParseFromString(*answer) || !reply.stored()) {
+      co_return Status::Unavailable("the replica did not store the chunk");
     }
   }
-  co_return true;
+  co_return Status::Ok();
 }
 
 }  // namespace kvfs::replication

@@ -8,6 +8,7 @@
 #include <map>
 #include <set>
 
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/peers.h"
@@ -21,6 +22,7 @@ struct ChunkHintsOptions {
   uint32_t partition_bits = 8;
   int64_t every_micros = 1'000'000;  // between two looks at what is left
   int64_t call_micros = 2'000'000;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 class ChunkHints {
@@ -40,10 +42,11 @@ class ChunkHints {
 
  private:
   Task<void> Run();
-  // One walk over all of them.
-  Task<Status> HandOver();
+  // One walk over all of them. Returns whether any was handed over.
+  Task<Result<bool>> HandOver();
   // True: every home has it. Who does not take it is `away` for the rest of the walk.
-  Task<bool> Give(ChunkHome::Hint hint, std::set<env::NodeId>* away, std::set<env::NodeId>* asked);
+  Task<bool> Give(ChunkHome::Hint hint, std::set<env::NodeId>* away, std::set<env::NodeId>* asked,
+                  Status* worst);
 
   const ChunkHintsOptions options_;
   const Placement* const placement_;
@@ -57,8 +60,8 @@ class ChunkHints {
   env::TaskSet tasks_;
 };
 
-// Sends what ChunkHome::PutsOf has made, of which the first has the bytes. Whether all are stored.
-Task<bool> GiveChunk(Peers* peers, env::NodeId home, std::vector<pb::PutChunkRequest> puts,
-                     bool sync, int64_t call_micros);
+// Sends what ChunkHome::PutsOf has made, of which the first has the bytes. OK: all are stored.
+Task<Status> GiveChunk(Peers* peers, env::NodeId home, std::vector<pb::PutChunkRequest> puts,
+                       bool sync, int64_t call_micros);
 
 }  // namespace kvfs::replication

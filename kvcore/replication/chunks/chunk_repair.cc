@@ -261,9 +261,9 @@ Task<Status> ChunkRepair::HandOver(ChunkId id) {
   KVFS_CO_RETURN_IF_ERROR(puts.status());
   for (const env::NodeId home : lacking) {
     // The copy here goes.
-    const bool is_given =
+    const Status given =
         co_await GiveChunk(peers_, home, *puts, /*sync=*/true, options_.call_micros);
-    holders += is_given ? 1 : 0;
+    holders += given.ok() ? 1 : 0;
   }
   co_return holders >= majority ? Status::Ok()
                                 : Status::Unavailable("too few replicas of a chunk are reachable");

@@ -212,6 +212,7 @@ Task<Status> Branches::MergeNow(Bytes pk) {
 
 Task<void> Branches::MergeAll() {
   Bytes after;
+  Status worst;  // of this round
   while (true) {
     if (after.empty()) {
       const bool goes_on =
@@ -222,11 +223,18 @@ Task<void> Branches::MergeAll() {
     }
     const auto pks = parts_.store->List(after, kPksAtOnce);
     if (!pks.ok() || pks->empty() || closing_) {
+      const env::Job job(options_.jobs, {"branch-merge", "merge writes accepted without a quorum"});
+      env::KeepWorst(&worst, pks.status());
+      if (worst.ok() && after.empty()) {
+        job.ReportIdle();
+      } else {
+        job.Report(std::exchange(worst, {}), options_.merge_every_micros);
+      }
       after.clear();
       if (closing_) {
         co_return;
       }
-      continue;  // a store that cannot be read is told of by those who use it
+      continue;
     }
     after = pks->back();
     for (size_t next = 0; next < pks->size();) {
@@ -236,7 +244,8 @@ Task<void> Branches::MergeAll() {
         merges.push_back(MergeNow(std::move(pk)));
       }
       for (Task<Status>& merge : merges) {
-        (void)(co_await merge).ok();  // else in the next round
+        const Status merged = co_await merge;
+        env::KeepWorst(&worst, merged);
       }
     }
   }

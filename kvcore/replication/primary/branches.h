@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
@@ -29,6 +30,7 @@ struct BranchesOptions {
   int64_t merge_micros = 5'000'000;    // what a primary gets to merge one
   int64_t merge_every_micros = 1'000'000;
   size_t merges_at_once = 4;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 class Branches {

@@ -534,6 +534,7 @@ Task<void> ReplicatedPrimary::RepairLagging() {
     if (!goes_on) {
       co_return;
     }
+    Result<bool> has_worked = false;
     for (const auto& [home, count] : lagging_.Counts()) {
       const Status answer = co_await Ping(parts_.peers, home, options_.pusher.call_timeout_micros);
       for (const Bytes& pk : answer.ok() ? lagging_.Take(home, kAtOnce) : std::vector<Bytes>()) {
@@ -548,7 +549,14 @@ Task<void> ReplicatedPrimary::RepairLagging() {
           lagging_.Missed(home, pk);
         }
       }
+      if (answer.ok() && count > 0 && lagging_.Counts()[home] >= count) {
+        has_worked = Status::Unavailable("node " + std::to_string(home) + " is not catching up");
+      } else if (answer.ok() && has_worked.ok()) {
+        has_worked = true;
+      }
     }
+    env::Job(options_.jobs, {"key-handoff", "send missed writes to replicas"})
+        .ReportPass(has_worked, options_.hints_every_micros);
   }
 }
 

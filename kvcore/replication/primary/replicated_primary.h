@@ -16,6 +16,7 @@
 
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/model/number_source.h"
 #include "kvcore/model/outcome.h"
@@ -41,6 +42,7 @@ struct ReplicatedPrimaryOptions {
   int64_t hints_every_micros = 1'000'000;  // between two looks at whether it answers again
   int max_waiting = 64;                    // for one pk; more are told kBusy
   size_t max_keys = 65'536;                // remembered as settled, of all partitions
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 class ReplicatedPrimary {

@@ -131,11 +131,12 @@ Task<void> Rebuilder::Close() {
 
 Task<void> Rebuilder::Run() {
   const auto guard = co_await running_.Lock();
+  const env::Job job(options_.jobs, {"recover", "recover partitions from other replicas"});
   done_ = false;
   while (!closing_) {
-    const Status finished = co_await transfer_->FinishInterrupted();
+    Status worst = co_await transfer_->FinishInterrupted();
     const auto suspects = store_->RecoveringPartitions();
-    bool all = finished.ok() && suspects.ok();
+    env::KeepWorst(&worst, suspects.status());
     if (suspects.ok()) {
       for (const uint32_t partition : *suspects) {
         standings_.try_emplace(partition);
@@ -147,14 +148,15 @@ Task<void> Rebuilder::Run() {
         }
         for (Task<Status>& attempt : attempts) {
           const Status rebuilt = co_await attempt;
-          all = all && rebuilt.ok();
+          env::KeepWorst(&worst, rebuilt);
         }
       }
     }
     if (closing_) {
       co_return;
     }
-    if (all) {
+    job.Report(worst, options_.retry_micros);
+    if (worst.ok()) {
       done_ = true;
       co_return;
     }

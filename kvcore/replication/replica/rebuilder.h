@@ -11,6 +11,7 @@
 #include <optional>
 #include <vector>
 
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/quorum/placement.h"
@@ -24,6 +25,7 @@ struct RebuilderOptions {
   int64_t call_timeout_micros = 1'000'000;
   int64_t retry_micros = 200'000;  // about; between two attempts at a partition
   size_t at_once = 32;             // partitions: what they wait for the disk for, they share
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 // What one home says of a partition.

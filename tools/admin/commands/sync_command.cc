@@ -6,9 +6,12 @@
 #include <thread>
 
 #include "kvcore/base/plural.h"
+#include "kvcore/journal/sync/jobs.h"
+#include "kvcore/ops/job_status.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
+#include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
@@ -47,7 +50,14 @@ struct SyncOutcome {
   }
 };
 
-// Gives up on a peer once it has been unreachable for `patience`.
+bool CanReceive(const admin::JournalPeer& peer) {
+  return peer.is_reachable() &&
+         std::ranges::none_of(ops::FailingJobs(peer.stuck_jobs()), [](const env::JobState& job) {
+           return job.name == journal::kReceiveJob.name;
+         });
+}
+
+// Gives up on a peer once it has been unreachable, or unable to store changes, for `patience`.
 Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout_seconds,
                                std::chrono::seconds patience) {
   using std::chrono::steady_clock;
@@ -58,14 +68,15 @@ Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout
                                std::chrono::system_clock::now().time_since_epoch())
                                .count();
   ProgressLine line;
-  std::map<uint64_t, steady_clock::time_point> last_reachable;
+  std::map<uint64_t, steady_clock::time_point> last_receiving;
+  bool has_explained = false;
   for (uint64_t total = 0;;) {
     bool is_waiting = false;
     uint64_t left = 0;
     const auto now = steady_clock::now();
     for (const admin::JournalPeer& peer : outcome.journal.peers()) {
-      auto& seen = last_reachable.try_emplace(peer.node_id(), began).first->second;
-      seen = peer.is_reachable() ? now : seen;
+      auto& seen = last_receiving.try_emplace(peer.node_id(), began).first->second;
+      seen = CanReceive(peer) ? now : seen;
       if (now - seen <= patience && outcome.IsBehind(peer)) {
         is_waiting = true;
         left = std::max(left, peer.behind_bytes());
@@ -75,6 +86,15 @@ Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout
     if (!is_waiting || (timeout_seconds > 0 && took.count() >= timeout_seconds)) {
       line.Clear();
       return outcome;
+    }
+    // A blocked job may keep this command waiting for good, so the reason cannot wait for its end.
+    if (took > 2 * kReconnectTime && !has_explained) {
+      const std::string stuck = StuckJobsText(outcome.journal);
+      has_explained = !stuck.empty();
+      if (has_explained) {
+        line.Clear();
+        std::fputs(stuck.c_str(), stderr);
+      }
     }
     total = std::max(total, left);
     line.Show("sending changes: " + ProgressText(total - left, total, total - left, took.count()));
@@ -106,9 +126,14 @@ Result<int> SyncCommand(const SyncFlags& flags) {
     for (const admin::JournalPeer& peer : outcome.journal.peers()) {
       PrintLine(PeerLagText(peer));
     }
+    const bool is_stuck = std::ranges::any_of(outcome.journal.peers(), [](const auto& peer) {
+      return peer.is_reachable() && !CanReceive(peer);
+    });
     PrintLine(is_everywhere ? "All machines have the changes of this one."
+              : is_stuck    ? "Some machines lack changes, and cannot store them."
                             : "Some machines lack changes; they get them when they reach a machine "
                               "that has them.");
+    PrintText(StuckJobsText(outcome.journal));
   }
   return is_everywhere ? kExitOk : kExitProblems;
 }

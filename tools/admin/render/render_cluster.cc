@@ -7,6 +7,7 @@
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/key_text.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_jobs.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
@@ -28,25 +29,6 @@ std::string Hash(uint64_t hash) {
 
 std::string Short(const std::string& name, size_t most) {
   return name.empty() ? "-" : name.size() <= most ? name : name.substr(0, most - 1) + "~";
-}
-
-// In lines that fit: the first begins with `first`, the later ones with two blanks.
-std::string Wrapped(const std::string& first, const std::string& text) {
-  std::string out;
-  std::string line = first;
-  size_t begin = 0;
-  while (begin < text.size()) {
-    const size_t end = std::min(text.find(' ', begin), text.size());
-    const std::string word = text.substr(begin, end - begin);
-    if (line.size() + 1 + word.size() > kLineColumns) {
-      out += line + "\n";
-      line = "   " + word;
-    } else {
-      line += " " + word;
-    }
-    begin = end + 1;
-  }
-  return out + line + "\n";
 }
 
 // For people: cut, and nothing that a terminal would act on.
@@ -139,6 +121,24 @@ std::string NodeTable(const google::protobuf::RepeatedPtrField<admin::NodeStatus
 
 }  // namespace
 
+std::string Wrapped(const std::string& first, const std::string& text) {
+  std::string out;
+  std::string line = first;
+  size_t begin = 0;
+  while (begin < text.size()) {
+    const size_t end = std::min(text.find(' ', begin), text.size());
+    const std::string word = text.substr(begin, end - begin);
+    if (line.size() + 1 + word.size() > kLineColumns) {
+      out += line + "\n";
+      line = "   " + word;
+    } else {
+      line += " " + word;
+    }
+    begin = end + 1;
+  }
+  return out + line + "\n";
+}
+
 std::string NodeLabel(uint64_t node, const std::string& name) {
   return "node " + std::to_string(node) + (name.empty() ? "" : " (" + Printable(name) + ")");
 }
@@ -171,6 +171,7 @@ json NodeJson(const admin::NodeStatus& node) {
                 {"read_only", node.read_only()},
                 {"read_only_reason", node.read_only_reason()},
                 {"suspect_partitions", node.suspect_partitions()},
+                {"stuck_jobs", JobsJson(node.stuck_jobs())},
                 {"layout_number", node.layout_number()},
                 {"layout_hash", Hash(node.layout_hash())}});
     if (node.has_compared_millis_ago()) {

@@ -1,24 +1,11 @@
 #include "tools/admin/render/render_journal.h"
 
-#include <array>
-#include <ctime>
-
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_jobs.h"
 #include "tools/common/cli/size.h"
 
 namespace kvfs::tools {
-namespace {
-
-std::string LocalTimeText(int64_t millis) {
-  const time_t seconds = millis / 1000;
-  tm local{};
-  std::array<char, 32> text{};
-  localtime_r(&seconds, &local);
-  return {text.data(), strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S", &local)};
-}
-
-}  // namespace
 
 nlohmann::json JournalJson(const admin::JournalStatus& journal) {
   nlohmann::json peers = nlohmann::json::array();
@@ -29,10 +16,13 @@ nlohmann::json JournalJson(const admin::JournalStatus& journal) {
                      {"behind_changes", peer.behind_changes()},
                      {"behind_bytes", peer.behind_bytes()},
                      {"behind_since_millis", peer.behind_since_millis()},
-                     {"ahead_changes", peer.ahead_changes()}});
+                     {"ahead_changes", peer.ahead_changes()},
+                     {"stuck_jobs", JobsJson(peer.stuck_jobs())}});
   }
-  return {
-      {"mode", journal.mode()}, {"unmerged_changes", journal.unmerged_changes()}, {"peers", peers}};
+  return {{"mode", journal.mode()},
+          {"unmerged_changes", journal.unmerged_changes()},
+          {"peers", peers},
+          {"stuck_jobs", JobsJson(journal.stuck_jobs())}};
 }
 
 std::string PeerLagText(const admin::JournalPeer& peer) {

@@ -2,6 +2,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
 
 namespace kvfs::tools {
@@ -95,7 +96,7 @@ json ToJson(const admin::StatusResponse& status) {
   for (const auto& node : status.nodes()) {
     nodes.push_back(NodeJson(node));
   }
-  json out = {{"nodes", nodes}};
+  json out = {{"nodes", nodes}, {"jobs", JobsJson(status.jobs())}};
   if (status.has_process()) {
     out["process"] = {{"version", status.process().version()},
                       {"pid", status.process().pid()},

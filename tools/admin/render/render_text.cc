@@ -5,6 +5,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
@@ -154,7 +155,7 @@ std::string ToText(const admin::StatusResponse& status) {
     const std::string mount = facts.Text();
     const bool is_known = status.cluster().partitions() > 0;  // else there are warnings alone
     return mount + (mount.empty() || !is_known ? "" : "\n") + ClusterText(status) +
-           (status.has_journal() ? JournalText(status.journal()) : "");
+           (status.has_journal() ? JournalText(status.journal()) : "") + StuckJobsText(status);
   }
   const auto& store = status.store();
   facts.Heading("Store");
@@ -166,7 +167,7 @@ std::string ToText(const admin::StatusResponse& status) {
             (store.due_work_is_more() ? "at least " : "") + Count(store.due_work()));
   facts.Add("state", store.read_only() ? "READ-ONLY: " + store.read_only_reason() : "writable");
   AddEngine(status.engine(), &facts);
-  return facts.Text();
+  return facts.Text() + StuckJobsText(status);
 }
 
 template <typename Nodes>

@@ -17,6 +17,11 @@ void RaiseDescriptorLimit() {
   }
 }
 
+void LogJob(env::JobHealth health, const std::string& line) {
+  spdlog::log(health == env::JobHealth::kFailing ? spdlog::level::err : spdlog::level::info, "{}",
+              line);
+}
+
 void TroubleLog::Look(const Status& store_error) {
   if (!std::exchange(is_read_only_, !store_error.ok()) && is_read_only_) {
     spdlog::error("the store is read-only until a restart: {}", store_error.message());

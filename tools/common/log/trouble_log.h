@@ -3,11 +3,15 @@
 #pragma once
 
 #include "kvcore/base/status.h"
+#include "kvcore/env/job_board.h"
 
 namespace kvfs::tools {
 
 // Raises the soft limit on open files to the hard one.
 void RaiseDescriptorLimit();
+
+// The logger of a JobBoard.
+void LogJob(env::JobHealth health, const std::string& line);
 
 class TroubleLog {
  public:

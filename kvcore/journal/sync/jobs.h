@@ -1,0 +1,19 @@
+// The background jobs of the journal, as `status` names them.
+#pragma once
+
+#include "kvcore/env/job_board.h"
+
+namespace kvfs::journal {
+
+inline constexpr env::JobKind kReceiveJob{"journal-receive", "receive changes from"};
+inline constexpr env::JobKind kSyncJob{"journal-sync", "write changes to the disk"};
+inline constexpr env::JobKind kMergeJob{"journal-merge", "merge changes"};
+inline constexpr env::JobKind kPruneJob{"journal-prune", "delete merged changes from the journal"};
+inline constexpr env::JobKind kUnstashJob{"journal-unstash", "apply received changes"};
+inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster's files"};
+inline constexpr env::JobKind kFetchJob{"journal-fetch", "fetch missing content"};
+inline constexpr env::JobKind kAuditJob{"journal-audit", "compare content with"};
+inline constexpr env::JobKind kDropJob{"journal-drop", "free replaced content"};
+inline constexpr env::JobKind kSaveJob{"journal-save", "save the progress of the other nodes"};
+
+}  // namespace kvfs::journal

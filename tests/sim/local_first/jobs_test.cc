@@ -1,0 +1,54 @@
+// What the background jobs report when they get stuck.
+#include "tests/sim/local_first/machines_test_support.h"
+
+namespace kvfs::sim {
+namespace {
+
+class StuckJobs : public LocalFirst {
+ protected:
+  env::JobBoard& BoardOf(size_t machine) { return *nodes_.node(machine)->jobs(); }
+  static auto HasBlocked(const env::JobKind& kind) {
+    using ::testing::Field;
+    return ::testing::Contains(
+        ::testing::AllOf(Field(&env::JobState::name, kind.name),
+                         Field(&env::JobState::health, env::JobHealth::kBlocked)));
+  }
+  void ExpectNoneStuck() {
+    for (const size_t machine : {kA, kB, kC}) {
+      for (const env::JobState& job : BoardOf(machine).ListStuck()) {
+        ADD_FAILURE() << machine << ", " << job.name << ": " << job.last_error.message();
+      }
+    }
+  }
+};
+
+TEST_F(StuckJobs, AbsentMachineBlocksNothingWhileIdle) {
+  Isolate(kC);
+  Sleep(120 * kSecond);
+  ExpectNoneStuck();
+}
+
+TEST_F(StuckJobs, PeerThatAnswersButReceivesNothingIsReportedToTheWriter) {
+  HoldBackStream(kC);
+  Write(kA, "file", "content");
+  Sleep(60 * kSecond);
+  EXPECT_THAT(BoardOf(kC).ListStuck(), HasBlocked(journal::kReceiveJob));
+  EXPECT_THAT(BoardOf(kA).StuckOn(kC + 1), HasBlocked(journal::kReceiveJob));
+  Heal();
+  Sleep(60 * kSecond);
+  ExpectNoneStuck();
+  EXPECT_THAT(BoardOf(kA).StuckOn(kC + 1), IsEmpty());
+}
+
+TEST_F(StuckJobs, SpaceThatCannotBeFreedOfflineIsReported) {
+  Write(kA, "file", Chunks("ab"));
+  Isolate(kA);
+  Write(kA, "file", Chunks("cd"));
+  Sleep(30 * kSecond);
+  EXPECT_THAT(BoardOf(kA).ListStuck(), HasBlocked(journal::kDropJob));
+  Heal();
+  ExpectNoneStuck();
+}
+
+}  // namespace
+}  // namespace kvfs::sim
