@@ -66,7 +66,7 @@ class Commands {
       sub->add_flag("--watch", watch_, "Refresh every 2 seconds until interrupted");
       return Run([this] { return StatusCommand(flags_, watch_); });
     });
-    Add(app, "members", "List the nodes and their states, as seen by one node",
+    Add(app, "members", "List the nodes, states and versions, as seen by one node",
         [this](CLI::App*) -> Run { return [this] { return MembersCommand(flags_); }; });
     Add(app, "ring", "Show how partitions are assigned to nodes", [this](CLI::App* sub) {
       sub->add_flag("--svg", svg_, "Write an SVG drawing to standard output");
@@ -297,6 +297,12 @@ class Commands {
     Add(app, "replace", "Replace nodes with staged nodes", [this, apply](CLI::App* sub) {
       sub->add_option("NODES", plan_.replace, "Pairs of node ids, each as OLD=NEW")->required();
       return apply(sub);
+    });
+    Add(app, "upgrade", "Raise the cluster to the newest feature level", [this](CLI::App* sub) {
+      sub->footer(
+          "The level rises once every member has run this version; they need not\nbe on together. "
+          "Nodes and clients of older versions are then refused.\nAn upgrade cannot be undone.");
+      return Run([this] { return UpgradeCommand(flags_); });
     });
     Add(app, "abort", "Abort a membership change whose new nodes are lost",
         [this](CLI::App*) -> Run { return [this] { return AbortCommand(flags_); }; });

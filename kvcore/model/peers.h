@@ -34,6 +34,7 @@ enum class Method : uint8_t {
   kTransfers = 19,  // how far a node is with a change of the layout
   kAccess = 20,     // whose keys are let in
   kRedeem = 21,     // an invitation, by a guest
+  kFeatures = 22,   // versions and feature levels
   kList = 32,
   kRepair = 33,
   kBranchPush = 34,

@@ -114,6 +114,7 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
     identity_ = NewIdentity(env_.random, std::move(directory_identity));
     identity_.cluster_id = options_.cluster_id;
     identity_.in_cluster = true;
+    identity_.feature_table.emplace();
     identity_.node_id = options_.self;
     identity_.partition_bits = options_.partition_bits;
     if (options_.layouts == nullptr) {
@@ -231,11 +232,15 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
                              Gossip::Open(options_.gossip, env, &store_, options_.addresses));
   }
   const uint64_t storage_epoch = identity_.storage_epochs.back();
-  rpc_ = std::make_unique<Rpc>(env_, options_.self, life);
-  rpc_->SetInspector(&rollbacks_);
-  if (Status opened = StartAccess(); !opened.ok()) {
+  rpc_ = std::make_unique<Rpc>(env_, options_.self, life, options_.features.program.max_level);
+  rpc_->AddInspector(&rollbacks_);
+  Status guarded = StartAccess();
+  if (guarded.ok()) {
+    guarded = OpenFeatures();
+  }
+  if (!guarded.ok()) {
     rpc_.reset();  // Stop() takes it as the sign that all the parts below exist
-    co_return opened;
+    co_return guarded;
   }
   LayoutKeeper::Parts layouts;
   layouts.store = &store_;
@@ -244,7 +249,12 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   layouts.clock = env_.clock;
   layouts.scheduler = env_.scheduler;
   layouts.jobs = &jobs_;
-  layouts.changed = options_.on_layout;
+  layouts.changed = [this](const ring::LayoutStage& stage) {
+    features_->OnLayoutChanged();
+    if (options_.on_layout) {
+      options_.on_layout(stage);
+    }
+  };
   layouts.before_force = [this](ring::RingView view) { return RequireRecovery(std::move(view)); };
   layouts.after_force = [this] { rebuilder_->Start(); };
   keeper_ = std::make_unique<LayoutKeeper>(options_.agreement, options_.self, *kept_, layouts);
@@ -392,6 +402,21 @@ Status ClusterNode::StartAccess() {
   return Status::Ok();
 }
 
+Status ClusterNode::OpenFeatures() {
+  features_ = std::make_unique<FeatureKeeper>(
+      options_.features,
+      FeatureKeeper::Parts{.self = options_.self,
+                           .rpc = rpc_.get(),
+                           .placement = &*placement_,
+                           .store = &store_,
+                           .clock = env_.clock,
+                           .scheduler = env_.scheduler,
+                           .jobs = &jobs_,
+                           .update_identity = std::bind_front(&ClusterNode::UpdateIdentity, this)});
+  rpc_->AddInspector(features_.get());
+  return features_->Open(identity_);
+}
+
 void ClusterNode::StartRouter() {
   router_.Connect({.replication = service_.get(),
                    .storage = storage_.get(),
@@ -400,6 +425,7 @@ void ClusterNode::StartRouter() {
                    .watch = watch_.get(),
                    .layouts = keeper_.get(),
                    .access = access_.get(),
+                   .features = features_.get(),
                    .drop_guard = drop_guard_.get(),
                    .bandwidth = paced_.get(),
                    .peers = rpc_.get(),
@@ -669,6 +695,7 @@ Task<void> ClusterNode::Stop() {
     Task<void> eraser = eraser_->Close();
     Task<void> former_homes = former_homes_->Close();
     Task<void> access = CloseAccess();
+    Task<void> features = features_->Close();
     Task<void> journal = journal_->Close();
     co_await rpc_->Close();
     co_await primary;
@@ -685,6 +712,7 @@ Task<void> ClusterNode::Stop() {
     co_await eraser;
     co_await former_homes;
     co_await access;
+    co_await features;
   }
   co_await gossip;
   co_await tasks_.Drain();

@@ -22,6 +22,7 @@
 #include "kvcore/model/number_source.h"
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/access/drop_guard.h"
+#include "kvcore/node/features/feature_keeper.h"
 #include "kvcore/node/request_router.h"
 #include "kvcore/node/rpc/bus_fork.h"
 #include "kvcore/node/rpc/rpc.h"
@@ -84,6 +85,7 @@ struct ClusterNodeOptions {
   AddressBook* addresses = nullptr;              // outlives the node
   antientropy::AntiEntropyOptions anti_entropy;  // self and partition_bits are the node's
   antientropy::ScrubberOptions scrubber;
+  FeatureOptions features;
   AccessOptions access;  // whose keys are let in
   ClientLimits clients;  // what each client may have of the node
   uint64_t background_bytes_per_second = 0;  // see BandwidthLimit; 0: no limit
@@ -161,7 +163,12 @@ class ClusterNode {
   replication::pb::TransfersReply Transfers() const;
   // Whose keys are let in; null where there are none. Once it is started.
   AccessKeeper* access() { return access_.get(); }
+  // As AccessKeeper::NodeNames; empty without keys.
+  std::map<env::NodeId, std::string> NodeNames() const {
+    return access_ == nullptr ? std::map<env::NodeId, std::string>() : access_->NodeNames();
+  }
   Gossip* gossip() { return gossip_.get(); }  // null without an address book
+  FeatureKeeper* features() { return features_.get(); }
   LayoutKeeper* layout_keeper() { return keeper_.get(); }
   // What this node believes of the others; null without gossip. Once it is started.
   std::shared_ptr<const membership::View> view() const {
@@ -190,6 +197,7 @@ class ClusterNode {
   bool HidesChunks() const;
   bool IsRemoved() const;  // or not yet added: it is in no layout in force
   Status StartAccess();
+  Status OpenFeatures();
   Task<void> Tidy();
   Task<void> CloseGossip();
   Task<void> CloseAccess();
@@ -216,6 +224,7 @@ class ClusterNode {
   std::unique_ptr<Gossip> gossip_;
   std::unique_ptr<Rpc> rpc_;
   std::unique_ptr<AccessKeeper> access_;
+  std::unique_ptr<FeatureKeeper> features_;
   std::unique_ptr<LayoutKeeper> keeper_;
   std::unique_ptr<WatchService> watch_;
   std::unique_ptr<replication::MajorityWatch> majority_;  // over rpc_: who calls peers calls this

@@ -9,6 +9,7 @@
 #include "kvcore/ops/admin_call.h"
 #include "kvcore/ops/cluster_picture.h"
 #include "kvcore/ops/compare_homes.h"
+#include "kvcore/ops/feature_status.h"
 #include "kvcore/ops/journal_status.h"
 #include "kvcore/ops/node_metrics.h"
 #include "kvcore/ops/store_admin.h"
@@ -40,14 +41,19 @@ std::vector<admin::NodeStatus> DescribeNamedNodes(node::ClusterNode* node,
       line.set_name(names[line.node_id()]);
     }
   }
+  const node::FeatureTable features = node->features()->table();
+  for (admin::NodeStatus& line : lines) {
+    if (const auto known = features.nodes.find(line.node_id()); known != features.nodes.end()) {
+      line.set_version(known->second.program.version);
+    }
+  }
   return lines;
 }
 
 }  // namespace
 
-ClusterAdmin::ClusterAdmin(node::ClusterNode* node, std::string version)
+ClusterAdmin::ClusterAdmin(node::ClusterNode* node)
     : node_(node),
-      version_(std::move(version)),
       started_micros_(node->env().clock->MonotonicMicros()),
       placement_(node->placement(), [node] { return node->view(); }),
       kv_([this](client::Level level) { return OpenClient(level); }, node->pk_tag()),
@@ -60,7 +66,7 @@ void ClusterAdmin::RegisterWith(AdminService* service) {
         AdminCommand::kReport, AdminCommand::kEngineStats, AdminCommand::kRelay,
         AdminCommand::kCompareHomes, AdminCommand::kHints, AdminCommand::kVerify,
         AdminCommand::kCheck, AdminCommand::kTrace, AdminCommand::kRepair, AdminCommand::kCompact,
-        AdminCommand::kJournal}) {
+        AdminCommand::kJournal, AdminCommand::kUpgrade}) {
     service->Register(command, this);
   }
   service->RegisterStatus(this);
@@ -126,6 +132,14 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
     case AdminCommand::kJournal:
       *response.mutable_journal() = DescribeJournal(node_);
       break;
+    case AdminCommand::kUpgrade: {
+      const Status begun = co_await node_->features()->Upgrade();
+      if (!begun.ok()) {
+        co_return ErrorResponse(begun);
+      }
+      *response.mutable_upgrade() = DescribeFeatures(node_);
+      break;
+    }
     case AdminCommand::kTrace:
       response = Trace(request.trace());
       break;
@@ -189,7 +203,7 @@ Result<admin::NodeStatus> ClusterAdmin::Report() {
   report.set_unmerged_keys(static_cast<uint32_t>(branched.size()));
   report.set_unmerged_is_more(branched.size() == kMostUnmerged);
   report.set_node_id(node_->self());
-  report.set_version(version_);
+  report.set_version(node_->features()->program().version);
   report.set_uptime_millis(
       static_cast<uint64_t>((node_->env().clock->MonotonicMicros() - started_micros_) / 1000));
   report.set_capacity_bytes(space.total_bytes);
@@ -244,6 +258,10 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   }
   *status->mutable_cluster() = Summarise(node_->layouts()->newest(), lines);
   status->mutable_cluster()->set_node_id(node_->self());
+  *status->mutable_cluster()->mutable_features() = DescribeFeatures(node_);
+  if (auto note = UpgradeNote(status->cluster().features())) {
+    *status->mutable_cluster()->add_warnings() = std::move(*note);
+  }
   status->set_jobs_node(node_->self());
   if (node_->journal()->is_enabled()) {
     *status->mutable_journal() = DescribeJournal(node_);
@@ -307,6 +325,8 @@ void ClusterAdmin::AddMetrics(MetricList* list) {
   AddEngineMetrics(engine, list);
   AddSpaceMetrics(node_->db()->GetSpace(), list);
   AddNodeMetrics(node_, list);
+  list->Gauge("kvfs_feature_level", "Feature level of the cluster.",
+              node_->features()->table().level);
 }
 
 Task<AdminResponse> ClusterAdmin::Relay(admin::RelayRequest request) {

@@ -22,8 +22,8 @@ namespace kvfs::ops {
 
 class ClusterAdmin final : public AdminHandler, public StatusContributor, public MetricSource {
  public:
-  // The node has a layout and takes part in the gossip. `version`: of this build.
-  ClusterAdmin(node::ClusterNode* node, std::string version);
+  // The node has a layout and takes part in the gossip.
+  explicit ClusterAdmin(node::ClusterNode* node);
 
   // All commands that a node of a cluster serves.
   void RegisterWith(AdminService* service);
@@ -50,7 +50,6 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
   Task<Result<client::ClusterClient*>> OpenClient(client::Level level);
 
   node::ClusterNode* const node_;
-  const std::string version_;
   const int64_t started_micros_;
   const node::RoutedPlacement placement_;
   KvAdmin kv_;

@@ -19,7 +19,7 @@ class ClusterAdminTest : public ::testing::Test {
   ClusterAdminTest() {
     for (size_t number = 0; number < cluster_.nodes(); ++number) {
       services_.push_back(std::make_unique<AdminService>());
-      admins_.push_back(std::make_unique<ClusterAdmin>(cluster_.node(number), "1.0"));
+      admins_.push_back(std::make_unique<ClusterAdmin>(cluster_.node(number)));
       admins_.back()->RegisterWith(services_.back().get());
       cluster_.node(number)->SetAdmin(
           [service = services_.back().get()](Bytes request) { return service->Serve(request); });

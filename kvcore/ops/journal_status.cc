@@ -17,8 +17,7 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
                                                   : "catching-up");
   status.set_unmerged_changes(summary.unmerged);
   *status.mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->ListStuck());
-  auto names = node->access() == nullptr ? std::map<env::NodeId, std::string>()
-                                         : node->access()->NodeNames();
+  auto names = node->NodeNames();
   for (const journal::PeerLag& lag : summary.peers) {
     admin::JournalPeer* const peer = status.add_peers();
     peer->set_node_id(lag.node);

@@ -1,8 +1,9 @@
 // The journal's decoders; the first byte selects one. 'e' is a stored entry as a length-prefixed
-// key and a value, 'f' a reply of the record stream.
+// key and a value, 'f' a reply of the record stream, 'j' a request with stuck jobs.
 #include "kvcore/base/coding.h"
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/pending_item.h"
+#include "kvcore/model/job_messages.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 
@@ -42,6 +43,16 @@ void FuzzFetchReply(ByteView input) {
   }
 }
 
+void FuzzStuckJobs(ByteView input) {
+  journal::pb::FetchRequest request;
+  if (request.ParseFromArray(input.data(), static_cast<int>(input.size()))) {
+    for (const env::JobState& job : replication::DecodeJobs(request.stuck_jobs())) {
+      FUZZ_CHECK(job.health <= env::JobHealth::kFailing &&
+                 job.last_error.code() <= Code::kOutcomeUnknown);
+    }
+  }
+}
+
 }  // namespace
 
 void FuzzJournal(const uint8_t* data, size_t size) {
@@ -51,6 +62,8 @@ void FuzzJournal(const uint8_t* data, size_t size) {
   const ByteView input(reinterpret_cast<const char*>(data) + 1, size - 1);
   if (data[0] == 'e') {
     FuzzJournalEntry(input);
+  } else if (data[0] == 'j') {
+    FuzzStuckJobs(input);
   } else {
     FuzzFetchReply(input);
   }

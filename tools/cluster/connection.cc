@@ -135,6 +135,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
         node::pb::RpcHeader header;
         header.set_number(i + 1);
         header.set_sender_life(1);
+        header.set_max_feature_level(replication::kNewestFeatureLevel);
         header.set_method(static_cast<uint32_t>(Method::kMembers));
         env::Message message;
         message.from = self;

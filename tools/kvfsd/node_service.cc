@@ -296,6 +296,8 @@ class NodeServiceImpl final : public NodeService {
     node.access.changed = [this](const std::vector<node::Grant>& allowed) {
       addresses_.SetAllowed(allowed);
     };
+    node.features.program.version = kVersion;
+    node.features.log = [](const std::string& line) { spdlog::info("{}", line); };
     node.log_job = LogJob;
     node.on_layout = LogLayout;
     node.on_rollback = LogRollback;
@@ -344,7 +346,7 @@ class NodeServiceImpl final : public NodeService {
     guard_ = std::make_unique<node::ClusterGuard>(guard, bus_.get(), env_.env().clock);
     addresses_.Set(bus_.get(), guard_.get(), security.keys != nullptr, security.allowed,
                    plan.seeds);
-    cluster_admin_.emplace(node_.get(), kVersion);
+    cluster_admin_.emplace(node_.get());
     layout_admin_.emplace(node_.get());
     access_admin_.emplace(node_.get());
     AcceptInvitations(security);

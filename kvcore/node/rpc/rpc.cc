@@ -58,10 +58,11 @@ Status Stopping() { return {Code::kOutcomeUnknown, "the node is stopping"}; }
 
 }  // namespace
 
-Rpc::Rpc(env::Env env, env::NodeId self, uint64_t life)
+Rpc::Rpc(env::Env env, env::NodeId self, uint64_t life, replication::FeatureLevel max_level)
     : env_(env),
       self_(self),
       life_(life),
+      max_level_(max_level),
       numbers_(SipHash24({self, life}, "requests")),
       calls_ended_(env.scheduler),
       tasks_(env.scheduler) {}
@@ -91,6 +92,22 @@ Status Rpc::CheckLayout(env::NodeId from, const pb::RpcHeader& header) const {
                                  std::to_string(from) +
                                  " were started with different members, zones, weights or "
                                  "replicas; use the same settings on every node");
+}
+
+Status Rpc::CheckFeatureLevel(const pb::RpcHeader& header) const {
+  const replication::FeatureLevel required = required_level_;
+  if (std::max(header.max_feature_level(), replication::kBaseFeatureLevel) >= required) {
+    return Status::Ok();
+  }
+  return Status::InvalidArgument("this version of kvfs is too old for a cluster at feature level " +
+                                 std::to_string(required) + "; install the cluster's version");
+}
+
+void Rpc::Stamp(env::NodeId to, pb::RpcHeader* header) const {
+  header->set_max_feature_level(max_level_);
+  for (Inspector* const inspector : inspectors_) {
+    inspector->OnSend(to, header);
+  }
 }
 
 bool Rpc::HasMetSame() {
@@ -226,6 +243,7 @@ void Rpc::GiveUp(env::NodeId to) {
 Status Rpc::Tell(env::NodeId to, Method method, Bytes body) {
   pb::RpcHeader header;
   header.set_is_notice(true);
+  header.set_max_feature_level(max_level_);
   header.set_sender_life(life_);
   header.set_method(static_cast<uint32_t>(method));
   env::Message message;
@@ -249,9 +267,7 @@ Status Rpc::Send(uint64_t number, Pending* call) {
     SayLayout(&header);
     pending.layout = layout_.id.hash == 0 ? 0 : layout_.version();
   }
-  if (inspector_ != nullptr) {
-    inspector_->OnSend(pending.to, &header);
-  }
+  Stamp(pending.to, &header);
   env::Message message;
   message.from = self_;
   message.to = pending.to;
@@ -271,13 +287,15 @@ void Rpc::Receive(env::Message message) {
     return;
   }
   if (header.is_notice()) {
-    if (notices_) {
+    if (notices_ && CheckFeatureLevel(header).ok()) {
       notices_(message.from, static_cast<Method>(header.method()), std::move(message.data[0]));
     }
     return;
   }
-  if (inspector_ != nullptr && !inspector_->OnReceive(message.from, header)) {
-    return;
+  for (Inspector* const inspector : inspectors_) {
+    if (!inspector->OnReceive(message.from, header)) {
+      return;
+    }
   }
   bool is_newer = false;
   {
@@ -292,14 +310,16 @@ void Rpc::Receive(env::Message message) {
     ReceiveReply(message.from, header, std::move(message.data[0]));
     return;
   }
-  Status refused;
+  Status refused = CheckFeatureLevel(header);
   uint64_t latest_life = 0;
   {
     std::lock_guard lock(mutex_);
     if (closing_) {
       return;
     }
-    refused = CheckLayout(message.from, header);
+    if (refused.ok()) {
+      refused = CheckLayout(message.from, header);
+    }
     latest_life = once_.LatestLife(message.from);
     if (header.receiver_life() == life_ && header.sender_life() >= latest_life &&
         !once_.IsFirst(message.from, header.sender_life(), header.number())) {
@@ -346,6 +366,17 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
   const uint64_t known = life;
   const auto found = pending_.find(header.number());
   const bool is_awaited = found != pending_.end() && found->second.to == from;
+  if (const Status allowed = CheckFeatureLevel(header); !allowed.ok()) {
+    // The peer's incarnation stays unknown, so it carries out no request from this process.
+    life = 0;
+    if (is_awaited) {
+      env_.scheduler->Cancel(found->second.timer);
+      found->second.done.SetNext(found->second.life == 0
+                                     ? allowed.Annotate("node " + std::to_string(from))
+                                     : StartedAnew(from));
+    }
+    return;
+  }
   // Of an answer to what was just asked: also where it is lower.
   life = is_awaited && header.wrong_life() ? header.sender_life()
                                            : std::max(life, header.sender_life());
@@ -423,9 +454,7 @@ void Rpc::Reply(env::NodeId to, const pb::RpcHeader& request, pb::RpcHeader repl
     std::lock_guard lock(mutex_);
     SayLayout(&reply);
   }
-  if (inspector_ != nullptr) {
-    inspector_->OnSend(to, &reply);
-  }
+  Stamp(to, &reply);
   env::Message message;
   message.from = self_;
   message.to = to;

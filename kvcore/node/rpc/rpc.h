@@ -11,10 +11,12 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <vector>
 
 #include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/model/feature_level.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/node/rpc/once.h"
 #include "kvcore/proto/rpc.pb.h"
@@ -32,7 +34,8 @@ class Rpc final : public replication::Peers {
   // `life` is greater than every earlier one of this node, and durably so; at least 1. Where that
   // cannot be, as the store is new and the clock behind, a peer says so, and a greater one is
   // taken.
-  Rpc(env::Env env, env::NodeId self, uint64_t life);
+  Rpc(env::Env env, env::NodeId self, uint64_t life,
+      replication::FeatureLevel max_level = replication::kNewestFeatureLevel);
   ~Rpc() override;
 
   // By which layouts this node chooses whom it asks; set when they count for that already. From now
@@ -53,7 +56,10 @@ class Rpc final : public replication::Peers {
     virtual bool OnReceive(env::NodeId from, const pb::RpcHeader& header) = 0;
   };
   // Before Start and the first call. The inspector outlives this object's Close().
-  void SetInspector(Inspector* inspector) { inspector_ = inspector; }
+  void AddInspector(Inspector* inspector) { inspectors_.push_back(inspector); }
+  // From now on, calls from and to programs that do not know `level` fail with kInvalidArgument.
+  // An inspector may call this.
+  void RequireFeatureLevel(replication::FeatureLevel level) { required_level_ = level; }
   // Whether anybody has been heard who goes by the layouts of this node.
   bool HasMetSame();
   // Requests are taken from now on; what is told one way is dropped where there is no `notices`.
@@ -92,6 +98,10 @@ class Rpc final : public replication::Peers {
   void Reply(env::NodeId to, const pb::RpcHeader& request, pb::RpcHeader reply, Bytes body);
   // Whether a request may be carried out here. REQUIRES: mutex_ held.
   Status CheckLayout(env::NodeId from, const pb::RpcHeader& header) const;
+  // Whether the sender's program knows the required level.
+  Status CheckFeatureLevel(const pb::RpcHeader& header) const;
+  // Adds this program's feature level, and the fields of the inspectors.
+  void Stamp(env::NodeId to, pb::RpcHeader* header) const;
   // The own layouts, as a message says them. REQUIRES: mutex_ held.
   void SayLayout(pb::RpcHeader* header) const;
   // Whether the sender goes by newer ones than this node. REQUIRES: mutex_ held.
@@ -106,12 +116,14 @@ class Rpc final : public replication::Peers {
   const env::Env env_;
   const env::NodeId self_;
   std::atomic<uint64_t> life_;
+  const replication::FeatureLevel max_level_;
+  std::atomic<replication::FeatureLevel> required_level_{replication::kBaseFeatureLevel};
+  std::vector<Inspector*> inspectors_;  // set before anything is received
   const uint64_t numbers_;          // env::RequestNumber's source
   std::atomic<uint32_t> begun_{0};  // calls that were for no request
   Handler handler_;                 // set once, before anything is received
   Newer newer_;                     // the same
   Notices notices_;                 // the same
-  Inspector* inspector_ = nullptr;  // the same; may be null
   std::mutex mutex_;                // guards the rest
   bool closing_ = false;
   ring::LayoutStage layout_;           // hash 0: none

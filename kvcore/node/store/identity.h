@@ -4,11 +4,13 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "kvcore/base/task.h"
 #include "kvcore/client/types.h"
 #include "kvcore/env/random.h"
+#include "kvcore/model/feature_level.h"
 #include "kvcore/model/local_store.h"
 
 namespace kvfs::node {
@@ -23,6 +25,10 @@ struct Identity {
   std::vector<uint64_t> storage_epochs;  // the present one last; never empty
   bool in_cluster = false;
   bool has_journal = false;  // then the store has format 4, which older releases refuse
+  // The level that a program must know to open the store. Above the base level it has format 5.
+  replication::FeatureLevel feature_level = replication::kBaseFeatureLevel;
+  // An encoded FeatureTable: empty on a new node, absent on one that kvfs 0.1 or 0.2 has created.
+  std::optional<Bytes> feature_table;
   uint64_t cluster_uid = 0;  // client::ClusterUid; 0 until the node has learnt it
   Bytes directory_identity;  // tells the directory from a copy of it; what it is made of is the
                              // caller's choice

@@ -203,6 +203,7 @@ Task<Status> FoundCluster(Bytes cluster_id, WorkOwner owner, env::Env env, Opene
   }
   identity.cluster_id = std::move(cluster_id);
   identity.in_cluster = true;
+  identity.feature_table.emplace();
   writes.push_back(IdentityWrite(identity));
   KVFS_CO_ASSIGN_OR_RETURN(const auto position,
                            store.Apply(std::move(writes), {.will_sync = true}));

@@ -37,6 +37,13 @@ Result<int> MembersCommand(const AdminFlags& flags) {
   return Print(flags, response.members());
 }
 
+Result<int> UpgradeCommand(const AdminFlags& flags) {
+  ops::AdminRequest request;
+  request.mutable_upgrade();
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
+  return Print(flags, response.upgrade());
+}
+
 Result<int> RingCommand(const AdminFlags& flags, bool svg) {
   ops::AdminRequest request;
   request.mutable_ring();

@@ -158,10 +158,10 @@ json NodeJson(const admin::NodeStatus& node) {
       {"in_layout", node.in_layout()},
       {"incarnation", node.incarnation()},
       {"confirmers", std::vector<uint64_t>(node.confirmers().begin(), node.confirmers().end())},
+      {"version", node.version()},
       {"answers", node.answers()}};
   if (node.answers()) {
-    out.update({{"version", node.version()},
-                {"uptime_millis", node.uptime_millis()},
+    out.update({{"uptime_millis", node.uptime_millis()},
                 {"capacity_bytes", node.capacity_bytes()},
                 {"available_bytes", node.available_bytes()},
                 {"used_bytes", node.used_bytes()},
@@ -196,6 +196,7 @@ json ClusterJson(const admin::ClusterStatus& cluster) {
           {"replicas", cluster.replicas()},
           {"without_majority", cluster.without_majority()},
           {"not_whole", cluster.not_whole()},
+          {"features", cluster.has_features() ? ToJson(cluster.features()) : json()},
           {"warnings", warnings}};
 }
 
@@ -226,10 +227,12 @@ std::string ClusterText(const admin::StatusResponse& status) {
   if (cluster.partitions() == 0) {  // nobody has answered
     return WarningsText(cluster);
   }
+  const uint32_t level = cluster.features().level();
   std::string out =
       "layout " + Count(cluster.layout_number()) + " (" + Hash(cluster.layout_hash()) + "), " +
       Plural(cluster.partitions(), "partition") + ", " + Plural(cluster.replicas(), "replica") +
-      " of each\n" + "as seen by node " + Count(cluster.node_id()) + ":\n\n";
+      " of each\n" + (level == 0 ? "" : "feature level " + Count(level) + ", ") +
+      "as seen by node " + Count(cluster.node_id()) + ":\n\n";
   std::vector<std::vector<std::string>> rows;
   for (const auto& node : status.nodes()) {
     const bool answers = node.answers();
@@ -270,11 +273,11 @@ std::string ToText(const admin::MembersResponse& members) {
     }
     rows.push_back({Count(node.node_id()), node.code(), AddressText(node),
                     Short(node.zone(), kShownName), Short(node.datacentre(), kShownName),
-                    Count(node.weight()), Count(node.incarnation()),
-                    confirmers.empty() ? "-" : confirmers});
+                    Count(node.weight()), node.version().empty() ? "?" : node.version(),
+                    Count(node.incarnation()), confirmers.empty() ? "-" : confirmers});
   }
-  std::vector<std::string> header = {"NODE",       "ST",     "ADDRESS", "ZONE",
-                                     "DATACENTRE", "WEIGHT", "INCARN.", "NOT REACHED BY"};
+  std::vector<std::string> header = {"NODE",   "ST",      "ADDRESS", "ZONE",          "DATACENTRE",
+                                     "WEIGHT", "VERSION", "INCARN.", "NOT REACHED BY"};
   if (std::none_of(members.nodes().begin(), members.nodes().end(),
                    [](const auto& node) { return IsNamedDatacentre(node.datacentre()); })) {
     constexpr int kDatacentreColumn = 4;

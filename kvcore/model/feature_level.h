@@ -1,0 +1,16 @@
+// Feature levels. A cluster stores nothing that a program of its level would misread, and refuses
+// programs that know only lower levels (doc/design/feature-levels.md).
+#pragma once
+
+#include <cstdint>
+
+namespace kvfs::replication {
+
+using FeatureLevel = uint32_t;
+
+// The level of a new store that does not know yet whether its cluster is new too.
+inline constexpr FeatureLevel kUndecidedFeatureLevel = 0;
+inline constexpr FeatureLevel kBaseFeatureLevel = 1;    // kvfs 0.1 and 0.2
+inline constexpr FeatureLevel kNewestFeatureLevel = 2;  // kvfs 0.3
+
+}  // namespace kvfs::replication
