@@ -4,6 +4,8 @@
 
 #include "fs/fuse/fuse_convert.h"
 #include "fs/fuse/fuse_server.h"
+#include "fs/fuse/privileges.h"
+#include "fs/meta/model/xattr_names.h"
 
 namespace kvfs::fs {
 namespace {
@@ -13,7 +15,7 @@ constexpr std::string_view kTrusted = "trusted.";
 
 void ReplyAttr(Request request, FuseServer* server, const FsResult<Attr>& attr) {
   if (attr.ok()) {
-    request.Attr(ToStat(*attr), server->AttrSeconds(*attr));
+    request.Attr(ToStat(*attr, server->ids()), server->AttrSeconds(*attr));
   } else {
     request.Error(attr.error());
   }
@@ -30,6 +32,14 @@ void OnGetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info*) {
 }
 
 Task<void> SetAttr(Request request, FuseServer* server, Ino ino, SetAttrRequest change) {
+  if (!server->ids().is_identity() && (change.set_mode || change.set_uid || change.set_gid)) {
+    const FsResult<uint32_t> type = co_await Disarm(server, ino, request.who());
+    if (!type.ok()) {
+      request.Error(type.error());
+      co_return;
+    }
+    change.mode = StorableMode(server->ids(), *type | change.mode) & ALLPERMS;
+  }
   FsResult<Attr> attr = co_await server->vfs().SetAttr(ino, change, request.who());
   ReplyAttr(std::move(request), server, attr);
 }
@@ -38,8 +48,7 @@ Task<void> SetAttr(Request request, FuseServer* server, Ino ino, SetAttrRequest 
 // the kernel asks for it before a write, and says so again in the write.
 Task<void> SetNothing(Request request, FuseServer* server, Ino ino) {
   FsResult<Attr> attr = co_await server->vfs().GetAttr(ino);
-  const uint32_t uid = request.who().uid;
-  if (attr.ok() && (uid == 0 || uid == attr->uid)) {
+  if (attr.ok() && (request.who().is_root() || request.who().uid == attr->uid)) {
     SetAttrRequest change;
     change.kill_suid_sgid = true;
     attr = co_await server->vfs().SetAttr(ino, change, request.who());
@@ -53,7 +62,8 @@ void OnSetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set, fu
     SetNothing(Request(req, &server->in_flight()), server, ino).Detach();
     return;
   }
-  SetAttr(Request(req, &server->in_flight()), server, ino, ToSetAttr(*attr, to_set)).Detach();
+  SetAttr(Request(req, &server->in_flight()), server, ino, ToSetAttr(*attr, to_set, server->ids()))
+      .Detach();
 }
 
 Task<void> ReadLink(Request request, FuseServer* server, Ino ino) {
@@ -82,9 +92,9 @@ void ReplyXattr(Request request, ByteView value, size_t size) {
 }
 
 Task<void> GetXattr(Request request, FuseServer* server, Ino ino, Bytes name, size_t size) {
-  FsResult<Bytes> value = co_await server->vfs().GetXattr(ino, std::move(name));
+  FsResult<Bytes> value = co_await server->vfs().GetXattr(ino, name);
   if (value.ok()) {
-    ReplyXattr(std::move(request), *value, size);
+    ReplyXattr(std::move(request), server->ids().XattrToLocal(name, std::move(*value)), size);
   } else {
     request.Error(value.error());
   }
@@ -100,10 +110,25 @@ void OnGetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, size_t size) {
   GetXattr(std::move(request), server, ino, name, size).Detach();
 }
 
+// Setting or removing an access ACL changes who may use the file.
+Task<Errno> PrepareXattrChange(FuseServer* server, Ino ino, ByteView name, Credentials who) {
+  if (server->ids().is_identity() || name != kAccessAcl) {
+    co_return Errno();
+  }
+  const FsResult<uint32_t> disarmed = co_await Disarm(server, ino, who);
+  co_return disarmed.ok() ? Errno() : disarmed.error();
+}
+
 Task<void> SetXattr(Request request, FuseServer* server, Ino ino, Bytes name, Bytes value,
                     int flags) {
+  const Errno allowed = co_await PrepareXattrChange(server, ino, name, request.who());
+  if (!allowed.ok() || (name == kCapabilityName && !server->ids().is_identity())) {
+    request.Error(allowed.ok() ? EPERM : allowed);
+    co_return;
+  }
+  value = server->ids().XattrToStored(name, std::move(value));
   bool kill_sgid = false;
-  if (name == kAccessAcl && request.who().uid != 0) {
+  if (name == kAccessAcl && !request.who().is_root()) {
     // As for chmod(2): who is not in the file's group may not leave setgid behind.
     FsResult<Attr> attr = co_await server->vfs().PeekAttr(ino);
     kill_sgid = attr.ok() && (attr->mode & S_ISGID) != 0 && !request.InGroup(attr->gid);
@@ -126,7 +151,7 @@ Task<void> ListXattrs(Request request, FuseServer* server, Ino ino, size_t size)
     request.Error(names.error());
     co_return;
   }
-  const bool is_root = request.who().uid == 0;
+  const bool is_root = request.who().is_root();
   Bytes list;
   for (const Bytes& name : *names) {
     if (is_root || !name.starts_with(kTrusted)) {  // as xattr(7) has it
@@ -143,7 +168,10 @@ void OnListXattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
 }
 
 Task<void> RemoveXattr(Request request, FuseServer* server, Ino ino, Bytes name) {
-  Errno error = co_await server->vfs().RemoveXattr(ino, std::move(name));
+  Errno error = co_await PrepareXattrChange(server, ino, name, request.who());
+  if (error.ok()) {
+    error = co_await server->vfs().RemoveXattr(ino, std::move(name));
+  }
   request.Error(error);
 }
 

@@ -7,6 +7,7 @@
 
 #include "fs/fuse/fuse_server.h"
 #include "fs/fuse/kill_flags.h"
+#include "fs/fuse/privileges.h"
 #include "fs/meta/model/posix.h"
 
 namespace kvfs::fs {
@@ -59,30 +60,8 @@ Task<void> Create(Request request, FuseServer* server, Ino parent, Bytes name, u
 void OnCreate(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode,
               fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
+  mode = StorableMode(server->ids(), mode);
   Create(Request(req, &server->in_flight()), server, parent, name, mode, *file).Detach();
-}
-
-// A write, and what else changes content, takes suid and sgid away. The kernel says when, except in
-// fallocate and copy_file_range: there it is for everybody but root. It comes first: content that
-// somebody else may have changed must not run with the rights of the owner, also when the change of
-// the mode fails.
-Task<Errno> DropSetIds(FuseServer* server, Ino ino, Credentials who) {
-  constexpr uint32_t kGroupRuns = S_ISGID | S_IXGRP;
-  FsResult<Attr> attr = co_await server->vfs().PeekAttr(ino);
-  if (!attr.ok()) {
-    co_return attr.error();
-  }
-  if ((attr->mode & S_ISUID) == 0 && (attr->mode & kGroupRuns) != kGroupRuns) {
-    co_return Errno();
-  }
-  SetAttrRequest change;
-  change.kill_suid_sgid = true;
-  attr = co_await server->vfs().SetAttr(ino, change, who);
-  if (!attr.ok()) {
-    co_return attr.error();
-  }
-  server->InvalidateAttributes(ino);  // before the answer: nobody may run it as it was
-  co_return Errno();
 }
 
 Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info file) {
@@ -96,6 +75,14 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
   }
   FsResult<OpenReply> reply =
       co_await server->vfs().Open(ino, VfsFlags(file.flags), attempt, request.who());
+  // At the open, because the kernel drops no privileges for writes through mmap.
+  if (reply.ok() && !server->ids().is_identity() && (file.flags & O_ACCMODE) != O_RDONLY) {
+    const FsResult<uint32_t> disarmed = co_await Disarm(server, ino, request.who());
+    if (!disarmed.ok()) {
+      (void)co_await server->vfs().Release(ino, reply->handle);
+      reply = disarmed.error();
+    }
+  }
   if (reply.ok()) {
     file.fh = reply->handle;
     file.keep_cache = reply->keep_cache;
@@ -235,7 +222,7 @@ void OnFsync(fuse_req_t req, fuse_ino_t ino, int data_only, fuse_file_info* file
 Task<void> Fallocate(Request request, FuseServer* server, Ino ino, uint64_t handle, int mode,
                      uint64_t offset, uint64_t size) {
   Errno error;
-  if (request.who().uid != 0) {
+  if (!request.who().is_root()) {
     error = co_await DropSetIds(server, ino, request.who());
   }
   if (error.ok()) {
@@ -274,7 +261,7 @@ void OnSeek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence, fuse_file_
 
 Task<void> CopyRange(Request request, FuseServer* server, Ino from, uint64_t from_offset, Ino to,
                      uint64_t to_offset, uint64_t size) {
-  if (request.who().uid != 0) {
+  if (!request.who().is_root()) {
     const Errno dropped = co_await DropSetIds(server, to, request.who());
     if (!dropped.ok()) {
       request.Error(dropped);

@@ -17,13 +17,13 @@ TimeSpec FromTimespec(const timespec& time) {
 
 }  // namespace
 
-struct stat ToStat(const Attr& attr) {
+struct stat ToStat(const Attr& attr, const IdMap& ids) {
   struct stat out {};
   out.st_ino = attr.ino;
   out.st_mode = attr.mode;
   out.st_nlink = attr.nlink;
-  out.st_uid = attr.uid;
-  out.st_gid = attr.gid;
+  out.st_uid = ids.user.ToLocal(attr.uid);
+  out.st_gid = ids.group.ToLocal(attr.gid);
   out.st_rdev = attr.rdev;
   out.st_size = static_cast<off_t>(attr.size);
   out.st_blocks = static_cast<blkcnt_t>(attr.blocks_512);
@@ -34,7 +34,7 @@ struct stat ToStat(const Attr& attr) {
   return out;
 }
 
-SetAttrRequest ToSetAttr(const struct stat& attr, int to_set) {
+SetAttrRequest ToSetAttr(const struct stat& attr, int to_set, const IdMap& ids) {
   SetAttrRequest request;
   request.set_mode = (to_set & FUSE_SET_ATTR_MODE) != 0;
   request.set_uid = (to_set & FUSE_SET_ATTR_UID) != 0;
@@ -47,8 +47,8 @@ SetAttrRequest ToSetAttr(const struct stat& attr, int to_set) {
   request.set_ctime = (to_set & FUSE_SET_ATTR_CTIME) != 0;
   request.kill_suid_sgid = (to_set & FUSE_SET_ATTR_KILL_SUID) != 0;  // FATTR_KILL_SUIDGID
   request.mode = attr.st_mode & 07777;
-  request.uid = attr.st_uid;
-  request.gid = attr.st_gid;
+  request.uid = ids.user.ToStored(attr.st_uid);
+  request.gid = ids.group.ToStored(attr.st_gid);
   request.size = static_cast<uint64_t>(attr.st_size);
   request.atime = FromTimespec(attr.st_atim);
   request.mtime = FromTimespec(attr.st_mtim);

@@ -6,14 +6,15 @@
 
 #include <optional>
 
+#include "fs/fuse/id_map.h"
 #include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 
-struct stat ToStat(const Attr& attr);
+struct stat ToStat(const Attr& attr, const IdMap& ids);
 
 // `to_set`: FUSE_SET_ATTR_* bits; `attr`: the values that go with them.
-SetAttrRequest ToSetAttr(const struct stat& attr, int to_set);
+SetAttrRequest ToSetAttr(const struct stat& attr, int to_set, const IdMap& ids);
 // A request without any change: chown(-1, -1), or the kernel's before a write to a file with suid.
 bool ChangesNothing(int to_set);
 

@@ -16,7 +16,7 @@ TEST(FuseConvert, AttributesKeepNanosecondsAndLargeNumbers) {
   attr.size = kMaxFileBytes;
   attr.blocks_512 = 7;
   attr.mtime = {.seconds = -1, .nanos = 999'999'999};
-  struct stat out = ToStat(attr);
+  struct stat out = ToStat(attr, {});
   EXPECT_EQ(out.st_ino, attr.ino);
   EXPECT_EQ(out.st_mode, static_cast<mode_t>(S_IFREG | 04755));
   EXPECT_EQ(out.st_nlink, 3u);
@@ -32,7 +32,7 @@ TEST(FuseConvert, SetAttrTakesOnlyWhatTheMaskNames) {
   attr.st_size = 12;
   attr.st_mtim = {5, 6};
   SetAttrRequest request =
-      ToSetAttr(attr, FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_ATIME_NOW);
+      ToSetAttr(attr, FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_ATIME_NOW, {});
   EXPECT_TRUE(request.set_mode);
   EXPECT_EQ(request.mode, 0640u);
   EXPECT_FALSE(request.set_size);
@@ -46,9 +46,9 @@ TEST(FuseConvert, SetAttrTakesOnlyWhatTheMaskNames) {
 
 TEST(FuseConvert, WhatTakesSetIdsAway) {
   struct stat attr {};
-  EXPECT_TRUE(ToSetAttr(attr, FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_KILL_SUID).kill_suid_sgid);
-  EXPECT_FALSE(ToSetAttr(attr, FUSE_SET_ATTR_SIZE).kill_suid_sgid);
-  EXPECT_FALSE(ToSetAttr(attr, FUSE_SET_ATTR_MODE).kill_suid_sgid);
+  EXPECT_TRUE(ToSetAttr(attr, FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_KILL_SUID, {}).kill_suid_sgid);
+  EXPECT_FALSE(ToSetAttr(attr, FUSE_SET_ATTR_SIZE, {}).kill_suid_sgid);
+  EXPECT_FALSE(ToSetAttr(attr, FUSE_SET_ATTR_MODE, {}).kill_suid_sgid);
   EXPECT_TRUE(ChangesNothing(0));
   EXPECT_TRUE(ChangesNothing(FUSE_SET_ATTR_KILL_SUID));
   EXPECT_FALSE(ChangesNothing(FUSE_SET_ATTR_GID));

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "fs/fuse/id_map.h"
 #include "fs/fuse/operation_meters.h"
 
 namespace kvfs::fs {
@@ -16,6 +17,7 @@ struct FuseOptions {
   std::string data_directory;
   // What libfuse and mount(2) understand: "allow_other", "ro", "noexec", ...
   std::vector<std::string> mount_options;
+  IdMap ids;
   // How long the kernel may keep what it was told, seconds. Long where nobody else changes the
   // tree behind its back.
   double entry_seconds = 86'400;

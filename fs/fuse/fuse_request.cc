@@ -3,15 +3,22 @@
 #include <algorithm>
 #include <vector>
 
+#include "fs/fuse/fuse_server.h"
+
 namespace kvfs::fs {
 
 Credentials Request::who() const {
   const fuse_ctx* context = fuse_req_ctx(req_);
-  return Credentials{
-      .uid = context->uid, .gid = context->gid, .umask = context->umask, .pid = context->pid};
+  const IdMap& ids = FuseServer::Of(req_)->ids();
+  return Credentials{.uid = ids.user.ToStored(context->uid),
+                     .gid = ids.group.ToStored(context->gid),
+                     .umask = context->umask,
+                     .pid = context->pid,
+                     .local_uid = context->uid};
 }
 
-bool Request::InGroup(uint32_t gid) const {
+bool Request::InGroup(uint32_t stored_gid) const {
+  const uint32_t gid = FuseServer::Of(req_)->ids().group.ToLocal(stored_gid);
   if (fuse_req_ctx(req_)->gid == gid) {
     return true;
   }

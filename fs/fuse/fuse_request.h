@@ -45,8 +45,8 @@ class Request {
   }
 
   Credentials who() const;
-  // Whether the caller belongs to the group, by its main group or a supplementary one.
-  bool InGroup(uint32_t gid) const;
+  // Whether the caller belongs to the stored group, by its main group or a supplementary one.
+  bool InGroup(uint32_t stored_gid) const;
 
   // Each takes the request. 0 of the int ones: the kernel took the answer; otherwise it had given
   // the request up, and what the answer counted (a lookup, an open handle) must be taken back.

@@ -30,6 +30,7 @@ class FuseServer {
 
   Vfs& vfs() { return *vfs_; }
   const FuseOptions& options() const { return options_; }
+  const IdMap& ids() const { return options_.ids; }
   InFlight& in_flight() { return in_flight_; }
   OperationMeters& operations() { return operations_; }
   // Null on a standalone mount. Set once, before anything is served.

@@ -1,6 +1,7 @@
 // The operations on names: lookup, the ones that make a name, the ones that take one away.
 #include "fs/fuse/fuse_convert.h"
 #include "fs/fuse/fuse_server.h"
+#include "fs/fuse/privileges.h"
 
 namespace kvfs::fs {
 namespace {
@@ -62,6 +63,11 @@ void OnForgetMulti(fuse_req_t req, size_t count, fuse_forget_data* forgets) {
 
 Task<void> MakeNode(Request request, FuseServer* server, Ino parent, Bytes name, uint32_t mode,
                     uint64_t rdev) {
+  if (const Errno allowed = CheckFileType(server->ids(), mode); !allowed.ok()) {
+    request.Error(allowed);
+    co_return;
+  }
+  mode = StorableMode(server->ids(), mode);
   FsResult<NodeReply> node =
       co_await server->vfs().MakeNode(parent, std::move(name), mode, rdev, request.who());
   ReplyEntry(std::move(request), server, parent, node);

@@ -494,6 +494,9 @@ class NodeServiceImpl final : public NodeService {
       for (const std::string& address : AddressesForInvitation(options_)) {
         invitation.add_addresses(address);
       }
+      if (options_.owner.has_value()) {
+        *invitation.mutable_owner() = *options_.owner;
+      }
       return invitation;
     };
     parts.allocate_node = [this](uint64_t above) { return cluster_admin_->AllocateNode(above); };

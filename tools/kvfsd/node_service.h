@@ -68,6 +68,7 @@ struct NodeServiceOptions {
   std::string http;  // HOST:PORT for metrics, probes and the web page; empty: nowhere
   // Where it joins: it is made a member, so that it keeps its share. False: somebody does that.
   bool takes_part = true;
+  std::optional<admin::Owner> owner;  // of the mount in this process, for invitations
   LogFormat log_format = LogFormat::kText;            // of the process, to be shown
   int64_t slow_log_millis = SlowLog::kDefaultMillis;  // slower requests are logged; 0: none
   SlowLog* slow_log = nullptr;   // that of the process it is a part of; null: its own

@@ -252,6 +252,8 @@ Task<AdminResponse> FilesystemAdmin::Explain(admin::ExplainRequest request) {
   if (!found.ok()) {
     co_return ops::ErrorResponse(FromErrno(found.error()).Annotate(request.path()));
   }
+  found->attr.uid = ids_.user.ToLocal(found->attr.uid);
+  found->attr.gid = ids_.group.ToLocal(found->attr.gid);
   AdminResponse response;
   Fill(*found, response.mutable_explain());
   if (node_ != nullptr) {

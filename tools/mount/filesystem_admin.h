@@ -3,6 +3,7 @@
 // borrowed by the admin service; borrows the node and the Vfs.
 #pragma once
 
+#include "fs/fuse/id_map.h"
 #include "fs/meta/fsck/fsck.h"
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/gc/reference_sweeper.h"
@@ -20,12 +21,13 @@ class FilesystemAdmin final : public ops::AdminHandler {
   // `store` answers the store's part of a check and compacts. It and `node` are null where the
   // store is a cluster: then only the filesystem is answered for.
   FilesystemAdmin(node::Node* node, client::Client* client, env::Env env, fs::Vfs* vfs,
-                  ops::AdminHandler* store)
+                  ops::AdminHandler* store, const fs::IdMap& ids = {})
       : node_(node),
         client_(client),
         env_(env),
         vfs_(vfs),
         store_(store),
+        ids_(ids),
         sweeper_(client, env) {}
 
   // Takes kCheck over from the store's handler, if there is one, which must be registered before.
@@ -46,6 +48,7 @@ class FilesystemAdmin final : public ops::AdminHandler {
   const env::Env env_;
   fs::Vfs* const vfs_;
   ops::AdminHandler* const store_;
+  const fs::IdMap ids_;
   fs::ReferenceSweeper sweeper_;
   fs::FsckProgress walk_;  // of the latest check
 };

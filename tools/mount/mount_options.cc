@@ -145,6 +145,15 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     options->http = value;
     return CheckHttpOption(word, options->http);
   }
+  if (key == "idmap") {
+    const std::optional<fs::IdMap> ids = fs::ParseIdMap(value);
+    options->fuse.ids = ids.value_or(options->fuse.ids);
+    return ids.has_value() ? Status::Ok()
+                           : Status::InvalidArgument(
+                                 "'" + std::string(word) +
+                                 "': expected none, or the local and then the stored ids as "
+                                 "UID:GID/UID:GID, such as 1001:1001/1000:1000");
+  }
   if (key == "fsname") {
     options->fuse.source = value;
     return Status::Ok();
@@ -419,6 +428,9 @@ std::vector<std::string> LibfuseOptions(const MountOptions& options, bool is_roo
     words.emplace_back("ro");
   }
   words.insert(words.end(), options.kernel.begin(), options.kernel.end());
+  if (!options.fuse.ids.is_identity()) {  // another machine's user owns this user's files
+    words.insert(words.end(), {"nosuid", "nodev"});
+  }
   return words;
 }
 

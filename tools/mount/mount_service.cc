@@ -157,6 +157,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
       {"attr_timeout", std::to_string(options.fuse.attr_seconds)},
       {"negative_timeout", std::to_string(options.fuse.negative_seconds)},
       {"trash", std::to_string(options.trash_micros / 3'600'000'000) + " hours"},
+      {"idmap", fs::FormatIdMap(options.fuse.ids)},
       {"http", options.http},
       {"log_format", LogFormatName(options.log_format)}};
   if (options.peers.empty()) {
@@ -339,8 +340,7 @@ class MountServiceImpl final : public MountService {
     vfs.jobs = jobs();
     vfs.files.machine = MachineName(options_);
     vfs_ = fs::Vfs::Create(vfs, store_client(), env_.env());
-    const fs::Errno error =
-        BlockingWait(vfs_->Start(fs::Credentials{.uid = geteuid(), .gid = getegid()}));
+    const fs::Errno error = BlockingWait(vfs_->Start(StoredOwner(options_)));
     if (!error.ok()) {
       vfs_.reset();
       const std::string cause = std::strerror(error.value());
@@ -411,7 +411,8 @@ class MountServiceImpl final : public MountService {
       journal_admin_->RegisterWith(&admin_);
     }
     filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),
-                              store_admin_.has_value() ? &*store_admin_ : nullptr);
+                              store_admin_.has_value() ? &*store_admin_ : nullptr,
+                              options_.fuse.ids);
     filesystem_admin_->RegisterWith(&admin_);
     copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_));
     copy_admin_->RegisterWith(&admin_);

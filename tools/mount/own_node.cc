@@ -1,8 +1,16 @@
 #include "tools/mount/own_node.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 
 namespace kvfs::tools {
+
+fs::Credentials StoredOwner(const MountOptions& options) {
+  const fs::IdMap& ids = options.fuse.ids;
+  return ids.is_identity() ? fs::Credentials{.uid = geteuid(), .gid = getegid()}
+                           : fs::Credentials{.uid = ids.user.stored, .gid = ids.group.stored};
+}
 
 NodeServiceOptions OwnNodeOptions(const MountPlaces& places, const MountOptions& options) {
   constexpr uint64_t kLeastMemory = 64u << 20;
@@ -24,6 +32,10 @@ NodeServiceOptions OwnNodeOptions(const MountPlaces& places, const MountOptions&
   node.bandwidth_limit = options.bandwidth_limit;
   node.insecure = options.insecure;
   node.has_admin_socket = false;  // the mount's is there
+  const fs::Credentials owner = StoredOwner(options);
+  node.owner.emplace();
+  node.owner->set_uid(owner.uid);
+  node.owner->set_gid(owner.gid);
   return node;
 }
 

@@ -1,6 +1,8 @@
 #include "fs/meta/model/posix_acl.h"
 
+#include <algorithm>
 #include <cassert>
+#include <utility>
 
 #include "fs/meta/model/posix.h"
 #include "kvcore/base/coding.h"
@@ -86,6 +88,13 @@ Bytes PosixAcl::Encode() const {
     PutFixed32(&out, HasId(entry.tag) ? entry.id : kUndefinedId);
   }
   return out;
+}
+
+void PosixAcl::MapIds(const std::function<uint32_t(Tag, uint32_t)>& map) {
+  for (Entry& entry : entries_) {
+    entry.id = HasId(entry.tag) ? map(entry.tag, entry.id) : entry.id;
+  }
+  std::ranges::sort(entries_, {}, [](const Entry& one) { return std::pair(one.tag, one.id); });
 }
 
 PosixAcl::Entry* PosixAcl::Find(Tag tag) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -44,6 +45,8 @@ class PosixAcl {
   bool Restrict(uint32_t* mode);
   // After chmod: the list says what the bits of `mode` say.
   void Chmod(uint32_t mode);
+  // Replaces the id of each named user and group.
+  void MapIds(const std::function<uint32_t(Tag, uint32_t)>& map);
 
  private:
   Entry* Find(Tag tag);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -60,6 +61,10 @@ struct Credentials {
   uint32_t gid = 0;
   uint32_t umask = 0;  // of the caller; applied here when there is no default ACL
   int32_t pid = 0;
+  // The caller's id on its machine, which alone gives privileges. `uid` and `gid` are as stored.
+  std::optional<uint32_t> local_uid{};
+
+  bool is_root() const { return local_uid.value_or(uid) == 0; }
 };
 
 // Which attributes a setattr changes.

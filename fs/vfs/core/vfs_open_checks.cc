@@ -22,7 +22,7 @@ bool IsCertainlyAllowed(const pb::Inode& file, const Credentials& who, int flags
                           (access != O_RDONLY || (flags & O_TRUNC) != 0 ? S_IWOTH : 0);
   const auto grants = [&](int shift) { return (file.mode() >> shift & wanted) == wanted; };
   const bool is_retry = attempt == PathAttempt::kRepeated;
-  if (is_retry && who.uid == 0) {
+  if (is_retry && who.is_root()) {
     return true;
   }
   if ((file.mode() & (S_ISUID | S_ISGID)) != 0) {
