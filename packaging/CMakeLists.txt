@@ -123,4 +123,6 @@ add_test(NAME packaging.packages
 set_tests_properties(packaging.packages PROPERTIES
   LABELS packaging TIMEOUT 600 COST 60 SKIP_RETURN_CODE 77
   ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
+add_test(NAME packaging.check COMMAND ${Python3_EXECUTABLE} -B ${here}/test_check.py)
+set_tests_properties(packaging.check PROPERTIES LABELS packaging TIMEOUT 300)
 add_subdirectory(linters)

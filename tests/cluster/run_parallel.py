@@ -1,7 +1,8 @@
 """Runs the tests of one file at the same time, each in a process of its own.
 
 Most cluster tests sleep through time-outs of kvfs that no option shortens, so their waits overlap
-at almost no cost. Tests that share a fixture (setUpClass) stay in one process, in order.
+at little cost. Each still starts a cluster, so the load that the ctest entry declares bounds their
+number. Tests that share a fixture (setUpClass) stay in one process, in order.
 With KVFS_LONG=1 the tests keep the processors busy, and run one after the other."""
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 
 PASSING = (0, harness.SKIP)
+JOBS_PER_SLOT = 4
 
 
 def jobs_of(file: str) -> list[str]:
@@ -68,6 +70,8 @@ def main() -> int:
     parser.add_argument("file", type=os.path.abspath, help="test_NAME.py")
     parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="Class or Class.test")
     parser.add_argument("--without", nargs="+", default=[], metavar="NAME", help="Class or Class.test")
+    parser.add_argument("--slots", type=int, default=2 * len(os.sched_getaffinity(0)), metavar="N",
+                        help="half cores to use: the ctest entry's PROCESSORS (default: all)")
     arguments = parser.parse_args()
     harness.prepare()
     known = jobs_of(arguments.file)
@@ -75,7 +79,8 @@ def main() -> int:
     jobs = [job for job in select(known, arguments.only) or known if job not in excluded]
     if not jobs:
         sys.exit("no test is selected")
-    with concurrent.futures.ThreadPoolExecutor(1 if harness.LONG else len(jobs)) as pool:
+    at_once = 1 if harness.LONG else JOBS_PER_SLOT * arguments.slots
+    with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
         results = list(pool.map(lambda job: run_job(arguments.file, job), jobs))
     failed = {job: report for job, (code, report) in zip(jobs, results) if code not in PASSING}
     if failed:

@@ -1,6 +1,5 @@
 """`kvfs invite`, `kvfs join` and `kvfs-admin remove`, on machines that move, sleep and sit behind NAT."""
 
-import contextlib
 import json
 import os
 import shutil
@@ -12,6 +11,7 @@ import unittest
 import cluster_harness
 import harness
 import network
+import private_machine
 from cluster_harness import binary, read, wait_for, write
 
 NOBODY = 65534
@@ -31,22 +31,15 @@ class Household(unittest.TestCase):
     count = 2
 
     def setUp(self):
+        private_machine.enter()
         self.network = network.Network(self.count)
         self.addCleanup(self.network.close)
         self.base = cluster_harness.make_base()
         self.addCleanup(harness.tear_down, self.base)
-        self.addCleanup(self.forget_data_directories)
         for machine in self.network.machines:
             os.makedirs(self.home(machine))
         os.mkdir(self.path(1))
         self.kvfs(1, "mount", "--data", self.data(1), self.path(1))
-
-    def forget_data_directories(self):
-        links = "/var/lib/kvfs-mounts"
-        for name in os.listdir(links) if os.path.isdir(links) else ():
-            with contextlib.suppress(OSError):
-                if os.readlink(os.path.join(links, name)).startswith(self.base):
-                    os.unlink(os.path.join(links, name))
 
     def home(self, machine):
         return os.path.join(self.base, NAMES[machine])
@@ -178,7 +171,6 @@ class Joining(Household):
 
 class OrdinaryUser(Household):
     def test_plain_commands_work_with_the_default_directory(self):
-        os.chmod("/dev/fuse", 0o666)
         os.chmod(self.base, 0o755)
         os.chown(self.home(2), NOBODY, NOBODY)
 

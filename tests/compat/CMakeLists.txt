@@ -5,11 +5,11 @@ find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
 foreach(name stores interface)
   add_test(NAME compat.${name}
            COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/../cluster/run_parallel.py
-                   ${CMAKE_CURRENT_SOURCE_DIR}/test_${name}.py)
+                   ${CMAKE_CURRENT_SOURCE_DIR}/test_${name}.py --slots 2)
   # The label "cluster" keeps them out of the sanitizer runs, like the other tests that mount.
   set_tests_properties(compat.${name} PROPERTIES
     LABELS "compat;cluster"
-    PROCESSORS 1
+    PROCESSORS 2
     COST 25
     TIMEOUT 600
     SKIP_RETURN_CODE 77

@@ -9,6 +9,7 @@ import subprocess
 import unittest
 
 import harness
+import private_machine
 from harness import Mount, binary, run
 
 
@@ -247,7 +248,7 @@ class Commands(unittest.TestCase):
     def test_an_ordinary_user(self):
         if not shutil.which("fusermount3"):
             self.skipTest("no fusermount3")
-        os.chmod("/dev/fuse", 0o666)
+        private_machine.enter()
         home = os.path.join(self.base, "home")
         os.mkdir(home)
         for path in (home, self.mnt):
