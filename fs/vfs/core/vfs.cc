@@ -77,6 +77,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
 }
 
 Task<Errno> VfsImpl::Start(Credentials owner) {
+  trash_.SetOwner(owner);
   const Errno ready = co_await namespace_.Initialise(owner);
   if (!ready.ok()) {
     co_return ready;

@@ -64,7 +64,7 @@ Task<FsResult<InodeRef>> Trash::MakePath(Bytes path) {
       // The topmost one hides what others had deleted from directories that were closed to some.
       const uint32_t mode =
           at == names_->Root() ? S_IRWXU : S_IRWXU | S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH;
-      next = co_await names_->MakeDirectory(at, name, mode, Credentials());
+      next = co_await names_->MakeDirectory(at, name, mode, owner_);
       on_name_(at.ino, name);
       if (!next.ok() && next.error() == Errno(EEXIST)) {
         next = co_await names_->Lookup(at, name);

@@ -47,6 +47,8 @@ class Trash {
   Task<Errno> Keep(InodeRef file, bool is_deleted);
   // Directories have other names now.
   void ForgetPlaces();
+  // Sets the owner of new directories in the trash, who alone may enter it. Before any other call.
+  void SetOwner(const Credentials& owner) { owner_ = owner; }
   // Removes what has been kept for long enough; and of the rest the oldest hour, if less than a
   // twentieth of the space is free.
   Task<Errno> Expire();
@@ -66,6 +68,7 @@ class Trash {
   Namespace* const names_;
   ContentKeeper* const contents_;
   const NameListener on_name_;
+  Credentials owner_;
   std::mutex mutex_;  // guards the rest
   Bytes hour_;        // of the places
   std::map<Ino, std::optional<InodeRef>> places_;
