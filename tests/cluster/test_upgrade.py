@@ -1,37 +1,56 @@
-"""Nodes of the oldest supported release are replaced by today's, one after the other, and one goes
-back. A mount of each version works all the time.
+"""Nodes of each earlier release are replaced by today's, one after the other, and one goes back.
+Mounts of both versions work all the time, until `kvfs-admin upgrade` locks the old one out.
 
-KVFS_PREVIOUS_BIN says where that release's programs are; else they are built, with KVFS_LONG=1 only."""
+The releases are built from the git history, with KVFS_LONG=1 only. KVFS_RELEASES=DIR uses the
+programs in DIR/VERSION instead."""
 
+import json
 import os
 import unittest
 from unittest import mock
 
 import cluster_harness  # noqa: F401
 import harness
-from cluster_harness import Cluster, run, wait_for
+import test_joining
+from cluster_harness import Cluster, run, wait_for, write
 from test_trouble import Worker
 
-PREVIOUS = os.environ.get("KVFS_PREVIOUS_BIN", "")
-RELEASE = "8a5aa48"  # doc/operations/upgrading.md
+COMMITS = {"0.1": "8a5aa48", "0.2": "c530179"}  # doc/operations/upgrading.md
 
 
-def build_previous():
-    """Builds the release from the git history, and returns the directory of its programs."""
-    source = os.path.join(harness.SOURCE, "build", f"source-{RELEASE}")
+def programs_of(version):
+    """Returns the directory of a release's programs, or skips the test."""
+    given = os.environ.get("KVFS_RELEASES")
+    if given and os.path.isdir(os.path.join(given, version)):
+        return os.path.join(given, version)
+    if not harness.LONG:
+        raise unittest.SkipTest(f"needs KVFS_LONG=1, or the programs in $KVFS_RELEASES/{version}")
+    source = os.path.join(harness.SOURCE, "build", f"source-{version}")
     os.makedirs(source, exist_ok=True)
-    run(["bash", "-c", f"set -o pipefail; git -C '{harness.SOURCE}' archive {RELEASE} | tar -x -C '{source}'"])
+    run(["bash", "-c",
+         f"set -o pipefail; git -C '{harness.SOURCE}' archive {COMMITS[version]} | tar -x -C '{source}'"])
     run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS=-O0"], cwd=source)  # quick to compile
-    run(["cmake", "--build", "build/release", "--target", "kvfsd", "kvfs"], cwd=source, timeout=3000)
+    run(["cmake", "--build", "build/release", "--target", "kvfsd", "kvfs", "kvfs-admin"], cwd=source,
+        timeout=3000)
     return os.path.join(source, "build", "release", "bin")
 
 
-@unittest.skipUnless(PREVIOUS or harness.LONG, "only with KVFS_PREVIOUS_BIN=DIR or KVFS_LONG=1")
+def own_version():
+    return run([harness.binary("kvfs"), "--version"]).stdout.split()[1]
+
+
 class Upgrade(unittest.TestCase):
-    def test_one_node_after_the_other(self):
+    def test_from_0_1(self):
+        self.one_node_after_the_other("0.1")
+
+    def test_from_0_2(self):
+        self.one_node_after_the_other("0.2")
+
+    def one_node_after_the_other(self, version):
+        self.version = version
         self.cluster = Cluster(3)
         self.addCleanup(harness.tear_down, self.cluster.base)
-        self.cluster.previous = PREVIOUS or build_previous()
+        self.cluster.previous = programs_of(version)
         self.cluster.old_nodes = {1, 2, 3}
         self.cluster.start_all()
         with mock.patch.object(harness, "BIN", self.cluster.previous):
@@ -68,7 +87,18 @@ class Upgrade(unittest.TestCase):
         old_mount.stop()
         new_mount.stop()
         self.cluster.admin(1, "wait-converged")
-        for node in (1, 2, 3):
+        self.assert_upgrade_locks_out(old_mount)
+
+    def assert_upgrade_locks_out(self, old_mount):
+        self.assertEqual(json.loads(self.cluster.admin(1, "upgrade", "--json"))["level"], 2)
+        with mock.patch.object(harness, "BIN", self.cluster.previous):
+            self.assertRaisesRegex(AssertionError, "too old", old_mount.start)
+            self.assertIn("too old", self.cluster.admin(2, "status", check=False))
+        self.cluster.old_nodes = {3, 4}
+        self.assertRaisesRegex(AssertionError, "too old", self.cluster.join, 4)
+        self.cluster.stop(3)
+        self.assertRaisesRegex(AssertionError, "format 5", self.cluster.start, 3)
+        for node in (1, 2):
             self.cluster.stop(node)
 
     def exchange(self, node, workers):
@@ -79,10 +109,87 @@ class Upgrade(unittest.TestCase):
         wait_for("the cluster to be whole", lambda: "all replicas of all partitions are reachable"
                  in run([harness.binary("kvfs-admin"), "status", "--peer", self.cluster.addresses[1],
                          "--cluster", self.cluster.name], check=False).stdout, 60)
+        versions = [f"{self.version}.0" if one in self.cluster.old_nodes else own_version()
+                    for one in (1, 2, 3)]
+        wait_for(f"the versions {versions}", lambda: versions == [
+            one["version"] for one in json.loads(self.cluster.admin(1, "members", "--json"))["nodes"]])
         for worker in workers:
             done = len(worker.took)
             wait_for("work to go on", lambda: len(worker.took) > done + 100 or worker.failure, 30)
             self.assertIsNone(worker.failure)
+
+
+class LocalFirst(test_joining.Household):
+    count = 3
+
+    def setUp(self):
+        self.old = programs_of("0.2")
+        self.programs = dict.fromkeys((1, 2, 3), self.old)
+        super().setUp()
+        self.join(2, self.invite())
+
+    def start(self, machine, programs, code=0):
+        self.programs[machine] = programs
+        return self.kvfs(machine, "mount", self.path(machine), code=code)
+
+    def features(self, machine):
+        return json.loads(self.admin(machine, "status", "--json", code=None).stdout)["cluster"]["features"]
+
+    def assert_one_tree(self):
+        for machine in (1, 2, 3):
+            wait_for("the sync", lambda: self.kvfs(machine, "sync", self.path(machine), code=None).returncode == 0)
+        self.admin(1, "wait-converged", "--timeout", "100")
+        for machine in (2, 3):
+            harness.compare_trees(self, self.path(1), self.path(machine), times=False)
+
+    def test_one_machine_after_the_other_while_the_rest_write(self):
+        self.programs[3] = harness.BIN
+        self.join(3, self.invite())
+        for step, (machine, programs) in enumerate(((1, harness.BIN), (1, self.old), (2, harness.BIN),
+                                                    (1, harness.BIN))):
+            workers = [Worker(self.path(other, f"{step}-{other}")) for other in {1, 2, 3} - {machine}]
+            for worker in workers:
+                self.addCleanup(worker.stop.set)
+                os.mkdir(worker.directory)
+                worker.start()
+            self.lose(machine)
+            self.start(machine, programs)
+            for worker in workers:
+                worker.stop.set()
+                worker.join(60)
+                self.assertIsNone(worker.failure)
+            self.assert_one_tree()
+            self.assertIn("no problems", self.admin(machine, "fsck").stdout)
+        self.assertEqual(self.features(1)["level"], 1)
+
+    def test_the_level_rises_although_two_machines_never_meet(self):
+        self.lose(1)
+        self.start(1, harness.BIN)
+        self.assert_syncs(2, 1)
+        self.join(3, self.invite())
+        self.lose(3)
+        self.assertIn("node 3 (tablet), last seen with kvfs 0.2.0",
+                      " ".join(self.admin(1, "upgrade").stdout.split()))
+        self.assert_syncs(2, 1)
+        self.lose(2)
+        self.start(2, harness.BIN)
+        wait_for("the consent", lambda: len(self.features(1)["waiting_for"]) == 1)
+        self.lose(2)
+        self.assertIn("format 5", self.start(2, self.old, code=1).stderr)
+
+        self.lose(1)
+        self.start(3, self.old)
+        write(self.path(3, "late"), "written by 0.2")
+        self.lose(3)
+        for machine in (1, 3):
+            self.start(machine, harness.BIN)
+        wait_for("the new level", lambda: self.features(1)["level"] == 2)
+        wait_for("the file", lambda: test_joining.content(self.path(1, "late")) == "written by 0.2")
+        self.programs[2] = self.old
+        refused = self.kvfs(2, "join", self.invite(), self.path(2), "--data", self.data(2) + "2", code=1)
+        self.assertIn("too old", refused.stderr)
+        self.start(2, harness.BIN)
+        self.assert_one_tree()
 
 
 if __name__ == "__main__":

@@ -16,11 +16,13 @@ sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
 import cluster_harness  # noqa: E402
 import harness  # noqa: E402
 import network  # noqa: E402
+import private_machine  # noqa: E402
 from harness import binary, run  # noqa: E402
 
 RELEASES = os.path.join(HERE, "releases")
 FORMAT_3 = os.path.join(HERE, "formats", "3")
 FORMAT_4 = os.path.join(HERE, "formats", "4")
+FORMAT_5 = os.path.join(HERE, "formats", "5")
 LARGE_BRANCH_FILES = 1200  # of 4 KiB; a branch has a log from 4 MiB on
 CLUSTER_NAME = "compat"
 ENCRYPTION_KEY = "0123456789abcdef" * 4  # protects nothing but the fixture
@@ -97,13 +99,14 @@ def scratch() -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def machines(count: int) -> Iterator[cluster_harness.Cluster]:
+def machines(count: int, kind: type = cluster_harness.Cluster) -> Iterator[Any]:
     """Yields a cluster that is not started yet, each node in a network namespace of its own.
 
     Nodes store each other's addresses. In private namespaces these are the same in every run and
     always free."""
+    private_machine.enter()
     with contextlib.closing(network.Network(count)) as links, scratch() as base:
-        cluster = cluster_harness.Cluster(count, base=base, network=links)
+        cluster = kind(count, base=base, network=links)
         cluster.name = CLUSTER_NAME
         try:
             yield cluster
@@ -118,3 +121,30 @@ def listening_mount(cluster: cluster_harness.Cluster, machine: int, *options: st
                           data=cluster.data(machine), on=cluster.on(machine))
     return mount.start("--listen", cluster.addresses[machine], "--cluster", cluster.name,
                        "--insecure", *options)
+
+
+class JoinedMachines(cluster_harness.Cluster):
+    """Machines that `kvfs invite` and `kvfs join` set up, and that mount without options."""
+
+    def machine(self, number: int) -> harness.Mount:
+        """Returns a machine's mount, without starting it."""
+        return harness.Mount(base=os.path.join(self.base, f"machine{number}"), data=self.data(number),
+                             on=self.on(number))
+
+    def kvfs(self, number: int, *words: str, **options: Any) -> str:
+        named = ["unshare", "--uts", "sh", "-c", f'hostname machine{number} && exec "$@"', "sh"]
+        return run([*self.on(number), *named, binary("kvfs"), *words], **options).stdout
+
+    def admin(self, node: int, *command: str, timeout: int = 300, check: bool = True) -> str:
+        return run([*self.on(node), binary("kvfs-admin"), *command, "--data", self.data(node)],
+                   timeout=timeout, check=check).stdout
+
+    def invite(self, *options: str) -> str:
+        return self.kvfs(1, "invite", self.machine(1).path, *options, stderr=None).strip()
+
+    def set_up(self, *options: str) -> list[harness.Mount]:
+        """Mounts machine 1 with `options`, and has machine 2 join it."""
+        first, second = self.machine(1), self.machine(2)
+        self.kvfs(1, "mount", "--data", first.data, first.path, *options)
+        self.kvfs(2, "join", self.invite(), second.path, "--data", second.data, "-o", "bwlimit=100M")
+        return [first, second]

@@ -31,7 +31,7 @@ from cluster_harness import Cluster, write
 from harness import Mount, binary, run, wait_for
 
 # Whether these appear depends on timing.
-VOLATILE = re.compile(r"compared_millis_ago|calm_age_seconds|\.(slow|running|behind)\[\]"
+VOLATILE = re.compile(r"compared_millis_ago|calm_age_seconds|\.(slow|running|behind|stuck_jobs)\[\]"
                       r"|\[\] (number|string)$"
                       r"|^json (healthy|http|standalone) .*\.(warnings\[\]|error )"
                       r"|^json healthy (verify|repair|wait-converged): .*\.partitions\[\]")
@@ -47,7 +47,9 @@ MOUNT_OPTIONS = """
     staged insecure http=127.0.0.1:9101 log_format=text log_format=json slow_log_millis=1
     fsname=name suid nosuid dev nodev exec noexec sync async dirsync noatime context=c fscontext=c
     defcontext=c rootcontext=c defaults auto noauto nofail user nouser users owner group _netdev
-    relatime atime diratime subtype=kvfs x-systemd.automount comment=c""".split()
+    relatime atime diratime subtype=kvfs x-systemd.automount comment=c local_first fsync=disk
+    fsync=majority locks=local locks=cluster cto nocto bwlimit=1M advertise=127.0.0.1:7101 node_id=1
+    nodiratime strictatime lazytime nosymfollow idmap=none idmap=1:1/2:2""".split()
 
 
 def flatten(value: Any, path: str = "") -> Iterator[str]:
@@ -287,6 +289,25 @@ encryption-key-command = "cat {key}"
         for command in ("status", "verify", "hints"):
             self.ask(f"degraded {command}", command, *peer)
 
+    def joined_machines(self) -> None:
+        first, second = self.cluster.set_up("-o", f"http={MOUNT_HTTP}")
+        os.mkdir(self.path("source"))
+        write(self.path("source/file"), "imported")
+        self.ask("import", "import", self.path("source"), first.path, program="kvfs")
+        self.cluster.admin(1, "wait-converged", "--timeout", "120")
+        self.ask("sync", "sync", first.path, program="kvfs")
+        self.xattrs(first.path + "/file", "user.kvfs.holders")
+        self.ask("healthy local-first status", "status", first.path, exit_code=False)
+        self.ask("local-first config list", "config", "list", first.path)
+        os.path.exists(first.path + "/missing")  # so that an error has been counted
+        self.http("local-first", MOUNT_HTTP)
+        second.stop()
+        write(first.path + "/alone", "unsent")
+        self.ask("sync, one away", "sync", first.path, "--timeout", "0.1", program="kvfs")
+        self.ask("recover --dry-run", "recover", "--dry-run", first.path)
+        self.ask("remove", "remove", "machine2", "--data", first.path)
+        self.ask("salvage", "salvage", second.data, "--yes")
+
 
 def collect(release: str) -> set[str]:
     """Returns the facts about the programs in harness.BIN, run on the stores of `release`."""
@@ -301,4 +322,7 @@ def collect(release: str) -> set[str]:
         probe.damaged_store(release)
         probe.keys(node_key)
         probe.three_nodes(release)
-        return {fact for fact in probe.facts if not VOLATILE.search(fact)}
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        joined = Probe(cluster)
+        joined.joined_machines()
+    return {fact for fact in probe.facts | joined.facts if not VOLATILE.search(fact)}

@@ -4,33 +4,25 @@
     record_format.py BIN_DIRECTORY journals     local-first machines with unmerged journals
     record_format.py BIN_DIRECTORY branch_log   a machine with a branch that is merged in slices
     record_format.py BIN_DIRECTORY positions    nodes that have witnessed each other's restarts
+    record_format.py BIN_DIRECTORY features     machines that joined by token, at feature level 2
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
-import json
 import os
 import sys
 
 import fixtures
 import harness
-from harness import binary, run, wait_for
-from record_release import diverge, put, save
+from harness import wait_for
+from record_release import diverge, journal_of, put, record_joined, save, wait_until_apart
 
 
 def record_journals():
     with fixtures.machines(2) as cluster:
         left = fixtures.listening_mount(cluster, 1, "-o", "local_first,trash=7")
         right = fixtures.listening_mount(cluster, 2, "-o", "local_first", "--join", cluster.addresses[1])
-
-        def journal(mount):
-            return json.loads(run([binary("kvfs"), "sync", mount.path, "--json"], check=False).stdout)
-
-        def wait_until_apart():
-            for mount in (left, right):
-                wait_for("the cut", lambda mount=mount: not journal(mount)["peers"][0]["is_reachable"], 60)
-
-        wait_for("machine 2 to keep everything", lambda: journal(right)["mode"] == "local", 60)
-        state = diverge(cluster, left, right, wait_until_apart)
+        wait_for("machine 2 to keep everything", lambda: journal_of(right)["mode"] == "local", 60)
+        state = diverge(cluster, left, right, lambda: wait_until_apart([left, right]))
         save(fixtures.FORMAT_4, "journals", cluster.base, ["node1", "node2"], state)
 
 
@@ -64,7 +56,8 @@ def record_positions():
 
 
 def main():
-    recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions}
+    recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
+                 "features": lambda: record_joined(fixtures.FORMAT_5)}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 import os
 import random
+import re
 import struct
 import sys
 from typing import Any, Callable
@@ -177,6 +178,14 @@ def diverge(cluster: Cluster, left: Mount, right: Mount,
     return state
 
 
+def journal_of(mount: Mount) -> dict[str, Any]:
+    return json.loads(run([binary("kvfs"), "sync", mount.path, "--json"], check=False).stdout)
+
+
+def wait_until_apart(mounts: list[Mount]) -> None:
+    wait_for("the cut", lambda: not any(journal_of(one)["peers"][0]["is_reachable"] for one in mounts), 60)
+
+
 def record_cluster(release: str) -> None:
     """Records three nodes that were started with --members; node 1 has unmerged work."""
     with fixtures.machines(3) as cluster:
@@ -206,6 +215,35 @@ def record_machines(release: str) -> None:
         save(release, "machines", cluster.base, ["node1", "node2"], diverge(cluster, left, right))
 
 
+def merge_directories(cluster: fixtures.JoinedMachines, mounts: list[Mount]) -> None:
+    """Makes one directory on both sides of a cut, so that the merge leaves a link that yields."""
+    cluster.network.partition([1], [2])
+    for name, mount in zip(("from left", "from right"), mounts):
+        os.mkdir(os.path.join(mount.path, "united"))
+        put(os.path.join(mount.path, "united", name), name.encode())
+    cluster.network.heal()
+    root = mounts[0].path
+    wait_for("the merge", lambda: len(os.listdir(root + "/united")) == 2 and len(os.listdir(root)) == 1, 120)
+    cluster.admin(1, "wait-converged")
+    values = []
+    for file in os.scandir(root + "/united"):
+        home = json.loads(cluster.admin(1, "explain", file.path, "--json"))["home"]
+        for item in json.loads(cluster.admin(1, "kv", "scan", f"dir:{home}", "--json"))["items"]:
+            values += [bytes.fromhex(sibling["value_hex"]) for sibling in item["siblings"]]
+    # The name of a message Link, perhaps its time, and its field 4.
+    assert any(re.search(rb"from (left|right)(.{9})?\x20\x01", value, re.S) for value in values), values
+
+
+def record_joined(release: str) -> None:
+    """Records two machines that joined by token, with unmerged journals and an expired token."""
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        mounts = cluster.set_up("-o", "trash=3650")
+        token = cluster.invite("--expires", "1s")
+        merge_directories(cluster, mounts)
+        state = diverge(cluster, *mounts, lambda: wait_until_apart(mounts))
+        save(release, "joined", cluster.base, ["node1", "node2"], {**state, "token": token})
+
+
 def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
@@ -220,6 +258,7 @@ def main() -> None:
     record_backup(release)
     record_cluster(release)
     record_machines(release)
+    record_joined(release)
     with open(os.path.join(release, "interface.txt"), "w") as file:
         file.writelines(line + "\n" for line in sorted(interface.collect(release)))
 

@@ -182,6 +182,45 @@ class Stores(unittest.TestCase):
             cluster.wait_until_all_count()
             self.check_merged(cluster, mounts, state)
 
+    def check_joined(self, directory, level):
+        with fixtures.machines(3, fixtures.JoinedMachines) as cluster:
+            state = fixtures.unpack(directory, "joined", cluster.base)
+            mounts = [cluster.machine(number).start("-o", "trash=0") for number in (1, 2)]
+            cluster.wait_until_all_count()
+            self.assertIn("has expired", cluster.kvfs(3, "join", state["token"], cluster.machine(3).path,
+                                                      "--data", cluster.data(3), check=False))
+            self.assertEqual(cluster.admin(2, "config", "get", "bwlimit").strip(), "100 MiB")
+            self.assertIn(f"kvfs_feature_level {level}\n", cluster.admin(1, "metrics"))
+            self.check_merged(cluster, mounts, state)
+
+    def test_joined_machines_of_0_2(self):
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.2"), level=1)
+
+    def test_joined_machines_at_feature_level_2(self):
+        self.check_joined(fixtures.FORMAT_5, level=2)
+
+    def test_older_changes_merge_after_an_upgrade_that_began_with_a_machine_off(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.2"), "joined", cluster.base)
+
+            def notes():
+                status = json.loads(cluster.admin(1, "status", "--json", check=False))
+                return {note["kind"]: note for note in status["cluster"]["warnings"] if note["is_note"]}
+
+            first = cluster.machine(1).start()
+            self.assertIn("kvfs-admin upgrade", notes()["upgrade"]["advice"])
+            self.assertEqual(json.loads(cluster.admin(1, "upgrade", "--json"))["level"], 1)
+            first.crash()
+            self.assertIn("waits for node 2 (machine2)", notes()["upgrading"]["message"])
+            second = cluster.machine(2).start()
+            wait_for("the upgrade", lambda: not {"upgrade", "upgrading"} & set(notes()), 60)
+            self.assertIn("is at feature level 2", cluster.admin(2, "upgrade"))
+            cluster.wait_until_all_count()
+            self.check_merged(cluster, [first, second], state)
+            first.start()
+            version = cluster.kvfs(1, "--version").split()[1]
+            self.assertRegex(cluster.admin(1, "members"), f"machine2 .* {version} ")
+
 
 if __name__ == "__main__":
     harness.main()
