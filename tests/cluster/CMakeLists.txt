@@ -37,6 +37,7 @@ kvfs_cluster_test(disasters       PROCESSORS 2 COST 35 TIMEOUT 600)
 kvfs_cluster_test(fsck            PROCESSORS 1 COST 10 TIMEOUT 400)
 kvfs_cluster_test(growth          PROCESSORS 2 COST 30 TIMEOUT 900)
 kvfs_cluster_test(healing         PROCESSORS 1 COST 25 TIMEOUT 600)
+kvfs_cluster_test(id_mapping      PROCESSORS 2 COST 20 TIMEOUT 600)
 kvfs_cluster_test(identity        PROCESSORS 2 COST 25 TIMEOUT 900)
 kvfs_cluster_test(importing       PROCESSORS 2 COST 35 TIMEOUT 600)
 kvfs_cluster_test(joining         PROCESSORS 3 COST 35 TIMEOUT 600)
@@ -58,13 +59,14 @@ kvfs_cluster_test(signals         PROCESSORS 1 COST 25 TIMEOUT 600)
 kvfs_cluster_test(start           PROCESSORS 2 COST 45 TIMEOUT 600)
 kvfs_cluster_test(power_loss      PROCESSORS 1 COST 15 TIMEOUT 300)
 kvfs_cluster_test(status          PROCESSORS 1 COST 25 TIMEOUT 400)
+kvfs_cluster_test(stuck_sync      PROCESSORS 1 COST 30 TIMEOUT 600)
 kvfs_cluster_test(three_nodes     PROCESSORS 2 COST 40 TIMEOUT 900)
 kvfs_cluster_test(trouble         PROCESSORS 2 COST 80 TIMEOUT 1200)
 kvfs_cluster_test(two_mount_model PROCESSORS 2 COST 30 TIMEOUT 3600)
 kvfs_cluster_test(two_mounts      PROCESSORS 1 COST 30 TIMEOUT 600 --without Latency)
 kvfs_cluster_test(latency         PROCESSORS 1 COST 5  TIMEOUT 300 FILE two_mounts --only Latency)
 set_tests_properties(cluster.latency PROPERTIES RUN_SERIAL TRUE)
-# Skipped without KVFS_LONG=1 or KVFS_PREVIOUS_BIN.
+# Skipped without KVFS_LONG=1 or KVFS_RELEASES.
 kvfs_cluster_test(upgrade         PROCESSORS 2 COST 1  TIMEOUT 3600)
 
 # The commands of the pages in doc/start.

@@ -29,6 +29,8 @@ class Household(unittest.TestCase):
     """Machines in network namespaces, each with a home directory. Only machine 1 has a mount."""
 
     count = 2
+    users = {}  # by machine, the uid and gid that run kvfs there; otherwise root
+    programs = {}  # by machine, the directory of another release's programs
 
     def setUp(self):
         private_machine.enter()
@@ -38,7 +40,9 @@ class Household(unittest.TestCase):
         self.addCleanup(harness.tear_down, self.base)
         for machine in self.network.machines:
             os.makedirs(self.home(machine))
+            os.chown(self.home(machine), *self.users.get(machine, (0, 0)))
         os.mkdir(self.path(1))
+        os.chown(self.path(1), *self.users.get(1, (0, 0)))
         self.kvfs(1, "mount", "--data", self.data(1), self.path(1))
 
     def home(self, machine):
@@ -50,9 +54,17 @@ class Household(unittest.TestCase):
     def path(self, machine, *names):
         return os.path.join(self.home(machine), "kvfs", *names)
 
+    def as_user(self, machine):
+        if machine not in self.users:
+            return []
+        uid, gid = self.users[machine]
+        return ["setpriv", f"--reuid={uid}", f"--regid={gid}", "--clear-groups",
+                "env", "-C", "/", f"HOME={self.home(machine)}", "XDG_DATA_HOME="]
+
     def call(self, machine, program, *words, code=0, **options):
+        command = [*self.as_user(machine), os.path.join(self.programs.get(machine, harness.BIN), program)]
         done = subprocess.run([*self.network.on(machine), "unshare", "--uts", "sh", "-c",
-                               'hostname "$0" && exec "$@"', NAMES[machine], binary(program), *words],
+                               'hostname "$0" && exec "$@"', NAMES[machine], *command, *words],
                               capture_output=True, text=True, timeout=120, check=False, **options)
         if code is not None:
             self.assertEqual(done.returncode, code, done.stdout + done.stderr)
@@ -96,6 +108,7 @@ class Joining(Household):
         self.assert_syncs(2, 1)
         self.assertIn("node 2 (laptop): up to date", self.kvfs(1, "sync", self.path(1)).stdout)
         self.assertRegex(self.admin(2, "status").stdout, r"1 +desktop +UN")
+        self.assertIn("feature level 2, ", self.admin(2, "status").stdout)
         keys = json.loads(self.admin(1, "keys", "list", "--json").stdout)["keys"]
         self.assertEqual([key["name"] for key in keys], ["desktop", "laptop"])
 
@@ -179,7 +192,6 @@ class OrdinaryUser(Household):
             return cluster_harness.run([*self.network.on(2), *user, *words], cwd="/", timeout=120,
                                        env={**os.environ, "HOME": self.home(2), "XDG_DATA_HOME": ""}).stdout
 
-        os.chmod(self.path(1), 0o777)
         self.assertIn("works offline", as_user(binary("kvfs"), "join", self.invite(), self.path(2)))
         as_user(binary("kvfs"), "umount", self.path(2))
         as_user(binary("kvfs"), "mount", self.path(2))

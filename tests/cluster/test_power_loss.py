@@ -44,6 +44,21 @@ class PowerLoss(unittest.TestCase):
         machines.admin(1, "wait-converged", "--timeout", "120")
         self.assertEqual(read(f"{first}/directory/alone"), "x" * 300_000)
 
+    def test_recover_gives_up_a_replica_that_does_not_return(self):
+        machines = Machines(2)
+        self.addCleanup(harness.tear_down, machines.base)
+        machines.start(1)
+        machines.start(2, "--join", machines.addresses[0])
+        machines.wait_until_all_keep_everything(1, (1, 2))
+        os.mkdir(machines.path(1, "strong"))
+        os.setxattr(machines.path(1, "strong"), "user.kvfs.consistency", b"strong")
+        for mount in machines.mounts:
+            mount.kill()
+
+        first = mount_after_reboot(machines, 1)
+        machines.admin(1, "recover", "--yes")
+        harness.wait_for("the quorum", lambda: not run(["touch", f"{first}/strong/f"], check=False).returncode)
+
 
 if __name__ == "__main__":
     harness.main()
