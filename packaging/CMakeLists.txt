@@ -11,6 +11,7 @@ function(kvfs_install_manual package component)
   set(directory share/doc/${package})
   install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION ${directory} RENAME copyright COMPONENT ${component})
   install(FILES ${PROJECT_SOURCE_DIR}/README.md ${PROJECT_SOURCE_DIR}/CONTRIBUTING.md
+                ${PROJECT_SOURCE_DIR}/CHANGELOG.md
           DESTINATION ${directory} COMPONENT ${component})
   install(DIRECTORY ${PROJECT_SOURCE_DIR}/doc DESTINATION ${directory} COMPONENT ${component})
 endfunction()

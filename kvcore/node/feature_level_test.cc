@@ -37,10 +37,18 @@ class FeatureLevelTest : public ::testing::Test {
         .code();
   }
 
+  env::NodeId founder_ = 0;  // starts as the only member of its layout
   std::vector<FeatureLevel> max_levels_ = std::vector<FeatureLevel>(kNodeCount, 1);
-  test::SimNodes cluster_{7, kNodeCount, true, false, 0, 1, [this](ClusterNodeOptions* options) {
-                            options->features.program.max_level = max_levels_[options->self - 1];
-                          }};
+  test::SimNodes cluster_{
+      7, kNodeCount, true, false, 0, 1, [this](ClusterNodeOptions* options) {
+        options->features.program.max_level = max_levels_[options->self - 1];
+        if (options->self == founder_) {
+          const auto alone = test::Must(client::LayoutPlacement::Of(
+              std::vector<ring::Member>{{.node = founder_}}, 3, options->partition_bits));
+          options->layouts =
+              std::make_shared<ring::RingView>(std::make_shared<ring::Layout>(alone.layout()));
+        }
+      }};
 };
 
 TEST(NewClusterTest, StartsAtTheNewestFeatureLevelAndThenExchangesNothing) {
@@ -73,6 +81,17 @@ TEST_F(FeatureLevelTest, StaysUntilUpgradeAlthoughEveryDiskIsReplaced) {
     EXPECT_EQ(LevelOf(node), 2);
     EXPECT_EQ(StoreLevelOf(node), 2);
   }
+}
+
+TEST_F(FeatureLevelTest, NamesakeClusterDoesNotRaiseTheLevel) {
+  InstallOnFirst(1);
+  founder_ = 5;
+  cluster_.LoseDisk(4);
+  Restart(4, 2);
+  EXPECT_EQ(Call(0, 4, replication::Method::kMembers), Code::kOk);
+  Settle();
+  EXPECT_EQ(LevelOf(4), 2);
+  EXPECT_EQ(LevelOf(0), 1);
 }
 
 TEST_F(FeatureLevelTest, RisesAlthoughOnlyTwoOfFiveAreEverOnTogether) {

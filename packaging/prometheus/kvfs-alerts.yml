@@ -59,6 +59,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A disk error has stopped writes on {{ $labels.instance }}."
+      - alert: KvfsJobFailing
+        expr: kvfs_job_state == 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Job {{ $labels.name }} fails on {{ $labels.instance }}. See kvfs-admin status."
       - alert: KvfsUnrepairedDamage
         expr: increase(kvfs_mend_failures_total[1d]) > 0
         labels: {severity: critical}

@@ -14,10 +14,11 @@ tests:
       - {series: kvfs_disk_available_bytes, values: 500x10 50x50}
       - {series: kvfs_engine_stall_seconds_total, values: 0x10 0+30x50}
       - {series: kvfs_engine_read_only, values: 0x10 1x50}
+      - {series: kvfs_job_state, values: 1x10 2x50}
       - {series: kvfs_mend_failures_total, values: 0x10 1x50}
       - {series: kvfs_scrub_age_seconds, values: 600000x10 1300000x50}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 10m, exp_samples: []}
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 50m
-        exp_samples: [{labels: "{}", value: 12}]
+        exp_samples: [{labels: "{}", value: 13}]
