@@ -1,6 +1,7 @@
 // kvfs: mounts and unmounts.
 #include <unistd.h>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -11,14 +12,15 @@
 #include "tools/common/cli/help.h"
 #include "tools/common/cli/members.h"
 #include "tools/common/cli/self_description.h"
-#include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 #include "tools/import/import_command.h"
+#include "tools/mount/enable_command.h"
 #include "tools/mount/invite_command.h"
 #include "tools/mount/join_command.h"
 #include "tools/mount/mount_command.h"
 #include "tools/mount/mount_options.h"
+#include "tools/mount/option_words.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {
@@ -29,6 +31,7 @@ constexpr char kFooter[] = R"(Examples:
   kvfs mount --peers 10.0.0.1:7101 /mnt/team  # filesystem of a cluster
   kvfs invite ~/kvfs                          # prints a token, and then
   kvfs join TOKEN ~/kvfs                      # on another machine
+  kvfs enable ~/kvfs                          # also after a reboot
   kvfs umount ~/kvfs
 
 Run `kvfs COMMAND --help` for the options of a command. For status, checks,
@@ -69,7 +72,9 @@ Mount options for standalone mounts only:
                         doc/guides/mounting.md for the risks
   cache_readdir         Let the kernel cache directory listings
 
-Mount options for cluster mounts only:
+Mount options for quorum and local-first mounts:
+  retry=S               Keep trying to mount for S seconds while the nodes do
+                        not answer; not with --foreground (default: 0)
   nocto                 Open files for reading without asking the nodes; they
                         may be up to two seconds old (default: cto)
   read_level=LEVEL, write_level=LEVEL
@@ -115,6 +120,20 @@ neither closed nor synced may be lost.
 
 Exit codes: 0 success, 1 failure.)";
 
+constexpr char kEnableFooter[] =
+    R"(The command sets up a systemd unit that repeats this mount, with its
+present options, at every boot. It remounts through that unit, so the mount
+must not be in use. For a user other than root it also turns on lingering
+(see loginctl(1)), so that the mount needs no login.
+
+Exit codes: 0 success, 1 failure.)";
+
+constexpr char kDisableFooter[] =
+    R"(The command undoes `kvfs enable`. It does not unmount, and leaves lingering
+on, because other services may need it.
+
+Exit codes: 0 success, 1 failure.)";
+
 constexpr char kInviteFooter[] = R"(Example:
   kvfs invite ~/kvfs | ssh laptop kvfs join - kvfs
 
@@ -123,15 +142,17 @@ to all files, so pass it on like a password.
 
 The first invitation of a standalone mount creates its keys and remounts it
 as a local-first mount that listens for other machines. The mount must not
-be in use then, and this cannot be undone. Later mounts need no options.
+be in use then, and this cannot be undone. Its options are remembered for
+later mounts, except the encryption key. `kvfs enable` mounts it at boot.
 
 Exit codes: 0 success, 1 failure.)";
 
 constexpr char kJoinFooter[] =
     R"(The command mounts the filesystem, local-first and with encrypted
 connections, and shows progress until this machine has its copy. Ctrl-C ends
-only the waiting. Afterwards `kvfs mount MOUNTPOINT` is enough; options given
-with -o are not remembered.
+only the waiting. Afterwards `kvfs mount MOUNTPOINT` is enough: options given
+with -o are remembered, except the encryption key. `kvfs enable` mounts the
+filesystem at boot.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -199,7 +220,7 @@ struct MountFlags {
   std::string capacity;
   std::string memory;
   std::vector<std::string> lists;
-  bool foreground = false;
+  MountMode mode;
 };
 
 Status ParseFlags(const MountFlags& flags, MountOptions* options) {
@@ -210,52 +231,37 @@ Status ParseFlags(const MountFlags& flags, MountOptions* options) {
     }
     UsePeers(std::move(*peers), options);
   }
-  MountOptions in_lists;  // whether it is a cluster's says what the other words begin with
-  for (const std::string& list : flags.lists) {
-    KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &in_lists));
-  }
-  const std::string& listen = flags.listen.empty() ? in_lists.listen : flags.listen;
-  if (!listen.empty()) {
-    UseOwnNode(listen, options);
-  }
   for (const std::string& list : flags.lists) {
     KVFS_RETURN_IF_ERROR(ParseMountOptions(list, options));
   }
-  if (!flags.node_id.empty()) {
-    KVFS_RETURN_IF_ERROR(ParseMountOptions("node_id=" + flags.node_id, options));
+  if (!flags.join.empty()) {  // the flag replaces the option
+    options->join.clear();
+    std::erase_if(options->words, [](const auto& word) { return OptionName(word) == "join"; });
   }
-  if (!flags.advertise.empty()) {
-    KVFS_RETURN_IF_ERROR(ParseMountOptions("advertise=" + flags.advertise, options));
-  }
-  options->listen = listen;
-  options->staged = options->staged || flags.staged;
-  options->insecure = options->insecure || flags.insecure;
-  if (!flags.join.empty()) {
-    Result<std::vector<NodeAddress>> join = ParsePeers(flags.join);
-    if (!join.ok()) {
-      return join.error().Annotate("--join");
+  for (const auto& [name, value] : std::initializer_list<std::pair<std::string, std::string>>{
+           {"listen", flags.listen},
+           {"advertise", flags.advertise},
+           {"join", flags.join},
+           {"node_id", flags.node_id},
+           {"cluster", flags.cluster},
+           {"key", flags.key},
+           {"allow", flags.allow},
+           {"data", flags.data},
+           {"encryption_key", flags.encryption_key},
+           {"encryption_key_command", flags.encryption_key_command},
+           {"capacity", flags.capacity},
+           {"memory", flags.memory}}) {
+    const Status parsed = ParseMountOption(value.empty() ? "" : name + "=" + value, options);
+    if (!parsed.ok()) {
+      std::string flag = "--" + name;
+      std::ranges::replace(flag, '_', '-');
+      return parsed.Annotate(flag);
     }
-    options->join = std::move(*join);
   }
-  for (const auto& [flag, value] :
-       {std::pair{&flags.cluster, &options->cluster}, std::pair{&flags.key, &options->key_file},
-        std::pair{&flags.allow, &options->allow_file}, std::pair{&flags.data, &options->data},
-        std::pair{&flags.encryption_key, &options->encryption.file},
-        std::pair{&flags.encryption_key_command, &options->encryption.command}}) {
-    if (!flag->empty()) {
-      *value = *flag;
-    }
-  }
-  for (const auto& [text, name, value] :
-       {std::tuple{&flags.capacity, "--capacity", &options->capacity_bytes},
-        std::tuple{&flags.memory, "--memory", &options->memory_bytes}}) {
-    if (!text->empty()) {
-      Result<uint64_t> size = ParseSize(*text);
-      if (!size.ok()) {
-        return size.error().Annotate(name);
-      }
-      *value = *size;
-    }
+  KVFS_RETURN_IF_ERROR(ParseMountOption(flags.staged ? "staged" : "", options));
+  KVFS_RETURN_IF_ERROR(ParseMountOption(flags.insecure ? "insecure" : "", options));
+  if (!options->listen.empty()) {
+    UseOwnNode(options->listen, options);
   }
   return Status::Ok();
 }
@@ -264,7 +270,7 @@ int RunMount(const MountFlags& flags) {
   MountOptions options;
   Status status = ParseFlags(flags, &options);
   if (status.ok()) {
-    status = Mount(flags.mountpoint, options, flags.foreground);
+    status = Mount(flags.mountpoint, options, flags.mode);
   }
   return status.ok() ? kExitOk : Fail("mount", status);
 }
@@ -364,8 +370,10 @@ int Main(int argc, char** argv) {
   mount->add_option("-o", mount_flags.lists, "Mount options; see below")
       ->allow_extra_args(false)
       ->type_name("OPTION,...");
-  mount->add_flag("--foreground,-f", mount_flags.foreground,
+  mount->add_flag("--foreground,-f", mount_flags.mode.foreground,
                   "Stay in the foreground, log to standard error, and unmount on Ctrl-C");
+  mount->add_flag("--replace", mount_flags.mode.replace,
+                  "If this filesystem is mounted there already, unmount it first");
   mount
       ->add_option("--memory", mount_flags.memory,
                    "Memory limit for caches and buffers (default: 512M)")
@@ -422,6 +430,14 @@ int Main(int argc, char** argv) {
   umount->add_flag("--force", umount_options.force,
                    "Unmount even if the filesystem is in use or not responding");
   umount->footer(kUmountFooter);
+
+  CLI::App* enable = app.add_subcommand("enable", "Keep a mount after logout and reboot");
+  CLI::App* disable = app.add_subcommand("disable", "Stop mounting a filesystem at boot");
+  for (CLI::App* command : {enable, disable}) {
+    command->add_option("MOUNTPOINT", mountpoint, "Mount point of the filesystem")->required();
+  }
+  enable->footer(kEnableFooter);
+  disable->footer(kDisableFooter);
 
   InviteFlags invite_flags;
   CLI::App* invite = AddInviteCommand(&app, &invite_flags);
@@ -480,6 +496,14 @@ int Main(int argc, char** argv) {
   if (app.got_subcommand(umount)) {
     const Status status = Umount(mountpoint, umount_options);
     return status.ok() ? kExitOk : Fail("umount", status);
+  }
+  if (app.got_subcommand(enable)) {
+    const Status status = Enable(mountpoint);
+    return status.ok() ? kExitOk : Fail("enable", status);
+  }
+  if (app.got_subcommand(disable)) {
+    const Status status = Disable(mountpoint);
+    return status.ok() ? kExitOk : Fail("disable", status);
   }
   if (app.got_subcommand(invite)) {
     return RunInvite(invite_flags);

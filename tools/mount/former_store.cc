@@ -9,8 +9,8 @@
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
-#include "tools/common/os/text_input.h"
 #include "tools/import/import_command.h"
+#include "tools/mount/option_words.h"
 #include "tools/mount/settings.h"
 #include "tools/mount/umount.h"
 
@@ -35,30 +35,28 @@ Result<std::string> PlaceForFormerStore(const std::string& data_directory) {
   return place;
 }
 
-Status RunMountCommand(const MountPlaces& places, const std::vector<std::string>& option_lists) {
-  std::error_code error;
-  std::vector<std::string> command{stdfs::read_symlink("/proc/self/exe", error), "mount", "--data",
-                                   places.data_directory, places.mountpoint};
-  for (const std::string& list : option_lists) {
-    command.insert(command.end(), {"-o", list});
+Status RunMountCommand(const MountPlaces& places, const std::vector<std::string>& words) {
+  std::vector<std::string> command{OwnProgram(), "mount", "--data", places.data_directory,
+                                   places.mountpoint};
+  if (!words.empty()) {
+    command.insert(command.end(), {"-o", JoinOptionList(words)});
   }
-  const Outcome outcome = RunCommand(command);
-  return outcome.exit_code == 0 ? Status::Ok() : Status::IoError(std::string(Trim(outcome.output)));
+  return RunChecked(command).status();
 }
 
 Status MergeFormerStore(const std::string& former, bool is_node, const std::string& mountpoint,
-                        std::vector<std::string> option_lists) {
-  option_lists.emplace_back("ro");
+                        std::vector<std::string> words) {
+  words.emplace_back("ro");
   if (is_node) {  // the new mount may have its port
     KVFS_ASSIGN_OR_RETURN(const std::string free, ChooseListenAddress(""));
-    option_lists.push_back("listen=127.0.0.1" + free.substr(free.rfind(':')));
+    words.push_back("listen=127.0.0.1" + free.substr(free.rfind(':')));
   }
   std::error_code error;
   std::string source = stdfs::temp_directory_path(error) / "kvfs-join-XXXXXX";
   if (mkdtemp(source.data()) == nullptr) {
     return ErrnoStatus("cannot create " + source, errno);
   }
-  Status status = RunMountCommand({.mountpoint = source, .data_directory = former}, option_lists);
+  Status status = RunMountCommand({.mountpoint = source, .data_directory = former}, words);
   if (status.ok()) {
     const Result<int> imported = ImportCommand({.source = source, .destination = mountpoint});
     status = Umount(source, {});

@@ -15,11 +15,11 @@ Result<std::string> PlaceForFormerStore(const std::string& data_directory);
 
 // Runs `kvfs mount` in a process of its own, because a daemon cannot be forked from one that has
 // had threads.
-Status RunMountCommand(const MountPlaces& places, const std::vector<std::string>& option_lists);
+Status RunMountCommand(const MountPlaces& places, const std::vector<std::string>& words);
 
 // Imports the files of the store at `former` into `mountpoint`. `is_node`: it is a cluster of one.
 // Leaves the store in place, with its snapshots and trash.
 Status MergeFormerStore(const std::string& former, bool is_node, const std::string& mountpoint,
-                        std::vector<std::string> option_lists);
+                        std::vector<std::string> words);
 
 }  // namespace kvfs::tools

@@ -1,9 +1,6 @@
 #include "tools/mount/invite_command.h"
 
-#include <unistd.h>
-
 #include <chrono>
-#include <map>
 #include <thread>
 
 #include "tools/admin/connect/ask.h"
@@ -11,25 +8,15 @@
 #include "tools/cluster/connection.h"
 #include "tools/cluster/token.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/mount/daemon_options.h"
+#include "tools/mount/enable_command.h"
+#include "tools/mount/option_words.h"
 #include "tools/mount/run_record.h"
 #include "tools/mount/settings.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {
 namespace {
-
-using DaemonOptions = std::map<std::string, std::string>;
-
-Result<DaemonOptions> AskForOptions(const std::string& data_directory) {
-  ops::AdminRequest request;
-  request.mutable_config();
-  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
-  DaemonOptions options;
-  for (const admin::ConfigOption& option : response.config().options()) {
-    options[option.name()] = option.value();
-  }
-  return options;
-}
 
 Result<Settings> FounderSettings(const InviteFlags& flags) {
   Settings settings;
@@ -73,9 +60,9 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
   if (!daemon.has_value() || options.contains("cluster")) {
     return Status::Busy("the mount of " + data_directory + " is changing; try again");
   }
-  KVFS_ASSIGN_OR_RETURN(const Settings settings, FounderSettings(flags));
+  KVFS_ASSIGN_OR_RETURN(Settings settings, FounderSettings(flags));
+  settings.options = SplitOptionList(options[kGivenOptions]);
   KVFS_RETURN_IF_ERROR(SaveSettings(data_directory, settings));
-  [[maybe_unused]] const int left = chdir("/");
   if (const Status detached = Detach(daemon->mountpoint); !detached.ok()) {
     RemoveSettings(data_directory);
     return detached.Annotate("the first invitation has to remount the filesystem");
@@ -93,6 +80,7 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
   PrintError("kvfs invite", daemon->mountpoint + " is now local-first, and listens on port " +
                                 transport::PortOf(settings.listen) + " as " +
                                 settings.nodes[0].name);
+  PrintError("kvfs invite", EnableAdvice(daemon->mountpoint));
   return Status::Ok();
 }
 

@@ -23,8 +23,11 @@
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/kvfsd/unused_store.h"
+#include "tools/mount/enable_command.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/mount_checks.h"
+#include "tools/mount/option_words.h"
+#include "tools/mount/remembered_options.h"
 #include "tools/mount/settings.h"
 
 namespace kvfs::tools {
@@ -159,8 +162,12 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
   Settings settings;
   settings.keys = transport::NewKeyPair();
   settings.cluster = invitation.cluster();
-  settings.advertise = flags.advertise;
-  settings.bandwidth_limit = options.bandwidth_limit;
+  settings.advertise = options.advertise;
+  settings.options = options.words;
+  std::erase_if(settings.options, [](const std::string& word) {  // these have fields of their own
+    const std::string_view option = OptionName(word);
+    return option == "listen" || option == "advertise" || option == "cluster";
+  });
   for (const std::string& address : invitation.addresses()) {
     settings.join.push_back({.node = invitation.node_id(), .address = address});
   }
@@ -172,7 +179,7 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
   } else {
     KVFS_RETURN_IF_ERROR(CheckCanMakeDirectory(data_directory));
   }
-  KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(flags.listen));
+  KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(options.listen));
   KVFS_ASSIGN_OR_RETURN(const auto response, Redeem(invitation, name, &settings, env.env()));
   node::Grant self;
   for (const admin::Key& key : response.nodes()) {
@@ -274,11 +281,14 @@ Status Join(const JoinFlags& flags) {
   if (options.data.empty()) {  // not a remembered one, which may have been lost
     KVFS_ASSIGN_OR_RETURN(options.data, DefaultDataDirectory(geteuid()));
   }
+  const std::string listen = flags.listen.empty() ? options.listen : flags.listen;
   UseOwnNode("[::]:1", &options);  // so that the other options are checked as for such a mount
   options.local_first = true;
   KVFS_RETURN_IF_ERROR(CheckMountOptions(options));
-  if (!flags.advertise.empty()) {
-    KVFS_RETURN_IF_ERROR(CheckAdvertisedAddress(flags.advertise));
+  options.listen = listen;
+  options.advertise = flags.advertise.empty() ? options.advertise : flags.advertise;
+  if (!options.advertise.empty()) {
+    KVFS_RETURN_IF_ERROR(CheckAdvertisedAddress(options.advertise));
   }
   KVFS_ASSIGN_OR_RETURN(options.encryption_key, LoadEncryptionKey(options.encryption));
   KVFS_ASSIGN_OR_RETURN(const std::string wanted, CanonicalPath(flags.mountpoint));
@@ -301,7 +311,9 @@ Status Join(const JoinFlags& flags) {
   const std::string how_to_merge = "\nTo import the earlier files, run `kvfs mount --data " +
                                    former.place + " DIR` and `kvfs import DIR " +
                                    places.mountpoint + "`.";
-  if (const Status mounted = RunMountCommand(places, flags.option_lists); !mounted.ok()) {
+  std::vector<std::string> unsaved = options.words;
+  std::erase_if(unsaved, IsRememberable);
+  if (const Status mounted = RunMountCommand(places, unsaved); !mounted.ok()) {
     return Status::IoError(
         mounted.message() +
         "\nThis machine was admitted and needs no new token. Fix the cause, then run `kvfs mount " +
@@ -314,11 +326,11 @@ Status Join(const JoinFlags& flags) {
       AwaitCopy(places.data_directory, self.node) && AwaitRepair(places.data_directory)
           ? "this machine now works offline too"
           : "the copying goes on in the background; `kvfs-admin status` shows when it is done");
+  PrintLine(EnableAdvice(places.mountpoint));
   if (former.place.empty()) {
     return Status::Ok();
   }
-  const Status merged =
-      MergeFormerStore(former.place, former.is_node, places.mountpoint, flags.option_lists);
+  const Status merged = MergeFormerStore(former.place, former.is_node, places.mountpoint, unsaved);
   if (!merged.ok()) {
     return {merged.code(), merged.message() + how_to_merge};
   }

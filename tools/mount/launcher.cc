@@ -179,8 +179,8 @@ Status AwaitReport(int fd) {
   if (!text.empty() && text[0] == kReady) {
     return Status::Ok();
   }
-  if (!text.empty() && text[0] == kFailed) {
-    return Status::IoError(text.substr(1));
+  if (text.size() >= 2 && text[0] == kFailed) {
+    return {static_cast<Code>(text[1]), text.substr(2)};
   }
   return Status::IoError(
       "the daemon died before the mount was ready; run with --foreground to see its log");
@@ -199,7 +199,9 @@ void ReadyReport::Ready() {
   Send(std::string(1, kReady));
 }
 
-void ReadyReport::Failed(const std::string& reason) { Send(kFailed + reason); }
+void ReadyReport::Failed(const Status& reason) {
+  Send(std::string{kFailed, static_cast<char>(reason.code())} + reason.message());
+}
 
 void ReadyReport::Send(const std::string& text) {
   if (fd_ >= 0) {

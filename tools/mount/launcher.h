@@ -24,8 +24,8 @@ class ReadyReport {
 
   // Everything works: the command may return. Standard input and output are given up.
   void Ready();
-  // It will not work; the server exits after this.
-  void Failed(const std::string& reason);
+  // It will not work; the server exits after this. Launch returns `reason`.
+  void Failed(const Status& reason);
 
  private:
   void Send(const std::string& text);

@@ -50,7 +50,7 @@ TEST_F(LauncherTest, ReturnsWhenTheServerIsReady) {
 
 TEST_F(LauncherTest, TellsWhyItFailed) {
   Status status = Run([](ReadyReport* report, bool) {
-    report->Failed("the reason");
+    report->Failed(Status::IoError("the reason"));
     return 1;
   });
   EXPECT_EQ(status.message(), "the reason");
@@ -84,7 +84,7 @@ TEST_F(LauncherTest, AServerThatCannotStartAgainIsTriedUntilItCan) {
   Status status = Run([this](ReadyReport* report, bool again) {
     std::ofstream(directory_ + "/starts", std::ios::app) << "x";
     if (again && std::filesystem::file_size(directory_ + "/starts") < 4) {
-      report->Failed("not yet");
+      report->Failed(Status::IoError("not yet"));
       return 1;
     }
     report->Ready();

@@ -143,7 +143,7 @@ Status CheckHoldsNoStore(const std::string& directory) {
   return Status::Ok();
 }
 
-Result<MountPlaces> PrepareMount(const std::string& mountpoint, const MountOptions& options) {
+Result<MountPlaces> LocateMount(const std::string& mountpoint, const MountOptions& options) {
   MountPlaces places;
   KVFS_ASSIGN_OR_RETURN(places.mountpoint, CanonicalPath(mountpoint));
   KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(places.mountpoint));
@@ -162,6 +162,11 @@ Result<MountPlaces> PrepareMount(const std::string& mountpoint, const MountOptio
   if (!options.peers.empty()) {
     KVFS_RETURN_IF_ERROR(CheckHoldsNoStore(places.data_directory));
   }
+  return places;
+}
+
+Result<MountPlaces> PrepareMount(const std::string& mountpoint, const MountOptions& options) {
+  KVFS_ASSIGN_OR_RETURN(MountPlaces places, LocateMount(mountpoint, options));
   KVFS_RETURN_IF_ERROR(CheckMountpoint(places.mountpoint, options.nonempty));
   return places;
 }

@@ -17,6 +17,8 @@ struct MountPlaces {
 // a mount point that is missing, no directory, occupied by another kvfs or not empty (unless told
 // so), and places one of which lies in the other.
 Result<MountPlaces> PrepareMount(const std::string& mountpoint, const MountOptions& options);
+// Does the same without CheckMountpoint.
+Result<MountPlaces> LocateMount(const std::string& mountpoint, const MountOptions& options);
 
 // The mount point is a directory, no kvfs mount, and empty (unless it need not be).
 Status CheckMountpoint(const std::string& mountpoint, bool may_be_nonempty);

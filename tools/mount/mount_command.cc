@@ -2,20 +2,27 @@
 
 #include <signal.h>
 #include <spdlog/spdlog.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include <chrono>
+#include <thread>
 #include <utility>
 
+#include "tools/admin/connect/locate.h"
 #include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/log/log.h"
 #include "tools/common/log/trouble_log.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/launcher.h"
 #include "tools/mount/mount_checks.h"
 #include "tools/mount/mount_service.h"
+#include "tools/mount/option_words.h"
 #include "tools/mount/own_node.h"
 #include "tools/mount/restart_policy.h"
 #include "tools/mount/settings.h"
+#include "tools/mount/umount.h"
 
 namespace kvfs::tools {
 namespace {
@@ -61,8 +68,6 @@ Status SettleOptions(const MountPlaces& places, MountOptions* options) {
 // Returns the options of a standalone mount, as `kvfs invite` may have changed them since.
 MountOptions AfterInvitation(const MountPlaces& places, const MountOptions& options) {
   MountOptions invited = options;
-  invited.fuse.writeback = false;
-  invited.fuse.cache_readdir = false;
   const bool is_invited =
       !options.is_shared() && SettleOptions(places, &invited).ok() && invited.is_shared();
   return is_invited ? invited : options;
@@ -111,8 +116,9 @@ int ServeInBackground(const MountPlaces& places, const MountOptions& given, cons
   const MountOptions options = AfterInvitation(places, given);
   auto service = StartService(places, options, again);
   if (!service.ok()) {
-    report->Failed(service.error().message());
-    if (again || access(log.c_str(), F_OK) == 0) {  // nobody may be waiting for the report
+    report->Failed(service.error());
+    // After a crash nobody waits for the report. Retries would fill the log.
+    if (again || (options.retry_seconds == 0 && access(log.c_str(), F_OK) == 0)) {
       AppendLogLine(log, options.log_format, service.error().message());
     }
     return MayHeal(service.error().code()) ? kExitFailed : kServerCannotHeal;
@@ -124,24 +130,73 @@ int ServeInBackground(const MountPlaces& places, const MountOptions& given, cons
                                                : kExitFailed;
 }
 
+// Launches the daemon, and does so again for retry= seconds while its nodes do not answer.
+Status LaunchDaemon(const MountPlaces& places, const MountOptions& options) {
+  const std::string log = places.data_directory + "/kvfs.log";
+  const auto serve = [&](ReadyReport* report, bool again) {
+    return ServeInBackground(places, options, log, report, again);
+  };
+  const auto deadline =
+      std::chrono::steady_clock::now() + std::chrono::duration<double>(options.retry_seconds);
+  for (bool is_first = true;; is_first = false) {
+    Status status = Launch(
+        serve, [&](const std::string& line) { AppendLogLine(log, options.log_format, line); });
+    if ((status.code() != Code::kUnavailable && status.code() != Code::kOutcomeUnknown) ||
+        std::chrono::steady_clock::now() >= deadline) {
+      return status;
+    }
+    if (is_first) {
+      PrintError("kvfs mount", status.message() + "\nTrying again.");
+    }
+    wait(nullptr);  // for the supervisor
+    std::this_thread::sleep_for(std::chrono::seconds(1));
+  }
+}
+
+// Makes the words mean the same in any working directory. The data directory is reported apart.
+Status AnchorPaths(std::vector<std::string>* words) {
+  std::erase_if(*words, [](const std::string& word) { return OptionName(word) == "data"; });
+  for (std::string& word : *words) {
+    const std::string name(OptionName(word));
+    if (name == "key" || name == "allow" || name == "encryption_key") {
+      KVFS_ASSIGN_OR_RETURN(const std::string path, CanonicalPath(word.substr(name.size() + 1)));
+      word = name + "=" + path;
+    }
+  }
+  return Status::Ok();
+}
+
+Result<bool> IsMountedAlready(const MountPlaces& places) {
+  if (!IsMounted(places.mountpoint)) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string mounted, LocateStore(places.mountpoint));
+  return mounted == places.data_directory;
+}
+
 }  // namespace
 
-Status Mount(const std::string& mountpoint, const MountOptions& options, bool foreground) {
-  KVFS_ASSIGN_OR_RETURN(MountPlaces places, PrepareMount(mountpoint, options));
+Status Mount(const std::string& mountpoint, const MountOptions& options, MountMode mode) {
+  KVFS_ASSIGN_OR_RETURN(MountPlaces places, LocateMount(mountpoint, options));
   MountOptions settled = options;
   KVFS_RETURN_IF_ERROR(SettleOptions(places, &settled));
+  KVFS_RETURN_IF_ERROR(AnchorPaths(&settled.words));
+  if (mode.replace) {
+    KVFS_ASSIGN_OR_RETURN(mode.replace, IsMountedAlready(places));
+  }
+  if (!mode.replace) {
+    KVFS_RETURN_IF_ERROR(CheckMountpoint(places.mountpoint, settled.nonempty));
+  }
   settled.data = places.data_directory;
-  settled.supervised = !foreground;
+  settled.supervised = !mode.foreground;
   // Here, where a command may ask the user; a daemon that is started again has the key from us.
   KVFS_ASSIGN_OR_RETURN(settled.encryption_key, LoadEncryptionKey(options.encryption));
   KVFS_RETURN_IF_ERROR(MakeDirectories(places.data_directory));
-  if (foreground) {
-    return ServeInForeground(places, settled);
+  if (mode.replace) {
+    KVFS_RETURN_IF_ERROR(Umount(places.mountpoint, {.is_remount = true}));
+    settled.nonempty = true;  // whatever lies there was hidden before
   }
-  const std::string log = places.data_directory + "/kvfs.log";
-  return Launch([&](ReadyReport* report,
-                    bool again) { return ServeInBackground(places, settled, log, report, again); },
-                [&](const std::string& line) { AppendLogLine(log, options.log_format, line); });
+  return mode.foreground ? ServeInForeground(places, settled) : LaunchDaemon(places, settled);
 }
 
 }  // namespace kvfs::tools

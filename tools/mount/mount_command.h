@@ -6,7 +6,12 @@
 
 namespace kvfs::tools {
 
+struct MountMode {
+  bool foreground = false;
+  bool replace = false;  // a mount of the same data directory at that place is unmounted first
+};
+
 // Returns when the mount answers (in the background), or when it has ended (in the foreground).
-Status Mount(const std::string& mountpoint, const MountOptions& options, bool foreground);
+Status Mount(const std::string& mountpoint, const MountOptions& options, MountMode mode);
 
 }  // namespace kvfs::tools

@@ -6,6 +6,7 @@
 
 #include "tools/common/cli/size.h"
 #include "tools/common/server/http_server.h"
+#include "tools/mount/option_words.h"
 
 namespace kvfs::tools {
 namespace {
@@ -35,12 +36,9 @@ bool OneOf(const std::array<std::string_view, N>& words, std::string_view word) 
   return std::find(words.begin(), words.end(), word) != words.end();
 }
 
-Status WithoutMeaning(std::string_view word, const MountOptions& options) {
-  if (options.is_sloppy) {
-    return Status::Ok();
-  }
-  return Status::InvalidArgument("unknown mount option '" + std::string(word) +
-                                 "'; see `kvfs mount --help`");
+Status WithoutMeaning(std::string_view word) {
+  return Status::NotFound("unknown mount option '" + std::string(word) +
+                          "'; see `kvfs mount --help`");
 }
 
 Status ParseCount(std::string_view word, std::string_view value, const char* what, uint32_t least,
@@ -167,6 +165,9 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
   if (key == "attr_timeout") {
     return ParseSeconds(word, value, &options->fuse.attr_seconds);
   }
+  if (key == "retry") {
+    return ParseSeconds(word, value, &options->retry_seconds);
+  }
   if (key == "lock_lease") {
     double seconds = 0;
     KVFS_RETURN_IF_ERROR(ParseSeconds(word, value, &seconds));
@@ -220,14 +221,11 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     options->kernel.emplace_back(word);
     return Status::Ok();
   }
-  return WithoutMeaning(word, *options);
+  return WithoutMeaning(word);
 }
 
+// Fails with kNotFound for an unknown option.
 Status ParseWord(std::string_view word, MountOptions* options) {
-  if (word.empty() || OneOf(kIgnored, word) || word.starts_with("x-") ||
-      word.starts_with("comment=")) {
-    return Status::Ok();
-  }
   if (const size_t equals = word.find('='); equals != std::string_view::npos) {
     options->explicit_names.emplace(word.substr(0, equals));
     return ParseValue(word, word.substr(0, equals), word.substr(equals + 1), options);
@@ -265,7 +263,7 @@ Status ParseWord(std::string_view word, MountOptions* options) {
   } else if (OneOf(kKernelFlags, word) || OneOf(kRootFlags, word)) {
     options->kernel.emplace_back(word);
   } else {
-    return WithoutMeaning(word, *options);
+    return WithoutMeaning(word);
   }
   return Status::Ok();
 }
@@ -304,13 +302,25 @@ void UsePeers(std::vector<NodeAddress> peers, MountOptions* options) {
   Share(options);
 }
 
-Status ParseMountOptions(std::string_view list, MountOptions* options) {
-  while (!list.empty()) {
-    const size_t end = std::min(list.find(','), list.size());
-    KVFS_RETURN_IF_ERROR(ParseWord(list.substr(0, end), options));
-    list.remove_prefix(std::min(end + 1, list.size()));
+Status ParseMountOption(std::string_view word, MountOptions* options) {
+  if (word.empty() || OneOf(kIgnored, word) || word.starts_with("x-") ||
+      word.starts_with("comment=")) {
+    return Status::Ok();
   }
+  const Status parsed = ParseWord(word, options);
+  if (parsed.code() == Code::kNotFound) {
+    return options->is_sloppy ? Status::Ok() : Status::InvalidArgument(parsed.message());
+  }
+  KVFS_RETURN_IF_ERROR(parsed);
+  options->words.emplace_back(word);
   SetDefaultTimeouts(options);
+  return Status::Ok();
+}
+
+Status ParseMountOptions(std::string_view list, MountOptions* options) {
+  for (const std::string& word : SplitOptionList(list)) {
+    KVFS_RETURN_IF_ERROR(ParseMountOption(word, options));
+  }
   return Status::Ok();
 }
 
@@ -369,7 +379,7 @@ Status CheckMountOptions(const MountOptions& options) {
   }
   if (!options.is_shared() && !options.levels.IsDefault()) {
     return Status::InvalidArgument(
-        "read_level, write_level and datacentre apply only to a cluster mount; remove them, or "
+        "read_level, write_level and datacentre apply only to a quorum mount; remove them, or "
         "pass --peers or --listen");
   }
   if (!options.peers.empty() && options.capacity_bytes != 0) {
@@ -403,6 +413,11 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
   warn_if(options.read_only, "trash", "read-only");
   if (!options.is_close_to_open && (!options.is_shared() || options.local_first)) {
     warnings.emplace_back("the option nocto has no effect on a standalone or local-first mount");
+  }
+  for (const std::string& word : options.words) {
+    if (options.is_shared() && (word == "writeback" || word == "cache_readdir")) {
+      warnings.push_back("the option " + word + " has an effect only on a standalone mount");
+    }
   }
   return warnings;
 }

@@ -36,6 +36,7 @@ struct MountOptions {
   uint64_t capacity_bytes = 0;                      // 0: the disk's
   uint64_t bandwidth_limit = 0;  // of background transfers, in bytes per second; 0: none
   uint64_t memory_bytes = 512u << 20;               // 64 MiB .. 1 TiB
+  double retry_seconds = 0;  // for which the mount is tried again while nodes do not answer
   bool read_only = false;
   bool is_sloppy = false;  // unknown options that follow are ignored
   bool nonempty = false;
@@ -57,6 +58,9 @@ struct MountOptions {
   fs::FuseOptions fuse;             // source, data_directory and mount_options are filled in later
   // Names of the NAME=VALUE options that were given, to tell them from defaults.
   std::set<std::string, std::less<>> explicit_names;
+  // The options that were given and have a meaning, in order (option_words.h). Flags that have a
+  // form for -o are included; the options of mount.conf are not.
+  std::vector<std::string> words;
 
   // A cluster's: with peers or listen.
   bool is_shared() const { return fuse.is_shared; }
@@ -71,6 +75,8 @@ void UseOwnNode(std::string listen, MountOptions* options);
 // Takes one comma-separated list of -o into `options`; a later word wins. InvalidArgument naming
 // the word that is not understood.
 Status ParseMountOptions(std::string_view list, MountOptions* options);
+// Does the same for a single option without quotes, whose value may contain commas.
+Status ParseMountOption(std::string_view word, MountOptions* options);
 
 // Bounds on what the flags and options gave.
 Status CheckMountOptions(const MountOptions& options);

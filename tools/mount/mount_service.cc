@@ -39,9 +39,11 @@
 #include "tools/common/os/process.h"
 #include "tools/common/server/admin_server.h"
 #include "tools/mount/copy_admin.h"
+#include "tools/mount/daemon_options.h"
 #include "tools/mount/filesystem_admin.h"
 #include "tools/mount/journal_admin.h"
 #include "tools/mount/mount_observation.h"
+#include "tools/mount/option_words.h"
 #include "tools/mount/own_node.h"
 #include "tools/mount/run_record.h"
 #include "tools/mount/settings.h"
@@ -61,6 +63,7 @@ constexpr int64_t kDrainMicros = 60'000'000;
 constexpr unsigned kAnswerSeconds = 60;
 constexpr int kReadAheadKib = 1024;
 constexpr int kLookMillis = 500;
+constexpr int64_t kRetriedFindMillis = 5000;  // short, because stop signals wait meanwhile
 
 int SchedulerThreads() {
   return static_cast<int>(std::clamp(std::thread::hardware_concurrency(), 2u, 8u));
@@ -149,6 +152,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
   ProcessAdmin::Options shown{
       {"mountpoint", places.mountpoint},
       {"data", places.data_directory},
+      {kGivenOptions, JoinOptionList(options.words)},
       {"memory", FormatSize(options.memory_bytes)},
       {"threads", std::to_string(options.fuse.threads)},
       {"poll_micros", std::to_string(options.fuse.poll_micros)},
@@ -253,6 +257,9 @@ class MountServiceImpl final : public MountService {
       ConnectionOptions connection;
       connection.peers = std::move(peers);
       connection.cluster = options_.cluster;
+      if (options_.retry_seconds > 0 && options_.supervised) {
+        connection.find_millis = kRetriedFindMillis;
+      }
       connection.local_bus = own_node_ == nullptr ? nullptr : own_node_->bus();
       KVFS_ASSIGN_OR_RETURN(connection.security,
                             LoadSecurity(options_.key_file, options_.allow_file));

@@ -5,12 +5,11 @@
 #include <unistd.h>
 
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 
 #include "kvcore/env/posix/posix_env.h"
+#include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
-#include "tools/common/os/text_input.h"
+#include "tools/mount/remembered_options.h"
 
 namespace kvfs::tools {
 namespace {
@@ -33,18 +32,16 @@ Status TryListening(const std::string& address) {
 }
 
 std::string OptionsText(const Settings& settings) {
-  std::string text = "# Mount options that `kvfs mount` adds to those of its command line.\n";
-  text += "local_first\ncluster=" + settings.cluster + "\nlisten=" + settings.listen + "\n";
+  std::vector<std::string> words{"local_first", "cluster=" + settings.cluster,
+                                 "listen=" + settings.listen};
   if (!settings.advertise.empty()) {
-    text += "advertise=" + settings.advertise + "\n";
-  }
-  if (settings.bandwidth_limit != 0) {
-    text += "bwlimit=" + std::to_string(settings.bandwidth_limit) + "\n";
+    words.push_back("advertise=" + settings.advertise);
   }
   for (const NodeAddress& seed : settings.join) {
-    text += "join=" + std::to_string(seed.node) + "=" + seed.address + "\n";
+    words.push_back("join=" + std::to_string(seed.node) + "=" + seed.address);
   }
-  return text;
+  words.insert(words.end(), settings.options.begin(), settings.options.end());
+  return FormatRememberedOptions(words);
 }
 
 Status WriteSettingsFiles(const std::string& directory, const Settings& settings) {
@@ -56,39 +53,7 @@ Status WriteSettingsFiles(const std::string& directory, const Settings& settings
   KVFS_RETURN_IF_ERROR(WriteKeyFile(directory + kKeyFile, settings.keys));
   KVFS_RETURN_IF_ERROR(WriteSecretFile(directory + kAllowFile, allow));
   // Last and atomically, because its presence says that the settings are whole.
-  const std::string options = directory + kOptionsFile;
-  KVFS_RETURN_IF_ERROR(WriteSecretFile(options + ".tmp", OptionsText(settings)));
-  const UniqueFd parent(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (rename((options + ".tmp").c_str(), options.c_str()) != 0 || fsync(parent.get()) != 0) {
-    return ErrnoStatus("cannot write " + options, errno);
-  }
-  return Status::Ok();
-}
-
-Result<MountOptions> ParseSettings(std::string_view text) {
-  KVFS_ASSIGN_OR_RETURN(const std::vector<TextLine> lines, SplitLines(text));
-  MountOptions saved;
-  for (const TextLine& line : lines) {
-    std::string option;
-    for (const std::string_view word : line.words) {
-      option += word;
-    }
-    const std::string name = option.substr(0, option.find('='));
-    const bool is_known = name == "local_first" || name == "cluster" || name == "listen" ||
-                          name == "advertise" || name == "join" || name == "bwlimit";
-    const Status parsed =
-        is_known && option.find(',') == std::string::npos
-            ? ParseMountOptions(option, &saved)
-            : Status::InvalidArgument(
-                  "expected one of listen=, advertise=, join=, cluster=, bwlimit= and local_first");
-    if (!parsed.ok()) {
-      return parsed.Annotate("line " + std::to_string(line.number));
-    }
-  }
-  if (saved.listen.empty()) {
-    return Status::InvalidArgument("add a line listen=HOST:PORT");
-  }
-  return saved;
+  return ReplaceFile(directory + kOptionsFile, OptionsText(settings), 0600);
 }
 
 // The link lies beside the directories of mounts with --peers.
@@ -168,29 +133,17 @@ Status ApplySettings(const std::string& data_directory, MountOptions* options) {
   if (!options->peers.empty() || access(path.c_str(), F_OK) != 0) {
     return Status::Ok();
   }
-  std::ifstream file(path, std::ios::binary);
-  if (!file) {
-    return ErrnoStatus("cannot read " + path, errno);
+  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path));
+  if (const Status added = AddRememberedOptions(text, options); !added.ok()) {
+    return added.Annotate(path);
   }
-  const auto saved = ParseSettings(std::string(std::istreambuf_iterator<char>(file), {}));
-  if (!saved.ok()) {
-    return saved.status().Annotate(path);
-  }
-  UseOwnNode(options->listen.empty() ? saved->listen : options->listen, options);
   const auto fill = [](auto* option, const auto& value) {
     if (option->empty()) {
       *option = value;
     }
   };
-  fill(&options->advertise, saved->advertise);
-  fill(&options->cluster, saved->cluster);
-  fill(&options->join, saved->join);
   fill(&options->key_file, data_directory + kKeyFile);
   fill(&options->allow_file, data_directory + kAllowFile);
-  if (!options->explicit_names.contains("bwlimit")) {
-    options->bandwidth_limit = saved->bandwidth_limit;
-  }
-  options->local_first = options->local_first || saved->local_first;
   return Status::Ok();
 }
 
@@ -213,22 +166,24 @@ Status RememberDataDirectory(const std::string& mountpoint, const std::string& d
   KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
   KVFS_ASSIGN_OR_RETURN(std::string standard, DefaultDataDirectory(geteuid()));
   KVFS_ASSIGN_OR_RETURN(standard, ResolvedPath(standard));
-  unlink(link.c_str());
   if (data_directory == standard) {
-    return Status::Ok();
+    return RemoveFile(link);
   }
   KVFS_RETURN_IF_ERROR(MakeDirectories(link.substr(0, link.rfind('/'))));
-  return symlink(data_directory.c_str(), link.c_str()) == 0
-             ? Status::Ok()
-             : ErrnoStatus("cannot create " + link, errno);
+  return ReplaceSymlink(link, data_directory);
 }
 
 Result<std::string> RecallDataDirectory(const std::string& mountpoint) {
   KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
   std::error_code error;
   const std::string remembered = std::filesystem::read_symlink(link, error);
-  if (error) {
+  if (error == std::errc::no_such_file_or_directory || error == std::errc::not_a_directory ||
+      error == std::errc::filename_too_long) {
     return DefaultDataDirectory(geteuid());
+  }
+  if (error) {
+    return Status::IoError("cannot read the link " + link + ", which names the data directory of " +
+                           mountpoint + ": " + error.message() + "; pass --data DIR");
   }
   if (access((remembered + "/FORMAT").c_str(), F_OK) != 0) {
     return Status::NotFound(mountpoint + " belongs to the data directory " + remembered +

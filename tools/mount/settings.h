@@ -1,5 +1,5 @@
 // What `kvfs invite` and `kvfs join` remember, so that a plain `kvfs mount` is enough afterwards:
-// the machine's keys and network options in its data directory, and that directory for the mount
+// the machine's keys and mount options in its data directory, and that directory for the mount
 // point (doc/reference/options.md).
 #pragma once
 
@@ -20,7 +20,7 @@ struct Settings {
   std::string listen;
   std::string advertise;  // may be empty
   std::vector<NodeAddress> join;
-  uint64_t bandwidth_limit = 0;
+  std::vector<std::string> options;  // further ones; saved if IsRememberable
 };
 
 // Returns `wanted` if it is not empty, and else the first free port from 7101 on, at all addresses.
@@ -42,7 +42,7 @@ Status ApplySettings(const std::string& data_directory, MountOptions* options);
 Result<env::posix::UniqueFd> RequestRemount(const std::string& data_directory);
 bool IsRemountRequested(const std::string& data_directory);
 
-// Makes `data_directory` the default for the mount point.
+// Durably makes `data_directory` the default for the mount point.
 Status RememberDataDirectory(const std::string& mountpoint, const std::string& data_directory);
 // Returns the default data directory for a mount point. Fails if a remembered one is missing.
 Result<std::string> RecallDataDirectory(const std::string& mountpoint);

@@ -6,6 +6,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
@@ -35,16 +36,25 @@ std::string Busy(const std::string& mountpoint) {
   std::string text = mountpoint + " is in use";
   const auto holders = FindHolders(mountpoint, kNamedHolders);
   if (holders.empty()) {
-    return text +
-           " by another user's processes or by a mount inside it; to unmount anyway: kvfs umount "
-           "--force " +
-           mountpoint;
+    return text + " by another user's processes or by a mount inside it";
   }
   text += " by";
   for (const Holder& holder : holders) {
     text += "\n  " + holder.command + " (pid " + std::to_string(holder.pid) + "): " + holder.what;
   }
-  return text + "\nStop these processes, or unmount anyway: kvfs umount --force " + mountpoint;
+  return text + (std::ranges::any_of(holders, &Holder::is_working_directory)
+                     ? "\nLeave the directory with `cd /`, stop any other programs, and try again."
+                     : "\nStop these processes, and try again.");
+}
+
+// Adds --force to the advice, unless leaving the directory is enough.
+Status WithForceAdvice(const Status& busy, const std::string& mountpoint) {
+  const auto holders = FindHolders(mountpoint, kNamedHolders);
+  if (!holders.empty() && std::ranges::all_of(holders, &Holder::is_working_directory)) {
+    return busy;
+  }
+  return Status::Busy(busy.message() + "\nTo unmount anyway: kvfs umount --force " +
+                      ShellWord(mountpoint));
 }
 
 Status UnmountOnce(const std::string& mountpoint) {
@@ -108,7 +118,11 @@ Status CheckCleanEnd(const MountEntry& mount, const RunRecord& before) {
 
 Status UmountGently(const MountEntry& mount, const std::optional<RunRecord>& record,
                     const UmountOptions& options) {
-  KVFS_RETURN_IF_ERROR(Detach(mount.mountpoint));
+  const Status detached = Detach(mount.mountpoint);
+  if (detached.code() == Code::kBusy && !options.is_remount) {
+    return WithForceAdvice(detached, mount.mountpoint);
+  }
+  KVFS_RETURN_IF_ERROR(detached);
   if (!record.has_value()) {
     return Status::Ok();  // the daemon was dead, or belongs to somebody else
   }
@@ -215,6 +229,7 @@ std::string DataDirectoryOf(const MountEntry& mount) {
 }  // namespace
 
 Status Detach(const std::string& mountpoint) {
+  [[maybe_unused]] const int left = chdir("/");
   FlushPages(mountpoint);
   // The daemon itself uses the mount for a moment when it follows a moved directory.
   Status unmounted;
@@ -257,7 +272,7 @@ Status Umount(const std::string& mountpoint, const UmountOptions& options) {
                                  : "";
   Status status = options.force ? UmountForcibly(*mount, record, options)
                                 : UmountGently(*mount, record, options);
-  if (status.ok() && !unsent.empty()) {
+  if (status.ok() && !unsent.empty() && !options.is_remount) {
     PrintError("kvfs umount", unsent);
   }
   // What an earlier daemon left below it (see doc/guides/mounting.md). Its own daemon does this

@@ -10,13 +10,15 @@ namespace kvfs::tools {
 
 struct UmountOptions {
   bool force = false;
+  bool is_remount = false;  // a mount follows, so neither --force nor unsent changes are mentioned
   // How long a daemon may take to drain before the command gives up waiting (the daemon goes on);
   // with `force`: before it is killed.
   int64_t deadline_millis = 300'000;
   int64_t force_deadline_millis = 10'000;
 };
 
-// Unmounts without waiting for the daemon. Fails like Umount().
+// Unmounts without waiting for the daemon, and moves this process to the root directory.
+// Fails like Umount().
 Status Detach(const std::string& mountpoint);
 bool IsMounted(const std::string& mountpoint);
 

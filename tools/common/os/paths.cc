@@ -11,6 +11,8 @@
 #include <cstring>
 #include <filesystem>
 
+#include "tools/common/os/durable_files.h"
+
 namespace kvfs::tools {
 namespace {
 
@@ -111,7 +113,9 @@ std::string EscapedPath(const std::string& path) {
 Status MakeDirectories(const std::string& path) {
   for (size_t end = path.find('/', 1);; end = path.find('/', end + 1)) {
     const std::string part = path.substr(0, end);
-    if (mkdir(part.c_str(), 0700) != 0 && errno != EEXIST) {
+    if (mkdir(part.c_str(), 0700) == 0) {
+      KVFS_RETURN_IF_ERROR(SyncParent(part));
+    } else if (errno != EEXIST) {
       const int error = errno;
       struct stat attr {};
       if (stat(part.c_str(), &attr) != 0) {  // it may exist on a read-only disk

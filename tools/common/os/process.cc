@@ -15,6 +15,7 @@
 #include <sstream>
 
 #include "tools/common/os/paths.h"
+#include "tools/common/os/text_input.h"
 
 extern char** environ;
 
@@ -100,7 +101,8 @@ std::vector<Holder> FindHolders(const std::string& mountpoint, size_t limit) {
     if (auto what = HeldBy(entry.path(), mountpoint)) {
       std::string command = ReadAll(entry.path() / "comm");
       command.erase(std::find(command.begin(), command.end(), '\n'), command.end());
-      holders.push_back({pid, command, std::move(*what)});
+      holders.push_back({pid, command, std::move(*what),
+                         IsWithin(LinkText(entry.path() / "cwd"), mountpoint)});
     }
   }
   return holders;
@@ -146,6 +148,33 @@ Outcome RunCommand(const std::vector<std::string>& argv) {
     outcome.exit_code = WEXITSTATUS(status);
   }
   return outcome;
+}
+
+Result<std::string> RunChecked(const std::vector<std::string>& argv) {
+  const Outcome outcome = RunCommand(argv);
+  const std::string output(Trim(outcome.output));
+  if (outcome.exit_code == 0) {
+    return output;
+  }
+  if (!output.empty()) {
+    return Status::IoError(output);
+  }
+  return Status::IoError(outcome.exit_code < 0
+                             ? "cannot run " + argv[0]
+                             : argv[0] + " exited with " + std::to_string(outcome.exit_code));
+}
+
+std::string OwnProgram() { return LinkText("/proc/self/exe"); }
+
+std::string ShellWord(const std::string& text) {
+  if (!text.empty() && text.find_first_of(" \t\n!\"#$&'()*;<>?[\\]`{|}~") == std::string::npos) {
+    return text;
+  }
+  std::string quoted = "'";
+  for (const char c : text) {
+    quoted += c == '\'' ? "'\\''" : std::string(1, c);
+  }
+  return quoted + "'";
 }
 
 }  // namespace kvfs::tools

@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "kvcore/base/status.h"
+
 namespace kvfs::tools {
 
 // When the process began, in clock ticks since boot; 0 if there is no such process, or it has
@@ -17,6 +19,7 @@ struct Holder {
   pid_t pid = 0;
   std::string command;
   std::string what;  // "working directory", "file a/b", "mapping a/b"
+  bool is_working_directory = false;
 };
 // Processes with something below `mountpoint`, by the text of their links in /proc, which does not
 // touch the mount. As far as this user may see. At most `limit`.
@@ -28,5 +31,12 @@ struct Outcome {
 };
 // Runs argv[0], found through PATH, and waits.
 Outcome RunCommand(const std::vector<std::string>& argv);
+// Runs a command and returns its trimmed output. Fails with that output unless it exits with 0.
+Result<std::string> RunChecked(const std::vector<std::string>& argv);
+
+// Returns the path of the running program.
+std::string OwnProgram();
+// Quotes `text`, if necessary, so that a shell reads it as one word.
+std::string ShellWord(const std::string& text);
 
 }  // namespace kvfs::tools

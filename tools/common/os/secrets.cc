@@ -12,6 +12,7 @@
 
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 #include "tools/common/os/text_input.h"
 
 namespace kvfs::tools {
@@ -40,7 +41,9 @@ Result<std::string> ReadToEnd(int fd, const std::string& name) {
 
 Result<std::string> OutputOf(const std::string& command) {
   const std::string name = "the output of '" + command + "'";
-  FILE* const pipe = popen(command.c_str(), "re");
+  // The quotes around a program whose path has spaces are gone if it was given with -o.
+  const bool is_program = access(command.c_str(), X_OK) == 0;
+  FILE* const pipe = popen((is_program ? ShellWord(command) : command).c_str(), "re");
   if (pipe == nullptr) {
     return ErrnoStatus("cannot run '" + command + "'", errno);
   }

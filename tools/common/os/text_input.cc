@@ -21,6 +21,8 @@ size_t BlankLength(std::string_view text) {
   return text.starts_with(' ') || text.starts_with('\t') ? 1 : 0;
 }
 
+}  // namespace
+
 std::vector<std::string_view> SplitWords(std::string_view line) {
   std::vector<std::string_view> words;
   while (!line.empty()) {
@@ -36,8 +38,6 @@ std::vector<std::string_view> SplitWords(std::string_view line) {
   return words;
 }
 
-}  // namespace
-
 Result<std::vector<TextLine>> SplitLines(std::string_view text) {
   if (text.find('\0') != std::string_view::npos) {
     return Status::InvalidArgument("is binary or UTF-16; save it as UTF-8 text");
@@ -47,7 +47,7 @@ Result<std::vector<TextLine>> SplitLines(std::string_view text) {
     const std::string_view line = text.substr(0, text.find_first_of("\r\n"));
     std::vector<std::string_view> words = SplitWords(line.substr(0, line.find('#')));
     if (!words.empty()) {
-      lines.push_back({number, std::move(words)});
+      lines.push_back({number, std::move(words), line});
     }
     text.remove_prefix(line.size());
     text.remove_prefix(text.starts_with("\r\n") ? 2 : std::min<size_t>(text.size(), 1));

@@ -1,0 +1,218 @@
+#include "tools/mount/enable_command.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <functional>
+#include <vector>
+
+#include "tools/admin/connect/locate.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/common/os/durable_files.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
+#include "tools/mount/daemon_options.h"
+#include "tools/mount/mount_unit.h"
+#include "tools/mount/option_words.h"
+#include "tools/mount/run_record.h"
+#include "tools/mount/umount.h"
+
+namespace kvfs::tools {
+namespace {
+
+using UndoSteps = std::vector<std::function<Status()>>;
+
+struct ServiceUnit {
+  std::string name;
+  std::string directory;  // of the service manager's configuration
+
+  std::string DropInDirectory() const { return directory + "/" + name + ".d"; }
+  std::string DropIn() const { return DropInDirectory() + "/enable.conf"; }
+};
+
+bool IsSystemWide() { return geteuid() == 0; }
+
+Status Systemctl(std::vector<std::string> words) {
+  words.insert(words.begin(), {"systemctl", IsSystemWide() ? "--system" : "--user"});
+  return RunChecked(words).status();
+}
+
+Result<ServiceUnit> FindUnit(const std::string& mountpoint) {
+  if (access("/run/systemd/system", F_OK) != 0) {
+    return Status::Unavailable(
+        "this machine does not run systemd; use /etc/fstab instead (doc/guides/mounting.md)");
+  }
+  ServiceUnit unit{.directory = "/etc/systemd/system"};
+  if (!IsSystemWide()) {
+    // su and sudo leave this unset, and systemctl needs it.
+    setenv("XDG_RUNTIME_DIR", ("/run/user/" + std::to_string(geteuid())).c_str(), /*replace=*/0);
+    if (const Status reached = Systemctl({"show-environment"}); !reached.ok()) {
+      return Status::Unavailable(reached.message() +
+                                 "\nLog in as this user, or run `sudo loginctl enable-linger " +
+                                 std::to_string(geteuid()) + "`, and try again.");
+    }
+    // The manager's environment counts, whose XDG_CONFIG_HOME may differ from the shell's.
+    KVFS_ASSIGN_OR_RETURN(unit.directory, RunChecked({"systemd-run", "--user", "--quiet", "--pipe",
+                                                      "systemd-path", "user-configuration"}));
+    unit.directory += "/systemd/user";
+  }
+  KVFS_ASSIGN_OR_RETURN(
+      unit.name, RunChecked({"systemd-escape", "--path", "--template=kvfs@.service", mountpoint}));
+  return unit;
+}
+
+Result<MountRecipe> RecipeOf(const std::string& mountpoint) {
+  if (!IsMounted(mountpoint)) {
+    return Status::NotFound(mountpoint +
+                            " is not mounted; run `kvfs mount` with the options to keep first");
+  }
+  MountRecipe recipe{.program = OwnProgram(), .mountpoint = mountpoint};
+  KVFS_ASSIGN_OR_RETURN(recipe.data_directory, LocateStore(mountpoint));
+  struct stat record {};
+  if (stat(RunRecordPath(recipe.data_directory).c_str(), &record) != 0 ||
+      record.st_uid != geteuid()) {
+    return Status::InvalidArgument(mountpoint +
+                                   " was mounted by another user; run the command as that user");
+  }
+  KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(recipe.data_directory));
+  if (!options.contains(kGivenOptions)) {
+    return Status::InvalidArgument("an older release of kvfs serves " + mountpoint +
+                                   "; unmount it and mount it again first");
+  }
+  recipe.peers = options["peers"];
+  recipe.words = SplitOptionList(options[kGivenOptions]);
+  return recipe;
+}
+
+// Without lingering, a user's service manager runs only from login to logout.
+Status EnableLingering(UndoSteps* undo) {
+  const std::string user = std::to_string(geteuid());
+  KVFS_ASSIGN_OR_RETURN(const std::string lingers,
+                        RunChecked({"loginctl", "show-user", "--value", "-p", "Linger", user}));
+  if (lingers == "yes") {
+    return Status::Ok();
+  }
+  if (const auto enabled = RunChecked({"loginctl", "--no-ask-password", "enable-linger", user});
+      !enabled.ok()) {
+    return Status::IoError(enabled.status().message() +
+                           "\nThe mount would end at logout. Run `sudo loginctl enable-linger " +
+                           user + "`, and try again.");
+  }
+  undo->emplace_back([user] { return RunChecked({"loginctl", "disable-linger", user}).status(); });
+  return Status::Ok();
+}
+
+Status WriteDropIn(const ServiceUnit& unit, const std::string& text) {
+  KVFS_RETURN_IF_ERROR(MakeDirectories(unit.DropInDirectory()));
+  KVFS_RETURN_IF_ERROR(ReplaceFile(unit.DropIn(), text, 0644));
+  return Systemctl({"daemon-reload"});
+}
+
+Status RemoveDropIn(const ServiceUnit& unit) {
+  KVFS_RETURN_IF_ERROR(RemoveFile(unit.DropIn()));
+  rmdir(unit.DropInDirectory().c_str());  // stays if it has the user's own files
+  return Systemctl({"daemon-reload"});
+}
+
+// systemd syncs neither its links nor its record of lingering.
+Status SyncConfiguration(const ServiceUnit& unit) {
+  return RunChecked({"sync", "--file-system", unit.directory, "/var/lib/systemd"}).status();
+}
+
+Status InstallUnit(const ServiceUnit& unit, const std::string& text, UndoSteps* undo) {
+  if (!IsSystemWide()) {
+    KVFS_RETURN_IF_ERROR(EnableLingering(undo));
+  }
+  const Result<std::string> former = ReadWholeFile(unit.DropIn());
+  if (!former.ok() && former.status().code() != Code::kNotFound) {
+    return former.status();
+  }
+  undo->emplace_back([=] { return former.ok() ? WriteDropIn(unit, *former) : RemoveDropIn(unit); });
+  KVFS_RETURN_IF_ERROR(WriteDropIn(unit, text));
+  if (!Systemctl({"is-enabled", unit.name}).ok()) {
+    KVFS_RETURN_IF_ERROR(Systemctl({"enable", unit.name}));
+    undo->emplace_back([unit] { return Systemctl({"disable", unit.name}); });
+  }
+  return SyncConfiguration(unit);
+}
+
+// A daemon that was started from a shell belongs to the login session, and may end with it.
+Status RemountThroughUnit(const ServiceUnit& unit, const MountRecipe& recipe, UndoSteps* undo) {
+  undo->emplace_back([recipe] {
+    return IsMounted(recipe.mountpoint) ? Status::Ok()
+                                        : RunChecked(MountCommandLine(recipe)).status();
+  });
+  if (const Status unmounted = Umount(recipe.mountpoint, {.is_remount = true}); !unmounted.ok()) {
+    return unmounted.Annotate("systemd has to remount the filesystem");
+  }
+  undo->emplace_back([unit] { return Systemctl({"stop", unit.name}); });
+  return Systemctl({"start", unit.name});
+}
+
+// Returns `failure`, with a line for each step that could not be undone.
+Status RollBack(const Status& failure, UndoSteps undo) {
+  std::string message = failure.message();
+  for (; !undo.empty(); undo.pop_back()) {
+    if (const Status undone = undo.back()(); !undone.ok()) {
+      message += "\nA step could not be undone: " + undone.message();
+    }
+  }
+  return {failure.code(), message};
+}
+
+}  // namespace
+
+Status Enable(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(const std::string path, ResolvedPath(mountpoint));
+  KVFS_ASSIGN_OR_RETURN(const MountRecipe recipe, RecipeOf(path));
+  KVFS_ASSIGN_OR_RETURN(const std::string text, FormatDropIn(recipe));
+  if (RunCommand({"findmnt", "--fstab", "-t", "kvfs,fuse.kvfs", "-M", path}).exit_code == 0) {
+    return Status::AlreadyExists("/etc/fstab has a line for " + path +
+                                 "; let that line mount it, or remove the line first");
+  }
+  KVFS_ASSIGN_OR_RETURN(const ServiceUnit unit, FindUnit(path));
+  if (!Systemctl({"cat", "kvfs@.service"}).ok()) {
+    return Status::NotFound(
+        "systemd does not find the unit kvfs@.service; install kvfs as doc/start/install.md "
+        "describes");
+  }
+  UndoSteps undo;
+  Status status = InstallUnit(unit, text, &undo);
+  if (status.ok() && !Systemctl({"is-active", unit.name}).ok()) {
+    status = RemountThroughUnit(unit, recipe, &undo);
+  }
+  if (!status.ok()) {
+    return RollBack(status, std::move(undo));
+  }
+  PrintLine(path + " now stays mounted after logout, and is mounted at boot");
+  return Status::Ok();
+}
+
+Status Disable(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(std::string path, CanonicalPath(mountpoint));
+  if (!IsMounted(path)) {  // a mount may not answer
+    KVFS_ASSIGN_OR_RETURN(path, ResolvedPath(path));
+  }
+  KVFS_ASSIGN_OR_RETURN(const ServiceUnit unit, FindUnit(path));
+  if (access(unit.DropIn().c_str(), F_OK) != 0 && !Systemctl({"is-enabled", unit.name}).ok()) {
+    return Status::NotFound(path + " is not enabled for this user");
+  }
+  KVFS_RETURN_IF_ERROR(Systemctl({"disable", unit.name}));
+  if (!Systemctl({"is-active", unit.name}).ok()) {  // it may be waiting to try again
+    KVFS_RETURN_IF_ERROR(Systemctl({"stop", unit.name}));
+  }
+  KVFS_RETURN_IF_ERROR(RemoveDropIn(unit));
+  KVFS_RETURN_IF_ERROR(SyncConfiguration(unit));
+  PrintLine(path + " is no longer mounted at boot");
+  if (!IsSystemWide()) {
+    PrintLine("if nothing else of yours has to run after logout: loginctl disable-linger");
+  }
+  return Status::Ok();
+}
+
+std::string EnableAdvice(const std::string& mountpoint) {
+  return "to keep it mounted after logout and reboot: kvfs enable " + ShellWord(mountpoint);
+}
+
+}  // namespace kvfs::tools
