@@ -31,6 +31,23 @@ void OnGetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info*) {
   GetAttr(Request(req, &server->in_flight()), server, ino).Detach();
 }
 
+#if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 18)
+Task<void> Statx(Request request, FuseServer* server, Ino ino) {
+  FsResult<Attr> attr = co_await server->vfs().GetAttr(ino);
+  if (attr.ok()) {
+    request.Statx(ToStatx(ToStat(*attr, server->ids()), attr->btime),
+                  server->AttrSeconds(*attr));
+  } else {
+    request.Error(attr.error());
+  }
+}
+
+void OnStatx(fuse_req_t req, fuse_ino_t ino, int, int, fuse_file_info*) {
+  auto* server = FuseServer::Of(req);
+  Statx(Request(req, &server->in_flight()), server, ino).Detach();
+}
+#endif
+
 Task<void> SetAttr(Request request, FuseServer* server, Ino ino, SetAttrRequest change) {
   if (!server->ids().is_identity() && (change.set_mode || change.set_uid || change.set_gid)) {
     const FsResult<uint32_t> type = co_await Disarm(server, ino, request.who());
@@ -198,6 +215,9 @@ void OnStatFs(fuse_req_t req, fuse_ino_t) {
 
 void AddAttrOps(fuse_lowlevel_ops* ops) {
   ops->getattr = OnGetAttr;
+#if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 18)
+  ops->statx = OnStatx;
+#endif
   ops->setattr = OnSetAttr;
   ops->readlink = OnReadLink;
   ops->getxattr = OnGetXattr;

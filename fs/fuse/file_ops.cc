@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "fs/fuse/fuse_server.h"
+#include "fs/fuse/grow_probe.h"
 #include "fs/fuse/kill_flags.h"
 #include "fs/fuse/privileges.h"
 #include "fs/meta/model/posix.h"
@@ -38,6 +39,16 @@ WriteOptions OptionsOfWrite(const FuseOptions& mount, const fuse_file_info& file
           .may_be_reordered = (file.flags & O_DIRECT) != 0};
 }
 
+Task<void> ReplyCreated(Request* request, FuseServer* server, Ino parent, CreateReply reply,
+                        fuse_file_info file) {
+  file.fh = reply.open.handle;
+  file.keep_cache = reply.open.keep_cache;
+  if (request->Create(server->EntryOf(reply.attr, parent), file) != 0) {
+    (void)co_await server->vfs().Release(reply.attr.ino, reply.open.handle);
+    server->vfs().Forget(reply.attr.ino, 1);
+  }
+}
+
 Task<void> Create(Request request, FuseServer* server, Ino parent, Bytes name, uint32_t mode,
                   fuse_file_info file) {
   const PathAttempt attempt = server->path_retries().End(request.who().pid, 0);
@@ -48,13 +59,7 @@ Task<void> Create(Request request, FuseServer* server, Ino parent, Bytes name, u
     request.Error(reply.error());
     co_return;
   }
-  const Ino ino = reply->attr.ino;
-  file.fh = reply->open.handle;
-  file.keep_cache = reply->open.keep_cache;
-  if (request.Create(server->EntryOf(reply->attr, parent), file) != 0) {
-    (void)co_await server->vfs().Release(ino, reply->open.handle);
-    server->vfs().Forget(ino, 1);
-  }
+  co_await ReplyCreated(&request, server, parent, *reply, file);
 }
 
 void OnCreate(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode,
@@ -62,6 +67,24 @@ void OnCreate(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode,
   auto* server = FuseServer::Of(req);
   mode = StorableMode(server->ids(), mode);
   Create(Request(req, &server->in_flight()), server, parent, name, mode, *file).Detach();
+}
+
+Task<void> CreateUnnamed(Request request, FuseServer* server, Ino parent, uint32_t mode,
+                         fuse_file_info file) {
+  FsResult<CreateReply> reply =
+      co_await server->vfs().CreateUnnamed(parent, mode, VfsFlags(file.flags), request.who());
+  if (!reply.ok()) {
+    request.Error(reply.error());
+    co_return;
+  }
+  co_await ReplyCreated(&request, server, parent, *reply, file);
+}
+
+[[maybe_unused]] void OnTmpfile(fuse_req_t req, fuse_ino_t parent, mode_t mode,
+                                fuse_file_info* file) {
+  auto* server = FuseServer::Of(req);
+  mode = StorableMode(server->ids(), mode);
+  CreateUnnamed(Request(req, &server->in_flight()), server, parent, mode, *file).Detach();
 }
 
 Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info file) {
@@ -100,6 +123,11 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
 
 void OnOpen(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
+  if (ino == kGrowProbeIno) {
+    file->noflush = 1;
+    Request(req, &server->in_flight()).Open(*file);
+    return;
+  }
   Open(Request(req, &server->in_flight()), server, ino, *file).Detach();
 }
 
@@ -152,6 +180,10 @@ Task<void> Read(Request request, FuseServer* server, Ino ino, uint64_t handle, u
 
 void OnRead(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
+  if (ino == kGrowProbeIno) {
+    Request(req, &server->in_flight()).Buffer(ByteView(&kGrowProbeByte, offset == 0 ? 1 : 0));
+    return;
+  }
   Read(Request(req, &server->in_flight()), server, ino, file->fh, static_cast<uint64_t>(offset),
        size)
       .Detach();
@@ -206,6 +238,10 @@ Task<void> Release(Request request, FuseServer* server, Ino ino, uint64_t handle
 
 void OnRelease(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
+  if (ino == kGrowProbeIno) {
+    Request(req, &server->in_flight()).Error(0);
+    return;
+  }
   Release(Request(req, &server->in_flight()), server, ino, file->fh).Detach();
 }
 
@@ -299,6 +335,9 @@ void OnIoctl(fuse_req_t req, fuse_ino_t, unsigned, void*, fuse_file_info*, unsig
 
 void AddFileOps(fuse_lowlevel_ops* ops) {
   ops->create = OnCreate;
+#if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 17)
+  ops->tmpfile = OnTmpfile;
+#endif
   ops->open = OnOpen;
   ops->read = OnRead;
   ops->write = OnWrite;

@@ -1,6 +1,7 @@
 #include "fs/fuse/fuse_convert.h"
 
 #include <linux/fs.h>
+#include <sys/sysmacros.h>
 
 #include "fs/fuse/libfuse.h"
 
@@ -13,6 +14,10 @@ timespec ToTimespec(const TimeSpec& time) {
 
 TimeSpec FromTimespec(const timespec& time) {
   return TimeSpec{.seconds = time.tv_sec, .nanos = static_cast<uint32_t>(time.tv_nsec)};
+}
+
+statx_timestamp ToStatxTime(const timespec& time) {
+  return {.tv_sec = time.tv_sec, .tv_nsec = static_cast<uint32_t>(time.tv_nsec)};
 }
 
 }  // namespace
@@ -31,6 +36,26 @@ struct stat ToStat(const Attr& attr, const IdMap& ids) {
   out.st_atim = ToTimespec(attr.atime);
   out.st_mtim = ToTimespec(attr.mtime);
   out.st_ctim = ToTimespec(attr.ctime);
+  return out;
+}
+
+struct statx ToStatx(const struct stat& basic, TimeSpec birth) {
+  struct statx out {};
+  out.stx_mask = STATX_BASIC_STATS | STATX_BTIME;
+  out.stx_ino = basic.st_ino;
+  out.stx_mode = static_cast<uint16_t>(basic.st_mode);
+  out.stx_nlink = static_cast<uint32_t>(basic.st_nlink);
+  out.stx_uid = basic.st_uid;
+  out.stx_gid = basic.st_gid;
+  out.stx_rdev_major = major(basic.st_rdev);
+  out.stx_rdev_minor = minor(basic.st_rdev);
+  out.stx_size = static_cast<uint64_t>(basic.st_size);
+  out.stx_blocks = static_cast<uint64_t>(basic.st_blocks);
+  out.stx_blksize = static_cast<uint32_t>(basic.st_blksize);
+  out.stx_atime = ToStatxTime(basic.st_atim);
+  out.stx_mtime = ToStatxTime(basic.st_mtim);
+  out.stx_ctime = ToStatxTime(basic.st_ctim);
+  out.stx_btime = ToStatxTime(ToTimespec(birth));
   return out;
 }
 

@@ -12,6 +12,7 @@
 namespace kvfs::fs {
 
 struct stat ToStat(const Attr& attr, const IdMap& ids);
+struct statx ToStatx(const struct stat& basic, TimeSpec birth);
 
 // `to_set`: FUSE_SET_ATTR_* bits; `attr`: the values that go with them.
 SetAttrRequest ToSetAttr(const struct stat& attr, int to_set, const IdMap& ids);

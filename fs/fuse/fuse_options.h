@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,8 @@ struct FuseOptions {
   uint64_t request_numbers = 0;
   // Told of each operation that has ended; must not wait. May be empty.
   OperationMeters::Tell tell_ended;
+  // Logs a warning about the kernel. May be empty.
+  std::function<void(const std::string&)> warn;
   // Largest write the kernel sends at once, bytes. 4 KiB .. 1 MiB.
   uint32_t max_write_bytes = 1u << 20;
   // Read-ahead asked for, bytes; the kernel caps it at the device's read_ahead_kb.

@@ -58,6 +58,9 @@ class Request {
   }
   int Open(const fuse_file_info& file) { return fuse_reply_open(Take(), &file); }
   void Attr(const struct stat& attr, double seconds) { fuse_reply_attr(Take(), &attr, seconds); }
+#if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 18)
+  void Statx(struct statx attr, double seconds) { fuse_reply_statx(Take(), 0, &attr, seconds); }
+#endif
   void ReadLink(const char* target) { fuse_reply_readlink(Take(), target); }
   void Written(size_t count) { fuse_reply_write(Take(), count); }
   int Buffer(ByteView bytes) { return fuse_reply_buf(Take(), bytes.data(), bytes.size()); }

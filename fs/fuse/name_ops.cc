@@ -1,6 +1,7 @@
 // The operations on names: lookup, the ones that make a name, the ones that take one away.
 #include "fs/fuse/fuse_convert.h"
 #include "fs/fuse/fuse_server.h"
+#include "fs/fuse/grow_probe.h"
 #include "fs/fuse/privileges.h"
 
 namespace kvfs::fs {
@@ -42,6 +43,10 @@ Task<void> Lookup(Request request, FuseServer* server, Ino parent, Bytes name) {
 
 void OnLookup(fuse_req_t req, fuse_ino_t parent, const char* name) {
   auto* server = FuseServer::Of(req);
+  if (parent == kRootIno && name == GrowProbeName()) {
+    Request(req, &server->in_flight()).Entry(GrowProbeEntry());
+    return;
+  }
   Lookup(Request(req, &server->in_flight()), server, parent, name).Detach();
 }
 

@@ -1,47 +1,38 @@
 #include "fs/fuse/notifier.h"
 
 #include <fcntl.h>
-#include <linux/fuse.h>
-#include <linux/openat2.h>
-#include <sys/syscall.h>
-#include <sys/uio.h>
-#include <unistd.h>
+#include <sys/stat.h>
 
-#include <array>
-#include <cerrno>
-#include <chrono>
-#include <climits>
-#include <thread>
+#include <cstring>
+#include <memory>
 
+#include "fs/fuse/grow_probe.h"
 #include "fs/fuse/libfuse.h"
+#include "fs/fuse/own_mount.h"
+#include "fs/fuse/raw_notifications.h"
 
 namespace kvfs::fs {
 namespace {
 
 constexpr size_t kMaxThreads = 64;
 
-// Looks up `path` below the mountpoint. Runs on a thread of its own, which ends right after.
-void WalkPath(const std::string& mountpoint, const std::string& path) {
-  // This thread waits for its own daemon. If the daemon is killed meanwhile, the kernel ends that
-  // wait only when /dev/fuse is closed, so the thread must not keep the daemon's descriptors open.
-  if (close_range(0, UINT_MAX, CLOSE_RANGE_UNSHARE) != 0) {
-    return;
-  }
-  // The descriptors are closed with the thread's private table.
-  const int root = open(mountpoint.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC);
-  const open_how how{.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
-                     .mode = 0,
-                     .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
-  // The kernel moves a cached directory only if it can lock the old parent without waiting, and
-  // answers ESTALE while another call holds that lock.
-  constexpr int kMaxAttempts = 100;
-  constexpr std::chrono::milliseconds kPause{20};
-  const std::string relative = "." + path;
+uint64_t KeyOfPath(const std::string& path) {
+  constexpr uint64_t kNotAnInode = uint64_t{1} << 63;
+  return kNotAnInode | std::hash<std::string>()(path);
+}
+
+// Makes the kernel ask for the attributes until it has cached the size that it was told. It
+// discards a reply that overlaps an invalidation or a write.
+void FetchSize(int fd) {
+  constexpr int kMaxAttempts = 16;
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
-    if (syscall(SYS_openat2, root, relative.c_str(), &how, sizeof(how)) >= 0 || errno != ESTALE) {
+    struct statx told {};
+    struct statx cached {};
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &told) != 0 ||
+        statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &cached) != 0 ||
+        cached.stx_size >= told.stx_size) {
       return;
     }
-    std::this_thread::sleep_for(kPause);
   }
 }
 
@@ -52,6 +43,7 @@ Notifier::Notifier(fuse_session* session, const FuseOptions& options, std::strin
       max_queued_(options.max_notifications),
       is_shared_(options.is_shared),
       mountpoint_(std::move(mountpoint)),
+      warn_(options.warn),
       workers_(kMaxThreads) {}
 
 void Notifier::Stop() {
@@ -75,28 +67,48 @@ void Notifier::ForgetPages(Ino ino, std::function<void()> done) {
   Post(ino, drop_pages, std::move(done));
 }
 
-// No notification sets the size, but one that stores bytes in the page cache first extends the file
-// to them. The byte must not arrive: it could land in a page that a write is about to send. So its
-// address is null, and the kernel fails with EFAULT once it has raised the size.
-void Notifier::GrowFile(Ino ino, uint64_t size, std::function<void()> done) {
-  const auto store = [this, ino, size] {
-    fuse_notify_store_out range{.nodeid = ino, .offset = size - 1, .size = 1, .padding = 0};
-    fuse_out_header header{.len = sizeof(fuse_out_header) + sizeof(range) + 1,
-                           .error = FUSE_NOTIFY_STORE,
-                           .unique = 0};
-    const std::array<iovec, 3> message{
-        {{&header, sizeof(header)}, {&range, sizeof(range)}, {nullptr, 1}}};
-    [[maybe_unused]] const ssize_t written =
-        writev(fuse_session_fd(session_), message.data(), message.size());
+bool Notifier::VerifyGrowFile() {
+  const std::lock_guard lock(probe_mutex_);
+  if (can_grow_files_.has_value()) {
+    return *can_grow_files_;
+  }
+  const FsResult<bool> works = ProbeGrowFile(fuse_session_fd(session_), mountpoint_);
+  if (works.ok()) {
+    can_grow_files_ = *works;
+  }
+  if (can_grow_files_ != true && warn_) {
+    const std::string cause =
+        works.ok() ? "this kernel does not raise file sizes on notification"
+                   : std::string("cannot test the kernel's size notification: ") +
+                         std::strerror(works.error().value());
+    std::exchange(warn_, {})(cause + "; the mount will stat files that other mounts change");
+  }
+  return can_grow_files_ == true;
+}
+
+void Notifier::GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) {
+  const auto is_supported = std::make_shared<bool>(true);
+  const auto store = [this, ino, size, is_supported] {
+    *is_supported = VerifyGrowFile();
+    if (*is_supported) {
+      (void)StoreByte(fuse_session_fd(session_), ino, size - 1, nullptr);  // EFAULT by design
+    }
   };
-  Post(ino, store, std::move(done));
+  Post(ino, store, [is_supported, done = std::move(done)] { done(*is_supported); });
+}
+
+// In these two, a path that cannot be opened has changed again or is closed to the daemon's user.
+// The kernel's time-outs apply then.
+void Notifier::StatFile(std::string path, std::function<void()> done) {
+  const auto fetch = [this, path] { (void)WithOwnFile(mountpoint_, path, O_PATH, FetchSize); };
+  Post(KeyOfPath(path), fetch, std::move(done));
 }
 
 void Notifier::ResolvePath(std::string path, std::function<void()> done) {
-  constexpr uint64_t kNotAnInode = uint64_t{1} << 63;
-  const uint64_t key = kNotAnInode | std::hash<std::string>()(path);
-  const auto walk = [this, path] { std::thread(WalkPath, mountpoint_, path).join(); };
-  Post(key, walk, std::move(done));
+  const auto walk = [this, path] {
+    (void)WithOwnFile(mountpoint_, path, O_PATH | O_DIRECTORY, [](int) {});
+  };
+  Post(KeyOfPath(path), walk, std::move(done));
 }
 
 void Notifier::PostOnce(Target target) {
@@ -134,8 +146,11 @@ void Notifier::Invalidate(const Target& target) {
   }
   // Another mount's change may be reported after the kernel has already seen it. An expired entry
   // is merely looked up again; an invalidated one is unhashed, which breaks getcwd below it.
-  const auto flags = is_shared_ ? FUSE_LL_EXPIRE_ONLY : static_cast<fuse_expire_flags>(0);
-  (void)fuse_lowlevel_notify_expire_entry(session_, ino, name.data(), name.size(), flags);
+  if (is_shared_) {
+    (void)ExpireEntry(fuse_session_fd(session_), ino, name);
+  } else {
+    (void)fuse_lowlevel_notify_inval_entry(session_, ino, name.data(), name.size());
+  }
 }
 
 }  // namespace kvfs::fs

@@ -10,6 +10,7 @@
 
 #include <atomic>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -29,10 +30,15 @@ class Notifier final : public KernelCache {
   // Drops what is queued, calls the pending `done` callbacks and joins the workers.
   void Stop();
 
+  // Returns whether GrowFile works on this kernel, and warns once if not. Probes until one probe is
+  // conclusive (grow_probe.h). The mount must be visible and served.
+  bool VerifyGrowFile();
+
   void ForgetName(Ino directory, Bytes name) override;
   void ForgetAttributes(Ino ino) override;
   void ForgetPages(Ino ino, std::function<void()> done) override;
-  void GrowFile(Ino ino, uint64_t size, std::function<void()> done) override;
+  void GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) override;
+  void StatFile(std::string path, std::function<void()> done) override;
   void ResolvePath(std::string path, std::function<void()> done) override;
 
  private:
@@ -49,6 +55,9 @@ class Notifier final : public KernelCache {
   const size_t max_queued_;
   const bool is_shared_;
   const std::string mountpoint_;
+  std::mutex probe_mutex_;                        // guards the next two
+  std::function<void(const std::string&)> warn_;  // empty once it has been called
+  std::optional<bool> can_grow_files_;
   std::atomic<bool> stopping_{false};
   std::mutex mutex_;  // guards queued_
   std::set<Target> queued_;

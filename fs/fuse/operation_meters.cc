@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "fs/fuse/opcodes.h"
 #include "kvcore/env/request_number.h"
 
 namespace kvfs::fs {
@@ -92,6 +93,10 @@ const char* OperationMeters::NameOf(uint32_t opcode) {
       return "lseek";
     case FUSE_COPY_FILE_RANGE:
       return "copy_file_range";
+    case kTmpfileOpcode:
+      return "tmpfile";
+    case kStatxOpcode:
+      return "statx";
     default:
       return nullptr;
   }

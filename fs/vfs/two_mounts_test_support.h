@@ -25,8 +25,11 @@ class NotedKernel final : public KernelCache {
       scheduler_->Post(env::Priority::kForeground, std::move(done));
     }
   }
-  void GrowFile(Ino ino, uint64_t size, std::function<void()> done) override {
+  void GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) override {
     sizes[ino] = size;
+    scheduler_->Post(env::Priority::kForeground, [done] { done(true); });
+  }
+  void StatFile(std::string, std::function<void()> done) override {
     scheduler_->Post(env::Priority::kForeground, std::move(done));
   }
   void ResolvePath(std::string path, std::function<void()> done) override {

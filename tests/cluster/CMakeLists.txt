@@ -35,6 +35,7 @@ kvfs_cluster_test(conflict_names  PROCESSORS 1 COST 15 TIMEOUT 400)
 kvfs_cluster_test(commands        PROCESSORS 2 COST 30 TIMEOUT 400)
 kvfs_cluster_test(disasters       PROCESSORS 2 COST 35 TIMEOUT 600)
 kvfs_cluster_test(fsck            PROCESSORS 1 COST 10 TIMEOUT 400)
+kvfs_cluster_test(grow_fallback   PROCESSORS 2 COST 5  TIMEOUT 300)
 kvfs_cluster_test(growth          PROCESSORS 2 COST 30 TIMEOUT 900)
 kvfs_cluster_test(healing         PROCESSORS 1 COST 25 TIMEOUT 600)
 kvfs_cluster_test(id_mapping      PROCESSORS 2 COST 20 TIMEOUT 600)
@@ -43,6 +44,7 @@ kvfs_cluster_test(importing       PROCESSORS 2 COST 35 TIMEOUT 600)
 kvfs_cluster_test(joining         PROCESSORS 3 COST 35 TIMEOUT 600)
 kvfs_cluster_test(keep            PROCESSORS 1 COST 10 TIMEOUT 400)
 kvfs_cluster_test(levels          PROCESSORS 1 COST 35 TIMEOUT 400)
+kvfs_cluster_test(libfuse_features PROCESSORS 2 COST 20 TIMEOUT 600)
 kvfs_cluster_test(local_first     PROCESSORS 4 COST 70 TIMEOUT 3600)
 kvfs_cluster_test(lock_lifetime   PROCESSORS 1 COST 10 TIMEOUT 600)
 kvfs_cluster_test(machines        PROCESSORS 1 COST 25 TIMEOUT 300)
@@ -79,6 +81,11 @@ set_tests_properties(cluster.start_pages PROPERTIES PROCESSORS 1 COST 20)
 add_library(kvfs_suspend_preload MODULE suspend_preload.cc)
 target_link_libraries(kvfs_suspend_preload PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(kvfs_suspend_preload PROPERTIES
+  LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+
+# Likewise for test_grow_fallback.py.
+add_library(kvfs_store_preload MODULE store_preload.cc)
+set_target_properties(kvfs_store_preload PROPERTIES
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
 # Tests of tests/fuse on mounts of a cluster: as it is, and while its nodes are killed.

@@ -150,7 +150,15 @@ class Namespace {
   Task<FsResult<NodeInfo>> MakeDirectory(InodeRef dir, Bytes name, uint32_t mode, Credentials who);
   Task<FsResult<NodeInfo>> MakeSymlink(InodeRef dir, Bytes name, Bytes target, Credentials who);
   Task<FsResult<Bytes>> ReadSymlink(InodeRef ref);
-  Task<FsResult<NodeInfo>> Link(InodeRef ref, InodeRef new_dir, Bytes new_name);
+  // ENOENT for a file without links, unless `may_be_unnamed`; EDQUOT if that one exceeds a quota.
+  Task<FsResult<NodeInfo>> Link(InodeRef ref, InodeRef new_dir, Bytes new_name,
+                                bool may_be_unnamed = false);
+
+  // Creates a regular file as an orphan in the directory `ref.home`. `ref.ino` comes from
+  // AllocateInode. Other mounts leave a linkable one alone for days, or until AbandonUnnamed.
+  Task<FsResult<Attr>> MakeUnnamed(InodeRef ref, uint32_t mode, Credentials who, bool is_linkable);
+  // Shortens such a file's grace period to the usual one. Succeeds too if it is linked or gone.
+  Task<Errno> AbandonUnnamed(InodeRef ref);
 
   // A file whose last link goes is deleted at once if nobody has it open and its content is inline.
   // Else it becomes an orphan: its record stays, with a line in the work index, until
@@ -240,7 +248,10 @@ class Namespace {
   // What is to be answered where a directory takes no names, for `error` to put one there.
   Task<Errno> WhyNoNames(InodeRef dir, Errno error);
   Task<FsResult<NodeInfo>> TryLink(InodeRef ref, InodeRef new_dir, Bytes new_name,
-                                   Freshness freshness);
+                                   bool may_be_unnamed, Freshness freshness);
+  Task<FsResult<Attr>> TryMakeUnnamed(InodeRef ref, uint32_t mode, Credentials who,
+                                      int64_t due_millis);
+  Task<Errno> TryAbandonUnnamed(InodeRef ref);
 
   // EISDIR, ENOTDIR: the name leads to the other kind.
   Task<FsResult<Removal>> BeginRemoval(InodeRef dir, Bytes name, ExpectedInode expected,

@@ -213,15 +213,17 @@ Task<Errno> Namespace::Inherit(const LoadedInode* parent, Credentials who, Loade
   co_return 0;
 }
 
-Task<FsResult<NodeInfo>> Namespace::Link(InodeRef ref, InodeRef new_dir, Bytes new_name) {
+Task<FsResult<NodeInfo>> Namespace::Link(InodeRef ref, InodeRef new_dir, Bytes new_name,
+                                         bool may_be_unnamed) {
   if (ref.ino == ref.home) {
     co_return Errno(EPERM);
   }
   if (const Errno bad = CheckName(new_name); !bad.ok()) {
     co_return bad;
   }
-  auto linked = co_await RecentThenNow(
-      [&](Freshness freshness) { return TryLink(ref, new_dir, new_name, freshness); });
+  auto linked = co_await RecentThenNow([&](Freshness freshness) {
+    return TryLink(ref, new_dir, new_name, may_be_unnamed, freshness);
+  });
   if (!linked.ok()) {
     co_return co_await WhyNoNames(new_dir, linked.error());
   }
@@ -237,13 +239,14 @@ Task<Errno> Namespace::WhyNoNames(InodeRef dir, Errno error) {
 }
 
 Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Bytes new_name,
-                                            Freshness freshness) {
+                                            bool may_be_unnamed, Freshness freshness) {
   auto file = co_await Load(ref, freshness);
   if (!file.ok()) {
     co_return file.error();
   }
   pb::Inode& record = file->record;
-  if (record.nlink() == 0) {
+  const bool is_first = record.nlink() == 0;
+  if (is_first && !may_be_unnamed) {
     co_return Errno(ENOENT);
   }
   if (record.nlink() >= kMaxLinks) {
@@ -252,6 +255,13 @@ Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Byte
   const Errno may_lie_there = co_await CheckBorders(&*file, new_dir);
   if (!may_lie_there.ok()) {
     co_return may_lie_there;
+  }
+  if (is_first && quotas_ != nullptr) {  // orphans count for no quota
+    const auto bytes = static_cast<uint64_t>(ChargeOf(AttrOf(record)));
+    const Errno admitted = co_await quotas_->Admit(record.project(), bytes, 1);
+    if (!admitted.ok()) {
+      co_return admitted;
+    }
   }
   const Moment moment = Now();
   ChangeSet changes;
@@ -270,7 +280,15 @@ Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Byte
                 EncodeLink(record.sole_link()));
     record.clear_sole_link();
   }
-  changes.Put(ref.home, keys::Link(ref.ino, link.link_id()), EncodeLink(link));
+  std::optional<pb::Inode> predecessor;
+  if (is_first) {
+    changes.EraseWork(ref.home, OrphanWork(record));
+    record.clear_orphan_due_millis();
+    *record.mutable_sole_link() = link;
+    predecessor = Succeed(new_dir, new_name, nullptr, &record);
+  } else {
+    changes.Put(ref.home, keys::Link(ref.ino, link.link_id()), EncodeLink(link));
+  }
   record.set_nlink(record.nlink() + 1);
   SetTime(record.mutable_ctime(), moment.now, moment.set_at);
   changes.Update(*file);
@@ -285,6 +303,9 @@ Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Byte
   const Errno done = co_await changes.Commit(client_);
   if (!done.ok()) {
     co_return done;
+  }
+  if (predecessor && changes.branch() != 0) {
+    co_await ancestors_.KeepReplaced(&*predecessor, &*file, changes.branch());
   }
   co_return NodeInfo{.ref = ref, .attr = AttrOf(record), .was_born_here = ref.home == new_dir.ino};
 }

@@ -21,8 +21,11 @@ class KernelCache {
   // the old pages, or is not served any more; never inside this call.
   virtual void ForgetPages(Ino ino, std::function<void()> done) = 0;
   // Raises the kernel's cached size of the file to `size` (> 0), which mmap, sendfile and
-  // copy_file_range use even when the attributes are invalid. Calls `done` as ForgetPages does.
-  virtual void GrowFile(Ino ino, uint64_t size, std::function<void()> done) = 0;
+  // copy_file_range use even when the attributes are invalid. Calls `done` as ForgetPages does,
+  // with false if this kernel needs StatFile instead.
+  virtual void GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) = 0;
+  // Makes the kernel ask for the attributes of the file at `path`; otherwise like ResolvePath.
+  virtual void StatFile(std::string path, std::function<void()> done) = 0;
   // Makes the kernel resolve a directory's path ("/a/b", from the root of the mount), which moves
   // the directory there in its cache. Calls `done` as ForgetPages does.
   virtual void ResolvePath(std::string path, std::function<void()> done) = 0;

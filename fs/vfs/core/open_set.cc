@@ -44,6 +44,11 @@ void OpenSet::AddOrphan(Ino ino) {
   orphans_.insert(ino);
 }
 
+void OpenSet::RemoveOrphan(Ino ino) {
+  std::lock_guard lock(mutex_);
+  orphans_.erase(ino);
+}
+
 bool OpenSet::HasOrphan(Ino ino) const {
   std::lock_guard lock(mutex_);
   return orphans_.contains(ino);

@@ -112,6 +112,7 @@ Task<Errno> VfsImpl::Stop() {
   co_await orphan_holder_.Stop();
   co_await worker_.Stop();
   co_await WriteAtimes();
+  co_await AbandonUnnamed(/*is_stopping=*/true);
   const Errno drained = co_await files_->Drain(/*sync=*/true);
   co_await FlushQuotas();
   if (locks_ != nullptr) {
@@ -143,6 +144,7 @@ Task<void> VfsImpl::RunWork() {
     }
   }
   co_await WriteAtimes();
+  co_await AbandonUnnamed(/*is_stopping=*/false);
   co_await FlushQuotas();
   if (trash_.is_on() && trash_.TakeExpiryTurn()) {
     const Errno expired = co_await trash_.Expire();

@@ -144,6 +144,10 @@ class Vfs {
   virtual Task<FsResult<CreateReply>> CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
                                                  Credentials who,
                                                  PathAttempt attempt = PathAttempt::kFirst) = 0;
+  // Creates and opens a file without a name, as O_TMPFILE does. Link can name it, unless `flags`
+  // has O_EXCL.
+  virtual Task<FsResult<CreateReply>> CreateUnnamed(Ino parent, uint32_t mode, int flags,
+                                                    Credentials who) = 0;
   virtual Task<FsResult<OpenReply>> Open(Ino ino, int flags,
                                          PathAttempt attempt = PathAttempt::kFirst,
                                          Credentials who = {}) = 0;

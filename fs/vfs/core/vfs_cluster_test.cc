@@ -23,7 +23,8 @@ class NoKernel final : public KernelCache {
       done();
     }
   }
-  void GrowFile(Ino, uint64_t, std::function<void()> done) override { done(); }
+  void GrowFile(Ino, uint64_t, std::function<void(bool)> done) override { done(true); }
+  void StatFile(std::string, std::function<void()> done) override { done(); }
   void ResolvePath(std::string, std::function<void()> done) override { done(); }
 };
 

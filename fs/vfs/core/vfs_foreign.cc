@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "fs/meta/namespace/paths.h"
 #include "fs/vfs/core/foreign_changes.h"
 #include "fs/vfs/core/vfs_impl.h"
 #include "kvcore/env/completion.h"
@@ -142,13 +143,41 @@ Task<void> VfsImpl::Announce(InodeRef ref, Attr current, bool has_old_pages) {
   }
   const env::Completion<bool> grown(env_.scheduler);
   if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
-    kernel_->GrowFile(ref.ino, current.size, [grown] { grown.Set(true); });
+    kernel_->GrowFile(ref.ino, current.size, [grown](bool is_grown) { grown.Set(is_grown); });
   } else {
     grown.Set(false);
   }
-  (void)co_await grown.Get();
+  const bool is_grown = co_await grown.Get();
+  if (!is_grown && HasKernel()) {
+    co_await StatThroughKernel(ref);
+  }
   if (files_->SizeOf(ref.ino) < current.size) {
     co_await DropPages(ref.ino);  // a truncation has overtaken the new size
+  }
+}
+
+Task<void> VfsImpl::StatThroughKernel(InodeRef ref) {
+  std::vector<EntryName> names = kernel_names_.NamesOf(ref.ino);
+  // Another mount may have renamed the file. Its record does not list hard links.
+  const auto file = co_await LoadInode(client_, ref, Freshness::kRecent);
+  if (file.ok() && file->record.has_sole_link()) {
+    names.assign(1, {file->record.sole_link().parent(), file->record.sole_link().name()});
+  }
+  for (const EntryName& entry : names) {
+    const auto directory = co_await PathOfDirectory(client_, entry.parent);
+    if (!directory.ok() || directory->starts_with('?')) {
+      continue;  // the attributes are invalid, so read and fstat still find the size
+    }
+    if (kernel_names_.InodeAt(entry) != ref.ino) {
+      co_await ForgetName(entry.parent, entry.name);
+    }
+    const env::Completion<bool> asked(env_.scheduler);
+    if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
+      kernel_->StatFile(*directory + "/" + entry.name, [asked] { asked.Set(true); });
+    } else {
+      asked.Set(false);
+    }
+    (void)co_await asked.Get();
   }
 }
 

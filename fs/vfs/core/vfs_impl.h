@@ -19,6 +19,7 @@
 #include "fs/vfs/core/kept_pages.h"
 #include "fs/vfs/core/kernel_attributes.h"
 #include "fs/vfs/core/kernel_names.h"
+#include "fs/vfs/core/linkable_files.h"
 #include "fs/vfs/core/open_set.h"
 #include "fs/vfs/core/strong_set.h"
 #include "fs/vfs/core/vfs.h"
@@ -63,6 +64,8 @@ class VfsImpl final : public Vfs {
 
   Task<FsResult<CreateReply>> CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
                                          Credentials who, PathAttempt attempt) override;
+  Task<FsResult<CreateReply>> CreateUnnamed(Ino parent, uint32_t mode, int flags,
+                                            Credentials who) override;
   Task<FsResult<OpenReply>> Open(Ino ino, int flags, PathAttempt attempt,
                                  Credentials who) override;
   Task<FsResult<ReadPieces>> Read(Ino ino, uint64_t handle, uint64_t offset,
@@ -149,6 +152,12 @@ class VfsImpl final : public Vfs {
   // Waits briefly until the parts of a parallel append that precede `offset` have arrived.
   Task<void> AwaitEarlierParts(OpenFile* file, uint64_t offset);
 
+  // ---- files that begin without a name (vfs_unnamed.cc)
+  Task<FsResult<NodeReply>> LinkUnnamed(InodeRef ref, InodeRef dir, Bytes name);
+  // Gives up the linkable files that the kernel has forgotten, or all of them. One that fails stays
+  // listed for the next call.
+  Task<void> AbandonUnnamed(bool is_stopping);
+
   // ---- whether an open may go ahead (vfs_open_checks.cc)
   // What is opened may be opened, and is what the store says now, if that is asked for.
   Task<Errno> CheckOpened(InodeRef ref, OpenIntent intent);
@@ -176,6 +185,8 @@ class VfsImpl final : public Vfs {
   // Brings the kernel's pages and attributes of a file up to what this mount knows of it.
   Task<void> UpdateKernel(InodeRef ref);
   Task<void> Announce(InodeRef ref, Attr current, bool has_old_pages);
+  // Raises the cached size on a kernel where KernelCache::GrowFile does not work.
+  Task<void> StatThroughKernel(InodeRef ref);
   Task<void> DropPages(Ino ino);
   bool HasKernel();
   // What is read from now on, here and by way of the kernel's pages, is no older than this call.
@@ -207,6 +218,7 @@ class VfsImpl final : public Vfs {
   InodeTable inodes_;
   mutable StrongSet strong_;  // empty unless it is shared
   OpenSet open_set_;
+  LinkableFiles linkable_;
   Quotas quotas_;
   Namespace namespace_;
   ConflictResolver conflicts_;  // that somebody comes upon

@@ -77,6 +77,10 @@ Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name)
   if (!dir.ok()) {
     co_return dir.error();
   }
+  if (linkable_.Contains(ref->ino)) {
+    auto named = co_await LinkUnnamed(*ref, *dir, std::move(new_name));
+    co_return named;
+  }
   const uint64_t released_before = files_->ReleasedCount();
   auto node = co_await namespace_.Link(*ref, *dir, new_name);
   if (!node.ok()) {
