@@ -260,7 +260,20 @@ void FuseMount::EndThreads() {
   threads_.clear();
 }
 
-Status FuseMount::Stop(int64_t deadline_micros) {
+bool FuseMount::AwaitIdle(int64_t deadline_micros) const {
+  constexpr int kIdleLooks = 5;  // a request that was just read is not counted yet
+  const int64_t deadline = NowMicros() + deadline_micros;
+  int idle_looks = 0;
+  while (idle_looks < kIdleLooks && NowMicros() < deadline) {
+    pollfd connection{.fd = fuse_session_fd(session_), .events = POLLIN, .revents = 0};
+    const bool is_queued = poll(&connection, 1, 0) == 1 && (connection.revents & POLLIN) != 0;
+    idle_looks = is_queued || InFlightCount() != 0 ? 0 : idle_looks + 1;
+    std::this_thread::sleep_for(milliseconds(1));
+  }
+  return idle_looks == kIdleLooks;
+}
+
+Status FuseMount::Stop(int64_t deadline_micros, const std::function<void()>& while_waiting) {
   if (notifier_ != nullptr) {
     server_->vfs().SetKernelCache(nullptr);
     notifier_->Stop();  // first: what it waits for in the kernel is served yet
@@ -277,6 +290,7 @@ Status FuseMount::Stop(int64_t deadline_micros) {
       return Status::Busy(std::to_string(server_->in_flight().count()) +
                           " requests did not finish in time");
     }
+    while_waiting();
     std::this_thread::sleep_for(milliseconds(1));
   }
   // Only now: it closes the connection, whose number must not be reused under a late reply.

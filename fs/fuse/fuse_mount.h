@@ -7,6 +7,7 @@
 
 #include <sys/types.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <thread>
@@ -46,10 +47,14 @@ class FuseMount {
   // Readable once the kernel has ended the connection (umount, or abort).
   int ended_fd() const { return ended_fd_; }
 
+  // Waits until no request is queued or being served. Returns false if there is no such moment
+  // within `deadline_micros`. Call it after syncfs(2), which on FUSE only starts the writes.
+  bool AwaitIdle(int64_t deadline_micros) const;
+
   // Ends the threads, lets the requests under way finish, unmounts (lazily, if still mounted).
   // kBusy if requests are still under way after `deadline_micros`: nothing was torn down then, and
-  // the process can only exit.
-  Status Stop(int64_t deadline_micros);
+  // the process can only exit. Calls `while_waiting` repeatedly as long as it waits for requests.
+  Status Stop(int64_t deadline_micros, const std::function<void()>& while_waiting = [] {});
 
   // Requests being served now.
   int64_t InFlightCount() const;

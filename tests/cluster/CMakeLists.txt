@@ -29,6 +29,7 @@ function(kvfs_cluster_test name)
   set_tests_properties(cluster.${name} PROPERTIES PROCESSORS ${arg_PROCESSORS} COST ${arg_COST})
 endfunction()
 
+kvfs_cluster_test(absent_nodes    PROCESSORS 2 COST 20 TIMEOUT 600)
 kvfs_cluster_test(admin           PROCESSORS 1 COST 25 TIMEOUT 400)
 kvfs_cluster_test(coherence       PROCESSORS 2 COST 15 TIMEOUT 600)
 kvfs_cluster_test(conflict_names  PROCESSORS 1 COST 15 TIMEOUT 400)

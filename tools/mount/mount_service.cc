@@ -1,6 +1,5 @@
 #include "tools/mount/mount_service.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <spdlog/spdlog.h>
@@ -15,6 +14,7 @@
 #include <chrono>
 #include <cstring>
 #include <fstream>
+#include <future>
 #include <thread>
 #include <utility>
 
@@ -30,6 +30,7 @@
 #include "kvcore/ops/store_admin.h"
 #include "tools/cluster/cluster_store.h"
 #include "tools/cluster/start_errors.h"
+#include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
@@ -44,7 +45,9 @@
 #include "tools/mount/journal_admin.h"
 #include "tools/mount/mount_observation.h"
 #include "tools/mount/option_words.h"
+#include "tools/mount/outage_probe.h"
 #include "tools/mount/own_node.h"
+#include "tools/mount/page_flush.h"
 #include "tools/mount/run_record.h"
 #include "tools/mount/settings.h"
 #include "tools/mount/status_parts.h"
@@ -60,6 +63,8 @@ using std::chrono::steady_clock;
 
 constexpr int64_t kPredecessorMillis = 120'000;  // it may have much to write back
 constexpr int64_t kDrainMicros = 60'000'000;
+constexpr int64_t kIdleMicros = 15'000'000;
+constexpr int64_t kForcedIdleMicros = 3'000'000;  // of the 10 s that `kvfs umount --force` allows
 constexpr unsigned kAnswerSeconds = 60;
 constexpr int kReadAheadKib = 1024;
 constexpr int kLookMillis = 500;
@@ -263,6 +268,9 @@ class MountServiceImpl final : public MountService {
       connection.local_bus = own_node_ == nullptr ? nullptr : own_node_->bus();
       KVFS_ASSIGN_OR_RETURN(connection.security,
                             LoadSecurity(options_.key_file, options_.allow_file));
+      if (own_node_ == nullptr) {
+        outage_.emplace(connection, env_.env());
+      }
       KVFS_ASSIGN_OR_RETURN(
           cluster_, ClusterStore::Connect(std::move(connection), env_.env(),
                                           own_node_ == nullptr ? nullptr : own_node_->inodes(),
@@ -314,7 +322,12 @@ class MountServiceImpl final : public MountService {
     const bool aborted = !told_to_stop && IsStillMounted();
     if (told_to_stop) {
       spdlog::info("received a stop signal; unmounting {}", places_.mountpoint);
-      FlushPages();
+      const Status flushed = FlushPages(places_.mountpoint, [this] { return IsWaitFutile(); });
+      if (!flushed.ok()) {
+        spdlog::warn("{}", flushed.message());
+      } else if (!mount_->AwaitIdle(IsStillMounted() ? kIdleMicros : kForcedIdleMicros)) {
+        spdlog::warn("programs are still using {}; their calls will fail", places_.mountpoint);
+      }
     } else if (aborted) {
       spdlog::error("the FUSE connection was aborted; {} no longer works", places_.mountpoint);
     } else {
@@ -502,31 +515,44 @@ class MountServiceImpl final : public MountService {
     return record;
   }
 
-  // Pages that programs dirtied through mmap are still with the kernel; the threads serve.
-  void FlushPages() {
-    const int fd = open(places_.mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd >= 0) {
-      syncfs(fd);
-      close(fd);
+  // Returns whether a stopping client has lost its nodes, and has no data to keep for them.
+  bool IsWaitFutile() {
+    return outage_.has_value() && outage_->AreNodesGone() &&
+           vfs_->GetStats().files.dirty_bytes == 0;
+  }
+
+  // What remains then is to sync and to release locks, which would only time out.
+  void ExitIfWaitIsFutile() {
+    if (IsWaitFutile()) {
+      spdlog::error("no node answers; exiting with no data buffered, but without a last sync");
+      ExitAtOnce();
     }
+  }
+
+  // For when requests still run, so that nothing under them can be destroyed.
+  [[noreturn]] void ExitAtOnce() {
+    spdlog::shutdown();
+    if (mount_ != nullptr && IsStillMounted()) {
+      (void)UnmountLazily(places_.mountpoint);
+    }
+    _exit(kExitFailed);
   }
 
   // `uncover`: dead mounts of earlier daemons, which are seen once ours is gone, go too.
   Status TakeDown(bool uncover) {
+    if (!uncover) {  // the caller has a failure to report
+      outage_.reset();
+    }
     http_.reset();
     if (copy_admin_.has_value()) {
       copy_admin_->Cancel();  // the next waits for all that is being answered
     }
     admin_server_.reset();
     if (mount_ != nullptr) {
-      Status stopped = mount_->Stop(kDrainMicros);
+      Status stopped = mount_->Stop(kDrainMicros, [this] { ExitIfWaitIsFutile(); });
       if (!stopped.ok()) {
         spdlog::error("{}", stopped.ToString());
-        spdlog::shutdown();
-        if (IsStillMounted()) {
-          (void)UnmountLazily(places_.mountpoint);
-        }
-        _exit(1);  // requests still run: nothing under them can be taken away
+        ExitAtOnce();
       }
       mount_.reset();
       if (uncover) {  // while the store is locked, so that no other daemon mounts there meanwhile
@@ -535,7 +561,11 @@ class MountServiceImpl final : public MountService {
     }
     Status status;
     if (vfs_ != nullptr) {
-      const fs::Errno error = BlockingWait(vfs_->Stop());
+      auto stopped = std::async(std::launch::async, [this] { return BlockingWait(vfs_->Stop()); });
+      while (stopped.wait_for(milliseconds(100)) == std::future_status::timeout) {
+        ExitIfWaitIsFutile();
+      }
+      const fs::Errno error = stopped.get();
       if (!error.ok()) {
         status = Status::IoError(std::string("cannot write buffered data: ") +
                                  std::strerror(error.value()));
@@ -587,6 +617,7 @@ class MountServiceImpl final : public MountService {
   std::unique_ptr<journal::LocalFirstClient> local_first_;
   std::unique_ptr<fs::Vfs> vfs_;
   std::unique_ptr<fs::FuseMount> mount_;
+  std::optional<OutageProbe> outage_;  // only with --peers
   std::optional<StatusParts> status_;
   std::optional<ops::StoreAdmin> store_admin_;
   std::optional<FilesystemAdmin> filesystem_admin_;

@@ -90,15 +90,6 @@ bool WaitUntil(int64_t millis, Condition condition) {
   return true;
 }
 
-// Pushes pages that programs dirtied through mmap to the daemon.
-void FlushPages(const std::string& mountpoint) {
-  const int fd = open(mountpoint.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd >= 0) {
-    syncfs(fd);
-    close(fd);
-  }
-}
-
 // A daemon without a supervisor runs in the foreground, and writes no log file.
 std::string DaemonLog(const MountEntry& mount, const RunRecord& record) {
   return record.supervisor > 0 ? mount.source + "/kvfs.log" : "the daemon's standard error";
@@ -230,7 +221,6 @@ std::string DataDirectoryOf(const MountEntry& mount) {
 
 Status Detach(const std::string& mountpoint) {
   [[maybe_unused]] const int left = chdir("/");
-  FlushPages(mountpoint);
   // The daemon itself uses the mount for a moment when it follows a moved directory.
   Status unmounted;
   (void)WaitUntil(300, [&] {
