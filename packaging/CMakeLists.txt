@@ -23,6 +23,8 @@ foreach(helper mount.kvfs mount.fuse.kvfs)
 endforeach()
 install(CODE "kvfs_install_unit(\"${here}/systemd/kvfs@.service\" system)" COMPONENT mount)
 install(CODE "kvfs_install_unit(\"${here}/systemd/user/kvfs@.service\" user)" COMPONENT mount)
+install(CODE "kvfs_install_unit(\"${here}/systemd/kvfs-flush@.service\" system)" COMPONENT mount)
+install(PROGRAMS systemd/kvfs-fstab-generator DESTINATION lib/systemd/system-generators COMPONENT mount)
 install(CODE "file(INSTALL DESTINATION \${kvfs_etc}/mounts TYPE DIRECTORY FILES \"\")" COMPONENT mount)
 kvfs_install_manual(kvfs mount)
 
@@ -57,8 +59,8 @@ function(kvfs_describe program section component)
           RENAME ${program}.${section}.gz COMPONENT ${component})
   install(FILES ${directory}/${program}.bash DESTINATION share/bash-completion/completions
           RENAME ${program} COMPONENT ${component})
-  install(FILES ${directory}/${program}.zsh DESTINATION share/zsh/vendor-completions
-          RENAME _${program} COMPONENT ${component})
+  install(CODE "file(INSTALL \"${directory}/${program}.zsh\" TYPE FILE DESTINATION \${kvfs_zsh} RENAME _${program})"
+          COMPONENT ${component})
 endfunction()
 kvfs_describe(kvfs 1 mount)
 kvfs_describe(kvfsd 8 node)
@@ -126,4 +128,7 @@ set_tests_properties(packaging.packages PROPERTIES
   ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
 add_test(NAME packaging.check COMMAND ${Python3_EXECUTABLE} -B ${here}/test_check.py)
 set_tests_properties(packaging.check PROPERTIES LABELS packaging TIMEOUT 300)
+add_test(NAME packaging.quickstart COMMAND ${Python3_EXECUTABLE} -B ${here}/test_quickstart.py ${CMAKE_BINARY_DIR})
+set_tests_properties(packaging.quickstart PROPERTIES
+  LABELS packaging TIMEOUT 600 COST 20 PROCESSORS 2 SKIP_RETURN_CODE 77)
 add_subdirectory(linters)

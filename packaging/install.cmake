@@ -11,13 +11,20 @@ else()
   set(kvfs_sbin ${CMAKE_INSTALL_PREFIX}/sbin)
 endif()
 
+# zsh searches vendor-completions only below /usr.
+if(CMAKE_INSTALL_PREFIX MATCHES "^/usr/?$")
+  set(kvfs_zsh /usr/share/zsh/vendor-completions)
+else()
+  set(kvfs_zsh ${CMAKE_INSTALL_PREFIX}/share/zsh/site-functions)
+endif()
+
 # Installs a systemd unit with the paths of this installation. `manager` is system or user.
 function(kvfs_install_unit source manager)
   set(directory ${CMAKE_INSTALL_PREFIX}/lib/systemd/${manager})
   file(INSTALL ${source} DESTINATION ${directory})
   file(READ ${source} text)
   string(REPLACE /etc/kvfs ${kvfs_etc} text "${text}")
-  string(REPLACE =/usr/bin/kvfs =${CMAKE_INSTALL_PREFIX}/bin/kvfs text "${text}")
+  string(REPLACE /usr/bin/kvfs ${CMAKE_INSTALL_PREFIX}/bin/kvfs text "${text}")
   get_filename_component(name ${source} NAME)
   file(WRITE $ENV{DESTDIR}${directory}/${name} "${text}")
   set(CMAKE_INSTALL_MANIFEST_FILES ${CMAKE_INSTALL_MANIFEST_FILES} PARENT_SCOPE)

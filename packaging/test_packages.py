@@ -81,7 +81,7 @@ class Inside(unittest.TestCase):
             run(["kvfsd", "--check-config", "--config", "/tmp/one.toml"])
 
     def test_3_units(self):
-        for unit in ("kvfsd.service", "kvfs@.service"):
+        for unit in ("kvfsd.service", "kvfs@.service", "kvfs-flush@.service"):
             path = f"/tmp/{unit.replace('@', '@srv-files')}"
             shutil.copy(f"/lib/systemd/system/{unit}", path)
             done = run(["systemd-analyze", "verify", path], check=False)
@@ -239,6 +239,7 @@ mount --rbind /sys "$root/sys"
 mount -t tmpfs tmpfs "$root/run"
 mount -t tmpfs tmpfs "$root/tmp"
 mkdir "$root/var/lib/kvfs-debs"
+shopt -s nullglob
 cp -r "$1"/*.deb "$1/test" "$root/var/lib/kvfs-debs"
 ip link set lo up
 cd "$root"
@@ -290,7 +291,8 @@ class Machine:
             stdin=subprocess.DEVNULL)
 
     def run(self, *command, **kwargs):
-        children = open(f"/proc/{self.child.pid}/task/{self.child.pid}/children").read().split()
+        with open(f"/proc/{self.child.pid}/task/{self.child.pid}/children") as file:
+            children = file.read().split()
         if not children:
             return subprocess.CompletedProcess(command, 1, "")
         return run(["nsenter", "-t", children[0], "-a", *command], check=False, **kwargs)

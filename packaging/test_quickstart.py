@@ -1,0 +1,65 @@
+"""packaging/quickstart, without its build, in a copy of this machine's root (see test_packages.py).
+
+    test_quickstart.py BUILD_DIRECTORY
+"""
+
+import os
+import shutil
+import sys
+import tempfile
+import unittest
+
+from test_packages import HERE, Machine, require_mounting
+
+QUICKSTART = "/var/lib/kvfs-debs/test/packaging/quickstart"
+
+
+class Quickstart(unittest.TestCase):
+    build = ""
+
+    def setUp(self):
+        directory = tempfile.mkdtemp(prefix="kvfs-quickstart.", dir="/var/tmp")
+        self.addCleanup(shutil.rmtree, directory)
+        for name in ("disk", "root", "test/build"):
+            os.makedirs(f"{directory}/{name}")
+        shutil.copytree(HERE, f"{directory}/test/packaging")
+        os.symlink(self.build, f"{directory}/test/build/install")
+        with open(f"{directory}/test/packaging/lib.sh", "a") as file:
+            file.write("build_preset() { :; }\nneed_packages() { :; }\n")
+        self.machine = Machine(directory, "systemd")
+        self.addCleanup(self.machine.end)
+        if not self.machine.is_up("systemd"):
+            self.skipTest("no systemd in a namespace here")
+        if self.machine.run("test", "-d", self.build, "-a", "-d", HERE).returncode != 0:
+            self.skipTest("the sources or the build are not on the root filesystem")
+        self.shell("mkdir -p /var/lib/kvfs && mount -t tmpfs store /var/lib/kvfs")
+
+    def shell(self, command):
+        done = self.machine.run("env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "HOME=/root",
+                                "bash", "-ec", command)
+        self.assertEqual(done.returncode, 0, f"{command}\n{done.stdout}")
+        return done.stdout
+
+    def test_installs_what_the_manual_uses_and_removes_it_again(self):
+        path = "'/srv/my files'"
+        unit = f'"$(systemd-escape --path --template=kvfs@.service {path})"'
+        self.shell(f"{QUICKSTART} {path} && echo kept > {path}/file")
+        self.assertIn("mounted already", self.shell(f"{QUICKSTART} {path}"))
+        self.shell("man -w kvfs kvfsd kvfs-admin; id kvfs; cd /usr/local; "
+                   "ls share/bash-completion/completions/kvfs lib/systemd/user/kvfs@.service")
+        if shutil.which("zsh"):
+            self.shell("zsh -fc 'autoload +X _kvfs'")
+        self.shell(f"cd /etc/kvfs/mounts; mkdir -p srv; echo 'KVFS_MOUNT=-o trash=1' > .{path}.conf")
+        self.shell(f"systemctl enable --now {unit}; systemctl is-active {unit}")
+        self.shell(f"kvfs enable {path}; systemctl restart {unit}")
+        self.assertEqual(self.shell(f"cat {path}/file"), "kept\n")
+        self.assertEqual(self.shell("kvfs-admin config get trash"), "24 hours\n")
+        self.shell(f"{QUICKSTART} --down; test ! -e {path}; test -e /var/lib/kvfs/FORMAT")
+        self.assertEqual(self.shell("find /usr/local/{bin,lib/systemd,share} /usr/sbin /etc/systemd "
+                                    "-name '*kvfs*'"), "")
+
+
+if __name__ == "__main__":
+    Quickstart.build = os.path.abspath(sys.argv.pop(1))
+    require_mounting(os.path.join(Quickstart.build, "bin", "kvfs"))
+    unittest.main(verbosity=2)
