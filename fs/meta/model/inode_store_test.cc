@@ -66,7 +66,9 @@ TEST_F(InodeStoreTest, TheLargestRecordFits) {
   record.mutable_conflict()->set_dot_epoch(UINT64_MAX);
   record.mutable_conflict()->set_dot_counter(UINT64_MAX);
   record.mutable_conflict()->set_time(UINT64_MAX);
-  record.mutable_lineage()->Resize(kMaxLineage, UINT64_MAX);
+  while (record.lineage_size() < kMaxLineage) {
+    record.add_lineage(UINT64_MAX);
+  }
   EXPECT_LE(record.ByteSizeLong(), kMaxRecordBytes);
   EXPECT_TRUE(RecordFits(record));
 }

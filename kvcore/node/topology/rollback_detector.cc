@@ -3,6 +3,7 @@
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
+#include <cassert>
 #include <utility>
 #include <vector>
 
@@ -24,7 +25,8 @@ Bytes Encode(const pb::StorePositions& positions) {
     google::protobuf::io::StringOutputStream stream(&bytes);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
-    positions.SerializeToCodedStream(&coded);
+    [[maybe_unused]] const bool fits = positions.SerializeToCodedStream(&coded);
+    assert(fits);
   }
   return bytes;
 }

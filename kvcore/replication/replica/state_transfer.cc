@@ -310,7 +310,9 @@ Task<Result<bool>> StateTransfer::Discard(Bytes pk, std::function<bool()> is_for
     }
     KVFS_CO_ASSIGN_OR_RETURN(const pb::PageRequest request, difference->NextRequest());
     pb::PageReply nothing;
-    nothing.mutable_same()->Resize(request.spans_size(), false);
+    for (int span = 0; span < request.spans_size(); ++span) {
+      nothing.add_same(false);
+    }
     nothing.set_more(request.holds_more());
     const Status added = co_await difference->Add(&request, &nothing);
     KVFS_CO_RETURN_IF_ERROR(added);
