@@ -64,7 +64,8 @@ class Guest:
                       useradd --create-home --shell /bin/bash --uid {uid} {self.user}
                       systemd-sysusers kvfsd.conf""")
         if address:
-            self.write("/etc/systemd/network/lan.network", f"[Match]\nName=eth0\n[Network]\nAddress={address}/24")
+            self.write("/etc/systemd/network/lan.network",
+                       f"[Match]\nName=eth0\n[Network]\nAddress={address}/24")
             self.root("systemctl enable --now systemd-networkd; /lib/systemd/systemd-networkd-wait-online")
         self.root("sync")
 

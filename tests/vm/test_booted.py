@@ -94,14 +94,15 @@ class Booted(unittest.TestCase):
         guest.root("systemctl mask --runtime --now polkit")
         self.assertIn("sudo loginctl enable-linger", self.user(guest, "kvfs enable kvfs", code=1))
         guest.root("systemctl unmask --runtime polkit; loginctl enable-linger alice")
-        self.user(guest, 'systemctl --user enable --now "$(systemd-escape -p --template=kvfs@.service ~/kvfs)"')
+        self.user(guest,
+                  'systemctl --user enable --now "$(systemd-escape -p --template=kvfs@.service ~/kvfs)"')
         self.user(guest, "kvfs disable kvfs; ls kvfs/plan.txt; loginctl disable-linger")
 
         # Kernels differ in whether munmap waits until the pages are written.
         guest.write("/srv/map.py", "import mmap\nwith open('kvfs/mapped', 'r+b') as file:\n"
                     "    pages = mmap.mmap(file.fileno(), 0)\npages.write(b'm' * len(pages))\npages.close()")
-        self.assertEqual(self.user(guest, "truncate -s 32M kvfs/mapped; python3 /srv/map.py; kvfs umount kvfs; "
-                                          "kvfs mount kvfs; tr -d m < kvfs/mapped | wc -c"), "0")
+        self.assertEqual(self.user(guest, "truncate -s 32M kvfs/mapped; python3 /srv/map.py; "
+                         "kvfs umount kvfs; kvfs mount kvfs; tr -d m < kvfs/mapped | wc -c"), "0")
 
         odd, unit = "'a-b $c 5%'", '"$(systemd-escape -p --template=kvfs@.service ~/a-b*)"'
         self.user(guest, f"""mkdir {odd}; kvfs-admin keygen --encryption key
@@ -138,7 +139,8 @@ class Booted(unittest.TestCase):
 
         # This program outlives all services, and its write is only in the kernel's page cache.
         guest.write("/root/busy.py", "import mmap, time\nfile = open('/mnt/our-team/file', 'r+b')\n"
-                    "pages = mmap.mmap(file.fileno(), 3)\npages[:] = b'new'\nopen('/run/written', 'w')\ntime.sleep(9999)")
+                    "pages = mmap.mmap(file.fileno(), 3)\npages[:] = b'new'\n"
+                    "open('/run/written', 'w')\ntime.sleep(9999)")
         guest.write("/etc/systemd/system/kvfsd.service.d/slow.conf", "[Service]\nExecStartPre=sleep 10")
         guest.root("""echo old > /mnt/our-team/file
                       systemd-run -p DefaultDependencies=no python3 /root/busy.py""")
