@@ -16,6 +16,7 @@
 #include <cstring>
 #include <utility>
 
+#include "fs/fuse/dispatch.h"
 #include "fs/fuse/fuse_server.h"
 #include "fs/fuse/init_reply.h"
 #include "fs/fuse/interrupt_monitor.h"
@@ -29,13 +30,11 @@ namespace {
 
 using std::chrono::milliseconds;
 
+#if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 17)
+bool HookInitReply(fuse_session*) { return true; }  // libfuse sends all flags itself
+#else
 ssize_t WriteReply(int fd, iovec* message, int count, void* userdata) {
   auto* server = static_cast<FuseServer*>(userdata);
-  if (server->interrupts() != nullptr && !server->interrupts()->PassReply(message, count)) {
-    errno = ENOENT;  // what the kernel says of a request that it no longer waits for
-    return -1;
-  }
-  server->operations().Replied(message, count, NowMicros());
   if (server->awaiting_init().load(std::memory_order_relaxed)) {
     if (auto amended = AmendInitReply(message, count, server->init_flags().load())) {
       server->awaiting_init().store(false, std::memory_order_relaxed);
@@ -45,15 +44,13 @@ ssize_t WriteReply(int fd, iovec* message, int count, void* userdata) {
   return writev(fd, message, count);
 }
 
-ssize_t ReadRequest(int fd, void* buffer, size_t size, void* userdata) {
-  const ssize_t got = read(fd, buffer, size);
-  if (got > 0) {
-    static_cast<FuseServer*>(userdata)->operations().Began(static_cast<const char*>(buffer),
-                                                           static_cast<size_t>(got), NowMicros());
-    CarryKillFlags(static_cast<char*>(buffer), static_cast<size_t>(got));
-  }
-  return got;
+ssize_t ReadRequest(int fd, void* buffer, size_t size, void*) { return read(fd, buffer, size); }
+
+bool HookInitReply(fuse_session* session) {
+  const fuse_custom_io io{.writev = WriteReply, .read = ReadRequest};
+  return fuse_session_custom_io(session, &io, fuse_session_fd(session)) == 0;
 }
+#endif
 
 // A comma would end the option, a backslash is the escape.
 std::string Escaped(const std::string& value) {
@@ -118,11 +115,11 @@ Result<std::unique_ptr<FuseMount>> FuseMount::Create(const FuseOptions& options,
         (error != 0 ? std::string(": ") + std::strerror(error) : "") +
         (access("/dev/fuse", F_OK) == 0 ? "" : "; this machine has no /dev/fuse (modprobe fuse)"));
   }
-  const fuse_custom_io io{
-      .writev = WriteReply, .read = ReadRequest, .splice_receive = nullptr, .splice_send = nullptr};
   const int ended_fd = eventfd(0, EFD_CLOEXEC);
-  if (ended_fd < 0 || fuse_session_custom_io(session, &io, fuse_session_fd(session)) != 0) {
-    fuse_session_unmount(session);
+  if (ended_fd < 0 || !HookInitReply(session)) {
+    if (kernel_mount == nullptr) {
+      fuse_session_unmount(session);
+    }
     fuse_session_destroy(session);
     return Status::IoError("cannot set up the connection to the kernel");
   }
@@ -162,7 +159,11 @@ Status FuseMount::Start() {
   for (uint32_t i = 0; i < count; ++i) {
     threads_.emplace_back([this] { Serve(); });
   }
-  return Appear();
+  KVFS_RETURN_IF_ERROR(Appear());
+  if (server_->options().is_shared) {
+    notifier_->VerifyGrowFile();
+  }
+  return Status::Ok();
 }
 
 void FuseMount::StartInterruptMonitor() {
@@ -178,7 +179,7 @@ void FuseMount::StartInterruptMonitor() {
     fuse_buf buffer{};
     buffer.mem = request.data();
     buffer.size = request.size();
-    fuse_session_process_buf(session_, &buffer);
+    Dispatch(server_.get(), session_, buffer);
   };
   interrupts_ = std::make_unique<InterruptMonitor>(
       InterruptMonitor::Parts{.kernel = notifier_.get(), .reply = reply, .serve = serve});
@@ -207,7 +208,9 @@ void FuseMount::TakeAway() {
   const bool ended = poll(&connection, 1, 0) == 1 && (connection.revents & POLLERR) != 0;
   // Once it has ended, the place may be another mount's.
   const bool detach = kernel_mount_ != nullptr && !ended && kernel_mount_->IsSeen();
-  fuse_session_unmount(session_);
+  if (kernel_mount_ == nullptr) {  // else libfuse 3.18 would unmount the path "/dev/fd/N"
+    fuse_session_unmount(session_);
+  }
   fuse_session_destroy(std::exchange(session_, nullptr));
   if (detach) {
     kernel_mount_->Detach();
@@ -230,12 +233,14 @@ void FuseMount::Serve() {
       return size == -EAGAIN || size == -EINTR ? Found::kNothing : Found::kEnd;
     }
     request = {static_cast<const char*>(buffer.mem), static_cast<size_t>(size)};
+    server_->operations().Began(request.data(), request.size(), NowMicros());
+    CarryKillFlags(static_cast<char*>(buffer.mem), request.size());
     return lengths_.IsLong(request) ? Found::kLong : Found::kBrief;
   };
   const auto serve = [&] {
     const env::RequestScope scope(server_->operations().RequestOf(request.data(), request.size()));
     if (interrupts_ == nullptr || interrupts_->Admit(request)) {
-      fuse_session_process_buf(session_, &buffer);
+      Dispatch(server_.get(), session_, buffer);
     }
   };
   loop_->Run({.read = read,

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "fs/fuse/fuse_server.h"
+#include "fs/fuse/interrupt_monitor.h"
 
 namespace kvfs::fs {
 
@@ -15,6 +16,15 @@ Credentials Request::who() const {
                      .umask = context->umask,
                      .pid = context->pid,
                      .local_uid = context->uid};
+}
+
+int Request::Open(fuse_file_info file) {
+  // The Vfs believes that the kernel saw every reply, so it may vouch for pages that are stale.
+  InterruptMonitor* interrupts = FuseServer::Of(req_)->interrupts();
+  if (interrupts != nullptr && interrupts->IsDroppingPages()) {
+    file.keep_cache = 0;
+  }
+  return Reply(0, fuse_reply_open, &file);
 }
 
 bool Request::InGroup(uint32_t stored_gid) const {

@@ -9,9 +9,11 @@
 
 #include <atomic>
 #include <cassert>
+#include <cerrno>
 #include <cstdint>
 #include <utility>
 
+#include "fs/fuse/dispatch.h"
 #include "fs/fuse/libfuse.h"
 #include "fs/meta/model/types.h"
 
@@ -30,11 +32,13 @@ class InFlight {
 
 class Request {
  public:
-  Request(fuse_req_t req, InFlight* in_flight) : req_(req), in_flight_(in_flight) {
+  Request(fuse_req_t req, InFlight* in_flight)
+      : req_(req), unique_(TakeDispatchedRequest()), in_flight_(in_flight) {
     in_flight_->Enter();
   }
   Request(Request&& other) noexcept
       : req_(std::exchange(other.req_, nullptr)),
+        unique_(other.unique_),
         in_flight_(std::exchange(other.in_flight_, nullptr)) {}
   Request& operator=(Request&&) = delete;
   ~Request() {
@@ -50,25 +54,25 @@ class Request {
 
   // Each takes the request. 0 of the int ones: the kernel took the answer; otherwise it had given
   // the request up, and what the answer counted (a lookup, an open handle) must be taken back.
-  void Error(Errno error) { fuse_reply_err(Take(), error.value()); }
+  void Error(Errno error) { Reply(error.value(), fuse_reply_err, error.value()); }
   void None() { fuse_reply_none(Take()); }
-  int Entry(const fuse_entry_param& entry) { return fuse_reply_entry(Take(), &entry); }
+  int Entry(const fuse_entry_param& entry) { return Reply(0, fuse_reply_entry, &entry); }
   int Create(const fuse_entry_param& entry, const fuse_file_info& file) {
-    return fuse_reply_create(Take(), &entry, &file);
+    return Reply(0, fuse_reply_create, &entry, &file);
   }
-  int Open(const fuse_file_info& file) { return fuse_reply_open(Take(), &file); }
-  void Attr(const struct stat& attr, double seconds) { fuse_reply_attr(Take(), &attr, seconds); }
+  int Open(fuse_file_info file);
+  void Attr(const struct stat& attr, double seconds) { Reply(0, fuse_reply_attr, &attr, seconds); }
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 18)
-  void Statx(struct statx attr, double seconds) { fuse_reply_statx(Take(), 0, &attr, seconds); }
+  void Statx(struct statx attr, double seconds) { Reply(0, fuse_reply_statx, 0, &attr, seconds); }
 #endif
-  void ReadLink(const char* target) { fuse_reply_readlink(Take(), target); }
-  void Written(size_t count) { fuse_reply_write(Take(), count); }
-  int Buffer(ByteView bytes) { return fuse_reply_buf(Take(), bytes.data(), bytes.size()); }
-  void Pieces(const iovec* pieces, int count) { fuse_reply_iov(Take(), pieces, count); }
-  void StatFs(const struct statvfs& space) { fuse_reply_statfs(Take(), &space); }
-  void XattrSize(size_t size) { fuse_reply_xattr(Take(), size); }
-  void Lock(const struct flock& lock) { fuse_reply_lock(Take(), &lock); }
-  void Seek(off_t offset) { fuse_reply_lseek(Take(), offset); }
+  void ReadLink(const char* target) { Reply(0, fuse_reply_readlink, target); }
+  void Written(size_t count) { Reply(0, fuse_reply_write, count); }
+  int Buffer(ByteView bytes) { return Reply(0, fuse_reply_buf, bytes.data(), bytes.size()); }
+  void Pieces(const iovec* pieces, int count) { Reply(0, fuse_reply_iov, pieces, count); }
+  void StatFs(const struct statvfs& space) { Reply(0, fuse_reply_statfs, &space); }
+  void XattrSize(size_t size) { Reply(0, fuse_reply_xattr, size); }
+  void Lock(const struct flock& lock) { Reply(0, fuse_reply_lock, &lock); }
+  void Seek(off_t offset) { Reply(0, fuse_reply_lseek, offset); }
 
   // For the libfuse helpers that lay out directory entries.
   fuse_req_t raw() const { return req_; }
@@ -79,7 +83,18 @@ class Request {
     return std::exchange(req_, nullptr);
   }
 
+  template <typename Send, typename... Arguments>
+  int Reply(int error, Send send, Arguments... arguments) {
+    fuse_req_t req = Take();
+    if (!FinishRequest(static_cast<FuseServer*>(fuse_req_userdata(req)), unique_, error)) {
+      fuse_reply_none(req);
+      return -ENOENT;  // what the kernel says of a request that it no longer waits for
+    }
+    return send(req, arguments...);
+  }
+
   fuse_req_t req_;
+  uint64_t unique_;
   InFlight* in_flight_;
 };
 

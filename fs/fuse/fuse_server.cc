@@ -44,11 +44,15 @@ void OnInit(void* userdata, fuse_conn_info* conn) {
   conn->max_background = 64;
   conn->congestion_threshold = 48;
   conn->time_gran = 1;
+#if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 17)
+  conn->want |= conn->capable & (FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_HANDLE_KILLPRIV_V2);
+#else
   if ((conn->capable & FUSE_CAP_PARALLEL_DIROPS) != 0) {
     server->init_flags().fetch_or(FUSE_PARALLEL_DIROPS);
   }
   // Ignored by kernels that do not know it; see kill_flags.h.
   server->init_flags().fetch_or(FUSE_HANDLE_KILLPRIV_V2);
+#endif
 }
 
 }  // namespace

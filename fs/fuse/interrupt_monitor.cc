@@ -6,7 +6,6 @@
 
 #include <cassert>
 #include <chrono>
-#include <cstring>
 
 #include "fs/fuse/steady_clock.h"
 #include "kvcore/env/request_scope.h"
@@ -52,19 +51,14 @@ bool InterruptMonitor::Admit(ByteView request) {
   return may_run;
 }
 
-bool InterruptMonitor::PassReply(iovec* message, int count) {
-  fuse_out_header header{};
-  assert(count >= 1 && message[0].iov_len == sizeof(header));
-  std::memcpy(&header, message[0].iov_base, sizeof(header));
-  if (header.unique == 0) {
-    return true;  // a notification
-  }
+bool InterruptMonitor::IsDroppingPages() {
+  const std::lock_guard lock(mutex_);  // waits for a PassReply that is about to drop some
+  return page_drops_ != 0;
+}
+
+bool InterruptMonitor::PassReply(uint64_t unique) {
   const std::lock_guard lock(mutex_);
-  // The Vfs believes that the kernel saw every reply, so it may vouch for pages that are stale.
-  if (page_drops_ != 0 && count == 2 && pending_.OpcodeOf(header.unique) == FUSE_OPEN) {
-    static_cast<fuse_open_out*>(message[1].iov_base)->open_flags &= ~uint32_t{FOPEN_KEEP_CACHE};
-  }
-  const auto abandoned = pending_.Finish(header.unique);
+  const auto abandoned = pending_.Finish(unique);
   if (abandoned) {
     Invalidate(*abandoned);
     changed_.notify_one();  // held requests may run

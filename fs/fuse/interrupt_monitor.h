@@ -8,8 +8,6 @@
 // Owned by the FuseMount. Thread-safe. Start and Stop once, from one thread.
 #pragma once
 
-#include <sys/uio.h>
-
 #include <atomic>
 #include <condition_variable>
 #include <functional>
@@ -40,9 +38,11 @@ class InterruptMonitor {
   // Call with each request read, inside its env::RequestScope. Returns false if the request must
   // not run now; the monitor then passes it to `serve` later.
   bool Admit(ByteView request);
-  // Call with each message for the device. Returns false if the request was abandoned and the reply
-  // must not be sent.
-  bool PassReply(iovec* message, int count);
+  // Call before each reply. Returns false if the request was abandoned and the reply must not be
+  // sent.
+  bool PassReply(uint64_t unique);
+  // Returns whether the kernel may still have pages that an abandoned request has made stale.
+  bool IsDroppingPages();
   // Guarantees that the reply to the request with this env::RequestScope number reaches its caller.
   // Returns false if it is too late for that.
   bool Claim(uint64_t request_number);

@@ -95,11 +95,6 @@ bool PendingRequests::Claim(uint64_t number) {
   return !abandoned_.contains(found->first);
 }
 
-uint32_t PendingRequests::OpcodeOf(uint64_t unique) const {
-  const auto found = entries_.find(unique);
-  return found == entries_.end() ? 0 : found->second.summary.opcode;
-}
-
 std::optional<RequestSummary> PendingRequests::Finish(uint64_t unique) {
   auto node = entries_.extract(unique);
   if (abandoned_.erase(unique) == 0) {

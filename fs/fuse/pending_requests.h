@@ -43,8 +43,6 @@ class PendingRequests {
   void Interrupt(uint64_t unique, int64_t now_micros);
   // Returns false if the request was abandoned; otherwise it can no longer be.
   bool Claim(uint64_t number);
-  // Returns 0 if the request is not pending.
-  uint32_t OpcodeOf(uint64_t unique) const;
   // Removes a request whose handler replies. Returns its summary if it was abandoned.
   std::optional<RequestSummary> Finish(uint64_t unique);
 

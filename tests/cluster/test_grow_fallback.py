@@ -11,6 +11,8 @@ import harness
 from cluster_harness import Cluster, binary, wait_for
 from test_coherence import opened, put
 
+WARNING = "the mount will stat files that other mounts change"
+
 
 def send(fd):
     with open(os.memfd_create("copy"), "r+b", buffering=0) as copy:
@@ -32,6 +34,8 @@ class ThisKernel(unittest.TestCase):
                    f"KVFS_TEST_STORE={cls.imitated}", f"ASAN_OPTIONS={sanitizer}"]
         cls.reader = harness.Mount(base=f"{cluster.base}/reader", on=preload if cls.imitated else ())
         cls.reader.start("--peers", cluster.peers, "--cluster", cluster.name)
+        if cls.imitated:
+            wait_for("the warning, before any file is used", lambda: WARNING in cls.reader.tail(1000))
 
     def setUp(self):
         self.here, self.there = (f"{mount.path}/{self._testMethodName}/file"
@@ -81,6 +85,10 @@ class ThisKernel(unittest.TestCase):
             self.assertEqual(send(fd), self.content)
             self.extend()
             wait_for("the new size", lambda: send(fd) == self.content)
+
+    def test_only_the_fallback_warns_and_only_once(self):
+        self.check_opens()
+        self.assertEqual(self.reader.tail(1000).count(WARNING), 1 if self.imitated else 0)
 
     def test_probe_leaves_no_name(self):
         self.check_opens()

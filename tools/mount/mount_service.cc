@@ -403,6 +403,7 @@ class MountServiceImpl final : public MountService {
     KVFS_RETURN_IF_ERROR(WatchSignals());
     fs::FuseOptions fuse = BaseFuseOptions();
     fuse.request_numbers = env_.env().random->Next();
+    fuse.warn = [](const std::string& text) { spdlog::warn("{}", text); };
     fuse.tell_ended = [this](const fs::OperationMeters::Operation& operation) {
       LogIfSlow(operation, &slow_log_);
     };

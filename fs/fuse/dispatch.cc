@@ -1,0 +1,51 @@
+#include "fs/fuse/dispatch.h"
+
+#include <linux/fuse.h>
+
+#include <cassert>
+#include <cerrno>
+#include <cstring>
+#include <optional>
+
+#include "fs/fuse/fuse_server.h"
+#include "fs/fuse/interrupt_monitor.h"
+#include "fs/fuse/steady_clock.h"
+
+namespace kvfs::fs {
+namespace {
+
+thread_local std::optional<uint64_t> dispatched_request;  // until a handler takes it
+
+}  // namespace
+
+void Dispatch(FuseServer* server, fuse_session* session, const fuse_buf& buffer) {
+  fuse_in_header header{};
+  assert(buffer.size >= sizeof(header));
+  std::memcpy(&header, buffer.mem, sizeof(header));
+  dispatched_request = header.unique;
+  fuse_session_process_buf(session, &buffer);
+  if (dispatched_request.has_value() && header.opcode != FUSE_INTERRUPT) {  // libfuse has replied
+    const bool is_served = header.opcode == FUSE_INIT || header.opcode == FUSE_DESTROY;
+    FinishRequest(server, header.unique, is_served ? 0 : ENOSYS);
+  }
+  dispatched_request.reset();
+}
+
+uint64_t TakeDispatchedRequest() {
+  assert(dispatched_request.has_value());
+  const uint64_t unique = *dispatched_request;
+  dispatched_request.reset();
+  return unique;
+}
+
+bool FinishRequest(FuseServer* server, uint64_t unique, int error) {
+  if (server->interrupts() != nullptr && !server->interrupts()->PassReply(unique)) {
+    return false;
+  }
+  fuse_out_header header{.len = sizeof(header), .error = -error, .unique = unique};
+  const iovec reply{.iov_base = &header, .iov_len = sizeof(header)};
+  server->operations().Replied(&reply, 1, NowMicros());
+  return true;
+}
+
+}  // namespace kvfs::fs
