@@ -1,6 +1,7 @@
 #include "fs/fuse/dispatch.h"
 
 #include <linux/fuse.h>
+#include <unistd.h>
 
 #include <cassert>
 #include <cerrno>
@@ -9,12 +10,20 @@
 
 #include "fs/fuse/fuse_server.h"
 #include "fs/fuse/interrupt_monitor.h"
+#include "fs/fuse/opcodes.h"
 #include "fs/fuse/steady_clock.h"
 
 namespace kvfs::fs {
 namespace {
 
 thread_local std::optional<uint64_t> dispatched_request;  // until a handler takes it
+
+// libfuse 3.18.2 never replies to STATX if it was built without statx, and the caller would hang.
+// Other versions have replied already; the kernel then rejects this reply with ENOENT.
+void RefuseStatx(fuse_session* session, uint64_t unique) {
+  const fuse_out_header reply{.len = sizeof(reply), .error = -ENOSYS, .unique = unique};
+  [[maybe_unused]] const ssize_t written = write(fuse_session_fd(session), &reply, sizeof(reply));
+}
 
 }  // namespace
 
@@ -27,6 +36,9 @@ void Dispatch(FuseServer* server, fuse_session* session, const fuse_buf& buffer)
   if (dispatched_request.has_value() && header.opcode != FUSE_INTERRUPT) {  // libfuse has replied
     const bool is_served = header.opcode == FUSE_INIT || header.opcode == FUSE_DESTROY;
     FinishRequest(server, header.unique, is_served ? 0 : ENOSYS);
+    if (header.opcode == kStatxOpcode) {
+      RefuseStatx(session, header.unique);
+    }
   }
   dispatched_request.reset();
 }
