@@ -1,7 +1,8 @@
 #include "fs/fuse/fuse_convert.h"
 
-#include <linux/fs.h>
 #include <sys/sysmacros.h>
+
+#include <cstdio>
 
 #include "fs/fuse/libfuse.h"
 

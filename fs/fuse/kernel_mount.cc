@@ -1,7 +1,6 @@
 #include "fs/fuse/kernel_mount.h"
 
 #include <fcntl.h>
-#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
@@ -12,6 +11,8 @@
 #include <cstring>
 #include <string_view>
 #include <utility>
+
+#include "fs/fuse/mount_api.h"
 
 namespace kvfs::fs {
 namespace {

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <signal.h>
-#include <sys/mount.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -16,6 +15,7 @@
 #include <thread>
 
 #include "fs/fuse/fuse_options.h"
+#include "fs/fuse/mount_api.h"
 #include "tools/admin/commands/sync_command.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/mounts.h"
