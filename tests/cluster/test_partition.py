@@ -208,7 +208,7 @@ class Sides(unittest.TestCase):
 
     def check(self):
         """fsck of what a mount shows, and both unmounted."""
-        harness.log(run([binary("kvfs-admin"), "fsck", self.left.data], timeout=300).stdout)
+        harness.log(run([*self.left.on, binary("kvfs-admin"), "fsck", self.left.data], timeout=300).stdout)
         self.left.stop()
         self.right.stop()
 

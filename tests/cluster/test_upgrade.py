@@ -84,13 +84,15 @@ class Upgrade(unittest.TestCase):
                                   times=False)
             harness.log(f"{number} files written while nodes were exchanged; longest operation "
                         f"{max(took for _, took in worker.took):.1f} s")
-        old_mount.stop()
         new_mount.stop()
         self.cluster.admin(1, "wait-converged")
         self.assert_upgrade_locks_out(old_mount)
 
     def assert_upgrade_locks_out(self, old_mount):
         self.assertEqual(json.loads(self.cluster.admin(1, "upgrade", "--json"))["level"], 2)
+        self.assertRaises(OSError, os.mkdir, os.path.join(old_mount.path, "refused"))
+        self.assertIn("refused a client", "".join(self.cluster.tail(node) for node in (1, 2, 3)))
+        old_mount.kill()
         with mock.patch.object(harness, "BIN", self.cluster.previous):
             self.assertRaisesRegex(AssertionError, "too old", old_mount.start)
             self.assertIn("too old", self.cluster.admin(2, "status", check=False))

@@ -62,7 +62,8 @@ class Stores(unittest.TestCase):
         self.assertEqual(old & {os.stat(path).st_ino for path in glob.glob(at("new/*"))}, set())
 
     def assert_sound(self, mount):
-        self.assertEqual(admin_json("fsck", mount.data)["problems"], [])
+        done = run([*mount.on, binary("kvfs-admin"), "fsck", mount.data, "--json"], stderr=None)
+        self.assertEqual(json.loads(done.stdout)["problems"], [])
 
     def check_standalone(self, release, name, is_encrypted):
         with fixtures.scratch() as base:
