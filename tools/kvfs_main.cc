@@ -46,6 +46,8 @@ constexpr char kMountFooter[] = R"(Mount options (-o), separated by commas:
   ro, rw                Mount read-only or read-write (default: rw)
   nonempty              Allow a mount point that is not empty
   allow_other           Allow access by other users (always on for root)
+  idmap=UID:GID/UID:GID Store this machine's user and group (first) under
+                        other ids; `kvfs join` sets it (default: none)
   trash=DAYS            Keep deleted and overwritten files in .trash
                         for this long (default: 0, off)
   http=HOST:PORT        Serve metrics and a status page on this

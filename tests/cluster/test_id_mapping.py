@@ -62,7 +62,7 @@ class TwoUsers(Person):
     def test_the_option_disables_or_sets_the_mapping(self):
         token = self.invite()
         self.assertIn("UID:GID/UID:GID", self.join(2, token, "-o", "idmap=bob", code=1).stderr)
-        self.join(2, token, "-o", "idmap=none")
+        self.assertIn("you cannot write", self.join(2, token, "-o", "idmap=none").stderr)
         self.remount(2)
         self.assertIn("Permission denied", self.shell(2, "touch file", check=False))
         self.remount(2, "-o", "idmap=2:12/1:11")

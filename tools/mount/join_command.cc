@@ -168,6 +168,11 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
     const std::string_view option = OptionName(word);
     return option == "listen" || option == "advertise" || option == "cluster";
   });
+  const fs::IdMap ids{.user = {geteuid(), invitation.owner().uid()},
+                      .group = {getegid(), invitation.owner().gid()}};
+  if (invitation.has_owner() && !ids.is_identity() && !options.explicit_names.contains("idmap")) {
+    settings.options.push_back("idmap=" + fs::FormatIdMap(ids));
+  }
   for (const std::string& address : invitation.addresses()) {
     settings.join.push_back({.node = invitation.node_id(), .address = address});
   }
@@ -326,6 +331,12 @@ Status Join(const JoinFlags& flags) {
       AwaitCopy(places.data_directory, self.node) && AwaitRepair(places.data_directory)
           ? "this machine now works offline too"
           : "the copying goes on in the background; `kvfs-admin status` shows when it is done");
+  if (access(places.mountpoint.c_str(), W_OK) != 0 && errno == EACCES) {
+    PrintError("kvfs join",
+               "you cannot write to " + places.mountpoint +
+                   ". If its owner is your account on the other machine, add the option "
+                   "idmap to mount.conf; see doc/guides/user-ids.md");
+  }
   PrintLine(EnableAdvice(places.mountpoint));
   if (former.place.empty()) {
     return Status::Ok();
