@@ -57,7 +57,8 @@ class PowerLoss(unittest.TestCase):
 
         first = mount_after_reboot(machines, 1)
         machines.admin(1, "recover", "--yes")
-        harness.wait_for("the quorum", lambda: not run(["touch", f"{first}/strong/f"], check=False).returncode)
+        harness.wait_for("the quorum",
+                         lambda: not run(["touch", f"{first}/strong/f"], check=False).returncode)
 
 
 if __name__ == "__main__":
