@@ -47,11 +47,17 @@ void AddJournalMetrics(const admin::JournalStatus& status, int64_t now_millis, M
     list->Gauge("kvfs_journal_behind_seconds",
                 "Age of the oldest local-first commit that a node lacks.",
                 since == 0 ? 0 : static_cast<double>(now_millis - since) / 1000, labels);
+    const auto add_job = [list](double state, const MetricList::Labels& of_job) {
+      list->Gauge("kvfs_journal_peer_job_state", "Stuck job of another node: 1 blocked, 2 failing.",
+                  state, of_job);
+    };
+    if (peer.stuck_jobs().empty()) {
+      add_job(0, labels);
+    }
     for (const env::JobState& job : replication::DecodeJobs(peer.stuck_jobs())) {
       MetricList::Labels of_job = LabelsOf(job);
       of_job.push_back(labels.front());
-      list->Gauge("kvfs_journal_peer_job_state", "Stuck job of another node: 1 blocked, 2 failing.",
-                  static_cast<double>(job.health), of_job);
+      add_job(static_cast<double>(job.health), of_job);
     }
   }
 }
