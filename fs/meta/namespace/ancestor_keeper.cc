@@ -62,18 +62,18 @@ Task<void> AncestorKeeper::KeepReplaced(const pb::Inode* before, const LoadedIno
     }
     inline_before = std::make_shared<const Bytes>(std::move(*bytes));
   }
-  co_await Save(before, std::move(inline_before), after);
+  co_await Save(before, std::move(inline_before), after, branch);
 }
 
 Task<void> AncestorKeeper::Keep(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
                                 const LoadedInode* after, uint64_t branch) {
   if (IsWorthKeeping(*before, *after, branch)) {
-    co_await Save(before, std::move(inline_before), after);
+    co_await Save(before, std::move(inline_before), after, branch);
   }
 }
 
 Task<void> AncestorKeeper::Save(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
-                                const LoadedInode* after) {
+                                const LoadedInode* after, uint64_t branch) {
   pb::Ancestor ancestor;
   ancestor.set_size(before->size());
   ancestor.set_allocated_bytes(before->allocated_bytes());
@@ -87,8 +87,14 @@ Task<void> AncestorKeeper::Save(const pb::Inode* before, std::shared_ptr<const B
   ChangeSet changes;
   changes.Put(ref.home, keys::Ancestor(ref.ino, RevisionOf(ancestry)),
               ancestor.SerializeAsString());
-  changes.PutWork(ref.home,
-                  keys::Work(keys::WorkKind::kAncestors, ref, clock_->WallNanos() / 1'000'000),
+  int64_t due_millis = clock_->WallNanos() / 1'000'000;
+  if (branch == kBranchInTouch) {
+    // The job merges the directory ahead of lagging replicas, which then cannot prune their
+    // journals. All saves of one minute therefore share a job.
+    constexpr int64_t kMinuteMillis = 60'000;
+    due_millis = (due_millis / kMinuteMillis + 2) * kMinuteMillis;
+  }
+  changes.PutWork(ref.home, keys::Work(keys::WorkKind::kAncestors, ref, due_millis),
                   Bytes(ref.ino == after->ref.ino ? "" : kOfSuccessor));
   (void)co_await changes.Commit(client_);
 }

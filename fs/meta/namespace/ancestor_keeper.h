@@ -40,7 +40,7 @@ class AncestorKeeper {
   bool GoesOn(const pb::Inode& before, const LoadedInode& after, uint64_t branch);
   bool IsWorthKeeping(const pb::Inode& before, const LoadedInode& after, uint64_t branch);
   Task<void> Save(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
-                  const LoadedInode* after);
+                  const LoadedInode* after, uint64_t branch);
 
   client::Client* const client_;
   env::Clock* const clock_;
