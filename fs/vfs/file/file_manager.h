@@ -18,6 +18,7 @@
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/quota_meter.h"
 #include "fs/meta/model/types.h"
+#include "fs/vfs/file/write_fence.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"
@@ -143,6 +144,11 @@ class FileManager {
   // Asked before files that count for a quota take more, and told of what they have taken.
   // Borrowed; to be set before the first call; null: nobody is.
   virtual void SetQuotaMeter(QuotaMeter* quotas) = 0;
+  // Borrowed; to be set before the first call.
+  virtual void SetWriteFence(WriteFence* fence) = 0;
+  // Drops the buffered writes of a file that the fence refuses, unless they go to a conflict copy.
+  // Returns whether any were dropped.
+  virtual Task<bool> DiscardWrites(InodeRef ref) = 0;
   // For the resolver of conflicts.
   virtual ContentKeeper* contents() = 0;
   // Runs the work index: orphans, dropped chunks, folds. Bounded work per call; true if more is

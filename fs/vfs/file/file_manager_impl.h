@@ -51,6 +51,8 @@ class FileManagerImpl final : public FileManager {
     quotas_ = quotas;
     publisher_.SetQuotaMeter(quotas);
   }
+  void SetWriteFence(WriteFence* fence) override { publisher_.SetWriteFence(fence); }
+  Task<bool> DiscardWrites(InodeRef ref) override;
   ContentKeeper* contents() override { return &keeper_; }
   Task<FsResult<bool>> RunDueWork() override;
   void InterruptWork() override { is_interrupted_ = true; }

@@ -133,6 +133,16 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
   return offset;
 }
 
+Task<bool> FileManagerImpl::DiscardWrites(InodeRef ref) {
+  const Pin pin = files_.Acquire(ref);
+  const auto ops = co_await pin->ops.Lock();
+  const auto guard = co_await pin->publishing.Lock();
+  bool synced = false;
+  const Errno saved = co_await PublishDirtyLocked(pin.get(), Extent::kAll, false, &synced);
+  DiscardDirty(pin.get());
+  co_return !saved.ok();
+}
+
 Task<Errno> FileManagerImpl::MakeRoom(uint64_t bytes) {
   const int64_t bound = static_cast<int64_t>(options_.write_buffer_bytes);
   const int64_t wanted = static_cast<int64_t>(bytes);

@@ -150,6 +150,9 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
         .record = state->inode.record,
         .inline_content = state->inline_bytes != nullptr ? *state->inline_bytes : Bytes()};
   }
+  if (fence_ != nullptr && state->loaded) {
+    fence_->NoteReload(*state, inode->record);
+  }
   state->inode = std::move(*inode);
   if (!is_same) {
     state->content = std::make_shared<const Content>(std::move(*content));
@@ -248,6 +251,12 @@ Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
     }
     if (!plan.ok()) {
       co_return plan.error();
+    }
+    if (fence_ != nullptr && options.of_writer) {
+      const Errno admitted = co_await fence_->Admit(state->ref.ino);
+      if (!admitted.ok()) {
+        co_return admitted;
+      }
     }
     const Errno done = co_await Commit(state, &*plan, &options, &published);
     if (done == Errno(EAGAIN)) {

@@ -44,6 +44,7 @@ class Publisher {
 
   void SetConflictHandler(ConflictHandler* handler) { conflicts_ = handler; }
   void SetQuotaMeter(QuotaMeter* quotas) { quotas_ = quotas; }
+  void SetWriteFence(WriteFence* fence) { fence_ = fence; }
 
   // Reads the record, if that has not been done. ESTALE: there is none.
   Task<Errno> Load(FileState* state);
@@ -81,6 +82,7 @@ class Publisher {
   AncestorKeeper ancestors_;
   ConflictHandler* conflicts_ = nullptr;
   QuotaMeter* quotas_ = nullptr;
+  WriteFence* fence_ = nullptr;
 };
 
 }  // namespace kvfs::fs
