@@ -20,6 +20,13 @@ struct LockOwner {
 
 inline constexpr uint64_t kLastByte = INT64_MAX;
 
+struct ByteRange {
+  uint64_t begin = 0;
+  uint64_t last = 0;  // inclusive
+
+  bool operator==(const ByteRange&) const = default;
+};
+
 struct FileLock {
   LockOwner owner;
   bool exclusive = false;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "fs/meta/model/keys.h"
+#include "fs/vfs/lock/kept_locks.h"
 #include "fs/vfs/lock/lock_record.h"
 
 namespace kvfs::fs {
@@ -13,14 +14,10 @@ namespace {
 constexpr int kMaxAttempts = 1000;
 // What is known of a file that nobody has locked is forgotten after this time.
 constexpr int64_t kIdleMicros = 60'000'000;
-// After somebody else wanted them the locks of a file are not kept for so long.
-constexpr int64_t kContestedMicros = 10'000'000;
-
-bool IsKeptByOthers(const LockRecord& record, uint64_t session) {
-  return std::any_of(record.sessions.begin(), record.sessions.end(), [&](const auto& entry) {
-    return entry.first != session && entry.second.keeps;
-  });
-}
+// How long a program on a local-first mount waits for an overdue renewal.
+constexpr int64_t kOverdueRenewalMicros = 3'000'000;
+// How long it takes such a mount to notice that other machines have come or gone.
+constexpr int64_t kReconnectMicros = 2'000'000;
 
 uint64_t NonZero(env::Random* random) {
   uint64_t number = 0;
@@ -54,14 +51,25 @@ bool LockWait::Begin(const env::Completion<bool>& wake) {
 }
 
 struct LockManager::File {
-  File(InodeRef file, env::Scheduler* scheduler)
-      : ref(file), closing(scheduler), storing(scheduler) {}
+  File(InodeRef file, uint64_t session, const LockOptions& options, env::Scheduler* scheduler)
+      : ref(file),
+        closing(scheduler),
+        storing(scheduler),
+        lease(options.lease_micros),
+        kept(session, options.keep_micros) {}
 
-  // Another mount, as last seen here.
-  struct Seen {
-    LockSession state;
-    int64_t since_micros = 0;  // when it was first seen so
-  };
+  // REQUIRES for both: LockManager::mutex_ held.
+  void EndHoldingIfEmpty() {
+    is_refreshed = is_refreshed && !mine.empty();
+    has_revoked = has_revoked && !mine.empty();
+  }
+  void LoseAll() {
+    for (const FileLock& held : mine.locks()) {
+      lost.insert(held.owner);
+    }
+    mine = {};
+    EndHoldingIfEmpty();
+  }
 
   const InodeRef ref;
   env::AsyncMutex closing;  // held while the locks of a released handle are dropped
@@ -69,8 +77,7 @@ struct LockManager::File {
   bool is_known = false;    // then these are the item as it was last read or written
   LockRecord record;
   client::VersionId version;
-  std::map<uint64_t, Seen> seen;
-  int64_t contested_until = 0;
+  ObservedLeases seen;
 
   // Guarded by LockManager::mutex_.
   LockList mine;             // what processes here were told that they hold
@@ -78,10 +85,12 @@ struct LockManager::File {
   bool is_stale = false;     // others have changed the item since
   bool is_unclear = false;   // it does not say `mine`, or may not
   bool is_renewing = false;
-  bool is_kept = false;        // the item says that this mount keeps the locks
-  bool is_own = false;         // since it does, what others have written before was read
-  int64_t written_micros = 0;  // when the last write began that happened
-  int64_t used_micros = 0;
+  bool is_refreshed = false;  // the content was read under `mine`
+  bool has_revoked = false;   // as in Holding
+  bool has_others = false;    // `record` names another mount
+  bool is_local = false;      // the item is neither read nor written
+  OwnLease lease;
+  KeptLocks kept;
   std::vector<env::Completion<bool>> waiting;
   std::map<LockOwner, uint64_t> handles;  // the one that each owner used last
 };
@@ -91,8 +100,7 @@ LockManager::LockManager(const LockOptions& options, client::Client* client, env
       client_(client),
       env_(env),
       session_(NonZero(env.random)),
-      renewed_micros_(env.clock->MonotonicMicros()),
-      awake_micros_(renewed_micros_),
+      pauses_(options.lease_micros / 2, env.clock->MonotonicMicros()),
       tasks_(env.scheduler) {}
 
 LockManager::~LockManager() = default;
@@ -107,9 +115,9 @@ LockManager::FilePtr LockManager::FileOf(InodeRef ref) {
   std::lock_guard lock(mutex_);
   FilePtr& file = files_[ref.ino];
   if (file == nullptr) {
-    file = std::make_shared<File>(ref, env_.scheduler);
+    file = std::make_shared<File>(ref, session_, options_, env_.scheduler);
   }
-  file->used_micros = env_.clock->MonotonicMicros();
+  file->kept.NoteUse(env_.clock->MonotonicMicros());
   return file;
 }
 
@@ -124,23 +132,59 @@ LockList LockManager::Mine(const File& file) const {
   return file.mine;
 }
 
+bool LockManager::HoldsExpired(const File& file) const {
+  std::lock_guard lock(mutex_);
+  return !file.mine.empty() && file.lease.IsOver(env_.clock->MonotonicMicros());
+}
+
 bool LockManager::IsStale(const File& file) const {
+  if (HoldsExpired(file)) {
+    return true;
+  }
   std::lock_guard lock(mutex_);
   return !file.is_known || file.is_stale;
 }
 
 // ---- the item ---------------------------------------------------------------
 
+Task<Status> LockManager::RefreshReplica(File* file) {
+  client::LocalReplica* const replica = client_->local_replica();
+  const auto now = [this] { return env_.clock->MonotonicMicros(); };
+  if (HoldsExpired(*file)) {
+    // A machine without a majority records a revocation only in its own journal. Fetch that if
+    // possible; a renewal would succeed without it.
+    for (const int64_t until = now() + kReconnectMicros;
+         replica->isolation() != 0 && now() < until;) {
+      co_await env::SleepFor(env_.scheduler, options_.poll_micros);
+    }
+    (void)(co_await replica->Acquire()).ok();
+  }
+  const Bytes pk = keys::DirectoryPk(file->ref.home);
+  Status refreshed = co_await replica->Refresh(pk);
+  // The request may fail just before the replica finds itself offline, and answers alone.
+  for (const int64_t until = now() + kReconnectMicros;
+       refreshed.code() == Code::kUnavailable && now() < until;) {
+    co_await env::SleepFor(env_.scheduler, options_.poll_micros);
+    refreshed = co_await replica->Refresh(pk);
+  }
+  co_return refreshed;
+}
+
 Task<Errno> LockManager::Read(File* file) {
   {
     std::lock_guard lock(mutex_);
     file->is_stale = false;  // what is told from now on is perhaps not in what is read
+    if (file->is_local) {
+      file->record = {};
+      file->is_known = true;
+      co_return Errno();
+    }
   }
   file->is_known = false;
   client::ItemKey key(keys::DirectoryPk(file->ref.home), keys::Lock(file->ref.ino));
   Status refreshed;
-  if (client::LocalReplica* const replica = client_->local_replica()) {
-    refreshed = co_await replica->Refresh(key.pk);
+  if (client_->local_replica() != nullptr) {
+    refreshed = co_await RefreshReplica(file);
   }
   Result<std::optional<client::Item>> item = std::optional<client::Item>();
   if (refreshed.ok()) {
@@ -150,7 +194,7 @@ Task<Errno> LockManager::Read(File* file) {
   }
   if (!item.ok()) {
     // Nor can others read and write perhaps, or renew: their leases begin anew.
-    file->seen.clear();
+    file->seen.Clear();
     co_return ToErrno(item.error());
   }
   file->record = {};
@@ -164,40 +208,27 @@ Task<Errno> LockManager::Read(File* file) {
     file->version = (*item)->version;
   }
   file->is_known = true;
-  if (file->record.wanted) {
-    file->contested_until = env_.clock->MonotonicMicros() + kContestedMicros;
-  }
+  const int64_t now = env_.clock->MonotonicMicros();
   {
-    const auto own = file->record.sessions.find(session_);
     std::lock_guard lock(mutex_);
-    file->is_kept = own != file->record.sessions.end() && own->second.keeps && !file->record.wanted;
+    file->kept.NoteRecordRead(file->record, now);
+    file->has_others = HasOtherSessions(file->record, session_);
   }
-  NoteSessions(file);
+  file->seen.Observe(file->record.sessions, now);
   NoteLoss(file);
   co_return Errno();
 }
 
-void LockManager::NoteSessions(File* file) {
-  const int64_t now = env_.clock->MonotonicMicros();
-  std::map<uint64_t, File::Seen> seen;
-  for (const auto& [session, state] : file->record.sessions) {
-    const auto before = file->seen.find(session);
-    const bool is_same = before != file->seen.end() && before->second.state == state;
-    seen[session] = is_same ? before->second : File::Seen{state, now};
-  }
-  file->seen = std::move(seen);
-}
-
 void LockManager::NoteLoss(File* file) {
+  if (file->record.sessions.contains(session_) || Mine(*file).empty()) {
+    return;
+  }
+  if (on_loss_) {
+    on_loss_(file->ref.ino);
+  }
   {
     std::lock_guard lock(mutex_);
-    if (file->mine.empty() || file->record.sessions.contains(session_)) {
-      return;
-    }
-    for (const FileLock& held : file->mine.locks()) {
-      file->lost.insert(held.owner);
-    }
-    file->mine = {};
+    file->LoseAll();
     file->is_unclear = false;
     WakeAll(file);
   }
@@ -207,8 +238,8 @@ void LockManager::NoteLoss(File* file) {
 
 bool LockManager::KeepsLocked(const File& file) const {
   // Whoever wants to take them away waits for the whole lease, from later on.
-  return file.is_kept && !file.is_stale && !file.is_unclear && !ending_ &&
-         env_.clock->MonotonicMicros() - file.written_micros < options_.lease_micros / 2;
+  return file.kept.is_kept() && !file.is_stale && !file.is_unclear && !ending_ &&
+         file.lease.IsCurrent(env_.clock->MonotonicMicros());
 }
 
 bool LockManager::Keeps(const File& file) const {
@@ -217,16 +248,16 @@ bool LockManager::Keeps(const File& file) const {
 }
 
 bool LockManager::MayKeep(const File& file, const LockList& mine) const {
-  const auto& sessions = file.record.sessions;
-  const bool is_alone = std::all_of(sessions.begin(), sessions.end(),
-                                    [&](const auto& entry) { return entry.first == session_; });
   const int64_t now = env_.clock->MonotonicMicros();
   std::lock_guard lock(mutex_);
-  return options_.keep_micros > 0 && is_alone && !ending_ && now >= file.contested_until &&
-         (!mine.empty() || (file.is_kept && now - file.used_micros < options_.keep_micros));
+  return !ending_ && file.kept.ShouldKeep(file.record, !mine.empty(), now);
 }
 
 Task<Errno> LockManager::Write(File* file, LockList mine, Others others) {
+  if (std::lock_guard lock(mutex_); file->is_local) {
+    file->is_unclear = false;
+    co_return Errno(mine.size() > std::max(options_.max_locks, file->mine.size()) ? ENOLCK : 0);
+  }
   if (mine.empty() && others == Others::kSame && !file->record.sessions.contains(session_)) {
     std::lock_guard lock(mutex_);
     file->is_unclear = false;
@@ -312,10 +343,15 @@ Task<Errno> LockManager::Store(File* file, LockRecord next, bool keep) {
     co_return ToErrno(result.status);
   }
   file->version = next.sessions.empty() ? client::VersionId{} : result.versions[0];
-  file->is_own = file->is_own && file->is_kept && keep;
-  file->is_kept = keep;
+  file->kept.NoteRecordWritten(keep);
+  file->has_others = HasOtherSessions(next, session_);
   file->record = std::move(next);
-  file->written_micros = began;
+  // A commit to the local journal reports no state of the trunk. And an expired lease may have been
+  // revoked in a journal that the majority has not seen yet.
+  const bool is_doubtful =
+      client_->local_replica() != nullptr &&
+      (result.states.empty() || (!file->mine.empty() && file->lease.IsOver(began)));
+  file->lease.Renew(began, !result.degraded && !is_doubtful, !file->mine.empty());
   file->is_unclear = false;
   co_return Errno();
 }
@@ -393,47 +429,40 @@ Task<Errno> LockManager::HaveTold(FilePtr file) {
 bool LockManager::IsOwn(Ino ino) const {
   std::lock_guard lock(mutex_);
   const auto found = files_.find(ino);
-  return found != files_.end() && found->second->is_own && KeepsLocked(*found->second);
+  return found != files_.end() && found->second->kept.has_content() && KeepsLocked(*found->second);
 }
 
 void LockManager::WasRead(Ino ino) {
   std::lock_guard lock(mutex_);
   const auto found = files_.find(ino);
   if (found != files_.end()) {
-    found->second->is_own = found->second->is_kept;
+    found->second->kept.NoteContentRead();
+    found->second->is_refreshed = !found->second->mine.empty();
   }
 }
 
 // ---- taking and giving back -------------------------------------------------
 
-int64_t LockManager::AwakeSince(int64_t now_micros) const {
-  return now_micros - renewed_micros_ > options_.lease_micros / 2 ? now_micros : awake_micros_;
-}
-
 bool LockManager::TakeAway(File* file, uint64_t session, int64_t* again_micros) {
-  const auto seen = file->seen.find(session);
-  if (seen == file->seen.end()) {
-    return false;
-  }
-  const int64_t lease = int64_t{seen->second.state.lease_millis} * 1000;
   const int64_t now = env_.clock->MonotonicMicros();
-  int64_t since = seen->second.since_micros;
-  {
-    // Time asleep does not count: the holder may have slept too, on the same machine.
-    std::lock_guard lock(mutex_);
-    since = std::max(since, AwakeSince(now));
-  }
-  const int64_t left = since + lease - now;
-  if (left > 0) {
-    *again_micros = std::min(*again_micros, left);
+  std::lock_guard lock(mutex_);
+  // Time asleep does not count: the holder may have slept too, on the same machine.
+  const std::optional<int64_t> end = file->seen.EndOf(session, pauses_.AwakeSince(now));
+  if (!end.has_value()) {
     return false;
   }
+  if (*end > now) {
+    *again_micros = std::min(*again_micros, *end - now);
+    return false;
+  }
+  file->has_revoked = true;
   file->record.locks = file->record.locks.Without(session);
   file->record.sessions.erase(session);
   return true;
 }
 
-Task<Errno> LockManager::Try(FilePtr file, FileLock wanted, Forbids what, int64_t* again_micros) {
+Task<Errno> LockManager::Try(FilePtr file, FileLock wanted, std::optional<ByteRange> unshared,
+                             Forbids what, int64_t* again_micros) {
   auto guard = co_await file->storing.Lock();
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
     bool is_fresh = false;
@@ -461,7 +490,11 @@ Task<Errno> LockManager::Try(FilePtr file, FileLock wanted, Forbids what, int64_
     }
     LockList all = file->record.locks.Without(session_);
     all.Add(mine);
-    const auto conflict = all.Conflict(wanted);
+    auto conflict = all.Conflict(wanted);
+    if (!conflict.has_value() && unshared.has_value()) {
+      const FileLock alone{wanted.owner, /*exclusive=*/true, unshared->begin, unshared->last};
+      conflict = all.Without(session_).Conflict(alone);
+    }
     if (conflict.has_value() && conflict->owner.session == session_) {
       co_return Errno(EAGAIN);
     }
@@ -543,7 +576,8 @@ Task<FsResult<std::optional<FileLock>>> LockManager::Test(InodeRef ref, FileLock
   co_return read;
 }
 
-Task<Errno> LockManager::Set(InodeRef ref, FileLock wanted, std::shared_ptr<LockWait> wait) {
+Task<Errno> LockManager::Set(InodeRef ref, FileLock wanted, std::shared_ptr<LockWait> wait,
+                             std::optional<ByteRange> unshared) {
   const FilePtr file = FileOf(ref);
   int64_t poll = options_.poll_micros;
   Forbids what = Forbids::kNow;
@@ -558,11 +592,11 @@ Task<Errno> LockManager::Set(InodeRef ref, FileLock wanted, std::shared_ptr<Lock
       file->waiting.push_back(wake);
     }
     int64_t again = options_.most_poll_micros;
-    Errno outcome = co_await Try(file, wanted, what, &again);
+    Errno outcome = co_await Try(file, wanted, unshared, what, &again);
     if (outcome == Errno(EBUSY)) {
       outcome = co_await HaveTold(file);
       if (outcome.ok()) {
-        outcome = co_await Try(file, wanted, Forbids::kNow, &again);
+        outcome = co_await Try(file, wanted, unshared, Forbids::kNow, &again);
       }
       outcome = outcome == Errno(EBUSY) ? Errno(EAGAIN) : outcome;  // by a third one meanwhile
     }
@@ -620,6 +654,7 @@ Task<Errno> LockManager::Reduce(InodeRef ref, LockOwner owner, uint64_t begin, u
       // Before it is written: whatever becomes of that, it is not held any more.
       std::lock_guard lock(mutex_);
       file->mine.Reduce(owner, begin, last, limit);
+      file->EndHoldingIfEmpty();
       file->is_unclear = file->is_unclear || !is_kept;
     }
     if (!is_kept) {
@@ -689,6 +724,84 @@ size_t LockManager::held() const {
   return count;
 }
 
+void LockManager::MakeLocal(InodeRef ref) {
+  const FilePtr file = FileOf(ref);
+  std::lock_guard lock(mutex_);
+  if (file->mine.empty() && !file->kept.is_kept() && !file->is_unclear) {
+    file->is_local = true;
+    file->is_stale = true;
+  }
+}
+
+// ---- expired locks ----------------------------------------------------------
+
+Holding LockManager::HoldingOf(Ino ino) const {
+  const FilePtr file = Find(ino);
+  std::lock_guard lock(mutex_);
+  if (file == nullptr || !file->is_refreshed || file->is_local) {
+    return {};
+  }
+  return {.locks = file->mine,
+          .is_current = file->lease.IsCurrent(env_.clock->MonotonicMicros()),
+          .is_broken = file->lease.is_broken(),
+          .has_revoked = file->has_revoked};
+}
+
+Task<Errno> LockManager::ConfirmLease(Ino ino) {
+  const FilePtr file = Find(ino);
+  if (file == nullptr || HoldingOf(ino).is_current) {
+    co_return Errno();
+  }
+  if (client_->local_replica() == nullptr) {
+    const auto guard = co_await file->storing.Lock();
+    if (HoldingOf(ino).is_current) {
+      co_return Errno();
+    }
+    co_return co_await WriteMine(file.get());
+  }
+  // The periodic renewal is under way, or about to start after a suspend.
+  const int64_t deadline = env_.clock->MonotonicMicros() + kOverdueRenewalMicros;
+  for (Holding held = HoldingOf(ino); !held.is_current && !held.is_broken; held = HoldingOf(ino)) {
+    co_await env::SleepFor(env_.scheduler, options_.poll_micros);
+    if (std::lock_guard lock(mutex_); env_.clock->MonotonicMicros() >= deadline) {
+      file->lease.Break();
+    }
+  }
+  co_return Errno();
+}
+
+Task<bool> LockManager::Forfeit(Ino ino) {
+  const FilePtr file = Find(ino);
+  if (file == nullptr) {
+    co_return false;
+  }
+  const auto guard = co_await file->storing.Lock();
+  std::lock_guard lock(mutex_);
+  if (file->mine.empty()) {
+    co_return false;
+  }
+  file->LoseAll();
+  file->is_unclear = true;  // the next renewal writes it
+  WakeAll(file.get());
+  co_return true;
+}
+
+Task<FsResult<bool>> LockManager::IsLockedElsewhere(InodeRef ref) {
+  const FilePtr file = FileOf(ref);
+  const auto guard = co_await file->storing.Lock();
+  const Errno read = co_await Read(file.get());
+  if (!read.ok()) {
+    co_return read;
+  }
+  co_return HasOtherSessions(file->record, session_);
+}
+
+bool LockManager::WasLockedElsewhere(Ino ino) const {
+  const FilePtr file = Find(ino);
+  std::lock_guard lock(mutex_);
+  return file != nullptr && file->has_others;
+}
+
 // ---- others -----------------------------------------------------------------
 
 void LockManager::WakeAll(File* file) {
@@ -722,7 +835,7 @@ void LockManager::ChangedAny() {
 void LockManager::NoteStale(const FilePtr& file, std::vector<FilePtr>* kept) {
   file->is_stale = true;
   WakeAll(file.get());
-  if (file->is_kept && !std::exchange(file->is_renewing, true)) {
+  if (file->kept.is_kept() && !std::exchange(file->is_renewing, true)) {
     kept->push_back(file);  // perhaps somebody else wants them
   }
 }
@@ -744,16 +857,15 @@ void LockManager::Renew() {
   std::vector<FilePtr> due;
   {
     std::lock_guard lock(mutex_);
-    awake_micros_ = AwakeSince(now);
-    renewed_micros_ = now;
+    pauses_.Tick(now);
     std::erase_if(files_, [&](const auto& entry) {
       const File& file = *entry.second;
       return entry.second.use_count() == 1 && file.mine.empty() && file.lost.empty() &&
-             !file.is_unclear && !file.is_kept && now - file.used_micros >= kIdleMicros;
+             !file.is_unclear && !file.kept.is_kept() && file.kept.IdleTime(now) >= kIdleMicros;
     });
     for (const auto& [ino, file] : files_) {
-      const bool is_old = (!file->mine.empty() || file->is_kept) &&
-                          now - file->written_micros >= options_.lease_micros / 6;
+      const bool is_old = (!file->mine.empty() || file->kept.is_kept()) &&
+                          !file->is_local && file->lease.IsRenewalDue(now);
       if ((is_old || file->is_unclear) && !file->is_renewing) {
         file->is_renewing = true;
         due.push_back(file);
@@ -793,7 +905,7 @@ Task<void> LockManager::Close() {
   {
     std::lock_guard lock(mutex_);
     for (const auto& [ino, file] : files_) {
-      if (!file->mine.empty() || file->is_unclear || file->is_kept) {
+      if (!file->mine.empty() || file->is_unclear || file->kept.is_kept()) {
         file->mine = {};
         file->is_unclear = true;
         left.push_back(file);

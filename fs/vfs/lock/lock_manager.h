@@ -23,6 +23,8 @@
 #include <vector>
 
 #include "fs/meta/model/types.h"
+#include "fs/vfs/lock/holding.h"
+#include "fs/vfs/lock/lease.h"
 #include "fs/vfs/lock/lock_list.h"
 #include "fs/vfs/lock/lock_record.h"
 #include "kvcore/client/client.h"
@@ -80,7 +82,9 @@ class LockManager {
   Task<FsResult<std::optional<FileLock>>> Test(InodeRef ref, FileLock wanted);
   // `wait` null: EAGAIN where it would have to wait. EINTR. ENOLCK: too many. EIO: the owner has
   // lost locks on this file. ESTALE: the file is gone.
-  Task<Errno> Set(InodeRef ref, FileLock wanted, std::shared_ptr<LockWait> wait);
+  // Any lock of another mount within `unshared` also forbids it.
+  Task<Errno> Set(InodeRef ref, FileLock wanted, std::shared_ptr<LockWait> wait,
+                  std::optional<ByteRange> unshared = std::nullopt);
   // Whether nobody else can have had a lock on the file since WasRead.
   bool IsOwn(Ino ino) const;
   // After a Set: what others had written before was read.
@@ -94,6 +98,21 @@ class LockManager {
   Task<void> Drop(InodeRef ref, LockOwner owner);
   // Cheap: whether Clear would do anything.
   bool Holds(Ino ino, LockOwner owner) const;
+
+  // Calls `listener` on finding that another mount has revoked a file's locks, while HoldingOf
+  // still shows them. To be set before the first call.
+  void SetLossListener(std::function<void(Ino)> listener) { on_loss_ = std::move(listener); }
+  Holding HoldingOf(Ino ino) const;
+  // Renews the lease on the file's locks unless it is current, which may reveal their loss. A
+  // local-first mount waits only briefly, and then goes on with a broken lease instead of failing.
+  Task<Errno> ConfirmLease(Ino ino);
+  // Gives up all locks on the file as if they had been revoked. Returns whether there were any.
+  Task<bool> Forfeit(Ino ino);
+  // Whether the file's lock record names another mount: now, or when it was last seen.
+  Task<FsResult<bool>> IsLockedElsewhere(InodeRef ref);
+  bool WasLockedElsewhere(Ino ino) const;
+  // Confines the locks of a file that has none yet to this mount, until they fall out of use.
+  void MakeLocal(InodeRef ref);
 
   // The kernel releases a handle late, and meanwhile the same owner number may lock the file
   // through another handle: a process that opened it again, or a new open file at the old one's
@@ -128,6 +147,9 @@ class LockManager {
   FilePtr Find(Ino ino) const;
   // The rest with file->storing held.
   Task<Errno> Read(File* file);
+  // Brings a local-first mount's copy of the item up to date.
+  Task<Status> RefreshReplica(File* file);
+  bool HoldsExpired(const File& file) const;
   // The item as it shall be with these of this mount. EAGAIN: others changed it meanwhile.
   // Whether file->record has all of theirs; asked: one of them keeps its locks and is to tell them.
   enum class Others : uint8_t { kSame, kFewer, kAsked };
@@ -149,14 +171,12 @@ class LockManager {
   // before. kNow: only what is read from now on forbids anything; kLately: what was read since
   // others were last known to change it, too.
   enum class Forbids : uint8_t { kNow, kLately };
-  Task<Errno> Try(FilePtr file, FileLock wanted, Forbids what, int64_t* again_micros);
+  Task<Errno> Try(FilePtr file, FileLock wanted, std::optional<ByteRange> unshared, Forbids what,
+                  int64_t* again_micros);
   bool IsStale(const File& file) const;
-  void NoteSessions(File* file);
   void NoteLoss(File* file);
   // True: its lease is over by this mount's clock, and its locks were taken out of file->record.
   bool TakeAway(File* file, uint64_t session, int64_t* again_micros);
-  // When this process last resumed from a suspend or stop, as seen at `now_micros`.
-  int64_t AwakeSince(int64_t now_micros) const;  // REQUIRES: mutex_ held
   LockList Mine(const File& file) const;
 
   Task<void> RenewFile(FilePtr file);
@@ -168,11 +188,11 @@ class LockManager {
   client::Client* const client_;
   const env::Env env_;
   const uint64_t session_;
+  std::function<void(Ino)> on_loss_;
   std::atomic<uint64_t> renewals_{1};
   mutable std::mutex mutex_;  // guards what follows, and what File says; innermost
   bool ending_ = false;
-  int64_t renewed_micros_;  // the last call of Renew
-  int64_t awake_micros_;    // this process has run without a long pause since then
+  PauseDetector pauses_;  // ticked by Renew
   std::map<Ino, FilePtr> files_;
   env::TaskSet tasks_;
 };
