@@ -73,8 +73,13 @@ Task<void> SetNothing(Request request, FuseServer* server, Ino ino) {
   ReplyAttr(std::move(request), server, attr);
 }
 
-void OnSetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set, fuse_file_info*) {
+void OnSetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set,
+               fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
+  if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && file != nullptr && server->vfs().IsStale(file->fh)) {
+    Request(req, &server->in_flight()).Error(ESTALE);
+    return;
+  }
   if (ChangesNothing(to_set)) {
     SetNothing(Request(req, &server->in_flight()), server, ino).Detach();
     return;

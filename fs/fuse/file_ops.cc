@@ -43,6 +43,7 @@ Task<void> ReplyCreated(Request* request, FuseServer* server, Ino parent, Create
                         fuse_file_info file) {
   file.fh = reply.open.handle;
   file.keep_cache = reply.open.keep_cache;
+  file.direct_io = reply.open.bypass_cache;
   if (request->Create(server->EntryOf(reply.attr, parent), file) != 0) {
     (void)co_await server->vfs().Release(reply.attr.ino, reply.open.handle);
     server->vfs().Forget(reply.attr.ino, 1);
@@ -109,6 +110,7 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
   if (reply.ok()) {
     file.fh = reply->handle;
     file.keep_cache = reply->keep_cache;
+    file.direct_io = reply->bypass_cache;
     // Whoever only reads has nothing to publish at close, and no locks but the kernel's own.
     file.noflush = (file.flags & O_ACCMODE) == O_RDONLY &&
                    (!server->options().is_shared || server->options().has_local_locks);
@@ -210,6 +212,11 @@ Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, 
 void OnWrite(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t offset,
              fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
+  if (file->writepage != 0 && server->vfs().IsStale(file->fh)) {
+    // Discarded; msync reports it. The kernel would pass an error here on to any other descriptor.
+    Request(req, &server->in_flight()).Written(size);
+    return;
+  }
   // Copied: the request's buffer serves the next request once this function returns.
   Write(Request(req, &server->in_flight()), server, ino, file->fh, static_cast<uint64_t>(offset),
         Bytes(data, size), (file->flags & kKillsSetIds) != 0,
@@ -313,12 +320,17 @@ Task<void> CopyRange(Request request, FuseServer* server, Ino from, uint64_t fro
   }
 }
 
-void OnCopyFileRange(fuse_req_t req, fuse_ino_t from, off_t from_offset, fuse_file_info*,
-                     fuse_ino_t to, off_t to_offset, fuse_file_info*, size_t size, int flags) {
+void OnCopyFileRange(fuse_req_t req, fuse_ino_t from, off_t from_offset, fuse_file_info* source,
+                     fuse_ino_t to, off_t to_offset, fuse_file_info* target, size_t size,
+                     int flags) {
   auto* server = FuseServer::Of(req);
   Request request(req, &server->in_flight());
   if (flags != 0) {
     request.Error(EINVAL);
+    return;
+  }
+  if (server->vfs().IsStale(source->fh) || server->vfs().IsStale(target->fh)) {
+    request.Error(ESTALE);
     return;
   }
   CopyRange(std::move(request), server, from, static_cast<uint64_t>(from_offset), to,

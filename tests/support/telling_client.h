@@ -30,6 +30,14 @@ class TellingClient final : public client::ForwardingClient {
   // How exactly it is told.
   enum class Told : uint8_t { kKeys, kPks, kThatThereIsSomething };
   void SetTold(Told told) { told_ = told; }
+  // Gives this client an epoch of its own, as each mount of a cluster has.
+  void SetEpoch(uint64_t epoch) {
+    info_ = base()->info();
+    info_->storage_epoch = epoch;
+  }
+  const client::StoreInfo& info() const override {
+    return info_.has_value() ? *info_ : ForwardingClient::info();
+  }
   // Transactions that were asked for.
   int submitted() const { return submitted_; }
 
@@ -141,6 +149,7 @@ class TellingClient final : public client::ForwardingClient {
   const env::Env env_;
   std::set<TellingClient*>* const all_;
   client::ChangeListener listener_;
+  std::optional<client::StoreInfo> info_;
   bool cut_off_ = false;
   bool deaf_ = false;
   bool loses_reply_ = false;

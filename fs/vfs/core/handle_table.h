@@ -11,6 +11,7 @@
 #include <mutex>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "fs/meta/model/types.h"
 #include "fs/vfs/file/file_manager.h"
@@ -22,8 +23,12 @@ struct OpenFile {
   FileHandle file = 0;  // of the FileManager
   int flags = 0;        // of open(2)
   std::atomic<bool> has_read = false;
+  std::atomic<bool> has_written = false;
   // The kernel's size of the file is too large, so its offsets say nothing about missing parts.
   std::atomic<bool> appends_beyond_end = false;
+  std::atomic<bool> is_stale = false;      // set by LockFence, and never cleared
+  std::atomic<int> writes = 0;             // under way; each is counted before it tests `is_stale`
+  std::atomic<bool> is_wal_index = false;  // the `-shm` file of a SQLite database in use
 };
 
 class HandleTable {
@@ -52,6 +57,19 @@ class HandleTable {
     auto file = std::move(it->second);
     shard.files.erase(it);
     return file;
+  }
+  // Returns the handles of one file, by searching the whole table.
+  std::vector<std::shared_ptr<OpenFile>> AllOf(Ino ino) {
+    std::vector<std::shared_ptr<OpenFile>> found;
+    for (Shard& shard : shards_) {
+      std::lock_guard lock(shard.mutex);
+      for (const auto& [handle, file] : shard.files) {
+        if (file->ref.ino == ino) {
+          found.push_back(file);
+        }
+      }
+    }
+    return found;
   }
 
  private:

@@ -59,11 +59,22 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       locks_(options.is_shared && options.shares_locks
                  ? std::make_unique<LockManager>(LockOptionsOf(options), client, env)
                  : nullptr),
+      fence_({.locks = locks_.get(),
+              .files = files_.get(),
+              .handles = &handles_,
+              .client = client,
+              .scheduler = env.scheduler,
+              .drop_pages = [this](Ino ino) { return DropPages(ino); },
+              .warn = options.locks.warn}),
       lock_renewer_(env.scheduler, options.locks.lease_micros / 6, [this] { return RenewLocks(); }),
       orphan_holder_(env.scheduler, options.orphan_grace_micros / kHoldsPerGrace,
                      [this] { return HoldOrphans(); }),
       sweep_(options.sweep_micros, client_, env, options.jobs),
       background_(env.scheduler) {
+  if (locks_ != nullptr) {
+    files_->SetWriteFence(&fence_);
+    locks_->SetLossListener([this](Ino ino) { fence_.Fence(ino); });
+  }
   namespace_.SetQuotaMeter(&quotas_);
   files_->SetQuotaMeter(&quotas_);
   namespace_.SetConflictHandler(&conflicts_);
@@ -118,6 +129,7 @@ Task<Errno> VfsImpl::Stop() {
   if (locks_ != nullptr) {
     co_await lock_renewer_.Stop();
     co_await locks_->Close();
+    co_await fence_.Stop();
   }
   co_return drained;
 }

@@ -62,6 +62,7 @@ struct NodeReply {
 struct OpenReply {
   uint64_t handle = 0;
   bool keep_cache = false;
+  bool bypass_cache = false;  // stale handles of the file could read the pages that this one loads
 };
 
 // What flock(2) or fcntl(2) asks for. `owner`: the kernel's number for who asks.
@@ -159,6 +160,8 @@ class Vfs {
   virtual Task<Errno> Flush(Ino ino, uint64_t handle) = 0;
   virtual Task<Errno> Release(Ino ino, uint64_t handle) = 0;
   virtual Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) = 0;
+  // Whether the handle has lost a lock. Ask before SetAttr and CopyRange, which take no handle.
+  virtual bool IsStale(uint64_t handle) = 0;
   virtual Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
                                 uint64_t size) = 0;
   virtual Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) = 0;

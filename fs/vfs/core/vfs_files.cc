@@ -60,6 +60,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
     (void)co_await Release(node->ref.ino, open->handle);
     co_return made.error();
   }
+  NoteCompanion(node->ref.ino, open->handle);
   co_return CreateReply{.attr = made->attr, .open = *open};
 }
 
@@ -90,6 +91,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, O
     (void)co_await Release(node->ref.ino, open->handle);
     co_return told.error();
   }
+  NoteCompanion(node->ref.ino, open->handle);
   co_return CreateReply{.attr = told->attr, .open = *open};
 }
 
@@ -103,6 +105,9 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
   if (!open.ok() && open.error() == Errno(ENOENT)) {
     co_return Errno(ESTALE);  // the kernel looks its name up again
   }
+  if (open.ok()) {
+    NoteCompanion(ino, open->handle);
+  }
   co_return open;
 }
 
@@ -114,6 +119,14 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
   auto file = std::make_shared<OpenFile>();
   file->ref = ref;
   file->flags = flags;
+  if (locks_ != nullptr) {
+    // An expired lock is discovered now, so that it does not make the new handle stale too.
+    const Errno admitted = co_await fence_.Admit(ref.ino);
+    if (!admitted.ok() && admitted != Errno(ESTALE)) {
+      co_return admitted;
+    }
+    co_await fence_.AwaitFenced(ref.ino);
+  }
   {
     auto guard = co_await open_set_.HoldOpens(ref.ino);
     auto opened = co_await files_->Open(ref);
@@ -128,6 +141,9 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
       ReclaimIfDue(ref.ino);
       co_return usable;
     }
+  }
+  if (locks_ != nullptr) {
+    co_await fence_.AwaitFenced(ref.ino);  // loading the file may have revealed a foreign write
   }
   const bool keep_pages =
       refused_writes_ == 0 &&
@@ -151,6 +167,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
     co_await UpdateKernel(ref);
   }
   OpenReply reply{.handle = handles_.Add(std::move(file)), .keep_cache = keep_pages};
+  reply.bypass_cache = locks_ != nullptr && fence_.HasStaleHandles(ref.ino);
   co_return reply;
 }
 
@@ -161,6 +178,17 @@ Task<FsResult<ReadPieces>> VfsImpl::Read(Ino, uint64_t handle, uint64_t offset, 
     co_return Errno(EBADF);
   }
   auto pieces = co_await files_->Read(file->ref, offset, size);
+  if (locks_ != nullptr && (pieces.ok() || file->is_stale)) {
+    // Afterwards, since the read itself may have come upon the next holder's version.
+    const Errno usable = co_await fence_.Check(file.get());
+    if (file->is_stale && file->is_wal_index) {
+      // An error would be a SIGBUS. An empty index makes SQLite read the WAL, which fails cleanly.
+      co_return ReadPieces(1, ReadPiece{.size = size});
+    }
+    if (!usable.ok()) {
+      co_return usable;
+    }
+  }
   if (pieces.ok() && (file->flags & O_NOATIME) == 0 && !file->has_read.exchange(true)) {
     atimes_.Add(file->ref, WallTime(env_.clock));
   }
@@ -192,8 +220,14 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
     co_await AwaitEarlierParts(file.get(), offset);
   }
   const bool append = options.append || (file->flags & O_APPEND) != 0;
-  auto end = co_await files_->Write(file->ref, offset, std::move(data), append,
-                                    options.may_continue ? file->file : 0);
+  FsResult<uint64_t> end = Errno(ESTALE);
+  file->has_written = true;
+  ++file->writes;
+  if (!file->is_stale) {
+    end = co_await files_->Write(file->ref, offset, std::move(data), append,
+                                 options.may_continue ? file->file : 0);
+  }
+  --file->writes;
   if (!end.ok()) {
     // The kernel has put the bytes into its pages before asking, and Linux 7.3 goes on showing
     // them. They cannot be dropped before this is answered.
@@ -214,8 +248,14 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle) {
   if (file == nullptr) {
     co_return EBADF;
   }
+  if (file->is_stale) {
+    co_return Errno(file->has_written ? ESTALE : 0);
+  }
   const Errno done = co_await files_->Flush(file->ref, file->file);
-  co_return done;
+  if (!done.ok()) {
+    fence_.NoteUnpublished(file->ref.ino);
+  }
+  co_return file->is_stale ? Errno(ESTALE) : done;
 }
 
 Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
@@ -229,7 +269,8 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   }
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
   if (options_.is_shared) {
-    kept_pages_.Closed(file->ref.ino, files_->ContentMark(file->ref.ino));
+    kept_pages_.Closed(file->ref.ino,
+                       file->is_stale ? std::nullopt : files_->ContentMark(file->ref.ino));
   }
   const Errno done = co_await files_->Release(file->ref, file->file);
   ReclaimIfDue(file->ref.ino);
@@ -243,7 +284,7 @@ Task<Errno> VfsImpl::Fsync(Ino, uint64_t handle, bool) {
     co_return EBADF;
   }
   const Errno done = co_await files_->Fsync(file->ref, file->file);
-  co_return done;
+  co_return file->is_stale ? Errno(ESTALE) : done;
 }
 
 Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, uint64_t size) {
@@ -251,6 +292,9 @@ Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, 
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return EBADF;
+  }
+  if (file->is_stale) {
+    co_return Errno(ESTALE);
   }
   const Errno done = co_await files_->Fallocate(file->ref, mode, offset, size);
   if (done.ok() && (mode & FALLOC_FL_KEEP_SIZE) == 0) {
@@ -264,6 +308,9 @@ Task<FsResult<uint64_t>> VfsImpl::Seek(Ino, uint64_t handle, uint64_t offset, in
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return Errno(EBADF);
+  }
+  if (file->is_stale) {
+    co_return Errno(ESTALE);
   }
   auto found = co_await files_->Seek(file->ref, offset, whence);
   co_return found;

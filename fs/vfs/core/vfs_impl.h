@@ -20,6 +20,7 @@
 #include "fs/vfs/core/kernel_attributes.h"
 #include "fs/vfs/core/kernel_names.h"
 #include "fs/vfs/core/linkable_files.h"
+#include "fs/vfs/core/lock_fence.h"
 #include "fs/vfs/core/open_set.h"
 #include "fs/vfs/core/strong_set.h"
 #include "fs/vfs/core/vfs.h"
@@ -75,6 +76,7 @@ class VfsImpl final : public Vfs {
   Task<Errno> Flush(Ino ino, uint64_t handle) override;
   Task<Errno> Release(Ino ino, uint64_t handle) override;
   Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) override;
+  bool IsStale(uint64_t handle) override;
   Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
                         uint64_t size) override;
   Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) override;
@@ -199,6 +201,15 @@ class VfsImpl final : public Vfs {
   // All that was locked through the handle.
   Task<void> DropLocksOf(InodeRef ref, uint64_t handle);
   Task<void> RenewLocks();
+  // Commits what was written under the file's locks. fsync or close reports an error.
+  Task<void> PublishLocked(InodeRef ref, FileHandle handle);
+
+  // ---- SQLite databases (vfs_sqlite.cc)
+  // Takes a lock for which sqlite_locks::BeginsAccess holds. Errors as in LockManager::Set.
+  Task<Errno> LockDatabase(InodeRef database, FileLock wanted);
+  Task<FsResult<bool>> MayUseWal(InodeRef database);
+  // Puts a file that was just opened under the locks of the database that it belongs to, if any.
+  void NoteCompanion(Ino ino, uint64_t handle);
 
   // Numbers for new files are had from a majority only: some are, before the network breaks.
   Task<void> TakeNumbers();
@@ -230,6 +241,7 @@ class VfsImpl final : public Vfs {
   AtimeQueue atimes_;
   Periodic worker_;
   const std::unique_ptr<LockManager> locks_;  // null unless it is shared
+  LockFence fence_;
   Periodic lock_renewer_;
   Periodic orphan_holder_;
   ScheduledSweep sweep_;

@@ -46,11 +46,15 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
   co_await locks_->UseHandle(file->ref, owner, handle);
   const FileLock wanted = ToLock(request, owner);
   const LockList before = locks_->HeldBy(ino, owner);
-  Errno outcome = co_await locks_->Set(file->ref, wanted, std::move(wait));
+  const bool is_database =
+      wait == nullptr && !file->is_stale && sqlite_locks::BeginsAccess(wanted, before);
+  Task<Errno> setting = is_database ? LockDatabase(file->ref, wanted)
+                                    : locks_->Set(file->ref, wanted, std::move(wait));
+  Errno outcome = co_await setting;
   if (!outcome.ok()) {
     co_return outcome;
   }
-  if (!locks_->IsOwn(ino)) {
+  if (!locks_->IsOwn(ino) && !file->is_wal_index) {
     // A lock over stale content would lose updates.
     if (client::LocalReplica* const replica = client_->local_replica()) {
       outcome = ToErrno(co_await replica->Acquire());
@@ -58,8 +62,16 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
     if (outcome.ok()) {
       outcome = co_await Revalidate(file->ref);
     }
-    if (outcome.ok()) {
+  }
+  // SQLite would retry a failed lock on its WAL index. It reports the read or write that follows.
+  if (outcome.ok() && !file->is_wal_index) {
+    if (file->is_stale) {
+      outcome = ESTALE;
+    } else {
       locks_->WasRead(ino);
+      fence_.Watch(file->ref);
+      // The refresh may have taken so long that the lock was revoked before the watch began.
+      outcome = locks_->HeldBy(ino, owner).empty() && locks_->Holds(ino, owner) ? EIO : 0;
     }
   }
   if (outcome.ok() && request.confirm && !request.confirm()) {
@@ -84,9 +96,9 @@ Task<Errno> VfsImpl::ClearLock(Ino, uint64_t handle, LockRequest request) {
   if (!locks_->Holds(file->ref.ino, owner)) {
     co_return Errno();
   }
-  // An error of that is told by fsync or close.
-  (void)co_await files_->Publish(file->ref, file->file);
+  co_await PublishLocked(file->ref, file->file);
   const Errno cleared = co_await locks_->Clear(file->ref, owner, request.begin, request.last);
+  fence_.Prune(file->ref.ino);
   co_return cleared;
 }
 
@@ -97,7 +109,10 @@ Task<void> VfsImpl::DropLocks(Ino ino, uint64_t owner) {
   }
   const LockOwner whose = locks_->Owner(owner, LockKind::kPosix);
   if (locks_->Holds(ino, whose)) {
+    // A killed program closes its database before the companions.
+    co_await fence_.PublishCompanions(ino);
     co_await locks_->Drop(*ref, whose);
+    fence_.Prune(ino);
   }
 }
 
@@ -106,14 +121,29 @@ Task<void> VfsImpl::DropLocksOf(InodeRef ref, uint64_t handle) {
   if (closing.owners.empty()) {
     co_return;
   }
-  (void)co_await files_->Publish(ref);
+  co_await PublishLocked(ref, 0);
   for (const LockOwner& owner : closing.owners) {
     co_await locks_->Drop(ref, owner);
   }
+  fence_.Prune(ref.ino);
+}
+
+Task<void> VfsImpl::PublishLocked(InodeRef ref, FileHandle handle) {
+  co_await fence_.PublishCompanions(ref.ino);
+  const Errno published = co_await files_->Publish(ref, handle);
+  if (!published.ok()) {
+    fence_.NoteUnpublished(ref.ino);
+  }
+}
+
+bool VfsImpl::IsStale(uint64_t handle) {
+  const auto file = handles_.Find(handle);
+  return file != nullptr && file->is_stale;
 }
 
 Task<void> VfsImpl::RenewLocks() {
   locks_->Renew();
+  fence_.PruneAll();
   co_return;
 }
 

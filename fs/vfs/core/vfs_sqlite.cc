@@ -1,0 +1,67 @@
+// VfsImpl: gives a SQLite database in WAL mode to one mount at a time (lock/sqlite_locks.h).
+
+#include "fs/vfs/core/vfs_impl.h"
+#include "fs/vfs/lock/sqlite_locks.h"
+
+namespace kvfs::fs {
+
+Task<FsResult<bool>> VfsImpl::MayUseWal(InodeRef database) {
+  const auto pieces = co_await files_->Read(database, 0, sqlite_locks::kHeaderBytes);
+  if (!pieces.ok()) {
+    co_return pieces.error();
+  }
+  Bytes header;
+  for (const ReadPiece& piece : *pieces) {
+    header += piece.buffer == nullptr ? Bytes(piece.size, '\0')
+                                      : piece.buffer->substr(piece.offset, piece.size);
+  }
+  co_return sqlite_locks::MayUseWal(header);
+}
+
+// The header may be outdated when the pending byte is locked. That lock refreshes it and keeps
+// writers out, so it is exact for the lock on the shared range, which decides.
+Task<Errno> VfsImpl::LockDatabase(InodeRef database, FileLock wanted) {
+  const bool has_stale_handles = fence_.HasStaleHandles(database.ino);
+  // Without other users the journal mode makes no difference, which saves reading the header.
+  const bool seems_unused = !has_stale_handles && !locks_->WasLockedElsewhere(database.ino);
+  if (seems_unused) {
+    const Errno set = co_await locks_->Set(database, wanted, nullptr, sqlite_locks::kSharedRange);
+    if (set != Errno(EAGAIN)) {
+      co_return set;
+    }
+  }
+  const FsResult<bool> is_wal = co_await MayUseWal(database);
+  if (!is_wal.ok()) {
+    co_return is_wal.error();
+  }
+  if (!*is_wal) {
+    co_return co_await locks_->Set(database, wanted, nullptr);
+  }
+  // A stale connection would share its mapping of the WAL index with the new one.
+  if (seems_unused || has_stale_handles) {
+    co_return Errno(EAGAIN);
+  }
+  co_return co_await locks_->Set(database, wanted, nullptr, sqlite_locks::kSharedRange);
+}
+
+void VfsImpl::NoteCompanion(Ino ino, uint64_t handle) {
+  if (locks_ == nullptr) {
+    return;
+  }
+  for (const EntryName& entry : kernel_names_.NamesOf(ino)) {
+    const auto name = sqlite_locks::ParseCompanion(entry.name);
+    if (!name.has_value()) {
+      continue;
+    }
+    const auto file = handles_.Find(handle);
+    const Ino database = kernel_names_.InodeAt({entry.parent, name->database});
+    if (fence_.AddCompanion(database, name->kind, file->ref) &&
+        name->kind == sqlite_locks::Companion::kWalIndex) {
+      file->is_wal_index = true;
+      // Locks that a dead mount has left on the index would make SQLite trust its content.
+      locks_->MakeLocal(file->ref);
+    }
+  }
+}
+
+}  // namespace kvfs::fs

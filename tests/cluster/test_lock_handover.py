@@ -1,0 +1,242 @@
+"""A locked file passes from one machine to the next whole: SQLite in WAL mode, and expired locks."""
+
+import contextlib
+import glob
+import os
+import select
+import signal
+import subprocess
+import sys
+import time
+import unittest
+
+import cluster_harness
+import harness
+import test_joining
+from cluster_harness import read, wait_for, write
+
+LEASE_SECONDS = 15  # the default
+BUSY = "database is locked"
+INSERT = "insert into t values (randomblob(300))"
+
+INTERPRETER = """
+import errno, fcntl, mmap, os, sqlite3, sys
+path = sys.argv[1]
+
+def insert_in_new_connections(statement, count):
+    for _ in range(count):
+        db = sqlite3.connect(path, isolation_level=None, timeout=60)
+        db.execute(statement)
+        db.close()
+
+for line in sys.stdin:
+    result = "ok"
+    try:
+        exec(line)
+    except OSError as error:
+        result = errno.errorcode[error.errno]
+    except sqlite3.Error as error:
+        result = error
+    print(result, flush=True)
+"""
+
+
+class Program:
+    """A process that runs lines of Python on one file, and answers each with `result` or an error."""
+
+    def __init__(self, path):
+        self.process = subprocess.Popen([sys.executable, "-c", INTERPRETER, path], text=True,
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    def send(self, line):
+        print(line, file=self.process.stdin, flush=True)
+
+    def answer(self):
+        assert select.select([self.process.stdout], [], [], 120)[0], "the program hangs"
+        return self.process.stdout.readline().strip() or f"exit {self.process.wait()}"
+
+    def ask(self, line):
+        self.send(line)
+        return self.answer()
+
+    def do(self, line):
+        answer = self.ask(line)
+        assert answer == "ok", f"{line}: {answer}"
+
+    def sql(self, statement):
+        return self.ask(f"result = (db.execute({statement!r}).fetchall() or [['ok']])[0][0]")
+
+    def kill(self):
+        with self.process:
+            self.process.kill()
+
+
+class Scenarios:
+    """Needs `path(machine, name)` and `daemon(machine)`, for the machines 1 and 2."""
+
+    def program(self, machine, name):
+        wait_for("the file", lambda: os.path.exists(self.path(machine, name)))
+        program = Program(self.path(machine, name))
+        self.addCleanup(program.kill)
+        return program
+
+    def connect(self, machine):
+        program = self.program(machine, "db")
+        program.do("db = sqlite3.connect(path, isolation_level=None, timeout=0)")
+        return program
+
+    def create_database(self, machine, mode="wal"):
+        write(self.path(machine, "db"), "")
+        program = self.connect(machine)
+        self.assertEqual(program.sql(f"pragma journal_mode={mode}"), mode)
+        self.assertEqual(program.sql("create table t(v)"), "ok")
+        return program
+
+    def insert(self, *programs):
+        for program in programs:
+            self.assertEqual(program.sql(INSERT), "ok")
+
+    def assert_gets_rows(self, program, count):
+        """Allows no error but SQLITE_BUSY on the way."""
+        answers = []
+        wait_for("the database", lambda: answers.append(program.sql("select count(*) from t")) or
+                 answers[-1] != BUSY, 90)
+        self.assertEqual(answers[-1], str(count))
+        self.assertEqual(program.sql("pragma integrity_check"), "ok")
+
+    def lock(self, machine, name):
+        program = self.program(machine, name)
+        program.do("fd = os.open(path, os.O_RDWR); fcntl.flock(fd, fcntl.LOCK_EX)")
+        return program
+
+    @contextlib.contextmanager
+    def stopped(self, machine):
+        daemon = self.daemon(machine)
+        os.kill(daemon, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(daemon, signal.SIGCONT)
+
+    def test_wal_database_is_open_on_one_machine_at_a_time(self):
+        first, second = self.create_database(1, "delete"), self.connect(2)
+        self.insert(first, second, first)
+        self.assertEqual(first.sql("pragma journal_mode=wal"), "wal")
+        self.insert(first)
+        self.assertEqual(second.sql(INSERT), BUSY)
+        neighbour = self.connect(1)
+        self.insert(neighbour, first)
+        first.do("db.close()")
+        self.assertEqual(second.sql("select count(*) from t"), BUSY)
+        neighbour.do("db.close()")
+        self.assert_gets_rows(second, 6)
+
+        # The last rows of a killed program are still in its mount's write buffer.
+        self.assertEqual(second.sql("pragma synchronous=off"), "ok")
+        third = self.connect(1)
+        self.assertEqual(third.sql(INSERT), BUSY)
+        self.insert(second, second)
+        second.kill()
+        self.assert_gets_rows(third, 8)
+        third.do("db.close()")
+
+        racers = [self.program(machine, "db") for machine in (1, 2, 1, 2)]
+        for _ in range(5):
+            for racer in racers:
+                racer.send(f"insert_in_new_connections({INSERT!r}, 2)")
+            self.assertEqual([racer.answer() for racer in racers], ["ok"] * 4)
+        self.assert_gets_rows(self.connect(2), 48)
+        self.assertEqual(glob.glob(self.path(2, "*conflict*")), [])
+
+    def test_wal_database_is_taken_from_a_stopped_machine(self):
+        first, second = self.create_database(2), self.connect(1)
+        self.insert(first, first)
+        self.assertEqual(second.sql(INSERT), BUSY)
+        with self.stopped(2):
+            self.assert_gets_rows(second, 2)
+            self.insert(second)
+        self.await_reunion()
+        self.assertEqual(first.sql(INSERT), "disk I/O error")
+        first.do("db.close()")
+        self.insert(second)
+        second.do("db.close()")
+        self.assert_gets_rows(self.connect(2), 4)
+
+    def test_expired_holder_cannot_change_the_file(self):
+        write(self.path(1, "f"), "....")
+        old = self.lock(2, "f")
+        old.do("view = mmap.mmap(fd, 4); os.pwrite(fd, b'a', 0); view[1:2] = b'a'")
+        with self.stopped(2):
+            new = self.lock(1, "f")
+            new.do("os.pwrite(fd, b'bbbb', 0); os.fsync(fd)")
+        self.await_reunion()
+        wait_for("the stale descriptor", lambda: old.ask("os.pread(fd, 4, 0)") == "ESTALE")
+        self.assertEqual(read(self.path(2, "f")), "bbbb")
+        for call in ("pread(fd, 4, 0)", "pwrite(fd, b'a', 2)", "ftruncate(fd, 1)",
+                     "posix_fallocate(fd, 0, 9)", "copy_file_range(fd, fd, 1, 0, 5)"):
+            self.assertEqual(old.ask("os." + call), "ESTALE", call)
+        self.assertEqual(old.ask("view[2:3] = b'a'"), f"exit {-signal.SIGBUS}")
+        new.do("os.pwrite(fd, b'b', 4); os.close(fd)")
+        self.assertEqual(self.lock(2, "f").ask("result = os.read(fd, 9).decode()"), "bbbbb")
+
+    def await_reunion(self):
+        for source, target in ((1, 2), (2, 1)):
+            name = f"marker-{time.monotonic()}"
+            write(self.path(source, name), "")
+            wait_for("the marker", lambda: os.path.exists(self.path(target, name)), 90)
+
+
+class Quorum(Scenarios, unittest.TestCase):
+    def setUp(self):
+        cluster = cluster_harness.Cluster()
+        self.addCleanup(cluster.close)
+        cluster.start_all().wait_until_all_count()
+        self.mounts = {1: cluster.mount("one"), 2: cluster.mount("two")}
+
+    def path(self, machine, name):
+        return os.path.join(self.mounts[machine].path, name)
+
+    def daemon(self, machine):
+        return self.mounts[machine].pid()
+
+
+class LocalFirst(Scenarios, test_joining.Household):
+    def setUp(self):
+        super().setUp()
+        self.join(2, self.invite())
+        self.await_reunion()
+
+    def daemon(self, machine):
+        return max(harness.kvfs_pids(self.home(machine)))
+
+    def test_offline_holder_goes_on_and_keeps_what_no_other_machine_took(self):
+        database = self.create_database(2)
+        write(self.path(2, "f"), "....")
+        old = self.lock(2, "f")
+        self.await_reunion()
+        self.network.partition([1], [2])
+        expiry, rows = time.monotonic() + LEASE_SECONDS, 0
+        new = self.program(1, "f")
+        new.send("fd = os.open(path, os.O_RDWR); fcntl.flock(fd, fcntl.LOCK_EX)")
+        while time.monotonic() < expiry:
+            self.insert(database)
+            rows += 1
+            time.sleep(0.5)
+        self.assertEqual(new.answer(), "ok")
+        old.do("os.pwrite(fd, b'a', 0); os.fsync(fd)")
+        new.do("os.pwrite(fd, b'b', 3); os.close(fd)")
+        self.network.heal()
+
+        wait_for("both versions", lambda: sorted(map(read, glob.glob(self.path(2, "f*")))) ==
+                 ["...b", "a..."], 90)
+        self.assertEqual(old.ask("os.pwrite(fd, b'a', 1)"), "ESTALE")
+        self.insert(database)
+        other = self.connect(1)
+        self.assertEqual(other.sql(INSERT), BUSY)
+        database.do("db.close()")
+        self.assert_gets_rows(other, rows + 1)
+        self.assertEqual(glob.glob(self.path(1, "db*conflict*")), [])
+
+
+if __name__ == "__main__":
+    harness.main()
