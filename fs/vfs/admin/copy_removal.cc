@@ -1,0 +1,140 @@
+#include "fs/vfs/admin/copy_removal.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/namespace/namespace.h"
+#include "fs/meta/namespace/paths.h"
+#include "fs/vfs/core/vfs.h"
+#include "fs/vfs/tree/quotas.h"
+
+namespace kvfs::fs {
+namespace {
+
+// Unlinks `path` if it still leads to inode `ino`. Walks the path as the kernel would, because the
+// mount only accepts directories that have been looked up.
+Task<Errno> UnlinkCopy(Vfs* mount, Bytes path, Ino ino) {
+  std::vector<Ino> walked{kRootIno};
+  Errno done;
+  for (size_t begin = 1; done.ok() && begin < path.size();) {
+    const size_t end = std::min(path.find('/', begin), path.size());
+    const auto next = co_await mount->Lookup(walked.back(), path.substr(begin, end - begin));
+    if (next.ok()) {
+      walked.push_back(next->attr.ino);
+    } else {
+      done = next.error();
+    }
+    begin = end + 1;
+  }
+  if (done.ok() && walked.back() != ino) {
+    done = Errno(ESTALE);
+  }
+  if (done.ok()) {
+    const Ino parent = walked[walked.size() - 2];
+    const Bytes name = path.substr(path.rfind('/') + 1);
+    done = co_await mount->Unlink(parent, name);
+    co_await mount->ForgetName(parent, name);
+  }
+  for (size_t i = 1; i < walked.size(); ++i) {
+    mount->Forget(walked[i], 1);
+  }
+  co_return done;
+}
+
+bool WasWrittenBetween(const pb::Inode& before, const pb::Inode& after) {
+  return before.size() != after.size() || before.mtime().set_at() != after.mtime().set_at() ||
+         !std::ranges::equal(before.lineage(), after.lineage());
+}
+
+// Records in an unlinked file the name to which its next write returns it. Fails with EBUSY if it
+// has been written since `before`.
+Task<Errno> TryRememberName(client::Client* client, const LoadedInode* before, pb::Link link) {
+  auto orphan = co_await LoadInode(client, before->ref);
+  if (!orphan.ok()) {
+    co_return orphan.error() == Errno(ENOENT) ? Errno() : orphan.error();
+  }
+  // With siblings, the resolver keeps a version that was written.
+  if (orphan->record.nlink() > 0 || orphan->in_conflict) {
+    co_return Errno();
+  }
+  if (WasWrittenBetween(before->record, orphan->record)) {
+    co_return Errno(EBUSY);
+  }
+  *orphan->record.mutable_former_link() = std::move(link);
+  ChangeSet changes;
+  changes.AllowReserve();
+  changes.Update(*orphan);
+  co_return co_await changes.Commit(client);
+}
+
+Task<Errno> UndoUnlink(Namespace* names, Vfs* mount, InodeRef file, InodeRef directory,
+                       Bytes name) {
+  const auto linked = co_await names->Link(file, directory, name, /*may_be_unnamed=*/true);
+  if (!linked.ok()) {
+    co_return linked.error();
+  }
+  if (mount != nullptr) {
+    mount->quotas()->Note(linked->attr.project, ChargeOf(linked->attr), 1);
+    co_await mount->ForgetName(directory.ino, name);
+  }
+  co_return Errno();
+}
+
+}  // namespace
+
+FileStamp FileStamp::Of(const Attr& attr) {
+  const auto nanos = [](TimeSpec time) {
+    return static_cast<uint64_t>(time.seconds) * 1'000'000'000 + time.nanos;
+  };
+  return {
+      .ino = attr.ino, .size = attr.size, .mtime = nanos(attr.mtime), .ctime = nanos(attr.ctime)};
+}
+
+Task<Errno> RemoveCopy(client::Client* client, env::Env env, Vfs* mount, Bytes path,
+                       FileStamp judged) {
+  if (!path.starts_with('/')) {
+    co_return Errno(EINVAL);
+  }
+  Namespace names({.is_shared = true}, client, env, nullptr);
+  const size_t slash = path.rfind('/');
+  const Bytes name = path.substr(slash + 1);
+  const auto directory = co_await FindPath(&names, path.substr(0, slash));
+  if (!directory.ok()) {
+    co_return directory.error();
+  }
+  const auto found = co_await names.Lookup(*directory, name);
+  if (!found.ok()) {
+    co_return found.error();
+  }
+  const auto before = co_await LoadInode(client, found->ref);
+  if (!before.ok()) {
+    co_return before.error();
+  }
+  if (FileStamp::Of(AttrOf(before->record)) != judged ||
+      (mount != nullptr && mount->DirtyBytes(judged.ino) > 0)) {
+    co_return Errno(EBUSY);
+  }
+  Errno done;
+  if (mount != nullptr) {
+    done = co_await UnlinkCopy(mount, path, judged.ino);
+  } else {
+    const auto removed = co_await names.Unlink(*directory, name, judged.ino);
+    done = removed.ok() ? Errno() : removed.error();
+  }
+  if (!done.ok()) {
+    co_return done;
+  }
+  pb::Link link;
+  link.set_parent(directory->ino);
+  link.set_name(name);
+  link.set_link_id(env.random->Next() | 1);
+  done = co_await RetryOnConflict([&] { return TryRememberName(client, &*before, link); });
+  if (done.ok()) {
+    co_return done;
+  }
+  const Errno undone = co_await UndoUnlink(&names, mount, found->ref, *directory, name);
+  co_return undone.ok() ? done : undone;
+}
+
+}  // namespace kvfs::fs
