@@ -8,10 +8,10 @@
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/fsck/fsck.h"
-#include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/namespace/paths.h"
 #include "fs/vfs/admin/cluster_check.h"
+#include "fs/vfs/admin/conflict_count.h"
 #include "fs/vfs/admin/conflict_list.h"
 #include "fs/vfs/admin/explain.h"
 #include "fs/vfs/tree/quotas.h"
@@ -92,6 +92,7 @@ void Fill(const fs::Explanation& found, admin::ExplainResponse* out) {
 void Describe(const fs::ListedConflict& conflict, admin::Conflict* out) {
   out->set_kind(conflict.kind);
   out->set_time(conflict.time);
+  out->set_repository(conflict.repository);
   for (const fs::ListedVersion& version : conflict.versions) {
     admin::ConflictVersion* one = out->add_versions();
     one->set_epoch(version.dot.epoch);
@@ -102,6 +103,9 @@ void Describe(const fs::ListedConflict& conflict, admin::Conflict* out) {
     one->set_size(version.size);
     one->set_machine(version.machine);
     one->set_is_there(version.is_there);
+    for (const fs::ListedCompanion& companion : version.companions) {
+      one->add_companions(version.path + companion.suffix);
+    }
   }
   if (conflict.ancestor.has_value()) {
     const fs::pb::Inode& record = conflict.ancestor->record;
@@ -113,6 +117,11 @@ void Describe(const fs::ListedConflict& conflict, admin::Conflict* out) {
 
 // Refuses `conflicts resolve --newest` if removing a copy would lose more than an older version.
 Status CheckCopiesRemovable(const fs::ListedConflict& conflict, const fs::Vfs& vfs) {
+  if (!conflict.repository.empty() && !conflict.is_settled) {
+    return Status::Busy("the git repository " + conflict.repository +
+                        " has conflicts, and --newest could drop commits. Nothing was removed. Run "
+                        "`kvfs-admin conflicts resolve --git` on that repository first.");
+  }
   for (size_t i = 1; i < conflict.versions.size(); ++i) {
     const fs::ListedVersion& copy = conflict.versions[i];
     const std::string& file = conflict.versions.front().path;
@@ -141,29 +150,36 @@ Status CheckCopiesRemovable(const fs::ListedConflict& conflict, const fs::Vfs& v
   return Status::Ok();
 }
 
-// Telling whether a conflict was settled by hand takes round trips, so it is done only for a few.
-// The cost is therefore bounded however large the filesystem is.
-Task<AdminResponse> CountConflicts(client::Client* client, env::Env env, uint32_t limit) {
-  constexpr uint32_t kMostChecked = 10;
-  const Bytes prefix = fs::keys::ConflictNotePrefix();
-  fs::ItemPages pages(client, fs::keys::ConflictsPk(client->info().realm), prefix,
-                      fs::keys::PrefixEnd(prefix), limit + 1);
-  uint32_t count = 0;
-  while (pages.HasMore() && count <= limit) {
-    const auto items = co_await pages.Next();
-    if (!items.ok()) {
-      co_return ops::ErrorResponse(FromErrno(items.error()).Annotate("cannot count the conflicts"));
-    }
-    count += static_cast<uint32_t>(items->size());
+Status RemovalError(fs::Errno error, const std::string& path) {
+  if (error == fs::Errno(EBUSY)) {
+    return Status::Busy(path +
+                        ": a conflict copy was changed while the command ran, and was kept. Check "
+                        "it and run the command again.");
   }
-  if (count > 0 && count <= kMostChecked) {
-    const fs::ConflictFilter open{.skips_settled = true};
-    const auto listed = co_await fs::ListConflicts(client, env, Bytes(), limit, open);
-    count = listed.ok() ? static_cast<uint32_t>(listed->size()) : count;
+  return FromErrno(error).Annotate(path);
+}
+
+Task<AdminResponse> CountConflicts(client::Client* client, size_t limit) {
+  const auto count = co_await fs::CountOpenConflicts(client, limit + 1);
+  if (!count.ok()) {
+    co_return ops::ErrorResponse(FromErrno(count.error()).Annotate("cannot count the conflicts"));
   }
   AdminResponse response;
-  response.mutable_conflicts()->set_count(std::min(count, limit));
-  response.mutable_conflicts()->set_count_is_more(count > limit);
+  response.mutable_conflicts()->set_count(static_cast<uint32_t>(std::min(*count, limit)));
+  response.mutable_conflicts()->set_count_is_more(*count > limit);
+  co_return response;
+}
+
+Task<AdminResponse> DiscardCopy(client::Client* client, env::Env env, fs::Vfs* vfs,
+                                admin::ConflictsRequest request) {
+  const admin::FileStamp& given = request.discard();
+  const fs::FileStamp judged{given.ino(), given.size(), given.mtime(), given.ctime()};
+  const fs::Errno removed = co_await fs::RemoveCopy(client, env, vfs, request.path(), judged);
+  if (!removed.ok()) {
+    co_return ops::ErrorResponse(RemovalError(removed, request.path()));
+  }
+  AdminResponse response;
+  response.mutable_conflicts()->set_discarded(true);
   co_return response;
 }
 
@@ -307,12 +323,16 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
   constexpr size_t kMostListed = 1000;
   constexpr uint32_t kMostBytes = 1u << 20;
   if (request.only_count()) {
-    co_return co_await CountConflicts(client_, env_, kMostListed);
+    co_return co_await CountConflicts(client_, kMostListed);
+  }
+  if (request.has_discard()) {
+    co_return co_await DiscardCopy(client_, env_, vfs_, std::move(request));
   }
   if (!request.rival().empty()) {
     co_return co_await RecordRival(client_, env_, std::move(request));
   }
-  const fs::ConflictFilter filter{request.descends(), request.skips_settled()};
+  const fs::ConflictFilter filter{request.descends(), request.skips_settled(),
+                                  request.only_repository()};
   auto found = co_await fs::ListConflicts(client_, env_, request.path(), kMostListed, filter);
   if (!found.ok()) {
     co_return ops::ErrorResponse(FromErrno(found.error()).Annotate(request.path()));
@@ -341,7 +361,7 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
       const fs::Errno settled =
           co_await fs::SettleConflict(client_, env_, std::move(conflict), newest, vfs_);
       if (!settled.ok()) {
-        co_return ops::ErrorResponse(FromErrno(settled).Annotate(request.path()));
+        co_return ops::ErrorResponse(RemovalError(settled, request.path()));
       }
     }
   }

@@ -9,7 +9,9 @@
 #include "fs/meta/model/records.pb.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/meta/namespace/paths.h"
-#include "fs/vfs/core/vfs.h"
+#include "fs/vfs/admin/conflict_count.h"
+#include "fs/vfs/admin/program_files.h"
+#include "fs/vfs/admin/repository_finder.h"
 #include "fs/vfs/file/content_reader.h"
 
 namespace kvfs::fs {
@@ -45,74 +47,61 @@ Task<FsResult<InodeRef>> Walk(Namespace* names, Bytes path) {
   co_return found;
 }
 
-// Compares a copy with `file`, the inode that has the contested name now. That need not be the
-// winner, because editors save by renaming. Uses the times at which the mtimes were set, since the
-// mtimes themselves can be set to anything.
-Task<FsResult<KeepReason>> JudgeCopy(client::Client* client, InodeRef copy, InodeRef file,
-                                     client::HybridTime resolved_at) {
-  if (file.ino == 0) {
-    co_return KeepReason::kOnlyVersion;
-  }
-  const auto loser = co_await LoadInode(client, copy);
-  const auto winner = co_await LoadInode(client, file);
-  if (!loser.ok() || !winner.ok()) {
-    co_return loser.ok() ? winner.error() : loser.error();
-  }
-  const uint32_t type = loser->record.mode() & S_IFMT;
-  if (type == S_IFDIR || type != (winner->record.mode() & S_IFMT)) {
-    co_return KeepReason::kOtherType;
-  }
-  const client::HybridTime written_at = loser->record.mtime().set_at();
-  if (written_at > resolved_at) {
-    co_return KeepReason::kEdited;
-  }
-  co_return written_at > winner->record.mtime().set_at() ? KeepReason::kNewer : KeepReason::kNone;
-}
+// A file, with the companions that it has if it is a SQLite database.
+struct FileGroup {
+  Attr attr;
+  std::vector<ListedCompanion> companions;
+  // When an mtime was last set. The mtimes themselves can be set to anything.
+  client::HybridTime written_at = 0;
+};
 
-// Unlinks `path` if it still leads to inode `ino`.
-Task<Errno> UnlinkCopy(Namespace* names, Bytes path, Ino ino) {
-  const size_t slash = path.rfind('/');
-  const auto directory = co_await FindPath(names, path.substr(0, slash));
-  if (!directory.ok()) {
-    co_return directory.error();
+Task<FsResult<FileGroup>> LoadGroup(client::Client* client, Namespace* names, InodeRef ref,
+                                    const pb::Link* place) {
+  const auto file = co_await LoadInode(client, ref);
+  if (!file.ok()) {
+    co_return file.error();
   }
-  const Bytes name = path.substr(slash + 1);
-  const auto there = co_await names->Lookup(*directory, name);
-  if (!there.ok() || there->ref.ino != ino) {
-    co_return there.ok() ? Errno(ESTALE) : there.error();
+  FileGroup group{.attr = AttrOf(file->record), .written_at = file->record.mtime().set_at()};
+  constexpr uint64_t kSmallestPageBytes = 512;  // a database consists of whole pages
+  if (!S_ISREG(group.attr.mode) || group.attr.size % kSmallestPageBytes != 0) {
+    co_return group;
   }
-  const auto gone = co_await names->Unlink(*directory, name);
-  co_return gone.ok() ? Errno() : gone.error();
-}
-
-// The same through a mount. Walks the path as the kernel would, because the mount only accepts
-// directories that have been looked up.
-Task<Errno> UnlinkCopy(Vfs* mount, Bytes path, Ino ino) {
-  std::vector<Ino> walked{kRootIno};
-  Errno done;
-  for (size_t begin = 1; done.ok() && begin < path.size();) {
-    const size_t end = std::min(path.find('/', begin), path.size());
-    const auto next = co_await mount->Lookup(walked.back(), path.substr(begin, end - begin));
-    if (next.ok()) {
-      walked.push_back(next->attr.ino);
-    } else {
-      done = next.error();
+  const InodeRef directory{.ino = place->parent(), .home = place->parent()};
+  for (const std::string suffix : kSqliteCompanions) {
+    const auto found = co_await names->Lookup(directory, place->name() + suffix);
+    if (!found.ok() && found.error() != Errno(ENOENT) && found.error() != Errno(ENAMETOOLONG)) {
+      co_return found.error();
     }
-    begin = end + 1;
+    if (!found.ok() || !S_ISREG(found->attr.mode)) {
+      continue;
+    }
+    const auto companion = co_await LoadInode(client, found->ref);
+    if (!companion.ok()) {
+      co_return companion.error();
+    }
+    group.companions.push_back({suffix, FileStamp::Of(AttrOf(companion->record))});
+    if (suffix != "-shm" && companion->record.size() > 0) {  // readers create the others
+      group.written_at = std::max(group.written_at, companion->record.mtime().set_at());
+    }
   }
-  if (done.ok() && walked.back() != ino) {
-    done = Errno(ESTALE);
+  co_return group;
+}
+
+// Compares a copy with `file`, which has the contested name now. That need not be the winner,
+// because editors save by renaming.
+KeepReason JudgeCopy(const FileGroup& copy, const std::optional<FileGroup>& file,
+                     uint64_t noted_size, client::HybridTime resolved_at) {
+  if (!file.has_value()) {
+    return KeepReason::kOnlyVersion;
   }
-  if (done.ok()) {
-    const Ino parent = walked[walked.size() - 2];
-    const Bytes name = path.substr(path.rfind('/') + 1);
-    done = co_await mount->Unlink(parent, name);
-    co_await mount->ForgetName(parent, name);
+  if (S_ISDIR(copy.attr.mode) || (copy.attr.mode & S_IFMT) != (file->attr.mode & S_IFMT)) {
+    return KeepReason::kOtherType;
   }
-  for (size_t i = 1; i < walked.size(); ++i) {
-    mount->Forget(walked[i], 1);
+  // The size reveals a write by a mount whose clock is behind.
+  if (copy.written_at > resolved_at || copy.attr.size != noted_size) {
+    return KeepReason::kEdited;
   }
-  co_return done;
+  return copy.written_at > file->written_at ? KeepReason::kNewer : KeepReason::kNone;
 }
 
 Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names,
@@ -136,9 +125,9 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
       listed.ancestor = std::move(*ancestor);
     }
   }
-  size_t copies = 0;
-  size_t gone_copies = 0;
-  InodeRef file;  // what has the winner's name now
+  std::vector<int> copies_left = CopiesInNote(note);
+  const bool had_copies = !copies_left.empty();
+  std::optional<FileGroup> file;  // what has the winner's name now
   for (const auto& version : note.versions()) {
     ListedVersion& one = listed.versions.emplace_back();
     one.dot = {version.dot_epoch(), version.dot_counter()};
@@ -160,28 +149,28 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     if (one.is_there && note.kind() == pb::ConflictNote::NAME) {  // what is noted is the name's
       one.size = found->attr.size;
     }
-    if (listed.versions.size() > 1 && one.path != listed.versions.front().path) {
-      ++copies;
-      gone_copies += (found.ok() ? !one.is_there : found.error() == Errno(ENOENT)) ? 1 : 0;
+    const int index = static_cast<int>(listed.versions.size()) - 1;
+    if (found.ok() ? !one.is_there : found.error() == Errno(ENOENT)) {
+      std::erase(copies_left, index);
     }
-    if (listed.versions.size() == 1) {
-      file = found.ok() ? found->ref : InodeRef();
-    } else if (one.is_there) {
-      const auto reason = co_await JudgeCopy(client, found->ref, file, item->siblings.front().time);
-      if (!reason.ok() && reason.error() != Errno(ENOENT)) {
-        co_return reason.error();
-      }
-      // ENOENT: one of the two has just been deleted.
-      one.keep_reason = reason.ok() ? *reason : KeepReason::kOnlyVersion;
-      if (one.keep_reason == KeepReason::kNone && found->attr.size != one.size) {
-        one.keep_reason = KeepReason::kEdited;  // by a mount whose clock is behind
-      }
+    if (index == 0 ? !found.ok() : !one.is_there) {
+      continue;
+    }
+    auto group = co_await LoadGroup(client, names, found->ref, &version.place());
+    if (!group.ok() && group.error() != Errno(ENOENT)) {
+      co_return group.error();
+    }
+    if (!group.ok()) {  // it has just been deleted
+      one.keep_reason = index == 0 ? KeepReason::kNone : KeepReason::kEdited;
+    } else if (index == 0) {
+      file = std::move(*group);
+    } else {
+      one.keep_reason = JudgeCopy(*group, file, one.size, item->siblings.front().time);
+      one.stamp = FileStamp::Of(group->attr);
+      one.companions = std::move(group->companions);
     }
   }
-  listed.is_settled =
-      (note.kind() == pb::ConflictNote::CONTENT || note.kind() == pb::ConflictNote::NAME ||
-       note.kind() == pb::ConflictNote::DIRECTORIES) &&
-      copies > 0 && gone_copies == copies;
+  listed.is_settled = had_copies && copies_left.empty();
   co_return listed;
 }
 
@@ -204,6 +193,7 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
                                                           ConflictFilter filter) {
   constexpr uint32_t kPageItems = 256;
   Namespace names({}, client, env, nullptr);
+  RepositoryFinder repositories(&names);
   Ino wanted = 0;
   if (!path.empty()) {
     auto ref = co_await Walk(&names, path);
@@ -226,14 +216,20 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
       if (!listed.ok()) {
         co_return listed.error();
       }
-      const bool is_wanted =
-          path.empty() ||
-          std::any_of(listed->versions.begin(), listed->versions.end(),
-                      [&](const ListedVersion& version) {
-                        return version.path == path ||
-                               (filter.descends && version.path.starts_with(path + "/")) ||
-                               (wanted != 0 && version.ino == wanted);
-                      });
+      if (!listed->versions.empty()) {
+        auto repository = co_await repositories.Find(listed->versions.front().path);
+        if (!repository.ok()) {
+          co_return repository.error();
+        }
+        listed->repository = std::move(*repository);
+      }
+      const auto matches = [&](const ListedVersion& version) {
+        return version.path == path || (filter.descends && version.path.starts_with(path + "/")) ||
+               (wanted != 0 && version.ino == wanted);
+      };
+      const bool is_wanted = filter.only_repository
+                                 ? listed->repository == path
+                                 : path.empty() || std::ranges::any_of(listed->versions, matches);
       if (is_wanted && !(filter.skips_settled && listed->is_settled) && found.size() < limit) {
         found.push_back(std::move(*listed));
       }
@@ -287,17 +283,17 @@ Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict 
   if (newest && std::any_of(conflict.versions.begin(), conflict.versions.end(), must_stay)) {
     co_return Errno(EBUSY);
   }
-  Namespace names({.is_shared = true}, client, env, nullptr);
   for (size_t i = 1; newest && i < conflict.versions.size(); ++i) {
     const ListedVersion& version = conflict.versions[i];
     if (!version.is_there) {
       continue;
     }
-    Errno removed;
-    if (mount != nullptr) {
-      removed = co_await UnlinkCopy(mount, version.path, version.ino);
-    } else {
-      removed = co_await UnlinkCopy(&names, version.path, version.ino);
+    Errno removed = co_await RemoveCopy(client, env, mount, version.path, version.stamp);
+    for (const ListedCompanion& companion : version.companions) {
+      if (removed.ok()) {
+        removed = co_await RemoveCopy(client, env, mount, version.path + companion.suffix,
+                                      companion.stamp);
+      }
     }
     if (!removed.ok()) {
       co_return removed;

@@ -10,13 +10,12 @@
 
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/types.h"
+#include "fs/vfs/admin/copy_removal.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::fs {
-
-class Vfs;
 
 // Why a conflict copy must not be removed in favour of the file that has the name.
 enum class KeepReason : uint8_t {
@@ -25,6 +24,12 @@ enum class KeepReason : uint8_t {
   kOtherType,    // the two differ in type, or are directories
   kEdited,       // the copy was written after the conflict was resolved
   kNewer,        // the copy was written later than the file
+};
+
+// A file that belongs to the conflict copy of a SQLite database.
+struct ListedCompanion {
+  std::string suffix;  // such as "-wal"
+  FileStamp stamp;
 };
 
 struct ListedVersion {
@@ -37,6 +42,8 @@ struct ListedVersion {
   bool is_there = false;  // and is still found
   // Only set for copies that are there.
   KeepReason keep_reason = KeepReason::kNone;
+  FileStamp stamp;
+  std::vector<ListedCompanion> companions;
 };
 
 struct ListedConflict {
@@ -46,11 +53,13 @@ struct ListedConflict {
   std::vector<ListedVersion> versions;  // the winner first
   std::optional<LoadedInode> ancestor;  // what they were made from; it has no name
   bool is_settled = false;              // it had conflict copies, and all were removed or renamed
+  std::string repository;               // the git directory, if git maintains the file
 };
 
 struct ConflictFilter {
   bool descends = false;  // also those below the path
   bool skips_settled = false;
+  bool only_repository = false;  // those whose `repository` is the path, and no others
 };
 
 // All of them, oldest first, at most `limit`; with `path` those of which one version is, or was, at
@@ -66,7 +75,7 @@ Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
 
 // Forgets the note and the ancestor. With `newest`, first unlinks the copies that are still where
 // they were put; fails with EBUSY and changes nothing if one of them has a keep_reason. The copies
-// are unlinked through `mount`, if given, so that its trash, quotas and kernel cache take part.
+// and their companions are unlinked by RemoveCopy, whose errors apply too.
 Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict conflict,
                            bool newest, Vfs* mount = nullptr);
 

@@ -1,0 +1,98 @@
+#include "fs/vfs/admin/conflict_count.h"
+
+#include <algorithm>
+#include <set>
+
+#include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
+
+namespace kvfs::fs {
+namespace {
+
+bool EntryLeadsTo(const client::Item& entry, Ino ino) {
+  return std::ranges::any_of(entry.siblings, [ino](const client::Sibling& sibling) {
+    const auto dentry = DecodeDentry(sibling.value);
+    return dentry.ok() && dentry->ino() == ino;
+  });
+}
+
+Task<FsResult<size_t>> CountOpenAmong(client::Client* client,
+                                      const std::vector<client::Item>* notes) {
+  struct NotedCopy {
+    size_t note = 0;
+    Ino ino = 0;
+  };
+  std::set<size_t> open;
+  std::vector<NotedCopy> copies;
+  std::vector<client::ItemKey> names;  // parallel to `copies`
+  for (size_t i = 0; i < notes->size(); ++i) {
+    pb::ConflictNote note;
+    if (!note.ParseFromString((*notes)[i].value())) {
+      co_return Errno(EIO);
+    }
+    const std::vector<int> versions = CopiesInNote(note);
+    if (versions.empty()) {
+      open.insert(i);
+    }
+    for (const int version : versions) {
+      const pb::Link& place = note.versions(version).place();
+      const auto hash = keys::NameHash(client->info().name_hash_key, place.name());
+      copies.push_back({.note = i, .ino = note.versions(version).ino()});
+      names.push_back({keys::DirectoryPk(place.parent()), keys::Dentry(hash, place.name())});
+    }
+  }
+  if (names.empty()) {
+    co_return open.size();
+  }
+  const auto entries = co_await client->GetMany(std::move(names));
+  if (!entries.ok()) {
+    co_return ToErrno(entries.error());
+  }
+  for (size_t i = 0; i < copies.size(); ++i) {
+    const auto& entry = (*entries)[i];
+    if (entry.has_value() && EntryLeadsTo(*entry, copies[i].ino)) {
+      open.insert(copies[i].note);
+    }
+  }
+  co_return open.size();
+}
+
+}  // namespace
+
+std::vector<int> CopiesInNote(const pb::ConflictNote& note) {
+  const bool makes_copies = note.kind() == pb::ConflictNote::CONTENT ||
+                            note.kind() == pb::ConflictNote::NAME ||
+                            note.kind() == pb::ConflictNote::DIRECTORIES;
+  std::vector<int> copies;
+  for (int i = 1; makes_copies && i < note.versions_size(); ++i) {
+    const pb::Link& file = note.versions(0).place();
+    const pb::Link& copy = note.versions(i).place();
+    if (copy.parent() != 0 && (copy.parent() != file.parent() || copy.name() != file.name())) {
+      copies.push_back(i);
+    }
+  }
+  return copies;
+}
+
+Task<FsResult<size_t>> CountOpenConflicts(client::Client* client, size_t limit) {
+  constexpr uint32_t kNotesPerBatch = 256;
+  const Bytes prefix = keys::ConflictNotePrefix();
+  ItemPages pages(client, keys::ConflictsPk(client->info().realm), prefix, keys::PrefixEnd(prefix),
+                  kNotesPerBatch);
+  size_t count = 0;
+  while (pages.HasMore() && count < limit) {
+    const auto notes = co_await pages.Next();
+    if (!notes.ok()) {
+      co_return notes.error();
+    }
+    const auto open = co_await CountOpenAmong(client, &*notes);
+    if (!open.ok()) {
+      co_return open.error();
+    }
+    count += *open;
+  }
+  co_return std::min(count, limit);
+}
+
+}  // namespace kvfs::fs

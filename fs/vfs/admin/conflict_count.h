@@ -1,0 +1,22 @@
+// Counts the conflicts that still need attention, for `kvfs-admin status`.
+#pragma once
+
+#include <cstddef>
+#include <vector>
+
+#include "fs/meta/model/records.pb.h"
+#include "fs/meta/model/types.h"
+#include "kvcore/base/task.h"
+#include "kvcore/client/client.h"
+
+namespace kvfs::fs {
+
+// Returns the indexes of the note's versions that are conflict copies. If there are any, removing
+// or renaming all of them settles the conflict.
+std::vector<int> CopiesInNote(const pb::ConflictNote& note);
+
+// Returns the number of conflicts that are not settled, at most `limit`. Reads the notes and the
+// names of their copies in batches, and neither inodes nor paths.
+Task<FsResult<size_t>> CountOpenConflicts(client::Client* client, size_t limit);
+
+}  // namespace kvfs::fs
