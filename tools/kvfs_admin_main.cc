@@ -29,6 +29,7 @@
 #include "tools/admin/commands/trace_command.h"
 #include "tools/admin/commands/trash_commands.h"
 #include "tools/admin/commands/watch_commands.h"
+#include "tools/admin/conflicts/git_command.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/help.h"
@@ -403,6 +404,9 @@ class Commands {
                             "Keep the conflict copies as ordinary files"),
               sub->add_flag("--keep", merge_.keeps_path,
                             "Give the file the content of PATH, and remove the conflict copies"),
+              sub->add_flag("--git", resolves_git_,
+                            "Put the commits of all sides of the git repository PATH on branches, "
+                            "and reset its index"),
               sub->add_option(
                      "--merge", merge_.command,
                      "Merge the versions line by line, or by running COMMAND MINE BASE "
@@ -416,7 +420,7 @@ class Commands {
           return Run([this, which]() -> Result<int> {
             if (std::ranges::count_if(which, [](auto* option) { return !option->empty(); }) != 1) {
               return Status::InvalidArgument(
-                  "pass exactly one of --newest, --keep-both, --keep and --merge");
+                  "pass exactly one of --newest, --keep-both, --keep, --git and --merge");
             }
             if (path_.empty()) {  // --merge has taken the only argument
               path_ = merge_.command == kLineMergeCommand
@@ -427,6 +431,9 @@ class Commands {
               return Status::InvalidArgument(
                   path_.empty() ? "PATH is required; `kvfs-admin conflicts list` shows the files"
                                 : "--markers applies only to --merge without a command");
+            }
+            if (resolves_git_) {
+              return ResolveGitCommand(flags_, path_);
             }
             if (!newest_ && !keep_both_) {
               return MergeCommand(flags_, path_, merge_);
@@ -565,6 +572,7 @@ class Commands {
   bool wait_ = false;
   bool newest_ = false;
   bool keep_both_ = false;
+  bool resolves_git_ = false;
   std::string path_;
   std::string chosen_;
   Run run_;

@@ -67,6 +67,7 @@ constexpr CommandHelp kHelp[] = {
     {"conflicts diff", "", Asks::kDaemon, "conflicts diff ~/kvfs/plan.txt"},
     {"conflicts resolve", "", Asks::kDaemon,
      "conflicts resolve --merge --markers ~/kvfs/plan.txt\n"
+     "conflicts resolve --git ~/kvfs/project\n"
      "conflicts resolve --newest ~/kvfs/plan.txt\n"
      "conflicts resolve --merge 'git merge-file' ~/kvfs/plan.txt"},
     {"backup", kKeep, Asks::kNobody, "backup ~/kvfs /media/disk/backups"},

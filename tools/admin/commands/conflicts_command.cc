@@ -1,13 +1,17 @@
 #include "tools/admin/commands/conflicts_command.h"
 
 #include <cstdio>
+#include <map>
 #include <vector>
 
+#include "kvcore/base/plural.h"
+#include "tools/admin/conflicts/databases.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {
@@ -38,6 +42,47 @@ Result<ConflictQuery> QueryAbout(const AdminFlags& flags, const std::string& pat
   return query;
 }
 
+// Prints one line for each git repository, and the other conflicts in full. `mountpoint` may be
+// empty if it is not known.
+void PrintGrouped(const admin::ConflictsResponse& all, const std::string& mountpoint) {
+  constexpr std::string_view kDotGit = "/.git";
+  std::map<std::string, size_t> repositories;
+  admin::ConflictsResponse others;
+  for (const admin::Conflict& conflict : all.conflicts()) {
+    std::string top = conflict.repository();
+    if (top.empty()) {
+      *others.add_conflicts() = conflict;
+      continue;
+    }
+    if (top.ends_with(kDotGit)) {
+      top.resize(top.size() - kDotGit.size());
+    }
+    ++repositories[top.empty() ? "/" : top];
+  }
+  for (const auto& [top, count] : repositories) {
+    PrintLine("git repository: " + top + "  (" + Plural(count, "conflict") +
+              "; run `kvfs-admin conflicts resolve --git" +
+              (mountpoint.empty() ? "` on it)" : " " + ShellWord(mountpoint + top) + "`)"));
+  }
+  if (repositories.empty() || !others.conflicts().empty()) {
+    PrintText(ToText(others));
+  }
+}
+
+// Locks each database that has a conflict copy, and the copy.
+Status LockDatabases(const admin::ConflictsResponse& found, const std::string& mountpoint,
+                     DatabaseLocks* locks) {
+  for (const admin::Conflict& conflict : found.conflicts()) {
+    for (int i = 1; i < conflict.versions_size(); ++i) {
+      if (conflict.versions(i).is_there()) {
+        KVFS_RETURN_IF_ERROR(locks->Add(mountpoint + conflict.versions(0).path()));
+        KVFS_RETURN_IF_ERROR(locks->Add(mountpoint + conflict.versions(i).path()));
+      }
+    }
+  }
+  return Status::Ok();
+}
+
 }  // namespace
 
 Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& path) {
@@ -53,7 +98,11 @@ Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& pat
   query.request.mutable_conflicts()->set_descends(true);
   query.request.mutable_conflicts()->set_skips_settled(true);
   KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(query.mounted, query.request));
-  return Print(flags, response.conflicts());
+  if (flags.json) {
+    return Print(flags, response.conflicts());
+  }
+  PrintGrouped(response.conflicts(), query.mountpoint);
+  return kExitOk;
 }
 
 Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
@@ -65,7 +114,6 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
     KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
     KVFS_RETURN_IF_ERROR(StoreOfFile(canonical).status());
   }
-  request->set_action(action);
   KVFS_ASSIGN_OR_RETURN(auto response, AskOnce(query.mounted, query.request));
   if (response.conflicts().conflicts().empty()) {
     request->set_descends(true);
@@ -79,6 +127,12 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
         path +
         " has no recorded conflict; `kvfs-admin conflicts list` shows the files that have one");
   }
+  DatabaseLocks locks;
+  if (action == admin::ConflictsRequest::NEWEST) {
+    KVFS_RETURN_IF_ERROR(LockDatabases(response.conflicts(), mountpoint, &locks));
+  }
+  request->set_action(action);
+  KVFS_ASSIGN_OR_RETURN(response, AskOnce(query.mounted, query.request));
   // The answer shows the versions as they were before. NEWEST succeeds only if it removes every
   // copy that was there.
   std::vector<std::string> removed;
@@ -87,6 +141,9 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
          ++i) {
       if (conflict.versions(i).is_there()) {
         removed.push_back(mountpoint + conflict.versions(i).path());
+      }
+      for (const std::string& companion : conflict.versions(i).companions()) {
+        removed.push_back(mountpoint + companion);
       }
     }
   }

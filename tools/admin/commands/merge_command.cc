@@ -14,6 +14,8 @@
 #include "kvcore/base/plural.h"
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/admin/commands/standard_error.h"
+#include "tools/admin/conflicts/databases.h"
+#include "tools/admin/conflicts/discard.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
@@ -192,6 +194,58 @@ status=$?; mv "$1.merged" "$1" && exit $status; exit 2)";
 
 std::string NameOf(const Input& input) { return stdfs::path(input.path).filename(); }
 
+// Returns the copies, each followed by its companions.
+Result<std::vector<StampedFile>> StampCopies(const Versions& versions) {
+  std::vector<StampedFile> files;
+  for (const Input& copy : versions.copies) {
+    KVFS_ASSIGN_OR_RETURN(files.emplace_back(), StampFile(copy.path));
+    for (const std::string& companion : CompanionsOf(copy.path)) {
+      KVFS_ASSIGN_OR_RETURN(files.emplace_back(), StampFile(companion));
+    }
+  }
+  return files;
+}
+
+// Removes the copies once the file has its new content, closes their conflicts, and reports.
+// `kept` is the version that --keep has chosen, or empty after a merge.
+Result<int> FinishMerge(const AdminFlags& flags, FileConflicts file, const Versions& versions,
+                        const std::vector<StampedFile>& obsolete, const std::string& kept,
+                        bool has_markers) {
+  const auto& [target, copies, is_three_way] = versions;
+  std::vector<std::string> removed;
+  for (const StampedFile& copy : obsolete) {
+    if (const Status discarded = DiscardFile(copy); !discarded.ok()) {
+      return discarded.Annotate("merged " + target.path + ", but cannot remove a copy");
+    }
+    removed.push_back(copy.path);
+    if (!flags.json) {
+      PrintLine("removed " + copy.path);
+    }
+  }
+  // By the names of the copies, so that conflicts that were not merged stay listed.
+  file.request.mutable_conflicts()->set_action(admin::ConflictsRequest::KEEP_BOTH);
+  for (const Input& copy : copies) {
+    file.request.mutable_conflicts()->set_path(PathInMount(copy.path));
+    KVFS_RETURN_IF_ERROR(Ask(file.data, file.request).status());
+  }
+  if (flags.json) {
+    PrintJson({{"merged", target.path},
+               {"copies", copies.size()},
+               {"base", is_three_way ? "ancestor" : ""},
+               {"markers", has_markers},
+               {"removed", removed}});
+  } else if (!kept.empty()) {
+    PrintLine(target.path + ": kept the version in " + stdfs::path(kept).filename().string());
+  } else {
+    PrintText(Printable(target.path) + ": merged with " + Plural(copies.size(), "other version") +
+              (is_three_way ? ", from their common ancestor\n" : ", without a common ancestor\n"));
+  }
+  if (has_markers && !flags.json) {
+    PrintToStderr(target.path + ": edit the lines between <<<<<<< and >>>>>>>");
+  }
+  return has_markers ? kExitProblems : kExitOk;
+}
+
 }  // namespace
 
 Result<int> DiffCommand(const std::string& path) {
@@ -232,6 +286,25 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
     return Status::InvalidArgument(path +
                                    " is another name of one of the versions; pass a path that "
                                    "`kvfs-admin conflicts show` prints");
+  }
+  DatabaseLocks locks;
+  KVFS_RETURN_IF_ERROR(locks.Add(target.path));
+  for (const Input& copy : copies) {
+    KVFS_RETURN_IF_ERROR(locks.Add(copy.path));
+  }
+  if (how.keeps_path && !locks.empty()) {
+    // Not in place: an idle connection on another machine would trust its cached pages.
+    if (named != target.path) {
+      KVFS_RETURN_IF_ERROR(ExchangeDatabases(target.path, named));
+    }
+    KVFS_ASSIGN_OR_RETURN(const auto losers, StampCopies(versions));
+    return FinishMerge(flags, file, versions, losers, named, /*has_markers=*/false);
+  }
+  if (!how.keeps_path || named != target.path) {
+    KVFS_RETURN_IF_ERROR(CheckSelfContained(target.path));
+  }
+  for (const Input& copy : copies) {
+    KVFS_RETURN_IF_ERROR(CheckSelfContained(copy.path));
   }
 
   WorkDirectory work;
@@ -285,6 +358,7 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
     return kExitProblems;
   }
   // An interactive merge can take hours, and the result lacks what was written meanwhile.
+  KVFS_ASSIGN_OR_RETURN(const auto obsolete, StampCopies(versions));
   std::vector<Input> inputs = copies;
   inputs.push_back(target);
   for (const Input& input : inputs) {
@@ -300,38 +374,7 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
   if (!how.keeps_path || named != target.path) {
     KVFS_RETURN_IF_ERROR(Install(mine, target, &work));
   }
-  std::vector<std::string> removed;
-  for (const Input& copy : copies) {
-    if (unlink(copy.path.c_str()) != 0) {
-      return ErrnoStatus("merged " + target.path + ", but cannot remove " + copy.path, errno);
-    }
-    removed.push_back(copy.path);
-    if (!flags.json) {
-      PrintLine("removed " + copy.path);
-    }
-  }
-  // By the names of the copies, so that conflicts that were not merged stay listed.
-  file.request.mutable_conflicts()->set_action(admin::ConflictsRequest::KEEP_BOTH);
-  for (const std::string& copy : removed) {
-    file.request.mutable_conflicts()->set_path(PathInMount(copy));
-    KVFS_RETURN_IF_ERROR(Ask(file.data, file.request).status());
-  }
-  if (flags.json) {
-    PrintJson({{"merged", target.path},
-               {"copies", copies.size()},
-               {"base", is_three_way ? "ancestor" : ""},
-               {"markers", has_markers},
-               {"removed", removed}});
-  } else if (how.keeps_path) {
-    PrintLine(target.path + ": kept the version in " + stdfs::path(named).filename().string());
-  } else {
-    PrintText(Printable(target.path) + ": merged with " + Plural(copies.size(), "other version") +
-              (is_three_way ? ", from their common ancestor\n" : ", without a common ancestor\n"));
-  }
-  if (has_markers && !flags.json) {
-    PrintToStderr(target.path + ": edit the lines between <<<<<<< and >>>>>>>");
-  }
-  return has_markers ? kExitProblems : kExitOk;
+  return FinishMerge(flags, file, versions, obsolete, how.keeps_path ? named : "", has_markers);
 }
 
 }  // namespace kvfs::tools

@@ -205,7 +205,8 @@ json ToJson(const admin::ConflictsResponse& conflicts) {
                           {"path", version.path()},
                           {"size", version.size()},
                           {"machine", version.machine()},
-                          {"there", version.is_there()}});
+                          {"there", version.is_there()},
+                          {"companions", version.companions()}});
     }
     json ancestor;
     if (conflict.has_ancestor()) {
@@ -216,7 +217,8 @@ json ToJson(const admin::ConflictsResponse& conflicts) {
     out.push_back({{"kind", conflict.kind()},
                    {"time_millis", conflict.time() >> 16},
                    {"versions", versions},
-                   {"ancestor", ancestor}});
+                   {"ancestor", ancestor},
+                   {"repository", conflict.repository()}});
   }
   return {{"conflicts", out}};
 }
