@@ -36,6 +36,7 @@ class NodeSimulation {
   std::string Run();
 
   size_t operations() const { return workload_->operations(); }
+  CheckCount checks() const { return workload_->checks(); }
   uint64_t trace_hash() const { return trace_hash_; }
   const env::sim::SimNemesis& nemesis() const { return nemesis_; }
   int layouts() const { return reshaper_.decided(); }

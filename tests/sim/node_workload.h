@@ -23,6 +23,12 @@ struct NodeWorkloadParts {
   bool disks_work = true;
 };
 
+// Counts a check that applies only while the faults allow it.
+struct CheckCount {
+  size_t applied = 0;
+  size_t waived = 0;
+};
+
 class NodeWorkload {
  public:
   explicit NodeWorkload(const NodeWorkloadParts& parts) : parts_(parts) {}
@@ -40,6 +46,7 @@ class NodeWorkload {
   // The last call: nothing of it runs any more afterwards.
   virtual Task<void> Close() { co_return; }
   size_t operations() const { return done_; }
+  CheckCount checks() const { return checks_; }
 
  protected:
   const NodeWorkloadParts& parts() const { return parts_; }
@@ -47,6 +54,7 @@ class NodeWorkload {
   int64_t Now() { return parts_.cluster->world().scheduler().NowMicros(); }
 
   size_t done_ = 0;
+  CheckCount checks_;
 
  private:
   const NodeWorkloadParts parts_;

@@ -176,6 +176,9 @@ Task<void> Repositories::Step(int client, int number) {
         parts().disks_work && cluster.node(self) == mount.node() && had_chunks && was_local &&
         journal.mode() == journal::Replicator::Mode::kLocal && mounts_[writer].is_local_first() &&
         !mounts_[writer].has_used_trunk && (writer == self || !cluster.HasSkippedAhead(self));
+    if (parts().disks_work && writer != self && mounts_[writer].is_local_first()) {
+      ++(is_promised ? checks_.applied : checks_.waived);
+    }
     if (wrong_.empty() && !wrong.empty() && is_promised) {
       wrong_ =
           "mount " + std::to_string(self) + " at " + std::to_string(Now() / 1000) + " ms: " + wrong;

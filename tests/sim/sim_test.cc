@@ -33,6 +33,7 @@ namespace {
 
 constexpr uint64_t kRepeatEvery = 10;  // seeds that are run twice
 constexpr uint64_t kLongRunFactor = 4;
+constexpr size_t kMostWaivedPerCheck = 2;
 
 // Of one seed.
 struct Told {
@@ -41,6 +42,7 @@ struct Told {
   size_t degraded = 0;
   int layouts = 0;     // decided
   int lost_disks = 0;  // of nodes
+  CheckCount checks;
   uint64_t trace_hash = 0;
   int faults[env::sim::kFaultKindCount] = {};
   std::vector<std::string> log;
@@ -102,7 +104,13 @@ class SeedsTest : public ::testing::Test {
     }
     say("layouts", all.layouts);
     say("lost disks", all.lost_disks);
+    say("checks applied", all.checks.applied);
+    say("checks waived", all.checks.waived);
     std::printf("\n");
+    if (run_.seeds.count() > 1) {  // the faults of a single seed may leave nothing to check
+      EXPECT_LE(all.checks.waived, kMostWaivedPerCheck * all.checks.applied)
+          << "the workload's check hardly ran";
+    }
   }
 
  private:
@@ -116,6 +124,8 @@ class SeedsTest : public ::testing::Test {
     const Told told = run_.run(options);
     all->operations += told.operations;
     all->degraded += told.degraded;
+    all->checks.applied += told.checks.applied;
+    all->checks.waived += told.checks.waived;
     all->layouts += told.layouts;
     all->lost_disks += told.lost_disks;
     for (int kind = 0; kind < env::sim::kFaultKindCount; ++kind) {
@@ -190,6 +200,7 @@ void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first =
       NodeSimulation simulation(
           options, [](const NodeWorkloadParts& parts) { return std::make_unique<Kind>(parts); });
       Told told = Run(&simulation);
+      told.checks = simulation.checks();
       told.layouts = simulation.layouts();
       told.lost_disks = simulation.wiped();
       return told;
