@@ -12,6 +12,8 @@ from linked_machines import LinkedMachines
 
 
 class LocalFirst(LinkedMachines):
+    errors_after_a_cut = ()
+
     def test_many_files_in_one_directory(self):
         count = harness.size(8_000, long=100_000)
         self.isolate(1)
@@ -52,8 +54,7 @@ class LocalFirst(LinkedMachines):
                 self.assertIn(os.path.basename(name), timed(os.listdir, self.path(machine, "common")))
                 other = self.path(machine, f"own{3 - machine}")
                 for directory in sorted(timed(os.listdir, other), key=int)[-2:]:
-                    # After a cut, the other mount's latest directory may be gone until the link returns.
-                    with contextlib.suppress(FileNotFoundError):
+                    with contextlib.suppress(*self.errors_after_a_cut):
                         timed(os.listdir, os.path.join(other, directory))
                 time.sleep(0.05)
 
@@ -77,6 +78,8 @@ class LocalFirst(LinkedMachines):
 
 class DefaultLevel(LocalFirst):
     options = "lock_lease=3"
+    # The one replica that is left may lack the other mount's latest directory until the link returns.
+    errors_after_a_cut = (FileNotFoundError,)
 
 
 if __name__ == "__main__":

@@ -78,8 +78,6 @@ class Side(threading.Thread):
         self.must_be.add(content)
 
     def edit(self, path, content):
-        """A link that is cut one way still delivers the first packets of each connection, so this
-        side may have received the other's edit. Replacing what it has read loses nothing."""
         def get():
             with open(os.open(path, os.O_RDONLY | os.O_NOATIME)) as file:
                 return file.read()
@@ -161,7 +159,7 @@ class Sides(unittest.TestCase):
                               if left.get(path, 0) != right.get(path, 0))
         return left if not self.differs else False
 
-    def work(self, trouble):
+    def work(self, trouble, one_way=False):
         """Both sides work while trouble() lasts; nothing of it is lost afterwards."""
         sides = [Side("left", self.left, self.pause), Side("right", self.right, self.pause)]
         for side in sides:
@@ -186,8 +184,11 @@ class Sides(unittest.TestCase):
             raise AssertionError(f"{error}: they differ in {self.differs[:10]}") from None
         harness.log(f"one tree {time.monotonic() - healed:.1f} s after the network was whole")
         # What the two sides made of the same files may take a moment longer to be told apart.
-        overwritten = sides[0].overwritten | sides[1].overwritten
-        expected = (sides[0].must_be | sides[1].must_be) - overwritten
+        expected = sides[0].must_be | sides[1].must_be
+        if one_way:
+            # Such a link still delivers the first packets of each connection, so a side may have
+            # received the other's edit. Replacing what it has read loses nothing.
+            expected -= sides[0].overwritten | sides[1].overwritten
 
         def complete():
             tree = self.same()
@@ -353,7 +354,7 @@ class Datacentres(Cuts, TwoDatacentres):
             self.network.cut(self.LEFT, self.RIGHT)
             time.sleep(SECONDS / 2)
 
-        self.work(trouble)
+        self.work(trouble, one_way=True)
 
 
 class Flapping(TwoDatacentres):
