@@ -148,6 +148,12 @@ class Network:
                 if here is not there:
                     self.cut(here, there, percent)
 
+    def reconnect(self, machines):
+        """Restores the links among these machines. Their other links stay as they are."""
+        sources = ", ".join(self.address(machine) for machine in machines)
+        for machine in machines:
+            self._in(self._name(machine), "nft", f"insert rule ip cut in ip saddr {{ {sources} }} accept")
+
     def heal(self):
         for machine in self.machines:
             self._in(self._name(machine), "nft", "flush", "chain", "ip", "cut", "in")

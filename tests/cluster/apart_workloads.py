@@ -1,0 +1,213 @@
+"""Random work that every machine does while all are apart, and what must hold once they have met.
+
+A workload has one directory. It knows kvfs only through the mounts and the commands."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import random
+import shutil
+import time
+from pathlib import Path
+
+import sqlite_files
+from joined_machines import JoinedMachines
+
+
+class Workload:
+    def __init__(self, machines: JoinedMachines, seed: int) -> None:
+        self.machines = machines
+        self.directory = f"{seed}-{type(self).__name__}"
+        self.random = random.Random(self.directory)
+        self.history: list[str] = []
+        self.serial = itertools.count()
+        self.top(1).mkdir()
+        self.prepare()
+
+    def top(self, machine: int) -> Path:
+        return self.machines.path(machine, self.directory)
+
+    def label(self, machine: int) -> str:
+        return f"m{machine}n{next(self.serial)}"
+
+    def take_turns(self, steps: int) -> list[int]:
+        """Returns each machine `steps` times, in random order."""
+        turns = self.machines.all * steps
+        self.random.shuffle(turns)
+        return turns
+
+    def prepare(self) -> None:
+        """Creates the common starting point on machine 1."""
+        raise NotImplementedError
+
+    def work(self) -> None:
+        """Changes the directory on all machines, which are apart."""
+        raise NotImplementedError
+
+    def watch(self) -> None:
+        """Checks what must hold during the merge."""
+
+    def finish(self) -> None:
+        """Does what a user does after the merge."""
+
+    def check(self) -> None:
+        """Checks the result. It changes nothing, so it can be repeated."""
+        raise NotImplementedError
+
+
+class Files(Workload):
+    """Each content is written once and starts with its label, so it can be traced under any name."""
+
+    STEPS = 25
+    # A scan is not atomic, and the kernel caches names for a second.
+    MOST_MISSES, MOST_MISSING_SECONDS = 3, 1.5
+
+    @staticmethod
+    def content(label: str) -> bytes:
+        source = random.Random(label)
+        return label.encode() + b"\0" + source.randbytes(source.choice((10, 10, 10, 2_000, 20_000, 200_000)))
+
+    def entries(self, machine: int) -> tuple[list[Path], list[Path]]:
+        """Returns the directories, of which the first is the top, and the files."""
+        walk = [(Path(directory), names) for directory, _, names in os.walk(self.top(machine))]
+        return sorted(path for path, _ in walk), sorted(path / name for path, names in walk for name in names)
+
+    def labels(self, machine: int, is_merging: bool = False) -> set[str]:
+        """Returns the labels of all files. During a merge, skips files that cannot be read whole."""
+        found = set()
+        for path in self.entries(machine)[1]:
+            with contextlib.suppress(*((OSError, AssertionError) if is_merging else ())):
+                data = path.read_bytes()
+                label = data[:20].partition(b"\0")[0].decode(errors="replace")
+                assert data == self.content(label), f"{path} is no version that was written"
+                found.add(label)
+        return found
+
+    def prepare(self) -> None:
+        for operation in ["mkdir"] * 4 + ["create"] * 10:
+            self.attempt(1, operation)
+
+    def attempt(self, machine: int, operation: str) -> bool:
+        """Applies an operation to random paths. Returns False if it does not apply to them."""
+        directories, files = self.entries(machine)
+        on_tree = operation in ("mkdir", "move_tree", "remove_tree")
+        # Few names, so that the machines collide; "c" can be a file or a directory.
+        target = self.random.choice(directories) / self.random.choice("cde" if on_tree else "abc")
+        sources = [target] if operation in ("mkdir", "create") else directories[1:] if on_tree else files
+        if not sources:
+            return False
+        source, label = self.random.choice(sources), self.label(machine)
+        if operation in ("mkdir", "create", "link", "move_tree") and target.exists():
+            return False
+        if operation in ("rename", "move_tree") and (target.is_dir() or source in target.parents):
+            return False
+
+        def write(path: Path = source) -> Path:
+            path.write_bytes(self.content(label))
+            return path
+
+        paths = (source, target) if operation in ("rename", "link", "move_tree") else (source,)
+        names = " ".join(str(path.relative_to(self.top(machine))) for path in paths)
+        self.history.append(f"{label} {operation} {names}")
+        {
+            "mkdir": source.mkdir, "create": write, "overwrite": write,
+            "read": source.read_bytes, "unlink": source.unlink,
+            "save": lambda: write(source.with_name("temporary")).replace(source),
+            "chmod": lambda: source.chmod(self.random.choice((0o600, 0o644, 0o755))),
+            "link": lambda: os.link(source, target),
+            "rename": lambda: source.replace(target),
+            "move_tree": lambda: source.replace(target),
+            "remove_tree": lambda: shutil.rmtree(source),
+        }[operation]()
+        return True
+
+    def work(self) -> None:
+        weights = {"mkdir": 4, "create": 9, "overwrite": 4, "read": 2, "unlink": 2, "save": 3, "chmod": 1,
+                   "link": 1, "rename": 3, "move_tree": 3, "remove_tree": 1}
+        self.common = self.labels(1)
+        for machine in self.take_turns(self.STEPS):
+            while not self.attempt(machine, *self.random.choices(list(weights), list(weights.values()))):
+                pass
+        self.held = {machine: self.labels(machine) for machine in self.machines.all}
+
+    def watch(self) -> None:
+        for machine, held in self.held.items():
+            missing, misses, began = held - self.common, 0, time.monotonic()
+            while missing := missing - self.labels(machine, is_merging=True):
+                misses += 1
+                assert misses <= self.MOST_MISSES or time.monotonic() - began < self.MOST_MISSING_SECONDS, (
+                    f"during the merge, machine {machine} cannot reach its own {sorted(missing)}")
+                time.sleep(0.05)
+
+    def check(self) -> None:
+        found, anywhere = self.labels(1), set.union(*self.held.values())
+        lost = ((anywhere - self.common) | set.intersection(*self.held.values())) - found
+        assert not lost, f"no machine removed {sorted(lost)}, but they are gone"
+        assert found <= anywhere, f"every machine removed {sorted(found - anywhere)}, but they are back"
+
+
+class Git(Workload):
+    """Every commit and stash must be listed after `resolve --git`, and the index must fit HEAD."""
+
+    WRITES = ("commit {0}", "commit {0}", "git checkout -qb b{0}; commit {0}", "commit {0}; git tag t{0}",
+              "echo {0} > {0}; git add {0}; git stash -qm {0} -- {0}")
+    CHORES = ("true", "git status", "git gc -q", "git pack-refs --all")
+
+    def shell(self, machine: int, script: str) -> str:
+        return self.machines.shell(machine, self.directory, script)
+
+    def prepare(self) -> None:
+        self.shell(1, "repository")
+        self.subjects = {"base"}
+
+    def work(self) -> None:
+        for machine in self.take_turns(2):
+            label = self.label(machine)
+            script = f"{self.random.choice(self.WRITES).format(label)}; {self.random.choice(self.CHORES)}"
+            self.history.append(script)
+            self.shell(machine, script)
+            self.subjects.add(label)
+
+    def finish(self) -> None:
+        self.history.append(self.shell(self.random.choice(self.machines.all),
+                                       "kvfs-admin conflicts resolve --git ."))
+
+    def check(self) -> None:
+        listed = self.shell(1, "git fsck --no-dangling; git diff --cached --name-status --exit-code; "
+                               "git log --branches --format=%s; git stash list --format=%s")
+        lost = self.subjects - {line.split(": ")[-1] for line in listed.splitlines()}
+        assert not lost, f"the commits {sorted(lost)} are on no branch"
+
+
+class Rollback(Workload):
+    """Every version of a SQLite database must be sound, and every transaction in one of them."""
+
+    JOURNAL_MODE = "delete"
+
+    def prepare(self) -> None:
+        sqlite_files.create(self.top(1) / "n.db", self.JOURNAL_MODE)
+        self.committed: dict[str, int] = {}
+        self.still_open = contextlib.ExitStack()
+
+    def work(self) -> None:
+        for machine in self.take_turns(2):
+            label, count = self.label(machine), self.random.choice((1, 20, 200))
+            stays_open = self.random.random() < 0.3
+            self.history.append(f"{label} inserts {count} rows" + " and stays open" * stays_open)
+            database = self.still_open.enter_context(sqlite_files.connect(self.top(machine) / "n.db"))
+            sqlite_files.insert(database, label, count)
+            self.committed[label] = count
+            if not stays_open:
+                database.close()
+
+    def finish(self) -> None:
+        self.still_open.close()
+
+    def check(self) -> None:
+        sqlite_files.check_rows_kept(self.top(1), self.committed)
+
+
+class Wal(Rollback):
+    JOURNAL_MODE = "wal"
