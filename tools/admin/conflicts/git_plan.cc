@@ -111,7 +111,8 @@ RefSurvey SurveyRefs(const GitFiles& files) {
             survey.superseded.contains({value.ref, value.object}));
   });
   // A branch gives a better name than HEAD.
-  std::ranges::stable_partition(survey.values, IsBranchOrTag, &RefValue::ref);
+  std::stable_partition(survey.values.begin(), survey.values.end(),
+                        [](const RefValue& value) { return IsBranchOrTag(value.ref); });
   return survey;
 }
 
