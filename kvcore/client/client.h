@@ -20,6 +20,7 @@
 #include "kvcore/base/task.h"
 #include "kvcore/client/local_replica.h"
 #include "kvcore/client/types.h"
+#include "kvcore/model/feature_level.h"
 
 namespace kvfs::client {
 
@@ -31,6 +32,8 @@ class Client {
   virtual ~Client() = default;
 
   virtual const StoreInfo& info() const = 0;
+  // Says which kinds of data all programs of the cluster understand. It may lag, but never falls.
+  virtual replication::FeatureLevel feature_level() const = 0;
 
   virtual Task<CommitResult> Submit(Commit commit) = 0;
 

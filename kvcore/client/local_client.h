@@ -30,6 +30,9 @@ class LocalClient final : public Client {
   LocalClient(StoreInfo info, const Parts& parts);
 
   const StoreInfo& info() const override { return info_; }
+  replication::FeatureLevel feature_level() const override {
+    return replication::kBaseFeatureLevel;
+  }
   Task<CommitResult> Submit(Commit commit) override;
   Task<Result<std::optional<Item>>> Get(ItemKey key) override;
   Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override;

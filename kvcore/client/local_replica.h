@@ -2,11 +2,12 @@
 // its own machine's replica, which may be behind the others, and its commits reach them later
 // (doc/design/local-first.md). Thread-safe.
 //
-// Without a majority the three waits below return OK at once: as on a quorum mount, locks are not
-// exact across a network partition.
+// Without a majority Refresh, Release and Acquire return OK at once: as on a quorum mount, locks
+// are not exact across a network partition.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "kvcore/base/task.h"
@@ -25,6 +26,13 @@ class LocalReplica {
   virtual Task<Status> Release(int64_t timeout_micros) = 0;
   // Waits until this machine has all commits that a majority has. Follows taking a lock.
   virtual Task<Status> Acquire() = 0;
+  // Waits, for a limited time, for the commits that reachable machines have announced so far.
+  virtual Task<void> AwaitIncoming(int64_t timeout_micros) = 0;
+
+  // Sets the function that is called when a job arrives that is due. It must not wait. An empty one
+  // ends the calls.
+  virtual void SetJobListener(std::function<void()> listener) = 0;
+  virtual uint64_t node_id() const = 0;
 
   // Returns 0 while all machines are reachable. Otherwise returns a number that stays the same for
   // as long as the same machines are unreachable.

@@ -15,6 +15,7 @@ using client::Item;
 using Mode = Replicator::Mode;
 
 constexpr int64_t kTransferPollMicros = 5'000;
+constexpr size_t kConcurrentKeys = 32;
 constexpr int64_t kRetryMicros = 50'000;
 constexpr int64_t kLingerMicros = 2'000'000;
 constexpr int64_t kAwaitMajorityMicros = 5'000'000;
@@ -385,20 +386,19 @@ Task<CommitResult> LocalFirstClient::SubmitToTrunk(const client::Commit* commit,
     co_return result;
   }
   // The mount reads its own replica next. That must show this commit, or what it conflicts with.
-  for (size_t i = 0; i < commit->txns.size(); ++i) {
+  const bool is_state_known = result.status.ok() && commit->txns.size() == 1;
+  const std::function<bool(const KeyView&)> has_commit = [&](const KeyView& view) {
+    return view.state() >= result.states[0];
+  };
+  const std::function<Task<Status>(size_t)> show = [&](size_t i) {
     const Bytes& pk = commit->txns[i].pk;
-    const bool is_state_known = result.status.ok() && commit->txns.size() == 1;
-    const std::function<bool(const KeyView&)> has_commit = [&](const KeyView& view) {
-      return view.state() >= result.states[0];
-    };
-    Task<Status> showing = is_state_known
-                               ? replicator_->feeder()->AwaitLocalTrunk(pk, has_commit, Deadline())
-                               : CatchUpKey(pk);
-    const Status shown = co_await showing;
-    if (!shown.ok()) {
-      co_return FailedCommit(
-          Status(result.status.ok() ? Code::kOutcomeUnknown : Code::kUnavailable, shown.message()));
-    }
+    return is_state_known ? replicator_->feeder()->AwaitLocalTrunk(pk, has_commit, Deadline())
+                          : CatchUpKey(pk);
+  };
+  const Status shown = co_await ForEachConcurrently(commit->txns.size(), kConcurrentKeys, show);
+  if (!shown.ok()) {
+    co_return FailedCommit(
+        Status(result.status.ok() ? Code::kOutcomeUnknown : Code::kUnavailable, shown.message()));
   }
   co_return result;
 }
@@ -468,6 +468,20 @@ Task<Status> LocalFirstClient::Acquire() {
   }
   const Status caught_up = co_await replicator_->CatchUp(Deadline());
   co_return shared_.progress->ReachesMajority() ? caught_up : Status::Ok();
+}
+
+Task<void> LocalFirstClient::AwaitIncoming(int64_t timeout_micros) {
+  const Progress& progress = *shared_.progress;
+  const std::vector<env::NodeId> members = progress.ReachableMembers();
+  Frontier announced;
+  for (const env::NodeId member : members) {
+    JoinInto(&announced, progress.OfPeer(member, Stage::kDurable));
+  }
+  const std::function<bool()> is_over = [&] {
+    return is_remote() || shared_.journal->HasApplied(announced) ||
+           progress.ReachableMembers().size() < members.size();
+  };
+  (void)co_await shared_.changed->Await(is_over, timeout_micros);
 }
 
 uint64_t LocalFirstClient::isolation() const {

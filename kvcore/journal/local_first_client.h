@@ -61,6 +61,11 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Task<Status> Refresh(Bytes pk) override;
   Task<Status> Release(int64_t timeout_micros) override;
   Task<Status> Acquire() override;
+  Task<void> AwaitIncoming(int64_t timeout_micros) override;
+  void SetJobListener(std::function<void()> listener) override {
+    replicator_->SetJobListener(std::move(listener));
+  }
+  uint64_t node_id() const override { return shared_.self(); }
   uint64_t isolation() const override;
   Task<Result<std::vector<uint64_t>>> HoldersOf(client::ItemKey key) override;
 

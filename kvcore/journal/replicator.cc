@@ -25,6 +25,17 @@ uint64_t NewActor(env::Random* random) {
   return actor;
 }
 
+bool AddsDueJob(const replication::pb::ApplyRequest& request, int64_t now_millis) {
+  const Bytes prefix = Bytes() + replication::kPkWorkCk;
+  return std::ranges::any_of(request.entries(), [&](const replication::pb::Entry& entry) {
+    if (entry.erase() || !entry.ck().starts_with(prefix)) {
+      return false;
+    }
+    const auto key = replication::DecodeWorkCk(ByteView(entry.ck()).substr(prefix.size()));
+    return key.ok() && key->due_millis <= now_millis;
+  });
+}
+
 }  // namespace
 
 Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
@@ -370,6 +381,11 @@ void Replicator::SetListener(uint64_t session, client::ChangeListener listener) 
   listener_ = std::move(listener);
 }
 
+void Replicator::SetJobListener(std::function<void()> listener) {
+  const std::lock_guard lock(listener_mutex_);
+  job_listener_ = std::move(listener);
+}
+
 void Replicator::Notify(const std::vector<client::Change>& changes) {
   const std::lock_guard lock(listener_mutex_);
   if (listener_) {
@@ -431,6 +447,12 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
   const uint64_t session = own_session_;
   if (session == 0) {
     return;
+  }
+  if (request == nullptr || AddsDueJob(*request, parts_.clock->WallNanos() / 1'000'000)) {
+    const std::lock_guard lock(listener_mutex_);
+    if (job_listener_ && mode() == Mode::kLocal) {
+      job_listener_();
+    }
   }
   std::vector<client::Change> changes(1, {pk, {}});
   if (request == nullptr) {

@@ -106,6 +106,8 @@ class Replicator final : public replication::JournalHooks {
   // Reports the changes of the local replica, except those by the cluster client `session` and by
   // Append(). An empty listener ends it; no call runs after that returns.
   void SetListener(uint64_t session, client::ChangeListener listener);
+  // See LocalReplica::SetJobListener().
+  void SetJobListener(std::function<void()> listener);
 
   // ---- JournalHooks ----
 
@@ -160,6 +162,7 @@ class Replicator final : public replication::JournalHooks {
   std::atomic<uint64_t> own_session_{0};  // 0 while there is no listener
   std::mutex listener_mutex_;             // held while the listener runs
   client::ChangeListener listener_;
+  std::function<void()> job_listener_;
 };
 
 }  // namespace kvfs::journal

@@ -9,6 +9,7 @@
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
 #include "kvcore/env/message_bus.h"
+#include "kvcore/model/feature_level.h"
 
 namespace kvfs::replication {
 
@@ -69,6 +70,8 @@ class Peers {
                                    int64_t timeout_micros) = 0;
   // Nobody waits any longer for what this node has been asked: kOutcomeUnknown.
   virtual void GiveUp(env::NodeId /*to*/) {}
+  // Returns the highest feature level that the cluster is known to have.
+  virtual FeatureLevel feature_level() const { return kBaseFeatureLevel; }
 };
 
 }  // namespace kvfs::replication

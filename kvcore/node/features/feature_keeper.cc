@@ -170,8 +170,8 @@ void FeatureKeeper::ExchangeSoon(env::NodeId peer) {
 // ---- Headers ----
 
 void FeatureKeeper::OnSend(env::NodeId to, pb::RpcHeader* header) {
+  header->set_feature_level(level_);
   if (!IsClient(to)) {
-    header->set_feature_level(level_);
     header->set_feature_digest(digest_);
   }
 }

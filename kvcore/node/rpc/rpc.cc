@@ -94,6 +94,10 @@ Status Rpc::CheckLayout(env::NodeId from, const pb::RpcHeader& header) const {
                                  "replicas; use the same settings on every node");
 }
 
+replication::FeatureLevel Rpc::feature_level() const {
+  return std::max(required_level_.load(), reported_level_.load());
+}
+
 Status Rpc::CheckFeatureLevel(const pb::RpcHeader& header) const {
   const replication::FeatureLevel required = required_level_;
   if (std::max(header.max_feature_level(), replication::kBaseFeatureLevel) >= required) {
@@ -376,6 +380,10 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
                                      : StartedAnew(from));
     }
     return;
+  }
+  // Only clients get no digest. A node first checks that the sender is of its own cluster.
+  if (header.feature_digest() == 0 && is_awaited && header.code() == 0 && !header.wrong_life()) {
+    reported_level_ = std::max(reported_level_.load(), header.feature_level());
   }
   // Of an answer to what was just asked: also where it is lower.
   life = is_awaited && header.wrong_life() ? header.sender_life()

@@ -69,6 +69,7 @@ class Rpc final : public replication::Peers {
   Task<Result<Bytes>> Call(env::NodeId to, Method method, Bytes body,
                            int64_t timeout_micros) override;
   void GiveUp(env::NodeId to) override;
+  replication::FeatureLevel feature_level() const override;
   // No request is taken any more, no call waits any longer. Returns when no handler runs and every
   // call has returned; so a handler must not wait for it.
   Task<void> Close();
@@ -118,6 +119,7 @@ class Rpc final : public replication::Peers {
   std::atomic<uint64_t> life_;
   const replication::FeatureLevel max_level_;
   std::atomic<replication::FeatureLevel> required_level_{replication::kBaseFeatureLevel};
+  std::atomic<replication::FeatureLevel> reported_level_{0};  // in the replies to a client
   std::vector<Inspector*> inspectors_;  // set before anything is received
   const uint64_t numbers_;          // env::RequestNumber's source
   std::atomic<uint32_t> begun_{0};  // calls that were for no request
