@@ -223,6 +223,8 @@ void ConflictModel::OneSeedInStages(uint64_t seed) {
         fork.base(), now, branch, [&](ByteView one) { return one == pk; }, with_work);
     with_work = false;
     side = std::make_unique<ConflictSide>(number++, std::move(now));
+    pks.erase(pk);
+    side->vfs.cluster().unmerged = pks;
     if (Roll(2) == 0) {
       const Errno done = side->vfs.Await(side->vfs->RunWorkNow());
       EXPECT_TRUE(done.ok()) << done.value();

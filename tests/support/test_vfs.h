@@ -3,16 +3,30 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "fs/meta/fsck/fsck.h"
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/core/vfs.h"
+#include "kvcore/client/forwarding_client.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/support/local_fs_store.h"
 
 namespace kvfs::testing {
+
+// Answers for a standalone store what only a cluster knows.
+class ClusterFacts final : public client::ForwardingClient {
+ public:
+  using ForwardingClient::ForwardingClient;
+
+  replication::FeatureLevel feature_level() const override { return level; }
+  Task<Result<bool>> IsWhole(Bytes pk) override { co_return !unmerged.contains(pk); }
+
+  replication::FeatureLevel level = replication::kBaseFeatureLevel;
+  std::set<Bytes> unmerged;
+};
 
 class TestVfs {
  public:
@@ -31,6 +45,7 @@ class TestVfs {
   }
 
   LocalFsStore& store() { return store_; }
+  ClusterFacts& cluster() { return *cluster_; }
   fs::Vfs& vfs() { return *vfs_; }
   fs::Vfs* operator->() { return vfs_.get(); }
   template <typename T>
@@ -118,13 +133,15 @@ class TestVfs {
 
  private:
   void Start() {
-    vfs_ = fs::Vfs::Create(options_, store_.client(), store_.env());
+    cluster_.emplace(store_.client());
+    vfs_ = fs::Vfs::Create(options_, &*cluster_, store_.env());
     [[maybe_unused]] const fs::Errno started = Await(vfs_->Start(who));
     assert(started.ok());
   }
 
   const fs::VfsOptions options_;
   LocalFsStore store_;
+  std::optional<ClusterFacts> cluster_;
   std::unique_ptr<fs::Vfs> vfs_;
 };
 

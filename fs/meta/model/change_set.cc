@@ -76,6 +76,11 @@ void ChangeSet::EraseWork(Ino home, client::WorkKey key) {
   commit_.txns[On(home)].work_erases.push_back(std::move(key));
 }
 
+void ChangeSet::EraseWorkOfKey(Bytes pk, client::WorkKey key) {
+  const size_t txn = OnPk(std::move(pk));
+  commit_.txns[txn].work_erases.push_back(std::move(key));
+}
+
 void ChangeSet::PutNote(Bytes ck, Bytes value) {
   notes_.push_back(
       {.kind = client::Write::Kind::kPut, .ck = std::move(ck), .value = std::move(value)});

@@ -36,6 +36,7 @@ class ChangeSet {
   void Erase(Ino home, Bytes ck);
   void PutWork(Ino home, client::WorkKey key, Bytes value = {});
   void EraseWork(Ino home, client::WorkKey key);
+  void EraseWorkOfKey(Bytes pk, client::WorkKey key);
 
   // The record in the version loaded becomes `loaded.record`, or goes. One in conflict is left
   // alone: the commit answers kUnresolved, for a version that nobody has looked at would go too.
@@ -73,6 +74,8 @@ class ChangeSet {
   uint64_t branch() const { return branch_; }
 
  private:
+  friend class ChangeBatch;
+
   size_t On(Ino home) { return OnPk(keys::DirectoryPk(home)); }
   size_t OnPk(Bytes pk);
   void AddAssert(Ino home, client::Assert assertion, Errno otherwise);

@@ -31,10 +31,10 @@ Bytes Encode(const Message& message) {
 // How many keys LoadInodes asks for: a directory's record is joined with its `times`.
 bool IsDirectory(InodeRef ref) { return ref.ino == ref.home; }
 
-// `content`: the item c/<ino>, where the record has siblings.
-FsResult<LoadedInode> FromItems(InodeRef ref, const client::Item& item,
-                                const std::optional<client::Item>* times,
-                                const client::Item* content = nullptr) {
+}  // namespace
+
+FsResult<LoadedInode> InodeFromItems(InodeRef ref, const client::Item& item,
+                                     const client::Item* times, const client::Item* content) {
   const bool in_conflict = item.siblings.size() > 1;
   auto record = in_conflict ? MergedRecord(item, content) : DecodeInode(item.value());
   if (!record.ok()) {
@@ -48,8 +48,8 @@ FsResult<LoadedInode> FromItems(InodeRef ref, const client::Item& item,
                      .record = std::move(*record),
                      .version = item.version,
                      .in_conflict = in_conflict};
-  if (times != nullptr && times->has_value()) {
-    auto decoded = DecodeTimes((*times)->value());
+  if (times != nullptr) {
+    auto decoded = DecodeTimes(times->value());
     if (!decoded.ok()) {
       return ToErrno(decoded.error());
     }
@@ -58,8 +58,6 @@ FsResult<LoadedInode> FromItems(InodeRef ref, const client::Item& item,
   }
   return loaded;
 }
-
-}  // namespace
 
 InodeRef RootOf(const client::Client* client) {
   const client::Realm& realm = client->info().realm;
@@ -133,7 +131,8 @@ Task<FsResult<std::vector<std::optional<LoadedInode>>>> LoadInodes(client::Clien
       }
       content = std::move(*got);
     }
-    auto one = FromItems(ref, *item, times, content ? &*content : nullptr);
+    auto one = InodeFromItems(ref, *item, times != nullptr && *times ? &**times : nullptr,
+                              content ? &*content : nullptr);
     if (!one.ok()) {
       co_return one.error();
     }
@@ -152,7 +151,7 @@ Task<FsResult<LoadedInode>> LoadInode(client::Client* client, InodeRef ref, Fres
       co_return ENOENT;
     }
     if ((*item)->siblings.size() == 1) {
-      co_return FromItems(ref, **item, nullptr);
+      co_return InodeFromItems(ref, **item, nullptr, nullptr);
     }
   }
   std::vector<InodeRef> refs(1, ref);

@@ -57,6 +57,10 @@ enum class Freshness : uint8_t {
   kRecent,  // perhaps as it was a moment ago (Client::GetRecent)
 };
 
+// Decodes a record. `times` is a directory's item of that name, and `content` a file's c/<ino>,
+// which only a record with siblings needs. Both may be null.
+FsResult<LoadedInode> InodeFromItems(InodeRef ref, const client::Item& item,
+                                     const client::Item* times, const client::Item* content);
 // ENOENT: there is no such inode (any more).
 Task<FsResult<LoadedInode>> LoadInode(client::Client* client, InodeRef ref,
                                       Freshness freshness = Freshness::kNow);

@@ -149,6 +149,7 @@ Bytes Intent(const client::OpId& op) {
 }
 
 client::ItemKey SweepItem() { return {Bytes(1, kSweepPkTag), Tagged(Tag::kSweep)}; }
+client::ItemKey JobLeaseItem() { return {Bytes(1, kSweepPkTag), Tagged(Tag::kSweep) + 'j'}; }
 
 Bytes PrefixEnd(ByteView prefix) {
   Bytes end(prefix);

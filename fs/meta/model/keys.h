@@ -103,6 +103,8 @@ Bytes Intent(const client::OpId& op);
 
 // Where the scheduled sweep of references has come to: a pb::Sweep, under a pk of its own.
 client::ItemKey SweepItem();
+// A pb::JobLease, under the same pk.
+client::ItemKey JobLeaseItem();
 
 // The first key after every key that begins with `prefix`: the `end` of a scan of them.
 Bytes PrefixEnd(ByteView prefix);

@@ -1,5 +1,6 @@
 // Namespace: rename(2) and renameat2(2).
 
+#include <set>
 #include <utility>
 
 #include "fs/meta/model/keys.h"
@@ -318,8 +319,7 @@ Task<Errno> Namespace::CheckBorders(const LoadedInode* inode, InodeRef new_dir) 
 }
 
 Task<Errno> Namespace::CheckNotBelow(InodeRef inner, InodeRef outer) {
-  constexpr int kMaxDepth = 1'000'000;
-  for (int depth = 0; depth < kMaxDepth; ++depth) {
+  for (std::set<Ino> seen; seen.insert(inner.ino).second;) {
     if (inner.ino == outer.ino) {
       co_return EINVAL;
     }
@@ -333,7 +333,7 @@ Task<Errno> Namespace::CheckNotBelow(InodeRef inner, InodeRef outer) {
     const Ino above = self->record.sole_link().parent();
     inner = {.ino = above, .home = above};
   }
-  co_return EIO;  // a cycle: fsck breaks it
+  co_return EIO;  // a cycle: the resolver or fsck breaks it
 }
 
 }  // namespace kvfs::fs

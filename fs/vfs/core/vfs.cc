@@ -38,8 +38,9 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
     : options_(options),
       gate_(client, env.scheduler),
       client_(&gate_),
-      majority_(&gate_),
-      prefer_majority_(&gate_),
+      announcing_(&gate_, [this](const auto& changes) { OnChanges(changes); }),
+      majority_(&announcing_),
+      prefer_majority_(&announcing_),
       env_(env),
       files_(FileManager::Create(FileOptions(options), client_, env)),
       inodes_(RootOf(client)),
@@ -49,7 +50,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
           {.orphan_grace_micros = options.orphan_grace_micros, .is_shared = options.is_shared},
           client_, env, &open_set_),
       conflicts_(&prefer_majority_, env, files_->contents()),
-      merged_(&majority_, env, files_->contents()),
+      conflict_jobs_(&majority_, env, files_->contents()),
       conflict_watch_(client->local_replica() != nullptr ? client_ : &majority_,
                       options.report_conflict),
       trash_(options.trash_micros, options.is_shared, client_, env, &namespace_, files_->contents(),
@@ -79,7 +80,6 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
   files_->SetQuotaMeter(&quotas_);
   namespace_.SetConflictHandler(&conflicts_);
   files_->SetConflictHandler(&conflicts_);
-  files_->SetLineRunner([this](client::WorkItem line) { return merged_.RunLine(std::move(line)); });
   // The kernel keeps a file that another mount has unlinked until it needs the memory.
   files_->SetHeld([this](Ino ino) {
     return open_set_.IsOpen(ino) ||
@@ -108,6 +108,9 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     background_.Post(env::Priority::kForeground, [this] { return TakeNumbers(); });
   }
   worker_.Start();
+  if (client::LocalReplica* const replica = client_->local_replica()) {
+    replica->SetJobListener([this] { worker_.Poke(); });
+  }
   co_return 0;
 }
 
@@ -117,11 +120,17 @@ Task<Errno> VfsImpl::Stop() {
   if (options_.is_shared) {
     client_->SetChangeListener({});
   }
+  if (client::LocalReplica* const replica = client_->local_replica()) {
+    replica->SetJobListener({});
+  }
+  announcing_.Stop();
+  conflict_jobs_.Interrupt();
   files_->InterruptWork();  // after a broken network there may be minutes of it
   co_await background_.Drain();
   co_await sweep_.Stop();
   co_await orphan_holder_.Stop();
   co_await worker_.Stop();
+  co_await background_.Drain();  // what the last job has announced
   co_await WriteAtimes();
   co_await AbandonUnnamed(/*is_stopping=*/true);
   const Errno drained = co_await files_->Drain(/*sync=*/true);
@@ -145,10 +154,16 @@ Task<void> VfsImpl::FlushQuotas() {
   env::Job(options_.jobs, kQuotaJob).Report(ToJobStatus(flushed), options_.work_interval_micros);
 }
 
+Task<FsResult<bool>> VfsImpl::RunDueWork(bool is_forced) {
+  return files_->RunDueWork([this, is_forced](std::vector<client::WorkItem> jobs) {
+    return conflict_jobs_.Run(std::move(jobs), is_forced);
+  });
+}
+
 Task<void> VfsImpl::RunWork() {
   constexpr int kMaxRounds = 64;  // then others get their turn
   for (int round = 0; round < kMaxRounds; ++round) {
-    auto more = co_await files_->RunDueWork();
+    auto more = co_await RunDueWork(/*is_forced=*/false);
     env::Job(options_.jobs, kFileWorkJob)
         .Report(ToJobStatus(more.ok() ? Errno() : more.error()), options_.work_interval_micros);
     if (!more.ok() || !*more) {
@@ -184,7 +199,7 @@ Task<Errno> VfsImpl::WhileStill(std::function<Task<Errno>()> work) {
 
 Task<Errno> VfsImpl::RunWorkNow() {
   while (true) {
-    auto more = co_await files_->RunDueWork();
+    auto more = co_await RunDueWork(/*is_forced=*/true);
     if (!more.ok()) {
       co_return more.error();
     }

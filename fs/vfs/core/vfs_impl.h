@@ -11,6 +11,7 @@
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/conflict/conflict_watch.h"
+#include "fs/meta/conflict/job_runner.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/core/atime_queue.h"
 #include "fs/vfs/core/foreign_changes.h"
@@ -28,6 +29,7 @@
 #include "fs/vfs/gc/scheduled_sweep.h"
 #include "fs/vfs/tree/quotas.h"
 #include "fs/vfs/tree/trash.h"
+#include "fs/vfs/util/announcing_client.h"
 #include "fs/vfs/util/gated_client.h"
 #include "fs/vfs/util/periodic.h"
 #include "kvcore/env/task_set.h"
@@ -215,6 +217,8 @@ class VfsImpl final : public Vfs {
   Task<void> TakeNumbers();
   // The periodic job: the work index, and access times.
   Task<void> RunWork();
+  // As FileManager::RunDueWork(), for all kinds of job. `is_forced` is as for JobRunner::Run().
+  Task<FsResult<bool>> RunDueWork(bool is_forced);
   Task<void> HoldOrphans();
   Task<void> FlushQuotas();
   Task<void> WriteAtimes();
@@ -222,6 +226,7 @@ class VfsImpl final : public Vfs {
   const VfsOptions options_;
   GatedClient gate_;
   client::Client* const client_;  // the gate
+  AnnouncingClient announcing_;
   client::MajorityClient majority_;
   client::PreferMajorityClient prefer_majority_;
   const env::Env env_;
@@ -233,8 +238,7 @@ class VfsImpl final : public Vfs {
   Quotas quotas_;
   Namespace namespace_;
   ConflictResolver conflicts_;  // that somebody comes upon
-  // That the work index tells of. Without a majority each side would resolve them in its own way.
-  ConflictResolver merged_;
+  JobRunner conflict_jobs_;
   ConflictWatch conflict_watch_;
   Trash trash_;
   HandleTable handles_;

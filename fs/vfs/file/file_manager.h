@@ -135,10 +135,6 @@ class FileManager {
   // Orphans for which `is_held` says true are left alone by RunDueWork, as are open ones: somebody
   // may yet open them. To be set before the first call.
   virtual void SetHeld(std::function<bool(Ino)> is_held) = 0;
-  // Who does the lines of the work index that are none of files: as ConflictResolver::RunLine. To
-  // be set before the first call.
-  using LineRunner = std::function<Task<FsResult<bool>>(client::WorkItem)>;
-  virtual void SetLineRunner(LineRunner run) = 0;
   // Resolves what is met with several siblings. Borrowed; to be set before the first call.
   virtual void SetConflictHandler(ConflictHandler* handler) = 0;
   // Asked before files that count for a quota take more, and told of what they have taken.
@@ -152,8 +148,9 @@ class FileManager {
   // For the resolver of conflicts.
   virtual ContentKeeper* contents() = 0;
   // Runs the work index: orphans, dropped chunks, folds. Bounded work per call; true if more is
-  // due.
-  virtual Task<FsResult<bool>> RunDueWork() = 0;
+  // due. The other kinds of job go to `others` first, which returns whether any got on.
+  using OtherJobs = std::function<Task<FsResult<bool>>(std::vector<client::WorkItem>)>;
+  virtual Task<FsResult<bool>> RunDueWork(OtherJobs others = {}) = 0;
   // From now on RunDueWork begins no line, also where it is under way. They stay in the index.
   virtual void InterruptWork() = 0;
 

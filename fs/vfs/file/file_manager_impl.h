@@ -43,7 +43,6 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> ReclaimOrphan(InodeRef ref) override;
   Task<Errno> HoldOrphans(int64_t grace_micros) override;
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
-  void SetLineRunner(LineRunner run) override { run_line_ = std::move(run); }
   void SetConflictHandler(ConflictHandler* handler) override {
     publisher_.SetConflictHandler(handler);
   }
@@ -54,7 +53,7 @@ class FileManagerImpl final : public FileManager {
   void SetWriteFence(WriteFence* fence) override { publisher_.SetWriteFence(fence); }
   Task<bool> DiscardWrites(InodeRef ref) override;
   ContentKeeper* contents() override { return &keeper_; }
-  Task<FsResult<bool>> RunDueWork() override;
+  Task<FsResult<bool>> RunDueWork(OtherJobs others) override;
   void InterruptWork() override { is_interrupted_ = true; }
   Task<Errno> PublishAll() override;
   Task<Errno> Drain(bool sync) override;
@@ -156,7 +155,6 @@ class FileManagerImpl final : public FileManager {
   ConflictContent keeper_;
   QuotaMeter* quotas_ = nullptr;
   std::function<bool(Ino)> is_held_;
-  LineRunner run_line_;
   std::atomic<bool> is_interrupted_{false};
   std::mutex released_mutex_;  // guards released_
   // The orphans that ReleaseChunks has dealt with, each with the due time of its job.

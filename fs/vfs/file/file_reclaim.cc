@@ -206,7 +206,7 @@ Task<bool> FileManagerImpl::IsWhole(Ino home, Wholeness* wholeness) {
   co_return is_whole;
 }
 
-Task<FsResult<bool>> FileManagerImpl::RunDueWork() {
+Task<FsResult<bool>> FileManagerImpl::RunDueWork(OtherJobs others) {
   // What cannot be done now stays at the head of the index: look past it, further each time.
   constexpr uint32_t kMostLines = kWorkPerCall << 12;
   const int64_t now = env_.clock->WallNanos() / kNanosPerMilli;
@@ -221,6 +221,15 @@ Task<FsResult<bool>> FileManagerImpl::RunDueWork() {
     auto due = co_await client_->DueWork(now, limit);
     if (!due.ok()) {
       co_return ToErrno(due.error());
+    }
+    if (others != nullptr && tried < due->size()) {
+      std::vector<client::WorkItem> untried(due->begin() + static_cast<ptrdiff_t>(tried),
+                                            due->end());
+      const auto worked = co_await others(std::move(untried));
+      if (worked.ok() && *worked) {
+        co_return true;
+      }
+      first = first.ok() && !worked.ok() ? worked.error() : first;
     }
     size_t done = 0;
     while (tried < due->size()) {
@@ -287,23 +296,12 @@ Task<void> FileManagerImpl::ReleaseChunks(InodeRef ref, client::WorkKey job) {
 Task<FsResult<bool>> FileManagerImpl::DoLine(const client::WorkItem* line, Wholeness* wholeness) {
   const auto kind = static_cast<keys::WorkKind>(line->key.kind);
   const auto ref = keys::ParseWorkId(line->key.id);
-  if (ref && (kind == keys::WorkKind::kAncestors ||
-              (kind == keys::WorkKind::kOrphan && !IsHeld(ref->ino)))) {
+  if (ref && kind == keys::WorkKind::kOrphan && !IsHeld(ref->ino)) {
     const bool is_whole = co_await IsWhole(ref->home, wholeness);
     if (!is_whole) {
-      if (kind == keys::WorkKind::kOrphan) {
-        co_await ReleaseChunks(*ref, line->key);
-      }
+      co_await ReleaseChunks(*ref, line->key);
       co_return false;
     }
-  }
-  if (kind != keys::WorkKind::kFold && kind != keys::WorkKind::kOrphan) {
-    if (run_line_ == nullptr) {
-      co_return false;
-    }
-    client::WorkItem copy = *line;
-    auto ran = co_await run_line_(std::move(copy));
-    co_return ran;
   }
   if (!ref) {
     co_return false;

@@ -1,0 +1,36 @@
+// Conflict copies and common ancestors: the inodes that the resolver creates. Pure.
+#pragma once
+
+#include "fs/meta/conflict/file_items.h"
+
+namespace kvfs::fs::resolver {
+
+// Every mount derives the same inode for the copy of a version.
+InodeRef CopyRefOf(InodeRef original, const LostContent& lost);
+// Marks a record as that of a version which has lost to `winner`.
+void SetOrigin(Ino winner, const VersionStamp& stamp, pb::Inode* record);
+
+// Returns false also if one of the two cannot be read.
+Planned<bool> HaveSameBytes(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b);
+
+// The file that a copy takes its attributes and its place from.
+struct Original {
+  InodeRef ref;
+  pb::Inode record;
+  Xattrs xattrs{};
+  pb::Link link{};
+};
+// Creates the copy and adds it to the note. The copy must have its chunk references already.
+Blocker PutCopy(const Snapshot& snapshot, const Original& original, const LostContent& lost,
+                pb::ConflictNote* note, ChangeSet* changes);
+
+// Creates the copy for a writer whose version has lost, unless it exists. Fails with ENODATA if the
+// version's chunks are gone, and with ESTALE if the file has no name.
+Planned<Plan> PlanCopyForWriter(const Snapshot& snapshot, InodeRef file, const LostContent& lost);
+
+// Gives the content that all `records` descend from an inode, if it was kept, and adds that to the
+// note. The winner comes first, and `dot` is that of the second.
+Blocker PutAncestor(const Snapshot& snapshot, const std::vector<pb::Inode>& records,
+                    client::Dot dot, pb::ConflictNote* note, ChangeSet* changes);
+
+}  // namespace kvfs::fs::resolver

@@ -1,0 +1,199 @@
+// Plans the resolution of a directory: whether it exists, and under which name.
+#include <algorithm>
+#include "fs/meta/conflict/goals.h"
+#include "fs/meta/conflict/notes.h"
+#include "fs/meta/conflict/places.h"
+#include "fs/meta/model/conflict_items.h"
+#include "fs/meta/model/names.h"
+#include "fs/meta/model/posix.h"
+
+namespace kvfs::fs::resolver {
+namespace {
+
+// Tidies the key of a directory that stays removed.
+Planned<Plan> PlanRemovedDirectory(const Snapshot& snapshot, Ino ino, const InodeItems& items,
+                                   const std::vector<pb::Link>& hints) {
+  Plan plan;
+  KVFS_RETURN_IF_ERROR(EraseDanglingEntries(snapshot, DirectoryRef(ino), hints, &plan.changes));
+  if (items.times == nullptr && !HasSiblings(items.tombstone)) {
+    return plan;
+  }
+  plan.changes.AssertAbsent(ino, keys::Self());
+  plan.changes.AssertNoneWithPrefix(ino, keys::DentryPrefix());
+  if (items.times != nullptr) {  // of a side that did not know of the removal
+    plan.changes.Erase(ino, keys::Times());
+  }
+  if (HasSiblings(items.tombstone)) {
+    plan.changes.AssertVersion(ino, keys::Grave(), items.tombstone->version);
+    plan.changes.Put(ino, keys::Grave(), items.tombstone->value());
+  }
+  return plan;
+}
+
+// The steps of one plan for a directory that is to exist.
+class DirectoryPlanner {
+ public:
+  DirectoryPlanner(const Snapshot& snapshot, Ino ino, const InodeItems& items)
+      : snapshot_(snapshot),
+        ref_(DirectoryRef(ino)),
+        items_(items),
+        is_in_conflict_(HasSiblings(items.record)),
+        comes_back_(items.record == nullptr || items.alive == nullptr) {}
+
+  // `restoring` is as for ChoosePlace().
+  Planned<Plan> Run(const std::vector<pb::Link>& hints, std::vector<Ino> restoring) {
+    KVFS_RETURN_IF_ERROR(MergeVersions());
+    if (ref_.ino != snapshot_.context().root) {
+      restoring.push_back(ref_.ino);
+      KVFS_RETURN_IF_ERROR(ChooseName(hints, restoring));
+      PutName();
+      std::vector<Goal> counts{CountSubdirectories(place_.parent())};
+      for (const Place& other : others_) {
+        counts.push_back(CountSubdirectories(other.parent()));
+      }
+      plan_.stages = {{BreakCycle(ref_.ino, stamp_)}, std::move(counts)};
+    }
+    KVFS_RETURN_IF_ERROR(MergeTimes());
+    ChangeSet& changes = plan_.changes;
+    if (is_disputed() || EncodeInode(record_) != items_.record->value() || !changes.empty()) {
+      changes.Update({.ref = ref_, .record = record_, .version = VersionOf(items_.record)});
+      changes.AssertVersion(ref_.ino, keys::Alive(), VersionOf(items_.alive));
+      changes.Put(ref_.ino, keys::Alive(), {});
+      if (items_.tombstone != nullptr) {
+        changes.Erase(ref_.ino, keys::Grave());
+      }
+    }
+    return std::move(plan_);
+  }
+
+ private:
+  bool is_disputed() const { return is_in_conflict_ || comes_back_; }
+
+  Blocker MergeVersions() {
+    const ItemPointer source = items_.record != nullptr ? items_.record : items_.tombstone;
+    if (source == nullptr) {  // only entries are left of it
+      const Snapshot::Context& context = snapshot_.context();
+      FillNewRecord(ref_, S_IFDIR | S_IRWXU, context.now, context.hybrid_now, &record_);
+      KVFS_ASSIGN_OR_RETURN(const Ino realm, RealmOf(snapshot_, ref_.ino));
+      record_.set_realm(realm);
+    } else {
+      KVFS_ASSIGN_OR_RETURN(versions_, Decoded(RecordVersions(*source)));
+      std::ranges::sort(versions_, std::greater(), &RecordVersion::stamp);
+      stamp_ = versions_.front().stamp;
+      record_ = MergeInode(versions_, {}).record;
+    }
+    // The side that kept the directory may not know that it has lost its name to another.
+    if (items_.tombstone != nullptr && !record_.has_conflict()) {
+      if (const auto removed = DecodeInode(items_.tombstone->value());
+          removed.ok() && removed->has_conflict()) {
+        *record_.mutable_conflict() = removed->conflict();
+      }
+    }
+    record_.set_nlink(1);
+    return record_.ino() == ref_.ino && S_ISDIR(record_.mode()) ? Blocker() : Fail(EIO);
+  }
+
+  // Takes the latest of the names that exist, or else the latest that can be had.
+  Blocker ChooseName(const std::vector<pb::Link>& hints, const std::vector<Ino>& restoring) {
+    Places candidates;
+    for (const auto& [stamp, version] : versions_) {
+      if (version.has_sole_link()) {
+        candidates.push_back({version.sole_link(), stamp});
+      }
+    }
+    KVFS_ASSIGN_OR_RETURN(others_, FindOwnPlaces(snapshot_, ref_, std::move(candidates), hints));
+    if (const auto named = std::ranges::find_if(others_, &Place::is_here); named != others_.end()) {
+      place_ = *named;
+      others_.erase(named);
+      return {};
+    }
+    if (!is_disputed()) {
+      KVFS_RETURN_IF_ERROR(AwaitOtherHalf(snapshot_, ref_, others_));
+    }
+    KVFS_ASSIGN_OR_RETURN(place_, ChoosePlace(snapshot_, ref_, others_, stamp_, restoring));
+    return {};
+  }
+
+  void PutName() {
+    ChangeSet* const changes = &plan_.changes;
+    *record_.mutable_sole_link() = place_.link;
+    PutEntry(snapshot_, ref_, record_.mode(), place_, /*rewrite=*/is_disputed(), changes);
+    if (is_in_conflict_ || !place_.is_here) {
+      RecheckLater(snapshot_, ref_, others_, changes);
+    }
+    std::erase_if(others_, [](const Place& other) { return !other.is_here; });
+    EraseEntries(others_, changes);
+    for (const Place& other : others_) {
+      if (!HasSiblings(other.entry)) {
+        snapshot_.Touch(other.parent(), changes);
+      }
+    }
+    // It was being united with another directory, and changes have arrived late.
+    const bool unites =
+        is_disputed() && record_.has_conflict() && IsConflictName(place_.link.name());
+    if (unites) {
+      PutUniteJob(ref_.ino, record_.conflict().ino(), snapshot_.now_millis(), changes);
+    }
+    if (comes_back_ ? unites : others_.empty()) {
+      return;
+    }
+    pb::ConflictNote note = NewNote(
+        comes_back_ ? pb::ConflictNote::EDIT_AND_DELETE : pb::ConflictNote::MOVED_TWICE, ref_);
+    AddVersion(place_.stamp, {}, ref_.ino, place_.link, &note);
+    if (!others_.empty()) {
+      AddVersion(others_.front().stamp, {}, ref_.ino, others_.front().link, &note);
+    }
+    PutNote(std::move(note), changes);
+  }
+
+  Blocker MergeTimes() {
+    if (items_.times == nullptr) {
+      snapshot_.Touch(ref_.ino, &plan_.changes);
+    } else if (HasSiblings(items_.times)) {
+      pb::DirectoryTimes joined;
+      for (const client::Sibling& sibling : items_.times->siblings) {
+        KVFS_ASSIGN_OR_RETURN(const pb::DirectoryTimes times, Decoded(DecodeTimes(sibling.value)));
+        JoinTime(joined.mutable_mtime(), times.mtime());
+        JoinTime(joined.mutable_ctime(), times.ctime());
+      }
+      plan_.changes.AssertVersion(ref_.ino, keys::Times(), items_.times->version);
+      plan_.changes.Put(ref_.ino, keys::Times(), EncodeTimes(joined));
+    }
+    return {};
+  }
+
+  const Snapshot& snapshot_;
+  const InodeRef ref_;
+  const InodeItems items_;
+  const bool is_in_conflict_;
+  const bool comes_back_;
+  std::vector<RecordVersion> versions_;  // of the record, or else the tombstone; the latest first
+  VersionStamp stamp_;
+  pb::Inode record_;
+  Place place_;
+  Places others_;  // further names that its versions or the hints give it
+  Plan plan_;
+};
+
+}  // namespace
+
+Goal ResolveDirectory(Ino ino, std::vector<pb::Link> hints) {
+  Bytes key = hints.empty() ? "directory " + std::to_string(ino) : "";
+  const auto plan = [ino, hints = std::move(hints)](const Snapshot& snapshot) -> Planned<Plan> {
+    KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
+    KVFS_ASSIGN_OR_RETURN(const bool is_vacant, IsVacant(snapshot, ino));
+    return is_vacant ? PlanRemovedDirectory(snapshot, ino, items, hints)
+                     : DirectoryPlanner(snapshot, ino, items).Run(hints, {});
+  };
+  return {plan, std::move(key)};
+}
+
+Goal RestoreDirectory(Ino ino, std::vector<Ino> below) {
+  const auto plan = [ino, below = std::move(below)](const Snapshot& snapshot) -> Planned<Plan> {
+    KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
+    return DirectoryPlanner(snapshot, ino, items).Run({}, below);
+  };
+  return {plan, "restore " + std::to_string(ino)};
+}
+
+}  // namespace kvfs::fs::resolver

@@ -1,0 +1,67 @@
+// The goals of conflict resolution. Each names the file of its planner; planners use each other's
+// goals as prerequisites and later stages.
+#pragma once
+
+#include "fs/meta/conflict/plan.h"
+#include "fs/meta/model/conflict.h"
+
+namespace kvfs::fs::resolver {
+
+// ---- file_planner.cc
+
+// Leaves one version of a file, copies of the others, and links that agree with the entries.
+// `hints` are names under which it was found.
+Goal ResolveFile(InodeRef ref, std::vector<pb::Link> hints);
+
+// ---- directory_planner.cc
+
+// Leaves one version of a directory's record, and one name.
+Goal ResolveDirectory(Ino ino, std::vector<pb::Link> hints);
+// Brings a removed directory back. `below` are the directories that wait for it.
+Goal RestoreDirectory(Ino ino, std::vector<Ino> below);
+
+inline Goal ResolveInode(InodeRef ref, std::vector<pb::Link> hints = {}) {
+  return IsDirectory(ref) ? ResolveDirectory(ref.ino, std::move(hints))
+                          : ResolveFile(ref, std::move(hints));
+}
+
+// ---- tree_planner.cc
+
+Goal CountSubdirectories(Ino ino);
+// If a directory lies below itself, moves the one of that cycle that was changed last to
+// lost+found. `stamp` is that of the directory's record before the resolver rewrote it.
+Goal BreakCycle(Ino ino, VersionStamp stamp);
+
+// ---- name_planner.cc
+
+// Leaves one inode under a name, and resolves all inodes that had it.
+Goal ResolveName(Ino directory, Bytes ck);
+
+// ---- unite_planner.cc
+
+// Moves the entries of `from` into `to`, and removes it.
+Goal UniteDirectories(Ino from, Ino to, int depth = 0);
+// Adds the job that does so.
+void PutUniteJob(Ino from, Ino to, int64_t due_millis, ChangeSet* changes);
+
+// ---- job_planner.cc
+
+// Resolves a directory and these items of its key.
+Goal ResolveItems(Ino home, std::vector<Bytes> cks);
+// Whether the job is one of the resolver's.
+bool IsResolverJob(const client::WorkKey& key);
+// Whether a job resolves conflicts for the first time, so that users wait for it.
+bool IsUrgentJob(const client::WorkKey& key);
+// The directories that must be fully merged before a job can end.
+struct AwaitedKeys {
+  std::set<Ino> directories{};
+  bool runs_meanwhile = true;
+};
+AwaitedKeys AwaitedBy(const client::WorkItem& job);
+// Does the work of a job.
+Goal RunJob(const client::WorkItem& job);
+// Erases or reschedules a job after RunJob(). `is_final` says that the run read only directories
+// that had been found fully merged.
+Goal FinishJob(const client::WorkItem& job, Outcome outcome, bool is_final);
+
+}  // namespace kvfs::fs::resolver
