@@ -1,5 +1,7 @@
 #include "fs/meta/conflict/conflict_resolver.h"
 
+#include <algorithm>
+
 #include "fs/meta/conflict/copies.h"
 #include "fs/meta/conflict/executor.h"
 #include "fs/meta/conflict/goals.h"
@@ -39,16 +41,28 @@ Task<FsResult<bool>> ConflictResolver::ResolveItems(Ino home, std::vector<Bytes>
   co_return done.ok();
 }
 
+Task<bool> ConflictResolver::IsHidden(InodeRef ref) {
+  const resolver::Goal goal = resolver::Reveal(ref);
+  std::set<Ino> directories;
+  const auto plan = co_await executor_->loader().LoadAndPlan(&goal, &directories);
+  co_return plan.ok() && !plan->stages.empty();
+}
+
+Task<Errno> ConflictResolver::Reveal(const std::vector<InodeRef>& refs) {
+  resolver::Plan plan;
+  std::ranges::transform(refs, std::back_inserter(plan.stages.emplace_back()), resolver::Reveal);
+  return Resolve(
+      {[plan](const resolver::Snapshot&) -> resolver::Planned<resolver::Plan> { return plan; }});
+}
+
 Task<FsResult<InodeRef>> ConflictResolver::CopyOf(InodeRef original, LostContent lost) {
   resolver::Goal goal;
   goal.plan = [&](const resolver::Snapshot& snapshot) {
     return PlanCopyForWriter(snapshot, original, lost);
   };
   const Errno done = co_await executor_->Run(std::move(goal));
-  if (!done.ok() && done != ENODATA) {
-    co_return done;
-  }
-  co_return done.ok() ? resolver::CopyRefOf(original, lost) : original;
+  KVFS_CO_RETURN_IF_ERROR(done);
+  co_return resolver::CopyRefOf(original, lost);
 }
 
 Task<FsResult<Bytes>> ConflictResolver::RecordRival(Ino directory, Bytes name, Ino rival_directory,

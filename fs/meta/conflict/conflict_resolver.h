@@ -3,8 +3,8 @@
 #pragma once
 
 #include <memory>
-#include "fs/meta/conflict/content_keeper.h"
 #include "fs/meta/model/conflict.h"
+#include "fs/meta/model/content_keeper.h"
 #include "fs/meta/namespace/namespace.h"
 
 namespace kvfs::fs {
@@ -26,6 +26,11 @@ class ConflictResolver final : public ConflictHandler {
 
   // Resolves a directory and these items of its key. Returns false if some must wait for a merge.
   Task<FsResult<bool>> ResolveItems(Ino home, std::vector<Bytes> cks);
+
+  // Whether a conflict may have left the inode without a path, so that no operation can meet it.
+  Task<bool> IsHidden(InodeRef ref);
+  // Resolves those of the inodes that are hidden.
+  Task<Errno> Reveal(const std::vector<InodeRef>& refs);
 
   // Records a conflict between the file `name` and another. Returns the conflict name, in
   // `directory`, to which the caller has to move the other.

@@ -1,9 +1,12 @@
 #include "fs/meta/conflict/copies.h"
 
 #include <algorithm>
+#include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
+#include "fs/meta/conflict/versions.h"
 #include "fs/meta/model/lineage.h"
 #include "fs/meta/model/posix.h"
+#include "fs/meta/model/quota_item.h"
 #include "fs/meta/model/xattr_names.h"
 
 namespace kvfs::fs::resolver {
@@ -12,29 +15,10 @@ namespace {
 // An ancestor is an orphan that is not due until the user resolves the conflict.
 constexpr int64_t kNeverMillis = INT64_MAX / 2;
 
-std::optional<Revision> CommonToAll(const std::vector<pb::Inode>& contents) {
-  const pb::Inode winner = AncestryOf(contents.front());
-  std::optional<Revision> common = RevisionOf(winner);
-  for (size_t i = 1; i < contents.size(); ++i) {
-    const pb::Inode lost = AncestryOf(contents[i]);
-    if (lost.ino() != winner.ino()) {
-      return std::nullopt;
-    }
-    common = std::min(common, CommonRevision(winner, lost));  // nullopt is the least
-  }
-  return common;
-}
-
-pb::Inode OrphanOf(const pb::Ancestor& ancestor, InodeRef ref, const pb::Inode& file) {
-  pb::Inode record;
+pb::Inode OrphanOf(pb::Inode record, InodeRef ref, const pb::Inode& file) {
   record.set_ino(ref.ino);
   record.set_home(ref.home);
-  record.set_mode(S_IFREG);
   record.set_realm(file.realm());
-  record.set_size(ancestor.size());
-  record.set_allocated_bytes(ancestor.allocated_bytes());
-  *record.mutable_content() = ancestor.content();
-  *record.mutable_mtime() = ancestor.mtime();
   record.mutable_conflict()->set_ino(file.ino());
   record.set_orphan_due_millis(kNeverMillis);
   return record;
@@ -64,21 +48,6 @@ void SetOrigin(Ino winner, const VersionStamp& stamp, pb::Inode* record) {
   origin->set_time(stamp.time);
 }
 
-Planned<bool> HaveSameBytes(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b) {
-  if (a.record.size() != b.record.size()) {
-    return false;
-  }
-  if (ContentMark(a.record) == ContentMark(b.record) && a.inline_bytes == b.inline_bytes &&
-      a.record.content().overlay() == 0) {
-    return true;
-  }
-  if (!HasChunks(a.record) && !HasChunks(b.record)) {
-    return false;
-  }
-  KVFS_ASSIGN_OR_RETURN(const ContentAnswer* compared, snapshot.Ask({.first = a, .second = b}));
-  return compared->holds;
-}
-
 Blocker PutCopy(const Snapshot& snapshot, const Original& original, const LostContent& lost,
                 pb::ConflictNote* note, ChangeSet* changes) {
   const InodeRef copy = CopyRefOf(original.ref, lost);
@@ -91,10 +60,7 @@ Blocker PutCopy(const Snapshot& snapshot, const Original& original, const LostCo
   pb::Inode record = original.record;
   record.set_ino(copy.ino);
   record.set_mode(record.mode() & ~uint32_t{S_ISUID | S_ISGID});
-  record.set_size(lost.record.size());
-  record.set_allocated_bytes(lost.record.allocated_bytes());
-  *record.mutable_content() = lost.record.content();
-  CopyHistory(lost.record, &record);
+  CopyContent(lost.record, &record);
   *record.mutable_mtime() = lost.record.mtime();
   record.clear_orphan_due_millis();
   SetOrigin(original.ref.ino, lost.stamp, &record);
@@ -113,6 +79,7 @@ Blocker PutCopy(const Snapshot& snapshot, const Original& original, const LostCo
     }
   }
   PutEntry(snapshot, copy, record.mode(), place, /*rewrite=*/false, changes);
+  PutRecountJob(record.project(), snapshot.now_millis(), changes);
   return {};
 }
 
@@ -147,30 +114,51 @@ Planned<Plan> PlanCopyForWriter(const Snapshot& snapshot, InodeRef file, const L
   Plan plan;
   pb::ConflictNote note = NewNote(pb::ConflictNote::CONTENT, file);
   KVFS_RETURN_IF_ERROR(PutCopy(snapshot, original, lost, &note, &plan.changes));
+  PutCompareJob(snapshot, file, CopyRefOf(file, lost), &plan.changes);
   PutNote(std::move(note), &plan.changes);
   return plan;
 }
 
-// A damaged ancestor is left out, so that it does not hold up the versions that people wrote.
+Blocker MoveReferences(const Snapshot& snapshot, InodeRef file, const ReferenceMoves& moves,
+                       ChangeSet* changes) {
+  using Kind = ContentQuery::Kind;
+  std::vector<ContentQuery> queries;
+  if (moves.renews && HasChunks(moves.kept)) {
+    queries.push_back({Kind::kRenewReferences, file, {moves.kept}});
+  }
+  std::vector<pb::Inode> leaving = moves.discarded;
+  for (const LostContent& lost : moves.copied) {
+    leaving.push_back(lost.record);
+    if (HasChunks(lost.record)) {
+      queries.push_back({Kind::kAddReferences, CopyRefOf(file, lost), {lost.record}});
+    }
+  }
+  for (const pb::Inode& record : leaving) {
+    if (HasChunks(record)) {
+      queries.push_back({Kind::kSurplus, file, {record}, {moves.kept}});
+    }
+  }
+  for (ContentQuery& query : queries) {
+    // The tree of a version that nobody needs may be gone. The sweep then takes what is left.
+    const bool may_be_gone = query.kind == Kind::kSurplus;
+    KVFS_ASSIGN_OR_RETURN(const ContentAnswer* answer, snapshot.Ask(std::move(query)));
+    KVFS_RETURN_IF_ERROR(Fail(may_be_gone && answer->error == ENOENT ? Errno() : answer->error));
+    for (const client::ChunkDrop& drop : answer->drops) {
+      changes->Drop(drop);
+    }
+  }
+  return {};
+}
+
 Blocker PutAncestor(const Snapshot& snapshot, const std::vector<pb::Inode>& records,
                     client::Dot dot, pb::ConflictNote* note, ChangeSet* changes) {
   const pb::Inode& winner = records.front();
-  const std::optional<Revision> common = CommonToAll(records);
-  if (!common.has_value()) {
-    return {};
-  }
-  // It lies in the birth directory of the version whose side saved it.
-  const Bytes ck = keys::Ancestor(AncestryOf(winner).ino(), *common);
-  KVFS_ASSIGN_OR_RETURN(ItemPointer item, snapshot.Get(winner.home(), ck));
-  if (item == nullptr) {
-    KVFS_ASSIGN_OR_RETURN(item, snapshot.Get(records.back().home(), ck));
-  }
-  pb::Ancestor ancestor;
-  if (item == nullptr || !ancestor.ParseFromString(item->value())) {
+  KVFS_ASSIGN_OR_RETURN(const auto ancestor, FindAncestor(snapshot, records));
+  if (!ancestor.has_value()) {
     return {};
   }
   const InodeRef ref{.ino = CopyIno(CopyIno(winner.ino(), dot), dot), .home = winner.home()};
-  const pb::Inode record = OrphanOf(ancestor, ref, winner);
+  const pb::Inode record = OrphanOf(ancestor->bytes.record, ref, winner);
   if (!RecordFits(record)) {
     return {};
   }
@@ -179,7 +167,8 @@ Blocker PutAncestor(const Snapshot& snapshot, const std::vector<pb::Inode>& reco
     return is_readable.ok() || is_readable.error().error == EIO ? Blocker() : is_readable.error();
   }
   if (HasInlineBytes(record)) {
-    changes->Put(ref.home, keys::Inline(ref.ino), ContentMark(record) + ancestor.inline_content());
+    changes->Put(ref.home, keys::Inline(ref.ino),
+                 ContentMark(record) + ancestor->bytes.inline_bytes);
   }
   changes->Put(ref.home, keys::Inode(ref.ino), EncodeInode(record));
   changes->PutWork(ref.home, OrphanWork(record));

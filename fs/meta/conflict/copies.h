@@ -10,8 +10,16 @@ InodeRef CopyRefOf(InodeRef original, const LostContent& lost);
 // Marks a record as that of a version which has lost to `winner`.
 void SetOrigin(Ino winner, const VersionStamp& stamp, pb::Inode* record);
 
-// Returns false also if one of the two cannot be read.
-Planned<bool> HaveSameBytes(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b);
+// What becomes of the versions of one inode's content.
+struct ReferenceMoves {
+  pb::Inode kept;
+  bool renews = false;  // another side may have dropped references of the kept version
+  std::vector<LostContent> copied{};
+  std::vector<pb::Inode> discarded{};
+};
+// Gives the copies their chunk references, and drops those that the inode no longer needs.
+Blocker MoveReferences(const Snapshot& snapshot, InodeRef file, const ReferenceMoves& moves,
+                       ChangeSet* changes);
 
 // The file that a copy takes its attributes and its place from.
 struct Original {

@@ -37,8 +37,7 @@ class DirectoryPlanner {
       : snapshot_(snapshot),
         ref_(DirectoryRef(ino)),
         items_(items),
-        is_in_conflict_(HasSiblings(items.record)),
-        comes_back_(items.record == nullptr || items.alive == nullptr) {}
+        is_in_conflict_(HasSiblings(items.record)) {}
 
   // `restoring` is as for ChoosePlace().
   Planned<Plan> Run(const std::vector<pb::Link>& hints, std::vector<Ino> restoring) {
@@ -58,7 +57,9 @@ class DirectoryPlanner {
     if (is_disputed() || EncodeInode(record_) != items_.record->value() || !changes.empty()) {
       changes.Update({.ref = ref_, .record = record_, .version = VersionOf(items_.record)});
       changes.AssertVersion(ref_.ino, keys::Alive(), VersionOf(items_.alive));
-      changes.Put(ref_.ino, keys::Alive(), {});
+      if (!record_.is_frozen()) {
+        changes.Put(ref_.ino, keys::Alive(), {});
+      }
       if (items_.tombstone != nullptr) {
         changes.Erase(ref_.ino, keys::Grave());
       }
@@ -90,6 +91,8 @@ class DirectoryPlanner {
       }
     }
     record_.set_nlink(1);
+    // A snapshot takes no names, and so has no liveness mark.
+    comes_back_ = items_.record == nullptr || (items_.alive == nullptr && !record_.is_frozen());
     return record_.ino() == ref_.ino && S_ISDIR(record_.mode()) ? Blocker() : Fail(EIO);
   }
 
@@ -166,7 +169,7 @@ class DirectoryPlanner {
   const InodeRef ref_;
   const InodeItems items_;
   const bool is_in_conflict_;
-  const bool comes_back_;
+  bool comes_back_ = false;
   std::vector<RecordVersion> versions_;  // of the record, or else the tombstone; the latest first
   VersionStamp stamp_;
   pb::Inode record_;

@@ -11,6 +11,9 @@ constexpr size_t kGoalsPerRound = 128;
 // Each retry means that another writer has got on, so only a faulty store reaches this.
 constexpr int kMaxRetries = 200;
 
+// Above the deepest tree that is restored or united. Only goals that wait for each other get here.
+constexpr int kMaxDepth = 1200;
+
 bool HasFailed(Errno outcome) { return !outcome.ok() && outcome != kPostponed; }
 
 template <typename T>
@@ -25,7 +28,9 @@ void Executor::Attempt::Retry() { outcome = ++retries < kMaxRetries ? kRetry : E
 Executor::Executor(client::Client* client, env::Env env, ContentKeeper* contents, Permit permit)
     : client_(client),
       loader_(client, env.clock, contents),
-      names_({.orphan_grace_micros = kGraceMillis * 1000, .is_shared = true, .renames_yield = true},
+      names_({.orphan_grace_micros = kGraceMillis * 1000,
+              .is_shared = true,
+              .unites_directories = true},
              client, env, nullptr),
       permit_(std::move(permit)) {}
 
@@ -43,7 +48,10 @@ Task<Errno> Executor::Run(Goal goal) {
   co_return outcomes.front().error;
 }
 
-Task<std::vector<Outcome>> Executor::Run(std::vector<Goal> goals) {
+Task<std::vector<Outcome>> Executor::Run(std::vector<Goal> goals, int depth) {
+  if (depth > kMaxDepth) {
+    co_return std::vector<Outcome>(goals.size(), {ELOOP});
+  }
   std::vector<Attempt> attempts;
   std::vector<size_t> attempt_of_goal;
   std::map<Bytes, size_t> attempt_of_key;
@@ -62,13 +70,13 @@ Task<std::vector<Outcome>> Executor::Run(std::vector<Goal> goals) {
     }
     Attempts taken(round.begin(),
                    round.begin() + static_cast<ptrdiff_t>(std::min(width, round.size())));
-    co_await RunRound(std::move(taken));
+    co_await RunRound(std::move(taken), depth);
     const size_t ended =
         std::erase_if(round, [](const Attempt* one) { return one->outcome != kRetry; });
     // Plans that cannot share a commit are made again, so a wide round of them wastes reads.
     width = std::clamp<size_t>(4 * ended, kGoalsPerRound / 16, kGoalsPerRound);
   }
-  co_await RunStages(&attempts);
+  co_await RunStages(&attempts, depth);
   std::vector<Outcome> outcomes;
   for (const size_t attempt : attempt_of_goal) {
     outcomes.push_back({attempts[attempt].outcome, attempts[attempt].directories});
@@ -76,7 +84,7 @@ Task<std::vector<Outcome>> Executor::Run(std::vector<Goal> goals) {
   co_return outcomes;
 }
 
-Task<void> Executor::RunRound(Attempts attempts) {
+Task<void> Executor::RunRound(Attempts attempts, int depth) {
   const bool may_go_on = co_await MayGoOn();
   if (!may_go_on) {
     std::ranges::for_each(attempts, [](Attempt* attempt) { attempt->outcome = EINTR; });
@@ -108,7 +116,7 @@ Task<void> Executor::RunRound(Attempts attempts) {
   for (Attempt* attempt : committed) {  // in turn, since they would block each other's directories
     co_await RunOperations(attempt);
   }
-  const std::vector<Outcome> met = co_await Run(std::move(prerequisites));
+  const std::vector<Outcome> met = co_await Run(std::move(prerequisites), depth + 1);
   for (size_t i = 0; i < blocked.size(); ++i) {
     blocked[i]->outcome = met[i].error;
     blocked[i]->directories.insert(met[i].directories.begin(), met[i].directories.end());
@@ -127,6 +135,7 @@ Task<Executor::Attempts> Executor::Commit(Attempts planned) {
       done.push_back(attempt);
       continue;
     }
+    attempt->plan.changes.AllowFrozen();  // snapshots conflict too
     const bool may_join =
         sharing.empty() || !(attempt->commits_alone || sharing.front()->commits_alone);
     if (may_join && batch.Add(attempt->plan.changes)) {
@@ -188,7 +197,7 @@ Task<Errno> Executor::Call(const Operation* operation) {
                                            operation->new_name, RenameMode::kNoReplace));
 }
 
-Task<void> Executor::RunStages(std::vector<Attempt>* attempts) {
+Task<void> Executor::RunStages(std::vector<Attempt>* attempts, int depth) {
   bool has_more = true;
   for (size_t stage = 0; std::exchange(has_more, false); ++stage) {
     std::vector<Goal> goals;
@@ -203,7 +212,7 @@ Task<void> Executor::RunStages(std::vector<Attempt>* attempts) {
     if (goals.empty()) {
       continue;
     }
-    const std::vector<Outcome> outcomes = co_await Run(std::move(goals));
+    const std::vector<Outcome> outcomes = co_await Run(std::move(goals), depth + 1);
     for (size_t i = 0; i < owners.size(); ++i) {
       owners[i]->directories.insert(outcomes[i].directories.begin(), outcomes[i].directories.end());
       if (!outcomes[i].error.ok() && !HasFailed(owners[i]->outcome)) {

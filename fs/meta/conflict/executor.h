@@ -16,8 +16,9 @@ class Executor {
 
   Executor(client::Client* client, env::Env env, ContentKeeper* contents, Permit permit = {});
 
-  // Returns each goal's outcome. A failed goal does not stop others.
-  Task<std::vector<Outcome>> Run(std::vector<Goal> goals);
+  // Returns each goal's outcome. A failed goal does not stop others. `depth` counts the goals that
+  // wait for these.
+  Task<std::vector<Outcome>> Run(std::vector<Goal> goals, int depth = 0);
   Task<Errno> Run(Goal goal);
   const Loader& loader() const { return loader_; }
 
@@ -36,12 +37,12 @@ class Executor {
 
   Task<bool> MayGoOn() const;
   // Plans the goals and carries out what it can. At least one of them ends or counts a retry.
-  Task<void> RunRound(Attempts attempts);
+  Task<void> RunRound(Attempts attempts, int depth);
   // Commits the changes that fit together, and returns the attempts that have none left.
   Task<Attempts> Commit(Attempts planned);
   Task<void> RunOperations(Attempt* attempt);
   Task<Errno> Call(const Operation* operation);
-  Task<void> RunStages(std::vector<Attempt>* attempts);
+  Task<void> RunStages(std::vector<Attempt>* attempts, int depth);
 
   client::Client* const client_;
   const Loader loader_;

@@ -1,10 +1,14 @@
 // Plans the resolution of a file: its names, its record and the copies of its losing versions.
 #include <algorithm>
+#include "fs/meta/conflict/content_choice.h"
 #include "fs/meta/conflict/copies.h"
+#include "fs/meta/conflict/databases.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/rivals.h"
+#include "fs/meta/conflict/versions.h"
 #include "fs/meta/model/conflict_items.h"
+#include "fs/meta/model/lineage.h"
 #include "fs/meta/model/posix.h"
 
 namespace kvfs::fs::resolver {
@@ -67,31 +71,38 @@ class FilePlanner {
       EraseFile();
       return Plan{std::move(changes_)};
     }
+    KVFS_RETURN_IF_ERROR(DeleteIfNeedless());
+    KVFS_ASSIGN_OR_RETURN(const auto discarded, ReduceContents(snapshot_, &merged_));
+    KVFS_RETURN_IF_ERROR(SkipExistingCopies());
+    if (!discarded.empty() || !merged_.lost.empty()) {  // drops wait for the commit's first key
+      changes_.AssertVersion(ref_.home, items_.record->ck, items_.record->version);
+    }
     if (named_.empty() && !merged_.is_deleted) {
       KVFS_RETURN_IF_ERROR(GiveName());
     }
-    PutNames();
+    KVFS_RETURN_IF_ERROR(PutNames());
     Xattrs xattrs = MergeXattrs(ref_, items_, merged_.owner_conflict, &record(), &changes_);
     if (HasSiblings(items_.content)) {
       changes_.AssertVersion(ref_.home, items_.content->ck, items_.content->version);
       changes_.Put(ref_.home, items_.content->ck, merged_.inline_content.value_or(Bytes()));
     }
-    PutOrphanJob();
-    if (!is_in_conflict_ && changes_.empty() && EncodeInode(record()) == items_.record->value()) {
+    EraseOrphanJobs();
+    if (!is_in_conflict_ && !occupant_ && changes_.empty() &&
+        EncodeInode(record()) == items_.record->value()) {
       return Plan();
     }
-    KVFS_RETURN_IF_ERROR(SkipNeedlessCopies());
-    KVFS_RETURN_IF_ERROR(MoveReferences());
-    KVFS_RETURN_IF_ERROR(PutCopiesAndNote(std::move(xattrs)));
-    changes_.Update(Loaded());
+    KVFS_RETURN_IF_ERROR(MoveReferences(
+        snapshot_, ref_, {record(), merged_.may_lose_references, merged_.lost, discarded},
+        &changes_));
+    Draft draft(snapshot_, &changes_);
+    draft.Adopt({record(), InlineBytes()}, items_.record->version);
+    KVFS_RETURN_IF_ERROR(occupant_ ? MeetOccupant(&draft) : PutVersions(std::move(xattrs), &draft));
+    draft.Finish();
     return Plan{std::move(changes_)};
   }
 
  private:
   pb::Inode& record() { return merged_.record; }
-  LoadedInode Loaded() {
-    return {.ref = ref_, .record = record(), .version = items_.record->version};
-  }
   const VersionStamp& latest() const { return versions_.front().stamp; }
   bool survives_deletion() const {
     return is_in_conflict_ && merged_.was_deleted && !merged_.is_deleted;
@@ -107,9 +118,12 @@ class FilePlanner {
       if (version.ino() != ref_.ino || version.home() != ref_.home || S_ISDIR(version.mode())) {
         return Fail(EIO);
       }
+      KVFS_RETURN_IF_ERROR(is_in_conflict_ ? AwaitDatabase(snapshot_, version) : Blocker());
     }
     std::ranges::sort(versions_, std::greater(), &RecordVersion::stamp);
-    merged_ = MergeInode(versions_, ContentVersions(items_.content));
+    merged_ = MergeInode(
+        versions_, ContentVersions(items_.content),
+        snapshot_.context().has_content_rules ? Ranking::kByContent : Ranking::kByCommit);
     return {};
   }
 
@@ -145,9 +159,60 @@ class FilePlanner {
     EraseEntries(places_, &changes_);
   }
 
-  // Names a live file that has no name, unless an equal file has taken its place.
+  // Whether a live version differs only by its atime from one that a deleting side has replaced.
+  bool WasOnlyRead(const pb::Inode& version) const {
+    return version.atime().set_at() > version.ctime().set_at() &&
+           std::ranges::any_of(versions_, [&](const RecordVersion& other) {
+             const pb::Inode& deleted = other.record;
+             return deleted.nlink() == 0 && deleted.ctime().set_at() > version.ctime().set_at() &&
+                    (RevisionOf(version) == RevisionOf(deleted) || Precedes(version, deleted));
+           });
+  }
+
+  // Lets a deletion win over reads, and deletes a WAL index that two sides have used.
+  Blocker DeleteIfNeedless() {
+    if (!is_in_conflict_ || merged_.is_deleted || !snapshot_.context().has_content_rules) {
+      return {};
+    }
+    // A write on the reader's side would have left two contents.
+    const bool is_read = survives_deletion() && named_.empty() && !HasSiblings(items_.content) &&
+                         std::ranges::all_of(versions_, [this](const RecordVersion& one) {
+                           return one.record.nlink() == 0 || WasOnlyRead(one.record);
+                         });
+    KVFS_ASSIGN_OR_RETURN(
+        const bool is_index,
+        survives_deletion() || HasSiblings(items_.content)
+            ? IsWalIndex(snapshot_, {record(), InlineBytes()}, record().sole_link())
+            : false);
+    if (is_read || is_index) {
+      merged_.is_deleted = true;
+      merged_.lost.clear();
+      merged_.may_lose_references = false;
+      named_.clear();
+      record().set_orphan_due_millis(snapshot_.now_millis() + kGraceMillis);
+      record().set_content_conflicts(record().content_conflicts() + (is_index ? 1 : 0));
+    }
+    return {};
+  }
+
+  // Names a live file that has no name, or finds the file that has taken its place.
   Blocker GiveName() {
-    if (!is_in_conflict_) {
+    if (places_.empty()) {  // a side that unlinks one of several names erases that link's item
+      Places unlinked;
+      for (const auto& [stamp, version] : versions_) {
+        if (version.has_last_link()) {
+          unlinked.insert(version.nlink() == 0 ? unlinked.begin() : unlinked.end(),
+                          {version.last_link(), stamp});
+        }
+      }
+      KVFS_ASSIGN_OR_RETURN(places_, FindOwnPlaces(snapshot_, ref_, std::move(unlinked), {}));
+      places_.resize(std::min<size_t>(places_.size(), 1));
+      if (!places_.empty() && places_.front().is_here) {  // its directory is merged later
+        named_ = places_;
+        return {};
+      }
+    }
+    if (!is_in_conflict_ && !record().has_former_link()) {
       KVFS_RETURN_IF_ERROR(AwaitOtherHalf(snapshot_, ref_, places_));
     }
     KVFS_ASSIGN_OR_RETURN(const Place chosen, ChoosePlace(snapshot_, ref_, places_, latest()));
@@ -156,28 +221,46 @@ class FilePlanner {
     const auto taken = std::ranges::find_if(places_, [&](const Place& place) {
       return place.entry != nullptr && place.parent() == chosen.parent();
     });
-    if (taken == places_.end() || !merged_.lost.empty()) {
-      return {};
+    return taken != places_.end() && merged_.lost.empty() ? FindOccupant(*taken) : Blocker();
+  }
+
+  Blocker FindOccupant(const Place& taken) {
+    KVFS_ASSIGN_OR_RETURN(const Claim claim,
+                          ClaimOf(*taken.entry, taken.parent(), taken.link.name()));
+    KVFS_ASSIGN_OR_RETURN(const auto inode, snapshot_.Inode(claim.ref));
+    if (HasSiblings(taken.entry)) {
+      return After(ResolveName(taken.parent(), taken.ck));
     }
-    record().set_nlink(1);
-    *record().mutable_sole_link() = taken->link;
-    Rival returning{Loaded(), InlineBytes(), items_.xattrs};
-    KVFS_ASSIGN_OR_RETURN(
-        has_met_occupant_,
-        MeetOccupant(snapshot_, &returning, *taken, {ref_, latest(), chosen.link}, &changes_));
-    if (returning.inode.record.nlink() == 0) {
-      record() = std::move(returning.inode.record);
-      named_.clear();
-      merged_.is_deleted = true;
+    if (inode.has_value() && inode->in_conflict) {
+      return After(ResolveInode(claim.ref, {claim.place}));
+    }
+    if (inode.has_value() && !IsDirectory(claim.ref)) {
+      occupant_ = claim;
+      named_ = {taken};
     }
     return {};
   }
 
-  void PutNames() {
+  Blocker MeetOccupant(Draft* draft) {
+    const pb::Link& name = named_.front().link;
+    KVFS_ASSIGN_OR_RETURN(std::ignore, Contest({*occupant_, {ref_, latest(), name}}, name,
+                                               Precedence::kFirstStays, draft));
+    return {};
+  }
+
+  Blocker PutNames() {
     const Places yielding = TakeYielding(&named_);
     EraseEntries(yielding, &changes_);
-    if (is_in_conflict_ && merged_.is_deleted) {
-      EraseEntries(places_, &changes_);  // a side that only read the file may have rewritten them
+    if (merged_.is_deleted) {
+      // The resolver, or a side that only read the file, may have rewritten its entries. Without a
+      // conflict, an entry elsewhere may instead be ahead of a rename's record.
+      const bool is_certain =
+          is_in_conflict_ || std::ranges::none_of(places_, [this](const Place& place) {
+            return place.is_here && place.parent() != ref_.home;
+          });
+      KVFS_ASSIGN_OR_RETURN(const bool erases,
+                            is_certain ? true : snapshot_.AreMerged({ref_.home}));
+      EraseEntries(erases ? places_ : Places(), &changes_);
     } else if (is_in_conflict_) {
       Places missing = places_;
       std::erase_if(missing, [this](const Place& place) {
@@ -188,68 +271,42 @@ class FilePlanner {
     PutLinks(ref_, items_, &named_, &record(), &changes_);
     // A rewritten name survives the other side's removal, if that directory is merged later.
     const bool is_threatened = survives_deletion() || !yielding.empty();
-    for (const Place& place : named_) {
+    for (const Place& place : occupant_ ? Places() : named_) {
       PutEntry(snapshot_, ref_, record().mode(), place,
                is_threatened && place.parent() != ref_.home, &changes_);
     }
+    return {};
   }
 
-  // Leaves a deleted file one job that reclaims it.
-  void PutOrphanJob() {
+  // Leaves a deleted file only the job that its record names.
+  void EraseOrphanJobs() {
     if (!merged_.is_deleted) {
       record().clear_orphan_due_millis();
       record().clear_former_link();
-    } else if (is_in_conflict_) {
-      for (const auto& [stamp, version] : versions_) {
-        if (version.nlink() == 0 && OrphanWork(version) != OrphanWork(record())) {
-          changes_.EraseWork(ref_.home, OrphanWork(version));
-        }
+      return;
+    }
+    for (const auto& [stamp, version] : versions_) {
+      if (version.nlink() == 0 && OrphanWork(version) != OrphanWork(record())) {
+        changes_.EraseWork(ref_.home, OrphanWork(version));
       }
-      changes_.PutWork(ref_.home, OrphanWork(record()));
     }
   }
 
-  // A version needs no copy if it equals the winner. It may also have one already: from a writer
-  // that found it lost, or from a side that resolved the conflict by itself.
-  Blocker SkipNeedlessCopies() {
+  // A version may have a copy already: from a writer that found it lost, or from a side that
+  // resolved the conflict by itself.
+  Blocker SkipExistingCopies() {
     for (LostContent& lost : std::exchange(merged_.lost, {})) {
-      KVFS_ASSIGN_OR_RETURN(
-          const bool is_same,
-          HaveSameBytes(snapshot_, {lost.record, lost.inline_content}, {record(), InlineBytes()}));
       KVFS_ASSIGN_OR_RETURN(const InodeItems copy, snapshot_.ItemsOf(CopyRefOf(ref_, lost)));
-      if (!is_same && copy.record == nullptr) {
+      if (copy.record == nullptr) {
         merged_.lost.push_back(std::move(lost));
       }
     }
     return {};
   }
 
-  // Renews the winner's chunk references, and passes those of the losers on to their copies.
-  Blocker MoveReferences() {
-    using Kind = ContentQuery::Kind;
-    std::vector<ContentQuery> queries;
-    if (merged_.may_lose_references) {
-      queries.push_back({Kind::kRenewReferences, ref_, {record()}});
-    }
-    for (const LostContent& lost : merged_.lost) {
-      if (lost.record.content().is_chunked()) {
-        queries.push_back({Kind::kAddReferences, CopyRefOf(ref_, lost), {lost.record}});
-        queries.push_back({Kind::kSurplus, ref_, {lost.record}, {record()}});
-      }
-    }
-    for (ContentQuery& query : queries) {
-      KVFS_ASSIGN_OR_RETURN(const ContentAnswer* answer, snapshot_.Ask(std::move(query)));
-      KVFS_RETURN_IF_ERROR(Fail(answer->error));
-      for (const client::ChunkDrop& drop : answer->drops) {
-        changes_.Drop(drop);
-      }
-    }
-    return {};
-  }
-
-  Blocker PutCopiesAndNote(Xattrs xattrs) {
-    const bool has_come_back = (survives_deletion() || was_nameless_) && !has_met_occupant_;
-    if (named_.empty() || (merged_.lost.empty() && !has_come_back)) {
+  // Writes the copies, the companions of all versions, and the note.
+  Blocker PutVersions(Xattrs xattrs, Draft* draft) {
+    if (named_.empty()) {
       return {};
     }
     const Original original{ref_, record(), std::move(xattrs), named_.front().link};
@@ -258,15 +315,31 @@ class FilePlanner {
     AddVersion(is_in_conflict_ ? merged_.content_stamp : latest(), record(), ref_.ino,
                original.link, &note);
     std::vector<pb::Inode> records{record()};
+    std::vector<DatabaseVersion> databases{
+        {merged_.content_record, merged_.content_stamp, ref_, original.link}};
     for (const LostContent& lost : merged_.lost) {
       KVFS_RETURN_IF_ERROR(PutCopy(snapshot_, original, lost, &note, &changes_));
       records.push_back(lost.record);
+      databases.push_back(
+          {lost.record, lost.stamp, CopyRefOf(ref_, lost), note.versions().rbegin()->place()});
+      KVFS_ASSIGN_OR_RETURN(
+          const bool is_unfinished,
+          MayBecomeEqual(snapshot_, {lost.record, lost.inline_content}, {record(), InlineBytes()}));
+      if (is_unfinished) {
+        PutCompareJob(snapshot_, ref_, CopyRefOf(ref_, lost), &changes_);
+      }
     }
+    for (const RecordVersion& version : versions_) {
+      databases.push_back({version.record});
+    }
+    KVFS_RETURN_IF_ERROR(is_in_conflict_ ? PlaceCompanions(databases, draft) : Blocker());
     if (!merged_.lost.empty()) {
       KVFS_RETURN_IF_ERROR(
           PutAncestor(snapshot_, records, merged_.lost.front().stamp.dot, &note, &changes_));
     }
-    PutNote(std::move(note), &changes_);
+    if (!merged_.lost.empty() || survives_deletion() || was_nameless_) {
+      PutNote(std::move(note), &changes_);
+    }
     return {};
   }
 
@@ -279,7 +352,7 @@ class FilePlanner {
   Places places_;  // all where the file might have a name
   Places named_;   // those where it is to have one
   bool was_nameless_ = false;
-  bool has_met_occupant_ = false;
+  std::optional<Claim> occupant_;  // has the name that the file is to get back
   ChangeSet changes_;
 };
 

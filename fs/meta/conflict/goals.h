@@ -28,9 +28,18 @@ inline Goal ResolveInode(InodeRef ref, std::vector<pb::Link> hints = {}) {
 // ---- tree_planner.cc
 
 Goal CountSubdirectories(Ino ino);
-// If a directory lies below itself, moves the one of that cycle that was changed last to
-// lost+found. `stamp` is that of the directory's record before the resolver rewrote it.
-Goal BreakCycle(Ino ino, VersionStamp stamp);
+// If a directory lies below itself, undoes the latest move of that cycle. If it cannot, the
+// directory that was changed last goes to lost+found. `stamp` is that of the directory's record
+// before the resolver rewrote it.
+Goal BreakCycle(Ino ino, std::optional<VersionStamp> stamp = std::nullopt);
+// Resolves an inode only if a conflict may have left it without a path. Then the plan has a stage.
+Goal Reveal(InodeRef ref);
+
+// ---- compare_planner.cc
+
+// Adds a job that drops a conflict copy if it ends up equal to its winner.
+void PutCompareJob(const Snapshot& snapshot, InodeRef winner, InodeRef copy, ChangeSet* changes);
+Planned<Plan> PlanCompareJob(const Snapshot& snapshot, const client::WorkItem& job, InodeRef copy);
 
 // ---- name_planner.cc
 

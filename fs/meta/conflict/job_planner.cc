@@ -6,6 +6,7 @@
 #include "fs/meta/conflict/snapshot.h"
 #include "fs/meta/model/lineage.h"
 #include "fs/meta/model/look_again.h"
+#include "fs/meta/model/quota_item.h"
 #include "fs/meta/namespace/ancestor_keeper.h"
 #include "kvcore/base/coding.h"
 
@@ -54,6 +55,20 @@ Goal ResolveMoveMark(Ino home) {
   }};
 }
 
+Goal ResolveQuota(Ino home) {
+  return {[home](const Snapshot& snapshot) -> Planned<Plan> {
+    KVFS_ASSIGN_OR_RETURN(const ItemPointer item, snapshot.Get(home, keys::Quota()));
+    Plan plan;
+    if (HasSiblings(item)) {
+      KVFS_ASSIGN_OR_RETURN(const pb::Quota quota, Decoded(MergedQuota(*item)));
+      plan.changes.AssertVersion(home, keys::Quota(), item->version);
+      plan.changes.Put(home, keys::Quota(), quota.SerializeAsString());
+      PutRecountJob(home, snapshot.now_millis(), &plan.changes);
+    }
+    return plan;
+  }};
+}
+
 // The directory comes first, since its entries need it, and records before the names.
 Plan PlanItems(Ino home, const pb::SettleWork& work) {
   std::vector<Goal> directory{ResolveDirectory(home, {})};
@@ -63,6 +78,8 @@ Plan PlanItems(Ino home, const pb::SettleWork& work) {
   for (const Bytes& ck : work.cks()) {
     if (ck.starts_with(keys::DentryPrefix())) {
       names.push_back(ResolveName(home, ck));
+    } else if (ck == keys::Quota()) {
+      directory.push_back(ResolveQuota(home));
     } else if (ck == keys::Moves()) {
       directory.push_back(ResolveMoveMark(home));
     } else if (const auto ino = ck.empty() ? std::nullopt : InodeOfItem(ck);
@@ -218,6 +235,12 @@ Planned<Plan> PlanJob(const Snapshot& snapshot, const client::WorkItem& job) {
   if (!ref.has_value()) {
     return Fail(EIO);
   }
+  if (Is(job.key, WorkKind::kMoved)) {  // after the records, which say where each directory is
+    return Plan{.stages = {{}, {BreakCycle(ref->ino)}}};
+  }
+  if (Is(job.key, WorkKind::kCompare)) {
+    return PlanCompareJob(snapshot, job, *ref);
+  }
   return Is(job.key, WorkKind::kGrave) ? PlanTombstoneJob(snapshot, job.key, ref->home)
                                        : PlanAncestorsJob(snapshot, job, *ref);
 }
@@ -238,6 +261,8 @@ Planned<Plan> PlanEndOfJob(const Snapshot& snapshot, const client::WorkItem& job
       return PlanDelay(job.key, to, snapshot.now_millis() + kLookAgainMillis[0]);
     }
     plan.changes.EraseWork(to, job.key);
+  } else if (Is(job.key, WorkKind::kMoved) && !is_postponed) {
+    plan.changes.EraseWork(keys::ParseWorkId(job.key.id).value().home, job.key);
   } else {
     plan.is_incomplete = is_postponed;  // the other kinds erase themselves with their work
   }
@@ -253,17 +278,17 @@ Goal ResolveItems(Ino home, std::vector<Bytes> cks) {
 }
 
 bool IsResolverJob(const client::WorkKey& key) {
-  return key.kind == client::kMergedWork || Is(key, WorkKind::kSettle) ||
-         Is(key, WorkKind::kUnite) || Is(key, WorkKind::kGrave) || Is(key, WorkKind::kAncestors);
+  return IsUrgentJob(key) || Is(key, WorkKind::kSettle) || Is(key, WorkKind::kCompare) ||
+         Is(key, WorkKind::kGrave) || Is(key, WorkKind::kAncestors);
 }
 
 bool IsUrgentJob(const client::WorkKey& key) {
-  return key.kind == client::kMergedWork || Is(key, WorkKind::kUnite);
+  return key.kind == client::kMergedWork || Is(key, WorkKind::kUnite) || Is(key, WorkKind::kMoved);
 }
 
 AwaitedKeys AwaitedBy(const client::WorkItem& job) {
   const auto ref = keys::ParseWorkId(job.key.id);
-  if (IsUrgentJob(job.key) || !ref.has_value()) {
+  if (IsUrgentJob(job.key) || Is(job.key, WorkKind::kCompare) || !ref.has_value()) {
     return {};
   }
   if (!Is(job.key, WorkKind::kSettle)) {

@@ -11,6 +11,7 @@ Task<Planned<Plan>> Loader::LoadAndPlan(const Goal* goal, std::set<Ino>* directo
   Snapshot::Context context{.name_hash_key = client_->info().name_hash_key,
                             .root = RootOf(client_).ino};
   context.is_replicated = client_->ReplicasOf(keys::DirectoryPk(context.root)) > 1;
+  context.has_content_rules = HasContentRules(client_);
   while (true) {
     context.now = WallTime(clock_);
     context.hybrid_now = client_->Now();  // later than everything that was read
@@ -89,10 +90,18 @@ Task<ContentAnswer> Loader::Answer(const ContentQuery* query) const {
   const FileBytes& second = query->second;
   ContentAnswer answer;
   if (contents_ == nullptr) {
-    answer.holds = query->kind != Kind::kCompare;
+    answer.holds = query->kind == Kind::kAddReferences || query->kind == Kind::kRenewReferences;
   } else if (query->kind == Kind::kCompare) {
     answer.holds = co_await contents_->Compare(&first.record, &first.inline_bytes, &second.record,
                                                &second.inline_bytes);
+  } else if (query->kind == Kind::kRead) {
+    auto bytes = co_await contents_->Read(&first, query->begin, query->end);
+    answer = bytes.ok() ? ContentAnswer{.holds = true, .bytes = std::move(*bytes)}
+                        : ContentAnswer{bytes.error()};
+  } else if (query->kind == Kind::kAppend) {
+    auto file = co_await contents_->Append(&first, &second.inline_bytes);
+    answer = file.ok() ? ContentAnswer{.holds = true, .file = std::move(*file)}
+                       : ContentAnswer{file.error()};
   } else if (query->kind == Kind::kSurplus) {
     auto drops = co_await contents_->Surplus(query->file, first.record, second.record);
     answer = drops.ok() ? ContentAnswer{.drops = std::move(*drops)} : ContentAnswer{drops.error()};

@@ -2,8 +2,8 @@
 // Thread-safe.
 #pragma once
 
-#include "fs/meta/conflict/content_keeper.h"
 #include "fs/meta/conflict/snapshot.h"
+#include "fs/meta/model/content_keeper.h"
 #include "kvcore/env/clock.h"
 
 namespace kvfs::fs::resolver {

@@ -1,13 +1,24 @@
 // Plans the resolution of a name that several inodes claim.
 #include <algorithm>
-#include "fs/meta/conflict/copies.h"
+#include "fs/meta/conflict/databases.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/rivals.h"
 #include "fs/meta/model/conflict_items.h"
+#include "fs/meta/model/sqlite_format.h"
 
 namespace kvfs::fs::resolver {
 namespace {
+
+// Returns one version for each inode.
+std::vector<DentryVersion> WinnerFirst(std::vector<DentryVersion> versions) {
+  if (versions.empty()) {
+    return {};
+  }
+  MergedDentry merged = MergeDentry(std::move(versions));
+  merged.losers.insert(merged.losers.begin(), std::move(merged.winner));
+  return std::move(merged.losers);
+}
 
 // Whether a directory was removed, and no side can bring it back.
 Planned<bool> IsRemovedForGood(const Snapshot& snapshot, InodeRef ref) {
@@ -50,71 +61,27 @@ Planned<bool> StillClaimsName(const Snapshot& snapshot, const DentryVersion& cla
   return false;
 }
 
-// Moves the loser's link from `from` to `to`.
-Blocker MoveLoser(const Snapshot& snapshot, const DentryVersion& loser, Ino winner,
-                  const pb::Link& from, pb::Link to, ChangeSet* changes) {
-  const InodeRef ref = RefOf(loser.dentry);
-  KVFS_ASSIGN_OR_RETURN(auto inode, snapshot.Inode(ref));
-  if (!inode.has_value()) {
-    return Fail(kPostponed);  // its record has yet to be merged
-  }
-  pb::Inode& record = inode->record;
-  SetOrigin(winner, loser.stamp, &record);
-  if (!record.has_sole_link()) {
-    KVFS_ASSIGN_OR_RETURN(const Items* links, snapshot.Scan({ref.home, keys::LinkPrefix(ref.ino)}));
-    for (const client::Item& item : *links) {
-      if (const auto old = DecodeLink(item.value()); old.ok() && IsSameName(*old, from)) {
-        to.set_link_id(old->link_id());
-        changes->Put(ref.home, item.ck, EncodeLink(to));
-        changes->Update(*inode);  // its version guards the links
-      }
-    }
-  } else if (IsSameName(record.sole_link(), from) || IsDirectory(ref)) {
-    // A directory has only this name, although its record may not know of the move to here yet.
-    to.set_link_id(record.sole_link().link_id());
-    *record.mutable_sole_link() = to;
-    changes->Update(*inode);
-  }
-  pb::Dentry dentry = loser.dentry;
-  dentry.set_link_id(to.link_id());
-  const Bytes ck = snapshot.EntryKey(to.name());
-  KVFS_ASSIGN_OR_RETURN(const ItemPointer there, snapshot.Get(to.parent(), ck));
-  changes->AssertVersion(to.parent(), ck, VersionOf(there));
-  changes->Put(to.parent(), ck, EncodeDentry(dentry));
-  return {};
-}
-
-// Drops the losers that equal the winner, and gives the others conflict names.
-Blocker PlaceLosers(const Snapshot& snapshot, const MergedDentry& merged, const pb::Link& here,
-                    ChangeSet* changes) {
-  const InodeRef winner = RefOf(merged.winner.dentry);
-  std::vector<NamedVersion> rivals{{winner, merged.winner.stamp, here}};
-  bool unites = false;
-  for (const DentryVersion& loser : merged.losers) {
-    const InodeRef ref = RefOf(loser.dentry);
-    pb::Link link = LinkAt(here.parent(), here.name(), loser.dentry.link_id());
-    KVFS_ASSIGN_OR_RETURN(const bool is_dropped,
-                          DropIfDuplicate(snapshot, ref, link, winner, changes));
-    if (is_dropped) {
-      continue;
-    }
-    KVFS_ASSIGN_OR_RETURN(*link.mutable_name(),
-                          FreeName(snapshot, here.parent(), here.name(), loser.stamp, ref.ino));
-    KVFS_RETURN_IF_ERROR(MoveLoser(snapshot, loser, winner.ino, here, link, changes));
-    rivals.push_back({ref, loser.stamp, std::move(link)});
-    if (IsDirectory(winner) && IsDirectory(ref)) {
-      unites = true;
-      PutUniteJob(ref.ino, winner.ino, snapshot.now_millis(), changes);
+// A record with siblings cannot be written, and a companion follows its database.
+Blocker AwaitClaimants(const Snapshot& snapshot, const std::vector<DentryVersion>& claims,
+                       const pb::Link& here) {
+  if (const auto companion = sqlite::ParseCompanion(here.name())) {
+    const Bytes ck = snapshot.EntryKey(companion->database);
+    KVFS_ASSIGN_OR_RETURN(const ItemPointer database, snapshot.Get(here.parent(), ck));
+    if (HasSiblings(database)) {
+      return After(ResolveName(here.parent(), ck));
     }
   }
-  if (!unites) {
-    return rivals.size() > 1 ? NoteRivals(snapshot, rivals, changes) : Blocker();
+  for (const DentryVersion& claim : claims) {
+    const InodeRef ref = RefOf(claim.dentry);
+    KVFS_ASSIGN_OR_RETURN(const auto inode, snapshot.Inode(ref));
+    KVFS_ASSIGN_OR_RETURN(const bool is_gone, !inode.has_value() && IsDirectory(ref)
+                                                  ? IsVacant(snapshot, ref.ino)
+                                                  : true);
+    if (inode.has_value() ? inode->in_conflict : !is_gone) {
+      return After(IsDirectory(ref) ? ResolveInode(ref) : ResolveFile(ref, {here}));
+    }
+    KVFS_RETURN_IF_ERROR(inode.has_value() ? AwaitDatabase(snapshot, inode->record) : Blocker());
   }
-  pb::ConflictNote note = NewNote(pb::ConflictNote::DIRECTORIES, winner);
-  for (const NamedVersion& rival : rivals) {
-    AddVersion(rival.stamp, {}, rival.ref.ino, rival.place, &note);
-  }
-  PutNote(std::move(note), changes);
   return {};
 }
 
@@ -125,29 +92,26 @@ Planned<Ino> DecideName(const Snapshot& snapshot, const client::Item& entry,
   if (!HasSiblings(&entry)) {
     return claims.front().dentry.ino();
   }
-  for (const DentryVersion& claim : claims) {  // a record with siblings cannot be written
-    KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(RefOf(claim.dentry)));
-    if (HasSiblings(items.record)) {
-      return After(ResolveInode(RefOf(claim.dentry)));
-    }
-  }
+  KVFS_RETURN_IF_ERROR(AwaitClaimants(snapshot, claims, here));
+  Draft draft(snapshot, changes);
   std::vector<DentryVersion> staying;
   for (const DentryVersion& claim : claims) {
     KVFS_ASSIGN_OR_RETURN(const bool stays, StillClaimsName(snapshot, claim, here, changes));
     if (stays) {
       staying.push_back(claim);
+    } else {
+      KVFS_RETURN_IF_ERROR(draft.RemoveName(claim.dentry.ino(), here));
     }
   }
-  changes->AssertVersion(here.parent(), entry.ck, entry.version);
-  snapshot.Touch(here.parent(), changes);
-  if (staying.empty()) {
-    changes->Erase(here.parent(), entry.ck);
-    return Ino{0};
+  std::vector<Claim> rivals;
+  for (const DentryVersion& claim : WinnerFirst(std::move(staying))) {
+    rivals.push_back({RefOf(claim.dentry), claim.stamp,
+                      LinkAt(here.parent(), here.name(), claim.dentry.link_id())});
   }
-  const MergedDentry merged = MergeDentry(std::move(staying));
-  changes->Put(here.parent(), entry.ck, EncodeDentry(merged.winner.dentry));
-  KVFS_RETURN_IF_ERROR(PlaceLosers(snapshot, merged, here, changes));
-  return merged.winner.dentry.ino();
+  KVFS_ASSIGN_OR_RETURN(const Ino winner,
+                        Contest(std::move(rivals), here, Precedence::kByRank, &draft));
+  draft.Finish();
+  return winner;
 }
 
 Planned<Plan> PlanName(const Snapshot& snapshot, Ino directory, const Bytes& ck) {
@@ -157,9 +121,7 @@ Planned<Plan> PlanName(const Snapshot& snapshot, Ino directory, const Bytes& ck)
     return Plan();
   }
   KVFS_ASSIGN_OR_RETURN(auto versions, Decoded(DentryVersions(*entry)));
-  const MergedDentry merged = MergeDentry(std::move(versions));
-  std::vector<DentryVersion> claims{merged.winner};  // one for each inode
-  claims.insert(claims.end(), merged.losers.begin(), merged.losers.end());
+  const std::vector<DentryVersion> claims = WinnerFirst(std::move(versions));
   const pb::Link here = LinkAt(directory, parts->name);
   Plan plan;
   const Planned<Ino> winner = DecideName(snapshot, *entry, claims, here, &plan.changes);

@@ -21,6 +21,12 @@ Planned<bool> EnsureDirectory(const Snapshot& snapshot, Ino ino,
   if (items.record != nullptr && items.alive != nullptr) {
     return true;
   }
+  if (items.record != nullptr) {
+    KVFS_ASSIGN_OR_RETURN(const pb::Inode record, Decoded(MergedRecord(*items.record, nullptr)));
+    if (record.is_frozen()) {
+      return false;
+    }
+  }
   // Two sides can leave removed directories that name each other as their parents.
   if ((items.record == nullptr && items.tombstone == nullptr) ||
       std::ranges::count(restoring, ino) > 0 || restoring.size() > kMaxRestoredParents) {
@@ -85,6 +91,20 @@ Planned<Ino> RealmOf(const Snapshot& snapshot, Ino directory) {
     }
   }
   return realm;
+}
+
+Planned<std::vector<pb::Inode>> AncestorsOf(const Snapshot& snapshot, Ino directory) {
+  std::vector<pb::Inode> path;
+  std::set<Ino> seen{snapshot.context().root};
+  for (Ino ino = directory; seen.insert(ino).second; ino = path.back().sole_link().parent()) {
+    KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
+    const ItemPointer source = items.record != nullptr ? items.record : items.tombstone;
+    if (source == nullptr) {
+      break;
+    }
+    KVFS_ASSIGN_OR_RETURN(path.emplace_back(), Decoded(MergedRecord(*source, nullptr)));
+  }
+  return path;
 }
 
 Planned<bool> IsVacant(const Snapshot& snapshot, Ino directory) {

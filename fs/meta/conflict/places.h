@@ -23,6 +23,10 @@ bool IsSameName(const pb::Link& a, const pb::Link& b);
 // Returns the restricted subtree that a directory belongs to, or 0.
 Planned<Ino> RealmOf(const Snapshot& snapshot, Ino directory);
 
+// Returns a directory's record and those above it, up to the root or once around a cycle. A removed
+// directory counts with its tombstone.
+Planned<std::vector<pb::Inode>> AncestorsOf(const Snapshot& snapshot, Ino directory);
+
 // Whether a directory has neither a record nor entries: it is removed, or not merged yet.
 Planned<bool> IsVacant(const Snapshot& snapshot, Ino directory);
 

@@ -9,6 +9,7 @@
 #include <set>
 #include <vector>
 #include "fs/meta/model/change_set.h"
+#include "fs/meta/model/content_keeper.h"
 
 namespace kvfs::fs::resolver {
 
@@ -46,20 +47,23 @@ struct Range {
   auto operator<=>(const Range&) const = default;
 };
 
-// One version of a file's bytes. Of the record, only the size and the content count.
-struct FileBytes {
-  pb::Inode record;
-  Bytes inline_bytes{};
-};
-
 // A call of ContentKeeper. Those that add references can be repeated, and leave only garbage if no
 // commit follows.
 struct ContentQuery {
-  enum class Kind : uint8_t { kCompare, kAddReferences, kRenewReferences, kSurplus };
+  enum class Kind : uint8_t {
+    kCompare,
+    kAddReferences,
+    kRenewReferences,
+    kSurplus,
+    kRead,
+    kAppend
+  };
   Kind kind = Kind::kCompare;
   InodeRef file{};
   FileBytes first{};
-  FileBytes second{};
+  FileBytes second{};  // for kAppend, its inline bytes are the tail
+  uint64_t begin = 0;
+  uint64_t end = 0;
 };
 
 // What a snapshot lacks.

@@ -1,39 +1,30 @@
-// Files that contest one name: an equal one is dropped, and the others are noted. Pure.
+// Decides between inodes that claim one name. Parts of planners; pure.
 #pragma once
 
-#include "fs/meta/conflict/places.h"
+#include "fs/meta/conflict/draft.h"
 
 namespace kvfs::fs::resolver {
 
-// A file with all that decides whether it equals another.
-struct Rival {
-  LoadedInode inode;
-  Bytes inline_bytes{};
-  const Items* xattrs = nullptr;
-};
-
-// One side of a conflict over a name, and where it is put.
-struct NamedVersion {
+// An inode under a name.
+struct Claim {
   InodeRef ref;
   VersionStamp stamp;
   pb::Link place;
-  std::optional<pb::Inode> record{};  // if it differs from the stored one
 };
-Planned<NamedVersion> NamedVersionOf(const client::Item& entry, Ino directory, ByteView name);
+Planned<Claim> ClaimOf(const client::Item& entry, Ino directory, ByteView name);
 
-// Takes `link` from the loser's record if the winner has its type, content and extended attributes.
-// Returns whether it did. The caller changes the entry.
-Planned<bool> DropIfDuplicate(const Snapshot& snapshot, InodeRef loser, const pb::Link& link,
-                              InodeRef winner, ChangeSet* changes);
+enum class Precedence : uint8_t {
+  kByRank,
+  kFirstStays,  // the others are deleted files that come back
+};
+// Leaves one of the claims at `name`, and returns its inode, or 0. The others are dropped if they
+// add nothing, and get conflict names if they do. Where no rule says otherwise, the first one wins.
+Planned<Ino> Contest(std::vector<Claim> claims, const pb::Link& name, Precedence precedence,
+                     Draft* draft);
 
-// Decides between a deleted file that comes back, at `version`, and the file that has `taken` its
-// name. An equal one is left with no link. Returns false if no resolved file has the name.
-Planned<bool> MeetOccupant(const Snapshot& snapshot, Rival* returning, const Place& taken,
-                           NamedVersion version, ChangeSet* changes);
+// Unlinks the loser if the winner has its type, content and extended attributes.
+Planned<bool> DropIfDuplicate(const Claim& loser, InodeRef winner, Draft* draft);
 
-// Adds the note of a conflict between two or more versions. The winner comes first.
-Blocker NoteRivals(const Snapshot& snapshot, const std::vector<NamedVersion>& versions,
-                   ChangeSet* changes);
 // Notes that the file at `loser` contests the name `winner`. Returns the conflict name beside the
 // winner, to which the caller has to move it. Fails with ENOENT if either name is absent.
 Planned<Bytes> NoteRival(const Snapshot& snapshot, const pb::Link& winner, const pb::Link& loser,

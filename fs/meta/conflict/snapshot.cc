@@ -10,6 +10,8 @@ namespace {
 Bytes KeyOf(const ContentQuery& query) {
   Bytes key(1, static_cast<char>(query.kind));
   PutFixed64(&key, query.file.ino);
+  PutFixed64(&key, query.begin);
+  PutFixed64(&key, query.end);
   for (const FileBytes* bytes : {&query.first, &query.second}) {
     PutFixed64(&key, bytes->record.ino());
     PutFixed64(&key, bytes->record.size());
@@ -90,6 +92,19 @@ Planned<const ContentAnswer*> Snapshot::Ask(ContentQuery query) const {
     return Blocker{.reads = {.contents = {std::move(query)}}};
   }
   return &known->second;
+}
+
+Planned<std::optional<Bytes>> Snapshot::Read(const FileBytes& file, uint64_t begin,
+                                             uint64_t end) const {
+  assert(begin <= end);
+  if (!HasChunks(file.record)) {
+    return std::optional(
+        file.inline_bytes.substr(std::min<uint64_t>(begin, file.inline_bytes.size()), end - begin));
+  }
+  KVFS_ASSIGN_OR_RETURN(
+      const ContentAnswer* read,
+      Ask({.kind = ContentQuery::Kind::kRead, .first = file, .begin = begin, .end = end}));
+  return read->holds ? std::optional(read->bytes) : std::nullopt;
 }
 
 void Snapshot::AddItem(std::pair<Ino, Bytes> key, std::optional<client::Item> item) {

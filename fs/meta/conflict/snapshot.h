@@ -13,6 +13,8 @@ struct ContentAnswer {
   Errno error{};
   bool holds = false;  // the contents are equal, or all chunks were there
   std::vector<client::ChunkDrop> drops{};
+  Bytes bytes{};
+  FileBytes file{};
 };
 
 // An absent item is null. The pointers are valid until the planner returns.
@@ -43,6 +45,7 @@ class Snapshot {
     SipHashKey name_hash_key{};
     Ino root = kRootIno;
     bool is_replicated = true;
+    bool has_content_rules = false;  // see HasContentRules()
     TimeSpec now{};
     client::HybridTime hybrid_now = 0;
   };
@@ -69,6 +72,9 @@ class Snapshot {
   // were read after that was found out.
   Planned<bool> AreMerged(std::vector<Ino> directories) const;
   Planned<const ContentAnswer*> Ask(ContentQuery query) const;
+  // Returns the bytes [begin, end) of a version, cut at its size, or nullopt if they cannot be
+  // read.
+  Planned<std::optional<Bytes>> Read(const FileBytes& file, uint64_t begin, uint64_t end) const;
 
   // ---- For the loader ----
 

@@ -61,11 +61,12 @@ Planned<std::vector<CycleMember>> FindCycle(const Snapshot& snapshot, Ino start)
   return std::vector<CycleMember>();
 }
 
-Planned<Plan> PlanMoveToLostAndFound(const Snapshot& snapshot, LoadedInode directory) {
+Planned<Plan> PlanMoveOut(const Snapshot& snapshot, LoadedInode directory, Places places) {
   const InodeRef ref = directory.ref;
   KVFS_ASSIGN_OR_RETURN(const Place from,
                         FindPlace(snapshot, ref.ino, {directory.record.sole_link()}));
-  KVFS_ASSIGN_OR_RETURN(const Place to, ChoosePlace(snapshot, ref, {}, {}));
+  KVFS_ASSIGN_OR_RETURN(const Place to, ChoosePlace(snapshot, ref, std::move(places),
+                                                    {.time = directory.record.moved_at()}));
   Plan plan;
   if (from.parent() == to.parent()) {
     return plan;
@@ -76,29 +77,86 @@ Planned<Plan> PlanMoveToLostAndFound(const Snapshot& snapshot, LoadedInode direc
   EraseEntries({from}, &plan.changes);
   PutEntry(snapshot, ref, directory.record.mode(), to, /*rewrite=*/false, &plan.changes);
   *directory.record.mutable_sole_link() = to.link;
+  directory.record.clear_last_link();
+  directory.record.clear_moved_at();
   plan.changes.Update(directory);
   plan.stages = {{CountSubdirectories(from.parent()), CountSubdirectories(to.parent())}};
   return plan;
 }
 
-Planned<Plan> PlanCycle(const Snapshot& snapshot, Ino ino, VersionStamp stamp) {
+// Returns the directory whose move is the latest that can be undone, or 0.
+Planned<Ino> FindMoveToUndo(const Snapshot& snapshot, const std::vector<CycleMember>& cycle) {
+  std::pair<client::HybridTime, Ino> latest;
+  for (const CycleMember& member : cycle) {
+    KVFS_ASSIGN_OR_RETURN(const pb::Inode record, Decoded(MergedRecord(*member.record, nullptr)));
+    if (record.has_last_link()) {
+      KVFS_ASSIGN_OR_RETURN(const auto above, AncestorsOf(snapshot, record.last_link().parent()));
+      if (std::ranges::count(above, member.ino, &pb::Inode::ino) == 0) {
+        latest = std::max(latest, {record.moved_at(), member.ino});
+      }
+    }
+  }
+  return latest.second;
+}
+
+Planned<Plan> PlanCycle(const Snapshot& snapshot, Ino ino, std::optional<VersionStamp> stamp) {
   KVFS_ASSIGN_OR_RETURN(std::vector<CycleMember> cycle, FindCycle(snapshot, ino));
   if (cycle.empty()) {
     return Plan();
   }
-  cycle.front().stamp = stamp;
-  const auto order = [](const CycleMember& member) { return std::pair(member.stamp, member.ino); };
-  const Ino victim = std::ranges::max(cycle, {}, order).ino;
-  KVFS_ASSIGN_OR_RETURN(auto directory, snapshot.Inode(DirectoryRef(victim)));
-  if (directory->in_conflict) {
-    return After(ResolveDirectory(victim, {}));
+  for (const CycleMember& member : cycle) {  // its latest version may not be the one that moved
+    if (HasSiblings(member.record)) {
+      return After(ResolveDirectory(member.ino, {}));
+    }
   }
-  KVFS_ASSIGN_OR_RETURN(Plan plan, PlanMoveToLostAndFound(snapshot, std::move(*directory)));
+  cycle.front().stamp = stamp.value_or(cycle.front().stamp);
+  KVFS_ASSIGN_OR_RETURN(const Ino undone, FindMoveToUndo(snapshot, cycle));
+  const auto order = [](const CycleMember& member) { return std::pair(member.stamp, member.ino); };
+  const Ino victim = undone != 0 ? undone : std::ranges::max(cycle, {}, order).ino;
+  KVFS_ASSIGN_OR_RETURN(auto directory, snapshot.Inode(DirectoryRef(victim)));
+
+  Places places;  // without any, it goes to lost+found
+  if (undone != 0) {
+    KVFS_ASSIGN_OR_RETURN(
+        places, FindOwnPlaces(snapshot, directory->ref, {}, {directory->record.last_link()}));
+  }
+  KVFS_ASSIGN_OR_RETURN(Plan plan, PlanMoveOut(snapshot, std::move(*directory), std::move(places)));
   // Otherwise two plans could break one cycle in two places.
   for (const CycleMember& member : cycle) {
     plan.changes.AssertVersion(member.ino, keys::Self(), member.record->version);
   }
   return plan;
+}
+
+Planned<bool> IsCutOff(const Snapshot& snapshot, Ino directory) {
+  KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(directory)));
+  if (items.tombstone != nullptr) {
+    KVFS_ASSIGN_OR_RETURN(const bool is_vacant, IsVacant(snapshot, directory));
+    return !is_vacant;
+  }
+  if (items.record == nullptr) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto versions, Decoded(RecordVersions(*items.record)));
+  const pb::Inode& first = versions.front().record;
+  if (std::ranges::any_of(versions, [&](const RecordVersion& one) {
+        return one.record.moved_at() != first.moved_at();
+      })) {
+    return true;
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto cycle, first.moved_at() != 0 ? FindCycle(snapshot, directory)
+                                                                : std::vector<CycleMember>());
+  return !cycle.empty();
+}
+
+Planned<bool> IsChangedAndDeleted(const Snapshot& snapshot, InodeRef file) {
+  KVFS_ASSIGN_OR_RETURN(const ItemPointer record, snapshot.Get(file.home, keys::Inode(file.ino)));
+  if (!HasSiblings(record)) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(auto versions, Decoded(RecordVersions(*record)));
+  const MergedInode merged = MergeInode(std::move(versions), {});
+  return merged.was_deleted && !merged.is_deleted;
 }
 
 }  // namespace
@@ -108,7 +166,16 @@ Goal CountSubdirectories(Ino ino) {
           "count " + std::to_string(ino)};
 }
 
-Goal BreakCycle(Ino ino, VersionStamp stamp) {
+Goal Reveal(InodeRef ref) {
+  return {[ref](const Snapshot& snapshot) -> Planned<Plan> {
+    KVFS_ASSIGN_OR_RETURN(const bool is_hidden, IsDirectory(ref)
+                                                    ? IsCutOff(snapshot, ref.ino)
+                                                    : IsChangedAndDeleted(snapshot, ref));
+    return is_hidden ? Plan{.stages = {{ResolveInode(ref)}}} : Plan();
+  }};
+}
+
+Goal BreakCycle(Ino ino, std::optional<VersionStamp> stamp) {
   return {[ino, stamp](const Snapshot& snapshot) { return PlanCycle(snapshot, ino, stamp); },
           "cycle " + std::to_string(ino)};
 }

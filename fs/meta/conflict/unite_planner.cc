@@ -1,8 +1,13 @@
 // Plans how two directories of one name become one: by renames, and then rmdir. After a crash both
 // still have names, and the job continues.
+#include <algorithm>
+
+#include "fs/meta/conflict/directory_union.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/rivals.h"
 #include "fs/meta/model/look_again.h"
+#include "fs/meta/model/quota_item.h"
+#include "fs/meta/model/sqlite_format.h"
 
 namespace kvfs::fs::resolver {
 namespace {
@@ -35,70 +40,90 @@ Operation Move(Ino from, const Bytes& name, Ino to, const Bytes& new_name) {
   return {Operation::Kind::kRename, from, name, to, new_name};
 }
 
-// Plans the move of an entry whose name is taken in the other directory.
-Planned<Plan> PlanClash(const Snapshot& snapshot, DirectoryPair pair, const Bytes& name,
-                        const client::Item& entry, const client::Item& there) {
-  KVFS_ASSIGN_OR_RETURN(const NamedVersion moving, NamedVersionOf(entry, pair.from, name));
-  KVFS_ASSIGN_OR_RETURN(const NamedVersion staying, NamedVersionOf(there, pair.to, name));
-  for (const InodeRef ref : {moving.ref, staying.ref}) {  // records with siblings are never equal
-    KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(ref));
-    if (HasSiblings(items.record)) {
-      return After(ResolveInode(ref));
-    }
-  }
+// Namespace moves directories, because it excludes concurrent moves that would form a cycle.
+Planned<Plan> PlanDirectoryMove(const Snapshot& snapshot, DirectoryPair pair, const Claim& moving,
+                                const std::optional<Claim>& staying) {
+  const Bytes& name = moving.place.name();
   Plan plan;
-  if (!HasSiblings(&there) && moving.ref != staying.ref) {
-    ChangeSet drop;
-    drop.AssertVersion(pair.from, entry.ck, entry.version);
-    drop.AssertVersion(pair.to, there.ck, there.version);
-    drop.Erase(pair.from, entry.ck);
-    snapshot.Touch(pair.from, &drop);
-    KVFS_ASSIGN_OR_RETURN(const bool is_dropped,
-                          DropIfDuplicate(snapshot, moving.ref, moving.place, staying.ref, &drop));
-    if (is_dropped) {
-      return Plan{std::move(drop)};
-    }
+  Draft draft(snapshot, &plan.changes);
+  KVFS_ASSIGN_OR_RETURN(const Draft::Inode* source, draft.Get(moving.ref));
+  KVFS_ASSIGN_OR_RETURN(const Draft::Inode* target, draft.Get(staying.value_or(moving).ref));
+  if (source == nullptr || target == nullptr) {
+    return Plan{.stages = {{ResolveName(pair.from, snapshot.EntryKey(name)),
+                            ResolveName(pair.to, snapshot.EntryKey(name))}},
+                .is_incomplete = true};
   }
-  if (!IsDirectory(moving.ref)) {
+  if (!staying.has_value()) {
+    return Plan{.operations = {Move(pair.from, name, pair.to, name)}};
+  }
+  if (!IsDirectory(staying->ref)) {  // the directory keeps the name
     KVFS_ASSIGN_OR_RETURN(const Bytes free,
-                          NoteRival(snapshot, staying.place, moving.place, &plan.changes));
-    plan.operations = {Move(pair.from, name, pair.to, free)};
-    return plan;
+                          FreeName(snapshot, pair.to, name, moving.stamp, moving.ref.ino));
+    return Plan{
+        .operations = {Move(pair.to, name, pair.to, free), Move(pair.from, name, pair.to, name)}};
   }
+  KVFS_ASSIGN_OR_RETURN(const bool can_unite, CanUnite(snapshot, source->record, target->record));
   KVFS_ASSIGN_OR_RETURN(const Bytes free,
-                        FreeName(snapshot, pair.to, name, moving.stamp, moving.ref.ino));
-  if (!IsDirectory(staying.ref)) {  // the directory keeps the name
-    plan.operations = {Move(pair.to, name, pair.to, free), Move(pair.from, name, pair.to, name)};
-    return plan;
-  }
-  // Once the subdirectory has moved, the job of its parent does not find it after a failure.
-  PutUniteJob(moving.ref.ino, staying.ref.ino, snapshot.now_millis() + kLookAgainMillis[0],
-              &plan.changes);
+                        can_unite
+                            ? FreeName(snapshot, pair.to, name, moving.stamp, moving.ref.ino)
+                            : NoteRival(snapshot, staying->place, moving.place, &plan.changes));
   plan.operations = {Move(pair.from, name, pair.to, free)};
-  plan.stages = {{MarkLoser(moving.ref.ino, staying.ref.ino)},
-                 {UniteDirectories(moving.ref.ino, staying.ref.ino, pair.depth + 1)}};
+  if (can_unite) {
+    // Once the subdirectory has moved, the job of its parent does not find it after a failure.
+    PutUniteJob(moving.ref.ino, staying->ref.ino, snapshot.now_millis() + kLookAgainMillis[0],
+                &plan.changes);
+    plan.stages = {{MarkLoser(moving.ref.ino, staying->ref.ino)},
+                   {UniteDirectories(moving.ref.ino, staying->ref.ino, pair.depth + 1)}};
+  }
   return plan;
 }
 
-Goal MoveEntry(DirectoryPair pair, Bytes ck) {
-  return {[pair, ck = std::move(ck)](const Snapshot& snapshot) -> Planned<Plan> {
-    KVFS_ASSIGN_OR_RETURN(const auto entries, snapshot.GetAll({{pair.from, ck}, {pair.to, ck}}));
-    const auto parts = keys::ParseDentry(ck);
-    if (!parts.has_value()) {
-      return Fail(EIO);
+Planned<Plan> PlanFileMove(const Snapshot& snapshot, DirectoryPair pair, const Claim& moving,
+                           const std::optional<Claim>& staying) {
+  Plan plan;
+  plan.changes.AssertPresent(pair.to, keys::Alive(), kPostponed);
+  Draft draft(snapshot, &plan.changes);
+  std::vector<Claim> claims{moving};
+  if (staying.has_value()) {
+    claims.insert(claims.begin(), *staying);
+  }
+  KVFS_ASSIGN_OR_RETURN(std::ignore,
+                        Contest(std::move(claims), LinkAt(pair.to, moving.place.name()),
+                                Precedence::kByRank, &draft));
+  draft.Finish();
+  return plan;
+}
+
+Goal MoveEntry(DirectoryPair pair, const Bytes& name);
+
+Planned<Plan> PlanMove(const Snapshot& snapshot, DirectoryPair pair, const Bytes& name) {
+  const Bytes ck = snapshot.EntryKey(name);
+  KVFS_ASSIGN_OR_RETURN(const auto entries, snapshot.GetAll({{pair.from, ck}, {pair.to, ck}}));
+  if (entries[0] == nullptr) {
+    return Plan();
+  }
+  if (HasSiblings(entries[0]) || HasSiblings(entries[1])) {
+    return After(ResolveName(HasSiblings(entries[0]) ? pair.from : pair.to, ck));
+  }
+  if (const auto companion = sqlite::ParseCompanion(name)) {  // its database takes it along
+    KVFS_ASSIGN_OR_RETURN(const ItemPointer database,
+                          snapshot.Get(pair.from, snapshot.EntryKey(companion->database)));
+    if (database != nullptr) {
+      return After(MoveEntry(pair, companion->database));
     }
-    if (entries[0] == nullptr) {
-      return Plan();
-    }
-    if (HasSiblings(entries[0])) {
-      return After(ResolveName(pair.from, ck));
-    }
-    const Bytes name(parts->name);
-    if (entries[1] != nullptr) {
-      return PlanClash(snapshot, pair, name, *entries[0], *entries[1]);
-    }
-    return Plan{.operations = {Move(pair.from, name, pair.to, name)}};
-  }};
+  }
+  KVFS_ASSIGN_OR_RETURN(const Claim moving, ClaimOf(*entries[0], pair.from, name));
+  std::optional<Claim> staying;
+  if (entries[1] != nullptr) {
+    KVFS_ASSIGN_OR_RETURN(staying, ClaimOf(*entries[1], pair.to, name));
+  }
+  return IsDirectory(moving.ref) ? PlanDirectoryMove(snapshot, pair, moving, staying)
+                                 : PlanFileMove(snapshot, pair, moving, staying);
+}
+
+Goal MoveEntry(DirectoryPair pair, const Bytes& name) {
+  return {[pair, name](const Snapshot& snapshot) { return PlanMove(snapshot, pair, name); },
+          "move " + keys::UniteId(pair.from, pair.to) + name};
 }
 
 Goal RemoveEmptied(Ino ino, pb::Link link) {
@@ -122,14 +147,30 @@ Planned<Plan> PlanUnion(const Snapshot& snapshot, DirectoryPair pair) {
                             items.tombstone != nullptr ? true : snapshot.AreMerged({ino}));
       return Plan{.is_incomplete = !is_removed};
     }
+    if (HasSiblings(items.record)) {
+      return After(ResolveDirectory(ino, {}));
+    }
   }
   KVFS_ASSIGN_OR_RETURN(const auto source, snapshot.Inode(DirectoryRef(pair.from)));
-  KVFS_ASSIGN_OR_RETURN(const Items* entries, snapshot.Scan({pair.from, keys::DentryPrefix()}));
-  std::vector<Goal> moves;
-  for (const client::Item& entry : *entries) {
-    moves.push_back(MoveEntry(pair, entry.ck));
+  KVFS_ASSIGN_OR_RETURN(const auto target, snapshot.Inode(DirectoryRef(pair.to)));
+  KVFS_ASSIGN_OR_RETURN(const bool can_unite, CanUnite(snapshot, source->record, target->record));
+  KVFS_ASSIGN_OR_RETURN(const auto above, AncestorsOf(snapshot, pair.to));
+  Plan plan;
+  if (!can_unite || std::ranges::count(above, pair.from, &pb::Inode::ino) > 0) {
+    return plan;
   }
-  return Plan{.stages = {std::move(moves), {RemoveEmptied(pair.from, source->record.sole_link())}}};
+  KVFS_RETURN_IF_ERROR(RestrictTo(snapshot, source->record, *target, &plan.changes));
+  PutRecountJob(target->record.project(), snapshot.now_millis(), &plan.changes);
+  KVFS_ASSIGN_OR_RETURN(const Items* entries, snapshot.Scan({pair.from, keys::DentryPrefix()}));
+  plan.stages = {{}, {RemoveEmptied(pair.from, source->record.sole_link())}};
+  for (const client::Item& entry : *entries) {
+    const auto parts = keys::ParseDentry(entry.ck);
+    if (!parts.has_value()) {
+      return Fail(EIO);
+    }
+    plan.stages[0].push_back(MoveEntry(pair, Bytes(parts->name)));
+  }
+  return plan;
 }
 
 }  // namespace

@@ -46,7 +46,7 @@ ChangeBatch::Footprint ChangeBatch::FootprintOf(const ChangeSet& changes) {
       found.bytes += write.ck.size() + write.value.size();
     }
     for (const auto& [key, value] : txn.work_puts) {
-      found.written.emplace(txn.pk, NameOfJob(key));
+      (value.empty() ? found.touched : found.written).emplace(txn.pk, NameOfJob(key));
       found.bytes += value.size();
     }
     for (const client::WorkKey& key : txn.work_erases) {
@@ -73,7 +73,8 @@ bool ChangeBatch::Fits(const ChangeSet& changes, const Footprint& added) const {
   }
   // The result must be that of committing the sets in their order.
   return !Overlap(added.checked, own.written) && !Overlap(added.checked, own.touched) &&
-         !Overlap(added.written, own.written);
+         !Overlap(added.written, own.written) && !Overlap(added.written, own.touched) &&
+         !Overlap(added.touched, own.written);
 }
 
 bool ChangeBatch::Add(const ChangeSet& changes) {

@@ -18,7 +18,7 @@ class ChangeBatch {
   struct Footprint {
     std::set<std::pair<Bytes, Bytes>> checked;
     std::set<std::pair<Bytes, Bytes>> written;
-    std::set<std::pair<Bytes, Bytes>> touched;  // directory times, of which the last one counts
+    std::set<std::pair<Bytes, Bytes>> touched;  // directory times and plain jobs, which may repeat
     std::set<Bytes> pks;
     size_t bytes = 0;
     bool is_exclusive = false;

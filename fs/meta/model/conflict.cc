@@ -63,7 +63,7 @@ struct Candidate {
 
   bool IsSame(const Candidate& other) const {
     return ContentKey(*record) == ContentKey(*other.record) &&
-           inline_content == other.inline_content;
+           inline_content == other.inline_content && HaveSameCompanions(*record, *other.record);
   }
 };
 
@@ -176,7 +176,32 @@ std::optional<Bytes> InlineBytesOf(const pb::Inode& record, const client::Item& 
   return std::nullopt;
 }
 
-MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents) {
+client::HybridTime ContentTime(const pb::Inode& record) {
+  return record.has_edition() ? record.edition().time() : record.mtime().set_at();
+}
+
+std::pair<bool, client::HybridTime> RankOf(const pb::Inode& record) {
+  return {record.size() > 0 || !S_ISREG(record.mode()), ContentTime(record)};
+}
+
+bool HaveSameCompanions(const pb::Inode& a, const pb::Inode& b) {
+  return a.family().commit() == b.family().commit() ||
+         (a.family().companions().empty() && b.family().companions().empty());
+}
+
+void CopyContent(const pb::Inode& from, pb::Inode* to) {
+  to->set_size(from.size());
+  to->set_allocated_bytes(from.allocated_bytes());
+  if (from.has_content()) {
+    *to->mutable_content() = from.content();
+  } else {
+    to->clear_content();
+  }
+  CopyHistory(from, to);
+}
+
+MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents,
+                       Ranking ranking) {
   assert(!records.empty());
   std::sort(records.begin(), records.end(),
             [](const RecordVersion& a, const RecordVersion& b) { return b.stamp < a.stamp; });
@@ -200,6 +225,10 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
     merged.was_deleted |= IsDeleted(other);
     if (!record.has_conflict() && other.has_conflict()) {
       *record.mutable_conflict() = other.conflict();
+    }
+    if (other.moved_at() > record.moved_at()) {
+      record.set_moved_at(other.moved_at());
+      *record.mutable_last_link() = other.last_link();
     }
     JoinTime(record.mutable_atime(), other.atime());
     JoinTime(record.mutable_mtime(), other.mtime());
@@ -230,16 +259,14 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
     return merged;
   }
 
-  const std::vector<Candidate> candidates = CandidatesOf(records, contents, merged.is_deleted);
-  const Candidate& best = candidates.front();
-  record.set_size(best.record->size());
-  record.set_allocated_bytes(best.record->allocated_bytes());
-  if (best.record->has_content()) {
-    *record.mutable_content() = best.record->content();
-  } else {
-    record.clear_content();
+  std::vector<Candidate> candidates = CandidatesOf(records, contents, merged.is_deleted);
+  if (ranking == Ranking::kByContent) {
+    std::ranges::stable_sort(candidates, std::greater(),
+                             [](const Candidate& candidate) { return RankOf(*candidate.record); });
   }
-  CopyHistory(*best.record, &record);
+  const Candidate& best = candidates.front();
+  CopyContent(*best.record, &record);
+  merged.content_record = *best.record;
   merged.content_stamp = best.stamp;
   merged.may_lose_references =
       !merged.is_deleted && record.content().is_chunked() &&
@@ -262,6 +289,9 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   }
   if (is_conflict) {  // whoever goes on writing one of the versions finds out
     record.set_content_conflicts(record.content_conflicts() + 1);
+    if (ranking == Ranking::kByContent) {
+      *record.mutable_mtime() = best.record->mtime();
+    }
   }
   return merged;
 }

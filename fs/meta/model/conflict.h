@@ -3,8 +3,8 @@
 // answer on every machine, in whatever order they are brought, so readers and those
 // who write the answer down agree without talking.
 //
-// The winner is the version with the greatest (hybrid time of its commit, dot); never
-// the one with the latest mtime.
+// The winner is the version with the greatest RankOf, or below feature level 2 the greatest (hybrid
+// time of its commit, dot); never the one with the latest mtime.
 #pragma once
 
 #include <optional>
@@ -54,6 +54,7 @@ struct LostContent {
 struct MergedInode {
   pb::Inode record;  // links, nlink and xattr bits are of the winner: the caller counts them anew
   VersionStamp content_stamp;
+  pb::Inode content_record;  // the version whose content has won
   std::optional<Bytes> inline_content;  // what c/<ino> is to hold
   std::vector<LostContent> lost;        // the latest first
   bool is_deleted = false;              // on all sides: nlink 0
@@ -61,8 +62,20 @@ struct MergedInode {
   bool may_lose_references = false;     // another side has dropped some, perhaps of this content
   bool owner_conflict = false;          // permissions were set on several sides
 };
+
+// When the content last changed: the hybrid time of the write, or that of its pb::Edition.
+client::HybridTime ContentTime(const pb::Inode& record);
+// An empty file ranks below all others, and those by their ContentTime.
+std::pair<bool, client::HybridTime> RankOf(const pb::Inode& record);
+// Whether two versions of a database are accompanied by the same WAL or journal, or by none.
+bool HaveSameCompanions(const pb::Inode& a, const pb::Inode& b);
+// Gives `to` the content of `from`, with its size and history.
+void CopyContent(const pb::Inode& from, pb::Inode* to);
+
+enum class Ranking : uint8_t { kByCommit, kByContent };
 // REQUIRES: at least one record; all say the same inode and type.
-MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents);
+MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents,
+                       Ranking ranking = Ranking::kByCommit);
 
 struct DentryVersion {
   VersionStamp stamp;

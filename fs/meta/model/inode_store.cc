@@ -89,7 +89,11 @@ void MakeStrong(pb::Inode* record, bool strong) {
   record->set_consistency(strong ? 1 : 0);
   record->set_mode_epoch(record->mode_epoch() + 1);
 }
-bool RecordFits(const pb::Inode& record) { return record.ByteSizeLong() <= kMaxRecordBytes; }
+bool RecordFits(const pb::Inode& record) {
+  const bool is_of_level_2 =
+      record.has_edition() || record.has_family() || record.has_appends() || record.has_last_link();
+  return record.ByteSizeLong() <= (is_of_level_2 ? kMaxRecordBytes : kMaxBaseRecordBytes);
+}
 
 Task<Result<std::vector<std::optional<client::Item>>>> GetItems(client::Client* client,
                                                                 std::vector<client::ItemKey> keys,

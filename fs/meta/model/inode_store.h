@@ -17,7 +17,9 @@
 namespace kvfs::fs {
 
 // An encoded record is never larger; a change that would make it so is EIO, not a bigger record.
-inline constexpr size_t kMaxRecordBytes = 1024;
+// Without the fields of feature level 2, a record fits the limit of older programs.
+inline constexpr size_t kMaxRecordBytes = 2048;
+inline constexpr size_t kMaxBaseRecordBytes = 1024;
 // A longer machine name is cut, so that the largest record fits.
 inline constexpr size_t kMaxWriterBytes = 32;
 
@@ -35,6 +37,9 @@ bool RecordFits(const pb::Inode& record);
 // Of a directory: whether it waits for a majority.
 bool IsStrong(const pb::Inode& record);
 void MakeStrong(pb::Inode* record, bool strong);
+
+// Whether all mounts know the conflict rules and record fields of feature level 2.
+inline bool HasContentRules(const client::Client* client) { return client->feature_level() >= 2; }
 
 // The topmost directory that the client reaches.
 InodeRef RootOf(const client::Client* client);

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "fs/meta/model/appended_lines.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/lineage.h"
 #include "fs/meta/model/names.h"
@@ -69,7 +70,16 @@ TEST_F(InodeStoreTest, TheLargestRecordFits) {
   while (record.lineage_size() < kMaxLineage) {
     record.add_lineage(UINT64_MAX);
   }
-  EXPECT_LE(record.ByteSizeLong(), kMaxRecordBytes);
+  EXPECT_LE(record.ByteSizeLong(), kMaxBaseRecordBytes);
+  EXPECT_TRUE(RecordFits(record));
+  *record.mutable_last_link() = record.sole_link();
+  record.mutable_edition()->set_digest(std::string(32, 'd'));
+  for (int i = 0; i < appended_lines::kMaxWriters; ++i) {
+    auto* const writer = record.mutable_appends()->add_writers();
+    writer->set_id(UINT32_MAX);
+    writer->set_bytes(kMaxFileBytes);
+    writer->set_joined_bytes(kMaxFileBytes);
+  }
   EXPECT_TRUE(RecordFits(record));
 }
 

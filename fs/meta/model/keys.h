@@ -121,6 +121,9 @@ enum class WorkKind : uint8_t {
   kUnite = 5,      // id is UniteId: the entries of one directory are to move into another
   kGrave = 6,      // what was kept of a removed directory may go
   kAncestors = 7,  // those that were kept of a file may go
+  kMoved = 8,      // a directory was moved, which may form a cycle with a concurrent move
+  kCompare = 9,    // a conflict copy may yet become equal to its winner (value: its WorkId)
+  kRecount = 10,   // the usage of a quota is to be counted again (pb::Quota, or empty)
 };
 Bytes WorkId(InodeRef ref);
 std::optional<InodeRef> ParseWorkId(ByteView id);  // longer ids are cut

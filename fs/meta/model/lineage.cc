@@ -1,6 +1,7 @@
 #include "fs/meta/model/lineage.h"
 
 #include <algorithm>
+#include <vector>
 
 namespace kvfs::fs {
 namespace {
@@ -48,7 +49,32 @@ void Succeed(uint32_t writer, const pb::Inode& predecessor, pb::Inode* record) {
   Advance(writer, *ancestry->mutable_lineage());
 }
 
+void StandInFor(const pb::Inode& predecessor, pb::Inode* record) {
+  const pb::Inode before = AncestryOf(predecessor);
+  record->mutable_ancestry()->set_origin(before.ino());
+  *record->mutable_ancestry()->mutable_lineage() = before.lineage();
+}
+
+void JoinLineages(const pb::Inode& other, pb::Inode* record) {
+  constexpr uint32_t kResolver = 0;
+  std::vector<Revision> all(other.lineage().begin(), other.lineage().end());
+  all.insert(all.end(), record->lineage().begin(), record->lineage().end());
+  std::ranges::sort(all, std::greater());
+  std::vector<Revision> latest;
+  for (const Revision revision : all) {
+    if (latest.size() < kMaxLineage &&
+        std::ranges::count(latest, WriterOf(revision), WriterOf) == 0) {
+      latest.push_back(revision);
+    }
+  }
+  record->mutable_lineage()->Assign(latest.rbegin(), latest.rend());
+  AddRevision(kResolver, record);
+}
+
 void CopyHistory(const pb::Inode& from, pb::Inode* to) {
+  to->set_allocated_edition(from.has_edition() ? new pb::Edition(from.edition()) : nullptr);
+  to->set_allocated_family(from.has_family() ? new pb::Family(from.family()) : nullptr);
+  to->set_allocated_appends(from.has_appends() ? new pb::Appends(from.appends()) : nullptr);
   *to->mutable_lineage() = from.lineage();
   to->set_writer(from.writer());
   if (from.has_ancestry()) {

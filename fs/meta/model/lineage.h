@@ -26,7 +26,11 @@ void AddRevision(uint32_t writer, pb::Inode* record);
 pb::Inode AncestryOf(const pb::Inode& record);
 // Makes `record` the next revision of `predecessor`, whose name it takes.
 void Succeed(uint32_t writer, const pb::Inode& predecessor, pb::Inode* record);
-// Gives `to` the lineage, ancestry and writer that belong to the content of `from`.
+// Gives `record` the ancestry of `predecessor` unchanged, since it means the same.
+void StandInFor(const pb::Inode& predecessor, pb::Inode* record);
+// Makes `record` a revision that has come from both itself and `other`, a version of one inode.
+void JoinLineages(const pb::Inode& other, pb::Inode* record);
+// Gives `to` all that describes the history of the content of `from`.
 void CopyHistory(const pb::Inode& from, pb::Inode* to);
 
 // Whether `later` has come from `earlier` by one publish or more, as far as its lineage goes back.

@@ -9,33 +9,34 @@
 
 namespace kvfs::fs {
 
-bool AncestorKeeper::GoesOn(const pb::Inode& before, const LoadedInode& after, uint64_t branch) {
-  const pb::Inode now = AncestryOf(after.record);
-  const Ino ino = now.ino();
-  std::lock_guard lock(mutex_);
-  return std::exchange(latest_[ino % latest_.size()], {ino, RevisionOf(now), branch}) ==
-         Published{ino, RevisionOf(AncestryOf(before)), branch};
-}
-
 bool AncestorKeeper::IsWorthKeeping(const pb::Inode& before, const LoadedInode& after,
                                     uint64_t branch) {
-  const bool goes_on = GoesOn(before, after, branch);
+  const pb::Inode ancestry = AncestryOf(after.record);
+  const Ino ino = ancestry.ino();
+  const std::lock_guard lock(mutex_);
+  Slot& slot = slots_[ino % slots_.size()];
+  // Whether `before` was published into the same branch, so that no other side has seen it.
+  const bool goes_on = std::exchange(slot.latest, {ino, RevisionOf(ancestry), branch}) ==
+                       Published{ino, RevisionOf(AncestryOf(before)), branch};
   // Blocks of an overlay, which a lone mount has left, go with the publish that replaces them.
-  if (before.size() == 0 || before.content().overlay() != 0) {
+  // Databases and git's index cannot be merged line by line.
+  if (before.size() == 0 || before.content().overlay() != 0 ||
+      !before.family().companions().empty() || before.family().has_database() ||
+      !before.edition().digest().empty()) {
     return false;
   }
-  if (branch != kBranchInTouch) {
+  if (branch != kBranchInTouch || !goes_on) {
+    slot.allowance_spent_micros = 0;
     return !goes_on;
   }
-  // A link may have failed unnoticed, so any save can conflict. Each ancestor costs a background
-  // job, which is affordable at the pace of people but not at that of programs.
+  // A link may have failed unnoticed, so any save can conflict. Of a file that a program rewrites
+  // in a loop only some revisions are kept, and the resolver takes the nearest.
   constexpr int64_t kMicrosEach = 500'000;
   constexpr int64_t kBurst = 32;
   const int64_t now = clock_->MonotonicMicros();
-  const std::lock_guard lock(mutex_);
-  const int64_t spent = std::max(allowance_spent_micros_, now) + kMicrosEach;
+  const int64_t spent = std::max(slot.allowance_spent_micros, now) + kMicrosEach;
   const bool is_allowed = spent - now <= kBurst * kMicrosEach;
-  allowance_spent_micros_ = is_allowed ? spent : allowance_spent_micros_;
+  slot.allowance_spent_micros = is_allowed ? spent : slot.allowance_spent_micros;
   return is_allowed;
 }
 

@@ -36,8 +36,10 @@ class AncestorKeeper {
 
     bool operator==(const Published&) const = default;
   };
-  // Whether `before` was published into the same branch, so that no other side has seen it.
-  bool GoesOn(const pb::Inode& before, const LoadedInode& after, uint64_t branch);
+  struct Slot {
+    Published latest;
+    int64_t allowance_spent_micros = 0;  // a token bucket for kBranchInTouch
+  };
   bool IsWorthKeeping(const pb::Inode& before, const LoadedInode& after, uint64_t branch);
   Task<void> Save(const pb::Inode* before, std::shared_ptr<const Bytes> inline_before,
                   const LoadedInode* after, uint64_t branch);
@@ -46,8 +48,7 @@ class AncestorKeeper {
   env::Clock* const clock_;
   std::mutex mutex_;  // guards what follows
   // By inode number. Of a file that another has displaced, one revision more is kept.
-  std::array<Published, 1021> latest_;
-  int64_t allowance_spent_micros_ = 0;  // a token bucket for kBranchInTouch
+  std::array<Slot, 1021> slots_;
 };
 
 }  // namespace kvfs::fs

@@ -64,8 +64,8 @@ struct NamespaceOptions {
   bool is_shared = false;
   // Of who removes snapshots: unlinks and removes directories there too.
   bool may_remove_frozen = false;
-  // For the conflict resolver: a rename of a file gives way to a concurrent rename or unlink.
-  bool renames_yield = false;
+  // For the conflict resolver: renames also move snapshots, and cross the borders of quotas.
+  bool unites_directories = false;
 };
 
 struct LostContent;  // conflict.h
@@ -78,7 +78,7 @@ class ConflictHandler {
   virtual Task<Errno> ResolveInode(InodeRef ref) = 0;
   virtual Task<Errno> ResolveEntry(Ino directory, Bytes ck) = 0;
   // The conflict copy of a version of a file's content that did not win; made if there is none.
-  // `original` itself where others have replaced that version, and its chunks are gone.
+  // ENODATA where others have replaced that version, and its chunks are gone.
   virtual Task<FsResult<InodeRef>> CopyOf(InodeRef original, LostContent lost) = 0;
 };
 
@@ -190,6 +190,7 @@ class Namespace {
     bool in_conflict = false;  // not to be overwritten
 
     InodeRef ref() const { return {.ino = dentry.ino(), .home = dentry.home()}; }
+    pb::Link LinkIn(InodeRef dir, ByteView name) const;
     bool is_directory() const { return dentry.ino() == dentry.home(); }
   };
   // What a new inode is made of.
@@ -260,17 +261,19 @@ class Namespace {
                                     Freshness freshness);
   Task<FsResult<Removed>> TryRemoveDirectory(InodeRef dir, Bytes name, ExpectedInode expected,
                                              Freshness freshness);
-  // Takes the link `link_id` from a file; with the last one the record goes, or is an orphan. The
+  // Takes `link` from a file; with the last one the record goes, or is an orphan. The
   // guard is to be kept until the commit is done. `is_replaced`: its name goes on with another
   // inode, so whoever is on the way from name to open must find something: there never was a moment
   // without the name.
-  Task<FsResult<Removed>> DropLink(LoadedInode* file, uint64_t link_id, bool is_replaced,
+  Task<FsResult<Removed>> DropLink(LoadedInode* file, pb::Link link, bool is_replaced,
                                    Moment moment, env::AsyncMutex::Guard* guard,
                                    ChangeSet* changes);
   // Continues in `file` the ancestry of the regular file that has the name (`replaced`), or has
   // just had it. Returns that file's record.
   std::optional<pb::Inode> Succeed(InodeRef dir, ByteView name, const pb::Inode* replaced,
                                    pb::Inode* file);
+  // Adds the SQLite database that `file` accompanies under its present name, if any, to the commit.
+  Task<Errno> StampFamily(pb::Inode* file, bool is_leaving, ChangeSet* changes);
   void NoteVacated(InodeRef dir, ByteView name, const pb::Inode& file);
   // Takes an empty directory apart (not its entry).
   Task<FsResult<Removed>> DropDirectory(LoadedInode* directory, Moment moment, ChangeSet* changes);

@@ -5,6 +5,7 @@
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/database_family.h"
 #include "fs/meta/namespace/namespace.h"
 
 namespace kvfs::fs {
@@ -70,7 +71,13 @@ Task<FsResult<Removed>> Namespace::TryUnlink(InodeRef dir, Bytes name, ExpectedI
     co_return removal.error();
   }
   env::AsyncMutex::Guard guard;
-  auto removed = co_await DropLink(&removal->inode, removal->entry.dentry.link_id(), false,
+  if (removal->inode.record.family().has_database()) {  // deleting a journal commits a transaction
+    const Errno stamped =
+        co_await StampFamily(&removal->inode.record, /*is_leaving=*/true, &removal->changes);
+    KVFS_CO_RETURN_IF_ERROR(stamped);
+  }
+  const pb::Link link = removal->entry.LinkIn(dir, name);
+  auto removed = co_await DropLink(&removal->inode, link, false,
                                    removal->moment, &guard, &removal->changes);
   if (!removed.ok()) {
     co_return removed.error();
@@ -81,6 +88,26 @@ Task<FsResult<Removed>> Namespace::TryUnlink(InodeRef dir, Bytes name, ExpectedI
   }
   NoteVacated(dir, name, removal->inode.record);
   co_return removed;
+}
+
+pb::Link Namespace::FoundEntry::LinkIn(InodeRef dir, ByteView name) const {
+  pb::Link link;
+  link.set_parent(dir.ino);
+  link.set_name(Bytes(name));
+  link.set_link_id(dentry.link_id());
+  return link;
+}
+
+Task<Errno> Namespace::StampFamily(pb::Inode* file, bool is_leaving, ChangeSet* changes) {
+  DatabaseFamily family(
+      {.client = client_, .conflicts = conflicts_, .freshness = Freshness::kRecent});
+  const Errno loaded = co_await family.Load(file, Bytes());
+  if (loaded.ok() && family.database().has_value()) {
+    pb::Inode unlinked = *file;
+    unlinked.set_nlink(0);
+    family.Stamp(is_leaving ? &unlinked : file, changes);
+  }
+  co_return loaded;
 }
 
 void Namespace::NoteVacated(InodeRef dir, ByteView name, const pb::Inode& file) {
@@ -99,11 +126,16 @@ std::optional<pb::Inode> Namespace::Succeed(InodeRef dir, ByteView name, const p
   if (!predecessor || !S_ISREG(predecessor->mode()) || predecessor->ino() == file->ino()) {
     return std::nullopt;
   }
+  if (file->edition().is_refresh()) {
+    file->mutable_edition()->clear_is_refresh();
+    StandInFor(*predecessor, file);
+    return std::nullopt;
+  }
   fs::Succeed(static_cast<uint32_t>(client_->info().storage_epoch), *predecessor, file);
   return predecessor;
 }
 
-Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, uint64_t link_id, bool is_replaced,
+Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bool is_replaced,
                                             Moment moment, env::AsyncMutex::Guard* guard,
                                             ChangeSet* changes) {
   pb::Inode& record = file->record;
@@ -118,7 +150,10 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, uint64_t link_id,
   if (record.has_sole_link()) {
     record.clear_sole_link();
   } else {
-    changes->Erase(file->ref.home, keys::Link(file->ref.ino, link_id));
+    changes->Erase(file->ref.home, keys::Link(file->ref.ino, link.link_id()));
+  }
+  if (options_.is_shared && HasContentRules(client_)) {
+    *record.mutable_last_link() = std::move(link);
   }
 
   Removed removed{.ref = file->ref, .attr = AttrOf(record)};

@@ -1,12 +1,15 @@
 // Namespace: rename(2) and renameat2(2).
 
+#include <algorithm>
 #include <set>
 #include <utility>
 
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/look_again.h"
 #include "fs/meta/model/names.h"
+#include "fs/meta/model/own_names.h"
 #include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/database_family.h"
 #include "fs/meta/namespace/namespace.h"
 
 namespace kvfs::fs {
@@ -36,6 +39,13 @@ void NoteOtherPlace(const LoadedInode& moved, Ino dir, ByteView name, TimeSpec n
   if (moved.record.has_sole_link() && (known.parent() != dir || known.name() != name)) {
     LookAgainAt(moved.ref, {known}, now.seconds * 1000, changes);
   }
+}
+
+void RankByMtime(client::HybridTime now, pb::Inode* record) {
+  constexpr int kMillisShift = 16;
+  const int64_t millis = record->mtime().seconds() * 1000 + record->mtime().nanos() / 1'000'000;
+  const auto past = static_cast<uint64_t>(std::clamp<int64_t>(millis, 0, client::MillisOf(now)));
+  record->mutable_edition()->set_time(past << kMillisShift);
 }
 
 }  // namespace
@@ -199,6 +209,20 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
   const pb::Inode unmoved = from->inode.record;
   const std::optional<pb::Inode> predecessor =
       Succeed(to->dir, to->name, to_exists ? &to->inode.record : nullptr, &from->inode.record);
+  pb::Inode& record = from->inode.record;
+  if (options_.is_shared && HasContentRules(client_) && from->name.starts_with(kImportPrefix)) {
+    RankByMtime(moment.set_at, &record);
+  }
+  // As when a database and its WAL are copied here under temporary names.
+  if (options_.is_shared && S_ISREG(record.mode()) && record.has_sole_link() &&
+      sqlite::ParseCompanion(to->name).has_value() && !to_exists) {
+    *record.mutable_sole_link() = from->entry.LinkIn(to->dir, to->name);
+    const Errno stamped = co_await StampFamily(&record, /*is_leaving=*/false, &changes);
+    KVFS_CO_RETURN_IF_ERROR(stamped);
+  }
+  if (options_.unites_directories) {
+    changes.AllowFrozen();
+  }
   MoveLink(&from->inode, from->entry, to->dir, to->name, moment, &changes);
 
   env::AsyncMutex::Guard guard;
@@ -213,8 +237,8 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
       }
       outcome.replaced = *removed;
     } else {
-      auto removed =
-          co_await DropLink(&to->inode, to->entry.dentry.link_id(), true, moment, &guard, &changes);
+      const pb::Link link = to->entry.LinkIn(to->dir, to->name);
+      auto removed = co_await DropLink(&to->inode, link, true, moment, &guard, &changes);
       if (!removed.ok()) {
         co_return removed.error();
       }
@@ -290,13 +314,16 @@ void Namespace::AssertBorders(const LoadedInode& inode, InodeRef dir, ChangeSet*
 
 void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef dir, ByteView name,
                          Moment moment, ChangeSet* changes) {
-  pb::Link link;
-  link.set_parent(dir.ino);
-  link.set_name(Bytes(name));
-  link.set_link_id(entry.dentry.link_id());
-  link.set_yields(options_.renames_yield && !entry.is_directory());
-  if (!link.yields()) {  // a new ctime outweighs a concurrent unlink
-    SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
+  pb::Link link = entry.LinkIn(dir, name);
+  SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
+  if (options_.is_shared && entry.is_directory() && inode->record.sole_link().parent() != dir.ino) {
+    changes->PutWork(inode->ref.ino, keys::Work(keys::WorkKind::kMoved, inode->ref,
+                                                moment.now.seconds * 1000 +
+                                                    moment.now.nanos / 1'000'000));
+    if (HasContentRules(client_) && !options_.unites_directories) {
+      *inode->record.mutable_last_link() = inode->record.sole_link();
+      inode->record.set_moved_at(moment.set_at);
+    }
   }
   if (inode->record.has_sole_link()) {
     *inode->record.mutable_sole_link() = std::move(link);
@@ -313,7 +340,8 @@ Task<Errno> Namespace::CheckBorders(const LoadedInode* inode, InodeRef new_dir) 
   if (!directory.ok()) {
     co_return directory.error();
   }
-  const bool is_other_quota = !takes_quota_along && directory->record.project() != project;
+  const bool is_other_quota = !takes_quota_along && !options_.unites_directories &&
+                              directory->record.project() != project;
   co_return is_other_quota || directory->record.realm() != RealmAround(*inode) ? Errno(EXDEV)
                                                                                : Errno();
 }

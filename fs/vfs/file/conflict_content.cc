@@ -1,7 +1,6 @@
 #include "fs/vfs/file/conflict_content.h"
 
 #include <algorithm>
-#include <deque>
 #include <tuple>
 
 #include "fs/meta/model/keys.h"
@@ -19,6 +18,27 @@ client::ChunkRef ReferenceOf(InodeRef ref, const PlacedChunk& place) {
 
 bool IsBefore(const PlacedChunk& a, const PlacedChunk& b) {
   return std::tie(a.level, a.position, a.id) < std::tie(b.level, b.position, b.id);
+}
+
+// A local-first commit is stamped with the latest state that the items it names build on.
+client::Txn StampingTxn(InodeRef file) {
+  client::Txn stamping;
+  stamping.pk = keys::DirectoryPk(file.home);
+  stamping.asserts.push_back({.kind = client::Assert::Kind::kPresent, .ck = keys::Record(file)});
+  return stamping;
+}
+
+FsResult<std::unique_ptr<FileState>> StateOfVersion(const FileBytes& file,
+                                                    const Geometry& geometry) {
+  auto content = ParseContent(file.record, geometry);
+  if (!content.ok()) {
+    return ToErrno(content.error());
+  }
+  auto state = std::make_unique<FileState>(
+      InodeRef{.ino = file.record.ino(), .home = file.record.home()}, nullptr);
+  state->content = std::make_shared<const Content>(std::move(*content));
+  state->inline_bytes = std::make_shared<const Bytes>(file.inline_bytes);
+  return state;
 }
 
 }  // namespace
@@ -52,11 +72,7 @@ Task<FsResult<bool>> ConflictContent::AddReferences(InodeRef copy, pb::Inode con
 }
 
 Task<FsResult<bool>> ConflictContent::RenewReferences(InodeRef file, pb::Inode content) {
-  client::Txn stamping;
-  stamping.pk = keys::DirectoryPk(file.home);
-  // A local-first commit is stamped with the latest state that the items it names build on.
-  stamping.asserts.push_back({.kind = client::Assert::Kind::kPresent, .ck = keys::Record(file)});
-  return PutReferences(file, std::move(content), {stamping});
+  return PutReferences(file, std::move(content), {StampingTxn(file)});
 }
 
 Task<FsResult<bool>> ConflictContent::PutReferences(InodeRef file, pb::Inode content,
@@ -109,35 +125,54 @@ Task<bool> ConflictContent::Compare(const pb::Inode* a, const Bytes* inline_a, c
   if (is_plain(a) && is_plain(b) && a->content().tree_depth() == b->content().tree_depth()) {
     co_return ContentMark(*a) == ContentMark(*b);
   }
-  std::deque<FileState> files;
-  for (const auto& [record, bytes] : {std::pair(a, inline_a), std::pair(b, inline_b)}) {
-    auto content = ParseContent(*record, chunks_->geometry());
-    if (!content.ok()) {
-      co_return false;
-    }
-    FileState& file =
-        files.emplace_back(InodeRef{.ino = record->ino(), .home = record->home()}, nullptr);
-    file.content = std::make_shared<const Content>(std::move(*content));
-    file.inline_bytes = std::make_shared<const Bytes>(*bytes);
-  }
-  ContentReader reader(client_, chunks_);
+  const FileBytes first{*a, *inline_a};
+  const FileBytes second{*b, *inline_b};
   const uint64_t step = chunks_->geometry().chunk_bytes;
   for (uint64_t begin = 0; begin < a->size(); begin += step) {
-    std::vector<Bytes> read;
-    for (FileState& file : files) {
-      const Snapshot snapshot = file.TakeSnapshot();
-      const auto pieces =
-          co_await reader.Read(&file, snapshot, begin, std::min(begin + step, a->size()), true);
-      if (!pieces.ok()) {
-        co_return false;
-      }
-      read.push_back(JoinPieces(*pieces));
-    }
-    if (read[0] != read[1]) {
+    const auto one = co_await Read(&first, begin, begin + step);
+    const auto other = co_await Read(&second, begin, begin + step);
+    if (!one.ok() || !other.ok() || *one != *other) {
       co_return false;
     }
   }
   co_return true;
+}
+
+Task<FsResult<Bytes>> ConflictContent::Read(const FileBytes* file, uint64_t begin, uint64_t end) {
+  end = std::min(end, file->record.size());
+  if (begin >= end) {
+    co_return Bytes();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto state, StateOfVersion(*file, chunks_->geometry()));
+  ContentReader reader(client_, chunks_);
+  const Snapshot snapshot = state->TakeSnapshot();
+  KVFS_CO_ASSIGN_OR_RETURN(const auto pieces,
+                           co_await reader.Read(state.get(), snapshot, begin, end, true));
+  co_return JoinPieces(pieces);
+}
+
+Task<FsResult<FileBytes>> ConflictContent::Append(const FileBytes* file, const Bytes* tail) {
+  assert(planner_ != nullptr);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto state, StateOfVersion(*file, chunks_->geometry()));
+  WriteBuffer buffer(chunks_->geometry().chunk_bytes);
+  buffer.Write(file->record.size(), *tail);
+  ContentChange change;
+  change.data = &buffer;
+  change.data_extends = true;
+  change.patch_bytes = FileManagerOptions().patch_bytes;
+  const Snapshot base = state->TakeSnapshot();
+  KVFS_CO_ASSIGN_OR_RETURN(const ContentPlan plan,
+                           co_await planner_->Plan(state.get(), base, &change));
+  if (!plan.puts.empty()) {
+    client::Commit commit;
+    commit.txns.push_back(StampingTxn(state->ref));
+    commit.chunks = plan.puts;
+    const auto result = co_await client_->Submit(std::move(commit));
+    KVFS_CO_RETURN_IF_ERROR(ToErrno(result.status));
+  }
+  FileBytes longer{file->record, plan.inline_bytes != nullptr ? *plan.inline_bytes : Bytes()};
+  StoreContent(plan.content, chunks_->geometry(), &longer.record);
+  co_return longer;
 }
 
 Task<Errno> ConflictContent::DropReferences(LoadedInode file) {

@@ -12,9 +12,13 @@
 
 namespace kvfs::fs {
 
+class ContentPlanner;
+
 class ConflictContent final : public ContentKeeper {
  public:
-  ConflictContent(client::Client* client, ChunkReader* chunks) : client_(client), chunks_(chunks) {}
+  // Only Append needs `planner`.
+  ConflictContent(client::Client* client, ChunkReader* chunks, ContentPlanner* planner = nullptr)
+      : client_(client), chunks_(chunks), planner_(planner) {}
 
   Task<FsResult<bool>> AddReferences(InodeRef copy, pb::Inode content) override;
   Task<FsResult<bool>> RenewReferences(InodeRef file, pb::Inode content) override;
@@ -23,6 +27,8 @@ class ConflictContent final : public ContentKeeper {
 
   Task<bool> Compare(const pb::Inode* a, const Bytes* inline_a, const pb::Inode* b,
                      const Bytes* inline_b) override;
+  Task<FsResult<Bytes>> Read(const FileBytes* file, uint64_t begin, uint64_t end) override;
+  Task<FsResult<FileBytes>> Append(const FileBytes* file, const Bytes* tail) override;
 
   // Drops the references of a deleted file and leaves its record, so that a machine that has
   // changed the file meanwhile can bring it back with its own chunks.
@@ -37,6 +43,7 @@ class ConflictContent final : public ContentKeeper {
 
   client::Client* const client_;
   ChunkReader* const chunks_;
+  ContentPlanner* const planner_;
 };
 
 }  // namespace kvfs::fs

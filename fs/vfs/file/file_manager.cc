@@ -35,7 +35,7 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
                options.unfolded_bytes),
       publisher_(client, env.clock, env.scheduler, &planner_, &chunks_, options.fold_after_micros,
                  options.is_shared, options.machine),
-      keeper_(client, &chunks_),
+      keeper_(client, &chunks_, &planner_),
       files_(env.scheduler),
       space_(client, env.clock, &files_.dirty_bytes),
       background_(env.scheduler) {}

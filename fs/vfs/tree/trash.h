@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/model/own_names.h"
 #include "fs/meta/namespace/namespace.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
@@ -20,7 +21,6 @@
 
 namespace kvfs::fs {
 
-inline constexpr ByteView kTrashName = ".trash";
 inline constexpr ByteView kSnapshotsName = ".snapshots";
 
 class Trash {

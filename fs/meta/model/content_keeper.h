@@ -6,6 +6,12 @@
 
 namespace kvfs::fs {
 
+// One version of a file's bytes.
+struct FileBytes {
+  pb::Inode record;
+  Bytes inline_bytes{};
+};
+
 // Thread-safe.
 class ContentKeeper {
  public:
@@ -23,6 +29,10 @@ class ContentKeeper {
   // Reads two contents of one size, each with its inline bytes. False also if one cannot be read.
   virtual Task<bool> Compare(const pb::Inode* a, const Bytes* inline_a, const pb::Inode* b,
                              const Bytes* inline_b) = 0;
+  // Returns the bytes [begin, end), cut at the file's size.
+  virtual Task<FsResult<Bytes>> Read(const FileBytes* file, uint64_t begin, uint64_t end) = 0;
+  // Stores the chunks that `file` needs with `tail` appended. The caller commits the result.
+  virtual Task<FsResult<FileBytes>> Append(const FileBytes* file, const Bytes* tail) = 0;
 };
 
 }  // namespace kvfs::fs

@@ -1,0 +1,30 @@
+// Keeps each version of a SQLite database with its own WAL or journal, in the commit that decides
+// on the database (namespace/database_family.h). Parts of planners; pure.
+#pragma once
+
+#include "fs/meta/conflict/draft.h"
+
+namespace kvfs::fs::resolver {
+
+// A version of a database, and what becomes of it.
+struct DatabaseVersion {
+  pb::Inode record;  // as its side left it
+  VersionStamp stamp{};
+  InodeRef ref{};  // of the inode that it becomes; 0 if it is discarded
+  pb::Link place{};
+};
+
+// Names each version's companions after it, and unlinks those of discarded versions. Does nothing
+// for ordinary files.
+Blocker PlaceCompanions(const std::vector<DatabaseVersion>& versions, Draft* draft);
+
+// Makes a companion wait until the conflict of its database is resolved, which also resolves its
+// own.
+Blocker AwaitDatabase(const Snapshot& snapshot, const pb::Inode& companion);
+
+// Whether the file at `name` is a `-shm`. It holds no data, and fits only the WAL of its own side.
+Planned<bool> IsWalIndex(const Snapshot& snapshot, const FileBytes& file, const pb::Link& name);
+// Unlinks a member of a database so that the connections that use it notice.
+Blocker Evict(Draft::Inode* file, const pb::Link& name, Draft* draft);
+
+}  // namespace kvfs::fs::resolver

@@ -1,0 +1,88 @@
+#include "fs/meta/model/appended_lines.h"
+
+#include <algorithm>
+#include "fs/meta/model/git_format.h"
+#include "fs/meta/model/lineage.h"
+
+namespace kvfs::fs::appended_lines {
+namespace {
+
+using Writer = pb::Appends::Writer;
+
+uint64_t BytesBy(const pb::Appends& appends, uint32_t id) {
+  const auto found = std::ranges::find(appends.writers(), id, &Writer::id);
+  return found == appends.writers().end() ? 0 : found->bytes();
+}
+
+void SetBytesBy(uint32_t id, uint64_t bytes, pb::Appends* appends) {
+  const auto found = std::ranges::find(*appends->mutable_writers(), id, &Writer::id);
+  Writer* const writer =
+      found == appends->mutable_writers()->end() ? appends->add_writers() : &*found;
+  writer->set_id(id);
+  writer->set_bytes(bytes);
+}
+
+}  // namespace
+
+void Count(uint32_t writer, uint64_t bytes, pb::Inode* record) {
+  const uint64_t before = BytesBy(record->appends(), writer);
+  if (!record->has_appends() || (before == 0 && record->appends().writers_size() >= kMaxWriters)) {
+    record->clear_appends();
+    record->mutable_appends()->set_base_revision(RevisionOf(*record));
+    record->mutable_appends()->set_base_size(record->size());
+  }
+  SetBytesBy(writer, before + bytes, record->mutable_appends());
+}
+
+bool HaveSameBase(const pb::Inode& a, const pb::Inode& b) {
+  const auto is_counted = [](const pb::Inode& record) {
+    return record.has_appends() &&
+           record.appends().base_size() + MissingBytes({}, record.appends()) == record.size();
+  };
+  return is_counted(a) && is_counted(b) && a.appends().base_size() == b.appends().base_size() &&
+         a.appends().base_revision() == b.appends().base_revision() &&
+         (a.ino() == b.ino() || a.appends().base_size() == 0);
+}
+
+bool ShareWriter(const pb::Appends& a, const pb::Appends& b) {
+  return std::ranges::any_of(a.writers(),
+                             [&b](const Writer& writer) { return BytesBy(b, writer.id()) > 0; });
+}
+
+uint64_t MissingBytes(const pb::Appends& own, const pb::Appends& other) {
+  uint64_t missing = 0;
+  for (const Writer& writer : other.writers()) {
+    missing += writer.bytes() - std::min(writer.bytes(), BytesBy(own, writer.id()));
+  }
+  return missing;
+}
+
+// Each append since the last join of `other` was made on top of all bytes before it. If `own` has
+// everything up to that join, what it has of `other` is therefore a prefix.
+std::optional<pb::Appends> Join(const pb::Appends& own, const pb::Appends& other) {
+  pb::Appends joined = own;
+  for (const Writer& writer : other.writers()) {
+    const uint64_t known = BytesBy(own, writer.id());
+    if (known < writer.joined_bytes()) {
+      return std::nullopt;
+    }
+    SetBytesBy(writer.id(), std::max(known, writer.bytes()), &joined);
+  }
+  if (MissingBytes(own, other) > 0) {
+    for (Writer& writer : *joined.mutable_writers()) {
+      writer.set_joined_bytes(writer.bytes());
+    }
+  }
+  return joined.writers_size() <= kMaxWriters ? std::optional(joined) : std::nullopt;
+}
+
+// The copy of a reflog may be the only sign of a commit that is on no branch.
+bool AreLines(ByteView text) {
+  const auto is_binary = [](unsigned char byte) {
+    return byte < '\a' || (byte > '\r' && byte < ' ' && byte != '\x1b');
+  };
+  return text.empty() ||
+         (text.ends_with('\n') && std::ranges::none_of(text, is_binary) && !git::IsReflog(text));
+}
+
+}  // namespace kvfs::fs::appended_lines

@@ -1,0 +1,28 @@
+// Which appended bytes one version of a file has and another lacks. Counting them for each writer
+// keeps equal lines apart, and lets versions be joined again while their writers go on. Pure.
+#pragma once
+
+#include <optional>
+#include "fs/meta/model/records.pb.h"
+#include "kvcore/base/bytes.h"
+
+namespace kvfs::fs::appended_lines {
+
+inline constexpr int kMaxWriters = 16;  // one more starts the counts anew
+
+// Counts `bytes` that `writer` appends. `record` still has the size and revision from before.
+void Count(uint32_t writer, uint64_t bytes, pb::Inode* record);
+
+// Whether both versions have only been appended to since the same content.
+bool HaveSameBase(const pb::Inode& a, const pb::Inode& b);
+bool ShareWriter(const pb::Appends& a, const pb::Appends& b);
+// Returns how many bytes of `other` are not in `own`.
+uint64_t MissingBytes(const pb::Appends& own, const pb::Appends& other);
+// Returns the counts after those bytes are appended to `own`. Returns nullopt if they may lie
+// anywhere but at the end of `other`, or if there are too many writers.
+std::optional<pb::Appends> Join(const pb::Appends& own, const pb::Appends& other);
+
+// Whether appended bytes are lines of text, which stay valid when other lines come between them.
+bool AreLines(ByteView text);
+
+}  // namespace kvfs::fs::appended_lines

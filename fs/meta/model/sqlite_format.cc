@@ -1,0 +1,54 @@
+#include "fs/meta/model/sqlite_format.h"
+
+namespace kvfs::fs::sqlite {
+namespace {
+
+using std::string_view_literals::operator""sv;
+
+bool IsAllZeros(ByteView bytes) { return bytes.find_first_not_of('\0') == ByteView::npos; }
+
+ByteView SuffixOf(Companion kind) {
+  switch (kind) {
+    case Companion::kJournal:
+      return "-journal";
+    case Companion::kWal:
+      return "-wal";
+    case Companion::kWalIndex:
+      return "-shm";
+  }
+  return {};
+}
+
+}  // namespace
+
+std::optional<CompanionName> ParseCompanion(ByteView name) {
+  for (const Companion kind : {Companion::kJournal, Companion::kWal, Companion::kWalIndex}) {
+    const ByteView suffix = SuffixOf(kind);
+    if (name.size() > suffix.size() && name.ends_with(suffix)) {
+      return CompanionName{Bytes(name.substr(0, name.size() - suffix.size())), kind};
+    }
+  }
+  return std::nullopt;
+}
+
+Bytes NameOfCompanion(ByteView database, Companion kind) {
+  return Bytes(database).append(SuffixOf(kind));
+}
+
+bool IsDatabase(ByteView head) { return head.starts_with("SQLite format 3\0"sv); }
+
+bool IsWalOrJournal(ByteView head) {
+  return head.starts_with("\x37\x7f\x06\x82") || head.starts_with("\x37\x7f\x06\x83") ||
+         head.starts_with("\xd9\xd5\x05\xf9\x20\xa1\x63\xd7");
+}
+
+// It begins with the version 3007000, unless its mapping has not been written back yet. SQLite cuts
+// it to three bytes to reset it.
+bool MayBeWalIndex(ByteView head) { return head.starts_with("\x18\xe2\x2d") || IsAllZeros(head); }
+
+bool IsCommitFrameHeader(ByteView written) {
+  constexpr size_t kFrameHeaderBytes = 24;
+  return written.size() == kFrameHeaderBytes && !IsAllZeros(written.substr(4, 4));
+}
+
+}  // namespace kvfs::fs::sqlite

@@ -1,0 +1,29 @@
+// What kvfs knows about the files of SQLite (sqlite.org/fileformat2.html). Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include "kvcore/base/bytes.h"
+
+namespace kvfs::fs::sqlite {
+
+// The files beside a database.
+enum class Companion : uint8_t { kJournal, kWal, kWalIndex };
+struct CompanionName {
+  Bytes database;
+  Companion kind;
+};
+std::optional<CompanionName> ParseCompanion(ByteView name);
+Bytes NameOfCompanion(ByteView database, Companion kind);
+
+// These three take a file's first kMagicBytes, or all of a shorter one.
+inline constexpr uint64_t kMagicBytes = 16;
+bool IsDatabase(ByteView head);
+// A WAL or journal has its magic number also if the database is encrypted.
+bool IsWalOrJournal(ByteView head);
+bool MayBeWalIndex(ByteView head);
+
+// Whether one write to a WAL is the header of a commit frame. The next write ends the transaction.
+bool IsCommitFrameHeader(ByteView written);
+
+}  // namespace kvfs::fs::sqlite
