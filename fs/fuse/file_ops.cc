@@ -212,7 +212,7 @@ Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, 
 void OnWrite(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t offset,
              fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
-  if (file->writepage != 0 && server->vfs().IsStale(file->fh)) {
+  if (file->writepage != 0 && server->vfs().IsFenced(file->fh)) {
     // Discarded; msync reports it. The kernel would pass an error here on to any other descriptor.
     Request(req, &server->in_flight()).Written(size);
     return;

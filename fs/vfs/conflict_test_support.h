@@ -20,8 +20,10 @@ class ConflictSide {
  public:
   static constexpr uint32_t kChunkBytes = 8u << 10;
 
-  ConflictSide(uint64_t number, testing::Contents contents)
+  ConflictSide(uint64_t number, testing::Contents contents,
+               replication::FeatureLevel level = replication::kNewestFeatureLevel)
       : vfs(StoreOptions(number, std::move(contents)), SharedOptions()) {
+    vfs.cluster().level = level;
     vfs.Advance(static_cast<int64_t>(1'000'000 * number));  // no two clocks are the same
   }
 

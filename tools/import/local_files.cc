@@ -128,6 +128,20 @@ int CopyBytes(const DirectoryEntry& source, int directory, const std::string& na
   return ErrorUnless(close(dup(out.get())) == 0);
 }
 
+// The mode is set early where that is safe. Another machine may import the same tree, and a merged
+// directory gets only the permissions that both had. CopyAttributes reports what fails here.
+int MakeDirectory(const DirectoryEntry& source, int directory, const std::string& name) {
+  if (mkdirat(directory, name.c_str(), S_IRWXU) != 0) {
+    return errno;
+  }
+  const struct stat& wanted = source.attr;
+  if (lgetxattr(PathOf(source).c_str(), "system.posix_acl_access", nullptr, 0) < 0 &&
+      fchownat(directory, name.c_str(), wanted.st_uid, wanted.st_gid, AT_SYMLINK_NOFOLLOW) == 0) {
+    fchmodat(directory, name.c_str(), (wanted.st_mode & ALLPERMS) | S_IRWXU, AT_SYMLINK_NOFOLLOW);
+  }
+  return 0;
+}
+
 }  // namespace
 
 UniqueFd OpenQuietly(int directory, const std::string& name, int flags) {
@@ -187,7 +201,7 @@ int CopyContent(const DirectoryEntry& source, int directory, const std::string& 
     case S_IFREG:
       return CopyBytes(source, directory, name, counter);
     case S_IFDIR:
-      return ErrorUnless(mkdirat(directory, name.c_str(), S_IRWXU) == 0);
+      return MakeDirectory(source, directory, name);
     case S_IFLNK: {
       std::string target;
       const int error = ReadLink(source, &target);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include "fs/meta/model/git_format.h"
 #include "fs/meta/model/lineage.h"
+#include "kvcore/base/hash.h"
 
 namespace kvfs::fs::appended_lines {
 namespace {
@@ -24,7 +25,9 @@ void SetBytesBy(uint32_t id, uint64_t bytes, pb::Appends* appends) {
 
 }  // namespace
 
-void Count(uint32_t writer, uint64_t bytes, pb::Inode* record) {
+void Count(uint64_t machine, uint64_t bytes, pb::Inode* record) {
+  // Two files can be joined too, so a machine is a different writer in each.
+  const auto writer = static_cast<uint32_t>(SipHash24({machine, record->ino()}, {}));
   const uint64_t before = BytesBy(record->appends(), writer);
   if (!record->has_appends() || (before == 0 && record->appends().writers_size() >= kMaxWriters)) {
     record->clear_appends();

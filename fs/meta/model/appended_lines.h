@@ -10,8 +10,8 @@ namespace kvfs::fs::appended_lines {
 
 inline constexpr int kMaxWriters = 16;  // one more starts the counts anew
 
-// Counts `bytes` that `writer` appends. `record` still has the size and revision from before.
-void Count(uint32_t writer, uint64_t bytes, pb::Inode* record);
+// Counts `bytes` that a machine appends. `record` still has the size and revision from before.
+void Count(uint64_t machine, uint64_t bytes, pb::Inode* record);
 
 // Whether both versions have only been appended to since the same content.
 bool HaveSameBase(const pb::Inode& a, const pb::Inode& b);

@@ -46,9 +46,21 @@ bool IsWalOrJournal(ByteView head) {
 // it to three bytes to reset it.
 bool MayBeWalIndex(ByteView head) { return head.starts_with("\x18\xe2\x2d") || IsAllZeros(head); }
 
-bool IsCommitFrameHeader(ByteView written) {
-  constexpr size_t kFrameHeaderBytes = 24;
-  return written.size() == kFrameHeaderBytes && !IsAllZeros(written.substr(4, 4));
+std::optional<uint64_t> FrameEndingAt(ByteView wal_header, uint64_t end) {
+  if (wal_header.size() < kWalHeaderBytes || end <= kWalHeaderBytes) {
+    return std::nullopt;
+  }
+  uint64_t page_bytes = 0;
+  for (const char byte : wal_header.substr(8, 4)) {
+    page_bytes = page_bytes << 8 | static_cast<unsigned char>(byte);
+  }
+  const uint64_t frame_bytes = kFrameHeaderBytes + page_bytes;
+  return (end - kWalHeaderBytes) % frame_bytes == 0 ? std::optional(end - frame_bytes)
+                                                    : std::nullopt;
+}
+
+bool IsCommitFrame(ByteView frame_header) {
+  return frame_header.size() == kFrameHeaderBytes && !IsAllZeros(frame_header.substr(4, 4));
 }
 
 }  // namespace kvfs::fs::sqlite

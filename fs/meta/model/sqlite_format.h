@@ -23,7 +23,11 @@ bool IsDatabase(ByteView head);
 bool IsWalOrJournal(ByteView head);
 bool MayBeWalIndex(ByteView head);
 
-// Whether one write to a WAL is the header of a commit frame. The next write ends the transaction.
-bool IsCommitFrameHeader(ByteView written);
+inline constexpr uint64_t kWalHeaderBytes = 32;
+inline constexpr uint64_t kFrameHeaderBytes = 24;
+// Returns the offset of the WAL frame that ends at `end`, if one does.
+std::optional<uint64_t> FrameEndingAt(ByteView wal_header, uint64_t end);
+// Whether the frame is the last one of a transaction.
+bool IsCommitFrame(ByteView frame_header);
 
 }  // namespace kvfs::fs::sqlite

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "fs/meta/model/change_set.h"
+#include "fs/meta/model/conflict.h"
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
@@ -53,6 +54,7 @@ struct FileGroup {
   std::vector<ListedCompanion> companions;
   // When an mtime was last set. The mtimes themselves can be set to anything.
   client::HybridTime written_at = 0;
+  client::HybridTime content_time = 0;  // see ContentTime()
 };
 
 Task<FsResult<FileGroup>> LoadGroup(client::Client* client, Namespace* names, InodeRef ref,
@@ -62,6 +64,7 @@ Task<FsResult<FileGroup>> LoadGroup(client::Client* client, Namespace* names, In
     co_return file.error();
   }
   FileGroup group{.attr = AttrOf(file->record), .written_at = file->record.mtime().set_at()};
+  group.content_time = ContentTime(file->record);
   constexpr uint64_t kSmallestPageBytes = 512;  // a database consists of whole pages
   if (!S_ISREG(group.attr.mode) || group.attr.size % kSmallestPageBytes != 0) {
     co_return group;
@@ -82,6 +85,7 @@ Task<FsResult<FileGroup>> LoadGroup(client::Client* client, Namespace* names, In
     group.companions.push_back({suffix, FileStamp::Of(AttrOf(companion->record))});
     if (suffix != "-shm" && companion->record.size() > 0) {  // readers create the others
       group.written_at = std::max(group.written_at, companion->record.mtime().set_at());
+      group.content_time = std::max(group.content_time, ContentTime(companion->record));
     }
   }
   co_return group;
@@ -101,7 +105,10 @@ KeepReason JudgeCopy(const FileGroup& copy, const std::optional<FileGroup>& file
   if (copy.written_at > resolved_at || copy.attr.size != noted_size) {
     return KeepReason::kEdited;
   }
-  return copy.written_at > file->written_at ? KeepReason::kNewer : KeepReason::kNone;
+  if (file->attr.size == 0 && copy.attr.size > 0 && file->written_at <= resolved_at) {
+    return KeepReason::kOnlyVersion;  // an empty file wins only below feature level 2
+  }
+  return copy.content_time > file->content_time ? KeepReason::kNewer : KeepReason::kNone;
 }
 
 Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names,

@@ -9,6 +9,11 @@ void Understand(Ino home, ByteView ck, ForeignChanges* meaning) {
   if (ck.empty()) {
     return;
   }
+  if (ck == keys::Self()) {
+    meaning->records.push_back({.ino = home, .home = home});
+  } else if (static_cast<keys::Tag>(ck.front()) == keys::Tag::kInode) {
+    meaning->records.push_back({.ino = keys::ParseOwner(ck).value_or(home), .home = home});
+  }
   switch (static_cast<keys::Tag>(ck.front())) {
     case keys::Tag::kSelf:
     case keys::Tag::kTimes:
@@ -57,6 +62,7 @@ ForeignChanges Understand(const std::vector<client::Change>& changes) {
     }
     if (change.cks.empty()) {
       meaning.homes.insert(*home);
+      meaning.records.push_back({.ino = *home, .home = *home});
     }
     for (const Bytes& ck : change.cks) {
       Understand(*home, ck, &meaning);

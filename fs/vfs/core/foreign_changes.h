@@ -17,6 +17,7 @@ struct ForeignChanges {
   std::set<Ino> contents;                 // perhaps the content, and the attributes
   std::set<Ino> locks;                    // who has locked the file
   std::set<Ino> homes;                    // perhaps anything of what lies under these pks
+  std::vector<InodeRef> records;          // that were written or erased
   bool everything = false;                // perhaps anything
 
   bool empty() const { return size() == 0 && !everything; }

@@ -29,6 +29,7 @@ struct OpenFile {
   std::atomic<bool> is_stale = false;      // set by LockFence, and never cleared
   std::atomic<int> writes = 0;             // under way; each is counted before it tests `is_stale`
   std::atomic<bool> is_wal_index = false;  // the `-shm` file of a SQLite database in use
+  std::atomic<bool> is_wal = false;        // its `-wal` file
 };
 
 class HandleTable {

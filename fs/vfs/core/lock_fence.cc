@@ -10,7 +10,7 @@
 namespace kvfs::fs {
 namespace {
 
-using sqlite_locks::Companion;
+using sqlite::Companion;
 
 constexpr int64_t kFencePollMicros = 2'000;
 
@@ -75,6 +75,12 @@ bool LockFence::AddCompanion(Ino database, Companion kind, InodeRef companion) {
   }
   if (const Watched* const known = FindLocked(companion.ino)) {
     return known == &found->second && companion.ino != database;
+  }
+  const auto index = found->second.companions.find(Companion::kWalIndex);
+  if (kind == Companion::kWalIndex && index != found->second.companions.end() &&
+      !parts_.locks->HoldingOf(index->second.ino).locks.empty()) {
+    FenceLocked(&found->second);  // connections with different indexes would overwrite each other
+    return false;
   }
   databases_.erase(std::exchange(found->second.companions[kind], companion).ino);
   databases_[companion.ino] = database;
@@ -141,6 +147,11 @@ void LockFence::PruneAll() {
 void LockFence::NoteReload(const FileState& state, const pb::Inode& next) {
   const std::lock_guard lock(mutex_);
   Watched* const watched = FindLocked(state.ref.ino);
+  // The resolver removes the WAL index of the winner too.
+  if (watched != nullptr && watched->companions.contains(Companion::kWalIndex) &&
+      next.content_conflicts() > state.inode.record.content_conflicts()) {
+    FenceLocked(watched);
+  }
   if (watched == nullptr || watched->is_fencing ||
       !IsForeignWrite(state, next, static_cast<uint32_t>(parts_.client->info().storage_epoch))) {
     return;

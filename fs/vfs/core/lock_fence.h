@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "fs/meta/model/sqlite_format.h"
 #include "fs/vfs/core/handle_table.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/write_fence.h"
@@ -42,7 +43,7 @@ class LockFence final : public WriteFence {
   // Starts to watch a file on which a lock has been granted.
   void Watch(InodeRef ref);
   // Extends the watch of a database to a file beside it. Returns false if it is not in use.
-  bool AddCompanion(Ino database, sqlite_locks::Companion kind, InodeRef companion);
+  bool AddCompanion(Ino database, sqlite::Companion kind, InodeRef companion);
   // Commits the buffered writes of a database's companions. Precedes an unlock.
   Task<void> PublishCompanions(Ino database);
   // Reports a failed commit. The file stays watched until its buffered writes are committed.
@@ -69,7 +70,7 @@ class LockFence final : public WriteFence {
     std::vector<InodeRef> Members() const;
 
     InodeRef ref;
-    std::map<sqlite_locks::Companion, InodeRef> companions;
+    std::map<sqlite::Companion, InodeRef> companions;
     bool has_undecided_write = false;  // ForeignWrite::kUndecided
     bool has_unpublished = false;
     bool is_fencing = false;  // then only Discard changes or removes this entry

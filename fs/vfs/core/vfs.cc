@@ -156,8 +156,16 @@ Task<void> VfsImpl::FlushQuotas() {
 
 Task<FsResult<bool>> VfsImpl::RunDueWork(bool is_forced) {
   return files_->RunDueWork([this, is_forced](std::vector<client::WorkItem> jobs) {
-    return conflict_jobs_.Run(std::move(jobs), is_forced);
+    return RunOtherJobs(std::move(jobs), is_forced);
   });
+}
+
+Task<FsResult<bool>> VfsImpl::RunOtherJobs(std::vector<client::WorkItem> jobs, bool is_forced) {
+  const FsResult<bool> resolved = co_await conflict_jobs_.Run(jobs, is_forced);
+  if (!resolved.ok() || *resolved) {
+    co_return resolved;
+  }
+  co_return co_await recounter_.Run(&jobs);
 }
 
 Task<void> VfsImpl::RunWork() {

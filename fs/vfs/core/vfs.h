@@ -160,8 +160,11 @@ class Vfs {
   virtual Task<Errno> Flush(Ino ino, uint64_t handle) = 0;
   virtual Task<Errno> Release(Ino ino, uint64_t handle) = 0;
   virtual Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) = 0;
-  // Whether the handle has lost a lock. Ask before SetAttr and CopyRange, which take no handle.
+  // Whether the handle has lost a lock or a conflict. Ask before SetAttr and CopyRange, which take
+  // no handle.
   virtual bool IsStale(uint64_t handle) = 0;
+  // Whether it has lost a lock, so that its writes go nowhere.
+  virtual bool IsFenced(uint64_t handle) = 0;
   virtual Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
                                 uint64_t size) = 0;
   virtual Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) = 0;

@@ -37,6 +37,7 @@ Task<FsResult<uint64_t>> VfsImpl::OpenDirectory(Ino ino) {
   if (ref->ino != ref->home) {
     co_return Errno(ENOTDIR);
   }
+  (void)co_await hidden_.Reveal();
   co_return next_directory_handle_.fetch_add(1, std::memory_order_relaxed);
 }
 
@@ -86,7 +87,8 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
       cookie = last;
     }
     for (size_t i = 0; i < page->entries.size(); ++i) {
-      const DirEntry& entry = page->entries[i];
+      DirEntry& entry = page->entries[i];
+      entry.name = git_.ShownName(entry.name);
       // Counted first: once taken, a forget may come at any time.
       if (!with_attrs || page->attrs[i].ino == 0 || !inodes_.Remember(entry.ref)) {
         if (!sink(entry, nullptr)) {

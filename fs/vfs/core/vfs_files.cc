@@ -33,6 +33,8 @@ Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t
 
 Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_t mode, int flags,
                                                Credentials who) {
+  KVFS_CO_ASSIGN_OR_RETURN(const Bytes stored,
+                           co_await git_.PrepareCreate(dir, name, (flags & O_EXCL) != 0));
   auto ino = co_await namespace_.AllocateInode();
   if (!ino.ok()) {
     co_return ino.error();
@@ -41,7 +43,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
   // From before its name appears until it is open nobody's unlink deletes it.
   open_set_.Pin(*ino);
   auto node =
-      co_await namespace_.MakeNode(dir, name, S_IFREG | (mode & ~uint32_t{S_IFMT}), 0, who, *ino);
+      co_await namespace_.MakeNode(dir, stored, S_IFREG | (mode & ~uint32_t{S_IFMT}), 0, who, *ino);
   if (!node.ok()) {
     open_set_.Unpin(*ino);
     co_return node.error();
@@ -66,7 +68,8 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
 
 Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent) {
   const uint64_t released_before = files_->ReleasedCount();
-  auto node = co_await namespace_.Lookup(dir, name);
+  const Bytes stored = co_await git_.StoredName(dir, name);
+  auto node = co_await namespace_.Lookup(dir, stored);
   if (!node.ok()) {
     co_return node.error();
   }
@@ -166,8 +169,9 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
     // The reply carries no attributes. After O_TRUNC the kernel resets its caches itself.
     co_await UpdateKernel(ref);
   }
+  const bool has_one_version = !options_.is_shared || files_->FinishOpen(ref.ino, file->file);
   OpenReply reply{.handle = handles_.Add(std::move(file)), .keep_cache = keep_pages};
-  reply.bypass_cache = locks_ != nullptr && fence_.HasStaleHandles(ref.ino);
+  reply.bypass_cache = !has_one_version || (locks_ != nullptr && fence_.HasStaleHandles(ref.ino));
   co_return reply;
 }
 
@@ -188,6 +192,9 @@ Task<FsResult<ReadPieces>> VfsImpl::Read(Ino, uint64_t handle, uint64_t offset, 
     if (!usable.ok()) {
       co_return usable;
     }
+  }
+  if (files_->HasLost(file->ref.ino, file->file)) {
+    co_return Errno(ESTALE);
   }
   if (pieces.ok() && (file->flags & O_NOATIME) == 0 && !file->has_read.exchange(true)) {
     atimes_.Add(file->ref, WallTime(env_.clock));
@@ -224,10 +231,14 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
   file->has_written = true;
   ++file->writes;
   if (!file->is_stale) {
-    end = co_await files_->Write(file->ref, offset, std::move(data), append,
-                                 options.may_continue ? file->file : 0);
+    const WriteSource source{file->file, options.may_continue};
+    end = co_await files_->Write(file->ref, offset, std::move(data), append, source);
   }
   --file->writes;
+  if (end.ok() && file->is_wal && client_->local_replica() != nullptr) {
+    const Errno flushed = co_await FlushTransaction(file->ref, handle, *end);
+    end = flushed.ok() ? end : flushed;
+  }
   if (!end.ok()) {
     // The kernel has put the bytes into its pages before asking, and Linux 7.3 goes on showing
     // them. They cannot be dropped before this is answered.
@@ -260,6 +271,7 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle) {
 
 Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   operations_.fetch_add(1, std::memory_order_relaxed);
+  const bool is_stale = IsStale(handle);
   auto file = handles_.Remove(handle);
   if (file == nullptr) {
     co_return EBADF;
@@ -270,7 +282,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
   if (options_.is_shared) {
     kept_pages_.Closed(file->ref.ino,
-                       file->is_stale ? std::nullopt : files_->ContentMark(file->ref.ino));
+                       is_stale ? std::nullopt : files_->ContentMark(file->ref.ino));
   }
   const Errno done = co_await files_->Release(file->ref, file->file);
   ReclaimIfDue(file->ref.ino);
@@ -293,7 +305,7 @@ Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, 
   if (file == nullptr) {
     co_return EBADF;
   }
-  if (file->is_stale) {
+  if (IsStale(handle)) {
     co_return Errno(ESTALE);
   }
   const Errno done = co_await files_->Fallocate(file->ref, mode, offset, size);
@@ -309,7 +321,7 @@ Task<FsResult<uint64_t>> VfsImpl::Seek(Ino, uint64_t handle, uint64_t offset, in
   if (file == nullptr) {
     co_return Errno(EBADF);
   }
-  if (file->is_stale) {
+  if (IsStale(handle)) {
     co_return Errno(ESTALE);
   }
   auto found = co_await files_->Seek(file->ref, offset, whence);

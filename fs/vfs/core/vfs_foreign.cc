@@ -62,6 +62,9 @@ Task<void> VfsImpl::ForgetName(Ino directory, Bytes name) {
 
 void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   const ForeignChanges meaning = Understand(changes);
+  if (client_->local_replica() != nullptr) {
+    hidden_.Note(meaning.records);
+  }
   for (const auto& [directory, name] : meaning.names) {
     OnEntryChanged({directory, name});
   }

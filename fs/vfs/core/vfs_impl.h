@@ -15,7 +15,9 @@
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/core/atime_queue.h"
 #include "fs/vfs/core/foreign_changes.h"
+#include "fs/vfs/core/git_index.h"
 #include "fs/vfs/core/handle_table.h"
+#include "fs/vfs/core/hidden_files.h"
 #include "fs/vfs/core/inode_table.h"
 #include "fs/vfs/core/kept_pages.h"
 #include "fs/vfs/core/kernel_attributes.h"
@@ -27,6 +29,7 @@
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/gc/scheduled_sweep.h"
+#include "fs/vfs/tree/quota_recounter.h"
 #include "fs/vfs/tree/quotas.h"
 #include "fs/vfs/tree/trash.h"
 #include "fs/vfs/util/announcing_client.h"
@@ -79,6 +82,7 @@ class VfsImpl final : public Vfs {
   Task<Errno> Release(Ino ino, uint64_t handle) override;
   Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) override;
   bool IsStale(uint64_t handle) override;
+  bool IsFenced(uint64_t handle) override;
   Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
                         uint64_t size) override;
   Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) override;
@@ -210,6 +214,8 @@ class VfsImpl final : public Vfs {
   // Takes a lock for which sqlite_locks::BeginsAccess holds. Errors as in LockManager::Set.
   Task<Errno> LockDatabase(InodeRef database, FileLock wanted);
   Task<FsResult<bool>> MayUseWal(InodeRef database);
+  // Commits a WAL if the write that ends at `end` has completed a transaction.
+  Task<Errno> FlushTransaction(InodeRef wal, uint64_t handle, uint64_t end);
   // Puts a file that was just opened under the locks of the database that it belongs to, if any.
   void NoteCompanion(Ino ino, uint64_t handle);
 
@@ -219,6 +225,7 @@ class VfsImpl final : public Vfs {
   Task<void> RunWork();
   // As FileManager::RunDueWork(), for all kinds of job. `is_forced` is as for JobRunner::Run().
   Task<FsResult<bool>> RunDueWork(bool is_forced);
+  Task<FsResult<bool>> RunOtherJobs(std::vector<client::WorkItem> jobs, bool is_forced);
   Task<void> HoldOrphans();
   Task<void> FlushQuotas();
   Task<void> WriteAtimes();
@@ -238,6 +245,9 @@ class VfsImpl final : public Vfs {
   Quotas quotas_;
   Namespace namespace_;
   ConflictResolver conflicts_;  // that somebody comes upon
+  HiddenFiles hidden_{&conflicts_, env_};
+  GitIndex git_{options_.is_shared, client_, &namespace_, files_.get()};
+  QuotaRecounter recounter_{&majority_, &quotas_, env_.clock};
   JobRunner conflict_jobs_;
   ConflictWatch conflict_watch_;
   Trash trash_;

@@ -65,7 +65,7 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
   }
   // SQLite would retry a failed lock on its WAL index. It reports the read or write that follows.
   if (outcome.ok() && !file->is_wal_index) {
-    if (file->is_stale) {
+    if (file->is_stale || (is_database && IsStale(handle))) {
       outcome = ESTALE;
     } else {
       locks_->WasRead(ino);
@@ -137,6 +137,11 @@ Task<void> VfsImpl::PublishLocked(InodeRef ref, FileHandle handle) {
 }
 
 bool VfsImpl::IsStale(uint64_t handle) {
+  const auto file = handles_.Find(handle);
+  return file != nullptr && (file->is_stale || files_->HasLost(file->ref.ino, file->file));
+}
+
+bool VfsImpl::IsFenced(uint64_t handle) {
   const auto file = handles_.Find(handle);
   return file != nullptr && file->is_stale;
 }

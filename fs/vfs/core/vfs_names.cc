@@ -15,7 +15,14 @@ Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt at
   const uint64_t released_before = files_->ReleasedCount();
   const Freshness freshness =
       attempt == PathAttempt::kRepeated ? Freshness::kNow : Freshness::kRecent;
-  auto node = co_await namespace_.Lookup(*dir, name, freshness);
+  const Bytes stored = co_await git_.StoredName(*dir, name);
+  auto node = co_await namespace_.Lookup(*dir, stored, freshness);
+  if (!node.ok() && node.error() == Errno(ENOENT)) {
+    const bool may_be_back = co_await hidden_.Reveal();
+    if (may_be_back) {
+      node = co_await namespace_.Lookup(*dir, stored, freshness);
+    }
+  }
   const EntryName entry{dir->ino, std::move(name)};
   if (options_.is_shared && (node.ok() || node.error() == Errno(ENOENT))) {
     co_await NoteLookup(entry, node.ok() ? node->ref.ino : 0);
@@ -108,7 +115,8 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
     }
   }
   const ExpectedInode expected = CachedInode({dir->ino, name}, attempt);
-  auto removed = co_await namespace_.Unlink(*dir, name, expected);
+  const Bytes stored = co_await git_.StoredName(*dir, name);
+  auto removed = co_await namespace_.Unlink(*dir, stored, expected);
   if (!removed.ok()) {
     co_return removed.error();
   }
@@ -150,7 +158,13 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   }
   const ExpectedEntries expected{.from = CachedInode({from_dir->ino, name}, attempt),
                                  .to = CachedInode({to_dir->ino, new_name}, attempt)};
-  auto outcome = co_await namespace_.Rename(*from_dir, name, *to_dir, new_name, mode, expected);
+  const Bytes from = co_await git_.StoredName(*from_dir, name);
+  const Bytes to = co_await git_.StoredName(*to_dir, new_name);
+  const bool updates_index = co_await git_.IsUpdate(*to_dir, name, new_name);
+  auto renaming = updates_index && parent == new_parent && mode == RenameMode::kReplace
+                      ? git_.Replace(*to_dir, from)
+                      : namespace_.Rename(*from_dir, from, *to_dir, to, mode, expected);
+  auto outcome = co_await renaming;
   if (!outcome.ok()) {
     co_return outcome.error();
   }

@@ -100,7 +100,7 @@ Task<Errno> VfsImpl::CheckCachedNames(const LoadedInode* file, PathAttempt attem
   const std::vector<EntryName> cached = kernel_names_.NamesOf(file->ref.ino);
   Errno result;
   for (const EntryName& entry : cached) {
-    bool is_valid = link.parent() == entry.parent && link.name() == entry.name;
+    bool is_valid = link.parent() == entry.parent && git_.ShownName(link.name()) == entry.name;
     if (!file->record.has_sole_link()) {
       // The record does not list hard links. In its own directory this needs no message, because
       // reading the record has just confirmed or dropped what the client has cached there.

@@ -1,6 +1,7 @@
 // VfsImpl: gives a SQLite database in WAL mode to one mount at a time (lock/sqlite_locks.h).
 
 #include "fs/vfs/core/vfs_impl.h"
+#include "fs/vfs/file/content_reader.h"
 #include "fs/vfs/lock/sqlite_locks.h"
 
 namespace kvfs::fs {
@@ -10,12 +11,25 @@ Task<FsResult<bool>> VfsImpl::MayUseWal(InodeRef database) {
   if (!pieces.ok()) {
     co_return pieces.error();
   }
-  Bytes header;
-  for (const ReadPiece& piece : *pieces) {
-    header += piece.buffer == nullptr ? Bytes(piece.size, '\0')
-                                      : piece.buffer->substr(piece.offset, piece.size);
+  co_return sqlite_locks::MayUseWal(JoinPieces(*pieces));
+}
+
+// SQLite need not sync a transaction. One that is only buffered would be dropped if its version
+// lost.
+Task<Errno> VfsImpl::FlushTransaction(InodeRef wal, uint64_t handle, uint64_t end) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto header,
+                           co_await files_->Read(wal, 0, sqlite::kWalHeaderBytes));
+  const std::optional<uint64_t> start = sqlite::FrameEndingAt(JoinPieces(header), end);
+  bool is_commit = false;
+  if (start.has_value()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto frame,
+                             co_await files_->Read(wal, *start, sqlite::kFrameHeaderBytes));
+    is_commit = sqlite::IsCommitFrame(JoinPieces(frame));
   }
-  co_return sqlite_locks::MayUseWal(header);
+  if (!is_commit) {
+    co_return Errno(IsStale(handle) ? ESTALE : 0);  // the reads may have seen the winner
+  }
+  co_return co_await Flush(wal.ino, handle);
 }
 
 // The header may be outdated when the pending byte is locked. That lock refreshes it and keeps
@@ -49,14 +63,15 @@ void VfsImpl::NoteCompanion(Ino ino, uint64_t handle) {
     return;
   }
   for (const EntryName& entry : kernel_names_.NamesOf(ino)) {
-    const auto name = sqlite_locks::ParseCompanion(entry.name);
+    const auto name = sqlite::ParseCompanion(entry.name);
     if (!name.has_value()) {
       continue;
     }
     const auto file = handles_.Find(handle);
     const Ino database = kernel_names_.InodeAt({entry.parent, name->database});
-    if (fence_.AddCompanion(database, name->kind, file->ref) &&
-        name->kind == sqlite_locks::Companion::kWalIndex) {
+    const bool is_in_use = fence_.AddCompanion(database, name->kind, file->ref);
+    file->is_wal = is_in_use && name->kind == sqlite::Companion::kWal;
+    if (is_in_use && name->kind == sqlite::Companion::kWalIndex) {
       file->is_wal_index = true;
       // Locks that a dead mount has left on the index would make SQLite trust its content.
       locks_->MakeLocal(file->ref);

@@ -34,19 +34,31 @@ bool FitsGeneration(const Generation& generation, uint64_t offset, uint64_t size
   return append ? offset == end : offset + size <= end;
 }
 
+uint64_t PurelyAppended(const Generation& generation, uint64_t file_size) {
+  bool overwrites = generation.appended_from != file_size;
+  generation.buffer.ForEach(0, file_size, [&](uint64_t, ByteView) { overwrites = true; });
+  return overwrites ? 0 : generation.buffer.end() - file_size;
+}
+
 void RebaseAppends(FileState* state, const FileState& target, uint32_t chunk_bytes) {
   const auto& lineage = target.inode.record.lineage();
-  state->dirty_end = 0;
+  uint64_t end = 0;
   for (const auto& generation : state->dirty) {
+    if ((generation->lost != nullptr ? generation->lost->copy.get() : state) != &target) {
+      continue;
+    }
     if (generation->unconfirmed && std::ranges::count(lineage, *generation->unconfirmed)) {
       generation->buffer = WriteBuffer(chunk_bytes);
       generation->appended_from.reset();
       generation->unconfirmed.reset();
     }
     if (generation->appended_from) {
-      MoveAppended(generation.get(), std::max(target.content->size, state->dirty_end), chunk_bytes);
+      MoveAppended(generation.get(), std::max(target.content->size, end), chunk_bytes);
     }
-    state->dirty_end = std::max(state->dirty_end, generation->buffer.end());
+    end = std::max(end, generation->buffer.end());
+  }
+  if (&target == state) {
+    state->dirty_end = end;
   }
 }
 

@@ -13,7 +13,10 @@ namespace kvfs::fs {
 // move with the appended bytes of `generation`, or leave a gap among these.
 bool FitsGeneration(const Generation& generation, uint64_t offset, uint64_t size, bool append);
 
-// Moves all buffered appends of `state` behind the content of `target`, which is `state` itself or
+// Returns how many bytes the generation appends, or 0 if it also holds other writes.
+uint64_t PurelyAppended(const Generation& generation, uint64_t file_size);
+
+// Moves the buffered appends for `target` behind its content. The target is `state` itself or
 // its conflict copy. Drops buffered bytes that an attempt with an unknown outcome has committed.
 // REQUIRES: state->mutex and the publishing locks of both held, and no plan borrows the buffers.
 void RebaseAppends(FileState* state, const FileState& target, uint32_t chunk_bytes);

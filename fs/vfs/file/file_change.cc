@@ -19,6 +19,7 @@ constexpr uint64_t kCopyStepBytes = 1u << 20;
 Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange change,
                                            bool frees_space) {
   auto guard = co_await state->publishing.Lock();
+  const uint64_t losses = state->losses;
   const Errno folded = co_await FoldIfShared(state);
   if (!folded.ok()) {
     co_return folded;
@@ -28,7 +29,7 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
   {
     std::lock_guard lock(state->mutex);
     for (const auto& generation : state->dirty) {
-      drops_dirty = drops_dirty && generation->attributes.empty();
+      drops_dirty = drops_dirty && generation->attributes.empty() && generation->lost == nullptr;
     }
   }
   if (!drops_dirty) {
@@ -42,6 +43,7 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
   options.mtime = Now();
   options.may_use_reserve = frees_space;
   options.of_writer = true;
+  options.losses = losses;
   std::function<void()> note = [this, state, drops_dirty, mtime = *options.mtime] {
     state->last_write = mtime;
     if (drops_dirty) {

@@ -33,9 +33,9 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
       reader_(client, &chunks_),
       planner_(client, env.random, env.scheduler, &chunks_, &reader_, options.fold_blocks,
                options.unfolded_bytes),
-      publisher_(client, env.clock, env.scheduler, &planner_, &chunks_, options.fold_after_micros,
-                 options.is_shared, options.machine),
       keeper_(client, &chunks_, &planner_),
+      publisher_(client, env.clock, env.scheduler, &planner_, &chunks_, &keeper_, &files_,
+                 options.fold_after_micros, options.is_shared, options.machine),
       files_(env.scheduler),
       space_(client, env.clock, &files_.dirty_bytes),
       background_(env.scheduler) {}
@@ -85,6 +85,7 @@ Task<Errno> FileManagerImpl::Release(InodeRef ref, FileHandle handle) {
   if (pin->handles.empty() && pin->dirty.empty()) {
     pin->ForgetWriting();
   }
+  pin->lost_handles.erase(handle);
   handles_pin = files_.Adopt(pin.get());
   open_handles_.fetch_sub(1, std::memory_order_relaxed);
   co_return Errno();
@@ -97,6 +98,22 @@ bool FileManagerImpl::IsOpen(Ino ino) const {
   }
   std::lock_guard lock(pin->mutex);
   return !pin->handles.empty();
+}
+
+bool FileManagerImpl::HasLost(Ino ino, FileHandle handle) const {
+  const Pin pin = options_.is_shared ? files_.Find(ino) : Pin();
+  if (!pin) {
+    return false;
+  }
+  const std::lock_guard lock(pin->mutex);
+  return pin->lost_handles.contains(handle);
+}
+
+bool FileManagerImpl::FinishOpen(Ino ino, FileHandle handle) {
+  const Pin pin = files_.Find(ino);
+  const std::lock_guard lock(pin->mutex);
+  pin->lost_handles.erase(handle);
+  return pin->lost_handles.empty();
 }
 
 Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
@@ -198,7 +215,7 @@ Task<std::optional<Attr>> FileManagerImpl::HoldAttributes(InodeRef ref, SetAttrR
   // The namespace changes records beside what is remembered here.
   const Errno reloaded = co_await publisher_.Reload(pin.get(), Freshness::kRecent);
   std::lock_guard lock(pin->mutex);
-  if (!reloaded.ok() || pin->inode.in_conflict || pin->lost.has_value() ||
+  if (!reloaded.ok() || pin->inode.in_conflict || pin->dirty.back()->lost != nullptr ||
       HasXattrOfRights(pin->inode.record)) {
     co_return std::nullopt;
   }

@@ -60,6 +60,11 @@ inline constexpr int kHoldsPerGrace = 4;  // so half of it is always left
 // One open(2) of a file; write-back errors are told to each handle once (errseq).
 using FileHandle = uint64_t;
 
+struct WriteSource {
+  FileHandle handle = 0;
+  bool may_continue = false;  // appended bytes may be only the first part of a write(2)
+};
+
 class FileManager {
  public:
   virtual ~FileManager() = default;
@@ -72,13 +77,16 @@ class FileManager {
   // Drops the handle; the inode may be forgotten once clean.
   virtual Task<Errno> Release(InodeRef ref, FileHandle handle) = 0;
   virtual bool IsOpen(Ino ino) const = 0;
+  // Whether the handle's version has lost a conflict (lost_version.h).
+  virtual bool HasLost(Ino ino, FileHandle handle) const = 0;
+  // Gives a handle that is still being opened the present version. Returns whether all have it.
+  virtual bool FinishOpen(Ino ino, FileHandle handle) = 0;
 
   virtual Task<FsResult<ReadPieces>> Read(InodeRef ref, uint64_t offset, uint64_t size) = 0;
   // Buffers the bytes (one write is never split over two publishes). ENOSPC, EFBIG, EDQUOT, EIO.
   // `append`: at the end of the file, wherever it is now. The new offset after the bytes.
-  // `unfinished_by`: the handle, if these appended bytes may be only the first part of a write(2).
   virtual Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append,
-                                         FileHandle unfinished_by = 0) = 0;
+                                         WriteSource source = {}) = 0;
   // close(2): what is buffered is published, in the kernel (survives the daemon). Cheap when clean.
   virtual Task<Errno> Flush(InodeRef ref, FileHandle handle) = 0;
   // fsync(2): published and durable.

@@ -19,9 +19,11 @@ class FileManagerImpl final : public FileManager {
   Task<FsResult<FileHandle>> Open(InodeRef ref) override;
   Task<Errno> Release(InodeRef ref, FileHandle handle) override;
   bool IsOpen(Ino ino) const override;
+  bool HasLost(Ino ino, FileHandle handle) const override;
+  bool FinishOpen(Ino ino, FileHandle handle) override;
   Task<FsResult<ReadPieces>> Read(InodeRef ref, uint64_t offset, uint64_t size) override;
   Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append,
-                                 FileHandle unfinished_by) override;
+                                 WriteSource source) override;
   Task<Errno> Flush(InodeRef ref, FileHandle handle) override;
   Task<Errno> Fsync(InodeRef ref, FileHandle handle) override;
   Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size) override;
@@ -81,7 +83,7 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> MakeRoom(uint64_t bytes);
   // REQUIRES: ops held. Puts the bytes into the newest generation. Returns their offset.
   uint64_t Buffer(const Pin& pin, uint64_t offset, ByteView data, bool append = false,
-                  FileHandle unfinished_by = 0);
+                  WriteSource source = {});
 
   // ---- publishing
   enum class Extent : uint8_t { kSealed, kAll };
@@ -151,8 +153,8 @@ class FileManagerImpl final : public FileManager {
   ChunkReader chunks_;
   ContentReader reader_;
   ContentPlanner planner_;
-  Publisher publisher_;
   ConflictContent keeper_;
+  Publisher publisher_;
   QuotaMeter* quotas_ = nullptr;
   std::function<bool(Ino)> is_held_;
   std::atomic<bool> is_interrupted_{false};

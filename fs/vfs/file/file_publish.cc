@@ -68,13 +68,20 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
   options.attributes = generation->attributes;
   options.sync = sync;
   options.of_writer = true;
-  options.appender = generation->appended_from ? state : nullptr;
+  options.generation = generation.get();
   std::function<void()> pop = [this, state] {
     files_.dirty_bytes.fetch_sub(state->dirty.front()->charged_bytes, std::memory_order_relaxed);
     state->dirty.pop_front();
     UpdateDirtyMark(state);
   };
   Errno published = co_await TryPublish(state, &change, &options, &pop);
+  if (published == Errno(ESTALE) && generation->lost != nullptr) {  // there is no copy to go on in
+    const std::lock_guard lock(state->mutex);
+    generation->lost->takes_writes = false;
+    generation->lost->has_dropped_writes = true;
+    pop();
+    co_return Errno();  // TakeError tells only the handles of that version
+  }
   if (published == Errno(ESTALE)) {
     // Deleted, so that nobody can read it any more; or made where no majority answered, on a home
     // that cannot be reached now. Only what all homes say after they have merged tells which.
@@ -229,6 +236,9 @@ Task<void> FileManagerImpl::PublishAged() {
 // What a handle is to be told: the error of this very call, or one it has not heard of.
 Errno FileManagerImpl::TakeError(FileState* state, FileHandle handle, Errno direct) {
   std::lock_guard lock(state->mutex);
+  if (const auto lost = state->LostBy(handle); lost != nullptr && lost->has_dropped_writes) {
+    return ESTALE;
+  }
   auto it = state->handles.find(handle);
   if (it != state->handles.end()) {
     const bool is_news = std::exchange(it->second, state->error_sequence) != state->error_sequence;

@@ -56,6 +56,9 @@ Task<FsResult<ReadPieces>> FileManagerImpl::TryRead(FileState* state, uint64_t o
       co_return ReadPieces();
     }
     for (const auto& generation : state->dirty) {
+      if (generation->lost != nullptr) {
+        continue;
+      }
       generation->buffer.ForEach(offset, end,
                                  [&](uint64_t at, ByteView bytes) { buffered.Write(at, bytes); });
     }

@@ -29,6 +29,16 @@
 
 namespace kvfs::fs {
 
+struct FileState;
+
+// A version that has lost a conflict while it was open (lost_version.h). Guarded as its FileState.
+struct LostVersion {
+  LostContent content;
+  bool takes_writes = true;
+  bool has_dropped_writes = false;
+  std::shared_ptr<FileState> copy;  // once it is known
+};
+
 // Writes that are published together, in one commit. The newest one takes writes until it is
 // sealed: when it is large enough, or when it is being published.
 struct Generation {
@@ -49,6 +59,8 @@ struct Generation {
   // The handle whose last append may be only the first part of a write(2), or 0, and its time.
   FileHandle unfinished_by = 0;
   int64_t unfinished_since_micros = 0;
+
+  std::shared_ptr<LostVersion> lost;  // the writes are for this version, not for the file
 };
 
 // What this mount has published without a majority: that one may not know it yet, and still answer
@@ -87,8 +99,11 @@ struct FileState {
     written_here = false;
     may_be_lost = false;
     unmerged.reset();
-    lost.reset();
-    copy.reset();
+  }
+  // REQUIRES: mutex held. Returns null if the handle has the file's present version.
+  std::shared_ptr<LostVersion> LostBy(FileHandle handle) const {
+    const auto found = lost_handles.find(handle);
+    return found == lost_handles.end() ? nullptr : found->second;
   }
 
   const InodeRef ref;
@@ -108,17 +123,16 @@ struct FileState {
   uint64_t foreign_changes = 0;
   uint64_t pages_since = 0;
 
-  // The content was published here while `handles` had it open. If it has lost a conflict since,
-  // this is it, and they go on writing its copy.
+  // The content was published here while `handles` had it open.
   bool written_here = false;
   bool may_be_lost = false;  // what was published last, with the power of other machines
   std::optional<Unmerged> unmerged;
   bool is_ahead = false;  // of the home that answered last, whose older version was not taken
-  std::optional<LostContent> lost;
-  std::shared_ptr<FileState> copy;  // once it is known
+  std::map<FileHandle, std::shared_ptr<LostVersion>> lost_handles;
+  uint64_t losses = 0;  // counts the versions that have lost
 
   std::deque<std::shared_ptr<Generation>> dirty;  // oldest first
-  uint64_t dirty_end = 0;                         // just after the last byte of all of them
+  uint64_t dirty_end = 0;                         // just after the last byte that is for the file
   uint64_t next_generation = 1;
   TimeSpec last_write;
   bool background_publish = false;  // one is posted or runs

@@ -14,7 +14,7 @@ constexpr uint64_t kMaxGenerationChunks = 256;
 }  // namespace
 
 Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, Bytes data,
-                                                bool append, FileHandle unfinished_by) {
+                                                bool append, WriteSource source) {
   if (!append && (offset > kMaxFileBytes || data.size() > kMaxFileBytes - offset)) {
     co_return Errno(EFBIG);
   }
@@ -37,7 +37,8 @@ Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, B
   uint64_t growth = 0;
   {
     std::lock_guard lock(state->mutex);
-    if (state->gone) {
+    const auto lost = state->LostBy(source.handle);
+    if (state->gone || (lost != nullptr && !lost->takes_writes)) {
       co_return Errno(ESTALE);
     }
     if (append) {
@@ -67,20 +68,27 @@ Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, B
     }
   }
   if (!data.empty()) {
-    offset = Buffer(*pin, append ? proposed : offset, data, append, unfinished_by);
+    offset = Buffer(*pin, append ? proposed : offset, data, append, source);
   }
   co_return offset + data.size();
 }
 
 uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data, bool append,
-                                 FileHandle unfinished_by) {
+                                 WriteSource source) {
   const int64_t now = env_.clock->MonotonicMicros();
   const TimeSpec mtime = Now();
   bool is_full = false;
   bool becomes_dirty = false;
   {
     std::lock_guard lock(pin->mutex);
-    if (append && offset != pin->EffectiveSize()) {
+    const auto lost = pin->LostBy(source.handle);
+    if (!pin->dirty.empty() && pin->dirty.back()->lost != lost) {
+      pin->dirty.back()->sealed = true;
+    }
+    if (lost != nullptr) {
+      ++pin->foreign_changes;  // the kernel has put the bytes into the winner's pages
+      offset = append && !pin->dirty.empty() ? pin->dirty.back()->buffer.end() : offset;
+    } else if (append && offset != pin->EffectiveSize()) {
       offset = pin->EffectiveSize();
       // The kernel has put the bytes into its pages at the offset that it proposed.
       pin->foreign_changes += options_.is_shared ? 1 : 0;
@@ -92,6 +100,7 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
       becomes_dirty = pin->dirty.empty();
       pin->dirty.push_back(std::make_shared<Generation>(chunks_.geometry().chunk_bytes));
       pin->dirty.back()->since_micros = now;
+      pin->dirty.back()->lost = lost;
       pin->dirty.back()->number = pin->next_generation++;
     }
     Generation& generation = *pin->dirty.back();
@@ -102,12 +111,14 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
     files_.dirty_bytes.fetch_add(added, std::memory_order_relaxed);
     if (append && options_.is_shared) {
       generation.appended_from = generation.appended_from.value_or(offset);
-      generation.unfinished_by = unfinished_by;
+      generation.unfinished_by = source.may_continue ? source.handle : 0;
       generation.unfinished_since_micros = now;
     }
     generation.mtime = mtime;
-    pin->last_write = mtime;
-    pin->dirty_end = std::max(pin->dirty_end, offset + data.size());
+    if (lost == nullptr) {
+      pin->last_write = mtime;
+      pin->dirty_end = std::max(pin->dirty_end, offset + data.size());
+    }
     // A generation may outgrow its size, within a bound, to keep an appended write in one commit.
     uint64_t limit = generation_bytes_ * (generation.unfinished_by != 0 ? 2 : 1);
     // The link to a majority is idle between two commits, so a backlog goes in few large ones.

@@ -1,7 +1,9 @@
 #include "fs/vfs/file/publisher.h"
 
+#include <algorithm>
 #include <tuple>
 
+#include "fs/meta/model/appended_lines.h"
 #include "fs/meta/model/change_set.h"
 #include "fs/meta/model/conflict.h"
 #include "fs/meta/model/keys.h"
@@ -9,12 +11,25 @@
 #include "fs/meta/model/look_again.h"
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/appends.h"
+#include "fs/vfs/file/lost_version.h"
 
 namespace kvfs::fs {
 namespace {
 
 // Each lost race means that somebody else got on; more than this of them in a row is a bug.
 constexpr int kMaxAttempts = 1000;
+
+void Rewrite(const DatabaseFamily::Member& file, client::Commit* commit) {
+  const Bytes pk = keys::DirectoryPk(file.inode.ref.home);
+  const auto found = std::ranges::find(commit->txns, pk, &client::Txn::pk);
+  client::Txn& txn = found != commit->txns.end() ? *found : commit->txns.emplace_back();
+  txn.pk = pk;
+  txn.asserts.push_back(AssertRecord(file.inode));
+  txn.writes.push_back({.kind = client::Write::Kind::kPut,
+                        .ck = keys::Inline(file.inode.ref.ino),
+                        .value = file.content});
+  txn.writes.push_back(PutRecord(file.inode));
+}
 
 }  // namespace
 
@@ -141,14 +156,9 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
     }
     is_same = is_same || is_before;  // what was published here counts
   }
-  if (!is_same && inode->record.content_conflicts() > state->inode.record.content_conflicts() &&
-      state->loaded && (state->written_here || !state->dirty.empty()) && !state->lost.has_value() &&
-      !is_now(*state->content, state->inline_bytes)) {
-    const client::Dot dot{state->inode.version.high, state->inode.version.low};
-    state->lost = LostContent{
-        .stamp = {.time = client_->Now(), .dot = dot},
-        .record = state->inode.record,
-        .inline_content = state->inline_bytes != nullptr ? *state->inline_bytes : Bytes()};
+  if (state->loaded && HasLost(state->inode.record, inode->record,
+                               is_same || is_now(*state->content, state->inline_bytes))) {
+    DetachLoser(client_->Now(), state);
   }
   if (fence_ != nullptr && state->loaded) {
     fence_->NoteReload(*state, inode->record);
@@ -199,22 +209,29 @@ client::WorkKey Publisher::FoldWork(InodeRef ref) const {
 
 Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
                                PublishOptions options, std::function<void()> published) {
+  return PublishTo(state, state, change, std::move(options), std::move(published));
+}
+
+Task<Errno> Publisher::PublishTo(FileState* state, FileState* owner, const ContentChange* change,
+                                 PublishOptions options, std::function<void()> published) {
+  if (state->inode.record.has_family()) {  // commits to the other members rewrite this record
+    const Errno reloaded = co_await Reload(state, Freshness::kRecent);
+    KVFS_CO_RETURN_IF_ERROR(reloaded);
+  }
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
-    if (options.of_writer) {
-      auto copy = co_await CopyFor(state);
-      if (!copy.ok()) {
-        co_return copy.error();
-      }
-      if (*copy != nullptr) {
-        auto guard = co_await (*copy)->publishing.Lock();
-        std::function<void()> under_both = [state, &published] {
-          std::lock_guard lock(state->mutex);
-          published();
-        };
-        options.of_writer = false;
-        const Errno done = co_await Publish(copy->get(), change, options, under_both);
-        co_return done;
-      }
+    if (options.losses.value_or(state->losses) != state->losses) {
+      co_return ESTALE;
+    }
+    if (state == owner && options.generation != nullptr && options.generation->lost != nullptr) {
+      KVFS_CO_ASSIGN_OR_RETURN(FileState* const copy,
+                               co_await CopyFor(state, options.generation->lost.get()));
+      auto guard = co_await copy->publishing.Lock();
+      std::function<void()> under_both = [state, &published] {
+        std::lock_guard lock(state->mutex);
+        published();
+      };
+      const Errno done = co_await PublishTo(copy, owner, change, options, under_both);
+      co_return done;
     }
     Snapshot base;
     {
@@ -233,9 +250,10 @@ Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
       }
       continue;
     }
-    if (options.appender != nullptr) {  // `state` may be its conflict copy, of another length
-      std::lock_guard lock(options.appender->mutex);
-      RebaseAppends(options.appender, *state, chunks_->geometry().chunk_bytes);
+    // `state` may be a conflict copy, of another length.
+    if (options.generation != nullptr && options.generation->appended_from.has_value()) {
+      std::lock_guard lock(owner->mutex);
+      RebaseAppends(owner, *state, chunks_->geometry().chunk_bytes);
     }
     const ContentChange nothing;
     auto plan = co_await planner_->Plan(state, base, change != nullptr ? change : &nothing);
@@ -252,13 +270,20 @@ Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
     if (!plan.ok()) {
       co_return plan.error();
     }
+    DatabaseFamily family({client_, conflicts_, contents_,
+                           attempt == 0 ? Freshness::kRecent : Freshness::kNow});
+    const Errno loaded = is_shared_ ? co_await LoadFamily(state, change, &family) : Errno();
+    if (loaded == kRetry) {
+      continue;
+    }
+    KVFS_CO_RETURN_IF_ERROR(loaded);
     if (fence_ != nullptr && options.of_writer) {
       const Errno admitted = co_await fence_->Admit(state->ref.ino);
       if (!admitted.ok()) {
         co_return admitted;
       }
     }
-    const Errno done = co_await Commit(state, &*plan, &options, &published);
+    const Errno done = co_await Commit(state, &*plan, &family, &options, &published);
     if (done == Errno(EAGAIN)) {
       continue;
     }
@@ -267,36 +292,62 @@ Task<Errno> Publisher::Publish(FileState* state, const ContentChange* change,
   co_return Errno(EIO);
 }
 
-Task<FsResult<std::shared_ptr<FileState>>> Publisher::CopyFor(FileState* state) {
-  LostContent lost;
-  {
-    std::lock_guard lock(state->mutex);
-    if (!state->lost.has_value() || state->copy != nullptr || conflicts_ == nullptr) {
-      co_return state->copy;
+Task<FsResult<FileState*>> Publisher::CopyFor(FileState* state, LostVersion* lost) {
+  if (!lost->takes_writes || conflicts_ == nullptr) {
+    co_return Errno(ESTALE);
+  }
+  if (lost->copy == nullptr) {
+    const auto ref = co_await conflicts_->CopyOf(state->ref, lost->content);
+    if (!ref.ok()) {
+      co_return ref.error() == ENODATA ? Errno(ESTALE) : ref.error();
     }
-    lost = *state->lost;
+    const auto copy = std::make_shared<FileState>(*ref, scheduler_);
+    const Errno loaded = co_await Load(copy.get());
+    KVFS_CO_RETURN_IF_ERROR(loaded);
+    lost->copy = copy;
   }
-  auto ref = co_await conflicts_->CopyOf(state->ref, std::move(lost));
-  if (!ref.ok()) {
-    co_return ref.error();
+  co_return lost->copy.get();
+}
+
+Task<Errno> Publisher::LoadFamily(FileState* state, const ContentChange* change,
+                                  DatabaseFamily* family) {
+  Bytes head;
+  if (change != nullptr && change->data != nullptr && change->data->Covers(0, sqlite::kMagicBytes)) {
+    change->data->ForEach(0, sqlite::kMagicBytes, [&](uint64_t, ByteView run) { head += run; });
   }
-  if (ref->ino == state->ref.ino) {
-    std::lock_guard lock(state->mutex);
-    state->lost.reset();
-    co_return state->copy;
-  }
-  const auto copy = std::make_shared<FileState>(*ref, scheduler_);
-  const Errno loaded = co_await Load(copy.get());
-  if (!loaded.ok()) {
+  const Errno loaded = co_await family->Load(&state->inode.record, head);
+  const auto ref = family->database();
+  const FileTable::Pin database = ref.has_value() ? files_->Find(ref->ino) : FileTable::Pin();
+  if (!loaded.ok() || !database) {
     co_return loaded;
   }
-  std::lock_guard lock(state->mutex);
-  state->copy = copy;
-  co_return copy;
+  // The fence must know of another side's write before this commit ties a journal to it.
+  const auto guard = co_await database->publishing.Lock();
+  co_return co_await Reload(database.get(), Freshness::kRecent);
+}
+
+void Publisher::StampContent(const PublishOptions& options, pb::Inode* record) const {
+  const uint64_t session = client_->info().storage_epoch;
+  if (options.of_writer) {
+    record->clear_edition();
+    const uint64_t appended =
+        options.generation != nullptr ? PurelyAppended(*options.generation, record->size()) : 0;
+    if (appended > 0 && HasContentRules(client_)) {
+      const client::LocalReplica* const replica = client_->local_replica();
+      appended_lines::Count(replica != nullptr ? replica->node_id() : session, appended, record);
+    } else {
+      record->clear_appends();
+    }
+  }
+  if (is_shared_) {
+    AddRevision(static_cast<uint32_t>(session), record);
+    record->set_writer(machine_.substr(0, kMaxWriterBytes));
+  }
 }
 
 // EAGAIN: the record has changed, and has been loaded: plan again.
-Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const PublishOptions* options,
+Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamily* family,
+                              const PublishOptions* options,
                               const std::function<void()>* published) {
   LoadedInode inode;
   {
@@ -305,11 +356,8 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   }
   client::LocalReplica* const replica = client_->local_replica();  // which has only one disk
   const bool has_several_disks = is_shared_ && replica == nullptr;
+  StampContent(*options, &inode.record);
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
-  if (is_shared_) {
-    AddRevision(static_cast<uint32_t>(client_->info().storage_epoch), &inode.record);
-    inode.record.set_writer(machine_.substr(0, kMaxWriterBytes));
-  }
   client::Txn txn;
   if (options->of_writer && inode.record.nlink() == 0 && inode.record.has_former_link()) {
     // It is no duplicate any more. The resolver finds it a name.
@@ -317,7 +365,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
     *inode.record.mutable_sole_link() = inode.record.former_link();
     txn.work_puts.push_back(
         LookAgainLine(state->ref, {inode.record.former_link()}, clock_->WallNanos() / 1'000'000));
-    inode.record.clear_former_link();
+    if (!HasContentRules(client_)) {  // else it tells the resolver that no entry is on its way
+      inode.record.clear_former_link();
+    }
   }
   if (options->mtime) {
     const client::HybridTime set_at = client_->Now();
@@ -328,6 +378,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   for (const HeldAttributes& held : options->attributes) {
     ApplyHeld(held, client_->Now(), &inode.record);
   }
+  const std::vector<DatabaseFamily::Member> others = family->Stamp(
+      options->of_writer ? DatabaseFamily::Event::kWrite : DatabaseFamily::Event::kOther,
+      &inode.record);
   if (!RecordFits(inode.record)) {
     co_return Errno(EIO);
   }
@@ -350,6 +403,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
   client::Commit commit;
   commit.chunks = std::move(plan->puts);
   commit.txns.push_back(std::move(txn));
+  for (const DatabaseFamily::Member& other : others) {
+    Rewrite(other, &commit);
+  }
   commit.drops = plan->drops;
   commit.sync = options->sync;
   commit.may_use_reserve = options->may_use_reserve;
@@ -369,9 +425,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, const Publish
     co_return Errno();
   }
   if (result.status.code() != Code::kConflict) {
-    if (options->appender != nullptr) {  // unlike a positional write, it cannot simply be repeated
-      std::lock_guard lock(options->appender->mutex);
-      options->appender->dirty.front()->unconfirmed = RevisionOf(inode.record);
+    // Unlike a positional write, an append cannot simply be repeated.
+    if (options->generation != nullptr && options->generation->appended_from.has_value()) {
+      options->generation->unconfirmed = RevisionOf(inode.record);
     }
     co_return ToErrno(result.status);
   }

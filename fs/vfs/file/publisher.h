@@ -7,8 +7,10 @@
 
 #include "fs/meta/model/attributes.h"
 #include "fs/meta/namespace/ancestor_keeper.h"
+#include "fs/meta/namespace/database_family.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/file/content_planner.h"
+#include "fs/vfs/file/file_table.h"
 
 namespace kvfs::fs {
 
@@ -18,11 +20,11 @@ struct PublishOptions {
   bool sync = false;
   bool may_use_reserve = false;
   bool prefers_majority = false;  // as in client::Commit
-  // Of somebody who has the file open: where the version that he has written has lost a conflict,
-  // it goes to the copy of that version, so that no file is a mixture.
-  bool of_writer = false;
-  // The file whose oldest generation is being published, if that holds appends (appends.h).
-  FileState* appender = nullptr;
+  bool of_writer = false;  // a program has asked for it
+  // The buffered writes that are being published. They follow their version if it loses.
+  Generation* generation = nullptr;
+  // For other changes: FileState::losses when they began. They fail with ESTALE after another.
+  std::optional<uint64_t> losses;
 };
 
 class Publisher {
@@ -30,13 +32,15 @@ class Publisher {
   // An overlay is folded when it has lain idle for `fold_after_micros`. `is_shared` and `machine`
   // as in FileManagerOptions.
   Publisher(client::Client* client, env::Clock* clock, env::Scheduler* scheduler,
-            ContentPlanner* planner, ChunkReader* chunks, int64_t fold_after_micros, bool is_shared,
-            std::string machine)
+            ContentPlanner* planner, ChunkReader* chunks, ContentKeeper* contents, FileTable* files,
+            int64_t fold_after_micros, bool is_shared, std::string machine)
       : client_(client),
         clock_(clock),
         scheduler_(scheduler),
         planner_(planner),
         chunks_(chunks),
+        contents_(contents),
+        files_(files),
         fold_after_micros_(fold_after_micros),
         is_shared_(is_shared),
         machine_(std::move(machine)),
@@ -64,10 +68,17 @@ class Publisher {
   // Whether `read` is older than what the open file has been written on, and only so because
   // the home that told it is behind. Notes it in the state.
   Task<bool> IsAheadOf(FileState* state, const LoadedInode* read);
-  // Where the writers of the file go on: null: in the file itself.
-  Task<FsResult<std::shared_ptr<FileState>>> CopyFor(FileState* state);
-  Task<Errno> Commit(FileState* state, ContentPlan* plan, const PublishOptions* options,
-                     const std::function<void()>* published);
+  // As Publish. `state` is `owner`, which has buffered the writes, or its conflict copy.
+  Task<Errno> PublishTo(FileState* state, FileState* owner, const ContentChange* change,
+                        PublishOptions options, std::function<void()> published);
+  // Returns the file in which the writers of a version go on. ESTALE: there can be none.
+  Task<FsResult<FileState*>> CopyFor(FileState* state, LostVersion* lost);
+  // Reads the files that are committed together with this one.
+  Task<Errno> LoadFamily(FileState* state, const ContentChange* change, DatabaseFamily* family);
+  // Updates what conflict resolution needs to know of a write, before `record` gets its content.
+  void StampContent(const PublishOptions& options, pb::Inode* record) const;
+  Task<Errno> Commit(FileState* state, ContentPlan* plan, DatabaseFamily* family,
+                     const PublishOptions* options, const std::function<void()>* published);
   // The plan has been committed. REQUIRES: state->mutex held.
   void Take(FileState* state, LoadedInode inode, ContentPlan* plan, bool degraded);
 
@@ -76,6 +87,8 @@ class Publisher {
   env::Scheduler* const scheduler_;
   ContentPlanner* const planner_;
   ChunkReader* const chunks_;
+  ContentKeeper* const contents_;
+  FileTable* const files_;
   const int64_t fold_after_micros_;
   const bool is_shared_;
   const std::string machine_;

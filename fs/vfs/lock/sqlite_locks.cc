@@ -1,8 +1,9 @@
 #include "fs/vfs/lock/sqlite_locks.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
+
+#include "fs/meta/model/sqlite_format.h"
 
 namespace kvfs::fs::sqlite_locks {
 
@@ -21,24 +22,10 @@ bool IsInUse(const LockList& locks) {
 }
 
 bool MayUseWal(ByteView header) {
-  constexpr ByteView kMagic("SQLite format 3\0", 16);
   constexpr size_t kReadVersionOffset = 19;
   constexpr char kWalVersion = 2;
   return header.size() >= kHeaderBytes &&
-         (!header.starts_with(kMagic) || header[kReadVersionOffset] == kWalVersion);
-}
-
-std::optional<CompanionName> ParseCompanion(ByteView name) {
-  constexpr std::array<std::pair<ByteView, Companion>, 3> kSuffixes = {
-      {{"-journal", Companion::kJournal},
-       {"-wal", Companion::kWal},
-       {"-shm", Companion::kWalIndex}}};
-  for (const auto& [suffix, kind] : kSuffixes) {
-    if (name.size() > suffix.size() && name.ends_with(suffix)) {
-      return CompanionName{Bytes(name.substr(0, name.size() - suffix.size())), kind};
-    }
-  }
-  return std::nullopt;
+         (!sqlite::IsDatabase(header) || header[kReadVersionOffset] == kWalVersion);
 }
 
 }  // namespace kvfs::fs::sqlite_locks

@@ -27,12 +27,4 @@ bool IsInUse(const LockList& locks);
 // Whether a database that starts with these kHeaderBytes may be in WAL mode. An encrypted one may.
 bool MayUseWal(ByteView header);
 
-// The files beside a database that its locks also protect.
-enum class Companion : uint8_t { kJournal, kWal, kWalIndex };
-struct CompanionName {
-  Bytes database;
-  Companion kind;
-};
-std::optional<CompanionName> ParseCompanion(ByteView name);
-
 }  // namespace kvfs::fs::sqlite_locks

@@ -24,13 +24,5 @@ TEST(SqliteLocks, HeaderTellsTheJournalMode) {
   EXPECT_TRUE(MayUseWal(Bytes(kHeaderBytes, 'x'))) << "encrypted";
 }
 
-TEST(SqliteLocks, CompanionsAreNamedAfterTheDatabase) {
-  const CompanionName index = ParseCompanion("a-wal-shm").value_or(CompanionName{});
-  EXPECT_EQ(index.database, "a-wal");
-  EXPECT_EQ(index.kind, Companion::kWalIndex);
-  EXPECT_FALSE(ParseCompanion("-wal").has_value());
-  EXPECT_FALSE(ParseCompanion("a.db").has_value());
-}
-
 }  // namespace
 }  // namespace kvfs::fs::sqlite_locks

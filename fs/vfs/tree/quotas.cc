@@ -7,6 +7,7 @@
 #include "fs/meta/model/change_set.h"
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
+#include "fs/meta/model/quota_item.h"
 
 namespace kvfs::fs {
 namespace {
@@ -16,14 +17,6 @@ constexpr int64_t kRefusedMicros = 500'000;  // nobody is refused by older knowl
 
 uint64_t Adjusted(uint64_t used, int64_t more) {
   return more < 0 && used < static_cast<uint64_t>(-more) ? 0 : used + static_cast<uint64_t>(more);
-}
-
-Result<pb::Quota> DecodeQuota(ByteView value) {
-  pb::Quota quota;
-  if (!quota.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
-    return Status::Corruption("malformed filesystem record: quota");
-  }
-  return quota;
 }
 
 }  // namespace
@@ -88,7 +81,7 @@ Task<Errno> Quotas::Refresh(Ino project, int64_t bytes, int64_t files) {
     }
     std::optional<pb::Quota> quota;
     if (item->has_value()) {
-      auto decoded = DecodeQuota((*item)->value());
+      auto decoded = MergedQuota(**item);
       if (!decoded.ok()) {
         co_return ToErrno(decoded.error());
       }
@@ -100,6 +93,9 @@ Task<Errno> Quotas::Refresh(Ino project, int64_t bytes, int64_t files) {
         changes.AllowReserve();
         changes.AssertVersion(project, keys::Quota(), (*item)->version);
         changes.Put(project, keys::Quota(), quota->SerializeAsString());
+        if ((*item)->siblings.size() > 1) {
+          PutRecountJob(project, client::MillisOf(client_->Now()), &changes);
+        }
         const Errno committed = co_await changes.Commit(client_);
         if (!committed.ok()) {
           co_return committed;
@@ -158,8 +154,8 @@ Task<FsResult<std::optional<QuotaState>>> Quotas::Get(Ino directory) {
   co_return state;
 }
 
-Task<FsResult<QuotaState>> SetQuota(client::Client* client, Ino directory,
-                                    std::optional<QuotaState> limits) {
+Task<FsResult<QuotaState>> AssignQuota(client::Client* client, Ino directory, bool has_own,
+                                       ChangeSet first) {
   constexpr uint32_t kPageEntries = 128;
   auto top = co_await LoadInode(client, {.ino = directory, .home = directory});
   if (!top.ok()) {
@@ -168,9 +164,9 @@ Task<FsResult<QuotaState>> SetQuota(client::Client* client, Ino directory,
   Ino project = directory;
   // What lies above a realm's topmost directory is nothing for its clients.
   const bool is_topmost = directory == kRootIno || top->record.realm() == directory;
-  if (!limits && is_topmost) {
+  if (!has_own && is_topmost) {
     project = 0;
-  } else if (!limits) {
+  } else if (!has_own) {
     const Ino above = top->record.sole_link().parent();
     auto parent = co_await LoadInode(client, {.ino = above, .home = above});
     if (!parent.ok()) {
@@ -178,18 +174,14 @@ Task<FsResult<QuotaState>> SetQuota(client::Client* client, Ino directory,
     }
     project = parent->record.project();
   }
-  QuotaState state = limits.value_or(QuotaState());
+  QuotaState state;
   state.used_bytes = static_cast<uint64_t>(ChargeOf(AttrOf(top->record)));
   state.used_files = 1;
-  top->record.set_project(project);
-  ChangeSet first;
-  first.Update(*top);
-  if (limits) {
-    first.Put(directory, keys::Quota(), {});  // until it is counted it limits nothing
-  } else {
-    first.Erase(directory, keys::Quota());
+  if (top->record.project() != project) {
+    top->record.set_project(project);
+    first.Update(*top);
   }
-  const Errno begun = co_await first.Commit(client);
+  const Errno begun = first.empty() ? Errno() : co_await first.Commit(client);
   if (!begun.ok()) {
     co_return begun;
   }
@@ -223,6 +215,9 @@ Task<FsResult<QuotaState>> SetQuota(client::Client* client, Ino directory,
           continue;
         }
         const bool is_directory = inode->ref.ino == inode->ref.home;
+        if (inode->ref.ino == directory) {
+          co_return kUnresolved;  // two sides have moved directories into each other
+        }
         if (is_directory && (inode->record.project() == inode->ref.ino ||
                              inode->record.realm() == inode->ref.ino)) {
           continue;  // with a quota of its own, or whose clients could not count for this one
@@ -245,10 +240,34 @@ Task<FsResult<QuotaState>> SetQuota(client::Client* client, Ino directory,
       }
     }
   }
+  co_return state;
+}
+
+Task<FsResult<QuotaState>> SetQuota(client::Client* client, Ino directory,
+                                    std::optional<QuotaState> limits) {
+  pb::Quota quota;
+  quota.set_limits_set_at(client->Now());
+  quota.set_is_removed(!limits.has_value());
+  ChangeSet first;
   if (limits) {
-    pb::Quota quota;
-    quota.set_limit_bytes(state.limit_bytes);
-    quota.set_limit_files(state.limit_files);
+    quota.set_limit_bytes(limits->limit_bytes);
+    quota.set_limit_files(limits->limit_files);
+    first.Put(directory, keys::Quota(), quota.SerializeAsString());
+  } else {
+    first.Erase(directory, keys::Quota());
+  }
+  const Result<bool> is_whole = co_await client->IsWhole(keys::DirectoryPk(directory));
+  if (!is_whole.ok() || !*is_whole) {  // another side goes on without knowing
+    first.PutWork(directory,
+                  keys::Work(keys::WorkKind::kRecount, {.ino = directory, .home = directory},
+                             client::MillisOf(quota.limits_set_at())),
+                  quota.SerializeAsString());
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(QuotaState state,
+                           co_await AssignQuota(client, directory, limits.has_value(), first));
+  state.limit_bytes = quota.limit_bytes();
+  state.limit_files = quota.limit_files();
+  if (limits) {
     quota.set_used_bytes(state.used_bytes);
     quota.set_used_files(state.used_files);
     ChangeSet last;

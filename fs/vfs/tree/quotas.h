@@ -12,6 +12,7 @@
 #include <mutex>
 #include <optional>
 
+#include "fs/meta/model/change_set.h"
 #include "fs/meta/model/quota_meter.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"
@@ -62,5 +63,9 @@ class Quotas final : public QuotaMeter {
 // are. Nobody may change the tree meanwhile.
 Task<FsResult<QuotaState>> SetQuota(client::Client* client, Ino directory,
                                     std::optional<QuotaState> limits);
+
+// The part of SetQuota that marks and counts the inodes. `first` is committed with the directory.
+Task<FsResult<QuotaState>> AssignQuota(client::Client* client, Ino directory, bool has_own,
+                                       ChangeSet first);
 
 }  // namespace kvfs::fs

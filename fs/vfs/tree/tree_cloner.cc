@@ -52,6 +52,11 @@ LoadedInode TreeCloner::CopyRecord(const pb::Inode& source, InodeRef copy, Ino p
   record.clear_snapshot_of();
   record.clear_gc_gen();
   record.clear_lineage();
+  record.clear_ancestry();
+  record.clear_family();
+  record.clear_appends();
+  record.clear_last_link();
+  record.clear_moved_at();
   record.clear_orphan_due_millis();
   record.clear_conflict();
   record.clear_content_conflicts();

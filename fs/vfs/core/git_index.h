@@ -1,0 +1,53 @@
+// GitIndex: keeps `git status` on one machine from disturbing the work on another.
+//
+// git writes `index.lock` and renames it to `index`, also when it only refreshes cached attributes.
+// An index with the same entries is marked as such, so that it loses any conflict. A local-first
+// mount cannot create a name exclusively, so it stores the lock under a name of its own.
+//
+// Owned by the Vfs; borrows its arguments. Thread-safe.
+#pragma once
+
+#include <map>
+#include <mutex>
+#include "fs/meta/namespace/namespace.h"
+#include "fs/vfs/file/file_manager.h"
+
+namespace kvfs::fs {
+
+class GitIndex {
+ public:
+  GitIndex(bool is_shared, client::Client* client, Namespace* names, FileManager* files);
+
+  // These two translate between the names that programs use and those in the store.
+  Task<Bytes> StoredName(InodeRef dir, Bytes name);
+  ByteView ShownName(ByteView stored) const;
+
+  // Precedes the creation of a file, and returns its stored name.
+  Task<FsResult<Bytes>> PrepareCreate(InodeRef dir, Bytes name, bool is_exclusive);
+
+  // Whether a rename within `dir` is one for Replace().
+  Task<bool> IsUpdate(InodeRef dir, Bytes from, Bytes to);
+  // Renames the lock to the index. Fails with EBUSY if another machine has staged something since
+  // the lock was created.
+  Task<FsResult<RenameOutcome>> Replace(InodeRef dir, Bytes stored_lock);
+
+ private:
+  struct Index {
+    LoadedInode inode{};  // number 0 if there is no such file
+    Bytes digest{};       // empty if it is not an index
+  };
+
+  Task<bool> IsRepository(InodeRef dir);
+  Task<FsResult<Index>> Load(InodeRef dir, Bytes name, Freshness freshness);
+  Task<FsResult<RenameOutcome>> TryReplace(InodeRef dir, Bytes stored_lock, Freshness freshness);
+
+  const bool is_shared_;
+  client::Client* const client_;
+  Namespace* const names_;
+  FileManager* const files_;
+  const Bytes own_lock_;                 // empty unless the mount is local-first
+  std::mutex mutex_;                     // guards the next
+  std::map<Ino, Bytes> locked_digests_;  // by directory: of the index when the lock was created
+};
+
+}  // namespace kvfs::fs
