@@ -123,6 +123,7 @@ class ConflictModel : public ::testing::TestWithParam<uint64_t> {
  protected:
   std::mt19937_64 random_;
   uint64_t contents_ = 0;
+  SideOptions options_;
   ConflictSide* current_ = nullptr;
 };
 
@@ -132,7 +133,10 @@ TEST_P(ConflictModel, NothingIsLostAndEverythingAgrees) {
   for (uint64_t i = 0; i < kSeedsPerTest && !HasFailure(); ++i) {
     const uint64_t seed = GetParam() + i;
     SCOPED_TRACE("seed " + std::to_string(seed));
-    OneSeed(seed);
+    for (options_.level = 1; options_.level <= replication::kNewestFeatureLevel; ++options_.level) {
+      SCOPED_TRACE("feature level " + std::to_string(options_.level));
+      OneSeed(seed);
+    }
   }
 }
 
@@ -141,12 +145,12 @@ void ConflictModel::OneSeed(uint64_t seed) {
   contents_ = 0;
   constexpr int kBefore = 25;
   constexpr int kMostApart = 40;
-  ConflictSide first(1, {});
+  ConflictSide first(1, {}, options_);
   for (int i = 0; i < kBefore; ++i) {
     Change(&first);
   }
   const ConflictSide::Tree before = first.WholeTree();
-  ConflictFork fork(first.Contents());
+  ConflictFork fork(first.Contents(), options_);
   for (uint64_t i = 1 + Roll(kMostApart); i > 0; --i) {
     Change(Roll(2) == 0 ? &fork.a : &fork.b);
   }
@@ -190,11 +194,11 @@ void ConflictModel::OneSeedInStages(uint64_t seed) {
   contents_ = 0;
   constexpr int kBefore = 25;
   constexpr int kMostApart = 20;
-  ConflictSide first(1, {});
+  ConflictSide first(1, {}, options_);
   for (int i = 0; i < kBefore; ++i) {
     Change(&first);
   }
-  ConflictFork fork(first.Contents());
+  ConflictFork fork(first.Contents(), options_);
   for (uint64_t i = 1 + Roll(kMostApart); i > 0; --i) {
     Change(Roll(2) == 0 ? &fork.a : &fork.b);
   }
@@ -222,7 +226,7 @@ void ConflictModel::OneSeedInStages(uint64_t seed) {
     now = testing::MergeContents(
         fork.base(), now, branch, [&](ByteView one) { return one == pk; }, with_work);
     with_work = false;
-    side = std::make_unique<ConflictSide>(number++, std::move(now));
+    side = std::make_unique<ConflictSide>(number++, std::move(now), options_);
     pks.erase(pk);
     side->vfs.cluster().unmerged = pks;
     if (Roll(2) == 0) {
@@ -232,7 +236,7 @@ void ConflictModel::OneSeedInStages(uint64_t seed) {
     }
     now = side->vfs.store().memory().Contents();
   }
-  side = std::make_unique<ConflictSide>(number, std::move(now));
+  side = std::make_unique<ConflictSide>(number, std::move(now), options_);
   ResolveAll(side.get());
   ExpectWhole(side.get());
   const std::set<std::string> old = ContentsOf(first.WholeTree());
@@ -258,7 +262,10 @@ TEST_P(ConflictModel, PartitionKeysMayComeOneByOne) {
   for (uint64_t i = 0; i < kSeedsPerTest && !HasFailure(); ++i) {
     const uint64_t seed = GetParam() + i;
     SCOPED_TRACE("seed " + std::to_string(seed));
-    OneSeedInStages(seed);
+    for (options_.level = 1; options_.level <= replication::kNewestFeatureLevel; ++options_.level) {
+      SCOPED_TRACE("feature level " + std::to_string(options_.level));
+      OneSeedInStages(seed);
+    }
   }
 }
 

@@ -15,15 +15,19 @@
 
 namespace kvfs::fs {
 
+struct SideOptions {
+  replication::FeatureLevel level = replication::kNewestFeatureLevel;
+  bool keeps_atime = false;
+};
+
 // A mounted filesystem, driven by paths.
 class ConflictSide {
  public:
   static constexpr uint32_t kChunkBytes = 8u << 10;
 
-  ConflictSide(uint64_t number, testing::Contents contents,
-               replication::FeatureLevel level = replication::kNewestFeatureLevel)
-      : vfs(StoreOptions(number, std::move(contents)), SharedOptions()) {
-    vfs.cluster().level = level;
+  ConflictSide(uint64_t number, testing::Contents contents, SideOptions options = {})
+      : vfs(StoreOptions(number, std::move(contents)), SharedOptions(options)) {
+    vfs.cluster().level = options.level;
     vfs.Advance(static_cast<int64_t>(1'000'000 * number));  // no two clocks are the same
   }
 
@@ -31,6 +35,23 @@ class ConflictSide {
     const auto [dir, name] = Split(path);
     const Ino parent = vfs.Walk(dir);
     return parent != 0 && vfs.WriteFile(parent, name, content) != 0 ? 0 : EIO;
+  }
+  // Creates the file if needed, and appends with O_APPEND.
+  int Append(const std::string& path, const Bytes& content) {
+    const auto [dir, name] = Split(path);
+    const auto file =
+        vfs.Await(vfs->CreateFile(vfs.Walk(dir), name, 0644, O_WRONLY | O_APPEND, vfs.who));
+    if (!file.ok()) {
+      return ErrorOf(file);
+    }
+    EXPECT_TRUE(vfs.Await(vfs->Write(file->attr.ino, file->open.handle, 0, content)).ok());
+    EXPECT_TRUE(vfs.Await(vfs->Flush(file->attr.ino, file->open.handle)).ok());
+    return vfs.Await(vfs->Release(file->attr.ino, file->open.handle)).value();
+  }
+  // Replaces the file by renaming, as git and editors do.
+  int Save(const std::string& path, const Bytes& content) {
+    const int error = Write(path + ".lock", content);
+    return error != 0 ? error : Rename(path + ".lock", path);
   }
   int Chmod(const std::string& path, uint32_t mode) {
     SetAttrRequest request;
@@ -114,12 +135,12 @@ class ConflictSide {
             .one_actor = false,
             .contents = std::move(contents)};
   }
-  static VfsOptions SharedOptions() {
+  static VfsOptions SharedOptions(SideOptions side) {
     VfsOptions options;
     options.is_shared = true;
     options.work_interval_micros = int64_t{3600} * 1'000'000;  // only when told
     options.orphan_grace_micros = int64_t{86'400} * 1'000'000;
-    options.keeps_atime = false;
+    options.keeps_atime = side.keeps_atime;
     return options;
   }
   template <typename T>
@@ -172,7 +193,8 @@ class ConflictSide {
 // The two sides of a network that breaks.
 class ConflictFork {
  public:
-  explicit ConflictFork(const testing::Contents& base) : base_(base), a(2, base), b(3, base) {}
+  explicit ConflictFork(const testing::Contents& base, SideOptions options = {})
+      : base_(base), options_(options), a(2, base, options), b(3, base, options) {}
 
   // One mount over what both have come to, with nothing resolved yet. `a_is_trunk`: which side had
   // the majority.
@@ -182,12 +204,13 @@ class ConflictFork {
     const auto all = [](ByteView) { return true; };
     testing::Contents merged = a_is_trunk ? testing::MergeContents(base_, from_a, from_b, all)
                                           : testing::MergeContents(base_, from_b, from_a, all);
-    return std::make_unique<ConflictSide>(4, std::move(merged));
+    return std::make_unique<ConflictSide>(4, std::move(merged), options_);
   }
   const testing::Contents& base() const { return base_; }
 
  private:
   const testing::Contents base_;
+  const SideOptions options_;
 
  public:
   ConflictSide a, b;

@@ -27,7 +27,8 @@ class LocalReplica {
   // Waits until this machine has all commits that a majority has. Follows taking a lock.
   virtual Task<Status> Acquire() = 0;
   // Waits, for a limited time, for the commits that reachable machines have announced so far.
-  virtual Task<void> AwaitIncoming(int64_t timeout_micros) = 0;
+  // Returns false if they are still arriving.
+  virtual Task<bool> AwaitIncoming(int64_t timeout_micros) = 0;
 
   // Sets the function that is called when a job arrives that is due. It must not wait. An empty one
   // ends the calls.

@@ -470,7 +470,7 @@ Task<Status> LocalFirstClient::Acquire() {
   co_return shared_.progress->ReachesMajority() ? caught_up : Status::Ok();
 }
 
-Task<void> LocalFirstClient::AwaitIncoming(int64_t timeout_micros) {
+Task<bool> LocalFirstClient::AwaitIncoming(int64_t timeout_micros) {
   const Progress& progress = *shared_.progress;
   const std::vector<env::NodeId> members = progress.ReachableMembers();
   Frontier announced;
@@ -481,7 +481,7 @@ Task<void> LocalFirstClient::AwaitIncoming(int64_t timeout_micros) {
     return is_remote() || shared_.journal->HasApplied(announced) ||
            progress.ReachableMembers().size() < members.size();
   };
-  (void)co_await shared_.changed->Await(is_over, timeout_micros);
+  co_return co_await shared_.changed->Await(is_over, timeout_micros);
 }
 
 uint64_t LocalFirstClient::isolation() const {

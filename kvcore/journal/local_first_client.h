@@ -61,7 +61,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Task<Status> Refresh(Bytes pk) override;
   Task<Status> Release(int64_t timeout_micros) override;
   Task<Status> Acquire() override;
-  Task<void> AwaitIncoming(int64_t timeout_micros) override;
+  Task<bool> AwaitIncoming(int64_t timeout_micros) override;
   void SetJobListener(std::function<void()> listener) override {
     replicator_->SetJobListener(std::move(listener));
   }

@@ -21,6 +21,7 @@ void FuzzWire(const uint8_t* data, size_t size);
 void FuzzReplication(const uint8_t* data, size_t size);
 void FuzzHttp(const uint8_t* data, size_t size);
 void FuzzJournal(const uint8_t* data, size_t size);
+void FuzzContent(const uint8_t* data, size_t size);
 
 struct Target {
   const char* name;  // the directory under corpus/
@@ -33,6 +34,7 @@ inline constexpr std::array kTargets = {
     Target{"item", FuzzItem},   Target{"ring", FuzzRing},
     Target{"wire", FuzzWire},   Target{"replication", FuzzReplication},
     Target{"http", FuzzHttp},   Target{"journal", FuzzJournal},
+    Target{"content", FuzzContent},
 };
 
 }  // namespace kvfs::fuzz

@@ -49,9 +49,6 @@ Task<void> OwnFiles::Start(Mount* mount) {
   fs::VfsOptions options;
   options.is_shared = true;
   options.orphan_grace_micros = 60 * kSecond;
-  // An access time on one side can bring back a file that the other wrote and then removed
-  // (doc/reference/limits.md).
-  options.keeps_atime = false;
   while (true) {
     mount->vfs = fs::Vfs::Create(options, mount->client, env);
     const fs::Errno started = co_await mount->vfs->Start(who_);
@@ -230,6 +227,16 @@ Task<void> OwnFiles::Step(int client, int number) {
     const fs::Errno removed = co_await mount->vfs->Unlink(file.parent, file.name);
     const fs::Errno synced = co_await mount->vfs->FsyncDirectory(file.parent);
     is_acknowledged = removed.ok() && synced.ok();
+  } else if (file.content.has_value() && Happens(random(), 0.25)) {
+    const File old{file.parent, std::exchange(file.name, "r" + mark), std::nullopt};
+    file.parent = Happens(random(), 0.5) ? fs::kRootIno : mount->directory;
+    const fs::Errno renamed = co_await mount->vfs->Rename(old.parent, old.name, file.parent,
+                                                          file.name, fs::RenameMode::kReplace);
+    const fs::Errno synced = co_await mount->vfs->FsyncDirectory(file.parent);
+    is_acknowledged = renamed.ok() && synced.ok();
+    if (is_acknowledged) {
+      mount->files.push_back(old);
+    }
   } else {
     // Inline or in a chunk, and of another length each time.
     file.content = mark + Bytes(Uniform(random(), Happens(random(), 0.8) ? 100 : 20'000), 'x');

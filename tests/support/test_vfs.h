@@ -133,7 +133,9 @@ class TestVfs {
 
  private:
   void Start() {
+    const auto level = cluster_.has_value() ? cluster_->level : replication::kBaseFeatureLevel;
     cluster_.emplace(store_.client());
+    cluster_->level = level;
     vfs_ = fs::Vfs::Create(options_, &*cluster_, store_.env());
     [[maybe_unused]] const fs::Errno started = Await(vfs_->Start(who));
     assert(started.ok());

@@ -18,7 +18,7 @@ Task<Errno> ConflictResolver::Resolve(resolver::Goal goal) {
   // A version whose successor is on its way would get a copy of its own.
   constexpr int64_t kAwaitIncomingMicros = 3'000'000;
   if (client::LocalReplica* const replica = client_->local_replica()) {
-    co_await replica->AwaitIncoming(kAwaitIncomingMicros);
+    (void)co_await replica->AwaitIncoming(kAwaitIncomingMicros);
   }
   const Errno done = co_await executor_->Run(std::move(goal));
   co_return done == resolver::kPostponed ? Errno() : done;
@@ -49,8 +49,21 @@ Task<bool> ConflictResolver::IsHidden(InodeRef ref) {
 }
 
 Task<Errno> ConflictResolver::Reveal(const std::vector<InodeRef>& refs) {
-  resolver::Plan plan;
-  std::ranges::transform(refs, std::back_inserter(plan.stages.emplace_back()), resolver::Reveal);
+  std::vector<resolver::Goal> goals(refs.size());
+  std::ranges::transform(refs, goals.begin(), resolver::Reveal);
+  return ResolveTogether(std::move(goals));
+}
+
+Task<Errno> ConflictResolver::ResolveEntries(Ino directory, const std::vector<Bytes>& cks) {
+  std::vector<resolver::Goal> goals(cks.size());
+  std::ranges::transform(cks, goals.begin(), [directory](const Bytes& ck) {
+    return resolver::ResolveName(directory, ck);
+  });
+  return ResolveTogether(std::move(goals));
+}
+
+Task<Errno> ConflictResolver::ResolveTogether(std::vector<resolver::Goal> goals) {
+  const resolver::Plan plan{.stages = {std::move(goals)}};
   return Resolve(
       {[plan](const resolver::Snapshot&) -> resolver::Planned<resolver::Plan> { return plan; }});
 }

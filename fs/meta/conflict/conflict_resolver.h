@@ -22,6 +22,7 @@ class ConflictResolver final : public ConflictHandler {
 
   Task<Errno> ResolveInode(InodeRef ref) override;
   Task<Errno> ResolveEntry(Ino directory, Bytes ck) override;
+  Task<Errno> ResolveEntries(Ino directory, const std::vector<Bytes>& cks) override;
   Task<FsResult<InodeRef>> CopyOf(InodeRef original, LostContent lost) override;
 
   // Resolves a directory and these items of its key. Returns false if some must wait for a merge.
@@ -40,6 +41,7 @@ class ConflictResolver final : public ConflictHandler {
  private:
   // A goal that is postponed counts as done.
   Task<Errno> Resolve(resolver::Goal goal);
+  Task<Errno> ResolveTogether(std::vector<resolver::Goal> goals);
 
   client::Client* const client_;
   const std::unique_ptr<resolver::Executor> executor_;

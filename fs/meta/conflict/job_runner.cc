@@ -20,22 +20,35 @@ Task<bool> JobRunner::MayGoOn(bool is_forced) {
   if (is_interrupted_ || is_forced) {
     co_return !is_interrupted_;
   }
+  const bool is_current = co_await AwaitIncoming();
+  if (!is_current) {
+    co_return false;
+  }
   co_return co_await lease_.Hold();
 }
 
+// A version whose successor is on its way would get a copy of its own. A link that never catches up
+// must not stop the jobs, though.
+Task<bool> JobRunner::AwaitIncoming() {
+  constexpr int64_t kWaitMicros = 2'000'000;
+  constexpr int kMaxDeferrals = 10;
+  client::LocalReplica* const replica = client_->local_replica();
+  if (replica == nullptr) {
+    co_return true;
+  }
+  const bool may_defer = deferrals_ < kMaxDeferrals;
+  const bool has_arrived = co_await replica->AwaitIncoming(may_defer ? kWaitMicros : 0);
+  deferrals_ = has_arrived ? 0 : std::min(deferrals_ + 1, kMaxDeferrals);
+  co_return has_arrived || !may_defer;
+}
+
 Task<FsResult<bool>> JobRunner::Run(Jobs jobs, bool is_forced) {
-  // A version whose successor is on its way would get a copy of its own.
-  constexpr int64_t kAwaitIncomingMicros = 5'000'000;
   Jobs urgent;
   Jobs others;
   for (client::WorkItem& job : jobs) {
     if (resolver::IsResolverJob(job.key)) {
       (resolver::IsUrgentJob(job.key) ? urgent : others).push_back(std::move(job));
     }
-  }
-  if (client::LocalReplica* const replica = client_->local_replica();
-      replica != nullptr && !urgent.empty()) {
-    co_await replica->AwaitIncoming(kAwaitIncomingMicros);
   }
   Errno first;
   for (Jobs* const group : {&urgent, &others}) {

@@ -24,6 +24,8 @@ class JobRunner {
   using Jobs = std::vector<client::WorkItem>;
 
   Task<bool> MayGoOn(bool is_forced);
+  // Returns false if the jobs should wait for more commits of other machines.
+  Task<bool> AwaitIncoming();
   // Returns the directories that the jobs await and that are fully merged.
   Task<std::set<Ino>> FindMerged(const Jobs* jobs);
   // Returns an outcome for each job that has run.
@@ -33,6 +35,7 @@ class JobRunner {
   JobLease lease_;
   const std::unique_ptr<resolver::Executor> leased_;
   const std::unique_ptr<resolver::Executor> forced_;
+  std::atomic<int> deferrals_{0};  // in a row
   std::atomic<bool> is_interrupted_{false};
 };
 

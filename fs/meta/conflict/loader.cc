@@ -11,6 +11,7 @@ Task<Planned<Plan>> Loader::LoadAndPlan(const Goal* goal, std::set<Ino>* directo
   Snapshot::Context context{.name_hash_key = client_->info().name_hash_key,
                             .root = RootOf(client_).ino};
   context.is_replicated = client_->ReplicasOf(keys::DirectoryPk(context.root)) > 1;
+  context.is_local_first = client_->local_replica() != nullptr;
   context.has_content_rules = HasContentRules(client_);
   while (true) {
     context.now = WallTime(clock_);

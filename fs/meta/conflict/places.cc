@@ -215,7 +215,7 @@ Planned<Place> ChoosePlace(const Snapshot& snapshot, InodeRef ref, Places places
     if (!is_usable) {
       continue;
     }
-    if (place.entry != nullptr) {
+    if (place.entry != nullptr && !place.is_here) {
       KVFS_ASSIGN_OR_RETURN(*place.link.mutable_name(),
                             FreeName(snapshot, place.parent(), place.link.name(), stamp, ref.ino));
     }

@@ -45,6 +45,7 @@ class Snapshot {
     SipHashKey name_hash_key{};
     Ino root = kRootIno;
     bool is_replicated = true;
+    bool is_local_first = false;     // the commits of such machines arrive whole
     bool has_content_rules = false;  // see HasContentRules()
     TimeSpec now{};
     client::HybridTime hybrid_now = 0;

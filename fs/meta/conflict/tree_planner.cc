@@ -1,5 +1,6 @@
 // Plans what concerns a directory's place in the tree: cycles, and counts of subdirectories.
 #include <algorithm>
+#include <deque>
 #include <set>
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
@@ -75,28 +76,59 @@ Planned<Plan> PlanMoveOut(const Snapshot& snapshot, LoadedInode directory, Place
   AddVersion({.time = directory.record.ctime().set_at()}, {}, ref.ino, to.link, &note);
   PutNote(std::move(note), &plan.changes);
   EraseEntries({from}, &plan.changes);
-  PutEntry(snapshot, ref, directory.record.mode(), to, /*rewrite=*/false, &plan.changes);
+  // The two entries of the move may be merged later than its record.
+  PutEntry(snapshot, ref, directory.record.mode(), to, /*rewrite=*/true, &plan.changes);
+  RecheckLater(snapshot, ref, {from, to}, &plan.changes);
   *directory.record.mutable_sole_link() = to.link;
-  directory.record.clear_last_link();
-  directory.record.clear_moved_at();
+  // A third side may have a move that forms a cycle with this one.
+  directory.record.set_moved_at(directory.record.has_last_link() ? snapshot.context().hybrid_now
+                                                                 : 0);
   plan.changes.Update(directory);
   plan.stages = {{CountSubdirectories(from.parent()), CountSubdirectories(to.parent())}};
   return plan;
 }
 
-// Returns the directory whose move is the latest that can be undone, or 0.
-Planned<Ino> FindMoveToUndo(const Snapshot& snapshot, const std::vector<CycleMember>& cycle) {
-  std::pair<client::HybridTime, Ino> latest;
+struct Undoing {
+  Ino directory = 0;
+  pb::Link place{};
+};
+
+// Prefers the latest move. If all former parents now lie below the cycle, it tries theirs.
+Planned<Undoing> FindMoveToUndo(const Snapshot& snapshot, const std::vector<CycleMember>& cycle) {
+  std::vector<pb::Inode> moved;
   for (const CycleMember& member : cycle) {
-    KVFS_ASSIGN_OR_RETURN(const pb::Inode record, Decoded(MergedRecord(*member.record, nullptr)));
-    if (record.has_last_link()) {
-      KVFS_ASSIGN_OR_RETURN(const auto above, AncestorsOf(snapshot, record.last_link().parent()));
-      if (std::ranges::count(above, member.ino, &pb::Inode::ino) == 0) {
-        latest = std::max(latest, {record.moved_at(), member.ino});
-      }
+    KVFS_ASSIGN_OR_RETURN(moved.emplace_back(), Decoded(MergedRecord(*member.record, nullptr)));
+  }
+  std::erase_if(moved, [](const pb::Inode& record) { return !record.has_last_link(); });
+  std::ranges::sort(moved, std::greater(),
+                    [](const pb::Inode& one) { return std::pair(one.moved_at(), one.ino()); });
+  std::deque<Undoing> candidates;
+  std::set<Ino> seen;
+  const auto add = [&](Ino directory, const pb::Link& link, Ino parent) {
+    if (seen.insert(parent).second) {
+      candidates.push_back({directory, LinkAt(parent, link.name(), link.link_id())});
+    }
+  };
+  for (const pb::Inode& record : moved) {
+    add(record.ino(), record.last_link(), record.last_link().parent());
+  }
+  for (const pb::Inode& record : moved) {
+    std::for_each(record.former_parents().rbegin(), record.former_parents().rend(),
+                  [&](Ino parent) { add(record.ino(), record.last_link(), parent); });
+  }
+  for (; !candidates.empty(); candidates.pop_front()) {
+    const Undoing& next = candidates.front();
+    KVFS_ASSIGN_OR_RETURN(const auto above, AncestorsOf(snapshot, next.place.parent()));
+    const Ino top = above.empty() ? next.place.parent() : above.back().sole_link().parent();
+    if (top == snapshot.context().root) {
+      return next;
+    }
+    for (const pb::Inode& record : above) {
+      std::for_each(record.former_parents().rbegin(), record.former_parents().rend(),
+                    [&](Ino parent) { add(next.directory, next.place, parent); });
     }
   }
-  return latest.second;
+  return Undoing();
 }
 
 Planned<Plan> PlanCycle(const Snapshot& snapshot, Ino ino, std::optional<VersionStamp> stamp) {
@@ -110,15 +142,15 @@ Planned<Plan> PlanCycle(const Snapshot& snapshot, Ino ino, std::optional<Version
     }
   }
   cycle.front().stamp = stamp.value_or(cycle.front().stamp);
-  KVFS_ASSIGN_OR_RETURN(const Ino undone, FindMoveToUndo(snapshot, cycle));
+  KVFS_ASSIGN_OR_RETURN(const Undoing undone, FindMoveToUndo(snapshot, cycle));
   const auto order = [](const CycleMember& member) { return std::pair(member.stamp, member.ino); };
-  const Ino victim = undone != 0 ? undone : std::ranges::max(cycle, {}, order).ino;
+  const Ino victim =
+      undone.directory != 0 ? undone.directory : std::ranges::max(cycle, {}, order).ino;
   KVFS_ASSIGN_OR_RETURN(auto directory, snapshot.Inode(DirectoryRef(victim)));
 
   Places places;  // without any, it goes to lost+found
-  if (undone != 0) {
-    KVFS_ASSIGN_OR_RETURN(
-        places, FindOwnPlaces(snapshot, directory->ref, {}, {directory->record.last_link()}));
+  if (undone.directory != 0) {
+    KVFS_ASSIGN_OR_RETURN(places, FindOwnPlaces(snapshot, directory->ref, {}, {undone.place}));
   }
   KVFS_ASSIGN_OR_RETURN(Plan plan, PlanMoveOut(snapshot, std::move(*directory), std::move(places)));
   // Otherwise two plans could break one cycle in two places.

@@ -229,6 +229,7 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
     if (other.moved_at() > record.moved_at()) {
       record.set_moved_at(other.moved_at());
       *record.mutable_last_link() = other.last_link();
+      *record.mutable_former_parents() = other.former_parents();
     }
     JoinTime(record.mutable_atime(), other.atime());
     JoinTime(record.mutable_mtime(), other.mtime());

@@ -323,6 +323,12 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
     if (HasContentRules(client_) && !options_.unites_directories) {
       *inode->record.mutable_last_link() = inode->record.sole_link();
       inode->record.set_moved_at(moment.set_at);
+      constexpr int kMaxFormerParents = 8;
+      auto& parents = *inode->record.mutable_former_parents();
+      if (parents.size() >= kMaxFormerParents) {
+        parents.erase(parents.begin() + 1);
+      }
+      parents.Add(inode->record.last_link().parent());
     }
   }
   if (inode->record.has_sole_link()) {

@@ -5,20 +5,18 @@
 namespace kvfs::fs {
 namespace {
 
-// These bound the delay of one lookup. The stored jobs resolve whatever is left out or fails here.
+// Bounds the delay of one lookup. The stored jobs resolve whatever is left out or fails here.
 constexpr size_t kMaxChanged = 8192;
-constexpr int64_t kMaxAgeMicros = 60'000'000;
 
 }  // namespace
 
 void HiddenFiles::Note(const std::vector<InodeRef>& changed) {
-  const int64_t now = clock_->MonotonicMicros();
   const std::lock_guard lock(mutex_);
   for (const InodeRef ref : changed) {
     if (changed_.size() == kMaxChanged) {
       changed_.pop_front();
     }
-    changed_.push_back({ref, now});
+    changed_.push_back(ref);
   }
 }
 
@@ -27,20 +25,19 @@ Task<bool> HiddenFiles::Reveal() {
     co_return false;
   }
   const auto guard = co_await revealing_.Lock();
-  std::deque<Changed> changed;
+  std::deque<InodeRef> changed;
   {
     const std::lock_guard lock(mutex_);
     changed.swap(changed_);
     is_revealing_ = true;
   }
-  const int64_t oldest = clock_->MonotonicMicros() - kMaxAgeMicros;
   std::set<Ino> seen;
   std::vector<InodeRef> hidden;
-  for (const Changed& one : changed) {
-    if (one.micros >= oldest && seen.insert(one.ref.ino).second) {
-      const bool is_hidden = co_await resolver_->IsHidden(one.ref);
+  for (const InodeRef ref : changed) {
+    if (seen.insert(ref.ino).second) {
+      const bool is_hidden = co_await resolver_->IsHidden(ref);
       if (is_hidden) {
-        hidden.push_back(one.ref);
+        hidden.push_back(ref);
       }
     }
   }

@@ -15,24 +15,18 @@ namespace kvfs::fs {
 
 class HiddenFiles {
  public:
-  HiddenFiles(ConflictResolver* resolver, env::Env env)
-      : resolver_(resolver), clock_(env.clock), revealing_(env.scheduler) {}
+  HiddenFiles(ConflictResolver* resolver, env::Scheduler* scheduler)
+      : resolver_(resolver), revealing_(scheduler) {}
 
   void Note(const std::vector<InodeRef>& changed);
   // Resolves the noted inodes that have no path. Returns whether a name may have come back.
   Task<bool> Reveal();
 
  private:
-  struct Changed {
-    InodeRef ref;
-    int64_t micros = 0;
-  };
-
   ConflictResolver* const resolver_;
-  env::Clock* const clock_;
   env::AsyncMutex revealing_;
   std::mutex mutex_;  // guards the next two
-  std::deque<Changed> changed_;
+  std::deque<InodeRef> changed_;
   bool is_revealing_ = false;
 };
 

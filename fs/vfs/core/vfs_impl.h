@@ -245,7 +245,7 @@ class VfsImpl final : public Vfs {
   Quotas quotas_;
   Namespace namespace_;
   ConflictResolver conflicts_;  // that somebody comes upon
-  HiddenFiles hidden_{&conflicts_, env_};
+  HiddenFiles hidden_{&conflicts_, env_.scheduler};
   GitIndex git_{options_.is_shared, client_, &namespace_, files_.get()};
   QuotaRecounter recounter_{&majority_, &quotas_, env_.clock};
   JobRunner conflict_jobs_;

@@ -279,9 +279,10 @@ TEST_F(VfsPartitionTest, NoCopyIsMadeOfAVersionThatIsGone) {
   Sleep(100 * kSecond);
   ASSERT_TRUE(Holders('n').empty());
   Write(kNear, open, Chunks("n").size(), Chunks("m"));
-  Close(kNear, open);
+  EXPECT_EQ(nodes_.Run(vfs_[kNear]->Flush(open.ino, open.handle)), Errno(ESTALE));
+  EXPECT_TRUE(nodes_.Run(vfs_[kNear]->Release(open.ino, open.handle)).ok());
   Sleep(2 * kSecond);
-  ExpectBothSee({Chunks("fm")});
+  ExpectBothSee({Chunks("f")});
 }
 
 TEST_F(VfsPartitionTest, WhatIsBufferedIsNotPutOnAnOlderVersion) {

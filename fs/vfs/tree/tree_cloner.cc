@@ -57,6 +57,7 @@ LoadedInode TreeCloner::CopyRecord(const pb::Inode& source, InodeRef copy, Ino p
   record.clear_appends();
   record.clear_last_link();
   record.clear_moved_at();
+  record.clear_former_parents();
   record.clear_orphan_due_millis();
   record.clear_conflict();
   record.clear_content_conflicts();

@@ -1,0 +1,21 @@
+// The readers of users' files. git's files never count as a log, and a WAL's frame lies within it.
+#include "fs/meta/model/appended_lines.h"
+#include "fs/meta/model/git_format.h"
+#include "fs/meta/model/sqlite_format.h"
+#include "tests/fuzz/check.h"
+#include "tests/fuzz/targets.h"
+
+namespace kvfs::fuzz {
+
+void FuzzContent(const uint8_t* data, size_t size) {
+  const ByteView content(reinterpret_cast<const char*>(data), size);
+  FUZZ_CHECK(!fs::git::DigestOfIndex(content).has_value() ||
+             !fs::appended_lines::AreLines(content));
+  FUZZ_CHECK(!fs::git::IsReflog(content) || !fs::appended_lines::AreLines(content));
+  if (const auto start = fs::sqlite::FrameEndingAt(content, size)) {
+    FUZZ_CHECK(*start >= fs::sqlite::kWalHeaderBytes &&
+               *start <= size - fs::sqlite::kFrameHeaderBytes);
+  }
+}
+
+}  // namespace kvfs::fuzz
