@@ -86,6 +86,8 @@ class Files(Workload):
         return found
 
     def prepare(self) -> None:
+        self.last_written: dict[tuple[int, int], str] = {}  # by machine and inode
+        self.touched: set[tuple[int, int]] = set()
         for operation in ["mkdir"] * 4 + ["create"] * 10:
             self.attempt(1, operation)
 
@@ -106,11 +108,14 @@ class Files(Workload):
 
         def write(path: Path = source) -> Path:
             path.write_bytes(self.content(label))
+            self.last_written[machine, path.stat().st_ino] = label
             return path
 
         paths = (source, target) if operation in ("rename", "link", "move_tree") else (source,)
         names = " ".join(str(path.relative_to(self.top(machine))) for path in paths)
         self.history.append(f"{label} {operation} {names}")
+        if operation in ("chmod", "link", "rename"):
+            self.touched.add((machine, source.stat().st_ino))
         {
             "mkdir": source.mkdir, "create": write, "overwrite": write,
             "read": source.read_bytes, "unlink": source.unlink,
@@ -145,6 +150,9 @@ class Files(Workload):
         found, anywhere = self.labels(1), set.union(*self.held.values())
         lost = ((anywhere - self.common) | set.intersection(*self.held.values())) - found
         assert not lost, f"no machine removed {sorted(lost)}, but they are gone"
+        # Another machine's chmod or rename outweighs a deletion, and the write before that applies too.
+        anywhere |= {label for (writer, inode), label in self.last_written.items()
+                     if any((other, inode) in self.touched for other in self.held if other != writer)}
         assert found <= anywhere, f"every machine removed {sorted(found - anywhere)}, but they are back"
 
 

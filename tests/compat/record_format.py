@@ -5,6 +5,7 @@
     record_format.py BIN_DIRECTORY branch_log   a machine with a branch that is merged in slices
     record_format.py BIN_DIRECTORY positions    nodes that have witnessed each other's restarts
     record_format.py BIN_DIRECTORY features     machines that joined by token, at feature level 2
+    record_format.py BIN_DIRECTORY contents     the same, with an unmerged database, index, log and cycle
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
@@ -55,9 +56,28 @@ def record_positions():
         save(fixtures.FORMAT_3, "positions", cluster.base, ["node1", "node2", "node3"], state)
 
 
+def record_contents():
+    def shell(mount, script):
+        harness.run(["sh", "-ec", script], cwd=mount.path)
+
+    insert = "sqlite3 n.db '.timeout 30000' '.dbconfig no_ckpt_on_close on' 'insert into t values({})'"
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        left, right = cluster.set_up()
+        shell(left, "sqlite3 n.db 'pragma journal_mode=wal; create table t(a)'; echo 0 > log; mkdir x y; "
+                    "git init -q --template= .; touch -d yesterday base; git add base")
+        cluster.kvfs(1, "sync", left.path)
+        cluster.network.partition([1], [2])
+        wait_until_apart([left, right])
+        shell(left, insert.format(1) + "; echo 1 >> log; mv x y; touch work; git add work")
+        shell(right, insert.format(2) + "; echo 2 >> log; mv y x; touch -d '1 hour ago' base; git status")
+        for mount in (left, right):
+            mount.stop()
+        save(fixtures.FORMAT_5, "contents", cluster.base, ["node1", "node2"], {"tree": {}})
+
+
 def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
-                 "features": lambda: record_joined(fixtures.FORMAT_5)}
+                 "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

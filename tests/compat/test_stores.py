@@ -200,6 +200,19 @@ class Stores(unittest.TestCase):
     def test_joined_machines_at_feature_level_2(self):
         self.check_joined(fixtures.FORMAT_5, level=2)
 
+    def test_database_index_log_and_cycle_of_feature_level_2(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            fixtures.unpack(fixtures.FORMAT_5, "contents", cluster.base)
+            mounts = [cluster.machine(number).start() for number in (1, 2)]
+            cluster.wait_until_all_count()
+            for number, mount in enumerate(mounts, 1):
+                cluster.kvfs(number, "sync", mount.path)
+            cluster.admin(1, "wait-converged")
+            script = ("cat log; git ls-files; ls -d y/x .git/index*; sqlite3 n.db 'select a from t'; "
+                      "sqlite3 n.conflict-*.db 'select a from t'")
+            self.assertEqual(harness.run(["sh", "-ec", script], cwd=mounts[0].path).stdout.split(),
+                             ["0", "1", "2", "base", "work", ".git/index", "y/x", "2", "1"])
+
     def test_older_changes_merge_after_an_upgrade_that_began_with_a_machine_off(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.2"), "joined", cluster.base)
