@@ -31,7 +31,7 @@ def fill(root, prefix="dir", count=12):
         os.mkdir(os.path.join(root, f"{prefix}{i}"))
         for name, size in (("small", 100), ("large", 300_000)):
             with open(os.path.join(root, f"{prefix}{i}", name), "wb") as file:
-                file.write(os.urandom(size))
+                file.write(os.urandom(size).replace(b"\0", b"\1"))  # trailing zeros would not be stored
                 file.flush()
                 os.fsync(file.fileno())
     return contents(root)

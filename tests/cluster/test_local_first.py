@@ -153,6 +153,8 @@ class Prefixes(LocalFirstTest):
             {git} checkout -q main && date +%N > small$((RANDOM % 5)) && {git} add . &&
             {git} commit -qm main && {git} rebase -q main topic && {git} checkout -q -B main topic &&
             {git} gc -q --prune=now"""
+        # git repeats a failed readdir for ever, with a warning each time. SIGPIPE ends that.
+        script = f"set -o pipefail; ({script}) 2>&1 | head -c 100000"
 
         def head():
             return run([*GIT, "rev-parse", "main"], cwd=self.path(3, "repository"), check=False).stdout
