@@ -325,6 +325,11 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
     }
     co_await env::SleepFor(scheduler_, options_.retry_micros);
   }
+  // Each home that is asked deposes the one before it, so several clients on a slow link could go
+  // on for ever. After a round in which homes had a majority, all stay longer with the first.
+  constexpr int kPatience = 4;
+  int patience = 1;
+  int repeats_left = 0;
   while (may_ask_majority) {
     int64_t left = deadline - clock_->MonotonicMicros();
     if (left > 0 && next == homes.size()) {
@@ -357,6 +362,8 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
         }
         left = deadline - clock_->MonotonicMicros();
       }
+      patience = sweep.others ? kPatience : 1;
+      repeats_left = patience - 1;
       sweep.without.clear();
       sweep.silent.clear();
       sweep.others = false;
@@ -380,11 +387,15 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
     // A follow-up is a first attempt, so it travels only once, and not with a retry.
     const auto answer =
         co_await SendWith(sweep.asked == 0 && sweep.attempt == 1 ? follow_up : nullptr, sweep.home,
-                          std::move(request), std::min(options_.attempt_micros, left));
+                          std::move(request), std::min(patience * options_.attempt_micros, left));
     ++sweep.asked;
     heard = answer.ok() ? clock_->MonotonicMicros() : heard;
     if (Took(answer, &sweep, &result)) {
       co_return result;
+    }
+    if (repeats_left > 0 && answer.ok() && sweep.without.empty() && !sweep.is_refused) {
+      --repeats_left;
+      --next;
     }
     if (without.available && !sweep.without.empty() && sweep.silent.empty()) {
       std::vector<env::NodeId> others = homes;

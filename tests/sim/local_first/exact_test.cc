@@ -48,6 +48,7 @@ TEST_F(LocalFirst, ConflictIsResolvedOverSatelliteLink) {
   Write(kA, "f", "one");
   Write(kB, "f", "two");
   Sleep(60 * kSecond);
+  EXPECT_THAT(Names(kQuorum), ElementsAre("f", StartsWith("f.conflict-")));
   EXPECT_THAT(Names(kC), ElementsAre("f", StartsWith("f.conflict-")));
   EXPECT_FALSE(JournalOf(kC).HasUnmergedRecords());
 }
