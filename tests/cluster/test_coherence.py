@@ -384,7 +384,13 @@ class Partition(unittest.TestCase):
         self.cluster.start_all().wait_until_all_count()
         self.a, self.b = (self.cluster.mount(f"m{m}", machine=m).path for m in (1, 2))
 
+    def test_appended_lines_of_both_sides_are_joined(self):
+        self.append_on_both_sides(b"\n", versions=1)
+
     def test_appends_of_both_sides_are_kept(self):
+        self.append_on_both_sides(b" ", versions=2)
+
+    def append_on_both_sides(self, separator, versions):
         put(f"{self.a}/log", b"before\n")
         self.cluster.admin(1, "wait-converged")
         wait_for("the other mount to see the file", lambda: os.path.exists(f"{self.b}/log"))
@@ -396,7 +402,7 @@ class Partition(unittest.TestCase):
                 for number in range(3):
                     for side, fd in enumerate((one, two)):
                         line = b"%s-%d-%d" % (phase, side, number)
-                        os.write(fd, line + b"\n")
+                        os.write(fd, line + separator)
                         os.fsync(fd)
                         written.add(line)
 
@@ -404,11 +410,11 @@ class Partition(unittest.TestCase):
             append(b"apart")
             self.network.heal()
             self.cluster.admin(1, "wait-converged")
-            wait_for("the conflict copy", lambda: glob.glob(f"{self.a}/log.conflict*"), 60)
+            wait_for("the versions", lambda: len(glob.glob(f"{self.a}/log*")) == versions, 60)
             append(b"healed")
         files = [get(path).split() for path in glob.glob(f"{self.a}/log*")]
         lines = collections.Counter(line for file in files for line in file)
-        self.assertEqual(lines, {**dict.fromkeys(written, 1), b"before": 2})
+        self.assertEqual(lines, {**dict.fromkeys(written, 1), b"before": versions})
 
 
 if __name__ == "__main__":

@@ -55,6 +55,19 @@ class Programs(SharedPartition):
         yield from self.stay_open("wal", synchronous="off")
 
     @across_partition
+    def test_sqlite_reader_causes_no_conflict(self):
+        sqlite_files.create(self.path(1, "n.db"), "wal")
+        yield
+        with sqlite_files.connect(self.path(1, "n.db")) as writer:
+            sqlite_files.insert(writer, "one", 200)
+            with sqlite_files.connect(self.path(2, "n.db")) as reader:
+                reader.execute("select * from t").fetchall()
+                yield
+        self.machines.converge()
+        eventually(lambda: sqlite_files.check_rows_kept(self.path(2), {"one": 200}), 10)
+        self.assertEqual((self.copies(), self.conflicts()), ([], []))
+
+    @across_partition
     def test_sqlite_copy_can_be_kept_with_its_wal(self):
         sqlite_files.create(self.path(1, "n.db"), "wal")
         yield
@@ -94,6 +107,13 @@ class Programs(SharedPartition):
         self.assertNotEqual(self.path(2, ".git/index").read_bytes(), index)
         yield
         self.assert_committer_undisturbed()
+
+    def test_refreshed_index_does_not_replace_one_that_has_just_arrived(self):
+        self.on(1, "repository")
+        self.machines.converge()
+        self.on(2, "set -C; cat .git/index > .git/index.lock")
+        self.on(1, "commit work; kvfs sync ..")
+        self.assertIn("busy", self.on(2, "mv .git/index.lock .git/index", code=1))
 
     def test_git_status_online(self):
         self.on(1, "repository")

@@ -418,7 +418,7 @@ class Partition(unittest.TestCase):
 
         def is_merged(root):
             with contextlib.suppress(FileNotFoundError):  # names move while conflicts are resolved
-                return (contents(root, "log") == ["before\nleft\n", "before\nright\n"] and
+                return (contents(root, "log") == ["before\nleft\nright\n"] and
                         contents(root, "exclusive") == ["left", "right"] and
                         contents(f"{root}/directory", "") == ["left", "right"])
 

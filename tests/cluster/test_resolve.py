@@ -12,7 +12,7 @@ from cluster_harness import binary, read, run, wait_for, write
 from test_machines import Machines
 
 # Each test has a directory of its name. In it, both machines write the file "f" while apart.
-CREATED_ON_BOTH = ("name_conflict", "loser_written_last", "directory_has_the_name",
+CREATED_ON_BOTH = ("name_conflict", "created_first_and_written_last", "directory_has_the_name",
                    "keep_a_name_conflicts_copy")
 LINES = {"base": "a\nb\nc\nd\n", "one": "A\nb\nc\nd\n", "two": "a\nb\nc\nD\n"}
 
@@ -44,11 +44,15 @@ class Resolve(unittest.TestCase):
         for case in cases:
             if case == "directory_has_the_name":
                 os.mkdir(machines.path(2, case, "f"))
+            elif case == "loser_written_last":  # a file that was replaced never gets its name back
+                write(machines.path(2, case, "new"), "two")
+                os.rename(machines.path(2, case, "new"), machines.path(2, case, "f"))
             else:
                 write(machines.path(2, case, "f"), version(case, "two"))
         machines.mounts[1].stop()
         machines.start(1, "-o", "trash=1")
-        write(machines.path(1, "loser_written_last", "f"), "one, and a day of work")
+        for case in ("loser_written_last", "created_first_and_written_last"):
+            write(machines.path(1, case, "f"), "one, and a day of work")
         machines.start(2)
         wait_for("a conflict copy in every directory",
                  lambda: all(glob.glob(machines.path(machine, case, "f.conflict-*"))
@@ -187,6 +191,10 @@ class Resolve(unittest.TestCase):
 
     def test_loser_written_last(self):
         self.assert_newest_refuses("later than", "one, and a day of work")
+
+    def test_created_first_and_written_last(self):
+        self.resolve("--newest")
+        self.assert_only_file_left("one, and a day of work")
 
     def merge(self, script, *options, code=0):
         """Runs a shell script, with MINE, BASE and THEIRS as $1, $2 and $3, as the merge tool."""

@@ -3,8 +3,6 @@
 namespace kvfs::fs::sqlite {
 namespace {
 
-using std::string_view_literals::operator""sv;
-
 bool IsAllZeros(ByteView bytes) { return bytes.find_first_not_of('\0') == ByteView::npos; }
 
 ByteView SuffixOf(Companion kind) {
@@ -35,7 +33,9 @@ Bytes NameOfCompanion(ByteView database, Companion kind) {
   return Bytes(database).append(SuffixOf(kind));
 }
 
-bool IsDatabase(ByteView head) { return head.starts_with("SQLite format 3\0"sv); }
+bool IsDatabase(ByteView head) {
+  return head.starts_with(ByteView("SQLite format 3\0", kMagicBytes));
+}
 
 bool IsWalOrJournal(ByteView head) {
   return head.starts_with("\x37\x7f\x06\x82") || head.starts_with("\x37\x7f\x06\x83") ||
