@@ -38,6 +38,8 @@ class LocalReplica {
   // Returns 0 while all machines are reachable. Otherwise returns a number that stays the same for
   // as long as the same machines are unreachable.
   virtual uint64_t isolation() const = 0;
+  // Returns for how long this machine has had no contact with any other, or 0.
+  virtual int64_t offline_micros() const = 0;
   // Returns the nodes that are known to have the item's present version, in ascending order.
   virtual Task<Result<std::vector<uint64_t>>> HoldersOf(ItemKey key) = 0;
 };

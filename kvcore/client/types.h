@@ -61,6 +61,7 @@ struct StoreInfo {
 struct Change {
   Bytes pk;                // empty: perhaps anything
   std::vector<Bytes> cks;  // none: perhaps all items of the pk
+  bool is_from_journal = false;  // a local-first machine has made it without asking a majority
 };
 
 // Which of the nodes that are to keep a chunk have its bytes, as they say now. All empty: it is

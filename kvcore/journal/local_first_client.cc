@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "kvcore/journal/online_peers.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
@@ -17,8 +18,20 @@ using Mode = Replicator::Mode;
 constexpr int64_t kTransferPollMicros = 5'000;
 constexpr size_t kConcurrentKeys = 32;
 constexpr int64_t kRetryMicros = 50'000;
+constexpr int64_t kPrimaryMicros = 10'000'000;
 constexpr int64_t kLingerMicros = 2'000'000;
 constexpr int64_t kAwaitMajorityMicros = 5'000'000;
+
+// Whether a request has failed because the majority is gone. The stream notices that a moment
+// later.
+Task<bool> IsDueToCut(const Shared* shared, Status outcome) {
+  constexpr int64_t kNoticeMicros = 500'000;
+  const std::function<bool()> is_cut = [shared] { return !shared->progress->ReachesMajority(); };
+  if (!env::IsUnanswered(outcome)) {
+    co_return !outcome.ok() && is_cut();
+  }
+  co_return co_await shared->changed->Await(is_cut, kNoticeMicros);
+}
 
 CommitResult FailedCommit(Status status) {
   CommitResult result;
@@ -29,11 +42,13 @@ CommitResult FailedCommit(Status status) {
 }  // namespace
 
 LocalFirstClient::LocalFirstClient(const LocalFirstOptions& options, Replicator* replicator,
+                                   std::unique_ptr<replication::Peers> peers,
                                    std::unique_ptr<client::ClusterClient> cluster)
     : ForwardingClient(cluster.get()),
       options_(options),
       replicator_(replicator),
       shared_(replicator->shared()),
+      peers_(std::move(peers)),
       cluster_(std::move(cluster)) {}
 
 Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
@@ -44,6 +59,10 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
   const Shared& shared = replicator->shared();
   options.cluster.available = false;  // the journal takes the place of branches
   options.cluster.is_beside_journal = true;
+  auto peers = std::make_unique<OnlinePeers>(parts.peers, replicator);
+  parts.peers = peers.get();
+  // Pings detect a lost primary. Giving up on one that is merely far away would depose it.
+  options.cluster.coordinator.attempt_micros = kPrimaryMicros;
   if (replicator->mode() == Mode::kLocal) {
     KVFS_CO_ASSIGN_OR_RETURN(options.cluster.info_item,
                              replication::StoreItems(shared.journal->store())
@@ -61,7 +80,7 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
     (void)(co_await cluster->AllocateInode()).ok();
   }
   co_return std::unique_ptr<LocalFirstClient>(
-      new LocalFirstClient(options, replicator, std::move(cluster)));
+      new LocalFirstClient(options, replicator, std::move(peers), std::move(cluster)));
 }
 
 Task<void> LocalFirstClient::Close() {
@@ -300,6 +319,7 @@ Task<CommitResult> LocalFirstClient::Submit(client::Commit commit) {
     CommitResult result = FailedCommit(NoMajorityError());
     if (shared_.progress->ReachesMajority()) {
       result = co_await SubmitToTrunk(&commit, false);
+      (void)co_await IsDueToCut(&shared_, result.status);  // so that the caller can tell
     }
     if (commit.needs_majority || result.status.code() != Code::kUnavailable) {
       co_return result;
@@ -444,7 +464,8 @@ Task<Status> LocalFirstClient::Refresh(Bytes pk) {
     co_return Status::Ok();
   }
   const Status refreshed = co_await CatchUpKey(std::move(pk));
-  co_return shared_.progress->ReachesMajority() ? refreshed : Status::Ok();
+  const bool is_cut = co_await IsDueToCut(&shared_, refreshed);
+  co_return is_cut ? Status::Ok() : refreshed;
 }
 
 Task<Status> LocalFirstClient::Release(int64_t timeout_micros) {
@@ -467,7 +488,8 @@ Task<Status> LocalFirstClient::Acquire() {
     co_return Status::Ok();
   }
   const Status caught_up = co_await replicator_->CatchUp(Deadline());
-  co_return shared_.progress->ReachesMajority() ? caught_up : Status::Ok();
+  const bool is_cut = co_await IsDueToCut(&shared_, caught_up);
+  co_return is_cut ? Status::Ok() : caught_up;
 }
 
 Task<bool> LocalFirstClient::AwaitIncoming(int64_t timeout_micros) {
@@ -482,6 +504,11 @@ Task<bool> LocalFirstClient::AwaitIncoming(int64_t timeout_micros) {
            progress.ReachableMembers().size() < members.size();
   };
   co_return co_await shared_.changed->Await(is_over, timeout_micros);
+}
+
+int64_t LocalFirstClient::offline_micros() const {
+  const std::optional<int64_t> since = shared_.progress->AloneSince();
+  return since.has_value() && replicator_->mode() == Mode::kLocal ? shared_.Now() - *since : 0;
 }
 
 uint64_t LocalFirstClient::isolation() const {

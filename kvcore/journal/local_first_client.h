@@ -67,10 +67,12 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   }
   uint64_t node_id() const override { return shared_.self(); }
   uint64_t isolation() const override;
+  int64_t offline_micros() const override;
   Task<Result<std::vector<uint64_t>>> HoldersOf(client::ItemKey key) override;
 
  private:
   LocalFirstClient(const LocalFirstOptions& options, Replicator* replicator,
+                   std::unique_ptr<replication::Peers> peers,
                    std::unique_ptr<client::ClusterClient> cluster);
 
   int64_t Deadline() const { return shared_.Now() + options_.cluster.timeout_micros; }
@@ -97,6 +99,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   const LocalFirstOptions options_;
   Replicator* const replicator_;
   const Shared& shared_;
+  const std::unique_ptr<replication::Peers> peers_;
   const std::unique_ptr<client::ClusterClient> cluster_;
 };
 

@@ -48,7 +48,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
                                          .hybrid_clock = parts_.hybrid_clock,
                                          .clock = parts_.clock,
                                          .scheduler = parts_.scheduler}),
-      progress_(parts_.self, journal_.actor(), &members_, &changed_),
+      progress_(parts_.self, journal_.actor(), &members_, &changed_, parts_.clock),
       shared_{.journal = &journal_,
               .progress = &progress_,
               .members = &members_,
@@ -89,7 +89,7 @@ Status Replicator::Open() {
   progress_.Advance(Stage::kMerged, extent.floor);
   progress_.Advance(Stage::kPruned, extent.pruned);
   progress_.Advance(Stage::kFloor, extent.floor);
-  return is_enabled() ? LoadPeerProgress(shared_) : Status::Ok();
+  return is_enabled() ? lag_.Load() : Status::Ok();
 }
 
 void Replicator::Start() {
@@ -116,7 +116,7 @@ Task<void> Replicator::KeepConnected() {
     }
     (void)OverdueRecords(progress_.Own(Stage::kMerged));
     (void)co_await shared_.Sleep(kMaintainMicros);
-    env::Job(parts_.jobs, kSaveJob).Report(SavePeerProgress(shared_), kMaintainMicros);
+    env::Job(parts_.jobs, kSaveJob).Report(lag_.Update(), kMaintainMicros);
   }
 }
 
@@ -302,9 +302,8 @@ Replicator::Mode Replicator::mode() const {
 
 Replicator::Summary Replicator::Summarize() const {
   const Journal::Extent extent = journal_.extent();
-  return {.mode = mode(),
-          .unmerged = Distance(extent.applied, extent.pruned),
-          .peers = MeasureLag(shared_)};
+  return {
+      .mode = mode(), .unmerged = Distance(extent.applied, extent.pruned), .peers = lag_.Measure()};
 }
 
 std::optional<Frontier> Replicator::OverdueRecords(const Frontier& merged) {
@@ -399,7 +398,7 @@ void Replicator::OnRecord(const pb::Record& record) {
   }
   std::vector<client::Change> changes;
   for (const pb::KeyChange& key : record.keys()) {
-    client::Change change{key.pk(), {}};
+    client::Change change{key.pk(), {}, /*is_from_journal=*/true};
     for (const pb::ItemChange& item : key.items()) {
       if (!item.ck().starts_with(replication::kPkWorkCk)) {
         change.cks.push_back(item.ck());

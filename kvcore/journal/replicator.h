@@ -150,6 +150,7 @@ class Replicator final : public replication::JournalHooks {
   DropQueue drops_;
   Throttle throttle_;
   LagTimer lag_timer_;
+  LagMeter lag_{shared_};
 
   std::atomic<bool> is_started_{false};
   std::atomic<bool> has_skipped_ahead_{false};

@@ -5,7 +5,7 @@
 namespace kvfs::fs {
 namespace {
 
-void Understand(Ino home, ByteView ck, ForeignChanges* meaning) {
+void Understand(Ino home, ByteView ck, bool is_from_journal, ForeignChanges* meaning) {
   if (ck.empty()) {
     return;
   }
@@ -40,6 +40,9 @@ void Understand(Ino home, ByteView ck, ForeignChanges* meaning) {
     case keys::Tag::kLock:
       if (const auto ino = keys::ParseOwner(ck)) {
         meaning->locks.insert(*ino);
+        if (is_from_journal) {
+          meaning->offline_locks.insert(*ino);
+        }
       }
       break;
     default:
@@ -65,7 +68,7 @@ ForeignChanges Understand(const std::vector<client::Change>& changes) {
       meaning.records.push_back({.ino = *home, .home = *home});
     }
     for (const Bytes& ck : change.cks) {
-      Understand(*home, ck, &meaning);
+      Understand(*home, ck, change.is_from_journal, &meaning);
     }
   }
   for (const Ino ino : meaning.contents) {

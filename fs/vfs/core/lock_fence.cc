@@ -78,7 +78,7 @@ bool LockFence::AddCompanion(Ino database, Companion kind, InodeRef companion) {
   }
   const auto index = found->second.companions.find(Companion::kWalIndex);
   if (kind == Companion::kWalIndex && index != found->second.companions.end() &&
-      !parts_.locks->HoldingOf(index->second.ino).locks.empty()) {
+      parts_.locks->HoldsAny(index->second.ino)) {
     FenceLocked(&found->second);  // connections with different indexes would overwrite each other
     return false;
   }

@@ -72,6 +72,9 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
     ForgetAttributes(ino);
   }
   if (locks_ != nullptr) {
+    for (const Ino ino : meaning.offline_locks) {
+      locks_->BreakLease(ino);
+    }
     for (const Ino ino : meaning.locks) {
       locks_->Changed(ino);
     }

@@ -43,6 +43,7 @@ class FileManagerImpl final : public FileManager {
   uint64_t ReleasedCount() const override { return files_.released(); }
   Task<Errno> Publish(InodeRef ref, FileHandle handle) override;
   Task<Errno> ReclaimOrphan(InodeRef ref) override;
+  void NoteOrphan(InodeRef ref) override;
   Task<Errno> HoldOrphans(int64_t grace_micros) override;
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
   void SetConflictHandler(ConflictHandler* handler) override {
@@ -133,6 +134,7 @@ class FileManagerImpl final : public FileManager {
   Task<bool> IsWhole(Ino home, Wholeness* wholeness);
   // Frees the chunks of an orphan while a machine is away. Only a local-first mount can.
   Task<void> ReleaseChunks(InodeRef ref, client::WorkKey job);
+  Task<void> ReleaseOfflineOrphans();
   Task<FsResult<bool>> DoLine(const client::WorkItem* line, Wholeness* wholeness);
   Task<FsResult<bool>> DoWork(InodeRef ref, client::WorkKey key);
 
@@ -158,9 +160,10 @@ class FileManagerImpl final : public FileManager {
   QuotaMeter* quotas_ = nullptr;
   std::function<bool(Ino)> is_held_;
   std::atomic<bool> is_interrupted_{false};
-  std::mutex released_mutex_;  // guards released_
+  std::mutex released_mutex_;  // guards the next two
   // The orphans that ReleaseChunks has dealt with, each with the due time of its job.
   std::map<Ino, int64_t> released_;
+  std::vector<InodeRef> offline_orphans_;
   FileTable files_;
   SpaceBudget space_;
   std::atomic<FileHandle> next_handle_{1};

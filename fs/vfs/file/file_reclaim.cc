@@ -214,6 +214,7 @@ Task<FsResult<bool>> FileManagerImpl::RunDueWork(OtherJobs others) {
     const std::lock_guard lock(released_mutex_);
     released_.clear();
   }
+  co_await ReleaseOfflineOrphans();
   Wholeness wholeness;
   Errno first;
   size_t tried = 0;
@@ -266,6 +267,35 @@ Task<FsResult<bool>> FileManagerImpl::RunDueWork(OtherJobs others) {
     co_return first;
   }
   co_return false;
+}
+
+void FileManagerImpl::NoteOrphan(InodeRef ref) {
+  if (const auto* replica = client_->local_replica(); replica && replica->offline_micros() > 0) {
+    const std::lock_guard lock(released_mutex_);
+    offline_orphans_.push_back(ref);
+  }
+}
+
+// Their jobs are only in the journal so far. They deal with whatever fails here.
+Task<void> FileManagerImpl::ReleaseOfflineOrphans() {
+  std::vector<InodeRef> orphans;
+  {
+    const std::lock_guard lock(released_mutex_);
+    orphans.swap(offline_orphans_);
+  }
+  for (const InodeRef ref : orphans) {
+    if (IsHeld(ref.ino) || DirtyBytes(ref.ino) > 0 || is_interrupted_) {
+      NoteOrphan(ref);
+      continue;
+    }
+    const auto inode = co_await LoadInode(client_, ref);
+    const int64_t offline_since =
+        client::MillisOf(client_->Now()) - client_->local_replica()->offline_micros() / 1000;
+    if (inode.ok() && HasChunks(inode->record) &&
+        client::MillisOf(inode->record.btime().set_at()) > offline_since) {
+      co_await ReleaseChunks(ref, OrphanWork(inode->record));
+    }
+  }
 }
 
 Task<void> FileManagerImpl::ReleaseChunks(InodeRef ref, client::WorkKey job) {

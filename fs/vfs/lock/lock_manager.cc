@@ -19,6 +19,14 @@ constexpr int64_t kOverdueRenewalMicros = 3'000'000;
 // How long it takes such a mount to notice that other machines have come or gone.
 constexpr int64_t kReconnectMicros = 2'000'000;
 
+// An outage that lasts this long after it was noticed is no mere hiccup of the link.
+constexpr int64_t kOfflineMicros = 1'000'000;
+constexpr int64_t kOfflinePollMicros = 200'000;
+
+bool IsOffline(const client::LocalReplica* replica) {
+  return replica != nullptr && replica->offline_micros() >= kOfflineMicros;
+}
+
 uint64_t NonZero(env::Random* random) {
   uint64_t number = 0;
   while (number == 0) {
@@ -340,7 +348,11 @@ Task<Errno> LockManager::Store(File* file, LockRecord next, bool keep) {
   if (!result.status.ok()) {
     file->is_known = false;
     file->is_unclear = true;
-    co_return ToErrno(result.status);
+    // The link has dropped during the commit. The record can be written again, to the journal.
+    const client::LocalReplica* const replica = client_->local_replica();
+    const bool is_cut = result.status.code() == Code::kOutcomeUnknown && replica != nullptr &&
+                        replica->isolation() != 0;
+    co_return is_cut ? Errno(EAGAIN) : ToErrno(result.status);
   }
   file->version = next.sessions.empty() ? client::VersionId{} : result.versions[0];
   file->kept.NoteRecordWritten(keep);
@@ -374,7 +386,7 @@ Task<Errno> LockManager::WriteMine(File* file) {
 
 // ---- locks that a mount keeps -----------------------------------------------
 
-Task<Errno> LockManager::AskToTell(File* file, bool* is_told) {
+Task<Errno> LockManager::AskToTell(File* file, bool* is_told, int64_t* again_micros) {
   auto guard = co_await file->storing.Lock();
   const Errno read = co_await Read(file);
   if (!read.ok()) {
@@ -385,10 +397,9 @@ Task<Errno> LockManager::AskToTell(File* file, bool* is_told) {
     co_return Errno();
   }
   Others others = Others::kAsked;
-  int64_t again = 0;
   const std::map<uint64_t, LockSession> sessions = file->record.sessions;
   for (const auto& [session, state] : sessions) {
-    if (session != session_ && state.keeps && TakeAway(file, session, &again)) {
+    if (session != session_ && state.keeps && TakeAway(file, session, again_micros)) {
       others = Others::kFewer;
     }
   }
@@ -396,6 +407,7 @@ Task<Errno> LockManager::AskToTell(File* file, bool* is_told) {
     co_return Errno();
   }
   const Errno written = co_await Write(file, Mine(*file), others);
+  *is_told = written.ok() && !IsKeptByOthers(file->record, session_);
   co_return written == Errno(EAGAIN) ? Errno() : written;  // it is looked at again
 }
 
@@ -409,12 +421,12 @@ Task<Errno> LockManager::HaveTold(FilePtr file) {
       file->waiting.push_back(wake);
     }
     bool is_told = false;
-    const Errno asked = co_await AskToTell(file.get(), &is_told);
+    int64_t again = options_.most_poll_micros;
+    const Errno asked = co_await AskToTell(file.get(), &is_told, &again);
     const bool is_over = env_.clock->MonotonicMicros() >= deadline;
     if (asked.ok() && !is_told && !is_over) {
-      const auto timer =
-          env_.scheduler->PostAfter(std::min(poll, options_.most_poll_micros),
-                                    env::Priority::kForeground, [wake] { wake.Set(false); });
+      const auto timer = env_.scheduler->PostAfter(
+          std::min(poll, again), env::Priority::kForeground, [wake] { wake.Set(false); });
       (void)co_await wake.Get();
       env_.scheduler->Cancel(timer);
     }
@@ -445,13 +457,19 @@ void LockManager::WasRead(Ino ino) {
 
 bool LockManager::TakeAway(File* file, uint64_t session, int64_t* again_micros) {
   const int64_t now = env_.clock->MonotonicMicros();
+  // Offline, no renewal can arrive, so waiting for the lease would end the same way.
+  const client::LocalReplica* const replica = client_->local_replica();
+  const bool is_offline = IsOffline(replica);
+  if (replica != nullptr && replica->offline_micros() > 0) {
+    *again_micros = std::min(*again_micros, kOfflinePollMicros);
+  }
   std::lock_guard lock(mutex_);
   // Time asleep does not count: the holder may have slept too, on the same machine.
   const std::optional<int64_t> end = file->seen.EndOf(session, pauses_.AwakeSince(now));
   if (!end.has_value()) {
     return false;
   }
-  if (*end > now) {
+  if (*end > now && !is_offline) {
     *again_micros = std::min(*again_micros, *end - now);
     return false;
   }
@@ -516,7 +534,7 @@ Task<Errno> LockManager::Try(FilePtr file, FileLock wanted, std::optional<ByteRa
       }
       if (taken.ok()) {
         Warn("revoked another mount's locks on inode " + std::to_string(file->ref.ino) +
-             " because their lease expired");
+             " because their lease expired or this machine is offline");
       }
       continue;
     }
@@ -682,6 +700,11 @@ bool LockManager::Holds(Ino ino, LockOwner owner) const {
          (found->second->mine.Holds(owner) || found->second->lost.contains(owner));
 }
 
+bool LockManager::HoldsAny(Ino ino) const {
+  const FilePtr file = Find(ino);
+  return file != nullptr && !Mine(*file).empty();
+}
+
 LockList LockManager::HeldBy(Ino ino, LockOwner owner) const {
   const FilePtr file = Find(ino);
   std::vector<FileLock> locks = file == nullptr ? std::vector<FileLock>() : Mine(*file).locks();
@@ -768,6 +791,13 @@ Task<Errno> LockManager::ConfirmLease(Ino ino) {
     }
   }
   co_return Errno();
+}
+
+void LockManager::BreakLease(Ino ino) {
+  if (const FilePtr file = Find(ino)) {
+    std::lock_guard lock(mutex_);
+    file->lease.Break();
+  }
 }
 
 Task<bool> LockManager::Forfeit(Ino ino) {

@@ -98,6 +98,7 @@ class LockManager {
   Task<void> Drop(InodeRef ref, LockOwner owner);
   // Cheap: whether Clear would do anything.
   bool Holds(Ino ino, LockOwner owner) const;
+  bool HoldsAny(Ino ino) const;
 
   // Calls `listener` on finding that another mount has revoked a file's locks, while HoldingOf
   // still shows them. To be set before the first call.
@@ -106,6 +107,8 @@ class LockManager {
   // Renews the lease on the file's locks unless it is current, which may reveal their loss. A
   // local-first mount waits only briefly, and then goes on with a broken lease instead of failing.
   Task<Errno> ConfirmLease(Ino ino);
+  // Reports that another machine may have granted the same locks while it was offline.
+  void BreakLease(Ino ino);
   // Gives up all locks on the file as if they had been revoked. Returns whether there were any.
   Task<bool> Forfeit(Ino ino);
   // Whether the file's lock record names another mount: now, or when it was last seen.
@@ -162,7 +165,7 @@ class LockManager {
   bool MayKeep(const File& file, const LockList& mine) const;
   // Another mount keeps the locks: has it say which it has. EAGAIN: it has not.
   Task<Errno> HaveTold(FilePtr file);
-  Task<Errno> AskToTell(File* file, bool* is_told);
+  Task<Errno> AskToTell(File* file, bool* is_told, int64_t* again_micros);
   // REQUIRES: mutex_ held.
   void NoteStale(const FilePtr& file, std::vector<FilePtr>* kept);
   void StartRenewing(std::vector<FilePtr> files);

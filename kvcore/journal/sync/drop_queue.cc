@@ -81,6 +81,8 @@ Status DropQueue::CheckMembers() const {
 }
 
 Task<Result<bool>> DropQueue::Process() {
+  const Status freed = co_await DropUnshared();
+  KVFS_CO_RETURN_IF_ERROR(freed);
   const uint64_t count = shared_.journal->drop_count();
   UpdateMembers();
   if (idle_at_ == count) {
@@ -177,19 +179,46 @@ Task<Result<bool>> DropQueue::DropIfSafe(Bytes owner, const Entries* entries) {
       continue;  // a later record has put the reference again
     }
     KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(stored));
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_wanted, co_await IsStillWanted(&drop));
-    if (is_wanted) {
-      replication::pb::DropChunkRequest request;
-      request.set_id(drop.reference().id());
-      *request.add_refs() = drop.reference().ref();
-      *request.mutable_stamp() = drop.stamp();
-      const Status dropped = co_await shared_.chunks->Drop(std::move(request));
-      KVFS_CO_RETURN_IF_ERROR(dropped);
-    }
-    std::vector<replication::StoreWrite> writes(1, replication::WriteOf(key, std::nullopt));
-    KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
+    const Status dropped = co_await DropLocked(key, &drop);
+    KVFS_CO_RETURN_IF_ERROR(dropped);
   }
   co_return true;
+}
+
+Task<Status> DropQueue::DropUnshared() {
+  for (bool has_more = true; has_more && !shared_.is_closing();) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto drops, unshared_.Next());
+    has_more = !drops.empty();
+    for (const UnsharedChunks::Drop& found : drops) {
+      const auto guard = co_await shared_.journal->LockWrites();
+      KVFS_CO_ASSIGN_OR_RETURN(const auto stored,
+                               replication::StoreItems(shared_.journal->store()).Read(found.key));
+      if (!stored.has_value() || !unshared_.IsStillAlone()) {
+        continue;
+      }
+      KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(*stored));
+      if (Dot{drop.actor(), drop.counter()} == found.record) {
+        const Status dropped = co_await DropLocked(found.key, &drop);
+        KVFS_CO_RETURN_IF_ERROR(dropped);
+      }
+    }
+  }
+  co_return Status::Ok();
+}
+
+Task<Status> DropQueue::DropLocked(Bytes key, const pb::PendingDrop* drop) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_wanted, co_await IsStillWanted(drop));
+  if (is_wanted) {
+    replication::pb::DropChunkRequest request;
+    request.set_id(drop->reference().id());
+    *request.add_refs() = drop->reference().ref();
+    *request.mutable_stamp() = drop->stamp();
+    const Status dropped = co_await shared_.chunks->Drop(std::move(request));
+    KVFS_CO_RETURN_IF_ERROR(dropped);
+  }
+  std::vector<replication::StoreWrite> writes(1,
+                                              replication::WriteOf(std::move(key), std::nullopt));
+  co_return shared_.journal->store()->Apply(std::move(writes), {}).status();
 }
 
 }  // namespace kvfs::journal

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "kvcore/journal/sync/chunk_audit.h"
+#include "kvcore/journal/sync/unshared_chunks.h"
 
 namespace kvfs::journal {
 
@@ -37,10 +38,15 @@ class DropQueue {
   Result<bool> IsHeldByAbsentMembers(const pb::PendingDrop& drop) const;
   // Drops the entries of one owner if every reachable replica allows it. Returns whether it did.
   Task<Result<bool>> DropIfSafe(Bytes owner, const Entries* entries);
+  // Carries out the drops that UnsharedChunks finds.
+  Task<Status> DropUnshared();
+  // Carries out one entry, and erases it. Requires the journal's write lock.
+  Task<Status> DropLocked(Bytes key, const pb::PendingDrop* drop);
   Task<Result<bool>> IsStillWanted(const pb::PendingDrop* drop);
 
   const Shared shared_;
   const ChunkAudit* const audit_;
+  UnsharedChunks unshared_{shared_};
   // The members for which the next two hold.
   std::vector<env::NodeId> reachable_;
   std::vector<env::NodeId> absent_;

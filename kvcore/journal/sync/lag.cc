@@ -25,48 +25,111 @@ Lag LagBetween(replication::LocalStore* store, const Frontier& own, const Fronti
   return lag;
 }
 
+// No node has the id 0.
+Bytes SeenKey() { return NumberKey(Table::kPeer, 0); }
+
 }  // namespace
 
-std::vector<PeerLag> MeasureLag(const Shared& shared) {
-  const Journal::Extent extent = shared.journal->extent();
-  const auto members = shared.members->Get();
+Frontier LagMeter::HeldBy(env::NodeId node, const Frontier& floor) const {
+  Frontier durable = shared_.progress->OfPeer(node, Stage::kDurable);
+  JoinInto(&durable, floor);
+  return durable;
+}
+
+std::vector<PeerLag> LagMeter::Measure() const {
+  const Journal::Extent extent = shared_.journal->extent();
+  const auto members = shared_.members->Get();
   std::vector<PeerLag> lags;
   for (const env::NodeId node : members->electorate.homes) {
-    if (node == shared.self()) {
+    if (node == shared_.self()) {
       continue;
     }
-    Frontier durable = shared.progress->OfPeer(node, Stage::kDurable);
-    JoinInto(&durable, extent.floor);
-    lags.push_back({.node = node,
-                    .is_reachable = shared.progress->IsReachable(node),
-                    .behind = LagBetween(shared.journal->store(), extent.applied, durable),
-                    .ahead = Distance(durable, extent.applied)});
+    const Frontier held = HeldBy(node, extent.floor);
+    PeerLag lag{.node = node,
+                .is_reachable = shared_.progress->IsReachable(node),
+                .behind = LagBetween(shared_.journal->store(), extent.applied, held),
+                .ahead = Distance(held, extent.applied),
+                .last_seen_millis = shared_.progress->LastReportOf(node)};
+    const std::lock_guard lock(mutex_);
+    if (const auto known = peers_.find(node); known != peers_.end()) {
+      lag.last_seen_millis = std::max(lag.last_seen_millis, known->second.saved_seen_millis);
+      if (const auto& samples = known->second.samples; samples.size() > 1) {
+        const int64_t millis = (samples.back().micros - samples.front().micros) / 1000;
+        lag.bytes_per_second = (samples.back().received_bytes - samples.front().received_bytes) *
+                               1000 / std::max<int64_t>(millis, 1);
+      }
+    }
+    lags.push_back(lag);
   }
   return lags;
 }
 
-Status SavePeerProgress(const Shared& shared) {
-  replication::LocalStore* const store = shared.journal->store();
-  const Frontier floor = shared.journal->extent().floor;
-  const auto members = shared.members->Get();
+// Measures against the earlier target, so that new writes do not hide what the peer has received.
+void LagMeter::AddSample(env::NodeId node, const Journal::Extent& extent, Peer* peer) const {
+  constexpr size_t kMaxSamples = 60;  // one record can take many seconds on a slow link
+  const Frontier held = HeldBy(node, extent.floor);
+  if (node == shared_.self() || !shared_.progress->IsReachable(node) ||
+      CoversAll(held, extent.applied)) {
+    peer->samples.clear();
+    return;
+  }
+  replication::LocalStore* const store = shared_.journal->store();
+  Sample sample{.micros = shared_.Now()};
+  if (!peer->samples.empty()) {
+    const uint64_t left = std::min(peer->lacked_bytes, LagBetween(store, peer->target, held).bytes);
+    sample.received_bytes = peer->samples.back().received_bytes + peer->lacked_bytes - left;
+  }
+  if (peer->samples.size() == kMaxSamples) {
+    peer->samples.pop_front();
+  }
+  peer->samples.push_back(sample);
+  peer->target = extent.applied;
+  peer->lacked_bytes = LagBetween(store, extent.applied, held).bytes;
+}
+
+Status LagMeter::Update() {
+  constexpr int64_t kSaveSeenMillis = 3'600'000;  // while the peer stays; a crash loses that much
+  replication::LocalStore* const store = shared_.journal->store();
+  const Journal::Extent extent = shared_.journal->extent();
+  const auto members = shared_.members->Get();
   std::vector<replication::StoreWrite> writes;
+  std::map<uint64_t, uint64_t> seen_by_node;
+  bool has_news = false;
   for (const env::NodeId node : members->electorate.homes) {
     const Bytes key = NumberKey(Table::kPeer, node);
-    const Frontier durable = Ahead(shared.progress->OfPeer(node, Stage::kDurable), floor);
+    const Frontier durable = Ahead(shared_.progress->OfPeer(node, Stage::kDurable), extent.floor);
     KVFS_ASSIGN_OR_RETURN(const Frontier saved, ReadFrontier(store, key));
     if (saved != durable) {
       writes.push_back(replication::WriteOf(key, replication::EncodeCounts(durable)));
     }
+    const int64_t seen = shared_.progress->LastReportOf(node);
+    const bool stays = shared_.progress->IsReachable(node) && !shared_.is_closing();
+    const std::lock_guard lock(mutex_);
+    Peer& peer = peers_[node];
+    AddSample(node, extent, &peer);
+    if (seen > peer.saved_seen_millis + (stays ? kSaveSeenMillis : 0)) {
+      peer.saved_seen_millis = seen;
+      has_news = true;
+    }
+    Raise(&seen_by_node, node, peer.saved_seen_millis);
+  }
+  if (has_news) {
+    writes.push_back(replication::WriteOf(SeenKey(), replication::EncodeCounts(seen_by_node)));
   }
   return store->Apply(std::move(writes), {}).status();
 }
 
-Status LoadPeerProgress(const Shared& shared) {
-  const auto members = shared.members->Get();
+Status LagMeter::Load() {
+  replication::LocalStore* const store = shared_.journal->store();
+  const auto members = shared_.members->Get();
   for (const env::NodeId node : members->electorate.homes) {
-    KVFS_ASSIGN_OR_RETURN(Frontier saved,
-                          ReadFrontier(shared.journal->store(), NumberKey(Table::kPeer, node)));
-    shared.progress->Remember(node, std::move(saved));
+    KVFS_ASSIGN_OR_RETURN(Frontier saved, ReadFrontier(store, NumberKey(Table::kPeer, node)));
+    shared_.progress->Remember(node, std::move(saved));
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto seen_by_node, ReadFrontier(store, SeenKey()));
+  const std::lock_guard lock(mutex_);
+  for (const auto& [node, millis] : seen_by_node) {
+    peers_[node].saved_seen_millis = static_cast<int64_t>(millis);
   }
   return Status::Ok();
 }

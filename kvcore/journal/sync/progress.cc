@@ -87,6 +87,8 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
     }
     known.acknowledged = report.known_session() == session_ ? report.known_version() : 0;
     known.gaps = std::max(known.gaps, report.gaps());
+    known.reported_millis = clock_->WallNanos() / 1'000'000;
+    contact_micros_ = clock_->MonotonicMicros();
     is_whole = report.base() <= known.version;
     if (is_whole && report.version() > known.version) {
       known.version = report.version();
@@ -140,6 +142,7 @@ void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
       return;
     }
     ++connectivity_;
+    contact_micros_ = clock_->MonotonicMicros();
   }
   changed_->Notify();
 }
@@ -174,6 +177,22 @@ bool Progress::ReachesAll() const {
   const auto members = members_->Get();
   return std::ranges::all_of(members->electorate.homes,
                              [this](env::NodeId node) { return IsReachable(node); });
+}
+
+std::optional<int64_t> Progress::AloneSince() const {
+  if (ReachesMajority()) {
+    return std::nullopt;
+  }
+  const std::lock_guard lock(mutex_);
+  const bool has_peer =
+      std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.is_reachable; });
+  return has_peer ? std::nullopt : std::optional(contact_micros_);
+}
+
+int64_t Progress::LastReportOf(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found == peers_.end() ? 0 : found->second.reported_millis;
 }
 
 std::vector<uint64_t> Progress::LiveActors(env::NodeId except) const {

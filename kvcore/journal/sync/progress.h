@@ -28,8 +28,14 @@ enum class Stage : uint8_t {
 class Progress {
  public:
   // `changed` is notified of every change.
-  Progress(env::NodeId self, uint64_t session, const Members* members, Signal* changed)
-      : self_(self), session_(session), members_(members), changed_(changed) {}
+  Progress(env::NodeId self, uint64_t session, const Members* members, Signal* changed,
+           env::Clock* clock)
+      : self_(self),
+        session_(session),
+        members_(members),
+        changed_(changed),
+        clock_(clock),
+        contact_micros_(clock->MonotonicMicros()) {}
 
   env::NodeId self() const { return self_; }
 
@@ -62,6 +68,10 @@ class Progress {
   std::vector<env::NodeId> ReachableMembers() const;
   bool ReachesMajority() const;
   bool ReachesAll() const;
+  // The monotonic time since which no node has been reachable or has reported, if that is so.
+  std::optional<int64_t> AloneSince() const;
+  // The wall time of the peer's last report to this process, or 0.
+  int64_t LastReportOf(env::NodeId peer) const;
   // Returns the actors of the peers other than `except` whose records arrive directly.
   std::vector<uint64_t> LiveActors(env::NodeId except) const;
   // Changes whenever a peer becomes reachable or unreachable. Never 0.
@@ -85,6 +95,7 @@ class Progress {
     uint64_t version = 0;       // of its table, as far as `stages` reflects it
     uint64_t acknowledged = 0;  // version of this node's table that it has
     uint64_t gaps = 0;
+    int64_t reported_millis = 0;
     bool is_reachable = false;
     bool is_stalled = false;
     Stages stages;
@@ -99,6 +110,7 @@ class Progress {
   const uint64_t session_;
   const Members* const members_;
   Signal* const changed_;
+  env::Clock* const clock_;
 
   mutable std::mutex mutex_;  // guards the rest
   Stages own_;
@@ -107,6 +119,7 @@ class Progress {
   uint64_t version_ = 1;
   std::map<uint64_t, uint64_t> changed_in_;  // actor -> version of its latest change
   uint64_t connectivity_ = 1;
+  int64_t contact_micros_;  // of the start, the last report, or the last change of connectivity
   std::map<env::NodeId, Peer> peers_;
 };
 

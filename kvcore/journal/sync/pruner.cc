@@ -38,6 +38,10 @@ Frontier Pruner::Deletable() const {
   // The floor may be ahead of the peers' reports: a restart forgets them.
   Frontier floor = shared_.progress->PrunedByAll();
   JoinInto(&floor, shared_.progress->Own(Stage::kFloor));
+  // Two machines that are never on together hear of each other only through a third one's floor.
+  for (const env::NodeId member : shared_.progress->ReachableMembers()) {
+    JoinInto(&floor, shared_.progress->OfPeer(member, Stage::kFloor));
+  }
   return Ahead(Meet(floor, shared_.progress->Own(Stage::kPruned)), deleted_);
 }
 

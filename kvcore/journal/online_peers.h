@@ -1,0 +1,37 @@
+// OnlinePeers: refuses calls at once when the journal has found this machine offline. A client by
+// itself would wait for one absent machine after the other. Borrows its arguments. Thread-safe.
+#pragma once
+
+#include "kvcore/journal/replicator.h"
+
+namespace kvfs::journal {
+
+class OnlinePeers final : public replication::Peers {
+ public:
+  OnlinePeers(Peers* base, const Replicator* replicator) : base_(base), replicator_(replicator) {}
+
+  Task<Result<Bytes>> Call(env::NodeId to, replication::Method method, Bytes body,
+                           int64_t timeout_micros) override {
+    const Progress& progress = *replicator_->shared().progress;
+    if (to != progress.self() && progress.LastReportOf(to) != 0 &&
+        replicator_->mode() == Replicator::Mode::kLocal && progress.AloneSince().has_value()) {
+      co_return Status::Unavailable("node " + std::to_string(to) + " does not answer");
+    }
+    co_return co_await base_->Call(to, method, std::move(body), timeout_micros);
+  }
+  // This would also end the stream's call, which the node's failure detector takes for an answer.
+  // That detector ends the calls to a lost member itself.
+  void GiveUp(env::NodeId to) override {
+    if (replicator_->mode() != Replicator::Mode::kLocal ||
+        !replicator_->shared().progress->IsReachable(to)) {
+      base_->GiveUp(to);
+    }
+  }
+  replication::FeatureLevel feature_level() const override { return base_->feature_level(); }
+
+ private:
+  Peers* const base_;
+  const Replicator* const replicator_;
+};
+
+}  // namespace kvfs::journal
