@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "tools/admin/commands/copy_commands.h"
+#include "tools/admin/commands/status_command.h"
 #include "tools/admin/commands/sync_command.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"
@@ -21,6 +22,7 @@
 #include "tools/mount/mount_command.h"
 #include "tools/mount/mount_options.h"
 #include "tools/mount/option_words.h"
+#include "tools/mount/tokens_command.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {
@@ -32,10 +34,11 @@ constexpr char kFooter[] = R"(Examples:
   kvfs invite ~/kvfs                          # prints a token, and then
   kvfs join TOKEN ~/kvfs                      # on another machine
   kvfs enable ~/kvfs                          # also after a reboot
+  kvfs status
   kvfs umount ~/kvfs
 
-Run `kvfs COMMAND --help` for the options of a command. For status, checks,
-backups and cluster administration, use kvfs-admin.)";
+Run `kvfs COMMAND --help` for the options of a command. For checks, backups
+and cluster administration, use kvfs-admin.)";
 
 constexpr char kMountFooter[] = R"(Mount options (-o), separated by commas:
   data=DIR, capacity=SIZE, memory=SIZE, encryption_key=FILE,
@@ -166,6 +169,20 @@ the machine offline.
 Exit codes: 0 all machines have the changes, 1 failure, 2 a machine lacks
 some, because it is unreachable or the time-out has passed.)";
 
+constexpr char kStatusFooter[] =
+    R"(The command shows each machine and what it lacks, the space, conflicts, and
+the problems that need you. For a local-first mount, a machine that is off
+is no problem. `kvfs-admin status` has the details.
+
+Exit codes: 0 no problem, 1 failure, 2 there is a warning.)";
+
+constexpr char kTokensFooter[] = R"(Example:
+  kvfs tokens --revoke all
+
+Only the machine that printed a token knows it, so run the command there.
+
+Exit codes: 0 success, 1 failure.)";
+
 constexpr char kCloneFooter[] = R"(Example:
   kvfs clone ~/kvfs/project ~/kvfs/project-before-the-upgrade
 
@@ -290,6 +307,28 @@ void AddMachineOptions(CLI::App* command, std::string* name, std::string* listen
                    "Address that other machines connect to, such as a forwarded port (default: "
                    "this machine's current one)")
       ->type_name("HOST:PORT");
+}
+
+CLI::App* AddStatusCommand(CLI::App* app, AdminFlags* flags, bool* watch) {
+  CLI::App* status = app->add_subcommand("status", "Show whether the machines are up to date");
+  status->add_option("MOUNTPOINT", flags->store,
+                     "Mount point of the filesystem (default: the only kvfs mount)");
+  status->add_flag("--watch", *watch, "Refresh every two seconds");
+  status->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  return status->footer(kStatusFooter);
+}
+
+CLI::App* AddTokensCommand(CLI::App* app, TokensFlags* flags) {
+  CLI::App* tokens = app->add_subcommand("tokens", "List or revoke the unused tokens of `invite`");
+  tokens->add_option("MOUNTPOINT", flags->mountpoint,
+                     "Mount point of the filesystem (default: the only kvfs mount)");
+  tokens
+      ->add_option_function<std::string>(
+          "--revoke", [flags](const std::string& text) { flags->revoke = text; },
+          "Revoke a token, given whole or by its id, or `all`")
+      ->type_name("ID");
+  tokens->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  return tokens->footer(kTokensFooter);
 }
 
 CLI::App* AddInviteCommand(CLI::App* app, InviteFlags* flags) {
@@ -445,6 +484,11 @@ int Main(int argc, char** argv) {
   CLI::App* invite = AddInviteCommand(&app, &invite_flags);
   JoinFlags join_flags;
   CLI::App* join = AddJoinCommand(&app, &join_flags);
+  TokensFlags tokens_flags;
+  CLI::App* tokens = AddTokensCommand(&app, &tokens_flags);
+  AdminFlags status_flags;
+  bool watch = false;
+  CLI::App* status_command = AddStatusCommand(&app, &status_flags, &watch);
 
   ImportFlags import_flags;
   CLI::App* import_command = AddImportCommand(&app, &import_flags);
@@ -512,6 +556,14 @@ int Main(int argc, char** argv) {
   }
   if (app.got_subcommand(join)) {
     return RunJoin(join_flags);
+  }
+  if (app.got_subcommand(tokens)) {
+    const Status status = TokensCommand(tokens_flags);
+    return status.ok() ? kExitOk : Fail("tokens", status);
+  }
+  if (app.got_subcommand(status_command)) {
+    const Result<int> done = StatusCommand(status_flags, watch, StatusView::kOverview);
+    return done.ok() ? *done : Fail("status", done.error());
   }
   if (app.got_subcommand(import_command)) {
     const Result<int> done = ImportCommand(import_flags);

@@ -265,6 +265,7 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   status->set_jobs_node(node_->self());
   if (node_->journal()->is_enabled()) {
     *status->mutable_journal() = DescribeJournal(node_);
+    AdviseForAbsentMachines(status->mutable_cluster());
   }
   for (admin::NodeStatus& line : lines) {
     *status->add_nodes() = std::move(line);

@@ -18,6 +18,7 @@ constexpr uint32_t kMaxLifetimeSeconds = 30 * 86'400;
 // Until then a refusal can say that the invitation was used or has expired.
 constexpr int64_t kKeepExpiredMillis = int64_t{30} * 86'400'000;
 constexpr int64_t kInviterPingMicros = 2'000'000;
+constexpr size_t kIdDigits = 8;
 constexpr size_t kMaxNameStem = 58;  // leaves room for a suffix
 
 Bytes InvitationPrefix() { return replication::NodeLocalKey("invitation/"); }
@@ -67,19 +68,59 @@ Status CheckUsable(const IssuedInvitation& issued, const Bytes& key, int64_t now
     return Status::AlreadyExists("the token was already used by " + issued.name());
   }
   if (now_millis >= issued.expires_millis()) {
-    return Status::InvalidArgument("the token has expired");
+    return Status::InvalidArgument("the token has expired or was revoked");
   }
   return Status::Ok();
 }
 
 }  // namespace
 
+std::string InvitationId(ByteView code) {
+  return InvitationKey(code).substr(InvitationPrefix().size(), kIdDigits);
+}
+
+Task<Result<admin::TokensResponse>> InvitationAdmin::ListOrRevoke(admin::TokensRequest request) {
+  const auto guard = co_await redeeming_.Lock();
+  const Bytes prefix = InvitationPrefix() + request.revoke();
+  admin::TokensResponse response;
+  std::vector<replication::StoreWrite> revocations;
+  {
+    const auto rows = node_->store()->Scan(prefix, replication::PrefixEnd(prefix));
+    for (IssuedInvitation issued; rows->Valid(); rows->Next()) {
+      if (issued.ParseFromString(Bytes(rows->value())) &&
+          CheckUsable(issued, {}, NowMillis()).ok()) {
+        admin::TokensResponse::Token* const token = response.add_tokens();
+        token->set_id(Bytes(rows->key().substr(InvitationPrefix().size(), kIdDigits)));
+        token->set_expires_millis(issued.expires_millis());
+        issued.set_expires_millis(0);  // so that setting the clock back does not revive it
+        revocations.push_back(replication::WriteOf(Bytes(rows->key()), issued.SerializeAsString()));
+      }
+    }
+    KVFS_CO_RETURN_IF_ERROR(rows->status());
+  }
+  if (request.has_revoke() && !revocations.empty()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto position,
+                             node_->store()->Apply(std::move(revocations), {.will_sync = true}));
+    const Status synced = co_await node_->store()->Sync(position);
+    KVFS_CO_RETURN_IF_ERROR(synced);
+  }
+  co_return response;
+}
+
 Task<AdminResponse> InvitationAdmin::Handle(AdminRequest request) {
+  AdminResponse response;
+  if (request.has_tokens()) {
+    const auto tokens = co_await ListOrRevoke(request.tokens());
+    if (!tokens.ok()) {
+      co_return ErrorResponse(tokens.status());
+    }
+    *response.mutable_tokens() = *tokens;
+    co_return response;
+  }
   const auto invitation = co_await Issue(request.invite().lifetime_seconds());
   if (!invitation.ok()) {
     co_return ErrorResponse(invitation.status());
   }
-  AdminResponse response;
   *response.mutable_invite() = *invitation;
   co_return response;
 }

@@ -13,6 +13,9 @@
 
 namespace kvfs::ops {
 
+// Returns the id under which an invitation is listed. It is not enough to use it.
+std::string InvitationId(ByteView code);
+
 class InvitationAdmin final : public AdminHandler {
  public:
   struct Parts {
@@ -26,7 +29,10 @@ class InvitationAdmin final : public AdminHandler {
   explicit InvitationAdmin(Parts parts)
       : parts_(std::move(parts)), node_(parts_.node), redeeming_(node_->env().scheduler) {}
 
-  void RegisterWith(AdminService* service) { service->Register(AdminCommand::kInvite, this); }
+  void RegisterWith(AdminService* service) {
+    service->Register(AdminCommand::kInvite, this);
+    service->Register(AdminCommand::kTokens, this);
+  }
   Task<AdminResponse> Handle(AdminRequest request) override;
 
   // Answers a RedeemRequest. Repeating one with the same key gives the same result.
@@ -34,6 +40,7 @@ class InvitationAdmin final : public AdminHandler {
 
  private:
   Task<Result<admin::Invitation>> Issue(uint32_t lifetime_seconds);
+  Task<Result<admin::TokensResponse>> ListOrRevoke(admin::TokensRequest request);
   // Chooses the node id and name of the new machine. Changes no key.
   Task<Result<node::Grant>> Place(node::Grant grant);
   Task<Status> Allow(node::Grant grant);

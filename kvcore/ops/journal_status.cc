@@ -27,11 +27,26 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
     peer->set_behind_bytes(lag.behind.bytes);
     peer->set_behind_since_millis(lag.behind.since_millis);
     peer->set_ahead_changes(lag.ahead);
+    peer->set_bytes_per_second(lag.bytes_per_second);
+    peer->set_last_seen_millis(lag.last_seen_millis);
     if (lag.is_reachable) {
       *peer->mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->StuckOn(lag.node));
     }
   }
   return status;
+}
+
+void AdviseForAbsentMachines(admin::ClusterStatus* cluster) {
+  for (admin::Warning& warning : *cluster->mutable_warnings()) {
+    if (warning.kind() == "no-majority") {
+      warning.set_message("Half or more of the machines are off or unreachable.");
+      warning.set_advice(
+          "Local-first mounts keep working and sync later, except in strong directories. `kvfs "
+          "status` shows what each machine lacks.");
+    } else if (warning.kind() == "node-down") {
+      warning.set_advice("It catches up when it is back. If it should be on, check the network.");
+    }
+  }
 }
 
 void AddJournalMetrics(const admin::JournalStatus& status, int64_t now_millis, MetricList* list) {

@@ -11,4 +11,8 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node);
 
 void AddJournalMetrics(const admin::JournalStatus& status, int64_t now_millis, MetricList* list);
 
+// Rewords the warnings for a cluster with local-first mounts, where a machine that is off is
+// normal.
+void AdviseForAbsentMachines(admin::ClusterStatus* cluster);
+
 }  // namespace kvfs::ops

@@ -55,7 +55,8 @@ class JoinedMachines:
         for machine in self.all[1:]:
             token = self.run(1, "kvfs", "invite", self.path(1)).stdout.strip()
             self.run(machine, "kvfs", "join", token, self.path(machine), "--data", self.data(machine))
-        self.converge()
+        if count > 1:
+            self.converge()
 
     def close(self) -> None:
         harness.tear_down(str(self.base))

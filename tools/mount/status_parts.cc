@@ -44,6 +44,7 @@ Task<Status> StatusParts::Contribute(admin::StatusResponse* status) {
   filesystem->set_cache_hits(stats.files.cache_hits);
   filesystem->set_cache_misses(stats.files.cache_misses);
   filesystem->set_read_only(options_.read_only);
+  filesystem->set_is_local_first(options_.local_first);
   co_return Status::Ok();
 }
 

@@ -9,6 +9,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/ops/metrics.h"
 #include "kvcore/ring/layout.h"
+#include "tools/admin/render/overview.h"
 #include "tools/admin/render/render.h"
 #include "tools/observe/web_page.h"
 
@@ -84,7 +85,11 @@ HttpServer::Pages ObservationPages(ops::AdminService* service, Probe health, Pro
     request.mutable_status();
     const auto response = Ask(service, request);
     const Status status = ops::StatusOf(response);
-    return status.ok() ? Json(ToJson(response.status())) : Refusal(status);
+    nlohmann::json out = ToJson(response.status());
+    if (response.status().has_filesystem()) {
+      out["overview"] = ToJson(OverviewOf(response.status()));
+    }
+    return status.ok() ? Json(out) : Refusal(status);
   });
   if (service->Serves(ops::AdminCommand::kRing)) {
     pages["/ring.json"] = Caching([service] {

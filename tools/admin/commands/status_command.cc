@@ -10,6 +10,7 @@
 #include "kvcore/ops/findings.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/cluster_of.h"
+#include "tools/admin/render/overview.h"
 #include "tools/admin/render/print.h"
 
 namespace kvfs::tools {
@@ -119,9 +120,20 @@ class StatusSource {
   std::unique_ptr<Asker> cluster_;
 };
 
+// Returns the exit code.
+int ShowStatus(const AdminFlags& flags, StatusView view, const admin::StatusResponse& status) {
+  if (view == StatusView::kFull) {
+    Print(flags, status);
+    return ops::HasProblems(status) ? kExitProblems : kExitOk;
+  }
+  const Overview overview = OverviewOf(status);
+  Print(flags, overview);
+  return HasProblems(overview) ? kExitProblems : kExitOk;
+}
+
 }  // namespace
 
-Result<int> StatusCommand(const AdminFlags& flags, bool watch) {
+Result<int> StatusCommand(const AdminFlags& flags, bool watch, StatusView view) {
   constexpr char kClearScreen[] = "\033[H\033[2J";
   constexpr auto kPause = std::chrono::seconds(2);
   KVFS_ASSIGN_OR_RETURN(const auto source, StatusSource::Open(flags));
@@ -129,15 +141,15 @@ Result<int> StatusCommand(const AdminFlags& flags, bool watch) {
     const auto status = source->Ask();
     if (!watch) {
       KVFS_RETURN_IF_ERROR(status.status());
-      Print(flags, *status);
-      return ops::HasProblems(*status) ? kExitProblems : kExitOk;
+      return ShowStatus(flags, view, *status);
     }
     std::fputs(flags.json ? "" : kClearScreen, stdout);
     // Keep watching after an error, so that the user sees the recovery.
     if (status.ok()) {
-      Print(flags, *status);
+      ShowStatus(flags, view, *status);
     } else {
-      PrintLine(stdout, "kvfs-admin status: %s", status.error().message().c_str());
+      PrintLine(stdout, "%s status: %s", view == StatusView::kFull ? "kvfs-admin" : "kvfs",
+                status.error().message().c_str());
     }
     if (std::fflush(stdout) != 0) {
       return kExitFailed;  // the reader has gone

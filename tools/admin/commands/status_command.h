@@ -1,4 +1,4 @@
-// `kvfs-admin status`: the health of a mount or cluster.
+// `kvfs status` and `kvfs-admin status`: the health of a mount or cluster.
 #pragma once
 
 #include "kvcore/base/status.h"
@@ -6,6 +6,8 @@
 
 namespace kvfs::tools {
 
-Result<int> StatusCommand(const AdminFlags& flags, bool watch);
+enum class StatusView : uint8_t { kFull, kOverview };
+
+Result<int> StatusCommand(const AdminFlags& flags, bool watch, StatusView view = StatusView::kFull);
 
 }  // namespace kvfs::tools

@@ -7,17 +7,23 @@
 
 namespace kvfs::tools {
 
+nlohmann::json PeerJson(const admin::JournalPeer& peer) {
+  return {{"node_id", peer.node_id()},
+          {"name", peer.name()},
+          {"is_reachable", peer.is_reachable()},
+          {"behind_changes", peer.behind_changes()},
+          {"behind_bytes", peer.behind_bytes()},
+          {"behind_since_millis", peer.behind_since_millis()},
+          {"ahead_changes", peer.ahead_changes()},
+          {"bytes_per_second", peer.bytes_per_second()},
+          {"last_seen_millis", peer.last_seen_millis()},
+          {"stuck_jobs", JobsJson(peer.stuck_jobs())}};
+}
+
 nlohmann::json JournalJson(const admin::JournalStatus& journal) {
   nlohmann::json peers = nlohmann::json::array();
   for (const admin::JournalPeer& peer : journal.peers()) {
-    peers.push_back({{"node_id", peer.node_id()},
-                     {"name", peer.name()},
-                     {"is_reachable", peer.is_reachable()},
-                     {"behind_changes", peer.behind_changes()},
-                     {"behind_bytes", peer.behind_bytes()},
-                     {"behind_since_millis", peer.behind_since_millis()},
-                     {"ahead_changes", peer.ahead_changes()},
-                     {"stuck_jobs", JobsJson(peer.stuck_jobs())}});
+    peers.push_back(PeerJson(peer));
   }
   return {{"mode", journal.mode()},
           {"unmerged_changes", journal.unmerged_changes()},

@@ -8,6 +8,7 @@
 
 namespace kvfs::tools {
 
+nlohmann::json PeerJson(const admin::JournalPeer& peer);
 nlohmann::json JournalJson(const admin::JournalStatus& journal);
 
 // Such as "node 2: up to date" or "node 3: unreachable; lacks 4 changes (1.2 MiB) since ...".

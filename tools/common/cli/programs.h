@@ -7,27 +7,24 @@
 
 namespace kvfs::tools {
 
-// Returns the program that has the top-level command `word`, or an empty view. Both have `join`,
-// so neither asks about that.
+// Returns the program that has the top-level command `word`, or an empty view. Both have `join` and
+// `status`, so neither asks about those.
 inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
     return std::ranges::find(commands, word) != commands.end();
   };
   if (is_one_of({"clone", "disable", "enable", "import", "invite", "mount", "snapshot", "sync",
-                 "umount"})) {
+                 "tokens", "umount"})) {
     return "kvfs";
   }
-  if (is_one_of({"abort",         "apply",          "backup",  "backups",
-                 "bench",         "checkpoint",     "config",  "conflicts",
-                 "engine",        "explain",        "fsck",    "gc",
-                 "hints",         "keygen",         "keys",    "kv",
-                 "leave",         "log-level",      "members", "metrics",
-                 "plan",          "profile",        "quota",   "recover",
-                 "remove",        "repair",         "replace", "restore",
-                 "ring",          "rotate-key",     "salvage", "scrub",
-                 "status",        "support-bundle", "top",     "trace",
-                 "transfers",     "trash",          "upgrade", "verify",
-                 "wait-converged"})) {
+  if (is_one_of({"abort",      "apply",   "backup",         "backups", "bench",
+                 "checkpoint", "config",  "conflicts",      "engine",  "explain",
+                 "fsck",       "gc",      "hints",          "keygen",  "keys",
+                 "kv",         "leave",   "log-level",      "members", "metrics",
+                 "plan",       "profile", "quota",          "recover", "remove",
+                 "repair",     "replace", "restore",        "ring",    "rotate-key",
+                 "salvage",    "scrub",   "support-bundle", "top",     "trace",
+                 "transfers",  "trash",   "upgrade",        "verify",  "wait-converged"})) {
     return "kvfs-admin";
   }
   return {};

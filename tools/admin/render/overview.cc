@@ -1,0 +1,203 @@
+#include "tools/admin/render/overview.h"
+
+#include <algorithm>
+#include <chrono>
+#include <set>
+#include "kvcore/base/plural.h"
+#include "kvcore/ops/job_status.h"
+#include "tools/admin/render/render.h"
+#include "tools/admin/render/render_journal.h"
+#include "tools/common/cli/printable.h"
+#include "tools/common/cli/size.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr int64_t kDaySeconds = 86'400;
+constexpr int64_t kLongAbsenceSeconds = 30 * kDaySeconds;
+
+std::string RoughDuration(int64_t seconds) {
+  return seconds < 90                ? std::to_string(std::max<int64_t>(seconds, 1)) + " s"
+         : seconds < 5400            ? std::to_string((seconds + 30) / 60) + " min"
+         : seconds < 2 * kDaySeconds ? std::to_string((seconds + 1800) / 3600) + " h"
+                                     : std::to_string(seconds / kDaySeconds) + " days";
+}
+
+std::string StateOfPeer(const admin::JournalPeer& peer, int64_t now_millis) {
+  const std::string lacked =
+      Plural(peer.behind_changes(), "change") + " (" + FormatSize(peer.behind_bytes()) + ")";
+  if (!peer.is_reachable()) {
+    const std::string seen =
+        peer.last_seen_millis() == 0
+            ? ""
+            : ", last seen " + RoughDuration((now_millis - peer.last_seen_millis()) / 1000) +
+                  " ago";
+    return "offline" + seen + (peer.behind_changes() > 0 ? "; lacks " + lacked : "");
+  }
+  std::string text = peer.behind_changes() > 0 ? "lacks " + lacked : "";
+  if (peer.behind_changes() > 0 && peer.bytes_per_second() > 0) {
+    text += ", " + FormatSize(peer.bytes_per_second()) + "/s, " +
+            RoughDuration(static_cast<int64_t>(peer.behind_bytes() / peer.bytes_per_second())) +
+            " left";
+  }
+  if (peer.ahead_changes() > 0) {
+    text +=
+        (text.empty() ? "is sending " : "; is sending ") + Plural(peer.ahead_changes(), "change");
+  }
+  return text.empty() ? "up to date" : text;
+}
+
+admin::Warning* AddProblem(const char* kind, const std::string& message, const std::string& advice,
+                           Overview* overview) {
+  admin::Warning& problem = overview->problems.emplace_back();
+  problem.set_kind(kind);
+  problem.set_message(message);
+  problem.set_advice(advice);
+  return &problem;
+}
+
+void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& node,
+                int64_t now_millis, Overview* overview) {
+  Overview::Machine machine;
+  machine.is_self = node.node_id() == status.jobs_node();
+  const auto& peers = status.journal().peers();
+  const auto peer = std::ranges::find(peers, node.node_id(), &admin::JournalPeer::node_id);
+  if (peer != peers.end()) {
+    machine.peer = *peer;
+    machine.state = StateOfPeer(*peer, now_millis);
+  } else {
+    machine.peer.set_node_id(node.node_id());
+    machine.peer.set_is_reachable(node.answers());
+    machine.state = node.answers() ? "online" : "offline";
+  }
+  const std::string number = std::to_string(node.node_id());
+  machine.peer.set_name(node.name().empty() ? "node " + number : node.name());
+  if (machine.is_self) {
+    machine.state = status.journal().mode() == "catching-up"
+                        ? "this machine; still copying, so it needs the others"
+                        : "this machine";
+    overview->used_bytes = node.used_bytes();
+    overview->available_bytes = node.available_bytes();
+  }
+  // Not by its last contact, since it may sync through another machine.
+  const int64_t since = machine.peer.behind_since_millis();
+  const int64_t away = since == 0 || machine.peer.is_reachable() ? 0 : (now_millis - since) / 1000;
+  if (away >= kLongAbsenceSeconds) {
+    AddProblem("long-absent",
+               machine.peer.name() + " has lacked changes for " + RoughDuration(away) +
+                   ", which holds back space.",
+               "If it is gone for good, run `kvfs-admin remove " + number + "`.", overview)
+        ->set_is_note(true);
+  }
+  overview->machines.insert(machine.is_self ? overview->machines.begin() : overview->machines.end(),
+                            machine);
+}
+
+bool NeedsUser(const admin::Warning& warning, bool is_local_first) {
+  static const std::set<std::string> kPassing{"no-majority", "node-down", "silent", "rebuilding",
+                                              "unmerged"};
+  return warning.is_note() ? warning.kind() == "upgrade" || warning.kind() == "not-told"
+                           : !is_local_first || !kPassing.contains(warning.kind());
+}
+
+}  // namespace
+
+Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
+  const admin::FilesystemStatus& filesystem = status.filesystem();
+  Overview overview{.mountpoint = filesystem.mountpoint(),
+                    .kind = filesystem.is_local_first()                   ? "local-first"
+                            : status.has_store() && !status.has_cluster() ? "standalone"
+                                                                          : "quorum"};
+  if (status.has_store()) {
+    overview.used_bytes = status.store().used_bytes();
+    overview.available_bytes = status.store().available_bytes();
+  }
+  if (filesystem.has_unresolved_conflicts()) {
+    overview.conflicts = filesystem.unresolved_conflicts();
+    overview.has_more_conflicts = filesystem.unresolved_conflicts_is_more();
+  }
+  for (const admin::NodeStatus& node : status.nodes()) {
+    if (node.in_layout() || node.node_id() == status.jobs_node()) {
+      AddMachine(status, node, now_millis, &overview);
+    }
+  }
+  std::ranges::copy_if(status.cluster().warnings(), std::back_inserter(overview.problems),
+                       [&](const admin::Warning& warning) {
+                         return NeedsUser(warning, filesystem.is_local_first());
+                       });
+  if (status.jobs_node() != 0) {
+    return overview;  // the cluster's warnings cover this node
+  }
+  if (status.store().read_only()) {
+    AddProblem("read-only", "The store is read-only: " + status.store().read_only_reason() + ".",
+               "Check the disk, then mount again.", &overview);
+  }
+  for (const env::JobState& job : ops::FailingJobs(status.jobs())) {
+    AddProblem("job-failing",
+               "This mount cannot " + job.activity + ": " + job.last_error.message() + ".",
+               ops::AdviceFor(job), &overview);
+  }
+  return overview;
+}
+
+Overview OverviewOf(const admin::StatusResponse& status) {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return OverviewOf(status, std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
+}
+
+bool HasProblems(const Overview& overview) {
+  return !std::ranges::all_of(overview.problems, &admin::Warning::is_note);
+}
+
+std::string ToText(const Overview& overview) {
+  std::string text = Printable(overview.mountpoint) + ": " + overview.kind;
+  if (overview.used_bytes.has_value()) {
+    text += ", " + FormatSize(*overview.used_bytes) + " used, " +
+            FormatSize(overview.available_bytes) + " free";
+  }
+  text += "\n";
+  size_t width = 0;
+  for (const Overview::Machine& machine : overview.machines) {
+    width = std::max(width, machine.peer.name().size());
+  }
+  for (const Overview::Machine& machine : overview.machines) {
+    const std::string& name = machine.peer.name();
+    text +=
+        "  " + Printable(name) + std::string(width + 2 - name.size(), ' ') + machine.state + "\n";
+  }
+  if (const uint32_t count = overview.conflicts.value_or(0); count > 0) {
+    text += (overview.has_more_conflicts ? "More than " : "") + Plural(count, "conflict") +
+            "; `kvfs-admin conflicts list PATH` shows the versions.\n";
+  }
+  for (const admin::Warning& problem : overview.problems) {
+    text += Wrapped(problem.is_note() ? "note:" : "WARNING:",
+                    Printable(problem.message() + " " + problem.advice()));
+  }
+  return text;
+}
+
+nlohmann::json ToJson(const Overview& overview) {
+  using nlohmann::json;
+  json out{{"mountpoint", overview.mountpoint},
+           {"kind", overview.kind},
+           {"machines", json::array()},
+           {"conflicts", overview.conflicts ? json(*overview.conflicts) : json()},
+           {"used_bytes", overview.used_bytes ? json(*overview.used_bytes) : json()},
+           {"available_bytes", overview.used_bytes ? json(overview.available_bytes) : json()},
+           {"problems", json::array()}};
+  for (const Overview::Machine& machine : overview.machines) {
+    json one = PeerJson(machine.peer);
+    one["is_self"] = machine.is_self;
+    one["state"] = machine.state;
+    out["machines"].push_back(std::move(one));
+  }
+  for (const admin::Warning& problem : overview.problems) {
+    out["problems"].push_back({{"kind", problem.kind()},
+                               {"message", problem.message()},
+                               {"advice", problem.advice()},
+                               {"is_note", problem.is_note()}});
+  }
+  return out;
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,58 @@
+#include "tools/admin/render/overview.h"
+
+#include <gtest/gtest.h>
+
+namespace kvfs::tools {
+namespace {
+
+constexpr int64_t kDayMillis = 86'400'000;
+
+admin::StatusResponse LaptopWithServer(const admin::JournalPeer& server) {
+  admin::StatusResponse status;
+  status.mutable_filesystem()->set_is_local_first(true);
+  status.mutable_cluster()->add_warnings()->set_kind("no-majority");
+  admin::NodeStatus* const node = status.add_nodes();
+  node->set_in_layout(true);
+  node->set_node_id(2);
+  *status.mutable_journal()->add_peers() = server;
+  status.mutable_journal()->mutable_peers(0)->set_node_id(2);
+  return status;
+}
+
+TEST(Overview, AbsenceIsNotedOnlyAfterThirtyDays) {
+  admin::JournalPeer server;
+  server.set_last_seen_millis(kDayMillis);
+  const Overview early = OverviewOf(LaptopWithServer(server), 30 * kDayMillis);
+  EXPECT_EQ(early.machines.at(0).state, "offline, last seen 29 days ago");
+  EXPECT_TRUE(early.problems.empty());
+  server.set_behind_changes(1);
+  server.set_behind_since_millis(kDayMillis);
+  const Overview late = OverviewOf(LaptopWithServer(server), 31 * kDayMillis);
+  EXPECT_EQ(late.problems.at(0).advice(), "If it is gone for good, run `kvfs-admin remove 2`.");
+  EXPECT_FALSE(HasProblems(late));
+  server.set_behind_since_millis(30 * kDayMillis);
+  EXPECT_TRUE(OverviewOf(LaptopWithServer(server), 31 * kDayMillis).problems.empty())
+      << "it syncs through another machine";
+}
+
+TEST(Overview, TimeLeftFollowsFromTheRate) {
+  admin::JournalPeer server;
+  server.set_is_reachable(true);
+  server.set_behind_changes(2);
+  server.set_behind_bytes(900);
+  server.set_bytes_per_second(3);
+  EXPECT_EQ(OverviewOf(LaptopWithServer(server), 0).machines.at(0).state,
+            "lacks 2 changes (900 B), 3 B/s, 5 min left");
+}
+
+TEST(Overview, FullDiskIsAProblemAndLostQuorumOnlyForAQuorumMount) {
+  admin::StatusResponse full = LaptopWithServer({});
+  full.mutable_cluster()->add_warnings()->set_kind("disk-full");
+  EXPECT_TRUE(HasProblems(OverviewOf(full)));
+  admin::StatusResponse quorum = LaptopWithServer({});
+  quorum.mutable_filesystem()->set_is_local_first(false);
+  EXPECT_TRUE(HasProblems(OverviewOf(quorum)));
+}
+
+}  // namespace
+}  // namespace kvfs::tools
