@@ -167,8 +167,10 @@ class Scenarios:
         old = self.lock(2, "f")
         old.do("view = mmap.mmap(fd, 4); os.pwrite(fd, b'a', 0); view[1:2] = b'a'")
         with self.stopped(2):
+            expiry = time.monotonic() + LEASE_SECONDS  # an offline machine does not wait for it
             new = self.lock(1, "f")
             new.do("os.pwrite(fd, b'bbbb', 0); os.fsync(fd)")
+            time.sleep(max(0, expiry - time.monotonic()))
         self.await_reunion()
         wait_for("the stale descriptor", lambda: old.ask("os.pread(fd, 4, 0)") == "ESTALE")
         self.assertEqual(read(self.path(2, "f")), "bbbb")
@@ -208,6 +210,17 @@ class LocalFirst(Scenarios, test_joining.Household):
 
     def daemon(self, machine):
         return max(harness.kvfs_pids(self.home(machine)))
+
+    def test_writes_stay_apart_if_the_holder_returns_within_its_lease(self):
+        write(self.path(1, "f"), "....")
+        old = self.lock(2, "f")
+        old.do("os.pwrite(fd, b'a', 0)")
+        with self.stopped(2):
+            self.lock(1, "f").do("os.pwrite(fd, b'bbbb', 0); os.close(fd)")
+        self.await_reunion()
+        is_kept = old.ask("os.fsync(fd)") == "ok"
+        outcomes = [["a...", "bbbb"]] + ([] if is_kept else [["bbbb"]])
+        wait_for("whole versions", lambda: sorted(map(read, glob.glob(self.path(2, "f*")))) in outcomes)
 
     def test_offline_holder_goes_on_and_keeps_what_no_other_machine_took(self):
         database = self.create_database(2)
