@@ -3,9 +3,13 @@
 import concurrent.futures
 import contextlib
 import errno
+import json
 import mmap
 import os
+import signal
 import sqlite3
+import subprocess
+import sys
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
@@ -236,6 +240,20 @@ class OpenFiles(Outcomes):
         self.assert_prints("cat * | sort -f", ["ONE", "TWO", "the", "winner"])
 
     @across_partition
+    def test_mapping_of_the_loser_never_shows_the_winner(self):
+        self.on(1, "echo base > f")
+        yield
+        self.on_both("echo $M > f")
+        script = ("import mmap, os, sys; view = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 0); "
+                  "print(chr(view[0]), flush=True); sys.stdin.read(); print(chr(view[0]))")
+        with subprocess.Popen(["prlimit", "--core=0", sys.executable, "-c", script, self.path(1, "f")],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
+            self.assertEqual(reader.stdout.readline(), "1\n")
+            yield
+            self.assert_prints("cat f", ["2"])
+            self.assertEqual((reader.communicate(timeout=30)[0], reader.returncode), ("", -signal.SIGBUS))
+
+    @across_partition
     def test_descriptor_of_the_winner_goes_on(self):
         self.on(1, "echo base > f")
         yield
@@ -275,6 +293,31 @@ class Snapshots(Outcomes):
         self.on_both("echo by$M > d/only$M; kvfs clone d copy; rm -r d")
         yield
         self.assert_prints("ls copy*; tail -1 copy/large", ["large", "only1", "only2", "100000"])
+
+
+class TrashAndQuotas(Outcomes):
+    @across_partition
+    def test_trash_keeps_the_versions_of_both_sides(self):
+        for machine in (1, 2):
+            mount, data = self.machines.path(machine), self.machines.data(machine)
+            self.machines.run(machine, "kvfs", "umount", mount)
+            self.machines.run(machine, "kvfs", "mount", "--data", data, "-o", "trash=7", mount)
+        yield
+        self.on_both("echo by$M > f; rm f")
+        yield
+        self.assert_prints("find ../.trash -name '*conflict*'; cat ../.trash/*/*/f* | sort", ["by1", "by2"])
+
+    @across_partition
+    def test_new_quota_counts_the_files_of_both_sides(self):
+        def check():
+            quota = json.loads(self.on(2, "kvfs-admin quota . --json"))
+            self.assertEqual((quota.get("limit_files"), quota.get("used_files")), (50, 3))
+
+        yield
+        self.on_both("touch f$M")
+        self.on(1, "kvfs-admin quota . --files 50")
+        yield
+        eventually(check)
 
 
 class FirstSnapshots(Outcomes):
