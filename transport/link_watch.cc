@@ -13,8 +13,19 @@ constexpr int kSuspectTicks = 2;
 // Each address gets a short try first. The later ones outlast a handshake on a satellite link.
 constexpr int kFirstDialTicks = 2;
 constexpr int kDialTicks = 6;
+constexpr int kUnusedTicks = 3;
 
 }  // namespace
+
+Dialling RestingDialling(int64_t micros, bool is_visiting) {
+  constexpr int64_t kBriefOutageMicros = 600'000'000;
+  if (is_visiting) {
+    return Dialling::kOff;
+  }
+  return micros < kBriefOutageMicros ? Dialling::kProbe : Dialling::kSlowProbe;
+}
+
+bool LinkWatch::is_unused() const { return !has_sent_ && unused_ticks_ >= kUnusedTicks; }
 
 void LinkWatch::ResetSilence() {
   silent_ticks_ = 0;
@@ -33,6 +44,7 @@ bool LinkWatch::is_silent() const {
 
 LinkWatch::Action LinkWatch::Tick(bool is_connected, size_t address_count) {
   const bool has_sent = std::exchange(has_sent_, false);
+  unused_ticks_ = has_sent ? 0 : std::min(unused_ticks_ + 1, kUnusedTicks);
   const bool has_peer_redialled = std::exchange(has_peer_redialled_, false);
   sending_ticks_ = std::min(sending_ticks_ + (has_sent ? 1 : 0), kUnansweredSends);
   silent_ticks_ = std::min(silent_ticks_ + (sending_ticks_ > 0 ? 1 : 0), kSilentTicks);

@@ -8,6 +8,18 @@
 
 namespace kvfs::transport {
 
+// How a link keeps or seeks its connections.
+enum class Dialling : uint8_t {
+  kFull,       // one for each lane, retried within seconds
+  kProbe,      // a single one, to learn that a brief outage is over
+  kSlowProbe,  // the same once a minute
+  kOff,
+};
+
+// Chooses for a link of an idle process that has been unused and unconnected for `micros`. A peer
+// that is visiting has made connections of its own, and makes them again.
+Dialling RestingDialling(int64_t micros, bool is_visiting);
+
 class LinkWatch {
  public:
   enum class Action : uint8_t {
@@ -23,6 +35,9 @@ class LinkWatch {
 
   // Whether the peer has long answered nothing that was sent to it.
   bool is_silent() const;
+  bool has_sent() const { return has_sent_; }
+  // Whether nothing was sent for as long as a connection takes to make.
+  bool is_unused() const;
 
  private:
   void ResetSilence();
@@ -33,6 +48,7 @@ class LinkWatch {
   int silent_ticks_ = 0;   // since the first message that has no answer
   int sending_ticks_ = 0;  // those of them in which a message was sent
   int dialling_ticks_ = 0;
+  int unused_ticks_ = 0;
   size_t failed_dials_ = 0;
 };
 

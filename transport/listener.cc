@@ -34,6 +34,12 @@ Result<std::string> Bind(zmq::socket_ref router, const std::string& address) {
 
 std::vector<std::string> Listener::Endpoints() const {
   const std::string& listen = options_->listen;
+  if (is_local_only_ && !IsLoopback(listen)) {
+    // Otherwise the local address has a socket of its own.
+    return PortOf(local_address_) == PortOf(address_) && IsLoopback(local_address_)
+               ? std::vector{local_address_}
+               : std::vector<std::string>();
+  }
   if (!is_name_) {
     return {listen};
   }
@@ -56,7 +62,7 @@ Status Listener::BindAll(zmq::socket_ref router) {
     }
     const Result<std::string> bound = Bind(router, endpoint);
     if (bound.ok()) {
-      bound_.insert(endpoint);
+      bound_[endpoint] = *bound;
       if (address_.empty()) {
         address_ = *bound;
       }
@@ -104,8 +110,19 @@ Status Listener::Start(zmq::socket_ref router) {
   return Status::Ok();
 }
 
+void Listener::SetLocalOnly(zmq::socket_ref router, bool is_local_only) {
+  if (std::exchange(is_local_only_, is_local_only) == is_local_only ||
+      IsLoopback(options_->listen)) {
+    return;
+  }
+  for (const auto& [endpoint, bound] : std::exchange(bound_, {})) {
+    zmq_unbind(router.handle(), ("tcp://" + bound).c_str());  // fails only if it is not bound
+  }
+  Retry(router);  // the port may not be free before the next call
+}
+
 void Listener::Retry(zmq::socket_ref router) {
-  if (is_name_ && ++retries_ % kRetriesPerLookUp == 0) {
+  if (is_name_ && !is_local_only_ && ++retries_ % kRetriesPerLookUp == 0) {
     resolver_->Refresh(options_->listen);
   }
   (void)BindAll(router).ok();

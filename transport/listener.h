@@ -2,7 +2,7 @@
 // that the machine only gets later. The caller serialises all use of it and of the socket.
 #pragma once
 
-#include <set>
+#include <map>
 #include <string>
 #include <zmq.hpp>
 
@@ -22,6 +22,9 @@ class Listener {
   Status Start(zmq::socket_ref router);
   // Binds the addresses that have become available. Call it once a second.
   void Retry(zmq::socket_ref router);
+  // Gives up the addresses that other machines can reach, with their connections, or takes them
+  // again.
+  void SetLocalOnly(zmq::socket_ref router, bool is_local_only);
 
   // These two are constant after Start(); see ZmqMessageBus.
   const std::string& address() const { return address_; }
@@ -35,7 +38,8 @@ class Listener {
   const BusOptions* const options_;
   Resolver* const resolver_;
   bool is_name_ = false;
-  std::set<std::string> bound_;
+  bool is_local_only_ = false;
+  std::map<std::string, std::string> bound_;  // as asked for, and as libzmq names it
   unsigned retries_ = 0;
   std::string address_;
   std::string local_address_;

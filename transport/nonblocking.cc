@@ -29,12 +29,16 @@ bool TryReceive(zmq::socket_ref socket, zmq::message_t* part) noexcept {
 }
 
 bool IsReady(zmq::socket_ref socket, int events) noexcept {
+  return (ReadyEvents(socket) & events) != 0;
+}
+
+int ReadyEvents(zmq::socket_ref socket) noexcept {
   while (true) {
     try {
-      return (socket.get(zmq::sockopt::events) & events) != 0;
+      return socket.get(zmq::sockopt::events);
     } catch (const zmq::error_t& error) {
       if (error.num() != EINTR) {
-        return false;
+        return 0;
       }
     }
   }

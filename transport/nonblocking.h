@@ -21,5 +21,7 @@ bool TryReceive(zmq::socket_ref socket, zmq::message_t* part) noexcept;
 
 // Returns whether the socket is ready for any of `events` (ZMQ_POLLIN, ZMQ_POLLOUT).
 bool IsReady(zmq::socket_ref socket, int events) noexcept;
+// Returns both in one look.
+int ReadyEvents(zmq::socket_ref socket) noexcept;
 
 }  // namespace kvfs::transport

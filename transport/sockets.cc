@@ -24,6 +24,12 @@ constexpr int kFullMillis = 1;  // before answers that found no room are tried a
 constexpr int kConnectMillis = 2'000;
 constexpr int kSilenceMillis = 10'000;  // of a connection, before it is given up
 constexpr int kProbeSeconds = 2;
+// Between nodes, the probes are nearly all the traffic of an idle link. Those of the dialling side
+// keep NAT mappings open, and those of the other side only clear connections away.
+constexpr int kDiallerKeepAliveSeconds = 60;
+constexpr int kListenerKeepAliveSeconds = 900;
+// libzmq waits between one and two times this long.
+constexpr int kProbeDialMillis = 5'000;
 constexpr int kHandshakeMillis = 5'000;
 constexpr uint64_t kTickEvent = UINT64_MAX;
 
@@ -166,7 +172,10 @@ zmq::socket_t Sockets::NewSocket(zmq::socket_type type, const std::string& addre
   // ZeroMQ's own heartbeats would not, and end connections that are only slow.
   socket.set(zmq::sockopt::tcp_maxrt, kSilenceMillis);
   socket.set(zmq::sockopt::tcp_keepalive, 1);
-  socket.set(zmq::sockopt::tcp_keepalive_idle, kProbeSeconds);
+  socket.set(zmq::sockopt::tcp_keepalive_idle,
+             type == zmq::socket_type::router ? kListenerKeepAliveSeconds
+             : options_.listen.empty()        ? kProbeSeconds
+                                              : kDiallerKeepAliveSeconds);
   socket.set(zmq::sockopt::tcp_keepalive_intvl, kProbeSeconds);
   socket.set(zmq::sockopt::tcp_keepalive_cnt, kSilenceMillis / 1000 / kProbeSeconds);
   socket.set(zmq::sockopt::connect_timeout, kConnectMillis);
@@ -185,8 +194,14 @@ zmq::socket_t Sockets::NewDealer(const Switchboard::Connection& connection,
   // the peer was stopped for long (its issue 3937).
   dealer.set(zmq::sockopt::rcvhwm, 0);
   dealer.set(zmq::sockopt::immediate, 1);
-  dealer.set(zmq::sockopt::reconnect_ivl, options_.reconnect_millis);
-  dealer.set(zmq::sockopt::reconnect_ivl_max, options_.most_reconnect_millis);
+  if (connection.dialling == Dialling::kFull) {
+    dealer.set(zmq::sockopt::reconnect_ivl, options_.reconnect_millis);
+    dealer.set(zmq::sockopt::reconnect_ivl_max, options_.most_reconnect_millis);
+  } else {
+    dealer.set(zmq::sockopt::reconnect_ivl, connection.dialling == Dialling::kProbe
+                                                ? kProbeDialMillis
+                                                : Switchboard::kRestingTickSeconds * 1000);
+  }
   dealer.set(zmq::sockopt::routing_id,
              MakeRoutingId(options_.self, session_, connection.generation, lane));
   if (options_.keys != nullptr) {
@@ -237,8 +252,12 @@ std::shared_ptr<Sockets::Line> Sockets::FindLine(uint64_t number) {
 void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connection) {
   Link link;
   link.generation = connection.generation;
-  link.endpoint = ChooseEndpoint(connection);
-  for (int lane = 0; lane < env::kLaneCount; ++lane) {
+  link.is_resting = connection.dialling != Dialling::kFull;
+  const int lanes = connection.dialling == Dialling::kOff ? 0
+                    : link.is_resting                     ? 1
+                                                          : env::kLaneCount;
+  link.endpoint = lanes == 0 ? "" : ChooseEndpoint(connection);
+  for (int lane = 0; lane < lanes; ++lane) {
     auto line = std::make_shared<Line>();
     line->key = key;
     line->server_key = connection.address.public_key;
@@ -262,7 +281,9 @@ void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connect
     links_[key] = link;
   }
   for (std::shared_ptr<Line>& line : link.lines) {
-    Add(std::move(line));
+    if (line != nullptr) {
+      Add(std::move(line));
+    }
   }
 }
 
@@ -337,11 +358,14 @@ std::shared_ptr<Sockets::Line> Sockets::LineOf(const LinkKey& key, env::Lane lan
 }
 
 void Sockets::Send(const LinkKey& key, env::Lane lane) {
-  const std::shared_ptr<Line> line = LineOf(key, lane);
+  ResumeTicks();
+  std::shared_ptr<Line> line;
   bool retry = false;
-  if (line == nullptr) {
+  {
     const std::lock_guard lock(mutex_);
-    retry = unconnected_.contains(key);
+    const auto at = links_.find(key);
+    line = at == links_.end() ? nullptr : at->second.lines[Index(lane)];
+    retry = at == links_.end() ? unconnected_.contains(key) : at->second.is_resting;
   }
   if (retry) {
     const std::lock_guard lock(following_);
@@ -445,10 +469,11 @@ void Sockets::Serve(Line* line) {
     {
       const std::lock_guard lock(line->mutex);
       more = Receive(line, &messages);
-      if (line->blocked) {
-        if (IsReady(line->socket, ZMQ_POLLOUT)) {
-          Flush(line);
-        }
+      const bool was_blocked = line->blocked;
+      if (was_blocked && IsReady(line->socket, ZMQ_POLLOUT)) {
+        Flush(line);
+      }
+      if (was_blocked || (line->key.node != 0 && line->lane == env::Lane::kControl)) {
         more = more || HasNews(line);
       }
     }
@@ -465,8 +490,14 @@ void Sockets::Serve(Line* line) {
 
 // The look itself takes in what the descriptor would have told of, so it must be the last one, and
 // everything that it finds has to be seen to: that there is room, too, where that is waited for.
-bool Sockets::HasNews(Line* line) {
-  return IsReady(line->socket, line->blocked ? ZMQ_POLLIN | ZMQ_POLLOUT : ZMQ_POLLIN);
+bool Sockets::HasNews(Line* line) const {
+  const int events = ReadyEvents(line->socket);
+  const bool has_room = (events & ZMQ_POLLOUT) != 0;
+  if (line->key.node != 0 && line->lane == env::Lane::kControl &&
+      std::exchange(line->is_up, has_room) != has_room && options_.on_link_change) {
+    options_.on_link_change();  // see IsConnected()
+  }
+  return (events & ZMQ_POLLIN) != 0 || (line->blocked && has_room);
 }
 
 void Sockets::LeaveInput(const std::shared_ptr<Line>& line) {
@@ -496,6 +527,9 @@ void Sockets::ServeLeft() {
 }
 
 void Sockets::Deliver(env::Message message, Inbox::Where where) {
+  if (switchboard_->is_paused() && IsNode(message.from)) {
+    return;
+  }
   if (message.type == kRelayOfferType || message.type == kRelayedType) {
     std::optional<env::Message> inner = TakeRelayMessage(std::move(message));
     if (!inner.has_value()) {

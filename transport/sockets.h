@@ -43,6 +43,8 @@ class Sockets {
   // Peers came, went or moved: from now on they are reached where they are. From any thread, like
   // the next.
   void Follow();
+  // The same after Switchboard::SetPaused().
+  void FollowPause();
   // There is something to send on this lane: sends what finds room.
   void Send(const LinkKey& key, env::Lane lane);
   const Listener& listener() const { return listener_; }
@@ -56,11 +58,13 @@ class Sockets {
     PublicKey server_key{};
     env::Lane lane = env::Lane::kControl;
     bool blocked = false;  // has something to send, and the socket will say when there is room
+    bool is_up = false;    // of a control DEALER, as last reported
     bool is_left = false;  // among left_, and a thread is woken for it
   };
   struct Link {
     uint64_t generation = 0;
     std::string endpoint;  // the numeric address that it connects to; empty while none is known
+    bool is_resting = false;  // then it lacks some lines
     std::array<std::shared_ptr<Line>, env::kLaneCount> lines;
   };
 
@@ -90,7 +94,7 @@ class Sockets {
   void Flush(Line* line);
   bool FlushVisitor(const LinkKey& key);  // false: the peer has no connection to the ROUTER
   // Whether something has come, or there is room again.
-  static bool HasNews(Line* line);
+  bool HasNews(Line* line) const;
   // For whoever has used a socket and has other things to do: a thread here sees to its news.
   void LeaveInput(const std::shared_ptr<Line>& line);
   std::optional<env::Message> Understand(std::vector<zmq::message_t> parts, Line* line);
@@ -112,6 +116,8 @@ class Sockets {
   // Redials the links whose names have new addresses.
   void DialResolved();
   void Tick();
+  void SetTickSeconds(int seconds) const;
+  void ResumeTicks();
   FrameHeader OwnHeader(env::Lane lane, uint16_t type) const;
   void SendOwn(env::NodeId to, env::Lane lane, Outgoing message);
   void OfferRelay(const std::vector<DirectPeer>& peers);
@@ -132,6 +138,9 @@ class Sockets {
   std::atomic<bool> stopping_{false};
   std::atomic<int> busy_{0};  // threads that carry something out
   std::atomic<bool> has_resolved_{false};
+  std::mutex ticking_;                        // held while the tick changes its pace; innermost
+  std::atomic<bool> may_tick_slowly_{false};  // nothing was sent since the last tick began
+  bool ticks_slowly_ = false;
   Resolver resolver_;
   Listener listener_;  // guarded by the ROUTER's mutex
   LogLimiter refusals_;

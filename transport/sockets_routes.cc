@@ -1,5 +1,7 @@
 // The part of Sockets that finds a way to each peer: it replaces connections that do not work, and
 // sends through another node where there is no connection (doc/design/transport.md).
+#include <sys/timerfd.h>
+
 #include <algorithm>
 
 #include "transport/nonblocking.h"
@@ -65,7 +67,8 @@ void Sockets::DialResolved() {
       const auto connection = switchboard_->ConnectionOf(key);
       const auto endpoints =
           connection.has_value() ? EndpointsOf(connection->address) : std::vector<std::string>();
-      if (!endpoints.empty() && std::ranges::count(endpoints, endpoint) == 0 && !IsConnected(key)) {
+      if (!endpoints.empty() && connection->dialling != Dialling::kOff &&
+          std::ranges::count(endpoints, endpoint) == 0 && !IsConnected(key)) {
         switchboard_->Redial(key);
       }
     }
@@ -73,7 +76,34 @@ void Sockets::DialResolved() {
   Follow();
 }
 
+void Sockets::FollowPause() {
+  Follow();
+  ResumeTicks();
+  if (router_ != nullptr) {
+    const std::lock_guard lock(router_->mutex);
+    listener_.SetLocalOnly(router_->socket, switchboard_->is_paused());
+    LeaveInput(router_);
+  }
+}
+
+void Sockets::SetTickSeconds(int seconds) const {
+  const itimerspec period{.it_interval = {seconds, 0}, .it_value = {seconds, 0}};
+  timerfd_settime(tick_fd_, 0, &period, nullptr);  // cannot fail with these arguments
+}
+
+void Sockets::ResumeTicks() {
+  if (may_tick_slowly_) {
+    const std::lock_guard lock(ticking_);
+    may_tick_slowly_ = false;
+    if (std::exchange(ticks_slowly_, false)) {
+      SetTickSeconds(1);
+    }
+  }
+}
+
 void Sockets::Tick() {
+  may_tick_slowly_ = true;
+  bool is_resting = options_.is_idle && options_.is_idle();
   std::vector<DirectPeer> direct;
   for (const auto& [key, endpoint] : DialledEndpoints()) {
     const auto connection = switchboard_->ConnectionOf(key);
@@ -81,14 +111,23 @@ void Sockets::Tick() {
       continue;
     }
     const bool is_connected = IsConnected(key);
-    switchboard_->Tick(key, is_connected, EndpointsOf(connection->address).size());
+    is_resting &= switchboard_->Tick(key, is_connected, EndpointsOf(connection->address).size(),
+                                     clock_->MonotonicMicros());
     if (key.node != 0 && (is_connected || switchboard_->RoutingId(key.node).has_value())) {
       direct.push_back({key.node, !is_connected});
     }
   }
   Follow();
+  if (!is_resting) {
+    ResumeTicks();
+  } else if (const std::lock_guard lock(ticking_);
+             may_tick_slowly_ && !std::exchange(ticks_slowly_, true)) {
+    SetTickSeconds(Switchboard::kRestingTickSeconds);
+  }
   if (router_ != nullptr) {
-    OfferRelay(direct);
+    if (!is_resting) {
+      OfferRelay(direct);
+    }
     const std::lock_guard lock(router_->mutex);
     listener_.Retry(router_->socket);
     LeaveInput(router_);

@@ -11,6 +11,8 @@ namespace {
 constexpr size_t kMaxUnknownAddresses = 64;
 constexpr int kOfferTicks = 4;
 
+Status PausedError() { return Status::Unavailable("sync is paused; run `kvfs resume`"); }
+
 }  // namespace
 
 Bytes UserIdOf(const PublicKey& key, env::NodeId node) {
@@ -53,7 +55,7 @@ void Switchboard::SetPeer(env::NodeId node, PeerAddress address) {
   if (link.address && link.address->public_key != address.public_key) {
     link.routing_id.clear();  // that connection belongs to the old key
   }
-  link.attempt = 0;
+  link.attempt = link.good_attempt = 0;
   visitors_ -= !is_new && !link.address ? 1 : 0;
   link.address = std::move(address);
   link.generation = next_generation_++;
@@ -88,6 +90,12 @@ Status Switchboard::Push(env::NodeId node, env::Lane lane, Outgoing message, int
   if (at == links_.end()) {
     return Status::Unavailable("no address of node " + std::to_string(node) + " is known");
   }
+  if (is_paused_ && IsNode(node)) {
+    return PausedError();
+  }
+  if (at->second.dialling != Dialling::kFull) {
+    Dial(at->first, &at->second, Dialling::kFull);
+  }
   at->second.watch.OnSent();
   return PushLocked(&at->second, lane, std::move(message), now_micros);
 }
@@ -95,6 +103,9 @@ Status Switchboard::Push(env::NodeId node, env::Lane lane, Outgoing message, int
 Status Switchboard::PushTo(const PeerAddress& address, env::Lane lane, Outgoing message,
                            int64_t now_micros, bool* is_new) {
   const std::lock_guard lock(mutex_);
+  if (is_paused_) {
+    return PausedError();
+  }
   const LinkKey key{.node = 0, .address = address.address};
   auto at = links_.find(key);
   if (at == links_.end()) {
@@ -141,6 +152,20 @@ void Switchboard::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
   allowed_ = std::move(allowed);
 }
 
+void Switchboard::SetPaused(bool is_paused) {
+  const std::lock_guard lock(mutex_);
+  if (is_paused_.exchange(is_paused) == is_paused) {
+    return;
+  }
+  for (auto& [key, link] : links_) {
+    if (link.address.has_value()) {
+      link.routing_id.clear();
+      link.attempt = link.good_attempt;
+      Dial(key, &link, Dialling::kFull);
+    }
+  }
+}
+
 bool Switchboard::IsRevoked(const Bytes& user_id) const {
   if (!any_revoked_.load(std::memory_order_relaxed)) {
     return false;
@@ -171,7 +196,8 @@ std::optional<Switchboard::Connection> Switchboard::ConnectionOf(const LinkKey& 
   if (at == links_.end() || !at->second.address) {
     return std::nullopt;
   }
-  return Connection{*at->second.address, at->second.generation, at->second.attempt};
+  return Connection{*at->second.address, at->second.generation, at->second.attempt,
+                    is_paused_ ? Dialling::kOff : at->second.dialling};
 }
 
 std::optional<Outgoing> Switchboard::Pop(const LinkKey& key, env::Lane lane, int64_t now_micros) {
@@ -264,23 +290,54 @@ bool Switchboard::ForgetVisit(env::NodeId node, const Bytes& routing_id) {
   return true;
 }
 
-void Switchboard::Tick(const LinkKey& key, bool is_connected, size_t address_count) {
+void Switchboard::Dial(const LinkKey& key, Link* link, Dialling dialling) {
+  link->dialling = dialling;
+  link->generation = next_generation_++;
+  changed_.insert(key);
+}
+
+void Switchboard::Rest(const LinkKey& key, Link* link, int64_t now_micros) {
+  if (link->dialling == Dialling::kFull) {
+    link->resting_since = now_micros;
+    link->attempt = link->good_attempt;
+  } else if (now_micros >= link->redial_at) {
+    ++link->attempt;
+  } else {
+    return;
+  }
+  link->redial_at = now_micros + int64_t{kRestingTickSeconds - 1} * 1'000'000;
+  Dial(key, link, RestingDialling(now_micros - link->resting_since, !link->routing_id.empty()));
+}
+
+bool Switchboard::Tick(const LinkKey& key, bool is_connected, size_t address_count,
+                       int64_t now_micros) {
+  const bool is_idle = options_.is_idle && options_.is_idle();
   const std::lock_guard lock(mutex_);
   const auto at = links_.find(key);
   if (at == links_.end()) {
-    return;
+    return true;
   }
   Link& link = at->second;
-  link.relay_ticks = std::max(link.relay_ticks - 1, 0);
+  link.good_attempt = is_connected ? link.attempt : link.good_attempt;
+  if (link.watch.is_unused() && (is_idle || link.dialling != Dialling::kFull)) {
+    if (key.node == 0) {  // a seed has served its purpose
+      changed_.insert(key);
+      links_.erase(at);
+    } else if (!is_connected) {
+      Rest(key, &link, now_micros);
+    }
+    return true;
+  }
+  link.relay_ticks = std::max(link.relay_ticks - (link.watch.has_sent() ? 1 : 0), 0);
   const LinkWatch::Action action = link.watch.Tick(is_connected, address_count);
   if (link.watch.is_silent()) {
     link.routing_id.clear();
   }
   if (action != LinkWatch::Action::kNone) {
     link.attempt += action == LinkWatch::Action::kTryNext ? 1 : 0;
-    link.generation = next_generation_++;
-    changed_.insert(key);
+    Dial(key, &link, Dialling::kFull);
   }
+  return false;
 }
 
 void Switchboard::Redial(const LinkKey& key) {

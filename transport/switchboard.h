@@ -49,6 +49,8 @@ class Switchboard {
   Status PushTo(const PeerAddress& address, env::Lane lane, Outgoing message, int64_t now_micros,
                 bool* is_new);
   void SetAllowed(std::map<PublicKey, env::NodeId> allowed);
+  void SetPaused(bool is_paused);
+  bool is_paused() const { return is_paused_; }
 
   // ---- Sockets -------------------------------------------------------------
   // What has changed since the last call: links that came, went or moved.
@@ -58,6 +60,7 @@ class Switchboard {
     PeerAddress address;
     uint64_t generation = 0;  // another one: connect anew
     size_t attempt = 0;       // selects one of the peer's addresses
+    Dialling dialling = Dialling::kFull;
   };
   std::optional<Connection> ConnectionOf(const LinkKey& key) const;
   // The next message of a lane that is still of use.
@@ -74,8 +77,10 @@ class Switchboard {
   // Forgets that routing id, if the node has an address, since its messages can wait for that.
   // Returns whether it has one.
   bool ForgetVisit(env::NodeId node, const Bytes& routing_id);
-  // Call it once a second for each link with an address, and follow afterwards.
-  void Tick(const LinkKey& key, bool is_connected, size_t address_count);
+  // Call it once a second for each link with an address, and follow afterwards. Returns true if
+  // the link rests, so that once in kRestingTickSeconds is enough.
+  bool Tick(const LinkKey& key, bool is_connected, size_t address_count, int64_t now_micros);
+  static constexpr int kRestingTickSeconds = 60;
   void Redial(const LinkKey& key);
   void NoteRelay(env::NodeId relay, const std::vector<env::NodeId>& nodes);
   // Notes a forwarded message, so that it can be answered before gossip has introduced its sender.
@@ -100,9 +105,14 @@ class Switchboard {
     uint64_t generation = 0;
     uint64_t last_visit = 0;
     size_t attempt = 0;
+    size_t good_attempt = 0;  // the last one that connected
+    Dialling dialling = Dialling::kFull;
+    // Unless it is kFull: since when that is so, and when the next address has its turn.
+    int64_t resting_since = 0;
+    int64_t redial_at = 0;
     Bytes routing_id;
     env::NodeId relay = 0;
-    int relay_ticks = 0;  // for which its offer still holds
+    int relay_ticks = 0;  // with traffic, for which its offer still holds
     LinkWatch watch;
     std::vector<Outbox> outboxes;  // by lane
   };
@@ -110,6 +120,9 @@ class Switchboard {
   Link MakeLink() const;
   // Adds a visitor if the node has no link. Requires mutex_.
   Link* LinkOfSender(env::NodeId node);
+  // These two also require mutex_.
+  void Dial(const LinkKey& key, Link* link, Dialling dialling);
+  void Rest(const LinkKey& key, Link* link, int64_t now_micros);
   Status PushLocked(Link* link, env::Lane lane, Outgoing message, int64_t now_micros);
 
   const BusOptions options_;
@@ -119,6 +132,7 @@ class Switchboard {
   std::map<PublicKey, env::NodeId> allowed_;
   std::map<Bytes, PublicKey> revoked_;  // by user id
   std::atomic<bool> any_revoked_{false};
+  std::atomic<bool> is_paused_{false};
   uint64_t next_generation_ = 1;
   uint64_t visits_ = 0;
   size_t visitors_ = 0;

@@ -216,6 +216,11 @@ void ZmqMessageBus::RemovePeer(env::NodeId node) {
   core_->sockets()->Follow();
 }
 
+void ZmqMessageBus::SetPaused(bool is_paused) {
+  core_->switchboard()->SetPaused(is_paused);
+  core_->sockets()->FollowPause();
+}
+
 void ZmqMessageBus::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
   core_->switchboard()->SetAllowed(std::move(allowed));
 }

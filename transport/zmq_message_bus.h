@@ -67,6 +67,10 @@ struct BusOptions {
   // Receives a log line when a peer's key is refused, at a limited rate. Runs on a thread of the
   // bus and must not call the bus. May be empty.
   std::function<void(const std::string&)> warn;
+  // While this returns true, links that carry nothing rest (see Dialling). May be empty.
+  std::function<bool()> is_idle;
+  // Called when a connection to a node is made or lost. As for `warn`.
+  std::function<void()> on_link_change;
 
   // Of one frame, and of a whole message. 64 KiB .. 1 GiB.
   size_t max_message_bytes = 16u << 20;
@@ -132,6 +136,8 @@ class ZmqMessageBus final : public env::MessageBus {
   // Where a node is reached; replaces what was known.
   void SetPeer(env::NodeId node, PeerAddress address);
   void RemovePeer(env::NodeId node);
+  // A paused bus has no connections to other machines, and exchanges nothing with other nodes.
+  void SetPaused(bool is_paused);
   // For connections made from now on; over those of keys that may not come any more nothing is
   // taken and nothing sent.
   void SetAllowed(std::map<PublicKey, env::NodeId> allowed);

@@ -32,9 +32,12 @@ Task<void> AntiEntropy::Close() {
 }
 
 Task<void> AntiEntropy::Run() {
+  const env::Job job(options_.jobs, {"anti-entropy", "repair replicas"});
   int64_t pause = options_.first_micros;
+  bool has_healed = false;
   while (true) {
-    const bool goes_on = co_await env::SleepUnless(parts_.scheduler, pause, &closing_);
+    const int64_t idle_micros = has_healed ? env::BackOff(options_.jobs) : options_.idle_micros;
+    const bool goes_on = co_await job.AwaitTurn(parts_.scheduler, &closing_, pause, idle_micros);
     if (!goes_on) {
       co_return;
     }
@@ -51,7 +54,8 @@ Task<void> AntiEntropy::Run() {
       writes[0].key = MayLackChunksKey();
       env::KeepWorst(&round.error, parts_.store->Apply(std::move(writes), {}).status());
     }
-    env::Job(options_.jobs, {"anti-entropy", "repair replicas"}).Report(round.error, pause);
+    job.Report(round.error, pause);
+    has_healed = round.healed > 0;
   }
 }
 

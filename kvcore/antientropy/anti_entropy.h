@@ -30,6 +30,7 @@ struct AntiEntropyOptions {
   int64_t again_micros = 10'000'000;     // where not everybody answered, or something was healed
   // What differs is looked at again after this long: most of it was only under way.
   int64_t settle_micros = 2'000'000;
+  int64_t idle_micros = 21'600'000'000;  // between two rounds while the node is idle
   int64_t heal_micros = 10'000'000;  // for one partition key
   size_t most_heals = 100'000;       // in one round; the rest waits for the next
   ExchangeOptions exchange;

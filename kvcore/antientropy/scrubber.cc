@@ -41,6 +41,12 @@ Task<void> Scrubber::Run() {
       env::Job(parts_.jobs, kScrubJob).ReportIdle();
     }
     co_await MendReported();
+    if (!IsDue()) {
+      const std::optional<int64_t> age = AgeSeconds();
+      const int64_t left = age ? (options_.interval_seconds - *age) * 1'000'000 : env::kUntilWoken;
+      const env::Job job(parts_.jobs, kScrubJob);
+      (void)co_await job.AwaitEvent(parts_.scheduler, &closing_, left);
+    }
   }
 }
 
@@ -130,6 +136,7 @@ void Scrubber::Report(const ChunkId& id) {
   if (reported_.size() < kMostReported) {
     reported_.insert(id);
   }
+  env::Wake(parts_.jobs);
 }
 
 Task<void> Scrubber::MendReported() {

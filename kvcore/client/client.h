@@ -78,6 +78,8 @@ class Client {
   // Work items due at or before `now_millis`, at most `limit`, of any partition whose primary is
   // here; in order within a partition. Erased by the transaction that does the work.
   virtual Task<Result<std::vector<WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) = 0;
+  // Returns a time until which no further job comes due after `after_millis`; INT64_MAX for never.
+  virtual Result<int64_t> NextWorkDue(int64_t after_millis) = 0;
 
   // Whether nobody can have changed pk without our knowing: all its homes answer and hold the same,
   // and none has a branch of it. The only home of all: always.

@@ -121,6 +121,7 @@ class ClusterClient final : public Client {
   Task<Result<uint64_t>> AllocateInode() override { return ids_.AllocateInode(); }
   ClusterUid cluster_uid() const { return cluster_uid_; }
   Task<Result<std::vector<WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override;
+  Result<int64_t> NextWorkDue(int64_t after_millis) override { return after_millis; }
   Task<Result<bool>> IsWhole(Bytes pk) override;
   Task<Result<SpaceInfo>> Space() override;
   HybridTime Now() override;

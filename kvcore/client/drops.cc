@@ -133,7 +133,8 @@ void Drops::Later(DropJob job) {
 
 Task<void> Drops::Again() {
   while (true) {
-    (void)co_await env::SleepUnless(scheduler_, options_.again_micros, &closing_);
+    const env::Job retry(options_.jobs, {"drop", "free replaced content on the replicas"});
+    (void)co_await retry.AwaitTurn(scheduler_, &closing_, options_.again_micros);
     Jobs jobs;
     bool is_last = false;
     {
@@ -148,11 +149,10 @@ Task<void> Drops::Again() {
     }
     const size_t waiting = jobs.size();
     Jobs left = co_await Try(std::move(jobs), 0);
-    env::Job(options_.jobs, {"drop", "free replaced content on the replicas"})
-        .Report(left.size() < waiting
-                    ? Status::Ok()
-                    : Status::Unavailable("a replica is unreachable or has unmerged writes"),
-                options_.again_micros);
+    retry.Report(left.size() < waiting
+                     ? Status::Ok()
+                     : Status::Unavailable("a replica is unreachable or has unmerged writes"),
+                 options_.again_micros);
     for (DropJob& job : left) {
       if (!is_last) {
         Later(std::move(job));

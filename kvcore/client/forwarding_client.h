@@ -50,6 +50,9 @@ class ForwardingClient : public Client {
   Task<Result<std::vector<WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override {
     return base_->DueWork(now_millis, limit);
   }
+  Result<int64_t> NextWorkDue(int64_t after_millis) override {
+    return base_->NextWorkDue(after_millis);
+  }
   Task<Result<bool>> IsWhole(Bytes pk) override { return base_->IsWhole(std::move(pk)); }
   Task<Result<SpaceInfo>> Space() override { return base_->Space(); }
   HybridTime Now() override { return base_->Now(); }

@@ -158,6 +158,7 @@ Task<Result<InodeBlock>> IdAllocator::FetchBlock(uint64_t count, int64_t timeout
 }
 
 Task<void> IdAllocator::KeepReserveFilled() {
+  const env::Job job(options_.jobs, {"inode-reserve", "reserve inode numbers for offline work"});
   bool running = true;
   while (running) {
     const auto left = parts_.reserve->Left();
@@ -169,9 +170,8 @@ Task<void> IdAllocator::KeepReserveFilled() {
         status = co_await parts_.reserve->PutBy(*block);
       }
     }
-    env::Job(options_.jobs, {"inode-reserve", "reserve inode numbers for offline work"})
-        .Report(status, kReserveCheckMicros);
-    running = co_await env::SleepUnless(parts_.scheduler, kReserveCheckMicros, &closing_);
+    job.Report(status, kReserveCheckMicros);
+    running = co_await job.AwaitTurn(parts_.scheduler, &closing_, kReserveCheckMicros);
   }
 }
 

@@ -8,6 +8,7 @@
 #include "kvcore/env/clock.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/number_source.h"
+#include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
 #include "kvcore/replication/standalone/primary.h"
 #include "kvcore/versioning/hybrid_clock.h"
@@ -42,6 +43,9 @@ class LocalClient final : public Client {
   Task<Status> Sync() override;
   Task<Result<uint64_t>> AllocateInode() override;
   Task<Result<std::vector<WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override;
+  Result<int64_t> NextWorkDue(int64_t after_millis) override {
+    return replication::NextDue(parts_.store, info_.partition_bits, after_millis);
+  }
   Task<Result<SpaceInfo>> Space() override;
   HybridTime Now() override;
 

@@ -60,6 +60,17 @@ std::vector<JobState> JobBoard::StuckOn(NodeId node) const {
   return found == peers_.end() ? std::vector<JobState>() : found->second;
 }
 
+int64_t JobBoard::PatienceOf(const JobKind& kind, NodeId peer) const {
+  constexpr int64_t kFailingMicros = 30'000'000;  // no event tells that a person has freed space
+  const std::lock_guard lock(mutex_);
+  const auto found = entries_.find({kind.name, peer});
+  if (found == entries_.end() || found->second.state.next_attempt_millis == 0) {
+    return kUntilWoken;
+  }
+  const bool is_failing = found->second.state.health == JobHealth::kFailing;
+  return std::min(scheduler_.BackOff(), is_failing ? kFailingMicros : kUntilWoken);
+}
+
 void JobBoard::RecordSuccess(const JobKind& kind, NodeId peer, bool has_progressed) {
   const std::lock_guard lock(mutex_);
   Entry& entry = EntryOf(kind, peer);
@@ -140,7 +151,40 @@ void Job::ReportPass(const Result<bool>& has_worked, int64_t retry_micros) const
   } else {
     Report(has_worked.status(), retry_micros);
   }
+  if (has_worked.ok() && *has_worked) {
+    Wake(board_);
+  }
 }
+
+int64_t Job::Patience() const {
+  return board_ == nullptr ? kUntilWoken : board_->PatienceOf(kind_, peer_);
+}
+
+Task<bool> Job::AwaitEvent(Scheduler* scheduler, const StopFlag* stop, int64_t idle_micros) const {
+  if (!IsIdle(board_)) {
+    co_return !*stop;
+  }
+  const Completion<bool> woken(scheduler);
+  const JobScheduler::Subscription subscription(board_->scheduler(), woken);
+  const int64_t micros = IsIdle(board_) ? std::min(idle_micros, Patience()) : 0;
+  co_return co_await SleepUnless(scheduler, micros, stop, woken);
+}
+
+Task<bool> Job::AwaitTurn(Scheduler* scheduler, const StopFlag* stop, int64_t interval_micros,
+                          int64_t idle_micros) const {
+  (void)co_await SleepUnless(scheduler, interval_micros, stop);
+  co_return co_await AwaitEvent(scheduler, stop, idle_micros);
+}
+
+void Wake(JobBoard* board) {
+  if (board != nullptr) {
+    board->scheduler()->Wake();
+  }
+}
+
+bool IsIdle(JobBoard* board) { return board != nullptr && board->scheduler()->is_idle(); }
+
+int64_t BackOff(JobBoard* board) { return board == nullptr ? 0 : board->scheduler()->BackOff(); }
 
 void KeepWorst(Status* worst, const Status& outcome) {
   if (worst->ok() || (NeedsPerson(outcome) && !NeedsPerson(*worst))) {

@@ -12,7 +12,9 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_scheduler.h"
 #include "kvcore/env/message_bus.h"
+#include "kvcore/env/stop_flag.h"
 
 namespace kvfs::env {
 
@@ -54,7 +56,10 @@ class JobBoard {
   // empty.
   using Logger = std::function<void(JobHealth health, const std::string& line)>;
 
-  JobBoard(Clock* clock, Logger logger) : clock_(clock), logger_(std::move(logger)) {}
+  JobBoard(Clock* clock, Logger logger)
+      : clock_(clock), logger_(std::move(logger)), scheduler_(clock) {}
+
+  JobScheduler* scheduler() { return &scheduler_; }
 
   // Returns the jobs of this process that have run, ordered by name and peer.
   std::vector<JobState> List() const;
@@ -74,6 +79,8 @@ class JobBoard {
     JobHealth logged = JobHealth::kOk;  // the worst that was logged since the last success
   };
 
+  // Returns how long the job may wait for an event, given its last attempt.
+  int64_t PatienceOf(const JobKind& kind, NodeId peer) const;
   void RecordSuccess(const JobKind& kind, NodeId peer, bool has_progressed);
   void RecordFailure(const JobKind& kind, NodeId peer, const Status& error, int64_t retry_micros);
   // These require mutex_.
@@ -83,13 +90,20 @@ class JobBoard {
 
   Clock* const clock_;
   const Logger logger_;
+  JobScheduler scheduler_;
   mutable std::mutex mutex_;  // guards the rest
   std::map<std::pair<std::string_view, NodeId>, Entry> entries_;
   std::map<NodeId, std::vector<JobState>> peers_;
   std::map<std::string, int64_t> logged_at_micros_;  // by job and health, within kLogAgainMicros
 };
 
-// The handle through which a job reports each attempt. With a null board it does nothing.
+// As the functions of the board's JobScheduler. A process without a board is always active.
+void Wake(JobBoard* board);
+bool IsIdle(JobBoard* board);
+int64_t BackOff(JobBoard* board);
+
+// The handle through which a job reports each attempt and waits for the next. The board may be
+// null.
 class Job {
  public:
   Job(JobBoard* board, const JobKind& kind, NodeId peer = 0)
@@ -99,8 +113,18 @@ class Job {
   void Report(const Status& outcome, int64_t retry_micros) const;
   // Records that the job has nothing to do, which ends a failure but is no progress.
   void ReportIdle() const;
-  // Does one of the two for a pass that returns whether it found work.
+  // Does one of the two for a pass that returns whether it found work. Work is an event.
   void ReportPass(const Result<bool>& has_worked, int64_t retry_micros) const;
+
+  // Returns how long an idle process may leave the job alone: a failed attempt is repeated.
+  int64_t Patience() const;
+  // Waits while the process is idle, for at most `idle_micros` and Patience(). Returns false if
+  // `stop` is set.
+  Task<bool> AwaitEvent(Scheduler* scheduler, const StopFlag* stop,
+                        int64_t idle_micros = kUntilWoken) const;
+  // Waits for `interval_micros`, and then as AwaitEvent().
+  Task<bool> AwaitTurn(Scheduler* scheduler, const StopFlag* stop, int64_t interval_micros,
+                       int64_t idle_micros = kUntilWoken) const;
 
  private:
   JobBoard* board_;

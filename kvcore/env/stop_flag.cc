@@ -11,7 +11,11 @@ void StopFlag::Set() {
 }
 
 Task<bool> SleepUnless(Scheduler* scheduler, int64_t micros, const StopFlag* stop) {
-  const Completion<bool> woken(scheduler);
+  return SleepUnless(scheduler, micros, stop, Completion<bool>(scheduler));
+}
+
+Task<bool> SleepUnless(Scheduler* scheduler, int64_t micros, const StopFlag* stop,
+                       Completion<bool> woken) {
   {
     const std::lock_guard lock(stop->mutex_);
     if (*stop || micros <= 0) {

@@ -19,7 +19,8 @@ class StopFlag {
   explicit operator bool() const { return is_set_; }
 
  private:
-  friend Task<bool> SleepUnless(Scheduler* scheduler, int64_t micros, const StopFlag* stop);
+  friend Task<bool> SleepUnless(Scheduler* scheduler, int64_t micros, const StopFlag* stop,
+                                Completion<bool> woken);
 
   std::atomic<bool> is_set_{false};
   mutable std::mutex mutex_;  // guards sleepers_, and the setting of is_set_
@@ -28,5 +29,8 @@ class StopFlag {
 
 // Waits for `micros`, or until `stop` is set. Returns false if it is set.
 Task<bool> SleepUnless(Scheduler* scheduler, int64_t micros, const StopFlag* stop);
+// The same, but it also ends when `woken` is set.
+Task<bool> SleepUnless(Scheduler* scheduler, int64_t micros, const StopFlag* stop,
+                       Completion<bool> woken);
 
 }  // namespace kvfs::env

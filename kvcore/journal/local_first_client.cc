@@ -132,6 +132,7 @@ Task<Result<Journal::LockedView>> LocalFirstClient::LockCurrentView(Bytes pk) {
 }
 
 Task<Status> LocalFirstClient::WithMajority(const Attempt& attempt) {
+  env::Wake(shared_.jobs);
   const std::function<bool()> reaches = [this] {
     return is_remote() || shared_.progress->ReachesMajority();
   };
@@ -273,6 +274,12 @@ Task<Result<std::vector<client::WorkItem>>> LocalFirstClient::DueWork(int64_t no
     std::ranges::move(jobs, std::back_inserter(due));
   }
   co_return due;
+}
+
+Result<int64_t> LocalFirstClient::NextWorkDue(int64_t after_millis) {
+  return replicator_->mode() == Mode::kLocal
+             ? replication::NextDue(shared_.journal->store(), info().partition_bits, after_millis)
+             : after_millis;
 }
 
 Task<Result<bool>> LocalFirstClient::IsWhole(Bytes pk) {

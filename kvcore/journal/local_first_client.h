@@ -51,6 +51,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   void WarmUp(Bytes /*pk*/) override {}
   Task<Status> Sync() override;
   Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override;
+  Result<int64_t> NextWorkDue(int64_t after_millis) override;
   Task<Result<bool>> IsWhole(Bytes pk) override;
   Task<Result<client::SpaceInfo>> Space() override;
   void SetChangeListener(client::ChangeListener listener) override;

@@ -17,7 +17,11 @@ class OnlinePeers final : public replication::Peers {
         replicator_->mode() == Replicator::Mode::kLocal && progress.AloneSince().has_value()) {
       co_return Status::Unavailable("node " + std::to_string(to) + " does not answer");
     }
-    co_return co_await base_->Call(to, method, std::move(body), timeout_micros);
+    Result<Bytes> reply = co_await base_->Call(to, method, std::move(body), timeout_micros);
+    if (env::IsUnanswered(reply.status()) && to != progress.self() && progress.IsReachable(to)) {
+      env::Wake(replicator_->shared().jobs);  // an idle stream has not noticed the loss
+    }
+    co_return reply;
   }
   // This would also end the stream's call, which the node's failure detector takes for an answer.
   // That detector ends the calls to a lost member itself.

@@ -48,7 +48,8 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
                                          .hybrid_clock = parts_.hybrid_clock,
                                          .clock = parts_.clock,
                                          .scheduler = parts_.scheduler}),
-      progress_(parts_.self, journal_.actor(), &members_, &changed_, parts_.clock),
+      progress_(
+          parts_.self, journal_.actor(), &members_, [this] { OnProgress(); }, parts_.clock),
       shared_{.journal = &journal_,
               .progress = &progress_,
               .members = &members_,
@@ -57,6 +58,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
               .chunks = parts_.chunks,
               .coordinator = parts_.coordinator,
               .peers = parts_.peers,
+              .unwatched_peers = parts_.unwatched_peers,
               .clock = parts_.clock,
               .scheduler = parts_.scheduler,
               .jobs = parts_.jobs,
@@ -96,6 +98,8 @@ void Replicator::Start() {
   if (!is_enabled() || shared_.is_closing() || is_started_.exchange(true)) {
     return;
   }
+  parts_.jobs->scheduler()->AllowIdle();
+  tasks_.Post(env::Priority::kForeground, [this] { return ForwardWakeUps(); });
   tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
   tasks_.Post(env::Priority::kForeground, [this] { return feeder_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
@@ -104,19 +108,43 @@ void Replicator::Start() {
 }
 
 Task<void> Replicator::Close() {
+  closing_.Set();
   changed_.Close();
   co_await tasks_.Drain();
+  if (is_started_) {
+    env::Job(parts_.jobs, kSaveJob).Report(lag_.Update(), 0);
+  }
+}
+
+void Replicator::OnProgress() {
+  changed_.Notify();  // first, so that a record leaves before other jobs start
+  env::Wake(parts_.jobs);
+}
+
+Task<void> Replicator::ForwardWakeUps() {
+  while (!closing_) {
+    const env::Completion<bool> woken(parts_.scheduler);
+    const env::JobScheduler::Subscription subscription(parts_.jobs->scheduler(), woken);
+    changed_.Notify();
+    (void)co_await env::SleepUnless(parts_.scheduler, env::kUntilWoken, &closing_, woken);
+  }
 }
 
 Task<void> Replicator::KeepConnected() {
+  const env::Job job(parts_.jobs, kSaveJob);
+  uint64_t layout = members_.Get()->electorate.version;
   while (!shared_.is_closing()) {
     const auto members = members_.Get();
     for (const env::NodeId member : members->electorate.homes) {
       stream_.Connect(member);
     }
+    if (std::exchange(layout, members->electorate.version) != members->electorate.version) {
+      changed_.Notify();
+    }
     (void)OverdueRecords(progress_.Own(Stage::kMerged));
     (void)co_await shared_.Sleep(kMaintainMicros);
-    env::Job(parts_.jobs, kSaveJob).Report(lag_.Update(), kMaintainMicros);
+    job.Report(lag_.Update(), kMaintainMicros);
+    co_await shared_.AwaitEvent(job.Patience());
   }
 }
 
@@ -143,6 +171,11 @@ Task<void> Replicator::RunUpkeep() {
     if (!updated.ok() || can_catch_up()) {
       (void)co_await shared_.Sleep(kMaintainMicros / 4);
     }
+    int64_t patience = can_catch_up() ? env::BackOff(parts_.jobs) : env::kUntilWoken;
+    for (const env::JobKind& kind : {kUnstashJob, kCatchUpJob, kFetchJob, kDropJob}) {
+      patience = std::min(patience, env::Job(parts_.jobs, kind).Patience());
+    }
+    co_await shared_.AwaitEvent(patience);
   }
 }
 
@@ -280,6 +313,9 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
     co_return Status::InvalidArgument("invalid message from a peer: missing session");
   }
   parts_.jobs->SetStuckOn(from, replication::DecodeJobs(request.stuck_jobs()));
+  if (!progress_.IsReachable(from)) {
+    env::Wake(parts_.jobs);  // it has returned
+  }
   const Status enabled = co_await Enable();
   KVFS_CO_RETURN_IF_ERROR(enabled);
   KVFS_CO_ASSIGN_OR_RETURN(const auto reply,
@@ -440,6 +476,7 @@ Task<Status> Replicator::AdmitTrunk(Bytes merged) {
 
 void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request) {
   journal_.OnTrunkChanged(pk);
+  env::Wake(parts_.jobs);
   if (request == nullptr) {
     (void)mode();  // counts an absence if the key was discarded after a layout change
   }

@@ -43,7 +43,8 @@ class Replicator final : public replication::JournalHooks {
     replication::ChunkHome* chunks = nullptr;
     replication::ReplicatedPrimary* primary = nullptr;
     replication::Coordinator* coordinator = nullptr;
-    replication::Peers* peers = nullptr;  // with a failure detector
+    replication::Peers* peers = nullptr;            // with a failure detector
+    replication::Peers* unwatched_peers = nullptr;  // without one
     versioning::HybridClock* hybrid_clock = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
@@ -121,6 +122,9 @@ class Replicator final : public replication::JournalHooks {
   // Returns whether the node has enabled the journal.
   Task<Result<bool>> Probe(env::NodeId node);
   Task<void> KeepConnected();
+  // Tells the jobs that wait for `changed_` when the node stops being idle.
+  Task<void> ForwardWakeUps();
+  void OnProgress();
   // Calls the reachable members. Returns those that answered, and this node.
   Task<std::set<env::NodeId>> ExchangeProgress();
   // Catches up with the stash and the trunk, fetches missing chunks and carries out drops.
@@ -134,6 +138,7 @@ class Replicator final : public replication::JournalHooks {
 
   const ReplicatorOptions options_;
   const Parts parts_;
+  env::StopFlag closing_;
   Signal changed_;
   Members members_;
   Journal journal_;

@@ -227,6 +227,9 @@ Membership::Output Membership::Tick(int64_t now_micros) {
   TickRelays(now_micros, &out);
   TickProbes(now_micros, &out);
   TickSuspects(now_micros, &out);
+  if (is_resting_) {
+    return out;
+  }
   if (now_micros >= next_dead_probe_) {
     next_dead_probe_ = now_micros + options_.dead_probe_interval_micros;
     ProbeOneOfTheDead(now_micros, &out);
@@ -280,7 +283,7 @@ void Membership::TickProbes(int64_t now_micros, Output* out) {
       BeginProbe(node, now_micros, out);
     }
   }
-  if (now_micros >= next_probe_) {
+  if (now_micros >= next_probe_ && !is_resting_) {
     next_probe_ = now_micros + Scaled(options_.probe_interval_micros);
     if (const NodeId target = NextTarget(); target != 0) {
       BeginProbe(target, now_micros, out);
@@ -315,7 +318,7 @@ void Membership::TickSuspects(int64_t now_micros, Output* out) {
 }
 
 int64_t Membership::NextTick() const {
-  int64_t next = std::min({next_probe_, next_dead_probe_, next_sync_});
+  int64_t next = is_resting_ ? INT64_MAX : std::min({next_probe_, next_dead_probe_, next_sync_});
   if (!verify_.empty()) {
     return 0;
   }

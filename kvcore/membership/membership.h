@@ -57,6 +57,8 @@ class Membership {
   // At NextTick() or later.
   Output Tick(int64_t now_micros);
   int64_t NextTick() const;
+  // A resting member answers, and finishes what it has begun, but starts no periodic probes.
+  void SetResting(bool is_resting) { is_resting_ = is_resting; }
   // Announces a new address of this node.
   Output Move(std::string address);
   // Tells some members that this one goes. Afterwards only Step may be called.
@@ -125,6 +127,7 @@ class Membership {
   std::vector<std::string> seeds_;
   int local_health_ = 0;
   bool leaving_ = false;
+  bool is_resting_ = false;
   uint64_t next_sequence_ = 1;
 
   std::map<uint64_t, Probe> probes_;           // by sequence

@@ -85,6 +85,21 @@ void IndexWork(uint16_t work_place, std::vector<StoreWrite>* writes) {
   }
 }
 
+Result<int64_t> NextDue(LocalStore* store, uint32_t partition_bits, int64_t after_millis) {
+  int64_t next = INT64_MAX;
+  for (uint32_t partition = 0; partition >> partition_bits == 0; ++partition) {
+    const uint16_t place = FirstPlace(partition, partition_bits);
+    const Bytes prefix = WorkPrefix(place);
+    const auto lines = store->Scan(WorkDuePrefix(place, after_millis + 1), PrefixEnd(prefix));
+    KVFS_RETURN_IF_ERROR(lines->status());
+    if (lines->Valid()) {
+      KVFS_ASSIGN_OR_RETURN(const WorkKey key, DecodeWorkCk(lines->key().substr(prefix.size())));
+      next = std::min(next, key.due_millis);
+    }
+  }
+  return next;
+}
+
 Result<std::vector<WorkItem>> DueLines(LocalStore* store, uint32_t partition,
                                        uint32_t partition_bits, int64_t now_millis, uint32_t limit,
                                        const Realm& realm) {

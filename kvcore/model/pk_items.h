@@ -48,5 +48,7 @@ void IndexWork(uint16_t work_place, std::vector<StoreWrite>* writes);
 Result<std::vector<WorkItem>> DueLines(LocalStore* store, uint32_t partition,
                                        uint32_t partition_bits, int64_t now_millis, uint32_t limit,
                                        const Realm& realm = {});
+// Returns the earliest due time after `after_millis` in any partition, or INT64_MAX.
+Result<int64_t> NextDue(LocalStore* store, uint32_t partition_bits, int64_t after_millis);
 
 }  // namespace kvfs::replication

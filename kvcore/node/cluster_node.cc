@@ -31,7 +31,8 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
       router_({.self = options_.self,
                .pk_tag = options_.pk_tag,
                .clients = options_.clients,
-               .on_request = options_.on_request},
+               .on_request = options_.on_request,
+               .jobs = &jobs_},
               env),
       db_(std::move(db)),
       opened_at_(db_->LastPosition()),
@@ -228,8 +229,10 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   if (options_.addresses != nullptr) {
     env::Env env = env_;
     env.bus = bus_->Branch(kMembershipType);
+    GossipOptions gossip = options_.gossip;
+    gossip.jobs = &jobs_;
     KVFS_CO_ASSIGN_OR_RETURN(gossip_,
-                             Gossip::Open(options_.gossip, env, &store_, options_.addresses));
+                             Gossip::Open(std::move(gossip), env, &store_, options_.addresses));
   }
   const uint64_t storage_epoch = identity_.storage_epochs.back();
   rpc_ = std::make_unique<Rpc>(env_, options_.self, life, options_.features.program.max_level);
@@ -269,6 +272,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
                                           });
   replication::MajorityWatchOptions majority;
   majority.self = options_.self;
+  majority.jobs = &jobs_;
   majority.reach = options_.majority;
   majority.is_recovering = [this](uint32_t partition) {
     return replica_->store.IsRecovering(partition);
@@ -283,7 +287,8 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
                                                 .store = &store_,
                                                 .clock = env_.clock,
                                                 .scheduler = env_.scheduler,
-                                                .others = [this] { return OtherNodes(); }});
+                                                .others = [this] { return OtherNodes(); },
+                                                .jobs = &jobs_});
   replication::HomeOptions home = options_.home;
   home.has_former_homes = [this](uint32_t partition) {
     return former_homes_->MayHoldBranch(partition);
@@ -450,6 +455,7 @@ void ClusterNode::CreateJournal() {
   parts.primary = primary_.get();
   parts.coordinator = coordinator_.get();
   parts.peers = paced_.get();
+  parts.unwatched_peers = rpc_.get();
   parts.hybrid_clock = &hybrid_clock_;
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
@@ -581,15 +587,22 @@ replication::pb::TransfersReply ClusterNode::Transfers() const {
 }
 
 Task<void> ClusterNode::Tidy() {
-  while (true) {
-    const bool goes_on =
-        co_await env::SleepUnless(env_.scheduler, options_.tidy_micros, &stopping_);
-    if (!goes_on) {
-      co_return;
+  const env::Job job(&jobs_, {"tidy", "sync idle partitions"});
+  const int64_t step = std::min<int64_t>(options_.tidy_micros, 1'000'000);
+  while (co_await job.AwaitEvent(env_.scheduler, &stopping_)) {
+    for (int64_t left = options_.tidy_micros; left > 0 && !env::IsIdle(&jobs_); left -= step) {
+      const bool goes_on = co_await env::SleepUnless(env_.scheduler, step, &stopping_);
+      if (!goes_on) {
+        co_return;
+      }
     }
     Status worst = co_await replica_->Tidy();
+    if (env::IsIdle(&jobs_)) {  // the first pass has only noted the latest writes
+      const Status synced = co_await replica_->store.SyncIdlePartitions();
+      env::KeepWorst(&worst, synced);
+    }
     env::KeepWorst(&worst, rollbacks_.Save());
-    env::Job(&jobs_, {"tidy", "sync idle partitions"}).Report(worst, options_.tidy_micros);
+    job.Report(worst, options_.tidy_micros);
   }
 }
 

@@ -9,6 +9,7 @@ Task<Result<std::unique_ptr<journal::LocalFirstClient>>> OpenLocalFirstClient(
   const auto layouts = node->layouts();
   options.cluster.partition_bits = layouts->newest().spec().partition_bits;
   options.cluster.jobs = node->jobs();
+  options.cluster.peers.detector.jobs = node->jobs();
   options.cluster.replicas = ring::kMaxReplicationFactor;
   if (const ring::Member* const member = layouts->newest().FindMember(node->self())) {
     options.cluster.coordinator.datacentre = member->datacentre;

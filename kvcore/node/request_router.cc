@@ -13,6 +13,13 @@ namespace {
 
 Task<Result<Bytes>> Ready(Result<Bytes> reply) { co_return reply; }
 
+// Whether the request comes from a person or can leave background work.
+bool IsEvent(replication::Method method) {
+  using enum replication::Method;
+  return method == kAdmin || method == kRedeem || method == kSubmit || method == kPutChunk ||
+         method == kBranchPush || method == kBranchInstall;
+}
+
 }  // namespace
 
 RequestRouter::RequestRouter(Options options, const env::Env& env)
@@ -22,6 +29,9 @@ RequestRouter::RequestRouter(Options options, const env::Env& env)
       traces_(env.clock) {}
 
 Task<Result<Bytes>> RequestRouter::Serve(env::NodeId from, Method method, Bytes body) {
+  if (from != options_.self && IsEvent(method)) {
+    env::Wake(options_.jobs);
+  }
   if (IsClient(from)) {
     return Admit(from, method, std::move(body));
   }

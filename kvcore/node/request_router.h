@@ -11,6 +11,7 @@
 #include "kvcore/antientropy/service.h"
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/journal/replicator.h"
 #include "kvcore/membership/view.h"
 #include "kvcore/node/access/access_keeper.h"
@@ -37,6 +38,7 @@ class RequestRouter {
     char pk_tag = 0;  // For the Realm of a restricted client.
     ClientLimits clients;
     std::function<void(const ServedRequest&)> on_request;  // May be empty. Must not block.
+    env::JobBoard* jobs = nullptr;                         // May be null.
   };
   struct Services {
     replication::Service* replication = nullptr;

@@ -87,6 +87,11 @@ class SimNodes {
         addresses_(&world_.bus()),
         placement_(Must(client::LayoutPlacement::Of(Members(members == 0 ? nodes : members, sites),
                                                     3, partition_bits))) {
+    world_.bus().SetMendListener([this](env::NodeId id) {
+      if (id <= nodes_.size() && nodes_[id - 1] != nullptr) {
+        env::Wake(nodes_[id - 1]->jobs());
+      }
+    });
     for (size_t node = 0; node < nodes; ++node) {
       Start(node);
     }

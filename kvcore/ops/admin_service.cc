@@ -72,6 +72,9 @@ Task<Bytes> AdminService::Serve(Bytes request) {
 
 Task<AdminResponse> AdminService::Dispatch(AdminRequest request) {
   const AdminCommand command = request.command_case();
+  if (command != AdminCommand::kMetrics) {
+    env::Wake(jobs_);
+  }
   if (command == AdminCommand::kStatus) {
     co_return co_await AnswerStatus();
   }

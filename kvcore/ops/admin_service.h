@@ -11,6 +11,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/ops/metrics.h"
 #include "kvcore/proto/admin.pb.h"
 
@@ -59,6 +60,8 @@ class AdminService {
   // Asked in the order of registration.
   void RegisterStatus(StatusContributor* contributor);
   void RegisterMetrics(MetricSource* source);
+  // Makes every request except that for metrics an event for these jobs.
+  void RegisterJobs(env::JobBoard* jobs) { jobs_ = jobs; }
 
   // Whether there is a handler.
   bool Serves(AdminCommand command) const { return handlers_.contains(command); }
@@ -73,6 +76,7 @@ class AdminService {
   std::map<AdminCommand, AdminHandler*> handlers_;
   std::vector<StatusContributor*> contributors_;
   std::vector<MetricSource*> metric_sources_;
+  env::JobBoard* jobs_ = nullptr;
 };
 
 }  // namespace kvfs::ops

@@ -58,7 +58,8 @@ Task<bool> SimMount::Ready() {
     fs::VfsOptions options;
     options.is_shared = true;
     options.orphan_grace_micros = 60'000'000;
-    options.sweep_micros = 40'000'000;  // so that sweeps meet with all else
+    options.sweep_micros = sweep_micros;
+    options.jobs = node_ != nullptr ? node_->jobs() : nullptr;
     vfs = fs::Vfs::Create(options, client, env);
     const fs::Credentials owner{.uid = 1000, .gid = 1000, .umask = 022, .pid = 1};
     is_started = (co_await vfs->Start(owner)).ok();

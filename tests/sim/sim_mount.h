@@ -35,6 +35,7 @@ class SimMount {
   env::Env env;
   std::unique_ptr<fs::Vfs> vfs;
   journal::LocalFirstOptions local_first_options;
+  int64_t sweep_micros = 40'000'000;  // so that sweeps meet with all else
 
  private:
   Task<bool> OpenOnNode();

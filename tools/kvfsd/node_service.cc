@@ -39,6 +39,7 @@
 #include "tools/kvfsd/bus_address_book.h"
 #include "tools/kvfsd/bus_metrics.h"
 #include "tools/kvfsd/damaged_store.h"
+#include "tools/kvfsd/machine_watch.h"
 #include "tools/kvfsd/request_log.h"
 #include "tools/kvfsd/start_plan.h"
 #include "tools/observe/pages.h"
@@ -59,8 +60,10 @@ constexpr uint32_t kMaxClientRequests = 65'536;
 constexpr uint64_t kMinClientBytes = 1u << 20;
 // Nodes that are there answer as soon as they have found this one again: their bus tries every 2 s.
 constexpr int64_t kCompareMicros = 4'000'000;
-constexpr int64_t kAddressCheckMicros = 2'000'000;
+
 constexpr timespec kLookAgain{.tv_sec = 0, .tv_nsec = 100'000'000};
+constexpr timespec kIdleLookAgain{.tv_sec = MachineWatch::kIntervalMicros / 1'000'000,
+                                  .tv_nsec = 0};
 
 int SchedulerThreads() {
   // Requests need a thread while a sync, a flush and a compaction each hold one.
@@ -334,7 +337,10 @@ class NodeServiceImpl final : public NodeService {
     bus.cluster = ToClusterId(cluster);
     bus.storage_epoch = node_->identity().storage_epochs.back();
     bus.allowed = BusAddressBook::ForBus(security.allowed);
+    bus.is_idle = [jobs = node_->jobs()] { return env::IsIdle(jobs); };
+    bus.on_link_change = [jobs = node_->jobs()] { env::Wake(jobs); };
     KVFS_ASSIGN_OR_RETURN(bus_, Listen(std::move(bus), security));
+    bus_->SetPaused(options_.is_paused);
     node::ClusterGuardOptions guard;
     guard.uid = node_->identity().cluster_uid;
     guard.is_foreign_layout = [this](uint64_t number) {
@@ -395,7 +401,8 @@ class NodeServiceImpl final : public NodeService {
         (void)Stop().ok();
         return damaged;
       }
-      if (sigtimedwait(&signals, nullptr, &kLookAgain) > 0) {
+      if (sigtimedwait(&signals, nullptr,
+                       env::IsIdle(node_->jobs()) ? &kIdleLookAgain : &kLookAgain) > 0) {
         spdlog::info("received a stop signal; shutting down");
         notifier_.Stopping();
         return Stop();
@@ -409,6 +416,7 @@ class NodeServiceImpl final : public NodeService {
   }
 
   void RegisterWith(ops::AdminService* service) override {
+    service->RegisterJobs(node_->jobs());
     cluster_admin_->RegisterWith(service);
     layout_admin_->RegisterWith(service);
     access_admin_->RegisterWith(service);
@@ -506,8 +514,11 @@ class NodeServiceImpl final : public NodeService {
 
   void FollowOwnAddress() {
     const int64_t now = env_.env().clock->MonotonicMicros();
-    if (options_.members.empty() && now >= next_address_check_) {
-      next_address_check_ = now + kAddressCheckMicros;
+    if (!machine_.IsDue(now) || !machine_.Observe(now, transport::OwnAddresses("0"))) {
+      return;
+    }
+    env::Wake(node_->jobs());
+    if (options_.members.empty()) {
       node_->gossip()->Move(AdvertisedAddress(options_));
     }
   }
@@ -558,7 +569,7 @@ class NodeServiceImpl final : public NodeService {
   const NodeServiceOptions options_;
   uint64_t self_ = 0;
   bool stopped_ = false;
-  int64_t next_address_check_ = 0;
+  MachineWatch machine_;
   TroubleLog trouble_;
   const ServiceNotifier notifier_ = ServiceNotifier::FromEnvironment();
   env::posix::PosixEnv env_;

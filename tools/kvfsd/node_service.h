@@ -65,6 +65,7 @@ struct NodeServiceOptions {
   uint64_t client_bytes_per_second = 0;  // 64 KiB .. 2^40; 0: no bound
   uint64_t bandwidth_limit = 0;  // of background transfers, in bytes per second; as the last
   bool insecure = false;
+  bool is_paused = false;  // see ZmqMessageBus::SetPaused()
   std::string http;  // HOST:PORT for metrics, probes and the web page; empty: nowhere
   // Where it joins: it is made a member, so that it keeps its share. False: somebody does that.
   bool takes_part = true;

@@ -39,6 +39,7 @@
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 #include "tools/common/server/admin_server.h"
+#include "tools/kvfsd/machine_watch.h"
 #include "tools/mount/copy_admin.h"
 #include "tools/mount/daemon_options.h"
 #include "tools/mount/filesystem_admin.h"
@@ -68,6 +69,7 @@ constexpr int64_t kForcedIdleMicros = 3'000'000;  // of the 10 s that `kvfs umou
 constexpr unsigned kAnswerSeconds = 60;
 constexpr int kReadAheadKib = 1024;
 constexpr int kLookMillis = 500;
+constexpr int kIdleLookMillis = MachineWatch::kIntervalMicros / 1000;
 constexpr int64_t kRetriedFindMillis = 5000;  // short, because stop signals wait meanwhile
 
 int SchedulerThreads() {
@@ -251,6 +253,8 @@ class MountServiceImpl final : public MountService {
             return BlockingWait(node::Node::Open(ToNodeOptions(places_, options_), env_.env(),
                                                  places_.data_directory));
           }));
+      own_jobs_.scheduler()->AllowIdle();
+      admin_.RegisterJobs(&own_jobs_);
     } else if (options_.local_first) {
       journal::LocalFirstOptions local_first;
       local_first.sync_majority = options_.sync_majority;
@@ -304,7 +308,8 @@ class MountServiceImpl final : public MountService {
                                   pollfd{.fd = mount_->ended_fd(), .events = POLLIN, .revents = 0}};
     Status node_failure;
     TroubleLog trouble;  // a node has its own
-    while (poll(sources.data(), sources.size(), kLookMillis) <= 0) {
+    while (poll(sources.data(), sources.size(),
+                env::IsIdle(jobs()) ? kIdleLookMillis : kLookMillis) <= 0) {
       if (own_node_ == nullptr) {
         trouble.Look(Health());
         continue;

@@ -170,6 +170,7 @@ Task<FsResult<bool>> VfsImpl::RunOtherJobs(std::vector<client::WorkItem> jobs, b
 
 Task<void> VfsImpl::RunWork() {
   constexpr int kMaxRounds = 64;  // then others get their turn
+  const int64_t began_millis = env_.clock->WallNanos() / 1'000'000;
   for (int round = 0; round < kMaxRounds; ++round) {
     auto more = co_await RunDueWork(/*is_forced=*/false);
     env::Job(options_.jobs, kFileWorkJob)
@@ -177,6 +178,7 @@ Task<void> VfsImpl::RunWork() {
     if (!more.ok() || !*more) {
       break;
     }
+    env::Wake(options_.jobs);
   }
   co_await WriteAtimes();
   co_await AbandonUnnamed(/*is_stopping=*/false);
@@ -185,13 +187,31 @@ Task<void> VfsImpl::RunWork() {
     const Errno expired = co_await trash_.Expire();
     env::Job(options_.jobs, kTrashJob).Report(ToJobStatus(expired), Trash::kExpiryPauseMicros);
   }
-  if (options_.is_shared) {
+  if (options_.is_shared && !env::IsIdle(options_.jobs)) {
     co_await conflict_watch_.Poll();
     // The kernel has pages of what is open, and reads them without asking.
     for (const InodeRef& ref : files_->Remembered()) {
       client_->KeepWatching(keys::DirectoryPk(ref.home));
     }
   }
+  if (env::IsIdle(options_.jobs)) {
+    const env::Job job(options_.jobs, kFileWorkJob);
+    (void)co_await worker_.AwaitEvent(job, TimeUntilWork(began_millis));
+  }
+}
+
+int64_t VfsImpl::TimeUntilWork(int64_t began_millis) {
+  const int64_t now = env_.clock->WallNanos() / 1'000'000;
+  int64_t micros = trash_.is_on() ? Trash::kExpiryPauseMicros : env::kUntilWoken;
+  const Result<int64_t> next = client_->NextWorkDue(began_millis);
+  const Result<int64_t> first = client_->NextWorkDue(0);
+  // A job that waits for an absent machine is not retried: the machine's return is an event.
+  const client::LocalReplica* const replica = client_->local_replica();
+  const bool is_anyone_absent = replica != nullptr && replica->isolation() != 0;
+  if (!next.ok() || !first.ok() || (*first <= began_millis && !is_anyone_absent)) {
+    micros = std::min(micros, env::BackOff(options_.jobs));
+  }
+  return next.ok() ? std::min(*next - now, micros / 1000) * 1000 : micros;
 }
 
 Task<Errno> VfsImpl::WhileStill(std::function<Task<Errno>()> work) {
@@ -247,8 +267,15 @@ Task<void> VfsImpl::WriteAtimes() {
   }
 }
 
-FsResult<InodeRef> VfsImpl::Ref(Ino ino) {
+void VfsImpl::CountOperation() {
   operations_.fetch_add(1, std::memory_order_relaxed);
+  if (!options_.is_shared) {  // a node reports its commits itself, and reads must cause no traffic
+    env::Wake(options_.jobs);
+  }
+}
+
+FsResult<InodeRef> VfsImpl::Ref(Ino ino) {
+  CountOperation();
   auto ref = inodes_.Find(ino);
   if (!ref) {
     return Errno(ESTALE);
@@ -303,8 +330,11 @@ void VfsImpl::Forget(Ino ino, uint64_t count) {
 
 void VfsImpl::ReclaimIfDue(Ino ino) {
   // Its line in the work index is due, unless other mounts may have the file open for a while.
-  if (open_set_.TakeOrphan(ino) && !options_.is_shared) {
-    worker_.Poke();
+  if (open_set_.TakeOrphan(ino)) {
+    env::Wake(options_.jobs);
+    if (!options_.is_shared) {
+      worker_.Poke();
+    }
   }
 }
 

@@ -176,7 +176,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
 }
 
 Task<FsResult<ReadPieces>> VfsImpl::Read(Ino, uint64_t handle, uint64_t offset, uint64_t size) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return Errno(EBADF);
@@ -217,7 +217,7 @@ Task<void> VfsImpl::AwaitEarlierParts(OpenFile* file, uint64_t offset) {
 
 Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, Bytes data,
                                         WriteOptions options) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return Errno(EBADF);
@@ -254,7 +254,7 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
 }
 
 Task<Errno> VfsImpl::Flush(Ino, uint64_t handle) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return EBADF;
@@ -270,7 +270,7 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle) {
 }
 
 Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   const bool is_stale = IsStale(handle);
   auto file = handles_.Remove(handle);
   if (file == nullptr) {
@@ -290,7 +290,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
 }
 
 Task<Errno> VfsImpl::Fsync(Ino, uint64_t handle, bool) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return EBADF;
@@ -300,7 +300,7 @@ Task<Errno> VfsImpl::Fsync(Ino, uint64_t handle, bool) {
 }
 
 Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, uint64_t size) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return EBADF;
@@ -316,7 +316,7 @@ Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, 
 }
 
 Task<FsResult<uint64_t>> VfsImpl::Seek(Ino, uint64_t handle, uint64_t offset, int whence) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return Errno(EBADF);

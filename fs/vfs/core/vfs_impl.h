@@ -225,6 +225,9 @@ class VfsImpl final : public Vfs {
   Task<void> RunWork();
   // As FileManager::RunDueWork(), for all kinds of job. `is_forced` is as for JobRunner::Run().
   Task<FsResult<bool>> RunDueWork(bool is_forced);
+  // Returns how long an idle mount can do without RunWork(), which last began at `began_millis`.
+  int64_t TimeUntilWork(int64_t began_millis);
+  void CountOperation();
   Task<FsResult<bool>> RunOtherJobs(std::vector<client::WorkItem> jobs, bool is_forced);
   Task<void> HoldOrphans();
   Task<void> FlushQuotas();

@@ -34,7 +34,7 @@ Task<FsResult<std::optional<FileLock>>> VfsImpl::TestLock(Ino ino, LockRequest r
 
 Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
                              std::shared_ptr<LockWait> wait) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return EBADF;
@@ -84,7 +84,7 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
 }
 
 Task<Errno> VfsImpl::ClearLock(Ino, uint64_t handle, LockRequest request) {
-  operations_.fetch_add(1, std::memory_order_relaxed);
+  CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return EBADF;

@@ -10,6 +10,7 @@ namespace {
 
 constexpr int64_t kLeastLookMicros = 1'000'000;
 constexpr int64_t kMostLookMicros = 60'000'000;  // so that mounts that are short do their share
+constexpr int64_t kMaxCatchUp = 32;              // partitions
 
 }  // namespace
 
@@ -29,21 +30,29 @@ Task<void> ScheduledSweep::Stop() {
 }
 
 Task<void> ScheduledSweep::Look() {
+  // An idle mount makes no garbage. It catches up when it is next used.
+  const bool goes_on = co_await looker_.AwaitEvent(job_);
+  if (!goes_on) {
+    co_return;
+  }
   const Result<bool> swept = co_await SweepNext();
   // A client with a read-only key leaves the sweep to the others.
   job_.ReportPass(swept.status().code() == Code::kReadOnly ? false : swept, look_micros_);
 }
 
 Task<Result<bool>> ScheduledSweep::SweepNext() {
-  KVFS_CO_ASSIGN_OR_RETURN(const std::optional<uint32_t> partition, co_await Claim());
-  if (partition.has_value()) {
-    const auto swept = co_await sweeper_.SweepPartitions(*partition, *partition + 1);
+  if (const auto* replica = client_->local_replica(); replica && replica->isolation() != 0) {
+    co_return false;  // it needs the references of all replicas
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Partitions claimed, co_await Claim());
+  if (claimed.first < claimed.end) {
+    const auto swept = co_await sweeper_.SweepPartitions(claimed.first, claimed.end);
     KVFS_CO_RETURN_IF_ERROR(swept.status());
   }
-  co_return partition.has_value();
+  co_return claimed.first < claimed.end;
 }
 
-Task<Result<std::optional<uint32_t>>> ScheduledSweep::Claim() {
+Task<Result<ScheduledSweep::Partitions>> ScheduledSweep::Claim() {
   const client::ItemKey key = keys::SweepItem();
   const auto item = co_await client_->Get(key);
   KVFS_CO_RETURN_IF_ERROR(item.status());
@@ -55,9 +64,16 @@ Task<Result<std::optional<uint32_t>>> ScheduledSweep::Claim() {
   const int64_t now = clock_->WallNanos() / 1'000'000;
   const int64_t step = step_micros_ / 1000;
   if (now - step < sweep.began_millis() && sweep.began_millis() < now + step) {
-    co_return std::optional<uint32_t>();
+    co_return Partitions();
   }
-  sweep.set_partition((sweep.partition() + 1) % (1u << client_->info().partition_bits));
+  const uint32_t count = 1u << client_->info().partition_bits;
+  const int64_t missed = sweep.began_millis() <= 0
+                             ? 1
+                             : (now - sweep.began_millis()) / std::max(step, look_micros_ / 1000);
+  Partitions claimed{.first = (sweep.partition() + 1) % count};
+  claimed.end =
+      std::min<int64_t>(claimed.first + std::clamp<int64_t>(missed, 1, kMaxCatchUp), count);
+  sweep.set_partition(claimed.end - 1);
   sweep.set_began_millis(now);
   client::Commit commit;
   commit.needs_majority = true;
@@ -71,7 +87,7 @@ Task<Result<std::optional<uint32_t>>> ScheduledSweep::Claim() {
   if (result.status.code() != Code::kConflict) {  // another mount was first
     KVFS_CO_RETURN_IF_ERROR(result.status);
   }
-  co_return result.status.ok() ? std::optional(sweep.partition()) : std::nullopt;
+  co_return result.status.ok() ? claimed : Partitions();
 }
 
 }  // namespace kvfs::fs

@@ -27,8 +27,12 @@ class ScheduledSweep {
   Task<void> Look();
   // Returns whether it was this mount's turn.
   Task<Result<bool>> SweepNext();
-  // The next partition, if it is due and this mount has got it.
-  Task<Result<std::optional<uint32_t>>> Claim();
+  struct Partitions {
+    uint32_t first = 0;
+    uint32_t end = 0;
+  };
+  // Returns the partitions that are due and that this mount has got.
+  Task<Result<Partitions>> Claim();
 
   const int64_t step_micros_;  // from one partition to the next
   const int64_t look_micros_;

@@ -75,6 +75,10 @@ void Periodic::Poke() {
   }
 }
 
+Task<bool> Periodic::AwaitEvent(env::Job job, int64_t idle_micros) {
+  co_return co_await job.AwaitEvent(scheduler_, &stop_, idle_micros);
+}
+
 Task<void> Periodic::Stop() {
   std::coroutine_handle<> waiter;
   {
@@ -83,6 +87,7 @@ Task<void> Periodic::Stop() {
       co_return;
     }
     stopping_ = true;
+    stop_.Set();
     if (waiter_ && scheduler_->Cancel(timer_)) {
       waiter = std::exchange(waiter_, nullptr);
     }

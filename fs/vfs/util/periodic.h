@@ -12,6 +12,7 @@
 
 #include "kvcore/base/task.h"
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/scheduler.h"
 
 namespace kvfs::fs {
@@ -28,6 +29,8 @@ class Periodic {
   void Start();
   // Ends the current pause, so that the job runs soon.
   void Poke();
+  // For the job to call: waits as env::Job::AwaitEvent(), or until Stop().
+  Task<bool> AwaitEvent(env::Job job, int64_t idle_micros = env::kUntilWoken);
   // No job runs after it.
   Task<void> Stop();
 
@@ -48,6 +51,7 @@ class Periodic {
   env::Scheduler* const scheduler_;
   const int64_t interval_micros_;
   const Job job_;
+  env::StopFlag stop_;
 
   env::AsyncMutex running_;  // held by the loop for as long as it lives
   std::mutex mutex_;         // guards what follows; not held across calls out but PostAfter

@@ -202,7 +202,7 @@ class DbImpl final : public Db {
   // db_sync.cc
   void BackgroundSync();
   void BackgroundSyncRound();
-  void ArmBackgroundSync();
+  void ArmBackgroundSync();  // [write_mutex_]
 
   const Options options_;
   const env::Env env_;
@@ -258,6 +258,7 @@ class DbImpl final : public Db {
   std::mutex write_mutex_;
   Bytes log_header_;  // [write_mutex_]
   std::atomic<uint64_t> last_sequence_{0};
+  bool is_sync_armed_ = false;                // guarded by write_mutex_
   std::atomic<bool> failed_{false};           // background_error_ is set
   std::atomic<bool> directory_dirty_{false};  // a log's name may not be durable yet
   std::atomic<uint64_t> user_bytes_{0};

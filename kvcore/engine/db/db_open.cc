@@ -251,7 +251,8 @@ Status DbImpl::TakeUp() {
 
 void DbImpl::StartBackground() {
   deleter_.Start();
-  if (options_.background_sync_micros > 0) {
+  {
+    const std::lock_guard write_lock(write_mutex_);
     ArmBackgroundSync();
   }
   opened_ = true;

@@ -1,9 +1,14 @@
 // The background sync: what was written becomes durable after a while even if nobody asks.
+#include <utility>
+
 #include "kvcore/engine/db/db_impl.h"
 
 namespace kvfs::engine {
 
 void DbImpl::ArmBackgroundSync() {
+  if (options_.background_sync_micros == 0 || std::exchange(is_sync_armed_, true)) {
+    return;
+  }
   tasks_.PostAfter(options_.background_sync_micros, env::Priority::kBackground,
                    [this] { BackgroundSync(); });
 }
@@ -12,9 +17,15 @@ void DbImpl::BackgroundSync() {
   if (failed_.load(std::memory_order_acquire)) {
     return;
   }
+  const Position last = LastPosition();
   BackgroundSyncRound();
+  const bool was_synced = sync_.SyncedPosition() >= last;
   space_.DropCredit();  // others use the disk too
-  ArmBackgroundSync();
+  const std::lock_guard write_lock(write_mutex_);
+  is_sync_armed_ = false;
+  if (!was_synced || LastPosition() != last) {  // else the next write arms it
+    ArmBackgroundSync();
+  }
 }
 
 // After the last write for a while no later record says that it is durable, so an empty one does:

@@ -176,6 +176,7 @@ Result<Position> DbImpl::Write(const WriteBatch& batch) {
       tidy = hidden > 0 || reaches(kSomeDeletes) || reaches(kManyDeletes);
     }
     last_sequence_.store(position, std::memory_order_release);
+    ArmBackgroundSync();
   }
   user_bytes_.fetch_add(batch.ByteSize(), std::memory_order_relaxed);
   if (wake || tidy) {

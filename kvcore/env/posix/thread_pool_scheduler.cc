@@ -1,6 +1,9 @@
 #include "kvcore/env/posix/thread_pool_scheduler.h"
 
+#include <poll.h>
 #include <sys/resource.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cassert>
@@ -17,9 +20,6 @@ namespace {
 // By how much threads that may be compacting give way to those that answer programs.
 constexpr int kBackgroundNiceness = 5;
 
-// A condition variable's time-out stops during a suspend. This bounds how long after waking the
-// timers that came due meanwhile run.
-constexpr int64_t kMaxTimerWaitMicros = 250'000;
 
 int64_t NowMicros() { return PosixClock().MonotonicMicros(); }
 
@@ -33,6 +33,7 @@ Priority LeastUrgent(int worker, int threads) {
 }  // namespace
 
 ThreadPoolScheduler::ThreadPoolScheduler(int threads) {
+  timer_fd_ = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC);
   threads = std::max(threads, kMinThreads);
   for (int i = 0; i < threads; ++i) {
     workers_.push_back(std::make_unique<Worker>());
@@ -48,7 +49,7 @@ ThreadPoolScheduler::~ThreadPoolScheduler() {
   {
     std::unique_lock lock(mutex_);
     draining_ = true;
-    timers_changed_.notify_all();
+    WakeTimersAt(0);
     drained_.wait(lock, [this] { return Drained(); });
     stopping_ = true;
     for (auto& worker : workers_) {
@@ -56,6 +57,7 @@ ThreadPoolScheduler::~ThreadPoolScheduler() {
     }
   }
   timer_thread_.join();
+  close(timer_fd_);
   for (auto& worker : workers_) {
     worker->thread.join();
   }
@@ -86,7 +88,7 @@ Scheduler::TimerId ThreadPoolScheduler::PostAfter(int64_t delay_micros, Priority
   timer_due_.emplace(id, due);
   // One that is cancelled before it is due does not bring the time of waking forward.
   if (it == timers_.begin() && due < timers_wake_micros_) {
-    timers_changed_.notify_one();
+    WakeTimersAt(due);
   }
   return id;
 }
@@ -108,6 +110,14 @@ bool ThreadPoolScheduler::Cancel(TimerId id) {
 void ThreadPoolScheduler::Linger(std::unique_lock<std::mutex>* lock, std::condition_variable* come,
                                  int64_t micros) {
   come->wait_for(*lock, std::chrono::microseconds(micros));
+}
+
+void ThreadPoolScheduler::WakeTimersAt(int64_t micros) {
+  timers_wake_micros_ = micros;
+  const int64_t delay = std::max<int64_t>(micros - NowMicros(), 1);
+  const itimerspec once{.it_interval = {},
+                        .it_value = {delay / 1'000'000, delay % 1'000'000 * 1000}};
+  timerfd_settime(timer_fd_, 0, &once, nullptr);  // also takes back an earlier expiry
 }
 
 void ThreadPoolScheduler::Enqueue(Priority priority, Item item) {
@@ -180,13 +190,12 @@ void ThreadPoolScheduler::RunTimers() {
       timers_queued_.insert(id);
       Enqueue(node.mapped().priority, Item{std::move(node.mapped().work), id});
     }
-    if (timers_.empty()) {
-      timers_wake_micros_ = std::numeric_limits<int64_t>::max();
-      timers_changed_.wait(lock);
-    } else {
-      timers_wake_micros_ = std::min(timers_.begin()->first.first, now + kMaxTimerWaitMicros);
-      timers_changed_.wait_for(lock, std::chrono::microseconds(timers_wake_micros_ - now));
-    }
+    constexpr int64_t kDayMicros = 86'400'000'000;
+    WakeTimersAt(timers_.empty() ? now + kDayMicros : timers_.begin()->first.first);
+    lock.unlock();
+    pollfd expired{.fd = timer_fd_, .events = POLLIN, .revents = 0};
+    poll(&expired, 1, timer_fd_ < 0 ? 1 : -1);  // the process may have been out of descriptors
+    lock.lock();
   }
   dropped.swap(timers_);
   timer_due_.clear();

@@ -62,7 +62,8 @@ class ThreadPoolScheduler final : public Scheduler {
 
   void RunWorker(Worker* worker);
   void RunTimers();
-  // The three below: REQUIRES mutex_.
+  // The four below: REQUIRES mutex_.
+  void WakeTimersAt(int64_t micros);
   void Enqueue(Priority priority, Item item);
   bool Dequeue(const Worker& worker, Item* item);
   bool Drained() const;
@@ -80,7 +81,7 @@ class ThreadPoolScheduler final : public Scheduler {
   std::unordered_set<TimerId> timers_queued_;       // due, not started, not cancelled
   TimerId last_timer_ = 0;
   int64_t timers_wake_micros_ = 0;  // when the thread that watches them looks again
-  std::condition_variable timers_changed_;
+  int timer_fd_ = -1;  // unlike the time-out of a condition variable, it counts a suspend
   std::thread timer_thread_;
 };
 

@@ -53,7 +53,25 @@ void SimMessageBus::Clog(NodeId from, NodeId to, int64_t micros) {
   end = std::max(end, scheduler_->NowMicros() + micros);
 }
 
+void SimMessageBus::ReportMended(const std::vector<NodeId>& nodes) const {
+  for (const NodeId node : on_mend_ ? nodes : std::vector<NodeId>()) {
+    on_mend_(node);
+  }
+}
+
+void SimMessageBus::Mend(NodeId from, NodeId to) {
+  cuts_.erase({from, to});
+  ReportMended({from, to});
+}
+
+void SimMessageBus::SetFilter(std::function<bool(const Message&)> passes) {
+  if (std::exchange(passes_, std::move(passes))) {
+    ReportMended(Nodes());
+  }
+}
+
 void SimMessageBus::MendAll() {
+  ReportMended(Nodes());
   cuts_.clear();
   clogs_.clear();
 }

@@ -46,13 +46,15 @@ class SimMessageBus final : public MessageBus {
   void SetLink(NodeId from, NodeId to, LinkOptions options) { links_[{from, to}] = options; }
   // Nothing passes in this direction, what is under way included, until mended.
   void Cut(NodeId from, NodeId to) { cuts_.insert({from, to}); }
-  void Mend(NodeId from, NodeId to) { cuts_.erase({from, to}); }
+  void Mend(NodeId from, NodeId to);
   // Cuts both directions between these nodes and all the others; the links cut.
   std::vector<Link> Partition(const std::set<NodeId>& side);
   // What goes in this direction, under way included, arrives only when so much time has passed.
   void Clog(NodeId from, NodeId to, int64_t micros);
   // Messages for which `passes` returns false are lost. An empty function lets all pass.
-  void SetFilter(std::function<bool(const Message&)> passes) { passes_ = std::move(passes); }
+  void SetFilter(std::function<bool(const Message&)> passes);
+  // Tells `listener` of the nodes whose links may work again, as a real bus does when it connects.
+  void SetMendListener(std::function<void(NodeId)> listener) { on_mend_ = std::move(listener); }
   // No link is cut or clogged any more.
   void MendAll();
 
@@ -63,12 +65,14 @@ class SimMessageBus final : public MessageBus {
   void Schedule(const LinkOptions& link, Message message);
   void DeliverAfter(int64_t delay_micros, std::shared_ptr<Message> message);
   void Deliver(std::shared_ptr<Message> message);
+  void ReportMended(const std::vector<NodeId>& nodes) const;
 
   SimScheduler* const scheduler_;
   SimRandom random_;
   LinkOptions default_link_;
   std::map<Link, LinkOptions> links_;
   std::set<Link> cuts_;
+  std::function<void(NodeId)> on_mend_;
   std::function<bool(const Message&)> passes_;
   std::map<Link, int64_t> clogs_;  // the moment they end
   // Null: the node is known, but nobody listens.

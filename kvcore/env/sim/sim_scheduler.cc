@@ -44,6 +44,7 @@ bool SimScheduler::Cancel(TimerId id) {
 
 void SimScheduler::ReleaseDueTimers() {
   while (!timers_.empty() && timers_.begin()->first.first <= now_) {
+    ++timers_fired_;
     auto node = timers_.extract(timers_.begin());
     const TimerId id = node.key().second;
     timer_due_.erase(id);

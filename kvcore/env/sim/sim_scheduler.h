@@ -31,6 +31,8 @@ class SimScheduler final : public Scheduler {
   bool Cancel(TimerId id) override;
 
   int64_t NowMicros() const { return now_; }
+  // Counts the timers that have come due.
+  uint64_t timers_fired() const { return timers_fired_; }
 
   // A hash of everything that has run so far and when, and of what was noted: two runs of one seed
   // that differ anywhere differ in it.
@@ -75,6 +77,7 @@ class SimScheduler final : public Scheduler {
   int64_t now_ = 0;
   bool running_ = false;
   uint64_t trace_hash_ = 0;
+  uint64_t timers_fired_ = 0;
   TimerId last_id_ = 0;
   std::deque<Item> ready_[kPriorityCount];
   std::map<TimerKey, Timer> timers_;

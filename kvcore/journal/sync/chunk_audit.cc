@@ -113,6 +113,11 @@ Task<void> ChunkAudit::Run() {
       }
     }
     (void)co_await shared_.changed->Await(has_work, kAuditIdleMicros);
+    // Without a receipt, this node could free nothing once the member has left.
+    const bool lacks_receipt = std::ranges::any_of(attempts_, [this](const auto& attempt) {
+      return shared_.progress->IsReachable(attempt.first) && !HasReceipt(attempt.first);
+    });
+    co_await shared_.AwaitEvent(lacks_receipt ? env::BackOff(shared_.jobs) : env::kUntilWoken);
   }
 }
 

@@ -18,6 +18,11 @@ constexpr int64_t kTargetTransferMicros = 700'000;
 constexpr int64_t kProbeCallMicros = 2'000'000;
 constexpr int64_t kRetryApplyMicros = 1'000'000;
 constexpr int64_t kReconnectMicros = 100'000;
+// A peer that returns calls this node, so this only covers a lost event.
+constexpr int64_t kIdleProbeMicros = 3'600'000'000;
+// The reply to a parked request is small, because it is given up this long after its recall.
+constexpr uint32_t kParkedFetchBytes = 512U << 10;
+constexpr int64_t kRecallMicros = 1'000'000;
 
 // Whether the store has nearly all chunks that are new in the reply's records, as when two machines
 // have imported the same files. Returns nullopt if there are none.
@@ -67,6 +72,11 @@ struct JournalStream::Link {
   }
 };
 
+struct JournalStream::ParkedCall {
+  Result<pb::FetchReply> reply = pb::FetchReply();  // valid once it is done
+  std::atomic<bool> is_done{false};
+};
+
 void JournalStream::Connect(env::NodeId peer) {
   if (peer == shared_.self() || shared_.is_closing() || !IsWanted(peer)) {
     return;
@@ -95,8 +105,9 @@ Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequ
   const auto method = request.max_bytes() == 0 ? replication::Method::kJournalProgress
                                                : replication::Method::kJournalFetch;
   Bytes body = request.SerializeAsString();
-  const Result<Bytes> answer =
-      co_await shared_.peers->Call(peer, method, std::move(body), timeout_micros);
+  replication::Peers* const peers =
+      request.wait_millis() == kParkMillis ? shared_.unwatched_peers : shared_.peers;
+  const Result<Bytes> answer = co_await peers->Call(peer, method, std::move(body), timeout_micros);
   KVFS_CO_ASSIGN_OR_RETURN(pb::FetchReply reply, ParseMessage<pb::FetchReply>(answer));
   for (const pb::Record& record : reply.records()) {
     KVFS_CO_RETURN_IF_ERROR(CheckRecord(record));
@@ -110,6 +121,34 @@ Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequ
 Task<Status> JournalStream::Refresh(env::NodeId peer) {
   pb::FetchRequest request;
   co_return (co_await Call(peer, std::move(request), kMinTransferMicros)).status();
+}
+
+Task<void> JournalStream::AwaitParked(env::NodeId peer, pb::FetchRequest request,
+                                      std::shared_ptr<ParkedCall> call) {
+  request.set_wait_millis(kParkMillis);
+  request.set_max_bytes(std::min(request.max_bytes(), kParkedFetchBytes));
+  call->reply =
+      co_await Call(peer, std::move(request), int64_t{kParkMillis} * 1000 + kMaxTransferMicros);
+  call->is_done = true;
+  shared_.changed->Notify();
+}
+
+Task<void> JournalStream::Recall(env::NodeId peer) {
+  (void)(co_await Refresh(peer))
+      .ok();  // the stream's next call meets the same error, and reports it
+}
+
+Task<Result<pb::FetchReply>> JournalStream::Park(env::NodeId peer, pb::FetchRequest request) {
+  const auto call = std::make_shared<ParkedCall>();
+  parts_.tasks->Start(AwaitParked(peer, std::move(request), call));
+  const std::function<bool()> is_done = [&] { return call->is_done.load(); };
+  const std::function<bool()> is_over = [&] { return is_done() || !shared_.is_idle(); };
+  (void)co_await shared_.changed->Await(is_over, env::kUntilWoken);
+  if (!is_done() && !shared_.is_closing()) {
+    parts_.tasks->Start(Recall(peer));  // a reply that is on its way must not wait for that
+    (void)co_await shared_.changed->Await(is_done, kRecallMicros);
+  }
+  co_return is_done() ? std::move(call->reply) : pb::FetchReply();
 }
 
 Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received) {
@@ -131,6 +170,12 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   if (link->stashed.empty()) {
     const std::vector<uint64_t> direct = progress.LiveActors(link->peer);
     request.mutable_direct()->Add(direct.begin(), direct.end());
+  }
+  if (may_wait && shared_.is_idle() && shared_.is_member() &&
+      shared_.journal->HasApplied(progress.OfPeer(link->peer, Stage::kDurable))) {
+    Result<pb::FetchReply> reply = co_await Park(link->peer, std::move(request));
+    link->has_failed = !reply.ok();
+    co_return reply;
   }
   const int64_t began = shared_.Now();
   const int64_t timeout =
@@ -194,6 +239,7 @@ Task<void> JournalStream::Run(env::NodeId peer) {
         job.Report(status, pause);
       }
       (void)co_await shared_.Sleep(pause);
+      co_await shared_.AwaitEvent(std::min(job.Patience(), kIdleProbeMicros));
     } else if (!is_probe) {  // a probe also succeeds while the records do not get through
       job.ReportPass(!reply->records().empty(), 0);
     }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <set>
 
@@ -34,12 +35,18 @@ class JournalStream {
 
  private:
   struct Link;
+  struct ParkedCall;
 
   bool IsWanted(env::NodeId peer) const;
   Task<void> Run(env::NodeId peer);
   Task<Result<pb::FetchReply>> Fetch(Link* link, Frontier received);
   Task<Result<pb::FetchReply>> Call(env::NodeId peer, pb::FetchRequest request,
                                     int64_t timeout_micros);
+  // Leaves the request at the peer until that has news, or this node becomes active.
+  Task<Result<pb::FetchReply>> Park(env::NodeId peer, pb::FetchRequest request);
+  Task<void> AwaitParked(env::NodeId peer, pb::FetchRequest request,
+                         std::shared_ptr<ParkedCall> call);
+  Task<void> Recall(env::NodeId peer);
   Task<Status> ApplyReply(Link* link, pb::FetchReply* reply);
   Task<Status> ApplyRecord(Link* link, const pb::Record* record, ReceivedChunks* chunks);
   // Applies the link's stashed records if they are complete.

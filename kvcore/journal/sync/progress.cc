@@ -35,7 +35,7 @@ void Progress::Advance(Stage stage, const Frontier& frontier, uint64_t order) {
     }
   }
   if (has_changed) {
-    changed_->Notify();
+    on_change_();
   }
 }
 
@@ -45,7 +45,7 @@ void Progress::NoteGap() {
     ++gaps_;
     ++version_;
   }
-  changed_->Notify();
+  on_change_();
 }
 
 // ---- Exchange ----
@@ -102,7 +102,7 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
     }
   }
   if (has_changed) {
-    changed_->Notify();
+    on_change_();
   }
   return is_whole;
 }
@@ -111,6 +111,17 @@ bool Progress::HasNewsFor(env::NodeId peer) const {
   const std::lock_guard lock(mutex_);
   const auto found = peers_.find(peer);
   return found == peers_.end() || found->second.acknowledged < version_;
+}
+
+uint64_t Progress::CountRequest(env::NodeId peer) {
+  const std::lock_guard lock(mutex_);
+  return ++requests_[peer];
+}
+
+uint64_t Progress::RequestsOf(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = requests_.find(peer);
+  return found == requests_.end() ? 0 : found->second;
 }
 
 void Progress::Remember(env::NodeId peer, Frontier durable) {
@@ -144,7 +155,7 @@ void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
     ++connectivity_;
     contact_micros_ = clock_->MonotonicMicros();
   }
-  changed_->Notify();
+  on_change_();
 }
 
 void Progress::SetStalled(env::NodeId peer, bool is_stalled) {

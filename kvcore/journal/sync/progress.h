@@ -5,6 +5,7 @@
 #pragma once
 
 #include <array>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -27,13 +28,13 @@ enum class Stage : uint8_t {
 
 class Progress {
  public:
-  // `changed` is notified of every change.
-  Progress(env::NodeId self, uint64_t session, const Members* members, Signal* changed,
-           env::Clock* clock)
+  // `on_change` is called after every change; it must not wait.
+  Progress(env::NodeId self, uint64_t session, const Members* members,
+           std::function<void()> on_change, env::Clock* clock)
       : self_(self),
         session_(session),
         members_(members),
-        changed_(changed),
+        on_change_(std::move(on_change)),
         clock_(clock),
         contact_micros_(clock->MonotonicMicros()) {}
 
@@ -52,6 +53,9 @@ class Progress {
   // Returns false if the report is a delta to a table that this node does not have.
   bool Take(env::NodeId peer, const pb::ProgressReport& report);
   bool HasNewsFor(env::NodeId peer) const;
+  // Counts a request of the peer. Both return how many it has sent.
+  uint64_t CountRequest(env::NodeId peer);
+  uint64_t RequestsOf(env::NodeId peer) const;
   // Seeds OfPeer(peer, kDurable) with what an earlier process knew, until the peer reports.
   void Remember(env::NodeId peer, Frontier durable);
 
@@ -109,7 +113,7 @@ class Progress {
   const env::NodeId self_;
   const uint64_t session_;
   const Members* const members_;
-  Signal* const changed_;
+  const std::function<void()> on_change_;
   env::Clock* const clock_;
 
   mutable std::mutex mutex_;  // guards the rest
@@ -121,6 +125,7 @@ class Progress {
   uint64_t connectivity_ = 1;
   int64_t contact_micros_;  // of the start, the last report, or the last change of connectivity
   std::map<env::NodeId, Peer> peers_;
+  std::map<env::NodeId, uint64_t> requests_;
 };
 
 }  // namespace kvfs::journal

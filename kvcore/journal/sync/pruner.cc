@@ -16,7 +16,6 @@ constexpr size_t kDeleteBatchRecords = 1024;
 constexpr int64_t kRepairMicros = 10'000'000;
 constexpr int64_t kPrunePauseMicros = 200'000;
 constexpr int64_t kRetryPruneMicros = 1'000'000;
-constexpr int64_t kPrunerIdleMicros = 10'000'000;
 
 // What one batch of records has done to one key.
 struct PrunedKey {
@@ -50,7 +49,7 @@ Task<void> Pruner::Run() {
     return !Prunable().empty() || !Deletable().empty();
   };
   while (!shared_.is_closing()) {
-    (void)co_await shared_.changed->Await(has_work, kPrunerIdleMicros);
+    (void)co_await shared_.changed->Await(has_work, env::kUntilWoken);
     // The last merge may still be on its way to this replica.
     (void)co_await shared_.Sleep(kPrunePauseMicros);
     const Frontier target = Prunable();
@@ -70,6 +69,7 @@ Task<void> Pruner::Run() {
     }
     if (!status.ok()) {
       (void)co_await shared_.Sleep(kRetryPruneMicros);
+      co_await shared_.AwaitEvent(job.Patience());
     }
   }
 }

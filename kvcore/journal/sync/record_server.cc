@@ -8,7 +8,6 @@
 namespace kvfs::journal {
 namespace {
 
-constexpr uint32_t kMaxWaitMillis = 10'000;
 // Progress alone is not urgent, so its changes are gathered.
 constexpr int64_t kReportDelayMicros = 200'000;
 // What an omitted chunk counts in a reply, so that a peer that lacks them soon asks anew.
@@ -88,17 +87,24 @@ Status AddRecords(replication::LocalStore* store, Wanted wanted, uint64_t max_by
 Task<Result<pb::FetchReply>> ServeFetch(const Shared* shared, env::NodeId from,
                                         pb::FetchRequest request) {
   pb::FetchReply reply;
+  const uint64_t number = shared->progress->CountRequest(from);
+  if (request.max_bytes() == 0) {
+    shared->changed->Notify();  // for a parked request
+  }
+  const auto is_recalled = [&] {
+    return request.wait_millis() >= kParkMillis && shared->progress->RequestsOf(from) != number;
+  };
   if (shared->progress->Take(from, request.progress())) {
     const std::function<bool()> has_records = [&] {
       return !FindWanted(*shared, from, request).needed.empty();
     };
     const std::function<bool()> has_news = [&] {
-      return shared->progress->HasNewsFor(from) || has_records();
+      return shared->progress->HasNewsFor(from) || is_recalled() || has_records();
     };
-    const int64_t wait = int64_t{std::min(request.wait_millis(), kMaxWaitMillis)} * 1000;
+    const int64_t wait = int64_t{std::min(request.wait_millis(), kParkMillis)} * 1000;
     const bool is_held = wait > 0 && !has_records();
     const bool is_woken = co_await shared->changed->Await(has_news, wait);
-    if (is_woken) {
+    if (is_woken && !is_recalled()) {
       (void)co_await shared->changed->Await(has_records, std::min(wait, kReportDelayMicros));
     }
     if (is_held && has_records()) {

@@ -25,6 +25,11 @@ Task<bool> Shared::Sleep(int64_t micros) const {
   co_return !is_closing();
 }
 
+Task<void> Shared::AwaitEvent(int64_t micros) const {
+  const std::function<bool()> is_active = [this] { return !is_idle(); };
+  (void)co_await changed->Await(is_active, micros);
+}
+
 Task<Status> ForEachConcurrently(size_t count, size_t width,
                                  std::function<Task<Status>(size_t)> work) {
   std::atomic<size_t> next{0};

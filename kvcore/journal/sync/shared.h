@@ -22,7 +22,8 @@ struct Shared {
   replication::ReplicaStore* replica = nullptr;
   replication::ChunkHome* chunks = nullptr;
   replication::Coordinator* coordinator = nullptr;
-  replication::Peers* peers = nullptr;  // fails at once for unreachable nodes
+  replication::Peers* peers = nullptr;            // fails at once for unreachable nodes
+  replication::Peers* unwatched_peers = nullptr;  // sends no pings while a call is open
   env::Clock* clock = nullptr;
   env::Scheduler* scheduler = nullptr;
   env::JobBoard* jobs = nullptr;
@@ -34,6 +35,9 @@ struct Shared {
   bool is_member() const { return members->Get()->electorate.Includes(self()); }
   // Returns false if the node is stopping.
   Task<bool> Sleep(int64_t micros) const;
+  bool is_idle() const { return env::IsIdle(jobs); }
+  // Waits while the node is idle, for at most `micros`.
+  Task<void> AwaitEvent(int64_t micros) const;
 };
 
 // Runs `work` for each index below `count`, at most `width` at a time. After the first error no

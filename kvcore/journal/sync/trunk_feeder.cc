@@ -43,6 +43,7 @@ Task<void> TrunkFeeder::Run() {
   while (!shared_.is_closing()) {
     if (Ahead(progress.HeldByMajority(), progress.Own(Stage::kMerged)).empty()) {
       job.ReportIdle();
+      co_await shared_.AwaitEvent(env::kUntilWoken);
     }
     const bool is_due = co_await shared_.changed->Await(has_work, kFeederIdleMicros);
     if (!is_due) {
@@ -71,6 +72,9 @@ Task<void> TrunkFeeder::Run() {
     while (fed.ok() && !shared_.is_closing() && !CoversAll(progress.Own(Stage::kMerged), target)) {
       fed = co_await FeedBatch(target);
       job.Report(fed, kQuietMicros);
+    }
+    if (!fed.ok()) {
+      co_await shared_.AwaitEvent(job.Patience());
     }
   }
 }

@@ -114,6 +114,7 @@ Task<Status> AccessKeeper::Take(AccessList next) {
                            parts_.store->Apply(std::move(writes), {.will_sync = true}));
   Status synced = co_await parts_.store->Sync(position);
   KVFS_CO_RETURN_IF_ERROR(synced);
+  env::Wake(parts_.jobs);
   Publish(next);
   co_return Status::Ok();
 }
@@ -202,17 +203,21 @@ Task<Status> AccessKeeper::Exchange(env::NodeId with) {
 }
 
 Task<void> AccessKeeper::Compare() {
+  const env::Job job(parts_.jobs, {"keys", "exchange access keys"});
   while (true) {
     const bool goes_on =
-        co_await env::SleepUnless(parts_.scheduler, options_.compare_micros, &closing_);
+        co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.compare_micros);
     if (!goes_on) {
       co_return;
     }
     const std::vector<env::NodeId> others = parts_.others();
-    const env::Job job(parts_.jobs, {"keys", "exchange access keys"});
     Status exchanged;
-    if (!others.empty()) {
+    // The node may be idle again before the turn of the one member that is on.
+    for (size_t left = others.size(); left > 0 && !closing_; --left) {
       exchanged = co_await Exchange(others[next_++ % others.size()]);
+      if (!env::IsUnanswered(exchanged)) {
+        break;
+      }
     }
     if (others.empty() || env::IsUnanswered(exchanged)) {
       job.ReportIdle();

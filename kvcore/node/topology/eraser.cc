@@ -28,10 +28,14 @@ bool Eraser::IsForeign(uint32_t partition, uint64_t version) const {
 }
 
 Task<void> Eraser::Run() {
+  const env::Job job(options_.jobs, {"erase", "erase partitions that have moved away"});
   uint64_t clean_version = 0;  // nothing was left by these layouts
   for (size_t look = 1;; ++look) {
+    const int64_t idle_micros = parts_.placement->Version() == clean_version
+                                    ? env::kUntilWoken
+                                    : env::BackOff(options_.jobs);
     const bool goes_on =
-        co_await env::SleepUnless(parts_.scheduler, options_.look_micros, &closing_);
+        co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.look_micros, idle_micros);
     if (!goes_on) {
       co_return;
     }
@@ -64,8 +68,7 @@ Task<void> Eraser::Run() {
       has_chunks |= !left.ok() || left->chunks;
       say(foreign.size() - gone);
     }
-    env::Job(options_.jobs, {"erase", "erase partitions that have moved away"})
-        .Report(worst, options_.look_micros);
+    job.Report(worst, options_.look_micros);
     if (!has_chunks) {
       chunkless_version_ = version;
     }

@@ -104,12 +104,16 @@ Task<void> FormerHomes::Ask(env::NodeId node, uint64_t layout) {
 }
 
 Task<void> FormerHomes::Run() {
+  const env::Job job(parts_.jobs, {"former-replicas", "ask former replicas for their writes"});
   // A forced layout may be replaced between two looks, or before the first.
   uint64_t number = parts_.placement->view()->current().id().number;
   int64_t changed_micros = parts_.clock->MonotonicMicros();
   std::vector<env::NodeId> known = IsForced(number) ? parts_.others() : std::vector<env::NodeId>();
   while (true) {
-    const bool goes_on = co_await env::SleepUnless(parts_.scheduler, kLookMicros, &closing_);
+    const int64_t idle_micros =
+        outsiders_given_up_ < number ? options_.outsiders_micros : env::kUntilWoken;
+    const bool goes_on =
+        co_await job.AwaitTurn(parts_.scheduler, &closing_, kLookMicros, idle_micros);
     if (!goes_on) {
       co_return;
     }

@@ -15,6 +15,7 @@
 
 #include "kvcore/client/ring_placement.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
@@ -37,6 +38,7 @@ class FormerHomes {
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
     std::function<std::vector<env::NodeId>()> others;  // all nodes that are known of
+    env::JobBoard* jobs = nullptr;                     // may be null
   };
   FormerHomes(const FormerHomesOptions& options, Parts parts);
 

@@ -19,6 +19,11 @@ constexpr uint32_t kMessageMillis = 2'000;
 // Outputs that wait for the disk; the messages of those beyond are lost, as any message may be.
 constexpr size_t kMaxWaiting = 1024;
 
+bool IsArrivalOrLeave(const membership::Membership::Event& event) {
+  using Kind = membership::Membership::Event::Kind;
+  return event.kind == Kind::kJoined || event.kind == Kind::kAlive || event.kind == Kind::kLeft;
+}
+
 Bytes IncarnationKey() { return replication::NodeLocalKey("incarnation"); }
 
 membership::Peer WithIncarnation(membership::Peer peer, uint64_t incarnation) {
@@ -108,6 +113,9 @@ bool Gossip::Add(Output out) {
       }
     }
   }
+  if (out.persist_incarnation.has_value() || std::ranges::any_of(out.events, IsArrivalOrLeave)) {
+    env::Wake(options_.jobs);
+  }
   if (outputs_.size() >= kMaxWaiting) {
     out.messages.clear();
   }
@@ -188,15 +196,23 @@ void Gossip::Send(membership::Membership::Envelope envelope) {
 Task<void> Gossip::Run() {
   while (!closing_) {
     const env::Completion<bool> woken(env_.scheduler);
+    std::optional<env::JobScheduler::Subscription> subscription;
+    if (options_.jobs != nullptr) {
+      subscription.emplace(options_.jobs->scheduler(), woken);
+    }
     int64_t wait = 0;
     bool start = false;
     {
       const std::lock_guard lock(mutex_);
       const int64_t now = env_.clock->MonotonicMicros();
+      membership_.SetResting(env::IsIdle(options_.jobs));
       if (now >= membership_.NextTick()) {
         start = Add(membership_.Tick(now));
       }
-      wait = closing_ ? 0 : std::max(membership_.NextTick() - now, kLeastWaitMicros);
+      wait = closing_ ? 0
+                      : std::clamp(membership_.NextTick(), now + kLeastWaitMicros,
+                                   now + env::kUntilWoken) -
+                            now;
       sleep_ = Sleep{now + wait, woken};
     }
     if (start) {

@@ -17,6 +17,7 @@
 
 #include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/membership/membership.h"
 #include "kvcore/model/local_store.h"
@@ -31,6 +32,7 @@ struct GossipOptions {
   std::vector<std::string> seeds;       // addresses to ask for the others
   // Told what has changed, one thing after the other; must not call back.
   std::function<void(const membership::Membership::Event&)> on_event;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 class Gossip {

@@ -11,6 +11,7 @@ using Kind = ring::AgreementMessage::Kind;
 using replication::Method;
 
 constexpr int64_t kAskMicros = 2'000'000;
+constexpr env::JobKind kLayoutJob{"layout", "save the cluster's layout"};
 
 Status Closing() { return Status::Unavailable("the node is stopping"); }
 
@@ -39,8 +40,9 @@ Task<void> LayoutKeeper::Close() {
 }
 
 Task<void> LayoutKeeper::Tick() {
+  const env::Job job(parts_.jobs, kLayoutJob);
   while (true) {
-    const bool goes_on = co_await env::SleepUnless(parts_.scheduler, tick_micros_, &closing_);
+    const bool goes_on = co_await job.AwaitTurn(parts_.scheduler, &closing_, tick_micros_);
     if (!goes_on) {
       co_return;
     }
@@ -57,6 +59,7 @@ void LayoutKeeper::GoOver(ring::RingView view) {
   if (parts_.placement->Replace(std::move(view))) {
     agreement_.SetComplete(!stage.in_transition);
     parts_.rpc->SetLayout(stage);
+    env::Wake(parts_.jobs);
     if (parts_.changed) {
       parts_.changed(stage);
     }
@@ -73,7 +76,7 @@ void LayoutKeeper::EndProposal(Status outcome) {
 // Else a message that comes again would be answered as if it had been saved, and a layout that is
 // told again be taken for known.
 Status LayoutKeeper::AfterSaving(Status saved) {
-  env::Job(parts_.jobs, {"layout", "save the cluster's layout"}).Report(saved, tick_micros_);
+  env::Job(parts_.jobs, kLayoutJob).Report(saved, tick_micros_);
   if (saved.ok()) {
     durable_ = agreement_.state();
   } else {
@@ -85,6 +88,9 @@ Status LayoutKeeper::AfterSaving(Status saved) {
 }
 
 Task<Status> LayoutKeeper::CarryOut(Output out) {
+  if (proposal_.has_value()) {
+    env::Wake(parts_.jobs);
+  }
   if (out.decided != nullptr) {
     // What comes next is decided only after the one before was complete, so this node's is, though
     // it has not heard of that.

@@ -51,9 +51,13 @@ replication::pb::TransfersReply Mover::Progress() const {
 }
 
 Task<void> Mover::Run() {
+  const env::Job job(options_.jobs, kMoveJob);
   for (size_t look = 1;; ++look) {
+    const int64_t idle_micros = parts_.placement->view()->next() == nullptr
+                                    ? env::kUntilWoken
+                                    : env::BackOff(options_.jobs);
     const bool goes_on =
-        co_await env::SleepUnless(parts_.scheduler, options_.look_micros, &closing_);
+        co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.look_micros, idle_micros);
     if (!goes_on) {
       co_return;
     }
@@ -62,7 +66,7 @@ Task<void> Mover::Run() {
       co_await Look(std::move(view));
       continue;
     }
-    env::Job(options_.jobs, kMoveJob).ReportIdle();
+    job.ReportIdle();
     if (look % kCalmLooks == 0) {
       const std::vector<env::NodeId> keepers = view->Keepers();
       const env::NodeId one = keepers[look / kCalmLooks % keepers.size()];
@@ -130,6 +134,7 @@ Task<Status> Mover::MoveMine(std::shared_ptr<const ring::RingView> view) {
       }
       if (moved.ok()) {
         moved_.insert(partition);
+        env::Wake(options_.jobs);
         if (trouble.ok()) {  // a pass can take hours
           env::Job(options_.jobs, kMoveJob).Report(moved, 0);
         }

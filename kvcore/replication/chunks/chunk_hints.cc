@@ -17,14 +17,14 @@ Task<void> ChunkHints::Close() {
 }
 
 Task<void> ChunkHints::Run() {
+  const env::Job job(options_.jobs, {"chunk-handoff", "hand content over to its replicas"});
   while (true) {
-    const bool goes_on = co_await env::SleepUnless(scheduler_, options_.every_micros, &closing_);
+    const bool goes_on = co_await job.AwaitTurn(scheduler_, &closing_, options_.every_micros);
     if (!goes_on) {
       co_return;
     }
     const Result<bool> handed = co_await HandOver();
-    env::Job(options_.jobs, {"chunk-handoff", "hand content over to its replicas"})
-        .ReportPass(handed, options_.every_micros);
+    job.ReportPass(handed, options_.every_micros);
   }
 }
 

@@ -211,19 +211,19 @@ Task<Status> Branches::MergeNow(Bytes pk) {
 }
 
 Task<void> Branches::MergeAll() {
+  const env::Job job(options_.jobs, {"branch-merge", "merge writes accepted without a quorum"});
   Bytes after;
   Status worst;  // of this round
   while (true) {
     if (after.empty()) {
       const bool goes_on =
-          co_await env::SleepUnless(parts_.scheduler, options_.merge_every_micros, &closing_);
+          co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.merge_every_micros);
       if (!goes_on) {
         co_return;
       }
     }
     const auto pks = parts_.store->List(after, kPksAtOnce);
     if (!pks.ok() || pks->empty() || closing_) {
-      const env::Job job(options_.jobs, {"branch-merge", "merge writes accepted without a quorum"});
       env::KeepWorst(&worst, pks.status());
       if (worst.ok() && after.empty()) {
         job.ReportIdle();

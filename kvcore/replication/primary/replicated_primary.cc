@@ -527,10 +527,11 @@ Task<pb::ReadReply> ReplicatedPrimary::Read(pb::ReadRequest request, Realm realm
 }
 
 Task<void> ReplicatedPrimary::RepairLagging() {
+  const env::Job job(options_.jobs, {"key-handoff", "send missed writes to replicas"});
   constexpr size_t kAtOnce = 64;
   while (true) {
     const bool goes_on =
-        co_await env::SleepUnless(parts_.scheduler, options_.hints_every_micros, &closing_);
+        co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.hints_every_micros);
     if (!goes_on) {
       co_return;
     }
@@ -555,8 +556,7 @@ Task<void> ReplicatedPrimary::RepairLagging() {
         has_worked = true;
       }
     }
-    env::Job(options_.jobs, {"key-handoff", "send missed writes to replicas"})
-        .ReportPass(has_worked, options_.hints_every_micros);
+    job.ReportPass(has_worked, options_.hints_every_micros);
   }
 }
 

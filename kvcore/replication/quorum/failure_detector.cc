@@ -69,13 +69,15 @@ void FailureDetector::ScheduleTick(env::NodeId node) {
 
 Task<void> FailureDetector::Tick(env::NodeId node) {
   const int64_t now = clock_->MonotonicMicros();
+  const int64_t forget_micros =
+      env::IsIdle(options_.jobs) ? options_.silence_micros : options_.forget_micros;
   bool gives_up = false;
   {
     const std::lock_guard lock(mutex_);
     Peer& peer = known_[node];
     PeerHealth& health = peer.health;
     if (is_closed_ || !health.silent_since.has_value() ||
-        (health.is_unreachable && now - peer.last_call >= options_.forget_micros)) {
+        (health.is_unreachable && now - peer.last_call >= forget_micros)) {
       health.is_unreachable = false;
       health.silent_since.reset();
       peer.pings_since_answer = 0;

@@ -14,6 +14,7 @@
 #include <optional>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/env/job_board.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/peers.h"
 
@@ -24,6 +25,7 @@ struct FailureDetectorOptions {
   int64_t silence_micros = 1'000'000;
   // An unreachable peer that nobody has called for this long is no longer pinged.
   int64_t forget_micros = 60'000'000;
+  env::JobBoard* jobs = nullptr;  // while it is idle, that takes only `silence_micros`; may be null
 };
 
 struct PeerHealth {

@@ -56,7 +56,8 @@ MajorityWatch::MajorityWatch(const MajorityWatchOptions& options, const Placemen
       clock_(clock),
       scheduler_(scheduler),
       detector_({.ping_interval_micros = options.reach.degrade_after_micros / kPingsPerSilence,
-                 .silence_micros = options.reach.degrade_after_micros},
+                 .silence_micros = options.reach.degrade_after_micros,
+                 .jobs = options.jobs},
                 peers, clock, scheduler),
       reach_(options.reach, [this](env::NodeId node) { return detector_.HealthOf(node); }),
       tasks_(scheduler) {}

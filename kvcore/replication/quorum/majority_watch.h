@@ -26,6 +26,7 @@ struct MajorityWatchOptions {
   int64_t ask_micros = 300'000;  // what the homes get to answer
   // Whether this node's replica of the partition may not vote. Empty: it always may.
   std::function<bool(uint32_t partition)> is_recovering;
+  env::JobBoard* jobs = nullptr;  // may be null
 };
 
 class MajorityWatch final : public Peers {

@@ -125,7 +125,7 @@ Rebuilder::Rebuilder(const RebuilderOptions& options, const Placement* placement
       tasks_(scheduler) {}
 
 Task<void> Rebuilder::Close() {
-  closing_ = true;
+  closing_.Set();
   co_await tasks_.Drain();
 }
 
@@ -164,7 +164,7 @@ Task<void> Rebuilder::Run() {
     const int64_t pause =
         options_.retry_micros / 2 +
         static_cast<int64_t>(random_->Next() % static_cast<uint64_t>(options_.retry_micros));
-    co_await env::SleepFor(scheduler_, pause);
+    (void)co_await job.AwaitTurn(scheduler_, &closing_, pause);
   }
 }
 

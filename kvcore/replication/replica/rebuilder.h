@@ -99,7 +99,7 @@ class Rebuilder {
     uint64_t outranked = 0;  // the number that the next epoch must be above
   };
   std::map<uint32_t, Standing> standings_;  // added to by Run alone; each used by one attempt
-  std::atomic<bool> closing_{false};
+  env::StopFlag closing_;
   std::atomic<bool> done_{false};
   env::TaskSet tasks_;
 };
