@@ -22,6 +22,7 @@
 #include "tools/mount/mount_command.h"
 #include "tools/mount/mount_options.h"
 #include "tools/mount/option_words.h"
+#include "tools/mount/pause.h"
 #include "tools/mount/tokens_command.h"
 #include "tools/mount/umount.h"
 
@@ -183,6 +184,14 @@ Only the machine that printed a token knows it, so run the command there.
 
 Exit codes: 0 success, 1 failure.)";
 
+constexpr char kPauseFooter[] = R"(Example:
+  kvfs pause ~/kvfs   # on a metered link, and later
+  kvfs resume ~/kvfs
+
+A paused mount works as it does offline, and stays paused after a restart.
+
+Exit codes: 0 success, 1 failure.)";
+
 constexpr char kCloneFooter[] = R"(Example:
   kvfs clone ~/kvfs/project ~/kvfs/project-before-the-upgrade
 
@@ -329,6 +338,14 @@ CLI::App* AddTokensCommand(CLI::App* app, TokensFlags* flags) {
       ->type_name("ID");
   tokens->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
   return tokens->footer(kTokensFooter);
+}
+
+CLI::App* AddPauseCommand(CLI::App* app, const char* name, const char* summary,
+                          std::string* mountpoint) {
+  CLI::App* command = app->add_subcommand(name, summary);
+  command->add_option("MOUNTPOINT", *mountpoint,
+                      "Mount point of the filesystem (default: the only kvfs mount)");
+  return command->footer(kPauseFooter);
 }
 
 CLI::App* AddInviteCommand(CLI::App* app, InviteFlags* flags) {
@@ -489,6 +506,11 @@ int Main(int argc, char** argv) {
   AdminFlags status_flags;
   bool watch = false;
   CLI::App* status_command = AddStatusCommand(&app, &status_flags, &watch);
+  std::string paused_mountpoint;
+  CLI::App* pause = AddPauseCommand(&app, "pause", "Stop all traffic with the other machines",
+                                    &paused_mountpoint);
+  CLI::App* resume =
+      AddPauseCommand(&app, "resume", "Sync again after `pause`", &paused_mountpoint);
 
   ImportFlags import_flags;
   CLI::App* import_command = AddImportCommand(&app, &import_flags);
@@ -560,6 +582,10 @@ int Main(int argc, char** argv) {
   if (app.got_subcommand(tokens)) {
     const Status status = TokensCommand(tokens_flags);
     return status.ok() ? kExitOk : Fail("tokens", status);
+  }
+  if (const bool is_pause = app.got_subcommand(pause); is_pause || app.got_subcommand(resume)) {
+    const Status status = PauseCommand(paused_mountpoint, is_pause);
+    return status.ok() ? kExitOk : Fail(is_pause ? "pause" : "resume", status);
   }
   if (app.got_subcommand(status_command)) {
     const Result<int> done = StatusCommand(status_flags, watch, StatusView::kOverview);

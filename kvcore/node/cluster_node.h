@@ -130,6 +130,9 @@ class ClusterNode {
   Status HasTakenPart();
   // Also for the jobs of a mount in the same process.
   env::JobBoard* jobs() { return &jobs_; }
+  // Whether the user has cut the bus off from the other nodes, for `status`.
+  bool is_paused() const { return is_paused_; }
+  void set_paused(bool is_paused) { is_paused_ = is_paused; }
   const env::Env& env() const { return env_; }
   const client::RingPlacement* placement() const { return &*placement_; }
   // Everything it keeps counts: nothing is suspect. Once it is started.
@@ -206,6 +209,7 @@ class ClusterNode {
   const ClusterNodeOptions options_;
   env::Env env_;
   env::JobBoard jobs_;
+  std::atomic<bool> is_paused_{false};
   RequestRouter router_;
   std::unique_ptr<engine::Db> db_;
   const engine::Position opened_at_;  // before this process wrote anything

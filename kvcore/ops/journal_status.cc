@@ -15,6 +15,7 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
   status.set_mode(summary.mode == Mode::kLocal    ? "local"
                   : summary.mode == Mode::kRemote ? "remote"
                                                   : "catching-up");
+  status.set_is_paused(node->is_paused());
   status.set_unmerged_changes(summary.unmerged);
   *status.mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->ListStuck());
   auto names = node->NodeNames();

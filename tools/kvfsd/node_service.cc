@@ -340,7 +340,7 @@ class NodeServiceImpl final : public NodeService {
     bus.is_idle = [jobs = node_->jobs()] { return env::IsIdle(jobs); };
     bus.on_link_change = [jobs = node_->jobs()] { env::Wake(jobs); };
     KVFS_ASSIGN_OR_RETURN(bus_, Listen(std::move(bus), security));
-    bus_->SetPaused(options_.is_paused);
+    SetPaused(options_.is_paused);
     node::ClusterGuardOptions guard;
     guard.uid = node_->identity().cluster_uid;
     guard.is_foreign_layout = [this](uint64_t number) {
@@ -385,6 +385,10 @@ class NodeServiceImpl final : public NodeService {
   const std::string& listen_address() const override { return bus_->listen_address(); }
   const std::string& local_address() const override { return bus_->local_address(); }
   transport::ZmqMessageBus* bus() override { return bus_.get(); }
+  void SetPaused(bool is_paused) override {
+    bus_->SetPaused(is_paused);
+    node_->set_paused(is_paused);
+  }
 
   Status Run() override {
     sigset_t signals;

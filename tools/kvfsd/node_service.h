@@ -106,6 +106,7 @@ class NodeService {
   // Where programs on this machine reach it.
   virtual const std::string& local_address() const = 0;
   virtual transport::ZmqMessageBus* bus() = 0;
+  virtual void SetPaused(bool is_paused) = 0;
   // Serves until SIGTERM or SIGINT comes, then ends what runs and makes everything durable.
   virtual Status Run() = 0;
 

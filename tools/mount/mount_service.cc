@@ -49,6 +49,7 @@
 #include "tools/mount/outage_probe.h"
 #include "tools/mount/own_node.h"
 #include "tools/mount/page_flush.h"
+#include "tools/mount/pause.h"
 #include "tools/mount/run_record.h"
 #include "tools/mount/settings.h"
 #include "tools/mount/status_parts.h"
@@ -243,6 +244,7 @@ class MountServiceImpl final : public MountService {
         return CheckDatacentre(cluster, options_.levels);
       };
       own.slow_log = &slow_log_;
+      own.is_paused = options_.local_first && IsPaused(places_.data_directory);
       KVFS_ASSIGN_OR_RETURN(own_node_, OpenStoreOf(places_, circumstances_.again,
                                                    [&] { return NodeService::Start(own); }));
       peers.push_back({own_node_->node(), own_node_->local_address()});
@@ -435,6 +437,8 @@ class MountServiceImpl final : public MountService {
     if (local_first_ != nullptr) {
       journal_admin_.emplace(own_node_->cluster_node(), vfs_.get());
       journal_admin_->RegisterWith(&admin_);
+      admin_.Register(ops::AdminCommand::kPause,
+                      &pause_admin_.emplace(own_node_.get(), places_.data_directory));
     }
     filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),
                               store_admin_.has_value() ? &*store_admin_ : nullptr,
@@ -628,6 +632,7 @@ class MountServiceImpl final : public MountService {
   std::optional<ops::StoreAdmin> store_admin_;
   std::optional<FilesystemAdmin> filesystem_admin_;
   std::optional<JournalAdmin> journal_admin_;
+  std::optional<PauseAdmin> pause_admin_;
   std::optional<CopyAdmin> copy_admin_;
   std::optional<MountObservation> observation_;
   std::optional<ProcessAdmin> process_admin_;

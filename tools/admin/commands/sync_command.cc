@@ -83,7 +83,8 @@ Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout
       }
     }
     const std::chrono::duration<double> took = now - began;
-    if (!is_waiting || (timeout_seconds > 0 && took.count() >= timeout_seconds)) {
+    if (!is_waiting || outcome.journal.is_paused() ||
+        (timeout_seconds > 0 && took.count() >= timeout_seconds)) {
       line.Clear();
       return outcome;
     }
@@ -129,10 +130,11 @@ Result<int> SyncCommand(const SyncFlags& flags) {
     const bool is_stuck = std::ranges::any_of(outcome.journal.peers(), [](const auto& peer) {
       return peer.is_reachable() && !CanReceive(peer);
     });
-    PrintLine(is_everywhere ? "All machines have the changes of this one."
-              : is_stuck    ? "Some machines lack changes, and cannot store them."
-                            : "Some machines lack changes; they get them when they reach a machine "
-                              "that has them.");
+    PrintLine(is_everywhere                 ? "All machines have the changes of this one."
+              : outcome.journal.is_paused() ? "Sync is paused; run `kvfs resume`."
+              : is_stuck                    ? "Some machines lack changes, and cannot store them."
+                         : "Some machines lack changes; they get them when they reach a machine "
+                           "that has them.");
     PrintText(StuckJobsText(outcome.journal));
   }
   return is_everywhere ? kExitOk : kExitProblems;

@@ -125,6 +125,10 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
                        [&](const admin::Warning& warning) {
                          return NeedsUser(warning, filesystem.is_local_first());
                        });
+  if (status.journal().is_paused()) {
+    AddProblem("paused", "Sync is paused.", "Run `kvfs resume` to continue it.", &overview)
+        ->set_is_note(true);
+  }
   if (status.jobs_node() != 0) {
     return overview;  // the cluster's warnings cover this node
   }

@@ -27,6 +27,7 @@ nlohmann::json JournalJson(const admin::JournalStatus& journal) {
   }
   return {{"mode", journal.mode()},
           {"unmerged_changes", journal.unmerged_changes()},
+          {"is_paused", journal.is_paused()},
           {"peers", peers},
           {"stuck_jobs", JobsJson(journal.stuck_jobs())}};
 }
@@ -51,6 +52,7 @@ std::string PeerLagText(const admin::JournalPeer& peer) {
 
 std::string JournalText(const admin::JournalStatus& journal) {
   std::string text = "\nLocal-first changes\n";
+  text += journal.is_paused() ? "  sync is paused; `kvfs resume` continues it\n" : "";
   if (journal.mode() == "catching-up") {
     text += "  this node is catching up, so its mount waits for a majority\n";
   } else if (journal.mode() == "remote") {
