@@ -529,7 +529,7 @@ Task<Result<std::vector<uint64_t>>> LocalFirstClient::HoldersOf(client::ItemKey 
   Frontier records;  // that wrote the item and that some member may lack
   for (const client::Sibling& one :
        item.has_value() ? item->siblings : std::vector<client::Sibling>()) {
-    if (extent.applied.contains(one.dot.epoch) && !Has(extent.floor, one.dot)) {
+    if (CountOf(extent.applied, one.dot.epoch) > 0 && !Has(extent.floor, one.dot)) {
       Raise(&records, one.dot.epoch, one.dot.counter);
     }
   }

@@ -73,7 +73,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
                         .tasks = &tasks_,
                         .on_record = [this](const pb::Record& record) { OnRecord(record); }}),
       feeder_(shared_, &syncer_, parts_.primary, options.await_follower_micros),
-      pruner_(shared_, &feeder_),
+      pruner_(shared_, &feeder_, parts_.has_branches),
       audit_(shared_, parts_.compare_chunks),
       drops_(shared_, &audit_),
       throttle_(shared_, options.max_backlog_bytes),
@@ -85,6 +85,7 @@ Status Replicator::Open() {
   KVFS_RETURN_IF_ERROR(journal_.Load());
   KVFS_RETURN_IF_ERROR(stash_.Load());
   KVFS_RETURN_IF_ERROR(audit_.Load());
+  KVFS_RETURN_IF_ERROR(is_enabled() ? pruner_.Load() : Status::Ok());
   const Journal::Extent extent = journal_.extent();
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
   progress_.Advance(Stage::kMerged, extent.pruned);

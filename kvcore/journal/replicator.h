@@ -53,6 +53,7 @@ class Replicator final : public replication::JournalHooks {
     // Writes the store format that older releases refuse. Called before the journal's first write.
     std::function<Status()> raise_format;
     ChunkAudit::Compare compare_chunks;
+    std::function<bool()> has_branches;  // see Pruner
   };
 
   // How a local-first mount on this node can use the replica.

@@ -467,6 +467,10 @@ void ClusterNode::CreateJournal() {
   parts.compare_chunks = [this](env::NodeId peer) {
     return anti_entropy_->FindChunksMissingOn(peer);
   };
+  parts.has_branches = [this] {
+    const auto branches = replica_->branches.List({}, 1);
+    return !branches.ok() || !branches->empty();
+  };
   journal::ReplicatorOptions options = options_.journal;
   if (const uint64_t rate = options_.background_bytes_per_second; rate != 0) {
     options.max_fetch_bytes = std::min<uint64_t>(options.max_fetch_bytes, rate / 4);  // no bursts

@@ -34,6 +34,17 @@ Status ReadActorTable(replication::LocalStore* store, Table table,
   return rows->status();
 }
 
+void ShareOldActors(Journal::Extent* extent) {
+  constexpr size_t kMaxUnshared = 8;
+  Frontier deleted = Meet(extent->floor, extent->pruned);
+  if (deleted.unshared_size() > kMaxUnshared) {
+    deleted.Compact();
+    for (Frontier* const frontier : {&extent->applied, &extent->pruned, &extent->floor}) {
+      frontier->ShareBaseOf(deleted);
+    }
+  }
+}
+
 uint64_t SizeOf(const replication::Commit& commit) {
   constexpr uint64_t kPerEntry = 100;
   uint64_t bytes = kPerEntry * (1 + commit.chunks.size() + commit.drops.size());
@@ -94,6 +105,7 @@ Status Journal::Load() {
         Raise(&extent_.pruned, actor, pruned);
         Raise(&extent_.floor, actor, floor);
       }));
+  ShareOldActors(&extent_);
   // What the assertions below rely on is an error when it comes from the disk.
   return CoversAll(extent_.applied, extent_.pruned) && CoversAll(extent_.applied, extent_.floor)
              ? Status::Ok()
@@ -218,7 +230,7 @@ Status Journal::AppendLocked(const replication::Commit& commit,
   record.set_counter(dot.counter);
   record.set_order(extent_.order + 1);
   record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000));
-  Frontier deps = Ahead(extent_.applied, extent_.floor);
+  Counts deps = Ahead(extent_.applied, extent_.floor);
   deps.erase(actor_);
   replication::ToProto(deps, record.mutable_deps());
 
@@ -299,7 +311,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
 
   drop_count_ += record.drops().empty() ? 0 : 1;
   const std::lock_guard lock(mutex_);
-  extent_.applied[dot.epoch] = dot.counter;
+  Raise(&extent_.applied, dot.epoch, dot.counter);
   extent_.order = std::max(extent_.order, record.order());
   if (dot.epoch == actor_) {
     extent_.own_bytes = record.total_bytes();
@@ -409,7 +421,7 @@ Task<Status> Journal::PruneKey(Bytes pk, const std::set<Bytes>* cks,
   const auto guard = co_await parts_.replica->Lock(partition);
   const Bytes key = PkKey(Table::kUnpruned, pk);
   KVFS_CO_ASSIGN_OR_RETURN(const Frontier unpruned, ReadFrontier(store_, key));
-  const Frontier left = Ahead(unpruned, *upto);
+  const Counts left = Ahead(unpruned, *upto);
   Writes header(1, WriteOf(key, left.empty() ? std::nullopt
                                              : std::optional(replication::EncodeCounts(left))));
   views_.Invalidate(partition, pk);
@@ -426,7 +438,7 @@ Task<Status> Journal::RaisePruned(Frontier pruned) {
   }
   KVFS_CO_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
   const std::lock_guard lock(mutex_);
-  JoinInto(&extent_.pruned, pruned);
+  JoinInto(&extent_.pruned, Ahead(pruned, extent_.pruned));
   co_return Status::Ok();
 }
 
@@ -437,7 +449,7 @@ Task<Status> Journal::RaiseFloor(Frontier floor, uint64_t order) {
     writes.push_back(WriteOf(NumberKey(Table::kPruned, actor),
                              EncodePair(CountOf(extent_.pruned, actor), counter)));
   }
-  const Frontier skipped = Ahead(floor, extent_.applied);
+  const Counts skipped = Ahead(floor, extent_.applied);
   for (const auto& [actor, counter] : skipped) {
     writes.push_back(WriteOf(NumberKey(Table::kHead, actor), EncodePair(counter, order)));
   }
@@ -448,8 +460,9 @@ Task<Status> Journal::RaiseFloor(Frontier floor, uint64_t order) {
   }
   KVFS_CO_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
   const std::lock_guard lock(mutex_);
-  JoinInto(&extent_.floor, floor);
-  JoinInto(&extent_.applied, floor);
+  JoinInto(&extent_.floor, Ahead(floor, extent_.floor));
+  JoinInto(&extent_.applied, skipped);
+  ShareOldActors(&extent_);
   extent_.order = std::max(extent_.order, order);
   co_return Status::Ok();
 }

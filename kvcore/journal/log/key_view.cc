@@ -46,9 +46,9 @@ class RangeCursor {
 
 }  // namespace
 
-Result<Frontier> ReadFrontier(replication::LocalStore* store, ByteView key) {
+Result<Counts> ReadFrontier(replication::LocalStore* store, ByteView key) {
   KVFS_ASSIGN_OR_RETURN(const auto stored, StoreItems(store).Read(key));
-  return stored.has_value() ? replication::DecodeCounts(*stored) : Frontier();
+  return stored.has_value() ? replication::DecodeCounts(*stored) : Counts();
 }
 
 Result<PendingItem> ReadPendingItem(replication::LocalStore* store, ByteView key) {

@@ -62,7 +62,7 @@ class KeyView {
 };
 
 // Reads a stored frontier; an absent one is empty.
-Result<Frontier> ReadFrontier(replication::LocalStore* store, ByteView key);
+Result<Counts> ReadFrontier(replication::LocalStore* store, ByteView key);
 // Reads a stored pending item; an absent one has no siblings.
 Result<PendingItem> ReadPendingItem(replication::LocalStore* store, ByteView key);
 

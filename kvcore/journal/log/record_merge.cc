@@ -65,7 +65,7 @@ class RecordMerger {
     KVFS_ASSIGN_OR_RETURN(plan.work.all, trunk_.AnyKey(intents, replication::PrefixEnd(intents),
                                                        [](ByteView) { return true; }));
     plan.writes.push_back(replication::WriteOf(prefix_ + replication::kJournalCk,
-                                               replication::EncodeCounts(merged_)));
+                                               replication::EncodeCounts(merged_.ToCounts())));
     replication::AddMergeJob(pk_, context, &plan);
     return plan;
   }
@@ -114,7 +114,7 @@ class RecordMerger {
   // would gain a context entry for every process that writes it.
   void TrimContext(versioning::VersionedValue* value) const {
     std::erase_if(value->context, [&](const Dot& seen) {
-      return merged_.contains(seen.epoch) &&
+      return CountOf(merged_, seen.epoch) > 0 &&
              std::ranges::none_of(value->siblings,
                                   [&](const Sibling& one) { return one.dot.epoch == seen.epoch; });
     });

@@ -117,7 +117,7 @@ void PlanKey(const pb::Record& record, const pb::KeyChange& key, std::vector<Pen
   }
   Raise(&unpruned, record.actor(), record.counter());
   writes->push_back(
-      WriteOf(PkKey(Table::kUnpruned, key.pk()), replication::EncodeCounts(unpruned)));
+      WriteOf(PkKey(Table::kUnpruned, key.pk()), replication::EncodeCounts(unpruned.ToCounts())));
   writes->push_back(WriteOf(IndexKey(key.pk(), DotOf(record)), Bytes()));
 }
 

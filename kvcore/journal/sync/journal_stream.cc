@@ -166,7 +166,7 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   request.set_gather_micros(
       static_cast<uint32_t>(std::min<int64_t>(link->round_trip_micros / 4, kMaxGatherMicros)));
   JoinInto(&received, Ahead(shared_.journal->extent().applied, progress.Own(Stage::kDurable)));
-  replication::ToProto(received, request.mutable_received());
+  replication::ToProto(received.ToCounts(), request.mutable_received());
   if (link->stashed.empty()) {
     const std::vector<uint64_t> direct = progress.LiveActors(link->peer);
     request.mutable_direct()->Add(direct.begin(), direct.end());
@@ -314,7 +314,7 @@ Task<Status> JournalStream::Unstash(Link* link) {
   }
   if (!shared_.is_member() ||
       !CoversAll(shared_.progress->OfPeer(link->peer, Stage::kDurable), link->stash_until)) {
-    link->stashed.clear();  // the rest will not come from this peer
+    link->stashed = {};  // the rest will not come from this peer
   }
   co_return Status::Ok();
 }

@@ -93,12 +93,12 @@ Status LagMeter::Update() {
   const Journal::Extent extent = shared_.journal->extent();
   const auto members = shared_.members->Get();
   std::vector<replication::StoreWrite> writes;
-  std::map<uint64_t, uint64_t> seen_by_node;
+  Counts seen_by_node;
   bool has_news = false;
   for (const env::NodeId node : members->electorate.homes) {
     const Bytes key = NumberKey(Table::kPeer, node);
-    const Frontier durable = Ahead(shared_.progress->OfPeer(node, Stage::kDurable), extent.floor);
-    KVFS_ASSIGN_OR_RETURN(const Frontier saved, ReadFrontier(store, key));
+    const Counts durable = Ahead(shared_.progress->OfPeer(node, Stage::kDurable), extent.floor);
+    KVFS_ASSIGN_OR_RETURN(const Counts saved, ReadFrontier(store, key));
     if (saved != durable) {
       writes.push_back(replication::WriteOf(key, replication::EncodeCounts(durable)));
     }
@@ -111,7 +111,9 @@ Status LagMeter::Update() {
       peer.saved_seen_millis = seen;
       has_news = true;
     }
-    Raise(&seen_by_node, node, peer.saved_seen_millis);
+    if (peer.saved_seen_millis > 0) {
+      seen_by_node[node] = peer.saved_seen_millis;
+    }
   }
   if (has_news) {
     writes.push_back(replication::WriteOf(SeenKey(), replication::EncodeCounts(seen_by_node)));

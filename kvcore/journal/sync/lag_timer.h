@@ -27,7 +27,7 @@ class LagTimer {
   // Starts again.
   void Reset() {
     const std::lock_guard lock(mutex_);
-    awaited_.clear();
+    awaited_ = {};
   }
 
  private:

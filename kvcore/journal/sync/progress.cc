@@ -21,8 +21,15 @@ bool Progress::AdvanceLocked(Stage stage, uint64_t actor, uint64_t counter) {
   if (!Raise(&own_[static_cast<size_t>(stage)], actor, counter)) {
     return false;
   }
-  changed_in_[actor] = ++version_;
+  changes_.erase(std::exchange(changed_in_[actor], ++version_));
+  changes_[version_] = actor;
   return true;
+}
+
+void Progress::ShareBase(Stages* stages) const {
+  for (Frontier& frontier : *stages) {
+    frontier.ShareBaseOf(own_[kFloorStage]);
+  }
 }
 
 void Progress::Advance(Stage stage, const Frontier& frontier, uint64_t order) {
@@ -30,8 +37,15 @@ void Progress::Advance(Stage stage, const Frontier& frontier, uint64_t order) {
   {
     const std::lock_guard lock(mutex_);
     order_ = std::max(order_, order);
-    for (const auto& [actor, counter] : frontier) {
+    for (const auto& [actor, counter] : Ahead(frontier, own_[static_cast<size_t>(stage)])) {
       has_changed |= AdvanceLocked(stage, actor, counter);
+    }
+    if (stage == Stage::kFloor) {
+      own_[kFloorStage].ShareBaseOf(frontier);
+      ShareBase(&own_);
+      for (auto& [node, peer] : peers_) {
+        ShareBase(&peer.stages);
+      }
     }
   }
   if (has_changed) {
@@ -61,15 +75,14 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
   report.set_gaps(gaps_);
   report.set_known_session(known.session);
   report.set_known_version(known.version);
-  for (const auto& [actor, version] : changed_in_) {
-    if (version > known.acknowledged) {
-      pb::ActorProgress* const row = report.add_actors();
-      row->set_actor(actor);
-      row->set_durable(CountOf(own_[kDurableStage], actor));
-      row->set_merged(CountOf(own_[kMergedStage], actor));
-      row->set_pruned(CountOf(own_[kPrunedStage], actor));
-      row->set_floor(CountOf(own_[kFloorStage], actor));
-    }
+  for (auto change = changes_.upper_bound(known.acknowledged); change != changes_.end(); ++change) {
+    const uint64_t actor = change->second;
+    pb::ActorProgress* const row = report.add_actors();
+    row->set_actor(actor);
+    row->set_durable(CountOf(own_[kDurableStage], actor));
+    row->set_merged(CountOf(own_[kMergedStage], actor));
+    row->set_pruned(CountOf(own_[kPrunedStage], actor));
+    row->set_floor(CountOf(own_[kFloorStage], actor));
   }
   return report;
 }
@@ -99,6 +112,7 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
         Raise(&known.stages[kFloorStage], row.actor(), row.floor());
         AdvanceLocked(Stage::kMerged, row.actor(), row.merged());
       }
+      ShareBase(&known.stages);
     }
   }
   if (has_changed) {
@@ -269,20 +283,6 @@ Frontier Progress::HeldByFollowers() const {
     }
   }
   return held;
-}
-
-Frontier Progress::PrunedByAll() const {
-  const auto members = members_->Get();
-  const std::lock_guard lock(mutex_);
-  Frontier pruned = own_[kPrunedStage];
-  for (const env::NodeId node : members->electorate.homes) {
-    if (node != self_) {
-      const auto found = peers_.find(node);
-      pruned =
-          found == peers_.end() ? Frontier() : Meet(pruned, found->second.stages[kPrunedStage]);
-    }
-  }
-  return pruned;
 }
 
 }  // namespace kvfs::journal

@@ -23,7 +23,7 @@ enum class Stage : uint8_t {
   kDurable,  // on this node's disk; only such records are sent
   kMerged,   // in the trunk, as decided by a majority; the same for the whole cluster
   kPruned,   // in this node's copy of the trunk
-  kFloor,    // pruned by every member, and no longer sent
+  kFloor,    // settled (see Settlement), and no longer sent
 };
 
 class Progress {
@@ -89,7 +89,6 @@ class Progress {
   Frontier HeldByMajority() const;
   // Returns the records that all followers hold: the reachable members that lack no merged record.
   Frontier HeldByFollowers() const;
-  Frontier PrunedByAll() const;
 
  private:
   using Stages = std::array<Frontier, 4>;  // by Stage
@@ -107,6 +106,7 @@ class Progress {
 
   // These require mutex_.
   bool AdvanceLocked(Stage stage, uint64_t actor, uint64_t counter);
+  void ShareBase(Stages* stages) const;
   // Returns null if the node is unreachable.
   const Stages* StagesOf(env::NodeId node) const;
 
@@ -122,6 +122,7 @@ class Progress {
   uint64_t gaps_ = 0;
   uint64_t version_ = 1;
   std::map<uint64_t, uint64_t> changed_in_;  // actor -> version of its latest change
+  std::map<uint64_t, uint64_t> changes_;     // the reverse
   uint64_t connectivity_ = 1;
   int64_t contact_micros_;  // of the start, the last report, or the last change of connectivity
   std::map<env::NodeId, Peer> peers_;

@@ -33,20 +33,15 @@ Frontier Pruner::Prunable() const {
                progress.Own(Stage::kPruned));
 }
 
-Frontier Pruner::Deletable() const {
-  // The floor may be ahead of the peers' reports: a restart forgets them.
-  Frontier floor = shared_.progress->PrunedByAll();
-  JoinInto(&floor, shared_.progress->Own(Stage::kFloor));
-  // Two machines that are never on together hear of each other only through a third one's floor.
-  for (const env::NodeId member : shared_.progress->ReachableMembers()) {
-    JoinInto(&floor, shared_.progress->OfPeer(member, Stage::kFloor));
-  }
+Counts Pruner::Deletable() {
+  Frontier floor = shared_.progress->Own(Stage::kFloor);
+  JoinInto(&floor, settlement_.Update());
   return Ahead(Meet(floor, shared_.progress->Own(Stage::kPruned)), deleted_);
 }
 
 Task<void> Pruner::Run() {
   const std::function<bool()> has_work = [this] {
-    return !Prunable().empty() || !Deletable().empty();
+    return !Prunable().empty() || !Deletable().empty() || settlement_.has_unsaved();
   };
   while (!shared_.is_closing()) {
     (void)co_await shared_.changed->Await(has_work, env::kUntilWoken);
@@ -58,11 +53,12 @@ Task<void> Pruner::Run() {
            !CoversAll(shared_.progress->Own(Stage::kPruned), target)) {
       status = co_await PruneBatch(target);
     }
-    const Frontier deletable = Deletable();
+    const Counts deletable = Deletable();
+    env::KeepWorst(&status, settlement_.Save());
     const Status deleted = co_await DeleteRecords(deletable);
     env::KeepWorst(&status, deleted);
     const env::Job job(shared_.jobs, kPruneJob);
-    if (target.empty() && deletable.empty()) {
+    if (status.ok() && target.empty() && deletable.empty()) {
       job.ReportIdle();
     } else {
       job.Report(status, kRetryPruneMicros);
@@ -88,12 +84,12 @@ Task<Status> Pruner::PruneBatch(Frontier target) {
         JoinInto(&upto, target);
         break;
       }
-      upto[record->actor()] = record->counter();
+      Raise(&upto, record->actor(), record->counter());
       for (const pb::KeyChange& change : record->keys()) {
         const auto [at, is_new] = positions.try_emplace(change.pk(), keys.size());
         PrunedKey& key = is_new ? keys.emplace_back() : keys[at->second];
         key.pk = change.pk();
-        key.latest[record->actor()] = record->counter();
+        Raise(&key.latest, record->actor(), record->counter());
         key.records.push_back(DotOf(*record));
         for (const pb::ItemChange& item : change.items()) {
           items += key.cks.insert(item.ck()).second ? 1 : 0;
@@ -115,13 +111,29 @@ Task<Status> Pruner::PruneBatch(Frontier target) {
   };
   Status status = co_await ForEachConcurrently(keys.size(), kConcurrentPrunes, prune);
   KVFS_CO_RETURN_IF_ERROR(status);
+  if (has_branches_()) {  // they may be concurrent with these records, which must not settle yet
+    co_return Status::Unavailable("writes that were accepted without a quorum are not merged yet");
+  }
   status = co_await shared_.journal->RaisePruned(upto);
   KVFS_CO_RETURN_IF_ERROR(status);
   shared_.progress->Advance(Stage::kPruned, upto);
   co_return status;
 }
 
-Task<Status> Pruner::DeleteRecords(Frontier upto) {
+Result<std::optional<uint64_t>> Pruner::FirstStoredActor(uint64_t lowest) const {
+  const auto records = shared_.journal->store()->Scan(
+      RecordKey({lowest, 0}), replication::PrefixEnd(TablePrefix(Table::kRecord)));
+  KVFS_RETURN_IF_ERROR(records->status());
+  if (!records->Valid()) {
+    return std::optional<uint64_t>();
+  }
+  const ByteView key = records->key();
+  KVFS_ASSIGN_OR_RETURN(const uint64_t actor,
+                        LastNumberOf(key.substr(0, key.size() - sizeof(uint64_t))));
+  return std::optional(actor);
+}
+
+Task<Status> Pruner::DeleteRecords(Counts upto) {
   if (upto.empty()) {
     co_return Status::Ok();
   }
@@ -129,9 +141,19 @@ Task<Status> Pruner::DeleteRecords(Frontier upto) {
   // The floor rises first, so that no peer is offered a record that is gone.
   Status status = co_await shared_.journal->RaiseFloor(upto, 0);
   KVFS_CO_RETURN_IF_ERROR(status);
-  shared_.progress->Advance(Stage::kFloor, upto);
+  const Frontier floor = shared_.journal->extent().floor;
+  shared_.progress->Advance(Stage::kFloor, floor);
   replication::LocalStore* const store = shared_.journal->store();
+  // After a start, `upto` has all actors that have ever written, and few of them have records.
+  uint64_t next_stored = 0;
   for (const auto& [actor, last] : upto) {
+    if (deleted_.empty() && actor > next_stored) {
+      KVFS_CO_ASSIGN_OR_RETURN(const auto found, FirstStoredActor(actor));
+      next_stored = found.value_or(UINT64_MAX);
+    }
+    if (actor < next_stored) {
+      continue;
+    }
     const auto records = store->Scan(RecordKey({actor, CountOf(deleted_, actor) + 1}),
                                      RecordKey({actor, last}) + '\0');
     while (records->Valid() && !shared_.is_closing()) {
@@ -144,8 +166,9 @@ Task<Status> Pruner::DeleteRecords(Frontier upto) {
       KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
     }
     KVFS_CO_RETURN_IF_ERROR(records->status());
-    deleted_[actor] = last;
   }
+  JoinInto(&deleted_, upto);
+  deleted_.ShareBaseOf(floor);
   co_return Status::Ok();
 }
 

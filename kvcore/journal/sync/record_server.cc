@@ -19,7 +19,7 @@ struct Wanted {
   Frontier upto;
   // The part of `upto` that the peer does not fetch elsewhere. Other records are sent only if they
   // precede these.
-  Frontier needed;
+  Counts needed;
 };
 
 Wanted FindWanted(const Shared& shared, env::NodeId from, const pb::FetchRequest& request) {
@@ -30,7 +30,7 @@ Wanted FindWanted(const Shared& shared, env::NodeId from, const pb::FetchRequest
   wanted.after = shared.progress->OfPeer(from, Stage::kDurable);
   JoinInto(&wanted.after, replication::FromProto(request.received()));
   wanted.upto = Ahead(shared.progress->Own(Stage::kDurable), wanted.after);
-  wanted.needed = wanted.upto;
+  wanted.needed = wanted.upto.ToCounts();
   for (const uint64_t actor : request.direct()) {
     wanted.needed.erase(actor);
   }
@@ -76,7 +76,7 @@ Status AddRecords(replication::LocalStore* store, Wanted wanted, uint64_t max_by
       break;
     }
     AddChunks(store, *record, max_bytes, omits_chunks, &bytes, reply);
-    wanted.after[record->actor()] = record->counter();
+    Raise(&wanted.after, record->actor(), record->counter());
     *reply->add_records() = std::move(*record);
   }
   return Status::Ok();

@@ -46,7 +46,7 @@ Task<Status> RecordStash::ApplyLocked(Frontier upto) {
   const Bytes key = TablePrefix(Table::kUnstashing);
   KVFS_CO_ASSIGN_OR_RETURN(const Frontier interrupted, ReadFrontier(store, key));
   JoinInto(&upto, interrupted);
-  KVFS_CO_RETURN_IF_ERROR(WriteEntry(store, key, replication::EncodeCounts(upto)));
+  KVFS_CO_RETURN_IF_ERROR(WriteEntry(store, key, replication::EncodeCounts(upto.ToCounts())));
   RecordCursor cursor(store, shared_.journal->extent().applied, upto);
   while (!shared_.is_closing()) {
     KVFS_CO_ASSIGN_OR_RETURN(const std::optional<pb::Record> record, cursor.Next());

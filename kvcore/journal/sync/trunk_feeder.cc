@@ -94,7 +94,7 @@ Task<Status> TrunkFeeder::FeedBatch(Frontier target) {
       for (const pb::KeyChange& key : record->keys()) {
         pks.insert(key.pk());
       }
-      upto[record->actor()] = record->counter();
+      Raise(&upto, record->actor(), record->counter());
       bytes += record->ByteSizeLong();
     }
   }
@@ -147,7 +147,7 @@ Task<Status> TrunkFeeder::Merge(std::vector<Bytes> pks, Frontier upto, bool pref
 Task<TrunkFeeder::Unmerged> TrunkFeeder::MergeAt(env::NodeId node, std::vector<Bytes> pks,
                                                  const Frontier* upto) {
   pb::MergeRequest request;
-  replication::ToProto(*upto, request.mutable_upto());
+  replication::ToProto(upto->ToCounts(), request.mutable_upto());
   request.mutable_pks()->Add(pks.begin(), pks.end());
   Bytes body = request.SerializeAsString();
   const Result<Bytes> answer = co_await shared_.peers->Call(

@@ -1,0 +1,100 @@
+#include "kvcore/journal/sync/settlement.h"
+
+#include <algorithm>
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/store_items.h"
+
+namespace kvfs::journal {
+namespace {
+
+// No node has an id with the top bit.
+Bytes AcknowledgedKey(env::NodeId node) {
+  return NumberKey(Table::kPeer, node | uint64_t{1} << 63);
+}
+
+}  // namespace
+
+Status Settlement::Load() {
+  const auto members = shared_.members->Get();
+  for (const env::NodeId node : members->electorate.homes) {
+    KVFS_ASSIGN_OR_RETURN(members_[node].acknowledged,
+                          ReadFrontier(shared_.journal->store(), AcknowledgedKey(node)));
+  }
+  return Status::Ok();
+}
+
+// A node's own earlier records are durable when a received one is, so `held` is read last.
+std::optional<Settlement::Report> Settlement::ReportOf(env::NodeId node) const {
+  const Progress& progress = *shared_.progress;
+  if (node == shared_.self()) {
+    return Report{0, progress.Own(Stage::kPruned), {}, shared_.journal->extent().applied};
+  }
+  const std::optional<uint64_t> generation = progress.GenerationOf(node);
+  if (!generation.has_value()) {
+    return std::nullopt;
+  }
+  Report report{*generation, progress.OfPeer(node, Stage::kPruned),
+                progress.OfPeer(node, Stage::kFloor), progress.OfPeer(node, Stage::kDurable)};
+  return generation == progress.GenerationOf(node) ? std::optional(std::move(report))
+                                                   : std::nullopt;
+}
+
+void Settlement::TryAccept(env::NodeId node, Member* member) {
+  if (!member->awaited.has_value() ||
+      !CoversAll(shared_.progress->Own(Stage::kPruned), member->awaited->held)) {
+    return;
+  }
+  const Frontier floor = shared_.progress->Own(Stage::kFloor);
+  for (const auto& [actor, counter] : Ahead(member->awaited->pruned, floor)) {
+    if (Raise(&member->acknowledged, actor, counter) && node != shared_.self()) {
+      member->is_saved = false;
+    }
+  }
+  JoinInto(&adopted_, Ahead(member->awaited->floor, floor));
+  member->awaited.reset();
+}
+
+Counts Settlement::Update() {
+  const Frontier floor = shared_.progress->Own(Stage::kFloor);
+  const auto layout = shared_.members->Get();
+  std::vector<env::NodeId> nodes = layout->electorate.homes;
+  if (!layout->electorate.Includes(shared_.self())) {
+    nodes.push_back(shared_.self());
+  }
+  Frontier settled = Ahead(shared_.progress->Own(Stage::kPruned), floor);
+  for (const env::NodeId node : nodes) {
+    Member& member = members_[node];
+    TryAccept(node, &member);
+    std::optional<Report> report = ReportOf(node);
+    // A member that has restarted may have lost the records of its earlier report.
+    if (report.has_value() &&
+        (!member.awaited.has_value() || member.awaited->generation != report->generation)) {
+      member.awaited = std::move(report);
+      TryAccept(node, &member);
+    }
+    member.acknowledged = Ahead(member.acknowledged, floor);
+    settled = Meet(settled, member.acknowledged);
+  }
+  adopted_ = Ahead(adopted_, floor);
+  JoinInto(&settled, Meet(adopted_, members_[shared_.self()].acknowledged));
+  return settled.ToCounts();
+}
+
+bool Settlement::has_unsaved() const {
+  return std::ranges::any_of(members_, [](const auto& member) { return !member.second.is_saved; });
+}
+
+Status Settlement::Save() {
+  for (auto& [node, member] : members_) {
+    if (!member.is_saved) {
+      std::vector<replication::StoreWrite> writes(
+          1, replication::WriteOf(AcknowledgedKey(node),
+                                  replication::EncodeCounts(member.acknowledged.ToCounts())));
+      KVFS_RETURN_IF_ERROR(shared_.journal->store()->Apply(std::move(writes), {}).status());
+      member.is_saved = true;
+    }
+  }
+  return Status::Ok();
+}
+
+}  // namespace kvfs::journal
