@@ -486,8 +486,8 @@ Task<Status> LocalFirstClient::Release(int64_t timeout_micros) {
   if (held.code() != Code::kUnavailable) {
     co_return held;
   }
-  co_return shared_.progress->ReachesMajority() ? Status::Busy("the journal is still being sent")
-                                                : Status::Ok();
+  co_return shared_.progress->MajorityReceives() ? Status::Busy("the journal is still being sent")
+                                                 : Status::Ok();
 }
 
 Task<Status> LocalFirstClient::Acquire() {

@@ -314,6 +314,7 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
     co_return Status::InvalidArgument("invalid message from a peer: missing session");
   }
   parts_.jobs->SetStuckOn(from, replication::DecodeJobs(request.stuck_jobs()));
+  progress_.SetFull(from, SaysDiskIsFull(parts_.jobs->StuckOn(from)));
   if (!progress_.IsReachable(from)) {
     env::Wake(parts_.jobs);  // it has returned
   }
@@ -403,9 +404,13 @@ Task<Status> Replicator::CatchUp(int64_t deadline) {
     JoinInto(&target, progress_.OfPeer(node, Stage::kDurable));
   }
   const std::function<bool()> is_decided = [&] {
-    return journal_.HasApplied(target) || !progress_.ReachesMajority();
+    return journal_.HasApplied(target) || !progress_.ReachesMajority() ||
+           progress_.IsFull(parts_.self);
   };
   (void)co_await changed_.Await(is_decided, deadline - shared_.Now());
+  if (progress_.IsFull(parts_.self) && !journal_.HasApplied(target)) {
+    co_return Status::NoSpace("the disk has no room for the changes of the other machines");
+  }
   const bool has_majority = members_.Get()->electorate.HasMajority(
       [&](env::NodeId node) { return heard.contains(node); });
   co_return has_majority&& journal_.HasApplied(target) ? Status::Ok() : NoMajorityError();

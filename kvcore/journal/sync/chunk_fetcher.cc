@@ -11,6 +11,7 @@ namespace {
 
 constexpr size_t kMissingPerRound = 1024;
 constexpr size_t kConcurrentFetches = 8;
+constexpr uint64_t kMaxChunkBytes = 128U << 10;
 constexpr int64_t kFetchMissingMicros = 10'000'000;
 
 replication::pb::PutChunkRequest PutOf(const pb::Reference& reference,
@@ -64,6 +65,8 @@ Task<Result<bool>> ChunkFetcher::FetchFor(const pb::Record* record, ReceivedChun
 Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,
                                     Source source) {
   if (!put.has_data()) {
+    const Status admitted = co_await shared_.journal->store()->Admit(kMaxChunkBytes);
+    KVFS_CO_RETURN_IF_ERROR(admitted);  // a full disk must not download in vain
     replication::pb::ReadChunkRequest read;
     read.set_id(put.id());
     Bytes body = read.SerializeAsString();

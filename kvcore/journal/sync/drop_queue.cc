@@ -23,7 +23,8 @@ void DropQueue::UpdateMembers() {
   std::vector<env::NodeId> absent;
   const auto members = shared_.members->Get();
   for (const env::NodeId member : members->electorate.homes) {
-    (shared_.progress->IsReachable(member) ? reachable : absent).push_back(member);
+    const bool is_stuck = member != shared_.self() && shared_.progress->IsFull(member);
+    (shared_.progress->IsReachable(member) && !is_stuck ? reachable : absent).push_back(member);
   }
   if (reachable != reachable_ || absent != absent_) {
     reachable_ = std::move(reachable);
@@ -74,7 +75,7 @@ Status DropQueue::CheckMembers() const {
   for (const env::NodeId member : absent_) {
     if (!audit_->HasReceipt(member)) {
       return Status::Unavailable("node " + std::to_string(member) +
-                                 " is unreachable, and may need this node's copies");
+                                 " is unreachable or full, and may need this node's copies");
     }
   }
   return Status::Ok();

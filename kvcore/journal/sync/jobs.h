@@ -1,6 +1,9 @@
 // The background jobs of the journal, as `status` names them.
 #pragma once
 
+#include <algorithm>
+#include <vector>
+
 #include "kvcore/env/job_board.h"
 
 namespace kvfs::journal {
@@ -15,5 +18,12 @@ inline constexpr env::JobKind kFetchJob{"journal-fetch", "fetch missing content"
 inline constexpr env::JobKind kAuditJob{"journal-audit", "compare content with"};
 inline constexpr env::JobKind kDropJob{"journal-drop", "free replaced content"};
 inline constexpr env::JobKind kSaveJob{"journal-save", "save the progress of the other nodes"};
+
+// Whether a node with these stuck jobs has no room for the records of others.
+inline bool SaysDiskIsFull(const std::vector<env::JobState>& stuck) {
+  return std::ranges::any_of(stuck, [](const env::JobState& job) {
+    return job.name == kReceiveJob.name && job.last_error.code() == Code::kNoSpace;
+  });
+}
 
 }  // namespace kvfs::journal

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "kvcore/journal/sync/record_server.h"
+#include "kvcore/journal/sync/space_balance.h"
 #include "kvcore/model/job_messages.h"
 #include "kvcore/model/keys.h"
 
@@ -55,6 +56,10 @@ struct JournalStream::Link {
   // The records in the stash, and those to wait for before applying them. Both are usually empty.
   Frontier stashed;
   Frontier stash_until;
+  // While the disk is full: the error, and the records that were read since.
+  Status no_space;
+  std::optional<SpaceBalance> balance;
+  Frontier fitting;  // records that make room for themselves, so that their chunks may follow later
 
   void Adapt(const Result<pb::FetchReply>& reply, bool has_waited, int64_t took_micros) {
     const bool is_full = reply.ok() && (reply->more() || reply->ByteSizeLong() >= max_bytes);
@@ -101,7 +106,9 @@ bool JournalStream::IsWanted(env::NodeId peer) const {
 Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequest request,
                                                  int64_t timeout_micros) {
   *request.mutable_progress() = shared_.progress->ReportFor(peer);
-  *request.mutable_stuck_jobs() = replication::EncodeJobs(shared_.jobs->ListStuck());
+  const std::vector<env::JobState> stuck = shared_.jobs->ListStuck();
+  shared_.progress->SetFull(shared_.self(), SaysDiskIsFull(stuck));
+  *request.mutable_stuck_jobs() = replication::EncodeJobs(stuck);
   const auto method = request.max_bytes() == 0 ? replication::Method::kJournalProgress
                                                : replication::Method::kJournalFetch;
   Bytes body = request.SerializeAsString();
@@ -158,16 +165,20 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   const bool is_probe = link->has_failed;
   JoinInto(&received, link->stashed);
   const bool may_wait = !is_probe && received.empty();
+  if (link->balance.has_value()) {
+    JoinInto(&received, link->balance->records());
+  }
+  const bool is_full = link->balance.has_value() || !shared_.journal->HasApplied(link->fitting);
   request.set_max_bytes(!is_probe && shared_.is_member()
                             ? std::min(link->max_bytes.load(), shared_.max_fetch_bytes)
                             : 0);
-  request.set_omits_chunks(link->omits_chunks);
+  request.set_omits_chunks(link->omits_chunks || is_full);
   request.set_wait_millis(may_wait ? kFetchWaitMillis : 0);
   request.set_gather_micros(
       static_cast<uint32_t>(std::min<int64_t>(link->round_trip_micros / 4, kMaxGatherMicros)));
   JoinInto(&received, Ahead(shared_.journal->extent().applied, progress.Own(Stage::kDurable)));
   replication::ToProto(received.ToCounts(), request.mutable_received());
-  if (link->stashed.empty()) {
+  if (link->stashed.empty() && !is_full) {
     const std::vector<uint64_t> direct = progress.LiveActors(link->peer);
     request.mutable_direct()->Add(direct.begin(), direct.end());
   }
@@ -221,7 +232,7 @@ Task<void> JournalStream::Run(env::NodeId peer) {
         }
         ahead.emplace(Fetch(&link, std::move(received)));
       }
-      status = co_await ApplyReply(&link, &*reply);
+      status = co_await TakeReply(&link, &*reply);
     }
     if (!status.ok()) {
       if (ahead.has_value()) {
@@ -240,7 +251,9 @@ Task<void> JournalStream::Run(env::NodeId peer) {
       }
       (void)co_await shared_.Sleep(pause);
       co_await shared_.AwaitEvent(std::min(job.Patience(), kIdleProbeMicros));
-    } else if (!is_probe) {  // a probe also succeeds while the records do not get through
+    } else if (!is_probe &&
+               !link.balance
+                    .has_value()) {  // a probe also succeeds while the records do not get through
       job.ReportPass(!reply->records().empty(), 0);
     }
   }
@@ -248,6 +261,39 @@ Task<void> JournalStream::Run(env::NodeId peer) {
   shared_.progress->SetReachable(peer, false);
   const std::lock_guard lock(mutex_);
   connected_.erase(peer);
+}
+
+Task<Status> JournalStream::TakeReply(Link* link, pb::FetchReply* reply) {
+  if (link->balance.has_value()) {
+    co_return ReadAhead(link, *reply);
+  }
+  Status applied = co_await ApplyReply(link, reply);
+  if (applied.code() == Code::kNoSpace) {
+    link->no_space = applied;
+    link->balance.emplace(shared_.journal->store());
+    link->stashed = {};
+  }
+  co_return applied;
+}
+
+Status JournalStream::ReadAhead(Link* link, const pb::FetchReply& reply) const {
+  assert(link->balance.has_value());
+  for (const pb::Record& record : reply.records()) {
+    KVFS_RETURN_IF_ERROR(link->balance->Add(record));
+  }
+  if (reply.more()) {
+    return Status::Ok();
+  }
+  // Drops wait for all of the peer's records, so only the whole run can make room.
+  KVFS_ASSIGN_OR_RETURN(const auto verdict, link->balance->Judge());
+  if (verdict == SpaceBalance::Verdict::kFits) {
+    link->fitting = link->balance->records();
+  }
+  if (verdict != SpaceBalance::Verdict::kFull ||
+      shared_.journal->HasApplied(link->balance->records())) {
+    link->balance.reset();
+  }
+  return link->no_space;
 }
 
 Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
@@ -287,9 +333,16 @@ Task<Status> JournalStream::ApplyRecord(Link* link, const pb::Record* record,
   }
   const ChunkFetcher::Source source{link->peer, link->max_bytes / kMinFetchBytes,
                                     4 * link->transfer_micros};
-  KVFS_CO_ASSIGN_OR_RETURN(const bool has_chunks,
-                           co_await parts_.chunks->FetchFor(record, chunks, source));
-  if (!has_chunks) {  // the peer has the record that dropped them, unless it has lost them
+  const Result<bool> fetched = co_await parts_.chunks->FetchFor(record, chunks, source);
+  const bool has_chunks = fetched.ok() && *fetched;
+  if (fetched.status().code() == Code::kNoSpace && Has(link->fitting, DotOf(*record))) {
+    if (link->stashed.empty()) {
+      shared_.progress->NoteGap();
+    }
+    JoinInto(&link->stash_until, link->fitting);
+  } else if (!fetched.ok()) {
+    co_return fetched.status();
+  } else if (!has_chunks) {  // the peer has the record that dropped them, unless it has lost them
     link->stash_until = shared_.progress->OfPeer(link->peer, Stage::kDurable);
   }
   if (!has_chunks || !link->stashed.empty()) {
@@ -314,7 +367,8 @@ Task<Status> JournalStream::Unstash(Link* link) {
   }
   if (!shared_.is_member() ||
       !CoversAll(shared_.progress->OfPeer(link->peer, Stage::kDurable), link->stash_until)) {
-    link->stashed = {};  // the rest will not come from this peer
+    link->stashed = link->stash_until =
+        link->fitting = {};  // the rest will not come from this peer
   }
   co_return Status::Ok();
 }

@@ -47,6 +47,9 @@ class JournalStream {
   Task<void> AwaitParked(env::NodeId peer, pb::FetchRequest request,
                          std::shared_ptr<ParkedCall> call);
   Task<void> Recall(env::NodeId peer);
+  // Applies the reply, or only reads it while the disk is full.
+  Task<Status> TakeReply(Link* link, pb::FetchReply* reply);
+  Status ReadAhead(Link* link, const pb::FetchReply& reply) const;
   Task<Status> ApplyReply(Link* link, pb::FetchReply* reply);
   Task<Status> ApplyRecord(Link* link, const pb::Record* record, ReceivedChunks* chunks);
   // Applies the link's stashed records if they are complete.

@@ -2,6 +2,7 @@
 
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record_cursor.h"
+#include "kvcore/journal/sync/space_balance.h"
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
@@ -23,6 +24,20 @@ Lag LagBetween(replication::LocalStore* store, const Frontier& own, const Fronti
     lag.since_millis = lag.since_millis == 0 ? millis : std::min(lag.since_millis, millis);
   }
   return lag;
+}
+
+// Estimates the size of the records that the peer lacks, without their chunks, from a sample.
+uint64_t RecordBytes(replication::LocalStore* store, const Frontier& own, const Frontier& peer) {
+  constexpr uint64_t kSamples = 256;
+  const uint64_t step = Distance(own, peer) / kSamples | 1;
+  uint64_t bytes = 0;
+  for (const auto& [actor, last] : Ahead(own, peer)) {
+    for (uint64_t counter = CountOf(peer, actor) + 1; counter <= last; counter += step) {
+      const auto size = store->SizeOf(RecordKey({actor, counter}));
+      bytes += size.ok() ? size->raw_bytes * std::min(step, last - counter + 1) : 0;
+    }
+  }
+  return bytes;
 }
 
 // No node has the id 0.
@@ -50,6 +65,11 @@ std::vector<PeerLag> LagMeter::Measure() const {
                 .behind = LagBetween(shared_.journal->store(), extent.applied, held),
                 .ahead = Distance(held, extent.applied),
                 .last_seen_millis = shared_.progress->LastReportOf(node)};
+    if (!lag.is_reachable && lag.behind.changes > 0) {
+      const Result<uint64_t> queued = QueuedDropBytes(shared_.journal->store());
+      lag.held_bytes =
+          RecordBytes(shared_.journal->store(), extent.applied, held) + (queued.ok() ? *queued : 0);
+    }
     const std::lock_guard lock(mutex_);
     if (const auto known = peers_.find(node); known != peers_.end()) {
       lag.last_seen_millis = std::max(lag.last_seen_millis, known->second.saved_seen_millis);

@@ -23,6 +23,7 @@ struct PeerLag {
   uint64_t ahead = 0;             // commits that the peer has and this node lacks
   uint64_t bytes_per_second = 0;  // at which it has lately received what it lacks
   int64_t last_seen_millis = 0;   // wall time; 0 if unknown
+  uint64_t held_bytes = 0;  // about what this node keeps until it returns, if it is unreachable
 };
 
 // Thread-safe.

@@ -177,6 +177,24 @@ void Progress::SetStalled(env::NodeId peer, bool is_stalled) {
   peers_[peer].is_stalled = is_stalled;
 }
 
+void Progress::SetFull(env::NodeId node, bool is_full) {
+  if (const std::lock_guard lock(mutex_);
+      is_full ? !full_.insert(node).second : full_.erase(node) == 0) {
+    return;
+  }
+  on_change_();
+}
+
+bool Progress::IsFull(env::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  return full_.contains(node) && StagesOf(node) != nullptr;
+}
+
+bool Progress::MajorityReceives() const {
+  return members_->Get()->electorate.HasMajority(
+      [this](env::NodeId node) { return node == self_ || (IsReachable(node) && !IsFull(node)); });
+}
+
 const Progress::Stages* Progress::StagesOf(env::NodeId node) const {
   if (node == self_) {
     return &own_;
@@ -248,8 +266,9 @@ bool Progress::MajorityHolds(const Frontier& records) const {
 }
 
 bool Progress::AllReachableHold(const Frontier& records) const {
-  return std::ranges::all_of(ReachableMembers(),
-                             [&](env::NodeId node) { return Holds(node, records); });
+  return std::ranges::all_of(ReachableMembers(), [&](env::NodeId node) {
+    return Holds(node, records) || (node != self_ && IsFull(node));
+  });
 }
 
 Frontier Progress::HeldByMajority() const {
@@ -278,7 +297,8 @@ Frontier Progress::HeldByFollowers() const {
   Frontier held = own_[kDurableStage];
   for (const env::NodeId node : members->electorate.homes) {
     const Stages* const stages = StagesOf(node);
-    if (stages != nullptr && CoversAll((*stages)[kDurableStage], own_[kMergedStage])) {
+    if (stages != nullptr && !full_.contains(node) &&
+        CoversAll((*stages)[kDurableStage], own_[kMergedStage])) {
       held = Meet(held, (*stages)[kDurableStage]);
     }
   }

@@ -9,6 +9,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "kvcore/journal/log/frontier.h"
@@ -67,6 +68,11 @@ class Progress {
   void SetReachable(env::NodeId peer, bool is_reachable);
   // A peer is stalled while it answers but its records do not arrive.
   void SetStalled(env::NodeId peer, bool is_stalled);
+  // A node is full while it has no room for the records of others. Nothing waits for it then.
+  void SetFull(env::NodeId node, bool is_full);
+  bool IsFull(env::NodeId node) const;
+  // Whether a majority is reachable and has room for this node's records.
+  bool MajorityReceives() const;
   // This node counts as reachable.
   bool IsReachable(env::NodeId node) const;
   std::vector<env::NodeId> ReachableMembers() const;
@@ -84,6 +90,7 @@ class Progress {
   // Whether a reachable node has the records on its disk.
   bool Holds(env::NodeId node, const Frontier& records) const;
   bool MajorityHolds(const Frontier& records) const;
+  // Leaves out the peers that are full.
   bool AllReachableHold(const Frontier& records) const;
   // Returns this node's durable records that a reachable majority holds.
   Frontier HeldByMajority() const;
@@ -127,6 +134,7 @@ class Progress {
   int64_t contact_micros_;  // of the start, the last report, or the last change of connectivity
   std::map<env::NodeId, Peer> peers_;
   std::map<env::NodeId, uint64_t> requests_;
+  std::set<env::NodeId> full_;
 };
 
 }  // namespace kvfs::journal

@@ -38,7 +38,7 @@ Task<void> Throttle::Admit() {
     co_return;
   }
   const std::function<bool()> may_go_on = [this] {
-    return HasRoom() || !shared_.progress->ReachesMajority();
+    return HasRoom() || !shared_.progress->MajorityReceives();
   };
   (void)co_await shared_.changed->Await(may_go_on, kMaxStallMicros);
   const std::lock_guard lock(mutex_);

@@ -217,7 +217,7 @@ Task<Status> TrunkFeeder::AwaitMajority(Frontier records, int64_t deadline) {
     KVFS_CO_RETURN_IF_ERROR(synced);
   }
   const std::function<bool()> is_decided = [&] {
-    return progress.MajorityHolds(records) || !progress.ReachesMajority();
+    return progress.MajorityHolds(records) || !progress.MajorityReceives();
   };
   (void)co_await shared_.changed->Await(is_decided, deadline - shared_.Now());
   co_return progress.MajorityHolds(records) ? Status::Ok() : NoMajorityError();

@@ -15,6 +15,7 @@ namespace {
 
 constexpr int64_t kDaySeconds = 86'400;
 constexpr int64_t kLongAbsenceSeconds = 30 * kDaySeconds;
+constexpr uint64_t kNotableBytes = 1U << 20;
 
 std::string RoughDuration(int64_t seconds) {
   return seconds < 90                ? std::to_string(std::max<int64_t>(seconds, 1)) + " s"
@@ -32,7 +33,9 @@ std::string StateOfPeer(const admin::JournalPeer& peer, int64_t now_millis) {
             ? ""
             : ", last seen " + RoughDuration((now_millis - peer.last_seen_millis()) / 1000) +
                   " ago";
-    return "offline" + seen + (peer.behind_changes() > 0 ? "; lacks " + lacked : "");
+    return "offline" + seen + (peer.behind_changes() > 0 ? "; lacks " + lacked : "") +
+           (peer.held_bytes() >= kNotableBytes ? ", holds back " + FormatSize(peer.held_bytes())
+                                               : "");
   }
   std::string text = peer.behind_changes() > 0 ? "lacks " + lacked : "";
   if (peer.behind_changes() > 0 && peer.bytes_per_second() > 0) {

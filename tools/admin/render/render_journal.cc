@@ -17,6 +17,7 @@ nlohmann::json PeerJson(const admin::JournalPeer& peer) {
           {"ahead_changes", peer.ahead_changes()},
           {"bytes_per_second", peer.bytes_per_second()},
           {"last_seen_millis", peer.last_seen_millis()},
+          {"held_bytes", peer.held_bytes()},
           {"stuck_jobs", JobsJson(peer.stuck_jobs())}};
 }
 

@@ -1,0 +1,42 @@
+// SpaceBalance: adds up what a run of records would cost a node whose disk is full. A deletion
+// that makes room usually follows the record that does not fit, so the node reads ahead without
+// chunks. All sizes are estimates. Borrows the store.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include "kvcore/journal/log/record.h"
+#include "kvcore/model/local_store.h"
+
+namespace kvfs::journal {
+
+class SpaceBalance {
+ public:
+  enum class Verdict : uint8_t {
+    kFull,
+    kHasRoom,  // for the beginning of the run
+    kFits,     // as a whole, once its drops and the queued ones are carried out
+  };
+
+  explicit SpaceBalance(replication::LocalStore* store) : store_(store) {}
+
+  Status Add(const pb::Record& record);
+  const Frontier& records() const { return records_; }
+  Result<Verdict> Judge() const;
+
+ private:
+  struct Lacking {
+    uint64_t chunks = 0;
+    uint64_t bytes = 0;
+  };
+
+  replication::LocalStore* store_;
+  Frontier records_;
+  std::map<uint64_t, Lacking> lacking_;  // by inode; no entry is empty
+  uint64_t freed_bytes_ = 0;
+};
+
+// Returns about how much space the queued drops will free.
+Result<uint64_t> QueuedDropBytes(replication::LocalStore* store);
+
+}  // namespace kvfs::journal
