@@ -33,7 +33,26 @@ class LocalReplica {
   // Sets the function that is called when a job arrives that is due. It must not wait. An empty one
   // ends the calls.
   virtual void SetJobListener(std::function<void()> listener) = 0;
+  // As Client::DueWork, but without the jobs that are set aside, and with WorkItem::visits.
+  virtual Task<Result<std::vector<WorkItem>>> RunnableJobs(int64_t now_millis, uint32_t limit) = 0;
+  // Leaves out a job, and the earlier ones of its partition, until a machine has visited. Returns
+  // false if the partition has changed since RunnableJobs().
+  virtual bool SetAside(const WorkItem& job) = 0;
+  struct UnmergedJob {
+    WorkKey key;
+    bool is_own = false;  // written by this process
+  };
+  // Returns the jobs that only the journal has so far, each once for as long as connectivity()
+  // stays. Empty when there are no more.
+  virtual Result<std::vector<UnmergedJob>> TakeUnmergedJobs() = 0;
+
   virtual uint64_t node_id() const = 0;
+  // Changes whenever a machine comes or goes. It is 0 while this one does not have all data.
+  virtual uint64_t connectivity() const = 0;
+  // Whether a majority is reachable and the node is not.
+  virtual bool IsAbsent(uint64_t node) const = 0;
+  // Whether a reachable machine, or this one, has no room for the changes of the others.
+  virtual bool is_any_disk_full() const = 0;
 
   // Returns 0 while all machines are reachable. Otherwise returns a number that stays the same for
   // as long as the same machines are unreachable.

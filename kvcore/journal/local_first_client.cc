@@ -513,6 +513,27 @@ Task<bool> LocalFirstClient::AwaitIncoming(int64_t timeout_micros) {
   co_return co_await shared_.changed->Await(is_over, timeout_micros);
 }
 
+Task<Result<std::vector<client::WorkItem>>> LocalFirstClient::RunnableJobs(int64_t now_millis,
+                                                                           uint32_t limit) {
+  if (replicator_->mode() != Mode::kLocal || !shared_.progress->ReachesMajority()) {
+    co_return co_await DueWork(now_millis, limit);
+  }
+  co_return replicator_->job_index()->Runnable(now_millis, limit, feature_level() >= 2);
+}
+
+uint64_t LocalFirstClient::connectivity() const {
+  return replicator_->mode() == Mode::kLocal ? shared_.progress->connectivity() : 0;
+}
+
+bool LocalFirstClient::IsAbsent(uint64_t node) const {
+  return shared_.progress->ReachesMajority() && !shared_.progress->IsReachable(node);
+}
+
+bool LocalFirstClient::is_any_disk_full() const {
+  return std::ranges::any_of(shared_.progress->ReachableMembers(),
+                             [this](env::NodeId node) { return shared_.progress->IsFull(node); });
+}
+
 int64_t LocalFirstClient::offline_micros() const {
   const std::optional<int64_t> since = shared_.progress->AloneSince();
   return since.has_value() && replicator_->mode() == Mode::kLocal ? shared_.Now() - *since : 0;

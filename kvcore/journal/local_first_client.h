@@ -66,7 +66,18 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   void SetJobListener(std::function<void()> listener) override {
     replicator_->SetJobListener(std::move(listener));
   }
+  Task<Result<std::vector<client::WorkItem>>> RunnableJobs(int64_t now_millis,
+                                                           uint32_t limit) override;
+  bool SetAside(const client::WorkItem& job) override {
+    return replicator_->job_index()->SetAside(job);
+  }
+  Result<std::vector<UnmergedJob>> TakeUnmergedJobs() override {
+    return replicator_->job_index()->TakeUnmerged();
+  }
   uint64_t node_id() const override { return shared_.self(); }
+  uint64_t connectivity() const override;
+  bool IsAbsent(uint64_t node) const override;
+  bool is_any_disk_full() const override;
   uint64_t isolation() const override;
   int64_t offline_micros() const override;
   Task<Result<std::vector<uint64_t>>> HoldersOf(client::ItemKey key) override;

@@ -491,6 +491,7 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
     return;
   }
   if (request == nullptr || AddsDueJob(*request, parts_.clock->WallNanos() / 1'000'000)) {
+    job_index_.NoteDueJob(parts_.replica->PartitionOfKey(pk));
     const std::lock_guard lock(listener_mutex_);
     if (job_listener_ && mode() == Mode::kLocal) {
       job_listener_();

@@ -12,6 +12,7 @@
 #include "kvcore/client/client.h"
 #include "kvcore/env/random.h"
 #include "kvcore/journal/sync/drop_queue.h"
+#include "kvcore/journal/sync/job_index.h"
 #include "kvcore/journal/sync/journal_stream.h"
 #include "kvcore/journal/sync/lag.h"
 #include "kvcore/journal/sync/lag_timer.h"
@@ -98,6 +99,7 @@ class Replicator final : public replication::JournalHooks {
 
   const Shared& shared() const { return shared_; }
   TrunkFeeder* feeder() { return &feeder_; }
+  JobIndex* job_index() { return &job_index_; }
   // Appends the commit to the journal, and makes it durable if it asks for that.
   Task<replication::CommitResult> Append(const replication::Commit* commit);
   Task<Status> Sync() { return syncer_.SyncNow(); }
@@ -157,6 +159,7 @@ class Replicator final : public replication::JournalHooks {
   Throttle throttle_;
   LagTimer lag_timer_;
   LagMeter lag_{shared_};
+  JobIndex job_index_{shared_};
 
   std::atomic<bool> is_started_{false};
   std::atomic<bool> has_skipped_ahead_{false};

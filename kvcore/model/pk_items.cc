@@ -102,14 +102,15 @@ Result<int64_t> NextDue(LocalStore* store, uint32_t partition_bits, int64_t afte
 
 Result<std::vector<WorkItem>> DueLines(LocalStore* store, uint32_t partition,
                                        uint32_t partition_bits, int64_t now_millis, uint32_t limit,
-                                       const Realm& realm) {
+                                       const Realm& realm, ByteView after_ck) {
   std::vector<WorkItem> found;
   StoreItems items(store);
   const uint16_t place = FirstPlace(partition, partition_bits);
   const Bytes prefix = WorkPrefix(place);
   const Bytes end =
       now_millis == INT64_MAX ? PrefixEnd(prefix) : WorkDuePrefix(place, now_millis + 1);
-  const auto lines = store->Scan(prefix, end);
+  const auto lines =
+      store->Scan(after_ck.empty() ? prefix : std::min(prefix + Bytes(after_ck) + '\0', end), end);
   for (; lines->Valid() && found.size() < limit; lines->Next()) {
     WorkItem item;
     item.partition = partition;
@@ -123,6 +124,7 @@ Result<std::vector<WorkItem>> DueLines(LocalStore* store, uint32_t partition,
     KVFS_ASSIGN_OR_RETURN(versioning::VersionedValue value, versioning::Decode(lines->value()));
     if (!value.siblings.empty()) {
       item.value = std::move(value.siblings[0].value);
+      item.dot = value.siblings[0].dot;
     }
     found.push_back(std::move(item));
   }

@@ -47,7 +47,7 @@ void IndexWork(uint16_t work_place, std::vector<StoreWrite>* writes);
 // those of `realm` alone.
 Result<std::vector<WorkItem>> DueLines(LocalStore* store, uint32_t partition,
                                        uint32_t partition_bits, int64_t now_millis, uint32_t limit,
-                                       const Realm& realm = {});
+                                       const Realm& realm = {}, ByteView after_ck = {});
 // Returns the earliest due time after `after_millis` in any partition, or INT64_MAX.
 Result<int64_t> NextDue(LocalStore* store, uint32_t partition_bits, int64_t after_millis);
 

@@ -72,10 +72,20 @@ struct WorkKey {
 // for the user to look at. The value is a MergedWork (merged_work.h). The user erases the line.
 inline constexpr uint8_t kMergedWork = 200;
 
+// How far a job is with the members of a local-first cluster, while some of them are absent.
+enum class Visits : uint8_t {
+  kUnknown,
+  kUncounted,  // no journal record has written the job, so writing it again starts the count
+  kAwaited,
+  kComplete,  // each has seen the job, and whatever it had changed before is merged
+};
+
 struct WorkItem {
   uint32_t partition = 0;
   WorkKey key;
   Bytes value;
+  versioning::Dot dot{};  // of the write; not sent to clients
+  Visits visits = Visits::kUnknown;
 };
 
 // Who asks, and which of its requests this is: a retry is recognised by it.

@@ -288,7 +288,8 @@ bool IsUrgentJob(const client::WorkKey& key) {
 
 AwaitedKeys AwaitedBy(const client::WorkItem& job) {
   const auto ref = keys::ParseWorkId(job.key.id);
-  if (IsUrgentJob(job.key) || Is(job.key, WorkKind::kCompare) || !ref.has_value()) {
+  if (IsUrgentJob(job.key) || Is(job.key, WorkKind::kCompare) || !ref.has_value() ||
+      job.visits == replication::Visits::kComplete) {
     return {};
   }
   if (!Is(job.key, WorkKind::kSettle)) {

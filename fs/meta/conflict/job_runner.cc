@@ -16,6 +16,11 @@ JobRunner::JobRunner(client::Client* client, env::Env env, ContentKeeper* conten
 
 JobRunner::~JobRunner() = default;
 
+bool JobRunner::WaitsForVisits(const client::WorkItem& job) {
+  return job.visits != replication::Visits::kUnknown && resolver::IsResolverJob(job.key) &&
+         !resolver::AwaitedBy(job).runs_meanwhile;
+}
+
 Task<bool> JobRunner::MayGoOn(bool is_forced) {
   if (is_interrupted_ || is_forced) {
     co_return !is_interrupted_;
@@ -77,7 +82,9 @@ Task<std::set<Ino>> JobRunner::FindMerged(const Jobs* jobs) {
   constexpr size_t kAtOnce = 16;
   std::set<Ino> awaited;
   for (const client::WorkItem& job : *jobs) {
-    awaited.merge(resolver::AwaitedBy(job).directories);
+    if (!WaitsForVisits(job)) {
+      awaited.merge(resolver::AwaitedBy(job).directories);
+    }
   }
   std::set<Ino> merged;
   for (auto next = awaited.begin(); next != awaited.end() && !is_interrupted_;) {
@@ -112,8 +119,9 @@ Task<std::vector<Errno>> JobRunner::RunTogether(Jobs jobs, resolver::Executor* e
   std::vector<resolver::Goal> endings;
   for (size_t i = 0; i < jobs.size(); ++i) {
     if (ran[i].error.ok() || ran[i].error == resolver::kPostponed) {
-      endings.push_back(
-          FinishJob(jobs[i], ran[i], std::ranges::includes(merged, ran[i].directories)));
+      endings.push_back(FinishJob(jobs[i], ran[i],
+                                  jobs[i].visits == replication::Visits::kComplete ||
+                                      std::ranges::includes(merged, ran[i].directories)));
     } else {
       outcomes.push_back(ran[i].error);
     }

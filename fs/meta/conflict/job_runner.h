@@ -17,6 +17,9 @@ class JobRunner {
   // Runs those of the jobs that are the resolver's and need not wait. Returns whether any got on,
   // or else the first error. With `is_forced`, it ignores which mount has the lease.
   Task<FsResult<bool>> Run(std::vector<client::WorkItem> jobs, bool is_forced);
+  // Whether the job is the resolver's, and Run() leaves it alone until absent machines have
+  // visited.
+  static bool WaitsForVisits(const client::WorkItem& job);
   // Makes Run() return soon, from now on. The jobs stay stored.
   void Interrupt() { is_interrupted_ = true; }
 

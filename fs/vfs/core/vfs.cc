@@ -208,7 +208,8 @@ int64_t VfsImpl::TimeUntilWork(int64_t began_millis) {
   // A job that waits for an absent machine is not retried: the machine's return is an event.
   const client::LocalReplica* const replica = client_->local_replica();
   const bool is_anyone_absent = replica != nullptr && replica->isolation() != 0;
-  if (!next.ok() || !first.ok() || (*first <= began_millis && !is_anyone_absent)) {
+  if (!next.ok() || !first.ok() || (*first <= began_millis && !is_anyone_absent) ||
+      (replica != nullptr && replica->is_any_disk_full())) {
     micros = std::min(micros, env::BackOff(options_.jobs));
   }
   return next.ok() ? std::min(*next - now, micros / 1000) * 1000 : micros;

@@ -214,7 +214,6 @@ void VfsImpl::NoteRemoved(const Removed& removed) {
     return;
   }
   open_set_.AddOrphan(removed.ref.ino);
-  files_->NoteOrphan(removed.ref);
   ReclaimIfDue(removed.ref.ino);
 }
 

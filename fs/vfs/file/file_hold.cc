@@ -16,10 +16,22 @@ bool IsDueBefore(const pb::Inode& record, int64_t millis) {
   return record.nlink() == 0 && record.orphan_due_millis() < millis;
 }
 
-Task<Errno> TryPutOff(client::Client* client, InodeRef ref, int64_t due_millis) {
+// A local-first machine may sleep with the file open, and must not commit while it is idle. So it
+// holds for a multiple of the time for which the file has been unchanged.
+int64_t LongHoldMillis(const pb::Inode& record, int64_t now_millis) {
+  constexpr int64_t kFactor = 64;
+  constexpr int64_t kMaxMillis = int64_t{7} * 86'400'000;
+  return kFactor * std::clamp<int64_t>(now_millis - client::MillisOf(record.ctime().set_at()), 0,
+                                       kMaxMillis / kFactor);
+}
+
+// Moves the orphan's job to `due_millis` if that is later, or with `is_closed` if it is earlier.
+Task<Errno> TryPutOff(client::Client* client, InodeRef ref, int64_t due_millis,
+                      bool is_closed = false) {
   auto inode = co_await LoadInode(client, ref);
-  if (!inode.ok() || !IsDueBefore(inode->record, due_millis)) {
-    co_return inode.ok() ? Errno() : inode.error();
+  if (!inode.ok() || inode->record.nlink() != 0 ||
+      IsDueBefore(inode->record, due_millis) == is_closed) {
+    co_return inode.ok() || (is_closed && inode.error() == Errno(ENOENT)) ? Errno() : inode.error();
   }
   ChangeSet changes;
   changes.AllowReserve();
@@ -51,6 +63,21 @@ Task<Errno> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
   for (auto& [home, open] : by_home) {
     holding.push_back(HoldOrphansAmong(std::move(open), grace_micros / 1000));
   }
+  std::vector<InodeRef> closed;
+  {
+    const std::lock_guard lock(held_mutex_);
+    for (const auto& [ino, ref] : std::exchange(held_long_, {})) {
+      if (IsOpen(ino)) {
+        held_long_[ino] = ref;
+      } else {
+        closed.push_back(ref);
+      }
+    }
+  }
+  for (const InodeRef ref : closed) {  // another machine that has it open holds it again
+    const int64_t due = env_.clock->WallNanos() / 1'000'000 + grace_micros / 1000;
+    holding.push_back(TryPutOff(client_, ref, due, /*is_closed=*/true));
+  }
   Errno first;
   for (Task<Errno>& one : holding) {
     const Errno held = co_await one;
@@ -66,10 +93,16 @@ Task<Errno> FileManagerImpl::HoldOrphansAmong(std::vector<InodeRef> open, int64_
   }
   Errno first;
   for (const std::optional<LoadedInode>& inode : *inodes) {
-    const int64_t due = env_.clock->WallNanos() / 1'000'000 + grace_millis;
+    const int64_t now = env_.clock->WallNanos() / 1'000'000;
+    int64_t due = now + grace_millis;
     if (!inode.has_value() || inode->in_conflict ||
         !IsDueBefore(inode->record, due - grace_millis / kHoldsPerGrace)) {
       continue;
+    }
+    if (client_->local_replica() != nullptr) {
+      due += LongHoldMillis(inode->record, now);
+      const std::lock_guard lock(held_mutex_);
+      held_long_[inode->ref.ino] = inode->ref;
     }
     // Whoever writes all the time would else win each race for the record.
     const Pin pin = files_.Acquire(inode->ref);

@@ -38,6 +38,21 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
                  options.fold_after_micros, options.is_shared, options.machine),
       files_(env.scheduler),
       space_(client, env.clock, &files_.dirty_bytes),
+      orphans_({.client = client,
+                .clock = env.clock,
+                .files = &files_,
+                .planner = &planner_,
+                .publisher = &publisher_,
+                .contents = &keeper_,
+                .discard_writes = [this](FileState* state) { DiscardDirty(state); },
+                .is_shared = options.is_shared}),
+      work_({.client = client,
+             .clock = env.clock,
+             .orphans = &orphans_,
+             .is_held = [this](Ino ino) { return IsHeld(ino); },
+             .is_dirty = [this](Ino ino) { return DirtyBytes(ino) > 0; },
+             .compact = std::bind_front(&FileManagerImpl::FoldIdle, this),
+             .is_shared = options.is_shared}),
       background_(env.scheduler) {}
 
 TimeSpec FileManagerImpl::Now() const {
@@ -301,6 +316,11 @@ FileManager::Stats FileManagerImpl::GetStats() const {
   stats.cache_hits = chunks_.cache().hits();
   stats.cache_misses = chunks_.cache().misses();
   return stats;
+}
+
+Task<Errno> FileManagerImpl::ReclaimOrphan(InodeRef ref) {
+  auto reclaimed = co_await orphans_.TryReclaim(ref);
+  co_return reclaimed.ok() ? Errno() : reclaimed.error();
 }
 
 }  // namespace kvfs::fs

@@ -136,9 +136,6 @@ class FileManager {
   // The last link is gone and no handle is open: gives the chunks back. Also called by the
   // reclaimer for orphans found in the work index.
   virtual Task<Errno> ReclaimOrphan(InodeRef ref) = 0;
-  // This mount has removed the file's last link. If no other machine has ever seen the file,
-  // RunDueWork frees its chunks without a grace period.
-  virtual void NoteOrphan(InodeRef ref) = 0;
   // Keeps other mounts from doing so with orphans that are open here: they are due a whole grace
   // from now, unless most of it is left. To be called kHoldsPerGrace times in each; what fails, the
   // next call does. One read for each directory with open files.

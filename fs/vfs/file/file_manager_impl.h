@@ -1,9 +1,10 @@
 // The FileManager over a Client. Its parts lie in several files: file_manager.cc
 // (handles, attributes), file_read.cc, file_write.cc, file_publish.cc (buffers to the
-// store), file_change.cc (truncate, fallocate, copy), file_fold.cc, file_hold.cc, file_reclaim.cc.
+// store), file_change.cc (truncate, fallocate, copy), file_fold.cc, file_hold.cc.
 #pragma once
 
 #include "fs/vfs/file/conflict_content.h"
+#include "fs/vfs/file/due_work.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/file_table.h"
 #include "fs/vfs/file/publisher.h"
@@ -43,7 +44,6 @@ class FileManagerImpl final : public FileManager {
   uint64_t ReleasedCount() const override { return files_.released(); }
   Task<Errno> Publish(InodeRef ref, FileHandle handle) override;
   Task<Errno> ReclaimOrphan(InodeRef ref) override;
-  void NoteOrphan(InodeRef ref) override;
   Task<Errno> HoldOrphans(int64_t grace_micros) override;
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
   void SetConflictHandler(ConflictHandler* handler) override {
@@ -56,8 +56,10 @@ class FileManagerImpl final : public FileManager {
   void SetWriteFence(WriteFence* fence) override { publisher_.SetWriteFence(fence); }
   Task<bool> DiscardWrites(InodeRef ref) override;
   ContentKeeper* contents() override { return &keeper_; }
-  Task<FsResult<bool>> RunDueWork(OtherJobs others) override;
-  void InterruptWork() override { is_interrupted_ = true; }
+  Task<FsResult<bool>> RunDueWork(OtherJobs others) override {
+    return work_.Run(std::move(others));
+  }
+  void InterruptWork() override { work_.Interrupt(); }
   Task<Errno> PublishAll() override;
   Task<Errno> Drain(bool sync) override;
   Stats GetStats() const override;
@@ -119,25 +121,6 @@ class FileManagerImpl final : public FileManager {
   // ---- holding; the files have one home
   Task<Errno> HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis);
 
-  // ---- reclaiming
-  // True: deleted, together with its line of the work index. EBUSY: somebody has it open.
-  Task<FsResult<bool>> TryReclaim(InodeRef ref);
-  Task<FsResult<bool>> DeleteOrphan(FileState* state);
-  Task<FsResult<bool>> EraseItems(LoadedInode inode, std::vector<client::ChunkDrop> drops,
-                                  std::vector<client::Write> blocks);
-  Task<Errno> EraseWork(InodeRef ref, client::WorkKey key);
-  // The homes of which it is known, during one call of RunDueWork, whether they are whole.
-  struct Wholeness {
-    std::map<Ino, bool> known;
-    int not_whole = 0;
-  };
-  Task<bool> IsWhole(Ino home, Wholeness* wholeness);
-  // Frees the chunks of an orphan while a machine is away. Only a local-first mount can.
-  Task<void> ReleaseChunks(InodeRef ref, client::WorkKey job);
-  Task<void> ReleaseOfflineOrphans();
-  Task<FsResult<bool>> DoLine(const client::WorkItem* line, Wholeness* wholeness);
-  Task<FsResult<bool>> DoWork(InodeRef ref, client::WorkKey key);
-
   // ---- folding (file_fold.cc)
   // Folds the overlay of a file that has lain idle, and takes its line of the work index away; else
   // puts the line off.
@@ -146,7 +129,7 @@ class FileManagerImpl final : public FileManager {
   // The same before a shared mount changes a file, whose overlay a lone one has left: in a conflict
   // each side would take the blocks away that the other's version still needs.
   Task<Errno> FoldIfShared(FileState* state);
-  bool IsHeld(Ino ino) const;
+  bool IsHeld(Ino ino) const { return IsOpen(ino) || (is_held_ != nullptr && is_held_(ino)); }
 
   const FileManagerOptions options_;
   client::Client* const client_;
@@ -159,13 +142,13 @@ class FileManagerImpl final : public FileManager {
   Publisher publisher_;
   QuotaMeter* quotas_ = nullptr;
   std::function<bool(Ino)> is_held_;
-  std::atomic<bool> is_interrupted_{false};
-  std::mutex released_mutex_;  // guards the next two
-  // The orphans that ReleaseChunks has dealt with, each with the due time of its job.
-  std::map<Ino, int64_t> released_;
-  std::vector<InodeRef> offline_orphans_;
   FileTable files_;
   SpaceBudget space_;
+  OrphanReclaimer orphans_;
+  DueWork work_;
+  std::mutex held_mutex_;
+  std::map<Ino, InodeRef>
+      held_long_;  // orphans held for more than a grace period; under held_mutex_
   std::atomic<FileHandle> next_handle_{1};
   std::atomic<uint64_t> open_handles_{0};
   std::atomic<bool> timer_armed_{false};
