@@ -1,6 +1,7 @@
 #include "fs/vfs/gc/reference_sweeper.h"
 
 #include <map>
+#include <set>
 #include <utility>
 
 #include "fs/meta/model/change_set.h"
@@ -19,6 +20,7 @@ ReferenceSweeper::ReferenceSweeper(client::Client* client, env::Env env)
 
 Task<Result<SweptPage>> ReferenceSweeper::Sweep(client::ReferenceCursor cursor) {
   KVFS_CO_ASSIGN_OR_RETURN(auto page, co_await client_->ListReferences(cursor));
+  co_await LeaveOutUnfinished(&page.references);
   std::map<std::pair<Ino, Ino>, References> by_file;
   for (const client::ListedReference& listed : page.references) {
     by_file[{listed.ref.home, listed.ref.ino}].push_back(listed);
@@ -38,6 +40,37 @@ Task<Result<SweptPage>> ReferenceSweeper::Sweep(client::ReferenceCursor cursor) 
     }
   }
   co_return swept;
+}
+
+// Such a file shares its chunks with a source that exists. At feature level 1 a mount may not check
+// that this has held until its commit, so then they all stay.
+Task<void> ReferenceSweeper::LeaveOutUnfinished(References* references) {
+  std::set<ChunkId> doubtful;
+  for (const client::ListedReference& listed : *references) {
+    if (!listed.is_stamped) {
+      doubtful.insert(listed.id);
+    }
+  }
+  std::map<Ino, Errno> lookups;
+  std::set<ChunkId> in_use;
+  for (const client::ListedReference& listed : *references) {
+    if (!doubtful.contains(listed.id)) {
+      continue;
+    }
+    if (!lookups.contains(listed.ref.ino)) {
+      const InodeRef ref{.ino = listed.ref.ino, .home = listed.ref.home};
+      const auto inode = co_await LoadInode(client_, ref);
+      lookups[ref.ino] = inode.ok() ? Errno() : inode.error();
+    }
+    // The record of a stamped reference may just not have arrived here yet.
+    if (lookups[listed.ref.ino] != Errno(ENOENT) || listed.is_stamped ||
+        !HasContentRules(client_)) {
+      in_use.insert(listed.id);
+    }
+  }
+  std::erase_if(*references, [&](const client::ListedReference& listed) {
+    return !listed.is_stamped && !lookups[listed.ref.ino].ok() && in_use.contains(listed.id);
+  });
 }
 
 Task<Result<uint64_t>> ReferenceSweeper::SweepPartitions(uint32_t first, uint32_t end) {
@@ -85,9 +118,7 @@ Task<FsResult<client::Commit>> ReferenceSweeper::Plan(InodeRef ref, const Refere
   if (!inode.ok() && inode.error() == Errno(ENOENT)) {
     txn.asserts.push_back({client::Assert::Kind::kAbsent, keys::Record(ref), {}});
     for (const client::ListedReference& listed : *references) {
-      if (listed.is_stamped) {  // else perhaps of a clone or a copy, whose record comes last
-        commit.drops.push_back({listed.id, listed.ref});
-      }
+      commit.drops.push_back({listed.id, listed.ref});
     }
     co_return commit;
   }

@@ -33,6 +33,9 @@ class ReferenceSweeper {
  private:
   using References = std::vector<client::ListedReference>;
 
+  // Removes the unstamped references that may belong to a clone or copy whose record is yet to
+  // come.
+  Task<void> LeaveOutUnfinished(References* references);
   // How many were dropped.
   Task<FsResult<size_t>> SweepFile(InodeRef ref, const References* references);
   // What drops those that are not needed, unless the file changes before.

@@ -113,13 +113,42 @@ Task<Errno> TreeCloner::Clone(InodeRef source, InodeRef directory, Bytes name) {
   changes.AssertAbsent(directory.ino, EntryKey(name), EEXIST);
   changes.TouchDirectory(directory.ino, now, client_->Now());
   uint64_t bytes = 0;
-  const Errno cloned = co_await CloneFile(source, directory.ino, std::move(name), &changes, &bytes);
+  const Errno cloned = co_await CloneFile(source, directory.ino, name, &changes, &bytes);
   if (!cloned.ok()) {
     co_return cloned;
   }
   changes.AllowFrozen();
   const Errno done = co_await changes.Commit(client_);
-  co_return done;
+  KVFS_CO_RETURN_IF_ERROR(done);
+  const Errno confirmed = co_await ConfirmChunks();
+  if (!confirmed.ok()) {
+    (void)(co_await names_.Unlink(directory, name)).ok();  // the first error is the one to report
+  }
+  co_return confirmed;
+}
+
+// Until a copy has its record, only the source's references keep a sweep away from its own.
+Task<Errno> TreeCloner::ConfirmChunks() {
+  const auto copies = std::exchange(unconfirmed_, {});
+  if (copies.empty() || !options_.is_shared) {
+    co_return Errno();
+  }
+  std::vector<InodeRef> refs;
+  for (const auto& [copy, source] : copies) {
+    refs.push_back(source.ref);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto sources, co_await LoadInodes(client_, std::move(refs)));
+  for (size_t i = 0; i < copies.size(); ++i) {
+    const LoadedInode& read = copies[i].second;
+    if (!sources[i].has_value() || sources[i]->version != read.version) {
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_whole,
+                               co_await contents_->RenewReferences(copies[i].first, read.record));
+      if (!is_whole) {
+        co_return EBUSY;
+      }
+    }
+  }
+  co_return Errno();
 }
 
 Task<Errno> TreeCloner::CloneTree(LoadedInode source, InodeRef directory, Bytes name) {
@@ -201,6 +230,8 @@ Task<Errno> TreeCloner::Fill() {
       if (!filled.ok()) {
         co_return filled;
       }
+      const Errno confirmed = co_await ConfirmChunks();
+      KVFS_CO_RETURN_IF_ERROR(confirmed);
     }
     progress_->part = progress_->part + directory.Share();  // nobody else adds to it
     if (subdirectories == directory.subdirectories) {
@@ -348,6 +379,7 @@ Task<Errno> TreeCloner::CloneFile(InodeRef source, Ino parent, Bytes name, Chang
     if (!shared.ok()) {
       co_return shared;
     }
+    unconfirmed_.emplace_back(ref, items->inode);
   }
   const LoadedInode copy = CopyRecord(items->inode.record, ref, parent, name);
   // A file with several links has to be there when the next of them comes.

@@ -67,6 +67,8 @@ class TreeCloner {
 
   Task<Errno> CloneTree(LoadedInode source, InodeRef directory, Bytes name);
   Task<Errno> Fill();
+  // Follows the commit of cloned files. Fails with EBUSY if a sweep has taken their chunks.
+  Task<Errno> ConfirmChunks();
   Task<Errno> FillPage(Pair directory, const std::vector<client::Item>* entries,
                        uint64_t* subdirectories);
   Task<Errno> Finish(const LoadedInode* source, Ino copy);
@@ -104,6 +106,8 @@ class TreeCloner {
   int64_t charge_ = 0;
   std::vector<Pair> to_fill_;
   std::map<Ino, InodeRef> linked_;  // copies of files with several links, by their originals
+  // The copies that ConfirmChunks() has yet to check, each with its source as it was read.
+  std::vector<std::pair<InodeRef, LoadedInode>> unconfirmed_;
 };
 
 // Unlinks all that is in the directory `name` of `parent`, and itself; also a snapshot.
