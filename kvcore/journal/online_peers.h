@@ -1,5 +1,6 @@
-// OnlinePeers: refuses calls at once when the journal has found this machine offline. A client by
-// itself would wait for one absent machine after the other. Borrows its arguments. Thread-safe.
+// OnlinePeers: refuses calls at once when the journal has found this machine offline, or a majority
+// without the node. A client by itself would wait for one absent machine after the other. Borrows
+// its arguments. Thread-safe.
 #pragma once
 
 #include "kvcore/journal/replicator.h"
@@ -14,7 +15,9 @@ class OnlinePeers final : public replication::Peers {
                            int64_t timeout_micros) override {
     const Progress& progress = *replicator_->shared().progress;
     if (to != progress.self() && progress.LastReportOf(to) != 0 &&
-        replicator_->mode() == Replicator::Mode::kLocal && progress.AloneSince().has_value()) {
+        replicator_->mode() == Replicator::Mode::kLocal &&
+        (progress.AloneSince().has_value() ||
+         (progress.ReachesMajority() && !progress.IsReachable(to)))) {
       co_return Status::Unavailable("node " + std::to_string(to) + " does not answer");
     }
     Result<Bytes> reply = co_await base_->Call(to, method, std::move(body), timeout_micros);
@@ -31,6 +34,7 @@ class OnlinePeers final : public replication::Peers {
       base_->GiveUp(to);
     }
   }
+  int64_t RoundTripTo(env::NodeId node) override { return base_->RoundTripTo(node); }
   replication::FeatureLevel feature_level() const override { return base_->feature_level(); }
 
  private:

@@ -70,6 +70,9 @@ class Peers {
                                    int64_t timeout_micros) = 0;
   // Nobody waits any longer for what this node has been asked: kOutcomeUnknown.
   virtual void GiveUp(env::NodeId /*to*/) {}
+  // Returns the round trip to the node without queueing, or 0 if no call has taken long enough to
+  // measure it.
+  virtual int64_t RoundTripTo(env::NodeId /*node*/) { return 0; }
   // Returns the highest feature level that the cluster is known to have.
   virtual FeatureLevel feature_level() const { return kBaseFeatureLevel; }
 };

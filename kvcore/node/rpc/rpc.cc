@@ -47,9 +47,6 @@ ring::LayoutStage StageOf(const pb::RpcHeader& header) {
 // How far beyond a life that a peer has seen there is none that another may have.
 constexpr uint64_t kBeyondLives = uint64_t{1} << 32;
 
-// A longer silence makes a peer unreachable (FailureDetector).
-constexpr int64_t kMaxRoundTripMicros = 1'000'000;
-
 // A request to a known incarnation is hardly ever sent again, so a large one is not copied for
 // that.
 constexpr size_t kMaxKeptBytes = 64u << 10;
@@ -184,6 +181,7 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
       if (closing_) {
         co_return Status::Unavailable("the node is stopping");
       }
+      timeout_micros += round_trips_.Allowance(to, method);
       ++calls_;
     }
     Task<Result<Bytes>> task = CallHandler(method, std::move(body));
@@ -208,7 +206,7 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
     if (closing_) {
       co_return Status::Unavailable("the node is stopping");
     }
-    timeout_micros += is_ping ? 0 : round_trips_[to];
+    timeout_micros += is_ping ? 0 : round_trips_.Allowance(to, method);
     number = ++last_number_;
     Pending& call = pending_
                         .emplace(number, Pending{to, method, std::move(body), done, 0, lives_[to],
@@ -227,11 +225,16 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
   std::lock_guard lock(mutex_);
   // Under whatever number it was sent last.
   std::erase_if(pending_, [&](const auto& entry) { return entry.second.done == done; });
-  if (is_ping && answer.ok()) {
-    round_trips_[to] = std::min(env_.clock->MonotonicMicros() - began, kMaxRoundTripMicros);
+  if (answer.ok()) {
+    round_trips_.NoteReply(to, env_.clock->MonotonicMicros() - began, is_ping);
   }
   Leave();
   co_return answer;
+}
+
+int64_t Rpc::RoundTripTo(env::NodeId node) {
+  std::lock_guard lock(mutex_);
+  return round_trips_.To(node);
 }
 
 void Rpc::GiveUp(env::NodeId to) {

@@ -19,6 +19,7 @@
 #include "kvcore/model/feature_level.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/node/rpc/once.h"
+#include "kvcore/node/rpc/round_trips.h"
 #include "kvcore/proto/rpc.pb.h"
 #include "kvcore/ring/ring_view.h"
 
@@ -69,6 +70,7 @@ class Rpc final : public replication::Peers {
   Task<Result<Bytes>> Call(env::NodeId to, Method method, Bytes body,
                            int64_t timeout_micros) override;
   void GiveUp(env::NodeId to) override;
+  int64_t RoundTripTo(env::NodeId node) override;
   replication::FeatureLevel feature_level() const override;
   // No request is taken any more, no call waits any longer. Returns when no handler runs and every
   // call has returned; so a handler must not wait for it.
@@ -135,9 +137,7 @@ class Rpc final : public replication::Peers {
   uint64_t last_number_ = 0;
   std::map<uint64_t, Pending> pending_;
   std::map<env::NodeId, uint64_t> lives_;  // of peers, the latest known
-  // How long each peer's last answered ping took. Time-outs are extended by it, because callers
-  // choose them for the peer's work and do not know the link.
-  std::map<env::NodeId, int64_t> round_trips_;
+  RoundTrips round_trips_;
   Once once_;
   env::TaskSet tasks_;
 };

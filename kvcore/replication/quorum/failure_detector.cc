@@ -12,6 +12,8 @@ namespace {
 
 // Elapsed time alone is no evidence: this process may have been stopped or suspended.
 constexpr int kMinUnansweredPings = 3;
+// The first ping takes two round trips, and must measure a slow link too.
+constexpr int64_t kMinPingMicros = 3'000'000;
 
 }  // namespace
 
@@ -71,6 +73,7 @@ Task<void> FailureDetector::Tick(env::NodeId node) {
   const int64_t now = clock_->MonotonicMicros();
   const int64_t forget_micros =
       env::IsIdle(options_.jobs) ? options_.silence_micros : options_.forget_micros;
+  const int64_t round_trip = peers_->RoundTripTo(node);
   bool gives_up = false;
   {
     const std::lock_guard lock(mutex_);
@@ -89,7 +92,7 @@ Task<void> FailureDetector::Tick(env::NodeId node) {
     if (silence < options_.ping_interval_micros) {
       co_return;
     }
-    gives_up = !health.is_unreachable && silence >= options_.silence_micros &&
+    gives_up = !health.is_unreachable && silence >= options_.silence_micros + round_trip &&
                peer.pings_since_answer >= kMinUnansweredPings;
     health.is_unreachable = health.is_unreachable || gives_up;
     ++peer.pings_since_answer;
@@ -99,7 +102,8 @@ Task<void> FailureDetector::Tick(env::NodeId node) {
     peers_->GiveUp(node);
   }
   // Pings overlap, so a link whose round trip is longer than the interval still counts as up.
-  const Status pinged = co_await Ping(peers_, node, options_.silence_micros);
+  const Status pinged =
+      co_await Ping(peers_, node, std::max(options_.silence_micros, kMinPingMicros));
   const std::lock_guard lock(mutex_);
   Peer& peer = known_[node];
   --peer.pending_pings;

@@ -1,0 +1,55 @@
+#include "kvcore/node/rpc/round_trips.h"
+
+#include <algorithm>
+
+namespace kvfs::node {
+namespace {
+
+// How many round trips of its own the receiver may need for a request.
+int NestedTrips(replication::Method method) {
+  using enum replication::Method;
+  switch (method) {
+    case kInstall:
+    case kBranchInstall:
+      return 3;
+    case kSubmit:
+    case kRead:
+    case kRepair:
+    case kMerge:
+    case kMergeNow:
+    case kJournalMerge:
+      return 6;  // to become primary, recover the key and commit
+    default:
+      return 0;
+  }
+}
+
+}  // namespace
+
+void RoundTrips::NoteReply(env::NodeId node, int64_t took, bool is_ping) {
+  if (is_ping) {
+    Link& link = links_[node];
+    link.last_ping = std::min(took, kMaxMicros);
+    link.path = std::min(link.last_ping, (link.path + link.last_ping) / 2);
+  } else if (const auto link = links_.find(node); link != links_.end()) {
+    link->second.path = std::min(link->second.path, took);
+  }
+}
+
+int64_t RoundTrips::To(env::NodeId node) const {
+  const auto link = links_.find(node);
+  return link == links_.end() ? 0 : link->second.path;
+}
+
+int64_t RoundTrips::Allowance(env::NodeId node, replication::Method method) const {
+  const auto link = links_.find(node);
+  const int64_t there_and_back = link == links_.end() ? 0 : link->second.last_ping;
+  const int nested = NestedTrips(method);
+  int64_t farthest = 0;  // the best guess at the receiver's own links
+  for (auto other = links_.begin(); nested > 0 && other != links_.end(); ++other) {
+    farthest = std::max(farthest, other->second.path);
+  }
+  return there_and_back + nested * farthest;
+}
+
+}  // namespace kvfs::node

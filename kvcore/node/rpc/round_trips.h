@@ -1,0 +1,29 @@
+// RoundTrips: the measured delay to each peer. Callers choose their time-outs for the peer's work
+// and do not know the link, so RPC adds to them. Pure; times are in microseconds.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include "kvcore/model/peers.h"
+
+namespace kvfs::node {
+
+class RoundTrips {
+ public:
+  static constexpr int64_t kMaxMicros = 2'000'000;
+
+  void NoteReply(env::NodeId node, int64_t took, bool is_ping);
+  // As Peers::RoundTripTo().
+  int64_t To(env::NodeId node) const;
+  // Returns what to add to the time-out of a call.
+  int64_t Allowance(env::NodeId node, replication::Method method) const;
+
+ private:
+  struct Link {
+    int64_t last_ping = 0;
+    int64_t path = 0;  // rises slowly with the pings, and falls with any reply
+  };
+  std::map<env::NodeId, Link> links_;
+};
+
+}  // namespace kvfs::node
