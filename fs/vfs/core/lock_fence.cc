@@ -177,7 +177,8 @@ Task<Errno> LockFence::Admit(Ino ino) {
     co_return Errno(before.has_value() ? ESTALE : 0);
   }
   const InodeRef locked = before->ref;
-  const Errno confirmed = co_await parts_.locks->ConfirmLease(locked.ino);
+  const Errno confirmed =
+      co_await parts_.locks->ConfirmLease(locked.ino, !before->has_undecided_write);
   if (!confirmed.ok()) {
     co_return confirmed;
   }

@@ -56,9 +56,7 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
   }
   if (!locks_->IsOwn(ino) && !file->is_wal_index) {
     // A lock over stale content would lose updates.
-    if (client::LocalReplica* const replica = client_->local_replica()) {
-      outcome = ToErrno(co_await replica->Acquire());
-    }
+    outcome = co_await locks_->CatchUp(ino);
     if (outcome.ok()) {
       outcome = co_await Revalidate(file->ref);
     }
@@ -149,7 +147,12 @@ bool VfsImpl::IsFenced(uint64_t handle) {
 Task<void> VfsImpl::RenewLocks() {
   locks_->Renew();
   fence_.PruneAll();
-  co_return;
+  co_await locks_->NoteArrivals();
+  if (locks_->is_unused()) {
+    const env::Job job(options_.jobs, kRenewLocksJob);
+    (void)co_await lock_renewer_.AwaitEvent(job);
+    locks_->Renew();  // the wait was no suspend
+  }
 }
 
 void VfsImpl::EndLockWaits() {

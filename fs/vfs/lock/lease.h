@@ -10,6 +10,14 @@
 
 namespace kvfs::fs {
 
+// What must stay the same for a local-first mount to be sure that it hears of requests for its
+// locks.
+struct Presence {
+  uint64_t connectivity = 0;  // see LocalReplica
+  int64_t awake_since = 0;
+  bool operator==(const Presence&) const = default;
+};
+
 // This mount's lease on the locks of one file.
 class OwnLease {
  public:
@@ -18,12 +26,26 @@ class OwnLease {
   // Records a write of the lock record that started at `began`. `holds_locks`: before that write.
   void Renew(int64_t began, bool has_majority, bool holds_locks) {
     renewed_ = began;
+    rests_in_.reset();
+    resumed_.reset();
     is_broken_ = !has_majority || (is_broken_ && holds_locks);
   }
   // Records that programs go on using their locks although the lease could not be renewed.
   void Break() { is_broken_ = true; }
 
-  bool IsRenewalDue(int64_t now) const { return now - renewed_ >= length_ / 6; }
+  // A *resting* lease is not renewed. Other mounts must ask for kept locks before they revoke them,
+  // so it is *presumed* to hold while no such request can have been missed.
+  void Rest(const Presence& presence) { rests_in_ = presence; }
+  bool is_resting() const { return rests_in_.has_value() && !resumed_.has_value(); }
+  // Ends the rest. The presumption lasts long enough for a renewal.
+  void Resume(int64_t now) { resumed_ = now; }
+  bool IsPresumed(int64_t now, const Presence& presence) const {
+    return rests_in_ == presence && now - resumed_.value_or(now) < length_ / 2;
+  }
+
+  bool IsRenewalDue(int64_t now) const {
+    return resumed_.has_value() || now - renewed_ >= length_ / 6;
+  }
   // Other mounts wait for a whole lease. The second half is a margin for commits in flight.
   bool IsCurrent(int64_t now) const { return now - renewed_ < length_ / 2; }
   bool IsOver(int64_t now) const { return now - renewed_ >= length_; }
@@ -34,6 +56,8 @@ class OwnLease {
  private:
   int64_t length_;
   int64_t renewed_ = 0;
+  std::optional<Presence> rests_in_;
+  std::optional<int64_t> resumed_;
   bool is_broken_ = false;
 };
 

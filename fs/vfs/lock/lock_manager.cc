@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
 #include "fs/vfs/lock/kept_locks.h"
 #include "fs/vfs/lock/lock_record.h"
@@ -22,6 +23,9 @@ constexpr int64_t kReconnectMicros = 2'000'000;
 // An outage that lasts this long after it was noticed is no mere hiccup of the link.
 constexpr int64_t kOfflineMicros = 1'000'000;
 constexpr int64_t kOfflinePollMicros = 200'000;
+// Bounds on the unlocked files that a local-first mount keeps.
+constexpr size_t kMaxRestingFiles = 256;
+constexpr int64_t kMaxRestMicros = int64_t{7} * 86'400'000'000;
 
 bool IsOffline(const client::LocalReplica* replica) {
   return replica != nullptr && replica->offline_micros() >= kOfflineMicros;
@@ -34,8 +38,6 @@ uint64_t NonZero(env::Random* random) {
   }
   return number;
 }
-
-constexpr env::JobKind kRenewLocksJob{"lock-renewal", "renew file locks"};
 
 }  // namespace
 
@@ -93,6 +95,7 @@ struct LockManager::File {
   bool is_stale = false;     // others have changed the item since
   bool is_unclear = false;   // it does not say `mine`, or may not
   bool is_renewing = false;
+  bool is_extending = false;  // a commit is under way that leaves the locks kept
   bool is_refreshed = false;  // the content was read under `mine`
   bool has_revoked = false;   // as in Holding
   bool has_others = false;    // `record` names another mount
@@ -120,13 +123,67 @@ void LockManager::Warn(const std::string& text) const {
 }
 
 LockManager::FilePtr LockManager::FileOf(InodeRef ref) {
-  std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   FilePtr& file = files_[ref.ino];
   if (file == nullptr) {
     file = std::make_shared<File>(ref, session_, options_, env_.scheduler);
   }
-  file->kept.NoteUse(env_.clock->MonotonicMicros());
-  return file;
+  FilePtr used = file;
+  lock.unlock();
+  NoteUse(used);
+  return used;
+}
+
+void LockManager::NoteUse(const FilePtr& file) {
+  env::Wake(options_.jobs);
+  {
+    std::lock_guard lock(mutex_);
+    const int64_t now = env_.clock->MonotonicMicros();
+    file->kept.NoteUse(now);
+    if (!file->lease.is_resting()) {
+      return;
+    }
+    file->lease.Resume(now);
+    if (std::exchange(file->is_renewing, true)) {
+      return;
+    }
+  }
+  tasks_.Start(RenewSoon(file));
+}
+
+Presence LockManager::PresenceNow() const {
+  const client::LocalReplica* const replica = client_->local_replica();
+  return {replica == nullptr ? 0 : replica->connectivity(),
+          pauses_.AwakeSince(env_.clock->MonotonicMicros())};
+}
+
+bool LockManager::IsPresumed(const File& file) const {
+  return file.lease.IsPresumed(env_.clock->MonotonicMicros(), PresenceNow());
+}
+
+// A mount of feature level 1 may revoke kept locks without asking.
+bool LockManager::MayRest(const File& file) const {
+  const bool is_worth_it =
+      !file.mine.empty() || (!file.lease.is_resting() && files_.size() <= kMaxRestingFiles);
+  return file.kept.is_kept() && is_worth_it &&
+         file.kept.IdleTime(env_.clock->MonotonicMicros()) >= options_.keep_micros &&
+         PresenceNow().connectivity != 0 && HasContentRules(client_);
+}
+
+bool LockManager::IsRenewalDue(const File& file) const {
+  const int64_t now = env_.clock->MonotonicMicros();
+  if (file.is_local || (file.mine.empty() && !file.kept.is_kept())) {
+    return false;
+  }
+  if (!file.lease.is_resting() || file.is_stale || !file.kept.is_kept()) {
+    return file.lease.IsRenewalDue(now);
+  }
+  return file.mine.empty() ? file.kept.IdleTime(now) >= kMaxRestMicros : !IsPresumed(file);
+}
+
+bool LockManager::ChangeDuringRenewal(File* file, const std::function<bool()>& change) {
+  std::lock_guard lock(mutex_);
+  return file->is_extending && KeepsLocked(*file) && change();
 }
 
 LockManager::FilePtr LockManager::Find(Ino ino) const {
@@ -142,7 +199,8 @@ LockList LockManager::Mine(const File& file) const {
 
 bool LockManager::HoldsExpired(const File& file) const {
   std::lock_guard lock(mutex_);
-  return !file.mine.empty() && file.lease.IsOver(env_.clock->MonotonicMicros());
+  return !file.mine.empty() && file.lease.IsOver(env_.clock->MonotonicMicros()) &&
+         !IsPresumed(file);
 }
 
 bool LockManager::IsStale(const File& file) const {
@@ -178,7 +236,7 @@ Task<Status> LockManager::RefreshReplica(File* file) {
   co_return refreshed;
 }
 
-Task<Errno> LockManager::Read(File* file) {
+Task<Errno> LockManager::Read(File* file, bool may_be_old) {
   {
     std::lock_guard lock(mutex_);
     file->is_stale = false;  // what is told from now on is perhaps not in what is read
@@ -187,11 +245,12 @@ Task<Errno> LockManager::Read(File* file) {
       file->is_known = true;
       co_return Errno();
     }
+    may_be_old = may_be_old && file->mine.empty() && !file->is_unclear && !file->kept.is_kept();
   }
   file->is_known = false;
   client::ItemKey key(keys::DirectoryPk(file->ref.home), keys::Lock(file->ref.ino));
   Status refreshed;
-  if (client_->local_replica() != nullptr) {
+  if (client_->local_replica() != nullptr && !may_be_old) {
     refreshed = co_await RefreshReplica(file);
   }
   Result<std::optional<client::Item>> item = std::optional<client::Item>();
@@ -221,6 +280,12 @@ Task<Errno> LockManager::Read(File* file) {
     std::lock_guard lock(mutex_);
     file->kept.NoteRecordRead(file->record, now);
     file->has_others = HasOtherSessions(file->record, session_);
+    if (file->has_others) {
+      hand_overs_.NoteUse(file->ref.ino);
+    }
+  }
+  if (IsKeptByOthers(file->record, session_) && !file->record.wanted) {
+    file->seen.Clear();  // a lease that may be resting runs from the request
   }
   file->seen.Observe(file->record.sessions, now);
   NoteLoss(file);
@@ -247,7 +312,7 @@ void LockManager::NoteLoss(File* file) {
 bool LockManager::KeepsLocked(const File& file) const {
   // Whoever wants to take them away waits for the whole lease, from later on.
   return file.kept.is_kept() && !file.is_stale && !file.is_unclear && !ending_ &&
-         file.lease.IsCurrent(env_.clock->MonotonicMicros());
+         (file.lease.IsCurrent(env_.clock->MonotonicMicros()) || IsPresumed(file));
 }
 
 bool LockManager::Keeps(const File& file) const {
@@ -258,7 +323,7 @@ bool LockManager::Keeps(const File& file) const {
 bool LockManager::MayKeep(const File& file, const LockList& mine) const {
   const int64_t now = env_.clock->MonotonicMicros();
   std::lock_guard lock(mutex_);
-  return !ending_ && file.kept.ShouldKeep(file.record, !mine.empty(), now);
+  return !ending_ && file.kept.ShouldKeep(file.record, !mine.empty() || MayRest(file), now);
 }
 
 Task<Errno> LockManager::Write(File* file, LockList mine, Others others) {
@@ -314,6 +379,15 @@ Task<Errno> LockManager::Write(File* file, LockList mine, Others others) {
 }
 
 Task<Errno> LockManager::Store(File* file, LockRecord next, bool keep) {
+  std::optional<Presence> rests_in;
+  if (std::lock_guard lock(mutex_); keep) {
+    file->is_extending = KeepsLocked(*file) && next.locks.locks() == file->mine.locks();
+    if (MayRest(*file)) {
+      rests_in = PresenceNow();
+      next.sessions[session_].idle_node =
+          next.locks.empty() ? client_->local_replica()->node_id() : 0;
+    }
+  }
   client::Txn txn;
   txn.pk = keys::DirectoryPk(file->ref.home);
   client::Assert unchanged;
@@ -327,6 +401,9 @@ Task<Errno> LockManager::Store(File* file, LockRecord next, bool keep) {
     write.kind = client::Write::Kind::kErase;
   } else {
     write.value = EncodeLocks(next);
+  }
+  // On a local-first mount, the file may be in the journal only, behind any amount of data.
+  if (!next.sessions.empty() && client_->local_replica() == nullptr) {
     // So that nothing is left behind by an inode that goes.
     client::Assert exists;
     exists.kind = client::Assert::Kind::kPresent;
@@ -340,11 +417,12 @@ Task<Errno> LockManager::Store(File* file, LockRecord next, bool keep) {
   commit.txns.push_back(std::move(txn));
   const int64_t began = env_.clock->MonotonicMicros();
   const auto result = co_await client_->Submit(std::move(commit));
+  std::lock_guard lock(mutex_);
+  file->is_extending = false;
   if (result.status.code() == Code::kConflict) {
     file->is_known = false;
     co_return Errno(result.failed_assert == 0 ? EAGAIN : ESTALE);
   }
-  std::lock_guard lock(mutex_);
   if (!result.status.ok()) {
     file->is_known = false;
     file->is_unclear = true;
@@ -362,8 +440,12 @@ Task<Errno> LockManager::Store(File* file, LockRecord next, bool keep) {
   // revoked in a journal that the majority has not seen yet.
   const bool is_doubtful =
       client_->local_replica() != nullptr &&
-      (result.states.empty() || (!file->mine.empty() && file->lease.IsOver(began)));
+      (result.states.empty() ||
+       (!file->mine.empty() && file->lease.IsOver(began) && !IsPresumed(*file)));
   file->lease.Renew(began, !result.degraded && !is_doubtful, !file->mine.empty());
+  if (rests_in.has_value() && file->kept.IdleTime(began) > 0) {  // else it was used meanwhile
+    file->lease.Rest(*rests_in);
+  }
   file->is_unclear = false;
   co_return Errno();
 }
@@ -444,6 +526,34 @@ bool LockManager::IsOwn(Ino ino) const {
   return found != files_.end() && found->second->kept.has_content() && KeepsLocked(*found->second);
 }
 
+Task<void> LockManager::NoteArrivals() {
+  if (client::LocalReplica* const replica = client_->local_replica()) {
+    const uint64_t connectivity = replica->connectivity();
+    const bool has_arrived = co_await replica->AwaitIncoming(0);
+    if (std::lock_guard lock(mutex_); has_arrived) {
+      hand_overs_.NoteArrived(connectivity);
+    }
+  }
+}
+
+Task<Errno> LockManager::CatchUp(Ino ino) {
+  client::LocalReplica* const replica = client_->local_replica();
+  co_await NoteArrivals();
+  uint64_t began = 0;
+  {
+    std::lock_guard lock(mutex_);
+    if (replica == nullptr || !hand_overs_.MustCatchUp(ino, replica->connectivity())) {
+      co_return Errno();
+    }
+    began = hand_overs_.clock();
+  }
+  const Status caught_up = co_await replica->Acquire();
+  if (std::lock_guard lock(mutex_); caught_up.ok()) {
+    hand_overs_.NoteCaughtUp(began);
+  }
+  co_return ToErrno(caught_up);
+}
+
 void LockManager::WasRead(Ino ino) {
   std::lock_guard lock(mutex_);
   const auto found = files_.find(ino);
@@ -469,11 +579,20 @@ bool LockManager::TakeAway(File* file, uint64_t session, int64_t* again_micros) 
   if (!end.has_value()) {
     return false;
   }
-  if (*end > now && !is_offline) {
-    *again_micros = std::min(*again_micros, *end - now);
+  // An idle mount held no lock, so there is little reason to wait for one that is off. A quorum
+  // mount cannot tell, and gives it a quarter of the lease.
+  const LockSession& holder = file->record.sessions.at(session);
+  const bool is_idle = holder.idle_node != 0;
+  const bool is_gone =
+      is_idle && replica != nullptr &&
+      (holder.idle_node == replica->node_id() || replica->IsAbsent(holder.idle_node));
+  const int64_t left =
+      *end - now - (is_idle && replica == nullptr ? int64_t{holder.lease_millis} * 750 : 0);
+  if (left > 0 && !is_offline && !is_gone) {
+    *again_micros = std::min({*again_micros, left, is_idle ? kOfflinePollMicros : left});
     return false;
   }
-  file->has_revoked = true;
+  file->has_revoked = file->has_revoked || !is_idle;
   file->record.locks = file->record.locks.Without(session);
   file->record.sessions.erase(session);
   return true;
@@ -481,15 +600,28 @@ bool LockManager::TakeAway(File* file, uint64_t session, int64_t* again_micros) 
 
 Task<Errno> LockManager::Try(FilePtr file, FileLock wanted, std::optional<ByteRange> unshared,
                              Forbids what, int64_t* again_micros) {
+  const bool is_granted = ChangeDuringRenewal(file.get(), [&] {
+    const bool is_free = !file->lost.contains(wanted.owner) && !file->mine.Conflict(wanted) &&
+                         file->mine.size() + 2 <= options_.max_locks;
+    if (is_free) {
+      file->mine.Set(wanted);
+    }
+    return is_free;
+  });
+  if (is_granted) {
+    co_return Errno();
+  }
   auto guard = co_await file->storing.Lock();
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
     bool is_fresh = false;
     if (IsStale(*file)) {
-      const Errno read = co_await Read(file.get());
+      // The commit finds out if the local replica was behind.
+      const bool may_be_old = attempt == 0 && client_->local_replica() != nullptr;
+      const Errno read = co_await Read(file.get(), may_be_old);
       if (!read.ok()) {
         co_return read;
       }
-      is_fresh = true;
+      is_fresh = !may_be_old;
     }
     LockList mine;
     {
@@ -560,6 +692,9 @@ Task<Errno> LockManager::Try(FilePtr file, FileLock wanted, std::optional<ByteRa
 
 Task<FsResult<std::optional<FileLock>>> LockManager::Test(InodeRef ref, FileLock wanted) {
   const FilePtr file = FileOf(ref);
+  if (std::lock_guard lock(mutex_); KeepsLocked(*file) && client_->local_replica() != nullptr) {
+    co_return file->mine.Conflict(wanted);
+  }
   auto guard = co_await file->storing.Lock();
   Errno read = co_await Read(file.get());
   if (read.ok() && IsKeptByOthers(file->record, session_)) {
@@ -664,15 +799,22 @@ Task<Errno> LockManager::Reduce(InodeRef ref, LockOwner owner, uint64_t begin, u
       co_return Errno();
     }
   }
+  if (client_->local_replica() != nullptr) {
+    NoteUse(file);
+  }
+  const auto reduce = [&] {
+    file->mine.Reduce(owner, begin, last, limit);
+    file->EndHoldingIfEmpty();
+    return true;
+  };
   Errno cleared;
-  {
+  if (!ChangeDuringRenewal(file.get(), reduce)) {
     auto guard = co_await file->storing.Lock();
     const bool is_kept = Keeps(*file);
     {
       // Before it is written: whatever becomes of that, it is not held any more.
       std::lock_guard lock(mutex_);
-      file->mine.Reduce(owner, begin, last, limit);
-      file->EndHoldingIfEmpty();
+      reduce();
       file->is_unclear = file->is_unclear || !is_kept;
     }
     if (!is_kept) {
@@ -738,6 +880,11 @@ Task<LockManager::Closing> LockManager::CloseHandle(Ino ino, uint64_t handle) {
   co_return closing;
 }
 
+bool LockManager::is_unused() const {
+  std::lock_guard lock(mutex_);
+  return files_.empty();
+}
+
 size_t LockManager::held() const {
   std::lock_guard lock(mutex_);
   size_t count = 0;
@@ -770,7 +917,7 @@ Holding LockManager::HoldingOf(Ino ino) const {
           .has_revoked = file->has_revoked};
 }
 
-Task<Errno> LockManager::ConfirmLease(Ino ino) {
+Task<Errno> LockManager::ConfirmLease(Ino ino, bool may_presume) {
   const FilePtr file = Find(ino);
   if (file == nullptr || HoldingOf(ino).is_current) {
     co_return Errno();
@@ -781,6 +928,10 @@ Task<Errno> LockManager::ConfirmLease(Ino ino) {
       co_return Errno();
     }
     co_return co_await WriteMine(file.get());
+  }
+  NoteUse(file);
+  if (std::lock_guard lock(mutex_); may_presume && IsPresumed(*file) && !file->is_stale) {
+    co_return Errno();
   }
   // The periodic renewal is under way, or about to start after a suspend.
   const int64_t deadline = env_.clock->MonotonicMicros() + kOverdueRenewalMicros;
@@ -844,6 +995,7 @@ void LockManager::Changed(Ino ino) {
   std::vector<FilePtr> kept;
   {
     std::lock_guard lock(mutex_);
+    hand_overs_.NoteUse(ino);
     if (const auto found = files_.find(ino); found != files_.end()) {
       NoteStale(found->second, &kept);
     }
@@ -855,6 +1007,7 @@ void LockManager::ChangedAny() {
   std::vector<FilePtr> kept;
   {
     std::lock_guard lock(mutex_);
+    hand_overs_.NoteAnyUse();
     for (const auto& [ino, file] : files_) {
       NoteStale(file, &kept);
     }
@@ -894,9 +1047,7 @@ void LockManager::Renew() {
              !file.is_unclear && !file.kept.is_kept() && file.kept.IdleTime(now) >= kIdleMicros;
     });
     for (const auto& [ino, file] : files_) {
-      const bool is_old = (!file->mine.empty() || file->kept.is_kept()) &&
-                          !file->is_local && file->lease.IsRenewalDue(now);
-      if ((is_old || file->is_unclear) && !file->is_renewing) {
+      if ((IsRenewalDue(*file) || file->is_unclear) && !file->is_renewing) {
         file->is_renewing = true;
         due.push_back(file);
       }

@@ -23,6 +23,7 @@
 #include <vector>
 
 #include "fs/meta/model/types.h"
+#include "fs/vfs/lock/hand_overs.h"
 #include "fs/vfs/lock/holding.h"
 #include "fs/vfs/lock/lease.h"
 #include "fs/vfs/lock/lock_list.h"
@@ -35,6 +36,8 @@
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
+
+inline constexpr env::JobKind kRenewLocksJob{"lock-renewal", "renew file locks"};
 
 struct LockOptions {
   // Locks of a mount that has died are free after this time. 3 s .. 1 h.
@@ -87,6 +90,10 @@ class LockManager {
                   std::optional<ByteRange> unshared = std::nullopt);
   // Whether nobody else can have had a lock on the file since WasRead.
   bool IsOwn(Ino ino) const;
+  // After a Set: waits until a local-first mount has what earlier holders have written.
+  Task<Errno> CatchUp(Ino ino);
+  // Call it now and then, so that CatchUp() need not wait for what is written later.
+  Task<void> NoteArrivals();
   // After a Set: what others had written before was read.
   void WasRead(Ino ino);
   Task<Errno> Clear(InodeRef ref, LockOwner owner, uint64_t begin, uint64_t last);
@@ -106,7 +113,8 @@ class LockManager {
   Holding HoldingOf(Ino ino) const;
   // Renews the lease on the file's locks unless it is current, which may reveal their loss. A
   // local-first mount waits only briefly, and then goes on with a broken lease instead of failing.
-  Task<Errno> ConfirmLease(Ino ino);
+  // With `may_presume`, it does not wait for the renewal of a lease that has rested.
+  Task<Errno> ConfirmLease(Ino ino, bool may_presume);
   // Reports that another machine may have granted the same locks while it was offline.
   void BreakLease(Ino ino);
   // Gives up all locks on the file as if they had been revoked. Returns whether there were any.
@@ -140,6 +148,8 @@ class LockManager {
   // Gives everything back. Nothing may be called any more.
   Task<void> Close();
 
+  // Whether Renew() has nothing to look after.
+  bool is_unused() const;
   size_t held() const;  // locks, of this mount
 
  private:
@@ -148,8 +158,19 @@ class LockManager {
 
   FilePtr FileOf(InodeRef ref);
   FilePtr Find(Ino ino) const;
+  // Keeps the file's lease from resting, or ends its rest.
+  void NoteUse(const FilePtr& file);
+  // REQUIRES for these four: mutex_ held.
+  Presence PresenceNow() const;
+  bool IsPresumed(const File& file) const;
+  bool MayRest(const File& file) const;
+  bool IsRenewalDue(const File& file) const;
+  // Changes the kept locks without waiting for a renewal that is under way. Returns false if the
+  // caller must take the usual way, or `change` does.
+  bool ChangeDuringRenewal(File* file, const std::function<bool()>& change);
   // The rest with file->storing held.
-  Task<Errno> Read(File* file);
+  // With `may_be_old`, a local-first mount asks no other machine.
+  Task<Errno> Read(File* file, bool may_be_old = false);
   // Brings a local-first mount's copy of the item up to date.
   Task<Status> RefreshReplica(File* file);
   bool HoldsExpired(const File& file) const;
@@ -196,6 +217,7 @@ class LockManager {
   mutable std::mutex mutex_;  // guards what follows, and what File says; innermost
   bool ending_ = false;
   PauseDetector pauses_;  // ticked by Renew
+  HandOvers hand_overs_;
   std::map<Ino, FilePtr> files_;
   env::TaskSet tasks_;
 };

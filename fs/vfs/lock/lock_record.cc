@@ -15,6 +15,7 @@ Bytes EncodeLocks(const LockRecord& record) {
     one->set_renewals(state.renewals);
     one->set_lease_millis(state.lease_millis);
     one->set_keeps(state.keeps);
+    one->set_idle_node(state.idle_node);
   }
   for (const FileLock& lock : record.locks.locks()) {
     pb::HeldLock* const one = proto.add_locks();
@@ -40,7 +41,8 @@ Result<LockRecord> DecodeLocks(ByteView value) {
     if (one.lease_millis() == 0 || one.lease_millis() > kMaxLeaseMillis) {
       return Status::Corruption("malformed file lock record: invalid lease");
     }
-    record.sessions[one.session()] = {one.renewals(), one.lease_millis(), one.keeps()};
+    record.sessions[one.session()] = {one.renewals(), one.lease_millis(), one.keeps(),
+                                      one.idle_node()};
   }
   std::vector<FileLock> locks;
   for (const pb::HeldLock& one : proto.locks()) {
@@ -72,6 +74,7 @@ Result<LockRecord> DecodeLocks(const client::Item& item) {
     KVFS_ASSIGN_OR_RETURN(const LockRecord one, DecodeLocks(sibling.value));
     for (const auto& [session, state] : one.sessions) {
       LockSession& joined = all.sessions[session];
+      joined.idle_node = state.renewals > joined.renewals ? state.idle_node : joined.idle_node;
       joined.renewals = std::max(joined.renewals, state.renewals);
       joined.lease_millis = std::max(joined.lease_millis, state.lease_millis);
       joined.keeps |= state.keeps;

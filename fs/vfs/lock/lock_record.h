@@ -15,6 +15,7 @@ struct LockSession {
   uint32_t lease_millis = 0;
   // It need not say here which locks it has; the file is its own until it does.
   bool keeps = false;
+  uint64_t idle_node = 0;  // of a mount that keeps the locks, holds none and has stopped renewing
 
   bool operator==(const LockSession&) const = default;
 };
