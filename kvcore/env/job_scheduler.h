@@ -15,7 +15,7 @@
 namespace kvfs::env {
 
 // The wait of a job that has nothing to do until the next event.
-inline constexpr int64_t kUntilWoken = int64_t{86'400} * 1'000'000;
+inline constexpr int64_t kUntilWoken = int64_t{365} * 86'400 * 1'000'000;
 
 class JobScheduler {
  public:

@@ -57,6 +57,8 @@ class Membership {
   // At NextTick() or later.
   Output Tick(int64_t now_micros);
   int64_t NextTick() const;
+  // Extends the time-outs of probes.
+  void SetRoundTrip(int64_t micros) { round_trip_micros_ = micros; }
   // A resting member answers, and finishes what it has begun, but starts no periodic probes.
   void SetResting(bool is_resting) { is_resting_ = is_resting; }
   // Announces a new address of this node.
@@ -89,7 +91,7 @@ class Membership {
     bool nacked = false;
   };
 
-  int64_t Scaled(int64_t micros) const { return micros * (1 + local_health_); }
+  int64_t Scaled(int64_t micros) const { return micros * (1 + local_health_) + round_trip_micros_; }
   size_t Members() const;  // those that have not left, this one included
   void Health(int change);
   std::vector<NodeId> Draw(size_t count, NodeId except);
@@ -128,6 +130,7 @@ class Membership {
   int local_health_ = 0;
   bool leaving_ = false;
   bool is_resting_ = false;
+  int64_t round_trip_micros_ = 0;
   uint64_t next_sequence_ = 1;
 
   std::map<uint64_t, Probe> probes_;           // by sequence

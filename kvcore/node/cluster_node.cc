@@ -231,6 +231,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     env.bus = bus_->Branch(kMembershipType);
     GossipOptions gossip = options_.gossip;
     gossip.jobs = &jobs_;
+    gossip.longest_round_trip = [this] { return rpc_->LongestRoundTrip(); };
     KVFS_CO_ASSIGN_OR_RETURN(gossip_,
                              Gossip::Open(std::move(gossip), env, &store_, options_.addresses));
   }

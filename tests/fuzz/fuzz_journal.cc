@@ -29,7 +29,7 @@ void FuzzFetchReply(ByteView input) {
     if (!journal::CheckRecord(record).ok()) {
       continue;
     }
-    journal::Frontier deps;
+    journal::Counts deps;
     for (const auto& dep : record.deps()) {
       deps[dep.actor()] = dep.count();
     }

@@ -81,6 +81,10 @@ Status SimMessageBus::Send(Message message) {
     return Status::Unavailable("node " + std::to_string(message.to) + ": unknown peer");
   }
   ++sent_;
+  sent_bytes_ += message.header.size();
+  for (const Bytes& frame : message.data) {
+    sent_bytes_ += frame.size();
+  }
   scheduler_->Note(HashOf(message));
   const Link key{message.from, message.to};
   const auto it = links_.find(key);

@@ -59,6 +59,7 @@ class SimMessageBus final : public MessageBus {
   void MendAll();
 
   uint64_t sent() const { return sent_; }
+  uint64_t sent_bytes() const { return sent_bytes_; }
   uint64_t delivered() const { return delivered_; }
 
  private:
@@ -78,6 +79,7 @@ class SimMessageBus final : public MessageBus {
   // Null: the node is known, but nobody listens.
   std::map<NodeId, std::shared_ptr<const Handler>> handlers_;
   uint64_t sent_ = 0;
+  uint64_t sent_bytes_ = 0;
   uint64_t delivered_ = 0;
 };
 

@@ -45,11 +45,16 @@ int64_t RoundTrips::Allowance(env::NodeId node, replication::Method method) cons
   const auto link = links_.find(node);
   const int64_t there_and_back = link == links_.end() ? 0 : link->second.last_ping;
   const int nested = NestedTrips(method);
-  int64_t farthest = 0;  // the best guess at the receiver's own links
-  for (auto other = links_.begin(); nested > 0 && other != links_.end(); ++other) {
-    farthest = std::max(farthest, other->second.path);
+  // The longest link is the best guess at the receiver's own.
+  return there_and_back + (nested == 0 ? 0 : nested * Longest());
+}
+
+int64_t RoundTrips::Longest() const {
+  int64_t longest = 0;
+  for (const auto& [node, link] : links_) {
+    longest = std::max(longest, link.path);
   }
-  return there_and_back + nested * farthest;
+  return longest;
 }
 
 }  // namespace kvfs::node

@@ -15,6 +15,7 @@ class RoundTrips {
   void NoteReply(env::NodeId node, int64_t took, bool is_ping);
   // As Peers::RoundTripTo().
   int64_t To(env::NodeId node) const;
+  int64_t Longest() const;
   // Returns what to add to the time-out of a call.
   int64_t Allowance(env::NodeId node, replication::Method method) const;
 

@@ -237,6 +237,11 @@ int64_t Rpc::RoundTripTo(env::NodeId node) {
   return round_trips_.To(node);
 }
 
+int64_t Rpc::LongestRoundTrip() {
+  std::lock_guard lock(mutex_);
+  return round_trips_.Longest();
+}
+
 void Rpc::GiveUp(env::NodeId to) {
   std::lock_guard lock(mutex_);
   for (const auto& [number, call] : pending_) {

@@ -71,6 +71,7 @@ class Rpc final : public replication::Peers {
                            int64_t timeout_micros) override;
   void GiveUp(env::NodeId to) override;
   int64_t RoundTripTo(env::NodeId node) override;
+  int64_t LongestRoundTrip();
   replication::FeatureLevel feature_level() const override;
   // No request is taken any more, no call waits any longer. Returns when no handler runs and every
   // call has returned; so a handler must not wait for it.

@@ -21,7 +21,7 @@ constexpr size_t kMaxWaiting = 1024;
 
 bool IsArrivalOrLeave(const membership::Membership::Event& event) {
   using Kind = membership::Membership::Event::Kind;
-  return event.kind == Kind::kJoined || event.kind == Kind::kAlive || event.kind == Kind::kLeft;
+  return event.kind == Kind::kJoined || event.kind == Kind::kLeft;
 }
 
 Bytes IncarnationKey() { return replication::NodeLocalKey("incarnation"); }
@@ -113,7 +113,7 @@ bool Gossip::Add(Output out) {
       }
     }
   }
-  if (out.persist_incarnation.has_value() || std::ranges::any_of(out.events, IsArrivalOrLeave)) {
+  if (std::ranges::any_of(out.events, IsArrivalOrLeave)) {
     env::Wake(options_.jobs);
   }
   if (outputs_.size() >= kMaxWaiting) {
@@ -200,11 +200,13 @@ Task<void> Gossip::Run() {
     if (options_.jobs != nullptr) {
       subscription.emplace(options_.jobs->scheduler(), woken);
     }
+    const int64_t round_trip = options_.longest_round_trip ? options_.longest_round_trip() : 0;
     int64_t wait = 0;
     bool start = false;
     {
       const std::lock_guard lock(mutex_);
       const int64_t now = env_.clock->MonotonicMicros();
+      membership_.SetRoundTrip(round_trip);
       membership_.SetResting(env::IsIdle(options_.jobs));
       if (now >= membership_.NextTick()) {
         start = Add(membership_.Tick(now));

@@ -32,6 +32,7 @@ struct GossipOptions {
   std::vector<std::string> seeds;       // addresses to ask for the others
   // Told what has changed, one thing after the other; must not call back.
   std::function<void(const membership::Membership::Event&)> on_event;
+  std::function<int64_t()> longest_round_trip{};  // to any peer, in microseconds; may be empty
   env::JobBoard* jobs = nullptr;  // may be null
 };
 

@@ -58,16 +58,6 @@ TEST_F(LocalFirst, DeletedFileThatNeverLeftIsFreedWhenItIsClosed) {
 
 class OfflineLocks : public LocalFirst {
  protected:
-  // Returns how long the lock took.
-  int64_t Lock(const OpenFile& file, std::shared_ptr<fs::LockWait> wait) {
-    const int64_t began = Now();
-    EXPECT_EQ(nodes_
-                  .Run(file.vfs->SetLock(file.ino, file.handle, {.owner = 1, .exclusive = true},
-                                         std::move(wait)))
-                  .value(),
-              0);
-    return Now() - began;
-  }
   OpenFile OpenFileThatBHolds() {
     Write(kB, "f", "x");
     Lock(Open(kB, "f"), nullptr);

@@ -22,19 +22,26 @@ using Mode = journal::Replicator::Mode;
 
 inline constexpr int64_t kMilli = 1000;
 inline constexpr int64_t kSecond = 1000 * kMilli;
+inline constexpr int64_t kHour = 3600 * kSecond;
+inline constexpr int64_t kDay = 24 * kHour;
 inline constexpr size_t kChunkBytes = 128U << 10;
 // The mounts; each of the first three is on the node of its index, whose id is one higher.
 enum Machine : size_t { kA, kB, kC, kQuorum };
 
 class LocalFirst : public ::testing::Test {
  protected:
-  explicit LocalFirst(std::function<void(node::ClusterNodeOptions*)> adjust = {})
-      : nodes_(11, 3, /*shuffle=*/true, /*gossip=*/false, /*members=*/3, 1, std::move(adjust)) {
+  explicit LocalFirst(std::function<void(node::ClusterNodeOptions*)> adjust = {},
+                      bool is_household = false)
+      : nodes_(11, 3, /*shuffle=*/true, /*gossip=*/is_household, /*members=*/3, 1,
+               std::move(adjust)) {
     const NodeWorkloadParts parts{.cluster = &nodes_, .local_first_mounts = 3};
     for (size_t number = 0; number <= kQuorum; ++number) {
       mounts_.emplace_back(parts, number);
     }
-    for (size_t number = 0; number <= kQuorum; ++number) {
+    for (size_t number = 0; number <= (is_household ? kC : kQuorum); ++number) {
+      if (is_household) {
+        mounts_[number].sweep_micros = 7 * kDay;
+      }
       Mount(number);
     }
     Sleep(2 * kSecond);
@@ -154,9 +161,60 @@ class LocalFirst : public ::testing::Test {
     return {vfs, ino, nodes_.Run(vfs->Open(ino, O_RDWR))->handle};
   }
 
+  // Returns how long the lock took.
+  int64_t Lock(const OpenFile& file, std::shared_ptr<fs::LockWait> wait = nullptr) {
+    const int64_t began = Now();
+    EXPECT_EQ(TryLock(file, std::move(wait)), 0);
+    return Now() - began;
+  }
+  int TryLock(const OpenFile& file, std::shared_ptr<fs::LockWait> wait = nullptr) {
+    return nodes_
+        .Run(file.vfs->SetLock(file.ino, file.handle, {.owner = 1, .exclusive = true},
+                               std::move(wait)))
+        .value();
+  }
+  void Unlock(const OpenFile& file) {
+    EXPECT_TRUE(nodes_.Run(file.vfs->ClearLock(file.ino, file.handle, {.owner = 1})).ok());
+  }
+
   const Bytes no_file_ = "errno " + std::to_string(ENOENT);
   SimNodes nodes_;
   std::vector<SimMount> mounts_;
+};
+
+// As `kvfs invite` and `kvfs join` set them up: with gossip and weekly sweeps, and no quorum mount.
+class Household : public LocalFirst {
+ protected:
+  explicit Household(std::function<void(node::ClusterNodeOptions*)> adjust = {})
+      : LocalFirst(std::move(adjust), /*is_household=*/true) {}
+
+  void SwitchOff(size_t machine) {
+    nodes_.Run(mounts_[machine].Stop());
+    nodes_.Kill(machine);
+    nodes_.Bury();
+  }
+  // Unlinks a file, and forgets it as the kernel does.
+  void Remove(size_t machine, const std::string& path) {
+    const fs::Ino ino = Find(machine, path);
+    ASSERT_EQ(Try(machine, &SimFiles::Unlink, path), 0) << path;
+    mounts_[machine].vfs->Forget(ino, 1000);
+  }
+  Bytes RandomBytes(size_t size) {
+    Bytes bytes(size, '\0');
+    std::ranges::generate(bytes,
+                          [this] { return static_cast<char>(nodes_.world().random().Next()); });
+    return bytes;
+  }
+  // Leaves out the jobs that wait for a user.
+  size_t CountJobs(size_t machine) {
+    return nodes_.Run(mounts_[machine].client->DueWork(INT64_MAX / 4, 100'000))->size();
+  }
+  // Returns the bytes of all messages during `work`.
+  uint64_t TrafficOf(const std::function<void()>& work) {
+    const uint64_t before = bus().sent_bytes();
+    work();
+    return bus().sent_bytes() - before;
+  }
 };
 
 }  // namespace kvfs::sim
