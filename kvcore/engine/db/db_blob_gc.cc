@@ -76,9 +76,14 @@ Result<bool> DbImpl::PickBlobWork() {
     // A file on its own may stay just below the ratio; all together may not come near it.
     const bool much = static_cast<double>(garbage) >
                       options_.blob_garbage_ratio * kTotalGarbageShare * static_cast<double>(total);
+    // On a full disk any gain counts, if the reserve has room for the rewrite.
+    const bool scavenges =
+        victim != 0 && env_.clock->MonotonicMicros() < scavenges_until_ &&
+        versions_.blobs().at(victim).live_bytes <= options_.reserve_bytes / 4 * 3;
     // When everything is to be collected, compactions first: they make more of it.
-    const double least =
-        compact_all_ > 0 && compactions_.empty() ? kLeastGarbage : options_.blob_garbage_ratio;
+    const double least = (compact_all_ > 0 || scavenges) && compactions_.empty()
+                             ? kLeastGarbage
+                             : options_.blob_garbage_ratio;
     const bool room = !space_short_ || compactions_.empty();
     if (!room || !(worst >= least || (much && worst > kLeastGarbage))) {
       victim = 0;

@@ -202,6 +202,9 @@ class DbImpl final : public Db {
   // db_sync.cc
   void BackgroundSync();
   void BackgroundSyncRound();
+  // After a write was refused for want of space: collects garbage that would otherwise wait.
+  void ScavengeSoon();
+  void Scavenge();
   void ArmBackgroundSync();  // [write_mutex_]
 
   const Options options_;
@@ -259,6 +262,9 @@ class DbImpl final : public Db {
   Bytes log_header_;  // [write_mutex_]
   std::atomic<uint64_t> last_sequence_{0};
   bool is_sync_armed_ = false;                // guarded by write_mutex_
+  // Guarded by mutex_.
+  bool has_deleted_ = true;  // since the last Scavenge()
+  int64_t scavenges_until_ = 0;
   std::atomic<bool> failed_{false};           // background_error_ is set
   std::atomic<bool> directory_dirty_{false};  // a log's name may not be durable yet
   std::atomic<uint64_t> user_bytes_{0};

@@ -10,6 +10,7 @@ namespace kvfs::engine {
 namespace {
 constexpr int64_t kTidyMicros = 2'000'000;
 constexpr int64_t kAgedTidyMicros = 60'000'000;
+constexpr int64_t kScavengeMicros = 5'000'000;
 // What deletes hide is seen to at once; or soon, where it is this much and this share of what is
 // needed; or after a while, however little, where it is a larger share.
 constexpr uint64_t kHiddenNow = 64u << 20;
@@ -59,6 +60,7 @@ bool DbImpl::TidyPays() const {
 // After a delete that hides a blob, or many deletes: look in a while whether it is time to see to
 // that.
 void DbImpl::ArmTidy() {
+  has_deleted_ = true;
   if (!tidy_posted_ && active_->hidden_bytes.load(std::memory_order_relaxed) >= kHiddenNow) {
     tidy_posted_ = true;
     tasks_.Post(env::Priority::kBackground, [this] { Tidy(false); });
@@ -78,6 +80,28 @@ void DbImpl::ArmTidy() {
       Tidy(true);
     });
   }
+}
+
+void DbImpl::ScavengeSoon() {
+  const int64_t now = env_.clock->MonotonicMicros();
+  const std::lock_guard lock(mutex_);
+  if (has_deleted_ && now >= scavenges_until_) {
+    has_deleted_ = false;
+    scavenges_until_ = now + kScavengeMicros;
+    tasks_.Post(env::Priority::kBackground, [this] { Scavenge(); });
+  }
+}
+
+void DbImpl::Scavenge() {
+  blobs_.CloseCurrent();  // only a finished file is rewritten
+  const Status flushed = FlushMemtable();
+  if (!flushed.ok() && flushed.code() != Code::kNoSpace) {
+    (void)SetBackgroundError(flushed);
+  }
+  const std::lock_guard lock(mutex_);
+  shed_hidden_ = true;
+  work_wanted_ = true;
+  Schedule();
 }
 
 void DbImpl::TidyUnlessBusy(Position armed_at) {

@@ -63,6 +63,7 @@ Status DbImpl::CheckWritable(uint64_t bytes, bool may_use_reserve) {
   const Status room = space_.Check(bytes, may_use_reserve, own, promised);
   if (room.code() == Code::kNoSpace) {
     deleter_.Hurry();
+    ScavengeSoon();
   }
   return room;
 }
