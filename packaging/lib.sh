@@ -7,6 +7,7 @@ KVFS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 KVFS_BUILD_PACKAGES=(
   g++ cmake ninja-build pkg-config
   protobuf-compiler libprotobuf-dev libfuse3-dev fuse3 libsnappy-dev libssl-dev libxxhash-dev
+  libzstd-dev
   libcli11-dev libspdlog-dev libfmt-dev nlohmann-json3-dev libzmq3-dev cppzmq-dev
   libtomlplusplus-dev libgoogle-perftools-dev
 )

@@ -1,1 +1,2 @@
-kvfs_module(kvfs_model DEPS kvfs_env kvfs_versioning kvfs_proto TEST_DEPS kvfs_env_sim kvfs_testing)
+kvfs_module(kvfs_model DEPS kvfs_env kvfs_versioning kvfs_proto PkgConfig::ZSTD
+  TEST_DEPS kvfs_env_sim kvfs_testing)

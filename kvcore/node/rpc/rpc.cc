@@ -8,6 +8,8 @@
 #include "kvcore/env/request_number.h"
 #include "kvcore/env/request_scope.h"
 #include "kvcore/model/ping.h"
+#include "kvcore/model/wire_compression.h"
+#include "kvcore/node/access/access_list.h"
 
 namespace kvfs::node {
 namespace {
@@ -50,6 +52,15 @@ constexpr uint64_t kBeyondLives = uint64_t{1} << 32;
 // A request to a known incarnation is hardly ever sent again, so a large one is not copied for
 // that.
 constexpr size_t kMaxKeptBytes = 64u << 10;
+
+// Metadata in bulk. A single transaction is not worth the time, and chunks seldom gain.
+bool IsWorthCompressing(Rpc::Method method, const Bytes& body) {
+  using enum Rpc::Method;
+  const bool is_listing =
+      method == kPage || method == kList || method == kListChunks || method == kPlaces;
+  return (is_listing && body.size() >= 512) || (method == kApply && body.size() >= (8u << 10));
+}
+constexpr size_t kMaxBodyBytes = 32u << 20;
 
 Status Stopping() { return {Code::kOutcomeUnknown, "the node is stopping"}; }
 
@@ -106,6 +117,7 @@ Status Rpc::CheckFeatureLevel(const pb::RpcHeader& header) const {
 
 void Rpc::Stamp(env::NodeId to, pb::RpcHeader* header) const {
   header->set_max_feature_level(max_level_);
+  header->set_accepts_compressed(true);
   for (Inspector* const inspector : inspectors_) {
     inspector->OnSend(to, header);
   }
@@ -173,6 +185,18 @@ Task<Result<Bytes>> Rpc::CallHandler(Method method, Bytes body) {
   return handler_(self_, method, std::move(body));
 }
 
+uint64_t Rpc::CompressFor(env::NodeId to, Method method, Bytes* body) {
+  uint64_t life = 0;
+  if (IsWorthCompressing(method, *body)) {
+    std::lock_guard lock(mutex_);
+    life = decompressors_.contains(to) ? lives_[to] : 0;
+  }
+  if (life != 0) {
+    *body = replication::Compress(*body);
+  }
+  return life;
+}
+
 Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t timeout_micros) {
   env::Completion<Result<Bytes>> done(env_.scheduler);
   if (to == self_) {
@@ -200,6 +224,7 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
   }
   uint64_t number = 0;
   const bool is_ping = replication::IsPing(method, body);
+  const uint64_t compressed_for = CompressFor(to, method, &body);
   const int64_t began = env_.clock->MonotonicMicros();
   {
     std::lock_guard lock(mutex_);
@@ -213,6 +238,8 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
                                                  began + timeout_micros, 0, RequestOfCaller()})
                         .first->second;
     call.timer = StartTimer(to, done, timeout_micros);
+    call.is_compressed = compressed_for != 0;
+    call.life = call.is_compressed ? compressed_for : call.life;
     const Status sent = Send(number, &call);
     if (!sent.ok()) {
       env_.scheduler->Cancel(call.timer);
@@ -274,6 +301,7 @@ Status Rpc::Send(uint64_t number, Pending* call) {
   header.set_sender_life(life_);
   header.set_receiver_life(pending.life);
   header.set_request(pending.request);
+  header.set_is_compressed(pending.is_compressed);
   header.set_method(static_cast<uint32_t>(pending.method));
   if (NeedsLayout(pending.method)) {
     SayLayout(&header);
@@ -297,6 +325,14 @@ void Rpc::Receive(env::Message message) {
   pb::RpcHeader header;
   if (message.data.size() != 1 || !header.ParseFromString(message.header)) {
     return;
+  }
+  if (header.is_compressed()) {  // never from a client, whose bytes in flight are limited
+    Result<Bytes> plain =
+        replication::Decompress(message.data[0], IsClient(message.from) ? 0 : kMaxBodyBytes);
+    if (!plain.ok()) {
+      return;
+    }
+    message.data[0] = std::move(*plain);
   }
   if (header.is_notice()) {
     if (notices_ && CheckFeatureLevel(header).ok()) {
@@ -396,6 +432,11 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
   // Of an answer to what was just asked: also where it is lower.
   life = is_awaited && header.wrong_life() ? header.sender_life()
                                            : std::max(life, header.sender_life());
+  if (life != known && header.accepts_compressed()) {
+    decompressors_.insert(from);
+  } else if (life != known) {
+    decompressors_.erase(from);
+  }
   if (known != 0 && life != known) {
     for (const auto& [number, call] : pending_) {
       if (call.to == from && call.life == known) {  // nobody will answer these
@@ -462,6 +503,11 @@ Task<void> Rpc::Serve(env::NodeId from, pb::RpcHeader header, Bytes body) {
 }
 
 void Rpc::Reply(env::NodeId to, const pb::RpcHeader& request, pb::RpcHeader reply, Bytes body) {
+  if (request.accepts_compressed() &&
+      IsWorthCompressing(static_cast<Method>(request.method()), body)) {
+    body = replication::Compress(body);
+    reply.set_is_compressed(true);
+  }
   reply.set_is_reply(true);
   reply.set_number(request.number());
   reply.set_sender_life(life_);

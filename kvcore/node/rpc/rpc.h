@@ -11,6 +11,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "kvcore/env/completion.h"
@@ -89,11 +90,14 @@ class Rpc final : public replication::Peers {
     uint64_t layout = 0;   // the version it was sent by; 0: none
     uint64_t request = 0;  // that it is for (env::RequestScope)
     bool can_resend = true;  // false: `body` has gone to the bus
+    bool is_compressed = false;
   };
 
   // What a call is for: the request that the caller works for. What nobody asked for, like repair,
   // gets a number of its own.
   uint64_t RequestOfCaller();
+  // Returns the life for which it has compressed a request, or 0 if it has not.
+  uint64_t CompressFor(env::NodeId to, Method method, Bytes* body);
   // Sends what is pending under this number.
   Status Send(uint64_t number, Pending* pending);
   void Receive(env::Message message);
@@ -139,6 +143,7 @@ class Rpc final : public replication::Peers {
   std::map<uint64_t, Pending> pending_;
   std::map<env::NodeId, uint64_t> lives_;  // of peers, the latest known
   RoundTrips round_trips_;
+  std::set<env::NodeId> decompressors_;  // peers whose latest known life accepts compressed bodies
   Once once_;
   env::TaskSet tasks_;
 };

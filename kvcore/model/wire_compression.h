@@ -1,0 +1,16 @@
+// Zstandard frames for messages between nodes. Nothing is stored in this form. Thread-safe.
+#pragma once
+
+#include <cstddef>
+#include "kvcore/base/bytes.h"
+#include "kvcore/base/result.h"
+
+namespace kvfs::replication {
+
+// The frame refers to `base`, bytes that the receiver has, wherever `plain` repeats them.
+Bytes Compress(ByteView plain, ByteView base = {});
+// Fails with kCorruption if the frame is malformed, needs another base, or holds more than
+// `max_bytes`.
+Result<Bytes> Decompress(ByteView frame, size_t max_bytes, ByteView base = {});
+
+}  // namespace kvfs::replication
