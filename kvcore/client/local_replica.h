@@ -46,6 +46,15 @@ class LocalReplica {
   // stays. Empty when there are no more.
   virtual Result<std::vector<UnmergedJob>> TakeUnmergedJobs() = 0;
 
+  // Sets the function that names chunks of other files which may resemble the one at a position, so
+  // that only the difference is sent. An empty one ends the calls.
+  using BaseFinder = std::function<Task<std::vector<ChunkDrop>>(ChunkRef)>;
+  virtual Task<void> SetBaseFinder(BaseFinder finder) = 0;
+  // Whether this mount has made the inode, and no other machine has confirmed that.
+  virtual bool HasNeverLeft(uint64_t ino) = 0;
+  // Whether reading the chunk needs no other machine.
+  virtual bool HasChunk(const ChunkId& id) = 0;
+
   virtual uint64_t node_id() const = 0;
   // Changes whenever a machine comes or goes. It is 0 while this one does not have all data.
   virtual uint64_t connectivity() const = 0;

@@ -299,6 +299,14 @@ Task<Result<client::SpaceInfo>> LocalFirstClient::Space() {
 
 // ---- Commits ----
 
+Task<Result<uint64_t>> LocalFirstClient::AllocateInode() {
+  Result<uint64_t> ino = co_await cluster_->AllocateInode();
+  if (ino.ok() && replicator_->mode() == Mode::kLocal) {
+    unsent_.Add(*ino);
+  }
+  co_return ino;
+}
+
 Task<CommitResult> LocalFirstClient::Submit(client::Commit commit) {
   const Mode mode = replicator_->mode();
   bool is_strong = false;
@@ -313,6 +321,7 @@ Task<CommitResult> LocalFirstClient::Submit(client::Commit commit) {
     is_strong |= locked->view->is_strong() || txn.set_strong.has_value();
   }
   if (mode != Mode::kLocal || is_strong) {
+    unsent_.Clear();
     CommitResult result;
     const Attempt submit = [&]() -> Task<Status> {
       result = co_await SubmitToTrunk(&commit, is_strong);
@@ -519,6 +528,11 @@ Task<Result<std::vector<client::WorkItem>>> LocalFirstClient::RunnableJobs(int64
     co_return co_await DueWork(now_millis, limit);
   }
   co_return replicator_->job_index()->Runnable(now_millis, limit, feature_level() >= 2);
+}
+
+bool LocalFirstClient::HasChunk(const client::ChunkId& id) {
+  const Result<bool> is_here = shared_.journal->store()->Contains(replication::ChunkDataKey(id));
+  return is_here.ok() && *is_here;
 }
 
 uint64_t LocalFirstClient::connectivity() const {

@@ -10,6 +10,7 @@
 #include "kvcore/client/cluster_client.h"
 #include "kvcore/client/forwarding_client.h"
 #include "kvcore/journal/replicator.h"
+#include "kvcore/journal/sync/unsent_inodes.h"
 
 namespace kvfs::journal {
 
@@ -50,6 +51,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Task<bool> IsInReach(Bytes pk) override;
   void WarmUp(Bytes /*pk*/) override {}
   Task<Status> Sync() override;
+  Task<Result<uint64_t>> AllocateInode() override;
   Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override;
   Result<int64_t> NextWorkDue(int64_t after_millis) override;
   Task<Result<bool>> IsWhole(Bytes pk) override;
@@ -74,6 +76,11 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Result<std::vector<UnmergedJob>> TakeUnmergedJobs() override {
     return replicator_->job_index()->TakeUnmerged();
   }
+  Task<void> SetBaseFinder(BaseFinder finder) override {
+    return replicator_->server()->SetBaseFinder(std::move(finder));
+  }
+  bool HasNeverLeft(uint64_t ino) override { return unsent_.Contains(ino); }
+  bool HasChunk(const client::ChunkId& id) override;
   uint64_t node_id() const override { return shared_.self(); }
   uint64_t connectivity() const override;
   bool IsAbsent(uint64_t node) const override;
@@ -111,6 +118,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   const LocalFirstOptions options_;
   Replicator* const replicator_;
   const Shared& shared_;
+  UnsentInodes unsent_{shared_};
   const std::unique_ptr<replication::Peers> peers_;
   const std::unique_ptr<client::ClusterClient> cluster_;
 };

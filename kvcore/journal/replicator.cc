@@ -66,7 +66,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       tasks_(parts_.scheduler),
       syncer_(shared_, &tasks_),
       chunk_fetcher_(shared_),
-      stash_(shared_, [this](const pb::Record& record) { OnRecord(record); }),
+      stash_(shared_, &syncer_, [this](const pb::Record& record) { OnRecord(record); }),
       stream_(shared_, {.syncer = &syncer_,
                         .chunks = &chunk_fetcher_,
                         .stash = &stash_,
@@ -157,7 +157,6 @@ Task<void> Replicator::RunUpkeep() {
     if (stash_.is_applying()) {
       const Status applied = co_await stash_.Apply({});
       env::Job(parts_.jobs, kUnstashJob).Report(applied, kMaintainMicros);
-      syncer_.SyncSoon();
     } else {
       env::Job(parts_.jobs, kUnstashJob).ReportIdle();
     }
@@ -320,8 +319,7 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   }
   const Status enabled = co_await Enable();
   KVFS_CO_RETURN_IF_ERROR(enabled);
-  KVFS_CO_ASSIGN_OR_RETURN(const auto reply,
-                           co_await ServeFetch(&shared_, from, std::move(request)));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await server_.Serve(from, std::move(request)));
   stream_.Connect(from);
   co_return reply.SerializeAsString();
 }

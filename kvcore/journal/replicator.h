@@ -99,6 +99,7 @@ class Replicator final : public replication::JournalHooks {
 
   const Shared& shared() const { return shared_; }
   TrunkFeeder* feeder() { return &feeder_; }
+  RecordServer* server() { return &server_; }
   JobIndex* job_index() { return &job_index_; }
   // Appends the commit to the journal, and makes it durable if it asks for that.
   Task<replication::CommitResult> Append(const replication::Commit* commit);
@@ -151,6 +152,7 @@ class Replicator final : public replication::JournalHooks {
   LogSyncer syncer_;
   ChunkFetcher chunk_fetcher_;
   RecordStash stash_;
+  RecordServer server_{shared_, &stash_};
   JournalStream stream_;
   TrunkFeeder feeder_;
   Pruner pruner_;

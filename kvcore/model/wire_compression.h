@@ -3,7 +3,7 @@
 
 #include <cstddef>
 #include "kvcore/base/bytes.h"
-#include "kvcore/base/result.h"
+#include "kvcore/base/status.h"
 
 namespace kvfs::replication {
 

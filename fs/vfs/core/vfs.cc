@@ -110,6 +110,9 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
   worker_.Start();
   if (client::LocalReplica* const replica = client_->local_replica()) {
     replica->SetJobListener([this] { worker_.Poke(); });
+    client::LocalReplica::BaseFinder finder =
+        std::bind_front(&FileManager::FindBases, files_.get());
+    co_await replica->SetBaseFinder(std::move(finder));
   }
   co_return 0;
 }
@@ -122,6 +125,8 @@ Task<Errno> VfsImpl::Stop() {
   }
   if (client::LocalReplica* const replica = client_->local_replica()) {
     replica->SetJobListener({});
+    client::LocalReplica::BaseFinder none;
+    co_await replica->SetBaseFinder(std::move(none));
   }
   announcing_.Stop();
   conflict_jobs_.Interrupt();

@@ -214,6 +214,7 @@ void VfsImpl::NoteRemoved(const Removed& removed) {
     return;
   }
   open_set_.AddOrphan(removed.ref.ino);
+  files_->NoteRemoved(removed.ref, removed.attr.size);
   ReclaimIfDue(removed.ref.ino);
 }
 

@@ -4,6 +4,7 @@
 #include "fs/meta/conflict/job_runner.h"
 #include "fs/meta/model/change_set.h"
 #include "fs/meta/model/keys.h"
+#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
 namespace {
@@ -154,6 +155,20 @@ Task<FsResult<size_t>> DueWork::SetAsideWaiting(const Jobs* jobs) {
   co_return count;
 }
 
+Task<void> DueWork::ReleaseUnsent(InodeRef ref, env::Scheduler* scheduler) const {
+  constexpr int64_t kMaxPauseMicros = 100'000;  // the kernel forgets an inode after the reply
+  for (int64_t pause = 500; parts_.is_held(ref.ino) || parts_.is_dirty(ref.ino); pause *= 2) {
+    if (pause > kMaxPauseMicros) {
+      co_return;
+    }
+    co_await env::SleepFor(scheduler, pause);
+  }
+  const auto inode = co_await LoadInode(parts_.client, ref);
+  if (inode.ok()) {
+    (void)co_await parts_.orphans->ReleaseChunks(ref, OrphanWork(inode->record));
+  }
+}
+
 Task<Errno> DueWork::ReleaseUnmergedOrphans() {
   std::vector<client::LocalReplica::UnmergedJob> jobs;
   {
@@ -194,15 +209,10 @@ Task<FsResult<bool>> DueWork::TryRelease(const client::LocalReplica::UnmergedJob
   // The grace period is for machines that have the file open. None can if the file has never left
   // this one, and a full disk matters more than a reader.
   const int64_t now = parts_.clock->WallNanos() / 1'000'000;
-  if (!replica_->is_any_disk_full()) {
-    const auto inode = co_await LoadInode(parts_.client, *ref);
-    const int64_t offline_since =
-        client::MillisOf(parts_.client->Now()) - replica_->offline_micros() / 1000;
-    if (!job->is_own || !inode.ok() ||
-        client::MillisOf(inode->record.btime().set_at()) <= offline_since) {
-      co_return true;
-    }
-  } else if (!job->is_own && job->key.due_millis > now) {
+  if (!replica_->is_any_disk_full() && !replica_->HasNeverLeft(ref->ino)) {
+    co_return true;
+  }
+  if (!job->is_own && job->key.due_millis > now) {
     co_return false;
   }
   const Errno released = co_await parts_.orphans->ReleaseChunks(*ref, job->key);

@@ -30,6 +30,9 @@ class DueWork {
   // As FileManager::RunDueWork() and InterruptWork().
   Task<FsResult<bool>> Run(FileManager::OtherJobs others);
   void Interrupt() { is_interrupted_ = true; }
+  // Drops the chunks of a file that was just removed, before they are sent. If it stays open, or
+  // this fails, its job does the work.
+  Task<void> ReleaseUnsent(InodeRef ref, env::Scheduler* scheduler) const;
 
  private:
   using Jobs = std::vector<client::WorkItem>;

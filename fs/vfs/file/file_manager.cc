@@ -318,6 +318,19 @@ FileManager::Stats FileManagerImpl::GetStats() const {
   return stats;
 }
 
+void FileManagerImpl::NoteRemoved(InodeRef ref, uint64_t size) {
+  constexpr uint64_t kWorthARecordBytes = 256U << 10;
+  client::LocalReplica* const replica = client_->local_replica();
+  if (replica == nullptr) {
+    return;
+  }
+  similar_.NoteRemoved(ref, size);
+  if (size >= kWorthARecordBytes && replica->HasNeverLeft(ref.ino)) {
+    background_.Post(env::Priority::kForeground,
+                     [this, ref] { return work_.ReleaseUnsent(ref, env_.scheduler); });
+  }
+}
+
 Task<Errno> FileManagerImpl::ReclaimOrphan(InodeRef ref) {
   auto reclaimed = co_await orphans_.TryReclaim(ref);
   co_return reclaimed.ok() ? Errno() : reclaimed.error();

@@ -136,7 +136,11 @@ class FileManager {
   // The last link is gone and no handle is open: gives the chunks back. Also called by the
   // reclaimer for orphans found in the work index.
   virtual Task<Errno> ReclaimOrphan(InodeRef ref) = 0;
-  // Keeps other mounts from doing so with orphans that are open here: they are due a whole grace
+  // This mount has removed the last link of a file of `size` bytes.
+  virtual void NoteRemoved(InodeRef ref, uint64_t size) = 0;
+  // For client::LocalReplica::SetBaseFinder().
+  virtual Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref) = 0;
+  // Keeps other mounts from reclaiming orphans that are open here: they are due a whole grace
   // from now, unless most of it is left. To be called kHoldsPerGrace times in each; what fails, the
   // next call does. One read for each directory with open files.
   virtual Task<Errno> HoldOrphans(int64_t grace_micros) = 0;

@@ -8,6 +8,7 @@
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/file_table.h"
 #include "fs/vfs/file/publisher.h"
+#include "fs/vfs/file/similar_files.h"
 #include "fs/vfs/file/space_budget.h"
 #include "kvcore/env/task_set.h"
 
@@ -44,6 +45,10 @@ class FileManagerImpl final : public FileManager {
   uint64_t ReleasedCount() const override { return files_.released(); }
   Task<Errno> Publish(InodeRef ref, FileHandle handle) override;
   Task<Errno> ReclaimOrphan(InodeRef ref) override;
+  void NoteRemoved(InodeRef ref, uint64_t size) override;
+  Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref) override {
+    return similar_.FindBases(ref);
+  }
   Task<Errno> HoldOrphans(int64_t grace_micros) override;
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
   void SetConflictHandler(ConflictHandler* handler) override {
@@ -146,6 +151,7 @@ class FileManagerImpl final : public FileManager {
   SpaceBudget space_;
   OrphanReclaimer orphans_;
   DueWork work_;
+  SimilarFiles similar_{client_, chunks_.geometry(), &files_};
   std::mutex held_mutex_;
   std::map<Ino, InodeRef>
       held_long_;  // orphans held for more than a grace period; under held_mutex_

@@ -4,6 +4,7 @@
 
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/sync/chunk_delta.h"
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
@@ -25,29 +26,39 @@ replication::pb::PutChunkRequest PutOf(const pb::Reference& reference,
 
 }  // namespace
 
-Task<Result<bool>> ChunkFetcher::FetchFor(const pb::Record* record, ReceivedChunks* received,
-                                          Source source) {
+Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(const pb::Record* record,
+                                                           const std::set<uint32_t>* superseded,
+                                                           ReceivedChunks* received,
+                                                           Source source) {
   std::atomic<bool> has_all{true};
   std::vector<replication::pb::PutChunkRequest> puts;
+  std::vector<pb::ChunkData> sent;  // for each of these
   std::set<ByteView> checked;
-  for (const pb::Reference& reference : record->puts()) {
+  bool has_skipped = false;
+  for (int i = 0; i < record->puts_size(); ++i) {
+    const pb::Reference& reference = record->puts(i);
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_here, shared_.journal->store()->Contains(
                                                      replication::ChunkDataKey(IdOf(reference))));
-    if (is_here || !checked.insert(reference.id()).second) {
+    has_skipped |= !is_here && superseded->contains(i);
+    if (is_here || superseded->contains(i) || !checked.insert(reference.id()).second) {
       continue;
     }
     const auto found = received->find(reference.id());
-    if (found != received->end() && !found->second.has_value()) {
+    if (found != received->end() && found->second.is_gone()) {
       has_all = false;
       continue;
     }
-    auto& put = puts.emplace_back(PutOf(reference, record->put_stamp()));
-    if (found != received->end()) {
-      put.set_data(std::move(*received->extract(found).mapped()));
-      put.set_has_data(true);
-    }
+    puts.push_back(PutOf(reference, record->put_stamp()));
+    sent.push_back(found == received->end() ? pb::ChunkData()
+                                            : std::move(received->extract(found).mapped()));
   }
+  const ChunkReader read = [this](const replication::ChunkId& id) {
+    return shared_.journal->store()->Get(replication::ChunkDataKey(id));
+  };
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
+    puts[i].set_data(sent[i].bases().empty() ? std::move(*sent[i].mutable_data())
+                                             : DecodeDelta(sent[i], read).value_or(Bytes()));
+    puts[i].set_has_data(!puts[i].data().empty());
     Status fetched = co_await FetchOne(std::move(puts[i]), DotOf(*record), source);
     if (fetched.code() != Code::kNotFound && fetched.code() != Code::kCorruption) {
       co_return fetched;
@@ -59,7 +70,7 @@ Task<Result<bool>> ChunkFetcher::FetchFor(const pb::Record* record, ReceivedChun
     const Status fetched = co_await ForEachConcurrently(puts.size(), source.width, fetch);
     KVFS_CO_RETURN_IF_ERROR(fetched);
   }
-  co_return has_all.load();
+  co_return !has_all ? Outcome::kGone : has_skipped ? Outcome::kSkipped : Outcome::kComplete;
 }
 
 Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,

@@ -4,13 +4,14 @@
 
 #include <map>
 #include <optional>
+#include <set>
 
 #include "kvcore/journal/sync/shared.h"
 
 namespace kvfs::journal {
 
-// The chunks that came with a reply, by id. Empty if the sender does not have the chunk.
-using ReceivedChunks = std::map<Bytes, std::optional<Bytes>>;
+// The chunks that came with a reply, by id.
+using ReceivedChunks = std::map<Bytes, pb::ChunkData>;
 
 class ChunkFetcher {
  public:
@@ -23,8 +24,14 @@ class ChunkFetcher {
   explicit ChunkFetcher(const Shared& shared) : shared_(shared) {}
 
   // Stores the chunks of `record` that this node lacks, one by one, so that a link that fails
-  // halfway through a large record loses little. Returns false if the source cannot supply one.
-  Task<Result<bool>> FetchFor(const pb::Record* record, ReceivedChunks* received, Source source);
+  // halfway through a large record loses little. It skips the puts with the indexes `superseded`.
+  enum class Outcome : uint8_t {
+    kComplete,
+    kSkipped,
+    kGone,  // the source cannot supply one
+  };
+  Task<Result<Outcome>> FetchFor(const pb::Record* record, const std::set<uint32_t>* superseded,
+                                 ReceivedChunks* received, Source source);
 
   // Asks all reachable members for the chunks without which records were applied.
   // Returns whether there were any, or why one is still missing.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "kvcore/journal/sync/record_server.h"
+#include "kvcore/journal/sync/reply_packing.h"
 #include "kvcore/journal/sync/space_balance.h"
 #include "kvcore/model/job_messages.h"
 #include "kvcore/model/keys.h"
@@ -56,10 +57,18 @@ struct JournalStream::Link {
   // The records in the stash, and those to wait for before applying them. Both are usually empty.
   Frontier stashed;
   Frontier stash_until;
+  Frontier superseded_by;  // as in the reply that is being applied
+  Frontier horizon;  // what the peer had when the stash began, so that a busy writer lets it end
+  ReplyHistory history;
   // While the disk is full: the error, and the records that were read since.
   Status no_space;
   std::optional<SpaceBalance> balance;
   Frontier fitting;  // records that make room for themselves, so that their chunks may follow later
+
+  Result<pb::FetchReply> Unpack(Result<pb::FetchReply> reply) {
+    KVFS_RETURN_IF_ERROR(reply.ok() ? history.Unpack(&*reply) : reply.status());
+    return reply;
+  }
 
   void Adapt(const Result<pb::FetchReply>& reply, bool has_waited, int64_t took_micros) {
     const bool is_full = reply.ok() && (reply->more() || reply->ByteSizeLong() >= max_bytes);
@@ -103,12 +112,26 @@ bool JournalStream::IsWanted(env::NodeId peer) const {
          !CoversAll(progress.Own(Stage::kMerged), progress.Own(Stage::kDurable));
 }
 
+// Only a lower id will do, so that one of the receivers is left to fetch from the author.
+env::NodeId JournalStream::ForwarderFor(env::NodeId author) const {
+  constexpr int64_t kJitterMicros = 5'000;
+  replication::Peers* const peers = shared_.unwatched_peers;
+  for (const env::NodeId node : shared_.progress->ReachableMembers()) {
+    if (node < shared_.self() && node != author && shared_.progress->MayForward(node) &&
+        peers->RoundTripTo(node) <= peers->RoundTripTo(author) + kJitterMicros) {
+      return node;
+    }
+  }
+  return 0;
+}
+
 Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequest request,
                                                  int64_t timeout_micros) {
   *request.mutable_progress() = shared_.progress->ReportFor(peer);
   const std::vector<env::JobState> stuck = shared_.jobs->ListStuck();
   shared_.progress->SetFull(shared_.self(), SaysDiskIsFull(stuck));
   *request.mutable_stuck_jobs() = replication::EncodeJobs(stuck);
+  request.set_may_forward(shared_.max_fetch_bytes == kMaxFetchBytes && shared_.is_member());
   const auto method = request.max_bytes() == 0 ? replication::Method::kJournalProgress
                                                : replication::Method::kJournalFetch;
   Bytes body = request.SerializeAsString();
@@ -116,9 +139,7 @@ Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequ
       request.wait_millis() == kParkMillis ? shared_.unwatched_peers : shared_.peers;
   const Result<Bytes> answer = co_await peers->Call(peer, method, std::move(body), timeout_micros);
   KVFS_CO_ASSIGN_OR_RETURN(pb::FetchReply reply, ParseMessage<pb::FetchReply>(answer));
-  for (const pb::Record& record : reply.records()) {
-    KVFS_CO_RETURN_IF_ERROR(CheckRecord(record));
-  }
+
   if (!shared_.progress->Take(peer, reply.progress())) {
     co_return Status::Busy("node " + std::to_string(peer) + " has restarted");
   }
@@ -173,6 +194,11 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
                             ? std::min(link->max_bytes.load(), shared_.max_fetch_bytes)
                             : 0);
   request.set_omits_chunks(link->omits_chunks || is_full);
+  request.set_accepts_packed(true);
+  request.set_history(link->history.digest());
+  if (!link->stashed.empty()) {
+    replication::ToProto(link->horizon.ToCounts(), request.mutable_horizon());
+  }
   request.set_wait_millis(may_wait ? kFetchWaitMillis : 0);
   request.set_gather_micros(
       static_cast<uint32_t>(std::min<int64_t>(link->round_trip_micros / 4, kMaxGatherMicros)));
@@ -181,10 +207,12 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   if (link->stashed.empty() && !is_full) {
     const std::vector<uint64_t> direct = progress.LiveActors(link->peer);
     request.mutable_direct()->Add(direct.begin(), direct.end());
+    request.set_forwarder(ForwarderFor(link->peer));
   }
   if (may_wait && shared_.is_idle() && shared_.is_member() &&
       shared_.journal->HasApplied(progress.OfPeer(link->peer, Stage::kDurable))) {
     Result<pb::FetchReply> reply = co_await Park(link->peer, std::move(request));
+    reply = link->Unpack(std::move(reply));
     link->has_failed = !reply.ok();
     co_return reply;
   }
@@ -192,6 +220,7 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   const int64_t timeout =
       is_probe ? kProbeCallMicros : int64_t{request.wait_millis()} * 1000 + link->transfer_micros;
   Result<pb::FetchReply> reply = co_await Call(link->peer, std::move(request), timeout);
+  reply = link->Unpack(std::move(reply));
   link->has_failed = !reply.ok();
   link->round_trip_micros =
       reply.ok() ? std::min(link->round_trip_micros, shared_.Now() - began) : INT64_MAX;
@@ -224,6 +253,7 @@ Task<void> JournalStream::Run(env::NodeId peer) {
     ahead.reset();
     Result<pb::FetchReply> reply = co_await fetching;
     Status status = reply.status();
+    shared_.progress->SetForwarder(peer, reply.ok() ? reply->forwarder() : 0);
     if (reply.ok()) {
       if (reply->more() && !shared_.is_closing()) {  // keeps the link busy meanwhile
         Frontier received;
@@ -312,11 +342,15 @@ Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
   }
   ReceivedChunks chunks;
   for (pb::ChunkData& chunk : *reply->mutable_chunks()) {
-    chunks[chunk.id()] =
-        chunk.is_gone() ? std::nullopt : std::optional(std::move(*chunk.mutable_data()));
+    chunks[chunk.id()].Swap(&chunk);
   }
+  std::map<uint32_t, std::set<uint32_t>> superseded;
+  for (const pb::SupersededPuts& one : reply->superseded()) {
+    superseded[one.record()].insert(one.puts().begin(), one.puts().end());
+  }
+  link->superseded_by = replication::FromProto(reply->superseded_by());
   for (int i = 0; i < reply->records_size() && status.ok() && !shared_.is_closing(); ++i) {
-    status = co_await ApplyRecord(link, &reply->records(i), &chunks);
+    status = co_await ApplyRecord(link, &reply->records(i), &superseded[i], &chunks);
   }
   if (status.ok() && !link->stashed.empty()) {
     status = co_await Unstash(link);
@@ -326,6 +360,7 @@ Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
 }
 
 Task<Status> JournalStream::ApplyRecord(Link* link, const pb::Record* record,
+                                        const std::set<uint32_t>* superseded,
                                         ReceivedChunks* chunks) {
   const Frontier itself{{record->actor(), record->counter()}};
   if (!record->puts().empty() && shared_.journal->HasApplied(itself)) {
@@ -333,8 +368,8 @@ Task<Status> JournalStream::ApplyRecord(Link* link, const pb::Record* record,
   }
   const ChunkFetcher::Source source{link->peer, link->max_bytes / kMinFetchBytes,
                                     4 * link->transfer_micros};
-  const Result<bool> fetched = co_await parts_.chunks->FetchFor(record, chunks, source);
-  const bool has_chunks = fetched.ok() && *fetched;
+  const auto fetched = co_await parts_.chunks->FetchFor(record, superseded, chunks, source);
+  const bool has_chunks = fetched.ok() && *fetched == ChunkFetcher::Outcome::kComplete;
   if (fetched.status().code() == Code::kNoSpace && Has(link->fitting, DotOf(*record))) {
     if (link->stashed.empty()) {
       shared_.progress->NoteGap();
@@ -342,10 +377,16 @@ Task<Status> JournalStream::ApplyRecord(Link* link, const pb::Record* record,
     JoinInto(&link->stash_until, link->fitting);
   } else if (!fetched.ok()) {
     co_return fetched.status();
+  } else if (*fetched == ChunkFetcher::Outcome::kSkipped) {
+    JoinInto(&link->stash_until, link->superseded_by);
   } else if (!has_chunks) {  // the peer has the record that dropped them, unless it has lost them
     link->stash_until = shared_.progress->OfPeer(link->peer, Stage::kDurable);
   }
   if (!has_chunks || !link->stashed.empty()) {
+    if (link->stashed.empty()) {
+      link->horizon = Ahead(shared_.progress->OfPeer(link->peer, Stage::kDurable),
+                            shared_.progress->Own(Stage::kDurable));
+    }
     const Status stashed = co_await parts_.stash->Add(record);
     KVFS_CO_RETURN_IF_ERROR(stashed);
     JoinInto(&link->stashed, itself);

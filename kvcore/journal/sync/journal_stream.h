@@ -38,6 +38,8 @@ class JournalStream {
   struct ParkedCall;
 
   bool IsWanted(env::NodeId peer) const;
+  // Returns a peer that is no farther than `author` and can pass on its records, or 0.
+  env::NodeId ForwarderFor(env::NodeId author) const;
   Task<void> Run(env::NodeId peer);
   Task<Result<pb::FetchReply>> Fetch(Link* link, Frontier received);
   Task<Result<pb::FetchReply>> Call(env::NodeId peer, pb::FetchRequest request,
@@ -51,7 +53,8 @@ class JournalStream {
   Task<Status> TakeReply(Link* link, pb::FetchReply* reply);
   Status ReadAhead(Link* link, const pb::FetchReply& reply) const;
   Task<Status> ApplyReply(Link* link, pb::FetchReply* reply);
-  Task<Status> ApplyRecord(Link* link, const pb::Record* record, ReceivedChunks* chunks);
+  Task<Status> ApplyRecord(Link* link, const pb::Record* record,
+                           const std::set<uint32_t>* superseded, ReceivedChunks* chunks);
   // Applies the link's stashed records if they are complete.
   Task<Status> Unstash(Link* link);
 

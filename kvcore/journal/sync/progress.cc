@@ -177,6 +177,23 @@ void Progress::SetStalled(env::NodeId peer, bool is_stalled) {
   peers_[peer].is_stalled = is_stalled;
 }
 
+void Progress::SetMayForward(env::NodeId peer, bool may_forward) {
+  const std::lock_guard lock(mutex_);
+  peers_[peer].may_forward = may_forward;
+}
+
+bool Progress::MayForward(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found != peers_.end() && found->second.may_forward && found->second.is_reachable &&
+         !found->second.is_stalled;
+}
+
+void Progress::SetForwarder(env::NodeId peer, env::NodeId forwarder) {
+  const std::lock_guard lock(mutex_);
+  peers_[peer].forwarder = forwarder;
+}
+
 void Progress::SetFull(env::NodeId node, bool is_full) {
   if (const std::lock_guard lock(mutex_);
       is_full ? !full_.insert(node).second : full_.erase(node) == 0) {
@@ -242,7 +259,7 @@ std::vector<uint64_t> Progress::LiveActors(env::NodeId except) const {
   const std::lock_guard lock(mutex_);
   std::vector<uint64_t> actors;
   for (const auto& [node, peer] : peers_) {
-    if (node != except && peer.is_reachable && !peer.is_stalled) {
+    if (node != except && peer.is_reachable && !peer.is_stalled && peer.forwarder != except) {
       actors.push_back(peer.session);
     }
   }

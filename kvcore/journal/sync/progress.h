@@ -73,6 +73,11 @@ class Progress {
   bool IsFull(env::NodeId node) const;
   // Whether a majority is reachable and has room for this node's records.
   bool MajorityReceives() const;
+  void SetMayForward(env::NodeId peer, bool may_forward);
+  // Whether the peer is reachable, sends its records, and offers to pass on those of others.
+  bool MayForward(env::NodeId peer) const;
+  // Notes from which node the peer's own records are to be fetched; 0 means the peer.
+  void SetForwarder(env::NodeId peer, env::NodeId forwarder);
   // This node counts as reachable.
   bool IsReachable(env::NodeId node) const;
   std::vector<env::NodeId> ReachableMembers() const;
@@ -82,7 +87,7 @@ class Progress {
   std::optional<int64_t> AloneSince() const;
   // The wall time of the peer's last report to this process, or 0.
   int64_t LastReportOf(env::NodeId peer) const;
-  // Returns the actors of the peers other than `except` whose records arrive directly.
+  // Returns the actors of the peers other than `except` whose records do not come from that one.
   std::vector<uint64_t> LiveActors(env::NodeId except) const;
   // Changes whenever a peer becomes reachable or unreachable. Never 0.
   uint64_t connectivity() const;
@@ -108,6 +113,8 @@ class Progress {
     int64_t reported_millis = 0;
     bool is_reachable = false;
     bool is_stalled = false;
+    bool may_forward = false;
+    env::NodeId forwarder = 0;
     Stages stages;
   };
 

@@ -1,121 +1,152 @@
 #include "kvcore/journal/sync/record_server.h"
 
 #include <algorithm>
-#include <cassert>
-
 #include "kvcore/journal/log/record_cursor.h"
+#include "kvcore/journal/sync/jobs.h"
+#include "kvcore/model/messages.h"
 
 namespace kvfs::journal {
 namespace {
 
 // Progress alone is not urgent, so its changes are gathered.
 constexpr int64_t kReportDelayMicros = 200'000;
-// What an omitted chunk counts in a reply, so that a peer that lacks them soon asks anew.
-constexpr uint64_t kOmittedChunkBytes = 64U << 10;
+// A smaller backlog goes to each peer directly, which is quicker.
+constexpr uint64_t kMinForwardedBytes = 256U << 10;
+constexpr uint64_t kMaxForwarderLagBytes = 16U << 20;
+
+// Returns the bytes of this node's own records that a peer lacks.
+uint64_t OwnBytesAfter(const Journal& journal, const Frontier& held) {
+  const auto next =
+      ReadRecord(journal.store(), {journal.actor(), CountOf(held, journal.actor()) + 1});
+  return next.ok() ? std::max(journal.own_bytes(), next->total_bytes()) - next->total_bytes() +
+                         next->bytes()
+                   : 0;
+}
+
+}  // namespace
 
 // The records that one request asks for.
-struct Wanted {
+struct RecordServer::Wanted {
   Frontier after;
-  Frontier upto;
+  Counts upto;
   // The part of `upto` that the peer does not fetch elsewhere. Other records are sent only if they
   // precede these.
   Counts needed;
+  bool is_forwarded = false;
 };
 
-Wanted FindWanted(const Shared& shared, env::NodeId from, const pb::FetchRequest& request) {
+bool RecordServer::LeavesTo(env::NodeId forwarder, const Frontier& after) const {
+  if (forwarder == 0 || !shared_.progress->IsReachable(forwarder)) {
+    return false;
+  }
+  const uint64_t lacked = OwnBytesAfter(*shared_.journal, after);
+  const auto is_receiving = [](const env::JobState& job) { return job.name == kReceiveJob.name; };
+  return lacked >= kMinForwardedBytes &&
+         std::ranges::none_of(shared_.jobs->StuckOn(forwarder), is_receiving) &&
+         OwnBytesAfter(*shared_.journal, shared_.progress->OfPeer(forwarder, Stage::kDurable)) <=
+             lacked + kMaxForwarderLagBytes;
+}
+
+RecordServer::Wanted RecordServer::FindWanted(env::NodeId from,
+                                              const pb::FetchRequest& request) const {
   Wanted wanted;
   if (request.max_bytes() == 0) {
     return wanted;
   }
-  wanted.after = shared.progress->OfPeer(from, Stage::kDurable);
+  wanted.after = shared_.progress->OfPeer(from, Stage::kDurable);
   JoinInto(&wanted.after, replication::FromProto(request.received()));
-  wanted.upto = Ahead(shared.progress->Own(Stage::kDurable), wanted.after);
-  wanted.needed = wanted.upto.ToCounts();
+  wanted.needed = wanted.upto = Ahead(shared_.progress->Own(Stage::kDurable), wanted.after);
   for (const uint64_t actor : request.direct()) {
     wanted.needed.erase(actor);
+  }
+  wanted.is_forwarded = wanted.needed.contains(shared_.journal->actor()) &&
+                        LeavesTo(request.forwarder(), wanted.after);
+  // In the middle of a stash, chunks are missing whose drops the peer could not wait for.
+  if (wanted.is_forwarded || stash_->is_applying()) {
+    wanted.needed.clear();
   }
   return wanted;
 }
 
-// Adds the bytes of the record's new chunks as far as they fit. The peer fetches the rest itself.
-void AddChunks(replication::LocalStore* store, const pb::Record& record, uint64_t max_bytes,
-               bool omits_chunks, uint64_t* bytes, pb::FetchReply* reply) {
-  for (const pb::Reference& put : record.puts()) {
-    const Bytes key = replication::ChunkDataKey(IdOf(put));
-    pb::ChunkData chunk;
-    *bytes += omits_chunks && put.is_new() ? kOmittedChunkBytes : 0;
-    if (!omits_chunks && put.is_new() && *bytes < max_bytes) {
-      Result<Bytes> data = store->Get(key);
-      chunk.set_is_gone(data.status().code() == Code::kNotFound);
-      chunk.set_data(data.ok() ? std::move(*data) : Bytes());
-    } else if (const Result<bool> is_here = store->Contains(key); is_here.ok()) {
-      chunk.set_is_gone(!*is_here);
-    }
-    if (chunk.is_gone() || !chunk.data().empty()) {
-      chunk.set_id(put.id());
-      *bytes += chunk.ByteSizeLong();
-      *reply->add_chunks() = std::move(chunk);
-    }
+Task<void> RecordServer::Hold(env::NodeId from, const pb::FetchRequest* request, uint64_t number) {
+  const auto is_recalled = [&] {
+    return request->wait_millis() >= kParkMillis && shared_.progress->RequestsOf(from) != number;
+  };
+  const std::function<bool()> has_records = [&] {
+    return !FindWanted(from, *request).needed.empty();
+  };
+  const std::function<bool()> has_news = [&] {
+    return shared_.progress->HasNewsFor(from) || is_recalled() || has_records();
+  };
+  const int64_t wait = int64_t{std::min(request->wait_millis(), kParkMillis)} * 1000;
+  const bool is_held = wait > 0 && !has_records();
+  const bool is_woken = co_await shared_.changed->Await(has_news, wait);
+  if (is_woken && !is_recalled()) {
+    (void)co_await shared_.changed->Await(has_records, std::min(wait, kReportDelayMicros));
+  }
+  if (is_held && has_records()) {
+    (void)co_await shared_.Sleep(std::min(request->gather_micros(), kMaxGatherMicros));
   }
 }
 
-Status AddRecords(replication::LocalStore* store, Wanted wanted, uint64_t max_bytes,
-                  bool omits_chunks, pb::FetchReply* reply) {
-  RecordCursor cursor(store, wanted.after, wanted.upto);
-  uint64_t bytes = 0;
-  while (!CoversAll(wanted.after, wanted.needed)) {
-    KVFS_ASSIGN_OR_RETURN(std::optional<pb::Record> record, cursor.Next());
+Task<Result<pb::FetchReply>> RecordServer::Build(env::NodeId from, const pb::FetchRequest* request,
+                                                 Wanted wanted) {
+  StreamMemory memory;
+  {
+    const std::lock_guard lock(mutex_);
+    std::swap(memory, streams_[from]);
+  }
+  const client::LocalReplica::BaseFinder find_bases =
+      std::bind_front(&RecordServer::FindBases, this);
+  ReplyBuilder builder(shared_, from, request, &memory, &find_bases);
+  RecordCursor cursor(shared_.journal->store(), wanted.after, wanted.upto);
+  const Frontier needed = std::move(wanted.needed);
+  for (bool has_room = true; has_room && !CoversAll(wanted.after, needed);) {
+    KVFS_CO_ASSIGN_OR_RETURN(std::optional<pb::Record> record, cursor.Next());
     // A gap lies below the floor, which the peer learns from the same reply.
     if (!record.has_value() || record->counter() != CountOf(wanted.after, record->actor()) + 1) {
       break;
     }
     assert(Has(wanted.upto, DotOf(*record)) && "only durable records are sent");
-    bytes += record->ByteSizeLong();
-    if (bytes > max_bytes && !reply->records().empty()) {
-      reply->set_more(true);
-      break;
-    }
-    AddChunks(store, *record, max_bytes, omits_chunks, &bytes, reply);
     Raise(&wanted.after, record->actor(), record->counter());
-    *reply->add_records() = std::move(*record);
+    has_room = co_await builder.Add(std::move(*record));
   }
-  return Status::Ok();
+  pb::FetchReply reply = builder.Finish();
+  const std::lock_guard lock(mutex_);
+  streams_[from] = std::move(memory);
+  co_return reply;
 }
 
-}  // namespace
-
-Task<Result<pb::FetchReply>> ServeFetch(const Shared* shared, env::NodeId from,
-                                        pb::FetchRequest request) {
+Task<Result<pb::FetchReply>> RecordServer::Serve(env::NodeId from, pb::FetchRequest request) {
   pb::FetchReply reply;
-  const uint64_t number = shared->progress->CountRequest(from);
+  const uint64_t number = shared_.progress->CountRequest(from);
   if (request.max_bytes() == 0) {
-    shared->changed->Notify();  // for a parked request
+    shared_.changed->Notify();  // for a parked request
   }
-  const auto is_recalled = [&] {
-    return request.wait_millis() >= kParkMillis && shared->progress->RequestsOf(from) != number;
-  };
-  if (shared->progress->Take(from, request.progress())) {
-    const std::function<bool()> has_records = [&] {
-      return !FindWanted(*shared, from, request).needed.empty();
-    };
-    const std::function<bool()> has_news = [&] {
-      return shared->progress->HasNewsFor(from) || is_recalled() || has_records();
-    };
-    const int64_t wait = int64_t{std::min(request.wait_millis(), kParkMillis)} * 1000;
-    const bool is_held = wait > 0 && !has_records();
-    const bool is_woken = co_await shared->changed->Await(has_news, wait);
-    if (is_woken && !is_recalled()) {
-      (void)co_await shared->changed->Await(has_records, std::min(wait, kReportDelayMicros));
+  if (shared_.progress->Take(from, request.progress())) {
+    shared_.progress->SetMayForward(from, request.may_forward());
+    co_await Hold(from, &request, number);
+    Wanted wanted = FindWanted(from, request);
+    reply.set_forwarder(wanted.is_forwarded ? request.forwarder() : 0);
+    if (!wanted.needed.empty()) {
+      KVFS_CO_ASSIGN_OR_RETURN(reply, co_await Build(from, &request, std::move(wanted)));
     }
-    if (is_held && has_records()) {
-      (void)co_await shared->Sleep(std::min(request.gather_micros(), kMaxGatherMicros));
-    }
-    KVFS_CO_RETURN_IF_ERROR(AddRecords(shared->journal->store(), FindWanted(*shared, from, request),
-                                       std::min(request.max_bytes(), shared->max_fetch_bytes),
-                                       request.omits_chunks(), &reply));
   }
-  *reply.mutable_progress() = shared->progress->ReportFor(from);
+  *reply.mutable_progress() = shared_.progress->ReportFor(from);
   co_return reply;
+}
+
+Task<void> RecordServer::SetBaseFinder(client::LocalReplica::BaseFinder finder) {
+  const auto guard = co_await finder_mutex_.Lock();
+  finder_ = std::move(finder);
+}
+
+Task<std::vector<client::ChunkDrop>> RecordServer::FindBases(client::ChunkRef ref) {
+  const auto guard = co_await finder_mutex_.Lock();
+  if (!finder_) {
+    co_return std::vector<client::ChunkDrop>();
+  }
+  co_return co_await finder_(ref);
 }
 
 }  // namespace kvfs::journal

@@ -1,7 +1,13 @@
-// Answers a peer's request for journal records. The server keeps no state for it: the request says
-// what the peer has, which is also its acknowledgement.
+// RecordServer: answers peers' requests for journal records. A request says what the peer has,
+// which is also its acknowledgement. Thread-safe.
 #pragma once
 
+#include <map>
+#include <mutex>
+
+#include "kvcore/env/async_mutex.h"
+#include "kvcore/journal/sync/record_stash.h"
+#include "kvcore/journal/sync/reply_builder.h"
 #include "kvcore/journal/sync/shared.h"
 
 namespace kvfs::journal {
@@ -11,8 +17,33 @@ inline constexpr uint32_t kMaxFetchBytes = 8U << 20;
 // The wait of a *parked* request, which an idle node leaves at its peer. Its next request ends it.
 inline constexpr uint32_t kParkMillis = 3'600'000;
 
-// Waits until there are records for `from`, or other news, or the request's time is over.
-Task<Result<pb::FetchReply>> ServeFetch(const Shared* shared, env::NodeId from,
-                                        pb::FetchRequest request);
+class RecordServer {
+ public:
+  RecordServer(const Shared& shared, const RecordStash* stash)
+      : shared_(shared), stash_(stash), finder_mutex_(shared.scheduler) {}
+
+  // Waits until there are records for `from`, or other news, or the request's time is over.
+  Task<Result<pb::FetchReply>> Serve(env::NodeId from, pb::FetchRequest request);
+  // As in client::LocalReplica.
+  Task<void> SetBaseFinder(client::LocalReplica::BaseFinder finder);
+
+ private:
+  struct Wanted;
+
+  Wanted FindWanted(env::NodeId from, const pb::FetchRequest& request) const;
+  // Whether a peer that has `after` should get this node's own records from `forwarder`.
+  bool LeavesTo(env::NodeId forwarder, const Frontier& after) const;
+  Task<void> Hold(env::NodeId from, const pb::FetchRequest* request, uint64_t number);
+  Task<Result<pb::FetchReply>> Build(env::NodeId from, const pb::FetchRequest* request,
+                                     Wanted wanted);
+  Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref);
+
+  const Shared shared_;
+  const RecordStash* const stash_;
+  env::AsyncMutex finder_mutex_;  // held while the finder runs
+  client::LocalReplica::BaseFinder finder_;
+  std::mutex mutex_;
+  std::map<env::NodeId, StreamMemory> streams_;  // except while a reply is built; under mutex_
+};
 
 }  // namespace kvfs::journal

@@ -36,6 +36,9 @@ Task<Status> RecordStash::Apply(Frontier upto) {
   const auto guard = co_await apply_lock_.Lock();
   is_applying_ = true;
   Status status = co_await ApplyLocked(std::move(upto));
+  if (status.ok()) {  // before peers are served again, so that they learn of the whole run
+    status = co_await syncer_->SyncNow();
+  }
   is_applying_ = !status.ok();
   shared_.changed->Notify();
   co_return status;

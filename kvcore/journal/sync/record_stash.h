@@ -1,6 +1,6 @@
 // RecordStash: records that are on this node's disk but not applied yet.
 //
-// While a machine is away, the others delete chunks that later records have dropped. A state
+// A sender leaves out, or has deleted, the chunks that later records have dropped. A state
 // between such a chunk's put and its drop cannot be read. The machine therefore stashes the records
 // from the put on, and applies them when it has the rest and no longer needs the link. Thread-safe.
 #pragma once
@@ -8,6 +8,7 @@
 #include <atomic>
 #include <functional>
 
+#include "kvcore/journal/sync/log_syncer.h"
 #include "kvcore/journal/sync/shared.h"
 
 namespace kvfs::journal {
@@ -17,8 +18,11 @@ using RecordListener = std::function<void(const pb::Record&)>;
 class RecordStash {
  public:
   // `on_record` is called after each record is applied; it must not wait.
-  RecordStash(const Shared& shared, RecordListener on_record)
-      : shared_(shared), on_record_(std::move(on_record)), apply_lock_(shared.scheduler) {}
+  RecordStash(const Shared& shared, LogSyncer* syncer, RecordListener on_record)
+      : shared_(shared),
+        syncer_(syncer),
+        on_record_(std::move(on_record)),
+        apply_lock_(shared.scheduler) {}
 
   // Finds out whether the previous process was interrupted in Apply(). Call it first.
   Status Load();
@@ -34,6 +38,7 @@ class RecordStash {
   Task<Status> ApplyLocked(Frontier upto);
 
   const Shared shared_;
+  LogSyncer* const syncer_;
   const RecordListener on_record_;
   env::AsyncMutex apply_lock_;
   std::atomic<bool> is_applying_{false};

@@ -1,0 +1,43 @@
+// SimilarFiles: guesses which file a new one is a version of. Programs save by writing a temporary
+// file, whose content leaves the machine before the rename shows what it replaces. A wrong guess
+// only costs time. Borrows its arguments. Thread-safe.
+#pragma once
+
+#include <deque>
+#include <mutex>
+#include <vector>
+#include "fs/vfs/file/chunk_reader.h"
+#include "fs/vfs/file/file_table.h"
+
+namespace kvfs::fs {
+
+// Returns the names of which `name` may be a temporary form or the successor, likeliest first.
+std::vector<Bytes> OriginalNames(ByteView name);
+
+class SimilarFiles {
+ public:
+  SimilarFiles(client::Client* client, const Geometry& geometry, FileTable* open)
+      : client_(client), geometry_(geometry), open_(open) {}
+
+  void NoteRemoved(InodeRef ref, uint64_t size);
+  // A LocalReplica::BaseFinder: returns their chunks at and beside the position.
+  Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref);
+
+ private:
+  struct Removed {
+    InodeRef ref;
+    uint64_t size = 0;
+  };
+
+  Task<std::vector<InodeRef>> Guess(InodeRef file);
+  Task<void> AddChunksOf(InodeRef file, uint64_t position,
+                         std::vector<client::ChunkDrop>* bases) const;
+
+  client::Client* const client_;
+  const Geometry geometry_;
+  FileTable* const open_;
+  std::mutex mutex_;
+  std::deque<Removed> removed_;  // the latest first; guarded by mutex_
+};
+
+}  // namespace kvfs::fs
