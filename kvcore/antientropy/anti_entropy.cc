@@ -4,6 +4,7 @@
 #include <numeric>
 #include <utility>
 
+#include "kvcore/env/concurrently.h"
 #include "kvcore/model/keys.h"
 
 namespace kvfs::antientropy {
@@ -146,6 +147,40 @@ Task<AntiEntropy::Round> AntiEntropy::RunRound() {
   co_return round;
 }
 
+Task<void> AntiEntropy::CopyInBulk(const std::set<replication::ChunkId>* chunks, Step step,
+                                   Round* round) {
+  constexpr size_t kPartitionsAtOnce = 32;
+  std::vector<uint32_t> partitions;
+  for (const replication::ChunkId& id : *chunks) {
+    const uint32_t partition =
+        replication::PartitionOf(replication::PlaceOf(id), options_.partition_bits);
+    if (partitions.empty() || partitions.back() != partition) {
+      partitions.push_back(partition);
+    }
+  }
+  const uint64_t version = parts_.placement->Version();
+  std::mutex counting;
+  size_t done = 0;
+  replication::ChunkCopy::Order order{.only = chunks};
+  order.on_batch = [&](uint64_t copied, uint64_t /*bytes*/) -> Task<Status> {
+    const std::lock_guard lock(counting);
+    round->healed += copied;
+    NoteProgress(step, done += copied, chunks->size(), *round);
+    co_return closing_ || parts_.placement->Version() != version
+        ? Status::Unavailable("the copy was interrupted")
+        : Status::Ok();
+  };
+  const std::function<Task<Status>(size_t)> copy = [&](size_t i) {
+    replication::ChunkCopy::Order one = order;
+    one.partition = partitions[i];
+    return parts_.bulk->Run(std::move(one));
+  };
+  const Status copied =
+      co_await env::ForEachConcurrently(partitions.size(), kPartitionsAtOnce, copy);
+  round->failed += copied.ok() ? 0 : 1;
+  env::KeepWorst(&round->error, copied);
+}
+
 Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
                                       const std::vector<uint32_t>* partitions, Step step,
                                       Round* round) {
@@ -165,6 +200,13 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
   }
   KVFS_CO_ASSIGN_OR_RETURN(const bool may_lack, parts_.store->Contains(MayLackChunksKey()));
   const auto takes = may_lack ? replication::Takes::kAny : replication::Takes::kMajority;
+  if (may_lack && places.size() > kPlacesPerBatch && tree == Tree::kChunks) {
+    const size_t before = round->failed;
+    co_await CopyInBulk(&first.chunks, step, round);
+    if (round->failed == before && round->healed > 0) {
+      co_return Status::Ok();  // the next round follows soon
+    }
+  }
   size_t tried = 0;
   const auto may_try = [&] {
     NoteProgress(step, tried, first.keys.size() + first.chunks.size(), *round);

@@ -16,6 +16,7 @@
 #include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/replication/chunks/chunk_copy.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
 #include "kvcore/replication/coordinator/coordinator.h"
 #include "kvcore/replication/quorum/placement.h"
@@ -51,6 +52,7 @@ class AntiEntropy {
     replication::Peers* peers = nullptr;
     replication::Coordinator* coordinator = nullptr;
     replication::ChunkRepair* chunks = nullptr;
+    replication::ChunkCopy* bulk = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
   };
@@ -108,6 +110,8 @@ class AntiEntropy {
   // Repairs what differs now and a moment later: the rest was only under way.
   Task<Status> CompareTree(env::NodeId peer, Tree tree, const std::vector<uint32_t>* partitions,
                            Step step, Round* round);
+  // For a store that may have lost these chunks. What this misses is left to the usual repairs.
+  Task<void> CopyInBulk(const std::set<replication::ChunkId>* chunks, Step step, Round* round);
   // So much of what was found at this step is healed.
   void NoteProgress(Step step, size_t done, size_t found, const Round& round);
 

@@ -370,6 +370,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   CreateRebalancing();
   replication::RebuilderOptions rebuild;
   rebuild.jobs = &jobs_;
+  rebuild.window = &window_;
   rebuild.self = options_.self;
   rebuilder_ = std::make_unique<replication::Rebuilder>(rebuild, &*placement_, &replica_->store,
                                                         &replica_->transfer, rpc_.get(),
@@ -495,6 +496,8 @@ void ClusterNode::CreateAntiEntropy() {
   repair.is_alive = [this](env::NodeId node) { return IsAlive(node); };
   chunk_repair_ =
       std::make_unique<replication::ChunkRepair>(repair, &*placement_, paced_.get(), chunks_.get());
+  chunk_copy_ =
+      std::make_unique<replication::ChunkCopy>(chunk_repair_.get(), paced_.get(), &window_);
   antientropy::AntiEntropyOptions options = options_.anti_entropy;
   options.jobs = &jobs_;
   options.self = options_.self;
@@ -506,6 +509,7 @@ void ClusterNode::CreateAntiEntropy() {
   parts.peers = rpc_.get();
   parts.coordinator = coordinator_.get();
   parts.chunks = chunk_repair_.get();
+  parts.bulk = chunk_copy_.get();
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
   anti_entropy_ = std::make_unique<antientropy::AntiEntropy>(options, parts);
@@ -552,7 +556,8 @@ void ClusterNode::CreateRebalancing() {
   moving.placement = &*placement_;
   moving.peers = majority_.get();  // whoever is silent is not waited for
   moving.replica = replica_.get();
-  moving.chunks = chunk_repair_.get();
+  moving.chunks = chunk_copy_.get();
+  moving.window = &window_;
   moving.store = &store_;
   moving.clock = env_.clock;
   moving.scheduler = env_.scheduler;

@@ -242,6 +242,8 @@ class ClusterNode {
   std::unique_ptr<replication::Service> service_;
   std::unique_ptr<replication::StorageService> storage_;
   std::unique_ptr<replication::ChunkRepair> chunk_repair_;
+  env::TransferWindow window_{env_.clock, env_.scheduler};  // of all bulk copies
+  std::unique_ptr<replication::ChunkCopy> chunk_copy_;
   std::unique_ptr<replication::Coordinator> coordinator_;
   std::unique_ptr<journal::Replicator> journal_;
   antientropy::Service sums_;

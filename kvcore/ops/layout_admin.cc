@@ -277,6 +277,7 @@ Task<AdminResponse> LayoutAdmin::Transfers() {
     line->set_wanted(reply.wanted());
     line->set_moved(static_cast<uint32_t>(reply.moved_size()));
     line->set_moved_keys(reply.moved_keys());
+    line->set_moved_files(reply.moved_files());
     line->set_moved_chunks(reply.moved_chunks());
     line->set_moved_bytes(reply.moved_bytes());
     line->set_trouble(reply.trouble());

@@ -259,6 +259,7 @@ class NodeServiceImpl final : public NodeService {
     }
     node::ClusterNodeOptions node;
     node.pk_tag = fs::keys::kDirectoryPkTag;
+    node.mover.file_tag = static_cast<char>(fs::keys::Tag::kInode);
     node.engine = node::EngineOptions(store);
     node.engine.allows_other_files = options_.is_rebuilding;
     KVFS_ASSIGN_OR_RETURN(node::OpenedStore opened,

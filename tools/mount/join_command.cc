@@ -265,7 +265,7 @@ bool AwaitCopy(const std::string& data_directory, uint64_t self) {
         last_progress = steady_clock::now();
       }
       const std::chrono::duration<double> took = steady_clock::now() - began;
-      line.Show("copying: " +
+      line.Show("copying: " + Plural(node.moved_files(), "file") + ", " +
                 ProgressText(node.moved(), node.wanted(), node.moved_bytes(), took.count()));
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(200));

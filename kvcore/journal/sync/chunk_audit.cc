@@ -82,7 +82,9 @@ bool ChunkAudit::IsDue(env::NodeId member) const {
 
 std::vector<env::NodeId> ChunkAudit::DueMembers() const {
   std::vector<env::NodeId> members;
-  if (shared_.members->Get()->stores_everything) {
+  // During a layout change, the difference may be the whole store.
+  if (const auto all = shared_.members->Get();
+      all->stores_everything && all->electorate.sets.size() == 1) {
     members = shared_.progress->ReachableMembers();
     std::erase_if(members, [this](env::NodeId member) { return !IsDue(member); });
   }

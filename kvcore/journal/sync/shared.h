@@ -5,6 +5,7 @@
 #include <functional>
 #include <vector>
 
+#include "kvcore/env/concurrently.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/journal/log/journal.h"
 #include "kvcore/journal/sync/jobs.h"
@@ -40,10 +41,7 @@ struct Shared {
   Task<void> AwaitEvent(int64_t micros) const;
 };
 
-// Runs `work` for each index below `count`, at most `width` at a time. After the first error no
-// more work is started; that error is returned.
-Task<Status> ForEachConcurrently(size_t count, size_t width,
-                                 std::function<Task<Status>(size_t)> work);
+using env::ForEachConcurrently;
 
 template <typename Message>
 Result<Message> ParseMessage(const Result<Bytes>& body) {

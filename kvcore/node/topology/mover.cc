@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kvcore/antientropy/anti_entropy.h"
+#include "kvcore/env/concurrently.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/ring/transition.h"
@@ -14,6 +15,7 @@ namespace {
 using replication::Method;
 
 constexpr int kAttempts = 5;
+constexpr size_t kKeysAtOnce = 8;  // of one partition
 constexpr size_t kCalmLooks = 25;  // between two questions whether there is anything new
 
 ring::LayoutStage StageOf(const replication::pb::TransfersReply& reply) {
@@ -45,6 +47,7 @@ replication::pb::TransfersReply Mover::Progress() const {
     reply.set_trouble(trouble_);
   }
   reply.set_moved_keys(keys_);
+  reply.set_moved_files(files_);
   reply.set_moved_chunks(chunks_);
   reply.set_moved_bytes(bytes_);
   return reply;
@@ -98,7 +101,7 @@ Task<void> Mover::Look(std::shared_ptr<const ring::RingView> view) {
       moved_.clear();
       first_listed_micros_.clear();
       trouble_.clear();
-      keys_ = chunks_ = bytes_ = 0;
+      files_ = keys_ = chunks_ = bytes_ = 0;
       for (uint32_t partition = 0; partition < view->next()->partition_count(); ++partition) {
         if (view->Moves(partition) && view->next()->Keeps(options_.self, partition)) {
           wanted_.insert(partition);
@@ -120,31 +123,26 @@ Task<Status> Mover::MoveMine(std::shared_ptr<const ring::RingView> view) {
                         std::back_inserter(left));
   }
   Status trouble;
-  for (size_t next = 0; next < left.size() && !closing_;) {
-    std::vector<std::pair<uint32_t, Task<Status>>> moves;
-    for (; next < left.size() && moves.size() < options_.at_once; ++next) {
-      moves.emplace_back(left[next], Move(left[next]));
+  const std::function<Task<Status>(size_t)> move = [&](size_t i) -> Task<Status> {
+    const Status moved = co_await Move(left[i]);
+    std::lock_guard lock(mutex_);
+    if (closing_ || parts_.placement->Version() != view->stage().version()) {
+      co_return Changed();
     }
-    for (auto& [partition, move] : moves) {
-      Task<Status>& one = move;
-      const Status moved = co_await one;
-      std::lock_guard lock(mutex_);
-      if (version_ != view->stage().version()) {
-        continue;
+    if (moved.ok()) {
+      moved_.insert(left[i]);
+      env::Wake(options_.jobs);
+      if (trouble.ok()) {  // a pass can take hours
+        env::Job(options_.jobs, kMoveJob).Report(moved, 0);
       }
-      if (moved.ok()) {
-        moved_.insert(partition);
-        env::Wake(options_.jobs);
-        if (trouble.ok()) {  // a pass can take hours
-          env::Job(options_.jobs, kMoveJob).Report(moved, 0);
-        }
-      } else {
-        env::KeepWorst(&trouble, moved.Annotate("partition " + std::to_string(partition)));
-      }
+    } else {
+      env::KeepWorst(&trouble, moved.Annotate("partition " + std::to_string(left[i])));
     }
-    if (parts_.placement->Version() != view->stage().version()) {
-      co_return Status::Ok();
-    }
+    co_return Status::Ok();
+  };
+  const Status finished = co_await env::ForEachConcurrently(left.size(), options_.at_once, move);
+  if (!finished.ok()) {
+    co_return Status::Ok();  // the next look goes by the new layouts
   }
   std::lock_guard lock(mutex_);
   trouble_ = trouble.message();
@@ -217,7 +215,7 @@ Task<Status> Mover::MoveKeys(uint32_t partition, const replication::Electorate& 
   }
   std::set<env::NodeId> sound;
   replication::Epoch promised;
-  std::map<Bytes, replication::PkState> states;
+  std::map<Bytes, Listed> states;
   for (size_t i = 0; i < asked.size(); ++i) {
     Task<Result<replication::Listing>>& one = answers[i];
     auto listing = co_await one;
@@ -227,8 +225,13 @@ Task<Status> Mover::MoveKeys(uint32_t partition, const replication::Electorate& 
     sound.insert(asked[i]);
     promised = std::max(promised, listing->promised);
     for (const auto& [pk, state] : listing->states) {
-      replication::PkState& highest = states[pk];
-      highest = std::max(highest, state);
+      Listed& highest = states[pk];
+      if (state > highest.state) {
+        highest = {state, {}};
+      }
+      if (state == highest.state) {
+        highest.holders.push_back(asked[i]);
+      }
     }
   }
   const auto own_epoch = co_await parts_.replica->store.Promised(partition);
@@ -244,25 +247,38 @@ Task<Status> Mover::MoveKeys(uint32_t partition, const replication::Electorate& 
     const auto obeyed = co_await parts_.replica->home.Promise(partition, promised);
     KVFS_CO_RETURN_IF_ERROR(obeyed.status());
   }
-  for (const auto& [pk, state] : states) {
-    KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState own, parts_.replica->store.StateOf(pk));
-    if (own >= state) {
-      continue;
-    }
-    if (closing_ || parts_.placement->Version() != electorate.version) {
+  const std::vector<std::pair<Bytes, Listed>> keys(states.begin(), states.end());
+  const std::function<Task<Status>(size_t)> move = [&](size_t i) {
+    return MoveKey(partition, &electorate, keys[i].first, &keys[i].second);
+  };
+  co_return co_await env::ForEachConcurrently(keys.size(), kKeysAtOnce, move);
+}
+
+Task<Status> Mover::MoveKey(uint32_t partition, const replication::Electorate* electorate, Bytes pk,
+                            const Listed* listed) {
+  KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState own, parts_.replica->store.StateOf(pk));
+  if (own >= listed->state) {
+    co_return Status::Ok();
+  }
+  const std::function<Task<Status>()> fetch = [&]() -> Task<Status> {
+    if (closing_ || parts_.placement->Version() != electorate->version) {
       co_return Changed();
     }
-    Bytes copy = pk;
-    Status brought = co_await Bring(partition, std::move(copy));
-    KVFS_CO_RETURN_IF_ERROR(brought);
-    const uint64_t bytes = BytesOf(pk);
-    {
-      std::lock_guard lock(mutex_);
-      ++keys_;
-      bytes_ += bytes;
+    // Every later primary builds on a state that a majority of the old replicas holds.
+    if (listed->holders.size() > electorate->sets.front().size() / 2) {
+      KVFS_CO_ASSIGN_OR_RETURN(const auto epoch,
+                               co_await parts_.replica->store.Promised(partition));
+      const Status pulled = co_await parts_.replica->transfer.Pull(
+          pk, epoch, listed->holders.front(), listed->state, listed->state);
+      if (pulled.ok()) {
+        co_return pulled;
+      }
     }
-    co_await Pace(bytes);
-  }
+    co_return co_await Bring(partition, pk);
+  };
+  const Status fetched = co_await parts_.window->Run(fetch);
+  KVFS_CO_RETURN_IF_ERROR(fetched);
+  co_await Pace(Count(pk));
   co_return Status::Ok();
 }
 
@@ -324,42 +340,43 @@ Task<Status> Mover::MoveChunks(uint32_t partition) {
         old, [this](env::NodeId node) { return node == options_.self || parts_.is_alive(node); });
   };
   const bool were_alive = are_alive();
-  KVFS_CO_ASSIGN_OR_RETURN(const auto missed, co_await parts_.chunks->Missed(partition, hears));
+  const uint64_t version = parts_.placement->Version();
+  bool have_stayed = true;
+  replication::ChunkCopy::Order order{.partition = partition, .hears = hears};
+  order.on_batch = [&](uint64_t chunks, uint64_t bytes) -> Task<Status> {
+    {
+      std::lock_guard lock(mutex_);
+      chunks_ += chunks;
+      bytes_ += bytes;
+    }
+    co_await Pace(bytes);
+    have_stayed = have_stayed && are_alive();
+    co_return closing_ || parts_.placement->Version() != version ? Changed() : Status::Ok();
+  };
+  const Status copied = co_await parts_.chunks->Run(std::move(order));
+  KVFS_CO_RETURN_IF_ERROR(copied);
   // A replica that was not asked may have the only copy of a chunk.
-  if (hears != replication::Hears::kAllAlive || !were_alive || !are_alive()) {
+  if (hears != replication::Hears::kAllAlive || !were_alive || !have_stayed || !are_alive()) {
     std::vector<replication::StoreWrite> writes(1);
     writes[0].key = antientropy::MayLackChunksKey();
     KVFS_CO_RETURN_IF_ERROR(parts_.store->Apply(std::move(writes), {}).status());
   }
-  const uint64_t version = parts_.placement->Version();
-  for (const replication::ChunkId& id : missed) {
-    if (closing_ || parts_.placement->Version() != version) {
-      co_return Changed();
-    }
-    KVFS_CO_ASSIGN_OR_RETURN(const bool took,
-                             co_await parts_.chunks->RepairChunk(id, replication::Takes::kAny));
-    if (!took) {
-      continue;  // it was dropped meanwhile, or put here
-    }
-    const auto size = parts_.store->SizeOf(replication::ChunkDataKey(id));
-    const uint64_t bytes = size.ok() ? size->raw_bytes : 0;
-    {
-      std::lock_guard lock(mutex_);
-      ++chunks_;
-      bytes_ += bytes;
-    }
-    co_await Pace(bytes);
-  }
   co_return Status::Ok();
 }
 
-uint64_t Mover::BytesOf(const Bytes& pk) const {
+uint64_t Mover::Count(const Bytes& pk) {
+  uint64_t files = 0;
   uint64_t bytes = 0;
   const Bytes prefix = replication::PkPrefix(pk);
   const auto entries = parts_.store->Scan(prefix, replication::PrefixEnd(prefix));
   for (; entries->Valid(); entries->Next()) {
     bytes += entries->key().size() + entries->value().size();
+    files += entries->key().substr(prefix.size()).starts_with(options_.file_tag) ? 1 : 0;
   }
+  std::lock_guard lock(mutex_);
+  ++keys_;
+  files_ += files;
+  bytes_ += bytes;
   return bytes;
 }
 

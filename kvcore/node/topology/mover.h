@@ -21,6 +21,7 @@
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/proto/storage.pb.h"
+#include "kvcore/replication/chunks/chunk_copy.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
 #include "kvcore/replication/replica/rebuilder.h"
 #include "kvcore/replication/replica/replica.h"
@@ -36,7 +37,8 @@ struct MoverOptions {
   // How long an old home that is alive is waited for, though a majority has listed their chunks: it
   // may be the only one that is left with some.
   int64_t patience_micros = 60'000'000;
-  size_t at_once = 4;  // partitions; 1 .. 64
+  size_t at_once = 32;  // partitions; 1 .. 64
+  char file_tag = 0;    // the first byte of the clustering keys that count as files, for progress
   // What is fetched at the most, so that clients are served meanwhile; 64 KiB .. 2^40.
   uint64_t bytes_per_second = 64u << 20;
   env::JobBoard* jobs = nullptr;  // may be null
@@ -48,7 +50,8 @@ class Mover {
     const client::RingPlacement* placement = nullptr;
     replication::Peers* peers = nullptr;
     replication::Replica* replica = nullptr;
-    replication::ChunkRepair* chunks = nullptr;
+    replication::ChunkCopy* chunks = nullptr;
+    env::TransferWindow* window = nullptr;
     replication::LocalStore* store = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
@@ -75,13 +78,21 @@ class Mover {
   // OK: everything of the partition is here, on the disk.
   Task<Status> Move(uint32_t partition);
   Task<Status> MoveKeys(uint32_t partition, const replication::Electorate& electorate);
+  // The latest state of a key, and the old replicas that have listed it.
+  struct Listed {
+    replication::PkState state;
+    std::vector<env::NodeId> holders;
+  };
+  Task<Status> MoveKey(uint32_t partition, const replication::Electorate* electorate, Bytes pk,
+                       const Listed* listed);
   Task<Status> MoveChunks(uint32_t partition);
   replication::Hears WhomToHear(uint32_t partition);
   // Has whoever is the primary settle the pk and give it to this home.
   Task<Status> Bring(uint32_t partition, Bytes pk);
   // Waits as long as fetching so much takes.
   Task<void> Pace(uint64_t bytes);
-  uint64_t BytesOf(const Bytes& pk) const;
+  // Adds a key that has arrived to the progress, and returns its bytes.
+  uint64_t Count(const Bytes& pk);
 
   const MoverOptions options_;
   const Parts parts_;
@@ -92,6 +103,7 @@ class Mover {
   std::set<uint32_t> moved_;
   std::map<uint32_t, int64_t> first_listed_micros_;  // the chunks of a partition
   uint64_t keys_ = 0;
+  uint64_t files_ = 0;
   uint64_t chunks_ = 0;
   uint64_t bytes_ = 0;
   std::string trouble_;

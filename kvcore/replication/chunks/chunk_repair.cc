@@ -85,22 +85,6 @@ Task<Result<pb::ListChunksReply>> ChunkRepair::ListAt(env::NodeId home, ChunkId 
   co_return list;
 }
 
-Task<Result<pb::ListChunksReply>> ChunkRepair::ListAll(env::NodeId home, uint32_t partition) {
-  constexpr uint32_t kPage = 1000;
-  pb::ListChunksRequest request;
-  request.set_partition(partition);
-  request.set_limit(kPage);
-  pb::ListChunksReply all;
-  while (true) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto page, co_await List(home, request));
-    all.mutable_chunks()->MergeFrom(page.chunks());
-    if (!page.more() || page.chunks().empty()) {
-      co_return all;
-    }
-    request.set_after(page.chunks().rbegin()->id());
-  }
-}
-
 Task<Result<pb::ListChunksReply>> ChunkRepair::List(env::NodeId home,
                                                     pb::ListChunksRequest request) {
   if (home == options_.self) {
@@ -136,9 +120,7 @@ Task<Result<Bytes>> ChunkRepair::Fetch(const std::vector<env::NodeId>* holders, 
                                 " intact");
 }
 
-Task<Status> ChunkRepair::TakeOver(const std::vector<env::NodeId>* holders, ChunkId id,
-                                   const std::map<PkState, std::vector<ChunkRef>>* refs) {
-  KVFS_CO_ASSIGN_OR_RETURN(const Bytes bytes, co_await Fetch(holders, id));
+Task<Status> ChunkRepair::Store(ChunkId id, Bytes bytes, const MissedChunks::mapped_type* refs) {
   for (const auto& [stamp, of_stamp] : *refs) {
     pb::PutChunkRequest put;
     put.set_id(Bytes(AsBytes(id)));
@@ -173,7 +155,15 @@ std::vector<env::NodeId> ChunkRepair::Living(std::vector<env::NodeId> homes) con
   return homes;
 }
 
-Task<Result<std::vector<ChunkId>>> ChunkRepair::Missed(uint32_t partition, Hears hears) {
+Task<Result<ChunkRepair::MissedPage>> ChunkRepair::Missed(uint32_t partition,
+                                                          std::optional<ChunkId> after,
+                                                          Hears hears) {
+  constexpr uint32_t kPage = 1000;
+  pb::ListChunksRequest request;
+  request.set_partition(partition);
+  request.set_after(after.has_value() ? Bytes(AsBytes(*after)) : Bytes());
+  request.set_limit(kPage);
+  MissedPage page;
   const Electorate electorate = placement_->ElectorateOf(partition);
   std::vector<env::NodeId> others = electorate.sets.front();
   const size_t majority = others.size() / 2 + 1;
@@ -181,25 +171,33 @@ Task<Result<std::vector<ChunkId>>> ChunkRepair::Missed(uint32_t partition, Hears
   std::vector<pb::ListChunksReply> lists;
   const std::vector<env::NodeId> living = Living(others);
   for (const env::NodeId other : living) {
-    auto list = co_await ListAll(other, partition);
+    auto list = co_await List(other, request);
     if (list.ok()) {
+      page.holders.push_back(other);
       lists.push_back(std::move(*list));
     } else if (hears == Hears::kAllAlive) {
       co_return Status::Unavailable("node " + std::to_string(other) +
                                     " cannot list its chunks: " + list.status().message());
     }
   }
-  if (lists.size() + own_vote < majority) {
+  if (hears == Hears::kAny ? lists.empty() : lists.size() + own_vote < majority) {
     co_return Status::Unavailable("a majority of the replicas of its chunks is unreachable");
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await ListAll(options_.self, partition));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await List(options_.self, request));
   ChunkId last;
   last.fill(static_cast<ChunkId::value_type>(0xff));
-  std::vector<ChunkId> missed;
-  for (const auto& [id, refs] : FindMissed(lists, own, 1, last)) {
-    missed.push_back(id);
+  for (size_t i = 0; i <= lists.size(); ++i) {  // the page ends where the first list is cut off
+    const pb::ListChunksReply& list = i < lists.size() ? lists[i] : own;
+    if (list.more() && !list.chunks().empty()) {
+      KVFS_CO_ASSIGN_OR_RETURN(const ChunkId end, ChunkIdOf(list.chunks().rbegin()->id()));
+      page.last = last = std::min(last, end);
+    }
   }
-  co_return missed;
+  if (page.last.has_value() && page.last <= after) {
+    co_return Status::InvalidArgument("invalid reply from a peer: unrequested page");
+  }
+  page.chunks = FindMissed(lists, own, 1, last);
+  co_return page;
 }
 
 Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
@@ -233,7 +231,8 @@ Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
     }
     co_return false;
   }
-  const Status took = co_await TakeOver(&holders, id, &found->second);
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await Fetch(&holders, id));
+  const Status took = co_await Store(id, std::move(bytes), &found->second);
   KVFS_CO_RETURN_IF_ERROR(took);
   co_return true;
 }

@@ -34,6 +34,7 @@ enum class Takes : uint8_t {
 
 // Which homes have to answer.
 enum class Hears : uint8_t {
+  kAny,
   kMajority,
   kAllAlive,  // and a majority
 };
@@ -60,9 +61,15 @@ class ChunkRepair {
   // Brings the bytes of a chunk that are damaged or missing here from another home. False: they are
   // neither. kUnavailable: nobody who answers has them whole.
   Task<Result<bool>> MendChunk(ChunkId id);
-  // The chunks of the partition of which this home lacks something that any other has.
-  // kUnavailable: too few homes answer.
-  Task<Result<std::vector<ChunkId>>> Missed(uint32_t partition, Hears hears);
+  struct MissedPage {
+    MissedChunks chunks;  // of which this home lacks something that any other has
+    std::vector<env::NodeId> holders;
+    std::optional<ChunkId> last;  // of this page, if more follow
+  };
+  // Compares the chunks of the partition after `after`. kUnavailable: too few homes answer.
+  Task<Result<MissedPage>> Missed(uint32_t partition, std::optional<ChunkId> after, Hears hears);
+  // Stores the bytes with these references. kInvalidArgument: they do not have the hash.
+  Task<Status> Store(ChunkId id, Bytes bytes, const MissedChunks::mapped_type* refs);
   // Of a node that is no home of the chunk any more: sees to it that a majority of the homes has
   // all that is here of it. They may have changed while nobody else had it. kUnavailable.
   Task<Status> HandOver(ChunkId id);
@@ -74,12 +81,8 @@ class ChunkRepair {
   Task<Result<pb::ListChunksReply>> List(env::NodeId home, pb::ListChunksRequest request);
   // What a home has of the chunk; nothing but that, or nothing.
   Task<Result<pb::ListChunksReply>> ListAt(env::NodeId home, ChunkId id);
-  // All that a home has of the partition.
-  Task<Result<pb::ListChunksReply>> ListAll(env::NodeId home, uint32_t partition);
   // The bytes from the first of them that has them whole. kUnavailable.
   Task<Result<Bytes>> Fetch(const std::vector<env::NodeId>* holders, ChunkId id);
-  Task<Status> TakeOver(const std::vector<env::NodeId>* holders, ChunkId id,
-                        const std::map<PkState, std::vector<ChunkRef>>* refs);
 
   const ChunkRepairOptions options_;
   const Placement* const placement_;

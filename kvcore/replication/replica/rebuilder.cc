@@ -7,12 +7,14 @@
 #include <utility>
 
 #include "kvcore/env/completion.h"
+#include "kvcore/env/concurrently.h"
 #include "kvcore/model/messages.h"
 
 namespace kvfs::replication {
 namespace {
 
 constexpr int kAttemptsAtPk = 10;
+constexpr size_t kKeysAtOnce = 8;  // of one partition
 
 pb::ListRequest WholePartition(uint32_t partition, const Epoch& epoch) {
   pb::ListRequest request;
@@ -269,6 +271,7 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
       pks.insert(pk);
     }
   }
+  std::vector<std::pair<Bytes, Takeover>> plans;
   for (const Bytes& pk : pks) {
     KVFS_CO_ASSIGN_OR_RETURN(const PkState own, store_->StateOf(pk));
     const auto plan = PlanTakeover(pk, own, others, electorate, epoch);
@@ -277,11 +280,17 @@ Task<Status> Rebuilder::Rebuild(uint32_t partition) {
       co_return plan.status();
     }
     if (plan->has_value()) {
-      Bytes copy = pk;
-      Status taken = co_await TakeOverOne(partition, std::move(copy), epoch, promised, **plan);
-      KVFS_CO_RETURN_IF_ERROR(taken);
+      plans.emplace_back(pk, **plan);
     }
   }
+  const std::function<Task<Status>(size_t)> take_over = [&](size_t i) {
+    const auto fetch = [&, i] {
+      return TakeOverOne(partition, plans[i].first, epoch, promised, plans[i].second);
+    };
+    return options_.window == nullptr ? fetch() : options_.window->Run(fetch);
+  };
+  const Status taken = co_await env::ForEachConcurrently(plans.size(), kKeysAtOnce, take_over);
+  KVFS_CO_RETURN_IF_ERROR(taken);
   if (placement_->Version() != electorate.version) {
     co_return Status::Unavailable("the cluster layout changed during the request");
   }

@@ -14,6 +14,7 @@
 #include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/env/transfer_window.h"
 #include "kvcore/replication/quorum/placement.h"
 #include "kvcore/replication/replica/replica_store.h"
 #include "kvcore/replication/replica/state_transfer.h"
@@ -26,6 +27,7 @@ struct RebuilderOptions {
   int64_t retry_micros = 200'000;  // about; between two attempts at a partition
   size_t at_once = 32;             // partitions: what they wait for the disk for, they share
   env::JobBoard* jobs = nullptr;  // may be null
+  env::TransferWindow* window = nullptr;  // null: no limit
 };
 
 // What one home says of a partition.

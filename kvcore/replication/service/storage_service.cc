@@ -11,6 +11,7 @@ namespace kvfs::replication {
 namespace {
 
 constexpr uint32_t kMaxDueLines = 10'000;
+constexpr size_t kReadBatchBytes = 256u << 10;
 
 template <typename Message>
 Result<Message> Read(const Bytes& body) {
@@ -115,8 +116,18 @@ Task<Result<Bytes>> StorageService::Handle(Method method, Bytes body, Realm real
     case Method::kReadChunk: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Read<pb::ReadChunkRequest>(body));
       KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, ChunkIdOf(request.id()));
-      KVFS_CO_ASSIGN_OR_RETURN(const auto reply,
+      KVFS_CO_ASSIGN_OR_RETURN(auto reply,
                                co_await chunks_->Read(id, request.offset(), request.size()));
+      size_t bytes = reply.data().size();
+      for (int i = 0; i < request.more_size() && bytes < kReadBatchBytes; ++i) {
+        KVFS_CO_ASSIGN_OR_RETURN(const ChunkId next, ChunkIdOf(request.more(i)));
+        auto read = co_await chunks_->Read(next);
+        if (!read.ok()) {
+          break;  // the caller gets the error when it asks again
+        }
+        bytes += std::max<size_t>(read->data().size(), 1024);
+        *reply.add_more() = std::move(*read);
+      }
       co_return reply.SerializeAsString();
     }
     case Method::kChunkInfo:
