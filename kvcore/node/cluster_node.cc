@@ -295,7 +295,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     return former_homes_->MayHoldBranch(partition);
   };
   home.partition_bits = options_.partition_bits;
-  replica_ = std::make_unique<replication::Replica>(home, &store_, majority_.get(), env_.scheduler);
+  replica_ = std::make_unique<replication::Replica>(home, &store_, paced_.get(), env_.scheduler);
   replication::ReplicatedPrimaryOptions primary;
   primary.jobs = &jobs_;
   primary.self = options_.self;
@@ -307,7 +307,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   replication::ReplicatedPrimary::Parts parts;
   parts.placement = &*placement_;
   parts.replica = replica_.get();
-  parts.peers = majority_.get();
+  parts.peers = paced_.get();
   parts.watch = majority_.get();
   parts.store = &store_;
   parts.dots = dots_.get();
@@ -506,7 +506,7 @@ void ClusterNode::CreateAntiEntropy() {
   parts.placement = &*placement_;
   parts.store = &store_;
   parts.service = &sums_;
-  parts.peers = rpc_.get();
+  parts.peers = paced_.get();
   parts.coordinator = coordinator_.get();
   parts.chunks = chunk_repair_.get();
   parts.bulk = chunk_copy_.get();

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
+
 namespace kvfs::node {
 namespace {
 
@@ -13,6 +16,19 @@ constexpr int64_t kWorthWaitingMicros = 2'000;
 
 bool IsFetch(Method method) {
   return method == Method::kReadChunk || method == Method::kJournalFetch;
+}
+
+bool IsListing(Method method) {
+  return method == Method::kPage || method == Method::kList || method == Method::kListChunks ||
+         method == Method::kSums || method == Method::kPlaces;
+}
+
+bool IsMerge(Method method, const Bytes& body) {
+  replication::pb::ApplyRequest request;
+  return method == Method::kApply && request.ParseFromString(body) &&
+         std::ranges::any_of(request.entries(), [](const auto& entry) {
+           return entry.ck() == replication::kJournalCk;
+         });
 }
 
 // Booked in advance, so that concurrent requests do not all pass at once.
@@ -58,8 +74,13 @@ Task<Result<Bytes>> BandwidthLimit::Call(env::NodeId to, Method method, Bytes bo
       co_return Status::Unavailable("the node is stopping");
     }
   }
+  if (rate_ != 0 && IsMerge(method, body)) {
+    Reserve(kOut, static_cast<int64_t>(body.size()), INT64_MAX);
+  }
   if (!is_fetch) {
-    co_return co_await peers_->Call(to, method, std::move(body), timeout_micros);
+    Result<Bytes> reply = co_await peers_->Call(to, method, std::move(body), timeout_micros);
+    Reserve(kIn, IsListing(method) ? SizeOf(reply) : 0, INT64_MAX);
+    co_return reply;
   }
   for (;;) {
     Bytes copy = body;
@@ -71,11 +92,20 @@ Task<Result<Bytes>> BandwidthLimit::Call(env::NodeId to, Method method, Bytes bo
   }
 }
 
-bool BandwidthLimit::Limits(Method method) const { return rate_ != 0 && IsFetch(method); }
+bool BandwidthLimit::Limits(Method method) const {
+  return rate_ != 0 && (IsFetch(method) || IsListing(method));
+}
+
+void BandwidthLimit::NoteRequest(Method method, const Bytes& body) {
+  if (rate_ != 0 && IsMerge(method, body)) {
+    Reserve(kIn, static_cast<int64_t>(body.size()), INT64_MAX);
+  }
+}
 
 Task<Result<Bytes>> BandwidthLimit::Serve(Method method,
                                           std::function<Task<Result<Bytes>>()> answer) {
-  const std::optional<int64_t> wait = Reserve(kOut, ExpectedBytes(method), kMostHoldMicros);
+  const std::optional<int64_t> wait =
+      IsFetch(method) ? Reserve(kOut, ExpectedBytes(method), kMostHoldMicros) : 0;
   const bool goes_on = co_await Wait(wait.value_or(kMostHoldMicros / 2));
   if (!wait.has_value() || !goes_on) {
     co_return Status(Code::kBusy, "the node is at its bandwidth limit",

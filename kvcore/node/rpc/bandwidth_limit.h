@@ -1,5 +1,7 @@
 // BandwidthLimit: paces the background transfers between this node and others, which are journal
 // records and chunks. Each direction has the whole rate. Requests of clients are not limited.
+// Merges, listings and pages of keys are never refused, but the other transfers wait for their
+// bytes.
 //
 // As Peers it delays calls before their time-outs begin. A reply cannot be delayed for long, so a
 // node that is over its limit refuses, and the caller's BandwidthLimit asks again. Thread-safe.
@@ -31,6 +33,8 @@ class BandwidthLimit final : public replication::Peers {
 
   // Whether the replies to another node's requests of this method have to go through Serve.
   bool Limits(Method method) const;
+  // Counts a request of another node, if it merges journal records.
+  void NoteRequest(Method method, const Bytes& body);
   Task<Result<Bytes>> Serve(Method method, std::function<Task<Result<Bytes>>()> answer);
 
  private:
