@@ -9,7 +9,6 @@
 #include "kvcore/env/request_scope.h"
 #include "kvcore/model/ping.h"
 #include "kvcore/model/wire_compression.h"
-#include "kvcore/node/access/access_list.h"
 
 namespace kvfs::node {
 namespace {
@@ -61,6 +60,8 @@ bool IsWorthCompressing(Rpc::Method method, const Bytes& body) {
   return (is_listing && body.size() >= 512) || (method == kApply && body.size() >= (8u << 10));
 }
 constexpr size_t kMaxBodyBytes = 32u << 20;
+// A client, whose number has the top bit set, could exceed its limit of bytes in flight that way.
+bool MayCompress(env::NodeId sender) { return sender >> 63 == 0; }
 
 Status Stopping() { return {Code::kOutcomeUnknown, "the node is stopping"}; }
 
@@ -187,7 +188,7 @@ Task<Result<Bytes>> Rpc::CallHandler(Method method, Bytes body) {
 
 uint64_t Rpc::CompressFor(env::NodeId to, Method method, Bytes* body) {
   uint64_t life = 0;
-  if (IsWorthCompressing(method, *body)) {
+  if (MayCompress(self_) && IsWorthCompressing(method, *body)) {
     std::lock_guard lock(mutex_);
     life = decompressors_.contains(to) ? lives_[to] : 0;
   }
@@ -326,9 +327,9 @@ void Rpc::Receive(env::Message message) {
   if (message.data.size() != 1 || !header.ParseFromString(message.header)) {
     return;
   }
-  if (header.is_compressed()) {  // never from a client, whose bytes in flight are limited
+  if (header.is_compressed()) {
     Result<Bytes> plain =
-        replication::Decompress(message.data[0], IsClient(message.from) ? 0 : kMaxBodyBytes);
+        replication::Decompress(message.data[0], MayCompress(message.from) ? kMaxBodyBytes : 0);
     if (!plain.ok()) {
       return;
     }
