@@ -1,6 +1,7 @@
 #include "kvcore/journal/log/frontier.h"
 
 #include <gtest/gtest.h>
+#include <algorithm>
 #include <array>
 #include <random>
 

@@ -22,9 +22,11 @@ class RecordMerger {
   RecordMerger(replication::LocalStore* store, const Bytes& pk, Frontier merged)
       : trunk_(store), pk_(pk), prefix_(replication::PkPrefix(pk)), merged_(std::move(merged)) {}
 
-  // Returns how many bytes the record has for this key.
-  Result<uint64_t> Add(const pb::Record& record) {
-    uint64_t bytes = 0;
+  // About the size of the transaction. Versions that a later record replaces do not count, or each
+  // would be sent to the replicas in a transaction of its own.
+  uint64_t bytes() const { return bytes_; }
+
+  Status Add(const pb::Record& record) {
     for (const pb::KeyChange& key : record.keys()) {
       if (key.pk() != pk_) {
         continue;
@@ -32,11 +34,16 @@ class RecordMerger {
       for (const pb::ItemChange& change : key.items()) {
         KVFS_ASSIGN_OR_RETURN(MergingItem* const item, Load(change.ck()));
         Apply(record, change, item);
-        bytes += replication::BytesOf(change.ck(), change.value());
+        const uint64_t added = replication::BytesOf(change.ck(), change.value());
+        if (item->value.siblings.size() <= 1) {
+          bytes_ -= std::exchange(item->bytes, 0);
+        }
+        item->bytes += added;
+        bytes_ += added;
       }
     }
     Raise(&merged_, record.actor(), record.counter());
-    return bytes;
+    return Status::Ok();
   }
 
   Result<replication::MergePlan> Finish(const replication::MergeContext& context) {
@@ -73,6 +80,7 @@ class RecordMerger {
  private:
   struct MergingItem {
     versioning::VersionedValue value;  // without tombstones
+    uint64_t bytes = 0;                // that the records have added
     bool was_in_trunk = false;
     uint8_t why = 0;  // MergedItem::Why
   };
@@ -124,6 +132,7 @@ class RecordMerger {
   const Bytes pk_;
   const Bytes prefix_;
   Frontier merged_;
+  uint64_t bytes_ = 0;
   std::map<Bytes, MergingItem> items_;
 };
 
@@ -144,9 +153,11 @@ Result<replication::MergePlan> PlanRecordMerge(replication::LocalStore* store, c
     nothing.is_merged = true;
     return nothing;
   }
-  for (uint64_t bytes = 0; record.has_value() && bytes < max_bytes;) {
-    KVFS_ASSIGN_OR_RETURN(const uint64_t added, merger.Add(*record));
-    bytes += added;
+  constexpr uint64_t kMaxReadBytes = 8U << 20;  // other transactions of the key wait meanwhile
+  for (uint64_t read = 0;
+       record.has_value() && merger.bytes() < max_bytes && read < kMaxReadBytes;) {
+    KVFS_RETURN_IF_ERROR(merger.Add(*record));
+    read += record->ByteSizeLong();
     KVFS_ASSIGN_OR_RETURN(record, cursor.Next());
   }
   *is_complete = !record.has_value();

@@ -4,6 +4,7 @@
 
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
 #include "tests/support/memory_local_store.h"
 
@@ -13,7 +14,7 @@ namespace {
 class RecordMergeTest : public ::testing::Test {
  protected:
   // Adds the first record of a new actor, which writes one item over the versions `replaced`.
-  void AddWrite(const Frontier& replaced) {
+  void AddWrite(const Counts& replaced) {
     pb::Record record;
     record.set_actor(all_.size() + 1);
     record.set_counter(1);
@@ -40,7 +41,7 @@ class RecordMergeTest : public ::testing::Test {
   }
 
   kvfs::testing::MemoryLocalStore store_;
-  Frontier all_;
+  Counts all_;
 };
 
 TEST_F(RecordMergeTest, SuccessiveWritesLeaveNoJob) {
