@@ -11,6 +11,8 @@ namespace kvfs::antientropy {
 namespace {
 
 constexpr ptrdiff_t kPlacesPerBatch = 128;
+constexpr int64_t kAwaitJournalMicros = 30'000'000;
+constexpr int64_t kJournalPollMicros = 250'000;
 
 std::vector<uint16_t> PlacesOf(const Differences& differences) {
   std::set<uint16_t> places;
@@ -206,6 +208,11 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
     if (round->failed == before && round->healed > 0) {
       co_return Status::Ok();  // the next round follows soon
     }
+  }
+  for (int64_t waited = 0; waited < kAwaitJournalMicros && tree == Tree::kChunks && !closing_ &&
+                           options_.is_receiving && options_.is_receiving();
+       waited += kJournalPollMicros) {
+    (void)co_await env::SleepUnless(parts_.scheduler, kJournalPollMicros, &closing_);
   }
   size_t tried = 0;
   const auto may_try = [&] {

@@ -35,6 +35,8 @@ struct AntiEntropyOptions {
   int64_t heal_micros = 10'000'000;  // for one partition key
   size_t most_heals = 100'000;       // in one round; the rest waits for the next
   ExchangeOptions exchange;
+  // Whether the journal is about to bring chunks, which a repair would fetch twice. May be empty.
+  std::function<bool()> is_receiving;
   env::JobBoard* jobs = nullptr;  // may be null
 };
 

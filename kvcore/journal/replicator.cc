@@ -354,6 +354,13 @@ bool Replicator::HasUnmergedRecords() const {
   return !CoversAll(progress_.Own(Stage::kMerged), journal_.extent().applied);
 }
 
+bool Replicator::IsBehindPeers() const {
+  return is_enabled() &&
+         std::ranges::any_of(progress_.ReachableMembers(), [this](env::NodeId node) {
+           return !journal_.HasApplied(progress_.OfPeer(node, Stage::kDurable));
+         });
+}
+
 // ---- For LocalFirstClient ----
 
 Task<replication::CommitResult> Replicator::Append(const replication::Commit* commit) {

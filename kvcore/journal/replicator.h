@@ -91,6 +91,8 @@ class Replicator final : public replication::JournalHooks {
   Summary Summarize() const;
   // Whether this node has records that the trunk may lack.
   bool HasUnmergedRecords() const;
+  // Whether a reachable member has records that this node lacks.
+  bool IsBehindPeers() const;
   const DropQueue& drops() const { return drops_; }
   // Whether a trunk state was ever accepted ahead of the journal, for want of another majority.
   bool has_skipped_ahead() const { return has_skipped_ahead_; }

@@ -499,6 +499,7 @@ void ClusterNode::CreateAntiEntropy() {
   chunk_copy_ =
       std::make_unique<replication::ChunkCopy>(chunk_repair_.get(), paced_.get(), &window_);
   antientropy::AntiEntropyOptions options = options_.anti_entropy;
+  options.is_receiving = [this] { return journal_ != nullptr && journal_->IsBehindPeers(); };
   options.jobs = &jobs_;
   options.self = options_.self;
   options.partition_bits = options_.partition_bits;
