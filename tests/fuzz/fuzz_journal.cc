@@ -1,8 +1,12 @@
 // The journal's decoders; the first byte selects one. 'e' is a stored entry as a length-prefixed
-// key and a value, 'f' a reply of the record stream, 'j' a request with stuck jobs.
+// key and a value, 'f' a reply of the record stream, 'j' a request with stuck jobs, 'p' a packed
+// reply, 'd' a delta.
 #include "kvcore/base/coding.h"
+#include "kvcore/base/hash.h"
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/pending_item.h"
+#include "kvcore/journal/sync/chunk_delta.h"
+#include "kvcore/journal/sync/reply_packing.h"
 #include "kvcore/model/job_messages.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
@@ -43,6 +47,33 @@ void FuzzFetchReply(ByteView input) {
   }
 }
 
+void FuzzPackedReply(ByteView input) {
+  journal::ReplyHistory history;
+  for (int round = 0; round < 2; ++round) {
+    journal::pb::FetchReply reply;
+    reply.set_packed(Bytes(input));
+    reply.set_has_history(round > 0);
+    const Status unpacked = history.Unpack(&reply);
+    FUZZ_CHECK(unpacked.ok() || unpacked.code() == Code::kCorruption);
+  }
+}
+
+// The input is first a delta from a peer, and then a base for one.
+void FuzzDelta(ByteView input) {
+  const journal::ChunkReader read = [input](const replication::ChunkId&) { return Bytes(input); };
+  journal::pb::ChunkData chunk;
+  if (chunk.ParseFromArray(input.data(), static_cast<int>(input.size()))) {
+    const auto data = journal::DecodeDelta(chunk, read);
+    FUZZ_CHECK(!data.has_value() || AsBytes(Sha256(*data)) == chunk.id());
+  }
+  const Bytes edited = "x" + Bytes(input.substr(0, 100'000));
+  chunk.Clear();
+  chunk.set_id(Bytes(AsBytes(Sha256(edited))));
+  chunk.set_data(edited);
+  FUZZ_CHECK(!journal::EncodeDelta({Sha256(input)}, read, &chunk) ||
+             journal::DecodeDelta(chunk, read) == edited);
+}
+
 void FuzzStuckJobs(ByteView input) {
   journal::pb::FetchRequest request;
   if (request.ParseFromArray(input.data(), static_cast<int>(input.size()))) {
@@ -62,6 +93,10 @@ void FuzzJournal(const uint8_t* data, size_t size) {
   const ByteView input(reinterpret_cast<const char*>(data) + 1, size - 1);
   if (data[0] == 'e') {
     FuzzJournalEntry(input);
+  } else if (data[0] == 'p') {
+    FuzzPackedReply(input);
+  } else if (data[0] == 'd') {
+    FuzzDelta(input);
   } else if (data[0] == 'j') {
     FuzzStuckJobs(input);
   } else {

@@ -18,6 +18,7 @@
 #include "kvcore/membership/message.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/peers.h"
+#include "kvcore/model/wire_compression.h"
 #include "kvcore/ring/compute_layout.h"
 #include "kvcore/ring/layout_agreement.h"
 #include "tests/support/bytes_file.h"
@@ -334,6 +335,11 @@ void MakeJournal(const std::filesystem::path& directory) {
   journal::pb::PendingDrop drop;
   *drop.mutable_reference() = reply.records(0).puts(0);
   Save(directory, "reply", "f" + reply.SerializeAsString());
+  Save(directory, "packed", "p" + replication::Compress(reply.SerializeAsString()));
+  journal::pb::ChunkData delta;
+  delta.add_bases(drop.reference().id());
+  delta.set_data(replication::Compress(Payload(40), Payload(3)));
+  Save(directory, "delta", "d" + delta.SerializeAsString());
   save_entry("record", journal::RecordKey({8, 2}), reply.records(0).SerializeAsString());
   save_entry("pending", TablePrefix(journal::Table::kPending), EncodePending(item));
   save_entry("drop", TablePrefix(journal::Table::kDrop), drop.SerializeAsString());

@@ -72,6 +72,14 @@ TEST_F(NeverTogether, DeletedFilesGoOnceEachHasVisited) {
   });
 }
 
+TEST_F(NeverTogether, StatusSaysWhatAbsentMachinesHoldBack) {
+  Sleep(10 * kSecond);
+  EXPECT_LT(JournalOf(kA).Summarize().peers.at(0).held_bytes, kChunkBytes);
+  Write(kA, "doc0", "shorter");
+  Sleep(60 * kSecond);
+  EXPECT_GE(JournalOf(kA).Summarize().peers.at(0).held_bytes, kDocumentBytes);
+}
+
 TEST_F(NeverTogether, FileRenamedOfflineOutlivesItsDeletion) {
   Visit(kB, [&] { Write(kB, "small", "content"); });
   Visit(kC, [&] {
