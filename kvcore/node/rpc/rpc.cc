@@ -54,7 +54,7 @@ constexpr size_t kMaxKeptBytes = 64u << 10;
 
 // Metadata in bulk. A single transaction is not worth the time, and chunks seldom gain.
 bool IsWorthCompressing(Rpc::Method method, const Bytes& body) {
-  using enum Rpc::Method;
+  using enum replication::Method;
   const bool is_listing =
       method == kPage || method == kList || method == kListChunks || method == kPlaces;
   return (is_listing && body.size() >= 512) || (method == kApply && body.size() >= (8u << 10));
