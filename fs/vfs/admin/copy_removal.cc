@@ -47,25 +47,49 @@ bool WasWrittenBetween(const pb::Inode& before, const pb::Inode& after) {
          !std::ranges::equal(before.lineage(), after.lineage());
 }
 
-// Records in an unlinked file the name to which its next write returns it. Fails with EBUSY if it
-// has been written since `before`.
+// Records the name to which a write returns the file once it is unlinked. That must precede the
+// unlink, because another machine may write as soon as it has seen that. Fails with EBUSY if the
+// file has been written since `before`.
 Task<Errno> TryRememberName(client::Client* client, const LoadedInode* before, pb::Link link) {
-  auto orphan = co_await LoadInode(client, before->ref);
+  KVFS_CO_ASSIGN_OR_RETURN(LoadedInode file, co_await LoadInode(client, before->ref));
+  if (file.in_conflict || WasWrittenBetween(before->record, file.record)) {
+    co_return Errno(EBUSY);
+  }
+  *file.record.mutable_former_link() = std::move(link);
+  ChangeSet changes;
+  changes.AllowReserve();
+  changes.Update(file);
+  co_return co_await changes.Commit(client);
+}
+
+// Takes that back if the file still has a name, unless a write has just returned it to this one.
+Task<Errno> TryForgetName(client::Client* client, InodeRef ref) {
+  auto file = co_await LoadInode(client, ref);
+  if (!file.ok()) {
+    co_return file.error() == Errno(ENOENT) ? Errno() : file.error();
+  }
+  pb::Inode& record = file->record;
+  if (record.nlink() == 0 || file->in_conflict || !record.has_former_link() ||
+      record.sole_link().link_id() == record.former_link().link_id()) {
+    co_return Errno();
+  }
+  record.clear_former_link();
+  ChangeSet changes;
+  changes.AllowReserve();
+  changes.Update(*file);
+  co_return co_await changes.Commit(client);
+}
+
+// Fails with EBUSY if the unlink has taken a write with it.
+Task<Errno> CheckUnwritten(client::Client* client, const LoadedInode* before) {
+  const auto orphan = co_await LoadInode(client, before->ref);
   if (!orphan.ok()) {
     co_return orphan.error() == Errno(ENOENT) ? Errno() : orphan.error();
   }
   // With siblings, the resolver keeps a version that was written.
-  if (orphan->record.nlink() > 0 || orphan->in_conflict) {
-    co_return Errno();
-  }
-  if (WasWrittenBetween(before->record, orphan->record)) {
-    co_return Errno(EBUSY);
-  }
-  *orphan->record.mutable_former_link() = std::move(link);
-  ChangeSet changes;
-  changes.AllowReserve();
-  changes.Update(*orphan);
-  co_return co_await changes.Commit(client);
+  const bool is_lost = orphan->record.nlink() == 0 && !orphan->in_conflict &&
+                       WasWrittenBetween(before->record, orphan->record);
+  co_return is_lost ? Errno(EBUSY) : Errno();
 }
 
 Task<Errno> UndoUnlink(Namespace* names, Vfs* mount, InodeRef file, InodeRef directory,
@@ -115,26 +139,28 @@ Task<Errno> RemoveCopy(client::Client* client, env::Env env, Vfs* mount, Bytes p
       (mount != nullptr && mount->DirtyBytes(judged.ino) > 0)) {
     co_return Errno(EBUSY);
   }
-  Errno done;
+  pb::Link link;
+  link.set_parent(directory->ino);
+  link.set_name(name);
+  link.set_link_id(env.random->Next() | 1);
+  Errno done = co_await RetryOnConflict([&] { return TryRememberName(client, &*before, link); });
+  KVFS_CO_RETURN_IF_ERROR(done);
   if (mount != nullptr) {
     done = co_await UnlinkCopy(mount, path, judged.ino);
   } else {
     const auto removed = co_await names.Unlink(*directory, name, judged.ino);
     done = removed.ok() ? Errno() : removed.error();
   }
-  if (!done.ok()) {
-    co_return done;
-  }
-  pb::Link link;
-  link.set_parent(directory->ino);
-  link.set_name(name);
-  link.set_link_id(env.random->Next() | 1);
-  done = co_await RetryOnConflict([&] { return TryRememberName(client, &*before, link); });
   if (done.ok()) {
-    co_return done;
+    done = co_await CheckUnwritten(client, &*before);
+    if (!done.ok()) {
+      const Errno undone = co_await UndoUnlink(&names, mount, found->ref, *directory, name);
+      KVFS_CO_RETURN_IF_ERROR(undone);
+    }
   }
-  const Errno undone = co_await UndoUnlink(&names, mount, found->ref, *directory, name);
-  co_return undone.ok() ? done : undone;
+  const Errno forgotten =
+      co_await RetryOnConflict([&] { return TryForgetName(client, found->ref); });
+  co_return done.ok() ? forgotten : done;
 }
 
 }  // namespace kvfs::fs

@@ -16,6 +16,14 @@ class CopyRemovalTest : public SidesTest {
     return nodes_.Run(RemoveCopy(client_, Env(), vfs_[kNear].get(), path, judged));
   }
 
+  Task<void> ExpectNameOnceUnlinked(InodeRef ref) {
+    auto inode = co_await LoadInode(client_, ref);
+    while (inode.ok() && inode->record.nlink() > 0) {
+      inode = co_await LoadInode(client_, ref);
+    }
+    EXPECT_TRUE(inode.ok() && inode->record.former_link().name() == "copy");
+  }
+
   Task<void> FlushAfter(int64_t micros, Open file) {
     co_await env::SleepFor(&nodes_.world().scheduler(), micros);
     const Errno flushed = co_await vfs_[kFar]->Flush(file.ino, file.handle);
@@ -30,6 +38,15 @@ TEST_F(CopyRemovalTest, CopyThatIsOnlyOpenStaysRemoved) {
   Close(kFar, file);
   Sleep(30 * kSecond);
   EXPECT_TRUE(Names(kNear).empty());
+}
+
+// A local-first machine may write on top of any state that it is shown.
+TEST_F(CopyRemovalTest, UnlinkedCopyKnowsItsNameFromTheStart) {
+  const FileStamp judged = MakeCopy("/copy");
+  env::TaskSet tasks(&nodes_.world().scheduler());
+  tasks.Start(ExpectNameOnceUnlinked({.ino = judged.ino, .home = kRootIno}));
+  EXPECT_TRUE(Remove("/copy", judged).ok());
+  nodes_.Run(tasks.Drain());
 }
 
 TEST_F(CopyRemovalTest, WriteOfAnotherMountSurvivesWheneverItIsFlushed) {
