@@ -12,6 +12,7 @@ using replication::Method;
 
 constexpr int64_t kMaintainMicros = 1'000'000;
 constexpr int64_t kProbeMicros = 3'000'000;
+constexpr int64_t kConnectMicros = 15'000'000;  // with handshakes at a round trip of 1 s
 constexpr int64_t kCompleteMicros = 30'000'000;
 constexpr int64_t kMergeNowMicros = 4'000'000;
 // Less than a primary waits for a replica's answer.
@@ -239,8 +240,11 @@ Task<Result<bool>> Replicator::Probe(env::NodeId node) {
   const Bytes body = request.SerializeAsString();
   Result<Bytes> answer = Bytes();
   // A node that joins changes the layout, and until both sides know that, calls are refused.
-  for (const int64_t deadline = shared_.Now() + 2 * kProbeMicros;;) {
+  for (const int64_t deadline = shared_.Now() + kConnectMicros;;) {
     answer = co_await parts_.peers->Call(node, Method::kJournalProgress, body, kProbeMicros);
+    if (is_enabled()) {  // by a member's request, so an absent one need not be awaited
+      co_return true;
+    }
     if (answer.ok() || answer.status().code() == Code::kInvalidArgument ||
         shared_.Now() >= deadline || shared_.is_closing()) {
       break;

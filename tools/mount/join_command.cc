@@ -33,7 +33,7 @@
 namespace kvfs::tools {
 namespace {
 
-constexpr int64_t kFindInviterMillis = 10'000;
+constexpr int64_t kFindInviterMillis = 20'000;  // two handshakes at a round trip of 1 s
 constexpr int64_t kRedeemMicros = 20'000'000;
 constexpr int kRedeemAttempts = 3;
 constexpr std::chrono::seconds kStallTime{60};
