@@ -6,7 +6,7 @@
   calls       rows of fs_bench beside a standalone mount and, with --rtt 0, MooseFS
   sustained   the backlog, memory and disk under continuous writing, and CPU time when idle
 
-Needs root, a release build, and Debian's vde-switch, vde-wirefilter, iputils-ping and syncthing.
+Needs root, a release build, Syncthing 2, and Debian's vde-switch, vde-wirefilter and iputils-ping.
 All machines are network namespaces on this host.
 """
 

@@ -1,6 +1,6 @@
-"""The systems of link_bench.py: three machines, of which the first is behind a slow link.
+"""The systems of the sync benchmarks: several machines, of which the first is behind a slow link.
 
-Besides what side_by_side.py asks of a system, each has `far`, the same directory on the third
+Besides what side_by_side.py asks of a system, each has `far`, the same directory on the last
 machine, and `drain()`, which returns when no background work is left."""
 
 import json
@@ -17,15 +17,14 @@ from side_by_side import BINARIES, ROOT, is_mounted, run, wait_until
 sys.path.insert(0, str(ROOT / "tests/cluster"))
 import network  # noqa: E402
 
-MACHINES = (1, 2, 3)
 QUIET = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
 
 
 class SlowNetwork(network.Network):
     """Delays packets in user space with VDE's wirefilter, since not every kernel has netem."""
 
-    def __init__(self, round_trip_millis, work):
-        super().__init__(len(MACHINES))
+    def __init__(self, round_trip_millis, work, count=3):
+        super().__init__(count)
         self.filters = []
         if round_trip_millis == 0:
             return
@@ -39,7 +38,7 @@ class SlowNetwork(network.Network):
                         ["wirefilter", "-v", f"{hub}:tap://near", "-d", str(round_trip_millis / 2)]):
             self.filters.append(subprocess.Popen([*switch, *command], stdin=subprocess.PIPE, **QUIET))
             wait_until((hub / "ctl").exists, "the hub is up")
-        ping = [*self.on(1), "ping", "-c1", "-W1", self.address(3)]
+        ping = [*self.on(1), "ping", "-c1", "-W1", self.address(count)]
         wait_until(lambda: subprocess.run(ping, **QUIET).returncode == 0, "the slow link is up")
 
     def close(self):
@@ -50,22 +49,24 @@ class SlowNetwork(network.Network):
         super().close()
 
 
-class ThreeMachines:
-    def __init__(self, work, round_trip_millis):
+class Machines:
+    def __init__(self, work, round_trip_millis, count=3):
+        self.machines, self.last = range(1, count + 1), count
         self.work, self.round_trip_millis = work / self.name, round_trip_millis
-        self.mount, self.far = self.directory(1), self.directory(3)
+        self.mount, self.far = self.directory(1), self.directory(count)
         self.network = None
 
     def directory(self, machine):
         return self.work / f"files{machine}"
 
-    def up(self):
-        for machine in MACHINES:
+    def up(self, before_joining=lambda: None):
+        """Starts the last machine, calls `before_joining`, and has the others join."""
+        for machine in self.machines:
             self.directory(machine).mkdir(parents=True)
-        self.network = SlowNetwork(self.round_trip_millis, self.work)
-        self.start()
+        self.network = SlowNetwork(self.round_trip_millis, self.work, self.last)
+        self.start(before_joining)
         (self.mount / "ready").touch()
-        wait_until((self.far / "ready").exists, f"{self.name} syncs", 40)
+        wait_until((self.far / "ready").exists, f"{self.name} syncs", 600)
 
     def down(self):
         self.stop()
@@ -74,14 +75,12 @@ class ThreeMachines:
         shutil.rmtree(self.work, ignore_errors=True)
 
 
-class LocalFirst(ThreeMachines):
+class LocalFirst(Machines):
     name = "local-first"
 
-    def command(self, machine):
-        join = ["--join", f"{self.network.address(3)}:7101"] if machine != 3 else []
-        return [*self.network.on(machine), BINARIES / "kvfs", "mount", self.directory(machine),
-                "--data", self.work / f"data{machine}", "--listen", f"{self.network.address(machine)}:7101",
-                "--insecure", "-o", "local_first", *join]
+    def command(self, machine, words=("mount",)):
+        return [*self.network.on(machine), BINARIES / "kvfs", *words, self.directory(machine),
+                "--data", self.work / f"data{machine}"]
 
     def admin(self, machine, *words):
         return subprocess.run([*self.network.on(machine), BINARIES / "kvfs-admin", *words, "--data",
@@ -90,30 +89,31 @@ class LocalFirst(ThreeMachines):
     def status(self, machine):
         return json.loads(self.admin(machine, "status", "--json").stdout)
 
-    def start(self):
-        for machine in reversed(MACHINES):
-            run(*self.command(machine), stdout=subprocess.DEVNULL)
-            wait_until(lambda machine=machine: self.status(machine)["journal"]["mode"] == "local",
-                       "the machine has a full copy", 120)
-            self.drain()
+    def start(self, before_joining):
+        run(*self.command(self.last), **QUIET)
+        before_joining()
+        for machine in reversed(self.machines[:-1]):
+            token = run(*self.network.on(self.last), BINARIES / "kvfs", "invite", self.far,
+                        stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True).stdout.strip()
+            run(*self.command(machine, ("join", token)), **QUIET)
 
     def drain(self):
-        wait_until(lambda: self.admin(3, "wait-converged").returncode == 0, "the replicas agree", 600)
+        wait_until(lambda: self.admin(self.last, "wait-converged").returncode == 0, "the replicas agree", 600)
 
     def again(self):
         return f"{BINARIES}/kvfs umount {self.mount} && {' '.join(map(str, self.command(1)))}"
 
     def pids(self):
-        return [self.status(machine)["process"]["pid"] for machine in MACHINES]
+        return [self.status(machine)["process"]["pid"] for machine in self.machines]
 
     def stop(self):
-        for machine in MACHINES:
+        for machine in self.machines:
             if is_mounted(self.directory(machine)):
                 run(BINARIES / "kvfs", "umount", self.directory(machine), **QUIET)
 
 
-class Syncthing(ThreeMachines):
-    """It has the shortest watcher delay that it allows, and contacts no outside service."""
+class Syncthing(Machines):
+    """Version 2. It has a watcher delay of 1 s, and contacts no outside service."""
 
     name = "Syncthing"
     OFF = ("globalAnnounceEnabled", "localAnnounceEnabled", "relaysEnabled", "natEnabled",
@@ -141,19 +141,25 @@ class Syncthing(ThreeMachines):
     def syncthing(self, machine, *words):
         return [*self.network.on(machine), "syncthing", *words, "--home", self.work / f"home{machine}"]
 
-    def start(self):
+    def start(self, before_joining):
+        before_joining()
         ids = {}
-        for machine in MACHINES:
-            run(*self.syncthing(machine, "generate", "--no-default-folder"), **QUIET)
-            ids[machine] = run(*self.syncthing(machine, "serve", "--device-id"), stdout=subprocess.PIPE,
+        for machine in self.machines:
+            run(*self.syncthing(machine, "generate"), **QUIET)
+            ids[machine] = run(*self.syncthing(machine, "device-id"), stdout=subprocess.PIPE,
                                text=True).stdout.strip()
         self.processes = []
-        for machine in MACHINES:
+        for machine in self.machines:
             (self.directory(machine) / ".stfolder").mkdir()
             (self.work / f"home{machine}/config.xml").write_text(self.configuration(machine, ids))
             self.processes.append(subprocess.Popen(
                 self.syncthing(machine, "serve", "--no-browser", "--no-restart", "--no-upgrade"),
                 start_new_session=True, **QUIET))
+
+    def pids(self):
+        """Returns the workers, each of which is the child of a monitor process."""
+        return [int(run("pgrep", "-P", str(process.pid), stdout=subprocess.PIPE).stdout)
+                for process in self.processes]
 
     def drain(self):
         def count(directory):
@@ -161,7 +167,7 @@ class Syncthing(ThreeMachines):
 
         def is_level():
             time.sleep(0.5)
-            return len({count(self.directory(machine)) for machine in MACHINES}) == 1
+            return len({count(self.directory(machine)) for machine in self.machines}) == 1
 
         wait_until(is_level, "all machines have as many files", 600)
 

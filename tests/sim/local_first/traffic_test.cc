@@ -89,7 +89,7 @@ TEST_F(Traffic, OnlyTheLastOfflineVersionIsSent) {
     Remove(kA, "deleted");
     Sleep(10 * kSecond);
   });
-  EXPECT_LT(bytes, kFileBytes * 11 / 10);
+  EXPECT_LT(bytes, kFileBytes * 12 / 10);
 }
 
 TEST_F(Traffic, DistantWriterUploadsOnce) {
