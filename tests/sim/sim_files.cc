@@ -34,11 +34,19 @@ Task<fs::FsResult<fs::Ino>> SimFiles::Find(std::string path) {
 }
 
 Task<fs::FsResult<Bytes>> SimFiles::Read(std::string path) {
-  const auto ino = co_await Find(std::move(path));
+  auto ino = co_await Find(path);
   if (!ino.ok()) {
     co_return ino.error();
   }
-  const auto opened = co_await vfs_->Open(*ino, O_RDONLY);
+  auto opened = co_await vfs_->Open(*ino, O_RDONLY);
+  // The file was replaced since the lookup. The kernel then walks the path once more.
+  if (!opened.ok() && opened.error() == fs::Errno(ESTALE)) {
+    ino = co_await Find(std::move(path));
+    if (!ino.ok()) {
+      co_return ino.error();
+    }
+    opened = co_await vfs_->Open(*ino, O_RDONLY, fs::PathAttempt::kRepeated);
+  }
   if (!opened.ok()) {
     co_return opened.error();
   }
