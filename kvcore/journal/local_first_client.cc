@@ -455,6 +455,7 @@ Task<Status> LocalFirstClient::AwaitPeers() {
   if (!options_.sync_majority) {
     co_return Status::Ok();
   }
+  shared_.progress->NoteUrgency();
   const Progress& progress = *shared_.progress;
   const Frontier records = progress.Own(Stage::kDurable);
   const std::function<bool()> is_held = [&] {

@@ -14,7 +14,7 @@ void Signal::Notify() {
 }
 
 void Signal::Close() {
-  is_closed_ = true;
+  closed_.Set();
   Notify();
 }
 
@@ -32,7 +32,7 @@ Task<bool> Signal::Await(std::function<bool()> holds, int64_t timeout_micros) {
     }
     const bool result = holds();
     const int64_t left = deadline - clock_->MonotonicMicros();
-    const bool is_over = result || left <= 0 || is_closed_;
+    const bool is_over = result || left <= 0 || is_closed();
     if (!is_over) {
       const auto timer =
           scheduler_->PostAfter(left, env::Priority::kForeground, [woken] { woken.Set(false); });

@@ -1,7 +1,6 @@
 // Signal: a condition variable for coroutines. Thread-safe; no waiter may outlive it.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <mutex>
@@ -10,6 +9,7 @@
 #include "kvcore/base/task.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/completion.h"
+#include "kvcore/env/stop_flag.h"
 
 namespace kvfs::journal {
 
@@ -21,16 +21,18 @@ class Signal {
   void Notify();
   // Ends all present and future waits.
   void Close();
-  bool is_closed() const { return is_closed_; }
+  bool is_closed() const { return static_cast<bool>(closed_); }
 
   // Waits until `holds` returns true, the time is over, or the signal is closed. Returns the last
   // result of `holds`.
   Task<bool> Await(std::function<bool()> holds, int64_t timeout_micros);
+  // Waits without being woken by notifications. Returns false if the signal is closed.
+  Task<bool> Sleep(int64_t micros) { return env::SleepUnless(scheduler_, micros, &closed_); }
 
  private:
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
-  std::atomic<bool> is_closed_{false};
+  env::StopFlag closed_;
   std::mutex mutex_;  // guards waiters_
   std::vector<env::Completion<bool>> waiters_;
 };

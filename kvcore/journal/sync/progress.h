@@ -5,6 +5,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -47,6 +48,9 @@ class Progress {
   void Advance(Stage stage, const Frontier& frontier, uint64_t order = 0);
   // Notes that this node is about to show content whose chunks it may lack.
   void NoteGap();
+  // Notes that a program waits for peers to have this node's records, and is likely to do so again.
+  void NoteUrgency() { urgent_until_ = clock_->MonotonicMicros() + 1'000'000; }
+  bool is_urgent() const { return clock_->MonotonicMicros() < urgent_until_; }
 
   // ---- Exchange ----
 
@@ -129,6 +133,7 @@ class Progress {
   const Members* const members_;
   const std::function<void()> on_change_;
   env::Clock* const clock_;
+  std::atomic<int64_t> urgent_until_{0};
 
   mutable std::mutex mutex_;  // guards the rest
   Stages own_;

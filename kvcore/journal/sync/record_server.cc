@@ -68,6 +68,19 @@ RecordServer::Wanted RecordServer::FindWanted(env::NodeId from,
   return wanted;
 }
 
+int64_t RecordServer::TakePause(env::NodeId from) {
+  constexpr int64_t kMicrosPerReply = 30'000;
+  constexpr int64_t kBurstReplies = 8;  // a save needs three
+  if (shared_.progress->is_urgent()) {
+    return 0;
+  }
+  const int64_t now = shared_.Now();
+  const std::lock_guard lock(mutex_);
+  int64_t& until = busy_until_[from];
+  until = std::max(until, now) + kMicrosPerReply;
+  return std::clamp<int64_t>(until - now - kBurstReplies * kMicrosPerReply, 0, kMicrosPerReply);
+}
+
 Task<void> RecordServer::Hold(env::NodeId from, const pb::FetchRequest* request, uint64_t number) {
   const auto is_recalled = [&] {
     return request->wait_millis() >= kParkMillis && shared_.progress->RequestsOf(from) != number;
@@ -84,8 +97,11 @@ Task<void> RecordServer::Hold(env::NodeId from, const pb::FetchRequest* request,
   if (is_woken && !is_recalled()) {
     (void)co_await shared_.changed->Await(has_records, std::min(wait, kReportDelayMicros));
   }
-  if (is_held && has_records()) {
-    (void)co_await shared_.Sleep(std::min(request->gather_micros(), kMaxGatherMicros));
+  if (wait > 0 && has_records()) {
+    const int64_t gather = is_held ? std::min(request->gather_micros(), kMaxGatherMicros) : 0;
+    if (const int64_t pause = std::max(gather, TakePause(from)); pause > 0) {
+      (void)co_await shared_.Sleep(pause);
+    }
   }
 }
 

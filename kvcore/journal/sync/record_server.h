@@ -33,6 +33,9 @@ class RecordServer {
   Wanted FindWanted(env::NodeId from, const pb::FetchRequest& request) const;
   // Whether a peer that has `after` should get this node's own records from `forwarder`.
   bool LeavesTo(env::NodeId forwarder, const Frontier& after) const;
+  // Returns how long the next reply waits, so that a program that syncs in a loop fills few
+  // replies.
+  int64_t TakePause(env::NodeId from);
   Task<void> Hold(env::NodeId from, const pb::FetchRequest* request, uint64_t number);
   Task<Result<pb::FetchReply>> Build(env::NodeId from, const pb::FetchRequest* request,
                                      Wanted wanted);
@@ -43,6 +46,7 @@ class RecordServer {
   env::AsyncMutex finder_mutex_;  // held while the finder runs
   client::LocalReplica::BaseFinder finder_;
   std::mutex mutex_;
+  std::map<env::NodeId, int64_t> busy_until_;    // for TakePause(); under mutex_
   std::map<env::NodeId, StreamMemory> streams_;  // except while a reply is built; under mutex_
 };
 

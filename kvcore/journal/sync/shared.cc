@@ -4,11 +4,7 @@
 
 namespace kvfs::journal {
 
-Task<bool> Shared::Sleep(int64_t micros) const {
-  const std::function<bool()> never = [] { return false; };
-  (void)co_await changed->Await(never, micros);
-  co_return !is_closing();
-}
+Task<bool> Shared::Sleep(int64_t micros) const { return changed->Sleep(micros); }
 
 Task<void> Shared::AwaitEvent(int64_t micros) const {
   const std::function<bool()> is_active = [this] { return !is_idle(); };

@@ -211,6 +211,7 @@ Task<Status> TrunkFeeder::MergeHere(Bytes pk, const Frontier* upto) {
 // ---- On demand ----
 
 Task<Status> TrunkFeeder::AwaitMajority(Frontier records, int64_t deadline) {
+  shared_.progress->NoteUrgency();
   const Progress& progress = *shared_.progress;
   if (!progress.Holds(shared_.self(), records)) {
     const Status synced = co_await syncer_->SyncNow();
