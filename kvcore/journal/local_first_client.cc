@@ -170,6 +170,12 @@ Task<Status> LocalFirstClient::MergeOwnRecords(Bytes pk) {
 // ---- Reads ----
 
 Task<Result<std::optional<Item>>> LocalFirstClient::Get(client::ItemKey key) {
+  if (!is_remote()) {
+    KVFS_CO_RETURN_IF_ERROR(replication::CheckUserCk(key.ck));
+    KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked,
+                             co_await LockCurrentView(std::move(key.pk)));
+    co_return locked.view->Get(key.ck);
+  }
   std::vector<client::ItemKey> keys;
   keys.push_back(std::move(key));
   KVFS_CO_ASSIGN_OR_RETURN(auto items, co_await GetMany(std::move(keys)));

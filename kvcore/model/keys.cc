@@ -1,5 +1,6 @@
 #include "kvcore/model/keys.h"
 
+#include <array>
 #include <cassert>
 #include <cstring>
 
@@ -55,7 +56,21 @@ uint16_t PlaceOf(ByteView pk) {
   if (IsChunkPk(pk)) {
     return PlaceOf(ChunkIdOfPk(pk));
   }
-  return LeadingBits(Sha256(pk));
+  // An operation asks for the same key many times.
+  constexpr size_t kRememberedBytes = 16;
+  thread_local struct {
+    std::array<char, kRememberedBytes> pk;
+    size_t size;
+    uint16_t place;
+  } last;
+  if (pk.empty() || pk.size() > kRememberedBytes) {
+    return LeadingBits(Sha256(pk));
+  }
+  if (pk != ByteView(last.pk.data(), last.size)) {
+    last.size = pk.copy(last.pk.data(), pk.size());
+    last.place = LeadingBits(Sha256(pk));
+  }
+  return last.place;
 }
 
 uint16_t PlaceOf(const ChunkId& id) { return LeadingBits(id); }

@@ -146,7 +146,8 @@ Task<FsResult<std::vector<std::optional<LoadedInode>>>> LoadInodes(client::Clien
 }
 
 Task<FsResult<LoadedInode>> LoadInode(client::Client* client, InodeRef ref, Freshness freshness) {
-  if (!IsDirectory(ref) && freshness == Freshness::kNow) {  // the common case, without the vectors
+  // The common case, without the vectors. A local replica has no cache to be recent in.
+  if (!IsDirectory(ref) && (freshness == Freshness::kNow || client->local_replica() != nullptr)) {
     auto item = co_await client->Get(keys::RecordItem(ref));
     if (!item.ok()) {
       co_return ToErrno(item.error());

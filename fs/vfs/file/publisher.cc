@@ -66,7 +66,7 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
   wanted.push_back(keys::RecordItem(state->ref));
   wanted.push_back({keys::DirectoryPk(state->ref.home), keys::Inline(state->ref.ino)});
   std::optional<std::vector<std::optional<client::Item>>> both;
-  if (is_shared_ && freshness == Freshness::kNow) {
+  if (is_shared_ && freshness == Freshness::kNow && client_->local_replica() == nullptr) {
     // It costs a round trip, so what a small file holds comes along; the record is known then.
     auto items = co_await client_->GetMany(wanted);
     if (!items.ok()) {
