@@ -29,6 +29,9 @@ class LocalReplica {
   // Waits, for a limited time, for the commits that reachable machines have announced so far.
   // Returns false if they are still arriving.
   virtual Task<bool> AwaitIncoming(int64_t timeout_micros) = 0;
+  // Precedes the deletion of a file. If the rest of it does not fit on this machine's disk, takes
+  // those commits without their content; else they would count as edits that outlive the deletion.
+  virtual Task<void> SkipRestOf(uint64_t ino) = 0;
 
   // Sets the function that is called when a job arrives that is due. It must not wait. An empty one
   // ends the calls.

@@ -65,6 +65,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Task<Status> Release(int64_t timeout_micros) override;
   Task<Status> Acquire() override;
   Task<bool> AwaitIncoming(int64_t timeout_micros) override;
+  Task<void> SkipRestOf(uint64_t ino) override { return replicator_->stream()->SkipRestOf(ino); }
   void SetJobListener(std::function<void()> listener) override {
     replicator_->SetJobListener(std::move(listener));
   }

@@ -101,6 +101,7 @@ class Replicator final : public replication::JournalHooks {
 
   const Shared& shared() const { return shared_; }
   TrunkFeeder* feeder() { return &feeder_; }
+  JournalStream* stream() { return &stream_; }
   RecordServer* server() { return &server_; }
   JobIndex* job_index() { return &job_index_; }
   // Appends the commit to the journal, and makes it durable if it asks for that.

@@ -108,6 +108,13 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
   if (!dir.ok()) {
     co_return dir.error();
   }
+  if (client::LocalReplica* const replica = client_->local_replica();
+      replica != nullptr && replica->is_any_disk_full()) {
+    const auto file = co_await namespace_.Lookup(*dir, name);
+    if (file.ok()) {
+      co_await replica->SkipRestOf(file->ref.ino);
+    }
+  }
   if (trash_.is_on()) {
     const Errno kept = co_await KeepNamed(*dir, name);
     if (!kept.ok()) {

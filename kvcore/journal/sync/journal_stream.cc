@@ -306,7 +306,7 @@ Task<Status> JournalStream::TakeReply(Link* link, pb::FetchReply* reply) {
   co_return applied;
 }
 
-Status JournalStream::ReadAhead(Link* link, const pb::FetchReply& reply) const {
+Status JournalStream::ReadAhead(Link* link, const pb::FetchReply& reply) {
   assert(link->balance.has_value());
   for (const pb::Record& record : reply.records()) {
     KVFS_RETURN_IF_ERROR(link->balance->Add(record));
@@ -315,7 +315,12 @@ Status JournalStream::ReadAhead(Link* link, const pb::FetchReply& reply) const {
     return Status::Ok();
   }
   // Drops wait for all of the peer's records, so only the whole run can make room.
-  KVFS_ASSIGN_OR_RETURN(const auto verdict, link->balance->Judge());
+  KVFS_ASSIGN_OR_RETURN(auto verdict, link->balance->Judge());
+  const std::lock_guard lock(mutex_);
+  blocked_.insert_or_assign(link->peer, *link->balance);
+  if (!shared_.journal->HasApplied(forced_)) {
+    verdict = SpaceBalance::Verdict::kFits;
+  }
   if (verdict == SpaceBalance::Verdict::kFits) {
     link->fitting = link->balance->records();
   }
@@ -324,6 +329,23 @@ Status JournalStream::ReadAhead(Link* link, const pb::FetchReply& reply) const {
     link->balance.reset();
   }
   return link->no_space;
+}
+
+Task<void> JournalStream::SkipRestOf(uint64_t ino) {
+  constexpr int64_t kMaxWaitMicros = 20'000'000;
+  Frontier records;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [peer, balance] : blocked_) {
+      if (balance.LacksChunksOf(ino) && shared_.progress->IsReachable(peer)) {
+        JoinInto(&records, balance.records());
+      }
+    }
+    JoinInto(&forced_, records);
+  }
+  env::Wake(shared_.jobs);
+  const std::function<bool()> has_records = [&] { return shared_.journal->HasApplied(records); };
+  (void)co_await shared_.changed->Await(has_records, kMaxWaitMicros);
 }
 
 Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -11,6 +12,7 @@
 #include "kvcore/journal/sync/chunk_fetcher.h"
 #include "kvcore/journal/sync/log_syncer.h"
 #include "kvcore/journal/sync/record_stash.h"
+#include "kvcore/journal/sync/space_balance.h"
 
 namespace kvfs::journal {
 
@@ -32,6 +34,8 @@ class JournalStream {
 
   // Exchanges progress with `peer` now, without records.
   Task<Status> Refresh(env::NodeId peer);
+  // As in client::LocalReplica.
+  Task<void> SkipRestOf(uint64_t ino);
 
  private:
   struct Link;
@@ -51,7 +55,7 @@ class JournalStream {
   Task<void> Recall(env::NodeId peer);
   // Applies the reply, or only reads it while the disk is full.
   Task<Status> TakeReply(Link* link, pb::FetchReply* reply);
-  Status ReadAhead(Link* link, const pb::FetchReply& reply) const;
+  Status ReadAhead(Link* link, const pb::FetchReply& reply);
   Task<Status> ApplyReply(Link* link, pb::FetchReply* reply);
   Task<Status> ApplyRecord(Link* link, const pb::Record* record,
                            const std::set<uint32_t>* superseded, ReceivedChunks* chunks);
@@ -60,8 +64,10 @@ class JournalStream {
 
   const Shared shared_;
   const Parts parts_;
-  std::mutex mutex_;  // guards connected_
+  std::mutex mutex_;  // guards the rest
   std::set<env::NodeId> connected_;
+  std::map<env::NodeId, SpaceBalance> blocked_;  // the records that did not fit last, by peer
+  Frontier forced_;                              // to be applied even if their chunks do not fit
 };
 
 }  // namespace kvfs::journal

@@ -22,6 +22,7 @@ class SpaceBalance {
 
   Status Add(const pb::Record& record);
   const Frontier& records() const { return records_; }
+  bool LacksChunksOf(uint64_t ino) const { return lacking_.contains(ino); }
   Result<Verdict> Judge() const;
 
  private:

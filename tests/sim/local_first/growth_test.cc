@@ -186,6 +186,12 @@ TEST_F(OneDiskFull, FullMachineDeletesAFile) {
   ExpectSyncAfter(120 * kSecond);
 }
 
+TEST_F(OneDiskFull, FullMachineDeletesTheHalfArrivedFile) {
+  Remove(kB, "video");
+  ExpectSyncAfter(120 * kSecond);
+  EXPECT_THAT(Names(kA), ElementsAre("after", "old"));
+}
+
 TEST_F(OneDiskFull, WriterLocksAndSendsLittleMeanwhile) {
   EXPECT_LT(TrafficOf([&] { Sleep(kHour); }), kMiB);
   EXPECT_LT(Lock(Open(kA, "after")), kSecond);

@@ -67,7 +67,9 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
   const auto peer = std::ranges::find(peers, node.node_id(), &admin::JournalPeer::node_id);
   if (peer != peers.end()) {
     machine.peer = *peer;
-    machine.state = StateOfPeer(*peer, now_millis);
+    // The stream takes a moment to notice a pause.
+    machine.peer.set_is_reachable(peer->is_reachable() && !status.journal().is_paused());
+    machine.state = StateOfPeer(machine.peer, now_millis);
   } else {
     machine.peer.set_node_id(node.node_id());
     machine.peer.set_is_reachable(node.answers());
