@@ -13,9 +13,6 @@ namespace {
 
 constexpr uint32_t kEntriesPerCommit = 128;
 constexpr uint64_t kCommitBytes = 1u << 20;
-constexpr uint32_t kBlocksPerCommit = 256;
-constexpr int kMaxAttempts = 100;  // of reading a file that others go on changing
-constexpr int64_t kFoldMillis = 600'000;
 
 }  // namespace
 
@@ -24,62 +21,22 @@ TreeCloner::TreeCloner(const CloneOptions& options, client::Client* client, env:
     : options_(options),
       client_(client),
       env_(env),
-      contents_(contents),
+      inodes_({.is_shared = options.is_shared}, client, env, contents),
       progress_(progress),
       names_({.is_shared = options.is_shared, .may_remove_frozen = true}, client, env, nullptr) {}
-
-Bytes TreeCloner::EntryKey(ByteView name) const {
-  return keys::Dentry(keys::NameHash(client_->info().name_hash_key, name), name);
-}
 
 bool TreeCloner::IsLeftOut(Ino directory) const {
   return std::find(options_.left_out.begin(), options_.left_out.end(), directory) !=
          options_.left_out.end();
 }
 
-uint64_t TreeCloner::NewLinkId() const { return std::max<uint64_t>(1, env_.random->Next()); }
-
-LoadedInode TreeCloner::CopyRecord(const pb::Inode& source, InodeRef copy, Ino parent,
-                                   ByteView name) {
-  LoadedInode made{.ref = copy, .record = source, .version = {}};
-  pb::Inode& record = made.record;
-  record.set_ino(copy.ino);
-  record.set_home(copy.home);
-  record.set_nlink(1);
-  record.set_is_frozen(options_.is_snapshot);
-  record.set_project(options_.is_snapshot ? 0 : project_);
-  record.set_realm(realm_);
-  record.clear_snapshot_of();
-  record.clear_gc_gen();
-  record.clear_lineage();
-  record.clear_ancestry();
-  record.clear_family();
-  record.clear_appends();
-  record.clear_last_link();
-  record.clear_moved_at();
-  record.clear_former_parents();
-  record.clear_orphan_due_millis();
-  record.clear_conflict();
-  record.clear_content_conflicts();
+void TreeCloner::Adopt(pb::Inode* copy) const {
+  copy->set_is_frozen(options_.is_snapshot);
+  copy->set_project(options_.is_snapshot ? 0 : project_);
+  copy->set_realm(realm_);
   if (options_.is_snapshot) {
-    record.clear_consistency();  // what never changes needs no majority to be read
+    copy->clear_consistency();  // what never changes needs no majority to be read
   }
-  SetTime(record.mutable_btime(), WallTime(env_.clock), client_->Now());
-  pb::Link* link = record.mutable_sole_link();
-  link->set_parent(parent);
-  link->set_name(Bytes(name));
-  link->set_link_id(NewLinkId());
-  return made;
-}
-
-void TreeCloner::PutEntry(const LoadedInode& copy, Ino parent, ByteView name, uint64_t link_id,
-                          ChangeSet* changes) const {
-  pb::Dentry dentry;
-  dentry.set_ino(copy.ref.ino);
-  dentry.set_home(copy.ref.home);
-  dentry.set_type(DirentType(copy.record.mode()));
-  dentry.set_link_id(link_id);
-  changes->Put(parent, EntryKey(name), EncodeDentry(dentry));
 }
 
 Task<Errno> TreeCloner::Clone(InodeRef source, InodeRef directory, Bytes name) {
@@ -110,7 +67,7 @@ Task<Errno> TreeCloner::Clone(InodeRef source, InodeRef directory, Bytes name) {
   const TimeSpec now = WallTime(env_.clock);
   ChangeSet changes;
   changes.AssertPresent(directory.ino, keys::Alive(), ENOENT);
-  changes.AssertAbsent(directory.ino, EntryKey(name), EEXIST);
+  changes.AssertAbsent(directory.ino, inodes_.EntryKey(name), EEXIST);
   changes.TouchDirectory(directory.ino, now, client_->Now());
   uint64_t bytes = 0;
   const Errno cloned = co_await CloneFile(source, directory.ino, name, &changes, &bytes);
@@ -120,35 +77,11 @@ Task<Errno> TreeCloner::Clone(InodeRef source, InodeRef directory, Bytes name) {
   changes.AllowFrozen();
   const Errno done = co_await changes.Commit(client_);
   KVFS_CO_RETURN_IF_ERROR(done);
-  const Errno confirmed = co_await ConfirmChunks();
+  const Errno confirmed = co_await inodes_.ConfirmChunks();
   if (!confirmed.ok()) {
     (void)(co_await names_.Unlink(directory, name)).ok();  // the first error is the one to report
   }
   co_return confirmed;
-}
-
-// Until a copy has its record, only the source's references keep a sweep away from its own.
-Task<Errno> TreeCloner::ConfirmChunks() {
-  const auto copies = std::exchange(unconfirmed_, {});
-  if (copies.empty() || !options_.is_shared) {
-    co_return Errno();
-  }
-  std::vector<InodeRef> refs;
-  for (const auto& [copy, source] : copies) {
-    refs.push_back(source.ref);
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const auto sources, co_await LoadInodes(client_, std::move(refs)));
-  for (size_t i = 0; i < copies.size(); ++i) {
-    const LoadedInode& read = copies[i].second;
-    if (!sources[i].has_value() || sources[i]->version != read.version) {
-      KVFS_CO_ASSIGN_OR_RETURN(const bool is_whole,
-                               co_await contents_->RenewReferences(copies[i].first, read.record));
-      if (!is_whole) {
-        co_return EBUSY;
-      }
-    }
-  }
-  co_return Errno();
 }
 
 Task<Errno> TreeCloner::CloneTree(LoadedInode source, InodeRef directory, Bytes name) {
@@ -230,7 +163,7 @@ Task<Errno> TreeCloner::Fill() {
       if (!filled.ok()) {
         co_return filled;
       }
-      const Errno confirmed = co_await ConfirmChunks();
+      const Errno confirmed = co_await inodes_.ConfirmChunks();
       KVFS_CO_RETURN_IF_ERROR(confirmed);
     }
     progress_->part = progress_->part + directory.Share();  // nobody else adds to it
@@ -313,13 +246,13 @@ Task<FsResult<Ino>> TreeCloner::CloneDirectory(LoadedInode source, Ino parent, B
     co_return ino.error();
   }
   const InodeRef ref{.ino = *ino, .home = *ino};
-  LoadedInode copy = CopyRecord(source.record, ref, parent, name);
+  LoadedInode copy = inodes_.CopyRecord(source.record, ref);
+  Adopt(&copy.record);
   const bool takes_names = is_top || !options_.is_snapshot;
   copy.record.set_is_frozen(!takes_names);
   ChangeSet changes;
   changes.AllowFrozen();
-  PutEntry(copy, parent, name, copy.record.sole_link().link_id(), &changes);
-  changes.Update(copy);
+  inodes_.PutNamed(&copy, parent, name, &changes);
   if (takes_names) {
     changes.Put(*ino, keys::Alive(), {});
   }
@@ -347,7 +280,7 @@ Task<FsResult<Ino>> TreeCloner::CloneDirectory(LoadedInode source, Ino parent, B
     changes.PutRealm(*ino, realm_);
   }
   uint64_t bytes = 0;
-  const Errno copied = co_await CopyXattrs(&source, ref, &changes, &bytes);
+  const Errno copied = co_await inodes_.CopyXattrs(&source, ref, &changes, &bytes);
   if (!copied.ok()) {
     co_return copied;
   }
@@ -362,48 +295,21 @@ Task<Errno> TreeCloner::CloneFile(InodeRef source, Ino parent, Bytes name, Chang
                                   uint64_t* change_bytes) {
   ++progress_->files;
   if (const auto known = linked_.find(source.ino); known != linked_.end()) {
-    const Errno linked = co_await AddLink(known->second, parent, std::move(name));
+    const Errno linked = co_await inodes_.AddLink(known->second, parent, std::move(name));
     co_return linked;
   }
-  auto items = co_await ReadFile(source);
+  auto items = co_await inodes_.ReadFile(source);
   if (!items.ok()) {
     co_return items.error() == Errno(ENOENT) ? Errno() : items.error();  // it went meanwhile
   }
-  auto ino = co_await names_.AllocateInode();
-  if (!ino.ok()) {
-    co_return ino.error();
-  }
-  const InodeRef ref{.ino = *ino, .home = parent};
-  if (HasChunks(items->inode.record)) {
-    const Errno shared = co_await ShareChunks(source, ref, &*items);
-    if (!shared.ok()) {
-      co_return shared;
-    }
-    unconfirmed_.emplace_back(ref, items->inode);
-  }
-  const LoadedInode copy = CopyRecord(items->inode.record, ref, parent, name);
   // A file with several links has to be there when the next of them comes.
   const bool is_linked = is_tree_ && items->inode.record.nlink() > 1;
   ChangeSet own;
   ChangeSet* const into = is_linked ? &own : changes;
-  PutEntry(copy, parent, name, copy.record.sole_link().link_id(), into);
-  into->Update(copy);
-  if (items->inline_content) {
-    *change_bytes += items->inline_content->size();
-    into->Put(parent, keys::Inline(*ino), ContentMark(copy.record) + *items->inline_content);
-  } else if (options_.is_shared && S_ISREG(copy.record.mode())) {
-    into->Put(parent, keys::Inline(*ino), ContentMark(copy.record));
-  }
-  const Errno with_xattrs = co_await CopyXattrs(&items->inode, ref, into, change_bytes);
-  if (!with_xattrs.ok()) {
-    co_return with_xattrs;
-  }
-  if (copy.record.content().overlay() != 0) {
-    const Errno copied = co_await CopyBlocks(source, ref, &copy.record, into);
-    if (!copied.ok()) {
-      co_return copied;
-    }
-  }
+  KVFS_CO_ASSIGN_OR_RETURN(
+      LoadedInode copy, co_await inodes_.CopyFile(std::move(*items), parent, into, change_bytes));
+  Adopt(&copy.record);
+  inodes_.PutNamed(&copy, parent, name, into);
   progress_->bytes += copy.record.size();
   charge_ += ChargeOf(AttrOf(copy.record));
   if (is_linked) {
@@ -412,158 +318,9 @@ Task<Errno> TreeCloner::CloneFile(InodeRef source, Ino parent, Bytes name, Chang
     if (!done.ok()) {
       co_return done;
     }
-    linked_[source.ino] = ref;
+    linked_[source.ino] = copy.ref;
   }
   co_return Errno();
-}
-
-Task<FsResult<TreeCloner::FileItems>> TreeCloner::ReadFile(InodeRef ref) {
-  for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
-    FileItems items;
-    auto inode = co_await LoadInode(client_, ref);
-    if (!inode.ok()) {
-      co_return inode.error();
-    }
-    items.inode = std::move(*inode);
-    const pb::Inode& record = items.inode.record;
-    if (!HasInlineBytes(record)) {
-      co_return items;
-    }
-    std::vector<client::ItemKey> wanted;
-    wanted.push_back(keys::RecordItem(ref));
-    wanted.emplace_back(keys::DirectoryPk(ref.home), keys::Inline(ref.ino));
-    auto found = co_await client_->GetMany(std::move(wanted));
-    if (!found.ok()) {
-      co_return ToErrno(found.error());
-    }
-    if (!(*found)[0] || (*found)[0]->version != items.inode.version) {
-      continue;
-    }
-    items.inline_content = (*found)[1] ? InlineBytesOf(record, *(*found)[1]) : std::nullopt;
-    if (!items.inline_content) {
-      co_return Errno(EIO);
-    }
-    co_return items;
-  }
-  co_return Errno(EBUSY);
-}
-
-// References first, then a look whether the file is still what they are of: then every chunk was
-// there when its reference came, and stays.
-Task<Errno> TreeCloner::ShareChunks(InodeRef source, InodeRef copy, FileItems* items) {
-  const auto referred = co_await contents_->AddReferences(copy, items->inode.record);
-  if (!referred.ok()) {
-    co_return referred.error();
-  }
-  for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
-    auto now = co_await LoadInode(client_, source);
-    if (!now.ok() || now->version == items->inode.version) {
-      co_return now.ok() ? Errno() : now.error();
-    }
-    auto old = co_await contents_->Surplus(copy, items->inode.record, now->record);
-    if (!old.ok()) {
-      co_return old.error();
-    }
-    client::Commit commit;
-    commit.drops = std::move(*old);
-    if (!commit.drops.empty()) {
-      const auto dropped = co_await client_->Submit(std::move(commit));
-      if (!dropped.status.ok()) {
-        co_return ToErrno(dropped.status);
-      }
-    }
-    auto again = co_await ReadFile(source);
-    if (!again.ok()) {
-      co_return again.error();
-    }
-    *items = std::move(*again);
-    const auto added = co_await contents_->AddReferences(copy, items->inode.record);
-    if (!added.ok()) {
-      co_return added.error();
-    }
-  }
-  co_return EBUSY;
-}
-
-Task<Errno> TreeCloner::CopyBlocks(InodeRef source, InodeRef copy, const pb::Inode* record,
-                                   ChangeSet* changes) {
-  const uint64_t overlay = record->content().overlay();
-  const Bytes prefix = keys::BlockPrefix(source.ino, overlay);
-  ItemPages pages(client_, keys::DirectoryPk(source.home), prefix, keys::PrefixEnd(prefix),
-                  kBlocksPerCommit);
-  while (pages.HasMore()) {
-    const auto items = co_await pages.Next();
-    if (!items.ok()) {
-      co_return items.error();
-    }
-    ChangeSet blocks;
-    for (const client::Item& item : *items) {
-      const auto block = keys::ParseBlock(item.ck);
-      if (!block) {
-        co_return EIO;
-      }
-      blocks.Put(copy.home, keys::Block(copy.ino, overlay, *block), item.value());
-    }
-    if (!blocks.empty()) {
-      const Errno done = co_await blocks.Commit(client_);
-      if (!done.ok()) {
-        co_return done;
-      }
-    }
-  }
-  const int64_t now_millis = env_.clock->WallNanos() / 1'000'000;
-  changes->PutWork(copy.home, keys::Work(keys::WorkKind::kFold, copy, now_millis + kFoldMillis));
-  co_return Errno();
-}
-
-Task<Errno> TreeCloner::CopyXattrs(const LoadedInode* source, InodeRef copy, ChangeSet* changes,
-                                   uint64_t* change_bytes) {
-  if (source->record.xattr_bits() == 0) {
-    co_return Errno();
-  }
-  const Bytes prefix = keys::XattrPrefix(source->ref.ino);
-  ItemPages pages(client_, keys::DirectoryPk(source->ref.home), prefix, keys::PrefixEnd(prefix),
-                  kEntriesPerCommit);
-  while (pages.HasMore()) {
-    const auto items = co_await pages.Next();
-    if (!items.ok()) {
-      co_return items.error();
-    }
-    for (const client::Item& item : *items) {
-      const auto name = keys::ParseXattrName(item.ck);
-      if (!name) {
-        co_return EIO;
-      }
-      *change_bytes += item.value().size();
-      changes->Put(copy.home, keys::Xattr(copy.ino, *name), item.value());
-    }
-  }
-  co_return Errno();
-}
-
-// As link(2), but it touches no times.
-Task<Errno> TreeCloner::AddLink(InodeRef copy, Ino parent, Bytes name) {
-  auto file = co_await LoadInode(client_, copy);
-  if (!file.ok()) {
-    co_return file.error();
-  }
-  ChangeSet changes;
-  changes.AllowFrozen();
-  if (file->record.has_sole_link()) {
-    const pb::Link& first = file->record.sole_link();
-    changes.Put(copy.home, keys::Link(copy.ino, first.link_id()), EncodeLink(first));
-    file->record.clear_sole_link();
-  }
-  pb::Link link;
-  link.set_parent(parent);
-  link.set_name(name);
-  link.set_link_id(NewLinkId());
-  changes.Put(copy.home, keys::Link(copy.ino, link.link_id()), EncodeLink(link));
-  file->record.set_nlink(file->record.nlink() + 1);
-  changes.Update(*file);
-  PutEntry(*file, parent, name, link.link_id(), &changes);
-  const Errno done = co_await changes.Commit(client_);
-  co_return done;
 }
 
 Task<Errno> RemoveTree(Namespace* names, InodeRef parent, Bytes name) {

@@ -16,6 +16,7 @@
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/model/change_set.h"
 #include "fs/meta/namespace/namespace.h"
+#include "fs/vfs/tree/inode_cloner.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
 #include "kvcore/env/env.h"
@@ -60,15 +61,9 @@ class TreeCloner {
     // The same of what is in it without its subdirectories, and of each of these.
     double Share() const { return part / static_cast<double>(subdirectories + 1); }
   };
-  struct FileItems {
-    LoadedInode inode;
-    std::optional<Bytes> inline_content;
-  };
 
   Task<Errno> CloneTree(LoadedInode source, InodeRef directory, Bytes name);
   Task<Errno> Fill();
-  // Follows the commit of cloned files. Fails with EBUSY if a sweep has taken their chunks.
-  Task<Errno> ConfirmChunks();
   Task<Errno> FillPage(Pair directory, const std::vector<client::Item>* entries,
                        uint64_t* subdirectories);
   Task<Errno> Finish(const LoadedInode* source, Ino copy);
@@ -77,27 +72,14 @@ class TreeCloner {
   // Puts name and inode of a copy into `changes`, and whatever else must be there before.
   Task<Errno> CloneFile(InodeRef source, Ino parent, Bytes name, ChangeSet* changes,
                         uint64_t* change_bytes);
-  Task<Errno> AddLink(InodeRef copy, Ino parent, Bytes name);
-  // Record and inline content, of one version.
-  Task<FsResult<FileItems>> ReadFile(InodeRef ref);
-  Task<Errno> ShareChunks(InodeRef source, InodeRef copy, FileItems* items);
-  Task<Errno> CopyBlocks(InodeRef source, InodeRef copy, const pb::Inode* record,
-                         ChangeSet* changes);
-  Task<Errno> CopyXattrs(const LoadedInode* source, InodeRef copy, ChangeSet* changes,
-                         uint64_t* change_bytes);
-
-  // The copy's record, with its one link.
-  LoadedInode CopyRecord(const pb::Inode& source, InodeRef copy, Ino parent, ByteView name);
-  void PutEntry(const LoadedInode& copy, Ino parent, ByteView name, uint64_t link_id,
-                ChangeSet* changes) const;
-  Bytes EntryKey(ByteView name) const;
-  uint64_t NewLinkId() const;
+  // Gives a record the quota and subtree of the destination, and freezes it for a snapshot.
+  void Adopt(pb::Inode* copy) const;
   bool IsLeftOut(Ino directory) const;
 
   const CloneOptions options_;
   client::Client* const client_;
   const env::Env env_;
-  ContentKeeper* const contents_;
+  InodeCloner inodes_;
   CloneProgress* const progress_;
   Namespace names_;
   bool is_tree_ = false;
@@ -106,8 +88,6 @@ class TreeCloner {
   int64_t charge_ = 0;
   std::vector<Pair> to_fill_;
   std::map<Ino, InodeRef> linked_;  // copies of files with several links, by their originals
-  // The copies that ConfirmChunks() has yet to check, each with its source as it was read.
-  std::vector<std::pair<InodeRef, LoadedInode>> unconfirmed_;
 };
 
 // Unlinks all that is in the directory `name` of `parent`, and itself; also a snapshot.
