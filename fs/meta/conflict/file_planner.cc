@@ -190,6 +190,11 @@ class FilePlanner {
       merged_.may_lose_references = false;
       named_.clear();
       record().set_orphan_due_millis(snapshot_.now_millis() + kGraceMillis);
+      for (const auto& [stamp, version] : versions_) {
+        if (IsRetained(version)) {
+          record().set_orphan_due_millis(version.orphan_due_millis());
+        }
+      }
       record().set_content_conflicts(record().content_conflicts() + (is_index ? 1 : 0));
     }
     return {};

@@ -248,6 +248,8 @@ Task<Errno> FsckWalk::ReadHome(Ino home, std::string path, HomeFacts* facts) {
         case keys::Tag::kIntent:
         case keys::Tag::kSweep:
         case keys::Tag::kNote:
+        case keys::Tag::kHistory:
+        case keys::Tag::kHistorySetting:
           break;
         case keys::Tag::kAlive:
           facts->is_alive = true;
@@ -450,7 +452,7 @@ Task<Errno> FsckWalk::ReadOrphanWork() {
 Task<Errno> FsckWalk::RecheckOrphans() {
   std::vector<std::pair<InodeRef, int64_t>> unlisted;
   for (const auto& [ref, file] : files_) {
-    if (file.has_record && file.nlink == 0 &&
+    if (file.has_record && file.nlink == 0 && !IsRetained(file.orphan_due_millis) &&
         !orphan_work_.contains({ref.ino, file.orphan_due_millis})) {
       unlisted.emplace_back(ref, file.orphan_due_millis);
     }
@@ -522,7 +524,8 @@ void FsckWalk::JudgeFile(InodeRef ref, const FileFacts& facts) {
   }
   if (facts.names.empty() && facts.nlink == 0) {
     ++report_.orphans;
-    if (!orphan_work_.contains({ino, facts.orphan_due_millis})) {
+    if (!IsRetained(facts.orphan_due_millis) &&
+        !orphan_work_.contains({ino, facts.orphan_due_millis})) {
       Report(FsckProblem::Kind::kUnlistedOrphan, ref, ref.home, {}, where,
              "the inode is unlinked, but not queued for deletion");
     }

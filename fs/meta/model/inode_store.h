@@ -105,4 +105,11 @@ std::optional<std::vector<client::ChunkDrop>> ReferencesOf(const LoadedInode& fi
 // The line of the work index of an inode whose nlink is 0.
 client::WorkKey OrphanWork(const pb::Inode& record);
 
+// An orphan that history *retains* has no job. Its due time names the entry that will release it.
+inline constexpr int64_t kRetainedDue = int64_t{1} << 60;
+inline bool IsRetained(int64_t due_millis) { return due_millis / kRetainedDue == 1; }
+inline bool IsRetained(const pb::Inode& record) {
+  return record.nlink() == 0 && IsRetained(record.orphan_due_millis());
+}
+
 }  // namespace kvfs::fs

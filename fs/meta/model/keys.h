@@ -27,17 +27,19 @@ enum class Tag : uint8_t {
                     // move of a directory to another one
   kRealm = 0x07,    // of which realm the partition key is (client::kRealmCk); stays for good
   kNumbers = 0x08,  // of a realm's topmost directory: which numbers its clients have taken
-  kDentry = 0x10,   // d/<hash of the name><name>: pb::Dentry
-  kInode = 0x20,    // i/<ino>: pb::Inode of a file born here
-  kInline = 0x21,   // c/<ino>: content of at most kMaxInlineBytes; target of a symlink
-  kLink = 0x22,     // l/<ino>/<link id>: pb::Link, from the second link on
-  kXattr = 0x23,    // x/<ino>/<name>: value
-  kBlock = 0x24,    // p/<ino>/<overlay>/<block>: 4 KiB of an overlay
-  kLock = 0x25,     // k/<ino>: pb::FileLocks
-  kAncestor = 0x26,  // a/<ino>/<revision>: pb::Ancestor
-  kIntent = 0x30,    // t/<session>/<sequence>: an operation over two directories
-  kNote = 0x50,      // <hybrid time><hash>, under ConflictsPk: pb::ConflictNote
-  kSweep = 0x51,     // of SweepItem
+  kHistorySetting = 0x09,  // of the root: pb::HistorySetting
+  kDentry = 0x10,          // d/<hash of the name><name>: pb::Dentry
+  kInode = 0x20,           // i/<ino>: pb::Inode of a file born here
+  kInline = 0x21,          // c/<ino>: content of at most kMaxInlineBytes; target of a symlink
+  kLink = 0x22,            // l/<ino>/<link id>: pb::Link, from the second link on
+  kXattr = 0x23,           // x/<ino>/<name>: value
+  kBlock = 0x24,           // p/<ino>/<overlay>/<block>: 4 KiB of an overlay
+  kLock = 0x25,            // k/<ino>: pb::FileLocks
+  kAncestor = 0x26,        // a/<ino>/<revision>: pb::Ancestor
+  kIntent = 0x30,          // t/<session>/<sequence>: an operation over two directories
+  kHistory = 0x40,         // see fs/meta/history/items.h
+  kNote = 0x50,            // <hybrid time><hash>, under ConflictsPk: pb::ConflictNote
+  kSweep = 0x51,           // of SweepItem
 };
 
 // The composition roots pass it to nodes and cluster clients, which confine restricted clients by

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "fs/meta/history/recorder.h"
 #include "fs/meta/model/change_set.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/quota_meter.h"
@@ -66,6 +67,8 @@ struct NamespaceOptions {
   bool may_remove_frozen = false;
   // For the conflict resolver: renames also move snapshots, and cross the borders of quotas.
   bool unites_directories = false;
+  history::Recorder* history = nullptr;  // borrowed; null: changes leave no history
+  bool keeps_every_removal = false;      // none is thinned out of history
 };
 
 struct LostContent;  // conflict.h
@@ -276,6 +279,9 @@ class Namespace {
   // Adds the SQLite database that `file` accompanies under its present name, if any, to the commit.
   Task<Errno> StampFamily(pb::Inode* file, bool is_leaving, ChangeSet* changes);
   void NoteVacated(InodeRef dir, ByteView name, const pb::Inode& file);
+  // Adds the change of a name to history. Returns as Recorder::RecordName().
+  Task<int64_t> Record(history::Entry::Cause cause, Ino dir, ByteView name,
+                       const LoadedInode* inode, ChangeSet* changes) const;
   // Takes an empty directory apart (not its entry).
   Task<FsResult<Removed>> DropDirectory(LoadedInode* directory, Moment moment, ChangeSet* changes);
   Task<Errno> EraseXattrs(const LoadedInode* inode, ChangeSet* changes);

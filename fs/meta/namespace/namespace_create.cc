@@ -271,6 +271,7 @@ Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Byte
     changes.AssertRealm(new_dir.ino, record.realm());
   }
 
+  (void)co_await Record(history::Entry::NAMED, new_dir.ino, new_name, &*file, &changes);
   pb::Link link;
   link.set_parent(new_dir.ino);
   link.set_name(new_name);

@@ -135,6 +135,17 @@ std::optional<pb::Inode> Namespace::Succeed(InodeRef dir, ByteView name, const p
   return predecessor;
 }
 
+Task<int64_t> Namespace::Record(history::Entry::Cause cause, Ino dir, ByteView name,
+                                const LoadedInode* inode, ChangeSet* changes) const {
+  if (options_.history == nullptr || !options_.history->is_on()) {
+    co_return 0;
+  }
+  const bool is_forced = options_.keeps_every_removal &&
+                         (cause == history::Entry::DELETED || cause == history::Entry::REPLACED);
+  const history::Recorder::Change change{cause, inode, is_forced, dir, name};
+  co_return co_await options_.history->RecordName(change, changes);
+}
+
 Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bool is_replaced,
                                             Moment moment, env::AsyncMutex::Guard* guard,
                                             ChangeSet* changes) {
@@ -143,6 +154,8 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bo
     // An entry to an inode without links. Another mount may have removed it since it was read.
     co_return options_.is_shared ? kRetry : Errno(EIO);
   }
+  const auto cause = is_replaced ? history::Entry::REPLACED : history::Entry::DELETED;
+  const int64_t retained_due = co_await Record(cause, link.parent(), link.name(), file, changes);
   record.set_nlink(record.nlink() - 1);
   if (record.nlink() > 0) {  // else it tells which change the deletion has seen (MergeInode)
     SetTime(record.mutable_ctime(), moment.now, moment.set_at);
@@ -157,7 +170,8 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bo
   }
 
   Removed removed{.ref = file->ref, .attr = AttrOf(record)};
-  if (record.nlink() > 0) {
+  if (record.nlink() > 0 || retained_due != 0) {
+    record.set_orphan_due_millis(retained_due);
     changes->Update(*file);
     co_return removed;
   }
@@ -226,6 +240,8 @@ Task<FsResult<Removed>> Namespace::TryRemoveDirectory(InodeRef dir, Bytes name,
 Task<FsResult<Removed>> Namespace::DropDirectory(LoadedInode* directory, Moment moment,
                                                  ChangeSet* changes) {
   const Ino ino = directory->ref.ino;
+  const pb::Link& place = directory->record.sole_link();
+  (void)co_await Record(history::Entry::DELETED, place.parent(), place.name(), directory, changes);
   changes->AssertNoneWithPrefix(ino, keys::DentryPrefix(), ENOTEMPTY);
   if (!directory->record.is_frozen()) {
     changes->AssertPresent(ino, keys::Alive());

@@ -206,6 +206,8 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
   if (options_.is_shared) {
     NoteOtherPlace(from->inode, from_ino, from->name, moment.now, &changes);
   }
+  (void)co_await Record(history::Entry::RENAMED, from_ino, from->name, &from->inode, &changes);
+
   const pb::Inode unmoved = from->inode.record;
   const std::optional<pb::Inode> predecessor =
       Succeed(to->dir, to->name, to_exists ? &to->inode.record : nullptr, &from->inode.record);
@@ -245,6 +247,7 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
       outcome.replaced = *removed;
     }
   }
+  (void)co_await Record(history::Entry::NAMED, to_ino, to->name, &from->inode, &changes);
   const Errno to_counted = co_await CountSubdirectories(to->dir, to_delta, &changes);
   if (!to_counted.ok()) {
     co_return to_counted;
@@ -283,6 +286,13 @@ Task<FsResult<RenameOutcome>> Namespace::TryExchange(RenameSide* from, RenameSid
   if (options_.is_shared) {
     NoteOtherPlace(from->inode, from->dir.ino, from->name, moment.now, &changes);
     NoteOtherPlace(to->inode, to->dir.ino, to->name, moment.now, &changes);
+  }
+  for (const RenameSide* side : {from, to}) {
+    const RenameSide* const other = side == from ? to : from;
+    (void)co_await Record(history::Entry::RENAMED, side->dir.ino, side->name, &side->inode,
+                          &changes);
+    (void)co_await Record(history::Entry::NAMED, side->dir.ino, side->name, &other->inode,
+                          &changes);
   }
   MoveLink(&from->inode, from->entry, to->dir, to->name, moment, &changes);
   MoveLink(&to->inode, to->entry, from->dir, from->name, moment, &changes);

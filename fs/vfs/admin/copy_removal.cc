@@ -120,7 +120,12 @@ Task<Errno> RemoveCopy(client::Client* client, env::Env env, Vfs* mount, Bytes p
   if (!path.starts_with('/')) {
     co_return Errno(EINVAL);
   }
-  Namespace names({.is_shared = true}, client, env, nullptr);
+  history::Recorder recorder(client, env.clock, "");  // for when there is no mount
+  const auto setting = co_await recorder.LoadSetting();
+  if (!setting.ok()) {
+    co_return setting.error();
+  }
+  Namespace names({.is_shared = true, .history = &recorder}, client, env, nullptr);
   const size_t slash = path.rfind('/');
   const Bytes name = path.substr(slash + 1);
   const auto directory = co_await FindPath(&names, path.substr(0, slash));

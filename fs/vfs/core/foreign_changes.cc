@@ -37,6 +37,9 @@ void Understand(Ino home, ByteView ck, bool is_from_journal, ForeignChanges* mea
         meaning->attributes.insert(*ino);
       }
       break;
+    case keys::Tag::kHistorySetting:
+      meaning->history_setting = true;
+      break;
     case keys::Tag::kLock:
       if (const auto ino = keys::ParseOwner(ck)) {
         meaning->locks.insert(*ino);

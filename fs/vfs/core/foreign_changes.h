@@ -19,6 +19,7 @@ struct ForeignChanges {
   std::set<Ino> offline_locks;            // those of `locks` that no majority has decided
   std::set<Ino> homes;                    // perhaps anything of what lies under these pks
   std::vector<InodeRef> records;          // that were written or erased
+  bool history_setting = false;
   bool everything = false;                // perhaps anything
 
   bool empty() const { return size() == 0 && !everything; }

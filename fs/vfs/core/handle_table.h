@@ -15,6 +15,7 @@
 
 #include "fs/meta/model/types.h"
 #include "fs/vfs/file/file_manager.h"
+#include "fs/vfs/history/write_bursts.h"
 
 namespace kvfs::fs {
 
@@ -30,6 +31,7 @@ struct OpenFile {
   std::atomic<int> writes = 0;             // under way; each is counted before it tests `is_stale`
   std::atomic<bool> is_wal_index = false;  // the `-shm` file of a SQLite database in use
   std::atomic<bool> is_wal = false;        // its `-wal` file
+  history::WriteBursts bursts;
 };
 
 class HandleTable {

@@ -46,9 +46,15 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       inodes_(RootOf(client)),
       open_set_(env.scheduler, files_.get(), &inodes_),
       quotas_(&prefer_majority_, env.clock),
-      namespace_(
-          {.orphan_grace_micros = options.orphan_grace_micros, .is_shared = options.is_shared},
-          client_, env, &open_set_),
+      namespace_({.orphan_grace_micros = options.orphan_grace_micros,
+                  .is_shared = options.is_shared,
+                  .history = &recorder_},
+                 client_, env, &open_set_),
+      rewind_names_({.orphan_grace_micros = options.orphan_grace_micros,
+                     .is_shared = options.is_shared,
+                     .history = &recorder_,
+                     .keeps_every_removal = true},
+                    RewindClient(), env, &open_set_),
       conflicts_(&prefer_majority_, env, files_->contents()),
       conflict_jobs_(&majority_, env, files_->contents()),
       conflict_watch_(client->local_replica() != nullptr ? client_ : &majority_,
@@ -80,11 +86,35 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
   files_->SetQuotaMeter(&quotas_);
   namespace_.SetConflictHandler(&conflicts_);
   files_->SetConflictHandler(&conflicts_);
+  rewind_names_.SetQuotaMeter(&quotas_);
+  rewind_names_.SetConflictHandler(&conflicts_);
+  files_->SetRoomMaker([this](uint64_t bytes) { return history_.MakeRoom(bytes); });
   // The kernel keeps a file that another mount has unlinked until it needs the memory.
   files_->SetHeld([this](Ino ino) {
     return open_set_.IsOpen(ino) ||
            (open_set_.IsKnown(ino) && (!options_.is_shared || open_set_.HasOrphan(ino)));
   });
+}
+
+history::Parts VfsImpl::HistoryParts() {
+  return {.client = RewindClient(),
+          .env = env_,
+          .jobs = options_.jobs,
+          .recorder = &recorder_,
+          .names = &rewind_names_,
+          .files = files_.get(),
+          .quotas = &quotas_,
+          .is_shared = options_.is_shared,
+          .orphan_grace_micros = options_.orphan_grace_micros,
+          .note_removed = [this](const Removed& removed) { NoteRemoved(removed); },
+          .run_jobs_soon =
+              [this] {
+                env::Wake(options_.jobs);
+                worker_.Poke();
+              },
+          .forget_name = [this](Ino directory,
+                                Bytes name) { return ForgetName(directory, std::move(name)); },
+          .forget_attributes = [this](Ino ino) { ForgetAttributes(ino); }};
 }
 
 Task<Errno> VfsImpl::Start(Credentials owner) {
@@ -93,6 +123,7 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
   if (!ready.ok()) {
     co_return ready;
   }
+  co_await history_.Reload();
   if (options_.is_shared) {
     client_->SetChangeListener(
         [this](const std::vector<client::Change>& changes) { OnChanges(changes); });
@@ -130,6 +161,7 @@ Task<Errno> VfsImpl::Stop() {
   }
   announcing_.Stop();
   conflict_jobs_.Interrupt();
+  history_.Interrupt();
   files_->InterruptWork();  // after a broken network there may be minutes of it
   co_await background_.Drain();
   co_await sweep_.Stop();
@@ -138,6 +170,7 @@ Task<Errno> VfsImpl::Stop() {
   co_await background_.Drain();  // what the last job has announced
   co_await WriteAtimes();
   co_await AbandonUnnamed(/*is_stopping=*/true);
+  co_await history_.Flush();
   const Errno drained = co_await files_->Drain(/*sync=*/true);
   co_await FlushQuotas();
   if (locks_ != nullptr) {
@@ -192,6 +225,10 @@ Task<void> VfsImpl::RunWork() {
     const Errno expired = co_await trash_.Expire();
     env::Job(options_.jobs, kTrashJob).Report(ToJobStatus(expired), Trash::kExpiryPauseMicros);
   }
+  int64_t until_history = env::kUntilWoken;
+  if (options_.expires_history && (!options_.is_shared || HasContentRules(client_))) {
+    until_history = co_await history_.RunUpkeep();
+  }
   if (options_.is_shared && !env::IsIdle(options_.jobs)) {
     co_await conflict_watch_.Poll();
     // The kernel has pages of what is open, and reads them without asking.
@@ -201,7 +238,7 @@ Task<void> VfsImpl::RunWork() {
   }
   if (env::IsIdle(options_.jobs)) {
     const env::Job job(options_.jobs, kFileWorkJob);
-    (void)co_await worker_.AwaitEvent(job, TimeUntilWork(began_millis));
+    (void)co_await worker_.AwaitEvent(job, std::min(until_history, TimeUntilWork(began_millis)));
   }
 }
 

@@ -27,6 +27,10 @@
 
 namespace kvfs::fs {
 
+namespace history {
+class History;
+}
+
 struct VfsOptions {
   FileManagerOptions files;
   // Unlinked files keep their content so long, and longer while any mount has them open; 0 on a
@@ -47,6 +51,7 @@ struct VfsOptions {
   int64_t sweep_micros = 0;
   // How long deleted and overwritten files are kept in /.trash; 0: not at all.
   int64_t trash_micros = 0;
+  bool expires_history = true;  // false on a read-only mount
   // Whether reads move access times (as with relatime).
   bool keeps_atime = true;
   // Of files that are opened for reading, and of listings. kRecent gives up close-to-open
@@ -209,6 +214,7 @@ class Vfs {
   // the kernel knows. Not to be awaited by whoever serves a request of the kernel.
   virtual Task<void> ForgetName(Ino directory, Bytes name) = 0;
   virtual Quotas* quotas() = 0;
+  virtual history::History* history() = 0;
   // Runs all that is due in the work index now.
   virtual Task<Errno> RunWorkNow() = 0;
   // Bytes of one file that are buffered here and not yet in the store.

@@ -65,6 +65,12 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
     inodes_.SetGone(*gone);
     co_return *gone;
   }
+  if (request.set_size) {
+    co_await history_.BeforeChange(*ref, history::Entry::TRUNCATED);
+  } else if (request.set_mode || request.set_uid || request.set_gid ||
+             (ref->ino != ref->home && (request.set_mtime || request.mtime_now))) {
+    co_await history_.BeforeChange(*ref, history::Entry::ATTRIBUTES);
+  }
   const uint64_t released_before = files_->ReleasedCount();
   if (request.set_size) {
     if (ref->ino == ref->home) {
@@ -141,6 +147,7 @@ Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool 
   if (!ref.ok()) {
     co_return ref.error();
   }
+  co_await history_.BeforeChange(*ref, history::Entry::ATTRIBUTES);
   const bool sets_shared_mode = options_.is_shared && name == kAclAccessName;
   if (sets_shared_mode) {
     // It sets the mode, and so may attributes that are held with what is buffered.
@@ -193,6 +200,7 @@ Task<Errno> VfsImpl::RemoveXattr(Ino ino, Bytes name) {
   if (!ref.ok()) {
     co_return ref.error();
   }
+  co_await history_.BeforeChange(*ref, history::Entry::ATTRIBUTES);
   const Errno done = co_await namespace_.RemoveXattr(*ref, std::move(name));
   co_return done;
 }

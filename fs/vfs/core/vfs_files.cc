@@ -62,6 +62,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
     (void)co_await Release(node->ref.ino, open->handle);
     co_return made.error();
   }
+  handles_.Find(open->handle)->bursts.NoteEmpty();
   NoteCompanion(node->ref.ino, open->handle);
   co_return CreateReply{.attr = made->attr, .open = *open};
 }
@@ -157,6 +158,8 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
       (void)co_await files_->Release(ref, file->file);
       co_return kept;
     }
+    co_await history_.BeforeChange(ref, history::Entry::TRUNCATED);
+    file->bursts.NoteEmpty();
     auto truncated = co_await files_->Truncate(ref, 0);
     if (!truncated.ok()) {
       (void)co_await files_->Release(ref, file->file);
@@ -225,6 +228,10 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
   const uint64_t size = data.size();
   if (options.may_be_reordered) {
     co_await AwaitEarlierParts(file.get(), offset);
+  }
+  if (recorder_.is_on() && !file->is_wal_index &&
+      file->bursts.Begins(offset, size, env_.clock->MonotonicMicros())) {
+    co_await history_.BeforeChange(file->ref, history::Entry::WRITTEN);
   }
   const bool append = options.append || (file->flags & O_APPEND) != 0;
   FsResult<uint64_t> end = Errno(ESTALE);
@@ -295,6 +302,7 @@ Task<Errno> VfsImpl::Fsync(Ino, uint64_t handle, bool) {
   if (file == nullptr) {
     co_return EBADF;
   }
+  file->bursts.NoteSync();
   const Errno done = co_await files_->Fsync(file->ref, file->file);
   co_return file->is_stale ? Errno(ESTALE) : done;
 }
@@ -308,6 +316,7 @@ Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, 
   if (IsStale(handle)) {
     co_return Errno(ESTALE);
   }
+  co_await history_.BeforeChange(file->ref, history::Entry::WRITTEN);
   const Errno done = co_await files_->Fallocate(file->ref, mode, offset, size);
   if (done.ok() && (mode & FALLOC_FL_KEEP_SIZE) == 0) {
     NoteExtended(file->ref.ino, offset + size);
@@ -337,6 +346,9 @@ Task<FsResult<uint64_t>> VfsImpl::CopyRange(Ino from, uint64_t from_offset, Ino 
   auto to_ref = Ref(to);
   if (!to_ref.ok()) {
     co_return to_ref.error();
+  }
+  if (to_offset < files_->SizeOf(to_ref->ino)) {
+    co_await history_.BeforeChange(*to_ref, history::Entry::WRITTEN);
   }
   auto copied = co_await files_->CopyRange(*from_ref, from_offset, *to_ref, to_offset, size);
   if (copied.ok() && *copied > 0) {

@@ -68,6 +68,9 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   for (const auto& [directory, name] : meaning.names) {
     OnEntryChanged({directory, name});
   }
+  if (meaning.history_setting) {
+    background_.Post(env::Priority::kForeground, [this] { return history_.Reload(); });
+  }
   for (const Ino ino : meaning.attributes) {
     ForgetAttributes(ino);
   }

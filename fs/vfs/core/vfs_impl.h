@@ -29,6 +29,7 @@
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/gc/scheduled_sweep.h"
+#include "fs/vfs/history/history.h"
 #include "fs/vfs/tree/quota_recounter.h"
 #include "fs/vfs/tree/quotas.h"
 #include "fs/vfs/tree/trash.h"
@@ -113,12 +114,17 @@ class VfsImpl final : public Vfs {
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
   Task<void> ForgetName(Ino directory, Bytes name) override;
   Quotas* quotas() override { return &quotas_; }
+  history::History* history() override { return &history_; }
   Task<Errno> RunWorkNow() override;
   uint64_t DirtyBytes(Ino ino) const override;
   Stats GetStats() const override;
 
  private:
   static constexpr size_t kMaxKeptPages = 100'000;  // inodes; 4 MB
+
+  history::Parts HistoryParts();
+  // A shared mount learns of these commits as it does of another mount's.
+  client::Client* RewindClient() { return options_.is_shared ? &announcing_ : client_; }
 
   // Where the inode lies; ESTALE if the kernel was never told of it.
   FsResult<InodeRef> Ref(Ino ino);
@@ -246,7 +252,9 @@ class VfsImpl final : public Vfs {
   OpenSet open_set_;
   LinkableFiles linkable_;
   Quotas quotas_;
+  history::Recorder recorder_{client_, env_.clock, options_.files.machine};
   Namespace namespace_;
+  Namespace rewind_names_;
   ConflictResolver conflicts_;  // that somebody comes upon
   HiddenFiles hidden_{&conflicts_, env_.scheduler};
   GitIndex git_{options_.is_shared, client_, &namespace_, files_.get()};
@@ -254,6 +262,7 @@ class VfsImpl final : public Vfs {
   JobRunner conflict_jobs_;
   ConflictWatch conflict_watch_;
   Trash trash_;
+  history::History history_{HistoryParts()};
   HandleTable handles_;
   AtimeQueue atimes_;
   Periodic worker_;

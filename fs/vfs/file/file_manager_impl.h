@@ -51,6 +51,9 @@ class FileManagerImpl final : public FileManager {
   }
   Task<Errno> HoldOrphans(int64_t grace_micros) override;
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
+  void SetRoomMaker(std::function<Task<void>(uint64_t)> make_room) override {
+    space_.SetRoomMaker(std::move(make_room));
+  }
   void SetConflictHandler(ConflictHandler* handler) override {
     publisher_.SetConflictHandler(handler);
   }

@@ -47,7 +47,7 @@ Task<FsResult<bool>> OrphanReclaimer::TryReclaim(InodeRef ref) {
     const pb::Inode& record = state->inode.record;
     const bool is_put_off =
         parts_.is_shared && record.orphan_due_millis() > parts_.clock->WallNanos() / kNanosPerMilli;
-    if (record.nlink() != 0 || is_put_off) {
+    if (record.nlink() != 0 || is_put_off || IsRetained(record)) {
       co_return false;
     }
   }
@@ -189,7 +189,7 @@ Task<Errno> OrphanReclaimer::ReleaseChunks(InodeRef ref, client::WorkKey job) {
     co_return inode.error() == Errno(ENOENT) ? Errno() : inode.error();
   }
   if (inode->in_conflict || inode->record.nlink() != 0 || !HasChunks(inode->record) ||
-      OrphanWork(inode->record) != job) {
+      OrphanWork(inode->record) != job || IsRetained(inode->record)) {
     co_return Errno();
   }
   const Errno dropped = co_await parts_.contents->DropReferences(std::move(*inode));

@@ -12,6 +12,13 @@ Task<Errno> SpaceBudget::Take(uint64_t bytes) {
     co_return Errno();
   }
   auto space = co_await client_->Space();
+  // Early enough for the calls that need space without asking here, such as a create.
+  constexpr int64_t kSpareBytes = 4 << 20;
+  const auto needed = static_cast<uint64_t>(buffered_->load() + wanted + kSpareBytes);
+  if (space.ok() && space->available_bytes < needed && make_room_) {
+    co_await make_room_(wanted + kSpareBytes);
+    space = co_await client_->Space();
+  }
   if (!space.ok()) {
     const Errno error = ToErrno(space.error());
     // Nobody answers, as for a moment when a network heals: whoever is to store it will tell.

@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 
 #include "fs/meta/model/errno.h"
 #include "kvcore/base/task.h"
@@ -21,6 +22,10 @@ class SpaceBudget {
 
   // Takes `bytes` from the estimate. ENOSPC if they do not fit.
   Task<Errno> Take(uint64_t bytes);
+  // As in FileManager.
+  void SetRoomMaker(std::function<Task<void>(uint64_t)> make_room) {
+    make_room_ = std::move(make_room);
+  }
 
  private:
   static constexpr int64_t kRefreshMicros = 1'000'000;
@@ -29,6 +34,7 @@ class SpaceBudget {
   client::Client* const client_;
   env::Clock* const clock_;
   const std::atomic<int64_t>* const buffered_;
+  std::function<Task<void>(uint64_t)> make_room_;
   std::atomic<int64_t> left_{0};
   std::atomic<int64_t> refreshed_at_{INT64_MIN / 2};
 };

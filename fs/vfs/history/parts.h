@@ -1,0 +1,29 @@
+// What history borrows from its mount.
+#pragma once
+
+#include <functional>
+#include "fs/meta/history/recorder.h"
+#include "fs/meta/namespace/namespace.h"
+#include "fs/vfs/file/file_manager.h"
+#include "kvcore/env/job_board.h"
+
+namespace kvfs::fs::history {
+
+struct Parts {
+  client::Client* client = nullptr;
+  env::Env env;
+  env::JobBoard* jobs = nullptr;  // may be null
+  Recorder* recorder = nullptr;
+  Namespace* names = nullptr;  // keeps every removal
+  FileManager* files = nullptr;
+  QuotaMeter* quotas = nullptr;
+  bool is_shared = false;
+  int64_t orphan_grace_micros = 0;
+  std::function<void(const Removed&)> note_removed;
+  std::function<void()> run_jobs_soon;
+  // These two tell the kernel of a change that it has not asked for.
+  std::function<Task<void>(Ino directory, Bytes name)> forget_name;
+  std::function<void(Ino)> forget_attributes;
+};
+
+}  // namespace kvfs::fs::history

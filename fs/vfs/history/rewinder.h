@@ -1,0 +1,83 @@
+// Rewinder: compares a tree with what it was, and has the differences restored. It keeps no state
+// in the store, so a second run continues an interrupted one. Borrows its arguments. Used once.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <optional>
+#include <set>
+#include "fs/vfs/history/restorer.h"
+
+namespace kvfs::fs::history {
+
+struct RewindStep {
+  enum class Kind : uint8_t { kRestored, kRemoved, kUnchanged, kFailed };
+  Kind kind = Kind::kUnchanged;
+  Bytes path;
+  const PastFile* version = nullptr;  // if it is restored
+  Errno error{};  // as of PastTree; EEXIST: another file is in the way of a copy
+};
+
+struct RewindRequest {
+  Bytes path;
+  int64_t at = 0;
+  // A directory for the file, or for what was in the directory. Nothing there is replaced.
+  std::optional<Bytes> to{};
+  bool is_dry_run = false;
+  Credentials reader{};
+  std::function<void(const RewindStep&)> report{};
+  const std::atomic<bool>* is_cancelled = nullptr;
+};
+
+class Rewinder {
+ public:
+  Rewinder(const Parts* parts, const RewindRequest* request)
+      : parts_(parts),
+        request_(*request),
+        past_(parts->client, parts->names, request->reader, request->at),
+        restorer_(parts, !request->to.has_value()) {}
+
+  // Reports errors of single files as steps. Fails with ENOENT if the path did not exist at that
+  // time, with ENOTDIR if a file is where a parent belongs, and with EINTR if it is cancelled.
+  Task<Errno> Run();
+
+ private:
+  // A directory that is written to. In a dry run it may not exist.
+  struct Target {
+    std::optional<LoadedInode> inode{};
+    Bytes path{};
+    bool is_new = false;
+  };
+  // A name in a Target: what it is to lead to, and what it leads to.
+  struct Slot {
+    Bytes name{};
+    std::optional<PastFile> past{};
+    std::optional<LoadedInode> present{};
+  };
+
+  // Returns the directory at `path`. A missing one at depth i is made like `models[i]`, or the
+  // last.
+  Task<FsResult<Target>> OpenPath(std::vector<Bytes> path, const std::vector<PastFile>* models);
+  // Returns the slot's directory, which it makes if there is none.
+  Task<FsResult<Target>> Enter(const Target* parent, const Slot* slot);
+  // In these, a null `past` stands for a directory that did not exist.
+  Task<Errno> RewindDirectory(const PastFile* past, const Target* target);
+  Task<FsResult<Slot>> ReadSlot(const PastFile* past, const Target* target, Bytes name);
+  Task<Errno> RewindFamily(const PastFile* past, const Target* target, Slot slot,
+                           std::set<Bytes>* names);
+  Task<Errno> RewindSlot(const Target* target, Slot slot, bool is_forced);
+  Task<Errno> RewindAttributes(const PastFile* past, const Target* target);
+  Task<FsResult<bool>> IsUnchanged(const Slot* slot);
+  Task<Errno> Remove(const Target* target, const Slot* slot);
+  void Report(RewindStep::Kind kind, const Bytes& path, const PastFile* version = nullptr);
+  // Reports an error of one path. Returns it if the rewind cannot go on.
+  Errno Tolerate(Errno error, const Bytes& path) const;
+
+  const Parts* const parts_;
+  const RewindRequest& request_;
+  PastTree past_;
+  Restorer restorer_;
+  std::vector<Ino> ancestors_;  // the past directories that are being read
+};
+
+}  // namespace kvfs::fs::history
