@@ -69,13 +69,17 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
   const Peer& known = peers_[peer];
   pb::ProgressReport report;
   report.set_session(session_);
-  report.set_base(known.acknowledged);
+  // An absent peer is probed often, and the table grows with every start. So a long one is sent
+  // only when the peer has answered.
+  constexpr size_t kMaxUnaskedRows = 32;
+  report.set_base(known.session == 0 && changes_.size() > kMaxUnaskedRows ? version_
+                                                                          : known.acknowledged);
   report.set_version(version_);
   report.set_order(order_);
   report.set_gaps(gaps_);
   report.set_known_session(known.session);
   report.set_known_version(known.version);
-  for (auto change = changes_.upper_bound(known.acknowledged); change != changes_.end(); ++change) {
+  for (auto change = changes_.upper_bound(report.base()); change != changes_.end(); ++change) {
     const uint64_t actor = change->second;
     pb::ActorProgress* const row = report.add_actors();
     row->set_actor(actor);

@@ -115,6 +115,8 @@ TEST_F(NeverTogether, CostsDoNotGrowWithTheDays) {
         first_record = day < 7 ? std::max(first_record, record) : first_record;
         EXPECT_LE(record, first_record + 50);
         EXPECT_LE(journal.extent().applied.unshared_size(), 20U) << "each commit walks these";
+        const env::NodeId absent = machine == kB ? kC + 1 : kB + 1;
+        EXPECT_LE(JournalOf(machine).shared().progress->ReportFor(absent).actors_size(), 32);
         ASSERT_EQ(Try(machine, &SimFiles::RemoveDirectory, std::string("probe")), 0);
         Work(machine, day);
       });
