@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "tools/admin/commands/copy_commands.h"
+#include "tools/admin/commands/history_commands.h"
 #include "tools/admin/commands/status_command.h"
 #include "tools/admin/commands/sync_command.h"
 #include "tools/common/cli/command_line.h"
@@ -36,6 +37,7 @@ constexpr char kFooter[] = R"(Examples:
   kvfs join TOKEN ~/kvfs                      # on another machine
   kvfs enable ~/kvfs                          # also after a reboot
   kvfs status
+  kvfs rewind ~/kvfs/notes --at '10 minutes ago'
   kvfs umount ~/kvfs
 
 Run `kvfs COMMAND --help` for the options of a command. For checks, backups
@@ -150,6 +152,7 @@ The first invitation of a standalone mount creates its keys and remounts it
 as a local-first mount that listens for other machines. The mount must not
 be in use then, and this cannot be undone. Its options are remembered for
 later mounts, except the encryption key. `kvfs enable` mounts it at boot.
+It also turns on seven days of `kvfs history`, unless a period was set.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -212,6 +215,27 @@ constexpr char kSnapshotFooter[] = R"(Examples:
 
 A snapshot is a read-only clone at MOUNTPOINT/.snapshots/NAME. The exit
 codes are those of `kvfs clone`.)";
+
+constexpr char kHistoryFooter[] = R"(Examples:
+  kvfs history ~/kvfs/notes.txt
+  kvfs history ~/kvfs/notes.txt --diff --at 'yesterday 14:00'
+  kvfs history --keep 30d ~/kvfs
+
+Each line is a change. Pass its time to --at, here or in `kvfs rewind`, for
+the version just before it. Only root and the user who mounted the
+filesystem can use its history.
+
+Exit codes: 0 success, 1 failure; with --diff, also 1 if the file differs.)";
+
+constexpr char kRewindFooter[] = R"(Examples:
+  kvfs rewind ~/kvfs/project --at '10 minutes ago' --dry-run
+  kvfs rewind ~/kvfs/project --at '2026-03-01 14:00' --to ~/kvfs/old
+
+The command restores what was deleted or changed since that time, and removes
+what was created. All of that enters history, so it can be undone. After
+Ctrl-C, a second run continues.
+
+Exit codes: 0 success, 1 failure, 2 some files were not restored.)";
 
 constexpr char kImportFooter[] = R"(Examples:
   kvfs import --dry-run ~/Documents ~/kvfs/Documents
@@ -395,6 +419,56 @@ CLI::App* AddImportCommand(CLI::App* app, ImportFlags* flags) {
   return command;
 }
 
+CLI::Option* AddTimeOption(CLI::App* command, HistoryFlags* flags) {
+  const auto set = [flags](const std::string& text) { flags->at = text; };
+  return command
+      ->add_option_function<std::string>(
+          "--at", set, "A time such as 2h, '10 minutes ago', 'yesterday 14:00' or ISO 8601")
+      ->type_name("TIME");
+}
+
+CLI::App* AddHistoryCommand(CLI::App* app, HistoryFlags* flags) {
+  CLI::App* command = app->add_subcommand("history", "List earlier versions and deleted files");
+  CLI::Option* path =
+      command->add_option("PATH", flags->path,
+                          "File or directory, also a deleted one (default: the current directory)");
+  command->add_option("--limit", flags->limit, "List the latest N changes (default: 100)")
+      ->check(CLI::Range(1, 100'000).description(""))
+      ->type_name("N");
+  CLI::Option* at = AddTimeOption(command, flags);
+  CLI::Option* print =
+      command->add_flag("--print", flags->print, "Print the file as it was")->needs(at);
+  command->add_flag("--diff", flags->diff, "Show how the file has changed since")
+      ->needs(at)
+      ->excludes(print);
+  CLI::Option* keep = command
+                          ->add_option_function<std::string>(
+                              "--keep", [flags](const std::string& text) { flags->keep = text; },
+                              "Set the period for the whole filesystem, such as 30d, or off")
+                          ->type_name("PERIOD")
+                          ->excludes(at);
+  command->add_flag("--purge", flags->purge, "Forget the history of PATH for good")
+      ->needs(path)
+      ->excludes(at, keep);
+  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)")->excludes(at);
+  return command->footer(kHistoryFooter);
+}
+
+CLI::App* AddRewindCommand(CLI::App* app, HistoryFlags* flags) {
+  CLI::App* command = app->add_subcommand("rewind", "Return a file or tree to an earlier time");
+  command->add_option("PATH", flags->path, "File or directory, also a deleted one")->required();
+  AddTimeOption(command, flags)->required();
+  command
+      ->add_option_function<std::string>(
+          "--to", [flags](const std::string& text) { flags->to = text; },
+          "Leave PATH alone, and put the file, or what was in the directory, into this directory "
+          "on the same mount")
+      ->type_name("DIR");
+  command->add_flag("--dry-run,-n", flags->dry_run, "Only show what would be done");
+  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  return command->footer(kRewindFooter);
+}
+
 int RunInvite(const InviteFlags& flags) {
   const Result<std::string> token = Invite(flags);
   if (!token.ok()) {
@@ -512,6 +586,10 @@ int Main(int argc, char** argv) {
   CLI::App* resume =
       AddPauseCommand(&app, "resume", "Sync again after `pause`", &paused_mountpoint);
 
+  HistoryFlags history_flags;
+  CLI::App* history = AddHistoryCommand(&app, &history_flags);
+  CLI::App* rewind = AddRewindCommand(&app, &history_flags);
+
   ImportFlags import_flags;
   CLI::App* import_command = AddImportCommand(&app, &import_flags);
 
@@ -590,6 +668,14 @@ int Main(int argc, char** argv) {
   if (app.got_subcommand(status_command)) {
     const Result<int> done = StatusCommand(status_flags, watch, StatusView::kOverview);
     return done.ok() ? *done : Fail("status", done.error());
+  }
+  if (app.got_subcommand(history)) {
+    const Result<int> done = HistoryCommand(history_flags);
+    return done.ok() ? *done : Fail("history", done.error());
+  }
+  if (app.got_subcommand(rewind)) {
+    const Result<int> done = RewindCommand(history_flags);
+    return done.ok() ? *done : Fail("rewind", done.error());
   }
   if (app.got_subcommand(import_command)) {
     const Result<int> done = ImportCommand(import_flags);

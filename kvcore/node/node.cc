@@ -122,6 +122,12 @@ Task<Status> Node::Checkpoint(std::string directory) {
   co_return copied;
 }
 
+Task<Status> Node::RequireFeatureLevel(replication::FeatureLevel level) {
+  Identity raised = identity_;
+  raised.feature_level = std::max(raised.feature_level, level);
+  co_return co_await SaveIdentity(raised, &store_);
+}
+
 Task<Status> Node::Close() {
   KVFS_CO_RETURN_IF_ERROR(dots_->Close());
   KVFS_CO_RETURN_IF_ERROR(inodes_->Close());

@@ -52,6 +52,8 @@ class Node {
 
   // A copy of this moment in `directory` (must not exist), ready to be opened by another process.
   Task<Status> Checkpoint(std::string directory);
+  // Makes programs that do not know `level` refuse the store. Durable when it is done.
+  Task<Status> RequireFeatureLevel(replication::FeatureLevel level);
 
   // Before a clean end: gives unused numbers back and makes everything durable. No user may be
   // left.

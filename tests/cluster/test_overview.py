@@ -25,7 +25,7 @@ class TwoMachines(unittest.TestCase):
         eventually(lambda: self.assertRegex(self.kvfs("status"), pattern), 30)
 
     def test_machine_that_is_off_is_no_problem(self):
-        self.assert_status(r": local-first, .* used, .* free\n.* this machine\n.* up to date\n$")
+        self.assert_status(r": local-first, .* used, .* free\n.* this machine\n.* up to date\nHistory: .*\n$")
         with self.machines.apart():
             for machine in (1, 2):
                 self.machines.path(machine, "f").write_text(f"by {machine}")
@@ -33,11 +33,12 @@ class TwoMachines(unittest.TestCase):
             self.kvfs("umount")
             self.machines.mount(1)
             self.assertEqual(self.other_machine()["last_seen_millis"], seen)
-            self.assert_status(r"this machine\n.* offline, last seen .* ago; lacks \d+ changes .*\n$")
+            self.assert_status(r"this machine\n.* offline, last seen .* ago; lacks \d+ changes .*\n"
+                               r"History: .*\n$")
             details = self.machines.run(1, "kvfs-admin", "status", self.machines.path(1), code=2).stdout
             self.assertNotIn("kvfs-admin recover", details)
-        self.assert_status(r"up to date\n1 conflict;")
-        watched = self.machines.shell(1, "", f"kvfs status --watch {self.machines.path(1)} | head -n 5")
+        self.assert_status(r"up to date\nHistory: .*\n1 conflict;")
+        watched = self.machines.shell(1, "", f"kvfs status --watch {self.machines.path(1)} | head -n 6")
         self.assertEqual(watched.count("local-first"), 2)
 
     def test_rate_and_time_left(self):

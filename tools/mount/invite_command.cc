@@ -8,6 +8,7 @@
 #include "tools/cluster/connection.h"
 #include "tools/cluster/token.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/cli/time_input.h"
 #include "tools/mount/daemon_options.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/option_words.h"
@@ -53,6 +54,22 @@ Result<DaemonOptions> AwaitRemount(const std::string& data_directory, const RunR
       data_directory + " " + daemon.mountpoint + "`, and then repeat this command");
 }
 
+// Sync carries a mistake to every machine. Returns a line that says what is kept.
+Result<std::string> TurnHistoryOn(const std::string& data_directory) {
+  constexpr int64_t kDefaultKeepMicros = int64_t{7} * 86'400'000'000;
+  ops::AdminRequest request;
+  admin::HistoryRequest* const history = request.mutable_history();
+  KVFS_ASSIGN_OR_RETURN(ops::AdminResponse response, Ask(data_directory, request));
+  if (!response.history().has_status()) {
+    history->set_action(admin::HistoryRequest::KEEP);
+    history->set_keep_micros(kDefaultKeepMicros);
+    KVFS_ASSIGN_OR_RETURN(response, Ask(data_directory, request));
+  }
+  const int64_t period = response.history().status().keep_micros();
+  return period == 0 ? "history stays off"
+                     : "history is on: `kvfs rewind` undoes changes for " + FormatPeriod(period);
+}
+
 Status StartListening(const InviteFlags& flags, const std::string& data_directory) {
   KVFS_ASSIGN_OR_RETURN(const auto lock, RequestRemount(data_directory));
   const std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
@@ -80,6 +97,10 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
   PrintError("kvfs invite", daemon->mountpoint + " is now local-first, and listens on port " +
                                 transport::PortOf(settings.listen) + " as " +
                                 settings.nodes[0].name);
+  const Result<std::string> history = TurnHistoryOn(data_directory);
+  PrintError("kvfs invite",
+             (history.ok() ? *history : "history is off (" + history.status().message() + ")") +
+                 "; see `kvfs history --help`");
   PrintError("kvfs invite", EnableAdvice(daemon->mountpoint));
   return Status::Ok();
 }

@@ -43,6 +43,7 @@
 #include "tools/mount/copy_admin.h"
 #include "tools/mount/daemon_options.h"
 #include "tools/mount/filesystem_admin.h"
+#include "tools/mount/history_admin.h"
 #include "tools/mount/journal_admin.h"
 #include "tools/mount/mount_observation.h"
 #include "tools/mount/option_words.h"
@@ -95,6 +96,7 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
   vfs.files.write_buffer_bytes = memory.write_buffer;
   vfs.files.chunk_cache_bytes = memory.chunk_cache;
   vfs.trash_micros = options.read_only ? 0 : options.trash_micros;
+  vfs.expires_history = !options.read_only;
   vfs.keeps_atime = !options.read_only && !options.no_atime;
   if (options.is_shared()) {
     vfs.is_shared = true;
@@ -446,6 +448,14 @@ class MountServiceImpl final : public MountService {
     filesystem_admin_->RegisterWith(&admin_);
     copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_));
     copy_admin_->RegisterWith(&admin_);
+    const HistoryAdmin::Parts history{
+        .history = vfs_->history(),
+        .client = store_client(),
+        .standalone = node_.get(),
+        .user = {.uid = geteuid() == 0 ? 0 : options_.fuse.ids.user.ToStored(geteuid()),
+                 .gid = options_.fuse.ids.group.ToStored(getegid())},
+        .is_read_only = options_.read_only};
+    admin_.Register(ops::AdminCommand::kHistory, &history_admin_.emplace(history));
     observation_.emplace(mount_.get(), vfs_.get());
     observation_->RegisterWith(&admin_);
     process_admin_.emplace("kvfs", ShownOptions(places_, options_));
@@ -555,6 +565,7 @@ class MountServiceImpl final : public MountService {
     }
     http_.reset();
     if (copy_admin_.has_value()) {
+      history_admin_->Cancel();
       copy_admin_->Cancel();  // the next waits for all that is being answered
     }
     admin_server_.reset();
@@ -634,6 +645,7 @@ class MountServiceImpl final : public MountService {
   std::optional<JournalAdmin> journal_admin_;
   std::optional<PauseAdmin> pause_admin_;
   std::optional<CopyAdmin> copy_admin_;
+  std::optional<HistoryAdmin> history_admin_;
   std::optional<MountObservation> observation_;
   std::optional<ProcessAdmin> process_admin_;
   ops::AdminService admin_;

@@ -87,6 +87,15 @@ class StatusSource {
     note->set_advice("Wait; `kvfs-admin transfers` shows the progress of each node.");
   }
 
+  void AddHistory(admin::FilesystemStatus* filesystem) {
+    ops::AdminRequest request;
+    request.mutable_history();
+    const auto answer = daemon_->Ask(request);
+    if (answer.ok() && answer->history().status().keep_micros() > 0) {
+      *filesystem->mutable_history() = answer->history().status();
+    }
+  }
+
   // Asks the mount, because the nodes know nothing about files.
   void AddConflicts(admin::StatusResponse* status) {
     if (!status->has_filesystem()) {
@@ -98,6 +107,7 @@ class StatusSource {
     if (!answer.ok()) {
       return;
     }
+    AddHistory(status->mutable_filesystem());  // only now that the store is known to answer
     const admin::ConflictsResponse& found = answer->conflicts();
     const uint32_t count =
         found.has_count() ? found.count() : static_cast<uint32_t>(found.conflicts_size());

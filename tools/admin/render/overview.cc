@@ -6,6 +6,7 @@
 #include "kvcore/base/plural.h"
 #include "kvcore/ops/job_status.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
@@ -117,6 +118,9 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
     overview.used_bytes = status.store().used_bytes();
     overview.available_bytes = status.store().available_bytes();
   }
+  if (filesystem.has_history()) {
+    overview.history = filesystem.history();
+  }
   if (filesystem.has_unresolved_conflicts()) {
     overview.conflicts = filesystem.unresolved_conflicts();
     overview.has_more_conflicts = filesystem.unresolved_conflicts_is_more();
@@ -174,6 +178,9 @@ std::string ToText(const Overview& overview) {
     text +=
         "  " + Printable(name) + std::string(width + 2 - name.size(), ' ') + machine.state + "\n";
   }
+  if (overview.history.has_value()) {
+    text += "History: " + HistoryText(*overview.history) + "\n";
+  }
   if (const uint32_t count = overview.conflicts.value_or(0); count > 0) {
     text += (overview.has_more_conflicts ? "More than " : "") + Plural(count, "conflict") +
             "; `kvfs-admin conflicts list PATH` shows the versions.\n";
@@ -193,6 +200,7 @@ nlohmann::json ToJson(const Overview& overview) {
            {"conflicts", overview.conflicts ? json(*overview.conflicts) : json()},
            {"used_bytes", overview.used_bytes ? json(*overview.used_bytes) : json()},
            {"available_bytes", overview.used_bytes ? json(overview.available_bytes) : json()},
+           {"history", overview.history ? HistoryJson(*overview.history) : json()},
            {"problems", json::array()}};
   for (const Overview::Machine& machine : overview.machines) {
     json one = PeerJson(machine.peer);

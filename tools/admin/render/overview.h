@@ -24,6 +24,7 @@ struct Overview {
   bool has_more_conflicts = false;
   std::optional<uint64_t> used_bytes{};  // on this machine, if it stores data
   uint64_t available_bytes = 0;
+  std::optional<admin::HistoryStatus> history{};
   std::vector<admin::Warning> problems{};
 };
 

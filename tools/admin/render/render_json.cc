@@ -2,6 +2,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
 
@@ -24,6 +25,9 @@ json FilesystemJson(const admin::FilesystemStatus& filesystem) {
               {"cache_hits", filesystem.cache_hits()},
               {"cache_misses", filesystem.cache_misses()},
               {"read_only", filesystem.read_only()}};
+  if (filesystem.has_history()) {
+    out["history"] = HistoryJson(filesystem.history());
+  }
   if (filesystem.has_unresolved_conflicts()) {
     out["unresolved_conflicts"] = filesystem.unresolved_conflicts();
     out["unresolved_conflicts_is_more"] = filesystem.unresolved_conflicts_is_more();

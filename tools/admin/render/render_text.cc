@@ -5,6 +5,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/printable.h"
@@ -147,6 +148,9 @@ std::string ToText(const admin::StatusResponse& status) {
         "chunk cache",
         FormatSize(filesystem.cached_bytes()) + ", hits " + Count(filesystem.cache_hits()) +
             Share(filesystem.cache_hits(), filesystem.cache_hits() + filesystem.cache_misses()));
+    if (filesystem.has_history()) {
+      facts.Add("history", HistoryText(filesystem.history()));
+    }
     if (filesystem.has_unresolved_conflicts()) {
       facts.Add("unresolved conflicts", ConflictCountText(filesystem));
     }

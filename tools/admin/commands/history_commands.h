@@ -1,0 +1,27 @@
+// `kvfs history` and `kvfs rewind`. Each returns its exit code.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include "kvcore/base/status.h"
+
+namespace kvfs::tools {
+
+struct HistoryFlags {
+  std::string path = ".";
+  std::optional<std::string> at;
+  std::optional<std::string> keep;
+  std::optional<std::string> to;
+  uint32_t limit = 100;
+  bool purge = false;
+  bool print = false;
+  bool diff = false;
+  bool dry_run = false;
+  bool json = false;
+};
+
+Result<int> HistoryCommand(const HistoryFlags& flags);
+Result<int> RewindCommand(const HistoryFlags& flags);
+
+}  // namespace kvfs::tools

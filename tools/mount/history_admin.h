@@ -1,0 +1,44 @@
+// What a mount answers to `kvfs history` and `kvfs rewind`. Borrows its parts. Thread-safe.
+#pragma once
+
+#include <atomic>
+#include <mutex>
+#include "fs/vfs/history/history.h"
+#include "kvcore/node/node.h"
+#include "kvcore/ops/admin_service.h"
+
+namespace kvfs::tools {
+
+class HistoryAdmin final : public ops::AdminHandler {
+ public:
+  struct Parts {
+    fs::history::History* history = nullptr;
+    client::Client* client = nullptr;
+    node::Node* standalone = nullptr;  // null in a cluster
+    fs::Credentials user;              // of the daemon, in stored ids
+    bool is_read_only = false;
+  };
+  explicit HistoryAdmin(const Parts& parts) : parts_(parts) {}
+
+  Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
+  // Ends the running rewind.
+  void Cancel() { is_cancelled_ = true; }
+
+ private:
+  using Request = admin::HistoryRequest;
+  using Response = admin::HistoryResponse;
+
+  Task<Status> Serve(const Request* request, Response* response);
+  Task<Status> SetPeriod(int64_t keep_micros);
+  Task<fs::Errno> Query(const Request* request, Response* response);
+  Task<Status> Rewind(const Request* request, Response* response);
+  void Count(const fs::history::RewindStep& step);
+
+  const Parts parts_;
+  std::atomic<bool> is_rewinding_{false};
+  std::atomic<bool> is_cancelled_{false};
+  std::mutex mutex_;  // guards the next
+  Response counts_;   // of the latest rewind
+};
+
+}  // namespace kvfs::tools
