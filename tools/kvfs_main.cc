@@ -104,6 +104,8 @@ Mount options with --listen only:
                         (default: disk)
   locks=cluster|local   With local_first: whether file locks exclude
                         other machines too (default: cluster)
+  noevents              With local_first: raise no inotify events for other
+                        machines' changes (default: events)
 
 Examples:
   kvfs mount ~/kvfs

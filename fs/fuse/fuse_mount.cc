@@ -72,7 +72,7 @@ std::string JoinedOptions(const FuseOptions& options) {
   return joined;
 }
 
-fuse_lowlevel_ops Operations() {
+fuse_lowlevel_ops Operations(const FuseOptions& options) {
   fuse_lowlevel_ops ops{};
   AddSessionOps(&ops);
   AddNameOps(&ops);
@@ -80,6 +80,9 @@ fuse_lowlevel_ops Operations() {
   AddFileOps(&ops);
   AddLockOps(&ops);
   AddDirectoryOps(&ops);
+  if (options.raises_events) {
+    AddEchoOps(&ops);
+  }
   return ops;
 }
 
@@ -90,7 +93,7 @@ Result<std::unique_ptr<FuseMount>> FuseMount::Create(const FuseOptions& options,
                                                      std::unique_ptr<KernelMount> kernel_mount) {
   assert(options.threads >= 1 && options.threads <= 256);
   auto server = std::make_unique<FuseServer>(options, vfs);
-  const fuse_lowlevel_ops ops = Operations();
+  const fuse_lowlevel_ops ops = Operations(options);
 
   std::string name = "kvfs";
   std::string flag = "-o";
@@ -155,6 +158,10 @@ Status FuseMount::Start() {
   if (server_->options().is_shared) {
     StartInterruptMonitor();
   }
+  if (server_->options().raises_events) {
+    echoes_ = std::make_unique<EchoCaller>(fuse_session_fd(session_), mountpoint_);
+    server_->SetEchoes(echoes_.get());
+  }
   const uint32_t count = server_->options().threads;
   for (uint32_t i = 0; i < count; ++i) {
     threads_.emplace_back([this] { Serve(); });
@@ -163,7 +170,25 @@ Status FuseMount::Start() {
   if (server_->options().is_shared) {
     notifier_->VerifyGrowFile();
   }
+  if (echoes_ != nullptr) {
+    StartEvents();
+  }
   return Status::Ok();
+}
+
+void FuseMount::StartEvents() {
+  const Errno probed = echoes_->Probe();
+  if (probed.ok()) {
+    server_->vfs().SetEchoSink(echoes_.get());
+    return;
+  }
+  events_error_ = probed == Errno(ESRCH) ? "the mount does not recognise the daemon's own calls, "
+                                           "as when they are in different pid namespaces"
+                                         : std::string("the daemon cannot use its own mount: ") +
+                                               std::strerror(probed.value());
+  if (server_->options().warn) {
+    server_->options().warn("file events are off: " + events_error_);
+  }
 }
 
 void FuseMount::StartInterruptMonitor() {
@@ -279,6 +304,10 @@ bool FuseMount::AwaitIdle(int64_t deadline_micros) const {
 }
 
 Status FuseMount::Stop(int64_t deadline_micros, const std::function<void()>& while_waiting) {
+  if (echoes_ != nullptr) {
+    server_->vfs().SetEchoSink(nullptr);
+    echoes_->Stop();
+  }
   if (notifier_ != nullptr) {
     server_->vfs().SetKernelCache(nullptr);
     notifier_->Stop();  // first: what it waits for in the kernel is served yet

@@ -13,6 +13,7 @@
 #include <thread>
 #include <vector>
 
+#include "fs/fuse/echo_caller.h"
 #include "fs/fuse/fuse_options.h"
 #include "fs/fuse/kernel_mount.h"
 #include "fs/fuse/notifier.h"
@@ -43,6 +44,8 @@ class FuseMount {
   Status Start();
   // Of the mount, as /proc/self/mountinfo has it; known after Start.
   dev_t device_number() const { return device_number_; }
+  // Why the events that the options ask for are off, or empty; known after Start.
+  const std::string& events_error() const { return events_error_; }
 
   // Readable once the kernel has ended the connection (umount, or abort).
   int ended_fd() const { return ended_fd_; }
@@ -68,6 +71,7 @@ class FuseMount {
             std::string mountpoint, std::unique_ptr<KernelMount> kernel_mount);
 
   void StartInterruptMonitor();
+  void StartEvents();
   Status Appear();
   void TakeAway();
   void Serve();
@@ -77,6 +81,8 @@ class FuseMount {
   const std::unique_ptr<FuseServer> server_;
   std::unique_ptr<Notifier> notifier_;  // null unless others change the tree
   std::unique_ptr<InterruptMonitor> interrupts_;  // null on a standalone mount
+  std::unique_ptr<EchoCaller> echoes_;
+  std::string events_error_;
   fuse_session* session_;
   const int ended_fd_;
   const std::string mountpoint_;

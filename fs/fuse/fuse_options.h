@@ -27,6 +27,7 @@ struct FuseOptions {
   // Other mounts change the tree too; the kernel is told of that.
   bool is_shared = false;
   bool has_local_locks = false;  // the kernel keeps the locks although the filesystem is shared
+  bool raises_events = false;    // other machines' changes raise inotify events
   // Names and inodes that wait to be told to the kernel; of more it finds out by its time-outs. 1
   // .. 1,000,000.
   size_t max_notifications = 10'000;

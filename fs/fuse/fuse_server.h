@@ -17,6 +17,7 @@
 
 namespace kvfs::fs {
 
+class EchoCaller;
 class InterruptMonitor;
 
 class FuseServer {
@@ -36,6 +37,9 @@ class FuseServer {
   // Null on a standalone mount. Set once, before anything is served.
   InterruptMonitor* interrupts() { return interrupts_; }
   void SetInterrupts(InterruptMonitor* interrupts) { interrupts_ = interrupts; }
+  // The same, with FuseOptions::raises_events.
+  EchoCaller* echoes() { return echoes_; }
+  void SetEchoes(EchoCaller* echoes) { echoes_ = echoes; }
   PathRetries& path_retries() { return path_retries_; }
 
   // Set once, before anything is served.
@@ -65,6 +69,7 @@ class FuseServer {
   fuse_session* session_ = nullptr;
   InFlight in_flight_;
   InterruptMonitor* interrupts_ = nullptr;
+  EchoCaller* echoes_ = nullptr;
   OperationMeters operations_;
   PathRetries path_retries_;
   std::atomic<uint32_t> init_flags_{0};
@@ -78,5 +83,6 @@ void AddFileOps(fuse_lowlevel_ops* ops);       // open files
 void AddLockOps(fuse_lowlevel_ops* ops);       // flock, fcntl
 void AddDirectoryOps(fuse_lowlevel_ops* ops);  // open directories
 void AddSessionOps(fuse_lowlevel_ops* ops);    // init
+void AddEchoOps(fuse_lowlevel_ops* ops);       // wraps some of those
 
 }  // namespace kvfs::fs

@@ -14,7 +14,6 @@
 // share one table of them.
 
 namespace kvfs::fs {
-namespace {
 
 Errno UseBeneath(int root, const std::string& path, int flags,
                  const std::function<void(int)>& use) {
@@ -40,8 +39,6 @@ Errno UseBeneath(int root, const std::string& path, int flags,
   }
   return ESTALE;
 }
-
-}  // namespace
 
 Errno WithOwnFile(const std::string& mountpoint, const std::string& path, int flags,
                   const std::function<void(int)>& use) {

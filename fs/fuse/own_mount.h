@@ -15,5 +15,7 @@ namespace kvfs::fs {
 // other descriptor of the process is valid.
 Errno WithOwnFile(const std::string& mountpoint, const std::string& path, int flags,
                   const std::function<void(int)>& use);
+// For `use` to call: the same for a path below a directory that it has open.
+Errno UseBeneath(int root, const std::string& path, int flags, const std::function<void(int)>& use);
 
 }  // namespace kvfs::fs

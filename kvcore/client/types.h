@@ -62,6 +62,9 @@ struct Change {
   Bytes pk;                // empty: perhaps anything
   std::vector<Bytes> cks;  // none: perhaps all items of the pk
   bool is_from_journal = false;  // a local-first machine has made it without asking a majority
+  // From a local replica, for each of `cks`: the new value, or nullopt if it was erased. Valid only
+  // during the listener's call.
+  std::vector<std::optional<ByteView>> values{};
 };
 
 // Which of the nodes that are to keep a chunk have its bytes, as they say now. All empty: it is

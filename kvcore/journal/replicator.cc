@@ -26,6 +26,22 @@ uint64_t NewActor(env::Random* random) {
   return actor;
 }
 
+// Returns the new value of each of the mount's items; one of them, if it has siblings.
+std::vector<std::optional<Bytes>> UserValuesOf(const replication::pb::ApplyRequest& request) {
+  std::vector<std::optional<Bytes>> values;
+  for (const replication::pb::Entry& entry : request.entries()) {
+    if (!replication::CheckUserCk(entry.ck()).ok()) {
+      continue;
+    }
+    std::optional<Bytes>& value = values.emplace_back();
+    if (auto item = versioning::Decode(entry.value()); item.ok() && !entry.erase()) {
+      const auto live = std::ranges::find(item->siblings, false, &versioning::Sibling::tombstone);
+      value = live != item->siblings.end() ? std::optional(std::move(live->value)) : std::nullopt;
+    }
+  }
+  return values;
+}
+
 bool AddsDueJob(const replication::pb::ApplyRequest& request, int64_t now_millis) {
   const Bytes prefix = Bytes() + replication::kPkWorkCk;
   return std::ranges::any_of(request.entries(), [&](const replication::pb::Entry& entry) {
@@ -453,6 +469,8 @@ void Replicator::OnRecord(const pb::Record& record) {
     for (const pb::ItemChange& item : key.items()) {
       if (!item.ck().starts_with(replication::kPkWorkCk)) {
         change.cks.push_back(item.ck());
+        change.values.push_back(item.erase() ? std::nullopt
+                                             : std::optional<ByteView>(item.value()));
       }
     }
     if (!change.cks.empty()) {
@@ -524,6 +542,8 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
   }
   // The mount's client also completes the commits of other mounts.
   if ((!is_known || has_intent) && !changes[0].cks.empty()) {
+    const std::vector<std::optional<Bytes>> values = UserValuesOf(*request);
+    changes[0].values.assign(values.begin(), values.end());
     Notify(changes);
   }
 }

@@ -258,6 +258,8 @@ Status ParseWord(std::string_view word, MountOptions* options) {
     options->fuse.cache_readdir = true;
   } else if (word == "cto" || word == "nocto") {
     options->is_close_to_open = word == "cto";
+  } else if (word == "events" || word == "noevents") {
+    options->wants_events = word == "events";
   } else if (word == "sloppy") {
     options->is_sloppy = true;
   } else if (OneOf(kKernelFlags, word) || OneOf(kRootFlags, word)) {
@@ -415,6 +417,9 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
     warnings.emplace_back("the option nocto has no effect on a standalone or local-first mount");
   }
   for (const std::string& word : options.words) {
+    if (word == "events" && !options.local_first) {
+      warnings.emplace_back("the option events has an effect only on a local-first mount");
+    }
     if (options.is_shared() && (word == "writeback" || word == "cache_readdir")) {
       warnings.push_back("the option " + word + " has an effect only on a standalone mount");
     }

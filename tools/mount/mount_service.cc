@@ -411,6 +411,7 @@ class MountServiceImpl final : public MountService {
   Status StartMount() {
     KVFS_RETURN_IF_ERROR(WatchSignals());
     fs::FuseOptions fuse = BaseFuseOptions();
+    fuse.raises_events = options_.local_first && options_.wants_events && !options_.read_only;
     fuse.request_numbers = env_.env().random->Next();
     fuse.warn = [](const std::string& text) { spdlog::warn("{}", text); };
     fuse.tell_ended = [this](const fs::OperationMeters::Operation& operation) {
@@ -425,7 +426,7 @@ class MountServiceImpl final : public MountService {
     KVFS_RETURN_IF_ERROR(started);
     RaiseReadAhead(places_.mountpoint);
 
-    status_.emplace(places_, options_, vfs_.get());
+    status_.emplace(places_, options_, vfs_.get(), mount_->events_error());
     admin_.RegisterStatus(&*status_);
     if (node_ != nullptr) {
       store_admin_.emplace(node_.get());

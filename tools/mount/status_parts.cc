@@ -45,6 +45,11 @@ Task<Status> StatusParts::Contribute(admin::StatusResponse* status) {
   filesystem->set_cache_misses(stats.files.cache_misses);
   filesystem->set_read_only(options_.read_only);
   filesystem->set_is_local_first(options_.local_first);
+  if (options_.local_first) {
+    filesystem->set_events_off_reason(!options_.wants_events ? "the mount has the option noevents"
+                                      : options_.read_only   ? "the mount is read-only"
+                                                             : events_error_);
+  }
   co_return Status::Ok();
 }
 

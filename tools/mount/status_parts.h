@@ -13,8 +13,9 @@ namespace kvfs::tools {
 
 class StatusParts final : public ops::StatusContributor {
  public:
-  StatusParts(const MountPlaces& places, const MountOptions& options, const fs::Vfs* vfs)
-      : places_(places), options_(options), vfs_(vfs) {}
+  StatusParts(const MountPlaces& places, const MountOptions& options, const fs::Vfs* vfs,
+              std::string events_error)
+      : places_(places), options_(options), vfs_(vfs), events_error_(std::move(events_error)) {}
 
   Task<Status> Contribute(admin::StatusResponse* status) override;
 
@@ -22,6 +23,7 @@ class StatusParts final : public ops::StatusContributor {
   const MountPlaces places_;
   const MountOptions options_;
   const fs::Vfs* const vfs_;
+  const std::string events_error_;
   const std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
 };
 

@@ -221,9 +221,9 @@ std::string DataDirectoryOf(const MountEntry& mount) {
 
 Status Detach(const std::string& mountpoint) {
   [[maybe_unused]] const int left = chdir("/");
-  // The daemon itself uses the mount for a moment when it follows a moved directory.
+  // The daemon itself uses the mount for a moment to follow a moved directory or raise an event.
   Status unmounted;
-  (void)WaitUntil(300, [&] {
+  (void)WaitUntil(1000, [&] {
     unmounted = UnmountOnce(mountpoint);
     return unmounted.code() != Code::kBusy;
   });

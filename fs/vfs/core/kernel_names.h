@@ -11,16 +11,10 @@
 #include <unordered_map>
 #include <vector>
 
+#include "fs/meta/model/entry_name.h"
 #include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
-
-struct EntryName {
-  Ino parent = 0;
-  Bytes name;
-
-  auto operator<=>(const EntryName&) const = default;
-};
 
 class KernelNames {
  public:

@@ -27,6 +27,7 @@
 
 namespace kvfs::fs {
 
+class EchoSink;
 namespace history {
 class History;
 }
@@ -206,6 +207,8 @@ class Vfs {
   // Whom to tell what the kernel remembers wrongly; null: nobody. Borrowed, and not called any more
   // once another, or null, has been set.
   virtual void SetKernelCache(KernelCache* kernel) = 0;
+  // The same for the file events of a local-first mount.
+  virtual void SetEchoSink(EchoSink* sink) = 0;
 
   // Publishes what is buffered, then runs `work` while nothing that is asked of this mount changes
   // the store: whoever writes waits. `work` uses the client that Create was given, not this.

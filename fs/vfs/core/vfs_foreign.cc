@@ -60,13 +60,28 @@ Task<void> VfsImpl::ForgetName(Ino directory, Bytes name) {
   }
 }
 
+FileEvents::Parts VfsImpl::EventParts() {
+  return {.client = client_,
+          .env = env_,
+          .tasks = &background_,
+          .inodes = &inodes_,
+          .kernel_names = &kernel_names_,
+          .open_files = &open_set_,
+          .get_attr = [this](Ino ino) { return GetAttr(ino); },
+          .revalidate = [this](InodeRef ref) { return Revalidate(ref); },
+          .on_entry_changed = [this](const EntryName& entry) { OnEntryChanged(entry); }};
+}
+
 void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   const ForeignChanges meaning = Understand(changes);
   if (client_->local_replica() != nullptr) {
     hidden_.Note(meaning.records);
   }
+  const std::set<EntryName> echoed = events_.Note(changes);
   for (const auto& [directory, name] : meaning.names) {
-    OnEntryChanged({directory, name});
+    if (const EntryName entry{directory, name}; !echoed.contains(entry)) {
+      OnEntryChanged(entry);
+    }
   }
   if (meaning.history_setting) {
     background_.Post(env::Priority::kForeground, [this] { return history_.Reload(); });

@@ -14,6 +14,7 @@
 #include "fs/meta/conflict/job_runner.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/core/atime_queue.h"
+#include "fs/vfs/core/file_events.h"
 #include "fs/vfs/core/foreign_changes.h"
 #include "fs/vfs/core/git_index.h"
 #include "fs/vfs/core/handle_table.h"
@@ -111,6 +112,7 @@ class VfsImpl final : public Vfs {
   Task<Errno> RemoveXattr(Ino ino, Bytes name) override;
 
   void SetKernelCache(KernelCache* kernel) override;
+  void SetEchoSink(EchoSink* sink) override { events_.SetSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
   Task<void> ForgetName(Ino directory, Bytes name) override;
   Quotas* quotas() override { return &quotas_; }
@@ -192,6 +194,7 @@ class VfsImpl final : public Vfs {
   Task<void> FollowMove(Ino directory, std::function<void()> done = {});
 
   // ---- what other mounts do (vfs_foreign.cc)
+  FileEvents::Parts EventParts();
   void OnChanges(const std::vector<client::Change>& changes);
   // Revalidates a file in the background. Files do not wait for each other.
   void FollowSoon(InodeRef ref);
@@ -282,6 +285,7 @@ class VfsImpl final : public Vfs {
   bool is_checking_parents_ = false;
   std::map<Ino, bool> following_;               // true: changed again since its revalidation began
   env::TaskSet background_;
+  FileEvents events_{EventParts()};
   std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have
   std::atomic<uint64_t> next_directory_handle_{1};
   mutable std::atomic<uint64_t> operations_{0};

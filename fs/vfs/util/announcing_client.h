@@ -12,13 +12,17 @@ class AnnouncingClient final : public client::ForwardingClient {
       : ForwardingClient(base), listener_(std::move(listener)) {}
 
   Task<client::CommitResult> Submit(client::Commit commit) override {
+    const std::vector<client::Txn> txns = commit.txns;
     std::vector<client::Change> changes;
-    for (const client::Txn& txn : commit.txns) {
+    for (const client::Txn& txn : txns) {
       if (!txn.writes.empty()) {
         changes.push_back({txn.pk, {}});
       }
       for (const client::Write& write : txn.writes) {
         changes.back().cks.push_back(write.ck);
+        changes.back().values.push_back(write.kind == client::Write::Kind::kPut
+                                            ? std::optional<ByteView>(write.value)
+                                            : std::nullopt);
       }
     }
     client::CommitResult result = co_await ForwardingClient::Submit(std::move(commit));

@@ -134,6 +134,11 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
                        [&](const admin::Warning& warning) {
                          return NeedsUser(warning, filesystem.is_local_first());
                        });
+  if (!filesystem.events_off_reason().empty()) {
+    AddProblem("events-off", "File events are off: " + filesystem.events_off_reason() + ".",
+               "Programs must poll to notice other machines' changes.", &overview)
+        ->set_is_note(true);
+  }
   if (status.journal().is_paused()) {
     AddProblem("paused", "Sync is paused.", "Run `kvfs resume` to continue it.", &overview)
         ->set_is_note(true);

@@ -148,6 +148,9 @@ std::string ToText(const admin::StatusResponse& status) {
         "chunk cache",
         FormatSize(filesystem.cached_bytes()) + ", hits " + Count(filesystem.cache_hits()) +
             Share(filesystem.cache_hits(), filesystem.cache_hits() + filesystem.cache_misses()));
+    if (!filesystem.events_off_reason().empty()) {
+      facts.Add("file events", "off: " + filesystem.events_off_reason());
+    }
     if (filesystem.has_history()) {
       facts.Add("history", HistoryText(filesystem.history()));
     }
