@@ -121,6 +121,13 @@ Task<FsResult<ReadPieces>> ContentReader::ReadInChunk(FileState* state, Snapshot
   }
   if (blocks == 0) {
     auto base = co_await ReadBase(id, begin - start, end - start, whole);
+    // The kernel caches what has been streamed. Reusing the memory saves a page fault for each
+    // page.
+    constexpr uint64_t kStreamedFromBytes = 8U << 20;
+    if (drops_behind_ && whole && start >= kStreamedFromBytes &&
+        end - start == chunks_->geometry().chunk_bytes) {
+      chunks_->Evict(id);
+    }
     co_return base;
   }
   auto items = co_await ReadBlocks(&snapshot, start / kBlockBytes, blocks);

@@ -13,7 +13,9 @@ namespace kvfs::fs {
 
 class ContentReader {
  public:
-  ContentReader(client::Client* client, ChunkReader* chunks) : client_(client), chunks_(chunks) {}
+  // `drops_behind`: the store is local, so a large file that is read in order need not stay cached.
+  ContentReader(client::Client* client, ChunkReader* chunks, bool drops_behind = false)
+      : client_(client), chunks_(chunks), drops_behind_(drops_behind) {}
 
   // Bytes [begin, end), without those in write buffers; beyond the end of the file, zeros. `whole`:
   // read chunks whole, more of them will be wanted. ENOENT: the snapshot is too old.
@@ -32,6 +34,7 @@ class ContentReader {
 
   client::Client* const client_;
   ChunkReader* const chunks_;
+  const bool drops_behind_;
 };
 
 // The runs of its patch, if it has one; they point into the snapshot.

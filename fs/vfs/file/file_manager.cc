@@ -30,7 +30,7 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
       env_(env),
       generation_bytes_(std::min(kMaxGenerationBytes, options.write_buffer_bytes / 4)),
       chunks_(client, env, GeometryOf(client->info()), options.chunk_cache_bytes),
-      reader_(client, &chunks_),
+      reader_(client, &chunks_, !options.is_shared || client->local_replica() != nullptr),
       planner_(client, env.random, env.scheduler, &chunks_, &reader_, options.fold_blocks,
                options.unfolded_bytes),
       keeper_(client, &chunks_, &planner_),
