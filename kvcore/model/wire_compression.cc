@@ -45,12 +45,10 @@ class Compressor {
 
 }  // namespace
 
-Bytes Compress(ByteView plain, ByteView base) {
-  // So much at once needs a fast link, where the processor is the limit.
-  constexpr size_t kBulkBytes = 512U << 10;
+Bytes Compress(ByteView plain, ByteView base, Effort effort) {
   const Compressor compressor;
   ZSTD_CCtx_setParameter(compressor.get(), ZSTD_c_compressionLevel,
-                         plain.size() > kBulkBytes ? -1 : ZSTD_CLEVEL_DEFAULT);
+                         effort == Effort::kLow ? -1 : ZSTD_CLEVEL_DEFAULT);
   ZSTD_CCtx_setParameter(compressor.get(), ZSTD_c_checksumFlag, 1);
   ZSTD_CCtx_refPrefix(compressor.get(), base.data(), base.size());
   Bytes frame(ZSTD_compressBound(plain.size()), '\0');

@@ -8,6 +8,8 @@ namespace kvfs::journal {
 namespace {
 
 constexpr size_t kHistoryBytes = 256U << 10;
+constexpr size_t kBulkHistoryBytes = 48U << 10;  // more than a file's inline bytes
+constexpr int kBulkRecords = 32;
 constexpr size_t kMaxPlainBytes = 2 * kMaxRecordBytes;
 
 }  // namespace
@@ -28,7 +30,15 @@ void ReplyHistory::Pack(const pb::FetchReply& part, uint64_t digest, pb::FetchRe
   }
   const Bytes plain = part.SerializeAsString();
   reply->set_has_history(digest_ != 0);
-  reply->set_packed(replication::Compress(plain, bytes_));
+  // Indexing the history pays if content is rewritten. A stream of new or deleted files repeats
+  // little of it, and the program that causes them needs the processor.
+  const bool rewrites = std::ranges::any_of(
+      part.records(), [](const pb::Record& record) { return !record.drops().empty(); });
+  const bool is_bulk = !rewrites && part.records_size() >= kBulkRecords;
+  const ByteView base = ByteView(bytes_).substr(
+      is_bulk ? bytes_.size() - std::min(bytes_.size(), kBulkHistoryBytes) : 0);
+  reply->set_packed(replication::Compress(
+      plain, base, is_bulk ? replication::Effort::kLow : replication::Effort::kDefault));
   Append(plain, reply->packed());
 }
 
