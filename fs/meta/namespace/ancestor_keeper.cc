@@ -34,7 +34,9 @@ bool AncestorKeeper::IsWorthKeeping(const pb::Inode& before, const LoadedInode& 
   constexpr int64_t kMicrosEach = 500'000;
   constexpr int64_t kBurst = 32;
   const int64_t now = clock_->MonotonicMicros();
-  const int64_t spent = std::max(slot.allowance_spent_micros, now) + kMicrosEach;
+  // Editors save whole files. A patch is from a log or an image, and travels again with the merge.
+  const int64_t cost = kMicrosEach * (before.content().patch() != 0 ? 8 : 1);
+  const int64_t spent = std::max(slot.allowance_spent_micros, now) + cost;
   const bool is_allowed = spent - now <= kBurst * kMicrosEach;
   slot.allowance_spent_micros = is_allowed ? spent : slot.allowance_spent_micros;
   return is_allowed;
