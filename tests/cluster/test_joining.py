@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 import subprocess
+import threading
 import time
 import unittest
 
@@ -142,6 +143,27 @@ class Joining(Household):
         self.assertIn("not a valid machine name", self.join(2, token, "--name", "a b", code=1).stderr)
         self.assertIn("unknown mount option", self.join(2, token, "-o", "nonsense", code=1).stderr)
         self.assertIn("joined as work", self.join(2, token, "--name", "work").stdout)
+
+    def test_the_first_copy_resumes_after_a_kill_on_either_side(self):
+        size = 24 << 20
+        harness.run(["sh", "-ec", f"head -c {size} /dev/urandom | split -b 100K"], cwd=self.path(1))
+        original = harness.describe_tree(self.path(1))
+        joining = threading.Thread(target=self.join, args=(2, self.invite(), "-o", "bwlimit=1M"),
+                                   kwargs={"code": None})
+        joining.start()
+        self.addCleanup(joining.join)
+
+        def status(machine):
+            return json.loads(self.admin(machine, "status", "--json", code=None).stdout or "{}")
+
+        wait_for("the mount", lambda: status(2), 120)
+        for machine in (1, 2):
+            wait_for("a third of the copy", lambda: self.network.received(2) > machine * size / 3, 120)
+            os.kill(status(machine)["process"]["pid"], signal.SIGKILL)
+        wait_for("the rest", lambda: status(2).get("journal", {}).get("mode") == "local", 120)
+        self.lose(1)
+        self.assertEqual(harness.describe_tree(self.path(2)), original)
+        self.assertLess(self.network.received(2), 1.5 * size)
 
     def test_a_mount_in_use_stays_standalone(self):
         with open(self.path(1, "open"), "w"):
