@@ -9,11 +9,19 @@ import itertools
 import os
 import random
 import shutil
+import threading
 import time
+import weakref
 from pathlib import Path
 
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
 import sqlite_files
 from joined_machines import JoinedMachines
+from watched_tree import WatchedTree
+
+CHANGES = ("mkdir", "create", "create", "overwrite", "unlink", "save", "chmod", "link", "rename",
+           "move_tree", "remove_tree")
 
 
 class Workload:
@@ -154,6 +162,54 @@ class Files(Workload):
         anywhere |= {label for (writer, inode), label in self.last_written.items()
                      if any((other, inode) in self.touched for other in self.held if other != writer)}
         assert found <= anywhere, f"every machine removed {sorted(found - anywhere)}, but they are back"
+
+
+class Rewound(Files):
+    """The first machine changes a tree, and the last one rewinds it."""
+
+    rewinding = threading.Lock()  # a mount runs one rewind at a time
+
+    def work(self) -> None:
+        time.sleep(1)  # history leaves out what is younger
+        self.then, self.model = time.time(), harness.describe_tree(self.top(1), times=False)
+        for _ in range(2 * self.STEPS):
+            self.attempt(1, self.random.choice(CHANGES))
+
+    def watch(self) -> None:
+        pass
+
+    def finish(self) -> None:
+        with self.rewinding:
+            self.machines.shell(self.machines.all[-1], self.directory, f"kvfs rewind . --at @{self.then:.6f}")
+
+    def check(self) -> None:
+        tree = harness.describe_tree(self.top(1), times=False)
+        differ = [path for path in tree.keys() | self.model.keys() if tree.get(path) != self.model.get(path)]
+        assert not differ, f"the rewound tree differs from the model in {differ}"
+
+
+class Watched(Files):
+    """The last machine follows the work of the others by inotify."""
+
+    def work(self) -> None:
+        *writers, reader = self.machines.all
+        self.watcher = WatchedTree(self.top(reader))
+        weakref.finalize(self, self.watcher.close)
+        self.watcher.tree()
+        for _ in range(2 * self.STEPS):
+            self.attempt(self.random.choice(writers), self.random.choice(CHANGES))
+
+    def watch(self) -> None:
+        with contextlib.suppress(OSError):
+            self.watcher.tree()
+
+    def finish(self) -> None:
+        pass
+
+    def check(self) -> None:
+        followed = self.watcher.tree()
+        with contextlib.closing(WatchedTree(self.top(1))) as fresh:
+            assert followed == fresh.tree(), f"the watcher has {followed}, not {fresh.tree()}"
 
 
 class Git(Workload):

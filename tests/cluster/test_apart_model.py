@@ -6,7 +6,7 @@ cluster and its partition, each in its own directories. To run many, on three cl
     KVFS_SEEDS=1..100 python3 tests/cluster/run_parallel.py tests/cluster/test_apart_model.py
 
 KVFS_SEEDS_PER_CLUSTER (12) bounds the size of a merge, KVFS_ROUNDS (1) repeats the partition, and
-KVFS_WORKLOADS (Files,Git,Rollback,Wal) selects the work."""
+KVFS_WORKLOADS (Files,Git,Rollback,Wal,Rewound,Watched) selects the work."""
 
 import concurrent.futures
 import contextlib
@@ -23,7 +23,7 @@ from joined_machines import JoinedMachines, eventually
 
 SEEDS_PER_CLUSTER = int(os.environ.get("KVFS_SEEDS_PER_CLUSTER", 12))
 ROUNDS = int(os.environ.get("KVFS_ROUNDS", harness.size(1, long=3)))
-WORKLOADS = os.environ.get("KVFS_WORKLOADS", "Files,Git,Rollback,Wal").split(",")
+WORKLOADS = os.environ.get("KVFS_WORKLOADS", "Files,Git,Rollback,Wal,Rewound,Watched").split(",")
 SETTLE_SECONDS = 30
 
 

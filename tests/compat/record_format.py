@@ -6,11 +6,13 @@
     record_format.py BIN_DIRECTORY positions    nodes that have witnessed each other's restarts
     record_format.py BIN_DIRECTORY features     machines that joined by token, at feature level 2
     record_format.py BIN_DIRECTORY contents     the same, with an unmerged database, index, log and cycle
+    record_format.py BIN_DIRECTORY history      the same, with an overwritten and deleted tree in history
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
 import os
 import sys
+import time
 
 import fixtures
 import harness
@@ -75,9 +77,24 @@ def record_contents():
         save(fixtures.FORMAT_5, "contents", cluster.base, ["node1", "node2"], {"tree": {}})
 
 
+def record_history():
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        left, right = cluster.set_up()
+        cluster.kvfs(1, "history", "--keep", "10y", left.path)
+        harness.run(["sh", "-ec", "mkdir d; seq 9999 > d/f; ln -s f d/l; setfattr -n user.a -v b d; sleep 2"],
+                    cwd=left.path)
+        state = {"at": f"@{time.time():.6f}", "tree": fixtures.describe(os.path.join(left.path, "d"))}
+        harness.run(["sh", "-ec", "echo new > d/f; mv d e; rm -r e"], cwd=left.path)
+        cluster.kvfs(1, "sync", left.path)
+        for mount in (left, right):
+            mount.stop()
+        save(fixtures.FORMAT_5, "history", cluster.base, ["node1", "node2"], state)
+
+
 def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
-                 "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents}
+                 "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents,
+                 "history": record_history}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

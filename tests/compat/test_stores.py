@@ -213,6 +213,13 @@ class Stores(unittest.TestCase):
             self.assertEqual(harness.run(["sh", "-ec", script], cwd=mounts[0].path).stdout.split(),
                              ["0", "1", "2", "base", "work", ".git/index", "y/x", "2", "1"])
 
+    def test_history_of_feature_level_2(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            state = fixtures.unpack(fixtures.FORMAT_5, "history", cluster.base)
+            tree = os.path.join(cluster.machine(2).start().path, "d")
+            cluster.kvfs(2, "rewind", tree, "--at", state["at"])
+            self.assertEqual(fixtures.describe(tree), state["tree"])
+
     def test_older_changes_merge_after_an_upgrade_that_began_with_a_machine_off(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.2"), "joined", cluster.base)

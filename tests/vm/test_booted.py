@@ -12,6 +12,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "manual"))
 
 import test_start_pages as pages  # noqa: E402
 from harness import log  # noqa: E402
+from test_events import CHANGES  # noqa: E402
 
 
 class Booted(unittest.TestCase):
@@ -85,6 +86,18 @@ class Booted(unittest.TestCase):
         self.await_file(first, "only-here", 3)
         self.eventually(third, "findmnt /home/bob/kvfs")
         self.assertIn("no problems", self.user(third, "kvfs-admin fsck"))
+
+    def test_remote_changes_raise_events(self):
+        guest = self.start("desktop")
+        self.user(guest, "mkdir a; kvfs mount --data a.data a; mkdir a/d; echo 1 > a/d/old; "
+                         "kvfs invite a --listen 127.0.0.1:7101 | "
+                         "kvfs join - b --data b.data --name b --listen 127.0.0.1:7102; cat b/d/old; "
+                         "setsid -f env -C b inotifywait -mr --format '%e %w%f' d >> events 2>&1 < /dev/null")
+        self.eventually(guest, "grep established /home/alice/events")
+        for script, events in CHANGES:
+            self.user(guest, f": > ~/events; (cd ~/a; {script})")
+            for event in events:
+                self.eventually(guest, f"grep -xF '{event}' /home/alice/events")
 
     def test_one_machine_is_enabled_and_disabled(self):
         guest = self.start("desktop")
