@@ -12,6 +12,7 @@
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/appends.h"
 #include "fs/vfs/file/lost_version.h"
+#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
 namespace {
@@ -431,13 +432,21 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
     }
     co_return ToErrno(result.status);
   }
-  const Errno reloaded = co_await Reload(state);
-  if (!reloaded.ok()) {
-    co_return reloaded;
+  // After a partition, the nodes may have merged before this mount reaches all of them again.
+  constexpr int64_t kReconnectMicros = 10'000'000;
+  constexpr int64_t kPollMicros = 200'000;
+  for (const int64_t deadline = clock_->MonotonicMicros() + kReconnectMicros;;) {
+    const Errno reloaded = co_await Reload(state);
+    KVFS_CO_RETURN_IF_ERROR(reloaded);
+    if (std::lock_guard lock(state->mutex);
+        !state->unmerged.has_value() || !state->unmerged->is_outrun) {
+      co_return state->is_ahead ? kUnresolved : Errno(EAGAIN);
+    }
+    if (clock_->MonotonicMicros() >= deadline) {
+      co_return kUnresolved;
+    }
+    co_await env::SleepFor(scheduler_, kPollMicros);
   }
-  std::lock_guard lock(state->mutex);
-  const bool is_outrun = state->unmerged.has_value() && state->unmerged->is_outrun;
-  co_return is_outrun || state->is_ahead ? kUnresolved : Errno(EAGAIN);
 }
 
 void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan, bool degraded) {
