@@ -426,7 +426,9 @@ Task<Result<Outcome>> ReplicatedPrimary::Decide(const Hold& hold, pb::SubmitRequ
   record->set_ck(
       OutcomeKey(txn.pk, {request.op().session(), request.op().sequence()}).substr(prefix.size()));
   record->set_value(EncodeOutcome(outcome));
-  if (request.settled() > expired_below && IsTimeToExpire(request.op().sequence())) {
+  // The end of a job may be the last transaction ever, as on the key of a removed directory.
+  if (request.settled() > expired_below &&
+      (!txn.work_erases.empty() || IsTimeToExpire(request.op().sequence()))) {
     KVFS_CO_RETURN_IF_ERROR(Expire(parts_.store, txn.pk, session,
                                    std::min(request.settled(), request.op().sequence()),
                                    apply.mutable_entries()));
