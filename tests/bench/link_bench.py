@@ -146,6 +146,10 @@ def programs(arguments):
     source = Source(arguments.work, int(5000 * arguments.scale))
     systems = [LocalFirst(arguments.work, arguments.rtt), Standalone(arguments.work),
                Syncthing(arguments.work, arguments.rtt)]
+    if arguments.pin:
+        os.sched_setaffinity(0, {0})
+        systems[0].peers_processor = "1"
+        systems.pop()
     rows = {system.name: Rows(system, source) for system in systems}
     for _ in range(arguments.runs):
         for system in systems:
@@ -203,6 +207,8 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("benchmark", choices=("programs", "calls", "sustained"))
     parser.add_argument("--rtt", type=int, default=20, help="round-trip time in milliseconds")
+    parser.add_argument("--pin", action="store_true",
+                        help="programs: give the first machine one processor, and its peers another")
     add_options(parser, "link_bench", runs=3)
     arguments = parser.parse_args()
     if os.geteuid() != 0:

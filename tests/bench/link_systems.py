@@ -55,9 +55,14 @@ class Machines:
         self.work, self.round_trip_millis = work / self.name, round_trip_millis
         self.mount, self.far = self.directory(1), self.directory(count)
         self.network = None
+        self.peers_processor = None  # if set, all machines but the first run on it
 
     def directory(self, machine):
         return self.work / f"files{machine}"
+
+    def on(self, machine):
+        is_pinned = self.peers_processor is not None and machine != 1
+        return [*self.network.on(machine), *(("taskset", "-c", self.peers_processor) if is_pinned else ())]
 
     def up(self, before_joining=lambda: None):
         """Starts the last machine, calls `before_joining`, and has the others join."""
@@ -66,7 +71,11 @@ class Machines:
         self.network = SlowNetwork(self.round_trip_millis, self.work, self.last)
         self.start(before_joining)
         (self.mount / "ready").touch()
+        self.push()
         wait_until((self.far / "ready").exists, f"{self.name} syncs", 600)
+
+    def push(self):
+        """Sends the first machine's changes, if the system does not do that by itself."""
 
     def down(self):
         self.stop()
@@ -79,7 +88,7 @@ class LocalFirst(Machines):
     name = "local-first"
 
     def command(self, machine, words=("mount",)):
-        return [*self.network.on(machine), BINARIES / "kvfs", *words, self.directory(machine),
+        return [*self.on(machine), BINARIES / "kvfs", *words, self.directory(machine),
                 "--data", self.work / f"data{machine}"]
 
     def admin(self, machine, *words):
@@ -112,6 +121,31 @@ class LocalFirst(Machines):
                 run(BINARIES / "kvfs", "umount", self.directory(machine), **QUIET)
 
 
+class Rsync(Machines):
+    """Runs `rsync -a` to a daemon on the last machine whenever push() is called. It does not encrypt."""
+
+    name = "rsync"
+    daemon = None
+
+    def start(self, before_joining):
+        before_joining()
+        configuration = self.work / "rsyncd.conf"
+        configuration.write_text(f"reverse lookup = no\n[far]\npath = {self.far}\nread only = no\nuid = 0\n")
+        self.daemon = subprocess.Popen([*self.on(self.last), "rsync", "--daemon", "--no-detach", "--config",
+                                        configuration], stdin=subprocess.DEVNULL, **QUIET)
+        self.remote = f"{self.network.address(self.last)}::far/"
+        pull = [*self.on(1), "rsync", "-a", self.remote, self.mount]
+        wait_until(lambda: subprocess.run(pull, **QUIET).returncode == 0, "rsync has copied", 600)
+
+    def push(self):
+        run(*self.on(1), "rsync", "-a", "--modify-window=-1", f"{self.mount}/", self.remote)
+
+    def stop(self):
+        if self.daemon:
+            self.daemon.kill()
+            self.daemon.wait()
+
+
 class Syncthing(Machines):
     """Version 2. It has a watcher delay of 1 s, and contacts no outside service."""
 
@@ -139,7 +173,7 @@ class Syncthing(Machines):
             "</options></configuration>"])
 
     def syncthing(self, machine, *words):
-        return [*self.network.on(machine), "syncthing", *words, "--home", self.work / f"home{machine}"]
+        return [*self.on(machine), "syncthing", *words, "--home", self.work / f"home{machine}"]
 
     def start(self, before_joining):
         before_joining()

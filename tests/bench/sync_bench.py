@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what sync costs the first machine, for kvfs and Syncthing 2. Needs root."""
+"""Measures what sync costs the first machine, for kvfs, Syncthing 2 and rsync. Needs root."""
 
 import argparse
 import contextlib
@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import time
 
-from link_systems import LocalFirst, Syncthing
+from link_systems import LocalFirst, Rsync, Syncthing, peak_memory_mib
 from side_by_side import run, wait_until
 
 MIB = 1 << 20
@@ -90,6 +90,7 @@ def edits(system, _):
     system.up()
     before = sum(traffic(system))
     for name, path in changes(system):
+        system.push()
         await_content(system.far / path.name, path.read_bytes())
         time.sleep(3)
         after = sum(traffic(system))
@@ -99,9 +100,11 @@ def edits(system, _):
 
 def large(system, options):
     system.up()
+    time.sleep(options.machines * 3)  # for the work that follows a join
     content = b"".join(random.randbytes(MIB) for _ in range(options.mib))
     sent, began = traffic(system)[1], time.monotonic()
     (system.mount / "f").write_bytes(content)
+    system.push()
     for machine in system.machines[1:]:
         await_content(system.directory(machine) / "f", content)
     yield "until all have read it, MiB/s", options.mib / (time.monotonic() - began)
@@ -121,6 +124,8 @@ def join(system, options):
         began = time.monotonic()
 
     system.up(fill)
+    if isinstance(system, LocalFirst):  # before reading fills the caches
+        yield "peak memory of the copy, MiB", max(map(peak_memory_mib, system.pids()))
     for name, content in files.items():
         await_content(system.mount / name, content)
     yield "until all files are read, s", time.monotonic() - began
@@ -129,10 +134,10 @@ def join(system, options):
 
 def main():
     workloads = {workload.__name__: workload for workload in (idle, edits, large, join)}
-    systems = {"kvfs": LocalFirst, "syncthing": Syncthing}
+    systems = {"kvfs": LocalFirst, "syncthing": Syncthing, "rsync": Rsync}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("workload", choices=workloads)
-    parser.add_argument("--systems", nargs="+", choices=systems, default=list(systems))
+    parser.add_argument("--systems", nargs="+", choices=systems, default=["kvfs", "syncthing"])
     parser.add_argument("--machines", type=int, default=2)
     parser.add_argument("--rtt", type=int, default=0, help="round trip in ms")
     parser.add_argument("--seconds", type=int, default=180, help="idle: how long to wait, and to measure")
