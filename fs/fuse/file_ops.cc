@@ -192,7 +192,8 @@ void OnRead(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file
 }
 
 Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, uint64_t offset,
-                 Bytes data, bool kills_set_ids, WriteOptions options) {
+                 Bytes data, bool kills_set_ids, WriteOptions options, bool is_writeback) {
+  const uint64_t size = data.size();
   if (kills_set_ids) {
     const Errno dropped = co_await DropSetIds(server, ino, request.who());
     if (!dropped.ok()) {
@@ -202,6 +203,10 @@ Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, 
   }
   FsResult<uint64_t> written =
       co_await server->vfs().Write(ino, handle, offset, std::move(data), options);
+  // As in OnWrite, since the write itself may have revealed that the lock has expired.
+  if (!written.ok() && is_writeback && server->vfs().IsFenced(handle)) {
+    written = size;
+  }
   if (written.ok()) {
     request.Written(*written);
   } else {
@@ -220,7 +225,8 @@ void OnWrite(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_
   // Copied: the request's buffer serves the next request once this function returns.
   Write(Request(req, &server->in_flight()), server, ino, file->fh, static_cast<uint64_t>(offset),
         Bytes(data, size), (file->flags & kKillsSetIds) != 0,
-        OptionsOfWrite(server->options(), *file, static_cast<uint64_t>(offset), size))
+        OptionsOfWrite(server->options(), *file, static_cast<uint64_t>(offset), size),
+        file->writepage != 0)
       .Detach();
 }
 
