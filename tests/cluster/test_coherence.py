@@ -351,7 +351,7 @@ class Notifications(TwoMounts):
         os.mkdir(f"{there}/busy/first")
         with opened(f"{there}/f", os.O_RDONLY) as fd:
             self.assertEqual(os.pread(fd, 3, 0), b"old")
-            self.cluster.children[3].send_signal(signal.SIGSTOP)
+            harness.stop_process(self.cluster.children[3].pid)
             self.addCleanup(self.cluster.children[3].send_signal, signal.SIGCONT)
             os.mkdir(f"{self.a}/busy/settle")  # returns once the stopped node is passed over
             put(f"{self.a}/f", b"old", "r+b")

@@ -337,7 +337,7 @@ class Moving(Household):
     def test_a_suspended_machine_wakes_up_at_another_address(self):
         pids = harness.kvfs_pids(self.home(2))
         for pid in pids:
-            os.kill(pid, signal.SIGSTOP)
+            harness.stop_process(pid)
         self.network.readdress(2, 102)
         write(self.path(1, "overnight"), "x")
         wait_for("the desktop to notice", lambda: self.nodes(1)["laptop"]["state"] != "up")

@@ -112,7 +112,7 @@ class Scenarios:
     @contextlib.contextmanager
     def stopped(self, machine):
         daemon = self.daemon(machine)
-        os.kill(daemon, signal.SIGSTOP)
+        harness.stop_process(daemon)
         try:
             yield
         finally:

@@ -143,17 +143,8 @@ class LockLifetime(TwoMountTest):
     @contextlib.contextmanager
     def suspended(self, laptop):
         pid = laptop.pid()
-
-        def is_stopped():
-            states = []
-            for thread in os.listdir(f"/proc/{pid}/task"):
-                with open(f"/proc/{pid}/task/{thread}/stat") as file:
-                    states.append(file.read().rsplit(")", 1)[1].split()[0])
-            return set(states) == {"T"}
-
-        os.kill(pid, signal.SIGSTOP)
         try:
-            wait_for("the daemon to stop", is_stopped)
+            harness.stop_process(pid)
             began = time.monotonic_ns()
             yield
             with open(f"{laptop.base}/lost", "r+b") as file:

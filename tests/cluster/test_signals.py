@@ -235,7 +235,7 @@ class Signals(TwoMountTest):
     def silence(self, *programs):
         """Stops all nodes, and lets the programs run into them."""
         for node in self.cluster.children.values():
-            node.send_signal(signal.SIGSTOP)
+            harness.stop_process(node.pid)
             os.waitid(os.P_PID, node.pid, os.WSTOPPED)
         try:
             for program in programs:

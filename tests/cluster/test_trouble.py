@@ -91,7 +91,7 @@ class Trouble(unittest.TestCase):
         worker.start()
         time.sleep(3)  # as it is usually
         stopped_at = int(time.monotonic() - worker.began)
-        self.cluster.children[2].send_signal(signal.SIGSTOP)
+        harness.stop_process(self.cluster.children[2].pid)
         time.sleep(STOPPED_SECONDS)
         self.cluster.children[2].send_signal(signal.SIGCONT)
         time.sleep(3)

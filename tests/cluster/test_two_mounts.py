@@ -344,7 +344,7 @@ class ExcludingEachOther(TwoMounts):
         try:
             self.assertEqual(holder.stdout.readline(), "locked\n")
             daemon = third.pid()
-            os.kill(daemon, signal.SIGSTOP)
+            harness.stop_process(daemon)
             try:
                 mine = self.open(here)
                 self.until(lambda: not is_refused(fcntl.lockf, mine, fcntl.LOCK_EX | fcntl.LOCK_NB))

@@ -147,6 +147,22 @@ def has_ended(pid):
     return state in "ZX" and threads <= 1
 
 
+def stop_process(pid):
+    """Sends SIGSTOP, and waits for it: until one thread has taken the signal, the others keep serving."""
+    def is_stopped():
+        try:
+            for thread in os.listdir(f"/proc/{pid}/task"):
+                with open(f"/proc/{pid}/task/{thread}/stat") as file:
+                    if file.read().rsplit(")", 1)[1].split()[0] not in "TD":
+                        return False
+        except OSError:  # a thread has ended
+            return False
+        return True
+
+    os.kill(pid, signal.SIGSTOP)
+    wait_for(f"process {pid} to stop", is_stopped)
+
+
 def kill_all(path):
     """kill -9 of all of kvfs_pids; returns them."""
     pids = kvfs_pids(path)

@@ -350,7 +350,7 @@ class Supervisor(unittest.TestCase):
         self.mount()
         daemon = self.daemon()
         os.mkdir(os.path.join(self.mnt, "apart"))
-        os.kill(daemon, signal.SIGSTOP)
+        harness.stop_process(daemon)
         done = self.force(self.callers())
         self.assertEqual(done.returncode, 0, done.stdout)
         wait_for("all processes to end", lambda: not harness.kvfs_pids(self.base))
