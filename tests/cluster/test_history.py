@@ -134,8 +134,9 @@ class Standalone(OnAMount, unittest.TestCase):
         self.shell("rm -r 1 2 3 4 5 6")
         then = moment()
         self.assertIn("No space", self.shell("rm -r 7; fallocate -l 1G huge", code=1))
-        self.shell("kvfs history 1; head -c 90M /dev/urandom > new; sync new")
-        self.shell("kvfs history 1", code=1)
+        self.shell("kvfs history 1/aa; head -c 90M /dev/urandom > new; sync new")
+        for name in ("aa", "ab", "ac", "ad", "ae"):
+            self.shell(f"kvfs history 1/{name}", code=1)
         self.assertIn("6 restored", self.shell(f"kvfs rewind 7 --at {then}"))
 
 
