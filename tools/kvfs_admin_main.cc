@@ -213,6 +213,11 @@ class Commands {
                     "Copies per datacentre, or in one as DATACENTRE=N; all stores everything on "
                     "every node, as local_first mounts need")
         ->type_name("N|all...");
+    sub->add_option(
+           "--metadata-replicas", plan_.metadata_replicas,
+           "Store names and attributes on all nodes (at most 16), or on the same as content")
+        ->transform(CLI::IsMember({"all", "same"}, CLI::ignore_case).description(""))
+        ->type_name("all|same");
   }
 
   void AddBackups(CLI::App* app) {

@@ -107,10 +107,11 @@ AntiEntropy::Counts AntiEntropy::GetCounts() const {
   return counts_;
 }
 
-std::map<env::NodeId, std::vector<uint32_t>> AntiEntropy::Shared() const {
+std::map<env::NodeId, std::vector<uint32_t>> AntiEntropy::Shared(Tree tree) const {
   std::map<env::NodeId, std::vector<uint32_t>> shared;
   for (uint32_t partition = 0; partition >> options_.partition_bits == 0; ++partition) {
-    const auto electorate = parts_.placement->ElectorateOf(partition);
+    const auto electorate = tree == Tree::kKeys ? parts_.placement->ElectorateOf(partition)
+                                                : parts_.placement->ChunkElectorateOf(partition);
     // The new homes of one that moves fetch what they need.
     const bool moves =
         !std::ranges::is_permutation(electorate.sets.front(), electorate.sets.back());
@@ -128,14 +129,15 @@ std::map<env::NodeId, std::vector<uint32_t>> AntiEntropy::Shared() const {
 
 Task<AntiEntropy::Round> AntiEntropy::RunRound() {
   Round round;
-  const auto shared = Shared();
+  const auto shared = Shared(Tree::kKeys);
+  const auto shared_chunks = Shared(Tree::kChunks);
   Step step{.number = 0, .of = 2 * shared.size()};
   for (const auto& [peer, partitions] : shared) {
     const Status keys = co_await CompareTree(peer, Tree::kKeys, &partitions, step, &round);
     ++step.number;
     Status chunks = keys;
-    if (keys.ok()) {
-      chunks = co_await CompareTree(peer, Tree::kChunks, &partitions, step, &round);
+    if (keys.ok() && shared_chunks.contains(peer)) {
+      chunks = co_await CompareTree(peer, Tree::kChunks, &shared_chunks.at(peer), step, &round);
     }
     ++step.number;
     round.unheard += chunks.ok() ? 0 : 1;

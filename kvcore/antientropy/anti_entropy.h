@@ -108,7 +108,7 @@ class AntiEntropy {
   Task<void> Run();
   void CountRound(const Round& round);
   Task<Round> RunRound();
-  std::map<env::NodeId, std::vector<uint32_t>> Shared() const;
+  std::map<env::NodeId, std::vector<uint32_t>> Shared(Tree tree) const;
   // Repairs what differs now and a moment later: the rest was only under way.
   Task<Status> CompareTree(env::NodeId peer, Tree tree, const std::vector<uint32_t>* partitions,
                            Step step, Round* round);

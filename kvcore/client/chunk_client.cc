@@ -147,7 +147,17 @@ uint32_t ChunkClient::PartitionOf(const ChunkId& id) const {
 }
 
 std::vector<env::NodeId> ChunkClient::HomesOf(const ChunkId& id) const {
-  return placement_->HomesOf(PartitionOf(id));
+  return placement_->ChunkElectorateOf(PartitionOf(id)).homes;
+}
+
+std::vector<env::NodeId> ChunkClient::HomesAndCachesOf(const ChunkId& id) const {
+  std::vector<env::NodeId> nodes = HomesOf(id);
+  for (const env::NodeId node : placement_->HomesOf(PartitionOf(id))) {
+    if (std::ranges::count(nodes, node) == 0 && placement_->IsThin(node)) {
+      nodes.push_back(node);
+    }
+  }
+  return nodes;
 }
 
 Task<Result<Bytes>> ChunkClient::CallAgain(env::NodeId home, Method method,
@@ -225,7 +235,8 @@ Task<Status> ChunkClient::HintAt(env::NodeId node, std::shared_ptr<const Bytes> 
 Task<Status> ChunkClient::Hint(std::vector<env::NodeId> homes, pb::PutChunkRequest request,
                                std::optional<ByteView> data) {
   KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, replication::ChunkIdOf(request.id()));
-  const ChunkCopies fallbacks = co_await CopiesAt(placement_->FallbacksOf(PartitionOf(id)), id);
+  const ChunkCopies fallbacks =
+      co_await CopiesAt(placement_->ChunkFallbacksOf(PartitionOf(id)), id);
   std::vector<env::NodeId> nodes = homes;
   nodes.insert(nodes.end(), fallbacks.holders.begin(), fallbacks.holders.end());
   if (data.has_value()) {
@@ -254,7 +265,7 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
   KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, replication::ChunkIdOf(request.id()));
   for (int attempt = 0;; ++attempt) {
     auto electorate = ElectorateAt(std::max(options_.level, replication::Level::kQuorum), {},
-                                   placement_->ElectorateOf(PartitionOf(id)));
+                                   placement_->ChunkElectorateOf(PartitionOf(id)));
     Bytes body = EncodePut(request, data);
     const auto round = co_await PutOnce(std::move(electorate), std::move(body), available);
     if (round->has_majority()) {
@@ -387,7 +398,7 @@ Task<void> ChunkClient::Drop(std::vector<ChunkDrop> drops, replication::PkState 
         *request.add_refs() = replication::ToProto(ref);
       }
       const auto body = std::make_shared<const Bytes>(request.SerializeAsString());
-      for (const env::NodeId home : HomesOf(changes[next].id)) {
+      for (const env::NodeId home : HomesAndCachesOf(changes[next].id)) {
         window.push_back(DropAt(home, body));
       }
     }

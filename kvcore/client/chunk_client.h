@@ -100,6 +100,7 @@ class ChunkClient {
 
   uint32_t PartitionOf(const ChunkId& id) const;
   std::vector<env::NodeId> HomesOf(const ChunkId& id) const;
+  std::vector<env::NodeId> HomesAndCachesOf(const ChunkId& id) const;
   // Puts `changes` with one message per node.
   Task<Result<Stored>> PutBatch(std::span<const replication::ChunkChange> changes,
                                 replication::PkState stamp, int64_t deadline, bool available);

@@ -63,7 +63,7 @@ Task<Result<Bytes>> ChunkClient::Find(ChunkId id, Part part, int64_t deadline, A
     if (bytes.ok()) {
       co_return bytes;
     }
-    if (const auto fallbacks = placement_->FallbacksOf(PartitionOf(id)); !fallbacks.empty()) {
+    if (const auto fallbacks = placement_->ChunkFallbacksOf(PartitionOf(id)); !fallbacks.empty()) {
       ChunkCopies copies = co_await CopiesAt(fallbacks, id);
       // And the homes again: it may have been handed over in between.
       copies.holders.insert(copies.holders.end(), homes.begin(), homes.end());

@@ -23,4 +23,10 @@ replication::Electorate GuardedPeers::ElectorateOf(uint32_t partition) const {
   return electorate;
 }
 
+replication::Electorate GuardedPeers::ChunkElectorateOf(uint32_t partition) const {
+  replication::Electorate electorate = placement_->ChunkElectorateOf(partition);
+  PutHealthyFirst(&electorate.homes);
+  return electorate;
+}
+
 }  // namespace kvfs::client

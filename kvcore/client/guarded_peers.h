@@ -36,6 +36,8 @@ class GuardedPeers final : public replication::Peers, public replication::Placem
   // Those that answer first; among equals in order of preference.
   std::vector<env::NodeId> HomesOf(uint32_t partition) const override;
   replication::Electorate ElectorateOf(uint32_t partition) const override;
+  replication::Electorate ChunkElectorateOf(uint32_t partition) const override;
+  bool IsThin(env::NodeId node) const override { return placement_->IsThin(node); }
   std::vector<env::NodeId> FallbacksOf(uint32_t partition) const override {
     return placement_->FallbacksOf(partition);
   }

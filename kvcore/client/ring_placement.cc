@@ -21,20 +21,35 @@ void AddSites(const ring::Layout& layout, const std::vector<env::NodeId>& homes,
   }
 }
 
+using ReplicasIn = std::vector<env::NodeId> (ring::Layout::*)(uint32_t) const;
+
+replication::Electorate ElectorateIn(const ring::RingView& view, ReplicasIn replicas,
+                                     uint32_t partition) {
+  replication::Electorate electorate;
+  for (const ring::Layout* const layout : {&view.current(), view.next()}) {
+    if (layout == nullptr) {
+      break;
+    }
+    const auto& set = electorate.sets.emplace_back((layout->*replicas)(partition));
+    AddSites(*layout, set, &electorate.sites);
+    for (const env::NodeId node : set) {
+      if (!electorate.Includes(node)) {
+        electorate.homes.push_back(node);
+      }
+    }
+  }
+  electorate.version = view.stage().version();
+  return electorate;
+}
+
 }  // namespace
 
 replication::Electorate RingPlacement::ElectorateOf(uint32_t partition) const {
-  const auto layouts = view();
-  replication::Electorate electorate;
-  electorate.homes = layouts->PreferenceList(partition);
-  for (ring::ReplicaSet& set : layouts->ReplicaSets(partition)) {
-    const ring::Layout& current = layouts->current();
-    AddSites(set.layout == current.id() ? current : layouts->newest(), set.nodes,
-             &electorate.sites);
-    electorate.sets.push_back(std::move(set.nodes));
-  }
-  electorate.version = layouts->stage().version();
-  return electorate;
+  return ElectorateIn(*view(), &ring::Layout::PreferenceList, partition);
+}
+
+replication::Electorate RingPlacement::ChunkElectorateOf(uint32_t partition) const {
+  return ElectorateIn(*view(), &ring::Layout::ChunkReplicas, partition);
 }
 
 std::vector<env::NodeId> RingPlacement::FallbacksOf(uint32_t partition) const {

@@ -21,6 +21,8 @@ class RingPlacement final : public replication::Placement {
   }
   replication::Electorate ElectorateOf(uint32_t partition) const override;
   std::vector<env::NodeId> FallbacksOf(uint32_t partition) const override;
+  replication::Electorate ChunkElectorateOf(uint32_t partition) const override;
+  bool IsThin(env::NodeId node) const override { return view()->IsThin(node); }
   uint64_t Version() const override { return view()->stage().version(); }
 
   std::shared_ptr<const ring::RingView> view() const {

@@ -13,4 +13,7 @@ inline constexpr FeatureLevel kUndecidedFeatureLevel = 0;
 inline constexpr FeatureLevel kBaseFeatureLevel = 1;    // kvfs 0.1 and 0.2
 inline constexpr FeatureLevel kNewestFeatureLevel = 2;  // kvfs 0.3
 
+// From this level on, a layout may give chunks other replicas than keys.
+inline constexpr FeatureLevel kChunkPlacementLevel = 2;
+
 }  // namespace kvfs::replication

@@ -141,7 +141,7 @@ void WarnOfPlaces(const ring::Layout& layout, Warnings* warnings) {
     std::set<std::string> zones;
     uint64_t nodes = 0;
     for (const ring::Member& member : layout.members()) {
-      if (member.datacentre == datacentre.name && member.weight > 0) {
+      if (member.datacentre == datacentre.name && member.weight > 0 && !member.is_thin) {
         zones.insert(member.zone);
         ++nodes;
       }

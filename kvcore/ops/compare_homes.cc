@@ -106,7 +106,9 @@ admin::CompareHomesResponse FindDifferences(const std::vector<std::vector<env::N
         continue;
       }
       keys.push_back(&found->second.keys);
-      chunks.push_back(&found->second.chunks);
+      if (found->second.chunks.contains(partition)) {
+        chunks.push_back(&found->second.chunks);
+      }
     }
     const bool keys_differ = Differ(keys, partition);
     const bool chunks_differ = Differ(chunks, partition);
@@ -122,7 +124,9 @@ admin::CompareHomesResponse FindDifferences(const std::vector<std::vector<env::N
       sums->set_node_id(home);
       if (const auto found = heard.find(home); found != heard.end()) {
         sums->set_keys(Encoded(found->second.keys.at(partition)));
-        sums->set_chunks(Encoded(found->second.chunks.at(partition)));
+        if (found->second.chunks.contains(partition)) {
+          sums->set_chunks(Encoded(found->second.chunks.at(partition)));
+        }
       }
     }
   }
@@ -158,6 +162,9 @@ Task<admin::CompareHomesResponse> CompareHomes(const replication::Placement* pla
     Task<Result<SumsOfHome>>& one = answers[i];
     auto answer = co_await one;
     if (answer.ok()) {
+      std::erase_if(answer->chunks, [&](const auto& sum) {
+        return !placement->ChunkElectorateOf(sum.first).Includes(asked[i]);
+      });
       heard[asked[i]] = std::move(*answer);
     }
   }

@@ -18,7 +18,7 @@ namespace kvfs::ops {
 // What a home holds of its partitions.
 struct SumsOfHome {
   std::map<uint32_t, antientropy::Sum> keys;
-  std::map<uint32_t, antientropy::Sum> chunks;
+  std::map<uint32_t, antientropy::Sum> chunks;  // only where it is a replica of these
 };
 
 // `heard`: of the homes that answered. Pure.

@@ -22,7 +22,7 @@ constexpr int64_t kAskMicros = 1'000'000;
 Result<std::vector<Change>> ChangesOf(const admin::ApplyRequest& request) {
   std::vector<Change> changes;
   for (const auto& told : request.changes()) {
-    if (told.kind() > static_cast<uint32_t>(Change::Kind::kSetDatacentre)) {
+    if (told.kind() > static_cast<uint32_t>(Change::Kind::kKeysWithChunks)) {
       return Status::InvalidArgument("unknown kind of layout change");
     }
     Change& change = changes.emplace_back();
@@ -31,6 +31,7 @@ Result<std::vector<Change>> ChangesOf(const admin::ApplyRequest& request) {
     change.member.weight = told.weight();
     change.member.datacentre = told.datacentre();
     change.member.zone = told.zone();
+    change.member.is_thin = told.is_thin();
     change.replaced = told.replaced();
     change.datacentre = {told.datacentre(), told.replicas()};
   }
@@ -43,7 +44,7 @@ bool IsSoleSurvivor(const ring::RingView& layouts, const ring::Layout& next, env
   const auto needed_self = [&](const ring::Layout& layout) {
     const std::vector<uint32_t> counts = layout.PartitionsPerMember();
     const ring::Member* const own = layout.FindMember(self);
-    return own != nullptr && layout.members().size() <= 2 &&
+    return own != nullptr && !own->is_thin && layout.members().size() <= 2 &&
            counts[static_cast<size_t>(own - layout.members().data())] == layout.partition_count();
   };
   return next.members().size() == 1 && needed_self(next) && needed_self(layouts.current()) &&
@@ -135,12 +136,19 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
   if (!changes.ok()) {
     co_return ErrorResponse(changes.status());
   }
-  if (node_->journal()->is_enabled()) {
+  if (node_->journal()->is_enabled() ||
+      std::ranges::any_of(request.changes(), &admin::LayoutChange::is_thin)) {
     ring::KeepFullReplicas(newest.spec(), &*changes);
   }
   auto plan = ring::PlanChange(newest, *changes);
   if (!plan.ok()) {
     co_return ErrorResponse(plan.status());
+  }
+  if (ring::PlacesChunksApart(plan->next.spec()) &&
+      node_->peers()->feature_level() < replication::kChunkPlacementLevel) {
+    co_return ErrorResponse(
+        Status::InvalidArgument("thin members and --metadata-replicas need feature level 2; "
+                                "upgrade all machines, and run `kvfs-admin upgrade`"));
   }
   const auto view = node_->view();
   for (const ring::Member& member : plan->next.members()) {

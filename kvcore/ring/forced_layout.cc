@@ -81,14 +81,21 @@ LossEstimate EstimateLoss(const RingView& view, const std::set<NodeId>& lost) {
   }
   loss.needs_force = LacksMajority(members, lost);
   for (uint32_t partition = 0; partition < view.current().partition_count(); ++partition) {
-    const std::vector<NodeId> replicas = view.current().PreferenceList(partition);
+    const std::vector<NodeId> replicas = view.current().ChunkReplicas(partition);
     const size_t missing = CountLost(replicas, lost);
     loss.gone += missing == replicas.size() ? 1 : 0;
-    loss.at_risk += missing < replicas.size() && missing > replicas.size() / 2 ? 1 : 0;
+    const std::vector<NodeId> voters = view.current().PreferenceList(partition);
+    const bool may_lack =
+        missing > replicas.size() / 2 || CountLost(voters, lost) > voters.size() / 2;
+    loss.at_risk += missing < replicas.size() && may_lack ? 1 : 0;
     loss.stuck +=
-        view.Moves(partition) && LacksMajority(view.newest().PreferenceList(partition), lost) ? 1
-                                                                                              : 0;
-    loss.needs_force = loss.needs_force || LacksMajority(replicas, lost);
+        (view.Moves(partition) && LacksMajority(view.newest().PreferenceList(partition), lost)) ||
+                (view.MovesChunks(partition) &&
+                 LacksMajority(view.newest().ChunkReplicas(partition), lost))
+            ? 1
+            : 0;
+    loss.needs_force =
+        loss.needs_force || LacksMajority(replicas, lost) || LacksMajority(voters, lost);
   }
   loss.needs_force = loss.needs_force || loss.stuck > 0;
   return loss;

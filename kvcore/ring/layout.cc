@@ -21,6 +21,26 @@ uint32_t MembersWithWeight(const LayoutSpec& spec, const std::string& datacentre
                     [&](const Member& m) { return m.weight > 0 && m.datacentre == datacentre; }));
 }
 
+Status ValidateChunkPlacement(const LayoutSpec& spec) {
+  size_t storing = 0;
+  size_t thin = 0;
+  for (const Member& member : spec.members) {
+    storing += member.weight > 0 ? 1 : 0;
+    thin += member.weight > 0 && member.is_thin ? 1 : 0;
+  }
+  if (thin == storing) {
+    return Status::InvalidArgument(
+        "the last machine with all content cannot leave or become thin; first run `kvfs cache "
+        "--size all` on another, or join one without --cache");
+  }
+  if (thin > 0 && ReplicaCount(spec) < storing) {
+    return Invalid("thin members need every node to be a replica; pass --replicas all");
+  }
+  return spec.has_keys_everywhere && storing > kMaxReplicationFactor
+             ? Invalid("at most 16 nodes can store all metadata; pass --metadata-replicas same")
+             : Status::Ok();
+}
+
 }  // namespace
 
 Status Validate(const LayoutSpec& spec) {
@@ -65,7 +85,11 @@ Status Validate(const LayoutSpec& spec) {
     return Invalid(
         "no node can store data; a datacentre with replicas needs a node with a weight above 0");
   }
-  return Status::Ok();
+  return ValidateChunkPlacement(spec);
+}
+
+bool PlacesChunksApart(const LayoutSpec& spec) {
+  return spec.has_keys_everywhere || std::ranges::any_of(spec.members, &Member::is_thin);
 }
 
 size_t ReplicaCount(const LayoutSpec& spec) {
@@ -98,10 +122,34 @@ std::vector<NodeId> Layout::PreferenceList(uint32_t partition) const {
   for (const uint16_t index : Replicas(partition)) {
     nodes.push_back(spec_.members[index].node);
   }
+  for (size_t i = 0; spec_.has_keys_everywhere && i < spec_.members.size(); ++i) {
+    const Member& member = spec_.members[(partition + i) % spec_.members.size()];
+    if (member.weight > 0 && std::ranges::count(nodes, member.node) == 0) {
+      nodes.push_back(member.node);
+    }
+  }
   return nodes;
 }
 
+std::vector<NodeId> Layout::ChunkReplicas(uint32_t partition) const {
+  std::vector<NodeId> nodes;
+  for (const uint16_t index : Replicas(partition)) {
+    if (!spec_.members[index].is_thin) {
+      nodes.push_back(spec_.members[index].node);
+    }
+  }
+  return nodes;
+}
+
+bool Layout::KeepsChunks(NodeId node, uint32_t partition) const {
+  return std::ranges::count(ChunkReplicas(partition), node) > 0;
+}
+
 bool Layout::Keeps(NodeId node, uint32_t partition) const {
+  if (spec_.has_keys_everywhere) {
+    const Member* const member = FindMember(node);
+    return member != nullptr && member->weight > 0;
+  }
   const auto replicas = Replicas(partition);
   return std::any_of(replicas.begin(), replicas.end(),
                      [&](uint16_t index) { return spec_.members[index].node == node; });

@@ -48,6 +48,7 @@ struct Member {
       1;  // share of the partitions; 0: keeps none (it is drained, or only coordinates)
   std::string datacentre;
   std::string zone;  // what fails together inside the datacentre; may be empty
+  bool is_thin = false;  // a replica of keys, but of no chunk
 
   bool operator==(const Member&) const = default;
 };
@@ -57,6 +58,8 @@ struct LayoutSpec {
   uint32_t partition_bits = 8;  // 2^k partitions, for the life of the cluster
   std::vector<Datacentre> datacentres;
   std::vector<Member> members;
+  // Every member with a weight stores all keys, so the replication factors apply only to chunks.
+  bool has_keys_everywhere = false;
 
   bool operator==(const LayoutSpec&) const = default;
 };
@@ -64,6 +67,8 @@ struct LayoutSpec {
 // kInvalidArgument: a bound is broken, a name or node appears twice, a datacentre is unknown, or
 // nobody may keep a partition.
 Status Validate(const LayoutSpec& spec);
+// Whether chunks have other replicas than keys, which needs feature level 2.
+bool PlacesChunksApart(const LayoutSpec& spec);
 
 class Layout {
  public:
@@ -83,8 +88,11 @@ class Layout {
   std::span<const uint16_t> Replicas(uint32_t partition) const {
     return std::span(replicas_).subspan(partition * replica_count_, replica_count_);
   }
+  // The replicas of the partition's keys, and those of its chunks, which are among them.
   std::vector<NodeId> PreferenceList(uint32_t partition) const;
+  std::vector<NodeId> ChunkReplicas(uint32_t partition) const;
   bool Keeps(NodeId node, uint32_t partition) const;
+  bool KeepsChunks(NodeId node, uint32_t partition) const;
   // How many partitions each member keeps, as members() is ordered.
   std::vector<uint32_t> PartitionsPerMember() const;
 

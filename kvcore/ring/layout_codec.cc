@@ -10,6 +10,7 @@ namespace kvfs::ring {
 namespace {
 
 constexpr char kFormat = 1;
+constexpr char kFormatWithFlags = 2;  // if and only if a flag is set
 
 Status Bad(const char* what) { return Status::Corruption(std::string("layout: ") + what); }
 
@@ -79,6 +80,17 @@ Status DecodeMembers(ByteView* in, LayoutSpec* spec) {
   return Status::Ok();
 }
 
+Status DecodeFlags(ByteView* in, LayoutSpec* spec) {
+  for (size_t i = 0; i <= spec->members.size(); ++i) {
+    uint64_t flag = 0;
+    if (!GetNumber(in, 1, &flag)) {
+      return Bad("bad flag");
+    }
+    (i == 0 ? spec->has_keys_everywhere : spec->members[i - 1].is_thin) = flag != 0;
+  }
+  return PlacesChunksApart(*spec) ? Status::Ok() : Bad("format 2 without a flag");
+}
+
 // Each partition is kept by distinct members with a weight, as many in each datacentre as can be.
 Status DecodeReplicas(ByteView* in, const LayoutSpec& spec, std::vector<uint16_t>* replicas) {
   const size_t per_partition = ReplicaCount(spec);
@@ -124,7 +136,7 @@ Status DecodeReplicas(ByteView* in, const LayoutSpec& spec, std::vector<uint16_t
 Bytes Encode(const Layout& layout) {
   const LayoutSpec& spec = layout.spec();
   Bytes out;
-  out.push_back(kFormat);
+  out.push_back(PlacesChunksApart(spec) ? kFormatWithFlags : kFormat);
   PutVarint64(&out, layout.id().number);
   PutVarint64(&out, spec.partition_bits);
   PutVarint64(&out, spec.datacentres.size());
@@ -139,6 +151,12 @@ Bytes Encode(const Layout& layout) {
     PutVarint64(&out, DatacentreIndex(spec, member.datacentre));
     PutLengthPrefixed(&out, member.zone);
   }
+  if (PlacesChunksApart(spec)) {
+    out.push_back(spec.has_keys_everywhere ? 1 : 0);
+    for (const Member& member : spec.members) {
+      out.push_back(member.is_thin ? 1 : 0);
+    }
+  }
   for (uint32_t p = 0; p < layout.partition_count(); ++p) {
     for (const uint16_t index : layout.Replicas(p)) {
       PutVarint64(&out, index);
@@ -148,7 +166,8 @@ Bytes Encode(const Layout& layout) {
 }
 
 Result<Layout> DecodeLayout(ByteView in) {
-  if (in.empty() || in.front() != kFormat) {
+  const bool has_flags = in.starts_with(kFormatWithFlags);
+  if (!has_flags && !in.starts_with(kFormat)) {
     return Bad("unknown format");
   }
   in.remove_prefix(1);
@@ -165,6 +184,7 @@ Result<Layout> DecodeLayout(ByteView in) {
     return Bad("no datacentre");
   }
   KVFS_RETURN_IF_ERROR(DecodeMembers(&in, &spec));
+  KVFS_RETURN_IF_ERROR(has_flags ? DecodeFlags(&in, &spec) : Status::Ok());
   if (const Status status = Validate(spec); !status.ok()) {
     return Status::Corruption(status.message());
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 #include "kvcore/ring/compute_layout.h"
 
@@ -43,10 +44,19 @@ Status Apply(const Change& change, LayoutSpec* spec) {
       return Status::Ok();
     }
     case Change::Kind::kSet:
+    case Change::Kind::kSetThin:
       if (member == members.end()) {
         return InvalidPlan(name + " is not a member");
       }
-      *member = change.member;
+      if (change.kind == Change::Kind::kSetThin) {
+        member->is_thin = change.member.is_thin;
+      } else {
+        member->is_thin = std::exchange(*member, change.member).is_thin;
+      }
+      return Status::Ok();
+    case Change::Kind::kKeysEverywhere:
+    case Change::Kind::kKeysWithChunks:
+      spec->has_keys_everywhere = change.kind == Change::Kind::kKeysEverywhere;
       return Status::Ok();
     case Change::Kind::kSetDatacentre: {
       auto& datacentres = spec->datacentres;
@@ -85,9 +95,9 @@ std::vector<Transfer> TransfersBetween(const Layout& current, const Layout& next
   std::vector<Transfer> transfers;
   std::map<NodeId, uint32_t> sent;
   for (uint32_t p = 0; p < next.partition_count(); ++p) {
-    const std::vector<NodeId> sources = current.PreferenceList(p);
+    const std::vector<NodeId> sources = current.ChunkReplicas(p);
     for (const NodeId to : next.PreferenceList(p)) {
-      if (current.Keeps(to, p)) {
+      if (next.KeepsChunks(to, p) ? current.KeepsChunks(to, p) : current.Keeps(to, p)) {
         continue;
       }
       // From its own datacentre where that has one, then from whoever has sent least.
@@ -106,12 +116,14 @@ std::vector<Transfer> TransfersBetween(const Layout& current, const Layout& next
 }
 
 void KeepFullReplicas(const LayoutSpec& spec, std::vector<Change>* changes) {
-  const Result<LayoutSpec> next = ApplyChanges(spec, *changes);
-  if (!next.ok()) {
-    return;  // PlanChange() reports it
+  LayoutSpec next = spec;
+  for (const Change& change : *changes) {
+    if (!Apply(change, &next).ok()) {
+      return;  // PlanChange() reports it
+    }
   }
-  for (const Datacentre& datacentre : next->datacentres) {
-    const auto nodes = std::ranges::count_if(next->members, [&](const Member& member) {
+  for (const Datacentre& datacentre : next.datacentres) {
+    const auto nodes = std::ranges::count_if(next.members, [&](const Member& member) {
       return member.datacentre == datacentre.name && member.weight > 0;
     });
     if (static_cast<uint64_t>(nodes) > datacentre.replication_factor) {

@@ -16,7 +16,10 @@ struct Change {
     kLeave,    // member.node goes
     kReplace,  // member.node comes in the place of `replaced`, with its weight, zone and datacentre
     kSet,      // member.node, which is there, gets this weight, zone and datacentre
-    kSetDatacentre,  // `datacentre` comes, or gets this replication factor
+    kSetDatacentre,   // `datacentre` comes, or gets this replication factor
+    kSetThin,         // member.node gets member.is_thin
+    kKeysEverywhere,  // sets LayoutSpec::has_keys_everywhere
+    kKeysWithChunks,  // clears it
   };
   Kind kind = Kind::kJoin;
   Member member;

@@ -86,7 +86,20 @@ bool RingView::Moves(uint32_t partition) const {
   std::vector<NodeId> after = next_->PreferenceList(partition);
   std::sort(before.begin(), before.end());
   std::sort(after.begin(), after.end());
-  return before != after;
+  return before != after || MovesChunks(partition);
+}
+
+bool RingView::MovesChunks(uint32_t partition) const {
+  return next_ != nullptr && !std::ranges::is_permutation(current_->ChunkReplicas(partition),
+                                                          next_->ChunkReplicas(partition));
+}
+
+bool RingView::IsThin(NodeId node) const {
+  const auto is_thin_in = [node](const Layout& layout) {
+    const Member* const member = layout.FindMember(node);
+    return member != nullptr && member->is_thin;
+  };
+  return is_thin_in(current()) || is_thin_in(newest());
 }
 
 std::vector<NodeId> RingView::Keepers() const {

@@ -40,6 +40,9 @@ class RingView {
   LayoutStage stage() const { return {newest().id(), next_ != nullptr}; }
   // Whether other nodes keep the partition in the next layout than in the current one.
   bool Moves(uint32_t partition) const;
+  bool MovesChunks(uint32_t partition) const;
+  // Whether the node is thin in a layout in force.
+  bool IsThin(NodeId node) const;
   // Members of the layouts in force that keep something, ascending.
   std::vector<NodeId> Keepers() const;
 

@@ -11,16 +11,20 @@ std::set<uint32_t> StillMoving(const RingView& view, const Moved& moved,
     if (!view.Moves(partition)) {
       continue;
     }
-    const std::vector<NodeId> replicas = next->PreferenceList(partition);
-    size_t have = 0;
-    bool waits = false;
-    for (const NodeId node : replicas) {
-      const auto found = moved.find(node);
-      const bool has = found != moved.end() && found->second.contains(partition);
-      have += has ? 1 : 0;
-      waits = waits || (!has && is_alive(node));
-    }
-    if (waits || have <= replicas.size() / 2) {
+    const auto are_waiting = [&](const std::vector<NodeId>& replicas) {
+      size_t have = 0;
+      for (const NodeId node : replicas) {
+        const auto found = moved.find(node);
+        if (found != moved.end() && found->second.contains(partition)) {
+          ++have;
+        } else if (is_alive(node)) {
+          return true;
+        }
+      }
+      return have <= replicas.size() / 2;
+    };
+    if (are_waiting(next->PreferenceList(partition)) ||
+        (view.MovesChunks(partition) && are_waiting(next->ChunkReplicas(partition)))) {
       still.insert(partition);
     }
   }

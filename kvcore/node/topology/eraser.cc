@@ -14,6 +14,12 @@ namespace {
 
 constexpr size_t kCleanLooks = 60;
 
+// A thin member's chunks are its cache's to evict.
+bool MayHoldChunks(const ring::RingView& view, env::NodeId node, uint32_t partition) {
+  return view.IsThin(node) ? view.current().Keeps(node, partition)
+                           : view.current().KeepsChunks(node, partition);
+}
+
 }  // namespace
 
 Task<void> Eraser::Close() {
@@ -24,7 +30,7 @@ Task<void> Eraser::Close() {
 bool Eraser::IsForeign(uint32_t partition, uint64_t version) const {
   const auto view = parts_.placement->view();
   return view->next() == nullptr && view->stage().version() == version &&
-         !view->current().Keeps(options_.self, partition);
+         !MayHoldChunks(*view, options_.self, partition);
 }
 
 Task<void> Eraser::Run() {
@@ -48,7 +54,7 @@ Task<void> Eraser::Run() {
     }
     std::vector<uint32_t> foreign;
     for (uint32_t partition = 0; partition < view->current().partition_count(); ++partition) {
-      if (!view->current().Keeps(options_.self, partition)) {
+      if (!MayHoldChunks(*view, options_.self, partition)) {
         foreign.push_back(partition);
       }
     }
@@ -93,6 +99,7 @@ Task<Result<Eraser::Left>> Eraser::Erase(uint32_t partition, uint64_t version) {
   const std::function<bool()> is_foreign = [this, partition, version] {
     return IsForeign(partition, version);
   };
+  const bool keeps_keys = parts_.placement->view()->current().Keeps(options_.self, partition);
   Left left;
   for (size_t count = 1; !closing_ && is_foreign(); ++count) {
     Bytes key;
@@ -111,7 +118,7 @@ Task<Result<Eraser::Left>> Eraser::Erase(uint32_t partition, uint64_t version) {
       const replication::ChunkId id = replication::ChunkIdOfPk(pk);
       KVFS_CO_ASSIGN_OR_RETURN(const bool erased, co_await EraseChunk(id, is_foreign));
       left.chunks |= !erased;
-    } else if (parsed.kind != KeyKind::kWork) {
+    } else if (parsed.kind != KeyKind::kWork && !keeps_keys) {
       // Each line of work goes with its pk, which may yet be this node's again.
       KVFS_CO_ASSIGN_OR_RETURN(const bool erased,
                                co_await parts_.transfer->Discard(pk, is_foreign));

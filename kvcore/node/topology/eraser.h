@@ -52,7 +52,7 @@ class Eraser {
 
  private:
   Task<void> Run();
-  // Whether one layout is in force, the one of this version, and gives the node no such partition.
+  // Whether one layout is in force, the one of this version, and puts the chunks elsewhere.
   bool IsForeign(uint32_t partition, uint64_t version) const;
   struct Left {
     bool keys = false;

@@ -191,7 +191,9 @@ Task<Status> Mover::AskOthers(std::shared_ptr<const ring::RingView> view) {
 Task<Status> Mover::Move(uint32_t partition) {
   const replication::Electorate electorate = parts_.placement->ElectorateOf(partition);
   Status moved = co_await MoveKeys(partition, electorate);
-  if (moved.ok()) {
+  const auto view = parts_.placement->view();
+  if (moved.ok() && view->MovesChunks(partition) &&
+      view->newest().KeepsChunks(options_.self, partition)) {
     moved = co_await MoveChunks(partition);
   }
   KVFS_CO_RETURN_IF_ERROR(moved);
@@ -334,7 +336,7 @@ replication::Hears Mover::WhomToHear(uint32_t partition) {
 
 Task<Status> Mover::MoveChunks(uint32_t partition) {
   const replication::Hears hears = WhomToHear(partition);
-  const std::vector<env::NodeId> old = parts_.placement->ElectorateOf(partition).sets.front();
+  const std::vector<env::NodeId> old = parts_.placement->ChunkElectorateOf(partition).sets.front();
   const auto are_alive = [&] {
     return std::ranges::all_of(
         old, [this](env::NodeId node) { return node == options_.self || parts_.is_alive(node); });

@@ -31,6 +31,12 @@ class RoutedPlacement final : public replication::Placement {
     PutLivingFirst(&electorate.homes);
     return electorate;
   }
+  replication::Electorate ChunkElectorateOf(uint32_t partition) const override {
+    replication::Electorate electorate = placement_->ChunkElectorateOf(partition);
+    PutLivingFirst(&electorate.homes);
+    return electorate;
+  }
+  bool IsThin(env::NodeId node) const override { return placement_->IsThin(node); }
   std::vector<env::NodeId> FallbacksOf(uint32_t partition) const override {
     return placement_->FallbacksOf(partition);
   }

@@ -61,7 +61,7 @@ Task<Result<bool>> ChunkHints::HandOver() {
 Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,
                             std::set<env::NodeId>* asked, Status* worst) {
   std::vector<env::NodeId> homes =
-      placement_->HomesOf(PartitionOf(PlaceOf(hint.id), options_.partition_bits));
+      placement_->ChunkElectorateOf(PartitionOf(PlaceOf(hint.id), options_.partition_bits)).homes;
   const bool is_fallback = std::erase(homes, options_.self) == 0;
   bool is_given = std::erase_if(homes, [&](env::NodeId home) { return away->contains(home); }) == 0;
   if (!is_given) {

@@ -164,9 +164,10 @@ Task<Result<ChunkRepair::MissedPage>> ChunkRepair::Missed(uint32_t partition,
   request.set_after(after.has_value() ? Bytes(AsBytes(*after)) : Bytes());
   request.set_limit(kPage);
   MissedPage page;
-  const Electorate electorate = placement_->ElectorateOf(partition);
+  const Electorate electorate = placement_->ChunkElectorateOf(partition);
   std::vector<env::NodeId> others = electorate.sets.front();
-  const size_t majority = others.size() / 2 + 1;
+  // Any half of the replicas includes one of each majority, so the survivor of two has all chunks.
+  const size_t needed = (others.size() + 1) / 2;
   const size_t own_vote = std::erase(others, options_.self);
   std::vector<pb::ListChunksReply> lists;
   const std::vector<env::NodeId> living = Living(others);
@@ -180,7 +181,7 @@ Task<Result<ChunkRepair::MissedPage>> ChunkRepair::Missed(uint32_t partition,
                                     " cannot list its chunks: " + list.status().message());
     }
   }
-  if (hears == Hears::kAny ? lists.empty() : lists.size() + own_vote < majority) {
+  if (hears == Hears::kAny ? lists.empty() : lists.size() + own_vote < needed) {
     co_return Status::Unavailable("a majority of the replicas of its chunks is unreachable");
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await List(options_.self, request));
@@ -202,7 +203,7 @@ Task<Result<ChunkRepair::MissedPage>> ChunkRepair::Missed(uint32_t partition,
 
 Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
   const Electorate electorate =
-      placement_->ElectorateOf(PartitionOf(PlaceOf(id), options_.partition_bits));
+      placement_->ChunkElectorateOf(PartitionOf(PlaceOf(id), options_.partition_bits));
   if (!electorate.Includes(options_.self)) {
     co_return false;
   }
@@ -238,7 +239,8 @@ Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
 }
 
 Task<Status> ChunkRepair::HandOver(ChunkId id) {
-  const auto homes = placement_->HomesOf(PartitionOf(PlaceOf(id), options_.partition_bits));
+  const auto homes =
+      placement_->ChunkElectorateOf(PartitionOf(PlaceOf(id), options_.partition_bits)).homes;
   const size_t majority = homes.size() / 2 + 1;
   std::vector<pb::ListChunksReply> own(1);
   KVFS_CO_ASSIGN_OR_RETURN(own[0], co_await ListAt(options_.self, id));

@@ -63,6 +63,21 @@ class Placement {
   }
   // The other nodes, in the order in which they stand in for homes that are away.
   virtual std::vector<env::NodeId> FallbacksOf(uint32_t /*partition*/) const { return {}; }
+  // The replicas of the partition's chunks, which are among those of its keys.
+  virtual Electorate ChunkElectorateOf(uint32_t partition) const { return ElectorateOf(partition); }
+  // Whether the node is thin in a layout in force: it may cache chunks, but its copies never count.
+  virtual bool IsThin(env::NodeId /*node*/) const { return false; }
+  // The nodes that stand in for unreachable replicas of chunks, in order of preference.
+  std::vector<env::NodeId> ChunkFallbacksOf(uint32_t partition) const {
+    const Electorate replicas = ChunkElectorateOf(partition);
+    std::vector<env::NodeId> nodes = FallbacksOf(partition);
+    for (const env::NodeId node : HomesOf(partition)) {
+      if (!replicas.Includes(node) && !IsThin(node)) {
+        nodes.push_back(node);
+      }
+    }
+    return nodes;
+  }
   // Of the layouts in force; it grows with each change. What was counted by an older one than the
   // present does not count.
   virtual uint64_t Version() const { return 0; }

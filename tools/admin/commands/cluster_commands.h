@@ -28,6 +28,7 @@ struct PlanFlags {
   std::vector<std::string> remove;   // "2"
   std::vector<std::string> remove_datacentres;
   std::vector<std::string> replicas;  // "all", "3" or "west=2"
+  std::string metadata_replicas;      // "all", "same" or empty
 };
 Result<int> PlanCommand(const AdminFlags& flags, const PlanFlags& changes);
 // Has it decided. `wait`: returns when everything is where it is to be.

@@ -144,10 +144,14 @@ Result<std::vector<Change>> ChangesOf(const PlanFlags& flags, const Cluster& clu
   for (const std::string& word : flags.replicas) {
     KVFS_RETURN_IF_ERROR(AddReplicas(word, datacentres, &changes));
   }
+  if (!flags.metadata_replicas.empty()) {
+    changes.push_back({.kind = flags.metadata_replicas == "all" ? Change::Kind::kKeysEverywhere
+                                                                : Change::Kind::kKeysWithChunks});
+  }
   if (changes.empty()) {
     return Status::InvalidArgument(
-        "no change was given; pass --add, --set, --replace, --remove, --remove-datacentre or "
-        "--replicas");
+        "no change was given; pass --add, --set, --replace, --remove, --remove-datacentre, "
+        "--replicas or --metadata-replicas");
   }
   return changes;
 }
