@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kvcore/base/task.h"
+#include "kvcore/client/content_cache.h"
 #include "kvcore/client/types.h"
 
 namespace kvfs::client {
@@ -58,6 +59,7 @@ class LocalReplica {
   // Whether reading the chunk needs no other machine.
   virtual bool HasChunk(const ChunkId& id) = 0;
 
+  virtual ContentCache* cache() = 0;
   virtual uint64_t node_id() const = 0;
   // Changes whenever a machine comes or goes. It is 0 while this one does not have all data.
   virtual uint64_t connectivity() const = 0;

@@ -247,6 +247,11 @@ Task<Result<Bytes>> LocalFirstClient::ReadChunk(client::ChunkId id, uint64_t off
   if (was_unstashing) {
     co_return bytes;  // a later record has dropped it, which the caller finds when it reads again
   }
+  if (!is_remote() && !shared_.members->Get()->thin.empty()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const Bytes whole,
+                             co_await replicator_->cache()->full_members()->Read(id));
+    co_return whole.substr(std::min<uint64_t>(offset, whole.size()), size);
+  }
   if (!is_remote() && shared_.progress->ReachableMembers().size() < 2) {
     const bool may_be_elsewhere = !shared_.progress->ReachesAll();
     co_return bytes.status().code() == Code::kNotFound&& may_be_elsewhere
@@ -254,6 +259,16 @@ Task<Result<Bytes>> LocalFirstClient::ReadChunk(client::ChunkId id, uint64_t off
         : bytes.status();
   }
   co_return co_await cluster_->ReadChunk(id, offset, size);
+}
+
+Task<Result<client::ChunkInfo>> LocalFirstClient::GetChunkInfo(client::ChunkId id) {
+  if (shared_.caches() && HasChunk(id)) {
+    co_return replication::StoreItems(shared_.journal->store()).GetChunkInfo(id);
+  }
+  if (shared_.caches() && shared_.progress->ReachableMembers().size() < 2) {
+    co_return Status::Unavailable("no machine with all content is reachable");
+  }
+  co_return co_await cluster_->GetChunkInfo(id);
 }
 
 Task<bool> LocalFirstClient::IsInReach(Bytes pk) {
@@ -314,9 +329,17 @@ Task<Result<uint64_t>> LocalFirstClient::AllocateInode() {
 }
 
 Task<CommitResult> LocalFirstClient::Submit(client::Commit commit) {
+  CommitResult result = co_await Route(&commit);
+  if (result.status.ok() && shared_.caches()) {
+    co_await replicator_->cache()->NoteCommit(&commit);
+  }
+  co_return result;
+}
+
+Task<CommitResult> LocalFirstClient::Route(client::Commit* commit) {
   const Mode mode = replicator_->mode();
   bool is_strong = false;
-  for (const client::Txn& txn : commit.txns) {
+  for (const client::Txn& txn : commit->txns) {
     if (Status checked = replication::CheckTxn(txn); !checked.ok()) {
       co_return FailedCommit(std::move(checked));
     }
@@ -330,43 +353,53 @@ Task<CommitResult> LocalFirstClient::Submit(client::Commit commit) {
     unsent_.Clear();
     CommitResult result;
     const Attempt submit = [&]() -> Task<Status> {
-      result = co_await SubmitToTrunk(&commit, is_strong);
+      result = co_await SubmitToTrunk(commit, is_strong);
       co_return result.status;
     };
     Status status = co_await WithMajority(submit);
     result.status = std::move(status);
     co_return result;
   }
-  if (commit.needs_majority || commit.prefers_majority) {
+  if (commit->needs_majority || commit->prefers_majority) {
     CommitResult result = FailedCommit(NoMajorityError());
-    if (shared_.progress->ReachesMajority()) {
-      result = co_await SubmitToTrunk(&commit, false);
+    const auto is_reachable = [this](env::NodeId node) {
+      return shared_.progress->IsReachable(node);
+    };
+    if (shared_.progress->ReachesMajority() &&
+        (commit->chunks.empty() || shared_.members->Get()->content.HasMajority(is_reachable))) {
+      result = co_await SubmitToTrunk(commit, false);
       (void)co_await IsDueToCut(&shared_, result.status);  // so that the caller can tell
     }
-    if (commit.needs_majority || result.status.code() != Code::kUnavailable) {
+    if (commit->needs_majority || result.status.code() != Code::kUnavailable) {
       co_return result;
     }
   }
-  CommitResult result = co_await SubmitToJournal(&commit);
-  if (result.status.code() == Code::kNotFound) {
+  CommitResult result = co_await SubmitToJournal(commit);
+  if (result.status.code() == Code::kNotFound && shared_.caches()) {
+    result.status = co_await replicator_->cache()->ReferToAbsent(commit);
+    if (result.status.ok()) {
+      result = co_await SubmitToJournal(commit, MissingChunks::kSkip);
+    }
+  } else if (result.status.code() == Code::kNotFound) {
     std::map<client::ChunkId, Bytes> bytes;
-    const Status supplied = co_await SupplyChunks(&commit, &bytes);
+    const Status supplied = co_await SupplyChunks(commit, &bytes);
     if (!supplied.ok()) {
       co_return FailedCommit(supplied);
     }
-    result = co_await SubmitToJournal(&commit);
+    result = co_await SubmitToJournal(commit);
   }
   co_return result;
 }
 
-Task<CommitResult> LocalFirstClient::SubmitToJournal(const client::Commit* commit) {
-  CommitResult result = co_await replicator_->Append(commit);
+Task<CommitResult> LocalFirstClient::SubmitToJournal(const client::Commit* commit,
+                                                     MissingChunks missing) {
+  CommitResult result = co_await replicator_->Append(commit, missing);
   // A state transfer has begun since Submit() looked at the keys.
   for (int64_t waited = 0; result.status.code() == Code::kUnavailable && !shared_.is_closing() &&
                            waited < options_.cluster.timeout_micros;
        waited += kTransferPollMicros) {
     co_await env::SleepFor(shared_.scheduler, kTransferPollMicros);
-    result = co_await replicator_->Append(commit);
+    result = co_await replicator_->Append(commit, missing);
   }
   if (result.status.ok() && commit->sync) {
     if (const Status held = co_await AwaitPeers(); !held.ok()) {
@@ -398,7 +431,8 @@ Task<Status> LocalFirstClient::SupplyChunks(client::Commit* commit,
 Task<CommitResult> LocalFirstClient::SubmitToTrunk(const client::Commit* commit, bool is_strong) {
   const bool is_member = !is_remote();
   Status ready;
-  if (is_strong) {
+  // Resolving a conflict permits drops, so the references of its copies must arrive first.
+  if (is_strong || replicator_->HoldsBackDrops()) {
     const Frontier records =
         Ahead(shared_.journal->extent().applied, shared_.progress->Own(Stage::kMerged));
     if (!records.empty()) {

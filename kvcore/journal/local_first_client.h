@@ -48,6 +48,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   }
   Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override;
   Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override;
+  Task<Result<client::ChunkInfo>> GetChunkInfo(client::ChunkId id) override;
   Task<bool> IsInReach(Bytes pk) override;
   void WarmUp(Bytes /*pk*/) override {}
   Task<Status> Sync() override;
@@ -82,6 +83,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   }
   bool HasNeverLeft(uint64_t ino) override { return unsent_.Contains(ino); }
   bool HasChunk(const client::ChunkId& id) override;
+  client::ContentCache* cache() override { return replicator_->cache(); }
   uint64_t node_id() const override { return shared_.self(); }
   uint64_t connectivity() const override;
   bool IsAbsent(uint64_t node) const override;
@@ -110,7 +112,9 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Task<Status> WithMajority(const Attempt& attempt);
   Task<Status> MergeOwnRecords(Bytes pk);
 
-  Task<client::CommitResult> SubmitToJournal(const client::Commit* commit);
+  Task<client::CommitResult> Route(client::Commit* commit);
+  Task<client::CommitResult> SubmitToJournal(const client::Commit* commit,
+                                             MissingChunks missing = MissingChunks::kFail);
   Task<client::CommitResult> SubmitToTrunk(const client::Commit* commit, bool is_strong);
   // Fetches the chunks that the commit refers to and this node lacks into `bytes`.
   Task<Status> SupplyChunks(client::Commit* commit, std::map<client::ChunkId, Bytes>* bytes);

@@ -82,7 +82,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
               .max_fetch_bytes = options.max_fetch_bytes},
       tasks_(parts_.scheduler),
       syncer_(shared_, &tasks_),
-      chunk_fetcher_(shared_),
+      chunk_fetcher_(shared_, std::bind_front(&ThinCache::IsWanted, &cache_)),
       stash_(shared_, &syncer_, [this](const pb::Record& record) { OnRecord(record); }),
       stream_(shared_, {.syncer = &syncer_,
                         .chunks = &chunk_fetcher_,
@@ -102,6 +102,8 @@ Status Replicator::Open() {
   KVFS_RETURN_IF_ERROR(journal_.Load());
   KVFS_RETURN_IF_ERROR(stash_.Load());
   KVFS_RETURN_IF_ERROR(audit_.Load());
+  KVFS_RETURN_IF_ERROR(is_enabled() ? cache_.Load() : Status::Ok());
+  progress_.set_store_id(parts_.store_id);
   KVFS_RETURN_IF_ERROR(is_enabled() ? pruner_.Load() : Status::Ok());
   const Journal::Extent extent = journal_.extent();
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
@@ -130,7 +132,9 @@ Task<void> Replicator::Close() {
   changed_.Close();
   co_await tasks_.Drain();
   if (is_started_) {
-    env::Job(parts_.jobs, kSaveJob).Report(lag_.Update(), 0);
+    Status saved = lag_.Update();
+    env::KeepWorst(&saved, cache_.Save());
+    env::Job(parts_.jobs, kSaveJob).Report(saved, 0);
   }
 }
 
@@ -159,6 +163,7 @@ Task<void> Replicator::KeepConnected() {
     if (std::exchange(layout, members->electorate.version) != members->electorate.version) {
       changed_.Notify();
     }
+    cache_.keeper()->StartIfNeeded(&tasks_);
     (void)OverdueRecords(progress_.Own(Stage::kMerged));
     (void)co_await shared_.Sleep(kMaintainMicros);
     job.Report(lag_.Update(), kMaintainMicros);
@@ -334,7 +339,7 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   }
   parts_.jobs->SetStuckOn(from, replication::DecodeJobs(request.stuck_jobs()));
   progress_.SetFull(from, SaysDiskIsFull(parts_.jobs->StuckOn(from)));
-  if (!progress_.IsReachable(from)) {
+  if (!progress_.IsConnected(from)) {
     env::Wake(parts_.jobs);  // it has returned
   }
   const Status enabled = co_await Enable();
@@ -383,9 +388,10 @@ bool Replicator::IsBehindPeers() const {
 
 // ---- For LocalFirstClient ----
 
-Task<replication::CommitResult> Replicator::Append(const replication::Commit* commit) {
+Task<replication::CommitResult> Replicator::Append(const replication::Commit* commit,
+                                                   MissingChunks missing) {
   co_await throttle_.Admit();
-  replication::CommitResult result = co_await journal_.Append(commit);
+  replication::CommitResult result = co_await journal_.Append(commit, missing);
   if (!result.status.ok()) {
     result.versions.clear();
   } else if (!commit->sync) {
@@ -553,6 +559,11 @@ Task<Status> Replicator::MergeNow(Bytes pk) {
     co_return Status::Ok();
   }
   co_return co_await feeder_.Flush(std::move(pk), shared_.Now() + kMergeNowMicros);
+}
+
+bool Replicator::HoldsBackDrops() const {
+  return is_enabled() && members_.Get()->thin.contains(parts_.self) &&
+         !CoversAll(progress_.Own(Stage::kMerged), journal_.unbacked());
 }
 
 }  // namespace kvfs::journal

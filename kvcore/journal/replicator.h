@@ -11,6 +11,7 @@
 
 #include "kvcore/client/client.h"
 #include "kvcore/env/random.h"
+#include "kvcore/journal/cache/thin_cache.h"
 #include "kvcore/journal/sync/drop_queue.h"
 #include "kvcore/journal/sync/job_index.h"
 #include "kvcore/journal/sync/journal_stream.h"
@@ -33,12 +34,15 @@ struct ReplicatorOptions {
   int64_t await_follower_micros = 60'000'000;
   // The size at which a reply with records is cut, in both directions.
   uint32_t max_fetch_bytes = kMaxFetchBytes;
+  // The size of the cache, while the layout has this node as a thin member.
+  uint64_t cache_bytes = uint64_t{10} << 30;
 };
 
 class Replicator final : public replication::JournalHooks {
  public:
   struct Parts {
     env::NodeId self = 0;
+    uint64_t store_id = 0;  // see pb::ProgressReport
     const replication::Placement* placement = nullptr;
     replication::ReplicaStore* replica = nullptr;
     replication::ChunkHome* chunks = nullptr;
@@ -104,8 +108,10 @@ class Replicator final : public replication::JournalHooks {
   JournalStream* stream() { return &stream_; }
   RecordServer* server() { return &server_; }
   JobIndex* job_index() { return &job_index_; }
+  ThinCache* cache() { return &cache_; }
   // Appends the commit to the journal, and makes it durable if it asks for that.
-  Task<replication::CommitResult> Append(const replication::Commit* commit);
+  Task<replication::CommitResult> Append(const replication::Commit* commit,
+                                         MissingChunks missing = MissingChunks::kFail);
   Task<Status> Sync() { return syncer_.SyncNow(); }
   // Waits while stashed records are being applied. Returns whether it had to.
   Task<bool> AwaitStash(int64_t timeout_micros);
@@ -123,6 +129,7 @@ class Replicator final : public replication::JournalHooks {
   void OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request) override;
   Result<bool> HasUnmerged(const Bytes& pk) override { return journal_.HasUnmerged(pk); }
   Task<Status> MergeNow(Bytes pk) override;
+  bool HoldsBackDrops() const override;
 
  private:
   Task<Status> Enable();
@@ -153,6 +160,7 @@ class Replicator final : public replication::JournalHooks {
   const Shared shared_;
   env::TaskSet tasks_;
   LogSyncer syncer_;
+  ThinCache cache_{shared_, options_.cache_bytes};
   ChunkFetcher chunk_fetcher_;
   RecordStash stash_;
   RecordServer server_{shared_, &stash_};

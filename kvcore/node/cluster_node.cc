@@ -451,6 +451,7 @@ void ClusterNode::StartRouter() {
 void ClusterNode::CreateJournal() {
   journal::Replicator::Parts parts;
   parts.self = options_.self;
+  parts.store_id = identity_.storage_epochs.back();
   parts.placement = &*placement_;
   parts.replica = &replica_->store;
   parts.chunks = chunks_.get();

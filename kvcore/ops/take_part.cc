@@ -20,8 +20,13 @@ Result<Bytes> RequestFor(const ring::Layout& layout, const ring::Member& self) {
   apply->set_base_number(layout.id().number);
   apply->set_base_hash(layout.id().hash);
   auto* const change = apply->add_changes();
-  change->set_kind(static_cast<uint32_t>(ring::Change::Kind::kJoin));
   change->set_node(self.node);
+  change->set_is_thin(self.is_thin);
+  if (layout.FindMember(self.node) != nullptr) {
+    change->set_kind(static_cast<uint32_t>(ring::Change::Kind::kSetThin));
+    return request.SerializeAsString();
+  }
+  change->set_kind(static_cast<uint32_t>(ring::Change::Kind::kJoin));
   change->set_weight(self.weight);
   change->set_zone(self.zone);
   change->set_datacentre(self.datacentre);
@@ -60,14 +65,20 @@ Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopF
   for (size_t turn = 0;; ++turn) {
     const auto layouts = node->layouts();
     const ring::Layout& newest = layouts->newest();
-    if (newest.FindMember(self.node) != nullptr) {
+    const ring::Member* const member = newest.FindMember(self.node);
+    if (member != nullptr) {
       (void)node->HasTakenPart().ok();  // else found out after the next start
-      co_return;
+      if (member->is_thin || !self.is_thin) {
+        co_return;
+      }
     }
     const std::vector<ring::Member>& members = newest.members();
     const env::NodeId asked = members[turn % members.size()].node;
     Status status = Status::Busy("another layout change is in progress");
-    if (!layouts->stage().in_transition) {
+    if (self.is_thin && node->peers()->feature_level() < replication::kChunkPlacementLevel) {
+      // An older member would overlook the flag, and add a full node.
+      status = Status::Busy("cache= needs feature level 2; run `kvfs-admin upgrade`");
+    } else if (!layouts->stage().in_transition) {
       auto request = RequestFor(newest, self);
       status = request.status();
       if (request.ok()) {
@@ -78,11 +89,29 @@ Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopF
       told = status.message();
       tell("node " + std::to_string(asked) + ": " + told);
     }
+    if (member != nullptr && status.code() == Code::kInvalidArgument) {
+      co_return;  // it is the last full one
+    }
     const bool goes_on = co_await env::SleepUnless(node->env().scheduler, kPauseMicros, stopping);
     if (!goes_on) {
       co_return;
     }
   }
+}
+
+Task<Status> SetThin(node::ClusterNode* node, bool is_thin) {
+  const auto layouts = node->layouts();
+  const ring::Member* const member = layouts->newest().FindMember(node->self());
+  if (member == nullptr) {
+    co_return Status::InvalidArgument("this machine is not a member of the cluster");
+  }
+  if (member->is_thin == is_thin) {
+    co_return Status::Ok();
+  }
+  ring::Member wanted = *member;
+  wanted.is_thin = is_thin;
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes request, RequestFor(layouts->newest(), wanted));
+  co_return co_await Ask(node, node->self(), std::move(request));
 }
 
 }  // namespace kvfs::ops

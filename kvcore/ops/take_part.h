@@ -14,8 +14,12 @@ namespace kvfs::ops {
 
 // Goes on until the node is a member, or `stopping`. `self`: what it is to be; without a datacentre
 // in the only one there is. `tell`: why it is not yet, each time that changes; must not wait.
+// A full member goes on until it is thin, if `self` is.
 // REQUIRES: the node is started, and not closed before this is done.
 Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopFlag* stopping,
                     std::function<void(const std::string&)> tell);
+
+// Makes a member thin or full, in one attempt.
+Task<Status> SetThin(node::ClusterNode* node, bool is_thin);
 
 }  // namespace kvfs::ops

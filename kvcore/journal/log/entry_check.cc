@@ -49,6 +49,11 @@ Status CheckEntry(ByteView key, ByteView value) {
                  : Status::Corruption("a journal record is stored under the wrong key");
     }
     case Table::kIndex:
+    case Table::kCached:
+      return pb::CachedReference().ParseFromString(Bytes(value))
+                 ? Status::Ok()
+                 : Status::Corruption("malformed entry in the index of the cache");
+    case Table::kCacheState:
     case Table::kState:
       return Status::Ok();
   }

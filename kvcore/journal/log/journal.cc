@@ -106,6 +106,7 @@ Status Journal::Load() {
         Raise(&extent_.floor, actor, floor);
       }));
   ShareOldActors(&extent_);
+  unbacked_ = Ahead(extent_.applied, extent_.pruned);
   // What the assertions below rely on is an error when it comes from the disk.
   return CoversAll(extent_.applied, extent_.pruned) && CoversAll(extent_.applied, extent_.floor)
              ? Status::Ok()
@@ -147,6 +148,11 @@ bool Journal::HasApplied(const Frontier& records) const {
   return CoversAll(extent_.applied, records);
 }
 
+Frontier Journal::unbacked() const {
+  const std::lock_guard lock(mutex_);
+  return unbacked_;
+}
+
 // ---- Adding records ----
 
 Task<Journal::Guards> Journal::LockPartitions(std::vector<uint32_t> partitions) {
@@ -161,7 +167,8 @@ Task<Journal::Guards> Journal::LockPartitions(std::vector<uint32_t> partitions) 
   co_return guards;
 }
 
-Task<replication::CommitResult> Journal::Append(const replication::Commit* commit) {
+Task<replication::CommitResult> Journal::Append(const replication::Commit* commit,
+                                                MissingChunks missing) {
   replication::CommitResult result;
   const uint64_t bytes = SizeOf(*commit);
   result.status = co_await store_->Admit(bytes);
@@ -181,7 +188,16 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
     const auto write_guard = co_await write_lock_.Lock();
     const Guards key_guards = co_await LockPartitions(partitions);
     const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
-    result.status = AppendLocked(*commit, partitions, &chunks, &result);
+    if (missing == MissingChunks::kSkip) {
+      result.status = SkipAbsent(store_, &chunks);
+    }
+    if (result.status.ok()) {
+      result.status = AppendLocked(*commit, partitions, &chunks, &result);
+    }
+    if (result.status.ok() && missing == MissingChunks::kSkip) {
+      const std::lock_guard lock(mutex_);
+      Raise(&unbacked_, actor_, CountOf(extent_.applied, actor_));
+    }
   }
   replication::UnstageUnused(store_, result.status.ok(), chunks);
   co_return result;
@@ -347,6 +363,8 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   Writes writes;
   if (missing == MissingChunks::kNote) {
     KVFS_CO_RETURN_IF_ERROR(PlanMissing(*record, store_, &chunks, &writes));
+  } else if (missing == MissingChunks::kSkip) {
+    KVFS_CO_RETURN_IF_ERROR(SkipAbsent(store_, &chunks));
   }
   const bool lacks_chunks = !writes.empty();
   for (const pb::KeyChange& key : record->keys()) {

@@ -19,10 +19,11 @@
 
 namespace kvfs::journal {
 
-// What Journal::Apply does about chunks that the record puts and this node lacks.
+// What the journal does about chunks that the record puts and this node lacks.
 enum class MissingChunks : uint8_t {
   kFail,  // with kNotFound
   kNote,  // for ChunkFetcher::FetchMissing
+  kSkip,  // on a thin member
 };
 
 class Journal {
@@ -67,13 +68,16 @@ class Journal {
   uint64_t own_bytes() const;
   uint64_t own_records() const;
   bool HasApplied(const Frontier& records) const;
+  // Returns the records that this node may have appended without having their chunks.
+  Frontier unbacked() const;
   replication::LocalStore* store() const { return store_; }
 
   // ---- Adding records ----
 
   // Checks the commit against the views and appends it as a record of this actor. Does not sync.
   // Fails as Client::Submit does, and like KeyView::Load.
-  Task<replication::CommitResult> Append(const replication::Commit* commit);
+  Task<replication::CommitResult> Append(const replication::Commit* commit,
+                                         MissingChunks missing = MissingChunks::kFail);
 
   // Adds another actor's record. Returns false if the journal has it already. Fails with kConflict
   // if a record that precedes it is missing.
@@ -137,6 +141,7 @@ class Journal {
   // Changing extent_ requires both this and write_lock_; reading it requires either.
   mutable std::mutex mutex_;
   Extent extent_;
+  Frontier unbacked_;
 };
 
 }  // namespace kvfs::journal

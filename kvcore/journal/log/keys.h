@@ -16,6 +16,8 @@ enum class Table : char {
   kPruned = 'f',      // actor -> how far its records are pruned, and its floor
   kUnpruned = 'h',    // pk -> frontier of its unpruned records
   kIndex = 'i',       // pk, actor, counter of each unpruned record -> nothing
+  kCached = 'k',      // reference, chunk -> pb::CachedReference, on a thin member
+  kCacheState = 'l',  // a CacheState -> its value
   kMissing = 'm',     // reference, chunk -> pb::PendingDrop of a chunk that is still to be fetched
   kPeer = 'n',        // node -> frontier that it last reported as durable
   kPending = 'p',     // pk, ck -> PendingItem
@@ -24,7 +26,17 @@ enum class Table : char {
   kUnstashing = 'u',  // the frontier up to which stashed records are being applied
 };
 
+enum class CacheState : char {
+  kIndexed = 'i',  // exists once kCached lists all references
+  kPins = 'p',     // the mount's
+  kStore = 's',    // node and store id of the only full member
+  kUses = 'u',     // inode -> time of its last use
+};
+
 Bytes TablePrefix(Table table);
+inline Bytes CacheStateKey(CacheState state) {
+  return TablePrefix(Table::kCacheState) + static_cast<char>(state);
+}
 // For the tables whose keys begin with an actor or a node.
 Bytes NumberKey(Table table, uint64_t number);
 // For the tables whose keys begin with a pk.

@@ -171,4 +171,15 @@ Status PlanMissing(const pb::Record& record, replication::LocalStore* store,
   return Status::Ok();
 }
 
+Status SkipAbsent(replication::LocalStore* store, std::vector<replication::ChunkChange>* chunks) {
+  Status failure;
+  std::erase_if(*chunks, [&](const replication::ChunkChange& chunk) {
+    const Result<bool> is_here =
+        chunk.data.has_value() ? true : store->Contains(replication::ChunkDataKey(chunk.id));
+    failure = is_here.ok() ? failure : is_here.status();
+    return is_here.ok() && !*is_here;
+  });
+  return failure;
+}
+
 }  // namespace kvfs::journal

@@ -38,4 +38,7 @@ Status PlanMissing(const pb::Record& record, replication::LocalStore* store,
                    std::vector<replication::ChunkChange>* chunks,
                    std::vector<replication::StoreWrite>* writes);
 
+// Removes the chunks that neither bring their bytes nor are in the store.
+Status SkipAbsent(replication::LocalStore* store, std::vector<replication::ChunkChange>* chunks);
+
 }  // namespace kvfs::journal

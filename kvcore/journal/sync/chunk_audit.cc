@@ -84,7 +84,7 @@ std::vector<env::NodeId> ChunkAudit::DueMembers() const {
   std::vector<env::NodeId> members;
   // During a layout change, the difference may be the whole store.
   if (const auto all = shared_.members->Get();
-      all->stores_everything && all->electorate.sets.size() == 1) {
+      all->stores_everything && all->thin.empty() && all->electorate.sets.size() == 1) {
     members = shared_.progress->ReachableMembers();
     std::erase_if(members, [this](env::NodeId member) { return !IsDue(member); });
   }
@@ -116,9 +116,11 @@ Task<void> ChunkAudit::Run() {
     }
     (void)co_await shared_.changed->Await(has_work, kAuditIdleMicros);
     // Without a receipt, this node could free nothing once the member has left.
-    const bool lacks_receipt = std::ranges::any_of(attempts_, [this](const auto& attempt) {
-      return shared_.progress->IsReachable(attempt.first) && !HasReceipt(attempt.first);
-    });
+    const bool lacks_receipt =
+        shared_.members->Get()->thin.empty() &&
+        std::ranges::any_of(attempts_, [this](const auto& attempt) {
+          return shared_.progress->IsReachable(attempt.first) && !HasReceipt(attempt.first);
+        });
     co_await shared_.AwaitEvent(lacks_receipt ? env::BackOff(shared_.jobs) : env::kUntilWoken);
   }
 }

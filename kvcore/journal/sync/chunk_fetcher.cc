@@ -26,51 +26,100 @@ replication::pb::PutChunkRequest PutOf(const pb::Reference& reference,
 
 }  // namespace
 
-Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(const pb::Record* record,
-                                                           const std::set<uint32_t>* superseded,
-                                                           ReceivedChunks* received,
-                                                           Source source) {
-  std::atomic<bool> has_all{true};
-  std::vector<replication::pb::PutChunkRequest> puts;
-  std::vector<pb::ChunkData> sent;  // for each of these
-  std::set<ByteView> checked;
-  bool has_skipped = false;
-  for (int i = 0; i < record->puts_size(); ++i) {
-    const pb::Reference& reference = record->puts(i);
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_here, shared_.journal->store()->Contains(
-                                                     replication::ChunkDataKey(IdOf(reference))));
-    has_skipped |= !is_here && superseded->contains(i);
-    if (is_here || superseded->contains(i) || !checked.insert(reference.id()).second) {
-      continue;
-    }
-    const auto found = received->find(reference.id());
-    if (found != received->end() && found->second.is_gone()) {
-      has_all = false;
-      continue;
-    }
-    puts.push_back(PutOf(reference, record->put_stamp()));
-    sent.push_back(found == received->end() ? pb::ChunkData()
-                                            : std::move(received->extract(found).mapped()));
+Received::Received(pb::FetchReply* from) : reply(from) {
+  for (pb::ChunkData& chunk : *from->mutable_chunks()) {
+    chunks[chunk.id()].Swap(&chunk);
   }
+  for (const pb::SupersededPuts& one : from->superseded()) {
+    for (const uint32_t put : one.puts()) {
+      superseded.emplace(one.record(), put);
+    }
+  }
+}
+
+Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FindLacked(Received* received, int index,
+                                                             bool only_data,
+                                                             std::vector<Lacked>* lacked) {
+  const pb::Record& record = received->reply->records(index);
+  const bool is_thin = shared_.caches();
+  Outcome outcome = Outcome::kComplete;
+  std::set<ByteView> checked;
+  std::map<uint64_t, bool> wanted;  // by inode
+  for (int i = 0; i < record.puts_size(); ++i) {
+    const pb::Reference& put = record.puts(i);
+    const replication::ChunkRef ref = RefOf(put);
+    if (is_thin && ref.level == 0 && !wanted.contains(ref.ino)) {
+      const bool is_wanted = co_await is_wanted_(ref);
+      wanted[ref.ino] = is_wanted;
+    }
+    if (ref.level == 0 ? is_thin && !wanted[ref.ino] : only_data) {
+      continue;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_here, shared_.journal->store()->Contains(
+                                                     replication::ChunkDataKey(IdOf(put))));
+    if (is_here) {
+      continue;
+    }
+    const auto found = received->chunks.find(put.id());
+    const bool is_sent = found != received->chunks.end();
+    if (received->superseded.contains({index, i})) {
+      outcome = std::max(outcome, Outcome::kSkipped);
+    } else if (is_sent && found->second.is_gone()) {
+      outcome = Outcome::kGone;
+    } else if (checked.insert(put.id()).second) {
+      lacked->push_back(
+          {&record, &put,
+           is_sent ? std::move(received->chunks.extract(found).mapped()) : pb::ChunkData()});
+    }
+  }
+  co_return outcome;
+}
+
+Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, int index,
+                                                           Source source) {
+  constexpr int kRecordsAhead = 128;
+  std::vector<Lacked> lacked;
+  KVFS_CO_ASSIGN_OR_RETURN(const Outcome outcome,
+                           co_await FindLacked(received, index, /*only_data=*/false, &lacked));
+  const size_t own = lacked.size();
+  if (own == 0) {
+    co_return outcome;
+  }
+  // No data comes unasked to a thin member, so the next records share this one's round trip.
+  const bool is_thin = shared_.caches();
+  if (is_thin &&
+      std::ranges::any_of(lacked, [](const Lacked& one) { return one.put->ref().level() == 0; })) {
+    const int end = std::min(index + kRecordsAhead, received->reply->records_size());
+    for (int next = index + 1; next < end && lacked.size() < kRecordsAhead; ++next) {
+      const auto found = co_await FindLacked(received, next, /*only_data=*/true, &lacked);
+      KVFS_CO_RETURN_IF_ERROR(found.status());
+    }
+    source.width *= 2;
+  }
+  std::atomic<bool> has_all{true};
   const ChunkReader read = [this](const replication::ChunkId& id) {
     return shared_.journal->store()->Get(replication::ChunkDataKey(id));
   };
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
-    puts[i].set_data(sent[i].bases().empty() ? std::move(*sent[i].mutable_data())
-                                             : DecodeDelta(sent[i], read).value_or(Bytes()));
-    puts[i].set_has_data(!puts[i].data().empty());
-    Status fetched = co_await FetchOne(std::move(puts[i]), DotOf(*record), source);
+    Lacked& one = lacked[i];
+    replication::pb::PutChunkRequest put = PutOf(*one.put, one.record->put_stamp());
+    put.set_data(one.sent.bases().empty() ? std::move(*one.sent.mutable_data())
+                                          : DecodeDelta(one.sent, read).value_or(Bytes()));
+    put.set_has_data(!put.data().empty());
+    Status fetched = co_await FetchOne(std::move(put), DotOf(*one.record), source);
     if (fetched.code() != Code::kNotFound && fetched.code() != Code::kCorruption) {
       co_return fetched;
     }
-    has_all = false;
+    if (i < own) {
+      has_all = false;
+    }
     co_return Status::Ok();
   };
-  if (!puts.empty()) {
-    const Status fetched = co_await ForEachConcurrently(puts.size(), source.width, fetch);
+  const Status fetched = co_await ForEachConcurrently(lacked.size(), source.width, fetch);
+  if (!is_thin || fetched.code() != Code::kNoSpace) {  // the mount reports pins that do not fit
     KVFS_CO_RETURN_IF_ERROR(fetched);
   }
-  co_return !has_all ? Outcome::kGone : has_skipped ? Outcome::kSkipped : Outcome::kComplete;
+  co_return has_all ? outcome : Outcome::kGone;
 }
 
 Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,

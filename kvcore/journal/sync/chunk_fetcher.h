@@ -10,8 +10,15 @@
 
 namespace kvfs::journal {
 
-// The chunks that came with a reply, by id.
-using ReceivedChunks = std::map<Bytes, pb::ChunkData>;
+// A reply, arranged for applying its records.
+struct Received {
+  // Borrows the reply, and takes its chunks.
+  explicit Received(pb::FetchReply* from);
+
+  const pb::FetchReply* reply;
+  std::map<Bytes, pb::ChunkData> chunks;               // by id
+  std::set<std::pair<uint32_t, uint32_t>> superseded;  // indexes of a record and its put
+};
 
 class ChunkFetcher {
  public:
@@ -21,23 +28,34 @@ class ChunkFetcher {
     int64_t timeout_micros = 0;
   };
 
-  explicit ChunkFetcher(const Shared& shared) : shared_(shared) {}
+  // Whether a thin member wants the change of a file that begins with this reference.
+  using Filter = std::function<Task<bool>(replication::ChunkRef)>;
 
-  // Stores the chunks of `record` that this node lacks, one by one, so that a link that fails
-  // halfway through a large record loses little. It skips the puts with the indexes `superseded`.
+  ChunkFetcher(const Shared& shared, Filter is_wanted)
+      : shared_(shared), is_wanted_(std::move(is_wanted)) {}
+
   enum class Outcome : uint8_t {
     kComplete,
     kSkipped,
     kGone,  // the source cannot supply one
   };
-  Task<Result<Outcome>> FetchFor(const pb::Record* record, const std::set<uint32_t>* superseded,
-                                 ReceivedChunks* received, Source source);
+  // Stores the chunks of a record that this node lacks, one by one, so that a link that fails
+  // halfway through a large record loses little. It skips superseded puts.
+  Task<Result<Outcome>> FetchFor(Received* received, int index, Source source);
 
   // Asks all reachable members for the chunks without which records were applied.
   // Returns whether there were any, or why one is still missing.
   Task<Result<bool>> FetchMissing();
 
  private:
+  struct Lacked {
+    const pb::Record* record = nullptr;
+    const pb::Reference* put = nullptr;
+    pb::ChunkData sent{};  // empty if it was not in the reply
+  };
+  // Appends what there is to store for a record. Returns the outcome if all of that arrives.
+  Task<Result<Outcome>> FindLacked(Received* received, int index, bool only_data,
+                                   std::vector<Lacked>* lacked);
   // Fails with kNotFound if the source lacks the chunk, and with kCorruption if its copy is
   // damaged.
   Task<Status> FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,
@@ -46,6 +64,7 @@ class ChunkFetcher {
   Task<Status> FetchFromAny(pb::PendingDrop missing);
 
   const Shared shared_;
+  const Filter is_wanted_;
   std::optional<uint64_t> complete_at_;  // Journal::missing_count() when nothing was missing
 };
 

@@ -32,9 +32,20 @@ void DropQueue::UpdateMembers() {
     idle_at_.reset();
     barrier_.reset();  // a member that has returned may have records that name the chunks
   }
+  uses_receipts_ = members->thin.empty();
+  std::optional<Frontier> settled;
+  if (!uses_receipts_ && !absent_.empty() && !shared_.caches()) {
+    settled = Meet(shared_.progress->Own(Stage::kFloor), shared_.progress->Own(Stage::kPruned));
+  }
+  if (std::exchange(settled_, settled) != settled) {
+    idle_at_.reset();
+  }
 }
 
 Result<bool> DropQueue::IsHeldByAbsentMembers(const pb::PendingDrop& drop) const {
+  if (!uses_receipts_) {
+    return true;
+  }
   for (const env::NodeId member : absent_) {
     Result<bool> is_held =
         audit_->IsHeldBy(member, IdOf(drop.reference()), RefOf(drop.reference()));
@@ -73,7 +84,7 @@ Status DropQueue::CheckMembers() const {
     return NoMajorityError();
   }
   for (const env::NodeId member : absent_) {
-    if (!audit_->HasReceipt(member)) {
+    if (uses_receipts_ && !audit_->HasReceipt(member)) {
       return Status::Unavailable("node " + std::to_string(member) +
                                  " is unreachable or full, and may need this node's copies");
     }
@@ -96,7 +107,7 @@ Task<Result<bool>> DropQueue::Process() {
     idle_at_ = count;
     co_return false;
   }
-  const Frontier safe = SafeRecords();
+  const Frontier safe = settled_.has_value() ? *settled_ : SafeRecords();
   if (safe.empty()) {
     co_return false;
   }
@@ -111,7 +122,7 @@ Task<Result<bool>> DropQueue::Process() {
         Bytes stored(entries->value());
         KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(stored));
         if (CountOf(safe, drop.actor()) < drop.counter()) {
-          is_idle = false;
+          is_idle = is_idle && settled_.has_value();
           continue;
         }
         KVFS_CO_ASSIGN_OR_RETURN(const bool is_held, IsHeldByAbsentMembers(drop));

@@ -53,6 +53,10 @@ class DropQueue {
   // Journal::drop_count() when the queue last held only drops that wait for an absent member.
   std::optional<uint64_t> idle_at_;
   std::optional<Barrier> barrier_;
+  // In a cluster with thin members, any member may name chunks that it lacks, so no receipt counts.
+  // While one is absent, a full member then carries out only the drops of settled records.
+  bool uses_receipts_ = true;
+  std::optional<Frontier> settled_;
 };
 
 }  // namespace kvfs::journal

@@ -17,6 +17,7 @@ inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster'
 inline constexpr env::JobKind kFetchJob{"journal-fetch", "fetch missing content"};
 inline constexpr env::JobKind kAuditJob{"journal-audit", "compare content with"};
 inline constexpr env::JobKind kDropJob{"journal-drop", "free replaced content"};
+inline constexpr env::JobKind kEvictJob{"cache-evict", "keep the cache within its size"};
 inline constexpr env::JobKind kSaveJob{"journal-save", "save the progress of the other nodes"};
 
 // Whether a node with these stuck jobs has no room for the records of others.

@@ -131,7 +131,8 @@ Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequ
   const std::vector<env::JobState> stuck = shared_.jobs->ListStuck();
   shared_.progress->SetFull(shared_.self(), SaysDiskIsFull(stuck));
   *request.mutable_stuck_jobs() = replication::EncodeJobs(stuck);
-  request.set_may_forward(shared_.max_fetch_bytes == kMaxFetchBytes && shared_.is_member());
+  request.set_may_forward(shared_.max_fetch_bytes == kMaxFetchBytes && shared_.is_member() &&
+                          !shared_.caches());
   const auto method = request.max_bytes() == 0 ? replication::Method::kJournalProgress
                                                : replication::Method::kJournalFetch;
   Bytes body = request.SerializeAsString();
@@ -190,7 +191,10 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
     JoinInto(&received, link->balance->records());
   }
   const bool is_full = link->balance.has_value() || !shared_.journal->HasApplied(link->fitting);
-  request.set_max_bytes(!is_probe && shared_.is_member()
+  // Records that only thin members had could be merged, and then lose their content with one disk.
+  const bool takes_records = !(shared_.caches() && shared_.members->Get()->Caches(link->peer));
+  request.set_is_thin(shared_.caches());
+  request.set_max_bytes(!is_probe && takes_records && shared_.is_member()
                             ? std::min(link->max_bytes.load(), shared_.max_fetch_bytes)
                             : 0);
   request.set_omits_chunks(link->omits_chunks || is_full);
@@ -207,10 +211,11 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   if (link->stashed.empty() && !is_full) {
     const std::vector<uint64_t> direct = progress.LiveActors(link->peer);
     request.mutable_direct()->Add(direct.begin(), direct.end());
-    request.set_forwarder(ForwarderFor(link->peer));
+    request.set_forwarder(request.is_thin() ? 0 : ForwarderFor(link->peer));
   }
   if (may_wait && shared_.is_idle() && shared_.is_member() &&
-      shared_.journal->HasApplied(progress.OfPeer(link->peer, Stage::kDurable))) {
+      (!takes_records ||
+       shared_.journal->HasApplied(progress.OfPeer(link->peer, Stage::kDurable)))) {
     Result<pb::FetchReply> reply = co_await Park(link->peer, std::move(request));
     reply = link->Unpack(std::move(reply));
     link->has_failed = !reply.ok();
@@ -270,7 +275,7 @@ Task<void> JournalStream::Run(env::NodeId peer) {
         (void)(co_await useless).ok();
         ahead.reset();
       }
-      const bool is_down = !shared_.progress->IsReachable(peer);
+      const bool is_down = !shared_.progress->IsConnected(peer);
       const int64_t pause = reply.ok() ? kRetryApplyMicros
                             : is_down  ? kReconnectMicros
                                        : kReconnectMicros / 10;
@@ -362,17 +367,10 @@ Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
       shared_.progress->Advance(Stage::kFloor, floor, reply->progress().order());
     }
   }
-  ReceivedChunks chunks;
-  for (pb::ChunkData& chunk : *reply->mutable_chunks()) {
-    chunks[chunk.id()].Swap(&chunk);
-  }
-  std::map<uint32_t, std::set<uint32_t>> superseded;
-  for (const pb::SupersededPuts& one : reply->superseded()) {
-    superseded[one.record()].insert(one.puts().begin(), one.puts().end());
-  }
+  Received received(reply);
   link->superseded_by = replication::FromProto(reply->superseded_by());
   for (int i = 0; i < reply->records_size() && status.ok() && !shared_.is_closing(); ++i) {
-    status = co_await ApplyRecord(link, &reply->records(i), &superseded[i], &chunks);
+    status = co_await ApplyRecord(link, &received, i);
   }
   if (status.ok() && !link->stashed.empty()) {
     status = co_await Unstash(link);
@@ -381,16 +379,15 @@ Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
   co_return status.ok() ? synced : status;
 }
 
-Task<Status> JournalStream::ApplyRecord(Link* link, const pb::Record* record,
-                                        const std::set<uint32_t>* superseded,
-                                        ReceivedChunks* chunks) {
+Task<Status> JournalStream::ApplyRecord(Link* link, Received* received, int index) {
+  const pb::Record* const record = &received->reply->records(index);
   const Frontier itself{{record->actor(), record->counter()}};
   if (!record->puts().empty() && shared_.journal->HasApplied(itself)) {
     co_return Status::Ok();
   }
   const ChunkFetcher::Source source{link->peer, link->max_bytes / kMinFetchBytes,
                                     4 * link->transfer_micros};
-  const auto fetched = co_await parts_.chunks->FetchFor(record, superseded, chunks, source);
+  const auto fetched = co_await parts_.chunks->FetchFor(received, index, source);
   const bool has_chunks = fetched.ok() && *fetched == ChunkFetcher::Outcome::kComplete;
   if (fetched.status().code() == Code::kNoSpace && Has(link->fitting, DotOf(*record))) {
     if (link->stashed.empty()) {
@@ -402,6 +399,9 @@ Task<Status> JournalStream::ApplyRecord(Link* link, const pb::Record* record,
   } else if (*fetched == ChunkFetcher::Outcome::kSkipped) {
     JoinInto(&link->stash_until, link->superseded_by);
   } else if (!has_chunks) {  // the peer has the record that dropped them, unless it has lost them
+    if (link->stashed.empty() && shared_.members->Get()->thin.contains(link->peer)) {
+      shared_.progress->NoteGap();
+    }
     link->stash_until = shared_.progress->OfPeer(link->peer, Stage::kDurable);
   }
   if (!has_chunks || !link->stashed.empty()) {
@@ -414,8 +414,8 @@ Task<Status> JournalStream::ApplyRecord(Link* link, const pb::Record* record,
     JoinInto(&link->stashed, itself);
     co_return Status::Ok();
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_new,
-                           co_await shared_.journal->Apply(record, MissingChunks::kFail));
+  const MissingChunks missing = shared_.caches() ? MissingChunks::kSkip : MissingChunks::kFail;
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_new, co_await shared_.journal->Apply(record, missing));
   if (is_new) {
     parts_.on_record(*record);
   }

@@ -57,8 +57,7 @@ class JournalStream {
   Task<Status> TakeReply(Link* link, pb::FetchReply* reply);
   Status ReadAhead(Link* link, const pb::FetchReply& reply);
   Task<Status> ApplyReply(Link* link, pb::FetchReply* reply);
-  Task<Status> ApplyRecord(Link* link, const pb::Record* record,
-                           const std::set<uint32_t>* superseded, ReceivedChunks* chunks);
+  Task<Status> ApplyRecord(Link* link, Received* received, int index);
   // Applies the link's stashed records if they are complete.
   Task<Status> Unstash(Link* link);
 

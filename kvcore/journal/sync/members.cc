@@ -32,6 +32,14 @@ std::shared_ptr<const MemberSet> Members::Get() const {
   }
   before.merge(after);
   members.electorate.homes.assign(before.begin(), before.end());
+  members.content = placement_->ChunkElectorateOf(0);
+  for (const env::NodeId node : before) {
+    if (placement_->IsThin(node)) {
+      members.thin.insert(node);
+    } else {
+      members.stores_everything &= members.content.Includes(node);
+    }
+  }
   cached_ = std::make_shared<const MemberSet>(std::move(members));
   return cached_;
 }

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <mutex>
+#include <set>
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/replication/quorum/placement.h"
@@ -15,6 +16,11 @@ struct MemberSet {
   replication::Electorate electorate;
   // Whether each member stores every partition, which local-first mounts require.
   bool stores_everything = false;
+  replication::Electorate content;  // the replicas of chunks, if it does
+  std::set<env::NodeId> thin;       // in any layout in force
+
+  // Whether the node is thin in all layouts in force.
+  bool Caches(env::NodeId node) const { return thin.contains(node) && !content.Includes(node); }
 };
 
 class Members {

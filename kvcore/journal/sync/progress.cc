@@ -77,6 +77,9 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
   report.set_version(version_);
   report.set_order(order_);
   report.set_gaps(gaps_);
+  if (known.acknowledged == 0) {
+    report.set_store_id(store_id_);
+  }
   report.set_known_session(known.session);
   report.set_known_version(known.version);
   for (auto change = changes_.upper_bound(report.base()); change != changes_.end(); ++change) {
@@ -104,6 +107,7 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
     }
     known.acknowledged = report.known_session() == session_ ? report.known_version() : 0;
     known.gaps = std::max(known.gaps, report.gaps());
+    known.store_id = std::max(known.store_id, report.store_id());
     known.reported_millis = clock_->WallNanos() / 1'000'000;
     contact_micros_ = clock_->MonotonicMicros();
     is_whole = report.base() <= known.version;
@@ -221,7 +225,28 @@ const Progress::Stages* Progress::StagesOf(env::NodeId node) const {
     return &own_;
   }
   const auto found = peers_.find(node);
-  return found != peers_.end() && found->second.is_reachable ? &found->second.stages : nullptr;
+  if (found == peers_.end() || !found->second.is_reachable) {
+    return nullptr;
+  }
+  const auto members = members_->Get();
+  const auto is_relay = [&](const auto& peer) {
+    return peer.second.is_reachable && members->content.Includes(peer.first);
+  };
+  return !members->Caches(self_) || !members->Caches(node) || std::ranges::any_of(peers_, is_relay)
+             ? &found->second.stages
+             : nullptr;
+}
+
+bool Progress::IsConnected(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found != peers_.end() && found->second.is_reachable;
+}
+
+uint64_t Progress::StoreIdOf(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found == peers_.end() ? 0 : found->second.store_id;
 }
 
 bool Progress::IsReachable(env::NodeId node) const {
@@ -261,9 +286,11 @@ int64_t Progress::LastReportOf(env::NodeId peer) const {
 
 std::vector<uint64_t> Progress::LiveActors(env::NodeId except) const {
   const std::lock_guard lock(mutex_);
+  const auto members = members_->Get();
   std::vector<uint64_t> actors;
   for (const auto& [node, peer] : peers_) {
-    if (node != except && peer.is_reachable && !peer.is_stalled && peer.forwarder != except) {
+    if (node != except && peer.is_reachable && !peer.is_stalled && peer.forwarder != except &&
+        !(members->Caches(self_) && members->Caches(node))) {
       actors.push_back(peer.session);
     }
   }

@@ -44,6 +44,8 @@ class Progress {
 
   // ---- This node ----
 
+  // See pb::ProgressReport. Call it before the first exchange.
+  void set_store_id(uint64_t id) { store_id_ = id; }
   Frontier Own(Stage stage) const;
   void Advance(Stage stage, const Frontier& frontier, uint64_t order = 0);
   // Notes that this node is about to show content whose chunks it may lack.
@@ -82,8 +84,13 @@ class Progress {
   bool MayForward(env::NodeId peer) const;
   // Notes from which node the peer's own records are to be fetched; 0 means the peer.
   void SetForwarder(env::NodeId peer, env::NodeId forwarder);
-  // This node counts as reachable.
+  // Whether the peer answers.
+  bool IsConnected(env::NodeId peer) const;
+  // The same, but two thin members reach each other only through a full one. This node counts as
+  // reachable.
   bool IsReachable(env::NodeId node) const;
+  // Returns 0 until the peer has reported it.
+  uint64_t StoreIdOf(env::NodeId peer) const;
   std::vector<env::NodeId> ReachableMembers() const;
   bool ReachesMajority() const;
   bool ReachesAll() const;
@@ -114,6 +121,7 @@ class Progress {
     uint64_t version = 0;       // of its table, as far as `stages` reflects it
     uint64_t acknowledged = 0;  // version of this node's table that it has
     uint64_t gaps = 0;
+    uint64_t store_id = 0;
     int64_t reported_millis = 0;
     bool is_reachable = false;
     bool is_stalled = false;
@@ -133,6 +141,7 @@ class Progress {
   const Members* const members_;
   const std::function<void()> on_change_;
   env::Clock* const clock_;
+  uint64_t store_id_ = 0;
   std::atomic<int64_t> urgent_until_{0};
 
   mutable std::mutex mutex_;  // guards the rest

@@ -56,7 +56,8 @@ Task<Status> RecordStash::ApplyLocked(Frontier upto) {
     if (!record.has_value()) {
       co_return WriteEntry(store, key, std::nullopt);
     }
-    const Result<bool> is_new = co_await shared_.journal->Apply(&*record, MissingChunks::kNote);
+    const MissingChunks missing = shared_.caches() ? MissingChunks::kSkip : MissingChunks::kNote;
+    const Result<bool> is_new = co_await shared_.journal->Apply(&*record, missing);
     if (is_new.status().code() == Code::kConflict) {
       // Its author sends the record again. Only a peer that left one out can cause this.
       co_return WriteEntry(store, key, std::nullopt);

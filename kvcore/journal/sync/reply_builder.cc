@@ -54,6 +54,8 @@ Task<bool> ReplyBuilder::Add(pb::Record record) {
   for (int i = 0; i < record.puts_size(); ++i) {
     if (request_->accepts_packed() && TrySupersede(record, record.puts(i))) {
       superseded.add_puts(i);
+    } else if (request_->is_thin() && record.puts(i).ref().level() == 0) {
+      bytes_ += kDeltaBytes;
     } else {
       co_await AddChunk(&record.puts(i));
     }

@@ -34,6 +34,7 @@ struct Shared {
   int64_t Now() const { return clock->MonotonicMicros(); }
   bool is_closing() const { return changed->is_closed(); }
   bool is_member() const { return members->Get()->electorate.Includes(self()); }
+  bool caches() const { return members->Get()->Caches(self()); }
   // Returns false if the node is stopping.
   Task<bool> Sleep(int64_t micros) const;
   bool is_idle() const { return env::IsIdle(jobs); }

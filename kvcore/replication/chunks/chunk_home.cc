@@ -104,6 +104,11 @@ Task<std::vector<env::AsyncMutex::Guard>> ChunkHome::Lock(const std::vector<Chun
 
 Status ChunkHome::PlanPut(const PkState& stamp, const versioning::Dot& dot, ChunkChange* change,
                           std::vector<StoreWrite>* writes) {
+  if (ReferenceObserver* const observer = observer_) {
+    const bool is_of_record = dot.epoch != storage_epoch_;
+    KVFS_RETURN_IF_ERROR(
+        observer->OnPut(*change, is_of_record ? std::optional(dot) : std::nullopt, writes));
+  }
   KVFS_ASSIGN_OR_RETURN(change->puts, WithoutLater(change->id, change->puts, stamp, true));
   StoreItems items(store_);
   ChunkContext context;
@@ -124,6 +129,11 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request,
                                : "chunk data does not match its hash");
   }
   Status admitted = co_await store_->Admit(request.data().size() + 200 * refs.size());
+  // A full disk still confirms the references that it has.
+  if (admitted.code() == Code::kNoSpace && !request.has_data() && !request.hint()) {
+    const auto lacked = WithoutLater(change.id, refs, stamp, true);
+    admitted = lacked.ok() && lacked->empty() ? Status::Ok() : admitted;
+  }
   KVFS_CO_RETURN_IF_ERROR(admitted);
   if (request.has_data()) {
     change.data = request.data();
@@ -206,6 +216,9 @@ Task<Status> ChunkHome::Drop(pb::DropChunkRequest request) {
   std::vector<StoreWrite> writes;
   StoreItems items(store_);
   KVFS_CO_RETURN_IF_ERROR(PlanChunk({}, &items, &change, &writes));
+  if (ReferenceObserver* const observer = observer_) {
+    observer->OnDrop(change, &writes);
+  }
   co_return store_->Apply(std::move(writes), {}).status();
 }
 

@@ -36,6 +36,16 @@ struct ChunkHomeOptions {
   std::function<void(const ChunkId&)> on_damage{};
 };
 
+// Adds writes of its own to each batch that puts or drops references, with the chunk locked.
+class ReferenceObserver {
+ public:
+  virtual ~ReferenceObserver() = default;
+  // `record` is the journal record that puts them, if one does.
+  virtual Status OnPut(const ChunkChange& change, std::optional<versioning::Dot> record,
+                       std::vector<StoreWrite>* writes) = 0;
+  virtual void OnDrop(const ChunkChange& change, std::vector<StoreWrite>* writes) = 0;
+};
+
 class ChunkHome {
  public:
   // `dots` counts the dots of `storage_epoch`.
@@ -55,6 +65,8 @@ class ChunkHome {
   Task<Result<uint64_t>> Mark();
   // Counts the puts since the start that no journal record made.
   uint64_t put_count() const { return put_count_; }
+  // The observer is borrowed, and may be null.
+  void SetObserver(ReferenceObserver* observer) { observer_ = observer; }
 
   // For a caller that writes chunks in a batch of its own. PlanPut() requires the chunk's lock, and
   // fails like PlanChunk().
@@ -107,6 +119,7 @@ class ChunkHome {
   LocalStore* const store_;
   NumberSource* const dots_;
   std::atomic<uint64_t> put_count_{0};
+  std::atomic<ReferenceObserver*> observer_{nullptr};
   std::mutex hints_mutex_;              // guards the next
   std::optional<uint64_t> hint_count_;  // counted when first asked for; no less than there are
   std::vector<std::unique_ptr<env::AsyncMutex>> stripes_;

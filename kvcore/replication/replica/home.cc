@@ -171,7 +171,8 @@ Task<Result<pb::ReadReply>> Home::Read(pb::ReadRequest request, Realm realm) {
   if (request.to_reclaim()) {
     StoreItems items(store_);
     KVFS_CO_ASSIGN_OR_RETURN(const bool merged_work, HasMergedWork(&items, request.pk()));
-    reply.set_merged_work(merged_work);
+    const JournalHooks* const journal = replica_->journal();
+    reply.set_merged_work(merged_work || (journal != nullptr && journal->HoldsBackDrops()));
     reply.set_former_homes(options_.has_former_homes && options_.has_former_homes(partition));
   }
   if (request.state_only()) {

@@ -21,6 +21,8 @@ class JournalHooks {
 
   // Merges those records, and waits until the local trunk has them.
   virtual Task<Status> MergeNow(Bytes pk) = 0;
+  // Whether unmerged records of this node refer to chunks that only other nodes have.
+  virtual bool HoldsBackDrops() const = 0;
 };
 
 }  // namespace kvfs::replication

@@ -1,0 +1,165 @@
+#include "kvcore/journal/cache/cache_keeper.h"
+
+#include "kvcore/model/store_items.h"
+
+namespace kvfs::journal {
+namespace {
+
+// A pass frees this share of the limit, and the cache may outrun it by as much.
+constexpr uint64_t kCacheStepShare = 8;
+constexpr int64_t kRetryEvictMicros = 1'000'000;
+
+}  // namespace
+
+void CacheKeeper::StartIfNeeded(env::TaskSet* tasks) {
+  if ((shared_.caches() || index_->is_built()) && !is_running_.exchange(true)) {
+    is_outdated_ = true;
+    tasks->Post(env::Priority::kForeground, [this] { return Run(); });
+  }
+}
+
+void CacheKeeper::SetLimit(uint64_t bytes) {
+  limit_bytes_ = bytes;
+  Reconsider();
+}
+
+void CacheKeeper::SetMayEvict(bool may_evict) {
+  may_evict_ = may_evict;
+  if (is_running_) {
+    shared_.changed->Notify();
+  }
+}
+
+void CacheKeeper::Reconsider() {
+  if (!is_outdated_.exchange(true)) {
+    shared_.changed->Notify();
+  }
+}
+
+bool CacheKeeper::IsOverBy(uint64_t growth) const {
+  const std::lock_guard lock(mutex_);
+  const uint64_t added = index_->added_bytes() - level_.added_bytes;
+  return added >= growth &&
+         level_.usage.cached_bytes + level_.usage.unsent_bytes + added > limit_bytes_;
+}
+
+bool CacheKeeper::is_stuck() const {
+  const std::lock_guard lock(mutex_);
+  return level_.has_failed && level_.usage.cached_bytes > limit_bytes_;
+}
+
+bool CacheKeeper::IsUrgent() const {
+  return IsOverBy(limit_bytes_ / kCacheStepShare + 1) && !is_stuck() && CanEvict();
+}
+
+bool CacheKeeper::IsDue() const {
+  if (!shared_.caches() || !index_->is_built()) {
+    return true;
+  }
+  if (!CanEvict()) {
+    return false;
+  }
+  if (is_outdated_ || IsOverBy(1) || OnlyStore() != known_store_) {
+    return true;
+  }
+  return IsOverBy(0) && level_.usage.unsent_bytes > 0 && full_->Records() != level_.sent;
+}
+
+Task<void> CacheKeeper::AwaitRoom() {
+  constexpr int64_t kMaxWaitMicros = 10'000'000;
+  if (IsOverBy(1)) {
+    shared_.changed->Notify();
+    const std::function<bool()> has_room = [this] { return !IsUrgent(); };
+    (void)co_await shared_.changed->Await(has_room, kMaxWaitMicros);
+  }
+}
+
+Task<void> CacheKeeper::Run() {
+  // Unless a program waits, surveys take at most a hundredth of the time.
+  constexpr int64_t kPausePerSurvey = 100;
+  constexpr int64_t kMinPauseMicros = 200'000;
+  const env::Job job(shared_.jobs, kEvictJob);
+  const std::function<bool()> is_due = [this] { return IsDue(); };
+  const std::function<bool()> is_urgent = [this] { return IsUrgent(); };
+  while (!shared_.is_closing() && (shared_.caches() || index_->is_built())) {
+    const Status passed = co_await RunPass();
+    shared_.changed->Notify();
+    job.Report(passed, kRetryEvictMicros);
+    if (passed.ok()) {
+      (void)co_await shared_.changed->Await(
+          is_urgent, std::max(kMinPauseMicros, kPausePerSurvey * survey_micros_));
+      (void)co_await shared_.changed->Await(is_due, env::kUntilWoken);
+    } else {
+      is_outdated_ = true;
+      (void)co_await shared_.Sleep(kRetryEvictMicros + survey_micros_);
+      co_await shared_.AwaitEvent(job.Patience());
+    }
+  }
+  is_running_ = false;
+}
+
+Task<Status> CacheKeeper::RunPass() {
+  if (!shared_.caches()) {
+    co_return co_await index_->Erase();
+  }
+  if (!index_->is_built()) {
+    const Status built = co_await index_->Build();
+    KVFS_CO_RETURN_IF_ERROR(built);
+  }
+  if (!CanEvict()) {
+    co_return Status::Ok();
+  }
+  is_outdated_ = false;
+  Level level{.added_bytes = index_->added_bytes(), .sent = full_->Records()};
+  const Status shrunk = co_await Shrink(&level);
+  level.has_failed = !shrunk.ok();
+  {
+    const std::lock_guard lock(mutex_);
+    level_ = std::move(level);
+  }
+  KVFS_CO_RETURN_IF_ERROR(shrunk);
+  co_return co_await HandBackToNewStore();
+}
+
+Task<Status> CacheKeeper::Shrink(Level* level) {
+  const uint64_t limit = limit_bytes_;
+  uint64_t& cached = level->usage.cached_bytes;
+  uint64_t evicted = 0;
+  do {
+    const int64_t began = shared_.Now();
+    KVFS_CO_ASSIGN_OR_RETURN(const Evictor::Survey survey, co_await evictor_->TakeSurvey());
+    survey_micros_ = shared_.Now() - began;
+    level->usage = survey.usage;
+    if (cached > limit) {
+      const uint64_t excess = cached - limit + limit / kCacheStepShare;
+      KVFS_CO_ASSIGN_OR_RETURN(
+          evicted, co_await evictor_->Evict(&survey.oldest, excess, Evictor::Held::kStay));
+      cached -= std::min(cached, evicted);
+    }
+  } while (cached > limit && evicted > 0);
+  co_return Status::Ok();
+}
+
+Bytes CacheKeeper::OnlyStore() const {
+  const auto members = shared_.members->Get();
+  const env::NodeId node = members->content.homes.front();
+  const uint64_t store = shared_.progress->StoreIdOf(node);
+  return members->content.homes.size() == 1 && store != 0 ? EncodePair(node, store) : Bytes();
+}
+
+// After the loss of the only full disk, the cache is all that is left of the content.
+Task<Status> CacheKeeper::HandBackToNewStore() {
+  replication::LocalStore* const store = shared_.journal->store();
+  const Bytes present = OnlyStore();
+  KVFS_CO_ASSIGN_OR_RETURN(const auto saved,
+                           replication::StoreItems(store).Read(CacheStateKey(CacheState::kStore)));
+  if (!present.empty() && saved != present) {
+    const Status handed = co_await evictor_->HandBack();
+    KVFS_CO_RETURN_IF_ERROR(handed);
+    KVFS_CO_RETURN_IF_ERROR(WriteCacheState(store, CacheState::kStore, present));
+  }
+  known_store_ = present;
+  co_return Status::Ok();
+}
+
+}  // namespace kvfs::journal

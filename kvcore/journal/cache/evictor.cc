@@ -1,0 +1,144 @@
+#include "kvcore/journal/cache/evictor.h"
+
+#include <set>
+
+#include "kvcore/journal/log/entry_check.h"
+#include "kvcore/model/messages.h"
+#include "kvcore/model/store_items.h"
+
+namespace kvfs::journal {
+
+Task<Result<Evictor::Survey>> Evictor::TakeSurvey() {
+  constexpr size_t kMaxListedFiles = 65'536;
+  const Frontier sent = parts_.full->Records();
+  Survey survey;
+  std::set<std::pair<int64_t, File>> by_age;
+  std::pair<int64_t, File> current;
+  bool is_pinned = false;
+  for (CacheIndex::Cursor cursor(shared_.journal->store());
+       cursor.HasMore() && !shared_.is_closing();) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
+    for (const CacheEntry& entry : entries) {
+      if (entry.ref.level > 0) {
+        continue;  // tree nodes are metadata
+      }
+      if (!Has(sent, entry.record)) {
+        survey.usage.unsent_bytes += entry.bytes;
+        continue;
+      }
+      if (const File file = entry.file(); file != current.second) {
+        current = {parts_.uses->LastUseOf(file.ino), file};
+        KVFS_CO_ASSIGN_OR_RETURN(is_pinned, co_await parts_.is_pinned(file));
+      }
+      (is_pinned ? survey.usage.pinned_bytes : survey.usage.cached_bytes) += entry.bytes;
+      if (!is_pinned) {
+        by_age.erase(current);
+        current.first = std::max(current.first, entry.millis);
+        by_age.insert(current);
+      }
+      if (by_age.size() > kMaxListedFiles) {
+        by_age.erase(std::prev(by_age.end()));
+      }
+    }
+    (void)co_await shared_.Sleep(1);  // lets other tasks have the thread
+  }
+  for (const auto& [millis, file] : by_age) {
+    survey.oldest.push_back(file);
+  }
+  co_return survey;
+}
+
+Task<Status> Evictor::Confirm(const std::vector<CacheEntry>* entries) {
+  const Frontier sent = parts_.full->Records();
+  replication::StoreItems items(shared_.journal->store());
+  FullMembers::Puts puts;
+  for (const CacheEntry& entry : *entries) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto queued,
+                             items.Read(ReferenceKey(Table::kDrop, entry.id, entry.ref)));
+    if (queued.has_value()) {
+      KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(*queued));
+      if (CountOf(sent, drop.actor()) >= drop.counter()) {
+        continue;
+      }
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const auto stored,
+                             items.Read(replication::ChunkRefKey(entry.id, entry.ref)));
+    if (stored.has_value()) {
+      KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState stamp, replication::StampOf(*stored));
+      *puts.emplace_back(BarePut(entry.id, entry.ref)).mutable_stamp() =
+          replication::ToProto(stamp);
+    }
+  }
+  co_return co_await parts_.full->Confirm(&puts);
+}
+
+Task<Result<uint64_t>> Evictor::EvictBatch(std::vector<CacheEntry> entries, Held held) {
+  const auto members = shared_.members->Get();
+  const Status confirmed = co_await Confirm(&entries);
+  KVFS_CO_RETURN_IF_ERROR(confirmed);
+  uint64_t evicted = 0;
+  for (const CacheEntry& entry : entries) {
+    const auto guard = co_await shared_.journal->LockWrites();
+    if (!members->Caches(shared_.self()) || shared_.members->Get() != members) {
+      co_return Status::Busy("the layout has changed");  // the others may rely on this node now
+    }
+    // A later record may need the bytes: its receiver can have dropped what it just confirmed.
+    KVFS_CO_ASSIGN_OR_RETURN(const auto now, parts_.index->Find(entry.id, entry.ref));
+    const File file = entry.file();
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_pinned, co_await parts_.is_pinned(file));
+    if (!now.has_value() || now->record != entry.record || is_pinned ||
+        (held == Held::kStay && parts_.uses->IsHeld(entry.id))) {
+      continue;
+    }
+    replication::pb::DropChunkRequest drop;
+    drop.set_id(Bytes(AsBytes(entry.id)));
+    *drop.add_refs() = replication::ToProto(entry.ref);
+    *drop.mutable_stamp() =
+        replication::ToProto(replication::PkState{.epoch = {.number = UINT64_MAX}});
+    const Status dropped = co_await shared_.chunks->Drop(std::move(drop));
+    KVFS_CO_RETURN_IF_ERROR(dropped);
+    evicted += entry.bytes;
+  }
+  co_return evicted;
+}
+
+Task<Result<uint64_t>> Evictor::Evict(const std::vector<File>* files, uint64_t bytes, Held held) {
+  constexpr size_t kEntriesPerBatch = 1024;
+  const Frontier sent = parts_.full->Records();
+  std::vector<CacheEntry> batch;
+  uint64_t chosen = 0;
+  uint64_t evicted = 0;
+  for (const File& file : *files) {
+    for (CacheIndex::Cursor cursor(shared_.journal->store(), file);
+         cursor.HasMore() && chosen < bytes;) {
+      KVFS_CO_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
+      for (const CacheEntry& entry : entries) {
+        if (chosen < bytes && entry.ref.level == 0 && Has(sent, entry.record) &&
+            (held == Held::kGo || !parts_.uses->IsHeld(entry.id))) {
+          chosen += batch.emplace_back(entry).bytes;
+        }
+      }
+      if (batch.size() >= kEntriesPerBatch) {
+        KVFS_CO_ASSIGN_OR_RETURN(const uint64_t gone, co_await EvictBatch(batch, held));
+        evicted += gone;
+        batch.clear();
+      }
+    }
+  }
+  if (!batch.empty()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const uint64_t gone, co_await EvictBatch(std::move(batch), held));
+    evicted += gone;
+  }
+  co_return evicted;
+}
+
+Task<Status> Evictor::HandBack() {
+  for (CacheIndex::Cursor cursor(shared_.journal->store()); cursor.HasMore();) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
+    const Status confirmed = co_await Confirm(&entries);
+    KVFS_CO_RETURN_IF_ERROR(confirmed);
+  }
+  co_return Status::Ok();
+}
+
+}  // namespace kvfs::journal

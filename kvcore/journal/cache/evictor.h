@@ -1,0 +1,46 @@
+// Evictor: measures the cache of a thin member, and removes references that a full member has
+// confirmed. Borrows its parts. Thread-safe.
+#pragma once
+
+#include <functional>
+#include <vector>
+
+#include "kvcore/journal/cache/cache_index.h"
+#include "kvcore/journal/cache/full_members.h"
+#include "kvcore/journal/cache/recent_uses.h"
+
+namespace kvfs::journal {
+
+class Evictor {
+ public:
+  using File = client::ContentCache::File;
+  struct Parts {
+    const CacheIndex* index = nullptr;
+    FullMembers* full = nullptr;
+    const RecentUses* uses = nullptr;
+    std::function<Task<Result<bool>>(File)> is_pinned;
+  };
+  struct Survey {
+    client::ContentCache::Usage usage;
+    std::vector<File> oldest;  // of the files with cached bytes, the least recently used first
+  };
+  enum class Held : uint8_t { kStay, kGo };  // see RecentUses::Hold()
+
+  Evictor(const Shared& shared, Parts parts) : shared_(shared), parts_(std::move(parts)) {}
+
+  Task<Result<Survey>> TakeSurvey();
+  // Evicts from these files, in order, until about `bytes` are gone. Returns how many are.
+  Task<Result<uint64_t>> Evict(const std::vector<File>* files, uint64_t bytes, Held held);
+  // Gives the full members all that they lack of the cache.
+  Task<Status> HandBack();
+
+ private:
+  // Leaves out the references that the full members know to be dropped.
+  Task<Status> Confirm(const std::vector<CacheEntry>* entries);
+  Task<Result<uint64_t>> EvictBatch(std::vector<CacheEntry> entries, Held held);
+
+  const Shared shared_;
+  const Parts parts_;
+};
+
+}  // namespace kvfs::journal

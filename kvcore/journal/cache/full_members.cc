@@ -1,0 +1,168 @@
+#include "kvcore/journal/cache/full_members.h"
+
+#include <algorithm>
+
+#include "kvcore/base/hash.h"
+#include "kvcore/replication/chunks/chunk_hints.h"
+
+namespace kvfs::journal {
+namespace {
+
+// The failure detector ends a call to a lost member much sooner.
+constexpr int64_t kContentCallMicros = 30'000'000;
+
+}  // namespace
+
+replication::pb::PutChunkRequest BarePut(const replication::ChunkId& id,
+                                         const replication::ChunkRef& ref) {
+  replication::pb::PutChunkRequest put;
+  put.set_id(Bytes(AsBytes(id)));
+  *put.add_refs() = replication::ToProto(ref);
+  return put;
+}
+
+std::vector<env::NodeId> FullMembers::Reachable() const {
+  const auto members = shared_.members->Get();
+  std::multimap<int64_t, env::NodeId> by_distance;
+  for (const env::NodeId node : members->content.sets.front()) {
+    if (node != shared_.self() && std::ranges::count(members->content.sets.back(), node) > 0 &&
+        shared_.progress->IsReachable(node)) {
+      by_distance.emplace(shared_.unwatched_peers->RoundTripTo(node), node);
+    }
+  }
+  std::vector<env::NodeId> nodes;
+  nodes.reserve(by_distance.size());
+  for (const auto& [micros, node] : by_distance) {
+    nodes.push_back(node);
+  }
+  return nodes;
+}
+
+Frontier FullMembers::Records() const {
+  const auto members = shared_.members->Get();
+  Frontier records = shared_.progress->Own(Stage::kFloor);
+  for (const env::NodeId node : members->content.homes) {
+    JoinInto(&records, shared_.progress->OfPeer(node, Stage::kDurable));
+  }
+  return records;
+}
+
+Status FullMembers::LackedBy(size_t members) const {
+  return members >= shared_.members->Get()->content.homes.size()
+             ? Status::NotFound("no machine has the content")
+             : Status::Unavailable("no machine that has the content is reachable");
+}
+
+Task<Result<Bytes>> FullMembers::ReadAt(env::NodeId node, replication::ChunkId id) {
+  constexpr int64_t kRetryReadMicros = 50'000;
+  replication::pb::ReadChunkRequest request;
+  request.set_id(Bytes(AsBytes(id)));
+  Result<Bytes> answer = Bytes();
+  for (const int64_t deadline = shared_.Now() + kContentCallMicros;;) {
+    Bytes body = request.SerializeAsString();
+    answer = co_await shared_.peers->Call(node, replication::Method::kReadChunk, std::move(body),
+                                          kContentCallMicros);
+    if (!env::IsUnanswered(answer.status()) && answer.status().code() != Code::kBusy) {
+      break;
+    }
+    env::Wake(shared_.jobs);  // an idle stream has not noticed the loss
+    const bool goes_on = co_await shared_.Sleep(kRetryReadMicros);
+    if (!goes_on || !shared_.progress->IsReachable(node) || shared_.Now() >= deadline) {
+      break;
+    }
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(auto reply, ParseMessage<replication::pb::ReadChunkReply>(answer));
+  if (!reply.present()) {
+    co_return Status::NotFound("the peer does not have the chunk");
+  }
+  if (Sha256(reply.data()) != id) {
+    co_return Status::Corruption("chunk " + ToHex(AsBytes(id)) + " is damaged on node " +
+                                 std::to_string(node));
+  }
+  co_return std::move(*reply.mutable_data());
+}
+
+Task<Result<Bytes>> FullMembers::Read(replication::ChunkId id) {
+  constexpr int64_t kFirstContactMicros = 3'000'000;
+  if (const int64_t left = started_micros_ + kFirstContactMicros - shared_.Now(); left > 0) {
+    const std::function<bool()> is_online = [this] { return !Reachable().empty(); };
+    (void)co_await shared_.changed->Await(is_online, left);
+  }
+  const auto members = shared_.members->Get();
+  std::vector<env::NodeId> nodes = Reachable();
+  for (const env::NodeId node : shared_.progress->ReachableMembers()) {
+    if (std::ranges::count(nodes, node) == 0) {
+      nodes.push_back(node);
+    }
+  }
+  size_t lacking = 0;
+  Status damage;
+  for (const env::NodeId node : nodes) {
+    Result<Bytes> bytes = co_await ReadAt(node, id);
+    if (bytes.ok()) {
+      co_return bytes;
+    }
+    lacking += bytes.status().code() == Code::kNotFound && members->content.Includes(node) ? 1 : 0;
+    damage = bytes.status().code() == Code::kCorruption ? bytes.status() : damage;
+  }
+  co_return damage.ok() ? LackedBy(lacking) : damage;
+}
+
+Task<Status> FullMembers::Upload(env::NodeId node, replication::pb::PutChunkRequest put) {
+  KVFS_CO_ASSIGN_OR_RETURN(const replication::ChunkId id, replication::ChunkIdOf(put.id()));
+  KVFS_CO_ASSIGN_OR_RETURN(*put.mutable_data(),
+                           shared_.journal->store()->Get(replication::ChunkDataKey(id)));
+  put.set_has_data(true);
+  Puts one;
+  one.push_back(std::move(put));
+  co_return co_await replication::GiveChunk(shared_.peers, node, std::move(one), /*sync=*/true,
+                                            kContentCallMicros);
+}
+
+Task<Status> FullMembers::ConfirmAt(env::NodeId node, const Puts* puts) {
+  constexpr size_t kPutsPerCall = 1024;
+  constexpr size_t kConcurrentUploads = 8;
+  for (size_t first = 0; first < puts->size();) {
+    replication::pb::PutChunkRequest request = (*puts)[first];
+    request.set_sync(true);
+    for (size_t i = first + 1; i < std::min(first + kPutsPerCall, puts->size()); ++i) {
+      *request.add_more() = (*puts)[i];
+    }
+    Bytes body = request.SerializeAsString();
+    const Result<Bytes> answer = co_await shared_.peers->Call(node, replication::Method::kPutChunk,
+                                                              std::move(body), kContentCallMicros);
+    KVFS_CO_ASSIGN_OR_RETURN(const auto reply,
+                             ParseMessage<replication::pb::PutChunkReply>(answer));
+    std::vector<size_t> lacked;
+    for (int i = 0; i <= std::min(reply.more_size(), request.more_size()); ++i, ++first) {
+      if (!(i == 0 ? reply : reply.more(i - 1)).stored()) {
+        lacked.push_back(first);
+      }
+    }
+    const std::function<Task<Status>(size_t)> upload = [&](size_t i) {
+      return Upload(node, (*puts)[lacked[i]]);
+    };
+    const Status uploaded = co_await ForEachConcurrently(lacked.size(), kConcurrentUploads, upload);
+    KVFS_CO_RETURN_IF_ERROR(uploaded);
+  }
+  co_return Status::Ok();
+}
+
+Task<Status> FullMembers::Confirm(const Puts* puts) {
+  const std::vector<env::NodeId> nodes = Reachable();
+  size_t confirmed = 0;
+  size_t lacking = 0;
+  Status worst;
+  for (size_t i = 0; i < nodes.size() && confirmed < 2; ++i) {
+    const Status outcome = co_await ConfirmAt(nodes[i], puts);
+    confirmed += outcome.ok() ? 1 : 0;
+    if (outcome.code() == Code::kNotFound) {
+      ++lacking;
+    } else {
+      env::KeepWorst(&worst, outcome.Annotate("node " + std::to_string(nodes[i])));
+    }
+  }
+  co_return confirmed > 0 ? Status::Ok() : worst.ok() ? LackedBy(lacking) : worst;
+}
+
+}  // namespace kvfs::journal

@@ -1,0 +1,43 @@
+// FullMembers: reads chunks from the members that hold all content, and has them confirm
+// references. Thread-safe.
+#pragma once
+
+#include <vector>
+
+#include "kvcore/journal/sync/shared.h"
+
+namespace kvfs::journal {
+
+class FullMembers {
+ public:
+  using Puts = std::vector<replication::pb::PutChunkRequest>;  // without their bytes
+
+  explicit FullMembers(const Shared& shared) : shared_(shared), started_micros_(shared.Now()) {}
+
+  // Returns the reachable peers that are full in all layouts in force, the nearest first.
+  std::vector<env::NodeId> Reachable() const;
+  // Returns the records that one of them has reported, at any time.
+  Frontier Records() const;
+
+  // Returns verified bytes, from a thin member as a last resort. Fails with kNotFound if all full
+  // members lack the chunk, and with kUnavailable if one that may have it is unreachable.
+  Task<Result<Bytes>> Read(replication::ChunkId id);
+  // Makes the references durable on two full members, or on one if only one takes them. Sends the
+  // bytes that they lack. Fails like Read() if this node lacks them too.
+  Task<Status> Confirm(const Puts* puts);
+
+ private:
+  Task<Result<Bytes>> ReadAt(env::NodeId node, replication::ChunkId id);
+  Task<Status> ConfirmAt(env::NodeId node, const Puts* puts);
+  Task<Status> Upload(env::NodeId node, replication::pb::PutChunkRequest put);
+  // Returns the error for a chunk that so many full members lack.
+  Status LackedBy(size_t members) const;
+
+  const Shared shared_;
+  const int64_t started_micros_;
+};
+
+replication::pb::PutChunkRequest BarePut(const replication::ChunkId& id,
+                                         const replication::ChunkRef& ref);
+
+}  // namespace kvfs::journal

@@ -1,0 +1,153 @@
+#include "kvcore/journal/cache/thin_cache.h"
+
+#include "kvcore/journal/log/key_view.h"
+#include "kvcore/model/store_items.h"
+
+namespace kvfs::journal {
+
+ThinCache::ThinCache(const Shared& shared, uint64_t limit_bytes)
+    : shared_(shared),
+      store_(shared.journal->store()),
+      evictor_(shared, {.index = &index_,
+                        .full = &full_,
+                        .uses = &uses_,
+                        .is_pinned = std::bind_front(&ThinCache::IsPinned, this)}),
+      keeper_(shared, &index_, &full_, &evictor_, limit_bytes) {}
+
+Status ThinCache::Load() {
+  KVFS_ASSIGN_OR_RETURN(const Counts times, ReadFrontier(store_, CacheStateKey(CacheState::kUses)));
+  for (const auto& [ino, millis] : times) {
+    uses_.Touch(ino, static_cast<int64_t>(millis));
+  }
+  return index_.Load();
+}
+
+Status ThinCache::Save() {
+  const Counts times = uses_.times();
+  return times.empty()
+             ? Status::Ok()
+             : WriteCacheState(store_, CacheState::kUses, replication::EncodeCounts(times));
+}
+
+Task<void> ThinCache::SetPolicy(const Policy* policy) {
+  const auto guard = co_await asking_.Lock();
+  const std::lock_guard lock(telling_);
+  policy_ = policy;
+  keeper_.SetMayEvict(policy != nullptr);
+}
+
+Task<Result<bool>> ThinCache::IsPinned(File file) {
+  const auto guard = co_await asking_.Lock();
+  if (policy_ == nullptr) {
+    co_return Status::Unavailable("the filesystem is not mounted");
+  }
+  co_return co_await policy_->is_pinned(file);
+}
+
+Task<bool> ThinCache::IsWanted(client::ChunkRef ref) {
+  const File file{ref.home, ref.ino};
+  const Result<bool> is_pinned = co_await IsPinned(file);
+  // After an error the mount fetches what a pin lacks.
+  co_return (is_pinned.ok() && *is_pinned) || (index_.HasChunkNear(ref) && !keeper_.is_stuck());
+}
+
+Task<Status> ThinCache::ReferToAbsent(const client::Commit* commit) {
+  FullMembers::Puts puts;
+  for (const replication::ChunkChange& chunk : replication::GroupByChunk(commit->chunks, {})) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_here,
+                             store_->Contains(replication::ChunkDataKey(chunk.id)));
+    if (!is_here && !chunk.data.has_value()) {
+      puts.push_back(BarePut(chunk.id, chunk.puts.front()));
+    }
+  }
+  const Status confirmed = co_await full_.Confirm(&puts);
+  // Offline, the full members drop nothing until they have the record.
+  co_return confirmed.code() == Code::kNotFound ? confirmed : Status::Ok();
+}
+
+Task<void> ThinCache::NoteCommit(const client::Commit* commit) {
+  if (const std::lock_guard lock(telling_); policy_ != nullptr) {
+    policy_->on_commit(*commit);
+  }
+  if (!commit->chunks.empty()) {
+    co_await keeper_.AwaitRoom();
+  }
+}
+
+Task<Result<client::ScanPage>> ThinCache::ScanLocal(Bytes pk, Bytes begin, Bytes end,
+                                                    uint32_t limit) {
+  KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked,
+                           co_await shared_.journal->LockView(std::move(pk)));
+  co_return locked.view->Scan(begin, end, limit);
+}
+
+Result<Bytes> ThinCache::LoadPins() {
+  KVFS_ASSIGN_OR_RETURN(const auto pins,
+                        replication::StoreItems(store_).Read(CacheStateKey(CacheState::kPins)));
+  return pins.value_or(Bytes());
+}
+
+Task<Status> ThinCache::SavePins(Bytes pins) {
+  {
+    const auto guard = co_await shared_.journal->LockWrites();
+    KVFS_CO_RETURN_IF_ERROR(WriteCacheState(store_, CacheState::kPins, std::move(pins)));
+  }
+  co_return co_await store_->Sync(store_->LastPosition());
+}
+
+Task<Status> ThinCache::Store(client::ChunkId id, client::ChunkRef ref, Bytes bytes) {
+  replication::pb::PutChunkRequest put = BarePut(id, ref);
+  put.set_data(std::move(bytes));
+  put.set_has_data(true);
+  const auto stored = co_await shared_.chunks->Put(std::move(put));
+  co_await keeper_.AwaitRoom();
+  co_return stored.status();
+}
+
+Task<Result<Bytes>> ThinCache::Fetch(client::ChunkId id, client::ChunkRef ref) {
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await full_.Read(id));
+  if (!keeper_.is_stuck()) {
+    const Status stored = co_await Store(id, ref, bytes);
+    KVFS_CO_RETURN_IF_ERROR(stored.code() == Code::kNoSpace ? Status::Ok() : stored);
+  }
+  co_return bytes;
+}
+
+Task<Result<uint64_t>> ThinCache::Keep(client::ChunkId id, client::ChunkRef ref) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_kept, store_->Contains(replication::ChunkRefKey(id, ref)));
+  if (is_kept) {
+    co_return uint64_t{0};
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto shared, co_await shared_.chunks->Put(BarePut(id, ref)));
+  if (shared.stored()) {
+    co_return uint64_t{0};
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await full_.Read(id));
+  const uint64_t size = bytes.size();
+  const Status stored = co_await Store(id, ref, std::move(bytes));
+  KVFS_CO_RETURN_IF_ERROR(stored);
+  co_return size;
+}
+
+Task<Result<ThinCache::Usage>> ThinCache::Measure() {
+  KVFS_CO_ASSIGN_OR_RETURN(const Evictor::Survey survey, co_await evictor_.TakeSurvey());
+  co_return survey.usage;
+}
+
+Result<uint64_t> ThinCache::UnsentBytesOf(File file) {
+  const Frontier sent = full_.Records();
+  uint64_t bytes = 0;
+  for (CacheIndex::Cursor cursor(store_, file); cursor.HasMore();) {
+    KVFS_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
+    for (const CacheEntry& entry : entries) {
+      bytes += entry.ref.level == 0 && !Has(sent, entry.record) ? entry.bytes : 0;
+    }
+  }
+  return bytes;
+}
+
+Task<Result<uint64_t>> ThinCache::Evict(std::vector<File> files) {
+  co_return co_await evictor_.Evict(&files, UINT64_MAX, Evictor::Held::kGo);
+}
+
+}  // namespace kvfs::journal

@@ -1,0 +1,62 @@
+// ThinCache: the ContentCache of a cluster node, which is off while the node is full. Thread-safe.
+#pragma once
+
+#include <mutex>
+
+#include "kvcore/journal/cache/cache_keeper.h"
+
+namespace kvfs::journal {
+
+class ThinCache final : public client::ContentCache {
+ public:
+  ThinCache(const Shared& shared, uint64_t limit_bytes);
+
+  // Call Load() before any chunk changes, and Save() when nothing runs any more.
+  Status Load();
+  Status Save();
+
+  CacheKeeper* keeper() { return &keeper_; }
+  FullMembers* full_members() { return &full_; }
+  // As ChunkFetcher::Filter: pinned files, and new versions of what is cached.
+  Task<bool> IsWanted(client::ChunkRef ref);
+  // Precedes a commit that refers to absent chunks. Online it puts those references on a full
+  // member, and fails with kNotFound if a chunk was dropped since the mount looked it up.
+  Task<Status> ReferToAbsent(const client::Commit* commit);
+  // Follows each commit of the mount.
+  Task<void> NoteCommit(const client::Commit* commit);
+
+  // ---- ContentCache ----
+  bool is_on() const override { return shared_.caches(); }
+  Task<void> SetPolicy(const Policy* policy) override;
+  void Reconsider() override { keeper_.Reconsider(); }
+  Task<Result<client::ScanPage>> ScanLocal(Bytes pk, Bytes begin, Bytes end,
+                                           uint32_t limit) override;
+  Result<Bytes> LoadPins() override;
+  Task<Status> SavePins(Bytes pins) override;
+  Task<Result<Bytes>> Fetch(client::ChunkId id, client::ChunkRef ref) override;
+  Task<Result<uint64_t>> Keep(client::ChunkId id, client::ChunkRef ref) override;
+  void Hold(const client::ChunkId& id) override { uses_.Hold(id); }
+  void Touch(uint64_t ino) override { uses_.Touch(ino, shared_.clock->WallNanos() / 1'000'000); }
+  Task<Result<Usage>> Measure() override;
+  Result<uint64_t> UnsentBytesOf(File file) override;
+  Task<Result<uint64_t>> Evict(std::vector<File> files) override;
+
+ private:
+  Task<Result<bool>> IsPinned(File file);
+  Task<Status> Store(client::ChunkId id, client::ChunkRef ref, Bytes bytes);
+
+  const Shared shared_;
+  replication::LocalStore* const store_;
+  CacheIndex index_{shared_};
+  FullMembers full_{shared_};
+  RecentUses uses_;
+  Evictor evictor_;
+  CacheKeeper keeper_;
+
+  // Changing policy_ requires both locks; a call to it holds one.
+  env::AsyncMutex asking_{shared_.scheduler};
+  std::mutex telling_;
+  const Policy* policy_ = nullptr;
+};
+
+}  // namespace kvfs::journal
