@@ -1,7 +1,7 @@
 # Whole clusters with their clients in one process, on one thread, in virtual time, from one seed.
 add_library(kvfs_sim STATIC history.cc sim_cluster.cc simulation.cc workload.cc registers.cc counters.cc sets.cc available_sets.cc
   node_simulation.cc node_registers.cc trees.cc edits.cc own_files.cc sim_mount.cc
-  sim_files.cc repositories.cc)
+  sim_files.cc repositories.cc thin_members.cc)
 target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_sim kvfs_tools_common)
 kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc DEPS kvfs_sim)
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)

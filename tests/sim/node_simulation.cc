@@ -9,6 +9,7 @@
 #include "kvcore/ops/convergence.h"
 #include "kvcore/ops/node_metrics.h"
 
+#include "tests/sim/thin_members.h"
 #include "tests/sim/workload.h"
 
 namespace kvfs::sim {
@@ -65,6 +66,7 @@ NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeN
                /*gossip=*/options.reshape, MembersOf(options),
                /*sites=*/options.two_sites ? 2 : 1,
                [seed = options.seed](node::ClusterNodeOptions* node) {
+                 node->journal.cache_bytes = 200'000;
                  if (seed % 4 == 0) {
                    node->chunks.max_hints = kFewHints;
                  }
@@ -97,6 +99,8 @@ void NodeSimulation::Killed(size_t number) {
   if (node != nullptr) {
     has_unmerged_records_[number] = node->journal()->HasUnmergedRecords();
   }
+  has_only_full_copy_[number] =
+      options_.thin_members > 0 && (!cluster_.AllUp() || HasOnlyFullCopy(&cluster_, number));
   cluster_.Killed(number);
 }
 
@@ -128,7 +132,7 @@ void NodeSimulation::LostPower(size_t number) {
 void NodeSimulation::Started(size_t number) {
   // Synced records survive a power loss, but not the loss of their only disk.
   if (options_.wipe && MayForget(number) && !has_unmerged_records_[number] &&
-      Happens(random_, 0.3)) {
+      !has_only_full_copy_[number] && Happens(random_, 0.3)) {
     has_forgotten_.insert(number);
     cluster_.LoseDisk(number);
     ++wiped_;
@@ -147,6 +151,9 @@ Task<void> NodeSimulation::Client(int client) {
 
 std::string NodeSimulation::Run() {
   cluster_.Run(workload_->Setup());
+  if (options_.thin_members > 0) {
+    MakeLastMembersThin(&cluster_, options_.thin_members + MembersOf(options_) - 3);
+  }
   nemesis_.Start();
   for (int client = 0; client < options_.clients; ++client) {
     tasks_.Start(Client(client));
@@ -157,10 +164,13 @@ std::string NodeSimulation::Run() {
   }
   const int64_t end = Now() + kMinute + options_.operations * kSecond;
   std::string excess;
-  while (done_ < options_.clients && Now() < end && excess.empty()) {
+  for (int step = 0; done_ < options_.clients && Now() < end && excess.empty(); ++step) {
     cluster_.world().RunFor(kSecond / 50);
     cluster_.Bury();
     excess = WhatIsBeyondBounds();
+    if (options_.thin_members > 0 && step % 10 == 0 && cluster_.AllUp()) {
+      excess += FindStrayChunk(&cluster_);
+    }
   }
   std::string wrong = Quiet();
   cluster_.Run(workload_->Close());

@@ -26,6 +26,7 @@ struct NodeSimulationOptions {
   bool bad_disks = false;    // they are full, fail, or flip bits
   bool two_sites = false;    // datacentres of three nodes and of two; not with `reshape`
   size_t local_first_mounts = 0;  // of the clients, on the first nodes
+  size_t thin_members = 0;        // of the first three; any further members are thin too
 };
 
 class NodeSimulation {
@@ -71,6 +72,7 @@ class NodeSimulation {
   int wiped_ = 0;
   std::set<size_t> holds_alone_;    // of the dead nodes, those that held something that way
   std::map<size_t, bool> has_unmerged_records_;  // when the node last died
+  std::map<size_t, bool> has_only_full_copy_;    // the same
   std::set<size_t> has_forgotten_;  // at some time
   bool quiet_ = false;
   uint64_t trace_hash_ = 0;

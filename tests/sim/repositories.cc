@@ -119,7 +119,10 @@ Task<void> Repositories::Commit(size_t writer) {
   }
 }
 
-Task<std::string> Repositories::Inspect(size_t reader, size_t writer) {
+Task<std::string> Repositories::Inspect(size_t reader, size_t writer, bool may_be_absent) {
+  const auto is_absent = [may_be_absent](const fs::FsResult<Bytes>& read) {
+    return may_be_absent && !read.ok() && read.error() == fs::Errno(ETIMEDOUT);
+  };
   Mount& mount = mounts_[reader];
   SimFiles files(mount.vfs.get());
   std::string wrong;
@@ -134,12 +137,12 @@ Task<std::string> Repositories::Inspect(size_t reader, size_t writer) {
   }
   seen = commit;
   const auto index = co_await files.Read(RepositoryOf(writer) + "/index");
-  if (!index.ok() || (*index != IndexContent(0) && *index != IndexContent(1))) {
+  if (index.ok() ? *index != IndexContent(0) && *index != IndexContent(1) : !is_absent(index)) {
     wrong = index.ok() ? "the index is mixed" : ErrorText("the index", index.error());
   }
   const std::string path = ObjectOf(writer, commit);
   const auto object = co_await files.Read(path);
-  if (!object.ok() || *object != ObjectContent(writer, commit)) {
+  if (object.ok() ? *object != ObjectContent(writer, commit) : !is_absent(object)) {
     const auto later = co_await files.Read(RefOf(writer));
     if (!later.ok() || std::atoi(later->c_str()) < commit + kKeptObjects) {
       wrong = object.ok() ? path + " is incomplete" : ErrorText(path, object.error());
@@ -169,7 +172,8 @@ Task<void> Repositories::Step(int client, int number) {
     const journal::Replicator& journal = *mount.node()->journal();
     const bool was_local = journal.mode() == journal::Replicator::Mode::kLocal;
     const bool had_chunks = !cluster.WasWiped(self) || !node::test::MayLackChunks(mount.node());
-    const std::string wrong = co_await Inspect(self, writer);
+    const bool has_thin = !journal.shared().members->Get()->thin.empty();
+    const std::string wrong = co_await Inspect(self, writer, /*may_be_absent=*/has_thin);
     // The order of a quorum mount's writes is not promised, nor that of a trunk ahead of the
     // journal, nor the content on a replaced disk that is still being filled.
     const bool is_promised =

@@ -37,7 +37,7 @@ class Repositories final : public NodeWorkload {
 
   Task<void> Commit(size_t writer);
   // Returns what is wrong with the writer's repository as `reader` sees it, or "".
-  Task<std::string> Inspect(size_t reader, size_t writer);
+  Task<std::string> Inspect(size_t reader, size_t writer, bool may_be_absent = false);
   // Cuts one node off for longer than the nemesis does.
   Task<void> Isolate();
 

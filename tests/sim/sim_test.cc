@@ -180,7 +180,8 @@ void Register(const std::string& name, SimRun run) {
 // On whole nodes: as they are, and with each kind of trouble more.
 // `has_local_first`: all mounts are local-first or, in every second seed, all but one.
 template <typename Kind>
-void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first = false) {
+void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first = false,
+                     bool has_thin = false) {
   const std::pair<std::string, NodeSimulationOptions> troubles[] = {
       {"", {}},
       {"LostDisks", {.wipe = true}},
@@ -192,11 +193,12 @@ void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first =
       {"AllAtOnce", {.reshape = true, .wipe = true, .power_fails = true, .bad_disks = true}}};
   for (const auto& [trouble, its_options] : troubles) {
     run.seeds = SeedsOf(run, its_options.reshape ? 2 : 4);  // these take longer than others
-    run.run = [base = its_options, has_local_first](const SimulationOptions& given) {
+    run.run = [base = its_options, has_local_first, has_thin](const SimulationOptions& given) {
       NodeSimulationOptions options = base;
       options.seed = given.seed;
       options.operations = given.operations;
       options.local_first_mounts = has_local_first ? options.clients - given.seed % 2 : 0;
+      options.thin_members = has_thin ? 1 + given.seed / 2 % 2 : 0;
       NodeSimulation simulation(
           options, [](const NodeWorkloadParts& parts) { return std::make_unique<Kind>(parts); });
       Told told = Run(&simulation);
@@ -275,5 +277,8 @@ int main(int argc, char** argv) {
   kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("LocalFirstTrees", run, true);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("LocalFirstEdits", run, true);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("LocalFirstRepositories", run, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("ThinTrees", run, true, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("ThinEdits", run, true, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("ThinRepositories", run, true, true);
   return RUN_ALL_TESTS();
 }

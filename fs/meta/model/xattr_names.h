@@ -32,6 +32,8 @@ inline constexpr ByteView kConsistencyName = "user.kvfs.consistency";
 inline constexpr ByteView kReplicasName = "user.kvfs.replicas";
 inline constexpr ByteView kChunksName = "user.kvfs.chunks";
 inline constexpr ByteView kHoldersName = "user.kvfs.holders";
+// On a local-first mount: how much of the content is on this machine.
+inline constexpr ByteView kCachedName = "user.kvfs.cached";
 
 inline constexpr uint32_t kMaxXattrNameBytes = 255;
 inline constexpr uint32_t kMaxXattrValueBytes = 65536;

@@ -12,6 +12,7 @@
 #include "fs/meta/model/posix.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/meta/namespace/paths.h"
+#include "kvcore/client/local_replica.h"
 
 namespace kvfs::fs {
 namespace {
@@ -50,6 +51,9 @@ Task<Errno> ExplainChunks(client::Client* client, const Geometry* geometry, cons
     }
   }
   std::set<ChunkId> seen;  // several places of one file may share a chunk
+  client::LocalReplica* const replica = client->local_replica();
+  const bool is_thin = replica != nullptr && replica->cache()->is_on();
+  bool is_online = !is_thin || replica->offline_micros() == 0;
   while (!stack.empty()) {
     const Pending next = stack.back();
     stack.pop_back();
@@ -57,7 +61,10 @@ Task<Errno> ExplainChunks(client::Client* client, const Geometry* geometry, cons
     client::ChunkInfo info;
     if (out->chunk_count <= kMaxSummedChunks) {
       auto found = co_await client->GetChunkInfo(next.id);
-      if (!found.ok()) {
+      if (is_thin && found.status().code() == Code::kUnavailable) {
+        is_online = false;
+        found = client::ChunkInfo();
+      } else if (!found.ok()) {
         co_return ToErrno(found.error());
       }
       info = *found;
@@ -67,7 +74,7 @@ Task<Errno> ExplainChunks(client::Client* client, const Geometry* geometry, cons
         out->stored_bytes += info.stored_bytes;
         out->exclusive_bytes += info.references == 1 ? info.stored_bytes : 0;
       }
-      if (out->chunks.size() < kMaxExplainedChunks) {
+      if (is_online && out->chunks.size() < kMaxExplainedChunks) {
         ExplainedChunk& chunk = out->chunks.emplace_back();
         chunk.level = next.level;
         chunk.position = next.position;

@@ -82,6 +82,14 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
     files_->SetWriteFence(&fence_);
     locks_->SetLossListener([this](Ino ino) { fence_.Fence(ino); });
   }
+  if (client->local_replica() != nullptr) {
+    on_demand_ = std::make_unique<OnDemand>(
+        OnDemand::Parts{.client = client,
+                        .env = env,
+                        .jobs = options.jobs,
+                        .is_dirty = [this](Ino ino) { return DirtyBytes(ino) > 0; },
+                        .drop_pages = [this](Ino ino) { return DropPages(ino); }});
+  }
   namespace_.SetQuotaMeter(&quotas_);
   files_->SetQuotaMeter(&quotas_);
   namespace_.SetConflictHandler(&conflicts_);
@@ -124,6 +132,10 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     co_return ready;
   }
   co_await history_.Reload();
+  if (on_demand_ != nullptr) {
+    const Status started = co_await on_demand_->Start();
+    KVFS_CO_RETURN_IF_ERROR(ToErrno(started));
+  }
   if (options_.is_shared) {
     client_->SetChangeListener(
         [this](const std::vector<client::Change>& changes) { OnChanges(changes); });
@@ -158,6 +170,7 @@ Task<Errno> VfsImpl::Stop() {
     replica->SetJobListener({});
     client::LocalReplica::BaseFinder none;
     co_await replica->SetBaseFinder(std::move(none));
+    co_await on_demand_->Stop();
   }
   announcing_.Stop();
   conflict_jobs_.Interrupt();
@@ -209,6 +222,9 @@ Task<FsResult<bool>> VfsImpl::RunOtherJobs(std::vector<client::WorkItem> jobs, b
 Task<void> VfsImpl::RunWork() {
   constexpr int kMaxRounds = 64;  // then others get their turn
   const int64_t began_millis = env_.clock->WallNanos() / 1'000'000;
+  if (on_demand_ != nullptr) {
+    on_demand_->RunUpkeep();
+  }
   for (int round = 0; round < kMaxRounds; ++round) {
     auto more = co_await RunDueWork(/*is_forced=*/false);
     env::Job(options_.jobs, kFileWorkJob)

@@ -28,6 +28,7 @@
 namespace kvfs::fs {
 
 class EchoSink;
+struct ForeignChanges;
 namespace history {
 class History;
 }
@@ -45,7 +46,9 @@ struct VfsOptions {
   bool is_shared = false;
   // If set, is called with a line for the log about each new conflict.
   std::function<void(const std::string&)> report_conflict;
-  LockOptions locks;  // where it is shared
+  // If set, is told what other mounts have changed. It must not wait.
+  std::function<void(const ForeignChanges&)> on_changes;
+  LockOptions locks;         // where it is shared
   bool shares_locks = true;  // false: locks are left to the kernel, and bind only this machine
   // Where it is shared: in how long the mounts together sweep all references once. 0: this one
   // takes no part, as none does that is limited to a realm.
@@ -105,6 +108,7 @@ struct CreateReply {
 // taken. With `attr` the entry counts a lookup (readdirplus; never for "." and "..").
 using DirSink = std::function<bool(const DirEntry& entry, const Attr* attr)>;
 
+class OnDemand;
 class Quotas;
 
 class Vfs {
@@ -218,10 +222,13 @@ class Vfs {
   virtual Task<void> ForgetName(Ino directory, Bytes name) = 0;
   virtual Quotas* quotas() = 0;
   virtual history::History* history() = 0;
+  // Null unless the mount is local-first.
+  virtual OnDemand* on_demand() = 0;
   // Runs all that is due in the work index now.
   virtual Task<Errno> RunWorkNow() = 0;
   // Bytes of one file that are buffered here and not yet in the store.
   virtual uint64_t DirtyBytes(Ino ino) const = 0;
+  virtual bool IsOpen(Ino ino) const = 0;
 
   struct Stats {
     FileManager::Stats files;

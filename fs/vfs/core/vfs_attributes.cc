@@ -176,6 +176,11 @@ Task<FsResult<Bytes>> VfsImpl::GetXattr(Ino ino, Bytes name) {
   if (!ref.ok()) {
     co_return ref.error();
   }
+  if (on_demand_ != nullptr && name == kCachedName) {
+    const Result<Bytes> words = co_await on_demand_->Describe(*ref);
+    KVFS_CO_RETURN_IF_ERROR(ToErrno(words.status()));
+    co_return *words;
+  }
   auto value = co_await namespace_.GetXattr(*ref, std::move(name));
   if (!value.ok() && value.error() == Errno(ENOENT) && inodes_.FindGone(ino)) {
     co_return Errno(ENODATA);  // asked for the ACL when somebody looks into a removed directory

@@ -111,6 +111,9 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
   }
   if (open.ok()) {
     NoteCompanion(ino, open->handle);
+    if (on_demand_ != nullptr) {
+      on_demand_->OnOpen(ino);
+    }
   }
   co_return open;
 }

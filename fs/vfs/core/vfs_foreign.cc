@@ -76,6 +76,10 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   const ForeignChanges meaning = Understand(changes);
   if (client_->local_replica() != nullptr) {
     hidden_.Note(meaning.records);
+    on_demand_->OnChanges(changes);
+  }
+  if (options_.on_changes) {
+    options_.on_changes(meaning);
   }
   const std::set<EntryName> echoed = events_.Note(changes);
   for (const auto& [directory, name] : meaning.names) {

@@ -13,6 +13,7 @@
 #include "fs/meta/conflict/conflict_watch.h"
 #include "fs/meta/conflict/job_runner.h"
 #include "fs/meta/namespace/namespace.h"
+#include "fs/vfs/cache/on_demand.h"
 #include "fs/vfs/core/atime_queue.h"
 #include "fs/vfs/core/file_events.h"
 #include "fs/vfs/core/foreign_changes.h"
@@ -117,8 +118,10 @@ class VfsImpl final : public Vfs {
   Task<void> ForgetName(Ino directory, Bytes name) override;
   Quotas* quotas() override { return &quotas_; }
   history::History* history() override { return &history_; }
+  OnDemand* on_demand() override { return on_demand_.get(); }
   Task<Errno> RunWorkNow() override;
   uint64_t DirtyBytes(Ino ino) const override;
+  bool IsOpen(Ino ino) const override { return open_set_.IsOpen(ino); }
   Stats GetStats() const override;
 
  private:
@@ -266,6 +269,7 @@ class VfsImpl final : public Vfs {
   ConflictWatch conflict_watch_;
   Trash trash_;
   history::History history_{HistoryParts()};
+  std::unique_ptr<OnDemand> on_demand_;
   HandleTable handles_;
   AtimeQueue atimes_;
   Periodic worker_;

@@ -24,6 +24,15 @@ ChunkReader::ChunkReader(client::Client* client, env::Env env, const Geometry& g
       window_(kMinWindowChunks * geometry.chunk_bytes, std::min(kMaxWindowBytes, cache_bytes / 4)) {
 }
 
+client::ContentCache* ChunkReader::disk_cache() const {
+  client::LocalReplica* const replica = client_->local_replica();
+  return replica != nullptr && replica->cache()->is_on() ? replica->cache() : nullptr;
+}
+
+bool ChunkReader::MustFetch(const ChunkId& id, const Owner& owner) const {
+  return owner.has_value() && disk_cache() != nullptr && !client_->local_replica()->HasChunk(id);
+}
+
 std::optional<ChunkReader::Part> ChunkReader::FindCached(const ChunkId& id, uint32_t part) {
   if (ChunkCache::Entry whole = cache_.Find(id, ChunkCache::kWhole)) {
     return Part{std::move(whole), 0};
@@ -34,22 +43,27 @@ std::optional<ChunkReader::Part> ChunkReader::FindCached(const ChunkId& id, uint
   return std::nullopt;
 }
 
-Task<Result<ChunkReader::Part>> ChunkReader::ReadThrough(ChunkId id, uint32_t part,
+Task<Result<ChunkReader::Part>> ChunkReader::ReadThrough(ChunkId id, uint32_t part, Owner owner,
                                                          env::AsyncMutex* turn) {
   auto guard = co_await turn->Lock();
-  if (auto cached = FindCached(id, part)) {
+  const bool must_fetch = MustFetch(id, owner);
+  if (must_fetch) {
+    part = ChunkCache::kWhole;
+  } else if (auto cached = FindCached(id, part)) {
     co_return std::move(*cached);
   }
   const bool whole = part == ChunkCache::kWhole;
   const int64_t began = env_.clock->MonotonicMicros();
-  auto bytes = co_await client_->ReadChunk(
-      id, OffsetOfPart(part),
+  const uint64_t size =
       whole ? std::max<uint64_t>(geometry_.chunk_bytes, geometry_.fan_out * sizeof(ChunkId))
-            : ChunkCache::kPartBytes);
+            : ChunkCache::kPartBytes;
+  auto reading = must_fetch ? client_->local_replica()->cache()->Fetch(id, *owner)
+                            : client_->ReadChunk(id, OffsetOfPart(part), size);
+  auto bytes = co_await reading;
   if (!bytes.ok()) {
     co_return bytes.error();
   }
-  if (whole) {
+  if (whole && (must_fetch || disk_cache() == nullptr)) {
     std::lock_guard lock(mutex_);
     window_.OnTransferred(geometry_.chunk_bytes, reading_.size() * geometry_.chunk_bytes, began,
                           env_.clock->MonotonicMicros());
@@ -59,13 +73,13 @@ Task<Result<ChunkReader::Part>> ChunkReader::ReadThrough(ChunkId id, uint32_t pa
   co_return read;
 }
 
-Task<Result<ChunkCache::Entry>> ChunkReader::ReadWhole(ChunkId id) {
-  KVFS_CO_ASSIGN_OR_RETURN(Part whole, co_await ReadPart(id, ChunkCache::kWhole));
+Task<Result<ChunkCache::Entry>> ChunkReader::ReadWhole(ChunkId id, Owner owner) {
+  KVFS_CO_ASSIGN_OR_RETURN(Part whole, co_await ReadPart(id, ChunkCache::kWhole, owner));
   co_return std::move(whole.bytes);
 }
 
-Task<Result<ChunkReader::Part>> ChunkReader::ReadPart(ChunkId id, uint32_t part) {
-  if (auto cached = FindCached(id, part)) {
+Task<Result<ChunkReader::Part>> ChunkReader::ReadPart(ChunkId id, uint32_t part, Owner owner) {
+  if (auto cached = FindCached(id, part); cached.has_value() && !MustFetch(id, owner)) {
     co_return std::move(*cached);
   }
   std::shared_ptr<env::AsyncMutex> turn;
@@ -77,7 +91,7 @@ Task<Result<ChunkReader::Part>> ChunkReader::ReadPart(ChunkId id, uint32_t part)
     }
     turn = shared;
   }
-  auto read = co_await ReadThrough(id, part, turn.get());
+  auto read = co_await ReadThrough(id, part, owner, turn.get());
   std::lock_guard lock(mutex_);
   if (std::exchange(turn, nullptr).use_count() == 2) {
     reading_.erase(id);

@@ -14,6 +14,7 @@
 #include "fs/vfs/file/chunk_cache.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/client.h"
+#include "kvcore/client/local_replica.h"
 #include "kvcore/client/transfer_window.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/env.h"
@@ -24,15 +25,20 @@ class ChunkReader {
  public:
   ChunkReader(client::Client* client, env::Env env, const Geometry& geometry, uint64_t cache_bytes);
 
+  // The file and position for which a chunk is read. With it, a thin member caches it on its disk.
+  using Owner = std::optional<client::ChunkRef>;
+  // Null unless this machine is a thin member.
+  client::ContentCache* disk_cache() const;
+
   // The whole chunk. kNotFound: it was given back; whoever named it has an old record.
-  Task<Result<ChunkCache::Entry>> ReadWhole(ChunkId id);
+  Task<Result<ChunkCache::Entry>> ReadWhole(ChunkId id, Owner owner = std::nullopt);
   // Part `part` of the chunk (kPartBytes each; short or empty at its end), from the whole one if
   // that is cached.
   struct Part {
     ChunkCache::Entry bytes;
     uint64_t offset = 0;  // of bytes->front() in the chunk
   };
-  Task<Result<Part>> ReadPart(ChunkId id, uint32_t part);
+  Task<Result<Part>> ReadPart(ChunkId id, uint32_t part, Owner owner = std::nullopt);
 
   // Brings chunks into the cache, as many at a time as the link takes. Skips holes.
   Task<Status> Prefetch(std::vector<ChunkId> ids);
@@ -54,8 +60,9 @@ class ChunkReader {
   const ChunkCache& cache() const { return cache_; }
 
  private:
+  bool MustFetch(const ChunkId& id, const Owner& owner) const;
   std::optional<Part> FindCached(const ChunkId& id, uint32_t part);
-  Task<Result<Part>> ReadThrough(ChunkId id, uint32_t part, env::AsyncMutex* turn);
+  Task<Result<Part>> ReadThrough(ChunkId id, uint32_t part, Owner owner, env::AsyncMutex* turn);
 
   client::Client* const client_;
   const env::Env env_;

@@ -111,6 +111,7 @@ Task<FsResult<ReadPieces>> ContentReader::ReadInChunk(FileState* state, Snapshot
   const Geometry& geometry = chunks_->geometry();
   const uint64_t chunk = geometry.ChunkOf(begin);
   const uint64_t start = geometry.StartOf(chunk);
+  const client::ChunkRef owner{snapshot.ref.home, snapshot.ref.ino, 0, chunk};
   BlockSet blocks = 0;
   if (snapshot.content->overlay != 0) {
     auto found = co_await FindBlocks(state, snapshot, chunk);
@@ -120,7 +121,7 @@ Task<FsResult<ReadPieces>> ContentReader::ReadInChunk(FileState* state, Snapshot
     blocks = *found & BlocksOf(begin - start, end - start);
   }
   if (blocks == 0) {
-    auto base = co_await ReadBase(id, begin - start, end - start, whole);
+    auto base = co_await ReadBase(id, owner, begin - start, end - start, whole);
     // The kernel caches what has been streamed. Reusing the memory saves a page fault for each
     // page.
     constexpr uint64_t kStreamedFromBytes = 8U << 20;
@@ -152,7 +153,7 @@ Task<FsResult<ReadPieces>> ContentReader::ReadInChunk(FileState* state, Snapshot
     while (to < stop && (blocks >> (to / kBlockBytes) & 1) == 0) {
       to = std::min(stop, (to / kBlockBytes + 1) * kBlockBytes);
     }
-    auto base = co_await ReadBase(id, at, to, whole);
+    auto base = co_await ReadBase(id, owner, at, to, whole);
     if (!base.ok()) {
       co_return base.error();
     }
@@ -211,11 +212,11 @@ Task<FsResult<std::vector<client::Item>>> ContentReader::ReadBlocks(const Snapsh
   co_return items;
 }
 
-Task<FsResult<ReadPieces>> ContentReader::ReadBase(ChunkId id, uint64_t begin, uint64_t end,
-                                                   bool whole) {
+Task<FsResult<ReadPieces>> ContentReader::ReadBase(ChunkId id, client::ChunkRef owner,
+                                                   uint64_t begin, uint64_t end, bool whole) {
   ReadPieces pieces;
   if (whole || end - begin > ChunkCache::kPartBytes) {
-    auto bytes = co_await chunks_->ReadWhole(id);
+    auto bytes = co_await chunks_->ReadWhole(id, owner);
     if (!bytes.ok()) {
       co_return ToErrno(bytes.error());
     }
@@ -225,7 +226,7 @@ Task<FsResult<ReadPieces>> ContentReader::ReadBase(ChunkId id, uint64_t begin, u
   while (begin < end) {
     const uint32_t number = static_cast<uint32_t>(begin / ChunkCache::kPartBytes);
     const uint64_t to = std::min(end, (uint64_t{number} + 1) * ChunkCache::kPartBytes);
-    auto part = co_await chunks_->ReadPart(id, number);
+    auto part = co_await chunks_->ReadPart(id, number, owner);
     if (!part.ok()) {
       co_return ToErrno(part.error());
     }

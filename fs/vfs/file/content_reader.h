@@ -25,7 +25,8 @@ class ContentReader {
   Task<FsResult<BlockSet>> FindBlocks(FileState* state, Snapshot snapshot, uint64_t chunk);
 
  private:
-  Task<FsResult<ReadPieces>> ReadBase(ChunkId id, uint64_t begin, uint64_t end, bool whole);
+  Task<FsResult<ReadPieces>> ReadBase(ChunkId id, client::ChunkRef owner, uint64_t begin,
+                                      uint64_t end, bool whole);
   // The items of `blocks`, in order; bit 0 is `first_block` of the file. ENOENT: not all are there.
   Task<FsResult<std::vector<client::Item>>> ReadBlocks(const Snapshot* snapshot,
                                                        uint64_t first_block, BlockSet blocks);

@@ -86,7 +86,7 @@ class FileManagerImpl final : public FileManager {
   Task<FsResult<ReadPieces>> TryRead(FileState* state, uint64_t offset, uint64_t size, bool whole);
   bool NoteRead(const Pin& pin, uint64_t offset, uint64_t end);
   Task<void> ReadAhead(Pin pin, uint64_t first, uint64_t count);
-  Task<void> FetchChunk(ChunkId id);
+  Task<void> FetchChunk(ChunkId id, ChunkReader::Owner owner = std::nullopt);
   Task<FsResult<uint64_t>> SeekPublished(FileState* state, uint64_t offset, int whence);
 
   // ---- writing

@@ -152,15 +152,16 @@ Task<void> FileManagerImpl::ReadAhead(Pin pin, uint64_t first, uint64_t count) {
     co_return;  // whoever reads will be told
   }
   for (const ChunkId& id : *ids) {
+    const client::ChunkRef owner{snapshot.ref.home, snapshot.ref.ino, 0, first++};
     if (id != kHole) {
-      background_.Post(env::Priority::kFlush, [this, id] { return FetchChunk(id); });
+      background_.Post(env::Priority::kFlush, [this, id, owner] { return FetchChunk(id, owner); });
     }
   }
 }
 
 void FileManagerImpl::PrefetchSmall(InodeRef ref) {
   const auto item = client_->Peek(keys::RecordItem(ref));
-  if (!item.has_value()) {
+  if (!item.has_value() || chunks_.disk_cache() != nullptr) {
     return;
   }
   const auto record = DecodeInode(item->value());
@@ -173,8 +174,8 @@ void FileManagerImpl::PrefetchSmall(InodeRef ref) {
   }
 }
 
-Task<void> FileManagerImpl::FetchChunk(ChunkId id) {
-  const auto bytes = co_await chunks_.ReadWhole(id);
+Task<void> FileManagerImpl::FetchChunk(ChunkId id, ChunkReader::Owner owner) {
+  const auto bytes = co_await chunks_.ReadWhole(id, owner);
   (void)bytes.ok();  // whoever reads will be told
 }
 

@@ -4,6 +4,7 @@
 
 #include "fs/vfs/file/appends.h"
 #include "fs/vfs/file/file_manager_impl.h"
+#include "fs/vfs/file/write_bases.h"
 
 namespace kvfs::fs {
 namespace {
@@ -32,6 +33,11 @@ Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, B
   }
   FileState* state = pin->get();
   auto ops = co_await state->ops.Lock();
+  if (client::ContentCache* const cache = chunks_.disk_cache()) {
+    const std::optional<uint64_t> begin = append ? std::nullopt : std::optional(offset);
+    const Errno held = co_await HoldWriteBases(cache, &chunks_, state, begin, data.size());
+    KVFS_CO_RETURN_IF_ERROR(held);
+  }
   const uint64_t proposed = offset;
   Ino project = 0;
   uint64_t growth = 0;

@@ -62,6 +62,7 @@ class LockWait {
 
  private:
   friend class LockManager;
+  friend class LocalLocks;
   bool IsInterrupted();
   // False: it is interrupted.
   bool Begin(const env::Completion<bool>& wake);

@@ -1,0 +1,82 @@
+// Prefetcher: brings a thin mount the content of pinned files and the tree nodes of all files,
+// where the journal has not: after a new pin, a move, a conflict or a quorum mount's write. Borrows
+// its arguments. Thread-safe.
+#pragma once
+
+#include <map>
+#include <mutex>
+
+#include "fs/vfs/cache/content_walk.h"
+#include "fs/vfs/cache/pin_set.h"
+#include "kvcore/env/env.h"
+#include "kvcore/env/job_board.h"
+#include "kvcore/env/task_set.h"
+#include "kvcore/env/transfer_window.h"
+
+namespace kvfs::fs {
+
+class Prefetcher {
+ public:
+  struct Progress {
+    uint64_t passes = 0;         // that have ended
+    Status outcome;              // of the latest
+    uint64_t missing_bytes = 0;  // of pinned files
+  };
+
+  Prefetcher(client::Client* client, env::Env env, env::JobBoard* jobs, PinSet* pins);
+
+  // These have a pass look at a file or tree, or at the files born in a directory.
+  void Check(InodeRef ref);
+  void CheckBornIn(Ino directory);
+  // Schedules a pass if work is left and worth another attempt.
+  void Resume();
+  // Starts a pass that also covers the changes on their way here. Returns what Progress::passes
+  // will be when it has ended.
+  uint64_t Hurry();
+  Progress progress() const;
+  Task<void> Stop();
+
+  // Returns what the pins name at present.
+  Task<Result<std::vector<InodeRef>>> Roots();
+
+ private:
+  struct Work {
+    std::map<Ino, Ino> inodes;  // -> birth directory
+    std::set<Ino> homes;
+    bool has_pins = false;
+    bool has_all_trees = false;
+    bool awaits_incoming = false;
+  };
+
+  // These two require mutex_.
+  void Add(Work work);
+  void Schedule();
+  Task<void> RunPass();
+  Task<Status> Do(Work* work);
+  Task<Status> ListBornIn(Ino directory, std::vector<InodeRef>* files);
+  Task<Status> CountMissing(std::vector<InodeRef> roots);
+  Task<Status> FetchBelow(std::vector<InodeRef> roots, uint8_t lowest_level);
+  Task<Status> FetchFile(const LoadedInode* file, uint8_t lowest_level);
+  Task<Status> FetchChunk(const FileChunk* chunk);
+
+  client::Client* const client_;
+  client::LocalReplica* const replica_;
+  const env::Env env_;
+  env::JobBoard* const jobs_;
+  PinSet* const pins_;
+  env::StopFlag stop_;
+  env::TransferWindow window_;
+  env::AsyncMutex running_;
+  env::TaskSet tasks_;
+
+  mutable std::mutex mutex_;  // guards the rest
+  Work work_{.has_pins = true};
+  Progress progress_;
+  uint64_t begun_ = 0;        // passes
+  bool has_fetched_ = false;  // in the latest
+  bool is_scheduled_ = false;
+  int64_t next_micros_ = 0;    // before which no pass is scheduled
+  uint64_t connectivity_ = 0;  // when the latest pass began
+};
+
+}  // namespace kvfs::fs

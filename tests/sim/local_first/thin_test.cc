@@ -1,0 +1,193 @@
+// Thin members: what they fetch, what they may evict, and what the full ones keep for them.
+#include "fs/vfs/cache/on_demand.h"
+#include "tests/sim/local_first/machines_test_support.h"
+#include "tests/sim/thin_members.h"
+
+namespace kvfs::sim {
+namespace {
+
+// A is the server. B and C are laptops with a cache of eight chunks.
+class Thin : public Household {
+ protected:
+  static constexpr uint64_t kCacheBytes = 8 * kChunkBytes;
+
+  explicit Thin(size_t count = 2)
+      : Household([](node::ClusterNodeOptions* node) { node->journal.cache_bytes = kCacheBytes; }) {
+    MakeLastMembersThin(&nodes_, count);
+    Sleep(10 * kSecond);
+  }
+
+  bool Has(size_t machine, char letter) {
+    return mounts_[machine].client->local_replica()->HasChunk(Sha256(Bytes(kChunkBytes, letter)));
+  }
+  client::ContentCache::Usage UsageOf(size_t machine) {
+    return *nodes_.Run(JournalOf(machine).cache()->Measure());
+  }
+  void Publish(size_t machine, const std::string& path, std::string_view letters) {
+    Write(machine, path, Chunks(letters));
+    Sleep(5 * kSecond);
+  }
+  void GoOffline(size_t machine) {
+    Isolate(machine);
+    env::Wake(nodes_.node(machine)->jobs());
+    Sleep(20 * kSecond);
+  }
+  void PinDirectory(size_t machine, const std::string& path) {
+    fs::pb::Pin pin;
+    pin.set_ino(Find(machine, path));
+    pin.set_home(pin.ino());
+    pin.set_parent(fs::kRootIno);
+    pin.set_name(path);
+    ASSERT_TRUE(nodes_.Run(mounts_[machine].vfs->on_demand()->Pin({pin})).ok());
+  }
+  bool EvictAll(size_t machine) {
+    return nodes_.Run(mounts_[machine].vfs->on_demand()->Evict({{fs::kRootIno, fs::kRootIno}}))
+        .ok();
+  }
+  void Clone(size_t machine, const std::string& from, const std::string& to) {
+    Write(machine, to, "");
+    const auto copied = nodes_.Run(
+        mounts_[machine].vfs->CopyRange(Find(machine, from), 0, Find(machine, to), 0, kCacheBytes));
+    ASSERT_TRUE(copied.ok());
+  }
+};
+
+TEST_F(Thin, FirstByteTakesOneRoundTripAndOfflineFailsAtOnce) {
+  EXPECT_LT(TrafficOf([&] { Publish(kA, "file", "abcdefghijkl"); }), kChunkBytes);
+  EXPECT_EQ(CopiesOf('a'), 1U);
+  SetRoundTrip(100 * kMilli);
+  int64_t began = Now();
+  const OpenFile file = Open(kB, "file");
+  EXPECT_TRUE(nodes_.Run(file.vfs->Read(file.ino, file.handle, 0, 1)).ok());
+  EXPECT_LT(Now() - began, 110 * kMilli);
+  GoOffline(kB);
+  began = Now();
+  EXPECT_EQ(Read(kB, "file"), "errno " + std::to_string(ETIMEDOUT));
+  EXPECT_EQ(nodes_.Run(file.vfs->Write(file.ino, file.handle, 9 * kChunkBytes, "x")).error(),
+            ETIMEDOUT);
+  EXPECT_LT(Now() - began, 10 * kMilli);
+  Write(kB, "file", "truncating needs only the tree");
+}
+
+TEST_F(Thin, LeastRecentlyUsedFileGoesFirst) {
+  for (const char* name : {"abc", "def", "ghi"}) {
+    Publish(kA, name, name);
+  }
+  for (const char* name : {"abc", "def", "abc", "ghi"}) {
+    EXPECT_EQ(Read(kB, name), Chunks(name));
+    Sleep(kSecond);
+  }
+  EXPECT_LE(UsageOf(kB).cached_bytes, kCacheBytes);
+  EXPECT_TRUE(Has(kB, 'a') && Has(kB, 'g'));
+  EXPECT_FALSE(Has(kB, 'd'));
+}
+
+TEST_F(Thin, TwoThinMembersNeitherMergeNorEvict) {
+  GoOffline(kA);
+  Publish(kB, "file", "abcdefghijkl");
+  Sleep(kHour);
+  EXPECT_EQ(Read(kC, "file"), no_file_);
+  EXPECT_FALSE(JournalOf(kB).shared().progress->ReachesMajority());
+  EXPECT_EQ(UsageOf(kB).unsent_bytes, 12 * kChunkBytes);
+  EXPECT_LT(TrafficOf([&] { Sleep(kHour); }), 200'000U);
+  Heal();
+  EXPECT_LE(UsageOf(kB).cached_bytes + UsageOf(kB).unsent_bytes, kCacheBytes);
+  EXPECT_EQ(Read(kC, "file"), Chunks("abcdefghijkl"));
+}
+
+TEST_F(Thin, EvictionSendsWhatTheServerHasLost) {
+  Publish(kB, "file", "ab");
+  ASSERT_TRUE(
+      *nodes_.Run(nodes_.node(kA)->chunks()->Discard(Sha256(Chunks("a")), [] { return true; })));
+  ASSERT_TRUE(EvictAll(kB));
+  EXPECT_FALSE(Has(kB, 'a'));
+  EXPECT_TRUE(Has(kA, 'a'));
+}
+
+TEST_F(Thin, PinnedVersionNeverShowsWithoutItsChunks) {
+  MakeDirectory(kB, "work");
+  PinDirectory(kB, "work");
+  Sleep(5 * kSecond);
+  SetRoundTrip(100 * kMilli);
+  Write(kA, "work/next", Chunks("abcdefghijkl"));
+  ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("work/next"), std::string("work/file")), 0);
+  ASSERT_TRUE(Within(10 * kSecond, [&] { return Find(kB, "work/file") != 0; }));
+  GoOffline(kB);
+  EXPECT_EQ(Read(kB, "work/file"), Chunks("abcdefghijkl"));
+  Heal();
+  EXPECT_EQ(UsageOf(kB).pinned_bytes, 12 * kChunkBytes);
+  ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("work/file"), std::string("outside")), 0);
+  Sleep(10 * kSecond);
+  EXPECT_LE(UsageOf(kB).pinned_bytes + UsageOf(kB).cached_bytes, kCacheBytes);
+}
+
+TEST_F(Thin, AbsentFileRenamedOfflineOutlivesItsDeletion) {
+  Publish(kA, "file", "ab");
+  GoOffline(kB);
+  ASSERT_EQ(Try(kB, &SimFiles::Rename, std::string("file"), std::string("kept")), 0);
+  Remove(kA, "file");
+  Sleep(kHour);
+  Heal();
+  Sleep(kHour);
+  EXPECT_EQ(Read(kB, "kept"), Chunks("ab"));
+}
+
+TEST_F(Thin, OfflineCloneOutlivesItsOriginal) {
+  MakeDirectory(kA, "other");
+  Publish(kA, "file", "ab");
+  GoOffline(kB);
+  Clone(kB, "file", "other/clone");
+  Remove(kA, "file");
+  HoldBackStream(kA);
+  bus().MendAll();
+  Sleep(kHour / 10);
+  Heal();
+  Sleep(kHour);
+  EXPECT_EQ(Read(kA, "other/clone"), Chunks("ab"));
+}
+
+TEST_F(Thin, SpaceReturnsAlthoughTheLaptopsNeverMeet) {
+  Publish(kA, "replaced", "a");
+  Publish(kA, "deleted", "b");
+  SwitchOff(kB);
+  SwitchOff(kC);
+  Publish(kA, "replaced", "c");
+  Remove(kA, "deleted");
+  for (const size_t machine : {kB, kC, kB, kC, kB, kC}) {
+    Boot(machine);
+    Sleep(kHour / 12);
+    SwitchOff(machine);
+  }
+  EXPECT_FALSE(Has(kA, 'a'));
+  EXPECT_FALSE(Has(kA, 'b'));
+}
+
+TEST_F(Thin, RestsLikeAFullMachine) {
+  MakeDirectory(kB, "work");
+  PinDirectory(kB, "work");
+  Publish(kB, "work/file", "abcdefghijkl");
+  Publish(kB, "file", "mnopqrstuvw");
+  Sleep(kHour);
+  EXPECT_LT(TrafficOf([&] { Sleep(kHour); }), 200'000U);
+}
+
+class OneThin : public Thin {
+ protected:
+  OneThin() : Thin(1) {}
+};
+
+TEST_F(OneThin, EvictsWhileAFullMemberIsOffAndCarriesNamesToIt) {
+  SwitchOff(kB);
+  Publish(kC, "file", "ab");
+  ASSERT_TRUE(EvictAll(kC));
+  EXPECT_FALSE(Has(kC, 'a'));
+  SwitchOff(kA);
+  Boot(kB);
+  Sleep(30 * kSecond);
+  EXPECT_EQ(Read(kB, "file"), "errno " + std::to_string(ETIMEDOUT));
+  Boot(kA);
+  EXPECT_TRUE(Within(60 * kSecond, [&] { return Has(kB, 'a') && Has(kB, 'b'); }));
+}
+
+}  // namespace
+}  // namespace kvfs::sim
