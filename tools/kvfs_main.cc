@@ -17,6 +17,7 @@
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 #include "tools/import/import_command.h"
+#include "tools/kvfs_content_commands.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/invite_command.h"
 #include "tools/mount/join_command.h"
@@ -100,6 +101,8 @@ Mount options with --listen only:
   local_first           Work on this machine's replica, online or not,
                         and send changes in the background; see
                         doc/guides/local-first.md
+  cache=SIZE            With local_first: keep only this much content; see
+                        `kvfs cache --help` (default: all)
   fsync=disk|majority   With local_first: what fsync waits for
                         (default: disk)
   locks=cluster|local   With local_first: whether file locks exclude
@@ -400,6 +403,11 @@ CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags) {
   join->add_option("MOUNTPOINT", flags->mountpoint, "Empty directory; created if missing");
   join->add_option("--data", flags->data, "Data directory (default: as for `kvfs mount`)")
       ->type_name("DIR");
+  join->add_option_function<std::string>(
+          "--cache", [flags](const std::string& size) { flags->cache = size; },
+          "Keep all names but only this much content, and fetch the rest when it is read (default: "
+          "keep everything)")
+      ->type_name("SIZE");
   AddMachineOptions(join, &flags->name, &flags->listen, &flags->advertise);
   join->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
       ->allow_extra_args(false)
@@ -592,6 +600,8 @@ int Main(int argc, char** argv) {
   CLI::App* history = AddHistoryCommand(&app, &history_flags);
   CLI::App* rewind = AddRewindCommand(&app, &history_flags);
 
+  ContentCommands content_commands(&app);
+
   ImportFlags import_flags;
   CLI::App* import_command = AddImportCommand(&app, &import_flags);
 
@@ -639,6 +649,9 @@ int Main(int argc, char** argv) {
     return kExitOk;
   }
   if (const auto code = ParseCommandLine(&app, argc, argv)) {
+    return *code;
+  }
+  if (const auto code = content_commands.Run()) {
     return *code;
   }
   if (app.got_subcommand(umount)) {

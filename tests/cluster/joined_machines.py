@@ -8,7 +8,7 @@ import os
 import subprocess
 import time
 from pathlib import Path
-from typing import Callable, Iterator
+from typing import Callable, Container, Iterator
 
 import cluster_harness
 import harness
@@ -44,7 +44,8 @@ def eventually(check: Callable[[], object], seconds: float = 60) -> None:
 class JoinedMachines:
     """Machines 1..count with local-first mounts. Create it before starting any thread."""
 
-    def __init__(self, count: int, make_network: Callable[[int], network.Network] = network.Network) -> None:
+    def __init__(self, count: int, make_network: Callable[[int], network.Network] = network.Network,
+                 thin: Container[int] = ()) -> None:
         private_machine.enter()
         self.network = make_network(count)
         self.all = list(self.network.machines)
@@ -53,10 +54,14 @@ class JoinedMachines:
             self.path(machine).mkdir(parents=True)
         self.mount(1)
         for machine in self.all[1:]:
-            token = self.run(1, "kvfs", "invite", self.path(1)).stdout.strip()
-            self.run(machine, "kvfs", "join", token, self.path(machine), "--data", self.data(machine))
+            self.join(machine, *(["--cache=32M"] if machine in thin else []))
         if count > 1:
             self.converge()
+
+    def join(self, machine: int, *words: str, inviter: int = 1) -> str:
+        token = self.run(inviter, "kvfs", "invite", self.path(inviter)).stdout.strip()
+        return self.run(machine, "kvfs", "join", token, self.path(machine), "--data", self.data(machine),
+                        *words).stdout
 
     def close(self) -> None:
         harness.tear_down(str(self.base))
@@ -84,6 +89,10 @@ class JoinedMachines:
 
     def mount(self, machine: int) -> None:
         self.run(machine, "kvfs", "mount", "--data", self.data(machine), self.path(machine))
+
+    def remount(self, machine: int, *words: str) -> None:
+        self.run(machine, "kvfs", "mount", "--replace", "--data", self.data(machine), self.path(machine),
+                 *words)
 
     def conflicts(self, machine: int, directory: str = "") -> list[dict]:
         return json.loads(self.shell(machine, directory, "kvfs-admin conflicts list . --json"))["conflicts"]

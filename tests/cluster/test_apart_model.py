@@ -81,17 +81,23 @@ class Batch:
 
 
 class ApartModel(unittest.TestCase):
-    def run_seeds(self, count):
+    def run_seeds(self, count, thin=()):
         seeds = [seed for seed in harness.seeds(harness.size(3, long=36)) if 2 + seed % 3 == count]
         if not seeds:
             self.skipTest(f"no chosen seed runs on {count} machines")
         for first in range(0, len(seeds), SEEDS_PER_CLUSTER):
             chosen = seeds[first:first + SEEDS_PER_CLUSTER]
-            with self.subTest(seeds=chosen), contextlib.closing(JoinedMachines(count)) as machines:
+            with self.subTest(seeds=chosen), contextlib.closing(JoinedMachines(count, thin=thin)) as machines:
+                for machine in thin:  # the workloads read everything offline
+                    machines.shell(machine, "", "kvfs pin .")
                 batch = Batch(machines, chosen)
                 try:
                     for _ in range(ROUNDS):
                         batch.run_round()
+                    for machine in thin:  # the full machines must have all that these wrote
+                        machines.shell(machine, "", "kvfs unpin .; kvfs evict .")
+                    if thin:
+                        machines.check_one_tree()
                 finally:
                     if batch.failures:
                         self.fail("\n" + "\n".join(batch.failures))
@@ -101,6 +107,9 @@ class ApartModel(unittest.TestCase):
 
     def test_three_machines(self):
         self.run_seeds(3)
+
+    def test_three_machines_of_which_two_are_thin(self):
+        self.run_seeds(3, thin=(2, 3))
 
     def test_four_machines(self):
         self.run_seeds(4)

@@ -314,6 +314,11 @@ class NodeServiceImpl final : public NodeService {
     node.chunks.max_hints = options_.max_hints;
     node.mover.bytes_per_second = options_.move_bytes_per_second;
     node.background_bytes_per_second = options_.bandwidth_limit;
+    if (options_.cache_bytes != 0) {
+      node.journal.cache_bytes = options_.cache_bytes;
+      node.journal.max_backlog_bytes =
+          std::min(node.journal.max_backlog_bytes, options_.cache_bytes);
+    }
     if (options_.bandwidth_limit != 0) {  // the mover also paces metadata
       node.mover.bytes_per_second = std::min(node.mover.bytes_per_second, options_.bandwidth_limit);
     }
@@ -538,15 +543,19 @@ class NodeServiceImpl final : public NodeService {
 
   Status TakePart() {
     KVFS_ASSIGN_OR_RETURN(const bool wants, node_->WantsToTakePart());
-    if (wants) {
+    const bool is_member = node_->layouts()->newest().FindMember(self_) != nullptr;
+    if (wants || (is_member && options_.cache_bytes != 0)) {
       ring::Member self;
+      self.is_thin = options_.cache_bytes != 0;
       self.node = self_;
       self.weight = options_.weight.value_or(1);
       self.zone = options_.zone;
       self.datacentre = options_.datacentre;
       taking_part_.emplace(ops::TakePart(
-          node_.get(), std::move(self), &stopping_,
-          [](const std::string& why) { spdlog::info("this node stores no data yet: {}", why); }));
+          node_.get(), std::move(self), &stopping_, [is_member](const std::string& why) {
+            spdlog::info("this node {}: {}",
+                         is_member ? "still holds all content" : "stores no data yet", why);
+          }));
     }
     return Status::Ok();
   }

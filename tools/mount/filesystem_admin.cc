@@ -18,6 +18,7 @@
 #include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/store_admin.h"
 #include "tools/common/cli/fsck_report.h"
+#include "tools/mount/cache_admin.h"
 
 namespace kvfs::tools {
 namespace {
@@ -284,6 +285,14 @@ Task<AdminResponse> FilesystemAdmin::Explain(admin::ExplainRequest request) {
       co_return ops::ErrorResponse(holders.status());
     }
     response.mutable_explain()->mutable_holders()->Add(holders->begin(), holders->end());
+    if (replica->cache()->is_on()) {
+      const std::vector<fs::InodeRef> roots(1, found->ref);
+      const auto presence = co_await vfs_->on_demand()->PresenceOf(roots);
+      if (!presence.ok()) {
+        co_return ops::ErrorResponse(presence.status());
+      }
+      *response.mutable_explain()->mutable_presence() = ToProto(*presence);
+    }
   }
   response.mutable_explain()->set_path(request.path());
   response.mutable_explain()->set_dirty_bytes(vfs_->DirtyBytes(found->ref.ino));

@@ -15,7 +15,9 @@
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/node/store/opened_store.h"
+#include "tools/admin/commands/cache_commands.h"
 #include "tools/admin/connect/long_request.h"
+#include "tools/admin/render/render_cache.h"
 #include "tools/cluster/connection.h"
 #include "tools/cluster/token.h"
 #include "tools/common/cli/size.h"
@@ -107,7 +109,7 @@ Result<FormerStore> InspectStore(const std::string& directory, const MountOption
 }
 
 Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const std::string& name,
-                                     Settings* settings, env::Env env) {
+                                     bool is_thin, Settings* settings, env::Env env) {
   ConnectionOptions guest;
   guest.cluster = invitation.cluster();
   guest.find_millis = kFindInviterMillis;
@@ -134,6 +136,7 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
   request.set_code(invitation.code());
   request.set_public_key(Bytes(AsBytes(settings->keys.public_key)));
   request.set_name(name);
+  request.set_is_thin(is_thin);
   Result<Bytes> answer = Status(Code::kOutcomeUnknown, "");
   for (int i = 0; i < kRedeemAttempts && answer.status().code() == Code::kOutcomeUnknown; ++i) {
     answer = env::posix::BlockingWait((*connection)
@@ -185,7 +188,8 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
     KVFS_RETURN_IF_ERROR(CheckCanMakeDirectory(data_directory));
   }
   KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(options.listen));
-  KVFS_ASSIGN_OR_RETURN(const auto response, Redeem(invitation, name, &settings, env.env()));
+  KVFS_ASSIGN_OR_RETURN(const auto response,
+                        Redeem(invitation, name, options.cache_bytes != 0, &settings, env.env()));
   node::Grant self;
   for (const admin::Key& key : response.nodes()) {
     node::Grant& grant = settings.nodes.emplace_back();
@@ -274,6 +278,23 @@ bool AwaitCopy(const std::string& data_directory, uint64_t self) {
   return false;
 }
 
+// Waits for the first copy, and says what the machine holds.
+void FollowCopy(const std::string& data_directory, uint64_t self) {
+  const bool is_copied = AwaitCopy(data_directory, self) && AwaitRepair(data_directory);
+  const auto cache = AwaitPins(data_directory, is_copied ? 0 : 1);
+  if (!is_copied) {
+    PrintLine("the copying goes on in the background; `kvfs-admin status` shows when it is done");
+  } else if (cache.ok() && cache->is_thin()) {
+    PrintLine("this machine has all names, and caches up to " + FormatSize(cache->limit_bytes()) +
+              "; `kvfs pin` keeps files for offline use");
+  } else {
+    PrintLine("this machine now works offline too");
+  }
+  if (cache.ok() && !cache->thin_nodes().empty()) {
+    PrintLine("the content has " + FullCopiesText(*cache));
+  }
+}
+
 }  // namespace
 
 Status Join(const JoinFlags& flags) {
@@ -281,6 +302,9 @@ Status Join(const JoinFlags& flags) {
   MountOptions options;
   for (const std::string& list : flags.option_lists) {
     KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options));
+  }
+  if (flags.cache.has_value()) {
+    KVFS_RETURN_IF_ERROR(ParseMountOption("cache=" + *flags.cache, &options));
   }
   options.data = flags.data.empty() ? options.data : flags.data;
   if (options.data.empty()) {  // not a remembered one, which may have been lost
@@ -290,6 +314,10 @@ Status Join(const JoinFlags& flags) {
   UseOwnNode("[::]:1", &options);  // so that the other options are checked as for such a mount
   options.local_first = true;
   KVFS_RETURN_IF_ERROR(CheckMountOptions(options));
+  if (options.cache_bytes != 0 && !invitation.has_owner()) {
+    return Status::InvalidArgument(
+        "--cache needs kvfs 0.3 or later on the inviting machine; upgrade it");
+  }
   options.listen = listen;
   options.advertise = flags.advertise.empty() ? options.advertise : flags.advertise;
   if (!options.advertise.empty()) {
@@ -327,10 +355,7 @@ Status Join(const JoinFlags& flags) {
   PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + "); " +
             places.mountpoint + " is mounted");
   std::fflush(stdout);
-  PrintLine(
-      AwaitCopy(places.data_directory, self.node) && AwaitRepair(places.data_directory)
-          ? "this machine now works offline too"
-          : "the copying goes on in the background; `kvfs-admin status` shows when it is done");
+  FollowCopy(places.data_directory, self.node);
   if (access(places.mountpoint.c_str(), W_OK) != 0 && errno == EACCES) {
     PrintError("kvfs join",
                "you cannot write to " + places.mountpoint +

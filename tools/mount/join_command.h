@@ -1,6 +1,7 @@
 // `kvfs join`: makes this machine a member of the cluster that a token names, and mounts it.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,7 @@ struct JoinFlags {
   std::string name;
   std::string listen;
   std::string advertise;
+  std::optional<std::string> cache;
   std::vector<std::string> option_lists;  // as for `kvfs mount -o`
 };
 

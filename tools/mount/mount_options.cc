@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "tools/common/cli/size.h"
+#include "tools/common/os/text_input.h"
 #include "tools/common/server/http_server.h"
 #include "tools/mount/option_words.h"
 
@@ -101,6 +102,10 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
   if (key == "data") {
     options->data = value;
     return value.empty() ? Status::InvalidArgument("data= needs a directory") : Status::Ok();
+  }
+  if (key == "cache") {
+    KVFS_ASSIGN_OR_RETURN(options->cache_bytes, ParseCacheSize(value));
+    return Status::Ok();
   }
   if (key == "capacity" || key == "memory" || key == "bwlimit") {
     Result<uint64_t> size = ParseSize(value);
@@ -355,6 +360,10 @@ Status CheckMountOptions(const MountOptions& options) {
     return Status::InvalidArgument(
         "bwlimit= must be at least 64 KiB per second; write it with a unit, such as 500K or 2M");
   }
+  if (options.cache_bytes != 0 && !options.local_first) {
+    return Status::InvalidArgument(
+        "cache= is for local-first mounts; remove it, or use `kvfs join --cache`");
+  }
   if (options.local_first && (options.listen.empty() || options.staged)) {
     return Status::InvalidArgument(
         "local_first needs a replica on this machine; pass --listen HOST:PORT, without --staged");
@@ -461,6 +470,19 @@ MemoryPlan DivideMemory(uint64_t total) {
                     .write_buffer = std::min<uint64_t>(eighth, uint64_t{16} << 30),
                     .chunk_cache = 2 * eighth,
                     .item_cache = eighth / 2};
+}
+
+Result<uint64_t> ParseCacheSize(std::string_view text) {
+  constexpr uint64_t kMinCacheBytes = 32U << 20;  // twice the largest read-ahead
+  if (EqualsIgnoringCase(Trim(text), "all")) {
+    return uint64_t{0};
+  }
+  const Result<uint64_t> size = ParseSize(text);
+  KVFS_RETURN_IF_ERROR(size.status().Annotate("size of the cache"));
+  return *size >= kMinCacheBytes
+             ? size
+             : Status::InvalidArgument(
+                   "the cache must be at least 32 MiB; write its size with a unit, such as 20G");
 }
 
 }  // namespace kvfs::tools

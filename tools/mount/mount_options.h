@@ -35,6 +35,7 @@ struct MountOptions {
   std::shared_ptr<const SecretKey> encryption_key;  // read from there before the daemon is started
   uint64_t capacity_bytes = 0;                      // 0: the disk's
   uint64_t bandwidth_limit = 0;  // of background transfers, in bytes per second; 0: none
+  uint64_t cache_bytes = 0;      // if not 0, this machine is to be thin
   uint64_t memory_bytes = 512u << 20;               // 64 MiB .. 1 TiB
   double retry_seconds = 0;  // for which the mount is tried again while nodes do not answer
   bool read_only = false;
@@ -99,5 +100,8 @@ struct MemoryPlan {
   uint64_t item_cache = 0;  // of a cluster mount
 };
 MemoryPlan DivideMemory(uint64_t total);
+
+// Returns the bytes of a size for the cache, or 0 for "all".
+Result<uint64_t> ParseCacheSize(std::string_view text);
 
 }  // namespace kvfs::tools

@@ -40,6 +40,7 @@
 #include "tools/common/os/process.h"
 #include "tools/common/server/admin_server.h"
 #include "tools/kvfsd/machine_watch.h"
+#include "tools/mount/cache_admin.h"
 #include "tools/mount/copy_admin.h"
 #include "tools/mount/daemon_options.h"
 #include "tools/mount/filesystem_admin.h"
@@ -440,6 +441,9 @@ class MountServiceImpl final : public MountService {
     if (local_first_ != nullptr) {
       journal_admin_.emplace(own_node_->cluster_node(), vfs_.get());
       journal_admin_->RegisterWith(&admin_);
+      const CacheAdmin::Parts cache{own_node_->cluster_node(), store_client(), vfs_->on_demand(),
+                                    places_.data_directory};
+      admin_.Register(ops::AdminCommand::kCache, &cache_admin_.emplace(cache));
       admin_.Register(ops::AdminCommand::kPause,
                       &pause_admin_.emplace(own_node_.get(), places_.data_directory));
     }
@@ -565,6 +569,9 @@ class MountServiceImpl final : public MountService {
       outage_.reset();
     }
     http_.reset();
+    if (cache_admin_.has_value()) {
+      vfs_->on_demand()->Interrupt();
+    }
     if (copy_admin_.has_value()) {
       history_admin_->Cancel();
       copy_admin_->Cancel();  // the next waits for all that is being answered
@@ -645,6 +652,7 @@ class MountServiceImpl final : public MountService {
   std::optional<FilesystemAdmin> filesystem_admin_;
   std::optional<JournalAdmin> journal_admin_;
   std::optional<PauseAdmin> pause_admin_;
+  std::optional<CacheAdmin> cache_admin_;
   std::optional<CopyAdmin> copy_admin_;
   std::optional<HistoryAdmin> history_admin_;
   std::optional<MountObservation> observation_;

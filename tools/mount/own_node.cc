@@ -30,6 +30,7 @@ NodeServiceOptions OwnNodeOptions(const MountPlaces& places, const MountOptions&
   node.memory_bytes = std::max(kLeastMemory, 2 * DivideMemory(options.memory_bytes).store);
   node.capacity_bytes = options.capacity_bytes;
   node.bandwidth_limit = options.bandwidth_limit;
+  node.cache_bytes = options.cache_bytes;
   node.insecure = options.insecure;
   node.has_admin_socket = false;  // the mount's is there
   const fs::Credentials owner = StoredOwner(options);

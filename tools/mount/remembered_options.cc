@@ -82,4 +82,19 @@ Status AddRememberedOptions(std::string_view text, MountOptions* options) {
   return Status::Ok();
 }
 
+Result<std::string> WithOption(std::string_view text, std::string_view name,
+                               std::string_view value) {
+  KVFS_ASSIGN_OR_RETURN(const std::vector<TextLine> lines, SplitLines(text));
+  std::string changed(text);
+  for (size_t i = lines.size(); i-- > 0;) {
+    const std::string_view line = lines[i].text;
+    if (const auto word = ParseOptionLine(line); word.ok() && OptionName(*word) == name) {
+      changed.erase(line.data() - text.data(), line.size() + 1);
+    }
+  }
+  changed += changed.ends_with('\n') ? "" : "\n";
+  return value.empty() ? changed
+                       : changed + QuoteOption(std::string(name) + "=" + std::string(value)) + "\n";
+}
+
 }  // namespace kvfs::tools

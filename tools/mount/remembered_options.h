@@ -21,4 +21,9 @@ std::string FormatRememberedOptions(const std::vector<std::string>& words);
 // kInvalidArgument and the number of the line.
 Status AddRememberedOptions(std::string_view text, MountOptions* options);
 
+// Returns the text of a mount.conf with another value for an option, or without it if that is
+// empty.
+Result<std::string> WithOption(std::string_view text, std::string_view name,
+                               std::string_view value);
+
 }  // namespace kvfs::tools

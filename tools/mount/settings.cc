@@ -129,6 +129,17 @@ void RemoveSettings(const std::string& data_directory) {
   }
 }
 
+Status ChangeSetting(const std::string& data_directory, std::string_view name,
+                     std::string_view value) {
+  const std::string path = data_directory + kOptionsFile;
+  if (access(path.c_str(), F_OK) != 0) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path));
+  KVFS_ASSIGN_OR_RETURN(const std::string changed, WithOption(text, name, value));
+  return ReplaceFile(path, changed, 0600);
+}
+
 Status ApplySettings(const std::string& data_directory, MountOptions* options) {
   const std::string path = data_directory + kOptionsFile;
   if (!options->peers.empty() || access(path.c_str(), F_OK) != 0) {

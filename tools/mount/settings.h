@@ -34,6 +34,9 @@ std::string MachineName(const MountOptions& options);
 // Durably replaces the settings of a data directory.
 Status SaveSettings(const std::string& data_directory, const Settings& settings);
 void RemoveSettings(const std::string& data_directory);
+// Replaces the option `name` in the settings, if the directory has any. An empty value removes it.
+Status ChangeSetting(const std::string& data_directory, std::string_view name,
+                     std::string_view value);
 // Adds the directory's settings, if it has any, to the options that the user has not given.
 Status ApplySettings(const std::string& data_directory, MountOptions* options);
 

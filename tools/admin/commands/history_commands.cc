@@ -20,30 +20,6 @@ namespace {
 
 using admin::HistoryRequest;
 
-// A path on a mount, which need not exist.
-struct MountedPath {
-  std::string path;
-  std::string mountpoint;
-  std::string data_directory;
-};
-
-Result<MountedPath> LocatePath(const std::string& given, bool follows_link) {
-  if (given.empty()) {
-    return Status::InvalidArgument("the path is empty");
-  }
-  KVFS_ASSIGN_OR_RETURN(const std::string path, follows_link || given.ends_with('/')
-                                                    ? ResolvedPath(given)
-                                                    : CanonicalPath(given));
-  const std::string mountpoint = MountPointOf(path);
-  const Result<std::string> data = StoreOfFile(mountpoint);
-  if (data.status().code() == Code::kInvalidArgument) {
-    return follows_link ? Status::InvalidArgument(given + " is not on a kvfs mount")
-                        : LocatePath(given, true);
-  }
-  KVFS_RETURN_IF_ERROR(data.status());
-  return MountedPath{path, mountpoint, *data};
-}
-
 Result<ops::AdminRequest> RequestFor(HistoryRequest::Action action, const HistoryFlags& flags,
                                      const MountedPath& place) {
   ops::AdminRequest request;

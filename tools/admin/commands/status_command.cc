@@ -96,6 +96,15 @@ class StatusSource {
     }
   }
 
+  void AddCache(admin::FilesystemStatus* filesystem) {
+    ops::AdminRequest request;
+    request.mutable_cache();
+    const auto answer = daemon_->Ask(request);
+    if (answer.ok() && !answer->cache().thin_nodes().empty()) {
+      *filesystem->mutable_cache() = answer->cache();
+    }
+  }
+
   // Asks the mount, because the nodes know nothing about files.
   void AddConflicts(admin::StatusResponse* status) {
     if (!status->has_filesystem()) {
@@ -108,6 +117,9 @@ class StatusSource {
       return;
     }
     AddHistory(status->mutable_filesystem());  // only now that the store is known to answer
+    if (status->filesystem().is_local_first()) {
+      AddCache(status->mutable_filesystem());
+    }
     const admin::ConflictsResponse& found = answer->conflicts();
     const uint32_t count =
         found.has_count() ? found.count() : static_cast<uint32_t>(found.conflicts_size());

@@ -8,12 +8,14 @@
 #include "kvcore/base/plural.h"
 #include "kvcore/journal/sync/jobs.h"
 #include "kvcore/ops/job_status.h"
+#include "tools/admin/commands/cache_commands.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
 #include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
@@ -29,15 +31,6 @@ Result<admin::JournalStatus> AskForJournal(const std::string& data_directory, bo
   request.mutable_journal()->set_flush(flush);
   KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
   return response.journal();
-}
-
-Result<bool> IsLocalFirst(const std::string& data_directory) {
-  ops::AdminRequest request;
-  request.mutable_config();
-  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
-  return std::ranges::any_of(response.config().options(), [](const admin::ConfigOption& option) {
-    return option.name() == "local_first" && option.value() == "true";
-  });
 }
 
 struct SyncOutcome {
@@ -115,13 +108,21 @@ Result<int> SyncCommand(const SyncFlags& flags) {
         " is not mounted with -o local_first; use sync(1), or `kvfs-admin wait-converged` to wait "
         "for all replicas");
   }
+  const auto began = std::chrono::steady_clock::now();
   KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome,
                         AwaitPeers(data_directory, flags.timeout_seconds, kReconnectTime));
+  const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
+  const double left =
+      flags.timeout_seconds > 0 ? std::max(flags.timeout_seconds - took.count(), 0.1) : 0;
+  KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AwaitPins(data_directory, left));
+  const bool has_pins = cache.fetch_error().empty() ||
+                        (cache.missing_bytes() == 0 && cache.passes() >= cache.awaited_pass());
   const bool is_everywhere = std::ranges::none_of(
       outcome.journal.peers(), [&](const auto& peer) { return outcome.IsBehind(peer); });
   if (flags.json) {
     nlohmann::json out = JournalJson(outcome.journal);
-    out["synced"] = is_everywhere;
+    out["synced"] = is_everywhere && has_pins;
+    out["missing_pinned_bytes"] = cache.missing_bytes();
     PrintJson(out);
   } else {
     for (const admin::JournalPeer& peer : outcome.journal.peers()) {
@@ -135,9 +136,13 @@ Result<int> SyncCommand(const SyncFlags& flags) {
               : is_stuck                    ? "Some machines lack changes, and cannot store them."
                          : "Some machines lack changes; they get them when they reach a machine "
                            "that has them.");
+    if (!has_pins) {
+      PrintLine("Pinned files lack " + FormatSize(cache.missing_bytes()) + ": " +
+                cache.fetch_error() + ".");
+    }
     PrintText(StuckJobsText(outcome.journal));
   }
-  return is_everywhere ? kExitOk : kExitProblems;
+  return is_everywhere && has_pins ? kExitOk : kExitProblems;
 }
 
 std::string DescribeUnsentChanges(const std::string& data_directory) {

@@ -1,5 +1,6 @@
 #include "tools/admin/connect/ask.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "kvcore/env/posix/blocking_wait.h"
@@ -109,6 +110,15 @@ Result<std::unique_ptr<Asker>> Asker::Open(const AdminFlags& flags) {
 Result<ops::AdminResponse> AskOnce(const AdminFlags& flags, const ops::AdminRequest& request) {
   KVFS_ASSIGN_OR_RETURN(const auto asker, Asker::Open(flags));
   return asker->Ask(request);
+}
+
+Result<bool> IsLocalFirst(const std::string& data_directory) {
+  ops::AdminRequest request;
+  request.mutable_config();
+  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
+  return std::ranges::any_of(response.config().options(), [](const admin::ConfigOption& option) {
+    return option.name() == "local_first" && option.value() == "true";
+  });
 }
 
 }  // namespace kvfs::tools

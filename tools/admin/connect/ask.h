@@ -29,4 +29,7 @@ class Asker {
 // Opens an Asker for this one request.
 Result<ops::AdminResponse> AskOnce(const AdminFlags& flags, const ops::AdminRequest& request);
 
+// Asks the daemon of the data directory.
+Result<bool> IsLocalFirst(const std::string& data_directory);
+
 }  // namespace kvfs::tools

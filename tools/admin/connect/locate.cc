@@ -99,4 +99,21 @@ Result<std::string> LocateStore(const std::string& named) {
   return DefaultDataDirectory(geteuid());
 }
 
+Result<MountedPath> LocatePath(const std::string& given, bool follows_link) {
+  if (given.empty()) {
+    return Status::InvalidArgument("the path is empty");
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string path, follows_link || given.ends_with('/')
+                                                    ? ResolvedPath(given)
+                                                    : CanonicalPath(given));
+  const std::string mountpoint = MountPointOf(path);
+  const Result<std::string> data = StoreOfFile(mountpoint);
+  if (data.status().code() == Code::kInvalidArgument) {
+    return follows_link ? Status::InvalidArgument(given + " is not on a kvfs mount")
+                        : LocatePath(given, true);
+  }
+  KVFS_RETURN_IF_ERROR(data.status());
+  return MountedPath{path, mountpoint, *data};
+}
+
 }  // namespace kvfs::tools

@@ -19,4 +19,13 @@ std::string PathInMount(const std::string& path);
 // The mount point that a canonical path lies below.
 std::string MountPointOf(const std::string& path);
 
+// A path on a mount, which need not exist.
+struct MountedPath {
+  std::string path;
+  std::string mountpoint;
+  std::string data_directory;
+};
+// A final symbolic link is followed if `follows_link`, or if it lies outside all mounts.
+Result<MountedPath> LocatePath(const std::string& given, bool follows_link);
+
 }  // namespace kvfs::tools

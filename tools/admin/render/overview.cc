@@ -6,6 +6,7 @@
 #include "kvcore/base/plural.h"
 #include "kvcore/ops/job_status.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_cache.h"
 #include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/printable.h"
@@ -85,6 +86,9 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
     overview->used_bytes = node.used_bytes();
     overview->available_bytes = node.available_bytes();
   }
+  if (std::ranges::count(status.filesystem().cache().thin_nodes(), node.node_id()) > 0) {
+    machine.state += " (thin)";
+  }
   // Not by its last contact, since it may sync through another machine.
   const int64_t since = machine.peer.behind_since_millis();
   const int64_t away = since == 0 || machine.peer.is_reachable() ? 0 : (now_millis - since) / 1000;
@@ -117,6 +121,9 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
   if (status.has_store()) {
     overview.used_bytes = status.store().used_bytes();
     overview.available_bytes = status.store().available_bytes();
+  }
+  if (filesystem.has_cache()) {
+    overview.cache = filesystem.cache();
   }
   if (filesystem.has_history()) {
     overview.history = filesystem.history();
@@ -183,6 +190,7 @@ std::string ToText(const Overview& overview) {
     text +=
         "  " + Printable(name) + std::string(width + 2 - name.size(), ' ') + machine.state + "\n";
   }
+  text += overview.cache.has_value() ? CacheText(*overview.cache) : "";
   if (overview.history.has_value()) {
     text += "History: " + HistoryText(*overview.history) + "\n";
   }
@@ -206,6 +214,7 @@ nlohmann::json ToJson(const Overview& overview) {
            {"used_bytes", overview.used_bytes ? json(*overview.used_bytes) : json()},
            {"available_bytes", overview.used_bytes ? json(overview.available_bytes) : json()},
            {"history", overview.history ? HistoryJson(*overview.history) : json()},
+           {"cache", overview.cache ? CacheJson(*overview.cache) : json()},
            {"problems", json::array()}};
   for (const Overview::Machine& machine : overview.machines) {
     json one = PeerJson(machine.peer);

@@ -25,6 +25,7 @@ struct Overview {
   std::optional<uint64_t> used_bytes{};  // on this machine, if it stores data
   uint64_t available_bytes = 0;
   std::optional<admin::HistoryStatus> history{};
+  std::optional<admin::CacheStatus> cache{};
   std::vector<admin::Warning> problems{};
 };
 

@@ -2,6 +2,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_cache.h"
 #include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
@@ -149,33 +150,35 @@ json ToJson(const admin::ExplainResponse& explain) {
          {"lacking", std::vector<uint64_t>(chunk.lacking().begin(), chunk.lacking().end())},
          {"silent", std::vector<uint64_t>(chunk.silent().begin(), chunk.silent().end())}});
   }
-  return {{"path", explain.path()},
-          {"ino", explain.ino()},
-          {"home", explain.home()},
-          {"type", explain.type()},
-          {"size", explain.size()},
-          {"mode", explain.mode()},
-          {"nlink", explain.nlink()},
-          {"uid", explain.uid()},
-          {"gid", explain.gid()},
-          {"partition_key", ToHex(explain.partition_key())},
-          {"partition", explain.partition()},
-          {"versions", versions},
-          {"content", explain.content()},
-          {"tree_depth", explain.tree_depth()},
-          {"overlay_blocks", explain.overlay_blocks()},
-          {"chunks", chunks},
-          {"chunk_count", explain.chunk_count()},
-          {"raw_bytes", explain.raw_bytes()},
-          {"stored_bytes", explain.stored_bytes()},
-          {"exclusive_bytes", explain.exclusive_bytes()},
-          {"dirty_bytes", explain.dirty_bytes()},
-          {"nodes", std::vector<uint64_t>(explain.nodes().begin(), explain.nodes().end())},
-          {"holders", std::vector<uint64_t>(explain.holders().begin(), explain.holders().end())},
-          {"links", std::vector<std::string>(explain.links().begin(), explain.links().end())},
-          {"epoch_number", explain.epoch_number()},
-          {"epoch_node", explain.epoch_node()},
-          {"seq", explain.seq()}};
+  return {
+      {"path", explain.path()},
+      {"ino", explain.ino()},
+      {"home", explain.home()},
+      {"type", explain.type()},
+      {"size", explain.size()},
+      {"mode", explain.mode()},
+      {"nlink", explain.nlink()},
+      {"uid", explain.uid()},
+      {"gid", explain.gid()},
+      {"partition_key", ToHex(explain.partition_key())},
+      {"partition", explain.partition()},
+      {"versions", versions},
+      {"content", explain.content()},
+      {"tree_depth", explain.tree_depth()},
+      {"overlay_blocks", explain.overlay_blocks()},
+      {"chunks", chunks},
+      {"chunk_count", explain.chunk_count()},
+      {"raw_bytes", explain.raw_bytes()},
+      {"stored_bytes", explain.stored_bytes()},
+      {"exclusive_bytes", explain.exclusive_bytes()},
+      {"dirty_bytes", explain.dirty_bytes()},
+      {"nodes", std::vector<uint64_t>(explain.nodes().begin(), explain.nodes().end())},
+      {"holders", std::vector<uint64_t>(explain.holders().begin(), explain.holders().end())},
+      {"links", std::vector<std::string>(explain.links().begin(), explain.links().end())},
+      {"presence", explain.has_presence() ? PresenceJson(explain.presence()) : nlohmann::json()},
+      {"epoch_number", explain.epoch_number()},
+      {"epoch_node", explain.epoch_node()},
+      {"seq", explain.seq()}};
 }
 
 json ToJson(const admin::CheckResponse& check) {

@@ -5,6 +5,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/render.h"
+#include "tools/admin/render/render_cache.h"
 #include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
@@ -249,7 +250,10 @@ std::string ToText(const admin::ExplainResponse& explain) {
                              (version.tombstone() ? " deleted" : ""));
   }
   facts.Add("content", explain.content());
-  if (explain.chunk_count() != 0) {
+  if (explain.has_presence()) {
+    facts.Add("on this machine", PresenceText(explain.presence()));
+  }
+  if (!explain.chunks().empty()) {
     facts.Add("chunks",
               Count(explain.chunk_count()) +
                   (explain.tree_depth() > 0 ? ", in a tree of depth " + Count(explain.tree_depth())

@@ -13,8 +13,9 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
     return std::ranges::find(commands, word) != commands.end();
   };
-  if (is_one_of({"clone", "disable", "enable", "history", "import", "invite", "mount", "pause",
-                 "resume", "rewind", "snapshot", "sync", "tokens", "umount"})) {
+  if (is_one_of({"cache", "clone", "disable", "enable", "evict", "history", "import", "invite",
+                 "mount", "pause", "pin", "resume", "rewind", "snapshot", "sync", "tokens",
+                 "umount", "unpin"})) {
     return "kvfs";
   }
   if (is_one_of({"abort",      "apply",   "backup",         "backups", "bench",

@@ -1,0 +1,149 @@
+"""Thin machines as a user meets them: `kvfs join --cache`, `cache`, `pin`, `unpin` and `evict`."""
+
+import contextlib
+import json
+import os
+import shutil
+import time
+import unittest
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from joined_machines import JoinedMachines, eventually
+
+SERVER, LAPTOP = 1, 2
+MIB = 1 << 20
+FILES = """
+mkdir work media; echo small > media/small
+for name in work/a work/b media/a media/b media/c; do head -c 3M /dev/urandom > $name; done
+"""
+
+
+class OnDemand(unittest.TestCase):
+    def setUp(self):
+        self.machines = JoinedMachines(2, thin=[LAPTOP])
+        self.addCleanup(self.machines.close)
+        self.server(FILES)
+        self.machines.converge()
+
+    def server(self, script, code=0):
+        return self.machines.shell(SERVER, "", script, code)
+
+    def laptop(self, script, code=0):
+        return self.machines.shell(LAPTOP, "", script, code)
+
+    def cached(self, path):
+        return os.getxattr(self.machines.path(LAPTOP, path), "user.kvfs.cached").decode()
+
+    def cache(self, machine=LAPTOP):
+        return json.loads(self.machines.shell(machine, "", "kvfs cache . --json"))
+
+    @contextlib.contextmanager
+    def no_download(self, except_bytes=0):
+        before = self.machines.network.received(LAPTOP)
+        yield
+        self.assertLess(self.machines.network.received(LAPTOP) - before, 2 * MIB)
+        self.assertLessEqual(self.cache()["cached_bytes"], except_bytes)
+
+    def test_names_work_offline_and_absent_content_fails(self):
+        with self.no_download():
+            self.laptop("ls -lR; du; find . -size +1M; mv media/a media/moved; rm media/b; : < media/c")
+        self.assertRegex(self.laptop("kvfs status ."), r"Content: 1 full copy.*\nCache: 0 B of 32")
+        self.assertIn("(thin)", self.server("kvfs status ."))
+        digest = self.laptop("cksum work/a")
+        self.machines.separate()
+        self.machines.remount(LAPTOP)
+        self.assertEqual(self.laptop("cksum work/a; cat media/small"), digest + "small\n")
+        self.assertEqual([self.cached(name) for name in ("work/a", "work/b")], ["all", "none"])
+        for script in ("cat work/b", "echo x | dd of=work/b conv=notrunc", "echo x | dd of=work/b seek=9"):
+            self.assertRegex(self.laptop(script, code=1), r"^[^\0]*timed out[^\0]*$")
+        self.laptop("ls -lR; du; mv work/b b; rm media/moved; head -c 1M /dev/urandom > media/c")
+        self.assertEqual(self.cached("media/c"), "all,unsent")
+        self.assertEqual(self.cache()["unsent_bytes"], MIB)
+        self.assertIn("not yet on a full machine", self.laptop("kvfs-admin explain media/c"))
+        self.assertRegex(self.laptop("kvfs-admin explain b"), "on this machine +0 B of 3")
+        self.assertIn("confirm its copy", self.laptop("kvfs evict .", code=1))
+        self.machines.converge()
+        self.laptop("kvfs evict .")
+        self.assertEqual(self.cached("media/c"), "none")
+        self.machines.check_one_tree()
+
+    def test_pins_cover_later_files_moves_and_restarts(self):
+        self.assertIn("fetching 9", self.laptop("kvfs pin work media/c; kvfs sync ."))
+        self.assertEqual(self.cached("work/a"), "all,pinned")
+        self.server("mkdir work/new; cd work/new; repository; head -c 2M /dev/urandom > big; cd ../..\n"
+                    "mv media/a work/moved; ln media/b work/linked; seq 99999 > t; mv t media/c; mv work w")
+        self.machines.converge()
+        self.assertIn("is pinned", self.laptop("kvfs evict w/a", code=1))
+        self.assertIn("no pin of its own", self.laptop("kvfs unpin w/a", code=1))
+        self.assertIn("evicted 0 B", self.laptop("kvfs evict media"))
+        self.machines.separate()
+        self.machines.remount(LAPTOP)
+        self.machines.check_one_tree()
+        self.assertEqual(self.cache()["pins"], ["/w", "/media/c"])
+        self.machines.converge()
+        self.laptop("kvfs unpin w; kvfs evict w")
+        self.machines.separate()
+        self.assertIn("Pinned files lack 3", self.laptop("kvfs pin w/a; kvfs sync .", code=2))
+        self.machines.network.heal()
+        eventually(lambda: self.assertEqual(self.cached("w/a"), "all,pinned"))
+
+    def test_ten_times_the_cache_passes_through_a_small_disk(self):
+        self.machines.remount(LAPTOP, "--capacity=256M")
+        self.laptop("head -c 320M /dev/urandom > large; kvfs sync .")
+        self.machines.remount(LAPTOP, "--capacity=256M")
+        self.assertEqual(self.laptop("cksum large"), self.server("cksum large"))
+        eventually(lambda: self.assertLessEqual(self.cache()["cached_bytes"], 32 * MIB))
+        self.assertEqual(self.cached("large"), "part")
+        for command in ("pin large", "cache . --size all"):
+            self.assertRegex(self.laptop(f"kvfs {command}", code=1), "fetch .* MiB, but has only .* free")
+        self.assertEqual(self.cache()["pins"], [])
+
+    def test_machines_change_roles_but_one_stays_full(self):
+        for command in ("kvfs cache . --size 1G", "kvfs-admin leave 1 --data ."):
+            self.assertIn("last machine with all content", self.server(command, code=1))
+        for size, reason in (("20", "with a unit"), ("much", "much"), ("''", "size")):
+            self.assertIn(reason, self.laptop(f"kvfs cache . --size {size}", code=1))
+        self.laptop("kvfs cache . --size 1.5g")
+        self.machines.remount(LAPTOP)
+        self.assertEqual(self.cache()["limit_bytes"], 1536 * MIB)
+        eventually(lambda: self.laptop("kvfs cache . --size ALL"))
+        eventually(lambda: self.assertEqual(self.cache(SERVER)["full_copies"], 2))
+        self.machines.remount(LAPTOP)
+        eventually(lambda: self.server("kvfs pin work; kvfs cache . --size 32M"))
+        eventually(lambda: self.assertEqual(self.cache(SERVER)["cached_bytes"], 9 * MIB))
+        self.assertIn("evicted 9", self.server("kvfs evict ."))
+        self.assertFalse(self.cache()["is_thin"])
+        self.machines.check_one_tree()
+
+    def test_maintenance_downloads_nothing(self):
+        time.sleep(1.1)  # history keeps what has lasted a second
+        then = f"@{time.time():.6f}"
+        with self.no_download(except_bytes=MIB // 8):  # a conflict's first chunk tells the file's format
+            self.laptop("kvfs snapshot . s; kvfs clone media clone")
+            self.laptop(f"rm -r work; kvfs rewind work --at {then}")
+            with self.machines.apart():
+                self.laptop("echo laptop > media/a; mv media/b kept; kvfs clone media/c offline")
+                self.server("head -c 3M /dev/urandom > media/a; rm media/b media/c")
+            eventually(lambda: self.assertEqual(self.laptop("ls media/a* | wc -l"), "2\n"))
+            eventually(lambda: self.laptop("kvfs-admin fsck .; kvfs-admin scrub --data .; kvfs-admin gc ."))
+        self.machines.converge()
+        self.machines.check_one_tree()
+        backup = f"kvfs-admin backup work {self.machines.base}/backup --name"
+        self.laptop(f"{backup} first; kvfs evict .")
+        self.assertEqual(json.loads(self.laptop(f"{backup} second --json"))["read_bytes"], 0)
+
+    def test_cache_returns_to_a_server_with_a_new_disk(self):
+        digest = self.laptop("cksum work/a")
+        name = json.loads(self.server("kvfs status . --json"))["machines"][0]["name"]
+        self.machines.run(SERVER, "kvfs", "umount", self.machines.path(SERVER))
+        shutil.rmtree(self.machines.data(SERVER))
+        self.assertIn("1 full copy", self.machines.join(SERVER, "--name", name, inviter=LAPTOP))
+        eventually(lambda: self.assertEqual(
+            os.getxattr(self.machines.path(SERVER, "work/a"), "user.kvfs.cached"), b"all"))
+        self.assertEqual(self.server("cksum work/a"), digest)
+        self.assertIn("Input/output error", self.laptop("cat work/b", code=1))
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,82 @@
+#include "tools/kvfs_content_commands.h"
+
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/mount/mount_options.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr char kJsonHelp[] = "Print JSON (see doc/reference/json.md)";
+
+constexpr char kCacheFooter[] = R"(Examples:
+  kvfs cache --size 20G   # keep all names, and 20 GiB of content
+  kvfs cache --size all   # fetch everything, and be a full copy again
+
+A thin machine fetches content when it is read. At least one machine must
+stay full. Becoming thin or full needs more than half of the machines.
+
+Exit codes: 0 success, 1 failure.)";
+
+constexpr char kPinFooter[] = R"(Example:
+  kvfs pin ~/kvfs/work && kvfs sync   # before going offline
+  kvfs unpin ~/kvfs/work
+  kvfs evict ~/kvfs/work
+
+A pin applies to this machine, covers later files, and does not count
+towards the size of the cache. Only content that a full machine has
+confirmed is evicted.
+
+Exit codes: 0 success, 1 failure.)";
+
+}  // namespace
+
+ContentCommands::ContentCommands(CLI::App* app) {
+  AddCache(app);
+  AddOnPaths(app->add_subcommand("pin", "Keep files on a thin machine, for offline use"),
+             admin::CacheRequest::PIN);
+  AddOnPaths(app->add_subcommand("unpin", "Remove pins"), admin::CacheRequest::UNPIN);
+  AddOnPaths(app->add_subcommand("evict", "Free the space that files take on a thin machine"),
+             admin::CacheRequest::EVICT);
+}
+
+void ContentCommands::AddCache(CLI::App* app) {
+  CLI::App* const command =
+      app->add_subcommand("cache", "Show or set how much content this machine keeps");
+  command->add_option("MOUNTPOINT", cache_.mountpoint,
+                      "Mount point of the filesystem (default: the only kvfs mount)");
+  const CLI::Option* const size =
+      command->add_option("--size", size_, "New size of the cache, or all")->type_name("SIZE");
+  command->add_flag("--json", cache_.json, kJsonHelp);
+  actions_[command->footer(kCacheFooter)] = [this, size]() -> Result<int> {
+    if (size->count() > 0) {
+      KVFS_ASSIGN_OR_RETURN(cache_.limit_bytes, ParseCacheSize(size_));
+    }
+    return CacheCommand(cache_);
+  };
+}
+
+void ContentCommands::AddOnPaths(CLI::App* command, admin::CacheRequest::Action action) {
+  command->add_option("PATH", cache_.paths, "Files or directories on a kvfs mount")->required();
+  command->add_flag("--json", cache_.json, kJsonHelp);
+  actions_[command->footer(kPinFooter)] = [this, action] {
+    return CachePathsCommand(action, cache_);
+  };
+}
+
+std::optional<int> ContentCommands::Run() const {
+  for (const auto& [command, run] : actions_) {
+    if (command->parsed()) {
+      const Result<int> done = run();
+      if (!done.ok()) {
+        const CLI::App* const parent = command->get_parent();
+        PrintError("kvfs " + (parent->get_parent() != nullptr ? parent : command)->get_name(),
+                   done.status().message());
+      }
+      return done.ok() ? *done : kExitFailed;
+    }
+  }
+  return std::nullopt;
+}
+
+}  // namespace kvfs::tools

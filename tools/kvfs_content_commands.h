@@ -1,0 +1,31 @@
+// The command line of the `kvfs` commands that choose which content is on this machine.
+#pragma once
+
+#include <CLI/CLI.hpp>
+#include <functional>
+#include <map>
+
+#include "tools/admin/commands/cache_commands.h"
+
+namespace kvfs::tools {
+
+class ContentCommands {
+ public:
+  // Adds the commands to `app`, whose options then point into this object.
+  explicit ContentCommands(CLI::App* app);
+  ContentCommands(const ContentCommands&) = delete;
+  ContentCommands& operator=(const ContentCommands&) = delete;
+
+  // Runs the command that was given, if it is one of these, and returns its exit code.
+  std::optional<int> Run() const;
+
+ private:
+  void AddCache(CLI::App* app);
+  void AddOnPaths(CLI::App* command, admin::CacheRequest::Action action);
+
+  CacheFlags cache_;
+  std::string size_;
+  std::map<CLI::App*, std::function<Result<int>()>> actions_;
+};
+
+}  // namespace kvfs::tools
