@@ -29,6 +29,17 @@ confirmed is evicted.
 
 Exit codes: 0 success, 1 failure.)";
 
+constexpr char kLocalFooter[] = R"(Example:
+  printf '%s\n' node_modules/ target/ '*.swp' > ~/kvfs/.kvfsignore
+  kvfs local list
+  kvfs local clean ~/kvfs/project
+
+New names that match a line of .kvfsignore stay on their machine, without
+history or backup. The syntax is git's for single names: * ? [a-z], a final /
+for directories, and ! for exceptions. Paths such as /build are not supported.
+
+Exit codes: 0 success, 1 failure, 2 list found errors in .kvfsignore.)";
+
 }  // namespace
 
 ContentCommands::ContentCommands(CLI::App* app) {
@@ -38,6 +49,27 @@ ContentCommands::ContentCommands(CLI::App* app) {
   AddOnPaths(app->add_subcommand("unpin", "Remove pins"), admin::CacheRequest::UNPIN);
   AddOnPaths(app->add_subcommand("evict", "Free the space that files take on a thin machine"),
              admin::CacheRequest::EVICT);
+  AddLocal(app);
+}
+
+void ContentCommands::AddLocal(CLI::App* app) {
+  CLI::App* const local =
+      app->add_subcommand("local", "List or delete the files that .kvfsignore keeps here");
+  local->require_subcommand(1)->footer(kLocalFooter);
+  CLI::App* const list =
+      local->add_subcommand("list", "List the machine-local names, with their sizes");
+  list->add_option("PATH", local_.path,
+                   "Only those at and below it (default: the only kvfs mount)");
+  CLI::App* const clean = local->add_subcommand("clean", "Delete machine-local names for good");
+  clean->add_option("PATH", local_.path, "Delete those at and below it")->required();
+  for (CLI::App* const command : {list, clean}) {
+    command->add_flag("--stranded", local_.only_stranded,
+                      "Only those whose directory another machine has removed");
+    command->add_flag("--json", local_.json, kJsonHelp);
+    actions_[command] = [this, removes = command == clean] {
+      return LocalCommand(local_, removes);
+    };
+  }
 }
 
 void ContentCommands::AddCache(CLI::App* app) {

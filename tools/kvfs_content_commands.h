@@ -6,6 +6,7 @@
 #include <map>
 
 #include "tools/admin/commands/cache_commands.h"
+#include "tools/admin/commands/local_commands.h"
 
 namespace kvfs::tools {
 
@@ -21,10 +22,12 @@ class ContentCommands {
 
  private:
   void AddCache(CLI::App* app);
+  void AddLocal(CLI::App* app);
   void AddOnPaths(CLI::App* command, admin::CacheRequest::Action action);
 
   CacheFlags cache_;
   std::string size_;
+  LocalFlags local_;
   std::map<CLI::App*, std::function<Result<int>()>> actions_;
 };
 

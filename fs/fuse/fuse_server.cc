@@ -13,13 +13,15 @@ fuse_entry_param FuseServer::EntryOf(const Attr& attr, Ino parent) const {
   entry.ino = attr.ino;
   entry.attr = ToStat(attr, ids());
   entry.attr_timeout = AttrSeconds(attr);
-  entry.entry_timeout = vfs_->MayKeepNames(parent) ? options_.entry_seconds : 0;
+  entry.entry_timeout = IsLocalIno(parent)           ? kLocalSeconds
+                        : vfs_->MayKeepNames(parent) ? options_.entry_seconds
+                                                     : 0;
   return entry;
 }
 
-fuse_entry_param FuseServer::NegativeEntry() const {
+fuse_entry_param FuseServer::NegativeEntry(Ino parent) const {
   fuse_entry_param entry{};
-  entry.entry_timeout = options_.negative_seconds;
+  entry.entry_timeout = IsLocalIno(parent) ? kLocalSeconds : options_.negative_seconds;
   return entry;
 }
 

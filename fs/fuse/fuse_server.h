@@ -14,11 +14,15 @@
 #include "fs/fuse/operation_meters.h"
 #include "fs/fuse/path_retries.h"
 #include "fs/vfs/core/vfs.h"
+#include "fs/vfs/local/local_numbers.h"
 
 namespace kvfs::fs {
 
 class EchoCaller;
 class InterruptMonitor;
+
+// No other mount changes machine-local files, so the kernel may keep what it knows of them.
+inline constexpr double kLocalSeconds = 86'400;
 
 class FuseServer {
  public:
@@ -58,10 +62,12 @@ class FuseServer {
   // How long the kernel may keep attributes. Not at all those that change when buffered bytes are
   // published, for it is not told of that. Of those it keeps it knows itself when a write makes
   // them old.
-  double AttrSeconds(const Attr& attr) const { return attr.is_settled ? options_.attr_seconds : 0; }
+  double AttrSeconds(const Attr& attr) const {
+    return !attr.is_settled ? 0 : IsLocalIno(attr.ino) ? kLocalSeconds : options_.attr_seconds;
+  }
   // As a name in the directory `parent`.
   fuse_entry_param EntryOf(const Attr& attr, Ino parent) const;
-  fuse_entry_param NegativeEntry() const;
+  fuse_entry_param NegativeEntry(Ino parent) const;
 
  private:
   const FuseOptions options_;

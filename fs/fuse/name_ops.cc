@@ -33,9 +33,9 @@ Task<void> Lookup(Request request, FuseServer* server, Ino parent, Bytes name) {
     ReplyEntry(std::move(request), server, parent, node, /*may_cache=*/false);
     co_return;
   }
-  if (!node.ok() && node.error() == Errno(ENOENT) && server->options().negative_seconds > 0 &&
-      server->vfs().MayKeepNames(parent)) {
-    request.Entry(server->NegativeEntry());
+  if (!node.ok() && node.error() == Errno(ENOENT) &&
+      server->NegativeEntry(parent).entry_timeout > 0 && server->vfs().MayKeepNames(parent)) {
+    request.Entry(server->NegativeEntry(parent));
     co_return;
   }
   ReplyEntry(std::move(request), server, parent, node);

@@ -265,7 +265,19 @@ Task<AdminResponse> FilesystemAdmin::Handle(AdminRequest request) {
 }
 
 Task<AdminResponse> FilesystemAdmin::Explain(admin::ExplainRequest request) {
-  auto found = co_await fs::ExplainPath(client_, env_, request.path());
+  fs::FsResult<std::optional<fs::LocalPaths::Explanation>> local =
+      std::optional<fs::LocalPaths::Explanation>();
+  if (local_paths_ != nullptr) {
+    local = co_await local_paths_->Explain(request.path());
+  }
+  const bool is_local = local.ok() && local->has_value();
+  fs::FsResult<fs::Explanation> found = fs::Explanation();
+  if (is_local) {
+    found->attr = (*local)->attr;
+    found->ref.ino = found->attr.ino;
+  } else {
+    found = co_await fs::ExplainPath(client_, env_, request.path());
+  }
   if (!found.ok()) {
     co_return ops::ErrorResponse(FromErrno(found.error()).Annotate(request.path()));
   }
@@ -279,7 +291,9 @@ Task<AdminResponse> FilesystemAdmin::Explain(admin::ExplainRequest request) {
       co_return ops::ErrorResponse(placed);
     }
   }
-  if (client::LocalReplica* const replica = client_->local_replica()) {
+  if (is_local) {
+    response.mutable_explain()->set_local_reason((*local)->reason);
+  } else if (client::LocalReplica* const replica = client_->local_replica()) {
     const auto holders = co_await replica->HoldersOf(fs::keys::RecordItem(found->ref));
     if (!holders.ok()) {
       co_return ops::ErrorResponse(holders.status());

@@ -7,6 +7,7 @@
 #include "fs/meta/fsck/fsck.h"
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/gc/reference_sweeper.h"
+#include "fs/vfs/local/local_paths.h"
 #include "kvcore/client/client.h"
 #include "kvcore/node/node.h"
 #include "kvcore/ops/admin_service.h"
@@ -35,6 +36,9 @@ class FilesystemAdmin final : public ops::AdminHandler {
 
   Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
 
+  // Borrowed; null unless the mount is local-first.
+  void set_local_paths(fs::LocalPaths* paths) { local_paths_ = paths; }
+
  private:
   Task<ops::AdminResponse> Explain(admin::ExplainRequest request);
   Task<ops::AdminResponse> Check(ops::AdminRequest request);
@@ -47,6 +51,7 @@ class FilesystemAdmin final : public ops::AdminHandler {
   client::Client* const client_;
   const env::Env env_;
   fs::Vfs* const vfs_;
+  fs::LocalPaths* local_paths_ = nullptr;
   ops::AdminHandler* const store_;
   const fs::IdMap ids_;
   fs::ReferenceSweeper sweeper_;

@@ -20,6 +20,7 @@
 
 #include "fs/fuse/fuse_mount.h"
 #include "fs/vfs/core/vfs.h"
+#include "fs/vfs/local/split_vfs.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/cluster_node.h"
@@ -46,6 +47,8 @@
 #include "tools/mount/filesystem_admin.h"
 #include "tools/mount/history_admin.h"
 #include "tools/mount/journal_admin.h"
+#include "tools/mount/local_admin.h"
+#include "tools/mount/local_node.h"
 #include "tools/mount/mount_observation.h"
 #include "tools/mount/option_words.h"
 #include "tools/mount/outage_probe.h"
@@ -365,11 +368,32 @@ class MountServiceImpl final : public MountService {
     return own_node_ != nullptr ? own_node_->cluster_node()->jobs() : &own_jobs_;
   }
 
+  Status CreateSplitVfs(const fs::VfsOptions& shared) {
+    LocalNode* const node = &local_node_.emplace(ToNodeOptions(places_, options_), env_.env(),
+                                                 LocalStoreIn(places_.data_directory));
+    KVFS_RETURN_IF_ERROR(BlockingWait(node->Open(/*may_create=*/false)).status());
+    // On a board of their own, local files wake none of the jobs that cause traffic.
+    own_jobs_.scheduler()->AllowIdle();
+    const fs::SplitOptions split{
+        .shared = shared,
+        .local = {.files = shared.files, .keeps_atime = false, .jobs = &own_jobs_},
+        .open_local = std::bind_front(&LocalNode::Open, node),
+        .warn = shared.locks.warn};
+    auto vfs = fs::SplitVfs::Create(split, store_client(), env_.env());
+    local_paths_ = vfs->local_paths();
+    vfs_ = std::move(vfs);
+    return Status::Ok();
+  }
+
   Status StartVfs() {
     fs::VfsOptions vfs = ToVfsOptions(options_);
     vfs.jobs = jobs();
     vfs.files.machine = MachineName(options_);
-    vfs_ = fs::Vfs::Create(vfs, store_client(), env_.env());
+    if (options_.local_first) {
+      KVFS_RETURN_IF_ERROR(CreateSplitVfs(vfs));
+    } else {
+      vfs_ = fs::Vfs::Create(vfs, store_client(), env_.env());
+    }
     const fs::Errno error = BlockingWait(vfs_->Start(StoredOwner(options_)));
     if (!error.ok()) {
       vfs_.reset();
@@ -444,12 +468,14 @@ class MountServiceImpl final : public MountService {
       const CacheAdmin::Parts cache{own_node_->cluster_node(), store_client(), vfs_->on_demand(),
                                     places_.data_directory};
       admin_.Register(ops::AdminCommand::kCache, &cache_admin_.emplace(cache));
+      admin_.Register(ops::AdminCommand::kLocal, &local_admin_.emplace(local_paths_));
       admin_.Register(ops::AdminCommand::kPause,
                       &pause_admin_.emplace(own_node_.get(), places_.data_directory));
     }
     filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),
                               store_admin_.has_value() ? &*store_admin_ : nullptr,
                               options_.fuse.ids);
+    filesystem_admin_->set_local_paths(local_paths_);
     filesystem_admin_->RegisterWith(&admin_);
     copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_));
     copy_admin_->RegisterWith(&admin_);
@@ -571,6 +597,7 @@ class MountServiceImpl final : public MountService {
     http_.reset();
     if (cache_admin_.has_value()) {
       vfs_->on_demand()->Interrupt();
+      local_paths_->Interrupt();
     }
     if (copy_admin_.has_value()) {
       history_admin_->Cancel();
@@ -600,6 +627,10 @@ class MountServiceImpl final : public MountService {
                                  std::strerror(error.value()));
       }
       vfs_.reset();
+    }
+    if (local_node_.has_value()) {
+      env::KeepWorst(&status, BlockingWait(local_node_->Close()));
+      local_node_.reset();
     }
     if (node_ != nullptr) {
       Status closed = BlockingWait(node_->Close());
@@ -644,7 +675,9 @@ class MountServiceImpl final : public MountService {
   std::unique_ptr<NodeService> own_node_;  // of the cluster, where this machine is one
   std::unique_ptr<ClusterStore> cluster_;  // a cluster mount has one of these two
   std::unique_ptr<journal::LocalFirstClient> local_first_;
+  std::optional<LocalNode> local_node_;
   std::unique_ptr<fs::Vfs> vfs_;
+  fs::LocalPaths* local_paths_ = nullptr;  // of a local-first vfs_
   std::unique_ptr<fs::FuseMount> mount_;
   std::optional<OutageProbe> outage_;  // only with --peers
   std::optional<StatusParts> status_;
@@ -653,6 +686,7 @@ class MountServiceImpl final : public MountService {
   std::optional<JournalAdmin> journal_admin_;
   std::optional<PauseAdmin> pause_admin_;
   std::optional<CacheAdmin> cache_admin_;
+  std::optional<LocalAdmin> local_admin_;
   std::optional<CopyAdmin> copy_admin_;
   std::optional<HistoryAdmin> history_admin_;
   std::optional<MountObservation> observation_;

@@ -9,6 +9,7 @@
 
 #include "kvcore/base/plural.h"
 #include "tools/admin/commands/copy_commands.h"
+#include "tools/admin/commands/local_commands.h"
 #include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
@@ -144,6 +145,7 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
         "kvfs-admin backup: warning: the store is encrypted, but the backup is not; keep " +
         target + " on an encrypted disk");
   }
+  const uint64_t local_names = WarnOfLocalNames("kvfs-admin backup", path);
   KVFS_ASSIGN_OR_RETURN(const auto snapshot, PassingSnapshot::Take(data, path));
   SaveRequest request;
   request.directory = mountpoint + "/.snapshots/" + snapshot->name();
@@ -170,6 +172,7 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
                {"read_bytes", counts.read_bytes},
                {"new_chunks", counts.new_chunks},
                {"new_bytes", counts.new_bytes},
+               {"omitted_local_names", local_names},
                {"is_torn", snapshot->is_torn()}});
   } else {
     PrintLine(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +

@@ -47,6 +47,9 @@ Result<int> ExplainCommand(const AdminFlags& flags, const std::string& path) {
     return Print(flags, key);
   }
   KVFS_ASSIGN_OR_RETURN(const auto file, ExplainFile(flags, path));
+  if (!file.local_reason().empty()) {
+    return Print(flags, file);
+  }
   const auto cluster = WithClusterOf(flags, path);
   const auto key = cluster.ok() ? ExplainKey(*cluster, file.partition_key())
                                 : Result<admin::ExplainKeyResponse>(cluster.error());

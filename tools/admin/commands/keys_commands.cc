@@ -13,6 +13,7 @@
 #include "tools/cluster/security.h"
 #include "tools/common/cli/table.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {
@@ -132,6 +133,12 @@ Result<int> RotateKeyCommand(const AdminFlags& flags, const KeySource& new_key) 
   KVFS_ASSIGN_OR_RETURN(const auto from, LoadEncryptionKey(flags.encryption));
   KVFS_ASSIGN_OR_RETURN(const auto to, LoadEncryptionKey(new_key));
   env::posix::PosixFileSystem files;
+  // The store of local files goes first, and may have the new key from a run that was interrupted.
+  const std::string local = LocalStoreIn(data);
+  KVFS_ASSIGN_OR_RETURN(const bool has_local, files.Exists(local));
+  if (has_local && !engine::OpenCipher(&files, local, to.get()).ok()) {
+    KVFS_RETURN_IF_ERROR(engine::RotateKey(&files, local, *from, *to));
+  }
   KVFS_RETURN_IF_ERROR(engine::RotateKey(&files, data, *from, *to));
   if (flags.json) {
     PrintJson({{"data", data}});

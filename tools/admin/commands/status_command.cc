@@ -96,12 +96,16 @@ class StatusSource {
     }
   }
 
-  void AddCache(admin::FilesystemStatus* filesystem) {
+  void AddCacheAndLocal(admin::FilesystemStatus* filesystem) {
     ops::AdminRequest request;
     request.mutable_cache();
     const auto answer = daemon_->Ask(request);
     if (answer.ok() && !answer->cache().thin_nodes().empty()) {
       *filesystem->mutable_cache() = answer->cache();
+    }
+    request.mutable_local();
+    if (const auto local = daemon_->Ask(request); local.ok()) {
+      *filesystem->mutable_local() = local->local();
     }
   }
 
@@ -118,7 +122,7 @@ class StatusSource {
     }
     AddHistory(status->mutable_filesystem());  // only now that the store is known to answer
     if (status->filesystem().is_local_first()) {
-      AddCache(status->mutable_filesystem());
+      AddCacheAndLocal(status->mutable_filesystem());
     }
     const admin::ConflictsResponse& found = answer->conflicts();
     const uint32_t count =

@@ -103,6 +103,25 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
                             machine);
 }
 
+void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
+  for (const std::string& error : local.list_errors()) {
+    AddProblem("ignore-list", ".kvfsignore: " + error + ".", "See `kvfs local --help`.", overview);
+  }
+  if (local.stranded() > 0) {
+    AddProblem(
+        "local-stranded",
+        "Removed directories still have " + Plural(local.stranded(), "machine-local name") + ".",
+        "Run `kvfs local list`.", overview)
+        ->set_is_note(true);
+  }
+  if (local.hiding() > 0) {
+    AddProblem("local-hiding",
+               "Machine-local names hide " + Plural(local.hiding(), "shared one") + ".",
+               "Run `kvfs local list`.", overview)
+        ->set_is_note(true);
+  }
+}
+
 bool NeedsUser(const admin::Warning& warning, bool is_local_first) {
   static const std::set<std::string> kPassing{"no-majority", "node-down", "silent", "rebuilding",
                                               "unmerged"};
@@ -141,6 +160,7 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
                        [&](const admin::Warning& warning) {
                          return NeedsUser(warning, filesystem.is_local_first());
                        });
+  AddLocalProblems(filesystem.local(), &overview);
   if (!filesystem.events_off_reason().empty()) {
     AddProblem("events-off", "File events are off: " + filesystem.events_off_reason() + ".",
                "Programs must poll to notice other machines' changes.", &overview)

@@ -176,6 +176,7 @@ json ToJson(const admin::ExplainResponse& explain) {
       {"holders", std::vector<uint64_t>(explain.holders().begin(), explain.holders().end())},
       {"links", std::vector<std::string>(explain.links().begin(), explain.links().end())},
       {"presence", explain.has_presence() ? PresenceJson(explain.presence()) : nlohmann::json()},
+      {"local_reason", explain.local_reason()},
       {"epoch_number", explain.epoch_number()},
       {"epoch_node", explain.epoch_node()},
       {"seq", explain.seq()}};

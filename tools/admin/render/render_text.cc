@@ -221,6 +221,11 @@ std::string ToText(const admin::ExplainResponse& explain) {
   Facts facts;
   facts.Heading(explain.path().empty() ? "inode " + Count(explain.ino())
                                        : Printable(explain.path()));
+  if (!explain.local_reason().empty()) {
+    facts.Add("size", Plural(explain.size(), "byte"));
+    facts.Add("only on this machine", Printable(explain.local_reason()));
+    return facts.Text();
+  }
   facts.Add("inode", Count(explain.ino()) + ", created in directory " + Count(explain.home()));
   facts.Add("type", explain.type() + ", mode " + Octal(explain.mode()) + ", owner " +
                         Count(explain.uid()) + ":" + Count(explain.gid()));

@@ -14,7 +14,7 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
     return std::ranges::find(commands, word) != commands.end();
   };
   if (is_one_of({"cache", "clone", "disable", "enable", "evict", "history", "import", "invite",
-                 "mount", "pause", "pin", "resume", "rewind", "snapshot", "sync", "tokens",
+                 "local", "mount", "pause", "pin", "resume", "rewind", "snapshot", "sync", "tokens",
                  "umount", "unpin"})) {
     return "kvfs";
   }

@@ -38,4 +38,9 @@ Status CheckCanMakeDirectory(const std::string& path);
 // "cannot VERB PATH: Permission denied".
 Status ErrnoStatus(const std::string& what, int error);
 
+// The store of a mount's machine-local files.
+inline std::string LocalStoreIn(const std::string& data_directory) {
+  return data_directory + "/local";
+}
+
 }  // namespace kvfs::tools

@@ -1,0 +1,171 @@
+#include "fs/vfs/local/local_paths.h"
+
+#include <algorithm>
+
+#include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/paths.h"
+#include "fs/vfs/local/local_numbers.h"
+
+namespace kvfs::fs {
+
+void LocalPaths::FollowSoon() {
+  constexpr int64_t kMinPauseMicros = 50'000;
+  if (shadows_->vfs() != nullptr && !stop_ && !is_scheduled_.exchange(true)) {
+    tasks_.PostAfter(kMinPauseMicros + pause_micros_, env::Priority::kForeground,
+                     [this] { return FollowInBackground(); });
+  }
+}
+
+Task<void> LocalPaths::FollowInBackground() {
+  constexpr int64_t kPausePerPass = 50;
+  is_scheduled_ = false;
+  const int64_t began = env_.clock->MonotonicMicros();
+  const Errno followed = co_await Follow();
+  pause_micros_ =
+      std::min<int64_t>(kPausePerPass * (env_.clock->MonotonicMicros() - began), 10'000'000);
+  env::Job(jobs_, {"local-paths", "move local files with their directories"})
+      .Report(ToJobStatus(followed), pause_micros_);
+}
+
+Task<void> LocalPaths::Stop() {
+  stop_.Set();
+  co_await tasks_.Drain();
+}
+
+bool LocalPaths::Awaits(const Bytes& name) const {
+  const std::lock_guard lock(mutex_);
+  return std::ranges::any_of(stranded_, [&](const auto& one) { return one.second == name; });
+}
+
+Task<Errno> LocalPaths::MoveEntries(Ino shadow, Ino to_directory) {
+  Vfs* const local = shadows_->vfs();
+  KVFS_CO_ASSIGN_OR_RETURN(const Ino to, co_await border_->PrepareParent(to_directory));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto entries, co_await ListEntries(local, shadow));
+  for (const DirEntry& entry : entries) {
+    const Errno moved =
+        co_await local->Rename(shadow, entry.name, to, entry.name, RenameMode::kNoReplace);
+    KVFS_CO_RETURN_IF_ERROR(moved == Errno(EEXIST) ? Errno() : moved);
+  }
+  co_return co_await shadows_->Refresh(to_directory);
+}
+
+Task<FsResult<bool>> LocalPaths::FollowOne(Ino directory, const ShadowStore::Shadow* shadow) {
+  KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
+                           co_await PathOfDirectory(border_->parts().client, directory));
+  if (!path.starts_with('?')) {
+    const Errno set = co_await shadows_->SetPath(directory, path);
+    KVFS_CO_RETURN_IF_ERROR(set);
+    co_return false;
+  }
+  const auto successor = co_await FindPath(border_->parts().names, shadow->path);
+  if (successor.ok() && successor->ino == successor->home && successor->ino != directory) {
+    const Errno moved = co_await MoveEntries(shadow->attr.ino, successor->ino);
+    KVFS_CO_RETURN_IF_ERROR(moved);
+  }
+  const Errno removed = co_await shadows_->Remove(directory);
+  KVFS_CO_RETURN_IF_ERROR(removed == Errno(ENOTEMPTY) ? Errno() : removed);
+  co_return !removed.ok();
+}
+
+Task<Errno> LocalPaths::Follow() {
+  const auto guard = co_await shadows_->Lock();
+  const std::map<Ino, ShadowStore::Shadow> shadows = shadows_->shadows();
+  std::map<Ino, Bytes> stranded;
+  std::string newly_stranded;
+  for (const auto& [directory, shadow] : shadows) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_stranded, co_await FollowOne(directory, &shadow));
+    if (is_stranded) {
+      stranded[directory] = shadow.path.substr(shadow.path.rfind('/') + 1);
+      newly_stranded = stranded_.contains(directory) ? newly_stranded : shadow.path;
+    }
+  }
+  if (!newly_stranded.empty()) {
+    warn_(newly_stranded +
+          " was removed, but its machine-local files are kept; see `kvfs local list`");
+  }
+  const std::lock_guard lock(mutex_);
+  stranded_ = std::move(stranded);
+  co_return Errno();
+}
+
+Task<FsResult<std::vector<LocalPaths::Entry>>> LocalPaths::List(std::string path) {
+  const Errno followed = co_await Follow();
+  KVFS_CO_RETURN_IF_ERROR(followed);
+  path += path.ends_with('/') ? "" : "/";
+  const auto guard = co_await shadows_->Lock();
+  const std::map<Ino, ShadowStore::Shadow> shadows = shadows_->shadows();
+  std::vector<Entry> found;
+  for (const auto& [directory, shadow] : shadows) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto children,
+                             co_await ListEntries(shadows_->vfs(), shadow.attr.ino));
+    for (const DirEntry& child : children) {
+      Entry entry{directory, child.name, shadow.path + "/" + child.name,
+                  child.ref.ino == child.ref.home, stranded_.contains(directory)};
+      if ((entry.path + "/").starts_with(path)) {
+        KVFS_CO_ASSIGN_OR_RETURN(const Border::Found shared,
+                                 co_await border_->FindShared(directory, child.name));
+        entry.hides_shared = shared.side != Border::Side::kNone;
+        found.push_back(std::move(entry));
+      }
+    }
+  }
+  std::ranges::sort(found, {}, &Entry::path);
+  co_return found;
+}
+
+Task<Errno> LocalPaths::Visit(Entry* entry, bool removes) {
+  Vfs* const local = shadows_->vfs();
+  const TreeVisitor visit = [&](const TreeEntry* one) -> Task<Errno> {
+    if (!S_ISDIR(one->node->mode)) {
+      ++entry->files;
+      entry->bytes += one->node->size;
+    }
+    if (stop_ || !removes) {
+      co_return stop_ ? EINTR : 0;
+    }
+    co_return co_await RemoveEntry(local, one);
+  };
+  co_return co_await WalkTree(local, shadows_->Find(entry->directory), entry->name, &visit);
+}
+
+Task<Errno> LocalPaths::Remove(Entry* entry) {
+  const Errno removed = co_await Visit(entry, /*removes=*/true);
+  co_await border_->parts().shared->ForgetName(entry->directory, entry->name);
+  const auto guard = co_await shadows_->Lock();
+  const Errno refreshed = co_await shadows_->Refresh(entry->directory);
+  co_return removed.ok() ? refreshed : removed;
+}
+
+Task<FsResult<std::optional<LocalPaths::Explanation>>> LocalPaths::Explain(std::string path) {
+  std::optional<Explanation> explanation;
+  Vfs* const local = shadows_->vfs();
+  HeldNode node;
+  Ino parent = kRootIno;
+  for (size_t end = 0; local != nullptr && end + 1 < path.size();) {
+    const size_t begin = end + 1;
+    end = std::min(path.find('/', begin), path.size());
+    const Bytes name = path.substr(begin, end - begin);
+    KVFS_CO_ASSIGN_OR_RETURN(const Border::Found found, co_await border_->Find(parent, name));
+    if (found.side != Border::Side::kLocal) {
+      KVFS_CO_RETURN_IF_ERROR(Errno(found.side == Border::Side::kNone ? ENOENT : 0));
+      parent = found.ino;
+      continue;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(
+        node, co_await HoldNode(local, local->Lookup(border_->LocalParent(parent), name)));
+    if (!explanation.has_value()) {
+      const auto list = co_await GetList();
+      const IgnorePattern* const pattern = list->Match(name, found.is_directory);
+      explanation.emplace().reason =
+          path.substr(0, end) + (pattern == nullptr
+                                     ? " matched .kvfsignore when it was made"
+                                     : " matches line " + std::to_string(pattern->line) +
+                                           " of .kvfsignore (" + pattern->text + ")");
+    }
+    explanation->attr = *node;
+    explanation->attr.ino = parent = ShownLocalIno(node->ino);
+  }
+  co_return explanation;
+}
+
+}  // namespace kvfs::fs

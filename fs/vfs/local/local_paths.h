@@ -1,0 +1,79 @@
+// LocalPaths: lists, explains and removes the machine-local names in shared directories. Names
+// whose directory another machine has removed are *stranded*; they return when their path exists
+// again. Borrows its arguments. Thread-safe.
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "fs/vfs/local/border.h"
+#include "kvcore/env/stop_flag.h"
+#include "kvcore/env/task_set.h"
+
+namespace kvfs::fs {
+
+class LocalPaths {
+ public:
+  struct Entry {
+    Ino directory = 0;
+    Bytes name;
+    std::string path;
+    bool is_directory = false;
+    bool is_stranded = false;
+    bool hides_shared = false;
+    uint64_t files = 0;  // set by Measure() and Remove(), as is the next
+    uint64_t bytes = 0;
+  };
+  struct Explanation {
+    Attr attr;
+    std::string reason;
+  };
+
+  LocalPaths(Border* border, env::Env env, env::JobBoard* jobs, IgnoreFile::Warn warn)
+      : border_(border),
+        shadows_(border->parts().shadows),
+        env_(env),
+        jobs_(jobs),
+        warn_(std::move(warn)),
+        tasks_(env.scheduler) {}
+
+  // Brings the shadows in line with the shared directories that have moved, gone or returned.
+  Task<Errno> Follow();
+  void FollowSoon();
+  // Whether a new directory of this name may be the place of stranded names.
+  bool Awaits(const Bytes& name) const;
+  // Ends the running walks. Stop() follows.
+  void Interrupt() { stop_.Set(); }
+  Task<void> Stop();
+
+  // Returns the names at and below `path`, sorted.
+  Task<FsResult<std::vector<Entry>>> List(std::string path);
+  Task<Errno> Measure(Entry* entry) { return Visit(entry, /*removes=*/false); }
+  Task<Errno> Remove(Entry* entry);
+  // Returns nullopt if the path is not local.
+  Task<FsResult<std::optional<Explanation>>> Explain(std::string path);
+  Task<std::shared_ptr<const IgnoreList>> GetList() { return border_->parts().list->Get(); }
+
+ private:
+  Task<void> FollowInBackground();
+  // Returns whether the shadow is stranded. Both require the store's lock.
+  Task<FsResult<bool>> FollowOne(Ino directory, const ShadowStore::Shadow* shadow);
+  Task<Errno> MoveEntries(Ino shadow, Ino to_directory);
+  Task<Errno> Visit(Entry* entry, bool removes);
+
+  Border* const border_;
+  ShadowStore* const shadows_;
+  const env::Env env_;
+  env::JobBoard* const jobs_;
+  const IgnoreFile::Warn warn_;
+  env::StopFlag stop_;
+  env::TaskSet tasks_;
+  std::atomic<bool> is_scheduled_{false};
+  std::atomic<int64_t> pause_micros_{0};
+
+  mutable std::mutex mutex_;       // changing the next requires it and the store's lock
+  std::map<Ino, Bytes> stranded_;  // -> the name that the directory had
+};
+
+}  // namespace kvfs::fs

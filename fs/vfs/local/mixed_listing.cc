@@ -1,0 +1,75 @@
+#include "fs/vfs/local/mixed_listing.h"
+
+#include <algorithm>
+#include <set>
+
+#include "fs/vfs/local/local_numbers.h"
+
+namespace kvfs::fs {
+
+struct MixedListings::LocalNames {
+  std::vector<DirEntry> entries;  // by cookie
+  std::set<Bytes> names;
+};
+
+Task<Errno> MixedListings::ReadLocal(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs,
+                                     DirSink sink) {
+  const DirSink renumber = [&](DirEntry entry, const Attr* stored) {
+    const Ino shared = entry.name == ".." ? shadows_->DirectoryOf(entry.ref.ino) : 0;
+    Attr attr = stored != nullptr ? *stored : Attr();
+    attr.ino = entry.ref.ino = shared != 0 ? shared : ShownLocalIno(entry.ref.ino);
+    return sink(entry, stored != nullptr ? &attr : nullptr);
+  };
+  co_return co_await shadows_->vfs()->ReadDirectory(ino, handle, cookie, with_attrs, renumber);
+}
+
+Task<FsResult<std::shared_ptr<const MixedListings::LocalNames>>> MixedListings::NamesOf(
+    Ino ino, uint64_t handle, bool is_start) {
+  if (const std::lock_guard lock(mutex_); !is_start && open_.contains(handle)) {
+    co_return open_[handle];
+  }
+  const auto local = std::make_shared<LocalNames>();
+  if (const Ino shadow = shadows_->Find(ino); shadow != 0) {
+    KVFS_CO_ASSIGN_OR_RETURN(local->entries, co_await ListEntries(shadows_->vfs(), shadow));
+  }
+  for (DirEntry& entry : local->entries) {
+    entry.ref.ino = ShownLocalIno(entry.ref.ino);
+    local->names.insert(entry.name);
+  }
+  const std::lock_guard lock(mutex_);
+  co_return open_[handle] = local;
+}
+
+// Both stores order their entries by cookie, so the merged listing can resume at any of them.
+Task<Errno> MixedListings::ReadShared(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs,
+                                      DirSink sink) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto local, co_await NamesOf(ino, handle, cookie == 0));
+  auto next = std::ranges::upper_bound(local->entries, cookie, {}, &DirEntry::cookie);
+  bool has_room = true;
+  const auto add_local = [&](uint64_t last_cookie) {
+    for (; has_room && next != local->entries.end() && next->cookie <= last_cookie; ++next) {
+      has_room = sink(*next, nullptr);
+    }
+  };
+  const DirSink merge = [&](const DirEntry& entry, const Attr* stored) {
+    add_local(entry.cookie);
+    if (has_room && !local->names.contains(entry.name)) {
+      Attr attr = stored != nullptr ? *stored : Attr();
+      shadows_->Overlay(&attr);
+      has_room = sink(entry, stored != nullptr ? &attr : nullptr);
+    } else if (has_room && stored != nullptr) {
+      shared_->Forget(entry.ref.ino, 1);
+    }
+    return has_room;
+  };
+  const Errno read = co_await shared_->ReadDirectory(ino, handle, cookie, with_attrs, merge);
+  add_local(read.ok() ? UINT64_MAX : 0);
+  co_return read;
+}
+
+void MixedListings::ReleaseShared(uint64_t handle) {
+  const std::lock_guard lock(mutex_);
+  open_.erase(handle);
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,34 @@
+// MixedListings: reads the directories of a mount with machine-local names. Borrows its arguments.
+// Thread-safe.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <mutex>
+
+#include "fs/vfs/local/shadow_store.h"
+
+namespace kvfs::fs {
+
+class MixedListings {
+ public:
+  MixedListings(Vfs* shared, const ShadowStore* shadows) : shared_(shared), shadows_(shadows) {}
+
+  // As Vfs::ReadDirectory, with the numbers of the respective store.
+  Task<Errno> ReadLocal(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs, DirSink sink);
+  Task<Errno> ReadShared(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs, DirSink sink);
+  void ReleaseShared(uint64_t handle);
+
+ private:
+  struct LocalNames;
+  // Returns them as they were when the handle last read from the start.
+  Task<FsResult<std::shared_ptr<const LocalNames>>> NamesOf(Ino ino, uint64_t handle,
+                                                            bool is_start);
+
+  Vfs* const shared_;
+  const ShadowStore* const shadows_;
+  std::mutex mutex_;  // guards the next
+  std::map<uint64_t, std::shared_ptr<const LocalNames>> open_;
+};
+
+}  // namespace kvfs::fs

@@ -1,0 +1,27 @@
+// LocalNode: the standalone node that stores a mount's machine-local files. One caller at a time.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "kvcore/node/node.h"
+
+namespace kvfs::tools {
+
+class LocalNode {
+ public:
+  LocalNode(node::NodeOptions options, env::Env env, std::string directory)
+      : options_(std::move(options)), env_(env), directory_(std::move(directory)) {}
+
+  // As fs::ShadowStore::Opener.
+  Task<Result<client::Client*>> Open(bool may_create);
+  Task<Status> Close();
+
+ private:
+  const node::NodeOptions options_;
+  const env::Env env_;
+  const std::string directory_;
+  std::unique_ptr<node::Node> node_;
+};
+
+}  // namespace kvfs::tools
