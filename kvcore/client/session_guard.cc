@@ -21,6 +21,7 @@ constexpr int64_t kReleaseEveryMicros = 1'000'000;
 // A holder refuses requests from the moment it reaches a majority until it has merged, and for
 // longer if it is recovering. After this many attempts the client also looks elsewhere.
 constexpr int kAttemptsAtHolder = 10;
+constexpr size_t kReplayBytes = 4U << 20;  // of the latest writes, which are kept for a replay
 
 pb::ReadRequest OutcomesRequest(Bytes pk, const std::vector<OpId>& writes) {
   pb::ReadRequest request;
@@ -97,13 +98,13 @@ Task<Result<env::NodeId>> SessionGuard::Route::Choose(std::vector<env::NodeId> c
 SessionGuard::SessionGuard(size_t written_pks, int64_t merge_micros, Parts parts)
     : merge_micros_(merge_micros),
       parts_(std::move(parts)),
-      written_(written_pks),
+      written_(written_pks, kReplayBytes),
       tasks_(parts_.scheduler) {}
 
 Status SessionGuard::Start(uint32_t cluster) {
   KVFS_ASSIGN_OR_RETURN(const auto records, parts_.pins->Load(cluster));
   for (const SessionRecord& record : records) {
-    written_.Saw(record.pk, record.written);
+    written_.AddState(record.pk, record.written);
   }
   ReleaseInBackground();
   return Status::Ok();
@@ -113,10 +114,17 @@ Task<void> SessionGuard::Close() {
   closing_.Set();
   co_await tasks_.Drain();
   std::vector<SessionRecord> records;
-  written_.ForEach([&records](const Bytes& pk, const replication::PkState& state) {
-    if (state != replication::PkState()) {
-      records.push_back({.pk = pk, .written = state});
+  written_.states().ForEach([&records](const Bytes& pk, const replication::PkState& state) {
+    records.push_back({.pk = pk, .written = state});
+  });
+  for (SessionRecord& record : records) {
+    // A pin with writes keeps the next process in the branch, which has what was replayed.
+    if (const auto pin = parts_.pins->Find(record.pk); pin.has_value() && !pin->writes.empty()) {
+      record.written = written_.NeededBelow(record.pk, pin->holder);
     }
+  }
+  std::erase_if(records, [](const SessionRecord& record) {
+    return record.written == replication::PkState();
   });
   parts_.pins->Close(std::move(records));
 }
@@ -152,12 +160,16 @@ Task<Result<env::NodeId>> SessionGuard::Locate(Bytes pk, Access access, int atte
       has_answered ? answer->second.state : std::nullopt;
   if (has_answered && !answer->second.holds_branch) {
     if (state.has_value() && !pin->writes.empty()) {
-      written_.Saw(pk, *state);
+      written_.AddState(pk, *state);
     }
     Release(pk, *pin, merged);
     co_return kTrunk;
   }
-  const bool lags = state.has_value() && LacksWrites(pk, *state);
+  bool lags = false;
+  if (state.has_value()) {
+    const bool has_caught_up = co_await CatchUp(pin->holder, pk, *state);
+    lags = !has_caught_up;
+  }
   if (pin->writes.empty()) {
     // No acknowledged write depends on this branch, so it is not worth waiting for.
     if (has_answered && !lags && attempt < kAttemptsAtHolder) {
@@ -205,7 +217,7 @@ Task<std::optional<env::NodeId>> SessionGuard::FindElsewhere(Bytes pk, Pin pin, 
   }
   // A holder that answers keeps its pin: it can serve the key if the majority is lost again.
   if (!merged.answers.contains(pin.holder)) {
-    written_.Saw(pk, replication::FromProto(trunk->state()));
+    written_.AddState(pk, replication::FromProto(trunk->state()));
     Release(pk, pin, merged);
   }
   co_return env::NodeId{0};
@@ -213,8 +225,7 @@ Task<std::optional<env::NodeId>> SessionGuard::FindElsewhere(Bytes pk, Pin pin, 
 
 Task<bool> SessionGuard::CanServe(env::NodeId replica, Bytes pk, std::vector<OpId> writes,
                                   Access access) {
-  const bool checks_state = access == Access::kRead && LacksWrites(pk, replication::PkState());
-  if (writes.empty() && !checks_state) {
+  if (writes.empty() && !LacksWrites(pk, replication::PkState())) {
     co_return true;
   }
   pb::ReadRequest request = OutcomesRequest(pk, writes);
@@ -222,15 +233,41 @@ Task<bool> SessionGuard::CanServe(env::NodeId replica, Bytes pk, std::vector<OpI
       co_await parts_.coordinator->ReadDegraded(replica, std::move(request), kProbeMicros);
   if (!view.ok()) {
     // It refuses the request itself in the same way, and the caller acts on that reason.
-    co_return replication::IsStrongRefusal(view.status()) && writes.empty();
+    co_return (access != Access::kRead || replication::IsStrongRefusal(view.status())) &&
+        writes.empty();
   }
-  co_return HasAll(*view, writes.size()) &&
-      !(checks_state && LacksWrites(pk, replication::FromProto(view->state())));
+  if (!HasAll(*view, writes.size())) {
+    co_return false;
+  }
+  const bool has_caught_up = co_await CatchUp(replica, pk, replication::FromProto(view->state()));
+  co_return has_caught_up || access != Access::kRead;
+}
+
+Task<bool> SessionGuard::CatchUp(env::NodeId replica, Bytes pk, replication::PkState state) {
+  if (!written_.AreLacking(pk, state, replica)) {
+    co_return true;
+  }
+  std::vector<pb::DecidedWrite> writes = written_.After(pk, state);
+  if (writes.empty()) {
+    co_return false;
+  }
+  const OwnWrites::Replay replay{replica, state, replication::FromProto(writes.back().state())};
+  const OpId op = parts_.ops->Begin();
+  const Status replayed = co_await parts_.coordinator->Replay(replica, op, std::move(writes));
+  parts_.ops->Finish(op.sequence);
+  if (replayed.ok()) {
+    written_.NoteReplay(pk, replay);
+    UsedBranch(pk, replica);
+  }
+  co_return replayed.ok();
 }
 
 void SessionGuard::Release(const Bytes& pk, const Pin& pin, const Merged& merged) {
   if (merged.all || (merged.merged && merged.answers.contains(pin.holder))) {
-    parts_.settle(parts_.pins->Remove(pk, pin.generation));
+    written_.ForgetReplay(pk);
+    for (const uint64_t sequence : parts_.pins->Remove(pk, pin.generation)) {
+      parts_.ops->Finish(sequence);
+    }
   } else {
     // An unmerged branch may hold a second attempt of an operation. The merge recognises it by the
     // operation's outcome, which the trunk forgets once the operation is settled.

@@ -2,7 +2,8 @@
 // heals (doc/design/replication.md, "A client never goes back"). It routes each request:
 //
 // - A key that the client used in a branch is served by that branch until the trunk contains it.
-// - Without a majority, a replica is read only if it has the client's writes to the trunk.
+// - Without a majority, a replica is read only if it has the client's writes to the trunk. The
+//   client replays the latest ones at a replica that lacks them.
 //
 // A request that no reachable replica can serve under these rules is kUnavailable. Keys that were
 // never used without a majority cost no message.
@@ -11,12 +12,12 @@
 #pragma once
 
 #include <atomic>
-#include <functional>
 #include <optional>
 #include <vector>
 
 #include "kvcore/client/branched_pks.h"
-#include "kvcore/client/seen_states.h"
+#include "kvcore/client/op_tracker.h"
+#include "kvcore/client/own_writes.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/coordinator/coordinator.h"
@@ -55,7 +56,7 @@ class SessionGuard {
     BranchedPks* pins = nullptr;
     replication::Coordinator* coordinator = nullptr;
     env::Scheduler* scheduler = nullptr;
-    std::function<void(const std::vector<uint64_t>&)> settle;  // operations that were merged
+    OpTracker* ops = nullptr;
   };
   // Remembers the writes to `written_pks` keys. `merge_micros`: time-out of one merge.
   SessionGuard(size_t written_pks, int64_t merge_micros, Parts parts);
@@ -65,13 +66,12 @@ class SessionGuard {
   // Returns when nothing runs. The states of the writes to the trunk are saved only here.
   Task<void> Close();
 
-  // A majority has acknowledged a write that left the key in `state`.
-  void WroteToTrunk(const Bytes& pk, const replication::PkState& state) { written_.Saw(pk, state); }
+  void WroteToTrunk(OwnWrites::Decided write) { written_.Add(std::move(write)); }
   // `holder` has acknowledged `write` in its branch; without a write, it has shown its branch.
   void UsedBranch(const Bytes& pk, env::NodeId holder, replication::OpId write = {});
   // Whether a trunk in `state` lacks a write of this client.
   bool LacksWrites(const Bytes& pk, const replication::PkState& state) const {
-    return written_.IsBehind(pk, state);
+    return written_.AreLacking(pk, state);
   }
   // Makes the pins survive a power loss. Free unless a key was pinned since the last call.
   Task<void> Sync();
@@ -87,13 +87,15 @@ class SessionGuard {
   // Whether `replica`, without a majority, shows `writes` and is recent enough for `access`.
   Task<bool> CanServe(env::NodeId replica, Bytes pk, std::vector<replication::OpId> writes,
                       Access access);
+  // Returns whether `replica`, whose trunk is in `state`, has the writes to the trunk afterwards.
+  Task<bool> CatchUp(env::NodeId replica, Bytes pk, replication::PkState state);
   void Release(const Bytes& pk, const Pin& pin, const Merged& merged);
   void ReleaseInBackground();
   Task<void> ReleaseAll();
 
   const int64_t merge_micros_;
   const Parts parts_;
-  SeenStates written_;  // the first state of each key's trunk with all of this client's writes
+  OwnWrites written_;
   std::atomic<bool> is_releasing_{false};
   env::StopFlag closing_;
   env::TaskSet tasks_;

@@ -21,11 +21,7 @@ SingleKeyClient::SingleKeyClient(const Options& options, const Parts& parts)
              {.pins = &branched_,
               .coordinator = parts.coordinator,
               .scheduler = parts.scheduler,
-              .settle = [ops = parts.ops](const std::vector<uint64_t>& sequences) {
-                for (const uint64_t sequence : sequences) {
-                  ops->Finish(sequence);
-                }
-              }}) {}
+              .ops = parts.ops}) {}
 
 // ---- reads -----------------------------------------------------------------
 
@@ -122,8 +118,8 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
   const bool is_follow_up = follow_up != nullptr && follow_up->request.pk() == pk;
   const ItemCache::Ticket ticket =
       is_follow_up ? follow_up->ticket : parts_.cache->Begin(pk, Now());
-  const std::vector<Write> writes = txn.writes;
-  const bool was_empty = txn.is_new_pk;
+  Txn sent = txn;
+  const std::vector<Write>& writes = sent.writes;
   std::optional<pb::SubmitRequest> offer;  // for the replicas in this client's datacentre
   if (options_.write_level == Level::kLocalQuorum && fallback.available) {
     offer = replication::DegradedRequest(txn, op, /*attempt=*/2, sync, parts_.ops->Watermark(),
@@ -138,11 +134,6 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
     result = co_await parts_.near->Hold(std::move(*offer), std::move(result), deadline, &holder);
   }
 
-  // Writes that need a majority (access times, sweeps) are not recorded: reading them back is not
-  // worth making the directory unreadable at a replica that lacks them.
-  if (result.status.ok() && holder == 0 && !writes.empty() && !fallback.gives_up) {
-    guard_.WroteToTrunk(pk, result.states[0]);
-  }
   if (result.degraded) {
     guard_.UsedBranch(pk, holder, result.status.ok() ? op : OpId());
     if (sync) {
@@ -159,9 +150,14 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
       writes, [](const Write& write) { return write.ck[0] == replication::kIntentTag; });
   if (result.status.ok() && !result.degraded && result.time != 0 && !touches_intent) {
     parts_.cache->Wrote(pk, ticket, result.states[0], writes, result.versions[0], result.time,
-                        was_empty);
+                        sent.is_new_pk);
   } else {
     parts_.cache->Drop(pk);
+  }
+  // Writes that need a majority (access times, sweeps) are not recorded: reading them back is not
+  // worth making the directory unreadable at a replica that lacks them.
+  if (result.status.ok() && holder == 0 && !writes.empty() && !fallback.gives_up) {
+    guard_.WroteToTrunk({std::move(sent), op, result.versions[0], result.states[0], result.time});
   }
   co_return result;
 }

@@ -190,6 +190,14 @@ Status Check(const pb::SubmitRequest& request) {
   if (!follow_up.ParseFromString(request.follow_up()) || follow_up.follow_up_node() != 0) {
     return Bad("invalid follow-up");
   }
+  for (const pb::DecidedWrite& write : request.replay()) {
+    if (write.txn().pk() != request.pk() || !write.txn().replay().empty() ||
+        write.outcome().version_high() == 0 ||
+        static_cast<int64_t>(write.outcome().version_low()) <= 0) {
+      return Bad("invalid replay");
+    }
+    KVFS_RETURN_IF_ERROR(Check(write.txn()));
+  }
   return CheckTxn(TxnOf(request));
 }
 Status Check(const pb::RelayRequest& request) {

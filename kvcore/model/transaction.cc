@@ -52,7 +52,8 @@ class Planner {
     plan_.version = {context_.dot.epoch, context_.dot.counter};
     plan_.writes.reserve(txn_.writes.size() + txn_.work_puts.size() + txn_.work_erases.size() + 1);
     KVFS_ASSIGN_OR_RETURN(const Overtaken overtaken, FindOvertaken());
-    if (!overtaken.empty()) {
+    plan_.is_overtaken = !overtaken.empty();
+    if (plan_.is_overtaken) {
       KVFS_RETURN_IF_ERROR(ListAsMerged(overtaken));
     }
     for (const Write& write : txn_.writes) {

@@ -34,6 +34,7 @@ struct TxnPlan {
   VersionId version;
   PkState previous;  // what the writes were planned on
   PkState next;      // what they leave
+  bool is_overtaken = false;  // it leaves other versions beside its writes (rule 30)
 };
 
 // The shape of a transaction: sizes and reserved keys. kInvalidArgument.

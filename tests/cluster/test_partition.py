@@ -112,19 +112,19 @@ class Side(threading.Thread):
 class Sides(unittest.TestCase):
     """A cluster, and mounts on two of its machines. Derived from by what says how many."""
     machines = 3
+    clients = 0  # further machines, without a node
     attributes = None
     mounted = (1, 2)
-    left_options = ()
     pause = PAUSE
 
     def setUp(self):
-        self.network = network.Network(self.machines)
+        self.network = network.Network(self.machines + self.clients)
         self.addCleanup(self.network.close)
         self.cluster = Cluster(self.machines, network=self.network, attributes=self.attributes)
         self.addCleanup(self.cluster.close)
         self.cluster.start_all()
         self.cluster.wait_until_all_count()
-        self.left = self.cluster.mount("left", machine=self.mounted[0], options=self.left_options)
+        self.left = self.cluster.mount("left", machine=self.mounted[0])
         self.right = self.cluster.mount("right", machine=self.mounted[1])
         for name in ("sides", "moved", "shared"):
             os.mkdir(os.path.join(self.left.path, name))
@@ -358,8 +358,6 @@ class Datacentres(Cuts, TwoDatacentres):
 
 
 class Flapping(TwoDatacentres):
-    # Else the larger datacentre may be the only one to hold what this side has just written.
-    left_options = ("-o", "write_level=local-quorum,datacentre=west")
     pause = SHORT_PAUSE  # operations must be under way at the moments when the link changes
 
     def test_a_link_that_flaps(self):
@@ -377,6 +375,65 @@ class Flapping(TwoDatacentres):
                 time.sleep(seconds)
 
         self.work(trouble)
+
+
+class WritesInFlight(TwoDatacentres):
+    """The smaller side's mount has a machine of its own, which loses the link after the nodes."""
+    clients = 1
+    mounted = (6, 1)
+    pause = SHORT_PAUSE
+
+    def test_mount_goes_on_although_its_nodes_lack_its_writes(self):
+        def trouble(sides):
+            def await_turns(count):
+                goals = {side: side.turns + count for side in sides}
+                wait_for("progress", lambda: all(side.turns >= goal or side.failures
+                                                 for side, goal in goals.items()), 120)
+
+            for side in sides:
+                side.turns = OLD_FILES  # connected sides would replace each other's edits of those
+                side.start()
+            await_turns(3)
+            self.network.partition(self.LEFT, self.RIGHT)
+            await_turns(3)
+            self.network.partition([6], self.RIGHT)
+            await_turns(15)
+
+        for side in self.work(trouble):
+            self.assertLess(max(side.slowest.values()), FIRST_SECONDS)
+
+
+class MetadataEverywhere(Sides):
+    """Six nodes that all have the keys, and three copies of the content."""
+    machines = 6
+    mounted = (1, 6)
+
+    def test_every_side_lists_and_creates_anywhere(self):
+        self.cluster.admin(1, "apply", "--metadata-replicas", "all", "--wait")
+        directories = [f"d{number}" for number in range(6)]
+        for directory in directories:
+            os.mkdir(os.path.join(self.left.path, directory))
+        contents = {}
+        for size in (1, 3):
+            self.cluster.admin(1, "wait-converged", "--timeout", "120")
+            before = {os.path.basename(path) for path in contents}
+            self.network.partition(range(1, size + 1), range(size + 1, 7))
+            for side, mount in enumerate((self.left, self.right)):
+                for directory in directories:
+                    self.assertEqual(set(os.listdir(os.path.join(mount.path, directory))), before)
+                    path = f"{directory}/{size}-{side}"
+                    contents[path] = path * 2000
+                    cluster_harness.write(os.path.join(mount.path, path), contents[path])
+            self.network.heal()
+            wait_for("one tree", lambda: contents.items() <= (self.same() or {}).items(), HEAL_SECONDS)
+
+        def is_home(path):
+            told = run([*self.left.on, binary("kvfs-admin"), "explain", "--json", f"{self.left.path}/{path}"])
+            return [len(chunk["nodes"]) for chunk in json.loads(told.stdout)["chunks"]] == [3]
+
+        self.cluster.admin(1, "wait-converged", "--timeout", "120")
+        wait_for("three copies", lambda: all(map(is_home, contents)), HEAL_SECONDS)
+        self.check()
 
 
 class Questions(unittest.TestCase):

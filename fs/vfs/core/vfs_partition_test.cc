@@ -134,6 +134,45 @@ TEST_F(VfsPartitionTest, WhatOnlyTheOthersHaveIsWrittenTo) {
   }
 }
 
+TEST_F(VfsPartitionTest, MountGoesOnWithWritesThatOnlyTheOtherSideHas) {
+  const auto made = nodes_.Run(vfs_[kFar]->MakeDirectory(kRootIno, "d", 0755, who_));
+  ASSERT_TRUE(made.ok());
+  const Ino dir = made->attr.ino;
+  for (const char* const name : {"changed", "deleted", "theirs"}) {
+    ASSERT_EQ(WriteFile(kFar, dir, name, "1"), 0);
+  }
+  Sleep(2 * kSecond);
+  (void)nodes_.world().bus().Partition({3});
+  Sleep(5 * kSecond);
+  for (const char* const name : {"changed", "new", "theirs", "theirs-deleted"}) {
+    ASSERT_EQ(WriteFile(kFar, dir, name, "2"), 0);
+  }
+  ASSERT_TRUE(nodes_.Run(vfs_[kFar]->Unlink(dir, "deleted")).ok());
+  const auto below = nodes_.Run(vfs_[kFar]->MakeDirectory(dir, "below", 0755, who_));
+  ASSERT_TRUE(below.ok());
+  nodes_.world().bus().MendAll();
+  Cut();
+  Sleep(5 * kSecond);
+  ASSERT_EQ(NamesIn(kFar, dir),
+            (std::set<std::string>{"below", "changed", "new", "theirs", "theirs-deleted"}));
+  EXPECT_EQ(ReadFile(kFar, "/d/changed"), "2");
+  EXPECT_EQ(WriteFile(kFar, dir, "changed", "3"), 0);
+  EXPECT_EQ(WriteFile(kFar, dir, "deleted", "3"), 0);
+  EXPECT_EQ(WriteFile(kFar, below->attr.ino, "file", "3"), 0);
+  EXPECT_TRUE(nodes_.Run(vfs_[kFar]->Unlink(dir, "new")).ok());
+  ASSERT_EQ(ReadFile(kNear, "/d/theirs"), "2");
+  EXPECT_EQ(WriteFile(kNear, dir, "theirs", "3"), 0);
+  EXPECT_TRUE(nodes_.Run(vfs_[kNear]->Unlink(dir, "theirs-deleted")).ok());
+  Mend();
+  Sleep(20 * kSecond);
+  for (const Side side : {kNear, kFar}) {
+    for (const char* const path : {"/d/changed", "/d/deleted", "/d/theirs", "/d/below/file"}) {
+      EXPECT_EQ(ReadFile(side, path), "3") << path;
+    }
+    EXPECT_EQ(NamesIn(side, dir), (std::set<std::string>{"below", "changed", "deleted", "theirs"}));
+  }
+}
+
 // The node that has taken the file in is alone now, and the mount reaches the others.
 TEST_F(VfsPartitionTest, WhatWasMadeOutOfReachIsNotTakenForDeleted) {
   Cut();

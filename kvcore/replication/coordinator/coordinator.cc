@@ -1,6 +1,7 @@
 #include "kvcore/replication/coordinator/coordinator.h"
 
 #include <algorithm>
+#include <cassert>
 #include <map>
 #include <mutex>
 #include <set>
@@ -771,6 +772,26 @@ Task<Result<pb::ReadReply>> Coordinator::QueryTrunk(pb::ReadRequest request, int
 }
 
 // ---- branches ----------------------------------------------------------------
+
+Task<Status> Coordinator::Replay(env::NodeId home, OpId op, std::vector<pb::DecidedWrite> writes) {
+  assert(!writes.empty());
+  Txn nothing;
+  nothing.pk = writes.front().txn().pk();
+  pb::SubmitRequest request =
+      DegradedRequest(nothing, op, /*attempt=*/1, /*sync=*/true, /*settled=*/0, {});
+  request.mutable_replay()->Add(writes.begin(), writes.end());
+  Bytes body = request.SerializeAsString();
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const Bytes answer,
+      co_await peers_->Call(home, Method::kSubmit, std::move(body), options_.degraded_micros));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto reply, Parse<pb::SubmitReply>(answer));
+  if (!reply.decided()) {
+    co_return ErrorOf(reply);
+  }
+  co_return reply.knows_replay() && !reply.outcome().conflict()
+      ? Status::Ok()
+      : Status::Unavailable("the replica did not take the replay");
+}
 
 Task<Result<pb::MergeReply>> Coordinator::MergeAt(env::NodeId home, Bytes pk,
                                                   int64_t timeout_micros) {

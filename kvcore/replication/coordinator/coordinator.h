@@ -131,6 +131,10 @@ class Coordinator {
   Task<Result<pb::ReadReply>> ReadDegraded(env::NodeId home, pb::ReadRequest request,
                                            int64_t timeout_micros);
 
+  // Has a replica without a majority copy decided writes into its branch, durably, as operation
+  // `op`.
+  Task<Status> Replay(env::NodeId home, OpId op, std::vector<pb::DecidedWrite> writes);
+
   // Returns when nothing runs. No call may come afterwards.
   Task<void> Close() { return tasks_.Drain(); }
 

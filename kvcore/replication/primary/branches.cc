@@ -93,6 +93,7 @@ Task<pb::SubmitReply> Branches::Submit(pb::SubmitRequest request, Realm realm) {
   }
   pb::SubmitReply reply;
   reply.set_degraded(true);
+  reply.set_knows_replay(true);
   if (!taken.ok()) {
     SetError(taken.status(), &reply);
     co_return reply;
@@ -158,7 +159,12 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
   pb::MergeRequest request;
   request.set_pk(pk);
   Status last = Status::Unavailable("no replica of the partition was contacted");
-  for (const env::NodeId home : parts_.placement->HomesOf(PartitionAt(pk))) {
+  // Each replica that is asked deposes the one before it. After such a loss all holders start again
+  // with the first, or they could keep each other from merging for minutes.
+  int restarts_left = 8;
+  const std::vector<env::NodeId> homes = parts_.placement->HomesOf(PartitionAt(pk));
+  for (size_t next = 0; next < homes.size();) {
+    const env::NodeId home = homes[next++];
     Result<pb::MergeReply> reply = Status::Unavailable("the node is stopping");
     for (bool has_more = true; has_more && !closing_;) {
       // Before each call: the reply to the last may have brought the layout that removes this node.
@@ -178,6 +184,9 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
       co_return std::pair<env::NodeId, PkState>(home, FromProto(reply->state()));
     } else {
       last = Status::Unavailable(reply->message());
+      if (reply->code() == static_cast<uint32_t>(Code::kBusy) && restarts_left-- > 0) {
+        next = 0;
+      }
     }
   }
   co_return Status::Unavailable(last.message());

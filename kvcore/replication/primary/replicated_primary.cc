@@ -449,7 +449,7 @@ Task<Result<Outcome>> ReplicatedPrimary::Decide(const Hold& hold, pb::SubmitRequ
   }
   // What is strong nobody is to go on by, but to ask for.
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_strong, parts_.store->Contains(prefix + kStrongCk));
-  *time = outcome.conflict || is_strong ? 0 : context.time;
+  *time = outcome.conflict || is_strong || plan.is_overtaken ? 0 : context.time;
   co_return outcome;
 }
 

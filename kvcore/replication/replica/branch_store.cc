@@ -39,6 +39,9 @@ Task<Result<BranchStore::Accepted>> BranchStore::Accept(pb::SubmitRequest reques
     if (!realm.is_everything()) {
       KVFS_CO_ASSIGN_OR_RETURN(BranchView present, BranchView::Of(store_, request.pk()));
       KVFS_CO_RETURN_IF_ERROR(CheckChange(&present, TxnOf(request), realm));
+      for (const pb::DecidedWrite& write : request.replay()) {
+        KVFS_CO_RETURN_IF_ERROR(CheckChange(&present, TxnOf(write.txn()), realm));
+      }
     }
     if (request.set_strong() != 0) {
       co_return Status::Unavailable("changing whether a directory is strong requires a quorum");
@@ -96,6 +99,15 @@ Result<BranchStore::Accepted> BranchStore::AcceptLocked(const pb::SubmitRequest&
   if (info.adopted != state) {
     KVFS_ASSIGN_OR_RETURN(const auto latest, LatestOf(pk));
     KVFS_RETURN_IF_ERROR(txn.Adopt(latest.value_or(LatestNote())));
+  }
+  for (const pb::DecidedWrite& write : request.replay()) {
+    const OpId earlier{write.txn().op().session(), write.txn().op().sequence()};
+    std::optional<Outcome> copied;
+    KVFS_ASSIGN_OR_RETURN(const auto ran_here, OutcomeInBranch(pk, earlier, &copied));
+    if (!ran_here.has_value() && !copied.has_value()) {
+      KVFS_ASSIGN_OR_RETURN(const auto latest, LatestOf(pk));
+      KVFS_RETURN_IF_ERROR(txn.Replay(write, state, latest));
+    }
   }
   if (adopted.has_value()) {
     // Its writes were adopted, here or by another replica. A second run would supersede them, and

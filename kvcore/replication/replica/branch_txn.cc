@@ -125,6 +125,64 @@ Status BranchTxn::Adopt(const LatestNote& latest) {
   return Status::Ok();
 }
 
+Status BranchTxn::Replay(const pb::DecidedWrite& write, const PkState& here,
+                         const std::optional<LatestNote>& latest) {
+  const pb::SubmitRequest& txn = write.txn();
+  const OpId op{txn.op().session(), txn.op().sequence()};
+  const PkState state = FromProto(write.state());
+  StoreItems trunk(replica_->local());
+  KVFS_ASSIGN_OR_RETURN(const bool is_recorded, trunk.Contains(OutcomeKey(txn.pk(), op)));
+  if (state <= here || is_recorded) {
+    return Status::Ok();
+  }
+  const Dot dot{write.outcome().version_high(), write.outcome().version_low()};
+  adopted_outcomes_[OutcomeCk(op)].version = {dot.epoch, dot.counter};
+  versioning::Context asserted;
+  for (const Assert& one : TxnOf(txn).asserts) {
+    if (NamesDot(one) && one.version.low != 0) {
+      asserted = versioning::Join(asserted, {{one.version.high, one.version.low}});
+    }
+  }
+  const auto replay = [&](const Bytes& ck, const pb::Entry& entry) {
+    // The latest transaction of an earlier term may never have reached the write's primary.
+    const bool is_decided =
+        here.epoch == state.epoch || (latest.has_value() && !latest->changes.contains(ck));
+    return ReplayItem(ck,
+                      {dot, write.time(), entry.erase(), entry.erase() ? Bytes() : entry.value()},
+                      asserted, is_decided && write.time() != 0);
+  };
+  for (const pb::Entry& entry : txn.entries()) {
+    KVFS_RETURN_IF_ERROR(replay(entry.ck(), entry));
+  }
+  for (const pb::Entry& entry : txn.work()) {
+    KVFS_RETURN_IF_ERROR(replay(kPkWorkCk + entry.ck(), entry));
+  }
+  return Status::Ok();
+}
+
+Status BranchTxn::ReplayItem(const Bytes& ck, Sibling written, const versioning::Context& replaced,
+                             bool replaces_trunk) {
+  VersionedValue value;
+  KVFS_ASSIGN_OR_RETURN(const auto stored,
+                        StoreItems(replica_->local()).Read(view_.trunk_prefix() + ck));
+  if (replaces_trunk && stored.has_value()) {
+    KVFS_ASSIGN_OR_RETURN(value, versioning::Decode(*stored));
+  }
+  value.context = versioning::Join(versioning::Join(value.context, replaced), replayed_[ck]);
+  value = Supersede(value, std::move(written));
+  replayed_[ck] = value.context;
+  KVFS_ASSIGN_OR_RETURN(auto own, view_.Own(ck));
+  if (const auto adopted = adopted_.find(ck); adopted != adopted_.end()) {
+    own = adopted->second;
+  }
+  value = own.has_value() ? versioning::Merge(*own, value) : value;
+  if (value.siblings.empty()) {
+    return Status::InvalidArgument("replayed writes replace each other");
+  }
+  adopted_[ck] = std::move(value);
+  return Status::Ok();
+}
+
 Status BranchTxn::TrustClientState(const PkState& seen, Txn* txn) {
   KVFS_ASSIGN_OR_RETURN(const PkState here, replica_->StateOf(txn->pk));
   if (seen <= here) {

@@ -28,6 +28,10 @@ class BranchTxn {
   // Copies the trunk's latest transaction into the branch under its original dot, because a quorum
   // may never receive it (rule 25). Must precede Plan(); may advance dot().
   Status Adopt(const LatestNote& latest);
+  // Copies a decided transaction into the branch in the same way, unless the trunk, which is in
+  // state `here`, has it (rule 34).
+  Status Replay(const pb::DecidedWrite& write, const PkState& here,
+                const std::optional<LatestNote>& latest);
   // Checks the request's preconditions and, if they hold, plans its writes.
   Result<Outcome> Plan(const pb::SubmitRequest& request);
   // Returns the branch entries, as clustering key and value, that record all of the above and
@@ -40,6 +44,10 @@ class BranchTxn {
   // If the client has seen a later trunk state than this replica, relaxes the preconditions that
   // only that state could confirm (rule 26).
   Status TrustClientState(const PkState& seen, Txn* txn);
+  // Adopts `written` in place of `replaced`, of earlier replayed versions and perhaps of the
+  // trunk's.
+  Status ReplayItem(const Bytes& ck, versioning::Sibling written,
+                    const versioning::Context& replaced, bool replaces_trunk);
 
   ReplicaStore* const replica_;
   BranchView view_;
@@ -48,6 +56,7 @@ class BranchTxn {
   versioning::Context seen_;  // Versions that the client has seen and this replica has not.
   std::map<Bytes, versioning::VersionedValue> items_;    // From Plan(), by clustering key.
   std::map<Bytes, versioning::VersionedValue> adopted_;  // From Adopt(), by clustering key.
+  std::map<Bytes, versioning::Context> replayed_;        // From Replay(), by clustering key.
   std::map<Bytes, Outcome> adopted_outcomes_;            // From Adopt(), by OutcomeCk().
 };
 
