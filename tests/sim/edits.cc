@@ -45,17 +45,23 @@ Task<Result<std::vector<client::Item>>> Records(client::Client* client) {
   co_return records;
 }
 
-size_t Holders(node::test::SimNodes* cluster, const client::ChunkId& id,
-               const client::ChunkRef& ref) {
+// Returns whether the chunk is on as many full members as it should be.
+bool IsReplicated(node::test::SimNodes* cluster, const client::ChunkId& id,
+                  const client::ChunkRef& ref) {
+  const size_t full = cluster->node(0)->layouts()->current().ChunkReplicas(0).size();
   size_t holders = 0;
   for (size_t node = 0; node < cluster->nodes(); ++node) {
+    if (cluster->node(node)->journal()->shared().caches()) {
+      continue;
+    }
+
     replication::LocalStore* const store = cluster->node(node)->store();
     holders += *store->Contains(replication::ChunkRefKey(id, ref)) &&
                        *store->Contains(replication::ChunkDataKey(id))
                    ? 1
                    : 0;
   }
-  return holders;
+  return holders >= std::min<size_t>(kReplicas, full);
 }
 
 constexpr int64_t kYear3000Millis = 32'503'680'000'000;
@@ -196,9 +202,8 @@ Task<Status> Edits::CheckReferences(Mount* mount) {
                                      std::to_string(record.nlink()) + " links, has no " +
                                      (bytes.ok() ? "reference" : "bytes"));
       }
-      if (const size_t holders = Holders(parts().cluster, id, ref); holders < kReplicas) {
-        co_return Status::Corruption(Describe(id, ref) + " is on " + std::to_string(holders) +
-                                     " nodes");
+      if (!IsReplicated(parts().cluster, id, ref)) {
+        co_return Status::Corruption(Describe(id, ref) + " is on too few nodes");
       }
     }
   }

@@ -21,7 +21,8 @@ bool IsKept(SimNodes* cluster, const client::ChunkId& id, const client::ChunkRef
     node::ClusterNode* const node = cluster->node(number);
     const journal::Shared& shared = node->journal()->shared();
     const auto entry = journal::CacheIndex(shared).Find(id, ref);
-    const bool is_written = !entry.ok() || entry->value_or(journal::CacheEntry()).record.epoch != 0;
+    // Content without an entry is not indexed yet, and so cannot be evicted.
+    const bool is_written = !entry.ok() || !entry->has_value() || (*entry)->record.epoch != 0;
     if (MayHave(node, id) && (!shared.caches() || is_written)) {
       return true;
     }

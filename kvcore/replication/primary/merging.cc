@@ -72,14 +72,21 @@ Task<pb::MergeReply> ReplicatedPrimary::Merge(Bytes pk, env::NodeId from) {
     };
     co_return co_await MergeHeld(hold, its_pk, planner);
   };
-  const Result<PkState> merged = co_await merge(std::move(pk), from);
+  const Result<PkState> merged = co_await merge(pk, from);
   pb::MergeReply reply;
   reply.set_merged(merged.ok());
   if (merged.ok()) {
     *reply.mutable_state() = ToProto(*merged);
     reply.set_has_more(has_more);
   } else {
-    reply.set_code(static_cast<uint32_t>(merged.status().code()));
+    // kBusy: this node has lost to another primary, and is worth asking again.
+    const Code code = merged.status().code();
+    const uint32_t partition = PartitionAt(pk);
+    const bool is_fit = merged.status().reason() != Reason::kNoMajority &&
+                        !KnowsOfNoMajority(partition) && !parts_.replica->transfer.IsBusy(pk) &&
+                        !parts_.replica->store.IsRecovering(partition);
+    const bool has_lost = is_fit && (code == Code::kUnavailable || code == Code::kOutcomeUnknown);
+    reply.set_code(static_cast<uint32_t>(has_lost ? Code::kBusy : code));
     reply.set_message(merged.status().message());
   }
   co_return reply;

@@ -1,0 +1,50 @@
+// Several replicas that hold one branch must not keep deposing the primary that merges it.
+#include <gtest/gtest.h>
+
+#include "kvcore/node/sim_nodes_test_support.h"
+
+namespace kvfs::sim {
+namespace {
+
+// Returns how long the smaller side's first read takes after the link has returned.
+int64_t MicrosUntilMerged(uint64_t seed) {
+  node::test::SimNodes cluster(
+      seed, 5, /*shuffle=*/true, /*gossip=*/false, 0, /*sites=*/2,
+      [](node::ClusterNodeOptions* options) { options->home.page_bytes = 1U << 20; });
+  auto& world = cluster.world();
+  client::ClusterClient* const far = cluster.AnotherClient(1);
+  const Bytes pk = "pk" + std::to_string(seed);
+  const auto put = [&](client::Client* client, int number) {
+    client::Commit commit;
+    commit.txns.push_back(node::test::Put(pk, "k" + std::to_string(number), Bytes(10'000, 'v')));
+    const Status status = cluster.Run(client->Submit(std::move(commit))).status;
+    EXPECT_TRUE(status.ok()) << number << ": " << status.ToString();
+  };
+  put(far, 0);
+  (void)world.bus().Partition({2, 4, cluster.ClientId(0)});
+  for (int number = 1; number < 100; ++number) {
+    put(number % 10 == 0 ? cluster.client() : far, number);
+  }
+  world.bus().SetDefaultLink({10'000, 60'000});
+  world.bus().MendAll();
+  env::Clock* const clock = world.machine(0).env().clock;
+  const int64_t began = clock->MonotonicMicros();
+  while (clock->MonotonicMicros() - began < 60'000'000) {
+    const auto item = cluster.Run(cluster.client()->Get({pk, "k99"}));
+    if (!item.ok()) {
+      ADD_FAILURE() << item.status().ToString();
+    } else if (item->has_value()) {
+      break;
+    }
+  }
+  return clock->MonotonicMicros() - began;
+}
+
+TEST(MergeDuel, BranchOnTwoReplicasIsMergedPromptly) {
+  for (uint64_t seed = 1; seed <= 24; ++seed) {
+    EXPECT_LT(MicrosUntilMerged(seed), 5'000'000) << "seed " << seed;
+  }
+}
+
+}  // namespace
+}  // namespace kvfs::sim
