@@ -8,6 +8,12 @@
 
 namespace kvfs::transport {
 
+inline bool IsAmongLastDescriptors(int fd, rlim_t divisor) {
+  rlimit limit{};
+  return getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
+         static_cast<rlim_t>(fd) >= limit.rlim_cur - limit.rlim_cur / divisor;
+}
+
 // Whether less than that quarter is free. Descriptors are given out lowest first, so one tells.
 inline bool IsOverDescriptorBudget() {
   const int probe = eventfd(0, EFD_CLOEXEC);
@@ -15,9 +21,7 @@ inline bool IsOverDescriptorBudget() {
     return true;
   }
   close(probe);
-  rlimit limit{};
-  return getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
-         static_cast<rlim_t>(probe) >= limit.rlim_cur - limit.rlim_cur / 4;
+  return IsAmongLastDescriptors(probe, /*divisor=*/4);
 }
 
 }  // namespace kvfs::transport

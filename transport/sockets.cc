@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "kvcore/base/hash.h"
+#include "transport/handshake_monitor.h"
 #include "transport/nonblocking.h"
 #include "transport/zap.h"
 
@@ -105,6 +106,10 @@ Sockets::Sockets(const BusOptions& options, Switchboard* switchboard, std::share
 
 Sockets::~Sockets() {
   resolver_.Close();
+  if (monitor_ != nullptr) {
+    const std::lock_guard lock(router_->mutex);
+    StopHandshakeMonitor(router_->socket);
+  }
   stopping_ = true;
   for (std::thread& thread : threads_) {
     Wake();  // each that ends wakes the next
@@ -222,10 +227,14 @@ Status Sockets::Listen() {
       socket.set(zmq::sockopt::curve_server, 1);
     }
     socket.set(zmq::sockopt::zap_domain, kZapDomain);
+    auto monitor = std::make_shared<Line>();
+    monitor->socket = StartHandshakeMonitor(&*context_, socket);
+    monitor_ = std::move(monitor);
   } catch (const zmq::error_t&) {
     return Status::IoError("cannot create a socket");
   }
   KVFS_RETURN_IF_ERROR(listener_.Start(socket));
+  Add(monitor_);
   Add(router_);
   return Status::Ok();
 }
@@ -457,6 +466,17 @@ void Sockets::RetryFull() {
 // ---- receiving -------------------------------------------------------------
 
 void Sockets::Serve(Line* line) {
+  if (line == monitor_.get()) {
+    const std::lock_guard lock(line->mutex);
+    if (TakeHandshakeEvents(line->socket) && MayWarnAbout("handshake")) {
+      options_.warn(options_.keys == nullptr
+                        ? "refused a connection from a peer that uses keys; give --key and --allow "
+                          "to all nodes and clients, or to none"
+                        : "refused a connection from a peer that has no key, or the wrong public "
+                          "key for this node; check its --key and --allow");
+    }
+    return;
+  }
   if (line == zap_.get()) {
     const std::lock_guard lock(line->mutex);
     AnswerZap(line->socket, options_.keys != nullptr, switchboard_,

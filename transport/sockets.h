@@ -145,7 +145,8 @@ class Sockets {
   Listener listener_;  // guarded by the ROUTER's mutex
   LogLimiter refusals_;
   std::shared_ptr<Line> zap_;     // null unless it listens
-  std::shared_ptr<Line> router_;  // null for a client
+  std::shared_ptr<Line> monitor_;  // likewise
+  std::shared_ptr<Line> router_;   // null for a client
   // Nodes whose answers found no room; a ROUTER does not say when there is some. Guarded by its
   // mutex.
   std::set<LinkKey> full_visitors_;

@@ -32,6 +32,8 @@ class NoRestart(OperatedCluster):
         cluster.stop(3)
         cluster.start(3)
         time.sleep(3)  # the fault itself: the others dial it, and their handshakes fail
+        for node, reason in ((1, "a peer that has no key"), (3, "a peer that uses keys")):
+            wait_for("the log line", lambda: reason in read(cluster.log(node)), 60)
         cluster.stop(3)
         cluster.start(3, options=keys[3])
         wait_for("all to answer again", lambda: all(map(all_answer, keys)), 60)
@@ -84,6 +86,18 @@ class NoRestart(OperatedCluster):
         for client in admitted:
             client.close()
         self.assertEqual(len(self.contents_of_a_new_mount()), 48)
+
+    def test_silent_connections_leave_descriptors_for_the_store(self):
+        self.start(1)
+        pid = self.cluster.children[1].pid
+        host, port = self.cluster.addresses[1].split(":")
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (200, 200))
+        clients = [socket.create_connection((host, int(port)), timeout=30) for _ in range(220)]
+        for client in clients:
+            self.addCleanup(client.close)
+        # Their handshakes time out after 5 s.
+        wait_for("spare descriptors", lambda: len(os.listdir(f"/proc/{pid}/fd")) <= 180, 4)
+        fill(self.mount.path, "meanwhile")
 
     def test_second_mount_a_leaves_a_cluster_mount_alone(self):
         self.start(1)
