@@ -66,6 +66,13 @@ class Trash(Deleting):
                  lambda: "20000101T00" not in os.listdir(self.path(".trash")), 90)
         self.assertEqual(os.listdir(self.path(".trash")), ["1999 photos"])
 
+    def test_name_that_looks_like_a_version_is_restored_as_itself(self):
+        for name, content in (("f", b"1"), ("f~2", b"2"), ("f", b"3"), ("f~2", b"4"), ("f~1", b"5")):
+            write(self.path(name), content)
+            os.unlink(self.path(name))
+        self.admin("trash", "restore", self.mount.path)
+        self.assertEqual([read(self.path(name)) for name in ("f", "f~2", "f~1")], [b"3", b"4", b"5"])
+
     def test_last_name_of_a_hard_linked_file_is_kept(self):
         write(self.path("first"), b"precious")
         os.link(self.path("first"), self.path("second"))

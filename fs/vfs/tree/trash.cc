@@ -7,6 +7,7 @@
 #include "fs/meta/model/posix.h"
 #include "fs/meta/namespace/paths.h"
 #include "fs/vfs/tree/trash_hour.h"
+#include "fs/vfs/tree/trash_version.h"
 #include "fs/vfs/tree/tree_cloner.h"
 
 namespace kvfs::fs {
@@ -139,7 +140,7 @@ Task<Errno> Trash::Keep(InodeRef file, bool is_deleted) {
   const Bytes name = link->name();
   CloneProgress progress;
   for (int number = 1; number <= kMostOfOneName; ++number) {
-    const Bytes suffix = number == 1 ? "" : "~" + std::to_string(number);
+    const Bytes suffix = VersionSuffix(name, number);
     TreeCloner cloner({.is_shared = is_shared_}, client_, env_, contents_, &progress);
     const Bytes kept_as = name.substr(0, kMaxNameBytes - suffix.size()) + suffix;
     const Errno cloned = co_await cloner.Clone(file, **place, kept_as);

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "fs/vfs/tree/trash_hour.h"
+#include "fs/vfs/tree/trash_version.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/commands/standard_error.h"
 #include "tools/admin/connect/ask.h"
@@ -58,13 +59,12 @@ Result<Place> PlaceOf(const std::string& path) {
 void ReadVersion(KeptFile* file) {
   const size_t tilde = file->path.rfind('~');
   file->original = file->path;
-  if (tilde == std::string::npos || tilde + 1 == file->path.size() ||
-      file->path.find_first_not_of("0123456789", tilde + 1) != std::string::npos ||
-      file->path.size() - tilde > 5) {
+  if (!fs::HasVersionSuffix(file->path)) {
     return;
   }
   const std::string first = file->kept_at.substr(0, file->kept_at.rfind('~'));
-  if (access(first.c_str(), F_OK) == 0) {  // else it was called so
+  // Otherwise a mount before 0.3 may have kept a file that was called so.
+  if (fs::HasVersionSuffix(first) || access(first.c_str(), F_OK) == 0) {
     file->original = file->path.substr(0, tilde);
     file->version = std::stoi(file->path.substr(tilde + 1));
   }
