@@ -63,6 +63,17 @@ TEST_F(OpenFileTest, GoesWhenItsMountIsGone) {
   Close(kFar, open_);
 }
 
+TEST_F(OpenFileTest, RefusesWritesOnceItIsKnownToBeReclaimed) {
+  Unlink(kFar);
+  CutMountOff();
+  Sleep(170 * kSecond);
+  Heal();
+  Write(kFar, open_, 0, "lost");
+  EXPECT_EQ(nodes_.Run(vfs_[kFar]->Flush(open_.ino, open_.handle)), Errno(ESTALE));
+  EXPECT_FALSE(nodes_.Run(vfs_[kFar]->Write(open_.ino, open_.handle, 0, "more")).ok());
+  EXPECT_TRUE(nodes_.Run(vfs_[kFar]->Release(open_.ino, open_.handle)).ok());
+}
+
 TEST_F(OpenFileTest, IsWrittenInPartAfterItWasReplacedUnnoticed) {
   Sleep(kSecond);
   CutMountOff();

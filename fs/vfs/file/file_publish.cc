@@ -94,6 +94,8 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
         DiscardDirty(state);
         // Who has it open holds it (file_hold.cc): it may as well have gone with the nodes' power.
         published = options_.is_shared ? published : Errno();
+        const std::lock_guard lock(state->mutex);
+        state->gone = true;  // so that further writes are refused
       }
     }
   }
