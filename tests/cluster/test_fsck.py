@@ -22,7 +22,14 @@ class Fsck(OperatedCluster):
             self.assertGreater(report["items"], 3 * 36)
             self.assertEqual(report["inodes"], 37)
         self.cluster.stop(3)
-        self.assertIn("node 3 was not checked", self.cluster.admin(1, "fsck", check=False))
+        self.assertRegex(self.cluster.admin(1, "fsck", check=False),
+                         "(?s)node 3 was not checked.*not all nodes were checked")
+
+    def test_check_that_reaches_no_node_does_not_pass(self):
+        self.start(1)
+        done = run(["unshare", "--net", binary("kvfs-admin"), "fsck", self.mount.path], check=False)
+        self.assertEqual(done.returncode, 2, done.stdout)
+        self.assertIn("no content was checked", done.stdout)
 
     def test_wrong_link_count_is_found_and_repaired(self):
         self.start(3)

@@ -39,6 +39,7 @@ Status CheckNodes(const AdminFlags& cluster, const FsckFlags& fsck, admin::Check
       sum->set_problem_count(sum->problem_count() + 1);
     } else if (!check.ok()) {
       PrintError("kvfs-admin fsck", name + " was not checked: " + check.status().message());
+      sum->set_has_unchecked_nodes(true);
     } else {
       for (admin::Problem& problem : *check->mutable_problems()) {
         problem.set_message(name + ": " + problem.message());
@@ -72,6 +73,14 @@ Result<admin::CheckResponse> CheckCluster(const AdminFlags& cluster, const FsckF
   // First, since nodes fetch the chunks that they find damaged. A client's key may not ask them.
   if (const Status checked = CheckNodes(cluster, fsck, &sum); !checked.ok()) {
     PrintError("kvfs-admin fsck", "the nodes' stores were not checked: " + checked.message());
+    sum.set_has_unchecked_nodes(true);
+    if (checked.code() == Code::kUnavailable || checked.code() == Code::kOutcomeUnknown) {
+      admin::Problem* const problem = sum.add_problems();
+      problem->set_kind("unchecked");
+      problem->set_message(
+          "no node answered, so no content was checked; run fsck where the nodes are reachable");
+      sum.set_problem_count(sum.problem_count() + 1);
+    }
   }
   const fs::ClusterRepair repair = !fsck.repair   ? fs::ClusterRepair::kNone
                                    : fsck.is_idle ? fs::ClusterRepair::kIdle

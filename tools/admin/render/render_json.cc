@@ -193,6 +193,7 @@ json ToJson(const admin::CheckResponse& check) {
   }
   return {{"problems", problems},
           {"problem_count", check.problem_count()},
+          {"has_unchecked_nodes", check.has_unchecked_nodes()},
           {"items", check.items()},
           {"chunks", check.chunks()},
           {"chunk_bytes", check.chunk_bytes()},

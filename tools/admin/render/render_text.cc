@@ -309,6 +309,9 @@ std::string ToText(const admin::CheckResponse& check) {
   out += "checked " + Plural(check.items(), "item") + ", " + Plural(check.inodes(), "inode") +
          ", " + Plural(check.chunks(), "chunk") + " (" + FormatSize(check.chunk_bytes()) + "), " +
          Plural(check.references(), "reference") + ": ";
+  if (check.problem_count() == 0 && check.has_unchecked_nodes()) {
+    return out + "these are sound, but not all nodes were checked\n";
+  }
   out += check.problem_count() == 0 ? "no problems\n"
                                     : Plural(check.problem_count(), "problem") + "\n";
   return out;
