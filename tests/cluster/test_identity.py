@@ -3,6 +3,7 @@ starts that fail. With KVFS_PREVIOUS_BIN=DIR, also beside nodes of that release.
 
 import json
 import os
+import pathlib
 import shutil
 import socket
 import stat
@@ -246,6 +247,27 @@ class FailedStart(MachinesTest):
         self.assertEqual(done.returncode, 1, done.stdout)
         mount.start()
         self.assertEqual(read(self.path(1, "mine")), "mine")
+
+    def test_damaged_store_stays_standalone(self):
+        mount = self.mount(1).start()
+        for number in range(2000):
+            write(self.path(1, str(number)), os.urandom(100).hex())
+        mount.stop()
+        mount.start().stop()  # a start writes the log into a table
+        table = max(pathlib.Path(mount.data).glob("*.sst"), key=os.path.getsize)
+        sound = table.read_bytes()
+        middle = len(sound) // 2
+        table.write_bytes(sound[:middle] + b"#" * 16 + sound[middle + 16:])
+        self.assertIn("was left standalone", self.refused(1))
+        table.write_bytes(sound)
+        self.assertEqual(len(os.listdir(mount.start().path)), 2000)
+
+    def test_peers_of_two_clusters_are_refused(self):
+        for machine in (1, 2):
+            self.machines.start(machine)
+        command = [binary("kvfs-admin"), "members", "--cluster", self.machines.name,
+                   "--peer", ",".join(self.machines.addresses[:2])]
+        wait_for("the refusal", lambda: "different clusters" in run(command, check=False).stdout)
 
     def test_failed_join_leaves_no_store_and_no_member(self):
         self.machines.start(1)

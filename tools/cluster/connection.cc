@@ -35,6 +35,18 @@ std::string Addresses(const std::vector<NodeAddress>& peers) {
   return text;
 }
 
+Status CheckOneCluster(std::map<std::string, client::ClusterUid> uids) {
+  std::erase_if(uids, [](const auto& node) { return node.second == client::kUnknownCluster; });
+  for (const auto& [address, uid] : uids) {
+    if (uid != uids.begin()->second) {
+      return Status::InvalidArgument(
+          "the nodes at " + uids.begin()->first + " and " + address +
+          " belong to different clusters with the same name; list only the nodes of one");
+    }
+  }
+  return Status::Ok();
+}
+
 class ClusterConnectionImpl final : public ClusterConnection {
  public:
   ClusterConnectionImpl(ConnectionOptions options, env::Env env)
@@ -119,12 +131,14 @@ class ClusterConnectionImpl final : public ClusterConnection {
     std::mutex mutex;
     std::condition_variable some;
     const std::vector<NodeAddress>& peers = options_.peers;
+    std::map<std::string, client::ClusterUid> uids;  // by address
     guard_->SetHandler(self, [&](const env::Message& message) {
       node::pb::RpcHeader header;
       if (header.ParseFromString(message.header) && header.is_reply() && header.number() >= 1 &&
           header.number() <= peers.size()) {
         std::lock_guard lock(mutex);
         found_[message.from] = peers[header.number() - 1].address;
+        uids[peers[header.number() - 1].address] = node::ClusterUidIn(message);
         some.notify_all();
       }
     });
@@ -150,7 +164,11 @@ class ClusterConnectionImpl final : public ClusterConnection {
       std::unique_lock lock(mutex);
       any = some.wait_for(lock, kAskAgainMillis, [&] { return !found_.empty(); });
     }
+    if (std::unique_lock lock(mutex); any) {
+      some.wait_for(lock, kAskAgainMillis, [&] { return uids.size() == peers.size(); });
+    }
     guard_->SetHandler(self, {});
+    KVFS_RETURN_IF_ERROR(CheckOneCluster(std::move(uids)));
     if (found_.empty() && guard_->refused() > 0) {
       return Status::Conflict("the node at " + Addresses(peers) +
                               " belongs to a different cluster with the same name");

@@ -14,6 +14,7 @@
 #include "tools/cluster/cluster_store.h"
 #include "tools/cluster/start_errors.h"
 #include "tools/cluster/told.h"
+#include "tools/kvfsd/conversion_check.h"
 #include "tools/kvfsd/unused_store.h"
 
 namespace kvfs::tools {
@@ -270,6 +271,13 @@ Result<StartPlan> PlanOfLateJoin(const NodeServiceOptions& options, const Securi
 // Turns a standalone store into the first node of a new cluster.
 Result<StartPlan> PlanOfConversion(const NodeServiceOptions& options, const Security& security,
                                    env::Env env, node::OpenedStore* opened) {
+  node::EngineLocalStore store(opened->db.get());
+  if (const Status sound = CheckBeforeConversion(*opened->identity, &store); !sound.ok()) {
+    // Not kCorruption, which would have kvfsd rebuild the store from peers that it does not have.
+    return Status::InvalidArgument(options.data +
+                                   " is damaged and was left standalone: " + sound.message() +
+                                   "; run `kvfs-admin fsck --repair` on it first");
+  }
   KVFS_ASSIGN_OR_RETURN(const env::NodeId given, NodeIdOf(options, security));
   if (given != 0) {
     opened->identity->node_id = given;

@@ -12,10 +12,6 @@ constexpr int64_t kReplyMicros = 1'000'000;
 constexpr int64_t kReportMicros = 60'000'000;
 constexpr size_t kMaxStrangers = 1024;
 
-// The uid travels in a field of the frame that protocol 2 always had and never used, so older
-// releases send 0 there and ignore what they receive.
-client::ClusterUid UidIn(const env::Message& message) { return message.request_id; }
-
 Bytes Encode(Refusal::Cause cause) { return Bytes(1, static_cast<char>(cause)); }
 
 // Returns true, and moves `next_micros` on, if the time has come.
@@ -73,7 +69,7 @@ Status ClusterGuard::Send(env::Message message) {
 
 bool ClusterGuard::Admit(env::NodeId self, const env::Message& message) {
   const client::ClusterUid own = uid_;
-  const client::ClusterUid theirs = UidIn(message);
+  const client::ClusterUid theirs = ClusterUidIn(message);
   const bool by_peer = message.type == kRefusalType;
   if (own != client::kUnknownCluster && theirs != client::kUnknownCluster && own != theirs) {
     Refuse(self, message, {Refusal::Cause::kOtherCluster, message.from, by_peer});

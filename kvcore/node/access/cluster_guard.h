@@ -17,6 +17,10 @@
 
 namespace kvfs::node {
 
+// The uid travels in a field of the frame that protocol 2 always had and never used, so older
+// releases send 0 there and ignore what they receive.
+inline client::ClusterUid ClusterUidIn(const env::Message& message) { return message.request_id; }
+
 struct Refusal {
   // The numbers are sent between nodes.
   enum class Cause : uint8_t {
