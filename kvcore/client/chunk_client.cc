@@ -11,6 +11,7 @@
 #include "kvcore/env/completion.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/replication/chunks/chunk_difference.h"
 #include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::client {
@@ -266,8 +267,13 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
   for (int attempt = 0;; ++attempt) {
     auto electorate = ElectorateAt(std::max(options_.level, replication::Level::kQuorum), {},
                                    placement_->ChunkElectorateOf(PartitionOf(id)));
-    Bytes body = EncodePut(request, data);
+    const bool is_difference = request.has_difference();
+    Bytes body = EncodePut(request, is_difference ? std::nullopt : data);
+    request.clear_difference();
     const auto round = co_await PutOnce(std::move(electorate), std::move(body), available);
+    if (is_difference && round->lacks_bytes()) {
+      continue;
+    }
     if (round->has_majority()) {
       co_return Stored{.degraded = false};
     }
@@ -322,6 +328,12 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutBatch(
       request.set_sync(true);
       for (const ChunkRef& ref : change.puts) {
         *request.add_refs() = replication::ToProto(ref);
+      }
+      if (change.base.has_value() && change.data.has_value() &&
+          std::ranges::is_permutation(HomesOf(change.base->id), HomesOf(change.id))) {
+        if (auto difference = replication::MakeDifference(*change.data, *change.base)) {
+          *request.mutable_difference() = std::move(*difference);
+        }
       }
       puts.push_back(PutOne(std::move(request), change.data, deadline, available));
     }

@@ -94,6 +94,7 @@ std::vector<ChunkChange> GroupByChunk(const std::vector<ChunkPut>& puts,
       change.puts.push_back(puts[at].ref);
       if (puts[at].data.has_value()) {
         change.data = puts[at].data;
+        change.base = puts[at].base;
       }
     } else {
       change.drops.push_back(drops[at - puts.size()].ref);

@@ -23,6 +23,7 @@ struct ChunkChange {
   // were planned hold it.
   std::optional<Bytes> staged;
   bool staged_is_used = false;
+  std::optional<ChunkBase> base = {};  // of `data`
 };
 
 // In the order of ids.

@@ -120,6 +120,13 @@ struct Txn {
 
 using ChunkId = Sha256Digest;
 
+// A stored chunk from which another differs only in its length and in some blocks.
+struct ChunkBase {
+  static constexpr size_t kBlockBytes = 4096;
+  ChunkId id{};
+  uint64_t changed_blocks = 0;  // a bit for each
+};
+
 // Why a chunk is kept: place (level, position) of the content tree of one inode.
 struct ChunkRef {
   uint64_t home = 0;
@@ -136,6 +143,7 @@ struct ChunkPut {
   ChunkId id{};
   ChunkRef ref;
   std::optional<ByteView> data;  // borrowed until the commit is done; id is its SHA-256
+  std::optional<ChunkBase> base = {};
 };
 
 // Takes the reference away; the bytes go with their last reference.

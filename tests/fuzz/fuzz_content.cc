@@ -2,6 +2,7 @@
 #include "fs/meta/model/appended_lines.h"
 #include "fs/meta/model/git_format.h"
 #include "fs/meta/model/sqlite_format.h"
+#include "fs/vfs/local/ignore_list.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 
@@ -12,6 +13,9 @@ void FuzzContent(const uint8_t* data, size_t size) {
   FUZZ_CHECK(!fs::git::DigestOfIndex(content).has_value() ||
              !fs::appended_lines::AreLines(content));
   FUZZ_CHECK(!fs::git::IsReflog(content) || !fs::appended_lines::AreLines(content));
+  const fs::IgnoreList list = fs::ParseIgnoreList(content);
+  const fs::IgnorePattern* const match = list.Match("node_modules", /*is_directory=*/false);
+  FUZZ_CHECK(match == nullptr || (!match->is_negated && !match->is_for_directories));
   if (const auto start = fs::sqlite::FrameEndingAt(content, size)) {
     FUZZ_CHECK(*start >= fs::sqlite::kWalHeaderBytes &&
                *start <= size - fs::sqlite::kFrameHeaderBytes);

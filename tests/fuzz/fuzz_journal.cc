@@ -3,11 +3,13 @@
 // reply, 'd' a delta.
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
+#include "kvcore/journal/cache/cache_index.h"
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/pending_item.h"
 #include "kvcore/journal/sync/chunk_delta.h"
 #include "kvcore/journal/sync/reply_packing.h"
 #include "kvcore/model/job_messages.h"
+#include "kvcore/replication/chunks/chunk_difference.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 
@@ -19,6 +21,8 @@ void FuzzJournalEntry(ByteView input) {
   if (GetLengthPrefixed(&input, &key)) {
     const Status checked = journal::CheckEntry(key, input);
     FUZZ_CHECK(checked.ok() || checked.code() == Code::kCorruption);
+    const auto cached = journal::ParseCacheEntry(key, input);
+    FUZZ_CHECK(!cached.ok() || key.ends_with(AsBytes(cached->id)));
   }
 }
 
@@ -65,6 +69,11 @@ void FuzzDelta(ByteView input) {
   if (chunk.ParseFromArray(input.data(), static_cast<int>(input.size()))) {
     const auto data = journal::DecodeDelta(chunk, read);
     FUZZ_CHECK(!data.has_value() || AsBytes(Sha256(*data)) == chunk.id());
+  }
+  replication::pb::ChunkDifference difference;
+  if (difference.ParseFromArray(input.data(), static_cast<int>(input.size()))) {
+    const auto data = replication::ApplyDifference(Bytes(input), difference);
+    FUZZ_CHECK(!data.has_value() || data->size() == difference.size());
   }
   const Bytes edited = "x" + Bytes(input.substr(0, 100'000));
   chunk.Clear();

@@ -45,6 +45,23 @@ TEST_F(PatchTest, IsFoldedWhenItHasGrown) {
   EXPECT_TRUE(ReadFile(kNear, "/file") == patched_);
 }
 
+TEST_F(PatchTest, FoldSendsOnlyTheChangedBlocks) {
+  ASSERT_TRUE(ReadFile(kNear, "/file") == patched_);
+  const uint64_t before = nodes_.world().bus().sent_bytes();
+  patched_ = Edit(kNear, patched_, 50'000, Bytes(40'000, 'x'));
+  EXPECT_LT(nodes_.world().bus().sent_bytes() - before, 3 * 60'000U);
+  EXPECT_TRUE(ReadFile(kFar, "/file") == patched_);
+}
+
+TEST_F(PatchTest, ReplicaWithoutTheOldChunkGetsTheWholeNewOne) {
+  (void)nodes_.world().bus().Partition({3});
+  ASSERT_EQ(WriteFile(kNear, kRootIno, "file", Chunks("c").replace(0, 40'000, 40'000, 'x')), 0);
+  Mend();
+  Sleep(kSecond);
+  Edit(kNear, Chunks("c"), 0, Bytes(40'000, 'c'));
+  EXPECT_EQ(Holders('c').size(), 3U);
+}
+
 TEST_F(PatchTest, ThoseOfTwoSidesDoNotMix) {
   Cut();
   const Bytes near = Edit(kNear, patched_, 100, "near");

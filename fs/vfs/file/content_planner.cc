@@ -41,6 +41,8 @@ struct ContentPlanner::Work {
   };
   std::vector<Unnamed> unnamed;
   std::map<uint64_t, ByteView> bytes;  // of the chunks in `edit` that are to be stored
+  std::map<uint64_t, BlockSet> patched;
+  std::map<uint64_t, replication::ChunkBase> bases;  // of some of those in `bytes`
   ContentPlan plan;
 
   const Content& old() const { return *base.content; }
@@ -103,6 +105,8 @@ Task<FsResult<ContentPlan>> ContentPlanner::Plan(FileState* state, Snapshot base
     const uint64_t chunk = geometry.ChunkOf(run.offset);
     if (run.offset < cut_size && !work.IsErased(chunk)) {
       touched.insert(chunk);
+      const uint64_t start = geometry.StartOf(chunk);
+      work.patched[chunk] |= BlocksOf(run.offset - start, run.end() - start);
     }
   }
   if (change->data != nullptr) {
@@ -324,6 +328,12 @@ Task<Errno> ContentPlanner::PlanChunk(Work* work, uint64_t chunk, ChunkId id) {
       work->plan.owned.push_back(assembled);
     }
     work->bytes[chunk] = whole;
+    if (is_stored && !covered && data != nullptr &&
+        kept == geometry.LengthIn(chunk, work->old().size)) {
+      static_assert(kBlockBytes == replication::ChunkBase::kBlockBytes);
+      work->bases[chunk] = {
+          id, present | work->patched[chunk] | DirtyBlocks(*data, start, start + length)};
+    }
     work->unnamed.push_back({chunk, whole, std::move(assembled)});
   }
   EraseBlocksOf(work, chunk, present);
@@ -515,6 +525,9 @@ Task<Errno> ContentPlanner::PlanTree(Work* work) {
     plan.puts.push_back(
         {added.id, reference(added),
          bytes == work->bytes.end() ? std::nullopt : std::optional<ByteView>(bytes->second)});
+    if (const auto base = work->bases.find(added.position); base != work->bases.end()) {
+      plan.puts.back().base = base->second;
+    }
   }
   for (NodePut& put : change->puts) {
     auto bytes = std::make_shared<const Bytes>(std::move(put.bytes));

@@ -34,7 +34,7 @@ TEST(IgnoreList, ReadsFilesAsPeopleSaveThem) {
 
 TEST(IgnoreList, ReportsWhatItDoesNotUse) {
   for (const char* line :
-       {"/build", "doc/out", "a/**/b", "out/*", "!src/x", "[ab", "out\\", "/", "!"}) {
+       {"/build", "web/out", "a/**/b", "out/*", "!src/x", "[ab", "out\\", "/", "!"}) {
     const IgnoreList list = ParseIgnoreList(std::string("good\r\n\r\n") + line);
     EXPECT_EQ(list.patterns.size(), 1U) << line;
     EXPECT_THAT(list.errors, ::testing::ElementsAre(::testing::StartsWith("line 3 (")));

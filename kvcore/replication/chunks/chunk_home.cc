@@ -10,6 +10,7 @@
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/replication/chunks/chunk_difference.h"
 
 namespace kvfs::replication {
 namespace {
@@ -127,6 +128,15 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request,
   if (refs.empty() || (request.has_data() && Sha256(request.data()) != change.id)) {
     co_return Bad(refs.empty() ? "chunk without a reference"
                                : "chunk data does not match its hash");
+  }
+  if (request.has_difference()) {  // if it does not fit, the client sends the whole chunk
+    KVFS_CO_ASSIGN_OR_RETURN(const ChunkId base_id, ChunkIdOf(request.difference().base()));
+    Result<Bytes> base = store_->Get(ChunkDataKey(base_id));
+    auto data = base.ok() ? ApplyDifference(std::move(*base), request.difference()) : std::nullopt;
+    if (data.has_value() && Sha256(*data) == change.id) {
+      request.set_data(std::move(*data));
+      request.set_has_data(true);
+    }
   }
   Status admitted = co_await store_->Admit(request.data().size() + 200 * refs.size());
   // A full disk still confirms the references that it has.
