@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """cluster_bench.py [--runs N] [--rows a,b] [--scale F] [--json FILE] [--work DIR] [--peers a,b]
-                 [--variants nocto,listen]
+                 [--variants nocto,listen,thin]
 
 A kvfs cluster of three nodes that keep three replicas, beside GlusterFS (three bricks, replica 3)
 and MooseFS (three chunk servers, goal 3), each whole on this machine and mounted here. They
@@ -50,9 +50,12 @@ class KvfsCluster:
                 [BINARIES / "kvfsd", "--node-id", str(node), "--members", members, "--cluster", "bench",
                  "--data", self.work / f"node{node}", *self.more_options(node)], stdout=log, stderr=log))
             log.close()
-        self.command = (f"{BINARIES}/kvfs mount --peers {peers} --cluster bench "
+        self.command = (f"{BINARIES}/kvfs mount {self.connection(peers)} --cluster bench "
                         f"--data {self.work}/client {self.options} {self.mount}")
         run("sh", "-c", self.command)
+
+    def connection(self, peers):
+        return f"--peers {peers}"
 
     def more_options(self, node):
         return []
@@ -100,6 +103,19 @@ class KvfsListen(KvfsCluster):
             if is_mounted(mount):
                 run(BINARIES / "kvfs", "umount", mount, stdout=subprocess.DEVNULL)
         super().down()
+
+
+class KvfsThin(KvfsCluster):
+    """A thin local-first machine that joins the three servers. It answers before they have a change."""
+
+    name = "thin"
+
+    def connection(self, peers):
+        return f"--listen 127.0.0.1:{free_ports(1)[0]} --join {peers.split(',')[0]} -o local_first,cache=1G"
+
+    def up(self):
+        super().up()
+        run(BINARIES / "kvfs-admin", "--data", self.mount, "wait-converged", stdout=subprocess.DEVNULL)
 
 
 class Gluster:
@@ -250,7 +266,8 @@ def main():
         for program in system.programs:
             if shutil.which(program) is None:
                 sys.exit(f"no {program}: install {system.name}'s packages")
-    variants = [kind for kind in (KvfsNocto, KvfsListen) if kind.name in arguments.variants.split(",")]
+    variants = [kind for kind in (KvfsNocto, KvfsListen, KvfsThin)
+                if kind.name in arguments.variants.split(",")]
     compare(arguments, lambda work: [system(work) for system in (KvfsCluster, *variants, *peers)],
             len(variants), with_memory=True)
     print(flush=True)

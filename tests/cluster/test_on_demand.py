@@ -7,7 +7,7 @@ import shutil
 import time
 import unittest
 
-import cluster_harness  # noqa: F401 (it puts harness on the path)
+import cluster_harness
 import harness
 from joined_machines import JoinedMachines, eventually
 
@@ -111,6 +111,7 @@ class OnDemand(unittest.TestCase):
         eventually(lambda: self.assertEqual(self.cache(SERVER)["full_copies"], 2))
         self.machines.remount(LAPTOP)
         eventually(lambda: self.server("kvfs pin work; kvfs cache . --size 32M"))
+        self.server("kvfs evict media/small")
         eventually(lambda: self.assertEqual(self.cache(SERVER)["cached_bytes"], 9 * MIB))
         self.assertIn("evicted 9", self.server("kvfs evict ."))
         self.assertFalse(self.cache()["is_thin"])
@@ -143,6 +144,28 @@ class OnDemand(unittest.TestCase):
             os.getxattr(self.machines.path(SERVER, "work/a"), "user.kvfs.cached"), b"all"))
         self.assertEqual(self.server("cksum work/a"), digest)
         self.assertIn("Input/output error", self.laptop("cat work/b", code=1))
+
+
+class Servers(unittest.TestCase):
+    def test_thin_machine_joins_servers_that_have_a_quorum_mount(self):
+        cluster = cluster_harness.Cluster(3)
+        self.addCleanup(cluster.close)
+        cluster.start_all().wait_until_all_count()
+        quorum = cluster.mount()
+        harness.run("seq 300000 > theirs", cwd=quorum.path)
+        thin = harness.Mount(base=os.path.join(cluster.base, "thin")).start(
+            "--listen", f"127.0.0.1:{cluster_harness.free_ports(1)[0]}", "--join", cluster.addresses[1],
+            "--cluster", cluster.name, "-o", "local_first,cache=32M")
+        kvfs = harness.binary("kvfs")
+        eventually(lambda: self.assertRegex(harness.run([kvfs, "cache", thin.path]).stdout,
+                                            "3 full copies.*\nCache: 0 B"))
+        cluster.admin(1, "wait-converged")
+        harness.run(f"tac theirs > mine && {kvfs} sync . && {kvfs} evict .", cwd=thin.path)
+        self.assertEqual(os.getxattr(os.path.join(thin.path, "mine"), "user.kvfs.cached"), b"none")
+        cluster.admin(1, "wait-converged")
+        cluster.kill(1)
+        for mount in (quorum, thin):
+            harness.run("seq 300000 -1 1 | cmp - mine", cwd=mount.path)
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@
     record_format.py BIN_DIRECTORY features     machines that joined by token, at feature level 2
     record_format.py BIN_DIRECTORY contents     the same, with an unmerged database, index, log and cycle
     record_format.py BIN_DIRECTORY history      the same, with an overwritten and deleted tree in history
+    record_format.py BIN_DIRECTORY thin         the same, with a cache, a pin and machine-local files
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
@@ -91,10 +92,26 @@ def record_history():
         save(fixtures.FORMAT_5, "history", cluster.base, ["node1", "node2"], state)
 
 
+def record_thin():
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        left, right = cluster.set_up()
+        cluster.admin(1, "wait-converged")
+        cluster.kvfs(2, "cache", right.path, "--size", "64M")
+        harness.run("for f in absent cached pinned; do yes $f | head -9999 > $f; done", cwd=left.path)
+        cluster.kvfs(1, "sync", left.path)
+        wait_for("the eviction", lambda: "here: 0 B" in cluster.kvfs(2, "evict", right.path))
+        cluster.kvfs(2, "pin", os.path.join(right.path, "pinned"))
+        harness.run("cat cached pinned; echo local > .kvfsignore", cwd=right.path)
+        left.stop()
+        harness.run("for f in unsent local; do yes $f | head -9999 > $f; done", cwd=right.path)
+        right.stop()
+        save(fixtures.FORMAT_5, "thin", cluster.base, ["node1", "node2"], {"tree": {}})
+
+
 def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
                  "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents,
-                 "history": record_history}
+                 "history": record_history, "thin": record_thin}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

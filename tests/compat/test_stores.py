@@ -220,6 +220,20 @@ class Stores(unittest.TestCase):
             cluster.kvfs(2, "rewind", tree, "--at", state["at"])
             self.assertEqual(fixtures.describe(tree), state["tree"])
 
+    def test_thin_machine_with_local_files(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            fixtures.unpack(fixtures.FORMAT_5, "thin", cluster.base)
+            thin = cluster.machine(2).start().path
+            states = {"absent": b"none", "cached": b"all", "pinned": b"all,pinned", "unsent": b"all,unsent"}
+            for name, state in states.items():
+                self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state)
+            full = cluster.machine(1).start().path
+            cluster.admin(1, "wait-converged")
+            self.assertNotIn("local", os.listdir(full))
+            for top, names in ((thin, [*states, "local"]), (full, states)):
+                for name in names:
+                    self.assertEqual(harness.run(["cat", name], cwd=top).stdout, f"{name}\n" * 9999)
+
     def test_older_changes_merge_after_an_upgrade_that_began_with_a_machine_off(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.2"), "joined", cluster.base)

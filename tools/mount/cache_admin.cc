@@ -130,6 +130,16 @@ Task<Status> CacheAdmin::Unpin(const Request* request, Pins pins) {
 }
 
 Task<Status> CacheAdmin::Evict(const Request* request, Pins targets, admin::CacheStatus* status) {
+  // A machine that becomes thin counts as full until the layout change has ended.
+  constexpr int kLooks = 200;
+  Describe(status);
+  for (int look = 0; status->is_thin() && !cache()->is_on(); ++look) {
+    if (look == kLooks) {
+      co_return Status::Unavailable(
+          "this machine is still becoming thin; connect the others and try again");
+    }
+    co_await env::SleepFor(parts_.node->env().scheduler, 100'000);
+  }
   if (!cache()->is_on()) {
     co_return Status::InvalidArgument(
         "this machine holds all content; `kvfs cache --size 20G` makes it thin");
@@ -195,7 +205,7 @@ void CacheAdmin::Describe(admin::CacheStatus* status) const {
   status->set_is_thin(members->thin.contains(self) && !will_be_full);
   status->set_is_filling(members->thin.contains(self) && will_be_full);
   status->set_full_copies(std::min(members->content.sets.front().size(), full.size()));
-  status->mutable_thin_nodes()->Add(members->thin.begin(), members->thin.end());
+  status->mutable_thin_nodes()->Assign(members->thin.begin(), members->thin.end());
   status->set_limit_bytes(status->is_thin() ? cache()->keeper()->limit_bytes() : 0);
   const fs::Prefetcher::Progress progress = parts_.files->prefetcher()->progress();
   status->set_passes(progress.passes);
