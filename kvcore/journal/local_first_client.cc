@@ -430,6 +430,7 @@ Task<Status> LocalFirstClient::SupplyChunks(client::Commit* commit,
 
 Task<CommitResult> LocalFirstClient::SubmitToTrunk(const client::Commit* commit, bool is_strong) {
   const bool is_member = !is_remote();
+  const bool was_local = replicator_->mode() == Mode::kLocal;
   Status ready;
   // Resolving a conflict permits drops, so the references of its copies must arrive first.
   if (is_strong || replicator_->HoldsBackDrops()) {
@@ -471,7 +472,12 @@ Task<CommitResult> LocalFirstClient::SubmitToTrunk(const client::Commit* commit,
     return is_state_known ? replicator_->feeder()->AwaitLocalTrunk(pk, has_commit, Deadline())
                           : CatchUpKey(pk);
   };
-  const Status shown = co_await ForEachConcurrently(commit->txns.size(), kConcurrentKeys, show);
+  const Attempt show_all = [&] {
+    return ForEachConcurrently(commit->txns.size(), kConcurrentKeys, show);
+  };
+  // A node that has become a member during the commit has not heard from the others yet.
+  Task<Status> showing = was_local ? show_all() : WithMajority(show_all);
+  const Status shown = co_await showing;
   if (!shown.ok()) {
     co_return FailedCommit(
         Status(result.status.ok() ? Code::kOutcomeUnknown : Code::kUnavailable, shown.message()));

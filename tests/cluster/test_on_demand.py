@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import shutil
+import threading
 import time
 import unittest
 
@@ -147,6 +148,29 @@ class OnDemand(unittest.TestCase):
 
 
 class Servers(unittest.TestCase):
+    def test_mount_keeps_working_while_its_node_becomes_a_member(self):
+        cluster = cluster_harness.Cluster(2)
+        self.addCleanup(cluster.close)
+        cluster.start_all().wait_until_all_count()
+        mount = harness.Mount(base=os.path.join(cluster.base, "third")).start(
+            "--listen", f"127.0.0.1:{cluster_harness.free_ports(1)[0]}", "--join", cluster.addresses[1],
+            "--cluster", cluster.name, "-o", "local_first")
+        eventually(lambda: cluster.admin(1, "apply", "--set", "3/weight=0", "--wait"))
+        joined = threading.Event()
+
+        def write(name):
+            while not joined.is_set():
+                cluster_harness.write(os.path.join(mount.path, name), name)
+
+        def join():
+            try:
+                eventually(lambda: cluster.admin(1, "apply", "--set", "3/weight=1", "--wait"))
+            finally:
+                joined.set()
+
+        cluster_harness.together(join, *(lambda name=name: write(name) for name in "abcd"))
+        self.assertEqual(harness.run("cat a b c d", cwd=mount.path).stdout, "abcd")
+
     def test_thin_machine_joins_servers_that_have_a_quorum_mount(self):
         cluster = cluster_harness.Cluster(3)
         self.addCleanup(cluster.close)

@@ -5,19 +5,16 @@
 #include "kvcore/model/keys.h"
 
 namespace kvfs::journal {
+namespace {
 
-std::shared_ptr<const MemberSet> Members::Get() const {
-  const uint64_t version = placement_->Version();
-  const std::lock_guard lock(mutex_);
-  if (cached_ != nullptr && cached_->electorate.version == version) {
-    return cached_;
-  }
+MemberSet ReadMembers(const replication::Placement& placement, uint32_t partitions) {
+  const uint64_t version = placement.Version();
   std::set<env::NodeId> before;
   std::set<env::NodeId> after;
   size_t fewest_before = SIZE_MAX;
   size_t fewest_after = SIZE_MAX;
-  for (uint32_t partition = 0; partition < partition_count(); ++partition) {
-    const auto sets = placement_->ElectorateOf(partition).sets;
+  for (uint32_t partition = 0; partition < partitions; ++partition) {
+    const auto sets = placement.ElectorateOf(partition).sets;
     before.insert(sets.front().begin(), sets.front().end());
     after.insert(sets.back().begin(), sets.back().end());
     fewest_before = std::min(fewest_before, sets.front().size());
@@ -32,15 +29,25 @@ std::shared_ptr<const MemberSet> Members::Get() const {
   }
   before.merge(after);
   members.electorate.homes.assign(before.begin(), before.end());
-  members.content = placement_->ChunkElectorateOf(0);
+  members.content = placement.ChunkElectorateOf(0);
   for (const env::NodeId node : before) {
-    if (placement_->IsThin(node)) {
+    if (placement.IsThin(node)) {
       members.thin.insert(node);
     } else {
       members.stores_everything &= members.content.Includes(node);
     }
   }
-  cached_ = std::make_shared<const MemberSet>(std::move(members));
+  return members;
+}
+
+}  // namespace
+
+std::shared_ptr<const MemberSet> Members::Get() const {
+  const std::lock_guard lock(mutex_);
+  // A set that was read while the layout changed is a mixture of two, and is read again.
+  while (cached_ == nullptr || cached_->electorate.version != placement_->Version()) {
+    cached_ = std::make_shared<const MemberSet>(ReadMembers(*placement_, partition_count()));
+  }
   return cached_;
 }
 

@@ -343,7 +343,11 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
       // All have been asked. Only where none of those that answer reaches a majority it is done
       // without.
       const bool is_cut_off = !sweep.others && !sweep.without.empty();
-      if (is_cut_off && without.gives_up) {
+      // While a new layout spreads, all may lack a majority for a moment. That must not leave the
+      // outcome open.
+      const bool is_too_soon =
+          sweep.may_have_happened && clock_->MonotonicMicros() - began < kSilentMicros;
+      if (is_cut_off && without.gives_up && !is_too_soon) {
         break;
       }
       if (is_cut_off && without.available) {
