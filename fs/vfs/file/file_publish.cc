@@ -94,8 +94,10 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
         DiscardDirty(state);
         // Who has it open holds it (file_hold.cc): it may as well have gone with the nodes' power.
         published = options_.is_shared ? published : Errno();
+        // Refuses further writes, unless only an expired lock has stopped these.
+        const Errno reloaded = co_await publisher_.Reload(state);
         const std::lock_guard lock(state->mutex);
-        state->gone = true;  // so that further writes are refused
+        state->gone |= reloaded == Errno(ESTALE);
       }
     }
   }
