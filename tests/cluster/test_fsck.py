@@ -23,7 +23,7 @@ class Fsck(OperatedCluster):
             self.assertEqual(report["inodes"], 37)
         self.cluster.stop(3)
         self.assertRegex(self.cluster.admin(1, "fsck", check=False),
-                         "(?s)node 3 was not checked.*not all nodes were checked")
+                         "(?s)node 3 was not checked.*: incomplete")
 
     def test_check_that_reaches_no_node_does_not_pass(self):
         self.start(1)

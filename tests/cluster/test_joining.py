@@ -245,7 +245,7 @@ class LostMachines(Household):
                 self.lose(2)
             write(self.path(1, "deleted"), "x" * 10_000)
             os.unlink(self.path(1, "deleted"))
-            self.assertIn("no problems", self.admin(1, "fsck").stdout)
+            self.assertEqual(json.loads(self.admin(1, "fsck", "--json").stdout)["problem_count"], 0)
 
     def test_a_machine_that_was_declared_lost_is_salvaged(self):
         self.lose(1)

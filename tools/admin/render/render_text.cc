@@ -310,7 +310,7 @@ std::string ToText(const admin::CheckResponse& check) {
          ", " + Plural(check.chunks(), "chunk") + " (" + FormatSize(check.chunk_bytes()) + "), " +
          Plural(check.references(), "reference") + ": ";
   if (check.problem_count() == 0 && check.has_unchecked_nodes()) {
-    return out + "these are sound, but not all nodes were checked\n";
+    return out + "incomplete\n";
   }
   out += check.problem_count() == 0 ? "no problems\n"
                                     : Plural(check.problem_count(), "problem") + "\n";
