@@ -97,7 +97,7 @@ Task<Result<env::NodeId>> SessionGuard::Route::Choose(std::vector<env::NodeId> c
 
 SessionGuard::SessionGuard(size_t written_pks, int64_t merge_micros, Parts parts)
     : merge_micros_(merge_micros),
-      parts_(std::move(parts)),
+      parts_(parts),
       written_(written_pks, kReplayBytes),
       tasks_(parts_.scheduler) {}
 

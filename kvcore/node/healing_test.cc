@@ -140,11 +140,17 @@ TEST_F(HealingTest, HolderThatDiesAfterTheMergeIsNotWaitedFor) {
   EXPECT_EQ(Read(mount_), "away");
 }
 
-TEST_F(HealingTest, ReplicaThatMissedTheClientsWriteIsNotRead) {
+TEST_F(HealingTest, ReplicaThatMissedTheClientsWriteIsGivenIt) {
   Isolate({replicas_[2]});
   ASSERT_TRUE(Write("new").ok());
   Isolate({replicas_[2], cluster_.ClientId(1)});
-  EXPECT_EQ(Read(mount_), kUnavailable);
+  EXPECT_EQ(Read(mount_), "new");
+}
+
+TEST_F(HealingTest, ReplicaThatMissedAWriteFromBeforeTheRestartIsNotRead) {
+  Isolate({replicas_[2]});
+  ASSERT_TRUE(Write("new").ok());
+  Isolate({replicas_[2], cluster_.ClientId(1)});
   Restart();
   EXPECT_EQ(Read(mount_), kUnavailable);
   Heal();

@@ -86,8 +86,8 @@ TEST_F(NearWritesTest, AtQuorumTheOwnDatacentreMayLackWhatWasAcknowledged) {
   CutNodes();
   ASSERT_TRUE(Write(quorum, "second", "new").status.ok());
   CutAll();
-  EXPECT_EQ(cluster_.Run(quorum->Get({pk_, "second"})).status().code(), Code::kUnavailable);
   EXPECT_EQ(Read(near_, "second"), "-");
+  EXPECT_EQ(Read(quorum, "second"), "new");
   Heal();
   EXPECT_EQ(Read(quorum, "second"), "new");
 }

@@ -14,9 +14,11 @@ from joined_machines import JoinedMachines, eventually
 
 SERVER, LAPTOP = 1, 2
 MIB = 1 << 20
+# Without zeros, which are not stored at the end of a chunk.
+NOISE = "noise() { head -c $1 /dev/urandom | tr '\\0' x; }\n"
 FILES = """
 mkdir work media; echo small > media/small
-for name in work/a work/b media/a media/b media/c; do head -c 3M /dev/urandom > $name; done
+for name in work/a work/b media/a media/b media/c; do noise 3M > $name; done
 """
 
 
@@ -28,10 +30,10 @@ class OnDemand(unittest.TestCase):
         self.machines.converge()
 
     def server(self, script, code=0):
-        return self.machines.shell(SERVER, "", script, code)
+        return self.machines.shell(SERVER, "", NOISE + script, code)
 
     def laptop(self, script, code=0):
-        return self.machines.shell(LAPTOP, "", script, code)
+        return self.machines.shell(LAPTOP, "", NOISE + script, code)
 
     def cached(self, path):
         return os.getxattr(self.machines.path(LAPTOP, path), "user.kvfs.cached").decode()
@@ -58,7 +60,7 @@ class OnDemand(unittest.TestCase):
         self.assertEqual([self.cached(name) for name in ("work/a", "work/b")], ["all", "none"])
         for script in ("cat work/b", "echo x | dd of=work/b conv=notrunc", "echo x | dd of=work/b seek=9"):
             self.assertRegex(self.laptop(script, code=1), r"^[^\0]*timed out[^\0]*$")
-        self.laptop("ls -lR; du; mv work/b b; rm media/moved; head -c 1M /dev/urandom > media/c")
+        self.laptop("ls -lR; du; mv work/b b; rm media/moved; noise 1M > media/c")
         self.assertEqual(self.cached("media/c"), "all,unsent")
         self.assertEqual(self.cache()["unsent_bytes"], MIB)
         self.assertIn("not yet on a full machine", self.laptop("kvfs-admin explain media/c"))
@@ -72,7 +74,7 @@ class OnDemand(unittest.TestCase):
     def test_pins_cover_later_files_moves_and_restarts(self):
         self.assertIn("fetching 9", self.laptop("kvfs pin work media/c; kvfs sync ."))
         self.assertEqual(self.cached("work/a"), "all,pinned")
-        self.server("mkdir work/new; cd work/new; repository; head -c 2M /dev/urandom > big; cd ../..\n"
+        self.server("mkdir work/new; cd work/new; repository; noise 2M > big; cd ../..\n"
                     "mv media/a work/moved; ln media/b work/linked; seq 99999 > t; mv t media/c; mv work w")
         self.machines.converge()
         self.assertIn("is pinned", self.laptop("kvfs evict w/a", code=1))
@@ -126,7 +128,7 @@ class OnDemand(unittest.TestCase):
             self.laptop(f"rm -r work; kvfs rewind work --at {then}")
             with self.machines.apart():
                 self.laptop("echo laptop > media/a; mv media/b kept; kvfs clone media/c offline")
-                self.server("head -c 3M /dev/urandom > media/a; rm media/b media/c")
+                self.server("noise 3M > media/a; rm media/b media/c")
             eventually(lambda: self.assertEqual(self.laptop("ls media/a* | wc -l"), "2\n"))
             eventually(lambda: self.laptop("kvfs-admin fsck .; kvfs-admin scrub --data .; kvfs-admin gc ."))
         self.machines.converge()
