@@ -2,9 +2,9 @@
 #include <gtest/gtest.h>
 #include "fs/meta/model/git_format_test_support.h"
 #include "fs/vfs/admin/conflict_list.h"
-#include "fs/vfs/admin/program_files.h"
 #include "fs/vfs/conflict_test_support.h"
 #include "fs/vfs/tree/quotas.h"
+#include "fs/vfs/util/program_files.h"
 
 namespace kvfs::fs {
 namespace {

@@ -11,9 +11,9 @@
 #include "fs/meta/namespace/namespace.h"
 #include "fs/meta/namespace/paths.h"
 #include "fs/vfs/admin/conflict_count.h"
-#include "fs/vfs/admin/program_files.h"
 #include "fs/vfs/admin/repository_finder.h"
 #include "fs/vfs/file/content_reader.h"
+#include "fs/vfs/util/program_files.h"
 
 namespace kvfs::fs {
 namespace {

@@ -1,7 +1,7 @@
 #include "fs/vfs/admin/repository_finder.h"
 
 #include "fs/meta/namespace/paths.h"
-#include "fs/vfs/admin/program_files.h"
+#include "fs/vfs/util/program_files.h"
 
 namespace kvfs::fs {
 

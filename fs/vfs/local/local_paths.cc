@@ -5,8 +5,23 @@
 #include "fs/meta/model/posix.h"
 #include "fs/meta/namespace/paths.h"
 #include "fs/vfs/local/local_numbers.h"
+#include "fs/vfs/util/program_files.h"
 
 namespace kvfs::fs {
+namespace {
+
+// A directory has a conflict name while a merge moves its entries into its rival.
+std::string PathAfterUniting(const std::string& path) {
+  std::string plain;
+  for (size_t begin = 0; begin < path.size();) {
+    const size_t end = std::min(path.find('/', begin + 1), path.size());
+    plain += WithoutConflictMarks(path.substr(begin, end - begin));
+    begin = end;
+  }
+  return plain;
+}
+
+}  // namespace
 
 void LocalPaths::FollowSoon() {
   constexpr int64_t kMinPauseMicros = 50'000;
@@ -57,7 +72,10 @@ Task<FsResult<bool>> LocalPaths::FollowOne(Ino directory, const ShadowStore::Sha
     KVFS_CO_RETURN_IF_ERROR(set);
     co_return false;
   }
-  const auto successor = co_await FindPath(border_->parts().names, shadow->path);
+  const std::string plain = PathAfterUniting(shadow->path);
+  const Errno renamed = co_await shadows_->SetPath(directory, plain);
+  KVFS_CO_RETURN_IF_ERROR(renamed);
+  const auto successor = co_await FindPath(border_->parts().names, plain);
   if (successor.ok() && successor->ino == successor->home && successor->ino != directory) {
     const Errno moved = co_await MoveEntries(shadow->attr.ino, successor->ino);
     KVFS_CO_RETURN_IF_ERROR(moved);

@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "fs/vfs/admin/program_files.h"
+#include "fs/vfs/util/program_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 

@@ -1,4 +1,4 @@
-#include "fs/vfs/admin/program_files.h"
+#include "fs/vfs/util/program_files.h"
 
 #include <algorithm>
 #include <cctype>
