@@ -23,8 +23,9 @@ class SidesTest : public ::testing::Test {
  protected:
   enum Side : size_t { kNear, kFar };  // far: with one node, and without a majority
 
-  explicit SidesTest(size_t nodes = 3, bool gossip = false)
-      : nodes_(7, nodes, /*shuffle=*/true, gossip) {
+  explicit SidesTest(size_t nodes = 3, bool gossip = false,
+                     std::function<void(node::ClusterNodeOptions*)> adjust = {})
+      : nodes_(7, nodes, /*shuffle=*/true, gossip, /*members=*/0, /*sites=*/1, std::move(adjust)) {
     client::ClusterClientOptions client_options = nodes_.ClientOptions();
     client_options.inode_block = 1 << 20;  // more than one side uses up alone
     client::ClusterClient* const clients[] = {nodes_.AnotherClient(0, client_options),
@@ -65,12 +66,12 @@ class SidesTest : public ::testing::Test {
     return ino;
   }
   std::set<std::string> Names(Side side) { return NamesIn(side, kRootIno); }
-  std::set<std::string> NamesIn(Side side, Ino directory) {
+  std::set<std::string> NamesIn(Side side, Ino directory, bool with_attrs = false) {
     std::set<std::string> names;
     const auto handle = nodes_.Run(vfs_[side]->OpenDirectory(directory));
     EXPECT_TRUE(handle.ok());
     const Errno listed = nodes_.Run(vfs_[side]->ReadDirectory(
-        directory, *handle, 0, false, [&](const DirEntry& entry, const Attr*) {
+        directory, *handle, 0, with_attrs, [&](const DirEntry& entry, const Attr*) {
           if (!entry.name.starts_with(".") && entry.name != "lost+found") {
             names.insert(entry.name);
           }

@@ -172,6 +172,7 @@ class SimNodes {
     return "site" + std::to_string((node - 1) % sites);
   }
   env::NodeId ClientId(size_t machine) const { return nodes_.size() + 1 + machine; }
+  Rpc* client_rpc(size_t machine) { return rpcs_[machine].get(); }
   const replication::Placement& placement() const { return placement_; }
   size_t nodes() const { return nodes_.size(); }
   ClusterNode* node(size_t number) { return nodes_[number].get(); }

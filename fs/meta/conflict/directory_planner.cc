@@ -3,6 +3,7 @@
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/places.h"
+#include "fs/meta/conflict/versions.h"
 #include "fs/meta/model/conflict_items.h"
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
@@ -30,6 +31,19 @@ Planned<Plan> PlanRemovedDirectory(const Snapshot& snapshot, Ino ino, const Inod
   return plan;
 }
 
+// Whether the record has outlived an rmdir only because the other side has listed the directory.
+Planned<bool> IsKeptByRead(const Snapshot& snapshot, Ino ino, const InodeItems& items) {
+  if (items.record == nullptr || items.alive != nullptr || items.tombstone == nullptr ||
+      snapshot.context().is_local_first || !snapshot.context().has_content_rules) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const pb::Inode kept, Decoded(MergedRecord(*items.record, nullptr)));
+  KVFS_ASSIGN_OR_RETURN(const pb::Inode removed, Decoded(DecodeInode(items.tombstone->value())));
+  KVFS_ASSIGN_OR_RETURN(const Items* entries, snapshot.Scan({ino, keys::DentryPrefix(), 1}));
+  return entries->empty() &&
+         (kept.ctime().set_at() == removed.ctime().set_at() || IsReadBeforeChange(kept, removed));
+}
+
 // The steps of one plan for a directory that is to exist.
 class DirectoryPlanner {
  public:
@@ -54,10 +68,13 @@ class DirectoryPlanner {
     }
     KVFS_RETURN_IF_ERROR(MergeTimes());
     ChangeSet& changes = plan_.changes;
-    if (is_disputed() || EncodeInode(record_) != items_.record->value() || !changes.empty()) {
+    if (is_in_conflict_ || comes_back_ || EncodeInode(record_) != items_.record->value() ||
+        !changes.empty()) {
       changes.Update({.ref = ref_, .record = record_, .version = VersionOf(items_.record)});
       changes.AssertVersion(ref_.ino, keys::Alive(), VersionOf(items_.alive));
-      if (!record_.is_frozen()) {
+      // A needless write of the mark would undo an rmdir that is merged later.
+      if (!record_.is_frozen() &&
+          (is_disputed() || HasSiblings(items_.alive) || snapshot_.context().is_local_first)) {
         changes.Put(ref_.ino, keys::Alive(), {});
       }
       if (items_.tombstone != nullptr) {
@@ -68,7 +85,20 @@ class DirectoryPlanner {
   }
 
  private:
-  bool is_disputed() const { return is_in_conflict_ || comes_back_; }
+  bool is_disputed() const { return changed_versions_ > 1 || comes_back_; }
+
+  // A side that has only listed the directory has no say in its name.
+  void DemoteReads() {
+    const std::vector<RecordVersion> all = versions_;
+    const auto is_change = [&](const RecordVersion& one) {
+      return snapshot_.context().is_local_first ||
+             std::ranges::none_of(all, [&](const RecordVersion& other) {
+               return IsReadBeforeChange(one.record, other.record);
+             });
+    };
+    changed_versions_ =
+        std::stable_partition(versions_.begin(), versions_.end(), is_change) - versions_.begin();
+  }
 
   Blocker MergeVersions() {
     const ItemPointer source = items_.record != nullptr ? items_.record : items_.tombstone;
@@ -82,6 +112,7 @@ class DirectoryPlanner {
       std::ranges::sort(versions_, std::greater(), &RecordVersion::stamp);
       stamp_ = versions_.front().stamp;
       record_ = MergeInode(versions_, {}).record;
+      DemoteReads();
     }
     // The side that kept the directory may not know that it has lost its name to another.
     if (items_.tombstone != nullptr && !record_.has_conflict()) {
@@ -105,6 +136,13 @@ class DirectoryPlanner {
       }
     }
     KVFS_ASSIGN_OR_RETURN(others_, FindOwnPlaces(snapshot_, ref_, std::move(candidates), hints));
+    if (!is_disputed() && !others_.empty() && !others_.front().is_here) {
+      KVFS_ASSIGN_OR_RETURN(awaits_entry_, MayNameArrive(snapshot_, ref_, others_));
+    }
+    if (awaits_entry_) {  // siblings would block the directory's writers, so they do not wait
+      place_ = others_.front();
+      return is_in_conflict_ ? Blocker() : Fail(kPostponed);
+    }
     if (const auto named = std::ranges::find_if(others_, &Place::is_here); named != others_.end()) {
       place_ = *named;
       others_.erase(named);
@@ -120,6 +158,10 @@ class DirectoryPlanner {
   void PutName() {
     ChangeSet* const changes = &plan_.changes;
     *record_.mutable_sole_link() = place_.link;
+    if (awaits_entry_) {
+      RecheckLater(snapshot_, ref_, others_, changes);
+      return;
+    }
     PutEntry(snapshot_, ref_, record_.mode(), place_, /*rewrite=*/is_disputed(), changes);
     if (is_in_conflict_ || !place_.is_here) {
       RecheckLater(snapshot_, ref_, others_, changes);
@@ -132,8 +174,8 @@ class DirectoryPlanner {
       }
     }
     // It was being united with another directory, and changes have arrived late.
-    const bool unites =
-        is_disputed() && record_.has_conflict() && IsConflictName(place_.link.name());
+    const bool unites = (is_in_conflict_ || comes_back_) && record_.has_conflict() &&
+                        IsConflictName(place_.link.name());
     if (unites) {
       PutUniteJob(ref_.ino, record_.conflict().ino(), snapshot_.now_millis(), changes);
     }
@@ -170,6 +212,8 @@ class DirectoryPlanner {
   const InodeItems items_;
   const bool is_in_conflict_;
   bool comes_back_ = false;
+  bool awaits_entry_ = false;            // the record is written ahead of its entry
+  ptrdiff_t changed_versions_ = 0;       // the first of `versions_`; the rest were only read
   std::vector<RecordVersion> versions_;  // of the record, or else the tombstone; the latest first
   VersionStamp stamp_;
   pb::Inode record_;
@@ -184,6 +228,15 @@ Goal ResolveDirectory(Ino ino, std::vector<pb::Link> hints) {
   Bytes key = hints.empty() ? "directory " + std::to_string(ino) : "";
   const auto plan = [ino, hints = std::move(hints)](const Snapshot& snapshot) -> Planned<Plan> {
     KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
+    KVFS_ASSIGN_OR_RETURN(const bool is_kept_by_read, IsKeptByRead(snapshot, ino, items));
+    if (is_kept_by_read) {
+      Plan removal{.stages = {{ResolveDirectory(ino, hints)}}};
+      removal.changes.AllowReserve();
+      removal.changes.AssertVersion(ino, keys::Self(), items.record->version);
+      removal.changes.AssertNoneWithPrefix(ino, keys::DentryPrefix());
+      removal.changes.Erase(ino, keys::Self());
+      return removal;
+    }
     KVFS_ASSIGN_OR_RETURN(const bool is_vacant, IsVacant(snapshot, ino));
     return is_vacant ? PlanRemovedDirectory(snapshot, ino, items, hints)
                      : DirectoryPlanner(snapshot, ino, items).Run(hints, {});

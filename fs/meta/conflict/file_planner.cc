@@ -161,12 +161,11 @@ class FilePlanner {
 
   // Whether a live version differs only by its atime from one that a deleting side has replaced.
   bool WasOnlyRead(const pb::Inode& version) const {
-    return version.atime().set_at() > version.ctime().set_at() &&
-           std::ranges::any_of(versions_, [&](const RecordVersion& other) {
-             const pb::Inode& deleted = other.record;
-             return deleted.nlink() == 0 && deleted.ctime().set_at() > version.ctime().set_at() &&
-                    (RevisionOf(version) == RevisionOf(deleted) || Precedes(version, deleted));
-           });
+    return std::ranges::any_of(versions_, [&](const RecordVersion& other) {
+      const pb::Inode& deleted = other.record;
+      return deleted.nlink() == 0 && IsReadBeforeChange(version, deleted) &&
+             (RevisionOf(version) == RevisionOf(deleted) || Precedes(version, deleted));
+    });
   }
 
   // Lets a deletion win over reads, and deletes a WAL index that two sides have used.
@@ -219,6 +218,16 @@ class FilePlanner {
     }
     if (!is_in_conflict_ && !record().has_former_link()) {
       KVFS_RETURN_IF_ERROR(AwaitOtherHalf(snapshot_, ref_, places_));
+    }
+    const auto elsewhere = std::ranges::find_if(
+        places_, [this](const Place& place) { return place.parent() != ref_.home; });
+    if (is_in_conflict_ && !survives_deletion() && merged_.lost.empty() &&
+        elsewhere != places_.end()) {
+      KVFS_ASSIGN_OR_RETURN(awaits_entry_, MayNameArrive(snapshot_, ref_, places_));
+    }
+    if (awaits_entry_) {  // postponing would block the file's writers
+      named_ = {*elsewhere};
+      return {};
     }
     KVFS_ASSIGN_OR_RETURN(const Place chosen, ChoosePlace(snapshot_, ref_, places_, latest()));
     named_ = {chosen};
@@ -276,7 +285,7 @@ class FilePlanner {
     PutLinks(ref_, items_, &named_, &record(), &changes_);
     // A rewritten name survives the other side's removal, if that directory is merged later.
     const bool is_threatened = survives_deletion() || !yielding.empty();
-    for (const Place& place : occupant_ ? Places() : named_) {
+    for (const Place& place : occupant_ || awaits_entry_ ? Places() : named_) {
       PutEntry(snapshot_, ref_, record().mode(), place,
                is_threatened && place.parent() != ref_.home, &changes_);
     }
@@ -357,6 +366,7 @@ class FilePlanner {
   Places places_;  // all where the file might have a name
   Places named_;   // those where it is to have one
   bool was_nameless_ = false;
+  bool awaits_entry_ = false;      // the record is written ahead of its entry
   std::optional<Claim> occupant_;  // has the name that the file is to get back
   ChangeSet changes_;
 };

@@ -188,19 +188,35 @@ Planned<Bytes> FreeName(const Snapshot& snapshot, Ino directory, ByteView name, 
   return Fail(EEXIST);
 }
 
-// Such an inode is usually the half of a rename or removal whose other directory is merged later.
-// If that half is out of reach, a free name is restored, so that the content stays visible. A name
-// that is taken would make a conflict copy of what one writer has merely replaced.
-Blocker AwaitOtherHalf(const Snapshot& snapshot, InodeRef ref, const Places& places) {
+namespace {
+
+Planned<bool> AreAllMerged(const Snapshot& snapshot, InodeRef ref, const Places& places) {
   std::set<Ino> directories{ref.home};
   for (const Place& place : places) {
     directories.insert(place.parent());
   }
-  KVFS_ASSIGN_OR_RETURN(const bool is_merged,
-                        snapshot.AreMerged({directories.begin(), directories.end()}));
-  const bool is_taken =
+  return snapshot.AreMerged({directories.begin(), directories.end()});
+}
+
+}  // namespace
+
+Planned<bool> MayNameArrive(const Snapshot& snapshot, InodeRef ref, const Places& places) {
+  if (snapshot.context().is_local_first || places.empty()) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const bool is_merged, AreAllMerged(snapshot, ref, places));
+  return !is_merged;
+}
+
+// Such an inode is usually the half of a rename or removal whose other directory is merged later.
+// A name that is restored meanwhile outlives its writer's next move. Local-first commits arrive
+// whole, so there a free name is restored without waiting for an absent machine.
+Blocker AwaitOtherHalf(const Snapshot& snapshot, InodeRef ref, const Places& places) {
+  KVFS_ASSIGN_OR_RETURN(const bool is_merged, AreAllMerged(snapshot, ref, places));
+  const bool waits =
+      !snapshot.context().is_local_first ||
       std::ranges::any_of(places, [](const Place& place) { return place.entry != nullptr; });
-  return is_taken && !is_merged ? Fail(kPostponed) : Blocker();
+  return waits && !is_merged ? Fail(kPostponed) : Blocker();
 }
 
 Planned<Place> ChoosePlace(const Snapshot& snapshot, InodeRef ref, Places places,

@@ -44,6 +44,8 @@ Planned<Bytes> FreeName(const Snapshot& snapshot, Ino directory, ByteView name, 
 
 // Postpones the naming of an inode that has neither a name nor a conflict, while that is unsafe.
 Blocker AwaitOtherHalf(const Snapshot& snapshot, InodeRef ref, const Places& places);
+// Whether an entry at one of the places may still be on a branch that is out of reach.
+Planned<bool> MayNameArrive(const Snapshot& snapshot, InodeRef ref, const Places& places);
 // Returns the first of `places` whose directory exists or can be restored, or else one in
 // lost+found. `restoring` are the directories that are being restored and wait for this.
 Planned<Place> ChoosePlace(const Snapshot& snapshot, InodeRef ref, Places places,

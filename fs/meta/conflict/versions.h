@@ -30,4 +30,10 @@ struct Ancestor {
 Planned<std::optional<Ancestor>> FindAncestor(const Snapshot& snapshot,
                                               const std::vector<pb::Inode>& versions);
 
+// Whether `version` was last touched by a read, and `other` holds a later change.
+inline bool IsReadBeforeChange(const pb::Inode& version, const pb::Inode& other) {
+  return version.atime().set_at() > version.ctime().set_at() &&
+         other.ctime().set_at() > version.ctime().set_at();
+}
+
 }  // namespace kvfs::fs::resolver

@@ -168,6 +168,9 @@ Task<FsResult<NodeInfo>> Namespace::TryLookup(InodeRef dir, Bytes name, Freshnes
   }
   const InodeRef ref = entry->ref();
   auto inode = co_await LoadNamed(dir, ref, freshness);
+  if (inode.ok() && IsUnlinkedElsewhere(*inode, dir)) {
+    inode = Errno(ENOENT);
+  }
   if (inode.ok()) {
     co_return NodeInfo{.ref = ref,
                        .attr = AttrOf(inode->record),
@@ -200,7 +203,7 @@ Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const Foun
     (void)(co_await replica->Refresh(home)).ok();
   }
   const auto arrived = co_await Load(entry->ref());
-  if (arrived.ok()) {
+  if (arrived.ok() && !IsUnlinkedElsewhere(*arrived, dir)) {
     co_return kRetry;
   }
   if (conflicts_ != nullptr) {
@@ -211,9 +214,9 @@ Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const Foun
   if (!changed.ok()) {
     co_return changed;
   }
-  // A new directory that has not arrived is absent, as it would be if its name had not arrived.
-  const bool may_arrive = !is_whole.ok() || !*is_whole;
-  co_return Errno(may_arrive && entry->is_directory() ? ENOENT : EIO);
+  // An inode that has not arrived is absent, as it would be if its name had not arrived.
+  const bool may_arrive = arrived.ok() || !is_whole.ok() || !*is_whole;
+  co_return Errno(may_arrive ? ENOENT : EIO);
 }
 
 Task<FsResult<InodeRef>> Namespace::ParentOf(InodeRef dir, Freshness freshness) {

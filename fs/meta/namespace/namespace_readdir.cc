@@ -88,7 +88,9 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
     refs.push_back(entry.ref);
   }
   auto inodes = co_await LoadInodes(client_, refs, freshness);
-  const auto is_missing = [](const auto& inode) { return !inode.has_value(); };
+  const auto is_missing = [&](const auto& inode) {
+    return !inode.has_value() || IsUnlinkedElsewhere(*inode, dir);
+  };
   if (freshness == Freshness::kRecent && inodes.ok() && std::ranges::any_of(*inodes, is_missing)) {
     // The cached copy of a file's birth directory may be older than the file.
     inodes = co_await LoadInodes(client_, refs);
@@ -98,7 +100,7 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
   }
   std::vector<DirEntry> kept;
   for (size_t i = 0; i < page.entries.size(); ++i) {
-    if (const auto& inode = (*inodes)[i]; inode) {  // else it went since the scan
+    if (const auto& inode = (*inodes)[i]; !is_missing(inode)) {  // else it went since the scan
       // Of what may lie across a border only a lookup tells (LoadNamed).
       const bool is_sure = !options_.is_shared || (inode->record.has_sole_link() &&
                                                    inode->record.sole_link().parent() == dir.ino);

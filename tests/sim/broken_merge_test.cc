@@ -1,0 +1,139 @@
+// One mount works without a quorum, and the link fails again when only some directories are merged.
+#include <gtest/gtest.h>
+#include <map>
+#include <random>
+
+#include "fs/vfs/sides_test_support.h"
+
+namespace kvfs::fs {
+namespace {
+
+class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<int> {
+ protected:
+  struct Name {
+    Ino parent = 0;
+    Bytes name;
+    Ino ino = 0;
+    bool is_directory = false;
+  };
+  using Tree = std::map<std::string, Name>;  // by path
+
+  // Nodes merge only on request.
+  BrokenMerge()
+      : SidesTest(3, /*gossip=*/false, [](node::ClusterNodeOptions* options) {
+          options->branches.merge_every_micros = 100'000 * kSecond;
+          options->home.page_bytes = 1U << 20;
+        }) {}
+
+  // Every listed name must lead to its inode.
+  Tree ReadTree(Side side, Ino directory = kRootIno, const std::string& path = "") {
+    Tree tree;
+    for (const std::string& name : NamesIn(side, directory, /*with_attrs=*/true)) {
+      const auto node = nodes_.Run(vfs_[side]->Lookup(directory, name));
+      if (!node.ok() || path.size() > 100) {
+        ADD_FAILURE() << "side " << side << ": " << path << "/" << name << ": errno "
+                      << (node.ok() ? ELOOP : node.error().value()) << log_;
+        continue;
+      }
+      tree[path + "/" + name] = {directory, name, node->attr.ino, S_ISDIR(node->attr.mode)};
+      if (S_ISDIR(node->attr.mode)) {
+        tree.merge(ReadTree(side, node->attr.ino, path + "/" + name));
+      }
+    }
+    return tree;
+  }
+  std::string Describe(Side side) {
+    std::string text = Walk(side, "/lost+found") != 0 ? "/lost+found " : "";
+    for (const auto& [path, name] : ReadTree(side)) {
+      text += path + (name.is_directory ? "/ " : "=" + ReadFile(side, path) + " ");
+    }
+    return text;
+  }
+  Tree::value_type Pick(const Tree& tree) {
+    return *std::next(tree.begin(), static_cast<int>(random_() % tree.size()));
+  }
+  // Returns what it did.
+  std::string Change(uint64_t kind) {
+    const Tree tree = ReadTree(kFar);
+    Tree directories = tree;
+    std::erase_if(directories, [](const auto& one) { return !one.second.is_directory; });
+    directories[""].ino = kRootIno;
+    const auto [to_path, to] = Pick(directories);
+    const std::string fresh = "n" + std::to_string(++changes_);
+    Vfs& vfs = *vfs_[kFar];
+    if (kind == 0 || tree.empty()) {
+      paths_[nodes_.Run(vfs.MakeDirectory(to.ino, fresh, 0755, who_))->attr.ino] = fresh;
+      return "mkdir " + to_path + "/" + fresh;
+    }
+    if (kind == 1) {
+      EXPECT_EQ(WriteFile(kFar, to.ino, fresh, fresh), 0);
+      return "create " + to_path + "/" + fresh;
+    }
+    const auto [path, from] = Pick(tree);
+    const Errno done = nodes_.Run(
+        kind > 2 ? vfs.Rename(from.parent, from.name, to.ino, fresh, RenameMode::kReplace)
+        : from.is_directory ? vfs.RemoveDirectory(from.parent, from.name)
+                            : vfs.Unlink(from.parent, from.name));
+    EXPECT_TRUE(done.ok() || done == EINVAL || done == ENOTEMPTY) << done.value() << log_;
+    return !done.ok() ? "-" : kind > 2 ? "mv " + path + " " + to_path + "/" + fresh : "rm " + path;
+  }
+  void MergeSomeAndCut() {
+    Mend();
+    (void)nodes_.world().bus().Partition({nodes_.ClientId(kFar)});
+    Sleep(3 * kSecond);
+    for (const auto& [directory, name] : paths_) {
+      if (random_() % 2 == 0) {
+        for (int attempt = 0; !*nodes_.Run(client_->IsWhole(keys::DirectoryPk(directory)));
+             ++attempt) {
+          ASSERT_LT(attempt, 100);
+          Sleep(kSecond / 10);
+        }
+        log_ += "; merge " + name;
+      }
+    }
+    Mend();
+    Cut();
+  }
+
+  std::mt19937_64 random_{static_cast<uint64_t>(GetParam())};
+  std::map<Ino, std::string> paths_{{kRootIno, "/"}};  // the first name of each directory
+  int changes_ = 0;
+  std::string log_;
+};
+
+TEST_P(BrokenMerge, ShowsOnlyUsableNamesAndEndsWithTheWritersTree) {
+  for (const Side side :
+       {kNear, kFar}) {  // nodes take simulated clients for nodes, and do not tell them
+    nodes_.client_rpc(side)->RequireFeatureLevel(replication::kNewestFeatureLevel);
+  }
+  for (const uint64_t kind : {0, 0, 0, 1, 1, 1}) {
+    log_ += "; " + Change(kind);
+  }
+  Sleep(2 * kSecond);
+  Cut();
+  log_ += "; cut";
+
+  std::string expected;
+  for (int round = 0; round < 2; ++round) {
+    Sleep(3 * kSecond);
+    for (int change = 0; change < 6; ++change) {
+      log_ += "; " + Change(random_() % 5);
+    }
+    expected = Describe(kFar);
+    MergeSomeAndCut();
+    for (const int seconds : {3, 90}) {
+      Sleep(seconds * kSecond);
+      EXPECT_EQ(Describe(kNear).find("=E"), std::string::npos) << Describe(kNear) << log_;
+      ASSERT_EQ(Describe(kFar), expected) << log_;
+    }
+  }
+  Heal();
+  Sleep(100 * kSecond);
+  ASSERT_EQ(Describe(kFar), expected) << log_;
+  EXPECT_EQ(Describe(kNear), expected) << log_;
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, BrokenMerge, ::testing::Range(1, 101));
+
+}  // namespace
+}  // namespace kvfs::fs
