@@ -13,7 +13,7 @@
 #include "fs/chunk/geometry.h"
 #include "fs/meta/model/records.pb.h"
 #include "kvcore/base/status.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/api/types.h"
 
 namespace kvfs::fs {
 

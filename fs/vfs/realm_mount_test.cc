@@ -9,7 +9,7 @@
 #include "fs/meta/model/keys.h"
 #include "fs/meta/namespace/realms.h"
 #include "fs/vfs/tree/quotas.h"
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 #include "tests/support/test_vfs.h"
 
 namespace kvfs::fs {

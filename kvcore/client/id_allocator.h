@@ -15,9 +15,9 @@
 #include <mutex>
 #include <optional>
 
+#include "kvcore/client/api/types.h"
 #include "kvcore/client/inode_reserve.h"
-#include "kvcore/client/op_tracker.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/session/op_tracker.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/job_board.h"

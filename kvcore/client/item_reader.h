@@ -8,10 +8,10 @@
 #include <optional>
 #include <vector>
 
-#include "kvcore/client/item_cache.h"
-#include "kvcore/client/single_key_client.h"
-#include "kvcore/client/two_phase_committer.h"
-#include "kvcore/client/watcher.h"
+#include "kvcore/client/cache/item_cache.h"
+#include "kvcore/client/cache/watcher.h"
+#include "kvcore/client/commit/two_phase_committer.h"
+#include "kvcore/client/session/single_key_client.h"
 
 namespace kvfs::client {
 

@@ -7,8 +7,8 @@
 
 #include <memory>
 
+#include "kvcore/client/api/forwarding_client.h"
 #include "kvcore/client/cluster_client.h"
-#include "kvcore/client/forwarding_client.h"
 #include "kvcore/journal/replicator.h"
 #include "kvcore/journal/sync/unsent_inodes.h"
 

@@ -9,7 +9,7 @@
 #include <mutex>
 #include <set>
 
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/random.h"
 #include "kvcore/journal/cache/thin_cache.h"
 #include "kvcore/journal/sync/drop_queue.h"

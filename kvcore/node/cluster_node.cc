@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kvcore/client/told_layouts.h"
+#include "kvcore/client/placement/told_layouts.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/store_items.h"

@@ -13,7 +13,7 @@
 #include "kvcore/antientropy/anti_entropy.h"
 #include "kvcore/antientropy/scrubber.h"
 #include "kvcore/antientropy/service.h"
-#include "kvcore/client/ring_placement.h"
+#include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/stop_flag.h"

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "kvcore/client/intent.h"
+#include "kvcore/client/commit/intent.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "tests/support/units.h"

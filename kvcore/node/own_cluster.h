@@ -4,7 +4,7 @@
 #include <cstdint>
 
 #include "kvcore/base/task.h"
-#include "kvcore/client/cluster_uid.h"
+#include "kvcore/client/api/cluster_uid.h"
 #include "kvcore/env/stop_flag.h"
 
 namespace kvfs::node {

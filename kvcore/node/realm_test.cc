@@ -2,7 +2,7 @@
 // give it, and let it do.
 #include <gtest/gtest.h>
 
-#include "kvcore/client/watch_message.h"
+#include "kvcore/client/cache/watch_message.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/node/sim_nodes_test_support.h"

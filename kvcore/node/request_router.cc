@@ -2,7 +2,7 @@
 
 #include <map>
 
-#include "kvcore/client/told_layouts.h"
+#include "kvcore/client/placement/told_layouts.h"
 #include "kvcore/env/request_scope.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/proto/storage.pb.h"

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "kvcore/antientropy/service.h"
-#include "kvcore/client/ring_placement.h"
+#include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/job_board.h"
 #include "kvcore/journal/replicator.h"

@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "kvcore/client/cluster_client.h"
-#include "kvcore/client/layout_follower.h"
-#include "kvcore/client/layout_placement.h"
-#include "kvcore/client/ring_placement.h"
+#include "kvcore/client/placement/layout_follower.h"
+#include "kvcore/client/placement/layout_placement.h"
+#include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/sim/sim_world.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/cluster_node.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "kvcore/client/layout_placement.h"
+#include "kvcore/client/placement/layout_placement.h"
 
 namespace kvfs::ops {
 namespace {

@@ -4,7 +4,7 @@
 // it calls answers with the next message. Nothing a peer sends may leave a key that cannot be.
 #include "kvcore/antientropy/service.h"
 #include "kvcore/base/coding.h"
-#include "kvcore/client/watch_message.h"
+#include "kvcore/client/cache/watch_message.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/node/rpc/rpc.h"

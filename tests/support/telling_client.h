@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::testing {

@@ -10,7 +10,7 @@
 #include "fs/meta/fsck/fsck.h"
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/core/vfs.h"
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/support/local_fs_store.h"
 

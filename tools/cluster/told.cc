@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "kvcore/client/told_layouts.h"
+#include "kvcore/client/placement/told_layouts.h"
 #include "kvcore/env/posix/blocking_wait.h"
 
 namespace kvfs::tools {

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "fs/meta/model/keys.h"
-#include "kvcore/client/layout_placement.h"
+#include "kvcore/client/placement/layout_placement.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "tools/cluster/cluster_store.h"

@@ -8,7 +8,7 @@
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/gc/reference_sweeper.h"
 #include "fs/vfs/local/local_paths.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/node/node.h"
 #include "kvcore/ops/admin_service.h"
 

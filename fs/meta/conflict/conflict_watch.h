@@ -7,7 +7,7 @@
 #include <string>
 
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 
 namespace kvfs::fs {
 

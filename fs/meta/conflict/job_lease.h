@@ -3,7 +3,7 @@
 #pragma once
 
 #include <atomic>
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/clock.h"
 
 namespace kvfs::fs {

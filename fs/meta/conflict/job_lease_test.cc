@@ -1,7 +1,7 @@
 #include "fs/meta/conflict/job_lease.h"
 
 #include <gtest/gtest.h>
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 #include "tests/support/local_fs_store.h"
 
 namespace kvfs::fs {

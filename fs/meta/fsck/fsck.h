@@ -15,7 +15,7 @@
 
 #include "fs/meta/model/types.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::fs {

@@ -16,7 +16,7 @@
 #include "fs/meta/fsck/fsck.h"
 #include "fs/meta/model/inode_store.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 
 namespace kvfs::fs {
 

@@ -5,7 +5,7 @@
 #include "fs/meta/model/conflict.h"
 #include "fs/meta/model/records.pb.h"
 #include "kvcore/base/status.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/api/types.h"
 
 namespace kvfs::fs {
 

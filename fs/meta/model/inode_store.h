@@ -12,7 +12,7 @@
 #include "fs/meta/model/records.pb.h"
 #include "fs/meta/model/types.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 
 namespace kvfs::fs {
 

@@ -10,7 +10,7 @@
 
 #include "fs/meta/model/types.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 
 namespace kvfs::fs {
 

@@ -13,7 +13,7 @@
 #include "fs/meta/model/types.h"
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/hash.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/api/types.h"
 
 namespace kvfs::fs::keys {
 

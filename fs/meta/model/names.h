@@ -4,7 +4,7 @@
 
 #include "fs/meta/model/records.pb.h"
 #include "fs/meta/model/types.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/api/types.h"
 #include "kvcore/env/clock.h"
 
 namespace kvfs::fs {

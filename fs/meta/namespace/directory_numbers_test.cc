@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "fs/meta/model/keys.h"
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 
 namespace kvfs::fs {
 namespace {

@@ -23,7 +23,7 @@
 #include "fs/meta/namespace/directory_numbers.h"
 #include "fs/meta/namespace/vacated_names.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/env.h"
 

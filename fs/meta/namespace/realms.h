@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "fs/meta/model/inode_store.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 
 namespace kvfs::fs {
 

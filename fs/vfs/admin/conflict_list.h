@@ -12,7 +12,7 @@
 #include "fs/meta/model/types.h"
 #include "fs/vfs/admin/copy_removal.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::fs {

@@ -12,7 +12,7 @@
 #include "fs/meta/model/posix.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/meta/namespace/paths.h"
-#include "kvcore/client/local_replica.h"
+#include "kvcore/client/api/local_replica.h"
 
 namespace kvfs::fs {
 namespace {

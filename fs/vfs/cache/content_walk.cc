@@ -7,7 +7,7 @@
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
-#include "kvcore/client/local_replica.h"
+#include "kvcore/client/api/local_replica.h"
 
 namespace kvfs::fs {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "fs/meta/model/keys.h"
-#include "kvcore/client/local_replica.h"
+#include "kvcore/client/api/local_replica.h"
 
 namespace kvfs::fs {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "fs/meta/model/inode_store.h"
 #include "fs/vfs/cache/pins.pb.h"
-#include "kvcore/client/content_cache.h"
+#include "kvcore/client/api/content_cache.h"
 #include "kvcore/env/async_mutex.h"
 
 namespace kvfs::fs {

@@ -3,7 +3,7 @@
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/namespace/namespace.h"
-#include "kvcore/client/local_replica.h"
+#include "kvcore/client/api/local_replica.h"
 #include "kvcore/env/concurrently.h"
 
 namespace kvfs::fs {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "fs/meta/model/types.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/api/types.h"
 
 namespace kvfs::fs {
 

@@ -4,7 +4,7 @@
 #include "fs/meta/model/git_format.h"
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/content_reader.h"
-#include "kvcore/client/local_replica.h"
+#include "kvcore/client/api/local_replica.h"
 
 namespace kvfs::fs {
 namespace {

@@ -21,7 +21,7 @@
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/lock/lock_manager.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/job_board.h"
 

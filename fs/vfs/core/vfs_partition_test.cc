@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "fs/vfs/sides_test_support.h"
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 
 namespace kvfs::fs {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/vfs/sides_test_support.h"
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 
 namespace kvfs::fs {
 namespace {

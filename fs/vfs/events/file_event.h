@@ -3,7 +3,7 @@
 
 #include <vector>
 #include "fs/meta/model/entry_name.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/api/types.h"
 
 namespace kvfs::fs {
 

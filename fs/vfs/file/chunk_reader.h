@@ -13,9 +13,9 @@
 #include "fs/chunk/tree_walk.h"
 #include "fs/vfs/file/chunk_cache.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
-#include "kvcore/client/local_replica.h"
-#include "kvcore/client/transfer_window.h"
+#include "kvcore/client/api/client.h"
+#include "kvcore/client/api/local_replica.h"
+#include "kvcore/client/chunks/transfer_window.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/env.h"
 

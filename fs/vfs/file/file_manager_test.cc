@@ -5,7 +5,7 @@
 
 #include "fs/meta/model/keys.h"
 #include "fs/vfs/file/file_test_support.h"
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {

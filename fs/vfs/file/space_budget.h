@@ -9,7 +9,7 @@
 
 #include "fs/meta/model/errno.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/clock.h"
 
 namespace kvfs::fs {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 #include "tests/support/local_fs_store.h"
 #include "tests/support/units.h"
 

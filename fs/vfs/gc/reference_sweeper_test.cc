@@ -4,7 +4,7 @@
 
 #include "fs/vfs/gc/scheduled_sweep.h"
 #include "fs/vfs/sides_test_support.h"
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 #include "kvcore/env/completion.h"
 
 namespace kvfs::fs {

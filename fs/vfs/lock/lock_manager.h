@@ -28,7 +28,7 @@
 #include "fs/vfs/lock/lease.h"
 #include "fs/vfs/lock/lock_list.h"
 #include "fs/vfs/lock/lock_record.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"

@@ -5,7 +5,7 @@
 
 #include "fs/vfs/lock/lock_list.h"
 #include "kvcore/base/status.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/api/types.h"
 
 namespace kvfs::fs {
 

@@ -14,7 +14,7 @@
 
 #include "fs/meta/model/change_set.h"
 #include "fs/meta/model/quota_meter.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::fs {

@@ -16,7 +16,7 @@
 #include "fs/meta/model/own_names.h"
 #include "fs/meta/namespace/namespace.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::fs {

@@ -18,7 +18,7 @@
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/tree/inode_cloner.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/client.h"
+#include "kvcore/client/api/client.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::fs {

@@ -2,7 +2,7 @@
 // commits, so it must hear of them as it does of another mount's. Thread-safe.
 #pragma once
 
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 
 namespace kvfs::fs {
 

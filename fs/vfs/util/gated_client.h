@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/client/forwarding_client.h"
+#include "kvcore/client/api/forwarding_client.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/completion.h"
 

@@ -5,7 +5,7 @@
 #include <atomic>
 #include <vector>
 
-#include "kvcore/client/content_cache.h"
+#include "kvcore/client/api/content_cache.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/sync/shared.h"
 

@@ -5,7 +5,7 @@
 
 #include <mutex>
 #include <vector>
-#include "kvcore/client/local_replica.h"
+#include "kvcore/client/api/local_replica.h"
 #include "kvcore/journal/sync/shared.h"
 
 namespace kvfs::journal {

@@ -5,7 +5,7 @@
 
 #include <set>
 #include <vector>
-#include "kvcore/client/local_replica.h"
+#include "kvcore/client/api/local_replica.h"
 #include "kvcore/journal/sync/reply_packing.h"
 #include "kvcore/journal/sync/shared.h"
 

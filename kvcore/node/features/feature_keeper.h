@@ -10,7 +10,7 @@
 #include <mutex>
 
 #include "kvcore/base/log_limiter.h"
-#include "kvcore/client/ring_placement.h"
+#include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/job_board.h"
 #include "kvcore/node/features/feature_table.h"
 #include "kvcore/node/rpc/rpc.h"

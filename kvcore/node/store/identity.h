@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "kvcore/base/task.h"
-#include "kvcore/client/types.h"
+#include "kvcore/client/api/types.h"
 #include "kvcore/env/random.h"
 #include "kvcore/model/feature_level.h"
 #include "kvcore/model/local_store.h"

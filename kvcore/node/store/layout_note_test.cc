@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "kvcore/client/layout_placement.h"
+#include "kvcore/client/placement/layout_placement.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "kvcore/ring/plan.h"
 #include "tests/support/memory_local_store.h"

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/client/cluster_uid.h"
+#include "kvcore/client/api/cluster_uid.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/number_source.h"

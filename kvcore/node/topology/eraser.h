@@ -8,7 +8,7 @@
 #include <atomic>
 #include <functional>
 
-#include "kvcore/client/ring_placement.h"
+#include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"

@@ -10,8 +10,8 @@
 #include <memory>
 #include <optional>
 
-#include "kvcore/client/ring_placement.h"
-#include "kvcore/client/told_layouts.h"
+#include "kvcore/client/placement/ring_placement.h"
+#include "kvcore/client/placement/told_layouts.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/job_board.h"

@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "kvcore/client/ring_placement.h"
+#include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"

@@ -3,7 +3,7 @@
 #include <mutex>
 #include <utility>
 
-#include "kvcore/client/watch_message.h"
+#include "kvcore/client/cache/watch_message.h"
 
 namespace kvfs::node {
 

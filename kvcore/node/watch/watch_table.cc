@@ -1,6 +1,6 @@
 #include "kvcore/node/watch/watch_table.h"
 
-#include "kvcore/client/watch_message.h"
+#include "kvcore/client/cache/watch_message.h"
 #include "kvcore/model/keys.h"
 
 namespace kvfs::node {

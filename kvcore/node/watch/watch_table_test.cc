@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "kvcore/client/watch_message.h"
+#include "kvcore/client/cache/watch_message.h"
 #include "kvcore/model/keys.h"
 
 namespace kvfs::node {

@@ -1,0 +1,131 @@
+// TwoPhaseCommitter: commits transactions on several partition keys atomically, using only
+// single-key transactions (doc/design/transactions.md).
+//
+// 1. Prepare: in every key but the first, check the preconditions and write an intent, which holds
+//    the pending writes and locks the key.
+// 2. Decide: submit the transaction of the first key. Its recorded outcome is the commit point.
+// 3. Apply: in the other keys, replace the intent by its writes. After an abort, remove it.
+//
+// Any client that finds an intent can look up the decision and do step 3, or abort a commit that
+// stays undecided. A client that dies therefore blocks no key for long.
+//
+// Borrows its parts. Thread-safe. Deadlines are in monotonic microseconds.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <vector>
+
+#include "kvcore/client/api/types.h"
+#include "kvcore/client/cache/watcher.h"
+#include "kvcore/client/commit/group_committer.h"
+#include "kvcore/client/commit/intent.h"
+#include "kvcore/client/session/op_tracker.h"
+#include "kvcore/client/session/single_key_client.h"
+#include "kvcore/env/clock.h"
+#include "kvcore/env/completion.h"
+#include "kvcore/env/random.h"
+#include "kvcore/env/task_set.h"
+#include "kvcore/replication/coordinator/coordinator.h"
+
+namespace kvfs::client {
+
+// Appends to `request` a range that reads the intents of its key.
+void AddIntentRange(replication::pb::ReadRequest* request);
+
+class TwoPhaseCommitter {
+ public:
+  struct Options {
+    int64_t abort_after_micros = 0;  // the wait for another client's undecided commit
+    int64_t backoff_micros = 0;      // the mean pause before a retry; 1 or more
+  };
+  struct Parts {
+    SingleKeyClient* keys = nullptr;
+    // Only for aborting other clients' commits, which is no part of this client's session.
+    replication::Coordinator* coordinator = nullptr;
+    OpTracker* ops = nullptr;
+    Watcher* watcher = nullptr;  // notified when another client's intent is applied here
+    env::Clock* clock = nullptr;
+    env::Scheduler* scheduler = nullptr;
+    env::Random* random = nullptr;
+  };
+  TwoPhaseCommitter(const Options& options, const Parts& parts)
+      : options_(options),
+        parts_(parts),
+        groups_(parts.scheduler, std::bind_front(&TwoPhaseCommitter::SubmitOnePhase, this)),
+        tasks_(parts.scheduler) {}
+
+  // Commits all of `txns` or none: one or more, on distinct keys. A single one takes one phase.
+  // Without `sync`, step 3 may go on in the background, and the result then has no states and
+  // versions for the keys after the first.
+  Task<CommitResult> Submit(std::vector<Txn> txns, bool sync, int64_t deadline);
+
+  // Waits until this client has no step 3 running in the background in `pk`. Call it before a read.
+  Task<void> WaitForApply(Bytes pk);
+  // Applies the committed ones among `intents`, a page that was read from `pk` with AddIntentRange.
+  // Returns true if there was one; the read is then out of date and must be repeated.
+  Task<Result<bool>> ApplyCommitted(Bytes pk, const replication::pb::Page* intents,
+                                    int64_t deadline);
+
+  // Waits for the background work. No call may follow.
+  Task<void> Close() { return tasks_.Drain(); }
+
+ private:
+  enum class Decision : uint8_t { kPending, kCommitted, kAborted };
+  // The intents of other commits that one call of Submit has run into.
+  struct Blockers {
+    std::map<Bytes, int64_t> first_seen;  // by clustering key
+    // kAlways once an intent is overdue but cannot be aborted for want of a majority.
+    SkipIntentCheck skip = SkipIntentCheck::kWhenBlocked;
+  };
+  struct BackgroundApplies {
+    int count = 0;  // 1 or more
+    std::vector<env::Completion<bool>> waiters;
+  };
+
+  // This client's commits.
+  Task<CommitResult> SubmitOnePhase(Txn txn, bool sync, int64_t deadline);
+  // Tries once. Returns nullopt after resolving another commit's intent; retry then.
+  Task<std::optional<CommitResult>> TryTwoPhases(const std::vector<Txn>* txns, bool sync,
+                                                 int64_t deadline, Blockers* blockers);
+  // Step 1. Returns one result for each transaction after the first.
+  Task<std::vector<CommitResult>> PrepareAll(const std::vector<Txn>* txns, OpId op,
+                                             int64_t deadline, SkipIntentCheck skip,
+                                             SingleKeyClient::FollowUp* follow_up);
+  // Precedes step 2 without a majority. The other side of the network partition may abort the
+  // commit and remove its intents; written again on this side, they return with the decision.
+  Task<Status> RenewIntents(const std::vector<Txn>* txns, OpId op, int64_t deadline);
+  // Step 3. Returns `result`, the result of step 2, extended by the other keys.
+  Task<CommitResult> ApplyAll(const std::vector<Txn>* txns, OpId op, int64_t deadline,
+                              CommitResult result);
+  Task<void> ApplyInBackground(std::vector<Txn> txns, OpId op, int64_t deadline,
+                               CommitResult result);
+  // Undoes step 1, whose results are `prepared`.
+  Task<void> RollBack(const std::vector<Txn>* txns, const std::vector<CommitResult>* prepared,
+                      OpId op, int64_t deadline);
+
+  // Intents that other commits have left.
+  // Applies or removes the intents in `pk`. Waits for undecided ones, and aborts them when overdue.
+  Task<Status> ResolveIntents(Bytes pk, Blockers* blockers, int64_t deadline);
+  Task<Result<Decision>> ReadDecision(const Intent* intent, int64_t deadline);
+  // Aborts the intent's commit, unless it is already decided. Never returns kPending.
+  Task<Result<Decision>> ForceDecision(const Intent* intent, int64_t deadline);
+  // Reads the decision again after the reachable branches, which override an abort, are merged.
+  Task<Result<Decision>> ConfirmAbort(const Intent* intent, int64_t deadline);
+  Task<Status> ApplyIntent(Bytes pk, const Intent* intent, int64_t deadline);
+
+  Task<void> Backoff();
+  int64_t Now() const { return parts_.clock->MonotonicMicros(); }
+
+  const Options options_;
+  const Parts parts_;
+  GroupCommitter groups_;
+  std::mutex mutex_;                             // guards applying_
+  std::map<Bytes, BackgroundApplies> applying_;  // by partition key
+  env::TaskSet tasks_;
+};
+
+}  // namespace kvfs::client

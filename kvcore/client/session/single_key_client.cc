@@ -1,0 +1,171 @@
+#include "kvcore/client/session/single_key_client.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/messages.h"
+
+namespace kvfs::client {
+
+using replication::Level;
+namespace pb = replication::pb;
+
+SingleKeyClient::SingleKeyClient(const Options& options, const Parts& parts)
+    : options_(options),
+      parts_(parts),
+      branched_(options.branched, parts.files),
+      seen_(options.seen_pks),
+      guard_(options.seen_pks, options.merge_micros,
+             {.pins = &branched_,
+              .coordinator = parts.coordinator,
+              .scheduler = parts.scheduler,
+              .ops = parts.ops}) {}
+
+// ---- reads -----------------------------------------------------------------
+
+Task<Result<pb::ReadReply>> SingleKeyClient::Read(pb::ReadRequest request, int64_t deadline) {
+  const Bytes pk = request.pk();
+  std::optional<pb::ReadRequest> retry;
+  if (IsWeak(options_.read_level)) {
+    retry = request;
+  }
+  auto reply = co_await Query(std::move(request), deadline, options_.read_level,
+                              SessionGuard::Access::kRead);
+  if (retry.has_value() && reply.ok() && !reply->degraded()) {
+    const replication::PkState state = replication::FromProto(reply->state());
+    if (reply->strong() || reply->branch() || seen_.IsBehind(pk, state) ||
+        guard_.LacksWrites(pk, state)) {
+      reply =
+          co_await Query(std::move(*retry), deadline, Level::kQuorum, SessionGuard::Access::kRead);
+    }
+  }
+  if (reply.ok() && !reply->degraded()) {
+    seen_.Saw(pk, replication::FromProto(reply->state()));
+  }
+  co_return reply;
+}
+
+Task<Result<pb::ReadReply>> SingleKeyClient::ReadForWrite(pb::ReadRequest request,
+                                                          int64_t deadline) {
+  return Query(std::move(request), deadline, Level::kQuorum, SessionGuard::Access::kInternalRead);
+}
+
+Task<Result<pb::ReadReply>> SingleKeyClient::Query(pb::ReadRequest request, int64_t deadline,
+                                                   Level level, SessionGuard::Access access) {
+  const Bytes pk = request.pk();
+  SessionGuard::Route route(&guard_, pk, access);
+  replication::Without fallback;
+  fallback.available = options_.available;
+  fallback.gives_up = options_.is_beside_journal;
+  fallback.merges_journals = !options_.is_beside_journal;
+  fallback.router = &route;
+  auto reply =
+      co_await parts_.coordinator->Query(std::move(request), deadline - Now(), level, fallback);
+  if (reply.ok() && reply->degraded() && reply->branch()) {
+    guard_.UsedBranch(pk, route.replica());
+  }
+  co_return reply;
+}
+
+// ---- writes ----------------------------------------------------------------
+
+std::optional<SingleKeyClient::FollowUp> SingleKeyClient::MakeFollowUp(OpId op, const Txn& txn) {
+  // At local-quorum, the earlier transaction must reach the local replicas first.
+  if (branched_.Find(txn.pk).has_value() || options_.write_level == Level::kLocalQuorum) {
+    return std::nullopt;
+  }
+  parts_.watcher->Used(txn.pk);
+  FollowUp follow_up;
+  follow_up.request = replication::ToProto(txn, op, /*attempt=*/1, /*sync=*/true);
+  follow_up.request.set_settled(parts_.ops->Watermark());
+  follow_up.ticket = parts_.cache->Begin(txn.pk, Now());
+  return follow_up;
+}
+
+Task<CommitResult> SingleKeyClient::Submit(Txn txn, bool sync, int64_t deadline,
+                                           SkipIntentCheck skip, FollowUp* follow_up) {
+  const OpId op = parts_.ops->Begin();
+  const Bytes pk = txn.pk;
+  Task<CommitResult> submitted =
+      SubmitAs(op, std::move(txn), sync, deadline, skip, nullptr, follow_up);
+  CommitResult result = co_await submitted;
+  if (result.status.code() == Code::kConflict) {
+    parts_.ops->Finish(op.sequence);
+  } else {
+    // Even if a majority decided it, an unanswered attempt may be in a branch of the key.
+    FinishAfterMerge(pk, op);
+  }
+  co_return result;
+}
+
+Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_t deadline,
+                                             SkipIntentCheck skip,
+                                             std::function<Task<Status>()> before_degraded,
+                                             FollowUp* follow_up) {
+  const Bytes pk = txn.pk;
+  parts_.watcher->Used(pk);
+  SessionGuard::Route route(&guard_, pk, SessionGuard::Access::kWrite);
+  replication::Without fallback;
+  fallback.available = AllowsDegradedWrites() && !txn.needs_majority;
+  fallback.gives_up = txn.needs_majority;
+  fallback.skip_asserts = skip == SkipIntentCheck::kAlways ? 1 : 0;
+  fallback.skip_asserts_when_blocked = skip != SkipIntentCheck::kNever ? 1 : 0;
+  fallback.router = &route;
+  fallback.before_write = std::move(before_degraded);
+  fallback.seen = seen_.Latest(pk);
+  const bool is_follow_up = follow_up != nullptr && follow_up->request.pk() == pk;
+  const ItemCache::Ticket ticket =
+      is_follow_up ? follow_up->ticket : parts_.cache->Begin(pk, Now());
+  Txn sent = txn;
+  const std::vector<Write>& writes = sent.writes;
+  std::optional<pb::SubmitRequest> offer;  // for the replicas in this client's datacentre
+  if (options_.write_level == Level::kLocalQuorum && fallback.available) {
+    offer = replication::DegradedRequest(txn, op, /*attempt=*/2, sync, parts_.ops->Watermark(),
+                                         fallback);
+  }
+
+  CommitResult result = co_await parts_.coordinator->Submit(
+      std::move(txn), op, /*first_attempt=*/true, sync, std::max<int64_t>(deadline - Now(), 1),
+      parts_.ops->Watermark(), fallback, follow_up);
+  env::NodeId holder = result.degraded ? route.replica() : 0;
+  if (offer.has_value() && result.status.ok() && !result.degraded) {
+    result = co_await parts_.near->Hold(std::move(*offer), std::move(result), deadline, &holder);
+  }
+
+  if (result.degraded) {
+    guard_.UsedBranch(pk, holder, result.status.ok() ? op : OpId());
+    if (sync) {
+      co_await guard_.Sync();
+    }
+  } else if (result.status.ok()) {
+    seen_.Saw(pk, result.states[0]);
+  } else if (result.status.code() == Code::kConflict) {
+    MarkStale(pk);
+  }
+
+  // A step of a multi-key commit does not show all that the commit writes, so it is not cached.
+  const bool touches_intent = std::ranges::any_of(
+      writes, [](const Write& write) { return write.ck[0] == replication::kIntentTag; });
+  if (result.status.ok() && !result.degraded && result.time != 0 && !touches_intent) {
+    parts_.cache->Wrote(pk, ticket, result.states[0], writes, result.versions[0], result.time,
+                        sent.is_new_pk);
+  } else {
+    parts_.cache->Drop(pk);
+  }
+  // Writes that need a majority (access times, sweeps) are not recorded: reading them back is not
+  // worth making the directory unreadable at a replica that lacks them.
+  if (result.status.ok() && holder == 0 && !writes.empty() && !fallback.gives_up) {
+    guard_.WroteToTrunk({std::move(sent), op, result.versions[0], result.states[0], result.time});
+  }
+  co_return result;
+}
+
+void SingleKeyClient::FinishAfterMerge(const Bytes& pk, OpId op) {
+  if (!branched_.Keep(pk, op.sequence)) {
+    parts_.ops->Finish(op.sequence);
+  }
+}
+
+}  // namespace kvfs::client
