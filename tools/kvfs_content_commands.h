@@ -5,8 +5,8 @@
 #include <functional>
 #include <map>
 
-#include "tools/admin/commands/cache_commands.h"
-#include "tools/admin/commands/local_commands.h"
+#include "tools/admin/commands/files/cache_commands.h"
+#include "tools/admin/commands/files/local_commands.h"
 
 namespace kvfs::tools {
 

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "tools/admin/commands/copy_commands.h"
-#include "tools/admin/commands/history_commands.h"
-#include "tools/admin/commands/status_command.h"
-#include "tools/admin/commands/sync_command.h"
+#include "tools/admin/commands/files/copy_commands.h"
+#include "tools/admin/commands/files/history_commands.h"
+#include "tools/admin/commands/files/sync_command.h"
+#include "tools/admin/commands/monitoring/status_command.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/help.h"

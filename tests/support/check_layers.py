@@ -66,7 +66,7 @@ EXCEPTIONS = {
 TREES = ("kvcore", "fs", "transport", "tools", "tests")
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 SUBDIRECTORY = re.compile(r"^\s*add_subdirectory\(\s*([^\s)]+)", re.MULTILINE)
-FOLDERS = re.compile(r"\bFOLDERS((?:\s+[a-z_]+)+)")
+FOLDERS = re.compile(r"\bFOLDERS((?:\s+[a-z_/]+)+)")
 
 
 def within(path, folders):

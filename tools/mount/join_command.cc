@@ -15,7 +15,7 @@
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/node/store/opened_store.h"
-#include "tools/admin/commands/cache_commands.h"
+#include "tools/admin/commands/files/cache_commands.h"
 #include "tools/admin/connect/long_request.h"
 #include "tools/admin/render/render_cache.h"
 #include "tools/cluster/connection.h"

@@ -16,7 +16,7 @@
 
 #include "fs/fuse/fuse_options.h"
 #include "fs/fuse/mount_api.h"
-#include "tools/admin/commands/sync_command.h"
+#include "tools/admin/commands/files/sync_command.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"

@@ -1,0 +1,289 @@
+#include "tools/admin/commands/files/backup_commands.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <ctime>
+
+#include "kvcore/base/plural.h"
+#include "tools/admin/commands/common/standard_error.h"
+#include "tools/admin/commands/files/copy_commands.h"
+#include "tools/admin/commands/files/local_commands.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/admin/render/print.h"
+#include "tools/backup/frames.h"
+#include "tools/backup/load.h"
+#include "tools/backup/save.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/common/os/interrupts.h"
+#include "tools/common/os/paths.h"
+
+namespace kvfs::tools {
+namespace {
+
+using nlohmann::json;
+using std::chrono::steady_clock;
+
+// Told of every file: looks for Ctrl-C, and writes to the terminal, a few times a second.
+class Progress {
+ public:
+  bool IsDue() {
+    constexpr auto kPause = std::chrono::milliseconds(200);
+    const auto now = steady_clock::now();
+    if (now < next_) {
+      return false;
+    }
+    next_ = now + kPause;
+    if (interrupts_.Came()) {
+      is_cancelled_ = true;
+    }
+    return line_.is_watched();
+  }
+  // `done` of `whole`, in whatever unit.
+  void Show(uint64_t count, const char* noun, uint64_t bytes, uint64_t done, uint64_t whole) {
+    const std::chrono::duration<double> took = steady_clock::now() - begin_;
+    line_.Show(Plural(count, noun) + ", " + FormatSize(bytes) + ": " +
+               ProgressText(done, whole, bytes, took.count()));
+  }
+  const std::atomic<bool>* is_cancelled() const { return &is_cancelled_; }
+
+ private:
+  const Interrupts interrupts_;
+  ProgressLine line_;
+  const steady_clock::time_point begin_ = steady_clock::now();
+  steady_clock::time_point next_ = begin_;
+  std::atomic<bool> is_cancelled_{false};
+};
+
+// A snapshot for as long as it is read.
+class PassingSnapshot {
+ public:
+  static Result<std::unique_ptr<PassingSnapshot>> Take(const std::string& data,
+                                                       const std::string& path) {
+    std::unique_ptr<PassingSnapshot> snapshot(new PassingSnapshot(data));
+    ops::AdminRequest request;
+    request.mutable_snapshots()->set_action(admin::SnapshotsRequest::TAKE);
+    request.mutable_snapshots()->set_of(PathInMount(path));
+    request.mutable_snapshots()->set_name(snapshot->name_);
+    KVFS_ASSIGN_OR_RETURN(const auto response, Ask(data, request));
+    snapshot->is_torn_ = response.snapshots().copied().is_torn();
+    snapshot->bytes_ = response.snapshots().copied().bytes();
+    snapshot->is_there_ = true;
+    return snapshot;
+  }
+  ~PassingSnapshot() {
+    if (is_there_) {
+      (void)Remove();
+    }
+  }
+  Status Remove() {
+    is_there_ = false;
+    ops::AdminRequest request;
+    request.mutable_snapshots()->set_action(admin::SnapshotsRequest::REMOVE);
+    request.mutable_snapshots()->set_name(name_);
+    return Ask(data_, request).status();
+  }
+  const std::string& name() const { return name_; }
+  bool is_torn() const { return is_torn_; }
+  uint64_t bytes() const { return bytes_; }
+
+ private:
+  explicit PassingSnapshot(std::string data)
+      : data_(std::move(data)),
+        name_("backup-" + TimeName(std::time(nullptr)) + "-" + std::to_string(getpid())) {}
+
+  const std::string data_;
+  const std::string name_;
+  bool is_there_ = false;
+  bool is_torn_ = false;
+  uint64_t bytes_ = 0;  // of content
+};
+
+Result<backup::Header> HeaderOf(const Repository& repository, const std::string& name) {
+  KVFS_ASSIGN_OR_RETURN(FrameReader reader, FrameReader::Open(repository.FramesPath(name)));
+  backup::Frame frame;
+  KVFS_RETURN_IF_ERROR(reader.Read(&frame));
+  return frame.header();
+}
+
+std::string EntriesText(uint64_t entries) {
+  return Plural(entries, "file or directory", "files and directories");
+}
+
+// Returns whether the mount was given an encryption key. A mount with --peers has none, and does
+// not know whether its nodes encrypt their stores.
+bool IsEncryptedMount(const std::string& data) {
+  ops::AdminRequest request;
+  request.mutable_config();
+  const auto response = Ask(data, request);
+  return response.ok() && std::ranges::any_of(response->config().options(), [](const auto& option) {
+           return option.name().starts_with("encryption_key") && !option.value().empty();
+         });
+}
+
+}  // namespace
+
+Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
+  KVFS_ASSIGN_OR_RETURN(const std::string path, ResolvedPath(backup.path));
+  KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfFile(path));
+  KVFS_ASSIGN_OR_RETURN(const std::string target, ResolvedPath(backup.repository));
+  const std::string mountpoint = MountPointOf(path);
+  if (IsWithin(target, mountpoint)) {
+    return Status::InvalidArgument(
+        "the repository " + target +
+        " is inside the filesystem to back up; choose a directory outside " + mountpoint);
+  }
+  Progress progress;
+  KVFS_ASSIGN_OR_RETURN(const auto repository, Repository::Open(target, /*write=*/true));
+  if (IsEncryptedMount(data)) {
+    PrintToStderr(
+        "kvfs-admin backup: warning: the store is encrypted, but the backup is not; keep " +
+        target + " on an encrypted disk");
+  }
+  const uint64_t local_names = WarnOfLocalNames("kvfs-admin backup", path);
+  KVFS_ASSIGN_OR_RETURN(const auto snapshot, PassingSnapshot::Take(data, path));
+  SaveRequest request;
+  request.directory = mountpoint + "/.snapshots/" + snapshot->name();
+  request.shown_as = path;
+  request.taken_seconds = std::time(nullptr);
+  request.name = backup.name.empty() ? TimeName(request.taken_seconds) : backup.name;
+  request.is_cancelled = progress.is_cancelled();
+  request.progress = [&](const SaveCounts& counts) {
+    if (progress.IsDue()) {
+      progress.Show(counts.entries, "file", counts.bytes, counts.bytes, snapshot->bytes());
+    }
+  };
+  KVFS_ASSIGN_OR_RETURN(const SaveCounts counts, Save(request, repository.get()));
+  const Status removed = snapshot->Remove();
+  if (!removed.ok()) {
+    PrintToStderr("kvfs-admin backup: cannot remove the temporary snapshot: " + removed.message() +
+                  "; run `kvfs snapshot --remove " + mountpoint + " " + snapshot->name() + "`");
+  }
+  if (flags.json) {
+    PrintJson({{"name", request.name},
+               {"repository", target},
+               {"entries", counts.entries},
+               {"bytes", counts.bytes},
+               {"read_bytes", counts.read_bytes},
+               {"new_chunks", counts.new_chunks},
+               {"new_bytes", counts.new_bytes},
+               {"omitted_local_names", local_names},
+               {"is_torn", snapshot->is_torn()}});
+  } else {
+    PrintLine(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
+              "; " + FormatSize(counts.new_bytes) + " of it new");
+  }
+  if (snapshot->is_torn()) {
+    PrintToStderr(
+        "kvfs-admin backup: warning: other mounts changed the tree during the snapshot; each file "
+        "is complete, but the files may be from different points in time");
+  }
+  return snapshot->is_torn() || !removed.ok() ? kExitProblems : kExitOk;
+}
+
+Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {
+  Progress progress;
+  KVFS_ASSIGN_OR_RETURN(const std::string from, ResolvedPath(backup.repository));
+  KVFS_ASSIGN_OR_RETURN(const auto repository, Repository::Open(from, /*write=*/false));
+  LoadRequest request;
+  request.name = backup.name.empty() ? repository->Latest() : backup.name;
+  if (request.name.empty()) {
+    return Status::NotFound("there are no backups in " + from);
+  }
+  KVFS_ASSIGN_OR_RETURN(request.directory, ResolvedPath(backup.path));
+  request.is_cancelled = progress.is_cancelled();
+  request.progress = [&](const LoadCounts& counts) {
+    if (progress.IsDue()) {
+      progress.Show(counts.entries, "file", counts.bytes, counts.bytes + counts.was_there_bytes,
+                    counts.whole_bytes);
+    }
+  };
+  KVFS_ASSIGN_OR_RETURN(const LoadCounts counts, Load(request, *repository));
+  if (flags.json) {
+    PrintJson({{"name", request.name},
+               {"directory", request.directory},
+               {"entries", counts.entries},
+               {"bytes", counts.bytes},
+               {"was_there", counts.was_there},
+               {"damaged", counts.damaged},
+               {"in_the_way", counts.in_the_way}});
+  } else {
+    PrintLine(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
+              ", in " + request.directory);
+  }
+  for (const std::string& path : counts.damaged) {
+    PrintToStderr(path +
+                  ": some of its content is damaged or missing in the backup and was replaced with "
+                  "zeros; try another backup with --name");
+  }
+  for (const std::string& path : counts.in_the_way) {
+    PrintToStderr(path +
+                  " was changed after the interrupted restore and is left as it is; restore into "
+                  "another directory to get the version in the backup");
+  }
+  return counts.damaged.empty() && counts.in_the_way.empty() ? kExitOk : kExitProblems;
+}
+
+Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {
+  KVFS_ASSIGN_OR_RETURN(const std::string path, ResolvedPath(backup.repository));
+  // Opening for writing would make a repository at a mistyped path.
+  KVFS_ASSIGN_OR_RETURN(auto repository, Repository::Open(path, /*write=*/false));
+  if (!backup.remove.empty()) {
+    KVFS_ASSIGN_OR_RETURN(repository, Repository::Open(path, /*write=*/true));
+    KVFS_ASSIGN_OR_RETURN(const uint64_t freed, repository->Remove(backup.remove));
+    if (flags.json) {
+      PrintJson({{"removed", backup.remove}, {"freed_bytes", freed}});
+    } else {
+      PrintLine("removed backup " + backup.remove + "; freed " + FormatSize(freed));
+    }
+    return kExitOk;
+  }
+  if (backup.verify) {
+    Progress progress;
+    KVFS_ASSIGN_OR_RETURN(const auto checked, repository->Verify([&](const auto& so_far) {
+      if (progress.IsDue()) {
+        progress.Show(so_far.chunks, "chunk", so_far.bytes, so_far.chunks, so_far.all_chunks);
+      }
+      return !*progress.is_cancelled();
+    }));
+    json problems = json::array();
+    for (const RepositoryProblem& problem : checked.problems) {
+      problems.push_back({{"path", problem.path}, {"problem", problem.text}});
+      if (!flags.json) {
+        PrintLine(problem.path + ": " + problem.text);
+      }
+    }
+    if (flags.json) {
+      PrintJson({{"backups", checked.backups},
+                 {"chunks", checked.chunks},
+                 {"bytes", checked.bytes},
+                 {"problems", problems}});
+    } else {
+      PrintLine(Plural(checked.backups, "backup") + ", " + Plural(checked.chunks, "chunk") + ", " +
+                FormatSize(checked.bytes) + ": " + Plural(checked.problems.size(), "problem"));
+    }
+    return checked.problems.empty() ? kExitOk : kExitProblems;
+  }
+  json list = json::array();
+  std::vector<std::vector<std::string>> rows;
+  for (const std::string& name : repository->Names()) {
+    const auto header = HeaderOf(*repository, name);
+    const std::string of = header.ok() ? header->of() : "(damaged)";
+    const int64_t taken = header.ok() ? header->taken_seconds() : 0;
+    list.push_back({{"name", name}, {"taken_seconds", taken}, {"of", of}});
+    rows.push_back({name, TimeName(taken), of});
+  }
+  if (flags.json) {
+    PrintJson({{"backups", list}});
+  } else if (!rows.empty()) {
+    PrintText(FormatTable({"NAME", "TAKEN", "SOURCE"}, rows));
+  }
+  return kExitOk;
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,172 @@
+#include "tools/admin/commands/files/sync_command.h"
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <thread>
+
+#include "kvcore/base/plural.h"
+#include "kvcore/journal/sync/jobs.h"
+#include "kvcore/ops/job_status.h"
+#include "tools/admin/commands/files/cache_commands.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/admin/render/print.h"
+#include "tools/admin/render/render_jobs.h"
+#include "tools/admin/render/render_journal.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr double kUmountSyncSeconds = 3;
+// A machine that has just started or come back counts as unreachable until the next attempt to
+// connect to it, which may be 2 s away.
+constexpr std::chrono::seconds kReconnectTime{5};
+
+Result<admin::JournalStatus> AskForJournal(const std::string& data_directory, bool flush) {
+  ops::AdminRequest request;
+  request.mutable_journal()->set_flush(flush);
+  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
+  return response.journal();
+}
+
+struct SyncOutcome {
+  admin::JournalStatus journal;
+  int64_t flushed_millis = 0;
+
+  // Later changes do not count, or a program that keeps writing would prevent an end.
+  bool IsBehind(const admin::JournalPeer& peer) const {
+    return peer.behind_changes() > 0 && peer.behind_since_millis() <= flushed_millis;
+  }
+};
+
+bool CanReceive(const admin::JournalPeer& peer) {
+  return peer.is_reachable() &&
+         std::ranges::none_of(ops::FailingJobs(peer.stuck_jobs()), [](const env::JobState& job) {
+           return job.name == journal::kReceiveJob.name;
+         });
+}
+
+// Gives up on a peer once it has been unreachable, or unable to store changes, for `patience`.
+Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout_seconds,
+                               std::chrono::seconds patience) {
+  using std::chrono::steady_clock;
+  const auto began = steady_clock::now();
+  SyncOutcome outcome;
+  KVFS_ASSIGN_OR_RETURN(outcome.journal, AskForJournal(data_directory, /*flush=*/true));
+  outcome.flushed_millis = std::chrono::duration_cast<std::chrono::milliseconds>(
+                               std::chrono::system_clock::now().time_since_epoch())
+                               .count();
+  ProgressLine line;
+  std::map<uint64_t, steady_clock::time_point> last_receiving;
+  bool has_explained = false;
+  for (uint64_t total = 0;;) {
+    bool is_waiting = false;
+    uint64_t left = 0;
+    const auto now = steady_clock::now();
+    for (const admin::JournalPeer& peer : outcome.journal.peers()) {
+      auto& seen = last_receiving.try_emplace(peer.node_id(), began).first->second;
+      seen = CanReceive(peer) ? now : seen;
+      if (now - seen <= patience && outcome.IsBehind(peer)) {
+        is_waiting = true;
+        left = std::max(left, peer.behind_bytes());
+      }
+    }
+    const std::chrono::duration<double> took = now - began;
+    if (!is_waiting || outcome.journal.is_paused() ||
+        (timeout_seconds > 0 && took.count() >= timeout_seconds)) {
+      line.Clear();
+      return outcome;
+    }
+    // A blocked job may keep this command waiting for good, so the reason cannot wait for its end.
+    if (took > 2 * kReconnectTime && !has_explained) {
+      const std::string stuck = StuckJobsText(outcome.journal);
+      has_explained = !stuck.empty();
+      if (has_explained) {
+        line.Clear();
+        std::fputs(stuck.c_str(), stderr);
+      }
+    }
+    total = std::max(total, left);
+    line.Show("sending changes: " + ProgressText(total - left, total, total - left, took.count()));
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    KVFS_ASSIGN_OR_RETURN(outcome.journal, AskForJournal(data_directory, /*flush=*/false));
+  }
+}
+
+}  // namespace
+
+Result<int> SyncCommand(const SyncFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const std::string data_directory, LocateStore(flags.mountpoint));
+  KVFS_ASSIGN_OR_RETURN(const bool is_local_first, IsLocalFirst(data_directory));
+  if (!is_local_first) {
+    return Status::InvalidArgument(
+        "the filesystem of " + data_directory +
+        " is not mounted with -o local_first; use sync(1), or `kvfs-admin wait-converged` to wait "
+        "for all replicas");
+  }
+  const auto began = std::chrono::steady_clock::now();
+  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome,
+                        AwaitPeers(data_directory, flags.timeout_seconds, kReconnectTime));
+  const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
+  const double left =
+      flags.timeout_seconds > 0 ? std::max(flags.timeout_seconds - took.count(), 0.1) : 0;
+  KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AwaitPins(data_directory, left));
+  const bool has_pins = cache.fetch_error().empty() ||
+                        (cache.missing_bytes() == 0 && cache.passes() >= cache.awaited_pass());
+  const bool is_everywhere = std::ranges::none_of(
+      outcome.journal.peers(), [&](const auto& peer) { return outcome.IsBehind(peer); });
+  if (flags.json) {
+    nlohmann::json out = JournalJson(outcome.journal);
+    out["synced"] = is_everywhere && has_pins;
+    out["missing_pinned_bytes"] = cache.missing_bytes();
+    PrintJson(out);
+  } else {
+    for (const admin::JournalPeer& peer : outcome.journal.peers()) {
+      PrintLine(PeerLagText(peer));
+    }
+    const bool is_stuck = std::ranges::any_of(outcome.journal.peers(), [](const auto& peer) {
+      return peer.is_reachable() && !CanReceive(peer);
+    });
+    PrintLine(is_everywhere                 ? "All machines have the changes of this one."
+              : outcome.journal.is_paused() ? "Sync is paused; run `kvfs resume`."
+              : is_stuck                    ? "Some machines lack changes, and cannot store them."
+                         : "Some machines lack changes; they get them when they reach a machine "
+                           "that has them.");
+    if (!has_pins) {
+      PrintLine("Pinned files lack " + FormatSize(cache.missing_bytes()) + ": " +
+                cache.fetch_error() + ".");
+    }
+    PrintText(StuckJobsText(outcome.journal));
+  }
+  return is_everywhere && has_pins ? kExitOk : kExitProblems;
+}
+
+std::string DescribeUnsentChanges(const std::string& data_directory) {
+  if (const auto is_local_first = IsLocalFirst(data_directory);
+      !is_local_first.ok() || !*is_local_first) {
+    return "";
+  }
+  const auto outcome = AwaitPeers(data_directory, kUmountSyncSeconds, {});
+  if (!outcome.ok()) {
+    return "";
+  }
+  std::string lines;
+  uint64_t only_here = UINT64_MAX;
+  for (const admin::JournalPeer& peer : outcome->journal.peers()) {
+    only_here = std::min(only_here, peer.behind_changes());
+    lines += peer.behind_changes() > 0 ? "\n  " + PeerLagText(peer) : "";
+  }
+  if (lines.empty()) {
+    return "";
+  }
+  return (only_here > 0 ? Plural(only_here, "change has", "changes have") +
+                              " not left this machine; mount again when another one is reachable"
+                        : "another machine has all changes, and passes them on to the rest") +
+         lines;
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,187 @@
+#include "tools/admin/commands/monitoring/status_command.h"
+
+#include <chrono>
+#include <cstdio>
+#include <memory>
+#include <optional>
+#include <thread>
+
+#include "kvcore/base/plural.h"
+#include "kvcore/ops/findings.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/cluster_of.h"
+#include "tools/admin/render/overview.h"
+#include "tools/admin/render/print.h"
+
+namespace kvfs::tools {
+namespace {
+
+// Queries the daemon that the flags name. For a cluster mount, adds the cluster's status.
+class StatusSource {
+ public:
+  static Result<std::unique_ptr<StatusSource>> Open(const AdminFlags& flags) {
+    auto source = std::make_unique<StatusSource>();
+    KVFS_ASSIGN_OR_RETURN(source->daemon_, Asker::Open(flags));
+    if (flags.peer.empty()) {
+      const auto cluster = WithCluster(flags);
+      source->cluster_flags_ =
+          cluster.ok() && !cluster->peer.empty() ? std::optional(*cluster) : std::nullopt;
+    }
+    return source;
+  }
+
+  Result<admin::StatusResponse> Ask() {
+    ops::AdminRequest request;
+    request.mutable_status();
+    KVFS_ASSIGN_OR_RETURN(auto response, daemon_->Ask(request));
+    admin::StatusResponse status = std::move(*response.mutable_status());
+    if (!cluster_flags_.has_value()) {
+      AddMoves(daemon_.get(), &status);
+      AddConflicts(&status);
+      return status;
+    }
+    const auto answer = AskCluster(request);
+    if (answer.ok()) {
+      *status.mutable_cluster() = answer->status().cluster();
+      *status.mutable_nodes() = answer->status().nodes();
+      AddMoves(cluster_.get(), &status);
+      AddConflicts(&status);
+      return status;
+    }
+    admin::Warning* const warning = status.mutable_cluster()->add_warnings();
+    warning->set_message("Cannot get the status of cluster " + cluster_flags_->cluster + ": " +
+                         answer.error().message());
+    // A cluster that is connected and still fails has refused this key.
+    const bool unreachable = cluster_ == nullptr;
+    warning->set_kind(unreachable ? "no-answer" : "not-told");
+    warning->set_is_note(!unreachable);
+    warning->set_advice(unreachable ? "Check that the nodes are running, and check the network."
+                                    : "Pass an admin key with --key and --allow.");
+    if (!unreachable) {  // otherwise the mount would wait for the cluster
+      AddConflicts(&status);
+    }
+    return status;
+  }
+
+ private:
+  Result<ops::AdminResponse> AskCluster(const ops::AdminRequest& request) {
+    if (cluster_ == nullptr) {  // not connected yet
+      KVFS_ASSIGN_OR_RETURN(cluster_, Asker::Open(*cluster_flags_));
+    }
+    return cluster_->Ask(request);
+  }
+
+  static void AddMoves(Asker* asker, admin::StatusResponse* status) {
+    ops::AdminRequest request;
+    request.mutable_transfers();
+    const auto answer = status->has_cluster() ? asker->Ask(request)
+                                              : Result<ops::AdminResponse>(Status::NotFound(""));
+    if (!answer.ok() || !answer->transfers().in_transition()) {
+      return;
+    }
+    admin::Warning* const note = status->mutable_cluster()->add_warnings();
+    note->set_kind("moving");
+    note->set_is_note(true);
+    note->set_message("The layout is changing: " +
+                      Plural(answer->transfers().moving(), "partition") + " left to move.");
+    note->set_advice("Wait; `kvfs-admin transfers` shows the progress of each node.");
+  }
+
+  void AddHistory(admin::FilesystemStatus* filesystem) {
+    ops::AdminRequest request;
+    request.mutable_history();
+    const auto answer = daemon_->Ask(request);
+    if (answer.ok() && answer->history().status().keep_micros() > 0) {
+      *filesystem->mutable_history() = answer->history().status();
+    }
+  }
+
+  void AddCacheAndLocal(admin::FilesystemStatus* filesystem) {
+    ops::AdminRequest request;
+    request.mutable_cache();
+    const auto answer = daemon_->Ask(request);
+    if (answer.ok() && !answer->cache().thin_nodes().empty()) {
+      *filesystem->mutable_cache() = answer->cache();
+    }
+    request.mutable_local();
+    if (const auto local = daemon_->Ask(request); local.ok()) {
+      *filesystem->mutable_local() = local->local();
+    }
+  }
+
+  // Asks the mount, because the nodes know nothing about files.
+  void AddConflicts(admin::StatusResponse* status) {
+    if (!status->has_filesystem()) {
+      return;
+    }
+    ops::AdminRequest request;
+    request.mutable_conflicts()->set_only_count(true);
+    const auto answer = daemon_->Ask(request);
+    if (!answer.ok()) {
+      return;
+    }
+    AddHistory(status->mutable_filesystem());  // only now that the store is known to answer
+    if (status->filesystem().is_local_first()) {
+      AddCacheAndLocal(status->mutable_filesystem());
+    }
+    const admin::ConflictsResponse& found = answer->conflicts();
+    const uint32_t count =
+        found.has_count() ? found.count() : static_cast<uint32_t>(found.conflicts_size());
+    status->mutable_filesystem()->set_unresolved_conflicts(count);
+    status->mutable_filesystem()->set_unresolved_conflicts_is_more(found.count_is_more());
+    if (count == 0 || !status->has_cluster()) {
+      return;
+    }
+    admin::Warning* const note = status->mutable_cluster()->add_warnings();
+    note->set_kind("conflicts");
+    note->set_is_note(true);
+    note->set_message((found.count_is_more() ? "More than " : "") +
+                      Plural(count, "unresolved conflict") + ". All versions are kept.");
+    note->set_advice("Run `kvfs-admin conflicts list " + status->filesystem().mountpoint() +
+                     "`, then `kvfs-admin conflicts resolve` on each path.");
+  }
+
+  std::unique_ptr<Asker> daemon_;
+  std::optional<AdminFlags> cluster_flags_;  // set for a cluster mount
+  std::unique_ptr<Asker> cluster_;
+};
+
+// Returns the exit code.
+int ShowStatus(const AdminFlags& flags, StatusView view, const admin::StatusResponse& status) {
+  if (view == StatusView::kFull) {
+    Print(flags, status);
+    return ops::HasProblems(status) ? kExitProblems : kExitOk;
+  }
+  const Overview overview = OverviewOf(status);
+  Print(flags, overview);
+  return HasProblems(overview) ? kExitProblems : kExitOk;
+}
+
+}  // namespace
+
+Result<int> StatusCommand(const AdminFlags& flags, bool watch, StatusView view) {
+  constexpr char kClearScreen[] = "\033[H\033[2J";
+  constexpr auto kPause = std::chrono::seconds(2);
+  KVFS_ASSIGN_OR_RETURN(const auto source, StatusSource::Open(flags));
+  while (true) {
+    const auto status = source->Ask();
+    if (!watch) {
+      KVFS_RETURN_IF_ERROR(status.status());
+      return ShowStatus(flags, view, *status);
+    }
+    std::fputs(flags.json ? "" : kClearScreen, stdout);
+    // Keep watching after an error, so that the user sees the recovery.
+    if (status.ok()) {
+      ShowStatus(flags, view, *status);
+    } else {
+      PrintLine(stdout, "%s status: %s", view == StatusView::kFull ? "kvfs-admin" : "kvfs",
+                status.error().message().c_str());
+    }
+    if (std::fflush(stdout) != 0) {
+      return kExitFailed;  // the reader has gone
+    }
+    std::this_thread::sleep_for(kPause);
+  }
+}
+
+}  // namespace kvfs::tools
