@@ -113,6 +113,12 @@ TEST_F(HalfMerged, MovedDirectoryDoesNotGetItsOldNameBack) {
   EXPECT_EQ(Remounted(), expected_);
 }
 
+TEST(ProvisionalEntry, FormatIsStable) {
+  const auto entry = DecodeDentry("\x08\x05\x10\x02\x18\x08\x28\x01");
+  ASSERT_TRUE(entry.ok());
+  EXPECT_TRUE(entry->ino() == 5 && entry->is_provisional());
+}
+
 TEST_F(HalfMerged, MovedFileIsVisibleWhileTheOtherHalfIsOutOfReach) {
   const Ino file = side_.vfs.Walk("/from/new");
   RunWithout(side_.vfs.Walk("/to"), [&] { return side_.Rename("/from/new", "/to/new"); });

@@ -1,5 +1,6 @@
 // One mount works without a quorum, and the link fails again when only some directories are merged.
 #include <gtest/gtest.h>
+#include <cstdlib>
 #include <map>
 #include <random>
 
@@ -133,7 +134,8 @@ TEST_P(BrokenMerge, ShowsOnlyUsableNamesAndEndsWithTheWritersTree) {
   EXPECT_EQ(Describe(kNear), expected) << log_;
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, BrokenMerge, ::testing::Range(1, 101));
+INSTANTIATE_TEST_SUITE_P(Seeds, BrokenMerge,
+                         ::testing::Range(1, std::getenv("KVFS_LONG") != nullptr ? 501 : 41));
 
 }  // namespace
 }  // namespace kvfs::fs

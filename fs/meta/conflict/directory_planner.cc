@@ -40,8 +40,24 @@ Planned<bool> IsKeptByRead(const Snapshot& snapshot, Ino ino, const InodeItems& 
   KVFS_ASSIGN_OR_RETURN(const pb::Inode kept, Decoded(MergedRecord(*items.record, nullptr)));
   KVFS_ASSIGN_OR_RETURN(const pb::Inode removed, Decoded(DecodeInode(items.tombstone->value())));
   KVFS_ASSIGN_OR_RETURN(const Items* entries, snapshot.Scan({ino, keys::DentryPrefix(), 1}));
-  return entries->empty() &&
-         (kept.ctime().set_at() == removed.ctime().set_at() || IsReadBeforeChange(kept, removed));
+  return entries->empty() && kept.atime().set_at() > kept.ctime().set_at() &&
+         kept.ctime().set_at() <= removed.ctime().set_at();
+}
+
+Planned<Plan> PlanLateRemoval(Ino ino, const client::Item& record, std::vector<pb::Link> names) {
+  Plan plan;
+  plan.changes.AllowReserve();
+  plan.changes.AssertVersion(ino, keys::Self(), record.version);
+  plan.changes.AssertNoneWithPrefix(ino, keys::DentryPrefix());
+  plan.changes.Erase(ino, keys::Self());
+  KVFS_ASSIGN_OR_RETURN(const auto versions, Decoded(RecordVersions(record)));
+  std::vector<Goal> counts;
+  for (const auto& [stamp, version] : versions) {
+    names.push_back(version.sole_link());
+    counts.push_back(CountSubdirectories(version.sole_link().parent()));
+  }
+  plan.stages = {{ResolveDirectory(ino, std::move(names))}, std::move(counts)};
+  return plan;
 }
 
 // The steps of one plan for a directory that is to exist.
@@ -137,11 +153,10 @@ class DirectoryPlanner {
     }
     KVFS_ASSIGN_OR_RETURN(others_, FindOwnPlaces(snapshot_, ref_, std::move(candidates), hints));
     if (!is_disputed() && !others_.empty() && !others_.front().is_here) {
-      KVFS_ASSIGN_OR_RETURN(awaits_entry_, MayNameArrive(snapshot_, ref_, others_));
-    }
-    if (awaits_entry_) {  // siblings would block the directory's writers, so they do not wait
-      place_ = others_.front();
-      return is_in_conflict_ ? Blocker() : Fail(kPostponed);
+      KVFS_ASSIGN_OR_RETURN(const bool may_arrive, MayNameArrive(snapshot_, ref_, others_));
+      if (may_arrive) {
+        return NameProvisionally();
+      }
     }
     if (const auto named = std::ranges::find_if(others_, &Place::is_here); named != others_.end()) {
       place_ = *named;
@@ -153,6 +168,17 @@ class DirectoryPlanner {
     }
     KVFS_ASSIGN_OR_RETURN(place_, ChoosePlace(snapshot_, ref_, others_, stamp_, restoring));
     return {};
+  }
+
+  // Takes the latest name, whose entry may still arrive.
+  Blocker NameProvisionally() {
+    place_ = others_.front();
+    KVFS_ASSIGN_OR_RETURN(place_.is_provisional, IsFree(snapshot_, place_));
+    awaits_entry_ = !place_.is_provisional || std::ranges::any_of(others_, [](const Place& other) {
+      return other.is_here && !other.is_provisional;
+    });
+    // Siblings would block the directory's writers, so they do not wait.
+    return awaits_entry_ && !is_in_conflict_ ? Fail(kPostponed) : Blocker();
   }
 
   void PutName() {
@@ -179,7 +205,7 @@ class DirectoryPlanner {
     if (unites) {
       PutUniteJob(ref_.ino, record_.conflict().ino(), snapshot_.now_millis(), changes);
     }
-    if (comes_back_ ? unites : others_.empty()) {
+    if (comes_back_ ? unites : std::ranges::all_of(others_, &Place::is_provisional)) {
       return;
     }
     pb::ConflictNote note = NewNote(
@@ -230,12 +256,7 @@ Goal ResolveDirectory(Ino ino, std::vector<pb::Link> hints) {
     KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
     KVFS_ASSIGN_OR_RETURN(const bool is_kept_by_read, IsKeptByRead(snapshot, ino, items));
     if (is_kept_by_read) {
-      Plan removal{.stages = {{ResolveDirectory(ino, hints)}}};
-      removal.changes.AllowReserve();
-      removal.changes.AssertVersion(ino, keys::Self(), items.record->version);
-      removal.changes.AssertNoneWithPrefix(ino, keys::DentryPrefix());
-      removal.changes.Erase(ino, keys::Self());
-      return removal;
+      return PlanLateRemoval(ino, *items.record, hints);
     }
     KVFS_ASSIGN_OR_RETURN(const bool is_vacant, IsVacant(snapshot, ino));
     return is_vacant ? PlanRemovedDirectory(snapshot, ino, items, hints)

@@ -107,6 +107,11 @@ class FilePlanner {
   bool survives_deletion() const {
     return is_in_conflict_ && merged_.was_deleted && !merged_.is_deleted;
   }
+  const pb::Inode& LastChange() const {
+    return std::ranges::max_element(
+               versions_, {}, [](const RecordVersion& one) { return one.record.ctime().set_at(); })
+        ->record;
+  }
   Bytes InlineBytes() {
     return merged_.inline_content ? merged_.inline_content->substr(ContentMark(record()).size())
                                   : "";
@@ -141,10 +146,21 @@ class FilePlanner {
       }
     }
     KVFS_ASSIGN_OR_RETURN(places_, FindOwnPlaces(snapshot_, ref_, std::move(candidates), hints));
+    EraseOutdatedNames();
     if (!merged_.is_deleted) {
       std::ranges::copy_if(places_, std::back_inserter(named_), &Place::is_here);
     }
     return {};
+  }
+
+  void EraseOutdatedNames() {
+    const pb::Inode& last = LastChange();
+    std::erase_if(places_, [&](const Place& place) {
+      const bool is_outdated =
+          place.is_provisional && last.has_sole_link() && !IsSameName(place.link, last.sole_link());
+      EraseEntries(is_outdated ? Places{place} : Places(), &changes_);
+      return is_outdated;
+    });
   }
 
   void EraseFile() {
@@ -174,7 +190,9 @@ class FilePlanner {
       return {};
     }
     // A write on the reader's side would have left two contents.
-    const bool is_read = survives_deletion() && named_.empty() && !HasSiblings(items_.content) &&
+    const bool is_read = survives_deletion() &&
+                         std::ranges::all_of(named_, &Place::is_provisional) &&
+                         !HasSiblings(items_.content) &&
                          std::ranges::all_of(versions_, [this](const RecordVersion& one) {
                            return one.record.nlink() == 0 || WasOnlyRead(one.record);
                          });
@@ -219,14 +237,8 @@ class FilePlanner {
     if (!is_in_conflict_ && !record().has_former_link()) {
       KVFS_RETURN_IF_ERROR(AwaitOtherHalf(snapshot_, ref_, places_));
     }
-    const auto elsewhere = std::ranges::find_if(
-        places_, [this](const Place& place) { return place.parent() != ref_.home; });
-    if (is_in_conflict_ && !survives_deletion() && merged_.lost.empty() &&
-        elsewhere != places_.end()) {
-      KVFS_ASSIGN_OR_RETURN(awaits_entry_, MayNameArrive(snapshot_, ref_, places_));
-    }
-    if (awaits_entry_) {  // postponing would block the file's writers
-      named_ = {*elsewhere};
+    KVFS_ASSIGN_OR_RETURN(const bool is_named, NameProvisionally());
+    if (is_named) {
       return {};
     }
     KVFS_ASSIGN_OR_RETURN(const Place chosen, ChoosePlace(snapshot_, ref_, places_, latest()));
@@ -236,6 +248,28 @@ class FilePlanner {
       return place.entry != nullptr && place.parent() == chosen.parent();
     });
     return taken != places_.end() && merged_.lost.empty() ? FindOccupant(*taken) : Blocker();
+  }
+
+  // Gives the file its latest name, if that name's entry may still arrive. Returns whether it did.
+  Planned<bool> NameProvisionally() {
+    const auto place = std::ranges::find_if(places_, [this](const Place& one) {
+      return IsSameName(one.link, LastChange().sole_link());
+    });
+    if (place == places_.end() || place->parent() == ref_.home || survives_deletion() ||
+        !merged_.lost.empty() || record().has_former_link()) {
+      return false;
+    }
+    KVFS_ASSIGN_OR_RETURN(const bool may_arrive, MayNameArrive(snapshot_, ref_, places_));
+    if (!may_arrive) {
+      return false;
+    }
+    KVFS_ASSIGN_OR_RETURN(place->is_provisional, IsFree(snapshot_, *place));
+    awaits_entry_ = !place->is_provisional;
+    if (awaits_entry_ && !is_in_conflict_) {  // siblings would block the file's writers
+      return Fail(kPostponed);
+    }
+    named_ = {*place};
+    return true;
   }
 
   Blocker FindOccupant(const Place& taken) {

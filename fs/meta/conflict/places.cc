@@ -134,6 +134,8 @@ Planned<Places> FindPlaces(const Snapshot& snapshot, Ino ino, Places candidates)
       KVFS_ASSIGN_OR_RETURN(const auto versions, Decoded(DentryVersions(*entries[i])));
       places[i].is_here = std::ranges::any_of(
           versions, [ino](const DentryVersion& version) { return version.dentry.ino() == ino; });
+      places[i].is_provisional =
+          places[i].is_here && versions.size() == 1 && versions.front().dentry.is_provisional();
     }
   }
   return places;
@@ -208,15 +210,19 @@ Planned<bool> MayNameArrive(const Snapshot& snapshot, InodeRef ref, const Places
   return !is_merged;
 }
 
+Planned<bool> IsFree(const Snapshot& snapshot, const Place& place) {
+  KVFS_ASSIGN_OR_RETURN(const ItemPointer alive, snapshot.Get(place.parent(), keys::Alive()));
+  return alive != nullptr && place.entry == nullptr;
+}
+
 // Such an inode is usually the half of a rename or removal whose other directory is merged later.
-// A name that is restored meanwhile outlives its writer's next move. Local-first commits arrive
-// whole, so there a free name is restored without waiting for an absent machine.
+// If that half is out of reach, a free name is restored, so that the content stays visible. A name
+// that is taken would make a conflict copy of what one writer has merely replaced.
 Blocker AwaitOtherHalf(const Snapshot& snapshot, InodeRef ref, const Places& places) {
   KVFS_ASSIGN_OR_RETURN(const bool is_merged, AreAllMerged(snapshot, ref, places));
-  const bool waits =
-      !snapshot.context().is_local_first ||
+  const bool is_taken =
       std::ranges::any_of(places, [](const Place& place) { return place.entry != nullptr; });
-  return waits && !is_merged ? Fail(kPostponed) : Blocker();
+  return is_taken && !is_merged ? Fail(kPostponed) : Blocker();
 }
 
 Planned<Place> ChoosePlace(const Snapshot& snapshot, InodeRef ref, Places places,
@@ -250,6 +256,7 @@ void PutEntry(const Snapshot& snapshot, InodeRef ref, uint32_t mode, const Place
   dentry.set_home(ref.home);
   dentry.set_type(DirentType(mode));
   dentry.set_link_id(place.link.link_id());
+  dentry.set_is_provisional(place.is_provisional);
   Bytes value = EncodeDentry(dentry);
   if (HasSiblings(place.entry) ||
       (place.entry != nullptr && place.entry->value() == value && !rewrite)) {

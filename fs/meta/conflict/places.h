@@ -12,6 +12,7 @@ struct Place {
   Bytes ck{};
   ItemPointer entry = nullptr;
   bool is_here = false;  // a version of the entry leads to the inode
+  bool is_provisional = false;  // see pb::Dentry
 
   Ino parent() const { return link.parent(); }
 };
@@ -46,6 +47,8 @@ Planned<Bytes> FreeName(const Snapshot& snapshot, Ino directory, ByteView name, 
 Blocker AwaitOtherHalf(const Snapshot& snapshot, InodeRef ref, const Places& places);
 // Whether an entry at one of the places may still be on a branch that is out of reach.
 Planned<bool> MayNameArrive(const Snapshot& snapshot, InodeRef ref, const Places& places);
+// Whether the name is unused, in a directory that exists.
+Planned<bool> IsFree(const Snapshot& snapshot, const Place& place);
 // Returns the first of `places` whose directory exists or can be restored, or else one in
 // lost+found. `restoring` are the directories that are being restored and wait for this.
 Planned<Place> ChoosePlace(const Snapshot& snapshot, InodeRef ref, Places places,

@@ -55,6 +55,14 @@ struct Attr {
   bool is_settled = true;
 };
 
+// What a FUSE request does not say about its caller.
+struct CallerRights {
+  std::vector<uint32_t> groups;  // supplementary, as stored
+  bool overrides_modes = false;  // CAP_DAC_OVERRIDE
+  bool reads_all = false;        // CAP_DAC_READ_SEARCH
+  bool keeps_set_ids = false;    // CAP_FSETID
+};
+
 // Who asks.
 struct Credentials {
   uint32_t uid = 0;
@@ -63,6 +71,7 @@ struct Credentials {
   int32_t pid = 0;
   // The caller's id on its machine, which alone gives privileges. `uid` and `gid` are as stored.
   std::optional<uint32_t> local_uid{};
+  const CallerRights* rights = nullptr;  // borrowed; null: not known
 
   bool is_root() const { return local_uid.value_or(uid) == 0; }
 };
@@ -84,6 +93,7 @@ struct DirEntry {
   InodeRef ref;
   uint32_t type = 0;    // d_type
   uint64_t cookie = 0;  // the entry's place; reading goes on after it
+  bool is_provisional = false;  // see pb::Dentry
 };
 
 enum class RenameMode : uint8_t { kReplace, kNoReplace, kExchange };

@@ -168,7 +168,7 @@ Task<FsResult<NodeInfo>> Namespace::TryLookup(InodeRef dir, Bytes name, Freshnes
   }
   const InodeRef ref = entry->ref();
   auto inode = co_await LoadNamed(dir, ref, freshness);
-  if (inode.ok() && IsUnlinkedElsewhere(*inode, dir)) {
+  if (inode.ok() && IsOutdatedName(*inode, dir, name, entry->dentry.is_provisional())) {
     inode = Errno(ENOENT);
   }
   if (inode.ok()) {
@@ -187,6 +187,16 @@ Task<FsResult<NodeInfo>> Namespace::TryLookup(InodeRef dir, Bytes name, Freshnes
   co_return explained;
 }
 
+bool Namespace::IsOutdatedName(const LoadedInode& inode, InodeRef dir, ByteView name,
+                               bool is_provisional) const {
+  const pb::Inode& record = inode.record;
+  const bool has_moved =
+      is_provisional && record.has_sole_link() &&
+      (record.sole_link().parent() != dir.ino || record.sole_link().name() != name);
+  return options_.is_shared && !inode.in_conflict && inode.ref.home != dir.ino &&
+         (record.nlink() == 0 || has_moved);
+}
+
 Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const FoundEntry* entry) {
   const auto check_unchanged = [&]() -> Task<Errno> {
     const auto again = co_await FindEntry(dir, name);
@@ -203,7 +213,7 @@ Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const Foun
     (void)(co_await replica->Refresh(home)).ok();
   }
   const auto arrived = co_await Load(entry->ref());
-  if (arrived.ok() && !IsUnlinkedElsewhere(*arrived, dir)) {
+  if (arrived.ok() && !IsOutdatedName(*arrived, dir, name, entry->dentry.is_provisional())) {
     co_return kRetry;
   }
   if (conflicts_ != nullptr) {

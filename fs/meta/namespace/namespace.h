@@ -232,11 +232,9 @@ class Namespace {
   Task<FsResult<FoundEntry>> FindEntry(InodeRef dir, Bytes name,
                                        Freshness freshness = Freshness::kNow);
   Task<FsResult<LoadedInode>> Load(InodeRef ref, Freshness freshness = Freshness::kNow);
-  // Whether the removal of a name in `dir` has been merged only in the inode's birth directory.
-  bool IsUnlinkedElsewhere(const LoadedInode& inode, InodeRef dir) const {
-    return options_.is_shared && inode.record.nlink() == 0 && !inode.in_conflict &&
-           inode.ref.home != dir.ino;
-  }
+  // Whether the inode has given up a name whose own directory is not merged yet.
+  bool IsOutdatedName(const LoadedInode& inode, InodeRef dir, ByteView name,
+                      bool is_provisional) const;
   // What an entry of the directory leads to. EIO: it crosses the border of a realm. Whoever may
   // write there could have it lead anywhere, for others to follow it.
   Task<FsResult<LoadedInode>> LoadNamed(InodeRef dir, InodeRef ref,

@@ -17,7 +17,8 @@ FsResult<DirEntry> ToEntry(const client::Item& item) {
   return DirEntry{.name = Bytes(parts->name),
                   .ref = {.ino = dentry->ino(), .home = dentry->home()},
                   .type = dentry->type(),
-                  .cookie = parts->hash};
+                  .cookie = parts->hash,
+                  .is_provisional = dentry->is_provisional()};
 }
 
 }  // namespace
@@ -88,10 +89,16 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
     refs.push_back(entry.ref);
   }
   auto inodes = co_await LoadInodes(client_, refs, freshness);
-  const auto is_missing = [&](const auto& inode) {
-    return !inode.has_value() || IsUnlinkedElsewhere(*inode, dir);
+  const auto is_missing = [&](size_t i) {
+    const DirEntry& entry = page.entries[i];
+    return !(*inodes)[i].has_value() ||
+           IsOutdatedName(*(*inodes)[i], dir, entry.name, entry.is_provisional);
   };
-  if (freshness == Freshness::kRecent && inodes.ok() && std::ranges::any_of(*inodes, is_missing)) {
+  bool is_any_missing = false;
+  for (size_t i = 0; inodes.ok() && i < refs.size(); ++i) {
+    is_any_missing |= is_missing(i);
+  }
+  if (freshness == Freshness::kRecent && is_any_missing) {
     // The cached copy of a file's birth directory may be older than the file.
     inodes = co_await LoadInodes(client_, refs);
   }
@@ -100,7 +107,7 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
   }
   std::vector<DirEntry> kept;
   for (size_t i = 0; i < page.entries.size(); ++i) {
-    if (const auto& inode = (*inodes)[i]; !is_missing(inode)) {  // else it went since the scan
+    if (const auto& inode = (*inodes)[i]; !is_missing(i)) {  // else it went since the scan
       // Of what may lie across a border only a lookup tells (LoadNamed).
       const bool is_sure = !options_.is_shared || (inode->record.has_sole_link() &&
                                                    inode->record.sole_link().parent() == dir.ino);
