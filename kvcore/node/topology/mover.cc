@@ -14,7 +14,6 @@ namespace {
 
 using replication::Method;
 
-constexpr int kAttempts = 5;
 constexpr size_t kKeysAtOnce = 8;  // of one partition
 constexpr size_t kCalmLooks = 25;  // between two questions whether there is anything new
 
@@ -267,16 +266,17 @@ Task<Status> Mover::MoveKey(uint32_t partition, const replication::Electorate* e
       co_return Changed();
     }
     // Every later primary builds on a state that a majority of the old replicas holds.
-    if (listed->holders.size() > electorate->sets.front().size() / 2) {
-      KVFS_CO_ASSIGN_OR_RETURN(const auto epoch,
-                               co_await parts_.replica->store.Promised(partition));
-      const Status pulled = co_await parts_.replica->transfer.Pull(
-          pk, epoch, listed->holders.front(), listed->state, listed->state);
-      if (pulled.ok()) {
-        co_return pulled;
-      }
+    Listed decided = *listed;
+    if (listed->holders.size() <= electorate->sets.front().size() / 2) {
+      KVFS_CO_ASSIGN_OR_RETURN(decided, co_await Recover(partition, pk));
     }
-    co_return co_await Bring(partition, pk);
+    while (parts_.replica->transfer.IsBusy(pk) && !closing_) {  // the primary has started a copy
+      co_await env::SleepFor(parts_.scheduler, options_.look_micros);
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const auto epoch, co_await parts_.replica->store.Promised(partition));
+    co_return co_await parts_.replica->transfer.Pull(pk, std::max(epoch, decided.state.epoch),
+                                                     decided.holders.front(), decided.state,
+                                                     decided.state);
   };
   const Status fetched = co_await parts_.window->Run(fetch);
   KVFS_CO_RETURN_IF_ERROR(fetched);
@@ -284,44 +284,24 @@ Task<Status> Mover::MoveKey(uint32_t partition, const replication::Electorate* e
   co_return Status::Ok();
 }
 
-Task<Status> Mover::Bring(uint32_t partition, Bytes pk) {
+Task<Result<Mover::Listed>> Mover::Recover(uint32_t partition, Bytes pk) {
+  replication::pb::ReadRequest request;
+  request.set_pk(std::move(pk));
+  request.set_state_only(true);
+  request.set_settled(true);
+  std::vector<env::NodeId> replicas = parts_.placement->HomesOf(partition);
+  std::stable_partition(replicas.begin(), replicas.end(), parts_.is_alive);
   Status last = Status::Unavailable("no replica of a partition key is reachable");
-  for (int attempt = 0; attempt < kAttempts && !closing_; ++attempt) {
-    if (attempt > 0) {
-      co_await env::SleepFor(parts_.scheduler, options_.look_micros);
+  for (const env::NodeId replica : replicas) {
+    Bytes body = request.SerializeAsString();
+    const auto answer = co_await parts_.peers->Call(replica, Method::kRead, std::move(body),
+                                                    options_.recover_micros);
+    const auto reply = answer.ok() ? replication::Parse<replication::pb::ReadReply>(*answer)
+                                   : Result<replication::pb::ReadReply>(answer.status());
+    if (reply.ok() && reply->ok()) {
+      co_return Listed{replication::FromProto(reply->state()), std::vector(1, replica)};
     }
-    std::vector<env::NodeId> homes = parts_.placement->HomesOf(partition);
-    std::stable_partition(homes.begin(), homes.end(), parts_.is_alive);
-    for (const env::NodeId home : homes) {
-      replication::pb::ReadRequest settle;
-      settle.set_pk(pk);
-      settle.set_state_only(true);
-      settle.set_settled(true);
-      Bytes body = settle.SerializeAsString();
-      const auto answer =
-          co_await parts_.peers->Call(home, Method::kRead, std::move(body), options_.bring_micros);
-      const auto settled = answer.ok() ? replication::Parse<replication::pb::ReadReply>(*answer)
-                                       : Result<replication::pb::ReadReply>(answer.status());
-      if (!settled.ok() || !settled->ok()) {
-        last = Status::Unavailable(settled.ok() ? settled->message() : settled.status().message());
-        continue;
-      }
-      const replication::PkState state = replication::FromProto(settled->state());
-      replication::pb::RepairRequest repair;
-      repair.set_pk(pk);
-      body = repair.SerializeAsString();
-      (void)(co_await parts_.peers->Call(home, Method::kRepair, std::move(body),
-                                         options_.bring_micros))
-          .ok();  // whether it helped is seen here
-      while (parts_.replica->transfer.IsBusy(pk) && !closing_) {
-        co_await env::SleepFor(parts_.scheduler, options_.look_micros);
-      }
-      KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState own, parts_.replica->store.StateOf(pk));
-      if (own >= state) {
-        co_return Status::Ok();
-      }
-      last = Status::Unavailable("a partition key has not caught up with the other replicas");
-    }
+    last = Status::Unavailable(reply.ok() ? reply->message() : reply.status().message());
   }
   co_return last;
 }

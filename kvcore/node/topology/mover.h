@@ -33,7 +33,7 @@ struct MoverOptions {
   uint32_t partition_bits = 8;
   int64_t look_micros = 200'000;      // between two looks at what there is to do
   int64_t call_micros = 5'000'000;    // what another node gets to answer
-  int64_t bring_micros = 30'000'000;  // and to bring one partition key here
+  int64_t recover_micros = 30'000'000;  // and to recover one partition key
   // How long an old home that is alive is waited for, though a majority has listed their chunks: it
   // may be the only one that is left with some.
   int64_t patience_micros = 60'000'000;
@@ -87,8 +87,8 @@ class Mover {
                        const Listed* listed);
   Task<Status> MoveChunks(uint32_t partition);
   replication::Hears WhomToHear(uint32_t partition);
-  // Has whoever is the primary settle the pk and give it to this home.
-  Task<Status> Bring(uint32_t partition, Bytes pk);
+  // Has a primary decide the state of a key that no majority has listed.
+  Task<Result<Listed>> Recover(uint32_t partition, Bytes pk);
   // Waits as long as fetching so much takes.
   Task<void> Pace(uint64_t bytes);
   // Adds a key that has arrived to the progress, and returns its bytes.
