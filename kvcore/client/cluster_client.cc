@@ -175,16 +175,15 @@ Task<void> ClusterClient::Close() {
 }
 
 Task<Status> ClusterClient::LoadInfo() {
-  const int64_t deadline = Deadline();
+  const env::Deadline deadline = Deadline();
   const std::vector<Bytes> cks(1, kInfoCk);
   replication::Without without;
   without.available = options_.available;
   while (true) {
     std::optional<Item> item = options_.info_item;
     if (!item.has_value()) {
-      KVFS_CO_ASSIGN_OR_RETURN(
-          auto items,
-          co_await coordinator_.Read(kClusterPk, cks, Left(deadline), Level::kQuorum, without));
+      KVFS_CO_ASSIGN_OR_RETURN(auto items, co_await coordinator_.Read(kClusterPk, cks, deadline,
+                                                                      Level::kQuorum, without));
       item = std::move(items[0]);
     }
     if (item.has_value()) {
@@ -208,8 +207,7 @@ Task<Status> ClusterClient::LoadInfo() {
     txn.writes.push_back({Write::Kind::kPut, kInfoCk, info.SerializeAsString()});
     // What one side made up would not be what the other did.
     const OpId op = ops_.Begin();
-    const auto made = co_await coordinator_.Submit(std::move(txn), op, true, true,
-                                                   std::max<int64_t>(Left(deadline), 1));
+    const auto made = co_await coordinator_.Submit(std::move(txn), op, true, true, deadline);
     ops_.Finish(op.sequence);
     if (!made.status.ok() && made.status.code() != Code::kConflict) {
       co_return made.status;
@@ -229,8 +227,8 @@ Task<Result<bool>> ClusterClient::IsWhole(Bytes pk) {
   pb::ReadRequest request;
   request.set_pk(pk);
   request.set_to_reclaim(true);
-  const auto read =
-      co_await coordinator_.Query(std::move(request), options_.merge_micros, Level::kAll);
+  const auto read = co_await coordinator_.Query(
+      std::move(request), env::Deadline(parts_.clock, options_.merge_micros), Level::kAll);
   keys_.MarkStale(pk);  // whoever asks goes by what he reads after this
   co_return read.ok() && !read->former_homes();
 }
@@ -300,7 +298,7 @@ Task<Result<Bytes>> ClusterClient::ReadChunk(ChunkId id, uint64_t offset, uint64
     part.offset = static_cast<uint32_t>(offset);
     part.size = static_cast<uint32_t>(std::min<uint64_t>(size, UINT32_MAX));
   }
-  co_return co_await chunks_.Read(id, part, Deadline());
+  co_return co_await chunks_.Read(id, part, Deadline().end());
 }
 
 Task<Result<ChunkInfo>> ClusterClient::GetChunkInfo(ChunkId id) { return chunks_.Info(id); }

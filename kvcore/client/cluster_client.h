@@ -146,13 +146,12 @@ class ClusterClient final : public Client {
  private:
   ClusterClient(ClusterClientOptions options, Bytes cluster_id, Parts parts);
   Task<Status> LoadInfo();
-  int64_t Deadline() const { return parts_.clock->MonotonicMicros() + options_.timeout_micros; }
-  int64_t Left(int64_t deadline) const { return deadline - parts_.clock->MonotonicMicros(); }
+  env::Deadline Deadline() const { return keys_.DeadlineIn(options_.timeout_micros); }
 
   // ---- commits (cluster_commit.cc) -----------------------------------------
-  Task<CommitResult> SubmitWidely(Commit commit, int64_t deadline);
-  Task<Status> HoldWidely(Bytes pk, replication::PkState state, bool sync, int64_t deadline);
-  Task<CommitResult> SubmitToMajority(Commit commit, int64_t deadline);
+  Task<CommitResult> SubmitWidely(Commit commit, env::Deadline deadline);
+  Task<Status> HoldWidely(Bytes pk, replication::PkState state, bool sync, env::Deadline deadline);
+  Task<CommitResult> SubmitToMajority(Commit commit, env::Deadline deadline);
 
   Task<Result<Bytes>> Ask(env::NodeId node, replication::Method method, Bytes body);
   Task<std::vector<std::pair<env::NodeId, Result<Bytes>>>> AskAll(std::vector<env::NodeId> nodes,

@@ -40,12 +40,12 @@ Task<CommitResult> ClusterClient::Submit(Commit commit) {
                                       : SubmitToMajority(std::move(commit), Deadline());
 }
 
-Task<CommitResult> ClusterClient::SubmitWidely(Commit commit, int64_t deadline) {
+Task<CommitResult> ClusterClient::SubmitWidely(Commit commit, env::Deadline deadline) {
   const bool sync = commit.sync;
   std::vector<Bytes> pks;
   for (const Txn& txn : commit.txns) {
     pks.push_back(txn.pk);
-    const Status reached = co_await wide_.Reach(txn.pk, deadline);
+    const Status reached = co_await wide_.Reach(txn.pk, deadline.end());
     if (!reached.ok()) {
       CommitResult result;
       result.status = reached.Annotate("nothing was changed");
@@ -68,7 +68,7 @@ Task<CommitResult> ClusterClient::SubmitWidely(Commit commit, int64_t deadline) 
 }
 
 Task<Status> ClusterClient::HoldWidely(Bytes pk, replication::PkState state, bool sync,
-                                       int64_t deadline) {
+                                       env::Deadline deadline) {
   if (state == replication::PkState()) {  // carried out later, or by somebody else
     co_await committer_.WaitForApply(pk);
     pb::ReadRequest request;
@@ -79,11 +79,11 @@ Task<Status> ClusterClient::HoldWidely(Bytes pk, replication::PkState state, boo
     }
     state = replication::FromProto(now->state());
   }
-  const Status held = co_await wide_.Hold(std::move(pk), state, sync, deadline);
+  const Status held = co_await wide_.Hold(std::move(pk), state, sync, deadline.end());
   co_return held;
 }
 
-Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadline) {
+Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, env::Deadline deadline) {
   if (Status checked = CheckTxns(commit.txns); !checked.ok()) {
     co_return Failed(std::move(checked));
   }
@@ -115,8 +115,8 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, int64_t deadli
   }
   bool chunks_degraded = false;
   if (!commit.chunks.empty()) {
-    const auto put =
-        co_await chunks_.Put(commit.chunks, put_stamp, deadline, keys_.AllowsDegradedWrites());
+    const auto put = co_await chunks_.Put(commit.chunks, put_stamp, deadline.end(),
+                                          keys_.AllowsDegradedWrites());
     if (!put.ok()) {
       co_return Failed(put.status());
     }

@@ -10,7 +10,7 @@ using replication::Method;
 
 Task<Status> ClusterClient::Sync() {
   co_await keys_.Sync();
-  const int64_t deadline = Deadline();
+  const env::Deadline deadline = Deadline();
   std::vector<env::NodeId> synced;
   Status last;
   bool again = true;
@@ -29,7 +29,7 @@ Task<Status> ClusterClient::Sync() {
       }
     }
     // Others keep what was written, as soon as the layouts change.
-    again = (again || parts_.placement->Version() != version) && Left(deadline) > 0;
+    again = (again || parts_.placement->Version() != version) && !deadline.IsOver();
     if (again) {
       co_await env::SleepFor(parts_.scheduler, options_.retry_micros);
     }

@@ -73,7 +73,7 @@ Task<Result<Realm>> IdAllocator::AllocateRealm(uint64_t number) {
   const ItemKey key(kClusterPk, replication::kRealmsCk + replication::EncodeRealm(number));
   const Assert absent{Assert::Kind::kAbsent, key.ck, {}};
   const Counter inodes = ClusterInodeCounter();
-  const int64_t deadline = Now() + options_.timeout_micros;
+  const env::Deadline deadline(parts_.clock, options_.timeout_micros);
   while (true) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto item, co_await Read(key, deadline));
     if (item.has_value()) {
@@ -179,7 +179,7 @@ Task<void> IdAllocator::KeepReserveFilled() {
 
 Task<Result<uint64_t>> IdAllocator::FetchAdd(Counter counter, uint64_t count,
                                              int64_t timeout_micros) {
-  const int64_t deadline = Now() + timeout_micros;
+  const env::Deadline deadline(parts_.clock, timeout_micros);
   while (true) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto item, co_await Read(counter.key, deadline));
     uint64_t first = counter.first;
@@ -205,10 +205,9 @@ Task<Result<uint64_t>> IdAllocator::FetchAdd(Counter counter, uint64_t count,
   }
 }
 
-Task<Result<std::optional<Item>>> IdAllocator::Read(ItemKey key, int64_t deadline) {
+Task<Result<std::optional<Item>>> IdAllocator::Read(ItemKey key, env::Deadline deadline) {
   std::vector<Bytes> cks(1, key.ck);
-  auto items =
-      co_await parts_.coordinator->Read(std::move(key.pk), std::move(cks), deadline - Now());
+  auto items = co_await parts_.coordinator->Read(std::move(key.pk), std::move(cks), deadline);
   if (!items.ok()) {
     co_return items.status();
   }
@@ -216,7 +215,7 @@ Task<Result<std::optional<Item>>> IdAllocator::Read(ItemKey key, int64_t deadlin
 }
 
 Task<Status> IdAllocator::WriteIf(Bytes pk, Assert precondition, uint64_t number,
-                                  int64_t deadline) {
+                                  env::Deadline deadline) {
   replication::pb::InodeCounter value;
   value.set_next(number);
   Txn txn;
@@ -225,9 +224,8 @@ Task<Status> IdAllocator::WriteIf(Bytes pk, Assert precondition, uint64_t number
   txn.writes.push_back({Write::Kind::kPut, precondition.ck, value.SerializeAsString()});
   txn.asserts.push_back(std::move(precondition));
   const OpId op = parts_.ops->Begin();
-  const CommitResult result =
-      co_await parts_.coordinator->Submit(std::move(txn), op, /*first_attempt=*/true, /*sync=*/true,
-                                          std::max<int64_t>(deadline - Now(), 1));
+  const CommitResult result = co_await parts_.coordinator->Submit(
+      std::move(txn), op, /*first_attempt=*/true, /*sync=*/true, deadline);
   parts_.ops->Finish(op.sequence);
   co_return result.status;
 }

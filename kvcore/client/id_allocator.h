@@ -80,9 +80,9 @@ class IdAllocator {
 
   // Advances the counter by `count` and returns the first of the numbers taken.
   Task<Result<uint64_t>> FetchAdd(Counter counter, uint64_t count, int64_t timeout_micros);
-  Task<Result<std::optional<Item>>> Read(ItemKey key, int64_t deadline);
+  Task<Result<std::optional<Item>>> Read(ItemKey key, env::Deadline deadline);
   // Durably stores `number` in the item that `precondition` names. kConflict if that does not hold.
-  Task<Status> WriteIf(Bytes pk, Assert precondition, uint64_t number, int64_t deadline);
+  Task<Status> WriteIf(Bytes pk, Assert precondition, uint64_t number, env::Deadline deadline);
   int64_t Now() const { return parts_.clock->MonotonicMicros(); }
 
   const Options options_;

@@ -54,7 +54,7 @@ Status TakePage(const pb::Page& page, CkRange* range, ItemCache::Found* found) {
 
 }  // namespace
 
-Task<Result<pb::ReadReply>> ItemReader::Read(pb::ReadRequest request, int64_t deadline) {
+Task<Result<pb::ReadReply>> ItemReader::Read(pb::ReadRequest request, env::Deadline deadline) {
   const Bytes& pk = request.pk();
   parts_.watcher->Used(pk);
   co_await parts_.committer->WaitForApply(pk);
@@ -86,7 +86,7 @@ Task<Result<pb::ReadReply>> ItemReader::Read(pb::ReadRequest request, int64_t de
 }
 
 Task<Result<ItemReader::Items>> ItemReader::GetOfKey(Bytes pk, std::vector<Bytes> cks,
-                                                     Source source, int64_t deadline) {
+                                                     Source source, env::Deadline deadline) {
   KVFS_CO_RETURN_IF_ERROR(replication::CheckUserPk(pk));
   for (const Bytes& ck : cks) {
     KVFS_CO_RETURN_IF_ERROR(replication::CheckUserCk(ck));
@@ -135,7 +135,7 @@ Task<Result<ItemReader::Items>> ItemReader::GetOfKey(Bytes pk, std::vector<Bytes
 }
 
 Task<Result<ItemReader::Items>> ItemReader::Get(std::vector<ItemKey> keys, Source source,
-                                                int64_t deadline) {
+                                                env::Deadline deadline) {
   std::map<Bytes, std::vector<size_t>> indices_by_pk;
   for (size_t i = 0; i < keys.size(); ++i) {
     indices_by_pk[keys[i].pk].push_back(i);
@@ -164,7 +164,7 @@ Task<Result<ItemReader::Items>> ItemReader::Get(std::vector<ItemKey> keys, Sourc
 }
 
 Task<Result<ScanPage>> ItemReader::Scan(Bytes pk, CkRange range, uint32_t limit, Source source,
-                                        int64_t deadline) {
+                                        env::Deadline deadline) {
   KVFS_CO_RETURN_IF_ERROR(replication::CheckUserPk(pk));
   limit = std::clamp(limit, 1U, kMaxScanItems);
   if (range.end.empty()) {

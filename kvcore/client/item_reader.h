@@ -1,7 +1,7 @@
 // ItemReader: the reads of items by a ClusterClient. It completes the multi-key commits that a read
 // runs into, fills the ItemCache, and answers from that cache where the caller allows it.
 //
-// Borrows its parts. Thread-safe. Deadlines are in monotonic microseconds.
+// Borrows its parts. Thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -31,16 +31,17 @@ class ItemReader {
   explicit ItemReader(const Parts& parts) : parts_(parts) {}
 
   // As Client::GetMany. Reads the partition keys in parallel, each in one state.
-  Task<Result<Items>> Get(std::vector<ItemKey> keys, Source source, int64_t deadline);
+  Task<Result<Items>> Get(std::vector<ItemKey> keys, Source source, env::Deadline deadline);
   // As Client::Scan.
   Task<Result<ScanPage>> Scan(Bytes pk, CkRange range, uint32_t limit, Source source,
-                              int64_t deadline);
+                              env::Deadline deadline);
   // Sends `request`, and repeats it if it met the intent of a commit that has happened.
   Task<Result<replication::pb::ReadReply>> Read(replication::pb::ReadRequest request,
-                                                int64_t deadline);
+                                                env::Deadline deadline);
 
  private:
-  Task<Result<Items>> GetOfKey(Bytes pk, std::vector<Bytes> cks, Source source, int64_t deadline);
+  Task<Result<Items>> GetOfKey(Bytes pk, std::vector<Bytes> cks, Source source,
+                               env::Deadline deadline);
   int64_t Now() const { return parts_.clock->MonotonicMicros(); }
 
   const Parts parts_;

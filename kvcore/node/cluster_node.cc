@@ -356,7 +356,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   coordinator.partition_bits = options_.partition_bits;
   coordinator_ = std::make_unique<replication::Coordinator>(coordinator, &*placement_, rpc_.get(),
                                                             env_.clock, env_.scheduler);
-  drop_guard_ = std::make_unique<DropGuard>(coordinator_.get());
+  drop_guard_ = std::make_unique<DropGuard>(coordinator_.get(), env_.clock);
   CreateJournal();
   // Taking the life has synced what the previous process left.
   if (Status opened = journal_->Open(); !opened.ok()) {

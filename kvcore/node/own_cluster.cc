@@ -46,7 +46,8 @@ Task<client::ClusterUid> LearnClusterUid(ClusterNode* node, const env::StopFlag*
   while (goes_on) {
     if (IsWorthReading(node)) {
       std::vector<Bytes> cks(1, kInfoCk);
-      const auto items = co_await coordinator.Read(kClusterPk, std::move(cks), kReadMicros);
+      const auto items = co_await coordinator.Read(kClusterPk, std::move(cks),
+                                                   env::Deadline(env.clock, kReadMicros));
       if (items.ok() && items->front().has_value()) {
         uid = client::ClusterUidOf(*items->front());
         const auto remember = [uid](Identity* identity) { identity->cluster_uid = uid; };

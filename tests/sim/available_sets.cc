@@ -63,7 +63,8 @@ Task<std::optional<std::vector<bool>>> AvailableSets::Look(int client, std::stri
                                                            bool available) {
   replication::Without without;
   without.available = available;
-  const auto items = co_await At(client).Read(pk, cks, patience, Level::kQuorum, without);
+  const auto items =
+      co_await At(client).Read(pk, cks, DeadlineIn(patience), Level::kQuorum, without);
   if (!items.ok()) {
     co_return std::nullopt;
   }

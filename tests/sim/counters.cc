@@ -15,7 +15,7 @@ Task<std::optional<Counters::Seen>> Counters::ReadBoth(int client, std::string p
   Look look;
   look.begin = Now();
   std::vector<Bytes> cks = {"count", "mirror"};
-  const auto items = co_await At(client).Read(pk, cks, patience);
+  const auto items = co_await At(client).Read(pk, cks, DeadlineIn(patience));
   if (!items.ok()) {
     co_return std::nullopt;
   }

@@ -38,7 +38,7 @@ Task<Registers::ReadResult> Registers::Read(int client, std::string pk, std::str
       pk + "/" + ck, Operation::Kind::kRead, "", "", Operation::Result::kOk, Now(), INT64_MAX,
       client};
   std::vector<Bytes> cks(1, ck);
-  auto items = co_await At(client).Read(pk, cks, 2 * kSecond);
+  auto items = co_await At(client).Read(pk, cks, DeadlineIn(2 * kSecond));
   if (!items.ok()) {
     co_return std::nullopt;
   }

@@ -60,7 +60,7 @@ Task<void> Sets::Change(int client, int number, std::string pk, std::string ck, 
 
 Task<bool> Sets::Look(int client, std::string pk, std::vector<Bytes> cks, int64_t patience) {
   const Elements before = sets_[pk];
-  const auto items = co_await At(client).Read(pk, cks, patience);
+  const auto items = co_await At(client).Read(pk, cks, DeadlineIn(patience));
   if (!items.ok()) {
     co_return false;
   }

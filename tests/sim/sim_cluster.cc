@@ -80,6 +80,7 @@ SimCluster::SimCluster(SimClusterOptions options)
 std::unique_ptr<SimCluster::Client> SimCluster::MakeClient(int number) {
   const env::Env env = world_.machine(static_cast<size_t>(number)).env();
   auto client = std::make_unique<Client>();
+  client->clock = env.clock;
   client->rpc = std::make_unique<node::Rpc>(env, IdOf(number), 1);
   const node::Rpc::Handler refuse = [](env::NodeId, node::Rpc::Method,
                                        Bytes) -> Task<Result<Bytes>> {

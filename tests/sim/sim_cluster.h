@@ -36,6 +36,8 @@ class SimCluster final : public replication::Placement {
   replication::Coordinator& client(int client) {
     return *clients_[static_cast<size_t>(client) % clients_.size()]->coordinator;
   }
+  // All machines have the same monotonic time.
+  env::Deadline DeadlineIn(int64_t micros) { return {clients_.front()->clock, micros}; }
   int nodes() const { return options_.nodes; }
 
   bool IsUp(int node) const { return nodes_[static_cast<size_t>(node)] != nullptr; }
@@ -65,6 +67,7 @@ class SimCluster final : public replication::Placement {
   struct Node;
   struct Dead;
   struct Client {
+    env::Clock* clock = nullptr;
     std::unique_ptr<node::Rpc> rpc;
     std::unique_ptr<replication::Coordinator> coordinator;
   };

@@ -139,8 +139,8 @@ Task<void> Simulation::Check(std::string* wrong) { *wrong = co_await workload_->
 Task<void> Simulation::ReadFromAll(std::string* wrong) {
   for (const std::string& pk : workload_->Pks()) {
     std::vector<Bytes> cks(1, "z");
-    const auto items = co_await cluster_.client(0).Read(pk, std::move(cks), 30 * kSecond,
-                                                        replication::Level::kAll);
+    const auto items = co_await cluster_.client(0).Read(
+        pk, std::move(cks), cluster_.DeadlineIn(30 * kSecond), replication::Level::kAll);
     if (!items.ok()) {
       *wrong = "not every home comes to hold " + pk + ": " + items.status().ToString();
     }

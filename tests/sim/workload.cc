@@ -16,8 +16,8 @@ Task<Workload::Told> Workload::Submit(int client, int number, replication::Txn t
     without.available = available;
     // Without a majority only after every home has been asked for one.
     const int64_t patience = available ? 4 * kSecond : kSecond;
-    const auto result =
-        co_await At(client).Submit(std::move(copy), op, first, sync, patience, 0, without);
+    const auto result = co_await At(client).Submit(std::move(copy), op, first, sync,
+                                                   DeadlineIn(patience), 0, without);
     degraded_ += result.degraded ? 1 : 0;
     switch (result.status.code()) {
       case Code::kOk:

@@ -49,6 +49,7 @@ class Workload {
   // neither happened nor will. `available`: also without a majority.
   Task<Told> Submit(int client, int number, replication::Txn txn, bool available = false);
   replication::Coordinator& At(int client) { return parts_.cluster->client(client); }
+  env::Deadline DeadlineIn(int64_t micros) { return parts_.cluster->DeadlineIn(micros); }
   int64_t Now() { return parts_.cluster->world().scheduler().NowMicros(); }
   env::sim::SimRandom& random() { return *parts_.random; }
 

@@ -88,7 +88,7 @@ struct GroupCommitter::Group {
   const env::Completion<bool> start;
 };
 
-Task<CommitResult> GroupCommitter::Submit(Txn txn, bool sync, int64_t deadline) {
+Task<CommitResult> GroupCommitter::Submit(Txn txn, bool sync, env::Deadline deadline) {
   std::optional<Group::Member> member;
   std::shared_ptr<Group> founded;
   {
@@ -118,7 +118,7 @@ Task<CommitResult> GroupCommitter::Submit(Txn txn, bool sync, int64_t deadline) 
   co_return std::move(*result);
 }
 
-Task<void> GroupCommitter::Lead(std::shared_ptr<Group> group, int64_t deadline) {
+Task<void> GroupCommitter::Lead(std::shared_ptr<Group> group, env::Deadline deadline) {
   const auto timer = scheduler_->PostAfter(kGatherMicros, env::Priority::kForeground,
                                            [start = group->start] { start.SetNext(true); });
   co_await group->start.Get();
@@ -137,7 +137,7 @@ Task<void> GroupCommitter::Lead(std::shared_ptr<Group> group, int64_t deadline) 
   }
 }
 
-Task<CommitResult> GroupCommitter::Send(Txn txn, bool sync, int64_t deadline) {
+Task<CommitResult> GroupCommitter::Send(Txn txn, bool sync, env::Deadline deadline) {
   const Bytes pk = txn.pk;
   CommitResult result = co_await sender_(std::move(txn), sync, deadline);
   const std::lock_guard lock(mutex_);

@@ -15,13 +15,14 @@
 
 #include "kvcore/base/task.h"
 #include "kvcore/client/api/types.h"
+#include "kvcore/env/deadline.h"
 #include "kvcore/env/scheduler.h"
 
 namespace kvfs::client {
 
 class GroupCommitter {
  public:
-  using Sender = std::function<Task<CommitResult>(Txn txn, bool sync, int64_t deadline)>;
+  using Sender = std::function<Task<CommitResult>(Txn txn, bool sync, env::Deadline deadline)>;
 
   // The longest wait for a transaction in flight. Over a slow link, transactions overlap instead.
   static constexpr int64_t kGatherMicros = 2'000;
@@ -30,7 +31,7 @@ class GroupCommitter {
       : scheduler_(scheduler), sender_(std::move(sender)) {}
 
   // Commits `txn` as the sender would. The members of a group get the same version and state.
-  Task<CommitResult> Submit(Txn txn, bool sync, int64_t deadline);
+  Task<CommitResult> Submit(Txn txn, bool sync, env::Deadline deadline);
 
  private:
   struct Group;
@@ -40,9 +41,9 @@ class GroupCommitter {
   };
 
   // Waits for more members, sends the group, and passes the result to all members.
-  Task<void> Lead(std::shared_ptr<Group> group, int64_t deadline);
+  Task<void> Lead(std::shared_ptr<Group> group, env::Deadline deadline);
   // Sends a transaction that Key::in_flight already counts.
-  Task<CommitResult> Send(Txn txn, bool sync, int64_t deadline);
+  Task<CommitResult> Send(Txn txn, bool sync, env::Deadline deadline);
 
   env::Scheduler* const scheduler_;
   const Sender sender_;

@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "kvcore/env/sim/sim_clock.h"
 #include "kvcore/env/sim/sim_scheduler.h"
 #include "kvcore/env/task_set.h"
 
@@ -13,7 +14,7 @@ namespace {
 class GroupCommitterTest : public ::testing::Test {
  protected:
   // Records the written keys, with a star for a sync. The key "x" fails a precondition.
-  Task<CommitResult> Send(Txn txn, bool sync, int64_t /*deadline*/) {
+  Task<CommitResult> Send(Txn txn, bool sync, env::Deadline) {
     Bytes keys;
     for (const Write& write : txn.writes) {
       keys += write.ck;
@@ -29,7 +30,7 @@ class GroupCommitterTest : public ::testing::Test {
     txn.pk = "pk";
     txn.asserts.push_back({Assert::Kind::kPresent, required, {}});
     txn.writes.push_back({Write::Kind::kPut, ck, "value"});
-    running_.push_back(committer_.Submit(std::move(txn), sync, 0));
+    running_.push_back(committer_.Submit(std::move(txn), sync, {&clock_, 0}));
   }
   std::vector<Code> Finish() {
     std::vector<Code> codes;
@@ -40,6 +41,7 @@ class GroupCommitterTest : public ::testing::Test {
   }
 
   env::sim::SimScheduler scheduler_{1, false};
+  env::sim::SimClock clock_{&scheduler_};
   int64_t latency_micros_ = 500;
   Status status_;
   std::vector<Bytes> sent_;

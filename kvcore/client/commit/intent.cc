@@ -25,6 +25,7 @@ Bytes IntentCk(const OpId& op) {
 Bytes EncodeIntent(const Intent& intent) {
   replication::pb::Intent proto;
   proto.set_deciding_pk(intent.deciding_pk);
+  proto.mutable_deciding_nodes()->Add(intent.deciding_nodes.begin(), intent.deciding_nodes.end());
   *proto.mutable_txn() = replication::ToProto(intent.txn, intent.op, 1, false);
   return proto.SerializeAsString();
 }
@@ -37,6 +38,7 @@ Result<Intent> DecodeIntent(ByteView value) {
   }
   Intent intent;
   intent.deciding_pk = proto.deciding_pk();
+  intent.deciding_nodes.insert(proto.deciding_nodes().begin(), proto.deciding_nodes().end());
   intent.op = {proto.txn().op().session(), proto.txn().op().sequence()};
   intent.txn = replication::TxnOf(proto.txn());
   return intent;
@@ -69,10 +71,12 @@ Txn EraseNew(const Txn& txn, const VersionId& version) {
   return erase;
 }
 
-Txn Prepare(const Txn& txn, const Bytes& deciding_pk, const OpId& op) {
+Txn Prepare(const Txn& txn, const Bytes& deciding_pk, const OpId& op,
+            const std::set<env::NodeId>& deciding_nodes) {
   Intent intent;
   intent.deciding_pk = deciding_pk;
   intent.op = op;
+  intent.deciding_nodes = deciding_nodes;
   intent.txn.asserts = txn.asserts;
   intent.txn.writes = txn.writes;
   intent.txn.work_puts = txn.work_puts;
@@ -104,8 +108,9 @@ Assert AssertThere(const OpId& op) {
 
 }  // namespace
 
-Txn Renew(const Txn& txn, const Bytes& deciding_pk, const OpId& op) {
-  Txn renew = Prepare(txn, deciding_pk, op);
+Txn Renew(const Txn& txn, const Bytes& deciding_pk, const OpId& op,
+          const std::set<env::NodeId>& deciding_nodes) {
+  Txn renew = Prepare(txn, deciding_pk, op, deciding_nodes);
   renew.asserts.assign(1, AssertThere(op));
   renew.writes.resize(1);
   return renew;

@@ -4,7 +4,10 @@
 // pk. Values and pure functions.
 #pragma once
 
+#include <set>
+
 #include "kvcore/base/status.h"
+#include "kvcore/env/message_bus.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/types.h"
 #include "kvcore/proto/replication.pb.h"
@@ -17,6 +20,8 @@ struct Intent {
   Bytes deciding_pk;
   replication::OpId op;  // whose outcome on deciding_pk says it
   replication::Txn txn;  // without its pk; the asserts say what the writes have seen
+  // The replicas that were asked to decide the commit without a majority.
+  std::set<env::NodeId> deciding_nodes{};
 };
 
 Bytes IntentCk(const replication::OpId& op);
@@ -34,10 +39,11 @@ replication::Txn EraseNew(const replication::Txn& txn, const replication::Versio
 
 // In all others: leaves the intent in the pk of `txn`, whose asserts are checked.
 replication::Txn Prepare(const replication::Txn& txn, const Bytes& deciding_pk,
-                         const replication::OpId& op);
+                         const replication::OpId& op,
+                         const std::set<env::NodeId>& deciding_nodes = {});
 // Writes the intent of Prepare() again; a conflict if it is gone.
 replication::Txn Renew(const replication::Txn& txn, const Bytes& deciding_pk,
-                       const replication::OpId& op);
+                       const replication::OpId& op, const std::set<env::NodeId>& deciding_nodes);
 // Does what an intent says, and takes it away with the last write, by which the store knows such
 // a transaction; a conflict if that was done before.
 replication::Txn Carry(const Bytes& pk, const Intent& intent);

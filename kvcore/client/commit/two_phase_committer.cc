@@ -57,6 +57,10 @@ Result<std::vector<Intent>> DecodeIntents(const pb::Page& page) {
       continue;
     }
     KVFS_ASSIGN_OR_RETURN(Intent intent, DecodeIntent(versioning::Winner(value.siblings).value));
+    for (const versioning::Sibling& sibling : value.siblings) {  // written on several sides
+      KVFS_ASSIGN_OR_RETURN(Intent other, DecodeIntent(sibling.value));
+      intent.deciding_nodes.merge(other.deciding_nodes);
+    }
     intents.push_back(std::move(intent));
   }
   return intents;
@@ -73,7 +77,8 @@ void AddIntentRange(pb::ReadRequest* request) {
 
 // ---- this client's commits -------------------------------------------------
 
-Task<CommitResult> TwoPhaseCommitter::Submit(std::vector<Txn> txns, bool sync, int64_t deadline) {
+Task<CommitResult> TwoPhaseCommitter::Submit(std::vector<Txn> txns, bool sync,
+                                             env::Deadline deadline) {
   for (const Txn& txn : txns) {
     co_await WaitForApply(txn.pk);
   }
@@ -86,14 +91,14 @@ Task<CommitResult> TwoPhaseCommitter::Submit(std::vector<Txn> txns, bool sync, i
     if (result.has_value()) {
       co_return std::move(*result);
     }
-    if (Now() >= deadline) {
+    if (deadline.IsOver()) {
       co_return CommitResult{.status = ContentionTimeout()};
     }
     co_await Backoff();
   }
 }
 
-Task<CommitResult> TwoPhaseCommitter::SubmitOnePhase(Txn txn, bool sync, int64_t deadline) {
+Task<CommitResult> TwoPhaseCommitter::SubmitOnePhase(Txn txn, bool sync, env::Deadline deadline) {
   txn.asserts.insert(txn.asserts.begin(), AssertNoIntent());
   Blockers blockers;
   while (true) {
@@ -110,7 +115,7 @@ Task<CommitResult> TwoPhaseCommitter::SubmitOnePhase(Txn txn, bool sync, int64_t
 }
 
 Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vector<Txn>* txns,
-                                                                  bool sync, int64_t deadline,
+                                                                  bool sync, env::Deadline deadline,
                                                                   Blockers* blockers) {
   const OpId op = parts_.ops->Begin();
   Txn decide = txns->front();
@@ -142,9 +147,13 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
   }
 
   if (!failure.has_value() && !blocked_pk.has_value()) {
-    Task<CommitResult> decision = parts_.keys->SubmitAs(
-        op, std::move(decide), kSyncSteps, deadline, blockers->skip,
-        [=, this] { return RenewIntents(txns, op, deadline); }, follow_up);
+    std::set<env::NodeId> deciding_nodes;
+    const auto renew = [&](env::NodeId replica) {
+      deciding_nodes.insert(replica);
+      return RenewIntents(txns, op, deciding_nodes, deadline);
+    };
+    Task<CommitResult> decision = parts_.keys->SubmitAs(op, std::move(decide), kSyncSteps, deadline,
+                                                        blockers->skip, renew, follow_up);
     CommitResult result = co_await decision;
     if (result.status.code() == Code::kOutcomeUnknown) {
       co_return result;  // `op` stays open: clients that find the intents need its outcome
@@ -182,7 +191,7 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
 }
 
 Task<std::vector<CommitResult>> TwoPhaseCommitter::PrepareAll(
-    const std::vector<Txn>* txns, OpId op, int64_t deadline, SkipIntentCheck skip,
+    const std::vector<Txn>* txns, OpId op, env::Deadline deadline, SkipIntentCheck skip,
     SingleKeyClient::FollowUp* follow_up) {
   std::vector<Task<CommitResult>> steps;
   for (size_t i = 1; i < txns->size(); ++i) {
@@ -199,12 +208,14 @@ Task<std::vector<CommitResult>> TwoPhaseCommitter::PrepareAll(
 }
 
 Task<Status> TwoPhaseCommitter::RenewIntents(const std::vector<Txn>* txns, OpId op,
-                                             int64_t deadline) {
+                                             std::set<env::NodeId> deciding_nodes,
+                                             env::Deadline deadline) {
   std::vector<Task<CommitResult>> steps;
   for (size_t i = 1; i < txns->size(); ++i) {
     const Txn& txn = (*txns)[i];
     if (!txn.is_new_pk) {
-      steps.push_back(parts_.keys->Submit(Renew(txn, txns->front().pk, op), kSyncSteps, deadline));
+      steps.push_back(parts_.keys->Submit(Renew(txn, txns->front().pk, op, deciding_nodes),
+                                          kSyncSteps, deadline));
     }
   }
   Status failure;
@@ -219,7 +230,7 @@ Task<Status> TwoPhaseCommitter::RenewIntents(const std::vector<Txn>* txns, OpId 
 }
 
 Task<CommitResult> TwoPhaseCommitter::ApplyAll(const std::vector<Txn>* txns, OpId op,
-                                               int64_t deadline, CommitResult result) {
+                                               env::Deadline deadline, CommitResult result) {
   std::vector<Task<CommitResult>> steps;
   for (size_t i = 1; i < txns->size(); ++i) {
     const Txn& txn = (*txns)[i];
@@ -248,8 +259,8 @@ Task<CommitResult> TwoPhaseCommitter::ApplyAll(const std::vector<Txn>* txns, OpI
   co_return result;
 }
 
-Task<void> TwoPhaseCommitter::ApplyInBackground(std::vector<Txn> txns, OpId op, int64_t deadline,
-                                                CommitResult result) {
+Task<void> TwoPhaseCommitter::ApplyInBackground(std::vector<Txn> txns, OpId op,
+                                                env::Deadline deadline, CommitResult result) {
   {
     // A task runs inline up to its first wait, so this precedes the reply to the caller.
     std::lock_guard lock(mutex_);
@@ -289,7 +300,7 @@ Task<void> TwoPhaseCommitter::WaitForApply(Bytes pk) {
 
 Task<void> TwoPhaseCommitter::RollBack(const std::vector<Txn>* txns,
                                        const std::vector<CommitResult>* prepared, OpId op,
-                                       int64_t deadline) {
+                                       env::Deadline deadline) {
   std::vector<Task<CommitResult>> steps;
   for (size_t i = 1; i < txns->size(); ++i) {
     const Txn& txn = (*txns)[i];
@@ -309,7 +320,7 @@ Task<void> TwoPhaseCommitter::RollBack(const std::vector<Txn>* txns,
 // ---- intents that other commits have left ----------------------------------
 
 Task<Result<bool>> TwoPhaseCommitter::ApplyCommitted(Bytes pk, const pb::Page* intents,
-                                                     int64_t deadline) {
+                                                     env::Deadline deadline) {
   KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Intent> decoded, DecodeIntents(*intents));
   bool any_committed = false;
   for (const Intent& intent : decoded) {
@@ -324,7 +335,8 @@ Task<Result<bool>> TwoPhaseCommitter::ApplyCommitted(Bytes pk, const pb::Page* i
   co_return any_committed;
 }
 
-Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers, int64_t deadline) {
+Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers,
+                                               env::Deadline deadline) {
   pb::ReadRequest request;
   request.set_pk(pk);
   AddIntentRange(&request);
@@ -362,6 +374,13 @@ Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers, int
         if (!removed.status.ok() && removed.status.code() != Code::kConflict) {
           co_return Status::Unavailable(removed.status.message());
         }
+      } else if (decision == Decision::kInDoubt && reply.degraded()) {
+        blockers->skip = SkipIntentCheck::kAlways;
+      } else if (decision == Decision::kInDoubt && deadline.MicrosLeft() < kMergeMicros) {
+        co_return Status::Unavailable("only node " +
+                                      std::to_string(*intent.deciding_nodes.begin()) +
+                                      " knows the outcome of an interrupted change to the "
+                                      "directory; bring it back, or remove it from the cluster");
       } else {
         any_pending = true;
       }
@@ -369,7 +388,7 @@ Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers, int
     if (blockers->skip == SkipIntentCheck::kAlways && !any_pending) {
       co_return Status::Ok();
     }
-    if (Now() >= deadline) {
+    if (deadline.IsOver()) {
       co_return ContentionTimeout();
     }
     if (any_pending) {
@@ -379,10 +398,12 @@ Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers, int
 }
 
 Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ReadDecision(const Intent* intent,
-                                                                          int64_t deadline) {
+                                                                          env::Deadline deadline) {
   pb::ReadRequest request;
   request.set_pk(intent->deciding_pk);
   request.add_cks(replication::OutcomeCk(intent->op));
+  // Replicas show a decision before it is on their disks, and step 3 must not outlast it.
+  request.set_to_reclaim(true);
   KVFS_CO_ASSIGN_OR_RETURN(const pb::ReadReply reply,
                            co_await parts_.keys->ReadForWrite(std::move(request), deadline));
   if (reply.entries().empty()) {
@@ -394,11 +415,11 @@ Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ReadDecision(const 
 }
 
 Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ForceDecision(const Intent* intent,
-                                                                           int64_t deadline) {
+                                                                           env::Deadline deadline) {
   // Sent as a retry, because only then is the refusal recorded for the commit's owner to find.
   Txn abort = Abort(intent->deciding_pk);
   const CommitResult result = co_await parts_.coordinator->Submit(
-      std::move(abort), intent->op, /*first_attempt=*/false, kSyncSteps, deadline - Now());
+      std::move(abort), intent->op, /*first_attempt=*/false, kSyncSteps, deadline);
   if (result.status.ok()) {
     co_return Decision::kCommitted;
   }
@@ -409,15 +430,21 @@ Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ForceDecision(const
 }
 
 Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ConfirmAbort(const Intent* intent,
-                                                                          int64_t deadline) {
-  const int64_t wait = std::clamp<int64_t>(deadline - Now(), 1, kMergeMicros);
-  (void)co_await parts_.coordinator->MergeNow(intent->deciding_pk, wait);
+                                                                          env::Deadline deadline) {
+  const int64_t wait = deadline.Limit(kMergeMicros);
+  const auto merged = co_await parts_.coordinator->MergeNow(intent->deciding_pk, wait);
+  const bool is_in_doubt = std::ranges::any_of(
+      intent->deciding_nodes, [&](env::NodeId node) { return merged.in_doubt.contains(node); });
   KVFS_CO_ASSIGN_OR_RETURN(const Decision decision, co_await ReadDecision(intent, deadline));
+  if (decision != Decision::kCommitted && is_in_doubt) {
+    co_return Decision::kInDoubt;
+  }
   // The commit's client may have acknowledged the abort since, which erases the outcome.
   co_return decision == Decision::kCommitted ? decision : Decision::kAborted;
 }
 
-Task<Status> TwoPhaseCommitter::ApplyIntent(Bytes pk, const Intent* intent, int64_t deadline) {
+Task<Status> TwoPhaseCommitter::ApplyIntent(Bytes pk, const Intent* intent,
+                                            env::Deadline deadline) {
   Txn apply = Carry(pk, *intent);
   const CommitResult result = co_await parts_.keys->Submit(std::move(apply), kSyncSteps, deadline);
   if (result.status.ok()) {

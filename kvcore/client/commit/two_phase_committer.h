@@ -9,7 +9,7 @@
 // Any client that finds an intent can look up the decision and do step 3, or abort a commit that
 // stays undecided. A client that dies therefore blocks no key for long.
 //
-// Borrows its parts. Thread-safe. Deadlines are in monotonic microseconds.
+// Borrows its parts. Thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -61,20 +61,21 @@ class TwoPhaseCommitter {
   // Commits all of `txns` or none: one or more, on distinct keys. A single one takes one phase.
   // Without `sync`, step 3 may go on in the background, and the result then has no states and
   // versions for the keys after the first.
-  Task<CommitResult> Submit(std::vector<Txn> txns, bool sync, int64_t deadline);
+  Task<CommitResult> Submit(std::vector<Txn> txns, bool sync, env::Deadline deadline);
 
   // Waits until this client has no step 3 running in the background in `pk`. Call it before a read.
   Task<void> WaitForApply(Bytes pk);
   // Applies the committed ones among `intents`, a page that was read from `pk` with AddIntentRange.
   // Returns true if there was one; the read is then out of date and must be repeated.
   Task<Result<bool>> ApplyCommitted(Bytes pk, const replication::pb::Page* intents,
-                                    int64_t deadline);
+                                    env::Deadline deadline);
 
   // Waits for the background work. No call may follow.
   Task<void> Close() { return tasks_.Drain(); }
 
  private:
-  enum class Decision : uint8_t { kPending, kCommitted, kAborted };
+  // kInDoubt: aborted, but a branch that is out of reach may have committed it.
+  enum class Decision : uint8_t { kPending, kCommitted, kAborted, kInDoubt };
   // The intents of other commits that one call of Submit has run into.
   struct Blockers {
     std::map<Bytes, int64_t> first_seen;  // by clustering key
@@ -87,35 +88,36 @@ class TwoPhaseCommitter {
   };
 
   // This client's commits.
-  Task<CommitResult> SubmitOnePhase(Txn txn, bool sync, int64_t deadline);
+  Task<CommitResult> SubmitOnePhase(Txn txn, bool sync, env::Deadline deadline);
   // Tries once. Returns nullopt after resolving another commit's intent; retry then.
   Task<std::optional<CommitResult>> TryTwoPhases(const std::vector<Txn>* txns, bool sync,
-                                                 int64_t deadline, Blockers* blockers);
+                                                 env::Deadline deadline, Blockers* blockers);
   // Step 1. Returns one result for each transaction after the first.
   Task<std::vector<CommitResult>> PrepareAll(const std::vector<Txn>* txns, OpId op,
-                                             int64_t deadline, SkipIntentCheck skip,
+                                             env::Deadline deadline, SkipIntentCheck skip,
                                              SingleKeyClient::FollowUp* follow_up);
   // Precedes step 2 without a majority. The other side of the network partition may abort the
   // commit and remove its intents; written again on this side, they return with the decision.
-  Task<Status> RenewIntents(const std::vector<Txn>* txns, OpId op, int64_t deadline);
+  Task<Status> RenewIntents(const std::vector<Txn>* txns, OpId op,
+                            std::set<env::NodeId> deciding_nodes, env::Deadline deadline);
   // Step 3. Returns `result`, the result of step 2, extended by the other keys.
-  Task<CommitResult> ApplyAll(const std::vector<Txn>* txns, OpId op, int64_t deadline,
+  Task<CommitResult> ApplyAll(const std::vector<Txn>* txns, OpId op, env::Deadline deadline,
                               CommitResult result);
-  Task<void> ApplyInBackground(std::vector<Txn> txns, OpId op, int64_t deadline,
+  Task<void> ApplyInBackground(std::vector<Txn> txns, OpId op, env::Deadline deadline,
                                CommitResult result);
   // Undoes step 1, whose results are `prepared`.
   Task<void> RollBack(const std::vector<Txn>* txns, const std::vector<CommitResult>* prepared,
-                      OpId op, int64_t deadline);
+                      OpId op, env::Deadline deadline);
 
   // Intents that other commits have left.
   // Applies or removes the intents in `pk`. Waits for undecided ones, and aborts them when overdue.
-  Task<Status> ResolveIntents(Bytes pk, Blockers* blockers, int64_t deadline);
-  Task<Result<Decision>> ReadDecision(const Intent* intent, int64_t deadline);
+  Task<Status> ResolveIntents(Bytes pk, Blockers* blockers, env::Deadline deadline);
+  Task<Result<Decision>> ReadDecision(const Intent* intent, env::Deadline deadline);
   // Aborts the intent's commit, unless it is already decided. Never returns kPending.
-  Task<Result<Decision>> ForceDecision(const Intent* intent, int64_t deadline);
+  Task<Result<Decision>> ForceDecision(const Intent* intent, env::Deadline deadline);
   // Reads the decision again after the reachable branches, which override an abort, are merged.
-  Task<Result<Decision>> ConfirmAbort(const Intent* intent, int64_t deadline);
-  Task<Status> ApplyIntent(Bytes pk, const Intent* intent, int64_t deadline);
+  Task<Result<Decision>> ConfirmAbort(const Intent* intent, env::Deadline deadline);
+  Task<Status> ApplyIntent(Bytes pk, const Intent* intent, env::Deadline deadline);
 
   Task<void> Backoff();
   int64_t Now() const { return parts_.clock->MonotonicMicros(); }

@@ -153,7 +153,8 @@ Task<Result<env::NodeId>> SessionGuard::Locate(Bytes pk, Access access, int atte
     co_return kTrunk;
   }
   const Merged merged = co_await parts_.coordinator->MergeNow(
-      pk, std::clamp<int64_t>(timeout_micros, 1, merge_micros_), pin->holder);
+      pk, std::clamp<int64_t>(timeout_micros, 1, merge_micros_), pin->holder,
+      replication::MergeWait::kSlice);
   const auto answer = merged.answers.find(pin->holder);
   const bool has_answered = answer != merged.answers.end();
   const std::optional<replication::PkState> state =
@@ -164,6 +165,11 @@ Task<Result<env::NodeId>> SessionGuard::Locate(Bytes pk, Access access, int atte
     }
     Release(pk, *pin, merged);
     co_return kTrunk;
+  }
+  if (has_answered && answer->second.has_advanced && !pin->writes.empty()) {
+    merge_progress_ = parts_.clock->MonotonicMicros();
+    co_return Status::Unavailable(
+        "what this mount wrote to the directory without a quorum is being merged; try again");
   }
   bool lags = false;
   if (state.has_value()) {
@@ -211,7 +217,8 @@ Task<std::optional<env::NodeId>> SessionGuard::FindElsewhere(Bytes pk, Pin pin, 
     co_return std::nullopt;
   }
   pb::ReadRequest request = OutcomesRequest(pk, pin.writes);
-  const auto trunk = co_await parts_.coordinator->Query(std::move(request), kProbeMicros);
+  const auto trunk = co_await parts_.coordinator->Query(std::move(request),
+                                                        env::Deadline(parts_.clock, kProbeMicros));
   if (!trunk.ok() || !HasAll(*trunk, pin.writes.size())) {
     co_return std::nullopt;
   }

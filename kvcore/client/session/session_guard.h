@@ -55,6 +55,7 @@ class SessionGuard {
   struct Parts {
     BranchedPks* pins = nullptr;
     replication::Coordinator* coordinator = nullptr;
+    env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
     OpTracker* ops = nullptr;
   };
@@ -73,6 +74,8 @@ class SessionGuard {
   bool LacksWrites(const Bytes& pk, const replication::PkState& state) const {
     return written_.AreLacking(pk, state);
   }
+  // When a merge that requests must wait for last advanced; see env::Deadline.
+  const std::atomic<int64_t>* merge_progress() const { return &merge_progress_; }
   // Makes the pins survive a power loss. Free unless a key was pinned since the last call.
   Task<void> Sync();
 
@@ -97,6 +100,7 @@ class SessionGuard {
   const Parts parts_;
   OwnWrites written_;
   std::atomic<bool> is_releasing_{false};
+  std::atomic<int64_t> merge_progress_{INT64_MIN};
   env::StopFlag closing_;
   env::TaskSet tasks_;
 };

@@ -20,12 +20,13 @@ SingleKeyClient::SingleKeyClient(const Options& options, const Parts& parts)
       guard_(options.seen_pks, options.merge_micros,
              {.pins = &branched_,
               .coordinator = parts.coordinator,
+              .clock = parts.clock,
               .scheduler = parts.scheduler,
               .ops = parts.ops}) {}
 
 // ---- reads -----------------------------------------------------------------
 
-Task<Result<pb::ReadReply>> SingleKeyClient::Read(pb::ReadRequest request, int64_t deadline) {
+Task<Result<pb::ReadReply>> SingleKeyClient::Read(pb::ReadRequest request, env::Deadline deadline) {
   const Bytes pk = request.pk();
   std::optional<pb::ReadRequest> retry;
   if (IsWeak(options_.read_level)) {
@@ -48,11 +49,11 @@ Task<Result<pb::ReadReply>> SingleKeyClient::Read(pb::ReadRequest request, int64
 }
 
 Task<Result<pb::ReadReply>> SingleKeyClient::ReadForWrite(pb::ReadRequest request,
-                                                          int64_t deadline) {
+                                                          env::Deadline deadline) {
   return Query(std::move(request), deadline, Level::kQuorum, SessionGuard::Access::kInternalRead);
 }
 
-Task<Result<pb::ReadReply>> SingleKeyClient::Query(pb::ReadRequest request, int64_t deadline,
+Task<Result<pb::ReadReply>> SingleKeyClient::Query(pb::ReadRequest request, env::Deadline deadline,
                                                    Level level, SessionGuard::Access access) {
   const Bytes pk = request.pk();
   SessionGuard::Route route(&guard_, pk, access);
@@ -61,8 +62,7 @@ Task<Result<pb::ReadReply>> SingleKeyClient::Query(pb::ReadRequest request, int6
   fallback.gives_up = options_.is_beside_journal;
   fallback.merges_journals = !options_.is_beside_journal;
   fallback.router = &route;
-  auto reply =
-      co_await parts_.coordinator->Query(std::move(request), deadline - Now(), level, fallback);
+  auto reply = co_await parts_.coordinator->Query(std::move(request), deadline, level, fallback);
   if (reply.ok() && reply->degraded() && reply->branch()) {
     guard_.UsedBranch(pk, route.replica());
   }
@@ -84,7 +84,7 @@ std::optional<SingleKeyClient::FollowUp> SingleKeyClient::MakeFollowUp(OpId op, 
   return follow_up;
 }
 
-Task<CommitResult> SingleKeyClient::Submit(Txn txn, bool sync, int64_t deadline,
+Task<CommitResult> SingleKeyClient::Submit(Txn txn, bool sync, env::Deadline deadline,
                                            SkipIntentCheck skip, FollowUp* follow_up) {
   const OpId op = parts_.ops->Begin();
   const Bytes pk = txn.pk;
@@ -100,10 +100,9 @@ Task<CommitResult> SingleKeyClient::Submit(Txn txn, bool sync, int64_t deadline,
   co_return result;
 }
 
-Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_t deadline,
-                                             SkipIntentCheck skip,
-                                             std::function<Task<Status>()> before_degraded,
-                                             FollowUp* follow_up) {
+Task<CommitResult> SingleKeyClient::SubmitAs(
+    OpId op, Txn txn, bool sync, env::Deadline deadline, SkipIntentCheck skip,
+    std::function<Task<Status>(env::NodeId)> before_degraded, FollowUp* follow_up) {
   const Bytes pk = txn.pk;
   parts_.watcher->Used(pk);
   SessionGuard::Route route(&guard_, pk, SessionGuard::Access::kWrite);
@@ -126,12 +125,13 @@ Task<CommitResult> SingleKeyClient::SubmitAs(OpId op, Txn txn, bool sync, int64_
                                          fallback);
   }
 
-  CommitResult result = co_await parts_.coordinator->Submit(
-      std::move(txn), op, /*first_attempt=*/true, sync, std::max<int64_t>(deadline - Now(), 1),
-      parts_.ops->Watermark(), fallback, follow_up);
+  CommitResult result =
+      co_await parts_.coordinator->Submit(std::move(txn), op, /*first_attempt=*/true, sync,
+                                          deadline, parts_.ops->Watermark(), fallback, follow_up);
   env::NodeId holder = result.degraded ? route.replica() : 0;
   if (offer.has_value() && result.status.ok() && !result.degraded) {
-    result = co_await parts_.near->Hold(std::move(*offer), std::move(result), deadline, &holder);
+    result =
+        co_await parts_.near->Hold(std::move(*offer), std::move(result), deadline.end(), &holder);
   }
 
   if (result.degraded) {

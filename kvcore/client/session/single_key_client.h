@@ -2,7 +2,7 @@
 // the guarantees of a session: the client reads its own writes and never sees a key go back, with
 // or without a majority. It does not resolve intents; TwoPhaseCommitter does that on top of it.
 //
-// Borrows its parts. Thread-safe. Deadlines are in monotonic microseconds.
+// Borrows its parts. Thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -59,16 +59,20 @@ class SingleKeyClient {
   Status Start(uint32_t cluster) { return guard_.Start(cluster); }
   // Makes the session's record of the branches that it has used survive a power loss.
   Task<void> Sync() { return guard_.Sync(); }
+  // Returns a deadline that does not pass while a merge of this client's writes advances.
+  env::Deadline DeadlineIn(int64_t micros) const {
+    return {parts_.clock, micros, guard_.merge_progress()};
+  }
   // Waits for the background jobs. No call may follow.
   Task<void> Close() { return guard_.Close(); }
 
   // Reads for the user, at the configured level. A read at a weak level is repeated at a majority
   // if the key is strong, has a branch, or appears older than this client has seen it.
   Task<Result<replication::pb::ReadReply>> Read(replication::pb::ReadRequest request,
-                                                int64_t deadline);
+                                                env::Deadline deadline);
   // Reads as a step of a write: at a majority or, like the write, at a replica that may lag.
   Task<Result<replication::pb::ReadReply>> ReadForWrite(replication::pb::ReadRequest request,
-                                                        int64_t deadline);
+                                                        env::Deadline deadline);
   // Makes the next Read of `pk` ask a majority, whatever the configured level.
   void MarkStale(const Bytes& pk) { seen_.Doubt(pk); }
 
@@ -83,19 +87,21 @@ class SingleKeyClient {
   // Prepares the synced `txn` as a follow-up. Returns nullopt if it may have to go to a branch.
   std::optional<FollowUp> MakeFollowUp(OpId op, const Txn& txn);
   // Submits `txn` as a new operation, and finishes that operation.
-  Task<CommitResult> Submit(Txn txn, bool sync, int64_t deadline,
+  Task<CommitResult> Submit(Txn txn, bool sync, env::Deadline deadline,
                             SkipIntentCheck skip = SkipIntentCheck::kNever,
                             FollowUp* follow_up = nullptr);
   // Submits `txn` as `op`, which stays open. For `before_degraded`, see Without::before_write.
-  Task<CommitResult> SubmitAs(OpId op, Txn txn, bool sync, int64_t deadline, SkipIntentCheck skip,
-                              std::function<Task<Status>()> before_degraded, FollowUp* follow_up);
+  Task<CommitResult> SubmitAs(OpId op, Txn txn, bool sync, env::Deadline deadline,
+                              SkipIntentCheck skip,
+                              std::function<Task<Status>(env::NodeId)> before_degraded,
+                              FollowUp* follow_up);
   // Finishes `op` now or, if this client has a branch of `pk`, after the merge, which needs the
   // outcome.
   void FinishAfterMerge(const Bytes& pk, OpId op);
 
  private:
   Task<Result<replication::pb::ReadReply>> Query(replication::pb::ReadRequest request,
-                                                 int64_t deadline, replication::Level level,
+                                                 env::Deadline deadline, replication::Level level,
                                                  SessionGuard::Access access);
   int64_t Now() const { return parts_.clock->MonotonicMicros(); }
 

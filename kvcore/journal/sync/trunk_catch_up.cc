@@ -43,7 +43,8 @@ Task<Status> CatchUpPartition(const Shared* shared, TrunkFeeder* feeder, uint32_
     replication::pb::ReadRequest read;
     read.set_pk(entry.first);
     KVFS_CO_ASSIGN_OR_RETURN(const auto decided,
-                             co_await shared->coordinator->Query(std::move(read), kListMicros));
+                             co_await shared->coordinator->Query(
+                                 std::move(read), env::Deadline(shared->clock, kListMicros)));
     const std::function<bool(const KeyView&)> is_current = [&](const KeyView& view) {
       return view.state() >= replication::FromProto(decided.state());
     };

@@ -24,7 +24,7 @@ Task<Result<bool>> DropGuard::IsOfRealm(uint64_t home, replication::Realm realm)
   }
   std::vector<Bytes> cks(1, replication::kRealmCk);
   const auto items = co_await coordinator_->Read(replication::PkOfHome(realm.pk_tag, home),
-                                                 std::move(cks), kAskMicros);
+                                                 std::move(cks), env::Deadline(clock_, kAskMicros));
   if (!items.ok()) {
     co_return items.status();
   }

@@ -19,7 +19,8 @@ namespace kvfs::node {
 
 class DropGuard {
  public:
-  explicit DropGuard(replication::Coordinator* coordinator) : coordinator_(coordinator) {}
+  DropGuard(replication::Coordinator* coordinator, env::Clock* clock)
+      : coordinator_(coordinator), clock_(clock) {}
 
   // Of a DropChunkRequest. kReadOnly: it names something outside. kUnavailable: nobody tells.
   Task<Status> Check(Bytes request, replication::Realm realm);
@@ -28,6 +29,7 @@ class DropGuard {
   Task<Result<bool>> IsOfRealm(uint64_t home, replication::Realm realm);
 
   replication::Coordinator* const coordinator_;
+  env::Clock* const clock_;
   std::mutex mutex_;                    // guards the next
   std::map<uint64_t, uint64_t> known_;  // numbers of realms by home
 };

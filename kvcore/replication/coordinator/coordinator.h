@@ -5,7 +5,6 @@
 // Owned by the node; what it is built from is borrowed. Thread-safe, no locks.
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <map>
 #include <optional>
@@ -14,32 +13,18 @@
 #include <vector>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/env/deadline.h"
 #include "kvcore/env/scheduler.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/model/types.h"
 #include "kvcore/proto/replication.pb.h"
+#include "kvcore/replication/coordinator/quorum_reader.h"
+#include "kvcore/replication/coordinator/replica_round.h"
+#include "kvcore/replication/merge/merge_wait.h"
 #include "kvcore/replication/quorum/placement.h"
-#include "kvcore/replication/quorum/read_round.h"
 
 namespace kvfs::replication {
-
-struct CoordinatorOptions {
-  uint32_t partition_bits = 8;
-  int64_t attempt_micros = 2'000'000;   // what one primary gets to decide a transaction
-  int64_t degraded_micros = 6'000'000;  // what a home gets to do it without a majority
-  int64_t read_micros = 300'000;        // what the homes get to answer at once
-  int64_t retry_micros = 20'000;        // before the homes are asked again
-  int64_t hedge_micros = 30'000;        // before another home is asked for the values too
-  int64_t repair_micros = 1'000'000;    // before the primary is told that a home lags
-  // How long a majority is waited for where no home reaches one and the pk is strong.
-  int64_t strong_micros = 5'000'000;
-  // How long a partition is waited for if none of its replicas answers, but another node does.
-  int64_t out_of_reach_micros = 2'000'000;
-  int64_t blocked_micros = 300'000;  // see Without::skip_asserts_when_blocked
-  std::string datacentre;  // the own one; empty: the only one there is
-  env::NodeId local_node = 0;  // in this process, and so among the first to be read; 0: none
-};
 
 // Decides for one request which replica may serve it without a majority. A client uses this to
 // read its own writes.
@@ -73,7 +58,7 @@ struct Without {
   Router* router = nullptr;  // borrowed; null: any replica may serve the request
   bool merges_journals = false;  // a read first has the journal records that it meets merged
   // Awaited before each attempt to write without a majority, which is left out if this fails.
-  std::function<Task<Status>()> before_write;
+  std::function<Task<Status>(env::NodeId replica)> before_write;
   PkState seen;  // the latest that the client was told of; who does it may be behind that
 };
 
@@ -89,22 +74,22 @@ class Coordinator {
 
   // `op` names the transaction: whoever submits it again with the same name learns what became of
   // it. `first_attempt` false: it may have been submitted before. kOutcomeUnknown after
-  // `timeout_micros`: submit it again; kUnavailable: it certainly did not and will not happen.
+  // the deadline: submit it again; kUnavailable: it certainly did not and will not happen.
   // `settled`: operations of the session with lower sequences are, and may be forgotten.
-  Task<CommitResult> Submit(Txn txn, OpId op, bool first_attempt, bool sync, int64_t timeout_micros,
+  Task<CommitResult> Submit(Txn txn, OpId op, bool first_attempt, bool sync, env::Deadline deadline,
                             uint64_t settled = 0, Without without = {},
                             FollowUp* follow_up = nullptr);
 
   // The items of some keys of one pk as they are at one moment, in the order of `cks`:
   // linearizable, unless `level` is a weak one.
   Task<Result<std::vector<std::optional<Item>>>> Read(Bytes pk, std::vector<Bytes> cks,
-                                                      int64_t timeout_micros,
+                                                      env::Deadline deadline,
                                                       Level level = Level::kQuorum,
                                                       Without without = {});
   // The same for items, outcomes and ranges, as they are stored. The reply is ok(). If no majority
   // answers, and where that is available, what one home and its branch have; then it is
   // degraded().
-  Task<Result<pb::ReadReply>> Query(pb::ReadRequest request, int64_t timeout_micros,
+  Task<Result<pb::ReadReply>> Query(pb::ReadRequest request, env::Deadline deadline,
                                     Level level = Level::kQuorum, Without without = {});
 
   // Asks the first replica to become primary and recover `pk`, without waiting for it.
@@ -117,15 +102,18 @@ class Coordinator {
   struct Merged {
     struct Answer {
       bool holds_branch = false;
+      bool has_advanced = false;     // it has merged a slice of the branch
       std::optional<PkState> state;  // of the replica's trunk, if it reported one
     };
     bool merged = false;  // none of those that answer holds one any more
     bool all = false;     // and all homes have answered
     std::map<env::NodeId, Answer> answers;
+    std::set<env::NodeId> in_doubt;  // the replicas that hold a branch or have not answered
   };
   // Has the homes that can be reached merge what they took into branches of the pk. `also`, unless
   // 0, is asked even if it is no replica any more.
-  Task<Merged> MergeNow(Bytes pk, int64_t timeout_micros, env::NodeId also = 0);
+  Task<Merged> MergeNow(Bytes pk, int64_t timeout_micros, env::NodeId also = 0,
+                        MergeWait wait = MergeWait::kWhole);
 
   // Reads one replica's trunk with its branch on top. Fails if the replica reaches a majority.
   Task<Result<pb::ReadReply>> ReadDegraded(env::NodeId home, pb::ReadRequest request,
@@ -139,46 +127,42 @@ class Coordinator {
   Task<void> Close() { return tasks_.Drain(); }
 
  private:
-  struct Reading;
-  struct Sweep;
+  struct Submission;
+  struct Lookup;
+  using Answer = std::optional<Result<pb::ReadReply>>;
+
   Task<void> AskToRecover(Bytes pk);
   // Sends `request` to `home`, with the follow-up if that shortens its way.
   Task<Result<Bytes>> SendWith(FollowUp* follow_up, env::NodeId home, pb::SubmitRequest request,
                                int64_t timeout_micros);
-  // What became of one request for a decision. True: that is all.
-  bool Took(const Result<Bytes>& answer, Sweep* sweep, CommitResult* result) const;
-  // Those that do not answer a question that takes no time. All at once.
-  Task<std::set<env::NodeId>> SilentOf(std::vector<env::NodeId> homes, Bytes pk);
-  // Enough for a strong pk.
-  bool WaitedForStrong(int64_t began) const;
-  // `heard`: when a replica of the partition last answered, or the request began. A client that
-  // reaches nobody goes on waiting: its own link, or the whole cluster, may be restarting.
+
+  // The steps of Submit(). They return false, or no setback, when it is over.
+  Task<bool> SubmitToHolder(Submission* call);
+  Task<bool> SubmitToNext(Submission* call, uint32_t partition, FollowUp* follow_up);
+  Task<bool> ConcludeRound(Submission* call, uint32_t partition);
+  Task<std::optional<Setback>> SubmitDegraded(Submission* call, env::NodeId replica);
+
+  // Query() without merging, and its steps. They return nullopt unless it is over.
+  Task<Result<pb::ReadReply>> QueryTrunk(Lookup* call);
+  Task<Answer> QueryHolder(Lookup* call);
+  Task<Answer> QueryNext(Lookup* call);
+  Task<Answer> ConcludeRound(Lookup* call, uint32_t partition, Status* unfit);
+
+  // Whether a strong key has lacked its majority for long enough.
+  bool IsRefusedForGood(const Status& status, int64_t began) const;
+  // `heard`: when a replica of the partition last answered, or the request began.
   Task<bool> IsOutOfReach(uint32_t partition, int64_t heard);
-  // Took, having asked `home` to do it without a majority.
-  Task<bool> TookDegraded(env::NodeId home, pb::SubmitRequest request, int64_t left,
-                          const Without* without, Sweep* sweep, CommitResult* result);
-  Task<Result<pb::MergeReply>> MergeAt(env::NodeId home, Bytes pk, int64_t timeout_micros);
-  void Start(std::vector<ReadRound::Ask> asks, std::shared_ptr<Reading> reading);
-  Task<void> ReadFrom(ReadRound::Ask ask, std::shared_ptr<Reading> reading);
-  Task<void> HedgeLater(std::shared_ptr<Reading> reading);
-  // A home was seen to lag: tells the primary, if it still may be so after a while.
-  Task<void> RepairLater(Bytes pk);
+  Task<Result<pb::MergeReply>> MergeAt(env::NodeId home, Bytes pk, int64_t timeout_micros,
+                                       MergeWait wait);
   Task<pb::RepairReply::Outcome> RepairAt(env::NodeId home, Bytes pk, int64_t timeout_micros);
-  // What the homes tell in one round; nothing where they differ or cannot be reached.
-  Task<std::optional<pb::ReadReply>> ReadAtOnce(pb::ReadRequest request, Level level,
-                                                std::set<env::NodeId>* with_journal);
-  // Query() without merging. Adds the replicas that reported unmerged journal records.
-  Task<Result<pb::ReadReply>> QueryTrunk(pb::ReadRequest request, int64_t timeout_micros,
-                                         Level level, Without without,
-                                         std::set<env::NodeId>* with_journal);
 
   const CoordinatorOptions options_;
   const Placement* const placement_;
   Peers* const peers_;
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
-  std::atomic<bool> repairs_{false};  // one at a time; others are found by later reads
   env::TaskSet tasks_;
+  QuorumReader reader_;
 };
 
 }  // namespace kvfs::replication

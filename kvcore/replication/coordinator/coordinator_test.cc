@@ -76,14 +76,15 @@ class CoordinatorTest : public ::testing::Test {
     txn.pk = "pk";
     txn.writes.push_back({Write::Kind::kPut, "a", value});
     const OpId op{1, ++last_op_};
-    const auto result = env_.Await(coordinator_.Submit(txn, op, true, false, 10 * kSecond));
+    const auto result =
+        env_.Await(coordinator_.Submit(txn, op, true, false, {&env_, 10 * kSecond}));
     ASSERT_TRUE(result.status.ok()) << result.status.ToString();
     env_.Advance(kSecond);
   }
   // "" = an error.
   Bytes Get(Level level) {
     std::vector<Bytes> cks(1, "a");
-    const auto items = env_.Await(coordinator_.Read("pk", std::move(cks), kSecond, level));
+    const auto items = env_.Await(coordinator_.Read("pk", std::move(cks), {&env_, kSecond}, level));
     return items.ok() && (*items)[0].has_value() ? (*items)[0]->value() : "";
   }
 
@@ -125,10 +126,12 @@ TEST_F(CoordinatorRecoveryTest, ErrorNamesThePowerLossOfTheOnlyReachableReplica)
   Txn txn;
   txn.pk = "pk";
   txn.writes.push_back({Write::Kind::kPut, "a", "value"});
-  const Status written = env_.Await(coordinator_.Submit(txn, {1, 1}, true, false, kSecond)).status;
+  const Status written =
+      env_.Await(coordinator_.Submit(txn, {1, 1}, true, false, {&env_, kSecond})).status;
   std::vector<Bytes> cks(1, "a");
   const Status read =
-      env_.Await(coordinator_.Read("pk", std::move(cks), kSecond, Level::kQuorum)).status();
+      env_.Await(coordinator_.Read("pk", std::move(cks), {&env_, kSecond}, Level::kQuorum))
+          .status();
   for (const Status& status : {written, read}) {
     EXPECT_EQ(status.code(), Code::kUnavailable);
     EXPECT_NE(status.message().find("power loss"), std::string::npos) << status.message();

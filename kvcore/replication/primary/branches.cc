@@ -177,6 +177,9 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
       reply =
           answer.ok() ? Parse<pb::MergeReply>(*answer) : Result<pb::MergeReply>(answer.status());
       has_more = reply.ok() && reply->has_more();
+      if (has_more) {
+        ReportSlice(pk);
+      }
     }
     if (!reply.ok()) {
       last = reply.status();
@@ -192,7 +195,45 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
   co_return Status::Unavailable(last.message());
 }
 
-Task<Status> Branches::MergeNow(Bytes pk) {
+Task<Status> Branches::MergeNow(Bytes pk, MergeWait wait) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool holds, parts_.store->Contains(pk));
+  if (!holds || closing_ || parts_.watch->KnowsOfNone(PartitionAt(pk))) {
+    co_return co_await TryMerge(std::move(pk));  // which answers at once
+  }
+  const env::Completion<Status> done(parts_.scheduler);
+  bool is_first = false;
+  {
+    const std::lock_guard lock(mutex_);
+    is_first = !merges_.contains(pk);
+    merges_[pk].push_back({wait, done});
+  }
+  if (is_first) {
+    tasks_.Start(MergeForWaiters(std::move(pk)));
+  }
+  co_return co_await done.Get();
+}
+
+Task<void> Branches::MergeForWaiters(Bytes pk) {
+  const Status merged = co_await TryMerge(pk);
+  const std::lock_guard lock(mutex_);
+  for (const MergeWaiter& waiter : merges_[pk]) {
+    // kBusy is reserved for ReportSlice().
+    waiter.done.Set(merged.code() == Code::kBusy ? Status::Unavailable(merged.message()) : merged);
+  }
+  merges_.erase(pk);
+}
+
+void Branches::ReportSlice(const Bytes& pk) {
+  const std::lock_guard lock(mutex_);
+  if (const auto merge = merges_.find(pk); merge != merges_.end()) {
+    std::erase_if(merge->second, [](const MergeWaiter& waiter) {
+      return waiter.wait == MergeWait::kSlice &&
+             waiter.done.Set(Status::Busy("the merge is under way"));
+    });
+  }
+}
+
+Task<Status> Branches::TryMerge(Bytes pk) {
   for (int attempt = 0; attempt < kMergeAttempts; ++attempt) {
     KVFS_CO_ASSIGN_OR_RETURN(const bool holds, parts_.store->Contains(pk));
     if (!holds) {

@@ -7,14 +7,18 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
+#include <mutex>
 #include <vector>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/env/completion.h"
 #include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/replication/merge/merge_wait.h"
 #include "kvcore/replication/quorum/majority_watch.h"
 #include "kvcore/replication/quorum/placement.h"
 #include "kvcore/replication/replica/branch_store.h"
@@ -60,7 +64,8 @@ class Branches {
   Task<pb::SubmitReply> Submit(pb::SubmitRequest request, Realm realm = {});
   Task<pb::ReadReply> Read(pb::ReadRequest request, Realm realm = {});
   // OK: this home holds no branch of the pk any more. kUnavailable: not now.
-  Task<Status> MergeNow(Bytes pk);
+  // kBusy, only with MergeWait::kSlice: the merge has advanced. Concurrent calls share one merge.
+  Task<Status> MergeNow(Bytes pk, MergeWait wait = MergeWait::kWhole);
 
  private:
   struct Pushes;
@@ -73,10 +78,19 @@ class Branches {
                     std::shared_ptr<Pushes> pushes);
   // The node and state in which the trunk has everything of the branch.
   Task<Result<std::pair<env::NodeId, PkState>>> MergeAtPrimary(Bytes pk);
+  Task<Status> TryMerge(Bytes pk);
+  Task<void> MergeForWaiters(Bytes pk);
+  void ReportSlice(const Bytes& pk);
   Task<void> MergeAll();
 
   const BranchesOptions options_;
   const Parts parts_;
+  struct MergeWaiter {
+    MergeWait wait;
+    env::Completion<Status> done;
+  };
+  std::mutex mutex_;                                  // guards merges_
+  std::map<Bytes, std::vector<MergeWaiter>> merges_;  // has an entry for each running merge
   env::StopFlag closing_;
   env::TaskSet tasks_;
 };

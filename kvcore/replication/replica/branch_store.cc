@@ -172,7 +172,7 @@ Task<Result<pb::ReadReply>> BranchStore::Read(pb::ReadRequest request, Realm rea
     }
     position = store_->LastPosition();
   }
-  Status safe = co_await replica_->AwaitSafeToReply(partition, position, false);
+  Status safe = co_await replica_->AwaitSafeToReply(partition, position, request.to_reclaim());
   KVFS_CO_RETURN_IF_ERROR(safe);
   co_return reply;
 }

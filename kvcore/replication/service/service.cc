@@ -129,12 +129,15 @@ Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes
         break;
       }
       Bytes pk = request.pk();
-      Status merged = co_await branches_->MergeNow(std::move(pk));
+      Status merged = co_await branches_->MergeNow(
+          std::move(pk), request.reports_progress() ? MergeWait::kSlice : MergeWait::kWhole);
+      const bool has_advanced = merged.code() == Code::kBusy;
       if (JournalHooks* const journal = replica_->store.journal(); journal && merged.ok()) {
         merged = co_await journal->MergeNow(request.pk());
       }
       pb::MergeReply reply;
       reply.set_merged(merged.ok());
+      reply.set_has_more(has_advanced);
       reply.set_code(static_cast<uint32_t>(merged.code()));
       reply.set_message(merged.message());
       if (const auto state = replica_->store.StateOf(request.pk()); state.ok()) {
