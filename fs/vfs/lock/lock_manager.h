@@ -28,6 +28,8 @@
 #include "fs/vfs/lock/lease.h"
 #include "fs/vfs/lock/lock_list.h"
 #include "fs/vfs/lock/lock_record.h"
+#include "fs/vfs/lock/lock_store.h"
+#include "fs/vfs/lock/lock_wait.h"
 #include "kvcore/client/api/client.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/completion.h"
@@ -38,39 +40,6 @@
 namespace kvfs::fs {
 
 inline constexpr env::JobKind kRenewLocksJob{"lock-renewal", "renew file locks"};
-
-struct LockOptions {
-  // Locks of a mount that has died are free after this time. 3 s .. 1 h.
-  int64_t lease_micros = 15'000'000;
-  size_t max_locks = 1000;  // on one file, by all mounts; more: ENOLCK. 1 .. 10,000
-  // For how long the locks of a file are kept after the last use. 0: not at all. 0 .. 1 h
-  int64_t keep_micros = 5'000'000;
-  // Whoever waits for another mount looks again after this time, at first and at most, if he is not
-  // told. 1 ms .. 1 min.
-  int64_t poll_micros = 20'000;
-  int64_t most_poll_micros = 1'000'000;
-  // Told, for people, of locks that were lost or taken away. May be empty.
-  std::function<void(const std::string&)> warn;
-  env::JobBoard* jobs = nullptr;  // may be null
-};
-
-// One call that waits for a lock. Shared by it and by whoever may end it.
-class LockWait {
- public:
-  // The call ends with EINTR, now or when it begins to wait. Any thread.
-  void Interrupt();
-
- private:
-  friend class LockManager;
-  friend class LocalLocks;
-  bool IsInterrupted();
-  // False: it is interrupted.
-  bool Begin(const env::Completion<bool>& wake);
-
-  std::mutex mutex_;  // guards the rest
-  bool interrupted_ = false;
-  std::optional<env::Completion<bool>> wake_;
-};
 
 class LockManager {
  public:
@@ -110,7 +79,9 @@ class LockManager {
 
   // Calls `listener` on finding that another mount has revoked a file's locks, while HoldingOf
   // still shows them. To be set before the first call.
-  void SetLossListener(std::function<void(Ino)> listener) { on_loss_ = std::move(listener); }
+  void SetLossListener(std::function<void(Ino)> listener) {
+    store_.SetLossListener(std::move(listener));
+  }
   Holding HoldingOf(Ino ino) const;
   // Renews the lease on the file's locks unless it is current, which may reveal their loss. A
   // local-first mount waits only briefly, and then goes on with a broken lease instead of failing.
@@ -154,72 +125,27 @@ class LockManager {
   size_t held() const;  // locks, of this mount
 
  private:
-  struct File;
-  using FilePtr = std::shared_ptr<File>;
-
-  FilePtr FileOf(InodeRef ref);
-  FilePtr Find(Ino ino) const;
+  LockedFilePtr FileOf(InodeRef ref);
   // Keeps the file's lease from resting, or ends its rest.
-  void NoteUse(const FilePtr& file);
-  // REQUIRES for these four: mutex_ held.
-  Presence PresenceNow() const;
-  bool IsPresumed(const File& file) const;
-  bool MayRest(const File& file) const;
-  bool IsRenewalDue(const File& file) const;
-  // Changes the kept locks without waiting for a renewal that is under way. Returns false if the
-  // caller must take the usual way, or `change` does.
-  bool ChangeDuringRenewal(File* file, const std::function<bool()>& change);
-  // The rest with file->storing held.
-  // With `may_be_old`, a local-first mount asks no other machine.
-  Task<Errno> Read(File* file, bool may_be_old = false);
-  // Brings a local-first mount's copy of the item up to date.
-  Task<Status> RefreshReplica(File* file);
-  bool HoldsExpired(const File& file) const;
-  // The item as it shall be with these of this mount. EAGAIN: others changed it meanwhile.
-  // Whether file->record has all of theirs; asked: one of them keeps its locks and is to tell them.
-  enum class Others : uint8_t { kSame, kFewer, kAsked };
-  Task<Errno> Write(File* file, LockList mine, Others others);
-  // Replaces the item with `next`. `keep`: it says that this mount keeps the locks.
-  Task<Errno> Store(File* file, LockRecord next, bool keep);
-  // The item says that this mount keeps the locks, and nobody can have taken them away.
-  bool Keeps(const File& file) const;
-  bool KeepsLocked(const File& file) const;  // REQUIRES: mutex_ held
-  bool MayKeep(const File& file, const LockList& mine) const;
-  // Another mount keeps the locks: has it say which it has. EAGAIN: it has not.
-  Task<Errno> HaveTold(FilePtr file);
-  Task<Errno> AskToTell(File* file, bool* is_told, int64_t* again_micros);
-  // REQUIRES: mutex_ held.
-  void NoteStale(const FilePtr& file, std::vector<FilePtr>* kept);
-  void StartRenewing(std::vector<FilePtr> files);
-  Task<Errno> WriteMine(File* file);
+  void NoteUse(const LockedFilePtr& file);
+  // REQUIRES: table_.mutex held.
+  void NoteStale(const LockedFilePtr& file, std::vector<LockedFilePtr>* kept);
+  void StartRenewing(std::vector<LockedFilePtr> files);
   // EAGAIN: somebody forbids it; looking again is worth it after `*again_micros`, if not told
   // before. kNow: only what is read from now on forbids anything; kLately: what was read since
   // others were last known to change it, too.
   enum class Forbids : uint8_t { kNow, kLately };
-  Task<Errno> Try(FilePtr file, FileLock wanted, std::optional<ByteRange> unshared, Forbids what,
-                  int64_t* again_micros);
-  bool IsStale(const File& file) const;
-  void NoteLoss(File* file);
-  // True: its lease is over by this mount's clock, and its locks were taken out of file->record.
-  bool TakeAway(File* file, uint64_t session, int64_t* again_micros);
-  LockList Mine(const File& file) const;
+  Task<Errno> Try(LockedFilePtr file, FileLock wanted, std::optional<ByteRange> unshared,
+                  Forbids what, int64_t* again_micros);
+  Task<void> RenewFile(LockedFilePtr file);
+  Task<void> RenewSoon(LockedFilePtr file);
 
-  Task<void> RenewFile(FilePtr file);
-  Task<void> RenewSoon(FilePtr file);
-  void WakeAll(File* file);  // REQUIRES: mutex_ held
-  void Warn(const std::string& text) const;
-
-  const LockOptions options_;
-  client::Client* const client_;
-  const env::Env env_;
-  const uint64_t session_;
-  std::function<void(Ino)> on_loss_;
-  std::atomic<uint64_t> renewals_{1};
-  mutable std::mutex mutex_;  // guards what follows, and what File says; innermost
-  bool ending_ = false;
-  PauseDetector pauses_;  // ticked by Renew
-  HandOvers hand_overs_;
-  std::map<Ino, FilePtr> files_;
+  LockTable table_;
+  const LockOptions& options_ = table_.options;
+  client::Client* const client_ = table_.client;
+  const env::Env env_ = table_.env;
+  const uint64_t session_ = table_.session;
+  LockStore store_{&table_};
   env::TaskSet tasks_;
 };
 
