@@ -63,12 +63,22 @@ TEST_F(OpenFileTest, GoesWhenItsMountIsGone) {
   Close(kFar, open_);
 }
 
-TEST_F(OpenFileTest, RefusesWritesOnceItIsKnownToBeReclaimed) {
+TEST_F(OpenFileTest, RefusesTheFirstWriteAfterItWasReclaimed) {
+  CutMountOff();
+  Unlink(kNear);
+  Sleep(170 * kSecond);
+  Heal();
+  const auto written = nodes_.Run(vfs_[kFar]->Write(open_.ino, open_.handle, 0, "refused"));
+  EXPECT_TRUE(!written.ok() && written.error() == ESTALE);
+  Close(kFar, open_);
+}
+
+TEST_F(OpenFileTest, ReportsWritesFromBeforeItWasKnownToBeReclaimed) {
   Unlink(kFar);
   CutMountOff();
   Sleep(170 * kSecond);
-  Heal();
   Write(kFar, open_, 0, "lost");
+  Mend();
   EXPECT_EQ(nodes_.Run(vfs_[kFar]->Flush(open_.ino, open_.handle)), Errno(ESTALE));
   EXPECT_FALSE(nodes_.Run(vfs_[kFar]->Write(open_.ino, open_.handle, 0, "more")).ok());
   EXPECT_TRUE(nodes_.Run(vfs_[kFar]->Release(open_.ino, open_.handle)).ok());

@@ -20,7 +20,7 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
                                            bool frees_space) {
   auto guard = co_await state->publishing.Lock();
   const uint64_t losses = state->losses;
-  const Errno folded = co_await FoldIfShared(state);
+  const Errno folded = co_await compactor_.FoldIfShared(state);
   if (!folded.ok()) {
     co_return folded;
   }

@@ -51,7 +51,7 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
              .orphans = &orphans_,
              .is_held = [this](Ino ino) { return IsHeld(ino); },
              .is_dirty = [this](Ino ino) { return DirtyBytes(ino) > 0; },
-             .compact = std::bind_front(&FileManagerImpl::FoldIdle, this),
+             .compact = std::bind_front(&OverlayCompactor::FoldIdle, &compactor_),
              .is_shared = options.is_shared}),
       background_(env.scheduler) {}
 
@@ -144,6 +144,10 @@ Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
     }
   }
   const Errno reloaded = co_await publisher_.Reload(pin.get());
+  guard.Release();
+  if (reloaded == Errno(ESTALE)) {
+    co_await holder_.CheckReclaimed(ref);
+  }
   if (!reloaded.ok()) {
     co_return reloaded;
   }

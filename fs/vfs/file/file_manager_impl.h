@@ -1,12 +1,14 @@
 // The FileManager over a Client. Its parts lie in several files: file_manager.cc
 // (handles, attributes), file_read.cc, file_write.cc, file_publish.cc (buffers to the
-// store), file_change.cc (truncate, fallocate, copy), file_fold.cc, file_hold.cc.
+// store), file_change.cc (truncate, fallocate, copy).
 #pragma once
 
 #include "fs/vfs/file/conflict_content.h"
 #include "fs/vfs/file/due_work.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/file_table.h"
+#include "fs/vfs/file/orphan_holder.h"
+#include "fs/vfs/file/overlay_compactor.h"
 #include "fs/vfs/file/publisher.h"
 #include "fs/vfs/file/similar_files.h"
 #include "fs/vfs/file/space_budget.h"
@@ -49,7 +51,9 @@ class FileManagerImpl final : public FileManager {
   Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref) override {
     return similar_.FindBases(ref);
   }
-  Task<Errno> HoldOrphans(int64_t grace_micros) override;
+  Task<Errno> HoldOrphans(int64_t grace_micros) override {
+    return holder_.HoldOrphans(grace_micros);
+  }
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
   void SetRoomMaker(std::function<Task<void>(uint64_t)> make_room) override {
     space_.SetRoomMaker(std::move(make_room));
@@ -126,17 +130,6 @@ class FileManagerImpl final : public FileManager {
   Task<FsResult<uint64_t>> CopyBytes(const Pin& from, const Pin& to, uint64_t from_offset,
                                      uint64_t to_offset, uint64_t size);
 
-  // ---- holding; the files have one home
-  Task<Errno> HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis);
-
-  // ---- folding (file_fold.cc)
-  // Folds the overlay of a file that has lain idle, and takes its line of the work index away; else
-  // puts the line off.
-  Task<Errno> FoldIdle(InodeRef ref, client::WorkKey key);
-  Task<Errno> FoldAll(FileState* state);
-  // The same before a shared mount changes a file, whose overlay a lone one has left: in a conflict
-  // each side would take the blocks away that the other's version still needs.
-  Task<Errno> FoldIfShared(FileState* state);
   bool IsHeld(Ino ino) const { return IsOpen(ino) || (is_held_ != nullptr && is_held_(ino)); }
 
   const FileManagerOptions options_;
@@ -155,9 +148,10 @@ class FileManagerImpl final : public FileManager {
   OrphanReclaimer orphans_;
   DueWork work_;
   SimilarFiles similar_{client_, chunks_.geometry(), &files_};
-  std::mutex held_mutex_;
-  std::map<Ino, InodeRef>
-      held_long_;  // orphans held for more than a grace period; under held_mutex_
+  OrphanHolder holder_{
+      {client_, env_.clock, &files_, &publisher_, [this](Ino ino) { return IsOpen(ino); }}};
+  OverlayCompactor compactor_{{client_, env_.clock, &files_, &publisher_, chunks_.geometry(),
+                               options_.fold_after_micros, options_.is_shared}};
   std::atomic<FileHandle> next_handle_{1};
   std::atomic<uint64_t> open_handles_{0};
   std::atomic<bool> timer_armed_{false};

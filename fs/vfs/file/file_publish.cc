@@ -23,7 +23,7 @@ void FinishAppends(FileState* state, FileHandle handle) {
 Task<Errno> FileManagerImpl::TryPublish(FileState* state, const ContentChange* change,
                                         const PublishOptions* options,
                                         const std::function<void()>* published) {
-  const Errno folded = co_await FoldIfShared(state);
+  const Errno folded = co_await compactor_.FoldIfShared(state);
   if (!folded.ok()) {
     co_return folded;
   }
@@ -92,12 +92,12 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
       published = co_await TryPublish(state, &change, &options, &pop);
       if (published == Errno(ESTALE)) {
         DiscardDirty(state);
-        // Who has it open holds it (file_hold.cc): it may as well have gone with the nodes' power.
+        // Who has it open holds it (OrphanHolder): it may as well have gone with the nodes' power.
         published = options_.is_shared ? published : Errno();
         // Refuses further writes, unless only an expired lock has stopped these.
         const Errno reloaded = co_await publisher_.Reload(state);
         const std::lock_guard lock(state->mutex);
-        state->gone |= reloaded == Errno(ESTALE);
+        state->is_reclaimed = reloaded == Errno(ESTALE);
       }
     }
   }

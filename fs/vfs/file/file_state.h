@@ -114,6 +114,7 @@ struct FileState {
   mutable std::mutex mutex;
   bool loaded = false;  // then `inode` and `content` are set
   bool gone = false;    // the inode has been reclaimed
+  bool is_reclaimed = false;  // by another mount; a merge can still bring it back
   LoadedInode inode;
   std::shared_ptr<const Content> content;
   std::shared_ptr<const Bytes> inline_bytes;

@@ -44,7 +44,7 @@ Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, B
   {
     std::lock_guard lock(state->mutex);
     const auto lost = state->LostBy(source.handle);
-    if (state->gone || (lost != nullptr && !lost->takes_writes)) {
+    if (state->gone || state->is_reclaimed || (lost != nullptr && !lost->takes_writes)) {
       co_return Errno(ESTALE);
     }
     if (append) {

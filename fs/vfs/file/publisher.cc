@@ -85,6 +85,7 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
     // Every change of the content changes the record too.
     std::lock_guard lock(state->mutex);
     state->is_ahead = false;
+    state->is_reclaimed = false;
     if (state->loaded && state->inode.version == inode->version) {
       co_return Errno();
     }

@@ -1,7 +1,6 @@
-// FileManager: folding the overlays of files that have lain idle.
+#include "fs/vfs/file/overlay_compactor.h"
 
 #include "fs/meta/model/keys.h"
-#include "fs/vfs/file/file_manager_impl.h"
 
 namespace kvfs::fs {
 namespace {
@@ -11,15 +10,15 @@ constexpr uint32_t kBlocksPerScan = 256;
 
 }  // namespace
 
-Task<Errno> FileManagerImpl::FoldIdle(InodeRef ref, client::WorkKey key) {
+Task<Errno> OverlayCompactor::FoldIdle(InodeRef ref, client::WorkKey key) {
   constexpr int64_t kMicrosPerSecond = 1'000'000;
   client::Txn txn;
   txn.pk = keys::DirectoryPk(ref.home);
   {
-    Pin pin = files_.Acquire(ref);
+    FileTable::Pin pin = parts_.files->Acquire(ref);
     auto ops = co_await pin->ops.Lock();
     auto publishing = co_await pin->publishing.Lock();
-    const Errno loaded = co_await publisher_.Reload(pin.get());
+    const Errno loaded = co_await parts_.publisher->Reload(pin.get());
     if (!loaded.ok() && loaded != Errno(ESTALE)) {
       co_return loaded;
     }
@@ -29,7 +28,7 @@ Task<Errno> FileManagerImpl::FoldIdle(InodeRef ref, client::WorkKey key) {
         std::lock_guard lock(pin->mutex);
         const int64_t written = GetTime(pin->inode.record.mtime()).seconds * kMicrosPerSecond;
         is_idle = pin->dirty.empty() &&
-                  written + options_.fold_after_micros <= env_.clock->WallNanos() / 1000;
+                  written + parts_.fold_after_micros <= parts_.clock->WallNanos() / 1000;
       }
       if (is_idle) {
         const Errno folded = co_await FoldAll(pin.get());
@@ -37,19 +36,19 @@ Task<Errno> FileManagerImpl::FoldIdle(InodeRef ref, client::WorkKey key) {
           co_return folded;
         }
       } else {
-        txn.work_puts.emplace_back(publisher_.FoldWork(ref), Bytes());
+        txn.work_puts.emplace_back(parts_.publisher->FoldWork(ref), Bytes());
       }
     }
   }
   txn.work_erases.push_back(std::move(key));
   client::Commit commit;
   commit.txns.push_back(std::move(txn));
-  auto result = co_await client_->Submit(std::move(commit));
+  auto result = co_await parts_.client->Submit(std::move(commit));
   co_return ToErrno(result.status);
 }
 
-Task<Errno> FileManagerImpl::FoldIfShared(FileState* state) {
-  if (!options_.is_shared) {
+Task<Errno> OverlayCompactor::FoldIfShared(FileState* state) {
+  if (!parts_.is_shared) {
     co_return Errno();
   }
   const Errno folded = co_await FoldAll(state);
@@ -57,8 +56,8 @@ Task<Errno> FileManagerImpl::FoldIfShared(FileState* state) {
 }
 
 // REQUIRES: publishing held.
-Task<Errno> FileManagerImpl::FoldAll(FileState* state) {
-  const uint64_t per_chunk = chunks_.geometry().BlocksPerChunk();
+Task<Errno> OverlayCompactor::FoldAll(FileState* state) {
+  const uint64_t per_chunk = parts_.geometry.BlocksPerChunk();
   const Bytes pk = keys::DirectoryPk(state->ref.home);
   while (true) {
     uint64_t overlay = 0;
@@ -70,7 +69,7 @@ Task<Errno> FileManagerImpl::FoldAll(FileState* state) {
       co_return Errno();
     }
     const Bytes begin = keys::BlockPrefix(state->ref.ino, overlay);
-    auto page = co_await client_->Scan(pk, begin, keys::PrefixEnd(begin), kBlocksPerScan);
+    auto page = co_await parts_.client->Scan(pk, begin, keys::PrefixEnd(begin), kBlocksPerScan);
     if (!page.ok()) {
       co_return ToErrno(page.error());
     }
@@ -90,7 +89,8 @@ Task<Errno> FileManagerImpl::FoldAll(FileState* state) {
     }
     change.ends_overlay = page->items.empty();
     std::function<void()> no_action = [] {};
-    const Errno folded = co_await publisher_.Publish(state, &change, PublishOptions(), no_action);
+    const Errno folded =
+        co_await parts_.publisher->Publish(state, &change, PublishOptions(), no_action);
     if (!folded.ok()) {
       co_return folded == Errno(ENOENT) ? Errno(EIO) : folded;
     }

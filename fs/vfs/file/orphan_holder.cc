@@ -1,11 +1,9 @@
-// FileManager: keeping other mounts from taking apart what has lost its last name and is open here
-// (doc/design/filesystem.md).
+#include "fs/vfs/file/orphan_holder.h"
 
-#include <map>
 #include <utility>
 
 #include "fs/meta/model/change_set.h"
-#include "fs/vfs/file/file_manager_impl.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 namespace {
@@ -46,12 +44,12 @@ Task<Errno> TryPutOff(client::Client* client, InodeRef ref, int64_t due_millis,
 
 }  // namespace
 
-Task<Errno> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
+Task<Errno> OrphanHolder::HoldOrphans(int64_t grace_micros) {
   // All at once: a directory that is out of reach must not hold up the others.
   std::vector<Task<Errno>> holding;
   std::map<Ino, std::vector<InodeRef>> by_home;
-  for (const InodeRef& ref : files_.All()) {
-    if (!IsOpen(ref.ino)) {
+  for (const InodeRef& ref : parts_.files->All()) {
+    if (!parts_.is_open(ref.ino)) {
       continue;
     }
     std::vector<InodeRef>& open = by_home[ref.home];
@@ -67,7 +65,7 @@ Task<Errno> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
   {
     const std::lock_guard lock(held_mutex_);
     for (const auto& [ino, ref] : std::exchange(held_long_, {})) {
-      if (IsOpen(ino)) {
+      if (parts_.is_open(ino)) {
         held_long_[ino] = ref;
       } else {
         closed.push_back(ref);
@@ -75,8 +73,8 @@ Task<Errno> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
     }
   }
   for (const InodeRef ref : closed) {  // another machine that has it open holds it again
-    const int64_t due = env_.clock->WallNanos() / 1'000'000 + grace_micros / 1000;
-    holding.push_back(TryPutOff(client_, ref, due, /*is_closed=*/true));
+    const int64_t due = parts_.clock->WallNanos() / 1'000'000 + grace_micros / 1000;
+    holding.push_back(TryPutOff(parts_.client, ref, due, /*is_closed=*/true));
   }
   Errno first;
   for (Task<Errno>& one : holding) {
@@ -86,35 +84,55 @@ Task<Errno> FileManagerImpl::HoldOrphans(int64_t grace_micros) {
   co_return first;
 }
 
-Task<Errno> FileManagerImpl::HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis) {
-  const auto inodes = co_await LoadInodes(client_, std::move(open));
+Task<Errno> OrphanHolder::HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis) {
+  const auto inodes = co_await LoadInodes(parts_.client, open);
   if (!inodes.ok()) {
     co_return inodes.error();
   }
   Errno first;
   for (const std::optional<LoadedInode>& inode : *inodes) {
-    const int64_t now = env_.clock->WallNanos() / 1'000'000;
+    const int64_t now = parts_.clock->WallNanos() / 1'000'000;
     int64_t due = now + grace_millis;
     if (!inode.has_value() || inode->in_conflict ||
         !IsDueBefore(inode->record, due - grace_millis / kHoldsPerGrace)) {
       continue;
     }
-    if (client_->local_replica() != nullptr) {
+    if (parts_.client->local_replica() != nullptr) {
       due += LongHoldMillis(inode->record, now);
       const std::lock_guard lock(held_mutex_);
       held_long_[inode->ref.ino] = inode->ref;
     }
     // Whoever writes all the time would else win each race for the record.
-    const Pin pin = files_.Acquire(inode->ref);
+    const FileTable::Pin pin = parts_.files->Acquire(inode->ref);
     const auto guard = co_await pin->publishing.Lock();
     const Errno held =
-        co_await RetryOnConflict([&] { return TryPutOff(client_, inode->ref, due); });
+        co_await RetryOnConflict([&] { return TryPutOff(parts_.client, inode->ref, due); });
     if (held == ETIMEDOUT) {
       co_return held;  // so would the others, one after the other
     }
     first = first.ok() ? held : first;
   }
+  for (size_t i = 0; i < open.size(); ++i) {
+    if (!(*inodes)[i].has_value()) {
+      co_await CheckReclaimed(open[i]);
+    }
+  }
   co_return first;
+}
+
+Task<void> OrphanHolder::CheckReclaimed(InodeRef ref) {
+  const FileTable::Pin pin = parts_.files->Acquire(ref);
+  if (const std::lock_guard lock(pin->mutex); pin->is_reclaimed || pin->handles.empty()) {
+    co_return;
+  }
+  // The record may also be on a branch that is out of reach.
+  const auto is_whole = co_await parts_.client->IsWhole(keys::DirectoryPk(ref.home));
+  if (is_whole.ok() && *is_whole) {
+    const auto guard = co_await pin->publishing.Lock();
+    const Errno reloaded = co_await parts_.publisher->Reload(pin.get());
+    const std::lock_guard lock(pin->mutex);
+    pin->is_reclaimed = reloaded == Errno(ESTALE);
+  }
 }
 
 }  // namespace kvfs::fs
