@@ -38,9 +38,6 @@ class SplitVfsImpl final : public SplitVfs {
   // ---- Names ----
 
   Task<FsResult<NodeReply>> Lookup(Ino parent, Bytes name, PathAttempt attempt) override {
-    if (!IsLocalIno(parent)) {
-      paths_.FollowSoon();  // this mount's own resolver unites directories without a notice
-    }
     return !IsLocalIno(parent) && shadows_.Find(parent) != 0
                ? LookUpBoth(parent, std::move(name), attempt)
                : Shown(IsLocalIno(parent),
