@@ -1,8 +1,11 @@
 #include "fs/fuse/caller_state.h"
 
+#include <linux/capability.h>
 #include <signal.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <unistd.h>
+#include <sstream>
 
 #include <algorithm>
 #include <array>
@@ -35,7 +38,7 @@ std::optional<uint64_t> LeadingNumber(std::string_view text, int base) {
   return parsed.ec == std::errc() ? std::optional(number) : std::nullopt;
 }
 
-std::optional<uint64_t> SignalMask(std::string_view status, const std::string& field) {
+std::optional<uint64_t> MaskField(std::string_view status, const std::string& field) {
   const std::string label = "\n" + field + ":\t";
   const size_t at = status.find(label);
   if (at == std::string_view::npos) {
@@ -47,11 +50,11 @@ std::optional<uint64_t> SignalMask(std::string_view status, const std::string& f
 }  // namespace
 
 CallerState ParseSignalStatus(std::string_view status) {
-  const auto of_thread = SignalMask(status, "SigPnd");
-  const auto of_process = SignalMask(status, "ShdPnd");
-  const auto blocked = SignalMask(status, "SigBlk");
-  const auto ignored = SignalMask(status, "SigIgn");
-  const auto caught = SignalMask(status, "SigCgt");
+  const auto of_thread = MaskField(status, "SigPnd");
+  const auto of_process = MaskField(status, "ShdPnd");
+  const auto blocked = MaskField(status, "SigBlk");
+  const auto ignored = MaskField(status, "SigIgn");
+  const auto caught = MaskField(status, "SigCgt");
   if (!of_thread || !of_process || !blocked || !ignored || !caught) {
     return CallerState::kUnknown;
   }
@@ -94,6 +97,27 @@ bool IsInReadCall(uint32_t tid) {
                                                   SYS_splice, SYS_copy_file_range};
   const auto call = LeadingNumber(ReadProcFile(tid, "syscall"), 10);
   return call && std::find(kReadCalls.begin(), kReadCalls.end(), *call) != kReadCalls.end();
+}
+
+std::optional<CallerRights> ReadCallerRights(uint32_t tid) {
+  constexpr std::string_view kGroups = "\nGroups:";
+  const std::string status = ReadProcFile(tid, "status");
+  const std::optional<uint64_t> capabilities = MaskField(status, "CapEff");
+  const size_t groups = status.find(kGroups);
+  if (!capabilities.has_value() || groups == std::string::npos) {
+    return std::nullopt;
+  }
+  CallerRights rights;
+  std::istringstream numbers(status.substr(groups + kGroups.size()));  // the next label ends them
+  for (uint32_t group = 0; numbers >> group;) {
+    rights.groups.push_back(group);
+  }
+  if (ReadProcFile(tid, "uid_map") == ReadProcFile(getpid(), "uid_map")) {
+    rights.overrides_modes = (*capabilities >> CAP_DAC_OVERRIDE & 1) != 0;
+    rights.reads_all = (*capabilities >> CAP_DAC_READ_SEARCH & 1) != 0;
+    rights.keeps_set_ids = (*capabilities >> CAP_FSETID & 1) != 0;
+  }
+  return rights;
 }
 
 }  // namespace kvfs::fs

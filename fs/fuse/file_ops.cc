@@ -5,6 +5,7 @@
 #include <array>
 #include <vector>
 
+#include "fs/fuse/caller_state.h"
 #include "fs/fuse/fuse_server.h"
 #include "fs/fuse/grow_probe.h"
 #include "fs/fuse/kill_flags.h"
@@ -39,6 +40,37 @@ WriteOptions OptionsOfWrite(const FuseOptions& mount, const fuse_file_info& file
           .may_be_reordered = (file.flags & O_DIRECT) != 0};
 }
 
+// The mount may have to check the permissions of a repeated open itself. `rights` holds what the
+// result points to.
+Credentials OpenerOf(const Request& request, const IdMap& ids, PathAttempt attempt,
+                     std::optional<CallerRights>* rights) {
+  Credentials who = request.who();
+  *rights = attempt == PathAttempt::kRepeated ? ReadCallerRights(who.pid) : std::nullopt;
+  if (rights->has_value()) {
+    for (uint32_t& group : (*rights)->groups) {
+      group = ids.group.ToStored(group);
+    }
+    who.rights = &**rights;
+  }
+  return who;
+}
+
+// Removes the privileges of a file that has just been opened, if its opener may change it.
+Task<Errno> DropPrivileges(FuseServer* server, Ino ino, int flags, Credentials who,
+                           PathAttempt attempt) {
+  // At the open, because the kernel drops no privileges for writes through mmap.
+  if (!server->ids().is_identity() && (flags & O_ACCMODE) != O_RDONLY) {
+    const FsResult<uint32_t> disarmed = co_await Disarm(server, ino, who);
+    co_return disarmed.ok() ? Errno() : disarmed.error();
+  }
+  // A repeated open can reach a file whose setuid bit the kernel has not seen.
+  const bool keeps = who.rights != nullptr ? who.rights->keeps_set_ids : who.is_root();
+  if (attempt == PathAttempt::kRepeated && (flags & O_TRUNC) != 0 && !keeps) {
+    co_return co_await DropSetIds(server, ino, who);
+  }
+  co_return Errno();
+}
+
 Task<void> ReplyCreated(Request* request, FuseServer* server, Ino parent, CreateReply reply,
                         fuse_file_info file) {
   file.fh = reply.open.handle;
@@ -53,8 +85,22 @@ Task<void> ReplyCreated(Request* request, FuseServer* server, Ino parent, Create
 Task<void> Create(Request request, FuseServer* server, Ino parent, Bytes name, uint32_t mode,
                   fuse_file_info file) {
   const PathAttempt attempt = server->path_retries().End(request.who().pid, 0);
+  std::optional<CallerRights> rights;
+  const Credentials who = OpenerOf(request, server->ids(), attempt, &rights);
   FsResult<CreateReply> reply = co_await server->vfs().CreateFile(
-      parent, std::move(name), mode, VfsFlags(file.flags), request.who(), attempt);
+      parent, std::move(name), mode, VfsFlags(file.flags), who, attempt);
+  if (reply.ok() && reply->has_existed) {
+    const Ino ino = reply->attr.ino;
+    const Errno dropped = co_await DropPrivileges(server, ino, file.flags, who, attempt);
+    const FsResult<Attr> attr = co_await server->vfs().GetAttr(ino);
+    if (dropped.ok() && attr.ok()) {
+      reply->attr = *attr;
+    } else {
+      (void)co_await server->vfs().Release(ino, reply->open.handle);
+      server->vfs().Forget(ino, 1);
+      reply = dropped.ok() ? attr.error() : dropped;
+    }
+  }
   if (!reply.ok()) {
     server->path_retries().Failed(request.who().pid, attempt, reply.error());
     request.Error(reply.error());
@@ -97,14 +143,14 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
       co_return;
     }
   }
-  FsResult<OpenReply> reply =
-      co_await server->vfs().Open(ino, VfsFlags(file.flags), attempt, request.who());
-  // At the open, because the kernel drops no privileges for writes through mmap.
-  if (reply.ok() && !server->ids().is_identity() && (file.flags & O_ACCMODE) != O_RDONLY) {
-    const FsResult<uint32_t> disarmed = co_await Disarm(server, ino, request.who());
-    if (!disarmed.ok()) {
+  std::optional<CallerRights> rights;
+  const Credentials who = OpenerOf(request, server->ids(), attempt, &rights);
+  FsResult<OpenReply> reply = co_await server->vfs().Open(ino, VfsFlags(file.flags), attempt, who);
+  if (reply.ok()) {
+    const Errno dropped = co_await DropPrivileges(server, ino, file.flags, who, attempt);
+    if (!dropped.ok()) {
       (void)co_await server->vfs().Release(ino, reply->handle);
-      reply = disarmed.error();
+      reply = dropped;
     }
   }
   if (reply.ok()) {

@@ -9,6 +9,7 @@ import mmap
 import multiprocessing
 import os
 import signal
+import struct
 import threading
 import time
 import unittest
@@ -71,8 +72,8 @@ def paused(mount):
         threading.Timer(0.005, os.kill, (pid, signal.SIGCONT)).start()
 
 
-def become(uid):
-    os.setgroups([])
+def become(uid, groups=()):
+    os.setgroups(groups)
     os.setgid(uid)
     os.setuid(uid)
 
@@ -282,6 +283,42 @@ class Opens(TwoMounts):
         with in_processes(lambda: create(61001, self.a), lambda: create(61002, self.b)) as results:
             pass
         self.assertEqual(results[0] | results[1], {"own", "EACCES"})
+
+    def test_open_that_both_modes_allow_succeeds_during_chmods(self):
+        modes = {"group": (0o640, 0o660), "acl": (0o640, 0o660), "setuid": (0o4755, 0o4775),
+                 "closed": (0o640, 0o660)}
+        for name in modes:
+            os.chmod(self.make(name)[0], modes[name][0])
+        os.chown(f"{self.a}/group", 0, 61005)
+        entries = ((1, 6, 0), (2, 4, 61001), (4, 0, 0), (16, 4, 0), (32, 0, 0))
+        os.setxattr(f"{self.a}/acl", "system.posix_acl_access",
+                    struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries))
+        wait_for("the group and the ACL", lambda: os.stat(f"{self.b}/group").st_gid == 61005
+                 and os.listxattr(f"{self.b}/acl"))
+        done = FORK.Event()
+
+        def change(name):
+            while not done.is_set():
+                for mode in modes[name]:
+                    os.chmod(f"{self.a}/{name}", mode)
+
+        def read(name):
+            become(61001, [61005])
+            outcomes = set()
+            for _ in range(150):
+                try:
+                    outcomes.add(get(f"{self.b}/{name}"))
+                except OSError as error:
+                    outcomes.add(errno.errorcode[error.errno])
+            done.set()
+            return outcomes
+
+        for name in modes:
+            done.clear()
+            with self.subTest(name):
+                with in_processes(lambda: read(name), lambda: change(name)) as results:
+                    pass
+                self.assertEqual(results[0], {"EACCES" if name == "closed" else b""})
 
     def test_open_sees_a_chmod(self):
         here, there = self.make("f")

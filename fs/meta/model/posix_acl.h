@@ -1,6 +1,6 @@
 // PosixAcl: POSIX.1e access control lists in the binary form of the xattrs
 // system.posix_acl_access and system.posix_acl_default, and the rules that tie them
-// to mode bits. Pure; the permission checks themselves are the kernel's.
+// to mode bits. Pure.
 #pragma once
 
 #include <cstdint>

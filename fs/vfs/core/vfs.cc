@@ -60,7 +60,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       conflict_watch_(client->local_replica() != nullptr ? client_ : &majority_,
                       options.report_conflict),
       trash_(options.trash_micros, options.is_shared, client_, env, &namespace_, files_->contents(),
-             [this](Ino directory, const Bytes& name) { ForgetNameSoon(directory, name); }),
+             [this](Ino directory, const Bytes& name) { kernel_.ForgetNameSoon(directory, name); }),
       atimes_(options.keeps_atime && client->local_replica() == nullptr),
       worker_(env.scheduler, options.work_interval_micros, [this] { return RunWork(); }),
       locks_(options.is_shared && options.shares_locks
@@ -71,7 +71,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
               .handles = &handles_,
               .client = client,
               .scheduler = env.scheduler,
-              .drop_pages = [this](Ino ino) { return DropPages(ino); },
+              .drop_pages = [this](Ino ino) { return kernel_.DropPages(ino); },
               .warn = options.locks.warn}),
       lock_renewer_(env.scheduler, options.locks.lease_micros / 6, [this] { return RenewLocks(); }),
       orphan_holder_(env.scheduler, options.orphan_grace_micros / kHoldsPerGrace,
@@ -88,7 +88,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
                         .env = env,
                         .jobs = options.jobs,
                         .is_dirty = [this](Ino ino) { return DirtyBytes(ino) > 0; },
-                        .drop_pages = [this](Ino ino) { return DropPages(ino); }});
+                        .drop_pages = [this](Ino ino) { return kernel_.DropPages(ino); }});
   }
   namespace_.SetQuotaMeter(&quotas_);
   files_->SetQuotaMeter(&quotas_);
@@ -122,7 +122,7 @@ history::Parts VfsImpl::HistoryParts() {
               },
           .forget_name = [this](Ino directory,
                                 Bytes name) { return ForgetName(directory, std::move(name)); },
-          .forget_attributes = [this](Ino ino) { ForgetAttributes(ino); }};
+          .forget_attributes = [this](Ino ino) { kernel_.ForgetAttributes(ino); }};
 }
 
 Task<Errno> VfsImpl::Start(Credentials owner) {
@@ -347,9 +347,7 @@ FsResult<NodeReply> VfsImpl::Tell(const EntryName& entry, const NodeInfo& node,
   if (!inodes_.Remember(node.ref)) {
     return Errno(EIO);
   }
-  if (options_.is_shared) {
-    kernel_names_.Add(entry, node.ref);
-  }
+  kernel_.NoteEntry(entry, node.ref);
   NodeReply reply{.attr = node.attr};
   OverlayBuffered(&reply.attr, released_before);
   return reply;
@@ -371,18 +369,15 @@ void VfsImpl::OverlayBuffered(Attr* attr, uint64_t released_before, bool for_ker
   if (ref.has_value() && strong_.Has(ref->home)) {
     attr->is_settled = false;
   }
-  if (options_.is_shared && for_kernel && ref.has_value() && ref->ino != ref->home) {
-    kernel_attributes_.Sent(*attr);
+  if (for_kernel && ref.has_value() && ref->ino != ref->home) {
+    kernel_.NoteSent(*attr);
   }
 }
 
 void VfsImpl::Forget(Ino ino, uint64_t count) {
   if (inodes_.Forget(ino, count)) {
     strong_.Remove(ino);
-    if (options_.is_shared) {
-      kernel_names_.Forget(ino);
-      kernel_attributes_.Forget(ino);
-    }
+    kernel_.NoteEvicted(ino);
     ReclaimIfDue(ino);
   }
 }

@@ -102,6 +102,7 @@ struct WriteOptions {
 struct CreateReply {
   Attr attr;
   OpenReply open;
+  bool has_existed = false;  // the call has only opened the file
 };
 
 // One entry for readdir(plus). Returns false when the caller's buffer is full: the entry was not

@@ -102,7 +102,7 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
       }
       OverlayBuffered(&*held, released_before);
       if (options_.is_shared) {
-        kernel_attributes_.Changed(*held);
+        kernel_.NoteChanged(*held);
       }
       co_return *held;
     }
@@ -125,7 +125,7 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
   }
   OverlayBuffered(&*attr, released_before);
   if (options_.is_shared) {
-    kernel_attributes_.Changed(*attr);
+    kernel_.NoteChanged(*attr);
   }
   co_return attr;
 }
@@ -162,7 +162,7 @@ Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool 
                                                   (flags & XATTR_REPLACE) != 0, kill_sgid);
   if (done.ok() && sets_shared_mode) {
     if (const auto attr = co_await PeekAttr(ino); attr.ok()) {
-      kernel_attributes_.Changed(*attr);
+      kernel_.NoteChanged(*attr);
     }
   }
   if (done.ok() && is_consistency) {

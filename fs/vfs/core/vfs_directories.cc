@@ -96,9 +96,7 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
         }
         continue;
       }
-      if (options_.is_shared) {
-        kernel_names_.Add({ref->ino, entry.name}, entry.ref);
-      }
+      kernel_.NoteEntry({ref->ino, entry.name}, entry.ref);
       OverlayBuffered(&page->attrs[i], released_before);
       if (!sink(entry, &page->attrs[i])) {
         Forget(entry.ref.ino, 1);

@@ -96,7 +96,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, O
     co_return told.error();
   }
   NoteCompanion(node->ref.ino, open->handle);
-  co_return CreateReply{.attr = told->attr, .open = *open};
+  co_return CreateReply{.attr = told->attr, .open = *open, .has_existed = true};
 }
 
 Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt, Credentials who) {
@@ -142,7 +142,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
     }
     file->file = *opened;
     // An unlink may have come first; the guard keeps the next one away.
-    const Errno usable = co_await CheckOpened(ref, intent);
+    const Errno usable = co_await open_checks_.Check(ref, intent);
     if (!usable.ok()) {
       (void)co_await files_->Release(ref, file->file);
       ReclaimIfDue(ref.ino);
@@ -152,9 +152,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
   if (locks_ != nullptr) {
     co_await fence_.AwaitFenced(ref.ino);  // loading the file may have revealed a foreign write
   }
-  const bool keep_pages =
-      refused_writes_ == 0 &&
-      (!options_.is_shared || kept_pages_.AreOf(ref.ino, files_->ContentMark(ref.ino)));
+  const bool keep_pages = kernel_.MayKeepPages(ref.ino);
   if ((flags & O_TRUNC) != 0) {
     const Errno kept = trash_.is_on() ? co_await KeepInTrash(ref, false) : Errno();
     if (!kept.ok()) {
@@ -168,12 +166,12 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
       (void)co_await files_->Release(ref, file->file);
       co_return truncated.error();
     }
-    if (options_.is_shared && intent.is_by_inode) {
-      kernel_attributes_.Sent(*truncated);  // the kernel sets the size to 0 without being told
+    if (intent.is_by_inode) {
+      kernel_.NoteSent(*truncated);  // the kernel sets the size to 0 without being told
     }
   } else if (options_.is_shared && intent.is_by_inode && !keep_pages) {
     // The reply carries no attributes. After O_TRUNC the kernel resets its caches itself.
-    co_await UpdateKernel(ref);
+    co_await kernel_.Update(ref);
   }
   const bool has_one_version = !options_.is_shared || files_->FinishOpen(ref.ino, file->file);
   OpenReply reply{.handle = handles_.Add(std::move(file)), .keep_cache = keep_pages};
@@ -250,15 +248,12 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
     end = flushed.ok() ? end : flushed;
   }
   if (!end.ok()) {
-    // The kernel has put the bytes into its pages before asking, and Linux 7.3 goes on showing
-    // them. They cannot be dropped before this is answered.
-    ++refused_writes_;
-    ForgetPages(file->ref.ino, [this] { --refused_writes_; });
+    kernel_.NoteRefusedWrite(file->ref.ino);
     co_return end.error();
   }
-  NoteExtended(file->ref.ino, offset + size);
+  kernel_.NoteExtended(file->ref.ino, offset + size);
   if (options.append && *end != offset + size) {
-    FollowSoon(file->ref);  // the kernel has cached the bytes at the wrong offset
+    kernel_.FollowSoon(file->ref);  // the kernel has cached the bytes at the wrong offset
   }
   co_return size;
 }
@@ -290,10 +285,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
     co_await DropLocksOf(file->ref, handle);
   }
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
-  if (options_.is_shared) {
-    kept_pages_.Closed(file->ref.ino,
-                       is_stale ? std::nullopt : files_->ContentMark(file->ref.ino));
-  }
+  kernel_.NoteClosed(file->ref.ino, is_stale);
   const Errno done = co_await files_->Release(file->ref, file->file);
   ReclaimIfDue(file->ref.ino);
   co_return done;
@@ -322,7 +314,7 @@ Task<Errno> VfsImpl::Fallocate(Ino, uint64_t handle, int mode, uint64_t offset, 
   co_await history_.BeforeChange(file->ref, history::Entry::WRITTEN);
   const Errno done = co_await files_->Fallocate(file->ref, mode, offset, size);
   if (done.ok() && (mode & FALLOC_FL_KEEP_SIZE) == 0) {
-    NoteExtended(file->ref.ino, offset + size);
+    kernel_.NoteExtended(file->ref.ino, offset + size);
   }
   co_return done;
 }
@@ -355,15 +347,9 @@ Task<FsResult<uint64_t>> VfsImpl::CopyRange(Ino from, uint64_t from_offset, Ino 
   }
   auto copied = co_await files_->CopyRange(*from_ref, from_offset, *to_ref, to_offset, size);
   if (copied.ok() && *copied > 0) {
-    NoteExtended(to_ref->ino, to_offset + *copied);
+    kernel_.NoteExtended(to_ref->ino, to_offset + *copied);
   }
   co_return copied;
-}
-
-void VfsImpl::NoteExtended(Ino ino, uint64_t end) {
-  if (options_.is_shared) {
-    kernel_attributes_.Extended(ino, end);
-  }
 }
 
 }  // namespace kvfs::fs

@@ -1,7 +1,6 @@
 // VfsImpl: the Vfs, in parts by topic: vfs.cc (life, work), vfs_names.cc (names),
 // vfs_files.cc (open files), vfs_attributes.cc (attributes, xattrs),
-// vfs_directories.cc (reading directories); for a shared store also vfs_open_checks.cc,
-// vfs_foreign.cc and vfs_moves.cc.
+// vfs_directories.cc (reading directories); for a shared store also vfs_foreign.cc.
 #pragma once
 
 #include <atomic>
@@ -15,17 +14,17 @@
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/cache/on_demand.h"
 #include "fs/vfs/core/atime_queue.h"
+#include "fs/vfs/core/directory_moves.h"
 #include "fs/vfs/core/file_events.h"
 #include "fs/vfs/core/foreign_changes.h"
 #include "fs/vfs/core/git_index.h"
 #include "fs/vfs/core/handle_table.h"
 #include "fs/vfs/core/hidden_files.h"
 #include "fs/vfs/core/inode_table.h"
-#include "fs/vfs/core/kept_pages.h"
-#include "fs/vfs/core/kernel_attributes.h"
-#include "fs/vfs/core/kernel_names.h"
+#include "fs/vfs/core/kernel_view.h"
 #include "fs/vfs/core/linkable_files.h"
 #include "fs/vfs/core/lock_fence.h"
+#include "fs/vfs/core/open_checks.h"
 #include "fs/vfs/core/open_set.h"
 #include "fs/vfs/core/strong_set.h"
 #include "fs/vfs/core/vfs.h"
@@ -112,10 +111,12 @@ class VfsImpl final : public Vfs {
   Task<FsResult<std::vector<Bytes>>> ListXattrs(Ino ino) override;
   Task<Errno> RemoveXattr(Ino ino, Bytes name) override;
 
-  void SetKernelCache(KernelCache* kernel) override;
+  void SetKernelCache(KernelCache* kernel) override { kernel_.Attach(kernel); }
   void SetEchoSink(EchoSink* sink) override { events_.SetSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
-  Task<void> ForgetName(Ino directory, Bytes name) override;
+  Task<void> ForgetName(Ino directory, Bytes name) override {
+    return kernel_.ForgetName(directory, std::move(name));
+  }
   Quotas* quotas() override { return &quotas_; }
   history::History* history() override { return &history_; }
   OnDemand* on_demand() override { return on_demand_.get(); }
@@ -125,8 +126,6 @@ class VfsImpl final : public Vfs {
   Stats GetStats() const override;
 
  private:
-  static constexpr size_t kMaxKeptPages = 100'000;  // inodes; 4 MB
-
   history::Parts HistoryParts();
   // A shared mount learns of these commits as it does of another mount's.
   client::Client* RewindClient() { return options_.is_shared ? &announcing_ : client_; }
@@ -153,21 +152,11 @@ class VfsImpl final : public Vfs {
   Task<Errno> KeepNamed(InodeRef dir, Bytes name);
   // Has an orphan taken apart once nobody can reach it any more.
   void ReclaimIfDue(Ino ino);
-  struct OpenIntent {
-    int flags = 0;
-    Freshness freshness = Freshness::kNow;
-    PathAttempt attempt = PathAttempt::kFirst;
-    bool is_by_inode = false;   // the kernel has resolved the name, not this call
-    bool is_unchecked = false;  // the kernel has not checked permissions
-    Credentials who;
-  };
   // Opens by place; ENOENT if the inode is gone.
   Task<FsResult<OpenReply>> OpenRef(InodeRef ref, OpenIntent intent);
   Task<FsResult<CreateReply>> TryCreate(InodeRef dir, Bytes name, uint32_t mode, int flags,
                                         Credentials who);
   Task<FsResult<CreateReply>> TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent);
-  // The kernel raises its cached size to `end` once it gets the reply.
-  void NoteExtended(Ino ino, uint64_t end);
   // Waits briefly until the parts of a parallel append that precede `offset` have arrived.
   Task<void> AwaitEarlierParts(OpenFile* file, uint64_t offset);
 
@@ -177,44 +166,9 @@ class VfsImpl final : public Vfs {
   // listed for the next call.
   Task<void> AbandonUnnamed(bool is_stopping);
 
-  // ---- whether an open may go ahead (vfs_open_checks.cc)
-  // What is opened may be opened, and is what the store says now, if that is asked for.
-  Task<Errno> CheckOpened(InodeRef ref, OpenIntent intent);
-  // Returns ESTALE on the first attempt if a name cached by the kernel no longer leads to the file.
-  Task<Errno> CheckCachedNames(const LoadedInode* file, PathAttempt attempt);
-
-  // ---- directories that other mounts move (vfs_moves.cc)
-  void OnEntryChanged(const EntryName& entry);
-  Task<void> CheckDirectoryEntry(EntryName entry, Ino directory);
-  // For changes whose entries are not known: checks all subdirectories that the kernel has cached
-  // in these parents, one parent at a time, in the background.
-  void CheckSubdirectoriesSoon(const std::vector<Ino>& parents);
-  Task<void> CheckQueuedParents();
-  Task<void> CheckSubdirectories(Ino parent);
-  // Called before the kernel is told that `entry` leads to `found`; 0 if it does not exist.
-  Task<void> NoteLookup(EntryName entry, Ino found);
-  // Moves the directory to its current path in the kernel's cache, if it still has one.
-  Task<void> FollowMove(Ino directory, std::function<void()> done = {});
-
   // ---- what other mounts do (vfs_foreign.cc)
   FileEvents::Parts EventParts();
   void OnChanges(const std::vector<client::Change>& changes);
-  // Revalidates a file in the background. Files do not wait for each other.
-  void FollowSoon(InodeRef ref);
-  Task<void> Follow(InodeRef ref);
-  // Brings the kernel's pages and attributes of a file up to what this mount knows of it.
-  Task<void> UpdateKernel(InodeRef ref);
-  Task<void> Announce(InodeRef ref, Attr current, bool has_old_pages);
-  // Raises the cached size on a kernel where KernelCache::GrowFile does not work.
-  Task<void> StatThroughKernel(InodeRef ref);
-  Task<void> DropPages(Ino ino);
-  bool HasKernel();
-  // What is read from now on, here and by way of the kernel's pages, is no older than this call.
-  Task<Errno> Revalidate(InodeRef ref);
-  void ForgetPages(Ino ino, std::function<void()> done);
-  // Soon; false: the kernel knows nothing of the directory.
-  bool ForgetNameSoon(Ino directory, const Bytes& name);
-  void ForgetAttributes(Ino ino);
 
   // All that was locked through the handle.
   Task<void> DropLocksOf(InodeRef ref, uint64_t handle);
@@ -278,19 +232,13 @@ class VfsImpl final : public Vfs {
   Periodic lock_renewer_;
   Periodic orphan_holder_;
   ScheduledSweep sweep_;
-  KeptPages kept_pages_{kMaxKeptPages};  // empty unless it is shared
-  std::mutex kernel_mutex_;              // held while it is called
-  KernelCache* kernel_ = nullptr;
-  KernelNames kernel_names_;                    // empty unless it is shared
-  mutable KernelAttributes kernel_attributes_;  // the same
-  std::atomic<int> entry_checks_{0};            // that are posted or running
-  std::mutex follow_mutex_;                     // guards the next three
-  std::set<Ino> unchecked_parents_;
-  bool is_checking_parents_ = false;
-  std::map<Ino, bool> following_;               // true: changed again since its revalidation began
+  mutable KernelView kernel_{
+      {client_, files_.get(), &inodes_, env_.scheduler, &background_, options_.is_shared}};
+  DirectoryMoves moves_{{client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_}};
+  OpenChecks open_checks_{{client_, &namespace_, &conflicts_, files_.get(), &open_set_, &git_,
+                           &kernel_, env_.clock, options_.is_shared, options_.open_freshness}};
   env::TaskSet background_;
   FileEvents events_{EventParts()};
-  std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have
   std::atomic<uint64_t> next_directory_handle_{1};
   mutable std::atomic<uint64_t> operations_{0};
 };

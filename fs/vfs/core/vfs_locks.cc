@@ -58,7 +58,7 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
     // A lock over stale content would lose updates.
     outcome = co_await locks_->CatchUp(ino);
     if (outcome.ok()) {
-      outcome = co_await Revalidate(file->ref);
+      outcome = co_await kernel_.Revalidate(file->ref);
     }
   }
   // SQLite would retry a failed lock on its WAL index. It reports the read or write that follows.

@@ -25,7 +25,7 @@ Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt at
   }
   const EntryName entry{dir->ino, std::move(name)};
   if (options_.is_shared && (node.ok() || node.error() == Errno(ENOENT))) {
-    co_await NoteLookup(entry, node.ok() ? node->ref.ino : 0);
+    co_await moves_.NoteLookup(entry, node.ok() ? node->ref.ino : 0);
   }
   if (!node.ok()) {
     co_return node.error();
@@ -97,10 +97,10 @@ Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name)
 }
 
 ExpectedInode VfsImpl::CachedInode(const EntryName& entry, PathAttempt attempt) {
-  if (!options_.is_shared || attempt != PathAttempt::kFirst || !HasKernel()) {
+  if (!options_.is_shared || attempt != PathAttempt::kFirst || !kernel_.is_attached()) {
     return std::nullopt;
   }
-  return kernel_names_.InodeAt(entry);
+  return kernel_.names().InodeAt(entry);
 }
 
 Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
@@ -127,7 +127,7 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
   if (!removed.ok()) {
     co_return removed.error();
   }
-  kernel_names_.Remove({dir->ino, std::move(name)});
+  kernel_.names().Remove({dir->ino, std::move(name)});
   NoteRemoved(*removed);
   co_return 0;
 }
@@ -142,7 +142,7 @@ Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt
   if (!removed.ok()) {
     co_return removed.error();
   }
-  kernel_names_.Remove({dir->ino, std::move(name)});
+  kernel_.names().Remove({dir->ino, std::move(name)});
   NoteRemoved(*removed);
   co_return 0;
 }
@@ -175,7 +175,8 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   if (!outcome.ok()) {
     co_return outcome.error();
   }
-  kernel_names_.Rename({from_dir->ino, std::move(name)}, {to_dir->ino, std::move(new_name)}, mode);
+  kernel_.names().Rename({from_dir->ino, std::move(name)}, {to_dir->ino, std::move(new_name)},
+                         mode);
   if (outcome->replaced) {
     NoteRemoved(*outcome->replaced);
   }

@@ -62,13 +62,13 @@ void VfsImpl::NoteCompanion(Ino ino, uint64_t handle) {
   if (locks_ == nullptr) {
     return;
   }
-  for (const EntryName& entry : kernel_names_.NamesOf(ino)) {
+  for (const EntryName& entry : kernel_.names().NamesOf(ino)) {
     const auto name = sqlite::ParseCompanion(entry.name);
     if (!name.has_value()) {
       continue;
     }
     const auto file = handles_.Find(handle);
-    const Ino database = kernel_names_.InodeAt({entry.parent, name->database});
+    const Ino database = kernel_.names().InodeAt({entry.parent, name->database});
     const bool is_in_use = fence_.AddCompanion(database, name->kind, file->ref);
     file->is_wal = is_in_use && name->kind == sqlite::Companion::kWal;
     if (is_in_use && name->kind == sqlite::Companion::kWalIndex) {

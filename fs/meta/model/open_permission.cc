@@ -1,0 +1,63 @@
+#include "fs/meta/model/open_permission.h"
+
+#include <algorithm>
+
+#include "fs/meta/model/posix.h"
+
+namespace kvfs::fs {
+namespace {
+
+uint32_t AccessOf(int flags) {
+  if ((flags & kOpenToExecute) != 0) {
+    return S_IXOTH;
+  }
+  const int access = flags & O_ACCMODE;
+  return (access != O_WRONLY ? S_IROTH : 0) |
+         (access != O_RDONLY || (flags & O_TRUNC) != 0 ? S_IWOTH : 0);
+}
+
+bool IsPrivileged(const Attr& file, const Credentials& who, uint32_t wanted) {
+  if (wanted == S_IXOTH && (file.mode & (S_IXUSR | S_IXGRP | S_IXOTH)) == 0) {
+    return false;
+  }
+  return who.rights == nullptr
+             ? who.is_root()
+             : who.rights->overrides_modes || (who.rights->reads_all && wanted == S_IROTH);
+}
+
+}  // namespace
+
+bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who, int flags) {
+  using Tag = PosixAcl::Tag;
+  const uint32_t wanted = AccessOf(flags);
+  const auto grants = [wanted](uint32_t bits) { return (bits & wanted) == wanted; };
+  if (IsPrivileged(file, who, wanted)) {
+    return true;
+  }
+  if (who.uid == file.uid) {
+    return grants(file.mode >> 6);
+  }
+  // With an ACL, the group's bits are its mask. Linux ignores an ACL whose mask is empty.
+  const uint32_t mask = file.mode >> 3 & S_IRWXO;
+  const std::vector<PosixAcl::Entry> plain{{Tag::kGroupObj, S_IRWXO}};
+  bool is_denied = false;
+  for (const PosixAcl::Entry& entry : acl.empty() || mask == 0 ? plain : acl.entries()) {
+    if (entry.tag == Tag::kUser && entry.id == who.uid) {
+      return grants(entry.perm & mask);
+    }
+    if (entry.tag != Tag::kGroupObj && entry.tag != Tag::kGroup) {
+      continue;
+    }
+    const uint32_t group = entry.tag == Tag::kGroup ? entry.id : file.gid;
+    const bool is_member = who.gid == group || (who.rights != nullptr &&
+                                                std::ranges::count(who.rights->groups, group) > 0);
+    if (!grants(entry.perm & mask)) {
+      is_denied |= is_member || who.rights == nullptr;
+    } else if (is_member) {
+      return true;
+    }
+  }
+  return !is_denied && grants(file.mode);
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,17 @@
+// The permission check of open(2), for the rare open that the kernel has checked against outdated
+// attributes or not at all. Pure.
+#pragma once
+
+#include "fs/meta/model/posix_acl.h"
+#include "fs/meta/model/types.h"
+
+namespace kvfs::fs {
+
+// Linux adds this flag to the open of execve(2).
+inline constexpr int kOpenToExecute = 0x20;
+
+// `acl` is empty if the file has none. A caller whose rights are not known counts as a member of a
+// group only where that denies access.
+bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who, int flags);
+
+}  // namespace kvfs::fs

@@ -1,0 +1,129 @@
+#include "fs/vfs/core/directory_moves.h"
+
+#include <utility>
+
+#include "fs/meta/namespace/paths.h"
+#include "kvcore/env/completion.h"
+
+namespace kvfs::fs {
+namespace {
+
+// Beyond this many at once, entries wait for the check of their whole parent.
+constexpr int kMaxEntryChecks = 256;
+// How long after a lookup the kernel has certainly detached the directory.
+constexpr int64_t kDetachMicros = 100'000;
+// A lookup waits no longer than this, since its caller may hold a lock that the new path needs.
+constexpr int64_t kMaxFollowMicros = 500'000;
+
+}  // namespace
+
+void DirectoryMoves::OnEntryChanged(const EntryName& entry) {
+  const std::optional<Ino> directory = parts_.kernel->names().DirectoryAt(entry);
+  if (!directory) {
+    parts_.kernel->ForgetNameSoon(entry.parent, entry.name);
+    return;
+  }
+  if (entry_checks_ >= kMaxEntryChecks) {
+    CheckSubdirectoriesSoon({entry.parent});
+    return;
+  }
+  ++entry_checks_;
+  parts_.tasks->Post(env::Priority::kForeground,
+                     [this, entry, directory] { return CheckDirectoryEntry(entry, *directory); });
+}
+
+Task<void> DirectoryMoves::CheckDirectoryEntry(EntryName entry, Ino directory) {
+  const InodeRef parent{.ino = entry.parent, .home = entry.parent};
+  const auto node = co_await parts_.names->Lookup(parent, entry.name, Freshness::kNow);
+  if (!node.ok() || node->ref.ino != directory) {
+    co_await FollowMove(directory);  // first, so that the directory is never detached
+    parts_.kernel->ForgetNameSoon(entry.parent, entry.name);
+  }
+  --entry_checks_;
+}
+
+void DirectoryMoves::CheckSubdirectoriesSoon(const std::vector<Ino>& parents) {
+  const std::lock_guard lock(mutex_);
+  unchecked_parents_.insert(parents.begin(), parents.end());
+  if (!parents.empty() && !std::exchange(is_checking_parents_, true)) {
+    parts_.tasks->Post(env::Priority::kForeground, [this] { return CheckQueuedParents(); });
+  }
+}
+
+Task<void> DirectoryMoves::CheckQueuedParents() {
+  while (true) {
+    Ino parent = 0;
+    {
+      const std::lock_guard lock(mutex_);
+      if (unchecked_parents_.empty()) {
+        is_checking_parents_ = false;
+        co_return;
+      }
+      parent = unchecked_parents_.extract(unchecked_parents_.begin()).value();
+    }
+    co_await CheckSubdirectories(parent);
+  }
+}
+
+// Reads only the entries: a lookup would also read, and so subscribe to, each subdirectory.
+Task<void> DirectoryMoves::CheckSubdirectories(Ino parent) {
+  const std::map<Bytes, Ino> cached = parts_.kernel->names().SubdirectoriesOf(parent);
+  for (auto next = cached.begin(); next != cached.end() && parts_.kernel->is_attached(); ++next) {
+    const auto& [name, directory] = *next;
+    std::vector<client::ItemKey> wanted;
+    wanted.emplace_back(
+        keys::DirectoryPk(parent),
+        keys::Dentry(keys::NameHash(parts_.client->info().name_hash_key, name), name));
+    const auto items = co_await parts_.client->GetRecent(std::move(wanted));
+    if (!items.ok()) {
+      co_return;  // everything counts as changed when the nodes answer again
+    }
+    const std::optional<client::Item>& item = items->front();
+    const auto entry = DecodeDentry(item.has_value() ? item->value() : Bytes());
+    if (!entry.ok() || entry->ino() != directory) {
+      co_await FollowMove(directory);
+      parts_.kernel->ForgetNameSoon(parent, name);
+    }
+  }
+}
+
+Task<void> DirectoryMoves::NoteLookup(EntryName entry, Ino found) {
+  // The kernel repeats a lookup that contradicted its cache, after detaching the directory.
+  if (const std::optional<Ino> detached = parts_.kernel->names().TakeDetached(entry)) {
+    const env::Completion<bool> followed(parts_.scheduler);
+    const auto timer = parts_.scheduler->PostAfter(kMaxFollowMicros, env::Priority::kForeground,
+                                                   [followed] { followed.Set(false); });
+    parts_.tasks->Post(env::Priority::kForeground, [this, detached, followed] {
+      return FollowMove(*detached, [followed] { followed.Set(true); });
+    });
+    (void)co_await followed.Get();
+    parts_.scheduler->Cancel(timer);
+  }
+  const std::optional<Ino> cached = parts_.kernel->names().DirectoryAt(entry);
+  if (cached && *cached != found && parts_.kernel->is_attached()) {
+    parts_.kernel->names().SetDetached(entry, *cached);
+    parts_.tasks->PostAfter(kDetachMicros, env::Priority::kForeground, [this, entry, cached] {
+      (void)parts_.kernel->names().TakeDetached(entry);
+      return FollowMove(*cached);
+    });
+  }
+  if (found == 0) {
+    parts_.kernel->names().Remove(entry);
+  }
+}
+
+Task<void> DirectoryMoves::FollowMove(Ino directory, std::function<void()> done) {
+  if (parts_.inodes->Find(directory)) {
+    // These reads also bring the client's cache of each directory on the path up to date.
+    const auto path = co_await PathOfDirectory(parts_.client, directory);
+    if (path.ok() && path->starts_with('/')) {
+      (void)(co_await LoadInode(parts_.client, parts_.names->Root())).ok();
+      co_await parts_.kernel->ResolvePath(*path);
+    }
+  }
+  if (done) {
+    done();
+  }
+}
+
+}  // namespace kvfs::fs

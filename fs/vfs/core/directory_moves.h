@@ -1,0 +1,51 @@
+// DirectoryMoves: keeps the kernel's directory entries in step with what other mounts rename.
+//
+// The kernel computes getcwd from its cached entries. It detaches a directory when a lookup
+// contradicts its entry, and attaches it again only when some process resolves the new path. The
+// mount therefore resolves that path itself. Owned by the Vfs; borrows its parts. Thread-safe.
+#pragma once
+
+#include <atomic>
+#include <mutex>
+#include <set>
+#include <vector>
+
+#include "fs/meta/namespace/namespace.h"
+#include "fs/vfs/core/kernel_view.h"
+
+namespace kvfs::fs {
+
+class DirectoryMoves {
+ public:
+  struct Parts {
+    client::Client* client = nullptr;
+    Namespace* names = nullptr;
+    const InodeTable* inodes = nullptr;
+    KernelView* kernel = nullptr;
+    env::Scheduler* scheduler = nullptr;
+    env::TaskSet* tasks = nullptr;
+  };
+  explicit DirectoryMoves(const Parts& parts) : parts_(parts) {}
+
+  void OnEntryChanged(const EntryName& entry);
+  // For changes whose entries are not known: checks all subdirectories that the kernel has cached
+  // in these parents, one parent at a time, in the background.
+  void CheckSubdirectoriesSoon(const std::vector<Ino>& parents);
+  // Call it before the kernel is told that `entry` leads to `found`; 0 if it does not exist.
+  Task<void> NoteLookup(EntryName entry, Ino found);
+
+ private:
+  Task<void> CheckDirectoryEntry(EntryName entry, Ino directory);
+  Task<void> CheckQueuedParents();
+  Task<void> CheckSubdirectories(Ino parent);
+  // Moves the directory to its current path in the kernel's cache, if it still has one.
+  Task<void> FollowMove(Ino directory, std::function<void()> done = {});
+
+  const Parts parts_;
+  std::atomic<int> entry_checks_{0};  // that are posted or running
+  std::mutex mutex_;                  // guards the rest
+  std::set<Ino> unchecked_parents_;
+  bool is_checking_parents_ = false;
+};
+
+}  // namespace kvfs::fs

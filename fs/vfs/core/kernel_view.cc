@@ -1,0 +1,219 @@
+#include "fs/vfs/core/kernel_view.h"
+
+#include <utility>
+
+#include "fs/meta/model/inode_store.h"
+#include "fs/meta/namespace/paths.h"
+#include "kvcore/env/completion.h"
+
+namespace kvfs::fs {
+
+void KernelView::Attach(KernelCache* kernel) {
+  std::lock_guard lock(kernel_mutex_);
+  kernel_ = kernel;
+}
+
+bool KernelView::is_attached() {
+  std::lock_guard lock(kernel_mutex_);
+  return kernel_ != nullptr;
+}
+
+// ---- What the kernel was told ----
+
+void KernelView::NoteEntry(const EntryName& entry, InodeRef target) {
+  if (parts_.is_shared) {
+    names_.Add(entry, target);
+  }
+}
+
+void KernelView::NoteSent(const Attr& attr) {
+  if (parts_.is_shared) {
+    attributes_.Sent(attr);
+  }
+}
+
+void KernelView::NoteExtended(Ino ino, uint64_t end) {
+  if (parts_.is_shared) {
+    attributes_.Extended(ino, end);
+  }
+}
+
+void KernelView::NoteClosed(Ino ino, bool is_stale) {
+  if (parts_.is_shared) {
+    pages_.Closed(ino, is_stale ? std::nullopt : parts_.files->ContentMark(ino));
+  }
+}
+
+void KernelView::NoteEvicted(Ino ino) {
+  if (parts_.is_shared) {
+    names_.Forget(ino);
+    attributes_.Forget(ino);
+  }
+}
+
+// The kernel has put the bytes into its pages before asking, and Linux 7.3 goes on showing them.
+// They cannot be dropped before the write is answered.
+void KernelView::NoteRefusedWrite(Ino ino) {
+  ++refused_writes_;
+  ForgetPages(ino, [this] { --refused_writes_; });
+}
+
+bool KernelView::MayKeepPages(Ino ino) const {
+  return refused_writes_ == 0 &&
+         (!parts_.is_shared || pages_.AreOf(ino, parts_.files->ContentMark(ino)));
+}
+
+// ---- Invalidation ----
+
+void KernelView::ForgetPages(Ino ino, std::function<void()> done) {
+  {
+    std::lock_guard lock(kernel_mutex_);
+    if (kernel_ != nullptr) {
+      kernel_->ForgetPages(parts_.inodes->ToKernel(ino), std::move(done));
+      return;
+    }
+  }
+  if (done) {
+    done();
+  }
+}
+
+void KernelView::ForgetAttributes(Ino ino) {
+  std::lock_guard lock(kernel_mutex_);
+  if (kernel_ != nullptr && parts_.inodes->Find(ino)) {
+    kernel_->ForgetAttributes(parts_.inodes->ToKernel(ino));
+  }
+}
+
+bool KernelView::ForgetNameSoon(Ino directory, const Bytes& name) {
+  std::lock_guard lock(kernel_mutex_);
+  if (kernel_ == nullptr || !parts_.inodes->Find(directory)) {
+    return false;
+  }
+  kernel_->ForgetName(parts_.inodes->ToKernel(directory), name);
+  return true;
+}
+
+Task<void> KernelView::DropPages(Ino ino) {
+  env::Completion<bool> dropped(parts_.scheduler);
+  ForgetPages(ino, [dropped] { dropped.Set(true); });
+  (void)co_await dropped.Get();
+}
+
+Task<void> KernelView::ForgetName(Ino directory, Bytes name) {
+  if (ForgetNameSoon(directory, name)) {
+    co_await DropPages(directory);  // notifications about one inode are sent in order
+  }
+}
+
+Task<void> KernelView::ResolvePath(std::string path) {
+  const env::Completion<bool> resolved(parts_.scheduler);
+  if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
+    kernel_->ResolvePath(std::move(path), [resolved] { resolved.Set(true); });
+  } else {
+    resolved.Set(false);
+  }
+  (void)co_await resolved.Get();
+}
+
+void KernelView::FollowSoon(InodeRef ref) {
+  std::lock_guard lock(follow_mutex_);
+  if (following_.insert_or_assign(ref.ino, true).second) {
+    parts_.tasks->Post(env::Priority::kForeground, [this, ref] { return Follow(ref); });
+  }
+}
+
+Task<void> KernelView::Follow(InodeRef ref) {
+  while (true) {
+    {
+      std::lock_guard lock(follow_mutex_);
+      if (!std::exchange(following_[ref.ino], false)) {
+        following_.erase(ref.ino);
+        co_return;
+      }
+    }
+    // What is remembered here comes first, so that the kernel does not get it once more.
+    const auto is_remembered = co_await parts_.files->Refresh(ref);
+    if (!is_remembered.ok() || !*is_remembered) {
+      ForgetAttributes(ref.ino);
+    }
+    co_await Update(ref);
+  }
+}
+
+// The kernel discards attributes, and the end of file found by a read, if an invalidation overlaps
+// the request. So a change is announced exactly once, by whichever sees it first: an open, a lock
+// or the change notice.
+Task<void> KernelView::Update(InodeRef ref) {
+  const FileManager::KernelUpdate update = [this, ref](Attr current, bool has_old_pages) {
+    return Announce(ref, current, has_old_pages);
+  };
+  co_await parts_.files->UpdateKernel(ref.ino, &update);
+}
+
+Task<void> KernelView::Announce(InodeRef ref, Attr current, bool has_old_pages) {
+  const KernelAttributes::Staleness staleness = attributes_.TakeStaleness(current);
+  if (has_old_pages) {
+    co_await DropPages(ref.ino);  // first: a larger size would expose the zeros that end a page
+  } else if (staleness.may_differ) {
+    ForgetAttributes(ref.ino);
+  }
+  if ((!has_old_pages && !staleness.may_be_shorter) || current.size == 0 || !is_attached()) {
+    co_return;
+  }
+  const env::Completion<bool> grown(parts_.scheduler);
+  if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
+    kernel_->GrowFile(ref.ino, current.size, [grown](bool is_grown) { grown.Set(is_grown); });
+  } else {
+    grown.Set(false);
+  }
+  const bool is_grown = co_await grown.Get();
+  if (!is_grown && is_attached()) {
+    co_await StatThroughKernel(ref);
+  }
+  if (parts_.files->SizeOf(ref.ino) < current.size) {
+    co_await DropPages(ref.ino);  // a truncation has overtaken the new size
+  }
+}
+
+Task<void> KernelView::StatThroughKernel(InodeRef ref) {
+  std::vector<EntryName> names = names_.NamesOf(ref.ino);
+  // Another mount may have renamed the file. Its record does not list hard links.
+  const auto file = co_await LoadInode(parts_.client, ref, Freshness::kRecent);
+  if (file.ok() && file->record.has_sole_link()) {
+    names.assign(1, {file->record.sole_link().parent(), file->record.sole_link().name()});
+  }
+  for (const EntryName& entry : names) {
+    const auto directory = co_await PathOfDirectory(parts_.client, entry.parent);
+    if (!directory.ok() || directory->starts_with('?')) {
+      continue;  // the attributes are invalid, so read and fstat still find the size
+    }
+    if (names_.InodeAt(entry) != ref.ino) {
+      co_await ForgetName(entry.parent, entry.name);
+    }
+    const env::Completion<bool> asked(parts_.scheduler);
+    if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
+      kernel_->StatFile(*directory + "/" + entry.name, [asked] { asked.Set(true); });
+    } else {
+      asked.Set(false);
+    }
+    (void)co_await asked.Get();
+  }
+}
+
+Task<Errno> KernelView::Revalidate(InodeRef ref) {
+  const auto refreshed = co_await parts_.files->Refresh(ref);
+  if (!refreshed.ok()) {
+    co_return refreshed.error();
+  }
+  if (!*refreshed) {  // the kernel has a size even of a file that was only created here
+    const Errno loaded = co_await parts_.files->Load(ref, Freshness::kNow);
+    if (!loaded.ok() && loaded != Errno(ESTALE)) {
+      co_return loaded;
+    }
+  }
+  co_await Update(ref);
+  co_return Errno();
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,95 @@
+// KernelView: the one owner of what the kernel caches of a mount: names, attributes and pages. It
+// records what replies have put there, and invalidates what has changed since
+// (doc/design/coherence.md). A standalone mount records nothing, since no other mount changes its
+// files.
+//
+// Owned by the Vfs; borrows its parts. Thread-safe.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <string>
+
+#include "fs/vfs/core/inode_table.h"
+#include "fs/vfs/core/kept_pages.h"
+#include "fs/vfs/core/kernel_attributes.h"
+#include "fs/vfs/core/kernel_cache.h"
+#include "fs/vfs/core/kernel_names.h"
+#include "fs/vfs/file/file_manager.h"
+#include "kvcore/env/task_set.h"
+
+namespace kvfs::fs {
+
+class KernelView {
+ public:
+  struct Parts {
+    client::Client* client = nullptr;
+    FileManager* files = nullptr;
+    const InodeTable* inodes = nullptr;
+    env::Scheduler* scheduler = nullptr;
+    env::TaskSet* tasks = nullptr;
+    bool is_shared = false;
+  };
+  explicit KernelView(const Parts& parts) : parts_(parts) {}
+
+  // Null detaches the kernel; no call reaches it afterwards.
+  void Attach(KernelCache* kernel);
+  bool is_attached();
+
+  // ---- What the kernel was told ----
+
+  void NoteEntry(const EntryName& entry, InodeRef target);
+  // These three are as in KernelAttributes.
+  void NoteSent(const Attr& attr);
+  void NoteChanged(const Attr& attr) { attributes_.Changed(attr); }
+  void NoteExtended(Ino ino, uint64_t end);
+  void NoteClosed(Ino ino, bool is_stale);
+  void NoteEvicted(Ino ino);
+  void NoteRefusedWrite(Ino ino);
+
+  KernelNames& names() { return names_; }
+  bool HasPages(Ino ino) const { return pages_.Contains(ino); }
+  // Whether the pages that the kernel has of a file that is being opened are of its present
+  // content.
+  bool MayKeepPages(Ino ino) const;
+  bool TakeOtherAccess(const Attr& current) { return attributes_.TakeOtherAccess(current); }
+
+  // ---- Invalidation ----
+
+  // Returns false if the kernel does not know the directory.
+  bool ForgetNameSoon(Ino directory, const Bytes& name);
+  Task<void> ForgetName(Ino directory, Bytes name);
+  void ForgetAttributes(Ino ino);
+  Task<void> DropPages(Ino ino);
+  // See KernelCache::ResolvePath.
+  Task<void> ResolvePath(std::string path);
+  // Brings the kernel's pages and attributes of a file up to what this mount knows of it.
+  Task<void> Update(InodeRef ref);
+  // Makes later reads, also those from the kernel's pages, no older than this call.
+  Task<Errno> Revalidate(InodeRef ref);
+  // Revalidates a file in the background. Files do not wait for each other.
+  void FollowSoon(InodeRef ref);
+
+ private:
+  static constexpr size_t kMaxKeptPages = 100'000;  // inodes; 4 MB
+
+  void ForgetPages(Ino ino, std::function<void()> done);
+  Task<void> Follow(InodeRef ref);
+  Task<void> Announce(InodeRef ref, Attr current, bool has_old_pages);
+  // Raises the cached size on a kernel where KernelCache::GrowFile does not work.
+  Task<void> StatThroughKernel(InodeRef ref);
+
+  const Parts parts_;
+  KernelNames names_;
+  KernelAttributes attributes_;
+  KeptPages pages_{kMaxKeptPages};
+  std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have
+  std::mutex kernel_mutex_;                  // held during each call of kernel_
+  KernelCache* kernel_ = nullptr;
+  std::mutex follow_mutex_;        // guards following_
+  std::map<Ino, bool> following_;  // true: changed again since its revalidation began
+};
+
+}  // namespace kvfs::fs
