@@ -4,6 +4,7 @@
 import argparse
 import json
 import os
+import pathlib
 import re
 import statistics
 import time
@@ -52,6 +53,16 @@ class MeasuredCluster(Cluster):
         used = cpu() - used
         return messages() - received, used
 
+    def wake_ups(self):
+        threads = [path for child in self.children.values()
+                   for path in pathlib.Path(f"/proc/{child.pid}/task").glob("*/status")]
+        return sum(int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", path.read_text(), re.M)[1])
+                   for path in threads)
+
+    def syncs(self):
+        return sum(json.loads(self.admin(node, "engine", "stats", "--json"))["syncs"]
+                   for node in self.children)
+
     def written_bytes(self):
         return [json.loads(self.admin(node, "engine", "stats", "--json"))["user_bytes_written"]
                 for node in self.children]
@@ -75,9 +86,12 @@ def measure(cluster, files):
     nodes = len(cluster.children)
     tops = [f"{cluster.mount(f'mount{number}').path}/{number}" for number in range(MOUNTS)]
     writers = [lambda top=top: create_and_rename(top, files) for top in tops]
+    wake_ups, syncs = cluster.wake_ups(), cluster.syncs()
     messages, cpu = cluster.cost_of(lambda: together(*writers))
     yield "messages per file", messages / MOUNTS / files
     yield "CPU per file, ms", cpu * 1000 / MOUNTS / files
+    yield "wake-ups per file", (cluster.wake_ups() - wake_ups) / MOUNTS / files
+    yield "disk syncs per file", (cluster.syncs() - syncs) / MOUNTS / files
     stored = cluster.written_bytes()
     yield "data on the fullest node, times the mean", max(stored) / statistics.mean(stored)
     time.sleep(IDLE_SECONDS)
