@@ -113,10 +113,13 @@ TEST_F(HalfMerged, MovedDirectoryDoesNotGetItsOldNameBack) {
   EXPECT_EQ(Remounted(), expected_);
 }
 
-TEST(ProvisionalEntry, FormatIsStable) {
+TEST(HalfMergedNames, FormatIsStable) {
   const auto entry = DecodeDentry("\x08\x05\x10\x02\x18\x08\x28\x01");
   ASSERT_TRUE(entry.ok());
   EXPECT_TRUE(entry->ino() == 5 && entry->is_provisional());
+  const auto link = DecodeLink(ByteView("\x08\x02\x12\x01n\x29\x07\0\0\0\0\0\0\0", 14));
+  ASSERT_TRUE(link.ok());
+  EXPECT_EQ(link->named_at(), 7U);
 }
 
 TEST_F(HalfMerged, MovedFileIsVisibleWhileTheOtherHalfIsOutOfReach) {

@@ -31,6 +31,15 @@ Planned<Plan> PlanRemovedDirectory(const Snapshot& snapshot, Ino ino, const Inod
   return plan;
 }
 
+// Whether `version` was last touched by a listing, and has no later name or mode than `other`.
+bool WasOnlyListed(const pb::Inode& version, const pb::Inode& other) {
+  const pb::Link& name = version.sole_link();
+  return version.atime().set_at() > version.ctime().set_at() &&
+         version.ctime().set_at() <= other.ctime().set_at() &&
+         version.owner_set_at() <= other.owner_set_at() &&
+         (IsSameName(name, other.sole_link()) || name.named_at() < other.sole_link().named_at());
+}
+
 // Whether the record has outlived an rmdir only because the other side has listed the directory.
 Planned<bool> IsKeptByRead(const Snapshot& snapshot, Ino ino, const InodeItems& items) {
   if (items.record == nullptr || items.alive != nullptr || items.tombstone == nullptr ||
@@ -40,11 +49,12 @@ Planned<bool> IsKeptByRead(const Snapshot& snapshot, Ino ino, const InodeItems& 
   KVFS_ASSIGN_OR_RETURN(const pb::Inode kept, Decoded(MergedRecord(*items.record, nullptr)));
   KVFS_ASSIGN_OR_RETURN(const pb::Inode removed, Decoded(DecodeInode(items.tombstone->value())));
   KVFS_ASSIGN_OR_RETURN(const Items* entries, snapshot.Scan({ino, keys::DentryPrefix(), 1}));
-  return entries->empty() && kept.atime().set_at() > kept.ctime().set_at() &&
-         kept.ctime().set_at() <= removed.ctime().set_at();
+  return entries->empty() && kept.atime().set_at() > removed.atime().set_at() &&
+         WasOnlyListed(kept, removed);
 }
 
-Planned<Plan> PlanLateRemoval(Ino ino, const client::Item& record, std::vector<pb::Link> names) {
+Planned<Plan> PlanLateRemoval(const Snapshot& snapshot, Ino ino, const client::Item& record,
+                              std::vector<pb::Link> names) {
   Plan plan;
   plan.changes.AllowReserve();
   plan.changes.AssertVersion(ino, keys::Self(), record.version);
@@ -56,6 +66,8 @@ Planned<Plan> PlanLateRemoval(Ino ino, const client::Item& record, std::vector<p
     names.push_back(version.sole_link());
     counts.push_back(CountSubdirectories(version.sole_link().parent()));
   }
+  KVFS_ASSIGN_OR_RETURN(const Places places, FindOwnPlaces(snapshot, DirectoryRef(ino), {}, names));
+  EraseEntries(places, &plan.changes);
   plan.stages = {{ResolveDirectory(ino, std::move(names))}, std::move(counts)};
   return plan;
 }
@@ -102,6 +114,10 @@ class DirectoryPlanner {
 
  private:
   bool is_disputed() const { return changed_versions_ > 1 || comes_back_; }
+  bool has_other_name() const {
+    return std::ranges::any_of(
+        others_, [](const Place& other) { return other.is_here && !other.is_provisional; });
+  }
 
   // A side that has only listed the directory has no say in its name.
   void DemoteReads() {
@@ -109,7 +125,8 @@ class DirectoryPlanner {
     const auto is_change = [&](const RecordVersion& one) {
       return snapshot_.context().is_local_first ||
              std::ranges::none_of(all, [&](const RecordVersion& other) {
-               return IsReadBeforeChange(one.record, other.record);
+               return IsReadBeforeChange(one.record, other.record) &&
+                      WasOnlyListed(one.record, other.record);
              });
     };
     changed_versions_ =
@@ -174,9 +191,7 @@ class DirectoryPlanner {
   Blocker NameProvisionally() {
     place_ = others_.front();
     KVFS_ASSIGN_OR_RETURN(place_.is_provisional, IsFree(snapshot_, place_));
-    awaits_entry_ = !place_.is_provisional || std::ranges::any_of(others_, [](const Place& other) {
-      return other.is_here && !other.is_provisional;
-    });
+    awaits_entry_ = !place_.is_provisional || has_other_name();
     // Siblings would block the directory's writers, so they do not wait.
     return awaits_entry_ && !is_in_conflict_ ? Fail(kPostponed) : Blocker();
   }
@@ -256,7 +271,7 @@ Goal ResolveDirectory(Ino ino, std::vector<pb::Link> hints) {
     KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
     KVFS_ASSIGN_OR_RETURN(const bool is_kept_by_read, IsKeptByRead(snapshot, ino, items));
     if (is_kept_by_read) {
-      return PlanLateRemoval(ino, *items.record, hints);
+      return PlanLateRemoval(snapshot, ino, *items.record, hints);
     }
     KVFS_ASSIGN_OR_RETURN(const bool is_vacant, IsVacant(snapshot, ino));
     return is_vacant ? PlanRemovedDirectory(snapshot, ino, items, hints)

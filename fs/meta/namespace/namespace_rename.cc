@@ -326,6 +326,9 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
                          Moment moment, ChangeSet* changes) {
   pb::Link link = entry.LinkIn(dir, name);
   SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
+  if (options_.is_shared && entry.is_directory() && HasContentRules(client_)) {
+    link.set_named_at(moment.set_at);
+  }
   if (options_.is_shared && entry.is_directory() && inode->record.sole_link().parent() != dir.ino) {
     changes->PutWork(inode->ref.ino, keys::Work(keys::WorkKind::kMoved, inode->ref,
                                                 moment.now.seconds * 1000 +
