@@ -4,6 +4,7 @@
 #include <map>
 #include <utility>
 
+#include "kvcore/base/coding.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/merged_work.h"
 #include "kvcore/model/messages.h"
@@ -18,8 +19,6 @@ using versioning::VersionedValue;
 
 constexpr int64_t kSweepMillis = 30'000;
 constexpr uint64_t kMaxItemBytes = 16u << 20;
-
-bool AcceptAll(ByteView /*key*/) { return true; }
 
 // Without siblings if there is none.
 Result<VersionedValue> Current(ItemSource* items, ByteView key) {
@@ -104,7 +103,16 @@ class Planner {
   Result<bool> Holds(const Assert& assertion) {
     const Bytes key = Key(assertion.ck);
     if (assertion.kind == Assert::Kind::kPrefixEmpty) {
-      KVFS_ASSIGN_OR_RETURN(const bool any, items_->AnyKey(key, PrefixEnd(key), AcceptAll));
+      // A check for intents can name, as its version, the operation of one that it passes (rule
+      // 33).
+      Bytes passed;
+      if (assertion.version != VersionId{}) {
+        passed = key;
+        PutBigEndian64(&passed, assertion.version.high);
+        PutBigEndian64(&passed, assertion.version.low);
+      }
+      const auto counts = [&passed](ByteView found) { return found != passed; };
+      KVFS_ASSIGN_OR_RETURN(const bool any, items_->AnyKey(key, PrefixEnd(key), counts));
       return !any;
     }
     KVFS_ASSIGN_OR_RETURN(const VersionId current, CurrentVersion(items_, key));
@@ -147,7 +155,8 @@ class Planner {
       return overtaken;
     }
     for (const Assert& found : TxnOf(intent.txn()).asserts) {
-      if ((found.kind != Assert::Kind::kVersion && found.kind != Assert::Kind::kAbsent) ||
+      // The other kinds say that a directory exists or is empty, which the job then looks into.
+      if ((found.kind == Assert::Kind::kVersion || found.kind == Assert::Kind::kAbsent) &&
           std::ranges::find(txn_.writes, found.ck, &Write::ck) == txn_.writes.end()) {
         continue;
       }

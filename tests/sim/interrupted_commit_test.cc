@@ -69,7 +69,14 @@ TEST(InterruptedCommit, IsWholeIfItsIntentIsMergedLongBeforeItsDecision) {
   (void)cluster.Run(std::move(commit));  // it gives up, as if it had died
   ASSERT_TRUE(*cluster.Run(cluster.client()->IsWhole("prepared")));
   (void)world.bus().Partition({3});
-  (void)cluster.Run(Submit(cluster.client(), {Put("prepared", "meets the intent", "1")}));
+  const client::Txn passing = Put("prepared", "meets the intent", "1");
+  const client::Txn other = Put("other", "c", "1");
+  for (const std::vector<client::Txn>& txns :
+       {std::vector{passing}, {passing, other}, {other, passing}}) {
+    const int64_t began = world.scheduler().NowMicros();
+    EXPECT_TRUE(cluster.Run(Submit(cluster.client(), txns)).status.ok());
+    EXPECT_LT(world.scheduler().NowMicros() - began, 5 * kSecond);
+  }
   cut_only_the_client();
   EXPECT_TRUE(cluster.Run(Submit(cluster.client(), {Put("prepared", "later", "1")})).status.ok());
   ASSERT_TRUE(*cluster.Run(cluster.client()->IsWhole("deciding")));

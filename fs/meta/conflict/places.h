@@ -11,7 +11,7 @@ struct Place {
   VersionStamp stamp{};  // of the version that says so
   Bytes ck{};
   ItemPointer entry = nullptr;
-  bool is_here = false;  // a version of the entry leads to the inode
+  bool is_here = false;         // a version of the entry leads to the inode
   bool is_provisional = false;  // see pb::Dentry
 
   Ino parent() const { return link.parent(); }

@@ -102,6 +102,7 @@ Task<CommitResult> TwoPhaseCommitter::SubmitOnePhase(Txn txn, bool sync, env::De
   txn.asserts.insert(txn.asserts.begin(), AssertNoIntent());
   Blockers blockers;
   while (true) {
+    blockers.Pass(&txn);
     // A refusal is final for its operation id, so each attempt is a new operation.
     CommitResult result = co_await parts_.keys->Submit(txn, sync, deadline, blockers.skip);
     if (!BlockedByIntent(result)) {
@@ -120,11 +121,12 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
   const OpId op = parts_.ops->Begin();
   Txn decide = txns->front();
   decide.asserts.insert(decide.asserts.begin(), AssertNoIntent());
+  blockers->Pass(&decide);
   // With a single key to prepare, its primary can send the decision on.
   auto forwarded = txns->size() == 2 ? parts_.keys->MakeFollowUp(op, decide) : std::nullopt;
   SingleKeyClient::FollowUp* const follow_up = forwarded.has_value() ? &*forwarded : nullptr;
   const std::vector<CommitResult> prepared =
-      co_await PrepareAll(txns, op, deadline, blockers->skip, follow_up);
+      co_await PrepareAll(txns, op, deadline, blockers, follow_up);
   if (follow_up != nullptr && follow_up->answer.has_value() && !IsDecided(prepared.front())) {
     // Both steps may have run, so nothing is rolled back and `op` stays open.
     parts_.keys->Invalidate(decide.pk);
@@ -191,14 +193,16 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
 }
 
 Task<std::vector<CommitResult>> TwoPhaseCommitter::PrepareAll(
-    const std::vector<Txn>* txns, OpId op, env::Deadline deadline, SkipIntentCheck skip,
+    const std::vector<Txn>* txns, OpId op, env::Deadline deadline, const Blockers* blockers,
     SingleKeyClient::FollowUp* follow_up) {
   std::vector<Task<CommitResult>> steps;
   for (size_t i = 1; i < txns->size(); ++i) {
     const Txn& txn = (*txns)[i];
     // No other client knows a new key before the decision, so it is written without an intent.
     Txn prepare = txn.is_new_pk ? WriteNew(txn) : Prepare(txn, txns->front().pk, op);
-    steps.push_back(parts_.keys->Submit(std::move(prepare), kSyncSteps, deadline, skip, follow_up));
+    blockers->Pass(&prepare);
+    steps.push_back(
+        parts_.keys->Submit(std::move(prepare), kSyncSteps, deadline, blockers->skip, follow_up));
   }
   std::vector<CommitResult> results;
   for (Task<CommitResult>& step : steps) {
@@ -348,6 +352,7 @@ Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers,
     }
     KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Intent> intents, DecodeIntents(reply.pages(0)));
     bool any_pending = false;
+    bool passes = false;
     for (const Intent& intent : intents) {
       KVFS_CO_ASSIGN_OR_RETURN(Decision decision, co_await ReadDecision(&intent, deadline));
       const int64_t now = Now();
@@ -376,11 +381,12 @@ Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers,
         }
       } else if (decision == Decision::kInDoubt && reply.degraded()) {
         blockers->skip = SkipIntentCheck::kAlways;
-      } else if (decision == Decision::kInDoubt && deadline.MicrosLeft() < kMergeMicros) {
-        co_return Status::Unavailable("only node " +
-                                      std::to_string(*intent.deciding_nodes.begin()) +
-                                      " knows the outcome of an interrupted change to the "
-                                      "directory; bring it back, or remove it from the cluster");
+      } else if (decision == Decision::kInDoubt) {
+        // If it has blocked the write again, it is not alone, or the primary is too old to pass it.
+        passes = true;
+        if (!blockers->in_doubt.insert_or_assign(pk, intent.op).second) {
+          co_await Backoff();
+        }
       } else {
         any_pending = true;
       }
@@ -393,6 +399,8 @@ Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers,
     }
     if (any_pending) {
       co_await Backoff();
+    } else if (passes) {
+      co_return Status::Ok();
     }
   }
 }

@@ -81,6 +81,14 @@ class TwoPhaseCommitter {
     std::map<Bytes, int64_t> first_seen;  // by clustering key
     // kAlways once an intent is overdue but cannot be aborted for want of a majority.
     SkipIntentCheck skip = SkipIntentCheck::kWhenBlocked;
+    std::map<Bytes, OpId> in_doubt;  // by partition key
+
+    // Has the AssertNoIntent() with which `txn` begins pass the intent that is in doubt, if any.
+    void Pass(Txn* txn) const {
+      if (const auto found = in_doubt.find(txn->pk); found != in_doubt.end()) {
+        txn->asserts.front().version = {found->second.session, found->second.sequence};
+      }
+    }
   };
   struct BackgroundApplies {
     int count = 0;  // 1 or more
@@ -94,7 +102,7 @@ class TwoPhaseCommitter {
                                                  env::Deadline deadline, Blockers* blockers);
   // Step 1. Returns one result for each transaction after the first.
   Task<std::vector<CommitResult>> PrepareAll(const std::vector<Txn>* txns, OpId op,
-                                             env::Deadline deadline, SkipIntentCheck skip,
+                                             env::Deadline deadline, const Blockers* blockers,
                                              SingleKeyClient::FollowUp* follow_up);
   // Precedes step 2 without a majority. The other side of the network partition may abort the
   // commit and remove its intents; written again on this side, they return with the decision.
