@@ -1,4 +1,4 @@
-// Several replicas that hold one branch must not keep deposing the primary that merges it.
+// Replicas must not keep deposing the primary that merges a branch or serves a client.
 #include <gtest/gtest.h>
 
 #include "kvcore/node/sim_nodes_test_support.h"
@@ -43,6 +43,44 @@ int64_t MicrosUntilMerged(uint64_t seed) {
 TEST(MergeDuel, BranchOnTwoReplicasIsMergedPromptly) {
   for (uint64_t seed = 1; seed <= 24; ++seed) {
     EXPECT_LT(MicrosUntilMerged(seed), 5'000'000) << "seed " << seed;
+  }
+}
+
+// Returns how long the requests of several clients take after all replicas have tried to be
+// primary.
+int64_t MicrosUntilServed(uint64_t seed) {
+  node::test::SimNodes cluster(
+      seed, 5, /*shuffle=*/true, /*gossip=*/false, 0, /*sites=*/2,
+      [](node::ClusterNodeOptions* options) { options->home.page_bytes = 1U << 20; });
+  auto& world = cluster.world();
+  std::vector<client::Client*> clients(16);
+  std::ranges::generate(clients, [&] { return cluster.AnotherClient(); });
+  const Bytes pk = "pk" + std::to_string(seed);
+  world.bus().SetDefaultLink({200, 20'000});
+  const int64_t began = world.scheduler().NowMicros();
+  replication::pb::RepairRequest depose;
+  depose.set_pk(pk);
+  depose.set_as_primary(true);
+  std::vector<Task<client::CommitResult>> writes;
+  std::vector<Task<Result<Bytes>>> rivals;
+  for (size_t i = 0; i < clients.size(); ++i) {
+    client::Commit commit;
+    commit.txns.push_back(node::test::Put(pk, "k" + std::to_string(i), "v"));
+    writes.push_back(clients[i]->Submit(std::move(commit)));
+    rivals.push_back(cluster.client_rpc(1)->Call(i % 5 + 1, replication::Method::kRepair,
+                                                 depose.SerializeAsString(), 2'000'000));
+    world.RunFor(20'000);
+  }
+  for (size_t i = 0; i < clients.size(); ++i) {
+    EXPECT_TRUE(cluster.Run(std::move(writes[i])).status.ok());
+    (void)cluster.Run(std::move(rivals[i])).ok();  // it may have lost
+  }
+  return world.scheduler().NowMicros() - began;
+}
+
+TEST(MergeDuel, ConcurrentRequestsLetOnePrimaryFinish) {
+  for (uint64_t seed = 1; seed <= 12; ++seed) {
+    EXPECT_LT(MicrosUntilServed(seed), 5'000'000) << "seed " << seed;
   }
 }
 

@@ -5,11 +5,13 @@
 #include <optional>
 #include <utility>
 
+#include "kvcore/base/hash.h"
 #include "kvcore/model/expiry.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/ping.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/replication/primary/election_backoff.h"
 #include "kvcore/replication/quorum/absent_replicas.h"
 
 namespace kvfs::replication {
@@ -86,6 +88,12 @@ struct ReplicatedPrimary::Partition {
   uint64_t version = 0;         // of the layouts by which the reign was gained
   uint64_t highest_number = 0;  // seen elsewhere
   std::map<Bytes, std::shared_ptr<Key>> keys;
+  ElectionBackoff backoff;
+
+  void NoteSuccess() {
+    const std::lock_guard lock(mutex);
+    backoff.NoteSuccess();
+  }
 };
 
 ReplicatedPrimary::ReplicatedPrimary(const ReplicatedPrimaryOptions& options, const Parts& parts)
@@ -145,15 +153,26 @@ Task<Result<Epoch>> ReplicatedPrimary::EnsureReign(uint32_t partition) {
   if (!electorate.Includes(options_.self)) {
     co_return Status::Unavailable("this node is not a replica of the partition");
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const Epoch promised,
-                           co_await parts_.replica->store.Promised(partition));
-  Epoch epoch;
+  KVFS_CO_ASSIGN_OR_RETURN(Epoch promised, co_await parts_.replica->store.Promised(partition));
+  int64_t pause = 0;
   {
     std::lock_guard lock(here.mutex);
     if (here.reign.has_value() && promised <= *here.reign && here.version == version) {
       co_return *here.reign;
     }
     here.reign.reset();
+    if (promised.node != options_.self) {
+      pause = here.backoff.NextPause(parts_.clock->MonotonicMicros(),
+                                     SipHash24({options_.self, promised.number}, {}));
+    }
+  }
+  if (pause > 0) {
+    (void)co_await env::SleepUnless(parts_.scheduler, pause, &closing_);
+    KVFS_CO_ASSIGN_OR_RETURN(promised, co_await parts_.replica->store.Promised(partition));
+  }
+  Epoch epoch;
+  {
+    std::lock_guard lock(here.mutex);
     epoch = {std::max(promised.number, here.highest_number) + 1, options_.self};
   }
   pb::PromiseRequest request;
@@ -286,7 +305,11 @@ Task<Status> ReplicatedPrimary::Confirm(const Hold& hold) {
       std::make_shared<Round>(std::move(electorate), parts_.placement, parts_.scheduler);
   const Verdict verdict =
       co_await pusher_.Ask(std::move(homes), hold.reign, Method::kPromise, std::move(body), round);
-  co_return verdict == Verdict::kReached ? Status::Ok() : NotReached(verdict);
+  if (verdict != Verdict::kReached) {
+    co_return NotReached(verdict);
+  }
+  partitions_[hold.reign.partition]->NoteSuccess();
+  co_return Status::Ok();
 }
 
 // ---- transactions ----------------------------------------------------------
@@ -337,6 +360,9 @@ Task<Status> ReplicatedPrimary::Replicate(const Hold& hold, pb::ApplyRequest req
     co_return Unknown();
   }
   hold.key->settled = FromProto(entry->next());
+  if (!entry->entries().empty()) {
+    partitions_[hold.reign.partition]->NoteSuccess();
+  }
   co_return Status::Ok();
 }
 
