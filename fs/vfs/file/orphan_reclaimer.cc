@@ -188,8 +188,10 @@ Task<Errno> OrphanReclaimer::ReleaseChunks(InodeRef ref, client::WorkKey job) {
   if (!inode.ok()) {
     co_return inode.error() == Errno(ENOENT) ? Errno() : inode.error();
   }
+  // What history retains and the ancestors of conflicts are never due, and stay even on a full
+  // disk.
   if (inode->in_conflict || inode->record.nlink() != 0 || !HasChunks(inode->record) ||
-      OrphanWork(inode->record) != job || IsRetained(inode->record)) {
+      OrphanWork(inode->record) != job || job.due_millis >= kRetainedDue) {
     co_return Errno();
   }
   const Errno dropped = co_await parts_.contents->DropReferences(std::move(*inode));
