@@ -28,10 +28,15 @@ class OwnLease {
     renewed_ = began;
     rests_in_.reset();
     resumed_.reset();
+    is_overdue_ = false;
     is_broken_ = !has_majority || (is_broken_ && holds_locks);
   }
-  // Records that programs go on using their locks although the lease could not be renewed.
+  // Records that another mount may have granted the same locks.
   void Break() { is_broken_ = true; }
+  // Records that programs go on using their locks without waiting for the next renewal.
+  void GiveUpWaiting() { is_overdue_ = is_broken_ = true; }
+  // A broken lease waits too: the renewal is what finds a revocation.
+  bool MustAwaitRenewal(int64_t now) const { return !IsCurrent(now) && !is_overdue_; }
 
   // A *resting* lease is not renewed. Other mounts must ask for kept locks before they revoke them,
   // so it is *presumed* to hold while no such request can have been missed.
@@ -59,6 +64,7 @@ class OwnLease {
   std::optional<Presence> rests_in_;
   std::optional<int64_t> resumed_;
   bool is_broken_ = false;
+  bool is_overdue_ = false;
 };
 
 // The leases in one file's lock record, as this mount has observed them.

@@ -433,15 +433,33 @@ Task<Errno> LockManager::ConfirmLease(Ino ino, bool may_presume) {
       may_presume && table_.IsPresumed(*file) && !file->is_stale) {
     co_return Errno();
   }
-  // The periodic renewal is under way, or about to start after a suspend.
-  const int64_t deadline = env_.clock->MonotonicMicros() + kOverdueRenewalMicros;
-  for (Holding held = HoldingOf(ino); !held.is_current && !held.is_broken; held = HoldingOf(ino)) {
-    co_await env::SleepFor(env_.scheduler, options_.poll_micros);
-    if (std::lock_guard lock(table_.mutex); env_.clock->MonotonicMicros() >= deadline) {
-      file->lease.Break();
-    }
-  }
+  co_await AwaitRenewal(file);
   co_return Errno();
+}
+
+// The periodic renewal is under way, or about to start after a suspend.
+Task<void> LockManager::AwaitRenewal(LockedFilePtr file) {
+  const int64_t began = env_.clock->MonotonicMicros();
+  int64_t deadline = began + kOverdueRenewalMicros;
+  while (!HoldingOf(file->ref.ino).is_current) {
+    const bool has_arrived = co_await client_->local_replica()->AwaitIncoming(0);
+    const int64_t now = env_.clock->MonotonicMicros();
+    // The records that are known to be on their way may contain a revocation.
+    if (!has_arrived && table_.HoldsExpired(*file) && now < began + options_.lease_micros) {
+      deadline = now + kOverdueRenewalMicros;
+    }
+    {
+      const std::lock_guard lock(table_.mutex);
+      if (!file->lease.MustAwaitRenewal(now)) {
+        co_return;
+      }
+      if (now >= deadline) {
+        file->lease.GiveUpWaiting();
+        co_return;
+      }
+    }
+    co_await env::SleepFor(env_.scheduler, options_.poll_micros);
+  }
 }
 
 void LockManager::BreakLease(Ino ino) {

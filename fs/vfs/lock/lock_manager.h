@@ -138,6 +138,7 @@ class LockManager {
   Task<Errno> Try(LockedFilePtr file, FileLock wanted, std::optional<ByteRange> unshared,
                   Forbids what, int64_t* again_micros);
   Task<void> RenewFile(LockedFilePtr file);
+  Task<void> AwaitRenewal(LockedFilePtr file);
   Task<void> RenewSoon(LockedFilePtr file);
 
   LockTable table_;

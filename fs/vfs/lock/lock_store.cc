@@ -20,17 +20,28 @@ bool IsOffline(const client::LocalReplica* replica) {
 
 }  // namespace
 
+Task<void> LockStore::FetchRevocations() {
+  client::LocalReplica* const replica = client_->local_replica();
+  const int64_t until = env_.clock->MonotonicMicros() + kReconnectMicros;
+  for (bool is_last = false; !is_last;) {
+    is_last = env_.clock->MonotonicMicros() >= until;
+    if (replica->isolation() == 0 || is_last) {
+      // After a suspend, this call is the first to find that the connections have closed.
+      const uint64_t connectivity = replica->connectivity();
+      const Status fetched = co_await replica->Acquire();
+      if (fetched.ok() && replica->connectivity() == connectivity) {
+        co_return;
+      }
+    }
+    co_await env::SleepFor(env_.scheduler, options_.poll_micros);
+  }
+}
+
 Task<Status> LockStore::RefreshReplica(LockedFile* file) {
   client::LocalReplica* const replica = client_->local_replica();
   const auto now = [this] { return env_.clock->MonotonicMicros(); };
   if (table_->HoldsExpired(*file)) {
-    // A machine without a majority records a revocation only in its own journal. Fetch that if
-    // possible; a renewal would succeed without it.
-    for (const int64_t until = now() + kReconnectMicros;
-         replica->isolation() != 0 && now() < until;) {
-      co_await env::SleepFor(env_.scheduler, options_.poll_micros);
-    }
-    (void)(co_await replica->Acquire()).ok();
+    co_await FetchRevocations();
   }
   const Bytes pk = keys::DirectoryPk(file->ref.home);
   Status refreshed = co_await replica->Refresh(pk);

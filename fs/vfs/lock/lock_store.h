@@ -39,6 +39,9 @@ class LockStore {
   bool TakeAway(LockedFile* file, uint64_t session, int64_t* again_micros);
 
  private:
+  // Fetches the journals of the machines that answer soon. A machine without a majority records a
+  // revocation only there, so a renewal would succeed in spite of it.
+  Task<void> FetchRevocations();
   // Brings a local-first mount's copy of the item up to date.
   Task<Status> RefreshReplica(LockedFile* file);
   void NoteLoss(LockedFile* file);

@@ -1,0 +1,71 @@
+// A machine wakes with buffered writes, under a lock that another machine has taken meanwhile.
+#include "tests/sim/local_first/machines_test_support.h"
+
+namespace kvfs::sim {
+namespace {
+
+class WakingHolder : public Household, public ::testing::WithParamInterface<int> {
+ protected:
+  void Overwrite(const OpenFile& file, const Bytes& bytes) {
+    ASSERT_TRUE(nodes_.Run(file.vfs->Write(file.ino, file.handle, 0, bytes, {})).ok());
+  }
+  int Fsync(const OpenFile& file) {
+    return nodes_.Run(file.vfs->Fsync(file.ino, file.handle, /*data_only=*/false)).value();
+  }
+
+  void LockOnA() {
+    SetRoundTrip(60 * kMilli);
+    Write(kA, "f", "....");
+    Sleep(10 * kSecond);
+    old_ = Open(kA, "f");
+    Lock(old_);
+  }
+  void TakeOverWhileASleeps() {
+    Overwrite(old_, "a");
+    nodes_.world().machine(kA).Pause();
+    const OpenFile next = Open(kB, "f");
+    Lock(next, std::make_shared<fs::LockWait>());
+    Overwrite(next, "bbbb");
+    ASSERT_EQ(Fsync(next), 0);
+    Sleep(20 * kSecond);
+  }
+  // The link returns the parameter's milliseconds after the machine.
+  void ExpectWritesDiscardedOnWaking() {
+    Isolate(kA);
+    nodes_.world().machine(kA).Resume();
+    Sleep(GetParam() * kMilli);
+    Heal();
+    EXPECT_EQ(Fsync(old_), ESTALE);
+    EXPECT_EQ(Read(kA, "f"), "bbbb");
+    EXPECT_THAT(Names(kA), ElementsAre("f"));
+  }
+
+  OpenFile old_;
+};
+
+TEST_P(WakingHolder, LearnsOfRevocationByMajority) {
+  LockOnA();
+  TakeOverWhileASleeps();
+  ExpectWritesDiscardedOnWaking();
+}
+
+TEST_P(WakingHolder, LearnsOfRevocationByOfflineMachine) {
+  SwitchOff(kC);
+  LockOnA();
+  TakeOverWhileASleeps();
+  ExpectWritesDiscardedOnWaking();
+}
+
+TEST_P(WakingHolder, LearnsOfRevocationAfterAnEarlierOutage) {
+  LockOnA();
+  Isolate(kA);
+  Sleep(20 * kSecond);
+  Heal();
+  TakeOverWhileASleeps();
+  ExpectWritesDiscardedOnWaking();
+}
+
+INSTANTIATE_TEST_SUITE_P(LinkDelays, WakingHolder, ::testing::Values(0, 10, 300, 1000));
+
+}  // namespace
+}  // namespace kvfs::sim
