@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <set>
 #include <vector>
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/orphan_reclaimer.h"
@@ -44,6 +45,10 @@ class DueWork {
     Errno first_error;
   };
 
+  Task<Result<Jobs>> ReadLocalJobs(int64_t now, uint32_t limit, Pass* pass);
+  // Returns the directories of the jobs that would run on the local replica's word alone. It
+  // returns each once until the connectivity changes.
+  std::vector<Ino> TakeUnrefreshed(const Jobs& jobs);
   // Runs the untried orphan and compaction jobs. Returns whether any got on.
   Task<bool> RunFileJobs(const Jobs* jobs, Pass* pass);
   Task<FsResult<bool>> RunFileJob(const client::WorkItem* job, Pass* pass);
@@ -58,8 +63,10 @@ class DueWork {
   const Parts parts_;
   client::LocalReplica* const replica_;  // null unless the mount is local-first
   std::atomic<bool> is_interrupted_{false};
-  std::mutex mutex_;
-  std::vector<client::LocalReplica::UnmergedJob> unreleased_;  // guarded by mutex_
+  std::mutex mutex_;  // guards the rest
+  std::vector<client::LocalReplica::UnmergedJob> unreleased_;
+  std::set<Ino> refreshed_;
+  uint64_t refreshed_in_ = 0;  // the connectivity
 };
 
 }  // namespace kvfs::fs

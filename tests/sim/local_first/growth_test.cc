@@ -1,5 +1,6 @@
 // Space that returns while machines are absent or full.
 #include <cstdlib>
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/gc/reference_sweeper.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
@@ -70,6 +71,31 @@ TEST_F(NeverTogether, DeletedFilesGoOnceEachHasVisited) {
     Sleep(60 * kSecond);
     EXPECT_EQ(CountJobs(kA) + CountJobs(kB), 0U);
   });
+}
+
+TEST_F(NeverTogether, ReturningMachineRepeatsNoFinishedJob) {
+  std::vector<fs::Ino> removed;
+  for (size_t day = 0; day < 12; ++day) {
+    const size_t machine = day % 2 == 0 ? kB : kC;
+    Visit(machine, [&] {
+      MakeDirectory(machine, "d");
+      removed.push_back(Find(machine, "d"));
+      ASSERT_EQ(Try(machine, &SimFiles::RemoveDirectory, std::string("d")), 0);
+      Work(machine, day);
+    });
+  }
+  removed.resize(8);  // the later ones may still wait for a visit
+  for (const fs::Ino directory : removed) {
+    const Bytes pk = fs::keys::DirectoryPk(directory);
+    const Bytes prefix = replication::PkPrefix(pk) + replication::kOutcomeCk;
+    std::set<Bytes> sessions;
+    for (auto keys = nodes_.node(kA)->store()->Scan(replication::OutcomeKey(pk, {1, 0}),
+                                                    replication::PrefixEnd(prefix));
+         keys->Valid(); keys->Next()) {
+      sessions.emplace(keys->key().substr(prefix.size(), sizeof(uint64_t)));
+    }
+    EXPECT_EQ(sessions.size(), 1U) << "mounts that erased the tombstone of " << directory;
+  }
 }
 
 TEST_F(NeverTogether, StatusSaysWhatAbsentMachinesHoldBack) {
