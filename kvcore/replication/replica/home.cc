@@ -1,6 +1,8 @@
 #include "kvcore/replication/replica/home.h"
 
 #include <algorithm>
+#include <array>
+#include <set>
 #include <utility>
 
 #include "kvcore/model/keys.h"
@@ -19,6 +21,37 @@ constexpr uint64_t kMaxLatestBytes = 1u << 20;
 
 // What of the pk a branch holds too.
 bool IsOfBranch(ByteView ck) { return ck.starts_with(kPkWorkCk) || CheckUserCk(ck).ok(); }
+
+// Returns whether the transaction ends the key's last job and leaves it without items.
+Result<bool> EmptiesKey(LocalStore* store, const Bytes& prefix, const pb::ApplyRequest& request) {
+  std::set<ByteView> erased;
+  for (const pb::Entry& entry : request.entries()) {
+    if (!IsOfBranch(entry.ck())) {
+      continue;
+    }
+    if (!entry.erase()) {
+      return false;
+    }
+    erased.insert(entry.ck());
+  }
+  if (erased.empty() || !erased.rbegin()->starts_with(kPkWorkCk)) {
+    return false;
+  }
+  // Later jobs come first: they are found at once, while the items may lie behind many deletions.
+  const std::array ranges{
+      std::pair(prefix + Bytes(*erased.rbegin()), PrefixEnd(prefix + kPkWorkCk)),
+      std::pair(prefix + kFirstUserCk, prefix + kEndOfUserCks)};
+  for (const auto& [begin, end] : ranges) {
+    const auto stored = store->Scan(begin, end);
+    for (; stored->Valid(); stored->Next()) {
+      if (!erased.contains(stored->key().substr(prefix.size()))) {
+        return false;
+      }
+    }
+    KVFS_RETURN_IF_ERROR(stored->status());
+  }
+  return true;
+}
 
 }  // namespace
 
@@ -122,12 +155,15 @@ Result<StoreWrite> Home::NoteLatest(const pb::ApplyRequest& request) {
   } else {
     LatestNote latest;
     latest.state = FromProto(request.next());
+    // The last record of a removed directory stays for good. No branch needs its deletions: if they
+    // are lost, so is the end of the job, which then runs again.
+    KVFS_ASSIGN_OR_RETURN(const bool is_last, EmptiesKey(store_, prefix, request));
     uint64_t bytes = 0;
     for (const pb::Entry& entry : request.entries()) {
       bytes += BytesOf(entry);
       if (!entry.erase() && (IsOfBranch(entry.ck()) || IsOutcomeCk(entry.ck()))) {
         latest.changes[entry.ck()].reset();
-      } else if (entry.erase() && IsOfBranch(entry.ck())) {
+      } else if (entry.erase() && IsOfBranch(entry.ck()) && !is_last) {
         latest.changes.erase(entry.ck());
         KVFS_ASSIGN_OR_RETURN(const auto stored, items.Read(prefix + entry.ck()));
         if (stored.has_value()) {

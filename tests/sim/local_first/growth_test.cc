@@ -73,7 +73,7 @@ TEST_F(NeverTogether, DeletedFilesGoOnceEachHasVisited) {
   });
 }
 
-TEST_F(NeverTogether, ReturningMachineRepeatsNoFinishedJob) {
+TEST_F(NeverTogether, RemovedDirectoryIsClearedOnceAndLeavesLittle) {
   std::vector<fs::Ino> removed;
   for (size_t day = 0; day < 12; ++day) {
     const size_t machine = day % 2 == 0 ? kB : kC;
@@ -95,6 +95,8 @@ TEST_F(NeverTogether, ReturningMachineRepeatsNoFinishedJob) {
       sessions.emplace(keys->key().substr(prefix.size(), sizeof(uint64_t)));
     }
     EXPECT_EQ(sessions.size(), 1U) << "mounts that erased the tombstone of " << directory;
+    const auto latest = nodes_.node(kA)->store()->Get(replication::OutcomeKey(pk, {0, 0}));
+    EXPECT_LT(latest->size(), 32U) << "the last transaction's deletions stay on record";
   }
 }
 
