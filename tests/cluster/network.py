@@ -132,6 +132,11 @@ class Network:
 
     # ---- links ---------------------------------------------------------------
 
+    def limit_rate(self, machine, rate):
+        """Limits what the machine sends to `rate`, in tc's notation."""
+        _run(*self.on(machine), "tc", "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", rate,
+             "burst", "4k", "latency", "200ms")
+
     def cut(self, here, there, percent=100):
         """What the machines `there` send does not arrive at those `here`; or so much of it, at
         random."""

@@ -1,0 +1,103 @@
+"""Quorum mounts after a network partition: merges that break or take long, and reclaimed files."""
+
+import errno
+import json
+import os
+import time
+import unittest
+
+import cluster_harness
+import harness
+import test_partition
+from cluster_harness import read, run, wait_for, write
+
+CALL_TIMEOUT_SECONDS = 30
+
+
+class BrokenMerge(test_partition.Sides):
+    DIRECTORIES = 60
+
+    def test_moved_files_stay_readable_and_old_names_stay_away(self):
+        def path(mount, directory, name=""):
+            return os.path.join(mount.path, f"d{directory % self.DIRECTORIES}", name)
+
+        numbers = range(self.DIRECTORIES)
+        for number in numbers:
+            os.mkdir(path(self.left, number))
+            write(path(self.left, number, "old"), str(number))
+        self.cluster.admin(1, "wait-converged", "--timeout", "120")
+        self.network.partition([1], [2, 3])
+        for number in numbers:
+            os.rename(path(self.left, number, "old"), path(self.left, number + 1, "new"))
+        expected = self.tree(self.left)
+
+        self.network.limit_rate(1, "100kbit")  # so that the next cut falls into the merge
+        self.network.heal()
+        wait_for("some merged directories",
+                 lambda: sum("old" not in os.listdir(path(self.right, n)) for n in numbers) >= 10, 120)
+        self.network.partition([1], [2, 3])
+        self.network.limit_rate(1, "1gbit")
+        shown = [(number, name) for number in numbers for name in os.listdir(path(self.right, number))]
+        harness.log(f"{sum(name == 'old' for _, name in shown)} directories are not merged")
+        for number, name in shown:
+            try:
+                origin = (number - (name == "new")) % self.DIRECTORIES
+                self.assertEqual(read(path(self.right, number, name)), str(origin))
+            except FileNotFoundError:
+                pass  # the rest of its move has not arrived
+        self.assertEqual(self.tree(self.left), expected)
+
+        self.network.heal()
+        self.cluster.admin(1, "wait-converged", "--timeout", "120")
+        wait_for("the writer's tree on both sides", lambda: self.same() == expected, 60)
+        self.check()
+
+
+@unittest.skipUnless(harness.LONG, "takes minutes; set KVFS_LONG=1")
+class LongAbsence(test_partition.Sides):
+    clients = 1
+    mounted = (4, 2)
+
+    def test_calls_wait_for_a_merge_that_outlasts_their_time_out(self):
+        self.network.partition([1, 4], [2, 3])
+        for number in range(8000):
+            write(f"{self.left.path}/sides/{number}", os.urandom(2000).hex())
+        self.network.limit_rate(1, "16mbit")
+        self.network.heal()
+        began = time.monotonic()
+
+        def is_merged():
+            text = str(time.monotonic())
+            write(f"{self.left.path}/sides/last", text)
+            self.assertEqual(read(f"{self.left.path}/sides/last"), text)
+            return os.path.exists(f"{self.right.path}/sides/last")
+
+        wait_for("the end of the merge", is_merged, 400)
+        self.assertGreater(time.monotonic() - began, CALL_TIMEOUT_SECONDS, "the link was too fast")
+        wait_for("all names", lambda: len(os.listdir(f"{self.right.path}/sides")) == 8001, 60)
+
+    def test_open_file_that_was_reclaimed_refuses_writes(self):
+        descriptor = os.open(f"{self.left.path}/shared/old-0", os.O_RDWR)
+        self.network.partition([4], [1, 2, 3])
+        os.unlink(f"{self.right.path}/shared/old-0")
+
+        def count_inodes():
+            fsck = [cluster_harness.binary("kvfs-admin"), "fsck", "--json", self.right.data]
+            return json.loads(run([*self.right.on, *fsck]).stdout)["inodes"]
+
+        with_orphan = count_inodes()
+        wait_for("the file to be reclaimed", lambda: time.sleep(5) or count_inodes() < with_orphan, 300)
+        self.network.heal()
+        write(f"{self.left.path}/back", "")
+        with self.assertRaises(OSError) as refusal:
+            os.write(descriptor, b"lost")
+            os.fsync(descriptor)
+        self.assertEqual(refusal.exception.errno, errno.ESTALE)
+        with self.assertRaises(OSError) as refusal:
+            os.write(descriptor, b"more")
+        self.assertEqual(refusal.exception.errno, errno.ESTALE)
+        os.close(descriptor)
+
+
+if __name__ == "__main__":
+    harness.main()
