@@ -26,6 +26,8 @@ target_link_libraries(kvfs_flags INTERFACE Threads::Threads)
 if(KVFS_SANITIZE)
   target_compile_options(kvfs_flags INTERFACE -fsanitize=${KVFS_SANITIZE} -fno-sanitize-recover=all)
   target_link_options(kvfs_flags INTERFACE -fsanitize=${KVFS_SANITIZE})
+  # With sanitizers, GCC 12 gives this warning wrongly inside <regex>. Other builds keep it.
+  target_compile_options(kvfs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 endif()
 if(KVFS_FUZZ)
   # clang 14 cannot put this check's marks before the parts of a coroutine.
