@@ -318,7 +318,7 @@ Task<Status> Replicator::EnableCluster() {
 
 bool Replicator::Serves(Method method) {
   return method == Method::kJournalFetch || method == Method::kJournalMerge ||
-         method == Method::kJournalProgress;
+         method == Method::kJournalProgress || method == Method::kJournalChunk;
 }
 
 Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes body) {
@@ -326,6 +326,11 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   if (method == Method::kJournalMerge) {
     KVFS_CO_ASSIGN_OR_RETURN(auto request, ParseMessage<pb::MergeRequest>(message));
     KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await feeder_.ServeMerge(std::move(request)));
+    co_return reply.SerializeAsString();
+  }
+  if (method == Method::kJournalChunk) {
+    KVFS_CO_ASSIGN_OR_RETURN(auto put, ParseMessage<pb::Reference>(message));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await server_.ServeChunk(from, std::move(put)));
     co_return reply.SerializeAsString();
   }
   KVFS_CO_ASSIGN_OR_RETURN(auto request, ParseMessage<pb::FetchRequest>(message));

@@ -51,6 +51,7 @@ enum class Method : uint8_t {
   kJournalFetch = 42,  // kvcore/journal
   kJournalMerge = 43,
   kJournalProgress = 44,  // as kJournalFetch, but without records and so on the request lane
+  kJournalChunk = 45,     // a chunk of a record, as a delta if possible
 };
 
 // What may be passed on: it is the same for all homes, and does no harm if it comes twice.

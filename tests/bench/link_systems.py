@@ -121,6 +121,18 @@ class LocalFirst(Machines):
                 run(BINARIES / "kvfs", "umount", self.directory(machine), **QUIET)
 
 
+class Pinned(LocalFirst):
+    """The last machine is thin, and has pinned all files."""
+
+    def start(self, before_joining):
+        super().start(before_joining)
+        kvfs = [*self.on(self.last), BINARIES / "kvfs"]
+        run(*kvfs, "pin", self.far, **QUIET)
+        shrink = [*kvfs, "cache", self.far, "--size=1G"]
+        wait_until(lambda: subprocess.run(shrink, **QUIET).returncode == 0, "the last machine is thin")
+        self.drain()
+
+
 class Rsync(Machines):
     """Runs `rsync -a` to a daemon on the last machine whenever push() is called. It does not encrypt."""
 

@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import time
 
-from link_systems import LocalFirst, Rsync, Syncthing, peak_memory_mib
+from link_systems import LocalFirst, Pinned, Rsync, Syncthing, peak_memory_mib
 from side_by_side import run, wait_until
 
 MIB = 1 << 20
@@ -134,7 +134,7 @@ def join(system, options):
 
 def main():
     workloads = {workload.__name__: workload for workload in (idle, edits, large, join)}
-    systems = {"kvfs": LocalFirst, "syncthing": Syncthing, "rsync": Rsync}
+    systems = {"kvfs": LocalFirst, "pinned": Pinned, "syncthing": Syncthing, "rsync": Rsync}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("workload", choices=workloads)
     parser.add_argument("--systems", nargs="+", choices=systems, default=["kvfs", "syncthing"])

@@ -91,6 +91,20 @@ class OnDemand(unittest.TestCase):
         self.machines.network.heal()
         eventually(lambda: self.assertEqual(self.cached("w/a"), "all,pinned"))
 
+    def test_small_changes_to_pinned_and_cached_files_cost_little(self):
+        self.laptop("kvfs pin work; kvfs sync .; cksum media/a")
+        before = self.machines.network.received(LAPTOP)
+        self.server("""
+            for block in $(seq 0 32 767); do for name in work/a media/a; do
+                noise 100 | dd of=$name bs=4K seek=$block conv=notrunc,fsync
+            done; done
+            { echo inserted; cat work/b; } > work/.b.tmp; mv work/.b.tmp work/b""")
+        self.machines.converge()
+        self.assertLess(self.machines.network.received(LAPTOP) - before, MIB)  # of 9 MiB in new chunks
+        self.machines.separate()
+        script = "cksum work/a work/b media/a"
+        self.assertEqual(self.laptop(script), self.server(script))
+
     def test_ten_times_the_cache_passes_through_a_small_disk(self):
         self.machines.remount(LAPTOP, "--capacity=256M")
         self.laptop("head -c 320M /dev/urandom > large; kvfs sync .")

@@ -5,6 +5,7 @@
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/sync/chunk_delta.h"
+#include "kvcore/journal/sync/reply_packing.h"
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
@@ -102,6 +103,9 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, i
   };
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
     Lacked& one = lacked[i];
+    if (is_thin && one.sent.data().empty()) {
+      KVFS_CO_ASSIGN_OR_RETURN(one.sent, co_await AskFor(one.put, source));
+    }
     replication::pb::PutChunkRequest put = PutOf(*one.put, one.record->put_stamp());
     put.set_data(one.sent.bases().empty() ? std::move(*one.sent.mutable_data())
                                           : DecodeDelta(one.sent, read).value_or(Bytes()));
@@ -120,6 +124,20 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, i
     KVFS_CO_RETURN_IF_ERROR(fetched);
   }
   co_return has_all ? outcome : Outcome::kGone;
+}
+
+Task<Result<pb::ChunkData>> ChunkFetcher::AskFor(const pb::Reference* put, Source source) {
+  const Status admitted = co_await shared_.journal->store()->Admit(kMaxChunkBytes);
+  KVFS_CO_RETURN_IF_ERROR(admitted);
+  Bytes body = put->SerializeAsString();
+  const Result<Bytes> answer = co_await shared_.peers->Call(
+      source.peer, replication::Method::kJournalChunk, std::move(body), source.timeout_micros);
+  if (answer.status().code() == Code::kInvalidArgument) {
+    co_return pb::ChunkData();  // the peer's release does not know the method
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(auto reply, ParseMessage<pb::FetchReply>(answer));
+  KVFS_CO_RETURN_IF_ERROR(ReplyHistory().Unpack(&reply));
+  co_return reply.chunks().empty() ? pb::ChunkData() : std::move(*reply.mutable_chunks(0));
 }
 
 Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,

@@ -56,6 +56,8 @@ class ChunkFetcher {
   // Appends what there is to store for a record. Returns the outcome if all of that arrives.
   Task<Result<Outcome>> FindLacked(Received* received, int index, bool only_data,
                                    std::vector<Lacked>* lacked);
+  // Returns the chunk, as a delta if possible. It has no data if the source cannot supply it so.
+  Task<Result<pb::ChunkData>> AskFor(const pb::Reference* put, Source source);
   // Fails with kNotFound if the source lacks the chunk, and with kCorruption if its copy is
   // damaged.
   Task<Status> FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,

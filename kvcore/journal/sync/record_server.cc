@@ -152,6 +152,20 @@ Task<Result<pb::FetchReply>> RecordServer::Serve(env::NodeId from, pb::FetchRequ
   co_return reply;
 }
 
+Task<Result<pb::FetchReply>> RecordServer::ServeChunk(env::NodeId from, pb::Reference put) {
+  KVFS_CO_RETURN_IF_ERROR(CheckReference(put));
+  put.set_is_new(true);  // to the peer
+  pb::FetchRequest request;
+  request.set_max_bytes(kMaxFetchBytes);
+  request.set_accepts_packed(true);
+  StreamMemory memory;  // not the stream's, because these requests overlap
+  const client::LocalReplica::BaseFinder find_bases =
+      std::bind_front(&RecordServer::FindBases, this);
+  ReplyBuilder builder(shared_, from, &request, &memory, &find_bases);
+  co_await builder.AddChunk(&put);
+  co_return builder.Finish();
+}
+
 Task<void> RecordServer::SetBaseFinder(client::LocalReplica::BaseFinder finder) {
   const auto guard = co_await finder_mutex_.Lock();
   finder_ = std::move(finder);

@@ -24,6 +24,8 @@ class RecordServer {
 
   // Waits until there are records for `from`, or other news, or the request's time is over.
   Task<Result<pb::FetchReply>> Serve(env::NodeId from, pb::FetchRequest request);
+  // Returns one chunk as the stream sends it to a full member, so as a delta if possible.
+  Task<Result<pb::FetchReply>> ServeChunk(env::NodeId from, pb::Reference put);
   // As in client::LocalReplica.
   Task<void> SetBaseFinder(client::LocalReplica::BaseFinder finder);
 

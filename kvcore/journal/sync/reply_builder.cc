@@ -73,7 +73,8 @@ Task<bool> ReplyBuilder::Add(pb::Record record) {
 }
 
 pb::FetchReply ReplyBuilder::Finish() {
-  if (request_->accepts_packed() && !compressible_.records().empty()) {
+  const bool is_empty = compressible_.records().empty() && compressible_.chunks().empty();
+  if (request_->accepts_packed() && !is_empty) {
     replication::ToProto(superseded_by_.ToCounts(), compressible_.mutable_superseded_by());
     memory_->history.Pack(compressible_, request_->history(), &rest_);
   } else {
@@ -105,7 +106,6 @@ bool ReplyBuilder::TrySupersede(const pb::Record& record, const pb::Reference& p
   return true;
 }
 
-// Adds the bytes of a new chunk if they fit. The peer fetches the rest itself.
 Task<void> ReplyBuilder::AddChunk(const pb::Reference* put) {
   const replication::ChunkId id = IdOf(*put);
   const Bytes key = replication::ChunkDataKey(id);

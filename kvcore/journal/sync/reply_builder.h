@@ -27,12 +27,13 @@ class ReplyBuilder {
 
   // Returns false, and adds nothing, if the reply is full.
   Task<bool> Add(pb::Record record);
+  // Adds the bytes of a new chunk if they fit. The peer fetches the rest itself.
+  Task<void> AddChunk(const pb::Reference* put);
   pb::FetchReply Finish();
 
  private:
   // Whether a later record drops the reference, and the peer should wait for that. Notes it.
   bool TrySupersede(const pb::Record& record, const pb::Reference& put);
-  Task<void> AddChunk(const pb::Reference* put);
   Task<bool> TryDelta(replication::ChunkRef ref, pb::ChunkData* chunk);
   // Returns what the file had at and beside the position, as far as the peer has that.
   std::vector<replication::ChunkId> ReplacedChunks(replication::ChunkRef ref) const;

@@ -14,9 +14,11 @@ using replication::Method;
 constexpr int64_t kMostHoldMicros = 1'000'000;
 constexpr int64_t kWorthWaitingMicros = 2'000;
 
-bool IsFetch(Method method) {
-  return method == Method::kReadChunk || method == Method::kJournalFetch;
+bool IsChunkFetch(Method method) {
+  return method == Method::kReadChunk || method == Method::kJournalChunk;
 }
+
+bool IsFetch(Method method) { return IsChunkFetch(method) || method == Method::kJournalFetch; }
 
 bool IsListing(Method method) {
   return method == Method::kPage || method == Method::kList || method == Method::kListChunks ||
@@ -32,7 +34,7 @@ bool IsMerge(Method method, const Bytes& body) {
 }
 
 // Booked in advance, so that concurrent requests do not all pass at once.
-int64_t ExpectedBytes(Method method) { return method == Method::kReadChunk ? 128 << 10 : 0; }
+int64_t ExpectedBytes(Method method) { return IsChunkFetch(method) ? 128 << 10 : 0; }
 
 int64_t SizeOf(const Result<Bytes>& reply) {
   return reply.ok() ? static_cast<int64_t>(reply->size()) : 0;

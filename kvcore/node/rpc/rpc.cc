@@ -22,7 +22,7 @@ Status StartedAnew(env::NodeId to) {
 // The bytes of chunks do not hold up what is small.
 env::Lane LaneOf(Rpc::Method method) {
   return method == Rpc::Method::kPutChunk || method == Rpc::Method::kReadChunk ||
-                 method == Rpc::Method::kJournalFetch
+                 method == Rpc::Method::kJournalFetch || method == Rpc::Method::kJournalChunk
              ? env::Lane::kBulk
              : env::Lane::kRequest;
 }

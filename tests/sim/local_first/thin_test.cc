@@ -121,6 +121,59 @@ TEST_F(Thin, PinnedVersionNeverShowsWithoutItsChunks) {
   EXPECT_LE(UsageOf(kB).pinned_bytes + UsageOf(kB).cached_bytes, kCacheBytes);
 }
 
+// B has pinned a file of the server, and C is off.
+class ThinTraffic : public Thin {
+ protected:
+  ThinTraffic() {
+    SwitchOff(kC);
+    MakeDirectory(kB, "work");
+    PinDirectory(kB, "work");
+    Sleep(5 * kSecond);
+    Write(kA, "work/f", content_);
+    Sleep(kHour);
+    SetRoundTrip(20 * kMilli);
+  }
+
+  uint64_t CostOf(const std::function<void()>& change) {
+    const uint64_t bytes = TrafficOf([&] {
+      change();
+      Sleep(5 * kSecond);
+    });
+    GoOffline(kB);
+    EXPECT_TRUE(Read(kB, "work/f") == content_);
+    return bytes;
+  }
+  void ChangeEachChunk() {
+    for (uint64_t at = 0; at < content_.size(); at += kChunkBytes, Sleep(100 * kMilli)) {
+      // Too large for a patch, which would travel in the record.
+      content_.replace(at, 40'000, content_.substr(at, 39'000) + RandomBytes(1000));
+      ASSERT_EQ(Try(kA, &SimFiles::WriteAt, std::string("work/f"), at, content_.substr(at, 40'000)),
+                0);
+    }
+  }
+
+  Bytes content_ = RandomBytes(6 * kChunkBytes);
+};
+
+TEST_F(ThinTraffic, ChangedChunksArriveAsDeltas) {
+  EXPECT_LT(CostOf([&] { ChangeEachChunk(); }), kChunkBytes);
+}
+
+TEST_F(ThinTraffic, InsertedByteIsFoundInATemporaryFile) {
+  const uint64_t bytes = CostOf([&] {
+    Write(kA, "work/.f.Xy12", content_.insert(10, "x"));
+    Sleep(kSecond);
+    ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("work/.f.Xy12"), std::string("work/f")), 0);
+  });
+  EXPECT_LT(bytes, kChunkBytes);
+}
+
+TEST_F(ThinTraffic, ChunkWhoseBaseIsMissingArrivesWhole) {
+  const client::ChunkId base = Sha256(ByteView(content_).substr(0, kChunkBytes));
+  ASSERT_TRUE(*nodes_.Run(nodes_.node(kB)->chunks()->Discard(base, [] { return true; })));
+  EXPECT_GT(CostOf([&] { ChangeEachChunk(); }), kChunkBytes);
+}
+
 TEST_F(Thin, AbsentFileRenamedOfflineOutlivesItsDeletion) {
   Publish(kA, "file", "ab");
   GoOffline(kB);
