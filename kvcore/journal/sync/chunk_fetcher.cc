@@ -25,6 +25,15 @@ replication::pb::PutChunkRequest PutOf(const pb::Reference& reference,
   return put;
 }
 
+// Whether the reply has a delta for the record's data. Those of its chunks that did not fit into
+// the reply then probably have bases too.
+bool HasDelta(const Received& received, int index) {
+  return std::ranges::any_of(received.reply->records(index).puts(), [&](const pb::Reference& put) {
+    const auto sent = received.chunks.find(put.id());
+    return put.ref().level() == 0 && sent != received.chunks.end() && !sent->second.bases().empty();
+  });
+}
+
 }  // namespace
 
 Received::Received(pb::FetchReply* from) : reply(from) {
@@ -79,6 +88,8 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FindLacked(Received* received,
 Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, int index,
                                                            Source source) {
   constexpr int kRecordsAhead = 128;
+  const bool is_thin = shared_.caches();
+  const bool expects_deltas = is_thin || HasDelta(*received, index);
   std::vector<Lacked> lacked;
   KVFS_CO_ASSIGN_OR_RETURN(const Outcome outcome,
                            co_await FindLacked(received, index, /*only_data=*/false, &lacked));
@@ -87,7 +98,6 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, i
     co_return outcome;
   }
   // No data comes unasked to a thin member, so the next records share this one's round trip.
-  const bool is_thin = shared_.caches();
   if (is_thin &&
       std::ranges::any_of(lacked, [](const Lacked& one) { return one.put->ref().level() == 0; })) {
     const int end = std::min(index + kRecordsAhead, received->reply->records_size());
@@ -103,7 +113,7 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, i
   };
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
     Lacked& one = lacked[i];
-    if (is_thin && one.sent.data().empty()) {
+    if (expects_deltas && one.sent.data().empty()) {
       KVFS_CO_ASSIGN_OR_RETURN(one.sent, co_await AskFor(one.put, source));
     }
     replication::pb::PutChunkRequest put = PutOf(*one.put, one.record->put_stamp());

@@ -137,6 +137,15 @@ class LimitedTraffic : public Traffic {
   LimitedTraffic() : Traffic(kChunkBytes) {}
 };
 
+TEST_F(LimitedTraffic, ChunksThatDoNotFitIntoTheReplyAreDeltasToo) {
+  const uint64_t bytes = CostOf([&] {
+    Write(kA, ".f.Xy12", content_.insert(10, "x"));
+    Sleep(60 * kSecond);
+    ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string(".f.Xy12"), std::string("f")), 0);
+  });
+  EXPECT_LT(bytes, kChunkBytes);
+}
+
 TEST_F(LimitedTraffic, FirstCopyKeepsTheLimitAndResumesAfterAKill) {
   const int64_t began = Now();
   ReplaceDiskOfC();
