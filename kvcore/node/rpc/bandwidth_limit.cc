@@ -12,6 +12,8 @@ using replication::Method;
 
 // Well below the time-outs of the callers.
 constexpr int64_t kMostHoldMicros = 1'000'000;
+// A peer at its limit answers, so the caller's time-out does not apply. This ends the retries.
+constexpr int64_t kMaxThrottledMicros = 60'000'000;
 constexpr int64_t kWorthWaitingMicros = 2'000;
 
 bool IsChunkFetch(Method method) {
@@ -84,10 +86,11 @@ Task<Result<Bytes>> BandwidthLimit::Call(env::NodeId to, Method method, Bytes bo
     Reserve(kIn, IsListing(method) ? SizeOf(reply) : 0, INT64_MAX);
     co_return reply;
   }
-  for (;;) {
+  for (const int64_t deadline = env_.clock->MonotonicMicros() + kMaxThrottledMicros;;) {
     Bytes copy = body;
     Result<Bytes> reply = co_await peers_->Call(to, method, std::move(copy), timeout_micros);
-    if (reply.status().reason() != Reason::kThrottled || *stop_) {
+    if (reply.status().reason() != Reason::kThrottled || *stop_ ||
+        env_.clock->MonotonicMicros() >= deadline) {
       Reserve(kIn, SizeOf(reply) - ExpectedBytes(method), INT64_MAX);
       co_return reply;
     }

@@ -481,7 +481,7 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
     found->second.done.SetNext(
         Status::InvalidArgument("invalid reply from a peer: unknown status code"));
   } else if (code != Code::kOk) {
-    found->second.done.SetNext(Status(code, header.message()));
+    found->second.done.SetNext(Status(code, header.message(), ReasonFromWire(header.reason())));
   } else if (found->second.layout != 0 && header.layout_hash() != 0 &&
              StageOf(header).version() != found->second.layout) {
     // What it did it may have done after it had gone over to other layouts, by which others count.
@@ -499,6 +499,7 @@ Task<void> Rpc::Serve(env::NodeId from, pb::RpcHeader header, Bytes body) {
   if (!answer.ok()) {
     reply.set_code(static_cast<uint32_t>(answer.status().code()));
     reply.set_message(answer.status().message());
+    reply.set_reason(static_cast<uint32_t>(answer.status().reason()));
   }
   Reply(from, header, std::move(reply), answer.ok() ? std::move(*answer) : Bytes());
 }

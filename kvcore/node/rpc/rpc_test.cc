@@ -50,6 +50,9 @@ class RpcTest : public ::testing::Test {
       if (body == "fail") {
         co_return Status::NoSpace("full");
       }
+      if (body == "wait") {
+        co_return Status(Code::kBusy, "at the limit", Reason::kThrottled);
+      }
       co_return std::to_string(from) + ":" + body;
     };
   }
@@ -70,6 +73,13 @@ TEST_F(RpcTest, AnswersAndErrorsComeBack) {
   EXPECT_EQ(served_by_two_, 2);
   EXPECT_EQ(Call(1, "self").value(), "1:self");
   EXPECT_EQ(Call(9, "nobody").status().code(), Code::kUnavailable);
+}
+
+TEST_F(RpcTest, ErrorKeepsItsReason) {
+  StartOne();
+  StartTwo();
+  EXPECT_EQ(Call(2, "wait").status().reason(), Reason::kThrottled);
+  EXPECT_EQ(Call(2, "fail").status().reason(), Reason::kNone);
 }
 
 TEST_F(RpcTest, TimeOutAllowsForTheRoundTripOfTheLastPing) {

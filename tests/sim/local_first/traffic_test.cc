@@ -146,6 +146,25 @@ TEST_F(LimitedTraffic, ChunksThatDoNotFitIntoTheReplyAreDeltasToo) {
   EXPECT_LT(bytes, kChunkBytes);
 }
 
+// The writer's limit is shared by both receivers, so it turns some of their requests away.
+TEST_F(LimitedTraffic, SenderAtItsLimitIsNoFailure) {
+  const auto count_failures = [this] {
+    uint64_t failures = 0;
+    for (const size_t machine : {kB, kC}) {
+      for (const env::JobState& job : nodes_.node(machine)->jobs()->List()) {
+        failures += job.failures;
+      }
+    }
+    return failures;
+  };
+  const uint64_t before = count_failures();
+  Write(kA, "f", content_ = RandomBytes(16 * kChunkBytes));
+  Sleep(50 * kSecond);
+  EXPECT_TRUE(HasChunk(kB, content_.substr(15 * kChunkBytes)));
+  EXPECT_TRUE(HasChunk(kC, content_.substr(15 * kChunkBytes)));
+  EXPECT_EQ(count_failures(), before);
+}
+
 TEST_F(LimitedTraffic, FirstCopyKeepsTheLimitAndResumesAfterAKill) {
   const int64_t began = Now();
   ReplaceDiskOfC();
