@@ -38,7 +38,7 @@ Task<Result<Bytes>> RequestRouter::Serve(env::NodeId from, Method method, Bytes 
   services_.bandwidth->NoteRequest(method, body);
   if (from != options_.self && services_.bandwidth->Limits(method)) {
     return services_.bandwidth->Serve(
-        method, [this, from, method, body] { return Meter(from, method, body, 0); });
+        from, method, [this, from, method, body] { return Meter(from, method, body, 0); });
   }
   return Meter(from, method, std::move(body), 0);
 }

@@ -12,7 +12,8 @@ using replication::Method;
 
 // Well below the time-outs of the callers.
 constexpr int64_t kMostHoldMicros = 1'000'000;
-// A peer at its limit answers, so the caller's time-out does not apply. This ends the retries.
+// A peer at its limit answers, so the caller's time-out does not apply. The retries end when the
+// peer has served no fetch for this long.
 constexpr int64_t kMaxThrottledMicros = 60'000'000;
 constexpr int64_t kWorthWaitingMicros = 2'000;
 
@@ -44,8 +45,7 @@ int64_t SizeOf(const Result<Bytes>& reply) {
 
 }  // namespace
 
-std::optional<int64_t> BandwidthLimit::Reserve(Direction direction, int64_t bytes,
-                                               int64_t most_micros) {
+int64_t BandwidthLimit::Reserve(Direction direction, int64_t bytes) {
   if (rate_ == 0) {
     return 0;
   }
@@ -53,11 +53,35 @@ std::optional<int64_t> BandwidthLimit::Reserve(Direction direction, int64_t byte
   const std::lock_guard lock(mutex_);
   int64_t& free_at = free_at_micros_[direction];
   const int64_t wait = std::max<int64_t>(free_at - now, 0);
-  if (wait > most_micros) {
-    return std::nullopt;
-  }
   free_at = now + wait + bytes * 1'000'000 / static_cast<int64_t>(rate_);
   return wait;
+}
+
+std::optional<int64_t> BandwidthLimit::ReserveReply(env::NodeId from, int64_t bytes) {
+  int64_t wait = 0;
+  {
+    const int64_t now = env_.clock->MonotonicMicros();
+    const std::lock_guard lock(mutex_);
+    const auto turn = turn_micros_.try_emplace(from, free_at_micros_[kOut]).first;
+    wait = std::max<int64_t>(turn->second - now, 0);
+    if (wait > kMostHoldMicros) {
+      return std::nullopt;
+    }
+    turn_micros_.erase(turn);
+  }
+  Reserve(kOut, bytes);
+  return wait;
+}
+
+bool BandwidthLimit::ShouldRepeat(env::NodeId to, const Status& status, int64_t began_micros) {
+  const int64_t now = env_.clock->MonotonicMicros();
+  const std::lock_guard lock(mutex_);
+  int64_t& served = served_micros_[to];
+  if (status.ok()) {
+    served = now;
+  }
+  return status.reason() == Reason::kThrottled && !*stop_ &&
+         now < std::max(began_micros, served) + kMaxThrottledMicros;
 }
 
 Task<bool> BandwidthLimit::Wait(int64_t micros) const {
@@ -72,26 +96,24 @@ Task<Result<Bytes>> BandwidthLimit::Call(env::NodeId to, Method method, Bytes bo
   const bool is_fetch = IsFetch(method);
   if (is_fetch || method == Method::kPutChunk) {
     const int64_t bytes = is_fetch ? ExpectedBytes(method) : static_cast<int64_t>(body.size());
-    const bool goes_on =
-        co_await Wait(Reserve(is_fetch ? kIn : kOut, bytes, INT64_MAX).value_or(0));
+    const bool goes_on = co_await Wait(Reserve(is_fetch ? kIn : kOut, bytes));
     if (!goes_on) {
       co_return Status::Unavailable("the node is stopping");
     }
   }
   if (rate_ != 0 && IsMerge(method, body)) {
-    Reserve(kOut, static_cast<int64_t>(body.size()), INT64_MAX);
+    Reserve(kOut, static_cast<int64_t>(body.size()));
   }
   if (!is_fetch) {
     Result<Bytes> reply = co_await peers_->Call(to, method, std::move(body), timeout_micros);
-    Reserve(kIn, IsListing(method) ? SizeOf(reply) : 0, INT64_MAX);
+    Reserve(kIn, IsListing(method) ? SizeOf(reply) : 0);
     co_return reply;
   }
-  for (const int64_t deadline = env_.clock->MonotonicMicros() + kMaxThrottledMicros;;) {
+  for (const int64_t began = env_.clock->MonotonicMicros();;) {
     Bytes copy = body;
     Result<Bytes> reply = co_await peers_->Call(to, method, std::move(copy), timeout_micros);
-    if (reply.status().reason() != Reason::kThrottled || *stop_ ||
-        env_.clock->MonotonicMicros() >= deadline) {
-      Reserve(kIn, SizeOf(reply) - ExpectedBytes(method), INT64_MAX);
+    if (!ShouldRepeat(to, reply.status(), began)) {
+      Reserve(kIn, SizeOf(reply) - ExpectedBytes(method));
       co_return reply;
     }
   }
@@ -103,21 +125,21 @@ bool BandwidthLimit::Limits(Method method) const {
 
 void BandwidthLimit::NoteRequest(Method method, const Bytes& body) {
   if (rate_ != 0 && IsMerge(method, body)) {
-    Reserve(kIn, static_cast<int64_t>(body.size()), INT64_MAX);
+    Reserve(kIn, static_cast<int64_t>(body.size()));
   }
 }
 
-Task<Result<Bytes>> BandwidthLimit::Serve(Method method,
+Task<Result<Bytes>> BandwidthLimit::Serve(env::NodeId from, Method method,
                                           std::function<Task<Result<Bytes>>()> answer) {
   const std::optional<int64_t> wait =
-      IsFetch(method) ? Reserve(kOut, ExpectedBytes(method), kMostHoldMicros) : 0;
+      IsFetch(method) ? ReserveReply(from, ExpectedBytes(method)) : 0;
   const bool goes_on = co_await Wait(wait.value_or(kMostHoldMicros / 2));
   if (!wait.has_value() || !goes_on) {
     co_return Status(Code::kBusy, "the node is at its bandwidth limit",
                      goes_on ? Reason::kThrottled : Reason::kNone);
   }
   Result<Bytes> reply = co_await answer();
-  Reserve(kOut, SizeOf(reply) - ExpectedBytes(method), INT64_MAX);
+  Reserve(kOut, SizeOf(reply) - ExpectedBytes(method));
   co_return reply;
 }
 

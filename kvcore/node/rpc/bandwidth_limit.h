@@ -4,11 +4,13 @@
 // bytes.
 //
 // As Peers it delays calls before their time-outs begin. A reply cannot be delayed for long, so a
-// node that is over its limit refuses, and the caller's BandwidthLimit asks again. Thread-safe.
+// node that is over its limit refuses, and the caller's BandwidthLimit asks again. A refused caller
+// keeps its place in the queue. Thread-safe.
 #pragma once
 
 #include <array>
 #include <functional>
+#include <map>
 #include <mutex>
 #include <optional>
 
@@ -35,13 +37,18 @@ class BandwidthLimit final : public replication::Peers {
   bool Limits(Method method) const;
   // Counts a request of another node, if it merges journal records.
   void NoteRequest(Method method, const Bytes& body);
-  Task<Result<Bytes>> Serve(Method method, std::function<Task<Result<Bytes>>()> answer);
+  Task<Result<Bytes>> Serve(env::NodeId from, Method method,
+                            std::function<Task<Result<Bytes>>()> answer);
 
  private:
   enum Direction : size_t { kIn, kOut };
 
-  // Books `bytes` and returns the time to wait first, unless that is above `most_micros`.
-  std::optional<int64_t> Reserve(Direction direction, int64_t bytes, int64_t most_micros);
+  // Books `bytes` and returns the time to wait first.
+  int64_t Reserve(Direction direction, int64_t bytes);
+  // Books a reply to `from` and returns the time to hold it, or nullopt if its turn is too far off.
+  std::optional<int64_t> ReserveReply(env::NodeId from, int64_t bytes);
+  // Records how `to` answered a fetch that began at `began_micros`. Returns whether to repeat it.
+  bool ShouldRepeat(env::NodeId to, const Status& status, int64_t began_micros);
   Task<bool> Wait(int64_t micros) const;
 
   const uint64_t rate_;
@@ -49,7 +56,10 @@ class BandwidthLimit final : public replication::Peers {
   const env::Env env_;
   const env::StopFlag* const stop_;
   std::mutex mutex_;
-  std::array<int64_t, 2> free_at_micros_{};  // when all booked bytes have passed; under mutex_
+  // All under mutex_.
+  std::array<int64_t, 2> free_at_micros_{};       // when all booked bytes have passed
+  std::map<env::NodeId, int64_t> turn_micros_;    // of each caller that was last refused
+  std::map<env::NodeId, int64_t> served_micros_;  // when each peer last answered a fetch
 };
 
 }  // namespace kvfs::node

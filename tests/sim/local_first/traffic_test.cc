@@ -38,10 +38,10 @@ class Traffic : public Household {
     data = data.substr(0, data.find_last_not_of('\0') + 1);  // as it is stored
     return *nodes_.node(machine)->store()->Contains(replication::ChunkDataKey(Sha256(data)));
   }
-  size_t ChunksOnC() {
+  size_t ChunksOn(size_t machine) {
     size_t count = 0;
-    for (size_t at = 0; at < kFileBytes; at += kChunkBytes) {
-      count += HasChunk(kC, ByteView(content_).substr(at, kChunkBytes)) ? 1 : 0;
+    for (size_t at = 0; at < content_.size(); at += kChunkBytes) {
+      count += HasChunk(machine, ByteView(content_).substr(at, kChunkBytes)) ? 1 : 0;
     }
     return count;
   }
@@ -116,7 +116,7 @@ TEST_F(Traffic, ForwarderThatFailsIsBypassed) {
   Write(kA, "f", content_ = RandomBytes(kFileBytes));
   Isolate(kB);
   Sleep(6 * kSecond);
-  EXPECT_EQ(ChunksOnC(), 32U);
+  EXPECT_EQ(ChunksOn(kC), 32U);
 }
 
 TEST_F(Traffic, FirstCopyTakesFewerRoundTripsThanFiles) {
@@ -147,7 +147,7 @@ TEST_F(LimitedTraffic, ChunksThatDoNotFitIntoTheReplyAreDeltasToo) {
 }
 
 // The writer's limit is shared by both receivers, so it turns some of their requests away.
-TEST_F(LimitedTraffic, SenderAtItsLimitIsNoFailure) {
+TEST_F(LimitedTraffic, ReceiversTakeTurnsAndReportNoFailure) {
   const auto count_failures = [this] {
     uint64_t failures = 0;
     for (const size_t machine : {kB, kC}) {
@@ -158,17 +158,21 @@ TEST_F(LimitedTraffic, SenderAtItsLimitIsNoFailure) {
     return failures;
   };
   const uint64_t before = count_failures();
-  Write(kA, "f", content_ = RandomBytes(16 * kChunkBytes));
-  Sleep(50 * kSecond);
-  EXPECT_TRUE(HasChunk(kB, content_.substr(15 * kChunkBytes)));
-  EXPECT_TRUE(HasChunk(kC, content_.substr(15 * kChunkBytes)));
+  Write(kA, "f", content_ = RandomBytes(96 * kChunkBytes));
+  Sleep(60 * kSecond);
+  EXPECT_GE(ChunksOn(kB), 20U);
+  EXPECT_GE(ChunksOn(kC), 20U);
+  EXPECT_LE(ChunksOn(kB) + ChunksOn(kC), 66U);
+  Sleep(150 * kSecond);
+  EXPECT_EQ(ChunksOn(kB), 96U);
+  EXPECT_EQ(ChunksOn(kC), 96U);
   EXPECT_EQ(count_failures(), before);
 }
 
 TEST_F(LimitedTraffic, FirstCopyKeepsTheLimitAndResumesAfterAKill) {
   const int64_t began = Now();
   ReplaceDiskOfC();
-  while (ChunksOnC() < 24 && Now() < began + kHour / 10) {
+  while (ChunksOn(kC) < 24 && Now() < began + kHour / 10) {
     Sleep(kSecond);
   }
   EXPECT_GT(Now() - began, 20 * kSecond);
@@ -177,7 +181,7 @@ TEST_F(LimitedTraffic, FirstCopyKeepsTheLimitAndResumesAfterAKill) {
     Boot(kC);
     Sleep(120 * kSecond);
   });
-  EXPECT_EQ(ChunksOnC(), 32U);
+  EXPECT_EQ(ChunksOn(kC), 32U);
   EXPECT_LT(bytes, kFileBytes / 2);
 }
 
