@@ -6,11 +6,11 @@ target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_
 kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc DEPS kvfs_sim)
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
 set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_first)
-kvfs_test(kvfs_sim_local_first_test LABEL unit SOURCES ${local_first_tests} DEPS kvfs_sim)
-kvfs_test(kvfs_sim_offline_test LABEL unit SOURCES offline_test.cc DEPS kvfs_sim)
+kvfs_test(kvfs_sim_local_first_test LABEL sim SOURCES ${local_first_tests} DEPS kvfs_sim)
+kvfs_test(kvfs_sim_offline_test LABEL sim SOURCES offline_test.cc DEPS kvfs_sim)
 set(servers_tests broken_merge_test.cc interrupted_commit_test.cc merge_duel_test.cc scale_test.cc)
 set_source_files_properties(${servers_tests} PROPERTIES UNITY_GROUP servers)
-kvfs_test(kvfs_sim_servers_test LABEL unit SOURCES ${servers_tests} DEPS kvfs_fs_vfs kvfs_node kvfs_env_sim)
+kvfs_test(kvfs_sim_servers_test LABEL sim SOURCES ${servers_tests} DEPS kvfs_fs_vfs kvfs_node kvfs_env_sim)
 kvfs_test(kvfs_sim_test LABEL sim TIMEOUT 900 SOURCES sim_test.cc DEPS kvfs_sim)
 
 # Of whole nodes also long runs: 10,000 operations and more under one plan of faults.
