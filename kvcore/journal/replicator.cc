@@ -100,6 +100,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
 
 Status Replicator::Open() {
   KVFS_RETURN_IF_ERROR(journal_.Load());
+  OnLayoutChanged();  // the previous process may have ended before it marked the journal incomplete
   KVFS_RETURN_IF_ERROR(stash_.Load());
   KVFS_RETURN_IF_ERROR(audit_.Load());
   KVFS_RETURN_IF_ERROR(is_enabled() ? cache_.Load() : Status::Ok());
@@ -213,8 +214,8 @@ void Replicator::ReportCatchUp(Mode before, const Status& outcome) const {
 }
 
 Task<Status> Replicator::UpdateCompleteness() {
+  const uint64_t absences = absences_;  // first, so that an absence after the next line counts
   const Mode now = mode();
-  const uint64_t absences = absences_;
   if (now != Mode::kLocal && journal_.is_complete()) {
     co_return co_await journal_.SetComplete(false);
   }
@@ -356,10 +357,19 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
 
 // ---- State ----
 
-Replicator::Mode Replicator::mode() const {
+bool Replicator::IsAbsent() const {
   const auto members = members_.Get();
-  if (!is_enabled() || !members->stores_everything || !members->electorate.Includes(parts_.self)) {
-    absences_ += is_enabled() ? 1 : 0;
+  return !members->stores_everything || !members->electorate.Includes(parts_.self);
+}
+
+void Replicator::OnLayoutChanged() {
+  if (is_enabled() && IsAbsent()) {
+    ++absences_;
+  }
+}
+
+Replicator::Mode Replicator::mode() const {
+  if (!is_enabled() || IsAbsent()) {
     return Mode::kRemote;
   }
   return journal_.is_complete() && absences_ == absences_at_catch_up_ ? Mode::kLocal
@@ -521,9 +531,6 @@ Task<Status> Replicator::AdmitTrunk(Bytes merged) {
 void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request) {
   journal_.OnTrunkChanged(pk);
   env::Wake(parts_.jobs);
-  if (request == nullptr) {
-    (void)mode();  // counts an absence if the key was discarded after a layout change
-  }
   const uint64_t session = own_session_;
   if (session == 0) {
     return;

@@ -90,6 +90,9 @@ class Replicator final : public replication::JournalHooks {
   static bool Serves(replication::Method method);
   Task<Result<Bytes>> Handle(env::NodeId from, replication::Method method, Bytes body);
 
+  // Call it after each change of the layouts in force, and before the next one.
+  void OnLayoutChanged();
+
   bool is_enabled() const { return journal_.is_enabled(); }
   Mode mode() const;
   Summary Summarize() const;
@@ -132,6 +135,8 @@ class Replicator final : public replication::JournalHooks {
   bool HoldsBackDrops() const override;
 
  private:
+  // Whether the layouts in force leave this node out, or give it only a part of the keys.
+  bool IsAbsent() const;
   Task<Status> Enable();
   // Returns whether the node has enabled the journal.
   Task<Result<bool>> Probe(env::NodeId node);
@@ -177,9 +182,9 @@ class Replicator final : public replication::JournalHooks {
   std::atomic<bool> is_started_{false};
   std::atomic<bool> has_skipped_ahead_{false};
   std::atomic<bool> is_completing_{false};  // the journal is catching up with the copied trunk
-  // Counts the times that this node was seen outside the layout. Its replica falls behind then, so
-  // the journal's completeness holds only while no absence follows the latest catching up.
-  mutable std::atomic<uint64_t> absences_{0};
+  // Counts the layouts in which this node was absent. Its replica falls behind then, so the
+  // journal's completeness holds only while no absence follows the latest catching up.
+  std::atomic<uint64_t> absences_{0};
   std::atomic<uint64_t> absences_at_catch_up_{0};
 
   std::atomic<uint64_t> own_session_{0};  // 0 while there is no listener

@@ -255,6 +255,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   layouts.jobs = &jobs_;
   layouts.changed = [this](const ring::LayoutStage& stage) {
     features_->OnLayoutChanged();
+    journal_->OnLayoutChanged();
     if (options_.on_layout) {
       options_.on_layout(stage);
     }
