@@ -270,6 +270,20 @@ Status CheckTxn(const Txn& txn) {
   return Status::Ok();
 }
 
+std::map<Bytes, const Bytes*> FinalValues(const Txn& txn) {
+  std::map<Bytes, const Bytes*> values;
+  for (const Write& write : txn.writes) {
+    values[write.ck] = write.kind == Write::Kind::kPut ? &write.value : nullptr;
+  }
+  for (const WorkKey& job : txn.work_erases) {
+    values[kPkWorkCk + WorkCk(job)] = nullptr;
+  }
+  for (const auto& [job, value] : txn.work_puts) {
+    values[kPkWorkCk + WorkCk(job)] = &value;
+  }
+  return values;
+}
+
 Result<TxnPlan> PlanTxn(const Txn& txn, const TxnContext& context, ItemSource* items) {
   return Planner(txn, context, items).Plan();
 }

@@ -3,6 +3,7 @@
 // the partition meanwhile and carries the writes out.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <vector>
 
@@ -39,6 +40,10 @@ struct TxnPlan {
 
 // The shape of a transaction: sizes and reserved keys. kInvalidArgument.
 Status CheckTxn(const Txn& txn);
+
+// Returns the new value of each item and job of the transaction, by clustering key. The values
+// point into `txn`; null means erased.
+std::map<Bytes, const Bytes*> FinalValues(const Txn& txn);
 
 // REQUIRES: CheckTxn was OK.
 Result<TxnPlan> PlanTxn(const Txn& txn, const TxnContext& context, ItemSource* items);

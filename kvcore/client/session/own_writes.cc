@@ -59,7 +59,7 @@ std::vector<replication::pb::DecidedWrite> OwnWrites::After(const Bytes& pk,
     return writes;
   }
   for (const Decided& write : recent_) {
-    if (write.txn.pk == pk && write.state > state) {
+    if (write.txn.pk == pk && write.state >= state) {
       replication::pb::DecidedWrite& out = writes.emplace_back();
       *out.mutable_txn() = replication::ToProto(write.txn, write.op, /*attempt=*/1, /*sync=*/false);
       out.mutable_outcome()->set_version_high(write.version.high);

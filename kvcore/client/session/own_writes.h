@@ -35,7 +35,8 @@ class OwnWrites {
 
   // Whether a trunk in `state` lacks a write, which was not replayed at `replica` either.
   bool AreLacking(const Bytes& pk, const PkState& state, env::NodeId replica = 0) const;
-  // Returns all writes after `state`, oldest first, or none if one of them is forgotten.
+  // Returns all writes after `state`, oldest first, or none if one of them is forgotten. They
+  // follow the write that led to `state`, if it is here: it shows that this state was decided.
   std::vector<replication::pb::DecidedWrite> After(const Bytes& pk, const PkState& state) const;
 
   struct Replay {

@@ -24,6 +24,7 @@ TEST(OwnWrites, ReplayIsOrderedAndHasNoGap) {
   const auto replay = writes.After("pk", OwnState(2));
   ASSERT_EQ(replay.size(), 2U);
   EXPECT_EQ(replay[0].state().seq(), 4U);
+  EXPECT_EQ(writes.After("pk", OwnState(4)).size(), 2U) << "with the write that led there";
 }
 
 TEST(OwnWrites, ReplayCountsForOneReplicaUntilTheNextWrite) {

@@ -5,6 +5,7 @@
 
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/model/pk_items.h"
+#include "kvcore/model/transaction.h"
 
 namespace kvfs::journal {
 namespace {
@@ -52,21 +53,6 @@ class SlotReader {
   std::map<Bytes, KeyView::Slot> slots_;
 };
 
-// Returns the new value of each item and job of the transaction; null means erased.
-std::map<Bytes, const Bytes*> FinalValues(const replication::Txn& txn) {
-  std::map<Bytes, const Bytes*> values;
-  for (const replication::Write& write : txn.writes) {
-    values[write.ck] = write.kind == replication::Write::Kind::kPut ? &write.value : nullptr;
-  }
-  for (const replication::WorkKey& job : txn.work_erases) {
-    values[replication::kPkWorkCk + replication::WorkCk(job)] = nullptr;
-  }
-  for (const auto& [job, value] : txn.work_puts) {
-    values[replication::kPkWorkCk + replication::WorkCk(job)] = &value;
-  }
-  return values;
-}
-
 }  // namespace
 
 Result<PlannedTxn> PlanTransaction(const replication::Txn& txn, const KeyView& view) {
@@ -83,7 +69,7 @@ Result<PlannedTxn> PlanTransaction(const replication::Txn& txn, const KeyView& v
   if (view.state() != replication::PkState()) {
     *plan.change.mutable_seen() = replication::ToProto(view.state());
   }
-  for (const auto& [ck, value] : FinalValues(txn)) {
+  for (const auto& [ck, value] : replication::FinalValues(txn)) {
     KVFS_ASSIGN_OR_RETURN(KeyView::Slot* const slot, slots.Get(ck));
     if (value == nullptr && slot->visible.empty()) {
       continue;

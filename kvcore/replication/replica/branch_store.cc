@@ -100,13 +100,15 @@ Result<BranchStore::Accepted> BranchStore::AcceptLocked(const pb::SubmitRequest&
     KVFS_ASSIGN_OR_RETURN(const auto latest, LatestOf(pk));
     KVFS_RETURN_IF_ERROR(txn.Adopt(latest.value_or(LatestNote())));
   }
+  const bool is_state_decided = std::ranges::any_of(
+      request.replay(), [&](const auto& write) { return FromProto(write.state()) == state; });
   for (const pb::DecidedWrite& write : request.replay()) {
     const OpId earlier{write.txn().op().session(), write.txn().op().sequence()};
     std::optional<Outcome> copied;
     KVFS_ASSIGN_OR_RETURN(const auto ran_here, OutcomeInBranch(pk, earlier, &copied));
     if (!ran_here.has_value() && !copied.has_value()) {
       KVFS_ASSIGN_OR_RETURN(const auto latest, LatestOf(pk));
-      KVFS_RETURN_IF_ERROR(txn.Replay(write, state, latest));
+      KVFS_RETURN_IF_ERROR(txn.Replay(write, state, is_state_decided ? LatestNote() : latest));
     }
   }
   if (adopted.has_value()) {

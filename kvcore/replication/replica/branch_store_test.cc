@@ -73,6 +73,21 @@ class HomeBranchTest : public ::testing::Test {
     EXPECT_TRUE(taken.ok()) << taken.status().ToString();
     return taken.ok() ? *taken : BranchStore::Accepted();
   }
+  static pb::DecidedWrite Decided(const Txn& txn, const OpId& op, const Dot& dot,
+                                  const PkState& state) {
+    pb::DecidedWrite write;
+    *write.mutable_txn() = ToProto(txn, op, 1, false);
+    write.mutable_outcome()->set_version_high(dot.epoch);
+    write.mutable_outcome()->set_version_low(dot.counter);
+    *write.mutable_state() = ToProto(state);
+    write.set_time(1);
+    return write;
+  }
+  void Replay(const std::vector<pb::DecidedWrite>& writes) {
+    pb::SubmitRequest request = ToProto(Txn{.pk = "pk"}, kOther, 1, false);
+    request.mutable_replay()->Add(writes.begin(), writes.end());
+    ASSERT_TRUE(env_.Await(replica_.branches.Accept(std::move(request), kActor, 5)).ok());
+  }
   // Whether the item is there once a home's branch is merged into a trunk.
   bool IsThereAfterMerge(testing::MemoryLocalStore* trunk) {
     return IsThereAfterMerge(&store_, trunk);
@@ -275,6 +290,36 @@ TEST_F(HomeBranchTest, WhatAnotherHomeHadInFlightIsNotDoneAgain) {
   EXPECT_TRUE(IsThereAfterMerge(&trunk));
   testing::MemoryLocalStore lost;
   EXPECT_TRUE(IsThereAfterMerge(&lost)) << "it is told now";
+}
+
+// A file's commit erases its patch and then puts the mark of its new content under the same key.
+TEST_F(HomeBranchTest, ReplayKeepsTheLastOfSeveralWritesToOneItem) {
+  const WorkKey job{5, 1, "job"};
+  Txn txn;
+  txn.pk = "pk";
+  txn.writes = {{Write::Kind::kErase, "a", {}},
+                {Write::Kind::kPut, "a", "x"},
+                {Write::Kind::kPut, "b", "x"},
+                {Write::Kind::kErase, "b", {}}};
+  txn.work_erases = {job};
+  txn.work_puts = {{job, "x"}};
+  Replay({Decided(txn, kAdd, {100, 1}, {kReign, 1})});
+
+  testing::MemoryLocalStore trunk;
+  EXPECT_TRUE(IsThereAfterMerge(&trunk));
+  EXPECT_FALSE(*trunk.Contains(PkPrefix("pk") + "b"));
+  EXPECT_TRUE(*trunk.Contains(PkPrefix("pk") + kPkWorkCk + WorkCk(job)));
+}
+
+// The replica cannot tell by itself that a majority has its latest transaction.
+TEST_F(HomeBranchTest, ReplayFromALaterTermReplacesTheClientsOwnLatestWrite) {
+  ASSERT_TRUE(env_.Await(replica_.home.Apply(Add({100, 1})))->applied());
+  const Txn txn{.pk = "pk", .writes = {{Write::Kind::kPut, "a", "x"}}};
+  Replay({Decided(txn, kAdd, {100, 1}, {kReign, 1}), Decided(txn, {7, 2}, {200, 1}, {{2, 2}, 3})});
+  const auto item = BranchView::Of(&store_, "pk")->Item("a");
+  ASSERT_TRUE(item.ok() && item->has_value());
+  ASSERT_EQ((*item)->siblings.size(), 1U);
+  EXPECT_EQ((*item)->siblings[0].dot, (Dot{200, 1}));
 }
 
 // Its client has seen more of the trunk than this home has, but not what was done here since.

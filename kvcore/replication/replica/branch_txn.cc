@@ -137,25 +137,22 @@ Status BranchTxn::Replay(const pb::DecidedWrite& write, const PkState& here,
   }
   const Dot dot{write.outcome().version_high(), write.outcome().version_low()};
   adopted_outcomes_[OutcomeCk(op)].version = {dot.epoch, dot.counter};
+  const Txn decided = TxnOf(txn);
   versioning::Context asserted;
-  for (const Assert& one : TxnOf(txn).asserts) {
+  for (const Assert& one : decided.asserts) {
     if (NamesDot(one) && one.version.low != 0) {
       asserted = versioning::Join(asserted, {{one.version.high, one.version.low}});
     }
   }
-  const auto replay = [&](const Bytes& ck, const pb::Entry& entry) {
+  // All writes share one dot, so a second write to an item could not replace the first.
+  for (const auto& [ck, value] : FinalValues(decided)) {
     // The latest transaction of an earlier term may never have reached the write's primary.
     const bool is_decided =
         here.epoch == state.epoch || (latest.has_value() && !latest->changes.contains(ck));
-    return ReplayItem(ck,
-                      {dot, write.time(), entry.erase(), entry.erase() ? Bytes() : entry.value()},
-                      asserted, is_decided && write.time() != 0);
-  };
-  for (const pb::Entry& entry : txn.entries()) {
-    KVFS_RETURN_IF_ERROR(replay(entry.ck(), entry));
-  }
-  for (const pb::Entry& entry : txn.work()) {
-    KVFS_RETURN_IF_ERROR(replay(kPkWorkCk + entry.ck(), entry));
+    Sibling written =
+        value != nullptr ? Sibling{dot, write.time(), false, *value} : Tombstone(dot, write.time());
+    KVFS_RETURN_IF_ERROR(
+        ReplayItem(ck, std::move(written), asserted, is_decided && write.time() != 0));
   }
   return Status::Ok();
 }

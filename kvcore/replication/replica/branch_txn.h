@@ -29,7 +29,7 @@ class BranchTxn {
   // may never receive it (rule 25). Must precede Plan(); may advance dot().
   Status Adopt(const LatestNote& latest);
   // Copies a decided transaction into the branch in the same way, unless the trunk, which is in
-  // state `here`, has it (rule 34).
+  // state `here`, has it (rule 34). `latest` has the trunk's changes that may be undecided.
   Status Replay(const pb::DecidedWrite& write, const PkState& here,
                 const std::optional<LatestNote>& latest);
   // Checks the request's preconditions and, if they hold, plans its writes.
