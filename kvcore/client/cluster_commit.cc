@@ -111,7 +111,8 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, env::Deadline 
       }
       state = replication::FromProto(now->state());
     }
-    put_stamp = drop_stamp = *state;
+    // A lagging replica's state is too old if the commit replaces versions of a later one.
+    put_stamp = drop_stamp = std::max(*state, keys_.LatestSeen(commit.txns[0].pk));
   }
   bool chunks_degraded = false;
   if (!commit.chunks.empty()) {

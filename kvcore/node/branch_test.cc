@@ -507,6 +507,30 @@ TEST_F(BranchChunkTest, IsNotDroppedWhileAHomeMayStillShowWhatRefersToIt) {
   EXPECT_EQ(HomesWith(data), 0u);
 }
 
+// The branch replaces the client's own write, so the merge has no conflict that renews references.
+TEST_F(BranchChunkTest, IsSparedByAWaitingDropIfPutAgainAtALaggingReplica) {
+  const Bytes data(1000, 'x');
+  ASSERT_TRUE(cluster_.Run(far_->Submit(WithChunk(data, "1"))).status.ok());
+  RunFor(500);
+  const env::NodeId lagging = LastHomeOf("dir");
+  (void)cluster_.world().bus().Partition({lagging});
+  ASSERT_TRUE(Submit(far_, Put("dir", "other", "1")).status.ok());
+  Commit replace;
+  replace.txns.push_back(Put("dir", "file", "2"));
+  replace.drops.push_back({Sha256(data), {1, 2, 0, 0}});
+  ASSERT_TRUE(cluster_.Run(far_->Submit(std::move(replace))).status.ok());
+
+  Mend();
+  Cut({lagging});
+  RunFor(5000);
+  ASSERT_EQ(Get(far_, "dir", "file"), "2");
+  ASSERT_TRUE(cluster_.Run(far_->Submit(WithChunk(data, "3"))).status.ok());
+  Mend();
+  RunFor(30'000);
+  EXPECT_EQ(Get(near_, "dir", "file"), "3");
+  EXPECT_EQ(HomesWith(data), 3U);
+}
+
 // How long operations take without a majority.
 class BranchTimeTest : public BranchChunkTest {
  protected:

@@ -74,6 +74,8 @@ class SessionGuard {
   bool LacksWrites(const Bytes& pk, const replication::PkState& state) const {
     return written_.AreLacking(pk, state);
   }
+  // Returns the state after this client's last write to the trunk.
+  replication::PkState LastWritten(const Bytes& pk) const { return written_.states().Latest(pk); }
   // When a merge that requests must wait for last advanced; see env::Deadline.
   const std::atomic<int64_t>* merge_progress() const { return &merge_progress_; }
   // Makes the pins survive a power loss. Free unless a key was pinned since the last call.

@@ -5,6 +5,7 @@
 // Borrows its parts. Thread-safe.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -73,6 +74,11 @@ class SingleKeyClient {
   // Reads as a step of a write: at a majority or, like the write, at a replica that may lag.
   Task<Result<replication::pb::ReadReply>> ReadForWrite(replication::pb::ReadRequest request,
                                                         env::Deadline deadline);
+  // Returns the latest state of the trunk that this client has read or written. A replica without
+  // a quorum may be behind it.
+  replication::PkState LatestSeen(const Bytes& pk) const {
+    return std::max(seen_.Latest(pk), guard_.LastWritten(pk));
+  }
   // Makes the next Read of `pk` ask a majority, whatever the configured level.
   void MarkStale(const Bytes& pk) { seen_.Doubt(pk); }
 
