@@ -41,15 +41,17 @@ Planned<Plan> PlanAbsentFile(const Snapshot& snapshot, InodeRef ref, const FileI
 }
 
 // Removes from `named` the names that yield to another name of the same link, and returns them.
-Places TakeYielding(Places* named) {
+Places TakeYielding(Places* named, bool do_provisional_ones_yield) {
+  const auto is_weak = [&](const Place& place) {
+    return place.link.yields() || (place.is_provisional && do_provisional_ones_yield);
+  };
   Places kept;
   Places yielding;
   for (const Place& place : *named) {
-    const bool yields =
-        place.link.yields() && place.entry != nullptr && !HasSiblings(place.entry) &&
-        std::ranges::any_of(*named, [&](const Place& other) {
-          return !other.link.yields() && other.link.link_id() == place.link.link_id();
-        });
+    const bool yields = is_weak(place) && place.entry != nullptr && !HasSiblings(place.entry) &&
+                        std::ranges::any_of(*named, [&](const Place& other) {
+                          return !is_weak(other) && other.link.link_id() == place.link.link_id();
+                        });
     (yields ? yielding : kept).push_back(place);
   }
   *named = std::move(kept);
@@ -296,9 +298,29 @@ class FilePlanner {
     return {};
   }
 
+  // If one side has renamed the file and the other has read it, the removal of the old name may
+  // still arrive, and would miss a rewritten entry. So the new name is rewritten, provisionally.
+  Blocker SpareOldName() {
+    const pb::Inode& last = LastChange();
+    const auto renamed = std::ranges::find_if(
+        named_, [&](const Place& place) { return IsSameName(place.link, last.sole_link()); });
+    const bool was_read = std::ranges::any_of(
+        versions_, [&](const RecordVersion& one) { return IsReadBeforeChange(one.record, last); });
+    if (named_.size() < 2 || renamed == named_.end() || !was_read) {
+      return {};
+    }
+    KVFS_ASSIGN_OR_RETURN(const bool may_arrive, MayNameArrive(snapshot_, ref_, named_));
+    if (may_arrive) {
+      renamed->is_provisional = true;
+      RecheckLater(snapshot_, ref_, named_, &changes_);
+    }
+    return {};
+  }
+
   Blocker PutNames() {
-    const Places yielding = TakeYielding(&named_);
+    const Places yielding = TakeYielding(&named_, !is_in_conflict_);
     EraseEntries(yielding, &changes_);
+    KVFS_RETURN_IF_ERROR(SpareOldName());
     if (merged_.is_deleted) {
       // The resolver, or a side that only read the file, may have rewritten its entries. Without a
       // conflict, an entry elsewhere may instead be ahead of a rename's record.

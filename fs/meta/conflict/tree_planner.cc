@@ -131,6 +131,22 @@ Planned<Undoing> FindMoveToUndo(const Snapshot& snapshot, const std::vector<Cycl
   return Undoing();
 }
 
+// One side's moves look like a cycle while only some of the records are merged. The entry that an
+// outdated record names is then usually gone, or the entry of a new one is yet to come.
+Blocker AwaitRestOfMoves(const Snapshot& snapshot, const std::vector<CycleMember>& cycle) {
+  Places places;
+  for (const CycleMember& member : cycle) {
+    KVFS_ASSIGN_OR_RETURN(const pb::Inode record, Decoded(DecodeInode(member.record->value())));
+    KVFS_ASSIGN_OR_RETURN(places.emplace_back(),
+                          FindPlace(snapshot, member.ino, {record.sole_link()}));
+  }
+  KVFS_ASSIGN_OR_RETURN(const bool may_arrive,
+                        MayNameArrive(snapshot, DirectoryRef(cycle.front().ino), places));
+  const bool is_closed = std::ranges::all_of(
+      places, [](const Place& place) { return place.is_here && !place.is_provisional; });
+  return may_arrive && !is_closed ? Fail(kPostponed) : Blocker();
+}
+
 Planned<Plan> PlanCycle(const Snapshot& snapshot, Ino ino, std::optional<VersionStamp> stamp) {
   KVFS_ASSIGN_OR_RETURN(std::vector<CycleMember> cycle, FindCycle(snapshot, ino));
   if (cycle.empty()) {
@@ -141,6 +157,7 @@ Planned<Plan> PlanCycle(const Snapshot& snapshot, Ino ino, std::optional<Version
       return After(ResolveDirectory(member.ino, {}));
     }
   }
+  KVFS_RETURN_IF_ERROR(AwaitRestOfMoves(snapshot, cycle));
   cycle.front().stamp = stamp.value_or(cycle.front().stamp);
   KVFS_ASSIGN_OR_RETURN(const Undoing undone, FindMoveToUndo(snapshot, cycle));
   const auto order = [](const CycleMember& member) { return std::pair(member.stamp, member.ino); };
