@@ -60,7 +60,8 @@ class LongAbsence(test_partition.Sides):
 
     def test_calls_wait_for_a_merge_that_outlasts_their_time_out(self):
         self.network.partition([1, 4], [2, 3])
-        for number in range(8000):
+        files = 14_000  # the link alone makes their merge last about 45 s
+        for number in range(files):
             write(f"{self.left.path}/sides/{number}", os.urandom(2000).hex())
         self.network.limit_rate(1, "16mbit")
         self.network.heal()
@@ -74,7 +75,7 @@ class LongAbsence(test_partition.Sides):
 
         wait_for("the end of the merge", is_merged, 400)
         self.assertGreater(time.monotonic() - began, CALL_TIMEOUT_SECONDS, "the link was too fast")
-        wait_for("all names", lambda: len(os.listdir(f"{self.right.path}/sides")) == 8001, 60)
+        wait_for("all names", lambda: len(os.listdir(f"{self.right.path}/sides")) == files + 1, 60)
 
     def test_open_file_that_was_reclaimed_refuses_writes(self):
         descriptor = os.open(f"{self.left.path}/shared/old-0", os.O_RDWR)

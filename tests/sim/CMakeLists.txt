@@ -6,7 +6,8 @@ target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_
 kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc DEPS kvfs_sim)
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
 set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_first)
-kvfs_test(kvfs_sim_local_first_test LABEL sim SOURCES ${local_first_tests} DEPS kvfs_sim)
+# With KVFS_LONG=1 one test simulates a year, which takes 7 minutes on an idle machine.
+kvfs_test(kvfs_sim_local_first_test LABEL sim TIMEOUT 1800 SOURCES ${local_first_tests} DEPS kvfs_sim)
 kvfs_test(kvfs_sim_offline_test LABEL sim SOURCES offline_test.cc DEPS kvfs_sim)
 set(servers_tests broken_merge_test.cc interrupted_commit_test.cc merge_duel_test.cc scale_test.cc)
 set_source_files_properties(${servers_tests} PROPERTIES UNITY_GROUP servers)
