@@ -45,6 +45,31 @@ TEST_P(DbCrashTest, APrefixSurvives) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, DbCrashTest, testing::Seeds(60));
 
+// The next process reads an edit of the manifest that the dead one had not synced, and must not
+// delete the tables that it replaces before it is durable. The parameter is the I/O of the recovery
+// at which the power fails.
+class PowerLossInRecoveryTest : public ::testing::TestWithParam<uint64_t> {};
+
+TEST_P(PowerLossInRecoveryTest, StoreOpensWhereverTheProcessHadDied) {
+  bool is_completed = false;
+  for (uint64_t n = 1; !is_completed; ++n) {
+    SCOPED_TRACE("operation " + std::to_string(n));
+    CrashMachine crash(1);
+    crash.options = SmallOptions();
+    crash.machine.files->Inject(FromNowOn(n));
+    is_completed = Workload(&crash);
+    crash.Crash(CrashMode::kProcessDeath);
+    crash.machine.files->Inject(FromNowOn(GetParam()));
+    (void)crash.Open();
+    crash.Crash(CrashMode::kPowerLoss);
+    const Status opened = crash.Open();
+    ASSERT_TRUE(opened.ok()) << opened.ToString();
+    ASSERT_TRUE(crash.history.Recovered(crash.db.get(), CrashMode::kPowerLoss));
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(Operations, PowerLossInRecoveryTest, ::testing::Range<uint64_t>(2, 20, 2));
+
 // One short workload that touches everything, stopped or disturbed at each I/O in turn.
 class EveryIoTest : public ::testing::TestWithParam<CrashMode> {
  protected:

@@ -54,6 +54,20 @@ Result<std::unique_ptr<env::FileLock>> Claim(const Options& options, env::FileSy
   return lock;
 }
 
+// The recovered state may rest on an edit, or a CURRENT, that its writer had not synced. A power
+// loss would then bring back a state that needs the files which now look like leftovers.
+Status MakeDurable(VersionSet* versions, env::FileSystem* files, const std::string& directory) {
+  // Writing it again also helps after a failed sync, which syncing again does not.
+  const Status started = versions->StartManifest();
+  if (started.code() != Code::kNoSpace) {
+    return started;
+  }
+  const std::string path = FilePath(directory, FileKind::kManifest, versions->manifest_number());
+  KVFS_ASSIGN_OR_RETURN(const auto file, files->OpenWritable(path, env::FileSystem::Create::kKeep));
+  KVFS_RETURN_IF_ERROR(SyncFile(file.get()));
+  return SyncDirectory(files, directory);
+}
+
 }  // namespace
 
 // FORMAT comes last when a store is made: without it there is no store, and nothing of anybody else
@@ -174,6 +188,8 @@ Status DbImpl::OpenStore() {
   }
   KVFS_RETURN_IF_ERROR(ReplayLogs());
   if (!options_.read_only) {
+    KVFS_RETURN_IF_ERROR(formatted ? MakeDurable(&versions_, env_.files, directory_)
+                                   : Status::Ok());
     // First what takes the room that recovery needs: on a full disk there may be no other.
     KVFS_RETURN_IF_ERROR(RemoveLeftovers(/*is_recovered=*/false));
     KVFS_RETURN_IF_ERROR(FinishRecovery());
