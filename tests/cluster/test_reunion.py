@@ -90,10 +90,16 @@ class LongAbsence(test_partition.Sides):
         wait_for("the file to be reclaimed", lambda: time.sleep(5) or count_inodes() < with_orphan, 300)
         self.network.heal()
         write(f"{self.left.path}/back", "")
-        with self.assertRaises(OSError) as refusal:
-            os.write(descriptor, b"lost")
-            os.fsync(descriptor)
-        self.assertEqual(refusal.exception.errno, errno.ESTALE)
+
+        def is_refused_for_good():
+            """The file counts as gone only once the mount has reconnected to all replicas."""
+            with self.assertRaises(OSError) as refusal:
+                os.write(descriptor, b"lost")
+                os.fsync(descriptor)
+            self.assertIn(refusal.exception.errno, (errno.ETIMEDOUT, errno.ESTALE))
+            return refusal.exception.errno == errno.ESTALE
+
+        wait_for("ESTALE", is_refused_for_good, 30)
         with self.assertRaises(OSError) as refusal:
             os.write(descriptor, b"more")
         self.assertEqual(refusal.exception.errno, errno.ESTALE)
