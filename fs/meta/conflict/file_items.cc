@@ -34,7 +34,8 @@ Planned<FileItems> ReadFile(const Snapshot& snapshot, InodeRef ref) {
 void PutLinks(InodeRef ref, const FileItems& items, Places* places, pb::Inode* record,
               ChangeSet* changes) {
   // Of two names of one link, the second gets a new id, and so its entry is rewritten.
-  std::ranges::stable_partition(*places, [](const Place& place) { return !place.is_provisional; });
+  std::stable_partition(places->begin(), places->end(),
+                        [](const Place& place) { return !place.is_provisional; });
   std::set<uint64_t> ids;
   for (Place& place : *places) {
     if (place.link.link_id() == 0 || !ids.insert(place.link.link_id()).second) {
