@@ -33,7 +33,8 @@ Planned<FileItems> ReadFile(const Snapshot& snapshot, InodeRef ref) {
 
 void PutLinks(InodeRef ref, const FileItems& items, Places* places, pb::Inode* record,
               ChangeSet* changes) {
-  // Of two names of one link, the second gets a new id, and so its entry is rewritten.
+  // If two names have one link id, the second gets a new id, which rewrites its entry. Provisional
+  // names go last, because only their entries can be rewritten without outliving a rename.
   std::stable_partition(places->begin(), places->end(),
                         [](const Place& place) { return !place.is_provisional; });
   std::set<uint64_t> ids;

@@ -243,7 +243,7 @@ Planned<Place> ChoosePlace(const Snapshot& snapshot, InodeRef ref, Places places
     }
     return FindPlace(snapshot, ref.ino, std::move(place));
   }
-  // A directory that seems never to have existed may be on a branch. Asking has that merged.
+  // A missing parent may be on a branch. This call requests its merge, and the plan is made again.
   KVFS_ASSIGN_OR_RETURN(std::ignore, MayNameArrive(snapshot, ref, places));
   KVFS_ASSIGN_OR_RETURN(const Ino directory, LostAndFound(snapshot, ref));
   const Bytes name = "#" + std::to_string(ref.ino);
