@@ -44,6 +44,14 @@ class ConflictRules : public ::testing::Test {
     }
     return *fork_;
   }
+  // Merges what `side` has done since it had the contents `sent`.
+  void MergeAgain(const testing::Contents& sent, ConflictSide* side) {
+    merged_ = std::make_unique<ConflictSide>(
+        5, testing::MergeContents(sent, merged_->Contents(), side->Contents(),
+                                  [](ByteView) { return true; }));
+    ResolveAll(merged_.get());
+    ExpectWhole(merged_.get());
+  }
   void MergeWithoutWaiting() {
     merged_ = Fork().Merge();
     merged_->Contents();
@@ -104,6 +112,30 @@ TEST_F(ConflictRules, LogThatBothSidesBeganIsJoined) {
   early().Append("/log", "early\n");
   late().Append("/log", "late\n");
   ExpectFiles({{"/log", "late\nearly\n"}});
+}
+
+TEST_F(ConflictRules, LogThatWasDroppedBeforeItsFirstLineArrivedIsJoined) {
+  early().Append("/log", "early\n");
+  late().Append("/log", "");
+  const testing::Contents sent = late().Contents();
+  MergeWithoutWaiting();
+  ASSERT_EQ(Files(), (Listing{{"/log", "early\n"}}));
+  late().Append("/log", "late\n");
+  MergeAgain(sent, &late());
+  EXPECT_EQ(Files(), (Listing{{"/log", "early\nlate\n"}}));
+}
+
+TEST_F(ConflictRules, JoinedLogDoesNotRepeatItsLinesInTheNextLog) {
+  early().Append("/log", "early\n");
+  late().Append("/log", "late\n");
+  const testing::Contents sent = early().Contents();
+  ExpectFiles({{"/log", "late\nearly\n"}});
+  merged().Rename("/log", "/log.1");
+  merged().Append("/log", "next\n");
+  early().Append("/log", "more\n");
+  MergeAgain(sent, &early());
+  EXPECT_EQ(Files(),
+            (Listing{{"/log", "next\n"}, {"/log.1", "late\nearly\n"}, {"/log~", "early\nmore\n"}}));
 }
 
 TEST_F(ConflictRules, OnlyWholeAppendedLinesOfTextAreJoined) {

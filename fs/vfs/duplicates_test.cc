@@ -132,5 +132,29 @@ TEST_F(OpenDuplicatesTest, DuplicateThatIsWrittenLaterGetsItsNameBack) {
   EXPECT_EQ(Conflicts().size(), 1U);
 }
 
+TEST_F(OpenDuplicatesTest, EmptyLogThatIsWrittenLaterIsJoined) {
+  for (const Side side : {kNear, kFar}) {
+    nodes_.client_rpc(side)->RequireFeatureLevel(replication::kNewestFeatureLevel);
+  }
+  Cut();
+  std::array<Open, 2> open;
+  for (const Side side : {kNear, kFar}) {
+    const auto created =
+        nodes_.Run(vfs_[side]->CreateFile(kRootIno, "file", 0644, O_WRONLY | O_APPEND, who_));
+    ASSERT_TRUE(created.ok());
+    open[side] = {created->attr.ino, created->open.handle};
+  }
+  Heal();
+  ASSERT_EQ(Names(kNear), std::set<std::string>{"file"});
+  for (const Side side : {kNear, kFar}) {
+    Write(side, open[side], 0, side == kNear ? "near\n" : "far\n");
+    Close(side, open[side]);
+  }
+  Sleep(30 * kSecond);
+  EXPECT_EQ(Names(kNear), std::set<std::string>{"file"});
+  const Bytes log = ReadFile(kNear, "/file");
+  EXPECT_TRUE(log == "near\nfar\n" || log == "far\nnear\n") << log;
+}
+
 }  // namespace
 }  // namespace kvfs::fs

@@ -266,6 +266,16 @@ class OpenFiles(Outcomes):
             self.assertEqual(os.pread(file.fileno(), 6, 0), b"winner")
         self.assert_prints("cat f f.conflict-*", ["winner", "continued", "loser"])
 
+    @across_partition
+    def test_log_that_was_empty_when_the_machines_met_is_joined(self):
+        yield
+        self.on(1, "echo first >> log")
+        with open(self.path(2, "log"), "ab", 0) as log:
+            yield
+            self.assert_prints("cat log", ["first"])
+            log.write(b"second\n")
+        self.assert_prints("ls; cat log", ["log", "first", "second"])
+
     def test_shared_log_online(self):
         script = "for n in $(seq 150); do echo m$M-$n >> log; sleep 0.02; done"
         with concurrent.futures.ThreadPoolExecutor() as pool:

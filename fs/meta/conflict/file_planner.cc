@@ -293,8 +293,11 @@ class FilePlanner {
 
   Blocker MeetOccupant(Draft* draft) {
     const pb::Link& name = named_.front().link;
-    KVFS_ASSIGN_OR_RETURN(std::ignore, Contest({*occupant_, {ref_, latest(), name}}, name,
-                                               Precedence::kFirstStays, draft));
+    const bool was_dropped_empty = std::ranges::any_of(
+        versions_, [](const RecordVersion& one) { return one.record.was_dropped_empty(); });
+    const Claim own{ref_, latest(), name, was_dropped_empty};
+    KVFS_ASSIGN_OR_RETURN(std::ignore,
+                          Contest({*occupant_, own}, name, Precedence::kFirstStays, draft));
     return {};
   }
 
@@ -353,6 +356,7 @@ class FilePlanner {
     if (!merged_.is_deleted) {
       record().clear_orphan_due_millis();
       record().clear_former_link();
+      record().clear_was_dropped_empty();
       return;
     }
     for (const auto& [stamp, version] : versions_) {

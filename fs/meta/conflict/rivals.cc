@@ -44,6 +44,8 @@ Blocker DropLoser(Draft::Inode* loser, const pb::Link& place, Draft* draft) {
   KVFS_RETURN_IF_ERROR(draft->Unlink(loser, place));
   if (loser->record.nlink() == 0) {
     *loser->record.mutable_former_link() = place;
+    loser->record.set_was_dropped_empty(draft->snapshot().context().has_content_rules &&
+                                        loser->record.size() == 0);
   }
   return {};
 }
@@ -189,14 +191,16 @@ class ContestPlanner {
     return true;
   }
 
-  // Joins two logs that were each created by appending. One that was deleted is another log.
+  // Joins two logs that were each created by appending. One that was deleted with lines in it is
+  // another log.
   Planned<bool> TakeLines(const Rival& heir, const Rival& loser) {
     const pb::Inode before = heir.inode->record;
     const pb::Inode& other = loser.inode->record;
     const bool has_same_readers = before.uid() == other.uid() && before.gid() == other.gid() &&
                                   (before.mode() & ~other.mode() & (S_IRGRP | S_IROTH)) == 0;
-    if (!has_same_readers || (precedence_ == Precedence::kFirstStays &&
-                              !appended_lines::ShareWriter(before.appends(), other.appends()))) {
+    const bool is_same_log = precedence_ != Precedence::kFirstStays || loser.was_dropped_empty ||
+                             appended_lines::ShareWriter(before.appends(), other.appends());
+    if (!has_same_readers || !is_same_log) {
       return false;
     }
     KVFS_ASSIGN_OR_RETURN(const bool is_joined, JoinLines(snapshot_, *loser.inode, heir.inode));

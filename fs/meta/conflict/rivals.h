@@ -10,6 +10,7 @@ struct Claim {
   InodeRef ref;
   VersionStamp stamp;
   pb::Link place;
+  bool was_dropped_empty = false;  // it lost the name before its first write, and claims it again
 };
 Planned<Claim> ClaimOf(const client::Item& entry, Ino directory, ByteView name);
 
