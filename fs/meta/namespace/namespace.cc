@@ -5,6 +5,7 @@
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/moved_directories.h"
 
 namespace kvfs::fs {
 namespace {
@@ -170,6 +171,16 @@ Task<FsResult<NodeInfo>> Namespace::TryLookup(InodeRef dir, Bytes name, Freshnes
   auto inode = co_await LoadNamed(dir, ref, freshness);
   if (inode.ok() && IsOutdatedName(*inode, dir, name, entry->dentry.is_provisional())) {
     inode = Errno(ENOENT);
+  }
+  if (inode.ok() && options_.is_shared && entry->is_directory()) {
+    const bool is_second_name = co_await IsReachableElsewhere(client_, &*inode, dir.ino, name);
+    if (is_second_name && freshness == Freshness::kRecent) {
+      co_return kRetry;
+    }
+    if (is_second_name) {  // unless a rename came between the reads
+      const auto again = co_await FindEntry(dir, name);
+      co_return again.ok() && again->version == entry->version ? Errno(ENOENT) : kRetry;
+    }
   }
   if (inode.ok()) {
     co_return NodeInfo{.ref = ref,

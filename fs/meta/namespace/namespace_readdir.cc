@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "fs/meta/model/keys.h"
+#include "fs/meta/namespace/moved_directories.h"
 #include "fs/meta/namespace/namespace.h"
 
 namespace kvfs::fs {
@@ -108,6 +109,13 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
   std::vector<DirEntry> kept;
   for (size_t i = 0; i < page.entries.size(); ++i) {
     if (const auto& inode = (*inodes)[i]; !is_missing(i)) {  // else it went since the scan
+      if (options_.is_shared && inode->ref.ino == inode->ref.home) {
+        const bool is_second_name =
+            co_await IsReachableElsewhere(client_, &*inode, dir.ino, page.entries[i].name);
+        if (is_second_name) {
+          continue;
+        }
+      }
       // Of what may lie across a border only a lookup tells (LoadNamed).
       const bool is_sure = !options_.is_shared || (inode->record.has_sole_link() &&
                                                    inode->record.sole_link().parent() == dir.ino);
