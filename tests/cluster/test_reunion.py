@@ -59,11 +59,16 @@ class LongAbsence(test_partition.Sides):
     mounted = (4, 2)
 
     def test_calls_wait_for_a_merge_that_outlasts_their_time_out(self):
+        self.merge_while_writing(14_000, "16mbit")  # the link alone makes it last about 45 s
+
+    def test_merge_ends_although_each_slice_takes_seconds(self):
+        self.merge_while_writing(4_000, "4mbit")
+
+    def merge_while_writing(self, files, rate):
         self.network.partition([1, 4], [2, 3])
-        files = 14_000  # the link alone makes their merge last about 45 s
         for number in range(files):
             write(f"{self.left.path}/sides/{number}", os.urandom(2000).hex())
-        self.network.limit_rate(1, "16mbit")
+        self.network.limit_rate(1, rate)
         self.network.heal()
         began = time.monotonic()
 

@@ -17,6 +17,14 @@ uint64_t HashOf(const Message& message) {
   return hash;
 }
 
+uint64_t SizeOf(const Message& message) {
+  uint64_t bytes = message.header.size();
+  for (const Bytes& frame : message.data) {
+    bytes += frame.size();
+  }
+  return bytes;
+}
+
 int64_t Between(Random& random, int64_t low, int64_t high) {
   return low + static_cast<int64_t>(Uniform(random, static_cast<uint64_t>(high - low) + 1));
 }
@@ -81,10 +89,7 @@ Status SimMessageBus::Send(Message message) {
     return Status::Unavailable("node " + std::to_string(message.to) + ": unknown peer");
   }
   ++sent_;
-  sent_bytes_ += message.header.size();
-  for (const Bytes& frame : message.data) {
-    sent_bytes_ += frame.size();
-  }
+  sent_bytes_ += SizeOf(message);
   scheduler_->Note(HashOf(message));
   const Link key{message.from, message.to};
   const auto it = links_.find(key);
@@ -103,6 +108,13 @@ void SimMessageBus::Schedule(const LinkOptions& link, Message message) {
   int64_t delay = Between(random_, link.min_delay_micros, link.max_delay_micros);
   if (Happens(random_, link.lateness)) {
     delay += Between(random_, 0, link.max_late_micros);
+  }
+  if (link.bytes_per_second != 0) {
+    const int64_t now = scheduler_->NowMicros();
+    int64_t& free_at = lane_free_at_[{{message.from, message.to}, message.lane}];
+    free_at = std::max(free_at, now) +
+              static_cast<int64_t>(SizeOf(message)) * 1'000'000 / link.bytes_per_second;
+    delay += free_at - now;
   }
   DeliverAfter(delay, std::make_shared<Message>(std::move(message)));
 }

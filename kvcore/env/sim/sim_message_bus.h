@@ -24,6 +24,8 @@ struct LinkOptions {
   // So many messages are late by up to so much more: they are overtaken by many others.
   double lateness = 0;
   int64_t max_late_micros = 0;
+  // The rate of each lane, whose messages queue behind each other. 0: unlimited.
+  int64_t bytes_per_second = 0;
 };
 
 class SimMessageBus final : public MessageBus {
@@ -76,6 +78,7 @@ class SimMessageBus final : public MessageBus {
   std::function<void(NodeId)> on_mend_;
   std::function<bool(const Message&)> passes_;
   std::map<Link, int64_t> clogs_;  // the moment they end
+  std::map<std::pair<Link, Lane>, int64_t> lane_free_at_;  // of links with a rate
   // Null: the node is known, but nobody listens.
   std::map<NodeId, std::shared_ptr<const Handler>> handlers_;
   uint64_t sent_ = 0;

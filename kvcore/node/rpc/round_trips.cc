@@ -1,6 +1,7 @@
 #include "kvcore/node/rpc/round_trips.h"
 
 #include <algorithm>
+#include "kvcore/node/rpc/lanes.h"
 
 namespace kvfs::node {
 namespace {
@@ -36,6 +37,12 @@ void RoundTrips::NoteReply(env::NodeId node, int64_t took, bool is_ping) {
   }
 }
 
+void RoundTrips::NotePage(env::NodeId node, int64_t took) {
+  constexpr int64_t kMaxPageMicros = 60'000'000;
+  int64_t& page = links_[node].page;
+  page = std::min(std::max(page / 2, 2 * took), kMaxPageMicros);
+}
+
 int64_t RoundTrips::To(env::NodeId node) const {
   const auto link = links_.find(node);
   return link == links_.end() ? 0 : link->second.path;
@@ -43,7 +50,8 @@ int64_t RoundTrips::To(env::NodeId node) const {
 
 int64_t RoundTrips::Allowance(env::NodeId node, replication::Method method) const {
   const auto link = links_.find(node);
-  const int64_t there_and_back = link == links_.end() ? 0 : link->second.last_ping;
+  const Link known = link == links_.end() ? Link() : link->second;
+  const int64_t there_and_back = known.last_ping + (IsPage(method) ? known.page : 0);
   const int nested = NestedTrips(method);
   // The longest link is the best guess at the receiver's own.
   return there_and_back + (nested == 0 ? 0 : nested * Longest());

@@ -13,6 +13,9 @@ class RoundTrips {
   static constexpr int64_t kMaxMicros = 2'000'000;
 
   void NoteReply(env::NodeId node, int64_t took, bool is_ping);
+  // Notes a request for a page that was answered or timed out. The next one gets twice that time,
+  // so that a transfer over a slow link advances.
+  void NotePage(env::NodeId node, int64_t took);
   // As Peers::RoundTripTo().
   int64_t To(env::NodeId node) const;
   int64_t Longest() const;
@@ -23,6 +26,7 @@ class RoundTrips {
   struct Link {
     int64_t last_ping = 0;
     int64_t path = 0;  // rises slowly with the pings, and falls with any reply
+    int64_t page = 0;  // added to the time-out of a page
   };
   std::map<env::NodeId, Link> links_;
 };

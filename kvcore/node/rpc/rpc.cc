@@ -9,6 +9,7 @@
 #include "kvcore/env/request_scope.h"
 #include "kvcore/model/ping.h"
 #include "kvcore/model/wire_compression.h"
+#include "kvcore/node/rpc/lanes.h"
 
 namespace kvfs::node {
 namespace {
@@ -18,13 +19,6 @@ Status TimedOut(env::NodeId to) {
 }
 Status StartedAnew(env::NodeId to) {
   return {Code::kOutcomeUnknown, "node " + std::to_string(to) + " restarted during the request"};
-}
-// The bytes of chunks do not hold up what is small.
-env::Lane LaneOf(Rpc::Method method) {
-  return method == Rpc::Method::kPutChunk || method == Rpc::Method::kReadChunk ||
-                 method == Rpc::Method::kJournalFetch || method == Rpc::Method::kJournalChunk
-             ? env::Lane::kBulk
-             : env::Lane::kRequest;
 }
 
 // What anybody may ask, whatever he takes the cluster for.
@@ -253,8 +247,12 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
   std::lock_guard lock(mutex_);
   // Under whatever number it was sent last.
   std::erase_if(pending_, [&](const auto& entry) { return entry.second.done == done; });
+  const int64_t took = env_.clock->MonotonicMicros() - began;
   if (answer.ok()) {
-    round_trips_.NoteReply(to, env_.clock->MonotonicMicros() - began, is_ping);
+    round_trips_.NoteReply(to, took, is_ping);
+  }
+  if (IsPage(method) && (answer.ok() || took >= timeout_micros)) {
+    round_trips_.NotePage(to, took);
   }
   Leave();
   co_return answer;
@@ -312,10 +310,11 @@ Status Rpc::Send(uint64_t number, Pending* call) {
   env::Message message;
   message.from = self_;
   message.to = pending.to;
-  message.lane = LaneOf(pending.method);
+  const int64_t remaining_micros = pending.deadline_micros - env_.clock->MonotonicMicros();
+  message.lane = LaneOfRequest(pending.method, pending.body.size(), remaining_micros);
   // Nobody waits for it any more after that; 0 would mean no deadline.
-  message.remaining_millis = static_cast<uint32_t>(std::clamp<int64_t>(
-      (pending.deadline_micros - env_.clock->MonotonicMicros()) / 1000, 1, UINT32_MAX));
+  message.remaining_millis =
+      static_cast<uint32_t>(std::clamp<int64_t>(remaining_micros / 1000, 1, UINT32_MAX));
   message.header = header.SerializeAsString();
   pending.can_resend = pending.life == 0 || pending.body.size() <= kMaxKeptBytes;
   message.data.push_back(pending.can_resend ? pending.body : std::move(pending.body));
@@ -522,7 +521,7 @@ void Rpc::Reply(env::NodeId to, const pb::RpcHeader& request, pb::RpcHeader repl
   env::Message message;
   message.from = self_;
   message.to = to;
-  message.lane = LaneOf(static_cast<Method>(request.method()));
+  message.lane = LaneOfReply(static_cast<Method>(request.method()), body.size());
   message.header = reply.SerializeAsString();
   message.data.push_back(std::move(body));
   (void)env_.bus->Send(std::move(message)).ok();  // whoever asked has a time-out

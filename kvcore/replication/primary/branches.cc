@@ -7,6 +7,7 @@
 #include "kvcore/env/completion.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/model/slow_link.h"
 
 namespace kvfs::replication {
 namespace {
@@ -162,6 +163,9 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
   // Each replica that is asked deposes the one before it. After such a loss all holders start again
   // with the first, or they could keep each other from merging for minutes.
   int restarts_left = 8;
+  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t slice_bytes, parts_.store->SliceBytes(pk));
+  // The slice travels to the primary, and from there to the other replicas.
+  const int64_t timeout = options_.merge_micros + 2 * SlowLinkMicros(slice_bytes);
   const std::vector<env::NodeId> homes = parts_.placement->HomesOf(PartitionAt(pk));
   for (size_t next = 0; next < homes.size();) {
     const env::NodeId home = homes[next++];
@@ -173,7 +177,7 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
       }
       Bytes body = request.SerializeAsString();
       const auto answer =
-          co_await parts_.watch->Call(home, Method::kMerge, std::move(body), options_.merge_micros);
+          co_await parts_.watch->Call(home, Method::kMerge, std::move(body), timeout);
       reply =
           answer.ok() ? Parse<pb::MergeReply>(*answer) : Result<pb::MergeReply>(answer.status());
       has_more = reply.ok() && reply->has_more();

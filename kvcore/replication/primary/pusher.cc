@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/model/slow_link.h"
 
 namespace kvfs::replication {
 
@@ -87,14 +89,18 @@ Task<Quorum::Verdict> Pusher::Push(std::vector<std::vector<env::NodeId>> groups,
   co_return verdict;
 }
 
-int64_t Pusher::ApplyMicros(const Bytes& body) const {
-  return options_.call_timeout_micros + static_cast<int64_t>(body.size() / 8);  // 8 MB a second
+int64_t Pusher::ApplyMicros(const pb::ApplyRequest& entry, const Bytes& body) const {
+  // A slice of a branch cannot be made smaller, and sending it again would only fill the link.
+  const bool merges_branch = std::ranges::any_of(
+      entry.entries(), [](const pb::Entry& one) { return one.ck() == kMergedCk; });
+  return options_.call_timeout_micros + static_cast<int64_t>(body.size() / 8) +  // 8 MB a second
+         (merges_branch ? SlowLinkMicros(body.size()) : 0);
 }
 
 Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry entry,
                               std::shared_ptr<Round> round) {
   Bytes body = entry->SerializeAsString();
-  const int64_t timeout = ApplyMicros(body);
+  const int64_t timeout = ApplyMicros(*entry, body);
   std::vector<env::NodeId> asked = homes;
   const SiteAnswers answers =
       co_await relay_.Call(std::move(asked), Method::kApply, std::move(body), timeout);
@@ -118,7 +124,7 @@ Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry
 Task<void> Pusher::PushTo(env::NodeId home, Reign reign, Entry entry,
                           std::shared_ptr<Round> round) {
   const Bytes body = entry->SerializeAsString();
-  const int64_t timeout = ApplyMicros(body);
+  const int64_t timeout = ApplyMicros(*entry, body);
   while (!round->IsDecided()) {
     Bytes copy = body;
     auto reply = co_await Call(home, Method::kApply, std::move(copy), timeout);

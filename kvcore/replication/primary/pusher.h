@@ -70,7 +70,7 @@ class Pusher {
   Task<void> PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry entry,
                         std::shared_ptr<Round> round);
   // A large one, as of a merge, takes its time.
-  int64_t ApplyMicros(const Bytes& body) const;
+  int64_t ApplyMicros(const pb::ApplyRequest& entry, const Bytes& body) const;
   void Answer(env::NodeId home, const Reign& reign, const pb::HomeReply& reply, Round* round);
   Task<Result<pb::HomeReply>> Call(env::NodeId home, Method method, Bytes body, int64_t timeout);
   Task<Result<pb::HomeReply>> Install(env::NodeId home, const Reign& reign, const Bytes& pk,

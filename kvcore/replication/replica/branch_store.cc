@@ -312,6 +312,12 @@ Result<bool> BranchStore::Contains(ByteView pk) const {
   return store_->Contains(BranchPrefix(pk) + kStateCk);
 }
 
+Result<uint64_t> BranchStore::SliceBytes(const Bytes& pk) const {
+  BranchInfo info;
+  KVFS_RETURN_IF_ERROR(Measure(pk, &info));
+  return info.has_log ? options_.slice_bytes : info.bytes;
+}
+
 Result<std::vector<Bytes>> BranchStore::List(ByteView after, size_t limit) const {
   std::vector<Bytes> pks;
   auto [at, end] = BranchRange();
@@ -416,7 +422,7 @@ Result<Position> BranchStore::Join(const Bytes& pk, const Branch& other, bool sy
   return Write(pk, std::move(writes), sync);
 }
 
-Status BranchStore::Measure(const Bytes& pk, BranchInfo* info) {
+Status BranchStore::Measure(const Bytes& pk, BranchInfo* info) const {
   KVFS_ASSIGN_OR_RETURN(info->has_log, BranchLog(store_, pk).Exists());
   const Bytes prefix = BranchPrefix(pk);
   const auto entries = store_->Scan(prefix, PrefixEnd(prefix));

@@ -66,6 +66,8 @@ class BranchStore {
   // ---- Merging ----
 
   Result<bool> Contains(ByteView pk) const;
+  // Returns about how many bytes of the branch are merged in one transaction.
+  Result<uint64_t> SliceBytes(const Bytes& pk) const;
   // Returns up to `limit` keys that have a branch, starting after `after`.
   Result<std::vector<Bytes>> List(ByteView after, size_t limit) const;
   // Deletes a branch that was merged in the decided state `merged_in`. Returns false and keeps it
@@ -82,6 +84,8 @@ class BranchStore {
     PkState adopted;  // The trunk state whose latest transaction was copied into the branch.
   };
 
+  Status Measure(const Bytes& pk, BranchInfo* info) const;
+
   // All of these require the partition lock.
 
   BranchInfo& InfoOf(const Bytes& pk) { return infos_[replica_->PartitionOfKey(pk)][pk]; }
@@ -92,7 +96,6 @@ class BranchStore {
   Result<Position> Join(const Bytes& pk, const Branch& other, bool sync);
   // Deletes a bounded part of a merged branch. Returns true when nothing is left.
   Result<bool> DropSome(const Bytes& pk);
-  Status Measure(const Bytes& pk, BranchInfo* info);
   // Writes to the branch, and to its log if it is large.
   Result<Position> Write(const Bytes& pk, std::vector<StoreWrite> writes, bool sync);
   Status RefuseStrong(ByteView pk);
