@@ -16,6 +16,7 @@ Task<void> RunPosted(TaskSet::Work work) {
 }  // namespace
 
 Task<void> SleepFor(Scheduler* scheduler, int64_t micros) {
+  // If the timer fires first, the caller goes on in its own stack. Use TaskSet::Post to leave it.
   Completion<bool> over(scheduler);
   scheduler->PostAfter(micros, Priority::kForeground, [over] { over.Set(true); });
   co_await over.Get();

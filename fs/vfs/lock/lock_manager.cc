@@ -43,7 +43,7 @@ void LockManager::NoteUse(const LockedFilePtr& file) {
       return;
     }
   }
-  tasks_.Start(RenewSoon(file));
+  RenewSoon(file);
 }
 
 // ---- content under the locks ------------------------------------------------
@@ -537,14 +537,14 @@ void LockManager::NoteStale(const LockedFilePtr& file, std::vector<LockedFilePtr
 
 void LockManager::StartRenewing(std::vector<LockedFilePtr> files) {
   for (LockedFilePtr& file : files) {
-    tasks_.Start(RenewSoon(std::move(file)));
+    RenewSoon(std::move(file));
   }
 }
 
-// Not in the course of whatever call has brought the news.
-Task<void> LockManager::RenewSoon(LockedFilePtr file) {
-  co_await env::SleepFor(env_.scheduler, 0);
-  co_await RenewFile(std::move(file));
+// Posted, because the caller may be the client's change listener, whose mutex a commit needs.
+void LockManager::RenewSoon(LockedFilePtr file) {
+  tasks_.Post(env::Priority::kForeground,
+              [this, file = std::move(file)] { return RenewFile(file); });
 }
 
 void LockManager::Renew() {

@@ -139,7 +139,7 @@ class LockManager {
                   Forbids what, int64_t* again_micros);
   Task<void> RenewFile(LockedFilePtr file);
   Task<void> AwaitRenewal(LockedFilePtr file);
-  Task<void> RenewSoon(LockedFilePtr file);
+  void RenewSoon(LockedFilePtr file);
 
   LockTable table_;
   const LockOptions& options_ = table_.options;
