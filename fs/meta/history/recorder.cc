@@ -40,6 +40,25 @@ int64_t Recorder::Now() {
   return last_time_ = was_set_back ? now : std::max(now, last_time_ + 1);
 }
 
+bool Recorder::Admit(const Change& change, Entry* entry) {
+  const bool is_of_name = !change.name.empty();
+  const std::lock_guard lock(mutex_);
+  const std::optional<int64_t> thinned_until =
+      change.is_forced ? 0 : thinning_.Admit(is_of_name ? change.directory : entry->ino(), *entry);
+  if (thinned_until.has_value()) {
+    entry->set_thinned_until(*thinned_until);
+    if (is_of_name) {
+      thinning_.NoteRecorded(change.directory, *entry);
+    }
+    return true;
+  }
+  if (is_of_name && thinning_.EndsReplacement(change.directory, *entry)) {
+    entry->set_cause(Entry::NAMED);  // which keeps no version
+    return true;
+  }
+  return false;
+}
+
 std::optional<Entry> Recorder::Draft(const Change& change) {
   const pb::Inode& record = change.inode->record;
   if (!is_on_ || record.is_frozen()) {
@@ -52,17 +71,11 @@ std::optional<Entry> Recorder::Draft(const Change& change) {
   entry.set_since(ChangedAt(record));
   entry.set_name(Bytes(change.name));
   entry.set_size(record.size());
-  if (!change.is_forced) {
-    const std::lock_guard lock(mutex_);
-    const auto admitted =
-        thinning_.Admit(change.name.empty() ? record.ino() : change.directory, entry);
-    if (!admitted.has_value()) {
-      return std::nullopt;
-    }
-    entry.set_thinned_until(*admitted);
+  entry.set_ino(record.ino());
+  if (!Admit(change, &entry)) {
+    return std::nullopt;
   }
   entry.set_machine(machine_);
-  entry.set_ino(record.ino());
   entry.set_home(record.home());
   entry.set_mode(record.mode());
   return entry;
@@ -76,7 +89,7 @@ Task<int64_t> Recorder::RecordName(Change change, ChangeSet* changes) {
     co_return 0;
   }
   int64_t due = 0;
-  const bool is_removed = change.cause == Entry::DELETED || change.cause == Entry::REPLACED;
+  const bool is_removed = entry->cause() == Entry::DELETED || entry->cause() == Entry::REPLACED;
   if (is_removed && S_ISDIR(record.mode())) {
     co_await RecordDirectory(*entry, change.inode, changes);
   } else if (is_removed && record.nlink() == 1) {

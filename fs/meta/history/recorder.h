@@ -42,6 +42,8 @@ class Recorder {
   Task<Errno> Flush();
 
  private:
+  // Thins the entry out. Returns whether it is to be written, perhaps with another cause.
+  bool Admit(const Change& change, Entry* entry);
   // Counts the entry in its directory's open batch. Returns false if there is none.
   bool TryJoinBatch(Ino directory, Entry* entry);
   Task<void> OpenBatch(Ino directory, Entry* entry);

@@ -16,6 +16,10 @@ int64_t PeriodOf(uint64_t bytes) {
          static_cast<int64_t>(std::min<uint64_t>(1 + (bytes >> 23), kDay / kThinnedPeriod));
 }
 
+uint64_t KeyOfName(Ino directory, const Entry& entry) {
+  return SipHash24({directory, 0}, entry.name());
+}
+
 }  // namespace
 
 bool HasLasted(int64_t from, int64_t until, uint64_t bytes) {
@@ -42,6 +46,35 @@ std::optional<int64_t> Thinning::Admit(Ino subject, const Entry& entry) {
   // A deletion leaves no later version to fall back on, so its size does not count.
   bucket = {key, now + debt + PeriodOf(entry.cause() == Entry::DELETED ? 0 : entry.size())};
   return bucket.full_at - kBurstMicros > now ? bucket.full_at - kBurstMicros : 0;
+}
+
+Thinning::Replacement& Thinning::SlotOf(uint64_t key) {
+  constexpr size_t kSlots = 16'384;
+  replacements_.resize(kSlots);
+  return replacements_[key % kSlots];
+}
+
+void Thinning::NoteRecorded(Ino directory, const Entry& entry) {
+  const uint64_t key = KeyOfName(directory, entry);
+  Replacement& slot = SlotOf(key);
+  if (entry.cause() == Entry::REPLACED) {
+    slot = {.key = key};
+  } else if (slot.key == key && entry.cause() != Entry::NAMED) {
+    slot = {};
+  }
+}
+
+bool Thinning::EndsReplacement(Ino directory, const Entry& entry) {
+  const uint64_t key = KeyOfName(directory, entry);
+  Replacement& slot = SlotOf(key);
+  if (slot.key != key || (entry.cause() != Entry::DELETED && entry.cause() != Entry::RENAMED)) {
+    return false;
+  }
+  if (slot.removed == 0) {
+    slot.removed = entry.ino();
+    slot.removed_at = entry.until();
+  }
+  return slot.removed == entry.ino() && entry.until() - slot.removed_at < kSecond;
 }
 
 }  // namespace kvfs::fs::history

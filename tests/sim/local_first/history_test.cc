@@ -139,6 +139,23 @@ TEST_F(WithHistory, RapidRewritesAreThinnedOutButTheirEndsAreKept) {
   }
 }
 
+TEST_F(WithHistory, FileThatWasSavedAndRemovedAtOnceStaysAbsentLater) {
+  Write(kA, "deleted", "old");
+  Write(kA, "moved", "old");
+  const int64_t before = Mark();
+  for (const char* name : {"deleted", "moved"}) {
+    Write(kA, "temporary", "new");
+    ASSERT_EQ(Try(kA, &SimFiles::Rename, "temporary", name), 0);
+  }
+  Remove(kA, "deleted");
+  ASSERT_EQ(Try(kA, &SimFiles::Rename, "moved", "elsewhere"), 0);
+  const int64_t after = Mark();
+  EXPECT_THAT(Rewind(kB, "/", after), IsEmpty());
+  EXPECT_THAT(Names(kB), ElementsAre("elsewhere"));
+  EXPECT_THAT(Rewind(kB, "/", before), IsEmpty());
+  EXPECT_EQ(Read(kB, "deleted") + Read(kB, "moved"), "oldold");
+}
+
 TEST_F(WithHistory, ReportsALargeFileThatLivedTooBriefly) {
   Write(kA, "f", Chunks(std::string(128, 'a')));
   Sleep(kSecond);
