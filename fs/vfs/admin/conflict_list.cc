@@ -181,8 +181,15 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
   co_return listed;
 }
 
-// It becomes an orphan like any other.
-Task<Errno> ReleaseAncestor(client::Client* client, env::Clock* clock, LoadedInode* ancestor) {
+// It becomes an orphan like any other. The record may have changed since it was listed.
+Task<Errno> TryReleaseAncestor(client::Client* client, env::Clock* clock, InodeRef ref) {
+  auto ancestor = co_await LoadInode(client, ref);
+  if (!ancestor.ok()) {
+    co_return ancestor.error() == Errno(ENOENT) ? Errno() : ancestor.error();
+  }
+  if (!ancestor->record.has_conflict()) {  // another machine has settled the conflict
+    co_return Errno();
+  }
   ChangeSet changes;
   changes.AllowReserve();
   changes.EraseWork(ancestor->ref.home, OrphanWork(ancestor->record));
@@ -307,7 +314,8 @@ Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict 
     }
   }
   if (conflict.ancestor.has_value()) {
-    const Errno released = co_await ReleaseAncestor(client, env.clock, &*conflict.ancestor);
+    const Errno released = co_await RetryOnConflict(
+        [&] { return TryReleaseAncestor(client, env.clock, conflict.ancestor->ref); });
     if (!released.ok()) {
       co_return released;
     }

@@ -56,6 +56,20 @@ TEST_P(AncestorTest, StaysUntilTheConflictIsSettled) {
   EXPECT_FALSE(chunk->present);
 }
 
+TEST_P(AncestorTest, SettlingSucceedsIfTheAncestorHasChangedSinceTheListing) {
+  Cut();
+  Fill(kFar, 'f');
+  Fill(kNear, 'n');
+  Heal();
+  ASSERT_NO_FATAL_FAILURE(ExpectAncestor('o'));
+  const ListedConflict listed = Conflicts().back();
+  for (const int seconds : {0, 0, 100}) {  // it is kept, released, and reclaimed
+    Sleep(seconds * kSecond);
+    EXPECT_EQ(nodes_.Run(SettleConflict(client_, Env(), listed, false)).value(), 0);
+  }
+  EXPECT_EQ(Count(keys::Tag::kInode), 2U);
+}
+
 TEST_P(AncestorTest, IsKnownWhereEditorsSaveByRename) {
   const auto rename = [this](Side side, const std::string& from, const std::string& to) {
     ASSERT_TRUE(
