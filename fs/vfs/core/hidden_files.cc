@@ -8,13 +8,25 @@ namespace {
 // Bounds the delay of one lookup. The stored jobs resolve whatever is left out or fails here.
 constexpr size_t kMaxChanged = 8192;
 
+// Returns the last kMaxChanged distinct inodes, oldest first.
+std::deque<InodeRef> LatestDistinct(const std::deque<InodeRef>& changed) {
+  std::set<Ino> seen;
+  std::deque<InodeRef> latest;
+  for (auto ref = changed.rbegin(); ref != changed.rend() && latest.size() < kMaxChanged; ++ref) {
+    if (seen.insert(ref->ino).second) {
+      latest.push_front(*ref);
+    }
+  }
+  return latest;
+}
+
 }  // namespace
 
 void HiddenFiles::Note(const std::vector<InodeRef>& changed) {
   const std::lock_guard lock(mutex_);
   for (const InodeRef ref : changed) {
-    if (changed_.size() == kMaxChanged) {
-      changed_.pop_front();
+    if (changed_.size() == 2 * kMaxChanged) {
+      changed_ = LatestDistinct(changed_);
     }
     changed_.push_back(ref);
   }
@@ -31,14 +43,12 @@ Task<bool> HiddenFiles::Reveal() {
     changed.swap(changed_);
     is_revealing_ = true;
   }
-  std::set<Ino> seen;
+  changed = LatestDistinct(changed);
   std::vector<InodeRef> hidden;
   for (const InodeRef ref : changed) {
-    if (seen.insert(ref.ino).second) {
-      const bool is_hidden = co_await resolver_->IsHidden(ref);
-      if (is_hidden) {
-        hidden.push_back(ref);
-      }
+    const bool is_hidden = co_await resolver_->IsHidden(ref);
+    if (is_hidden) {
+      hidden.push_back(ref);
     }
   }
   if (!hidden.empty()) {
