@@ -206,12 +206,6 @@ Task<Errno> KernelView::Revalidate(InodeRef ref) {
   if (!refreshed.ok()) {
     co_return refreshed.error();
   }
-  if (!*refreshed) {  // the kernel has a size even of a file that was only created here
-    const Errno loaded = co_await parts_.files->Load(ref, Freshness::kNow);
-    if (!loaded.ok() && loaded != Errno(ESTALE)) {
-      co_return loaded;
-    }
-  }
   co_await Update(ref);
   co_return Errno();
 }

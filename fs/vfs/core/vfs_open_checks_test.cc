@@ -137,6 +137,18 @@ TEST_F(OpenChecksTest, LockGivesTheKernelTheSizeOfAFileThatWasOnlyCreatedHere) {
   EXPECT_EQ(mounts_[1].kernel.sizes[ino], 7u);
 }
 
+TEST_F(OpenChecksTest, NotificationGivesTheKernelTheSizeOfAFileThatWasOnlyCreatedHere) {
+  mounts_[1].client.SetDeaf(false);
+  const auto made =
+      mounts_.Await(mounts_[1]->CreateFile(kRootIno, "new", 0666, O_RDWR, mounts_.who));
+  const Ino ino = made->attr.ino;
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->Lookup(kRootIno, "new")).ok());
+  const uint64_t writer = mounts_.Open(0, ino);
+  ASSERT_TRUE(mounts_.Write(0, ino, writer, 0, "written") && mounts_.Flush(0, ino, writer));
+  mounts_.store().steps().Advance(1000);
+  EXPECT_EQ(mounts_[1].kernel.sizes[ino], 7U);
+}
+
 TEST_F(OpenChecksTest, CreateDoesNotOpenAnotherUsersFile) {
   EXPECT_EQ(Create(2000, PathAttempt::kFirst), ESTALE);
   EXPECT_EQ(Create(0, PathAttempt::kFirst), ESTALE);

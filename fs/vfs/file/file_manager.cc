@@ -139,7 +139,8 @@ Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
   auto guard = co_await pin->publishing.Lock();
   {
     std::lock_guard lock(pin->mutex);
-    if (!pin->loaded || pin->gone) {
+    // The kernel has a size even of an open file that was only created here.
+    if (pin->gone || (!pin->loaded && pin->handles.empty())) {
       co_return false;  // it will be read when it is needed
     }
   }
