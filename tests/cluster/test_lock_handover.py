@@ -1,6 +1,7 @@
 """A locked file passes from one machine to the next whole: SQLite in WAL mode, and expired locks."""
 
 import contextlib
+import errno
 import glob
 import os
 import select
@@ -211,6 +212,15 @@ class LocalFirst(Scenarios, test_joining.Household):
     def daemon(self, machine):
         return max(harness.kvfs_pids(self.home(machine)))
 
+    def read_versions(self):
+        """Returns None if a version lost between open and read, after which a program opens it again."""
+        try:
+            return sorted(map(read, glob.glob(self.path(2, "f*"))))
+        except OSError as error:
+            if error.errno != errno.ESTALE:
+                raise
+            return None
+
     def test_writes_stay_apart_if_the_holder_returns_within_its_lease(self):
         write(self.path(1, "f"), "....")
         old = self.lock(2, "f")
@@ -220,7 +230,7 @@ class LocalFirst(Scenarios, test_joining.Household):
         self.await_reunion()
         is_kept = old.ask("os.fsync(fd)") == "ok"
         outcomes = [["a...", "bbbb"]] + ([] if is_kept else [["bbbb"]])
-        wait_for("whole versions", lambda: sorted(map(read, glob.glob(self.path(2, "f*")))) in outcomes)
+        wait_for("whole versions", lambda: self.read_versions() in outcomes)
 
     def test_offline_holder_goes_on_and_keeps_what_no_other_machine_took(self):
         database = self.create_database(2)
@@ -240,8 +250,7 @@ class LocalFirst(Scenarios, test_joining.Household):
         new.do("os.pwrite(fd, b'b', 3); os.close(fd)")
         self.network.heal()
 
-        wait_for("both versions", lambda: sorted(map(read, glob.glob(self.path(2, "f*")))) ==
-                 ["...b", "a..."], 90)
+        wait_for("both versions", lambda: self.read_versions() == ["...b", "a..."], 90)
         self.assertEqual(old.ask("os.pwrite(fd, b'a', 1)"), "ESTALE")
         self.insert(database)
         other = self.connect(1)
