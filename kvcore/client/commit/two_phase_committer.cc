@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/client/commit/intent_page.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/outcome.h"
-#include "kvcore/versioning/merge.h"
 
 namespace kvfs::client {
 
@@ -47,24 +47,6 @@ Status ContentionTimeout() {
 }
 
 Task<CommitResult> NothingToApply() { co_return CommitResult(); }
-
-Result<std::vector<Intent>> DecodeIntents(const pb::Page& page) {
-  std::vector<Intent> intents;
-  for (const pb::Entry& entry : page.entries()) {
-    KVFS_ASSIGN_OR_RETURN(const versioning::VersionedValue value,
-                          versioning::Decode(entry.value()));
-    if (IsAbsent(value)) {
-      continue;
-    }
-    KVFS_ASSIGN_OR_RETURN(Intent intent, DecodeIntent(versioning::Winner(value.siblings).value));
-    for (const versioning::Sibling& sibling : value.siblings) {  // written on several sides
-      KVFS_ASSIGN_OR_RETURN(Intent other, DecodeIntent(sibling.value));
-      intent.deciding_nodes.merge(other.deciding_nodes);
-    }
-    intents.push_back(std::move(intent));
-  }
-  return intents;
-}
 
 }  // namespace
 
