@@ -284,6 +284,12 @@ int64_t Progress::LastReportOf(env::NodeId peer) const {
   return found == peers_.end() ? 0 : found->second.reported_millis;
 }
 
+uint64_t Progress::ActorOf(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found != peers_.end() ? found->second.session : 0;
+}
+
 std::vector<uint64_t> Progress::LiveActors(env::NodeId except) const {
   const std::lock_guard lock(mutex_);
   const auto members = members_->Get();

@@ -98,6 +98,8 @@ class Progress {
   std::optional<int64_t> AloneSince() const;
   // The wall time of the peer's last report to this process, or 0.
   int64_t LastReportOf(env::NodeId peer) const;
+  // Returns the actor under which a peer writes now, or 0 if it has not reported yet.
+  uint64_t ActorOf(env::NodeId peer) const;
   // Returns the actors of the peers other than `except` whose records do not come from that one.
   std::vector<uint64_t> LiveActors(env::NodeId except) const;
   // Changes whenever a peer becomes reachable or unreachable. Never 0.

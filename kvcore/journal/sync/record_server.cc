@@ -59,7 +59,9 @@ RecordServer::Wanted RecordServer::FindWanted(env::NodeId from,
   for (const uint64_t actor : request.direct()) {
     wanted.needed.erase(actor);
   }
+  // A forwarder with a backlog of its own may be leaving that one to this node.
   wanted.is_forwarded = wanted.needed.contains(shared_.journal->actor()) &&
+                        !wanted.upto.contains(shared_.progress->ActorOf(request.forwarder())) &&
                         LeavesTo(request.forwarder(), wanted.after);
   // In the middle of a stash, chunks are missing whose drops the peer could not wait for.
   if (wanted.is_forwarded || stash_->is_applying()) {

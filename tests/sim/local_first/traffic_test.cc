@@ -119,6 +119,18 @@ TEST_F(Traffic, ForwarderThatFailsIsBypassed) {
   EXPECT_EQ(ChunksOn(kC), 32U);
 }
 
+TEST_F(Traffic, TwoWritersDoNotLeaveTheirBacklogsToEachOther) {
+  Isolate(kC);
+  Write(kA, "f", content_ = RandomBytes(kFileBytes));
+  const Bytes other = RandomBytes(kFileBytes);
+  Write(kB, "g", other);
+  Sleep(10 * kSecond);
+  Heal();
+  Isolate(kC);
+  EXPECT_TRUE(Read(kC, "f") == content_);
+  EXPECT_TRUE(Read(kC, "g") == other);
+}
+
 TEST_F(Traffic, FirstCopyTakesFewerRoundTripsThanFiles) {
   std::vector<Bytes> files;
   for (int i = 0; i < 1000; ++i) {
