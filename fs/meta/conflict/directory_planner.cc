@@ -155,8 +155,11 @@ class DirectoryPlanner {
       }
     }
     record_.set_nlink(1);
-    // A snapshot takes no names, and so has no liveness mark.
-    comes_back_ = items_.record == nullptr || (items_.alive == nullptr && !record_.is_frozen());
+    record_.clear_orphan_due_millis();
+    // The record and the liveness mark outlive a removal if the resolver rewrote them meanwhile.
+    // A snapshot takes no names, and so has no such mark.
+    comes_back_ = items_.record == nullptr || items_.tombstone != nullptr ||
+                  (items_.alive == nullptr && !record_.is_frozen());
     return record_.ino() == ref_.ino && S_ISDIR(record_.mode()) ? Blocker() : Fail(EIO);
   }
 

@@ -4,6 +4,7 @@
 #include <set>
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/snapshot.h"
+#include "fs/meta/model/conflict_items.h"
 #include "fs/meta/model/lineage.h"
 #include "fs/meta/model/look_again.h"
 #include "fs/meta/model/quota_item.h"
@@ -171,8 +172,17 @@ Planned<Plan> PlanTombstoneJob(const Snapshot& snapshot, const client::WorkKey& 
   KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
   Plan plan;
   plan.changes.AllowReserve();
-  plan.changes.Erase(ino, keys::Grave());
   plan.changes.EraseWork(ino, key);
+  if (items.tombstone != nullptr) {
+    KVFS_ASSIGN_OR_RETURN(const auto removals, Decoded(RecordVersions(*items.tombstone)));
+    if (std::ranges::any_of(removals, [&key](const RecordVersion& removal) {
+          return removal.record.orphan_due_millis() > key.due_millis;
+        })) {
+      return plan;  // a later removal has a job of its own
+    }
+  }
+  plan.changes.AssertVersion(ino, keys::Grave(), VersionOf(items.tombstone));
+  plan.changes.Erase(ino, keys::Grave());
   if (items.record == nullptr) {
     KVFS_ASSIGN_OR_RETURN(const Items* xattrs, snapshot.Scan({ino, keys::XattrPrefix(ino)}));
     plan.changes.AssertAbsent(ino, keys::Self());

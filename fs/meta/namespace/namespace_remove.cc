@@ -253,9 +253,11 @@ Task<FsResult<Removed>> Namespace::DropDirectory(LoadedInode* directory, Moment 
     changes->Erase(ino, keys::Quota());
   }
   if (options_.is_shared) {  // its xattrs stay with the grave
-    changes->Put(ino, keys::Grave(), EncodeInode(directory->record));
-    changes->PutWork(ino, keys::Work(keys::WorkKind::kGrave, directory->ref,
-                                     DueMillis(moment.now, options_.orphan_grace_micros)));
+    pb::Inode tombstone = directory->record;
+    tombstone.set_orphan_due_millis(DueMillis(moment.now, options_.orphan_grace_micros));
+    changes->Put(ino, keys::Grave(), EncodeInode(tombstone));
+    changes->PutWork(
+        ino, keys::Work(keys::WorkKind::kGrave, directory->ref, tombstone.orphan_due_millis()));
   } else {
     const Errno erased = co_await EraseXattrs(directory, changes);
     if (!erased.ok()) {
