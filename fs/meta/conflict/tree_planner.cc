@@ -198,14 +198,17 @@ Planned<bool> IsCutOff(const Snapshot& snapshot, Ino directory) {
   return !cycle.empty();
 }
 
-Planned<bool> IsChangedAndDeleted(const Snapshot& snapshot, InodeRef file) {
+// Whether a file that is to stay may have lost its last name, or each of several on another side.
+Planned<bool> MayBeNameless(const Snapshot& snapshot, InodeRef file) {
   KVFS_ASSIGN_OR_RETURN(const ItemPointer record, snapshot.Get(file.home, keys::Inode(file.ino)));
   if (!HasSiblings(record)) {
     return false;
   }
   KVFS_ASSIGN_OR_RETURN(auto versions, Decoded(RecordVersions(*record)));
+  const bool has_several_links = std::ranges::any_of(
+      versions, [](const RecordVersion& one) { return !one.record.has_sole_link(); });
   const MergedInode merged = MergeInode(std::move(versions), {});
-  return merged.was_deleted && !merged.is_deleted;
+  return (merged.was_deleted || has_several_links) && !merged.is_deleted;
 }
 
 }  // namespace
@@ -217,9 +220,8 @@ Goal CountSubdirectories(Ino ino) {
 
 Goal Reveal(InodeRef ref) {
   return {[ref](const Snapshot& snapshot) -> Planned<Plan> {
-    KVFS_ASSIGN_OR_RETURN(const bool is_hidden, IsDirectory(ref)
-                                                    ? IsCutOff(snapshot, ref.ino)
-                                                    : IsChangedAndDeleted(snapshot, ref));
+    KVFS_ASSIGN_OR_RETURN(const bool is_hidden, IsDirectory(ref) ? IsCutOff(snapshot, ref.ino)
+                                                                 : MayBeNameless(snapshot, ref));
     return is_hidden ? Plan{.stages = {{ResolveInode(ref)}}} : Plan();
   }};
 }

@@ -23,6 +23,9 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   const ForeignChanges meaning = Understand(changes);
   if (client_->local_replica() != nullptr) {
     hidden_.Note(meaning.records);
+    for (const auto& [directory, name] : meaning.names) {  // it may have been removed here
+      hidden_.Note({{.ino = directory, .home = directory}});
+    }
     on_demand_->OnChanges(changes);
   }
   if (options_.on_changes) {
