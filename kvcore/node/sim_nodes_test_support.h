@@ -75,7 +75,7 @@ class SimNodes {
   explicit SimNodes(uint64_t seed, size_t nodes = 3, bool shuffle = true, bool gossip = false,
                     size_t members = 0, size_t sites = 1,
                     std::function<void(ClusterNodeOptions*)> adjust = {},
-                    uint32_t partition_bits = kPartitionBits)
+                    uint32_t partition_bits = kPartitionBits, uint32_t replicas = 3)
       : world_({.seed = seed, .machines = static_cast<int>(nodes) + 2, .shuffle = shuffle}),
         boots_(&world_.scheduler()),
         nodes_(nodes),
@@ -86,7 +86,7 @@ class SimNodes {
         adjust_(std::move(adjust)),
         addresses_(&world_.bus()),
         placement_(Must(client::LayoutPlacement::Of(Members(members == 0 ? nodes : members, sites),
-                                                    3, partition_bits))) {
+                                                    replicas, partition_bits))) {
     world_.bus().SetMendListener([this](env::NodeId id) {
       if (id <= nodes_.size() && nodes_[id - 1] != nullptr) {
         env::Wake(nodes_[id - 1]->jobs());

@@ -9,6 +9,7 @@ set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_fi
 # With KVFS_LONG=1 one test simulates a year, which takes 7 minutes on an idle machine.
 kvfs_test(kvfs_sim_local_first_test LABEL sim TIMEOUT 1800 SOURCES ${local_first_tests} DEPS kvfs_sim)
 kvfs_test(kvfs_sim_offline_test LABEL sim SOURCES offline_test.cc DEPS kvfs_sim)
+kvfs_test(kvfs_sim_apart_test LABEL sim SOURCES apart_trees_test.cc DEPS kvfs_sim)
 set(servers_tests broken_merge_test.cc interrupted_commit_test.cc merge_duel_test.cc scale_test.cc
   slow_link_test.cc)
 set_source_files_properties(${servers_tests} PROPERTIES UNITY_GROUP servers)

@@ -87,11 +87,12 @@ class DirectoryPlanner {
     if (ref_.ino != snapshot_.context().root) {
       restoring.push_back(ref_.ino);
       KVFS_RETURN_IF_ERROR(ChooseName(hints, restoring));
-      PutName();
+      // Also where the entry is gone: the run that erased it may have ended before its count.
       std::vector<Goal> counts{CountSubdirectories(place_.parent())};
       for (const Place& other : others_) {
         counts.push_back(CountSubdirectories(other.parent()));
       }
+      PutName();
       plan_.stages = {{BreakCycle(ref_.ino, stamp_)}, std::move(counts)};
     }
     KVFS_RETURN_IF_ERROR(MergeTimes());

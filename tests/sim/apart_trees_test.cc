@@ -1,0 +1,235 @@
+// Three or four local-first machines rearrange one tree while apart. They then meet over links of
+// random speed while programs walk the tree, so that several machines resolve the same conflicts at
+// once.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "fs/meta/fsck/fsck.h"
+#include "kvcore/node/store/store_check.h"
+#include "tests/sim/sim_files.h"
+#include "tests/sim/sim_mount.h"
+
+namespace kvfs::sim {
+namespace {
+
+using node::test::SimNodes;
+using ::testing::Contains;
+using ::testing::IsEmpty;
+using ::testing::Not;
+
+constexpr int64_t kMilli = 1000;
+constexpr int64_t kSecond = 1000 * kMilli;
+constexpr int kRounds = 4;
+constexpr int kStepsPerRound = 90;
+
+using Contents = std::set<Bytes>;
+
+Contents Without(Contents contents, const Contents& others) {
+  std::erase_if(contents, [&others](const Bytes& one) { return others.contains(one); });
+  return contents;
+}
+
+struct Tree {
+  std::vector<std::string> directories{""};  // parents first; all but the root end with a slash
+  std::vector<std::string> files;
+  Contents contents;
+
+  bool operator==(const Tree&) const = default;
+};
+
+// Skips what cannot be read.
+Task<Tree> WalkTree(SimFiles files) {
+  Tree tree;
+  for (size_t i = 0; i < tree.directories.size(); ++i) {
+    const std::string directory = tree.directories[i];
+    const auto names = co_await files.List(directory);
+    for (const std::string& name : names.ok() ? *names : std::set<std::string>()) {
+      const std::string path = directory + name;
+      const auto content = co_await files.Read(path);
+      if (content.ok()) {
+        tree.files.push_back(path);
+        tree.contents.insert(*content);
+      } else if (content.error() == fs::Errno(EISDIR)) {
+        tree.directories.push_back(path + "/");
+      }
+    }
+  }
+  co_return tree;
+}
+
+class ApartTrees : public ::testing::TestWithParam<int> {
+ protected:
+  void SetUp() override {
+    for (size_t machine = 0; machine < machines_; ++machine) {
+      mounts_.emplace_back(NodeWorkloadParts{.cluster = &nodes_, .local_first_mounts = machines_},
+                           machine);
+    }
+    for (SimMount& mount : mounts_) {
+      mount.sweep_micros = 3600 * kSecond;
+      ASSERT_TRUE(nodes_.Run(mount.Ready()));
+    }
+    Sleep(2 * kSecond);
+  }
+
+  void TearDown() override {
+    for (SimMount& mount : mounts_) {
+      nodes_.Run(mount.Stop());
+    }
+  }
+
+  env::sim::SimMessageBus& bus() { return nodes_.world().bus(); }
+  int64_t Now() { return nodes_.world().scheduler().NowMicros(); }
+  void Sleep(int64_t micros) { nodes_.world().RunFor(micros); }
+  SimFiles Files(size_t machine) { return SimFiles(mounts_[machine].vfs.get()); }
+
+  // Only these nodes reach each other.
+  void Connect(const std::set<env::NodeId>& nodes) {
+    bus().MendAll();
+    for (env::NodeId node = 1; node <= machines_; ++node) {
+      if (!nodes.contains(node)) {
+        (void)bus().Partition({node});
+      }
+    }
+  }
+
+  uint32_t Below(size_t bound) { return static_cast<uint32_t>(env::sim::Uniform(random_, bound)); }
+  std::string AnyOf(const std::vector<std::string>& paths) { return paths[Below(paths.size())]; }
+
+  Tree Walk(size_t machine) { return nodes_.Run(WalkTree(Files(machine))); }
+
+  void RemoveTree(SimFiles files, const Tree& tree, const std::string& top) {
+    for (const std::string& file : tree.files) {
+      if (file.starts_with(top)) {
+        EXPECT_EQ(nodes_.Run(files.Unlink(file)).value(), 0) << file;
+      }
+    }
+    for (auto path = tree.directories.rbegin(); path != tree.directories.rend(); ++path) {
+      if (path->starts_with(top)) {
+        EXPECT_EQ(nodes_.Run(files.RemoveDirectory(path->substr(0, path->size() - 1))).value(), 0);
+      }
+    }
+  }
+
+  // There are few names, so that the machines collide. Many operations therefore fail.
+  void Change(size_t machine) {
+    SimFiles files = Files(machine);
+    const Tree tree = Walk(machine);
+    const std::string new_file = AnyOf(tree.directories) + "abc"[Below(3)];
+    const std::string new_directory = AnyOf(tree.directories) + "cde"[Below(3)];
+    const std::string file = tree.files.empty() ? new_file : AnyOf(tree.files);
+    const std::string directory = AnyOf(tree.directories);
+    const Bytes content = std::to_string(machine) + "-" + std::to_string(++writes_);
+    const size_t choice = Below(30);
+    if (choice < 8) {
+      std::ignore = nodes_.Run(files.MakeDirectory(new_directory));
+    } else if (choice < 18) {
+      std::ignore = nodes_.Run(files.Write(choice < 15 ? new_file : file, content));
+    } else if (choice < 20) {
+      std::ignore = nodes_.Run(files.Write(file + "~", content));
+      std::ignore = nodes_.Run(files.Rename(file + "~", file));
+    } else if (choice < 22) {
+      std::ignore = nodes_.Run(files.Rename(file, new_file));
+    } else if (choice < 23) {
+      std::ignore = nodes_.Run(files.Unlink(file));
+    } else if (!directory.empty() && choice < 28) {
+      std::ignore =
+          nodes_.Run(files.Rename(directory.substr(0, directory.size() - 1), new_directory));
+    } else if (!directory.empty()) {
+      RemoveTree(files, tree, directory);
+    }
+    Sleep(10 * kMilli);
+  }
+
+  Task<void> WatchOwnFiles(size_t machine, int64_t end) {
+    while (Now() < end && !HasFailure()) {
+      Contents missing = own_.at(machine);
+      for (int walk = 0; walk < 4 && !missing.empty(); ++walk) {  // a walk is not atomic
+        const Tree tree = co_await WalkTree(Files(machine));
+        missing = Without(missing, tree.contents);
+      }
+      EXPECT_THAT(missing, IsEmpty()) << "out of sight on machine " << machine;
+      co_await env::SleepFor(&nodes_.world().scheduler(), Below(600) * kMilli);
+    }
+  }
+
+  Task<void> WatchAll(int64_t micros) {
+    std::vector<Task<void>> watchers;
+    for (size_t machine = 0; machine < machines_; ++machine) {
+      watchers.push_back(WatchOwnFiles(machine, Now() + micros));
+    }
+    for (Task<void>& watcher : watchers) {
+      co_await watcher;
+    }
+  }
+
+  void Meet() {
+    bus().SetDefaultLink(
+        {.min_delay_micros = kMilli, .max_delay_micros = (2 + Below(1 + Below(60))) * kMilli});
+    std::set<env::NodeId> present;
+    while (present.size() < machines_) {
+      if (present.insert(1 + Below(machines_)).second && present.size() > 1) {
+        Connect(present);
+        nodes_.Run(WatchAll(present.size() < machines_ ? Below(5000) * kMilli : 8 * kSecond));
+      }
+    }
+    Sleep(100 * kSecond);
+  }
+
+  void ExpectSoundFilesystem() {
+    const auto keys = node::ListPartitionKeys(nodes_.node(0)->store());
+    ASSERT_TRUE(keys.ok());
+    const auto report = nodes_.Run(fs::CheckFilesystem(mounts_[0].client, mounts_[0].env,
+                                                       fs::HomesAmong(*keys), /*repair=*/false));
+    ASSERT_TRUE(report.ok());
+    for (const fs::FsckProblem& problem : report->problems) {
+      ADD_FAILURE() << KindName(problem.kind) << " " << problem.inode.ino << " " << problem.where
+                    << ": " << problem.text;
+    }
+  }
+
+  const uint64_t seed_ = GetParam();
+  // Two of four are no majority, so each of them resolves in its own journal.
+  const uint32_t machines_ = seed_ % 4 == 0 ? 4 : 3;
+  env::sim::SimRandom random_{seed_};
+  SimNodes nodes_{seed_,
+                  machines_,
+                  /*shuffle=*/true,
+                  /*gossip=*/true,
+                  /*members=*/machines_,
+                  /*sites=*/1,
+                  /*adjust=*/{},
+                  SimNodes::kPartitionBits,
+                  /*replicas=*/machines_};
+  std::vector<SimMount> mounts_;
+  int writes_ = 0;
+  std::vector<Contents> own_{machines_};  // written in this round, and not removed again
+};
+
+TEST_P(ApartTrees, EveryMachineKeepsWhatItWrote) {
+  for (int round = 0; round < kRounds && !HasFailure(); ++round) {
+    SCOPED_TRACE("round " + std::to_string(round));
+    const Contents common = Walk(0).contents;
+    Connect({});
+    Sleep(5 * kSecond);
+    for (int step = 0; step < kStepsPerRound; ++step) {
+      Change(Below(machines_));
+    }
+    for (size_t machine = 0; machine < machines_; ++machine) {
+      own_.at(machine) = Without(Walk(machine).contents, common);
+    }
+    Meet();
+    ExpectSoundFilesystem();
+    const Tree merged = Walk(0);
+    EXPECT_THAT(merged.directories, Not(Contains("lost+found/")));
+    for (size_t machine = 0; machine < machines_; ++machine) {
+      EXPECT_TRUE(Walk(machine) == merged) << "machine " << machine << " has another tree";
+      EXPECT_THAT(Without(own_.at(machine), merged.contents), IsEmpty()) << "lost";
+    }
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, ApartTrees,
+                         ::testing::Range(1, std::getenv("KVFS_LONG") != nullptr ? 201 : 5));
+
+}  // namespace
+}  // namespace kvfs::sim
