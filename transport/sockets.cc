@@ -393,6 +393,12 @@ void Sockets::SendOver(const std::shared_ptr<Line>& line, const LinkKey& key) {
       return;
     }
   }
+  // A line that has replaced this one meanwhile may have found the queue empty, and does not wait.
+  if (const auto current = line != nullptr ? LineOf(key, line->lane) : nullptr;
+      current != nullptr && current != line) {
+    SendOver(current, key);
+    return;
+  }
   if (router_ == nullptr || key.node == 0 || (line != nullptr && IsConnected(key))) {
     return;
   }
