@@ -127,4 +127,14 @@ std::vector<std::string> OwnAddresses(const std::string& port) {
   return addresses;
 }
 
+bool ArrivesAt(const std::string& endpoint, const std::string& bound,
+               const std::vector<std::string>& own) {
+  if (!IsWildcard(bound)) {
+    return endpoint == bound;
+  }
+  const bool accepts_family = bound.starts_with('[') || !endpoint.starts_with('[');
+  return accepts_family && PortOf(endpoint) == PortOf(bound) &&
+         (IsLoopback(endpoint) || std::ranges::count(own, endpoint) != 0);
+}
+
 }  // namespace kvfs::transport

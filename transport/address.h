@@ -25,5 +25,9 @@ std::string HostName();
 // Returns this machine's addresses with the given port, without loopback and link-local ones. That
 // of the default route comes first.
 std::vector<std::string> OwnAddresses(const std::string& port);
+// Whether a connection to the numeric `endpoint` arrives at a socket that is bound to `bound`, on
+// a machine with the addresses `own`.
+bool ArrivesAt(const std::string& endpoint, const std::string& bound,
+               const std::vector<std::string>& own);
 
 }  // namespace kvfs::transport

@@ -109,7 +109,7 @@ class Sockets {
 
   // ---- sockets_routes.cc; these require that no line's mutex is held ----
   std::vector<std::string> EndpointsOf(const PeerAddress& peer) const;
-  // Also has the peer's names looked up again.
+  // Returns "" if the peer has no usable address. Also has the peer's names looked up again.
   std::string ChooseEndpoint(const Switchboard::Connection& connection);
   bool IsConnected(const LinkKey& key);
   std::map<LinkKey, std::string> DialledEndpoints();

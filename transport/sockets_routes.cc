@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "transport/address.h"
 #include "transport/nonblocking.h"
 #include "transport/relay.h"
 #include "transport/sockets.h"
@@ -34,7 +35,14 @@ std::string Sockets::ChooseEndpoint(const Switchboard::Connection& connection) {
   for (const std::string& address : connection.address.alternatives) {
     resolver_.Refresh(address);
   }
-  const std::vector<std::string> endpoints = EndpointsOf(connection.address);
+  std::vector<std::string> endpoints = EndpointsOf(connection.address);
+  // Two machines can share a host name or a private address, such as Docker's. A node that dialled
+  // it would reach itself, and log the failed handshake as a peer with a wrong key.
+  if (const std::string& bound = listener_.address(); !bound.empty()) {
+    const std::vector<std::string> own =
+        IsWildcard(bound) ? OwnAddresses(PortOf(bound)) : std::vector<std::string>();
+    std::erase_if(endpoints, [&](const std::string& one) { return ArrivesAt(one, bound, own); });
+  }
   return endpoints.empty() ? "" : endpoints[connection.attempt % endpoints.size()];
 }
 

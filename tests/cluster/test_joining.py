@@ -354,6 +354,20 @@ class Moving(Household):
         wait_for("the file", lambda: content(self.path(1, "on-the-train")) == "x", 20)
 
 
+class SharedAddress(Household):
+    def test_a_machine_does_not_dial_itself_while_the_inviter_is_off(self):
+        for machine in (1, 2):  # Docker gives every machine this address.
+            harness.run([*self.network.on(machine), "ip", "address", "add", "172.17.0.1/16", "dev", "eth0"])
+        self.join(2, self.invite())
+        self.assert_syncs(1, 2)
+        self.lose(1)
+        write(self.path(2, "alone"), "x")
+        self.kvfs(2, "sync", self.path(2), "--timeout=12", code=2)  # long enough to try each address
+        self.assertNotIn("refused a connection", read(os.path.join(self.data(2), "kvfs.log")))
+        self.kvfs(1, "mount", self.path(1))
+        wait_for("the file", lambda: content(self.path(1, "alone")) == "x")
+
+
 class ForwardedPort(Household):
     def test_the_inviter_advertises_its_routers_port(self):
         self.network.put_behind_nat(1, forward=17101)
