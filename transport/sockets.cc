@@ -393,7 +393,8 @@ void Sockets::SendOver(const std::shared_ptr<Line>& line, const LinkKey& key) {
       return;
     }
   }
-  // A line that has replaced this one meanwhile may have found the queue empty, and does not wait.
+  // Flush() takes a message off the queue while it tries to send it. If the connection was replaced
+  // at that moment, the new one has seen an empty queue and will not look again, so flush it too.
   if (const auto current = line != nullptr ? LineOf(key, line->lane) : nullptr;
       current != nullptr && current != line) {
     SendOver(current, key);

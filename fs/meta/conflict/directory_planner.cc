@@ -87,7 +87,8 @@ class DirectoryPlanner {
     if (ref_.ino != snapshot_.context().root) {
       restoring.push_back(ref_.ino);
       KVFS_RETURN_IF_ERROR(ChooseName(hints, restoring));
-      // Also where the entry is gone: the run that erased it may have ended before its count.
+      // Collect the parents before PutName() drops those that no longer list this directory. An
+      // earlier run may have erased such an entry and ended before it recounted the parent.
       std::vector<Goal> counts{CountSubdirectories(place_.parent())};
       for (const Place& other : others_) {
         counts.push_back(CountSubdirectories(other.parent()));

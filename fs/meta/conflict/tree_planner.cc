@@ -198,7 +198,9 @@ Planned<bool> IsCutOff(const Snapshot& snapshot, Ino directory) {
   return !cycle.empty();
 }
 
-// Whether a file that is to stay may have lost its last name, or each of several on another side.
+// Whether a file that survives the merge may have no name left. That happens if one side deleted
+// it while another changed it, or if it had several hard links and each side removed different
+// ones.
 Planned<bool> MayBeNameless(const Snapshot& snapshot, InodeRef file) {
   KVFS_ASSIGN_OR_RETURN(const ItemPointer record, snapshot.Get(file.home, keys::Inode(file.ino)));
   if (!HasSiblings(record)) {
