@@ -44,6 +44,7 @@ VARYING = (
     r"layout \d+",
     r"\d+ (?:items|references)",
     r"[\d.]+ MiB \(\d+ %\)",  # depends on the version of Snappy
+    r"(?<=\.\d )\d+(?= -$)",  # a node's incarnation, which rises whenever it was too slow to answer
 )
 # Commands that change nothing. They are repeated until the cluster has caught up with the page.
 POLLED = re.compile(r"(cat|ls|head|kvfs-admin (members|transfers))\b[^>]*")
