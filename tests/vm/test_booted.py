@@ -85,7 +85,12 @@ class Booted(unittest.TestCase):
         third.boot()
         self.await_file(first, "only-here", 3)
         self.eventually(third, "findmnt /home/bob/kvfs")
-        self.assertIn("no problems", self.user(third, "kvfs-admin fsck"))
+        self.assertIn("node 2 was not checked", self.user(third, "kvfs-admin fsck"))
+
+        second.boot()
+        self.user(second, "kvfs mount ~/kvfs")
+        self.await_file(second, "only-here", 3)
+        self.eventually(third, "runuser -l bob -c 'kvfs-admin fsck' | grep 'no problems'")
 
     def test_remote_changes_raise_events(self):
         guest = self.start("desktop")
