@@ -138,13 +138,16 @@ bool Recorder::TryJoinBatch(Ino directory, Entry* entry) {
   if (found == open_.end()) {
     return false;
   }
-  pb::HistoryBatch& batch = found->second;
+  auto& [batch, parent_mtime] = found->second;
   if (entry->until() - batch.last() >= kSecond || batch.bytes() >= kMaxBatchBytes) {
     unwritten_.push_back(PutBatch(batch));
     open_.erase(found);
     return false;
   }
   entry->set_batch(batch.first());
+  if (parent_mtime.has_value()) {
+    SetTime(entry->mutable_parent_mtime(), *parent_mtime, 0);
+  }
   batch.set_last(entry->until());
   batch.set_entries(batch.entries() + 1);
   batch.set_bytes(batch.bytes() + BytesOf(*entry));
@@ -155,8 +158,10 @@ bool Recorder::TryJoinBatch(Ino directory, Entry* entry) {
 Task<void> Recorder::OpenBatch(Ino directory, Entry* entry) {
   const InodeRef ref{.ino = directory, .home = directory};
   const auto parent = co_await LoadInode(client_, ref, Freshness::kRecent);
+  std::optional<TimeSpec> parent_mtime;
   if (parent.ok()) {
-    *entry->mutable_parent_mtime() = parent->record.mtime();
+    parent_mtime = GetTime(parent->record.mtime());
+    SetTime(entry->mutable_parent_mtime(), *parent_mtime, 0);
   }
   entry->set_batch(entry->until());
   pb::HistoryBatch batch;
@@ -172,7 +177,7 @@ Task<void> Recorder::OpenBatch(Ino directory, Entry* entry) {
                               std::move(writes));  // Flush() repeats it, and reports errors
   }
   const std::lock_guard lock(mutex_);
-  if (!open_.emplace(directory, batch).second) {
+  if (!open_.emplace(directory, Batch{batch, parent_mtime}).second) {
     unwritten_.push_back(PutBatch(batch));
   }
 }
@@ -190,7 +195,7 @@ Task<Errno> Recorder::Flush() {
     const std::lock_guard lock(mutex_);
     writes.swap(unwritten_);
     for (const auto& [directory, batch] : std::exchange(open_, {})) {
-      writes.push_back(PutBatch(batch));
+      writes.push_back(PutBatch(batch.listed));
     }
   }
   const Errno written = co_await WriteIndex(client_, writes);

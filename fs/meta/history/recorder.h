@@ -42,6 +42,12 @@ class Recorder {
   Task<Errno> Flush();
 
  private:
+  struct Batch {
+    pb::HistoryBatch listed;
+    // From before the batch. Each entry repeats it, because the commit of the first may fail.
+    std::optional<TimeSpec> parent_mtime;
+  };
+
   // Thins the entry out. Returns whether it is to be written, perhaps with another cause.
   bool Admit(const Change& change, Entry* entry);
   // Counts the entry in its directory's open batch. Returns false if there is none.
@@ -56,7 +62,7 @@ class Recorder {
   std::mutex mutex_;  // guards the rest
   int64_t last_time_ = 0;
   Thinning thinning_;
-  std::map<Ino, pb::HistoryBatch> open_;
+  std::map<Ino, Batch> open_;
   std::vector<client::Write> unwritten_;  // batches that are closed
 };
 

@@ -166,8 +166,8 @@ Task<FsResult<TimeSpec>> PastTree::AddNames(const PastFile* directory, std::set<
       if (CheckName(entry.name()).ok()) {
         names->insert(entry.name());
       }
-      if (entry.has_parent_mtime() && entry.until() > at_ && entry.until() < first_change) {
-        first_change = entry.until();
+      if (entry.has_parent_mtime() && entry.batch() > at_ && entry.batch() < first_change) {
+        first_change = entry.batch();
         mtime = entry.parent_mtime();
       }
     }

@@ -187,6 +187,20 @@ TEST_F(WithHistory, InterruptedRewindContinues) {
   EXPECT_EQ(Find(kA, "a"), restored);
 }
 
+TEST_F(WithHistory, DirectoryGetsItsMtimeBackAfterARefusedChange) {
+  MakeDirectory(kA, "d");
+  MakeDirectory(kA, "d/full");
+  Write(kA, "d/full/f", "f");
+  Write(kA, "d/g", "g");
+  const auto mtime = [this] { return nodes_.Run(mounts_[kA].vfs->GetAttr(Find(kA, "d")))->mtime; };
+  const fs::TimeSpec before = mtime();
+  const int64_t then = Mark();
+  ASSERT_EQ(Try(kA, &SimFiles::RemoveDirectory, std::string("d/full")), ENOTEMPTY);
+  Remove(kA, "d/g");
+  EXPECT_THAT(Rewind(kA, "/d", then), IsEmpty());
+  EXPECT_EQ(mtime(), before);
+}
+
 TEST_F(WithHistory, GivesWayToTheFullDiskOfAnotherMachine) {
   Write(kA, "old", RandomBytes(12U << 20));
   const int64_t then = Mark();
