@@ -121,6 +121,17 @@ void Listener::SetLocalOnly(zmq::socket_ref router, bool is_local_only) {
   Retry(router);  // the port may not be free before the next call
 }
 
+bool Listener::Accepts(const std::string& endpoint) const {
+  const auto arrives_at = [&endpoint](const std::string& bound) {
+    return ArrivesAt(endpoint, bound,
+                     IsWildcard(bound) ? OwnAddresses(PortOf(bound)) : std::vector<std::string>());
+  };
+  // A numeric address also counts while it is not bound, as in the moment after a pause.
+  return is_name_
+             ? std::ranges::any_of(bound_, [&](const auto& one) { return arrives_at(one.second); })
+             : arrives_at(address_);
+}
+
 void Listener::Retry(zmq::socket_ref router) {
   if (is_name_ && !is_local_only_ && ++retries_ % kRetriesPerLookUp == 0) {
     resolver_->Refresh(options_->listen);

@@ -26,6 +26,9 @@ class Listener {
   // again.
   void SetLocalOnly(zmq::socket_ref router, bool is_local_only);
 
+  // Whether a connection to the numeric `endpoint` would arrive here.
+  bool Accepts(const std::string& endpoint) const;
+
   // These two are constant after Start(); see ZmqMessageBus.
   const std::string& address() const { return address_; }
   const std::string& local_address() const { return local_address_; }

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "transport/address.h"
 #include "transport/nonblocking.h"
 #include "transport/relay.h"
 #include "transport/sockets.h"
@@ -38,10 +37,9 @@ std::string Sockets::ChooseEndpoint(const Switchboard::Connection& connection) {
   std::vector<std::string> endpoints = EndpointsOf(connection.address);
   // Two machines can share a host name or a private address, such as Docker's. A node that dialled
   // it would reach itself, and log the failed handshake as a peer with a wrong key.
-  if (const std::string& bound = listener_.address(); !bound.empty()) {
-    const std::vector<std::string> own =
-        IsWildcard(bound) ? OwnAddresses(PortOf(bound)) : std::vector<std::string>();
-    std::erase_if(endpoints, [&](const std::string& one) { return ArrivesAt(one, bound, own); });
+  if (router_ != nullptr) {
+    const std::lock_guard lock(router_->mutex);
+    std::erase_if(endpoints, [this](const std::string& one) { return listener_.Accepts(one); });
   }
   return endpoints.empty() ? "" : endpoints[connection.attempt % endpoints.size()];
 }

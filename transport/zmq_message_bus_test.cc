@@ -803,6 +803,17 @@ TEST(ZmqMessageBus, AlternativeAddressIsTried) {
   EXPECT_TRUE(Reaches(&a, &b, To(2, 1)));
 }
 
+TEST(ZmqMessageBus, NodeThatListensOnANameDoesNotDialItself) {
+  World world;
+  Names names;
+  names.Set("home:0", {"127.0.0.1:0"});
+  Node a(&world, {.self = 1, .listen = "home:0", .look_up = names.LookUp(), .insecure = true});
+  Node b(&world, Listening(2));
+  a->SetPeer(2, {.address = a->local_address(), .alternatives = {b->listen_address()}});
+  EXPECT_TRUE(Reaches(&a, &b, To(2, 1)));
+  EXPECT_EQ(a.Count(), 0U);
+}
+
 TEST(ZmqMessageBus, OwnNameIsBoundOnceItResolves) {
   World world;
   Names names;
