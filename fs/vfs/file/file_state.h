@@ -63,15 +63,6 @@ struct Generation {
   std::shared_ptr<LostVersion> lost;  // the writes are for this version, not for the file
 };
 
-// What this mount has published without a majority: that one may not know it yet, and still answer
-// with what was before.
-struct Unmerged {
-  std::shared_ptr<const Content> before;
-  std::shared_ptr<const Bytes> inline_before;
-  // It answers with what others have written since: until both have met nothing can be added here.
-  bool is_outrun = false;
-};
-
 // One published version of the content.
 struct Snapshot {
   InodeRef ref;
@@ -98,7 +89,6 @@ struct FileState {
   void ForgetWriting() {
     written_here = false;
     may_be_lost = false;
-    unmerged.reset();
   }
   // REQUIRES: mutex held. Returns null if the handle has the file's present version.
   std::shared_ptr<LostVersion> LostBy(FileHandle handle) const {
@@ -127,7 +117,6 @@ struct FileState {
   // The content was published here while `handles` had it open.
   bool written_here = false;
   bool may_be_lost = false;  // what was published last, with the power of other machines
-  std::optional<Unmerged> unmerged;
   bool is_ahead = false;  // of the home that answered last, whose older version was not taken
   std::map<FileHandle, std::shared_ptr<LostVersion>> lost_handles;
   uint64_t losses = 0;  // counts the versions that have lost

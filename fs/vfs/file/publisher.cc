@@ -97,19 +97,6 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
   if (is_ahead) {
     co_return Errno();
   }
-  bool may_be_behind = false;
-  {
-    std::lock_guard lock(state->mutex);
-    may_be_behind = state->unmerged.has_value();
-  }
-  if (may_be_behind) {
-    const auto is_whole = co_await client_->IsWhole(keys::DirectoryPk(state->ref.home));
-    if (is_whole.ok() && *is_whole) {
-      std::lock_guard lock(state->mutex);
-      state->unmerged.reset();
-      co_return kRetry;  // what is read now has it
-    }
-  }
   auto content = ParseContent(inode->record, chunks_->geometry());
   if (!content.ok()) {
     co_return ToErrno(content.error());
@@ -147,19 +134,9 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
     inline_bytes = std::make_shared<const Bytes>(std::move(*bytes));
   }
   std::lock_guard lock(state->mutex);
-  const auto is_now = [&](const Content& other, const std::shared_ptr<const Bytes>& other_inline) {
-    return *content == other && (content->chunked || *inline_bytes == *other_inline);
-  };
-  if (may_be_behind && state->unmerged.has_value()) {
-    const bool is_before = is_now(*state->unmerged->before, state->unmerged->inline_before);
-    state->unmerged->is_outrun = !is_before && !is_now(*state->content, state->inline_bytes);
-    if (state->unmerged->is_outrun) {
-      co_return Errno();
-    }
-    is_same = is_same || is_before;  // what was published here counts
-  }
   if (state->loaded && HasLost(state->inode.record, inode->record,
-                               is_same || is_now(*state->content, state->inline_bytes))) {
+                               *content == *state->content &&
+                                   (content->chunked || *inline_bytes == *state->inline_bytes))) {
     DetachLoser(client_->Now(), state);
   }
   if (fence_ != nullptr && state->loaded) {
@@ -184,7 +161,7 @@ Task<bool> Publisher::IsAheadOf(FileState* state, const LoadedInode* read) {
     std::lock_guard lock(state->mutex);
     const pb::Inode& own = state->inode.record;
     if (!state->loaded || (state->dirty.empty() && !state->written_here) ||
-        state->unmerged.has_value() || read->record.content_conflicts() > own.content_conflicts() ||
+        read->record.content_conflicts() > own.content_conflicts() ||
         !Precedes(read->record, own)) {
       co_return false;
     }
@@ -421,7 +398,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
       co_await ancestors_.Keep(&state->inode.record, state->inline_bytes, &inode, branch);
     }
     std::lock_guard lock(state->mutex);
-    Take(state, std::move(inode), plan, result.degraded);
+    Take(state, std::move(inode), plan);
     state->may_be_lost = has_several_disks && !is_synced && !result.degraded;
     (*published)();
     co_return Errno();
@@ -433,32 +410,16 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
     }
     co_return ToErrno(result.status);
   }
-  // After a partition, the nodes may have merged before this mount reaches all of them again.
-  constexpr int64_t kReconnectMicros = 10'000'000;
-  constexpr int64_t kPollMicros = 200'000;
-  for (const int64_t deadline = clock_->MonotonicMicros() + kReconnectMicros;;) {
-    const Errno reloaded = co_await Reload(state);
-    KVFS_CO_RETURN_IF_ERROR(reloaded);
-    if (std::lock_guard lock(state->mutex);
-        !state->unmerged.has_value() || !state->unmerged->is_outrun) {
-      co_return state->is_ahead ? kUnresolved : Errno(EAGAIN);
-    }
-    if (clock_->MonotonicMicros() >= deadline) {
-      co_return kUnresolved;
-    }
-    co_await env::SleepFor(scheduler_, kPollMicros);
-  }
+  const Errno reloaded = co_await Reload(state);
+  KVFS_CO_RETURN_IF_ERROR(reloaded);
+  std::lock_guard lock(state->mutex);
+  co_return state->is_ahead ? kUnresolved : Errno(EAGAIN);
 }
 
-void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan, bool degraded) {
+void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan) {
   if (quotas_ != nullptr && inode.record.project() != 0 && inode.record.nlink() != 0) {
     quotas_->Note(inode.record.project(),
                   ChargeOf(AttrOf(inode.record)) - ChargeOf(AttrOf(state->inode.record)), 0);
-  }
-  if (!degraded) {
-    state->unmerged.reset();
-  } else if (!state->unmerged.has_value()) {
-    state->unmerged = Unmerged{state->content, state->inline_bytes};
   }
   const bool is_changed = !(*state->content == plan->content) || !plan->blocks.empty();
   state->written_here = true;

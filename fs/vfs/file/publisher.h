@@ -80,7 +80,7 @@ class Publisher {
   Task<Errno> Commit(FileState* state, ContentPlan* plan, DatabaseFamily* family,
                      const PublishOptions* options, const std::function<void()>* published);
   // The plan has been committed. REQUIRES: state->mutex held.
-  void Take(FileState* state, LoadedInode inode, ContentPlan* plan, bool degraded);
+  void Take(FileState* state, LoadedInode inode, ContentPlan* plan);
 
   client::Client* const client_;
   env::Clock* const clock_;
