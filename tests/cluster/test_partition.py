@@ -40,7 +40,7 @@ class Side(threading.Thread):
         self.stop = threading.Event()
         self.must_be = set()     # contents that were acknowledged and not replaced here
         self.must_not_be = set() # names that were made and deleted here, and are nobody else's
-        self.overwritten = set() # contents that this side had read before it replaced them
+        self.offset = None       # if set, edits write there and leave the rest of the file alone
         self.failures = []
         self.began = 0.0
         self.slowest = {"first": 0.0, "later": 0.0}
@@ -81,8 +81,19 @@ class Side(threading.Thread):
         def get():
             with open(os.open(path, os.O_RDONLY | os.O_NOATIME)) as file:
                 return file.read()
-        self.overwritten.add(self.timed(get))
-        self.write(path, content)
+
+        def patch():
+            with open(path, "r+b", buffering=0) as file:
+                file.seek(self.offset)
+                file.write(content[:4].encode())
+                os.fsync(file.fileno())  # so that the version can lose while the file is open
+                file.write(content[4:].encode())
+        self.timed(get)
+        if self.offset is None:
+            self.write(path, content)
+        else:
+            self.timed(patch)
+            self.must_be.add(content)
 
     def turn(self, number):
         mine = self.path("sides", f"{self.name}-{number}")
@@ -159,7 +170,7 @@ class Sides(unittest.TestCase):
                               if left.get(path, 0) != right.get(path, 0))
         return left if not self.differs else False
 
-    def work(self, trouble, one_way=False):
+    def work(self, trouble):
         """Both sides work while trouble() lasts; nothing of it is lost afterwards."""
         sides = [Side("left", self.left, self.pause), Side("right", self.right, self.pause)]
         for side in sides:
@@ -185,19 +196,18 @@ class Sides(unittest.TestCase):
         harness.log(f"one tree {time.monotonic() - healed:.1f} s after the network was whole")
         # What the two sides made of the same files may take a moment longer to be told apart.
         expected = sides[0].must_be | sides[1].must_be
-        if one_way:
-            # Such a link still delivers the first packets of each connection, so a side may have
-            # received the other's edit. Replacing what it has read loses nothing.
-            expected -= sides[0].overwritten | sides[1].overwritten
+
+        def missing_in(tree):
+            return expected - {part for content in tree.values() for part in (content or "").split("\0")}
 
         def complete():
             tree = self.same()
-            return tree and not expected - set(tree.values()) and tree
+            return tree and not missing_in(tree) and tree
 
         try:
             tree = wait_for("everything acknowledged to be there", complete, HEAL_SECONDS)
         except AssertionError as error:
-            lost = sorted(expected - set(self.tree(self.left).values()))
+            lost = sorted(missing_in(self.tree(self.left)))
             raise AssertionError(f"{error}: {len(lost)} of {len(expected)} contents are lost: "
                                  f"{[text[:40] for text in lost[:10]]}") from None
         for side in sides:
@@ -253,6 +263,29 @@ class Merging(Sides):
             self.assertEqual(file.readlines(),
                              ["from the left\n", *lines[1:8], "from the right\n", *lines[9:]])
         self.assertEqual(copies(), [])
+        self.check()
+
+
+class ReplicaAway(Sides):
+    def test_open_file_that_loses_a_merge_takes_further_writes(self):
+        def contents():
+            shared = os.path.join(self.right.path, "shared")
+            return {cluster_harness.read(os.path.join(shared, name))
+                    for name in os.listdir(shared) if name.split(".")[0] == "old-0"}
+
+        self.cluster.admin(1, "wait-converged", "--timeout", "60")
+        self.network.partition([1], [2, 3])
+        with open(os.path.join(self.left.path, "shared", "old-0"), "wb", buffering=0) as file:
+            file.write(b"left")
+            os.fsync(file.fileno())
+            cluster_harness.write(os.path.join(self.right.path, "shared", "old-0"), "right")
+            self.network.partition([3], [2])
+            self.network.reconnect([1, 2])
+            wait_for("the conflict copy", lambda: contents() == {"left", "right"}, HEAL_SECONDS)
+            file.write(b" goes on")
+        self.assertEqual(contents(), {"left goes on", "right"})
+        self.network.heal()
+        self.cluster.admin(1, "wait-converged", "--timeout", "120")
         self.check()
 
 
@@ -347,14 +380,17 @@ class Datacentres(Cuts, TwoDatacentres):
     def test_one_way_cuts(self):
         def trouble(sides):
             self.network.cut(self.RIGHT, self.LEFT)  # the majority hears nothing of the others
-            for side in sides:
+            # The sides hear each other while the cut reverses, so one could simply overwrite the
+            # other's edit. Edits at different offsets must all survive.
+            for side, offset in zip(sides, (100, 200), strict=True):
+                side.offset = offset
                 side.start()
             time.sleep(SECONDS / 2)
             self.network.heal()
             self.network.cut(self.LEFT, self.RIGHT)
             time.sleep(SECONDS / 2)
 
-        self.work(trouble, one_way=True)
+        self.work(trouble)
 
 
 class Flapping(TwoDatacentres):
