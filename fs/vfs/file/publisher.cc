@@ -12,7 +12,6 @@
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/appends.h"
 #include "fs/vfs/file/lost_version.h"
-#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
 namespace {
