@@ -125,6 +125,102 @@ TEST_F(ConflictRules, LogThatWasDroppedBeforeItsFirstLineArrivedIsJoined) {
   EXPECT_EQ(Files(), (Listing{{"/log", "early\nlate\n"}}));
 }
 
+// The early side's first version has arrived, lost and got a copy. Its later commits are still due.
+class PartlyArrived : public ConflictRules {
+ protected:
+  void SetUp() override {
+    base().Write("/f", "base");
+    early().Write("/f", Bytes(20'000, 'e'));
+    late().Write("/f", "late");
+    sent_ = early().Contents();
+    MergeWithoutWaiting();
+    ASSERT_EQ(Files(), (Listing{{"/f", "late"}, {"/f~", Bytes(20'000, 'e')}}));
+    copy_ = merged().WholeTree().rbegin()->first;
+  }
+  std::multiset<Bytes> ContentsAfterTheRest() {
+    MergeAgain(sent_, &early());
+    std::multiset<Bytes> contents;
+    for (const auto& [path, content] : Files()) {
+      contents.insert(content.substr(0, 6));
+    }
+    return contents;
+  }
+  using Contents = std::multiset<Bytes>;
+  static constexpr SideOptions kEarlyWriter{.continues = 2};
+
+  testing::Contents sent_;
+  std::string copy_;
+};
+
+TEST_F(PartlyArrived, CopyOfAnOverwrittenVersionGoes) {
+  early().Write("/f", "second");
+  EXPECT_EQ(ContentsAfterTheRest(), (Contents{"late", "second"}));
+}
+
+TEST_F(PartlyArrived, CopyOfADeletedVersionGoes) {
+  early().Unlink("/f");
+  EXPECT_EQ(ContentsAfterTheRest(), (Contents{"late"}));
+}
+
+TEST_F(PartlyArrived, CopyOfAVersionThatASaveReplacedGoes) {
+  early().Save("/f", "second");
+  EXPECT_EQ(ContentsAfterTheRest(), (Contents{"late", "second"}));
+}
+
+TEST_F(PartlyArrived, CopyStaysAfterAChmod) {
+  early().Chmod("/f", 0600);
+  EXPECT_EQ(ContentsAfterTheRest(), (Contents{"late", "eeeeee"}));
+}
+
+TEST_F(PartlyArrived, CopyThatAUserHasWrittenStays) {
+  merged().Write(copy_, "edited");
+  early().Write("/f", "second");
+  EXPECT_EQ(ContentsAfterTheRest(), (Contents{"late", "second", "edited"}));
+}
+
+TEST_F(PartlyArrived, CopyThatAUserHasRenamedStays) {
+  merged().Rename(copy_, "/kept");
+  early().Write("/f", "second");
+  EXPECT_EQ(ContentsAfterTheRest(), (Contents{"late", "second", "eeeeee"}));
+}
+
+TEST_F(PartlyArrived, CopyThatAUserHasMovedStays) {
+  merged().Mkdir("/kept");
+  merged().Rename(copy_, "/kept" + copy_);
+  early().Write("/f", "second");
+  EXPECT_EQ(ContentsAfterTheRest(), (Contents{"late", "second", "eeeeee"}));
+}
+
+TEST_F(PartlyArrived, CopyThatItsOwnWriterHasWrittenStays) {
+  ConflictSide writer(6, merged().Contents(), kEarlyWriter);
+  writer.Write(copy_, "edited");
+  early().Write("/f", "second");
+  early().Write("/f", "third");
+  MergeAgain(merged().Contents(), &writer);
+  EXPECT_EQ(ContentsAfterTheRest(), (Contents{"late", "third", "edited"}));
+}
+
+TEST_F(PartlyArrived, CopyStaysIfItsWriterReplacesTheWinner) {
+  const testing::Contents resolved = merged().Contents();
+  ConflictSide writer(6, resolved, kEarlyWriter);
+  writer.Write("/f", "third");
+  merged().Write("/f", "fourth");
+  MergeAgain(resolved, &writer);
+  EXPECT_EQ(Files().size(), 3U);
+  EXPECT_EQ(merged().Read(copy_), Bytes(20'000, 'e'));
+}
+
+TEST_F(ConflictRules, WinnerGoesIfItsWritersDeletionArrivesAfterTheResolution) {
+  base().Write("/f", "base");
+  early().Write("/f", "early");
+  late().Write("/f", "late");
+  const auto sent = late().Contents();
+  MergeWithoutWaiting();
+  late().Unlink("/f");
+  MergeAgain(sent, &late());
+  EXPECT_EQ(Files(), (Listing{{"/f~", "early"}}));
+}
+
 TEST_F(ConflictRules, JoinedLogDoesNotRepeatItsLinesInTheNextLog) {
   early().Append("/log", "early\n");
   late().Append("/log", "late\n");

@@ -18,6 +18,7 @@ namespace kvfs::fs {
 struct SideOptions {
   replication::FeatureLevel level = replication::kNewestFeatureLevel;
   bool keeps_atime = false;
+  uint64_t continues = 0;  // if set, lineages name that side as the writer, but the dots differ
 };
 
 // A mounted filesystem, driven by paths.
@@ -26,7 +27,7 @@ class ConflictSide {
   static constexpr uint32_t kChunkBytes = 8u << 10;
 
   ConflictSide(uint64_t number, testing::Contents contents, SideOptions options = {})
-      : vfs(StoreOptions(number, std::move(contents)), SharedOptions(options)) {
+      : vfs(StoreOptions(number, std::move(contents), options), SharedOptions(options)) {
     vfs.cluster().level = options.level;
     vfs.Advance(static_cast<int64_t>(1'000'000 * number));  // no two clocks are the same
   }
@@ -124,13 +125,14 @@ class ConflictSide {
   testing::TestVfs vfs;
 
  private:
-  static testing::LocalFsStore::Options StoreOptions(uint64_t number, testing::Contents contents) {
+  static testing::LocalFsStore::Options StoreOptions(uint64_t number, testing::Contents contents,
+                                                     SideOptions side) {
     if (number > 1) {  // counters are those of the first
       std::erase_if(contents, [](const auto& item) { return item.first.front() == 0; });
     }
     return {.seed = number,
             .chunk_bytes = kChunkBytes,
-            .storage_epoch = 0x100 + number,
+            .storage_epoch = 0x100 + (side.continues != 0 ? number << 32 | side.continues : number),
             .inode_grant = number,
             .one_actor = false,
             .contents = std::move(contents)};

@@ -63,7 +63,9 @@ Blocker PutCopy(const Snapshot& snapshot, const Original& original, const LostCo
   CopyContent(lost.record, &record);
   *record.mutable_mtime() = lost.record.mtime();
   record.clear_orphan_due_millis();
+  record.clear_copies();
   SetOrigin(original.ref.ino, lost.stamp, &record);
+  record.mutable_conflict()->set_earlier_conflicts(lost.record.content_conflicts());
   *record.mutable_sole_link() = place.link;
   record.set_nlink(1);
   if (!RecordFits(record)) {

@@ -5,6 +5,7 @@
 #include "fs/meta/conflict/databases.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
+#include "fs/meta/conflict/outdated_copies.h"
 #include "fs/meta/conflict/rivals.h"
 #include "fs/meta/conflict/versions.h"
 #include "fs/meta/model/conflict_items.h"
@@ -97,6 +98,7 @@ class FilePlanner {
         snapshot_, ref_, {record(), merged_.may_lose_references, merged_.lost, discarded},
         &changes_));
     Draft draft(snapshot_, &changes_);
+    KVFS_RETURN_IF_ERROR(UpdateCopies(&draft));
     draft.Adopt({record(), InlineBytes()}, items_.record->version);
     KVFS_RETURN_IF_ERROR(occupant_ ? MeetOccupant(&draft) : PutVersions(std::move(xattrs), &draft));
     draft.Finish();
@@ -374,6 +376,17 @@ class FilePlanner {
       if (copy.record == nullptr) {
         merged_.lost.push_back(std::move(lost));
       }
+    }
+    return {};
+  }
+
+  Blocker UpdateCopies(Draft* draft) {
+    if (!is_in_conflict_ || !snapshot_.context().has_content_rules || !S_ISREG(record().mode())) {
+      return {};
+    }
+    KVFS_RETURN_IF_ERROR(DropOutdatedCopies(versions_, places_, &record(), draft));
+    for (const LostContent& lost : merged_.lost) {
+      ListCopy(CopyRefOf(ref_, lost).ino, &record());
     }
     return {};
   }

@@ -39,17 +39,6 @@ Planned<bool> CanReplace(const Snapshot& snapshot, const pb::Inode& winner, cons
   return HasAllXattrs(*kept, *lost);
 }
 
-// If a program still writes to the file, it claims the name again.
-Blocker DropLoser(Draft::Inode* loser, const pb::Link& place, Draft* draft) {
-  KVFS_RETURN_IF_ERROR(draft->Unlink(loser, place));
-  if (loser->record.nlink() == 0) {
-    *loser->record.mutable_former_link() = place;
-    loser->record.set_was_dropped_empty(draft->snapshot().context().has_content_rules &&
-                                        loser->record.size() == 0);
-  }
-  return {};
-}
-
 // As a change of the winner, this outweighs a concurrent delete, which did not mean the loser.
 void MarkAsHeir(const Snapshot& snapshot, Draft::Inode* winner) {
   SetTime(winner->record.mutable_ctime(), snapshot.context().now, snapshot.context().hybrid_now);
@@ -292,6 +281,16 @@ Planned<Claim> ClaimOf(const client::Item& entry, Ino directory, ByteView name) 
 Planned<Ino> Contest(std::vector<Claim> claims, const pb::Link& name, Precedence precedence,
                      Draft* draft) {
   return ContestPlanner(name, precedence, draft).Run(std::move(claims));
+}
+
+Blocker DropLoser(Draft::Inode* loser, const pb::Link& place, Draft* draft) {
+  KVFS_RETURN_IF_ERROR(draft->Unlink(loser, place));
+  if (loser->record.nlink() == 0) {
+    *loser->record.mutable_former_link() = place;
+    loser->record.set_was_dropped_empty(draft->snapshot().context().has_content_rules &&
+                                        loser->record.size() == 0);
+  }
+  return {};
 }
 
 Planned<bool> DropIfDuplicate(const Claim& loser, InodeRef winner, Draft* draft) {

@@ -23,6 +23,9 @@ enum class Precedence : uint8_t {
 Planned<Ino> Contest(std::vector<Claim> claims, const pb::Link& name, Precedence precedence,
                      Draft* draft);
 
+// Unlinks the loser. If a program still writes to the file, it claims the name again.
+Blocker DropLoser(Draft::Inode* loser, const pb::Link& place, Draft* draft);
+
 // Unlinks the loser if the winner has its type, content and extended attributes.
 Planned<bool> DropIfDuplicate(const Claim& loser, InodeRef winner, Draft* draft);
 

@@ -22,6 +22,7 @@ inline constexpr size_t kMaxRecordBytes = 2048;
 inline constexpr size_t kMaxBaseRecordBytes = 1024;
 // A longer machine name is cut, so that the largest record fits.
 inline constexpr size_t kMaxWriterBytes = 32;
+inline constexpr int kMaxListedCopies = 3;  // for the same reason
 
 // Protobuf <-> value of an item. Decoding takes hostile bytes: kCorruption.
 Result<pb::Inode> DecodeInode(ByteView value);

@@ -71,6 +71,10 @@ TEST_F(InodeStoreTest, TheLargestRecordFits) {
     record.add_lineage(UINT64_MAX);
   }
   EXPECT_LE(record.ByteSizeLong(), kMaxBaseRecordBytes);
+  record.clear_rdev();  // only regular files have conflict copies
+  record.mutable_conflict()->set_earlier_conflicts(UINT32_MAX);
+  record.mutable_copies()->Resize(kMaxListedCopies, UINT64_MAX);
+  EXPECT_LE(record.ByteSizeLong(), kMaxBaseRecordBytes);
   EXPECT_TRUE(RecordFits(record));
   *record.mutable_last_link() = record.sole_link();
   record.mutable_edition()->set_digest(std::string(32, 'd'));

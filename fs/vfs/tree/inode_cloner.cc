@@ -43,6 +43,7 @@ LoadedInode InodeCloner::CopyRecord(const pb::Inode& source, InodeRef copy) cons
   record.clear_orphan_due_millis();
   record.clear_conflict();
   record.clear_content_conflicts();
+  record.clear_copies();
   SetTime(record.mutable_btime(), WallTime(env_.clock), client_->Now());
   return made;
 }
