@@ -60,10 +60,7 @@ struct Target {
 class Importer {
  public:
   Importer(const ImportJob& job, ImportTotals* totals)
-      : job_(job),
-        totals_(totals),
-        temporary_prefix_(".kvfs-import-" + job.machine_id + "-"),
-        temporary_(temporary_prefix_ + std::to_string(getpid())) {}
+      : job_(job), totals_(totals), temporary_prefix_(".kvfs-import-" + job.machine_id + "-") {}
 
   Status Run() {
     DirectoryEntry source{.directory = AT_FDCWD, .name = job_.source};
@@ -230,6 +227,8 @@ class Importer {
     if (S_ISDIR(source.attr.st_mode) && !is_taken) {
       return CopyContent(source, directory, *name, counter_);
     }
+    // A merge may still be moving an earlier temporary file, so each gets a name of its own.
+    temporary_ = temporary_prefix_ + std::to_string(getpid()) + "-" + std::to_string(++staged_);
     bool is_staged = false;
     int error = Stage(source, directory, &is_staged);
     if (error == 0 && is_taken) {
@@ -299,7 +298,8 @@ class Importer {
   const ImportJob& job_;
   ImportTotals* const totals_;
   const std::string temporary_prefix_;
-  const std::string temporary_;
+  std::string temporary_;  // of the entry that is being created
+  uint64_t staged_ = 0;
   const ByteCounter counter_ = [this](uint64_t bytes) { return Count(bytes); };
   Target* root_ = nullptr;
   // Where each source inode with several names was put first, relative to the destination.
