@@ -221,6 +221,27 @@ TEST_F(ConflictRules, WinnerGoesIfItsWritersDeletionArrivesAfterTheResolution) {
   EXPECT_EQ(Files(), (Listing{{"/f~", "early"}}));
 }
 
+TEST_F(ConflictRules, MovedNameYieldsToARenameAlthoughAnotherFileContestsIt) {
+  early().Mkdir("/d");
+  late().Mkdir("/d");
+  late().Write("/d/tmp", "first");
+  const testing::Contents sent_early = early().Contents();
+  const testing::Contents sent_late = late().Contents();
+  MergeWithoutWaiting();
+  ASSERT_EQ(Files(), (Listing{{"/d/tmp", "first"}}));
+  late().Rename("/d/tmp", "/d/f");
+  early().Write("/d/tmp", "second");
+  const auto all = [](ByteView) { return true; };
+  const testing::Contents renamed =
+      testing::MergeContents(sent_late, merged().Contents(), late().Contents(), all);
+  ConflictSide side(5, testing::MergeContents(sent_early, renamed, early().Contents(), all));
+  ResolveAll(&side);
+  ExpectWhole(&side);
+  const ConflictSide::Tree expected{
+      {"/d", "dir"}, {"/d/f", "file first"}, {"/d/tmp", "file second"}};
+  EXPECT_EQ(side.WholeTree(), expected);
+}
+
 TEST_F(ConflictRules, JoinedLogDoesNotRepeatItsLinesInTheNextLog) {
   early().Append("/log", "early\n");
   late().Append("/log", "late\n");

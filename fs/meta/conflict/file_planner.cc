@@ -49,7 +49,9 @@ Places TakeYielding(Places* named, bool do_provisional_ones_yield) {
   Places kept;
   Places yielding;
   for (const Place& place : *named) {
-    const bool yields = is_weak(place) && place.entry != nullptr && !HasSiblings(place.entry) &&
+    // An entry is written with one value, so at most one other claim to the name can remain.
+    const bool yields = is_weak(place) && place.entry != nullptr &&
+                        place.entry->siblings.size() <= 2 &&
                         std::ranges::any_of(*named, [&](const Place& other) {
                           return !is_weak(other) && other.link.link_id() == place.link.link_id();
                         });
@@ -322,9 +324,21 @@ class FilePlanner {
     return {};
   }
 
+  // Removes the file from these names. Another file that claims one of them keeps it.
+  Blocker GiveUp(const Places& names) {
+    EraseEntries(names, &changes_);
+    Draft contested(snapshot_, &changes_);
+    for (const Place& place : names) {
+      KVFS_RETURN_IF_ERROR(HasSiblings(place.entry) ? contested.RemoveName(ref_.ino, place.link)
+                                                    : Blocker());
+    }
+    contested.Finish();
+    return {};
+  }
+
   Blocker PutNames() {
     const Places yielding = TakeYielding(&named_, !is_in_conflict_);
-    EraseEntries(yielding, &changes_);
+    KVFS_RETURN_IF_ERROR(GiveUp(yielding));
     KVFS_RETURN_IF_ERROR(SpareOldName());
     if (merged_.is_deleted) {
       // The resolver, or a side that only read the file, may have rewritten its entries. Without a
