@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "tools/common/os/paths.h"
 #include "tools/import/local_files.h"
 
 namespace kvfs::tools {
