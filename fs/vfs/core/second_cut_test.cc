@@ -1,5 +1,5 @@
-// A file stays open for writing while a network partition heals briefly and returns. The mount must
-// go on writing, however far the merge has got, although it never reaches all replicas at once.
+// A network partition heals briefly and returns. The mount without a quorum must go on reading and
+// writing, however far the merge has got, although it never reaches all replicas at once.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -64,6 +64,78 @@ INSTANTIATE_TEST_SUITE_P(All, SecondCut,
                            return std::to_string(std::get<0>(one.param)) + "Bytes" +
                                   std::to_string(std::get<1>(one.param)) + "Millis";
                          });
+
+// The majority merges the far replica's branch, but that replica does not hear of it.
+class UnconfirmedMerge : public SidesTest {
+ protected:
+  void MergeAndLeaveOnlyTheHolderOut(const std::string& name) {
+    Cut();
+    ASSERT_EQ(WriteFile(kFar, kRootIno, name, "in the branch"), 0);
+    for (const env::NodeId node : {1, 2}) {
+      nodes_.world().bus().SetLink(node, 3,
+                                   {.min_delay_micros = 50'000, .max_delay_micros = 50'000});
+    }
+    Mend();
+    const int64_t deadline = Now() + 30 * kSecond;
+    while (Walk(kNear, "/" + name) == 0) {
+      ASSERT_LT(Now(), deadline);
+      Sleep(1000);
+    }
+    (void)nodes_.world().bus().Partition({3});
+    ASSERT_EQ(ReadFile(kFar, "/" + name), "in the branch");
+  }
+  void ReturnToTheHolder() {
+    Mend();
+    Cut();
+    Sleep(3 * kSecond);
+  }
+};
+
+TEST_F(UnconfirmedMerge, MountReadsTheBranchAgain) {
+  MergeAndLeaveOnlyTheHolderOut("file");
+  ReturnToTheHolder();
+  EXPECT_EQ(ReadFile(kFar, "/file"), "in the branch");
+}
+
+TEST_F(UnconfirmedMerge, LaterWritesAreReplayedOnTheBranch) {
+  MergeAndLeaveOnlyTheHolderOut("file");
+  ASSERT_EQ(WriteFile(kFar, kRootIno, "file", "in the trunk"), 0);
+  ReturnToTheHolder();
+  EXPECT_EQ(ReadFile(kFar, "/file"), "in the trunk");
+  ASSERT_EQ(WriteFile(kFar, kRootIno, "file", "last"), 0);
+  Heal();
+  EXPECT_EQ(Names(kNear), std::set<std::string>{"file"});
+  EXPECT_EQ(ReadFile(kNear, "/file"), "last");
+}
+
+TEST_F(UnconfirmedMerge, SecondMergeIsUnconfirmedToo) {
+  MergeAndLeaveOnlyTheHolderOut("first");
+  Mend();
+  MergeAndLeaveOnlyTheHolderOut("second");
+  ReturnToTheHolder();
+  EXPECT_EQ(Names(kFar), (std::set<std::string>{"first", "second"}));
+}
+
+TEST_F(UnconfirmedMerge, ReplicaWithoutTheBranchIsNotRead) {
+  ASSERT_EQ(WriteFile(kFar, kRootIno, "file", "old"), 0);
+  Sleep(kSecond);
+  Cut();
+  ASSERT_EQ(WriteFile(kFar, kRootIno, "file", "new"), 0);
+  (void)nodes_.world().bus().Partition({2});
+  nodes_.world().bus().Mend(1, 3);
+  nodes_.world().bus().Mend(3, 1);
+  Sleep(20 * kSecond);
+  ASSERT_EQ(ReadFile(kNear, "/file"), "new");
+  ASSERT_EQ(ReadFile(kFar, "/file"), "new");
+  const Ino file = Walk(kFar, "/file");
+
+  Mend();
+  (void)nodes_.world().bus().Partition({2, nodes_.ClientId(kFar)});
+  Sleep(3 * kSecond);
+  const auto opened = nodes_.Run(vfs_[kFar]->Open(file, O_RDONLY));
+  ASSERT_FALSE(opened.ok());
+  EXPECT_EQ(opened.error().value(), ETIMEDOUT);
+}
 
 }  // namespace
 }  // namespace kvfs::fs

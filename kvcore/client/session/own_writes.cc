@@ -1,11 +1,15 @@
 #include "kvcore/client/session/own_writes.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "kvcore/model/messages.h"
 
 namespace kvfs::client {
 namespace {
+
+// Only the merges of the last seconds before a link fails can be missing at their holder.
+constexpr size_t kMaxMerges = 1024;
 
 size_t MemoryOf(const Txn& txn) {
   constexpr size_t kPartBytes = 128;
@@ -33,6 +37,16 @@ void OwnWrites::Add(Decided write) {
   }
 }
 
+void OwnWrites::AddMerge(const Bytes& pk, const PkState& state, std::vector<OpId> ops) {
+  std::lock_guard lock(mutex_);
+  all_.Saw(pk, state);
+  merges_.push_back({pk, state, std::move(ops)});
+  if (merges_.size() > kMaxMerges) {
+    forgotten_.Saw(merges_.front().pk, merges_.front().state);
+    merges_.pop_front();
+  }
+}
+
 void OwnWrites::AddState(const Bytes& pk, const PkState& state) {
   forgotten_.Saw(pk, state);
   all_.Saw(pk, state);
@@ -51,27 +65,40 @@ OwnWrites::PkState OwnWrites::NeededBelow(const Bytes& pk, env::NodeId replica) 
   return is_replayed ? replay->second.from : latest;
 }
 
-std::vector<replication::pb::DecidedWrite> OwnWrites::After(const Bytes& pk,
-                                                            const PkState& state) const {
+std::optional<OwnWrites::Gap> OwnWrites::After(const Bytes& pk, const PkState& state) const {
   std::lock_guard lock(mutex_);
-  std::vector<replication::pb::DecidedWrite> writes;
   if (forgotten_.IsBehind(pk, state)) {
-    return writes;
+    return std::nullopt;
   }
+  Gap gap{.end = state};
   for (const Decided& write : recent_) {
     if (write.txn.pk == pk && write.state >= state) {
-      replication::pb::DecidedWrite& out = writes.emplace_back();
+      replication::pb::DecidedWrite& out = gap.writes.emplace_back();
       *out.mutable_txn() = replication::ToProto(write.txn, write.op, /*attempt=*/1, /*sync=*/false);
       out.mutable_outcome()->set_version_high(write.version.high);
       out.mutable_outcome()->set_version_low(write.version.low);
       *out.mutable_state() = replication::ToProto(write.state);
       out.set_time(write.time);
+      gap.end = std::max(gap.end, write.state);
     }
   }
+  if (gap.end == state) {
+    gap.writes.clear();
+  }
   // Replies to concurrent writes arrive in any order.
-  std::ranges::stable_sort(writes, {},
+  std::ranges::stable_sort(gap.writes, {},
                            [](const auto& write) { return replication::FromProto(write.state()); });
-  return writes;
+  for (const Merge& merge : merges_) {
+    if (merge.pk == pk && merge.state > state) {
+      gap.merged.insert(gap.merged.end(), merge.ops.begin(), merge.ops.end());
+      gap.end = std::max(gap.end, merge.state);
+    }
+  }
+  // Concurrent requests report the same merge, and a read must not name an item twice.
+  std::ranges::sort(gap.merged, {},
+                    [](const OpId& op) { return std::pair(op.session, op.sequence); });
+  gap.merged.erase(std::ranges::unique(gap.merged).begin(), gap.merged.end());
+  return gap;
 }
 
 void OwnWrites::NoteReplay(const Bytes& pk, const Replay& replay) {

@@ -1,11 +1,13 @@
 // OwnWrites: what a client has written to the trunks of keys. It keeps the latest transactions
-// whole, so that they can be replayed at a replica that has missed them, and of the earlier ones
+// whole, so that they can be replayed at a replica that has missed them, and the operations of the
+// latest merges, which such a replica may still have in its branch. Of the earlier ones it keeps
 // the state. Thread-safe.
 #pragma once
 
 #include <deque>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <vector>
 
 #include "kvcore/client/api/types.h"
@@ -30,14 +32,24 @@ class OwnWrites {
       : max_bytes_(max_bytes), all_(max_pks), forgotten_(max_pks) {}
 
   void Add(Decided write);
-  // For writes whose content is unknown, such as those of a merge.
+  // A trunk in `state` contains the merged branch, whose latest writes were `ops`.
+  void AddMerge(const Bytes& pk, const PkState& state, std::vector<OpId> ops);
+  // For writes of which nothing else is known, such as those of an earlier process.
   void AddState(const Bytes& pk, const PkState& state);
 
   // Whether a trunk in `state` lacks a write, which was not replayed at `replica` either.
   bool AreLacking(const Bytes& pk, const PkState& state, env::NodeId replica = 0) const;
-  // Returns all writes after `state`, oldest first, or none if one of them is forgotten. They
-  // follow the write that led to `state`, if it is here: it shows that this state was decided.
-  std::vector<replication::pb::DecidedWrite> After(const Bytes& pk, const PkState& state) const;
+
+  // What separates a lagging trunk from the client's last write.
+  struct Gap {
+    std::vector<OpId> merged;  // cannot be replayed; the replica's branch must have them
+    // To replay, oldest first. They follow the write that led to the trunk's state, if it is here:
+    // it shows that this state was decided.
+    std::vector<replication::pb::DecidedWrite> writes;
+    PkState end;  // of the last write or merge
+  };
+  // Returns nullopt if a write or merge after `state` is forgotten.
+  std::optional<Gap> After(const Bytes& pk, const PkState& state) const;
 
   struct Replay {
     env::NodeId replica = 0;
@@ -51,12 +63,19 @@ class OwnWrites {
   const SeenStates& states() const { return all_; }
 
  private:
+  struct Merge {
+    Bytes pk;
+    PkState state;
+    std::vector<OpId> ops;
+  };
+
   const size_t max_bytes_;
   SeenStates all_;
-  SeenStates forgotten_;      // of the writes that are not in recent_
+  SeenStates forgotten_;      // of what is in neither recent_ nor merges_
   mutable std::mutex mutex_;  // guards the rest
   std::deque<Decided> recent_;
   size_t bytes_ = 0;
+  std::deque<Merge> merges_;
   std::map<Bytes, Replay> replays_;
 };
 

@@ -161,7 +161,7 @@ Task<Result<env::NodeId>> SessionGuard::Locate(Bytes pk, Access access, int atte
       has_answered ? answer->second.state : std::nullopt;
   if (has_answered && !answer->second.holds_branch) {
     if (state.has_value() && !pin->writes.empty()) {
-      written_.AddState(pk, *state);
+      written_.AddMerge(pk, *state, pin->writes);
     }
     Release(pk, *pin, merged);
     co_return kTrunk;
@@ -224,7 +224,7 @@ Task<std::optional<env::NodeId>> SessionGuard::FindElsewhere(Bytes pk, Pin pin, 
   }
   // A holder that answers keeps its pin: it can serve the key if the majority is lost again.
   if (!merged.answers.contains(pin.holder)) {
-    written_.AddState(pk, replication::FromProto(trunk->state()));
+    written_.AddMerge(pk, replication::FromProto(trunk->state()), pin.writes);
     Release(pk, pin, merged);
   }
   co_return env::NodeId{0};
@@ -254,13 +254,24 @@ Task<bool> SessionGuard::CatchUp(env::NodeId replica, Bytes pk, replication::PkS
   if (!written_.AreLacking(pk, state, replica)) {
     co_return true;
   }
-  std::vector<pb::DecidedWrite> writes = written_.After(pk, state);
-  if (writes.empty()) {
+  std::optional<OwnWrites::Gap> gap = written_.After(pk, state);
+  if (!gap.has_value()) {
     co_return false;
   }
-  const OwnWrites::Replay replay{replica, state, replication::FromProto(writes.back().state())};
+  if (!gap->merged.empty()) {
+    pb::ReadRequest request = OutcomesRequest(pk, gap->merged);
+    const auto view =
+        co_await parts_.coordinator->ReadDegraded(replica, std::move(request), kProbeMicros);
+    if (!view.ok() || !HasAll(*view, gap->merged.size())) {
+      co_return false;
+    }
+  }
+  if (gap->writes.empty()) {
+    co_return !gap->merged.empty();
+  }
+  const OwnWrites::Replay replay{replica, state, gap->end};
   const OpId op = parts_.ops->Begin();
-  const Status replayed = co_await parts_.coordinator->Replay(replica, op, std::move(writes));
+  const Status replayed = co_await parts_.coordinator->Replay(replica, op, std::move(gap->writes));
   parts_.ops->Finish(op.sequence);
   if (replayed.ok()) {
     written_.NoteReplay(pk, replay);

@@ -3,7 +3,8 @@
 //
 // - A key that the client used in a branch is served by that branch until the trunk contains it.
 // - Without a majority, a replica is read only if it has the client's writes to the trunk. The
-//   client replays the latest ones at a replica that lacks them.
+//   client replays the latest ones at a replica that lacks them. Merged writes also count while
+//   the replica has them only in its branch.
 //
 // A request that no reachable replica can serve under these rules is kUnavailable. Keys that were
 // never used without a majority cost no message.
