@@ -97,7 +97,7 @@ std::optional<OwnWrites::Gap> OwnWrites::After(const Bytes& pk, const PkState& s
   // Concurrent requests report the same merge, and a read must not name an item twice.
   std::ranges::sort(gap.merged, {},
                     [](const OpId& op) { return std::pair(op.session, op.sequence); });
-  gap.merged.erase(std::ranges::unique(gap.merged).begin(), gap.merged.end());
+  gap.merged.erase(std::unique(gap.merged.begin(), gap.merged.end()), gap.merged.end());
   return gap;
 }
 
