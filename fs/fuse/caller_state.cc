@@ -1,18 +1,15 @@
 #include "fs/fuse/caller_state.h"
 
-#include <linux/capability.h>
 #include <signal.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
-#include <unistd.h>
-#include <sstream>
 
 #include <algorithm>
 #include <array>
-#include <charconv>
-#include <fstream>
 #include <optional>
 #include <string>
+
+#include "fs/fuse/proc_file.h"
 
 namespace kvfs::fs {
 namespace {
@@ -23,29 +20,6 @@ constexpr uint64_t kNotFatalByDefault = Bit(SIGCHLD) | Bit(SIGCONT) | Bit(SIGURG
                                         Bit(SIGSTOP) | Bit(SIGTSTP) | Bit(SIGTTIN) | Bit(SIGTTOU);
 // Not SIGHUP: a program that handles it usually reloads its configuration and goes on.
 constexpr uint64_t kRequestsToEnd = Bit(SIGINT) | Bit(SIGQUIT) | Bit(SIGTERM);
-
-// Empty if the file cannot be read.
-std::string ReadProcFile(uint32_t tid, const char* name) {
-  std::ifstream file("/proc/" + std::to_string(tid) + "/" + name);
-  std::string text;
-  std::getline(file, text, '\0');
-  return text;
-}
-
-std::optional<uint64_t> LeadingNumber(std::string_view text, int base) {
-  uint64_t number = 0;
-  const auto parsed = std::from_chars(text.data(), text.data() + text.size(), number, base);
-  return parsed.ec == std::errc() ? std::optional(number) : std::nullopt;
-}
-
-std::optional<uint64_t> MaskField(std::string_view status, const std::string& field) {
-  const std::string label = "\n" + field + ":\t";
-  const size_t at = status.find(label);
-  if (at == std::string_view::npos) {
-    return std::nullopt;
-  }
-  return LeadingNumber(status.substr(at + label.size()), 16);
-}
 
 }  // namespace
 
@@ -97,27 +71,6 @@ bool IsInReadCall(uint32_t tid) {
                                                   SYS_splice, SYS_copy_file_range};
   const auto call = LeadingNumber(ReadProcFile(tid, "syscall"), 10);
   return call && std::find(kReadCalls.begin(), kReadCalls.end(), *call) != kReadCalls.end();
-}
-
-std::optional<CallerRights> ReadCallerRights(uint32_t tid) {
-  constexpr std::string_view kGroups = "\nGroups:";
-  const std::string status = ReadProcFile(tid, "status");
-  const std::optional<uint64_t> capabilities = MaskField(status, "CapEff");
-  const size_t groups = status.find(kGroups);
-  if (!capabilities.has_value() || groups == std::string::npos) {
-    return std::nullopt;
-  }
-  CallerRights rights;
-  std::istringstream numbers(status.substr(groups + kGroups.size()));  // the next label ends them
-  for (uint32_t group = 0; numbers >> group;) {
-    rights.groups.push_back(group);
-  }
-  if (ReadProcFile(tid, "uid_map") == ReadProcFile(getpid(), "uid_map")) {
-    rights.overrides_modes = (*capabilities >> CAP_DAC_OVERRIDE & 1) != 0;
-    rights.reads_all = (*capabilities >> CAP_DAC_READ_SEARCH & 1) != 0;
-    rights.keeps_set_ids = (*capabilities >> CAP_FSETID & 1) != 0;
-  }
-  return rights;
 }
 
 }  // namespace kvfs::fs

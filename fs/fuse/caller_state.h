@@ -5,10 +5,7 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string_view>
-
-#include "fs/meta/model/types.h"
 
 namespace kvfs::fs {
 
@@ -24,10 +21,6 @@ CallerState ReadCallerState(uint32_t tid);
 // Whether the thread is blocked in a system call that reads a file. False in a page fault, where an
 // error would become SIGBUS, and if /proc does not tell.
 bool IsInReadCall(uint32_t tid);
-
-// Returns the thread's capabilities and its groups, as this machine numbers them; nullopt if /proc
-// does not tell. Capabilities in another user namespace do not count.
-std::optional<CallerRights> ReadCallerRights(uint32_t tid);
 
 // Interprets the text of /proc/TID/status.
 CallerState ParseSignalStatus(std::string_view status);

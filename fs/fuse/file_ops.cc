@@ -5,6 +5,7 @@
 #include <array>
 #include <vector>
 
+#include "fs/fuse/caller_rights.h"
 #include "fs/fuse/caller_state.h"
 #include "fs/fuse/fuse_server.h"
 #include "fs/fuse/grow_probe.h"
@@ -40,18 +41,11 @@ WriteOptions OptionsOfWrite(const FuseOptions& mount, const fuse_file_info& file
           .may_be_reordered = (file.flags & O_DIRECT) != 0};
 }
 
-// The mount may have to check the permissions of a repeated open itself. `rights` holds what the
-// result points to.
-Credentials OpenerOf(const Request& request, const IdMap& ids, PathAttempt attempt,
-                     std::optional<CallerRights>* rights) {
+// Returns the caller of an open. `reader` holds what the result points to.
+Credentials OpenerOf(const Request& request, const IdMap& ids, RightsReader* reader) {
+  *reader = [&request, &ids] { return ReadCallerRights(request.who(), ids); };
   Credentials who = request.who();
-  *rights = attempt == PathAttempt::kRepeated ? ReadCallerRights(who.pid) : std::nullopt;
-  if (rights->has_value()) {
-    for (uint32_t& group : (*rights)->groups) {
-      group = ids.group.ToStored(group);
-    }
-    who.rights = &**rights;
-  }
+  who.read_rights = reader;
   return who;
 }
 
@@ -64,11 +58,14 @@ Task<Errno> DropPrivileges(FuseServer* server, Ino ino, int flags, Credentials w
     co_return disarmed.ok() ? Errno() : disarmed.error();
   }
   // A repeated open can reach a file whose setuid bit the kernel has not seen.
-  const bool keeps = who.rights != nullptr ? who.rights->keeps_set_ids : who.is_root();
-  if (attempt == PathAttempt::kRepeated && (flags & O_TRUNC) != 0 && !keeps) {
-    co_return co_await DropSetIds(server, ino, who);
+  if (attempt != PathAttempt::kRepeated || (flags & O_TRUNC) == 0) {
+    co_return Errno();
   }
-  co_return Errno();
+  const std::optional<CallerRights> rights = who.ReadRights();
+  if (rights.has_value() ? rights->keeps_set_ids : who.is_root()) {
+    co_return Errno();
+  }
+  co_return co_await DropSetIds(server, ino, who);
 }
 
 Task<void> ReplyCreated(Request* request, FuseServer* server, Ino parent, CreateReply reply,
@@ -85,8 +82,8 @@ Task<void> ReplyCreated(Request* request, FuseServer* server, Ino parent, Create
 Task<void> Create(Request request, FuseServer* server, Ino parent, Bytes name, uint32_t mode,
                   fuse_file_info file) {
   const PathAttempt attempt = server->path_retries().End(request.who().pid, 0);
-  std::optional<CallerRights> rights;
-  const Credentials who = OpenerOf(request, server->ids(), attempt, &rights);
+  RightsReader rights;
+  const Credentials who = OpenerOf(request, server->ids(), &rights);
   FsResult<CreateReply> reply = co_await server->vfs().CreateFile(
       parent, std::move(name), mode, VfsFlags(file.flags), who, attempt);
   if (reply.ok() && reply->has_existed) {
@@ -143,8 +140,8 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
       co_return;
     }
   }
-  std::optional<CallerRights> rights;
-  const Credentials who = OpenerOf(request, server->ids(), attempt, &rights);
+  RightsReader rights;
+  const Credentials who = OpenerOf(request, server->ids(), &rights);
   FsResult<OpenReply> reply = co_await server->vfs().Open(ino, VfsFlags(file.flags), attempt, who);
   if (reply.ok()) {
     const Errno dropped = co_await DropPrivileges(server, ino, file.flags, who, attempt);

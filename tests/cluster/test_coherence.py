@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import ctypes
 import errno
 import fcntl
 import glob
@@ -76,6 +77,29 @@ def become(uid, groups=()):
     os.setgroups(groups)
     os.setgid(uid)
     os.setuid(uid)
+
+
+def enter_user_namespace(first):
+    """Becomes root of a namespace whose ten users and groups are those from `first` on."""
+    clone_newuser = 0x10000000
+    pid, entered = os.getpid(), FORK.Event()
+
+    def map_ids():
+        assert entered.wait(30)
+        for name in ("uid_map", "gid_map"):
+            put(f"/proc/{pid}/{name}", f"0 {first} 10".encode())
+
+    with in_processes(map_ids):
+        assert ctypes.CDLL(None).unshare(clone_newuser) == 0
+        entered.set()
+    become(0)
+
+
+def set_reader_acl(path, uid):
+    """Lets the owner read and write, and one other user read."""
+    entries = ((1, 6, 0), (2, 4, uid), (4, 0, 0), (16, 4, 0), (32, 0, 0))
+    os.setxattr(path, "system.posix_acl_access",
+                struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries))
 
 
 class TwoMounts(TwoMountTest):
@@ -286,15 +310,14 @@ class Opens(TwoMounts):
 
     def test_open_that_both_modes_allow_succeeds_during_chmods(self):
         modes = {"group": (0o640, 0o660), "acl": (0o640, 0o660), "setuid": (0o4755, 0o4775),
-                 "closed": (0o640, 0o660)}
+                 "closed": (0o640, 0o660), "container": (0o640, 0o660), "outside": (0o640, 0o660)}
         for name in modes:
             os.chmod(self.make(name)[0], modes[name][0])
         os.chown(f"{self.a}/group", 0, 61005)
-        entries = ((1, 6, 0), (2, 4, 61001), (4, 0, 0), (16, 4, 0), (32, 0, 0))
-        os.setxattr(f"{self.a}/acl", "system.posix_acl_access",
-                    struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries))
-        wait_for("the group and the ACL", lambda: os.stat(f"{self.b}/group").st_gid == 61005
-                 and os.listxattr(f"{self.b}/acl"))
+        os.chown(f"{self.a}/container", 62003, 62003)
+        set_reader_acl(f"{self.a}/acl", 61001)
+        wait_for("the owners and the ACL", lambda: os.stat(f"{self.b}/group").st_gid == 61005
+                 and os.stat(f"{self.b}/container").st_uid == 62003 and os.listxattr(f"{self.b}/acl"))
         done = FORK.Event()
 
         def change(name):
@@ -303,7 +326,10 @@ class Opens(TwoMounts):
                     os.chmod(f"{self.a}/{name}", mode)
 
         def read(name):
-            become(61001, [61005])
+            if name in ("container", "outside"):
+                enter_user_namespace(62000)
+            else:
+                become(61001, [61005])
             outcomes = set()
             for _ in range(150):
                 try:
@@ -318,7 +344,7 @@ class Opens(TwoMounts):
             with self.subTest(name):
                 with in_processes(lambda: read(name), lambda: change(name)) as results:
                     pass
-                self.assertEqual(results[0], {"EACCES" if name == "closed" else b""})
+                self.assertEqual(results[0], {"EACCES" if name in ("closed", "outside") else b""})
 
     def test_open_sees_a_chmod(self):
         here, there = self.make("f")
@@ -330,6 +356,22 @@ class Opens(TwoMounts):
             os.chmod(here, 0o600)
             os.seteuid(61001)
             self.assertRaises(PermissionError, open, there, "rw"[number % 2])
+            os.seteuid(0)
+
+    def test_open_sees_a_user_removed_from_the_acl(self):
+        self.addCleanup(os.seteuid, 0)
+        for number in range(10):
+            here, there = self.make(f"f{number}")
+            set_reader_acl(here, 61001)
+            wait_for("the ACL", lambda: os.listxattr(there))
+            os.seteuid(61001)
+            wait_for("access", lambda: os.access(there, os.R_OK, effective_ids=True))
+            get(there)
+            os.seteuid(0)
+            with paused(self.two):
+                set_reader_acl(here, 61002)  # the mode stays
+            os.seteuid(61001)
+            self.assertRaises(PermissionError, get, there)
             os.seteuid(0)
 
 

@@ -16,22 +16,26 @@ uint32_t AccessOf(int flags) {
          (access != O_RDONLY || (flags & O_TRUNC) != 0 ? S_IWOTH : 0);
 }
 
-bool IsPrivileged(const Attr& file, const Credentials& who, uint32_t wanted) {
+bool IsPrivileged(const Attr& file, const Credentials& who,
+                  const std::optional<CallerRights>& rights, uint32_t wanted) {
   if (wanted == S_IXOTH && (file.mode & (S_IXUSR | S_IXGRP | S_IXOTH)) == 0) {
     return false;
   }
-  return who.rights == nullptr
-             ? who.is_root()
-             : who.rights->overrides_modes || (who.rights->reads_all && wanted == S_IROTH);
+  if (!rights.has_value()) {
+    return who.is_root();
+  }
+  return (rights->overrides_modes || (rights->reads_all && wanted == S_IROTH)) &&
+         (!rights->is_mapped || rights->is_mapped(file.uid, file.gid));
 }
 
 }  // namespace
 
-bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who, int flags) {
+bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who,
+             const std::optional<CallerRights>& rights, int flags) {
   using Tag = PosixAcl::Tag;
   const uint32_t wanted = AccessOf(flags);
   const auto grants = [wanted](uint32_t bits) { return (bits & wanted) == wanted; };
-  if (IsPrivileged(file, who, wanted)) {
+  if (IsPrivileged(file, who, rights, wanted)) {
     return true;
   }
   if (who.uid == file.uid) {
@@ -49,10 +53,10 @@ bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who, int 
       continue;
     }
     const uint32_t group = entry.tag == Tag::kGroup ? entry.id : file.gid;
-    const bool is_member = who.gid == group || (who.rights != nullptr &&
-                                                std::ranges::count(who.rights->groups, group) > 0);
+    const bool is_member =
+        who.gid == group || (rights.has_value() && std::ranges::count(rights->groups, group) > 0);
     if (!grants(entry.perm & mask)) {
-      is_denied |= is_member || who.rights == nullptr;
+      is_denied |= is_member || !rights.has_value();
     } else if (is_member) {
       return true;
     }

@@ -1,5 +1,5 @@
-// The permission check of open(2), for the rare open that the kernel has checked against outdated
-// attributes or not at all. Pure.
+// The permission check of open(2). On a cluster the kernel may have checked against outdated
+// attributes, or not at all. Pure.
 #pragma once
 
 #include "fs/meta/model/posix_acl.h"
@@ -12,6 +12,7 @@ inline constexpr int kOpenToExecute = 0x20;
 
 // `acl` is empty if the file has none. A caller whose rights are not known counts as a member of a
 // group only where that denies access.
-bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who, int flags);
+bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who,
+             const std::optional<CallerRights>& rights, int flags);
 
 }  // namespace kvfs::fs

@@ -14,7 +14,8 @@ class OpenPermission : public ::testing::Test {
     file.mode = mode;
     file.uid = 1;
     file.gid = 10;
-    return MayOpen(file, acl_, who_, flags);
+    return MayOpen(file, acl_, who_, are_rights_known_ ? std::optional(rights_) : std::nullopt,
+                   flags);
   }
   void SetAcl(const std::vector<PosixAcl::Entry>& entries) {
     Bytes value;
@@ -28,7 +29,8 @@ class OpenPermission : public ::testing::Test {
 
   PosixAcl acl_;
   CallerRights rights_;
-  Credentials who_{.uid = 2, .gid = 20, .rights = &rights_};
+  Credentials who_{.uid = 2, .gid = 20};
+  bool are_rights_known_ = true;
 };
 
 TEST_F(OpenPermission, SupplementaryGroupGrantsAndDenies) {
@@ -41,7 +43,7 @@ TEST_F(OpenPermission, SupplementaryGroupGrantsAndDenies) {
 }
 
 TEST_F(OpenPermission, UnknownGroupsGrantNothing) {
-  who_.rights = nullptr;
+  are_rights_known_ = false;
   EXPECT_FALSE(May(0640, O_RDONLY));
   EXPECT_FALSE(May(0604, O_RDONLY));
   EXPECT_TRUE(May(0644, O_RDONLY));
@@ -56,6 +58,14 @@ TEST_F(OpenPermission, CapabilitiesCountAndTheUserIdOfRootDoesNot) {
   rights_.overrides_modes = true;
   EXPECT_TRUE(May(0600, O_RDWR));
   EXPECT_FALSE(May(0600, kOpenToExecute));
+}
+
+TEST_F(OpenPermission, CapabilitiesInAUserNamespaceCoverOnlyItsFiles) {
+  rights_.overrides_modes = true;
+  rights_.is_mapped = [](uint32_t uid, uint32_t gid) { return uid == 1 && gid == 10; };
+  EXPECT_TRUE(May(0600, O_RDWR));
+  rights_.is_mapped = [](uint32_t uid, uint32_t /*gid*/) { return uid == 2; };
+  EXPECT_FALSE(May(0600, O_RDONLY));
 }
 
 TEST_F(OpenPermission, ExecutingNeedsNoReadAccess) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -61,7 +62,12 @@ struct CallerRights {
   bool overrides_modes = false;  // CAP_DAC_OVERRIDE
   bool reads_all = false;        // CAP_DAC_READ_SEARCH
   bool keeps_set_ids = false;    // CAP_FSETID
+  // In another user namespace, the first two apply only to files whose owner and group are mapped
+  // there. Takes stored ids. Empty: they apply to all files.
+  std::function<bool(uint32_t uid, uint32_t gid)> is_mapped;
 };
+// Returns nullopt if the caller's rights cannot be found out.
+using RightsReader = std::function<std::optional<CallerRights>()>;
 
 // Who asks.
 struct Credentials {
@@ -71,8 +77,12 @@ struct Credentials {
   int32_t pid = 0;
   // The caller's id on its machine, which alone gives privileges. `uid` and `gid` are as stored.
   std::optional<uint32_t> local_uid{};
-  const CallerRights* rights = nullptr;  // borrowed; null: not known
+  const RightsReader* read_rights = nullptr;  // borrowed; may be null
 
+  // Slow, because it reads /proc.
+  std::optional<CallerRights> ReadRights() const {
+    return read_rights == nullptr ? std::nullopt : (*read_rights)();
+  }
   bool is_root() const { return local_uid.value_or(uid) == 0; }
 };
 

@@ -36,8 +36,10 @@ Task<Errno> OpenChecks::Check(InodeRef ref, OpenIntent intent) {
   if (!parts_.is_shared) {
     co_return Errno();
   }
+  Attr attr = AttrOf(record);
+  parts_.files->Overlay(&attr, 0);
   if (intent.is_unchecked) {
-    const Errno access = co_await CheckAccess(&*inode, intent);
+    const Errno access = co_await CheckAccess(&*inode, attr, intent, KernelCheck::kDoubted);
     KVFS_CO_RETURN_IF_ERROR(access);
   }
   const bool may_be_outdated = intent.is_by_inode && intent.attempt == PathAttempt::kFirst;
@@ -54,28 +56,26 @@ Task<Errno> OpenChecks::Check(InodeRef ref, OpenIntent intent) {
   if (!names.ok()) {
     co_return names;
   }
-  Attr attr = AttrOf(record);
-  parts_.files->Overlay(&attr, 0);
-  if (!parts_.kernel->TakeOtherAccess(attr)) {
-    co_return Errno();
-  }
-  // A retry that the kernel has refused makes the thread's next open look like a retry too, so the
-  // kernel's check cannot be trusted here either.
-  if (may_be_outdated) {
+  const bool has_changed = parts_.kernel->TakeOtherAccess(attr);
+  if (has_changed && may_be_outdated) {
     co_return ESTALE;
   }
-  co_return co_await CheckAccess(&*inode, intent);
+  // Even an unchanged mode is checked. The kernel discards replies that overlap an invalidation, so
+  // it can keep an old mode for any number of attempts, and it caches ACLs too.
+  const KernelCheck kernel = has_changed ? KernelCheck::kDoubted : KernelCheck::kLikelyRight;
+  co_return co_await CheckAccess(&*inode, attr, intent, kernel);
 }
 
-Task<Errno> OpenChecks::CheckAccess(const LoadedInode* file, OpenIntent intent) {
-  const Attr attr = AttrOf(file->record);
-  if (intent.attempt == PathAttempt::kFirst) {
+Task<Errno> OpenChecks::CheckAccess(const LoadedInode* file, Attr attr, OpenIntent intent,
+                                    KernelCheck kernel) {
+  const Credentials& who = intent.who;
+  if (kernel == KernelCheck::kDoubted && intent.attempt == PathAttempt::kFirst) {
     // The kernel can still check for itself, and it also knows fs.protected_regular.
-    const bool is_plain = intent.who.uid == attr.uid && (attr.mode & (S_ISUID | S_ISGID)) == 0;
-    co_return MayOpen(attr, PosixAcl(), intent.who, intent.flags) && is_plain ? 0 : ESTALE;
+    const bool is_plain = who.uid == attr.uid && (attr.mode & (S_ISUID | S_ISGID)) == 0;
+    co_return is_plain&& MayOpen(attr, PosixAcl(), who, std::nullopt, intent.flags) ? 0 : ESTALE;
   }
   std::optional<PosixAcl> acl = PosixAcl();
-  if ((file->record.xattr_bits() & kXattrAclAccess) != 0) {
+  if ((file->record.xattr_bits() & kXattrAclAccess) != 0 && who.uid != attr.uid) {
     const auto stored = co_await parts_.names->GetXattr(file->ref, Bytes(kAclAccessName));
     if (stored.ok()) {
       acl = PosixAcl::Parse(*stored);
@@ -83,7 +83,16 @@ Task<Errno> OpenChecks::CheckAccess(const LoadedInode* file, OpenIntent intent) 
       co_return stored.error();
     }
   }
-  co_return !acl.has_value() ? EIO : MayOpen(attr, *acl, intent.who, intent.flags) ? 0 : EACCES;
+  if (!acl.has_value()) {
+    co_return EIO;
+  }
+  const bool is_likely = kernel == KernelCheck::kLikelyRight;
+  if (is_likely && MayOpen(attr, *acl, who, std::nullopt, intent.flags)) {
+    co_return Errno();  // nearly every open, without a look at /proc
+  }
+  const std::optional<CallerRights> rights = who.ReadRights();
+  const bool is_left_to_kernel = is_likely && !rights.has_value();
+  co_return is_left_to_kernel || MayOpen(attr, *acl, who, rights, intent.flags) ? 0 : EACCES;
 }
 
 Task<Errno> OpenChecks::CheckCachedNames(const LoadedInode* file, PathAttempt attempt) {

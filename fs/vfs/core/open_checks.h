@@ -42,8 +42,14 @@ class OpenChecks {
   Task<Errno> Check(InodeRef ref, OpenIntent intent);
 
  private:
-  // Checks permissions in the kernel's place, or on a first attempt hands that back by ESTALE.
-  Task<Errno> CheckAccess(const LoadedInode* file, OpenIntent intent);
+  enum class KernelCheck : uint8_t {
+    kDoubted,  // there was none, or it went by a mode or owner that has changed
+    kLikelyRight,
+  };
+  // Checks permissions against `attr` and the ACL. On a first attempt, ESTALE hands a doubted check
+  // back to the kernel.
+  Task<Errno> CheckAccess(const LoadedInode* file, Attr attr, OpenIntent intent,
+                          KernelCheck kernel);
   // Returns ESTALE on the first attempt if a name cached by the kernel no longer leads to the file.
   Task<Errno> CheckCachedNames(const LoadedInode* file, PathAttempt attempt);
 

@@ -10,8 +10,8 @@ class OpenChecksTest : public ::testing::Test {
  protected:
   OpenChecksTest() { mounts_[1].client.SetDeaf(true); }
 
-  int Open(PathAttempt attempt = PathAttempt::kFirst) {
-    const auto opened = mounts_.Await(mounts_[1]->Open(ino_, O_RDONLY, attempt));
+  int Open(PathAttempt attempt = PathAttempt::kFirst, const Credentials& who = {}) {
+    const auto opened = mounts_.Await(mounts_[1]->Open(ino_, O_RDONLY, attempt, who));
     handle_ = opened.ok() ? opened->handle : 0;
     return opened.ok() ? 0 : opened.error().value();
   }
@@ -124,6 +124,25 @@ TEST_F(OpenChecksTest, RetryNoticesARevokedPermission) {
         mounts_.Await(mounts_[1]->Open(ino_, O_RDONLY, PathAttempt::kRepeated, other));
     EXPECT_EQ(opened.ok() ? 0 : opened.error().value(), error) << mode;
   }
+}
+
+// The kernel discards each reply that overlaps an invalidation, and then goes by the old mode.
+TEST_F(OpenChecksTest, RevokedPermissionIsRefusedIfTheKernelKeepsTheOldMode) {
+  SetAttrRequest chmod;
+  chmod.set_mode = true;
+  chmod.mode = 0640;
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, chmod, mounts_.who)).ok());
+  std::optional<CallerRights> rights = CallerRights();
+  const RightsReader read_rights = [&rights] { return rights; };
+  const Credentials other{.uid = 2000, .gid = mounts_.who.gid + 1, .read_rights = &read_rights};
+  EXPECT_EQ(Open(PathAttempt::kFirst, other), ESTALE);
+  ASSERT_TRUE(mounts_.Await(mounts_[1]->Lookup(kRootIno, "f", PathAttempt::kRepeated)).ok());
+  EXPECT_EQ(Open(PathAttempt::kRepeated, other), EACCES);
+  EXPECT_EQ(Open(PathAttempt::kFirst, other), EACCES);
+  rights = CallerRights{.groups = {mounts_.who.gid}};
+  EXPECT_EQ(Open(PathAttempt::kFirst, other), 0);
+  rights.reset();
+  EXPECT_EQ(Open(PathAttempt::kFirst, other), 0) << "only the kernel knows this caller's groups";
 }
 
 TEST_F(OpenChecksTest, LockGivesTheKernelTheSizeOfAFileThatWasOnlyCreatedHere) {
