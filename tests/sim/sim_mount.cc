@@ -60,7 +60,7 @@ Task<bool> SimMount::Ready() {
     options.orphan_grace_micros = 60'000'000;
     options.sweep_micros = sweep_micros;
     options.jobs = node_ != nullptr ? node_->jobs() : nullptr;
-    vfs = fs::Vfs::Create(options, client, env);
+    vfs = fs::Vfs::Create(options, wrap_client ? wrap_client(client) : client, env);
     const fs::Credentials owner{.uid = 1000, .gid = 1000, .umask = 022, .pid = 1};
     is_started = (co_await vfs->Start(owner)).ok();
   }

@@ -3,6 +3,7 @@
 // workload. Single-threaded.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "fs/vfs/core/vfs.h"
@@ -36,6 +37,8 @@ class SimMount {
   std::unique_ptr<fs::Vfs> vfs;
   journal::LocalFirstOptions local_first_options;
   int64_t sweep_micros = 40'000'000;  // so that sweeps meet with all else
+  // If set, the Vfs uses the client that this returns for `client`.
+  std::function<client::Client*(client::Client*)> wrap_client;
 
  private:
   Task<bool> OpenOnNode();

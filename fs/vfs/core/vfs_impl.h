@@ -145,6 +145,8 @@ class VfsImpl final : public Vfs {
   // What the kernel believes the entry to lead to, if it may still be told to look again.
   ExpectedInode CachedInode(const EntryName& entry, PathAttempt attempt);
   // After a name, perhaps the last, was taken from an inode.
+  // For the file that the kernel has under this name; null if there is none.
+  std::shared_ptr<const InodeRef> AnnounceRemoval(const EntryName& entry);
   void NoteRemoved(const Removed& removed);
   // Before a file loses its content, for whoever wants it back. An error: it is not to lose it.
   Task<Errno> KeepInTrash(InodeRef file, bool is_deleted);

@@ -123,6 +123,7 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
   }
   const ExpectedInode expected = CachedInode({dir->ino, name}, attempt);
   const Bytes stored = co_await git_.StoredName(*dir, name);
+  const auto announcement = AnnounceRemoval({dir->ino, name});
   auto removed = co_await namespace_.Unlink(*dir, stored, expected);
   if (!removed.ok()) {
     co_return removed.error();
@@ -168,6 +169,7 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   const Bytes from = co_await git_.StoredName(*from_dir, name);
   const Bytes to = co_await git_.StoredName(*to_dir, new_name);
   const bool updates_index = co_await git_.IsUpdate(*to_dir, name, new_name);
+  const auto announcement = AnnounceRemoval({to_dir->ino, new_name});
   auto renaming = updates_index && parent == new_parent && mode == RenameMode::kReplace
                       ? git_.Replace(*to_dir, from)
                       : namespace_.Rename(*from_dir, from, *to_dir, to, mode, expected);
@@ -209,6 +211,14 @@ Task<Errno> VfsImpl::KeepNamed(InodeRef dir, Bytes name) {
   }
   const Errno kept = co_await KeepInTrash(node->ref, true);
   co_return kept;
+}
+
+std::shared_ptr<const InodeRef> VfsImpl::AnnounceRemoval(const EntryName& entry) {
+  if (client_->local_replica() == nullptr) {
+    return nullptr;
+  }
+  const std::optional<InodeRef> ref = inodes_.Find(kernel_.names().InodeAt(entry));
+  return ref.has_value() ? files_->AnnounceRemoval(*ref) : nullptr;
 }
 
 void VfsImpl::NoteRemoved(const Removed& removed) {

@@ -136,6 +136,8 @@ class FileManager {
   // The last link is gone and no handle is open: gives the chunks back. Also called by the
   // reclaimer for orphans found in the work index.
   virtual Task<Errno> ReclaimOrphan(InodeRef ref) = 0;
+  // See SimilarFiles::AnnounceRemoval().
+  virtual std::shared_ptr<const InodeRef> AnnounceRemoval(InodeRef ref) = 0;
   // This mount has removed the last link of a file of `size` bytes.
   virtual void NoteRemoved(InodeRef ref, uint64_t size) = 0;
   // For client::LocalReplica::SetBaseFinder().

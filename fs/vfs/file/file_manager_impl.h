@@ -47,6 +47,9 @@ class FileManagerImpl final : public FileManager {
   uint64_t ReleasedCount() const override { return files_.released(); }
   Task<Errno> Publish(InodeRef ref, FileHandle handle) override;
   Task<Errno> ReclaimOrphan(InodeRef ref) override;
+  std::shared_ptr<const InodeRef> AnnounceRemoval(InodeRef ref) override {
+    return similar_.AnnounceRemoval(ref);
+  }
   void NoteRemoved(InodeRef ref, uint64_t size) override;
   Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref) override {
     return similar_.FindBases(ref);

@@ -32,6 +32,14 @@ std::vector<Bytes> OriginalNames(ByteView name) {
   return names;
 }
 
+std::shared_ptr<const InodeRef> SimilarFiles::AnnounceRemoval(InodeRef ref) {
+  auto announcement = std::make_shared<const InodeRef>(ref);
+  const std::lock_guard lock(mutex_);
+  std::erase_if(announced_, [](const auto& one) { return one.expired(); });
+  announced_.emplace_back(announcement);
+  return announcement;
+}
+
 void SimilarFiles::NoteRemoved(InodeRef ref, uint64_t size) {
   if (size > geometry_.chunk_bytes / 2) {
     const std::lock_guard lock(mutex_);
@@ -73,6 +81,11 @@ Task<std::vector<InodeRef>> SimilarFiles::Guess(InodeRef file) {
   std::vector<Removed> near;
   {
     const std::lock_guard lock(mutex_);
+    for (const auto& announcement : announced_) {
+      if (const auto ref = announcement.lock(); ref != nullptr && is_near(*ref)) {
+        add(*ref);
+      }
+    }
     std::ranges::copy_if(removed_, std::back_inserter(near), is_near, &Removed::ref);
   }
   if (!near.empty()) {

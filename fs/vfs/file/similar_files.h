@@ -4,6 +4,7 @@
 #pragma once
 
 #include <deque>
+#include <memory>
 #include <mutex>
 #include <vector>
 #include "fs/vfs/file/chunk_reader.h"
@@ -19,6 +20,9 @@ class SimilarFiles {
   SimilarFiles(client::Client* client, const Geometry& geometry, FileTable* open)
       : client_(client), geometry_(geometry), open_(open) {}
 
+  // Keeps a file among the guesses for as long as the result lives. That covers the time between
+  // the commit that removes its name and NoteRemoved().
+  std::shared_ptr<const InodeRef> AnnounceRemoval(InodeRef ref);
   void NoteRemoved(InodeRef ref, uint64_t size);
   // A LocalReplica::BaseFinder: returns their chunks at and beside the position.
   Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref);
@@ -37,7 +41,8 @@ class SimilarFiles {
   const Geometry geometry_;
   FileTable* const open_;
   std::mutex mutex_;
-  std::deque<Removed> removed_;  // the latest first; guarded by mutex_
+  std::deque<Removed> removed_;                           // the latest first; guarded by mutex_
+  std::vector<std::weak_ptr<const InodeRef>> announced_;  // guarded by mutex_
 };
 
 }  // namespace kvfs::fs

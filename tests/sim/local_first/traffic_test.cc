@@ -1,10 +1,30 @@
 // How many bytes and round trips a change or a first copy costs.
+#include "kvcore/client/api/forwarding_client.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
 namespace kvfs::sim {
 namespace {
 
 constexpr size_t kFileBytes = 32 * kChunkBytes;
+
+// Commits at once but can return late, like a thread that is descheduled.
+class LateClient final : public client::ForwardingClient {
+ public:
+  LateClient(client::Client* base, env::Scheduler* scheduler)
+      : ForwardingClient(base), scheduler_(scheduler) {}
+
+  Task<client::CommitResult> Submit(client::Commit commit) override {
+    const int64_t delay = std::exchange(next_delay_micros, 0);
+    client::CommitResult result = co_await ForwardingClient::Submit(std::move(commit));
+    co_await env::SleepFor(scheduler_, delay);
+    co_return result;
+  }
+
+  int64_t next_delay_micros = 0;
+
+ private:
+  env::Scheduler* const scheduler_;
+};
 
 class Traffic : public Household {
  protected:
@@ -77,6 +97,28 @@ TEST_F(Traffic, InsertedByteIsFoundInATemporaryFile) {
     ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string(".f.Xy12"), std::string("f")), 0);
   });
   EXPECT_LT(bytes, kChunkBytes);
+}
+
+TEST_F(Traffic, ReplacedFileIsFoundBeforeTheRenameReturns) {
+  std::optional<LateClient> late;
+  nodes_.Run(mounts_[kA].Stop());
+  mounts_[kA].wrap_client = [&](client::Client* base) {
+    return &late.emplace(base, &nodes_.world().scheduler());
+  };
+  Mount(kA);
+  SwitchOff(kC);  // so that B fetches from the writer and forwards nothing
+  Isolate(kA);
+  Write(kA, ".f.Xy12", content_.insert(10, "x"));
+  EXPECT_NE(Find(kA, "f"), 0U);  // as the kernel does
+  late->next_delay_micros = 40 * kSecond;
+  SimFiles files = Files(kA);
+  Task<fs::Errno> renaming = files.Rename(".f.Xy12", "f");
+  Sleep(kSecond);
+  EXPECT_LT(TrafficOf([&] { Heal(); }), kChunkBytes);
+  EXPECT_TRUE(Read(kB, "f") == content_);
+  EXPECT_FALSE(renaming.IsDone());
+  EXPECT_TRUE(nodes_.Run(std::move(renaming)).ok());
+  nodes_.Run(mounts_[kA].Stop());
 }
 
 TEST_F(Traffic, OnlyTheLastOfflineVersionIsSent) {
