@@ -109,10 +109,11 @@ void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* 
                   AdviceFor(job));
   }
   if (line.suspect_partitions() > 0) {
-    warnings->Add("rebuilding",
-                  Name(line) + " is recovering " + Plural(line.suspect_partitions(), "partition") +
-                      " because it is new or has lost its power or its disk.",
-                  "Keep the other replicas up, and wait.");
+    warnings->Add(
+        "rebuilding",
+        Name(line) + " is recovering " + Plural(line.suspect_partitions(), "partition") +
+            " because it is new or has lost its power or its disk.",
+        "Keep the other replicas up, and wait. If one is lost for good, run `kvfs-admin recover`.");
   }
   if (line.unmerged_keys() > 0) {
     warnings->Add(

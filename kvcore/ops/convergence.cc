@@ -12,7 +12,7 @@ bool Convergence::KeysMatch() const { return differ_in_keys == 0 && comparison.s
 bool Convergence::KeysAndChunksMatch() const { return KeysMatch() && differ_in_chunks == 0; }
 
 bool Convergence::IsQuiescent() const {
-  return KeysMatch() && pending_handoffs == 0 && comparison.to_settle() == 0;
+  return KeysMatch() && pending_handoffs == 0 && recovering == 0 && comparison.to_settle() == 0;
 }
 
 Convergence AssessConvergence(admin::CompareHomesResponse comparison,
@@ -25,6 +25,7 @@ Convergence AssessConvergence(admin::CompareHomesResponse comparison,
   for (const admin::HintsResponse& of_node : hints) {
     result.pending_handoffs +=
         of_node.chunks() + of_node.unmerged_keys() + of_node.unmerged_changes();
+    result.recovering += of_node.recovering_partitions();
   }
   return result;
 }

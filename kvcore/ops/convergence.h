@@ -16,12 +16,14 @@ struct Convergence {
   uint64_t differ_in_keys = 0;    // partitions
   uint64_t differ_in_chunks = 0;  // partitions whose replicas hold different chunk references
   uint64_t pending_handoffs = 0;  // chunks and partition keys that were accepted without a quorum
+  uint64_t recovering = 0;        // replicas of partitions that do not vote yet
 
   // All replicas replied and hold the same keys.
   bool KeysMatch() const;
   // All replicas replied and hold the same keys and chunk references.
   bool KeysAndChunksMatch() const;
-  // The keys match, and no handoff or conflict resolution is left that would change them.
+  // The keys match, no handoff or conflict resolution is left that would change them, and every
+  // replica votes, so that any one node may be stopped.
   bool IsQuiescent() const;
 };
 

@@ -54,6 +54,15 @@ TEST(Convergence, PendingHandoffsOfAllNodesPreventQuiescence) {
   EXPECT_FALSE(result.IsQuiescent());
 }
 
+TEST(Convergence, RecoveringReplicaPreventsQuiescence) {
+  std::vector<admin::HintsResponse> hints(2);
+  hints[1].set_recovering_partitions(3);
+  const Convergence result = AssessConvergence({}, hints);
+  EXPECT_EQ(result.recovering, 3U);
+  EXPECT_TRUE(result.KeysAndChunksMatch());
+  EXPECT_FALSE(result.IsQuiescent());
+}
+
 TEST(Convergence, UnresolvedMergePreventsQuiescence) {
   admin::CompareHomesResponse comparison;
   comparison.set_to_settle(1);

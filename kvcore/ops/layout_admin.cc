@@ -6,8 +6,9 @@
 #include <tuple>
 #include <utility>
 
+#include "kvcore/env/concurrently.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/ring/forced_layout.h"
+#include "kvcore/replication/replica/rebuilder.h"
 #include "kvcore/ring/plan.h"
 #include "kvcore/ring/transition.h"
 
@@ -18,6 +19,7 @@ using replication::Method;
 using ring::Change;
 
 constexpr int64_t kAskMicros = 1'000'000;
+constexpr int64_t kSurvivorMicros = 3'000'000;
 
 Result<std::vector<Change>> ChangesOf(const admin::ApplyRequest& request) {
   std::vector<Change> changes;
@@ -200,6 +202,45 @@ Task<std::set<env::NodeId>> LayoutAdmin::FindLost() {
   co_return lost;
 }
 
+Task<Result<ring::RecoveringReplicas>> LayoutAdmin::FindRecovering(
+    const ring::Layout* layout, const std::set<env::NodeId>* lost) {
+  constexpr size_t kConcurrentQuestions = 128;
+  struct Replica {
+    uint32_t partition = 0;
+    env::NodeId node = 0;
+    bool is_recovering = false;
+  };
+  std::vector<Replica> survivors;
+  for (uint32_t partition = 0; partition < layout->partition_count(); ++partition) {
+    std::vector<env::NodeId> nodes = layout->PreferenceList(partition);
+    if (std::erase_if(nodes, [lost](env::NodeId node) { return lost->contains(node); }) > 0) {
+      for (const env::NodeId node : nodes) {
+        survivors.push_back({partition, node});
+      }
+    }
+  }
+  const std::function<Task<Status>(size_t)> ask = [&](size_t i) -> Task<Status> {
+    replication::pb::ListRequest request;
+    request.set_partition(survivors[i].partition);
+    request.set_promised_only(true);
+    const auto listing = co_await replication::ListAt(node_->peers(), survivors[i].node,
+                                                      std::move(request), kSurvivorMicros);
+    survivors[i].is_recovering = listing.ok() && listing->suspect;
+    co_return listing.ok() ? Status::Ok()
+                           : listing.status().Annotate("node " + std::to_string(survivors[i].node));
+  };
+  const Status asked =
+      co_await env::ForEachConcurrently(survivors.size(), kConcurrentQuestions, ask);
+  KVFS_CO_RETURN_IF_ERROR(asked);
+  ring::RecoveringReplicas recovering;
+  for (const Replica& replica : survivors) {
+    if (replica.is_recovering) {
+      recovering[replica.partition].insert(replica.node);
+    }
+  }
+  co_return recovering;
+}
+
 Task<AdminResponse> LayoutAdmin::Force(admin::ForceRequest request) {
   AdminResponse response;
   admin::ForceResponse* const out = response.mutable_force();
@@ -208,7 +249,11 @@ Task<AdminResponse> LayoutAdmin::Force(admin::ForceRequest request) {
   }
   const auto layouts = node_->layouts();
   const std::set<env::NodeId> lost = co_await FindLost();
-  const ring::LossEstimate loss = ring::EstimateLoss(*layouts, lost);
+  const auto recovering = co_await FindRecovering(&layouts->current(), &lost);
+  if (!recovering.ok()) {
+    co_return ErrorResponse(recovering.status());
+  }
+  const ring::LossEstimate loss = ring::EstimateLoss(*layouts, lost, *recovering);
   const Status allowed = CheckMayForce(request.is_abort(), *layouts, lost, loss);
   auto next = allowed.ok() ? ring::ForceLayout(*layouts, lost) : allowed;
   if (!next.ok()) {

@@ -9,6 +9,7 @@
 
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/ops/admin_service.h"
+#include "kvcore/ring/forced_layout.h"
 
 namespace kvfs::ops {
 
@@ -24,6 +25,9 @@ class LayoutAdmin final : public AdminHandler {
   Task<AdminResponse> Force(admin::ForceRequest request);
   // Returns the members that do not answer, after taking any newer layout from the others.
   Task<std::set<env::NodeId>> FindLost();
+  // Asks the surviving replicas of each partition that has a lost one.
+  Task<Result<ring::RecoveringReplicas>> FindRecovering(const ring::Layout* layout,
+                                                        const std::set<env::NodeId>* lost);
   Task<AdminResponse> Transfers();
 
   node::ClusterNode* const node_;

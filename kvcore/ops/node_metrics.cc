@@ -115,6 +115,8 @@ Result<admin::HintsResponse> DescribeHints(node::ClusterNode* node) {
   admin::HintsResponse hints;
   KVFS_ASSIGN_OR_RETURN(const uint64_t chunks, node->chunks()->HintCount());
   KVFS_ASSIGN_OR_RETURN(const auto unmerged, node->replica()->branches.List({}, kMostUnmerged));
+  KVFS_ASSIGN_OR_RETURN(const auto recovering, node->replica()->store.RecoveringPartitions());
+  hints.set_recovering_partitions(static_cast<uint32_t>(recovering.size()));
   hints.set_chunks(chunks);
   hints.set_chunks_bound(node->chunks()->max_hints());
   hints.set_unmerged_keys(unmerged.size());

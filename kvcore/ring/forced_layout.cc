@@ -6,12 +6,19 @@
 namespace kvfs::ring {
 namespace {
 
-size_t CountLost(const std::vector<NodeId>& nodes, const std::set<NodeId>& lost) {
-  return std::ranges::count_if(nodes, [&lost](NodeId node) { return lost.contains(node); });
+size_t CountAmong(const std::vector<NodeId>& nodes, const std::set<NodeId>& set) {
+  return std::ranges::count_if(nodes, [&set](NodeId node) { return set.contains(node); });
 }
 
 bool LacksMajority(const std::vector<NodeId>& nodes, const std::set<NodeId>& lost) {
-  return nodes.size() - CountLost(nodes, lost) <= nodes.size() / 2;
+  return nodes.size() - CountAmong(nodes, lost) <= nodes.size() / 2;
+}
+
+// A replica recovers from all others, or from enough intact ones to meet every majority.
+bool CannotRecover(const std::vector<NodeId>& voters, const std::set<NodeId>& lost,
+                   const std::set<NodeId>& recovering) {
+  const size_t absent = CountAmong(voters, lost);
+  return absent > 0 && absent + CountAmong(voters, recovering) > voters.size() / 2;
 }
 
 // Assigns one datacentre's replicas of one partition after another.
@@ -73,7 +80,8 @@ Result<Layout> ForceLayout(const RingView& view, const std::set<NodeId>& lost) {
   return Layout(number, std::move(spec), std::move(replicas));
 }
 
-LossEstimate EstimateLoss(const RingView& view, const std::set<NodeId>& lost) {
+LossEstimate EstimateLoss(const RingView& view, const std::set<NodeId>& lost,
+                          const RecoveringReplicas& recovering) {
   LossEstimate loss;
   std::vector<NodeId> members;
   for (const Member& member : view.newest().members()) {
@@ -82,11 +90,14 @@ LossEstimate EstimateLoss(const RingView& view, const std::set<NodeId>& lost) {
   loss.needs_force = LacksMajority(members, lost);
   for (uint32_t partition = 0; partition < view.current().partition_count(); ++partition) {
     const std::vector<NodeId> replicas = view.current().ChunkReplicas(partition);
-    const size_t missing = CountLost(replicas, lost);
+    const size_t missing = CountAmong(replicas, lost);
     loss.gone += missing == replicas.size() ? 1 : 0;
     const std::vector<NodeId> voters = view.current().PreferenceList(partition);
+    const auto waiting = recovering.find(partition);
+    const bool is_blocked =
+        waiting != recovering.end() && CannotRecover(voters, lost, waiting->second);
     const bool may_lack =
-        missing > replicas.size() / 2 || CountLost(voters, lost) > voters.size() / 2;
+        is_blocked || missing > replicas.size() / 2 || CountAmong(voters, lost) > voters.size() / 2;
     loss.at_risk += missing < replicas.size() && may_lack ? 1 : 0;
     loss.stuck +=
         (view.Moves(partition) && LacksMajority(view.newest().PreferenceList(partition), lost)) ||
@@ -94,8 +105,8 @@ LossEstimate EstimateLoss(const RingView& view, const std::set<NodeId>& lost) {
                  LacksMajority(view.newest().ChunkReplicas(partition), lost))
             ? 1
             : 0;
-    loss.needs_force =
-        loss.needs_force || LacksMajority(replicas, lost) || LacksMajority(voters, lost);
+    loss.needs_force = loss.needs_force || is_blocked || LacksMajority(replicas, lost) ||
+                       LacksMajority(voters, lost);
   }
   loss.needs_force = loss.needs_force || loss.stuck > 0;
   return loss;

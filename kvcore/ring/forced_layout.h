@@ -2,6 +2,7 @@
 // change (doc/design/ring.md). Pure functions.
 #pragma once
 
+#include <map>
 #include <set>
 
 #include "kvcore/ring/ring_view.h"
@@ -28,6 +29,9 @@ struct LossEstimate {
   // Whether a partition or the members lack a majority, so that no ordinary change can succeed.
   bool needs_force = false;
 };
-LossEstimate EstimateLoss(const RingView& view, const std::set<NodeId>& lost);
+// By partition, the survivors that may have lost writes and do not vote (doc/design/repair.md).
+using RecoveringReplicas = std::map<uint32_t, std::set<NodeId>>;
+LossEstimate EstimateLoss(const RingView& view, const std::set<NodeId>& lost,
+                          const RecoveringReplicas& recovering = {});
 
 }  // namespace kvfs::ring

@@ -51,6 +51,16 @@ TEST(ForcedLayout, EstimatesWhatIsLost) {
   EXPECT_FALSE(ForceLayout(MakeView(2, 0), {1, 2}).ok());
 }
 
+TEST(ForcedLayout, ReplicaThatCannotRecoverWithoutALostOneNeedsForce) {
+  const RecoveringReplicas recovering{{7, {2}}};
+  const LossEstimate loss = EstimateLoss(MakeView(3, 0), {3}, recovering);
+  EXPECT_TRUE(loss.needs_force);
+  EXPECT_EQ(loss.at_risk, 1U);
+  EXPECT_FALSE(EstimateLoss(MakeView(3, 0), {}, {{7, {1, 2, 3}}}).needs_force);
+  // Two intact replicas of four meet every majority, so the third recovers from them.
+  EXPECT_FALSE(EstimateLoss(MakeView(3, 1), {3}, recovering).needs_force);
+}
+
 TEST(ForcedLayout, DatacentreGoesWithItsLastMember) {
   const std::vector<Change> leave{{.kind = Change::Kind::kLeave, .member = {.node = 4}}};
   const auto spec = ApplyChanges(MakeView(3, 1).current().spec(), leave);

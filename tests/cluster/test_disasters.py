@@ -4,6 +4,7 @@ import errno
 import glob
 import json
 import os
+import select
 import shutil
 import subprocess
 import time
@@ -116,6 +117,33 @@ class Disasters(OperatedCluster):
         self.assertEqual(self.recovering_partitions(1), 256)
         self.cluster.start(2)
         self.assert_write_is_back()
+
+    def test_node_is_lost_while_another_recovers(self):
+        expected = self.start(3)
+        self.cluster.admin(1, "wait-converged")
+        self.mount.stop()
+        self.cluster.kill(3)
+        self.cluster.stop(2)
+        shutil.rmtree(self.cluster.data(2))
+        self.cluster.start(2)
+        self.wait_for_state(1, "up", 2)
+        waited = self.cluster.admin(1, "wait-converged", "--timeout=0", "--json", check=False)
+        self.assertEqual(json.loads(waited)["recovering"], 256)
+
+        leave = [binary("kvfs-admin"), "leave", "3", "--wait", "--peer", self.cluster.addresses[1],
+                 "--cluster", self.cluster.name]
+        with subprocess.Popen(leave, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as leaving:
+            try:
+                self.assertTrue(select.select([leaving.stderr], [], [], 60)[0])
+                self.assertRegex(leaving.stderr.readline(), "node [12] is waiting: ")
+                plan = self.ask(1, "recover", "--yes")
+                self.assertEqual(leaving.wait(60), 0)
+            finally:
+                leaving.kill()
+        self.assertEqual((plan["lost"], plan["partitions_at_risk"]), ([3], 256))
+        self.cluster.admin(1, "repair", check=False)
+        self.cluster.admin(1, "wait-converged")
+        self.assertEqual(self.contents_of_a_new_mount(), expected)
 
     def test_node_that_was_rolled_back_in_place_catches_up_first(self):
         def roll_back(backup, data):  # LOCK stays the same file, as in a disk image

@@ -101,6 +101,7 @@ json ConvergenceJson(const Convergence& found) {
           {"differ_in_keys", found.differ_in_keys},
           {"differ_in_chunks", found.differ_in_chunks},
           {"kept_for_others", found.pending_handoffs},
+          {"recovering", found.recovering},
           {"to_settle", found.comparison.to_settle()},
           {"silent", std::vector<uint64_t>(found.comparison.silent().begin(),
                                            found.comparison.silent().end())},
@@ -135,6 +136,7 @@ std::string ConvergenceText(const Convergence& found) {
   line(found.differ_in_keys, "partitions whose replicas hold different keys");
   line(found.differ_in_chunks, "partitions whose replicas hold different chunk references");
   line(found.pending_handoffs, "chunks and keys waiting for handoff to their replicas");
+  line(found.recovering, "replicas of partitions that are recovering");
   line(found.comparison.to_settle(), "merged directories waiting for a mount to re-check them");
   for (const uint64_t node : found.comparison.silent()) {
     out += "node " + std::to_string(node) + " is unreachable, so its replicas were not compared\n";
@@ -224,6 +226,7 @@ Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& pat
     KVFS_ASSIGN_OR_RETURN(const Convergence found, QueryConvergence(asker.get()));
     line.Show("waiting for " + Plural(found.differ_in_keys, "partition") + ", " +
               Plural(found.pending_handoffs, "handoff") + ", " +
+              Plural(found.recovering, "recovering replica") + ", " +
               Plural(found.comparison.to_settle(), "merged directory", "merged directories"));
     bool done = found.IsQuiescent();
     if (done && found.differ_in_chunks > 0) {

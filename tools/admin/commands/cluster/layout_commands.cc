@@ -8,6 +8,7 @@
 #include <chrono>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "kvcore/base/plural.h"
@@ -271,12 +272,20 @@ Result<int> Wait(const AdminFlags& flags, Asker* asker, uint64_t number) {
   constexpr timespec kPause{.tv_sec = 0, .tv_nsec = 500'000'000};
   const auto begin = steady_clock::now();
   ProgressLine line;
+  constexpr std::chrono::seconds kQuietTime{10};  // most obstacles go by themselves before that
+  std::set<uint64_t> reported;
   uint64_t most_moving = 0;
   while (true) {
     KVFS_ASSIGN_OR_RETURN(const auto transfers, AskForTransfers(asker));
     uint64_t bytes = 0;
     for (const auto& node : transfers.nodes()) {
       bytes += node.moved_bytes();
+      if (!node.trouble().empty() && steady_clock::now() - begin > kQuietTime &&
+          reported.insert(node.node_id()).second) {
+        line.Clear();
+        PrintLine(stderr, "node %s is waiting: %s", std::to_string(node.node_id()).c_str(),
+                  node.trouble().c_str());
+      }
     }
     most_moving = std::max(most_moving, uint64_t{transfers.moving()});
     const std::chrono::duration<double> took = steady_clock::now() - begin;
