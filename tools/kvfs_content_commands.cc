@@ -19,9 +19,9 @@ stay full. Becoming thin or full needs more than half of the machines.
 Exit codes: 0 success, 1 failure.)";
 
 constexpr char kPinFooter[] = R"(Example:
-  kvfs pin ~/kvfs/work && kvfs sync   # before going offline
-  kvfs unpin ~/kvfs/work
-  kvfs evict ~/kvfs/work
+  kvfs pin ~/kvfs/projects && kvfs sync   # before going offline
+  kvfs unpin ~/kvfs/projects
+  kvfs evict ~/kvfs/projects
 
 A pin applies to this machine, covers later files, and does not count
 towards the size of the cache. Only content that a full machine has
