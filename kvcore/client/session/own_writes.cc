@@ -8,7 +8,7 @@
 namespace kvfs::client {
 namespace {
 
-// Only the merges of the last seconds before a link fails can be missing at their holder.
+// A holder usually lacks only the latest merges. One that lacks an older merge is refused.
 constexpr size_t kMaxMerges = 1024;
 
 size_t MemoryOf(const Txn& txn) {
@@ -83,7 +83,7 @@ std::optional<OwnWrites::Gap> OwnWrites::After(const Bytes& pk, const PkState& s
     }
   }
   if (gap.end == state) {
-    gap.writes.clear();
+    gap.writes.clear();  // they are all part of `state`
   }
   // Replies to concurrent writes arrive in any order.
   std::ranges::stable_sort(gap.writes, {},
