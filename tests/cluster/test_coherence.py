@@ -79,6 +79,20 @@ def become(uid, groups=()):
     os.setuid(uid)
 
 
+@contextlib.contextmanager
+def without_capabilities():
+    """Empties this thread's effective capabilities for a while."""
+    libc = ctypes.CDLL(None)
+    header = (ctypes.c_uint32 * 2)(0x20080522, 0)  # _LINUX_CAPABILITY_VERSION_3
+    sets = (ctypes.c_uint32 * 6)()  # effective, permitted, inheritable; for two words
+    assert libc.capget(header, sets) == 0
+    assert libc.capset(header, (ctypes.c_uint32 * 6)(0, sets[1], sets[2], 0, sets[4], sets[5])) == 0
+    try:
+        yield
+    finally:
+        assert libc.capset(header, sets) == 0
+
+
 def enter_user_namespace(first):
     """Becomes root of a namespace whose ten users and groups are those from `first` on."""
     clone_newuser = 0x10000000
@@ -373,6 +387,21 @@ class Opens(TwoMounts):
             os.seteuid(61001)
             self.assertRaises(PermissionError, get, there)
             os.seteuid(0)
+
+    def test_root_without_capabilities_sees_its_removal_from_the_acl(self):
+        for number in range(10):
+            here, there = self.make(f"f{number}")
+            os.chown(here, 61003, 61003)
+            set_reader_acl(here, 0)
+            wait_for("the ACL", lambda: os.stat(there).st_uid == 61003 and os.listxattr(there))
+            with without_capabilities():
+                wait_for("access", lambda: os.access(there, os.R_OK, effective_ids=True))
+                get(there)
+            with paused(self.two):
+                set_reader_acl(here, 61002)
+            with without_capabilities():
+                self.assertRaises(PermissionError, get, there)
+            self.assertEqual(get(there), b"")
 
 
 class WorkingDirectories(TwoMounts):

@@ -30,14 +30,11 @@ bool IsPrivileged(const Attr& file, const Credentials& who,
 
 }  // namespace
 
-bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who,
-             const std::optional<CallerRights>& rights, int flags) {
+bool MayOpenUnprivileged(const Attr& file, const PosixAcl& acl, const Credentials& who,
+                         const std::optional<CallerRights>& rights, int flags) {
   using Tag = PosixAcl::Tag;
   const uint32_t wanted = AccessOf(flags);
   const auto grants = [wanted](uint32_t bits) { return (bits & wanted) == wanted; };
-  if (IsPrivileged(file, who, rights, wanted)) {
-    return true;
-  }
   if (who.uid == file.uid) {
     return grants(file.mode >> 6);
   }
@@ -62,6 +59,12 @@ bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who,
     }
   }
   return !is_denied && grants(file.mode);
+}
+
+bool MayOpen(const Attr& file, const PosixAcl& acl, const Credentials& who,
+             const std::optional<CallerRights>& rights, int flags) {
+  return IsPrivileged(file, who, rights, AccessOf(flags)) ||
+         MayOpenUnprivileged(file, acl, who, rights, flags);
 }
 
 }  // namespace kvfs::fs

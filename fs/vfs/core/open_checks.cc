@@ -72,7 +72,8 @@ Task<Errno> OpenChecks::CheckAccess(const LoadedInode* file, Attr attr, OpenInte
   if (kernel == KernelCheck::kDoubted && intent.attempt == PathAttempt::kFirst) {
     // The kernel can still check for itself, and it also knows fs.protected_regular.
     const bool is_plain = who.uid == attr.uid && (attr.mode & (S_ISUID | S_ISGID)) == 0;
-    co_return is_plain&& MayOpen(attr, PosixAcl(), who, std::nullopt, intent.flags) ? 0 : ESTALE;
+    const bool is_granted = MayOpenUnprivileged(attr, PosixAcl(), who, std::nullopt, intent.flags);
+    co_return (is_plain && is_granted) ? 0 : ESTALE;
   }
   std::optional<PosixAcl> acl = PosixAcl();
   if ((file->record.xattr_bits() & kXattrAclAccess) != 0 && who.uid != attr.uid) {
@@ -87,7 +88,7 @@ Task<Errno> OpenChecks::CheckAccess(const LoadedInode* file, Attr attr, OpenInte
     co_return EIO;
   }
   const bool is_likely = kernel == KernelCheck::kLikelyRight;
-  if (is_likely && MayOpen(attr, *acl, who, std::nullopt, intent.flags)) {
+  if (is_likely && MayOpenUnprivileged(attr, *acl, who, std::nullopt, intent.flags)) {
     co_return Errno();  // nearly every open, without a look at /proc
   }
   const std::optional<CallerRights> rights = who.ReadRights();

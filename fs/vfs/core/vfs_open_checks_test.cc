@@ -145,6 +145,32 @@ TEST_F(OpenChecksTest, RevokedPermissionIsRefusedIfTheKernelKeepsTheOldMode) {
   EXPECT_EQ(Open(PathAttempt::kFirst, other), 0) << "only the kernel knows this caller's groups";
 }
 
+TEST_F(OpenChecksTest, RootNeedsACapabilityToOpenDespiteARevokedPermission) {
+  SetAttrRequest chmod;
+  chmod.set_mode = true;
+  chmod.mode = 0600;
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->SetAttr(ino_, chmod, mounts_.who)).ok());
+  std::optional<CallerRights> rights = CallerRights();
+  const RightsReader read_rights = [&rights] { return rights; };
+  const Credentials root{.read_rights = &read_rights};
+  EXPECT_EQ(Open(PathAttempt::kFirst, root), ESTALE);
+  ASSERT_TRUE(mounts_.Await(mounts_[1]->Lookup(kRootIno, "f", PathAttempt::kRepeated)).ok());
+  EXPECT_EQ(Open(PathAttempt::kRepeated, root), EACCES);
+  EXPECT_EQ(Open(PathAttempt::kFirst, root), EACCES);
+  rights = CallerRights{.groups = {}, .overrides_modes = true};
+  EXPECT_EQ(Open(PathAttempt::kFirst, root), 0);
+  rights.reset();
+  EXPECT_EQ(Open(PathAttempt::kFirst, root), 0) << "only the kernel knows its capabilities";
+}
+
+TEST_F(OpenChecksTest, KernelChecksRootsCapabilitiesIfCreateMeetsItsReadOnlyFile) {
+  const Credentials root;
+  ASSERT_TRUE(mounts_.Await(mounts_[0]->MakeNode(kRootIno, "own", 0444, 0, root)).ok());
+  const auto opened = mounts_.Await(mounts_[1]->CreateFile(kRootIno, "own", 0644, O_RDWR, root));
+  ASSERT_FALSE(opened.ok());
+  EXPECT_EQ(opened.error(), Errno(ESTALE));
+}
+
 TEST_F(OpenChecksTest, LockGivesTheKernelTheSizeOfAFileThatWasOnlyCreatedHere) {
   const auto made =
       mounts_.Await(mounts_[1]->CreateFile(kRootIno, "new", 0666, O_RDWR, mounts_.who));
