@@ -1,8 +1,10 @@
 """Quorum mounts after a network partition: merges that break or take long, and reclaimed files."""
 
+import concurrent.futures
 import errno
 import json
 import os
+import threading
 import time
 import unittest
 
@@ -64,7 +66,22 @@ class LongAbsence(test_partition.Sides):
     def test_merge_ends_although_each_slice_takes_seconds(self):
         self.merge_while_writing(4_000, "4mbit")
 
-    def merge_while_writing(self, files, rate):
+    def test_merge_ends_although_a_slice_outlasts_calls_and_the_other_side_writes(self):
+        is_over = threading.Event()
+
+        def write_on_the_right():
+            while not is_over.wait(0.5):
+                write(f"{self.right.path}/sides/right", "")
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writer = pool.submit(write_on_the_right)
+            try:
+                self.merge_while_writing(1_500, "1mbit", other_files=1)
+            finally:
+                is_over.set()
+            writer.result()
+
+    def merge_while_writing(self, files, rate, other_files=0):
         self.network.partition([1, 4], [2, 3])
         for number in range(files):
             write(f"{self.left.path}/sides/{number}", os.urandom(2000).hex())
@@ -80,7 +97,8 @@ class LongAbsence(test_partition.Sides):
 
         wait_for("the end of the merge", is_merged, 400)
         self.assertGreater(time.monotonic() - began, CALL_TIMEOUT_SECONDS, "the link was too fast")
-        wait_for("all names", lambda: len(os.listdir(f"{self.right.path}/sides")) == files + 1, 60)
+        names = files + other_files + 1
+        wait_for("all names", lambda: len(os.listdir(f"{self.right.path}/sides")) == names, 60)
 
     def test_open_file_that_was_reclaimed_refuses_writes(self):
         descriptor = os.open(f"{self.left.path}/shared/old-0", os.O_RDWR)

@@ -30,15 +30,15 @@ class SlowLink : public ::testing::TestWithParam<env::NodeId> {
     return cluster_.Run(client->Submit(std::move(commit))).status;
   }
 
-  void WriteDuringPartition(client::Client* client) {
+  void WriteDuringPartition(client::Client* client, int64_t bytes_per_second = kBytesPerSecond) {
     auto& bus = cluster_.world().bus();
     (void)bus.Partition({GetParam(), cluster_.ClientId(1)});
     for (int number = 0; number < kItems; ++number) {
       ASSERT_TRUE(Put(client, KeyOf(number)).ok());
     }
     for (const env::NodeId other : {1, 2, 3}) {
-      bus.SetLink(GetParam(), other, {.bytes_per_second = kBytesPerSecond});
-      bus.SetLink(other, GetParam(), {.bytes_per_second = kBytesPerSecond});
+      bus.SetLink(GetParam(), other, {.bytes_per_second = bytes_per_second});
+      bus.SetLink(other, GetParam(), {.bytes_per_second = bytes_per_second});
     }
     bus.MendAll();
   }
@@ -72,6 +72,40 @@ TEST_P(SlowLink, LargeBranchIsMerged) {
   EXPECT_TRUE(IsInSyncWithin(4 * kCopyMicros));
   const auto item = cluster_.Run(near_->Get({"pk", KeyOf(kItems - 1)}));
   EXPECT_TRUE(item.ok() && item->has_value());
+}
+
+TEST_P(SlowLink, CallsWaitForASliceThatOutlastsTheirTimeOut) {
+  WriteDuringPartition(far_, 80'000);
+  cluster_.world().RunFor(5 * kSecond);
+  const int64_t began = cluster_.world().scheduler().NowMicros();
+  auto read = far_->Get({"pk", KeyOf(kItems - 1)});
+  const Status written = Put(far_, "later");
+  const auto item = cluster_.Run(std::move(read));
+  EXPECT_TRUE(written.ok()) << written.ToString();
+  EXPECT_TRUE(item.ok() && item->has_value()) << item.status().ToString();
+  EXPECT_GT(cluster_.world().scheduler().NowMicros() - began, 100 * kSecond);
+}
+
+TEST_P(SlowLink, CallsGiveUpOnAMergeThatKeepsFailing) {
+  WriteDuringPartition(far_, 4'000);
+  cluster_.world().RunFor(5 * kSecond);
+  auto read = far_->Get({"pk", KeyOf(kItems - 1)});
+  cluster_.world().RunFor(330 * kSecond);
+  const int64_t waited_until = cluster_.world().scheduler().NowMicros();
+  EXPECT_EQ(cluster_.Run(std::move(read)).status().code(), Code::kUnavailable);
+  EXPECT_EQ(cluster_.world().scheduler().NowMicros(), waited_until) << "it had not ended";
+}
+
+TEST_P(SlowLink, LargeBranchIsMergedWhileTheOtherSideWrites) {
+  WriteDuringPartition(far_);
+  const auto now = [this] { return cluster_.world().scheduler().NowMicros(); };
+  const int64_t healed = now();
+  while (!IsInSyncWithin(kSecond)) {
+    ASSERT_LT(now() - healed, 10 * kCopyMicros);
+    const int64_t began = now();
+    ASSERT_TRUE(Put(near_, "near").ok());
+    EXPECT_LT(now() - began, 5 * kSecond);
+  }
 }
 
 TEST_P(SlowLink, ReplicaCatchesUp) {

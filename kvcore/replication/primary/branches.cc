@@ -14,6 +14,7 @@ namespace {
 
 constexpr size_t kPksAtOnce = 64;
 constexpr int kMergeAttempts = 3;
+constexpr int64_t kReportEveryMicros = 3'000'000;  // a client waits 5 s for each reply
 
 Status HasMajority() {
   return Status::Unavailable("a quorum is reachable again; retry the request");
@@ -156,34 +157,77 @@ Task<void> Branches::PushTo(env::NodeId home, std::shared_ptr<const pb::BranchPu
 
 // ---- afterwards --------------------------------------------------------------
 
-Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk) {
+Task<void> Branches::ReportTransfer(Bytes pk, int64_t due,
+                                    std::shared_ptr<const env::StopFlag> is_over) {
+  while (true) {
+    const bool is_running =
+        co_await env::SleepUnless(parts_.scheduler, kReportEveryMicros, is_over.get());
+    if (!is_running || parts_.clock->MonotonicMicros() > due) {
+      co_return;
+    }
+    ReportSlice(pk);
+  }
+}
+
+void Branches::ForgetTransfer(const Bytes& pk) {
+  const std::lock_guard lock(mutex_);
+  transfers_due_.erase(pk);
+}
+
+Task<Result<pb::MergeReply>> Branches::MergeSliceAt(env::NodeId home, Bytes pk,
+                                                    uint64_t slice_bytes) {
+  // The slice travels to the primary, and from there to the other replicas.
+  const int64_t transfer_micros = 2 * SlowLinkMicros(slice_bytes);
+  const auto is_over = std::make_shared<env::StopFlag>();
+  if (transfer_micros > 0) {
+    int64_t due = parts_.clock->MonotonicMicros() + transfer_micros;
+    {
+      const std::lock_guard lock(mutex_);
+      due = transfers_due_.try_emplace(pk, due).first->second;
+    }
+    tasks_.Start(ReportTransfer(pk, due, is_over));
+  }
   pb::MergeRequest request;
   request.set_pk(pk);
+  request.set_slice_bytes(slice_bytes);
+  Bytes body = request.SerializeAsString();
+  const auto answer = co_await parts_.watch->Call(home, Method::kMerge, std::move(body),
+                                                  options_.merge_micros + transfer_micros);
+  is_over->Set();
+  if (!answer.ok()) {
+    co_return answer.status();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(auto reply, Parse<pb::MergeReply>(*answer));
+  if (reply.has_more()) {
+    ForgetTransfer(pk);
+    ReportSlice(pk);
+  } else if (reply.merged() && transfer_micros > 0) {
+    // The trunk has everything, so clients can use it while this replica catches up.
+    const std::lock_guard lock(mutex_);
+    transfers_due_[pk] = 0;
+  }
+  co_return reply;
+}
+
+Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk) {
   Status last = Status::Unavailable("no replica of the partition was contacted");
   // Each replica that is asked deposes the one before it. After such a loss all holders start again
   // with the first, or they could keep each other from merging for minutes.
   int restarts_left = 8;
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t slice_bytes, parts_.store->SliceBytes(pk));
-  // The slice travels to the primary, and from there to the other replicas.
-  const int64_t timeout = options_.merge_micros + 2 * SlowLinkMicros(slice_bytes);
   const std::vector<env::NodeId> homes = parts_.placement->HomesOf(PartitionAt(pk));
   for (size_t next = 0; next < homes.size();) {
     const env::NodeId home = homes[next++];
     Result<pb::MergeReply> reply = Status::Unavailable("the node is stopping");
+    int64_t asked = 0;
     for (bool has_more = true; has_more && !closing_;) {
       // Before each call: the reply to the last may have brought the layout that removes this node.
       if (parts_.hides_chunks && parts_.hides_chunks()) {
         co_return Status::Unavailable("this node must hand its chunks to their replicas first");
       }
-      Bytes body = request.SerializeAsString();
-      const auto answer =
-          co_await parts_.watch->Call(home, Method::kMerge, std::move(body), timeout);
-      reply =
-          answer.ok() ? Parse<pb::MergeReply>(*answer) : Result<pb::MergeReply>(answer.status());
+      asked = parts_.clock->MonotonicMicros();
+      reply = co_await MergeSliceAt(home, pk, slice_bytes);
       has_more = reply.ok() && reply->has_more();
-      if (has_more) {
-        ReportSlice(pk);
-      }
     }
     if (!reply.ok()) {
       last = reply.status();
@@ -191,7 +235,9 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
       co_return std::pair<env::NodeId, PkState>(home, FromProto(reply->state()));
     } else {
       last = Status::Unavailable(reply->message());
-      if (reply->code() == static_cast<uint32_t>(Code::kBusy) && restarts_left-- > 0) {
+      // A replica that has lost after a long transfer would lose again, to clients that it held up.
+      const bool was_quick = parts_.clock->MonotonicMicros() - asked < options_.merge_micros;
+      if (reply->code() == static_cast<uint32_t>(Code::kBusy) && was_quick && restarts_left-- > 0) {
         next = 0;
       }
     }
@@ -202,6 +248,7 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
 Task<Status> Branches::MergeNow(Bytes pk, MergeWait wait) {
   KVFS_CO_ASSIGN_OR_RETURN(const bool holds, parts_.store->Contains(pk));
   if (!holds || closing_ || parts_.watch->KnowsOfNone(PartitionAt(pk))) {
+    ForgetTransfer(pk);
     co_return co_await TryMerge(std::move(pk));  // which answers at once
   }
   const env::Completion<Status> done(parts_.scheduler);
@@ -225,6 +272,9 @@ Task<void> Branches::MergeForWaiters(Bytes pk) {
     waiter.done.Set(merged.code() == Code::kBusy ? Status::Unavailable(merged.message()) : merged);
   }
   merges_.erase(pk);
+  if (merged.ok()) {
+    transfers_due_.erase(pk);
+  }
 }
 
 void Branches::ReportSlice(const Bytes& pk) {

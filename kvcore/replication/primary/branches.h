@@ -64,7 +64,8 @@ class Branches {
   Task<pb::SubmitReply> Submit(pb::SubmitRequest request, Realm realm = {});
   Task<pb::ReadReply> Read(pb::ReadRequest request, Realm realm = {});
   // OK: this home holds no branch of the pk any more. kUnavailable: not now.
-  // kBusy, only with MergeWait::kSlice: the merge has advanced. Concurrent calls share one merge.
+  // kBusy, only with MergeWait::kSlice: a slice is merged, or is still being transferred.
+  // Concurrent calls share one merge.
   Task<Status> MergeNow(Bytes pk, MergeWait wait = MergeWait::kWhole);
 
  private:
@@ -78,6 +79,11 @@ class Branches {
                     std::shared_ptr<Pushes> pushes);
   // The node and state in which the trunk has everything of the branch.
   Task<Result<std::pair<env::NodeId, PkState>>> MergeAtPrimary(Bytes pk);
+  // Asks `home` to merge the next slice, and reports its progress.
+  Task<Result<pb::MergeReply>> MergeSliceAt(env::NodeId home, Bytes pk, uint64_t slice_bytes);
+  // Reports progress every few seconds, until `due` or until `is_over` is set.
+  Task<void> ReportTransfer(Bytes pk, int64_t due, std::shared_ptr<const env::StopFlag> is_over);
+  void ForgetTransfer(const Bytes& pk);
   Task<Status> TryMerge(Bytes pk);
   Task<void> MergeForWaiters(Bytes pk);
   void ReportSlice(const Bytes& pk);
@@ -89,8 +95,11 @@ class Branches {
     MergeWait wait;
     env::Completion<Status> done;
   };
-  std::mutex mutex_;                                  // guards merges_
+  std::mutex mutex_;                                  // guards the two maps
   std::map<Bytes, std::vector<MergeWaiter>> merges_;  // has an entry for each running merge
+  // The monotonic time until which a transfer counts as progress. Only a merged slice or a new
+  // network partition extends it, so that a merge that keeps failing lets calls time out.
+  std::map<Bytes, int64_t> transfers_due_;
   env::StopFlag closing_;
   env::TaskSet tasks_;
 };

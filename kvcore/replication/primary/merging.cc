@@ -1,9 +1,11 @@
 // The part of ReplicatedPrimary that takes branches into the trunk: doc/design/replication.md,
 // "Without a majority".
+#include <algorithm>
 #include <utility>
 
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/model/slow_link.h"
 #include "kvcore/model/store_items.h"
 #include "kvcore/replication/merge/branch_merge.h"
 #include "kvcore/replication/primary/replicated_primary.h"
@@ -50,29 +52,45 @@ Task<Result<PkState>> ReplicatedPrimary::MergeWith(Bytes pk, MergePlanner planne
   co_return co_await MergeHeld(hold, std::move(pk), planner);
 }
 
-Task<pb::MergeReply> ReplicatedPrimary::Merge(Bytes pk, env::NodeId from) {
-  bool has_more = false;
-  const auto merge = [this, &has_more](Bytes its_pk, env::NodeId holder) -> Task<Result<PkState>> {
-    Bytes copy = its_pk;
-    KVFS_CO_ASSIGN_OR_RETURN(const Hold hold, co_await LockSettled(std::move(copy)));
-    StoreItems items(parts_.store);
-    BranchFetch fetch{
-        its_pk, holder, {}, options_.branch_slice_bytes, options_.page_timeout_micros};
-    KVFS_CO_ASSIGN_OR_RETURN(fetch.have, MergedOf(&items, its_pk));
-    const auto fetched = co_await FetchBranch(parts_.peers, std::move(fetch));
-    if (fetched.status().code() == Code::kNotFound) {
-      co_return parts_.replica->store.StateOf(its_pk);
-    }
-    if (!fetched.ok()) {
-      co_return fetched.status();
-    }
-    has_more = fetched->has_more;
-    const MergePlanner planner = [&](const MergeContext& context) {
-      return PlanMerge(fetched->branch, its_pk, context, &items);
-    };
-    co_return co_await MergeHeld(hold, its_pk, planner);
+Task<Result<PkState>> ReplicatedPrimary::MergeSlice(pb::MergeRequest request, env::NodeId holder,
+                                                    bool* has_more) {
+  const Bytes& pk = request.pk();
+  const MergeTurn turn = co_await AwaitMergeTurn(pk);
+  StoreItems items(parts_.store);
+  BranchCounts have;
+  {
+    KVFS_CO_ASSIGN_OR_RETURN(const Hold hold, co_await LockSettled(pk));
+    KVFS_CO_ASSIGN_OR_RETURN(have, MergedOf(&items, pk));
+  }
+  const int64_t page_micros =
+      options_.page_timeout_micros +
+      SlowLinkMicros(std::min(request.slice_bytes(), options_.branch_slice_bytes));
+  // The key stays unlocked during the transfer. A request that had to wait for it would go on to
+  // the next replica, which would depose this one before each merge.
+  BranchFetch fetch{pk, holder, have, options_.branch_slice_bytes, page_micros};
+  const auto fetched = co_await FetchBranch(parts_.peers, std::move(fetch));
+  if (!fetched.ok() && fetched.status().code() != Code::kNotFound) {
+    co_return fetched.status();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Hold hold, co_await LockSettled(pk));
+  if (!fetched.ok()) {
+    co_return parts_.replica->store.StateOf(pk);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const BranchCounts merged, MergedOf(&items, pk));
+  if (!CoversAll(merged, have)) {  // possible only if a majority has lost its disks
+    co_return Status::Unavailable("the trunk has lost the merge that this slice follows");
+  }
+  *has_more = fetched->has_more;
+  const MergePlanner planner = [&](const MergeContext& context) {
+    return PlanMerge(fetched->branch, pk, context, &items);
   };
-  const Result<PkState> merged = co_await merge(pk, from);
+  co_return co_await MergeHeld(hold, pk, planner);
+}
+
+Task<pb::MergeReply> ReplicatedPrimary::Merge(pb::MergeRequest request, env::NodeId from) {
+  const Bytes& pk = request.pk();
+  bool has_more = false;
+  const Result<PkState> merged = co_await MergeSlice(request, from, &has_more);
   pb::MergeReply reply;
   reply.set_merged(merged.ok());
   if (merged.ok()) {

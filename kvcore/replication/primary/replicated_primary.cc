@@ -70,8 +70,9 @@ pb::ReadReply ReadError(const Status& status) {
 }  // namespace
 
 struct ReplicatedPrimary::Key {
-  explicit Key(env::Scheduler* scheduler) : mutex(scheduler) {}
+  explicit Key(env::Scheduler* scheduler) : merging(scheduler), mutex(scheduler) {}
 
+  env::AsyncMutex merging;  // see MergeTurn
   env::AsyncMutex mutex;
   std::atomic<int> waiting{0};
   // What is known of the pk, and under which epoch; guarded by `mutex`.
@@ -209,6 +210,13 @@ std::shared_ptr<ReplicatedPrimary::Key> ReplicatedPrimary::KeyOf(uint32_t partit
     key = std::make_shared<Key>(parts_.scheduler);
   }
   return key;
+}
+
+Task<ReplicatedPrimary::MergeTurn> ReplicatedPrimary::AwaitMergeTurn(Bytes pk) {
+  MergeTurn turn;
+  turn.key = KeyOf(PartitionAt(pk), pk);
+  turn.guard = co_await turn.key->merging.Lock();
+  co_return std::move(turn);
 }
 
 Task<Result<ReplicatedPrimary::Hold>> ReplicatedPrimary::LockSettled(Bytes pk) {

@@ -42,7 +42,7 @@ struct ReplicatedPrimaryOptions {
   int64_t hints_every_micros = 1'000'000;  // between two looks at whether it answers again
   int max_waiting = 64;                    // for one pk; more are told kBusy
   size_t max_keys = 65'536;                // remembered as settled, of all partitions
-  env::JobBoard* jobs = nullptr;  // may be null
+  env::JobBoard* jobs = nullptr;           // may be null
 };
 
 class ReplicatedPrimary {
@@ -72,7 +72,7 @@ class ReplicatedPrimary {
   Task<pb::ReadReply> Read(pb::ReadRequest request, Realm realm = {});
 
   // Merges the branch that `from` holds of a pk into its trunk (merging.cc).
-  Task<pb::MergeReply> Merge(Bytes pk, env::NodeId from);
+  Task<pb::MergeReply> Merge(pb::MergeRequest request, env::NodeId from);
   // Has a majority durably apply what `planner` returns. It runs while the key is locked and the
   // local trunk is decided. Returns the key's new state.
   Task<Result<PkState>> MergeWith(Bytes pk, MergePlanner planner);
@@ -99,6 +99,12 @@ class ReplicatedPrimary {
     env::AsyncMutex::Guard guard;
     Reign reign;
   };
+  // The turn to merge a branch of a pk, so that two holders do not send the same slice. Taken
+  // before a Hold; requests for the pk do not wait for it.
+  struct MergeTurn {
+    std::shared_ptr<Key> key;
+    env::AsyncMutex::Guard guard;
+  };
 
   Task<void> RepairLagging();
   // Of a pk that somebody else reigns over. True: the home has what it had missed; else the others
@@ -111,6 +117,9 @@ class ReplicatedPrimary {
   Status NoQuorum(uint32_t partition);
   uint32_t PartitionAt(ByteView pk) const;
   Task<Result<PkState>> MergeHeld(const Hold& hold, Bytes pk, const MergePlanner& planner);
+  // Merges the next slice of the branch, or all of a small one.
+  Task<Result<PkState>> MergeSlice(pb::MergeRequest request, env::NodeId holder, bool* has_more);
+  Task<MergeTurn> AwaitMergeTurn(Bytes pk);
   Task<Result<Hold>> LockSettled(Bytes pk);
   Task<Result<Epoch>> EnsureReign(uint32_t partition);
   bool Reigns(const Reign& reign);

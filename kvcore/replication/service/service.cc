@@ -119,8 +119,7 @@ Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes
     }
     case Method::kMerge: {
       KVFS_CO_ASSIGN_OR_RETURN(const auto request, Parse<pb::MergeRequest>(body));
-      Bytes pk = request.pk();
-      const pb::MergeReply reply = co_await primary_->Merge(std::move(pk), from);
+      const pb::MergeReply reply = co_await primary_->Merge(request, from);
       co_return reply.SerializeAsString();
     }
     case Method::kMergeNow: {
