@@ -241,6 +241,25 @@ TEST_F(ConflictTest, ACreateInsideWinsOverRemovingTheTree) {
   EXPECT_FALSE(tree.contains("/d/f"));
 }
 
+TEST_F(ConflictTest, DirectoryThatComesBackIsUnitedWithTheOneMadeInItsPlace) {
+  ConflictSide base(9, fork->base());  // its inode numbers lose, and those of /d win
+  ASSERT_EQ(base.Mkdir("/d/sub"), 0);
+  fork = std::make_unique<ConflictFork>(base.Contents());
+  ASSERT_EQ(a().RemoveTree("/d"), 0);
+  ASSERT_EQ(a().Mkdir("/d"), 0);
+  ASSERT_EQ(a().Mkdir("/d/sub"), 0);
+  ASSERT_EQ(a().Write("/d/sub/of-a", "a"), 0);
+  ASSERT_EQ(b().Write("/d/sub/of-b", "b"), 0);
+  ASSERT_EQ(b().Write("/d/new", "b"), 0);
+  const auto tree = Resolved();
+  EXPECT_EQ(CopyOf(tree, "/d"), "");
+  EXPECT_EQ(CopyOf(tree, "/d/sub"), "");
+  EXPECT_TRUE(tree.contains("/d/sub/of-a"));
+  EXPECT_TRUE(tree.contains("/d/sub/of-b"));
+  EXPECT_TRUE(tree.contains("/d/new"));
+  EXPECT_FALSE(tree.contains("/d/f"));
+}
+
 TEST_F(ConflictTest, RemovedAncestorsComeBackToo) {
   for (const char* path : {"/d/1", "/d/1/2", "/d/1/2/3"}) {
     ConflictSide base(1, fork->base());

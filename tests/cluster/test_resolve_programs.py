@@ -1,5 +1,6 @@
 """`kvfs-admin conflicts` on git repositories, on SQLite databases, and on files that are in use."""
 
+import hashlib
 import json
 import os
 import re
@@ -40,6 +41,23 @@ class Git(SharedPartition):
         self.assertEqual({one["repository"] for one in self.conflicts()}, {f"/{self.directory}/.git"})
         self.assert_repaired("one", "two")
         self.on(1, "git add -A; git commit -qm both; git merge -q --no-edit $(git branch --no-merged)")
+
+    @across_partition
+    def test_object_in_a_directory_that_gc_removed_and_git_made_again(self):
+        def store(text):
+            return f"printf {text} | git hash-object -w --stdin"
+
+        def id_of(text):
+            return hashlib.sha1(f"blob {len(text)}\0{text}".encode()).hexdigest()
+
+        old, first, second, *_ = (text for text in map(str, range(5000)) if id_of(text).startswith("ab"))
+        self.on(1, f"repository; {store(old)}")
+        yield
+        self.on(1, f"git gc -q --prune=now; test ! -e .git/objects/ab; {store(first)}")
+        self.on(2, store(second))
+        yield
+        for text in (first, second):
+            eventually(lambda text=text: self.on(1, f"git cat-file -e {id_of(text)}"))
 
     @across_partition
     def test_branches_and_tags_packed_on_both_sides(self):

@@ -1,8 +1,10 @@
 // Plans the resolution of a directory: whether it exists, and under which name.
 #include <algorithm>
+#include "fs/meta/conflict/directory_union.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/places.h"
+#include "fs/meta/conflict/rivals.h"
 #include "fs/meta/conflict/versions.h"
 #include "fs/meta/model/conflict_items.h"
 #include "fs/meta/model/names.h"
@@ -93,7 +95,10 @@ class DirectoryPlanner {
       for (const Place& other : others_) {
         counts.push_back(CountSubdirectories(other.parent()));
       }
-      PutName();
+      KVFS_ASSIGN_OR_RETURN(const bool is_united, UniteWithSuccessor());
+      if (!is_united) {
+        PutName();
+      }
       plan_.stages = {{BreakCycle(ref_.ino, stamp_)}, std::move(counts)};
     }
     KVFS_RETURN_IF_ERROR(MergeTimes());
@@ -199,6 +204,45 @@ class DirectoryPlanner {
     awaits_entry_ = !place_.is_provisional || has_other_name();
     // Siblings would block the directory's writers, so they do not wait.
     return awaits_entry_ && !is_in_conflict_ ? Fail(kPostponed) : Blocker();
+  }
+
+  // A directory that comes back and finds a new one under its name is united with it. That also
+  // happens if it comes back before the new one arrives.
+  Planned<bool> UniteWithSuccessor() {
+    const auto former = std::ranges::find(others_, place_.parent(), &Place::parent);
+    if (!comes_back_ || !snapshot_.context().has_content_rules || place_.is_here ||
+        former == others_.end() || former->entry == nullptr) {
+      return false;
+    }
+    if (HasSiblings(former->entry)) {
+      return After(ResolveName(former->parent(), former->ck));
+    }
+    KVFS_ASSIGN_OR_RETURN(const Claim successor,
+                          ClaimOf(*former->entry, former->parent(), former->link.name()));
+    Draft draft(snapshot_, &plan_.changes);
+    KVFS_ASSIGN_OR_RETURN(const Draft::Inode* other,
+                          IsDirectory(successor.ref) ? draft.Get(successor.ref) : nullptr);
+    if (other == nullptr || !IsSameName(other->record.sole_link(), former->link)) {
+      return false;
+    }
+    const bool stays = ref_.ino < successor.ref.ino;
+    KVFS_ASSIGN_OR_RETURN(const bool can_unite, stays
+                                                    ? CanUnite(snapshot_, other->record, record_)
+                                                    : CanUnite(snapshot_, record_, other->record));
+    if (!can_unite) {
+      return false;
+    }
+    *record_.mutable_sole_link() = former->link;
+    Draft::Inode* const own = draft.Adopt({record_, {}}, VersionOf(items_.record));
+    std::vector<Claim> claims{successor};
+    claims.insert(stays ? claims.begin() : claims.end(), {ref_, stamp_, former->link});
+    KVFS_ASSIGN_OR_RETURN(std::ignore,
+                          Contest(std::move(claims), former->link, Precedence::kByRank, &draft));
+    record_ = own->record;
+    own->is_changed = false;  // Run() writes it
+    draft.Finish();
+    RecheckLater(snapshot_, ref_, others_, &plan_.changes);
+    return true;
   }
 
   void PutName() {
