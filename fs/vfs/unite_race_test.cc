@@ -78,6 +78,25 @@ TEST_F(UniteRaceTest, ChmodLeavesNoSecondDirectory) {
   EXPECT_EQ(Race([](ConflictSide& side) { return side.Chmod("/d", 0700); }), With("/d/temporary"));
 }
 
+TEST_F(UniteRaceTest, ThirdDirectoryFollowsAWinnerThatHasLostToo) {
+  const auto all = [](ByteView) { return true; };
+  ConflictSide third(4, fork_.base());
+  ASSERT_EQ(third.Mkdir("/d"), 0);
+  ASSERT_EQ(third.Write("/d/third", "same"), 0);
+  const testing::Contents second = fork_.b.Contents();
+  ConflictSide pending(6, testing::MergeContents(fork_.base(), second, third.Contents(), all));
+  ASSERT_EQ(pending.vfs.Walk("/d"), fork_.b.vfs.Walk("/d"));  // leaves a job to unite the two
+  ConflictSide united(7, testing::MergeContents(fork_.base(), fork_.a.Contents(), second, all));
+  WorkBriefly(&united);
+  ConflictSide merged(8, testing::MergeContents(second, united.Contents(),
+                                                pending.vfs.store().memory().Contents(), all));
+  ResolveAll(&merged);
+  ExpectWhole(&merged);
+  ConflictSide::Tree expected = With("/d/temporary");
+  expected.emplace("/d/third", "file same");
+  EXPECT_EQ(merged.WholeTree(), expected);
+}
+
 // A local-first mount decides on the name in its journal, whose keys are merged one by one.
 TEST_F(UniteRaceTest, JobThatArrivesBeforeTheLosersNewNameWaitsForIt) {
   const std::unique_ptr<ConflictSide> local = fork_.Merge();

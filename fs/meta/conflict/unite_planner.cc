@@ -5,6 +5,7 @@
 #include "fs/meta/conflict/directory_union.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/rivals.h"
+#include "fs/meta/model/conflict_items.h"
 #include "fs/meta/model/look_again.h"
 #include "fs/meta/model/quota_item.h"
 #include "fs/meta/model/sqlite_format.h"
@@ -136,12 +137,25 @@ Goal RemoveEmptied(Ino ino, pb::Link link) {
   }};
 }
 
+// The target is gone. If it was united with a third directory, the source follows it there.
+Planned<Plan> PlanUnionWithHeir(DirectoryPair pair, const client::Item& tombstone) {
+  KVFS_ASSIGN_OR_RETURN(const pb::Inode removed, Decoded(MergedRecord(tombstone, nullptr)));
+  Plan plan;
+  if (removed.has_conflict() && IsConflictName(removed.sole_link().name())) {
+    plan.stages = {{UniteDirectories(pair.from, removed.conflict().ino(), pair.depth + 1)}};
+  }
+  return plan;
+}
+
 Planned<Plan> PlanUnion(const Snapshot& snapshot, DirectoryPair pair) {
   if (pair.depth > kMaxUniteDepth || pair.from == pair.to) {
     return Plan();
   }
   for (const Ino ino : {pair.to, pair.from}) {
     KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
+    if (ino == pair.to && items.record == nullptr && items.tombstone != nullptr) {
+      return PlanUnionWithHeir(pair, *items.tombstone);
+    }
     if (items.record == nullptr) {
       KVFS_ASSIGN_OR_RETURN(const bool is_removed,
                             items.tombstone != nullptr ? true : snapshot.AreMerged({ino}));
