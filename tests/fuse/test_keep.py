@@ -44,13 +44,19 @@ def make_tree(top):
 class Keep(harness.MountedTest):
     options = ("-o", "trash=7")
 
+    def stored(self):
+        """Returns the engine's counters. Its files also grow by the zeros written ahead of the log."""
+        return json.loads(admin("engine", "stats", "--json", "--data", self.mount.data).stdout)
+
     def test_clone_and_snapshot(self):
         make_tree(self.path("tree"))
         self.assertFalse(os.path.exists(self.path("copy")))  # which the kernel remembers
-        before = self.mount.disk_use()
+        before = self.stored()
         kvfs("clone", self.path("tree"), self.path("copy"))
         compare_trees(self, self.path("tree"), self.path("copy"))
-        self.assertLess(self.mount.disk_use() - before, 2 << 20, "content was copied")
+        after = self.stored()
+        self.assertLessEqual(after["blob_bytes"], before["blob_bytes"], "content was copied")
+        self.assertLess(after["user_bytes_written"] - before["user_bytes_written"], 2 << 20)
         self.assertEqual(kvfs("clone", self.path("tree"), self.path("copy/tree"), check=False).returncode, 0)
         refused = kvfs("clone", self.path("tree"), self.path("tree/sub/inside"), check=False)
         self.assertEqual(refused.returncode, 1)
