@@ -50,6 +50,7 @@ std::optional<bool> HasNewChunks(replication::LocalStore* store, const pb::Fetch
 struct JournalStream::Link {
   env::NodeId peer = 0;
   bool has_failed = true;
+  bool has_lost_probe = false;  // the last probe timed out, although the peer was calling
   bool omits_chunks = false;
   std::atomic<uint32_t> max_bytes{1U << 20};
   std::atomic<int64_t> transfer_micros{kMinTransferMicros};  // time-out
@@ -222,6 +223,7 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
     co_return reply;
   }
   const int64_t began = shared_.Now();
+  const uint64_t requests = progress.RequestsOf(link->peer);
   const int64_t timeout =
       is_probe ? kProbeCallMicros : int64_t{request.wait_millis()} * 1000 + link->transfer_micros;
   Result<pb::FetchReply> reply = co_await Call(link->peer, std::move(request), timeout);
@@ -239,7 +241,12 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
     link->Adapt(reply, may_wait, shared_.Now() - began);
     shared_.progress->SetStalled(link->peer, !reply.ok());
   } else if (reply.status().code() != Code::kBusy) {  // which follows a restart or a layout change
-    shared_.progress->SetReachable(link->peer, reply.ok());
+    // A probe that left just before the link returned, as after a suspend, gets a second try.
+    const bool is_lost = !reply.ok() && shared_.Now() - began >= timeout &&
+                         progress.RequestsOf(link->peer) != requests;
+    if (std::exchange(link->has_lost_probe, is_lost) || !is_lost) {
+      shared_.progress->SetReachable(link->peer, reply.ok());
+    }
   }
   co_return reply;
 }

@@ -4,7 +4,7 @@
 namespace kvfs::sim {
 namespace {
 
-class WakingHolder : public Household, public ::testing::WithParamInterface<int> {
+class WakingHolder : public Household, public ::testing::WithParamInterface<std::tuple<int, int>> {
  protected:
   void Overwrite(const OpenFile& file, const Bytes& bytes) {
     ASSERT_TRUE(nodes_.Run(file.vfs->Write(file.ino, file.handle, 0, bytes, {})).ok());
@@ -21,6 +21,7 @@ class WakingHolder : public Household, public ::testing::WithParamInterface<int>
     Lock(old_);
   }
   void TakeOverWhileASleeps() {
+    Sleep(std::get<1>(GetParam()) * kMilli);  // decides which requests are open at the suspend
     Overwrite(old_, "a");
     nodes_.world().machine(kA).Pause();
     const OpenFile next = Open(kB, "f");
@@ -29,11 +30,11 @@ class WakingHolder : public Household, public ::testing::WithParamInterface<int>
     ASSERT_EQ(Fsync(next), 0);
     Sleep(20 * kSecond);
   }
-  // The link returns the parameter's milliseconds after the machine.
+  // The link returns the first parameter's milliseconds after the machine.
   void ExpectWritesDiscardedOnWaking() {
     Isolate(kA);
     nodes_.world().machine(kA).Resume();
-    Sleep(GetParam() * kMilli);
+    Sleep(std::get<0>(GetParam()) * kMilli);
     Heal();
     EXPECT_EQ(Fsync(old_), ESTALE);
     EXPECT_EQ(Read(kA, "f"), "bbbb");
@@ -65,7 +66,9 @@ TEST_P(WakingHolder, LearnsOfRevocationAfterAnEarlierOutage) {
   ExpectWritesDiscardedOnWaking();
 }
 
-INSTANTIATE_TEST_SUITE_P(LinkDelays, WakingHolder, ::testing::Values(0, 10, 300, 1000));
+INSTANTIATE_TEST_SUITE_P(LinkDelays, WakingHolder,
+                         ::testing::Combine(::testing::Values(0, 10, 300, 1000),
+                                            ::testing::Values(0, 700, 1200, 1900)));
 
 }  // namespace
 }  // namespace kvfs::sim
