@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "fs/meta/model/keys.h"
+#include "kvcore/base/coding.h"
+#include "kvcore/base/crc32c.h"
 
 namespace kvfs::fs {
 
@@ -18,7 +20,10 @@ std::pair<client::WorkKey, Bytes> LookAgainLine(InodeRef ref, const std::vector<
   }
   client::WorkKey line = keys::Work(keys::WorkKind::kSettle, ref, now_millis + kLookAgainMillis[0]);
   line.id.push_back('h');  // beside that of a merged pk
-  return {std::move(line), work.SerializeAsString()};
+  Bytes value = work.SerializeAsString();
+  // Otherwise a job for other places that is due in the same millisecond would replace this one.
+  PutFixed32(&line.id, crc32c::Value(value));
+  return {std::move(line), std::move(value)};
 }
 
 void LookAgainAt(InodeRef ref, const std::vector<pb::Link>& places, int64_t now_millis,
