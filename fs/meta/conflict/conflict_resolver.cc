@@ -4,23 +4,29 @@
 
 #include "fs/meta/conflict/copies.h"
 #include "fs/meta/conflict/executor.h"
+#include "fs/meta/conflict/goal_queue.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/rivals.h"
 
 namespace kvfs::fs {
 
 ConflictResolver::ConflictResolver(client::Client* client, env::Env env, ContentKeeper* contents)
-    : client_(client), executor_(std::make_unique<resolver::Executor>(client, env, contents)) {}
+    : client_(client),
+      executor_(std::make_unique<resolver::Executor>(client, env, contents)),
+      queue_(std::make_unique<resolver::GoalQueue>(executor_.get(), env.scheduler)) {}
 
 ConflictResolver::~ConflictResolver() = default;
 
 Task<Errno> ConflictResolver::Resolve(resolver::Goal goal) {
   // A version whose successor is on its way would get a copy of its own.
   constexpr int64_t kAwaitIncomingMicros = 3'000'000;
+  Errno done;
   if (client::LocalReplica* const replica = client_->local_replica()) {
     (void)co_await replica->AwaitIncoming(kAwaitIncomingMicros);
+    done = co_await queue_->Run(std::move(goal));
+  } else {  // a directory whose replicas are out of reach must not hold up the others
+    done = co_await executor_->Run(std::move(goal));
   }
-  const Errno done = co_await executor_->Run(std::move(goal));
   co_return done == resolver::kPostponed ? Errno() : done;
 }
 

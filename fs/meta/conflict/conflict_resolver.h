@@ -12,6 +12,7 @@ namespace kvfs::fs {
 namespace resolver {
 class Executor;
 struct Goal;
+class GoalQueue;
 }  // namespace resolver
 
 class ConflictResolver final : public ConflictHandler {
@@ -45,6 +46,7 @@ class ConflictResolver final : public ConflictHandler {
 
   client::Client* const client_;
   const std::unique_ptr<resolver::Executor> executor_;
+  const std::unique_ptr<resolver::GoalQueue> queue_;
 };
 
 }  // namespace kvfs::fs
