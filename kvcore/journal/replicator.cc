@@ -123,6 +123,7 @@ void Replicator::Start() {
   tasks_.Post(env::Priority::kForeground, [this] { return ForwardWakeUps(); });
   tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
   tasks_.Post(env::Priority::kForeground, [this] { return feeder_.Run(); });
+  tasks_.Post(env::Priority::kForeground, [this] { return forwarder_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return audit_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return RunUpkeep(); });
@@ -531,6 +532,9 @@ Task<Status> Replicator::AdmitTrunk(Bytes merged) {
 void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request) {
   journal_.OnTrunkChanged(pk);
   env::Wake(parts_.jobs);
+  if (request != nullptr && is_started_) {
+    forwarder_.Note(*request);
+  }
   const uint64_t session = own_session_;
   if (session == 0) {
     return;

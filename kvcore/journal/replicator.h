@@ -12,6 +12,7 @@
 #include "kvcore/client/api/client.h"
 #include "kvcore/env/random.h"
 #include "kvcore/journal/cache/thin_cache.h"
+#include "kvcore/journal/hub_placement.h"
 #include "kvcore/journal/sync/drop_queue.h"
 #include "kvcore/journal/sync/job_index.h"
 #include "kvcore/journal/sync/journal_stream.h"
@@ -20,6 +21,7 @@
 #include "kvcore/journal/sync/pruner.h"
 #include "kvcore/journal/sync/record_server.h"
 #include "kvcore/journal/sync/throttle.h"
+#include "kvcore/journal/sync/trunk_forwarder.h"
 #include "kvcore/replication/replica/journal_hooks.h"
 
 namespace kvfs::journal {
@@ -107,6 +109,7 @@ class Replicator final : public replication::JournalHooks {
   // ---- For LocalFirstClient ----
 
   const Shared& shared() const { return shared_; }
+  const replication::Placement* placement() const { return &placement_; }
   TrunkFeeder* feeder() { return &feeder_; }
   JournalStream* stream() { return &stream_; }
   RecordServer* server() { return &server_; }
@@ -162,6 +165,7 @@ class Replicator final : public replication::JournalHooks {
   Members members_;
   Journal journal_;
   Progress progress_;
+  const HubPlacement placement_{parts_.placement, &progress_};
   const Shared shared_;
   env::TaskSet tasks_;
   LogSyncer syncer_;
@@ -171,6 +175,7 @@ class Replicator final : public replication::JournalHooks {
   RecordServer server_{shared_, &stash_};
   JournalStream stream_;
   TrunkFeeder feeder_;
+  TrunkForwarder forwarder_{shared_, parts_.primary};
   Pruner pruner_;
   ChunkAudit audit_;
   DropQueue drops_;

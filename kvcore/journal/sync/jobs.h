@@ -11,6 +11,7 @@ namespace kvfs::journal {
 inline constexpr env::JobKind kReceiveJob{"journal-receive", "receive changes from"};
 inline constexpr env::JobKind kSyncJob{"journal-sync", "write changes to the disk"};
 inline constexpr env::JobKind kMergeJob{"journal-merge", "merge changes"};
+inline constexpr env::JobKind kForwardJob{"journal-forward", "pass changes on between other nodes"};
 inline constexpr env::JobKind kPruneJob{"journal-prune", "delete merged changes from the journal"};
 inline constexpr env::JobKind kUnstashJob{"journal-unstash", "apply received changes"};
 inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster's files"};

@@ -65,9 +65,16 @@ void Progress::NoteGap() {
 // ---- Exchange ----
 
 pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
+  pb::ProgressReport report;
+  pb::ProgressReport::Links* const links = report.mutable_links();
+  const auto members = members_->Get();
+  for (const env::NodeId node : members->electorate.homes) {
+    if (node != self_ && node != peer && !IsConnected(node)) {
+      links->add_unreachable(node);
+    }
+  }
   const std::lock_guard lock(mutex_);
   const Peer& known = peers_[peer];
-  pb::ProgressReport report;
   report.set_session(session_);
   // An absent peer is probed often, and the table grows with every start. So a long one is sent
   // only when the peer has answered.
@@ -110,6 +117,9 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
     known.store_id = std::max(known.store_id, report.store_id());
     known.reported_millis = clock_->WallNanos() / 1'000'000;
     contact_micros_ = clock_->MonotonicMicros();
+    if (const auto& nodes = report.links().unreachable(); report.has_links()) {
+      has_changed |= links_.Take(peer, {nodes.begin(), nodes.end()}, contact_micros_);
+    }
     is_whole = report.base() <= known.version;
     if (is_whole && report.version() > known.version) {
       known.version = report.version();
@@ -175,6 +185,7 @@ void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
       return;
     }
     ++connectivity_;
+    ++version_;  // the other peers choose primaries by it
     contact_micros_ = clock_->MonotonicMicros();
   }
   on_change_();
@@ -276,6 +287,23 @@ std::optional<int64_t> Progress::AloneSince() const {
   const bool has_peer =
       std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.is_reachable; });
   return has_peer ? std::nullopt : std::optional(contact_micros_);
+}
+
+std::optional<int64_t> Progress::ApartSince(env::NodeId a, env::NodeId b) const {
+  const std::lock_guard lock(mutex_);
+  return links_.ApartSince(a, b);
+}
+
+std::vector<env::NodeId> Progress::HubsFirst(std::vector<env::NodeId> members) const {
+  const std::lock_guard lock(mutex_);
+  std::set<env::NodeId> connected;
+  for (const env::NodeId node : members) {
+    if (const auto peer = peers_.find(node); peer != peers_.end() && peer->second.is_reachable) {
+      connected.insert(node);
+    }
+  }
+  links_.PutHubsFirst(self_, connected, &members);
+  return members;
 }
 
 int64_t Progress::LastReportOf(env::NodeId peer) const {

@@ -15,6 +15,7 @@
 
 #include "kvcore/journal/log/frontier.h"
 #include "kvcore/journal/log/signal.h"
+#include "kvcore/journal/sync/link_table.h"
 #include "kvcore/journal/sync/members.h"
 #include "kvcore/proto/journal.pb.h"
 
@@ -96,6 +97,9 @@ class Progress {
   bool ReachesAll() const;
   // The monotonic time since which no node has been reachable or has reported, if that is so.
   std::optional<int64_t> AloneSince() const;
+  // These two are as in LinkTable. Times are monotonic.
+  std::optional<int64_t> ApartSince(env::NodeId a, env::NodeId b) const;
+  std::vector<env::NodeId> HubsFirst(std::vector<env::NodeId> members) const;
   // The wall time of the peer's last report to this process, or 0.
   int64_t LastReportOf(env::NodeId peer) const;
   // Returns the actor under which a peer writes now, or 0 if it has not reported yet.
@@ -158,6 +162,7 @@ class Progress {
   std::map<env::NodeId, Peer> peers_;
   std::map<env::NodeId, uint64_t> requests_;
   std::set<env::NodeId> full_;
+  LinkTable links_;
 };
 
 }  // namespace kvfs::journal

@@ -106,6 +106,13 @@ Task<Status> TrunkFeeder::FeedBatch(Frontier target) {
   co_return merged;
 }
 
+std::vector<env::NodeId> TrunkFeeder::PrimariesAmong(const std::vector<env::NodeId>& nodes,
+                                                     ByteView pk) const {
+  std::vector<env::NodeId> replicas = shared_.progress->HubsFirst(shared_.members->ReplicasOf(pk));
+  std::erase_if(replicas, [&](env::NodeId node) { return std::ranges::count(nodes, node) == 0; });
+  return replicas;
+}
+
 Task<Status> TrunkFeeder::Merge(std::vector<Bytes> pks, Frontier upto, bool prefer_holders) {
   const std::vector<env::NodeId> reachable = shared_.progress->ReachableMembers();
   std::set<env::NodeId> holders;
@@ -118,9 +125,7 @@ Task<Status> TrunkFeeder::Merge(std::vector<Bytes> pks, Frontier upto, bool pref
   for (size_t turn = 0; !pks.empty(); ++turn) {
     std::map<env::NodeId, std::vector<Bytes>> by_node;
     for (Bytes& pk : pks) {
-      std::vector<env::NodeId> replicas = shared_.members->ReplicasOf(pk);
-      std::erase_if(replicas,
-                    [&](env::NodeId node) { return std::ranges::count(reachable, node) == 0; });
+      std::vector<env::NodeId> replicas = PrimariesAmong(reachable, pk);
       std::stable_partition(replicas.begin(), replicas.end(),
                             [&](env::NodeId node) { return holders.contains(node); });
       if (turn >= replicas.size() || shared_.is_closing()) {
@@ -270,7 +275,9 @@ Task<Status> TrunkFeeder::AwaitLocalTrunk(Bytes pk, std::function<bool(const Key
                                     (unreadable.ok() ? "" : ": " + unreadable.message()));
     }
     if (std::exchange(may_repair, false)) {
-      (void)co_await shared_.coordinator->Repair(pk, std::min(left, kMergeCallMicros));
+      std::vector<env::NodeId> primaries = PrimariesAmong(shared_.progress->ReachableMembers(), pk);
+      (void)co_await shared_.coordinator->RepairBy(std::move(primaries), pk,
+                                                   std::min(left, kMergeCallMicros));
     } else {
       co_await env::SleepFor(shared_.scheduler, pause);
       may_repair = pause >= kRepairAfterMicros;

@@ -43,6 +43,8 @@ class TrunkFeeder {
   Frontier Feedable();
   // Merges the next batch of records within `target`.
   Task<Status> FeedBatch(Frontier target);
+  // Returns the key's replicas among `nodes`, in the order in which they are asked to be primary.
+  std::vector<env::NodeId> PrimariesAmong(const std::vector<env::NodeId>& nodes, ByteView pk) const;
   // Tries each key's replicas in turn. With `prefer_holders`, those that are known to have the
   // records come first.
   Task<Status> Merge(std::vector<Bytes> pks, Frontier upto, bool prefer_holders);

@@ -283,9 +283,13 @@ Task<pb::RepairReply::Outcome> Coordinator::RepairAt(env::NodeId home, Bytes pk,
 }
 
 Task<bool> Coordinator::Repair(Bytes pk, int64_t timeout_micros) {
-  const std::vector<env::NodeId> homes =
-      placement_->HomesOf(PartitionOf(PlaceOf(pk), options_.partition_bits));
-  for (const env::NodeId home : homes) {
+  const uint32_t partition = PartitionOf(PlaceOf(pk), options_.partition_bits);
+  return RepairBy(placement_->HomesOf(partition), std::move(pk), timeout_micros);
+}
+
+Task<bool> Coordinator::RepairBy(std::vector<env::NodeId> replicas, Bytes pk,
+                                 int64_t timeout_micros) {
+  for (const env::NodeId home : replicas) {
     const auto outcome = co_await RepairAt(home, pk, timeout_micros);
     if (outcome != pb::RepairReply::ASK_ANOTHER) {
       co_return outcome == pb::RepairReply::AGREE;

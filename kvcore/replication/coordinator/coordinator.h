@@ -98,6 +98,8 @@ class Coordinator {
   // Has a primary settle the pk and give it to the homes that lag: the first home, and the next
   // only where that one cannot. Each gets `timeout_micros`. True: all homes that answer agree.
   Task<bool> Repair(Bytes pk, int64_t timeout_micros);
+  // The same, but asks only these replicas, in this order.
+  Task<bool> RepairBy(std::vector<env::NodeId> replicas, Bytes pk, int64_t timeout_micros);
 
   struct Merged {
     struct Answer {

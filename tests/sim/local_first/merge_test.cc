@@ -64,5 +64,63 @@ TEST_F(LocalFirst, OwnFileStaysReachableWhenMovedIntoADirectoryThatWasRemovedHer
   }
 }
 
+// B and C have made the same directories while apart, and all three list them during the merge.
+class ListedMerge : public Household {
+ protected:
+  static constexpr size_t kDirectories = 30;
+
+  void SetUp() override {
+    Isolate(kA);
+    Isolate(kB);
+    Sleep(10 * kSecond);
+    for (size_t i = 0; i < kDirectories; ++i) {
+      for (const size_t machine : {kB, kC}) {
+        MakeDirectory(machine, std::to_string(i));
+        Write(machine, std::to_string(i) + "/" + std::to_string(machine), "text");
+      }
+    }
+    SetRoundTrip(30 * kMilli);
+    bus().MendAll();
+  }
+
+  void ExpectShortWaits() {
+    nodes_.Run(ListEverywhere());
+    EXPECT_LT(slowest_micros_, 7 * kSecond);
+    for (const size_t machine : {kA, kB, kC}) {
+      EXPECT_EQ(Names(machine).size(), kDirectories);
+      EXPECT_THAT(Names(machine, "0"), ElementsAre("1", "2"));
+    }
+  }
+
+ private:
+  Task<void> KeepListing(SimFiles files) {
+    for (const int64_t end = Now() + 20 * kSecond; Now() < end;) {
+      const int64_t began = Now();
+      const auto names = co_await files.List("");
+      EXPECT_TRUE(names.ok());
+      slowest_micros_ = std::max(slowest_micros_, Now() - began);
+      co_await env::SleepFor(&nodes_.world().scheduler(), 100 * kMilli);
+    }
+  }
+  Task<void> ListEverywhere() {
+    std::vector<Task<void>> listers;
+    for (const size_t machine : {kA, kB, kC}) {
+      listers.push_back(KeepListing(Files(machine)));
+    }
+    for (Task<void>& lister : listers) {
+      co_await lister;
+    }
+  }
+
+  int64_t slowest_micros_ = 0;
+};
+
+TEST_F(ListedMerge, ResolutionsDoNotBlockEachOther) { ExpectShortWaits(); }
+
+TEST_F(ListedMerge, MachinesBehindNatUseOnePrimary) {
+  CutBetween(kB, kC);
+  ExpectShortWaits();
+}
+
 }  // namespace
 }  // namespace kvfs::sim
