@@ -140,10 +140,26 @@ class ApartTrees : public ::testing::TestWithParam<int> {
     Sleep(10 * kMilli);
   }
 
+  void ChangeInode(size_t machine) {
+    SimFiles files = Files(machine);
+    const Tree tree = Walk(machine);
+    if (!tree.files.empty()) {
+      const std::string file = AnyOf(tree.files);
+      const std::string directory = AnyOf(tree.directories);
+      std::ignore = nodes_.Run(Below(4) == 0 ? files.Chmod(file, 0600)
+                                             : files.Link(file, directory + "abc"[Below(3)]));
+    }
+  }
+
   Task<void> WatchOwnFiles(size_t machine, int64_t end) {
     while (Now() < end && !HasFailure()) {
       Contents missing = own_.at(machine);
-      for (int walk = 0; walk < 4 && !missing.empty(); ++walk) {  // a walk is not atomic
+      const int64_t patience = Now() + replica_lag_micros_;
+      // A walk is not atomic.
+      for (int walk = 0; !missing.empty() && (walk < 4 || Now() < patience); ++walk) {
+        if (walk >= 4) {
+          co_await env::SleepFor(&nodes_.world().scheduler(), 50 * kMilli);
+        }
         const Tree tree = co_await WalkTree(Files(machine));
         missing = Without(missing, tree.contents);
       }
@@ -172,7 +188,27 @@ class ApartTrees : public ::testing::TestWithParam<int> {
         nodes_.Run(WatchAll(present.size() < machines_ ? Below(5000) * kMilli : 8 * kSecond));
       }
     }
-    Sleep(100 * kSecond);
+  }
+
+  // Meanwhile some machines reach each other only through a third.
+  void MeetPairByPair() {
+    std::vector<env::sim::SimMessageBus::Link> cut;
+    for (env::NodeId one = 1; one <= machines_; ++one) {
+      for (env::NodeId other = 1; other < one; ++other) {
+        cut.emplace_back(one, other);
+      }
+    }
+    while (!cut.empty()) {
+      std::swap(cut[Below(cut.size())], cut.back());
+      const auto [one, other] = cut.back();
+      cut.pop_back();
+      const env::sim::LinkOptions link{.max_delay_micros = (1 + Below(1 + Below(60))) * kMilli};
+      for (const auto& [from, to] : {std::pair(one, other), std::pair(other, one)}) {
+        bus().SetLink(from, to, link);
+        bus().Mend(from, to);
+      }
+      nodes_.Run(WatchAll(cut.empty() ? 8 * kSecond : Below(1 + Below(3000)) * kMilli));
+    }
   }
 
   void ExpectSoundFilesystem() {
@@ -184,6 +220,30 @@ class ApartTrees : public ::testing::TestWithParam<int> {
     for (const fs::FsckProblem& problem : report->problems) {
       ADD_FAILURE() << KindName(problem.kind) << " " << problem.inode.ino << " " << problem.where
                     << ": " << problem.text;
+    }
+  }
+
+  void RunRounds(const std::function<void(size_t)>& change, const std::function<void()>& meet) {
+    for (int round = 0; round < kRounds && !HasFailure(); ++round) {
+      SCOPED_TRACE("round " + std::to_string(round));
+      const Contents common = Walk(0).contents;
+      Connect({});
+      Sleep(5 * kSecond);
+      for (int step = 0; step < kStepsPerRound; ++step) {
+        change(Below(machines_));
+      }
+      for (size_t machine = 0; machine < machines_; ++machine) {
+        own_.at(machine) = Without(Walk(machine).contents, common);
+      }
+      meet();
+      Sleep(100 * kSecond);
+      ExpectSoundFilesystem();
+      const Tree merged = Walk(0);
+      EXPECT_THAT(merged.directories, Not(Contains("lost+found/")));
+      for (size_t machine = 0; machine < machines_; ++machine) {
+        EXPECT_TRUE(Walk(machine) == merged) << "machine " << machine << " has another tree";
+        EXPECT_THAT(Without(own_.at(machine), merged.contents), IsEmpty()) << "lost";
+      }
     }
   }
 
@@ -201,31 +261,20 @@ class ApartTrees : public ::testing::TestWithParam<int> {
                   SimNodes::kPartitionBits,
                   /*replicas=*/machines_};
   std::vector<SimMount> mounts_;
+  // How long a replica may have only a part of a commit, because its primary is out of reach.
+  int64_t replica_lag_micros_ = 0;
   int writes_ = 0;
   std::vector<Contents> own_{machines_};  // written in this round, and not removed again
 };
 
 TEST_P(ApartTrees, EveryMachineKeepsWhatItWrote) {
-  for (int round = 0; round < kRounds && !HasFailure(); ++round) {
-    SCOPED_TRACE("round " + std::to_string(round));
-    const Contents common = Walk(0).contents;
-    Connect({});
-    Sleep(5 * kSecond);
-    for (int step = 0; step < kStepsPerRound; ++step) {
-      Change(Below(machines_));
-    }
-    for (size_t machine = 0; machine < machines_; ++machine) {
-      own_.at(machine) = Without(Walk(machine).contents, common);
-    }
-    Meet();
-    ExpectSoundFilesystem();
-    const Tree merged = Walk(0);
-    EXPECT_THAT(merged.directories, Not(Contains("lost+found/")));
-    for (size_t machine = 0; machine < machines_; ++machine) {
-      EXPECT_TRUE(Walk(machine) == merged) << "machine " << machine << " has another tree";
-      EXPECT_THAT(Without(own_.at(machine), merged.contents), IsEmpty()) << "lost";
-    }
-  }
+  RunRounds([this](size_t machine) { Change(machine); }, [this] { Meet(); });
+}
+
+TEST_P(ApartTrees, HardLinksSurviveWhenMachinesConnectPairByPair) {
+  replica_lag_micros_ = 1500 * kMilli;
+  RunRounds([this](size_t machine) { Below(8) == 0 ? ChangeInode(machine) : Change(machine); },
+            [this] { MeetPairByPair(); });
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, ApartTrees,

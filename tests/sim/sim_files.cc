@@ -141,6 +141,22 @@ Task<fs::Errno> SimFiles::Rename(std::string from, std::string to) {
                                   fs::RenameMode::kReplace, fs::PathAttempt::kRepeated);
 }
 
+Task<fs::Errno> SimFiles::Link(std::string from, std::string to) {
+  KVFS_CO_ASSIGN_OR_RETURN(const fs::Ino file, co_await Find(std::move(from)));
+  KVFS_CO_ASSIGN_OR_RETURN(const fs::Ino parent, co_await Find(ParentOf(to)));
+  const auto linked = co_await vfs_->Link(file, parent, NameOf(to));
+  co_return linked.ok() ? fs::Errno() : linked.error();
+}
+
+Task<fs::Errno> SimFiles::Chmod(std::string path, uint32_t mode) {
+  KVFS_CO_ASSIGN_OR_RETURN(const fs::Ino ino, co_await Find(std::move(path)));
+  fs::SetAttrRequest request;
+  request.set_mode = true;
+  request.mode = mode;
+  const auto changed = co_await vfs_->SetAttr(ino, request, kFileOwner);
+  co_return changed.ok() ? fs::Errno() : changed.error();
+}
+
 Task<fs::Errno> SimFiles::Sync() { return vfs_->FsyncDirectory(fs::kRootIno); }
 
 }  // namespace kvfs::sim

@@ -25,6 +25,8 @@ class SimFiles {
   Task<fs::Errno> RemoveDirectory(std::string path);
   Task<fs::Errno> Unlink(std::string path);
   Task<fs::Errno> Rename(std::string from, std::string to);
+  Task<fs::Errno> Link(std::string from, std::string to);
+  Task<fs::Errno> Chmod(std::string path, uint32_t mode);
   Task<fs::Errno> Sync();
 
  private:

@@ -107,6 +107,7 @@ class DirectoryPlanner {
         !changes.empty()) {
       changes.Update({.ref = ref_, .record = record_, .version = VersionOf(items_.record)});
       changes.AssertVersion(ref_.ino, keys::Alive(), VersionOf(items_.alive));
+      AssertEntries(snapshot_, places_, &changes);
       // A needless write of the mark would undo an rmdir that is merged later.
       if (!record_.is_frozen() &&
           (is_disputed() || HasSiblings(items_.alive) || snapshot_.context().is_local_first)) {
@@ -178,7 +179,8 @@ class DirectoryPlanner {
         candidates.push_back({version.sole_link(), stamp});
       }
     }
-    KVFS_ASSIGN_OR_RETURN(others_, FindOwnPlaces(snapshot_, ref_, std::move(candidates), hints));
+    KVFS_ASSIGN_OR_RETURN(places_, FindOwnPlaces(snapshot_, ref_, std::move(candidates), hints));
+    others_ = places_;
     if (!is_disputed() && !others_.empty() && !others_.front().is_here) {
       KVFS_ASSIGN_OR_RETURN(const bool may_arrive, MayNameArrive(snapshot_, ref_, others_));
       if (may_arrive) {
@@ -307,8 +309,9 @@ class DirectoryPlanner {
   std::vector<RecordVersion> versions_;  // of the record, or else the tombstone; the latest first
   VersionStamp stamp_;
   pb::Inode record_;
+  Places places_;  // the names that its versions or the hints give it
   Place place_;
-  Places others_;  // further names that its versions or the hints give it
+  Places others_;  // those of `places_` that it does not keep
   Plan plan_;
 };
 

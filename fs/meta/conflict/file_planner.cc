@@ -1,5 +1,6 @@
 // Plans the resolution of a file: its names, its record and the copies of its losing versions.
 #include <algorithm>
+#include <set>
 #include "fs/meta/conflict/content_choice.h"
 #include "fs/meta/conflict/copies.h"
 #include "fs/meta/conflict/databases.h"
@@ -104,6 +105,8 @@ class FilePlanner {
     draft.Adopt({record(), InlineBytes()}, items_.record->version);
     KVFS_RETURN_IF_ERROR(occupant_ ? MeetOccupant(&draft) : PutVersions(std::move(xattrs), &draft));
     draft.Finish();
+    AssertEntries(snapshot_, DoubtfulPlaces(), &changes_);
+    RecheckMissingNames();
     return Plan{std::move(changes_)};
   }
 
@@ -157,6 +160,30 @@ class FilePlanner {
       std::ranges::copy_if(places_, std::back_inserter(named_), &Place::is_here);
     }
     return {};
+  }
+
+  // Leaves out the hard links whose item and entry agree, since a file can have thousands.
+  Places DoubtfulPlaces() const {
+    std::set<ByteView> links;
+    for (const client::Item& item : *items_.links) {
+      if (!HasSiblings(&item)) {
+        links.insert(item.value());
+      }
+    }
+    Places doubtful = places_;
+    std::erase_if(doubtful, [&links](const Place& place) {
+      return place.is_here && links.contains(EncodeLink(place.link));
+    });
+    return doubtful;
+  }
+
+  // The record forgets these names, although their entries may yet arrive.
+  void RecheckMissingNames() {
+    Places missing = merged_.is_deleted ? Places() : places_;
+    std::erase_if(missing, [this](const Place& place) {
+      return place.is_here || place.parent() == ref_.home;
+    });
+    RecheckLater(snapshot_, ref_, missing, &changes_);
   }
 
   void EraseOutdatedNames() {
@@ -350,12 +377,6 @@ class FilePlanner {
       KVFS_ASSIGN_OR_RETURN(const bool erases,
                             is_certain ? true : snapshot_.AreMerged({ref_.home}));
       EraseEntries(erases ? places_ : Places(), &changes_);
-    } else if (is_in_conflict_) {
-      Places missing = places_;
-      std::erase_if(missing, [this](const Place& place) {
-        return place.is_here || place.parent() == ref_.home;
-      });
-      RecheckLater(snapshot_, ref_, missing, &changes_);
     }
     PutLinks(ref_, items_, &named_, &record(), &changes_);
     // A rewritten name survives the other side's removal, if that directory is merged later.

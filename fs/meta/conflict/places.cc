@@ -272,6 +272,14 @@ void PutEntry(const Snapshot& snapshot, InodeRef ref, uint32_t mode, const Place
   }
 }
 
+void AssertEntries(const Snapshot& snapshot, const Places& places, ChangeSet* changes) {
+  if (snapshot.context().is_local_first) {
+    for (const Place& place : places) {
+      changes->AssertVersion(place.parent(), place.ck, VersionOf(place.entry));
+    }
+  }
+}
+
 void EraseEntries(const Places& places, ChangeSet* changes) {
   for (const Place& place : places) {
     if (place.is_here && !HasSiblings(place.entry)) {
