@@ -13,6 +13,8 @@ constexpr int kSuspectTicks = 2;
 // Each address gets a short try first. The later ones outlast a handshake on a satellite link.
 constexpr int kFirstDialTicks = 2;
 constexpr int kDialTicks = 6;
+// A redial also ends the lanes that work, so one that is merely late gets more time.
+constexpr int kDeadLaneTicks = 10;
 constexpr int kUnusedTicks = 3;
 
 }  // namespace
@@ -67,6 +69,11 @@ LinkWatch::Action LinkWatch::Tick(bool is_connected, size_t address_count) {
   }
   was_connected_ = !has_peer_redialled && !is_silent();
   return was_connected_ ? Action::kNone : Action::kRedial;
+}
+
+bool LaneWatch::Tick(bool is_control_connected, uint64_t outages) {
+  dead_ticks_ = is_control_connected && had_room_after_ != outages ? dead_ticks_ + 1 : 0;
+  return dead_ticks_ >= kDeadLaneTicks;
 }
 
 }  // namespace kvfs::transport

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
 namespace kvfs::transport {
 
@@ -50,6 +51,20 @@ class LinkWatch {
   int dialling_ticks_ = 0;
   int unused_ticks_ = 0;
   size_t failed_dials_ = 0;
+};
+
+// Finds a lane whose handshake has failed while that of the control lane succeeded. A full lane has
+// no room either, but it has had some since the last *outage*, a loss of the control lane. Both
+// calls take the number of outages so far.
+class LaneWatch {
+ public:
+  void OnRoom(uint64_t outages) { had_room_after_ = outages; }
+  // Returns whether to redial.
+  bool Tick(bool is_control_connected, uint64_t outages);
+
+ private:
+  std::optional<uint64_t> had_room_after_;
+  int dead_ticks_ = 0;
 };
 
 }  // namespace kvfs::transport

@@ -55,5 +55,21 @@ TEST(LinkWatch, LeavesUnusedLinkAlone) {
   EXPECT_EQ(Play(&watch, "........", false), "........");
 }
 
+bool RedialsWithinAMinute(LaneWatch* lane, bool is_control_connected, uint64_t outages) {
+  bool redials = false;
+  for (int tick = 0; tick < 60; ++tick) {
+    redials |= lane->Tick(is_control_connected, outages);
+  }
+  return redials;
+}
+
+TEST(LaneWatchTest, FullLaneIsKeptUntilTheControlLaneReconnectsWithoutIt) {
+  LaneWatch lane;
+  lane.OnRoom(0);
+  EXPECT_FALSE(RedialsWithinAMinute(&lane, true, 0));
+  EXPECT_FALSE(RedialsWithinAMinute(&lane, false, 1));
+  EXPECT_TRUE(RedialsWithinAMinute(&lane, true, 1));
+}
+
 }  // namespace
 }  // namespace kvfs::transport

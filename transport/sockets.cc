@@ -266,8 +266,10 @@ void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connect
                     : link.is_resting                     ? 1
                                                           : env::kLaneCount;
   link.endpoint = lanes == 0 ? "" : ChooseEndpoint(connection);
+  const auto outages = std::make_shared<std::atomic<uint64_t>>(0);
   for (int lane = 0; lane < lanes; ++lane) {
     auto line = std::make_shared<Line>();
+    line->outages = outages;
     line->key = key;
     line->server_key = connection.address.public_key;
     line->lane = static_cast<env::Lane>(lane);
@@ -422,6 +424,7 @@ void Sockets::Flush(Line* line) {
       switchboard_->PutBack(line->key, line->lane, std::move(*message));
       return;
     }
+    line->watch.OnRoom(*line->outages);
     switchboard_->Count(&BusStats::sent);
   }
   line->blocked = false;
@@ -521,8 +524,11 @@ bool Sockets::HasNews(Line* line) const {
   const int events = ReadyEvents(line->socket);
   const bool has_room = (events & ZMQ_POLLOUT) != 0;
   if (line->key.node != 0 && line->lane == env::Lane::kControl &&
-      std::exchange(line->is_up, has_room) != has_room && options_.on_link_change) {
-    options_.on_link_change();  // see IsConnected()
+      std::exchange(line->is_up, has_room) != has_room) {
+    *line->outages += has_room ? 0 : 1;
+    if (options_.on_link_change) {
+      options_.on_link_change();  // see IsConnected()
+    }
   }
   return (events & ZMQ_POLLIN) != 0 || (line->blocked && has_room);
 }

@@ -59,6 +59,8 @@ class Sockets {
     env::Lane lane = env::Lane::kControl;
     bool blocked = false;  // has something to send, and the socket will say when there is room
     bool is_up = false;    // of a control DEALER, as last reported
+    std::shared_ptr<std::atomic<uint64_t>> outages;  // of a DEALER; shared by the lanes of a link
+    LaneWatch watch;
     bool is_left = false;  // among left_, and a thread is woken for it
   };
   struct Link {
@@ -112,6 +114,8 @@ class Sockets {
   // Returns "" if the peer has no usable address. Also has the peer's names looked up again.
   std::string ChooseEndpoint(const Switchboard::Connection& connection);
   bool IsConnected(const LinkKey& key);
+  // Ticks the watches of the link's lanes. Returns whether one of them asks for a redial.
+  bool TickLanes(const LinkKey& key, bool is_connected);
   std::map<LinkKey, std::string> DialledEndpoints();
   // Redials the links whose names have new addresses.
   void DialResolved();

@@ -56,6 +56,22 @@ bool Sockets::IsConnected(const LinkKey& key) {
   return has_room;
 }
 
+bool Sockets::TickLanes(const LinkKey& key, bool is_connected) {
+  bool is_any_dead = false;
+  for (const env::Lane lane : {env::Lane::kRequest, env::Lane::kBulk}) {
+    if (const std::shared_ptr<Line> line = LineOf(key, lane)) {
+      const std::lock_guard lock(line->mutex);
+      const uint64_t outages = *line->outages;
+      if (IsReady(line->socket, ZMQ_POLLOUT)) {
+        line->watch.OnRoom(outages);
+      }
+      is_any_dead |= line->watch.Tick(is_connected, outages);
+      LeaveInput(line);
+    }
+  }
+  return is_any_dead;
+}
+
 std::map<LinkKey, std::string> Sockets::DialledEndpoints() {
   std::map<LinkKey, std::string> endpoints;
   const std::lock_guard lock(mutex_);
@@ -117,6 +133,9 @@ void Sockets::Tick() {
       continue;
     }
     const bool is_connected = IsConnected(key);
+    if (TickLanes(key, is_connected)) {
+      switchboard_->Redial(key);
+    }
     is_resting &= switchboard_->Tick(key, is_connected, EndpointsOf(connection->address).size(),
                                      clock_->MonotonicMicros());
     if (key.node != 0 && (is_connected || switchboard_->RoutingId(key.node).has_value())) {

@@ -1,5 +1,6 @@
 """Nodes get over passing trouble without a restart."""
 
+import contextlib
 import json
 import os
 import resource
@@ -9,6 +10,14 @@ import time
 from cluster_harness import Cluster, binary, read, run, together, wait_for
 import harness
 from operated_cluster import OperatedCluster, contents, fill
+
+GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00NULL".ljust(55, b"\0")  # ZeroMQ's, without keys
+
+
+def answers(cluster, asked):
+    """Returns for each node whether it answers the asked one."""
+    done = run([binary("kvfs-admin"), "status", "--json", "--data", cluster.data(asked)], check=False)
+    return [node["answers"] for node in json.loads(done.stdout)["nodes"]]
 
 
 class NoRestart(OperatedCluster):
@@ -23,8 +32,7 @@ class NoRestart(OperatedCluster):
                 file.write(f"{node} {run([binary('kvfs-admin'), 'keygen', options[1]]).stdout}")
 
         def all_answer(asked):
-            done = run([binary("kvfs-admin"), "status", "--json", "--data", cluster.data(asked)], check=False)
-            return [node["answers"] for node in json.loads(done.stdout)["nodes"]] == [True] * 3
+            return answers(cluster, asked) == [True] * 3
 
         for node, options in keys.items():
             cluster.start(node, options=options)
@@ -37,6 +45,31 @@ class NoRestart(OperatedCluster):
         cluster.stop(3)
         cluster.start(3, options=keys[3])
         wait_for("all to answer again", lambda: all(map(all_answer, keys)), 60)
+
+    def test_node_is_reached_again_after_the_handshake_of_one_lane_has_failed(self):
+        cluster = Cluster(2)
+        self.addCleanup(cluster.close)
+        cluster.start_all().wait_until_all_count()
+        cluster.stop(2)
+        host, port = cluster.addresses[2].split(":")
+
+        def fail_request_lane():
+            peer = listener.accept()[0]
+            with peer, peer.makefile("rb") as sent, contextlib.suppress(ConnectionError):
+                peer.sendall(GREETING)
+                header = sent.read(len(GREETING) + 2)
+                # The READY command ends with the routing id, and that with the lane.
+                is_request_lane = header and sent.read(header[-1])[-1:] == b"\x01"
+                if is_request_lane:
+                    peer.sendall(b"\x04\x06\x05WRONG")
+                    sent.read()
+                return is_request_lane
+
+        with socket.create_server((host, int(port))) as listener:
+            listener.settimeout(60)
+            wait_for("the request lane", fail_request_lane, 60)
+        cluster.start(2)
+        wait_for("both to answer", lambda: answers(cluster, 1) == [True] * 2, 60)
 
     def test_node_survives_running_out_of_descriptors(self):
         self.start(1)
@@ -67,13 +100,12 @@ class NoRestart(OperatedCluster):
         host, port = self.cluster.addresses[1].split(":")
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (400, limits[1]))
         # The connections of `kvfs-admin` would end too soon; these are ZeroMQ's greeting and READY.
-        greeting = b"\xff" + bytes(8) + b"\x7f\x03\x00NULL".ljust(55, b"\0")
         ready = b"\x05READY\x0bSocket-Type\0\0\0\x06DEALER"
         admitted = []
         for _ in range(400):
             client = socket.create_connection((host, int(port)), timeout=30)
             self.addCleanup(client.close)
-            client.sendall(greeting + bytes([4, len(ready)]) + ready)
+            client.sendall(GREETING + bytes([4, len(ready)]) + ready)
             with client.makefile("rb") as answer:
                 is_ready = answer.read(72)[66:] == b"\x05READY"
             if is_ready:
