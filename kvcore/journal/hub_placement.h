@@ -1,6 +1,6 @@
-// HubPlacement: prefers as primary a member that reaches all others. Two machines behind NAT would
-// otherwise each choose a primary of their own, and those would keep deposing each other. Borrows
-// its arguments. Thread-safe.
+// HubPlacement: prefers as primary a member that reaches all others. Two machines whose link is
+// down would otherwise each choose a primary of their own, and those would keep deposing each
+// other. Borrows its arguments. Thread-safe.
 #pragma once
 
 #include "kvcore/journal/sync/progress.h"

@@ -167,11 +167,3 @@ class Network:
         for name in self._names:
             _run("ip", "netns", "del", name, check=False)
         self._names = []
-
-
-def star(machines):
-    """Returns a network in which only machine 1 accepts connections."""
-    made = Network(machines)
-    for machine in made.machines[1:]:
-        made.put_behind_nat(machine)
-    return made

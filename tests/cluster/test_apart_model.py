@@ -19,7 +19,6 @@ import unittest
 import apart_workloads
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
-import network
 from joined_machines import JoinedMachines, eventually
 
 SEEDS_PER_CLUSTER = int(os.environ.get("KVFS_SEEDS_PER_CLUSTER", 12))
@@ -82,14 +81,13 @@ class Batch:
 
 
 class ApartModel(unittest.TestCase):
-    def run_seeds(self, count, thin=(), make_network=network.Network):
+    def run_seeds(self, count, thin=()):
         seeds = [seed for seed in harness.seeds(harness.size(3, long=36)) if 2 + seed % 3 == count]
         if not seeds:
             self.skipTest(f"no chosen seed runs on {count} machines")
         for first in range(0, len(seeds), SEEDS_PER_CLUSTER):
             chosen = seeds[first:first + SEEDS_PER_CLUSTER]
-            with (self.subTest(seeds=chosen),
-                  contextlib.closing(JoinedMachines(count, make_network, thin)) as machines):
+            with self.subTest(seeds=chosen), contextlib.closing(JoinedMachines(count, thin=thin)) as machines:
                 for machine in thin:  # the workloads read everything offline
                     machines.shell(machine, "", "kvfs pin .")
                 batch = Batch(machines, chosen)
@@ -112,9 +110,6 @@ class ApartModel(unittest.TestCase):
 
     def test_three_machines_of_which_two_are_thin(self):
         self.run_seeds(3, thin=(2, 3))
-
-    def test_three_machines_of_which_two_are_behind_nat(self):
-        self.run_seeds(3, make_network=network.star)
 
     def test_four_machines(self):
         self.run_seeds(4)

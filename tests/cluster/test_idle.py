@@ -53,7 +53,13 @@ class Resting(Machines):
         self.assert_arrives("moved", 2)
 
     def test_two_machines_behind_nat(self):
-        self.start(3, network.star)
+        def make_network(count):
+            made = network.Network(count)
+            made.put_behind_nat(2)
+            made.put_behind_nat(3)
+            return made
+
+        self.start(3, make_network)
         for writer, reader in ((1, 2), (2, 3)):
             self.await_quiet()
             self.save(writer, f"from {writer}")

@@ -1,6 +1,6 @@
-// TrunkForwarder: passes quorum transactions on to members that their primary does not reach, as
-// between two machines behind NAT. Such a member would otherwise show half of a conflict
-// resolution, such as a file that has left one directory and is not yet in the other.
+// TrunkForwarder: passes quorum transactions on to members that their primary does not reach. Such
+// a member would otherwise show half of a conflict resolution, such as a file that has left one
+// directory and is not yet in the other.
 //
 // It remembers only the latest transactions; anti-entropy repairs the rest. Thread-safe.
 #pragma once

@@ -117,7 +117,7 @@ class ListedMerge : public Household {
 
 TEST_F(ListedMerge, ResolutionsDoNotBlockEachOther) { ExpectShortWaits(); }
 
-TEST_F(ListedMerge, MachinesBehindNatUseOnePrimary) {
+TEST_F(ListedMerge, MachinesWithoutALinkUseOnePrimary) {
   CutBetween(kB, kC);
   ExpectShortWaits();
 }
