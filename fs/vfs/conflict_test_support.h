@@ -29,6 +29,7 @@ class ConflictSide {
   ConflictSide(uint64_t number, testing::Contents contents, SideOptions options = {})
       : vfs(StoreOptions(number, std::move(contents), options), SharedOptions(options)) {
     vfs.cluster().level = options.level;
+    vfs.cluster().replicas = 3;
     vfs.Advance(static_cast<int64_t>(1'000'000 * number));  // no two clocks are the same
   }
 
@@ -116,6 +117,12 @@ class ConflictSide {
     return tree;
   }
   Tree WholeTree() { return TreeBelow(""); }
+  // The same while conflicts are unresolved, when a lookup can remove a name that was listed.
+  Tree VisibleTree() {
+    Tree tree;
+    Collect("", kRootIno, &tree, /*may_vanish=*/true);
+    return tree;
+  }
 
   testing::Contents Contents() {
     EXPECT_TRUE(vfs.Await(vfs->RunWorkNow()).ok());
@@ -153,7 +160,7 @@ class ConflictSide {
     const size_t slash = path.rfind('/');
     return {path.substr(0, slash), path.substr(slash + 1)};
   }
-  void Collect(const std::string& path, Ino ino, Tree* tree) {
+  void Collect(const std::string& path, Ino ino, Tree* tree, bool may_vanish = false) {
     const uint64_t handle = *vfs.Await(vfs->OpenDirectory(ino));
     std::vector<std::pair<Bytes, uint32_t>> entries;
     uint64_t cookie = 0;
@@ -175,10 +182,13 @@ class ConflictSide {
     for (const auto& [name, type] : entries) {
       const std::string below = path + "/" + std::string(name);
       const Ino child = vfs.Walk(below);
+      if (child == 0 && may_vanish) {
+        continue;
+      }
       if (type == S_IFDIR >> 12) {
         EXPECT_TRUE(tree->emplace(below, "dir").second);
         if (child != 0) {
-          Collect(below, child, tree);
+          Collect(below, child, tree, may_vanish);
         } else {
           ADD_FAILURE() << below << " leads nowhere";
         }

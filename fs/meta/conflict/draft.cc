@@ -57,6 +57,22 @@ Planned<std::vector<InodeRef>> Draft::InodesAt(const pb::Link& name) {
   return refs;
 }
 
+Planned<std::optional<uint64_t>> Draft::HardLinkId(const Inode& file, const pb::Link& name) const {
+  std::optional<uint64_t> id;
+  if (file.record.has_sole_link()) {
+    return id;
+  }
+  KVFS_ASSIGN_OR_RETURN(const Items* links,
+                        snapshot_.Scan({file.record.home(), keys::LinkPrefix(file.record.ino())}));
+  for (const client::Item& item : *links) {
+    if (const auto link = DecodeLink(item.value()); link.ok() && IsSameName(*link, name)) {
+      id = link->link_id();
+      break;
+    }
+  }
+  return id;
+}
+
 Blocker Draft::AddName(const Inode& inode, const pb::Link& name) {
   KVFS_ASSIGN_OR_RETURN(Entry* const entry, EntryAt(name));
   pb::Dentry& dentry = entry->inodes[inode.record.ino()];
@@ -81,18 +97,14 @@ Blocker Draft::Move(Inode* inode, const pb::Link& from, pb::Link to) {
   // The ctime stays, so a concurrent unlink wins. A concurrent rename wins by this mark.
   to.set_yields(!IsDirectory(ref) && from.parent() != to.parent());
   KVFS_RETURN_IF_ERROR(RemoveName(ref.ino, from));
-  if (!record.has_sole_link()) {
-    KVFS_ASSIGN_OR_RETURN(const Items* links,
-                          snapshot_.Scan({ref.home, keys::LinkPrefix(ref.ino)}));
-    for (const client::Item& item : *links) {
-      if (const auto old = DecodeLink(item.value()); old.ok() && IsSameName(*old, from)) {
-        to.set_link_id(old->link_id());
-        changes_->Put(ref.home, item.ck, EncodeLink(to));
-        inode->is_changed = true;  // its version guards the links
-        return AddName(*inode, to);
-      }
-    }
-  } else if (IsSameName(record.sole_link(), from) || IsDirectory(ref)) {
+  KVFS_ASSIGN_OR_RETURN(const std::optional<uint64_t> id, HardLinkId(*inode, from));
+  if (id.has_value()) {
+    to.set_link_id(*id);
+    changes_->Put(ref.home, keys::Link(ref.ino, *id), EncodeLink(to));
+    inode->is_changed = true;  // its version guards the links
+    return AddName(*inode, to);
+  }
+  if (record.has_sole_link() && (IsSameName(record.sole_link(), from) || IsDirectory(ref))) {
     // A directory has only this name, although its record may not know of the move to here yet.
     to.set_link_id(record.sole_link().link_id());
     *record.mutable_sole_link() = to;
@@ -110,7 +122,12 @@ Blocker Draft::Unlink(Inode* file, const pb::Link& name) {
     return {};
   }
   if (!record.has_sole_link()) {
-    changes_->Erase(record.home(), keys::Link(record.ino(), name.link_id()));
+    KVFS_ASSIGN_OR_RETURN(const std::optional<uint64_t> id, HardLinkId(*file, name));
+    if (!id.has_value()) {  // the record has yet to learn of this name
+      RecheckLater(snapshot_, file->ref(), {{name}}, changes_);
+      return {};
+    }
+    changes_->Erase(record.home(), keys::Link(record.ino(), *id));
   }
   record.clear_sole_link();
   record.set_nlink(record.nlink() - 1);

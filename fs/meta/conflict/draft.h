@@ -29,6 +29,9 @@ class Draft {
 
   // Returns the inodes under a name. All but one must have been removed before Finish().
   Planned<std::vector<InodeRef>> InodesAt(const pb::Link& name);
+  // Returns the id of the file's link item for `name`, if there is one. A contested entry can carry
+  // the id of another link, because it cannot be rewritten when the file's links are renumbered.
+  Planned<std::optional<uint64_t>> HardLinkId(const Inode& file, const pb::Link& name) const;
   // These two change only the entry.
   Blocker AddName(const Inode& inode, const pb::Link& name);
   Blocker RemoveName(Ino ino, const pb::Link& name);

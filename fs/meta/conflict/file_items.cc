@@ -21,6 +21,24 @@ void NoteXattrConflict(InodeRef ref, const client::Item& item, ChangeSet* change
   PutNote(std::move(note), changes);
 }
 
+// Gives a new link id to each name that has none, or that of an earlier name.
+void AssignLinkIds(Ino ino, Places* places) {
+  std::set<uint64_t> ids{0};
+  std::vector<pb::Link*> unnumbered;
+  for (Place& place : *places) {
+    if (!ids.insert(place.link.link_id()).second) {
+      unnumbered.push_back(&place.link);
+    }
+  }
+  for (pb::Link* link : unnumbered) {
+    uint64_t id = DerivedLinkId(ino, link->parent(), link->name());
+    while (!ids.insert(id).second) {  // a link that got its id here keeps it when it is renamed
+      ++id;
+    }
+    link->set_link_id(id);
+  }
+}
+
 }  // namespace
 
 Planned<FileItems> ReadFile(const Snapshot& snapshot, InodeRef ref) {
@@ -37,13 +55,7 @@ void PutLinks(InodeRef ref, const FileItems& items, Places* places, pb::Inode* r
   // names go last, because only their entries can be rewritten without outliving a rename.
   std::stable_partition(places->begin(), places->end(),
                         [](const Place& place) { return !place.is_provisional; });
-  std::set<uint64_t> ids;
-  for (Place& place : *places) {
-    if (place.link.link_id() == 0 || !ids.insert(place.link.link_id()).second) {
-      place.link.set_link_id(DerivedLinkId(ref.ino, place.link.parent(), place.link.name()));
-      ids.insert(place.link.link_id());
-    }
-  }
+  AssignLinkIds(ref.ino, places);
   std::set<Bytes> kept;
   record->set_nlink(static_cast<uint32_t>(places->size()));
   record->clear_sole_link();

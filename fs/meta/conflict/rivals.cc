@@ -122,6 +122,8 @@ class ContestPlanner {
     if (is_index) {
       return Evict(inode, claim.place, draft_);
     }
+    KVFS_ASSIGN_OR_RETURN(const auto link_id, draft_->HardLinkId(*inode, claim.place));
+    claim.place.set_link_id(link_id.value_or(claim.place.link_id()));
     rivals_.push_back({std::move(claim), inode});
     return {};
   }
