@@ -2,6 +2,7 @@
 #include <algorithm>
 #include "fs/meta/conflict/directory_union.h"
 #include "fs/meta/conflict/goals.h"
+#include "fs/meta/conflict/move_undoing.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/places.h"
 #include "fs/meta/conflict/rivals.h"
@@ -180,6 +181,9 @@ class DirectoryPlanner {
       }
     }
     KVFS_ASSIGN_OR_RETURN(places_, FindOwnPlaces(snapshot_, ref_, std::move(candidates), hints));
+    if (comes_back_ && !places_.empty() && std::ranges::none_of(places_, &Place::is_here)) {
+      KVFS_RETURN_IF_ERROR(LeaveCycle());
+    }
     others_ = places_;
     if (!is_disputed() && !others_.empty() && !others_.front().is_here) {
       KVFS_ASSIGN_OR_RETURN(const bool may_arrive, MayNameArrive(snapshot_, ref_, others_));
@@ -196,6 +200,23 @@ class DirectoryPlanner {
       KVFS_RETURN_IF_ERROR(AwaitOtherHalf(snapshot_, ref_, others_));
     }
     KVFS_ASSIGN_OR_RETURN(place_, ChoosePlace(snapshot_, ref_, others_, stamp_, restoring));
+    return {};
+  }
+
+  // Removed directories can be each other's ancestors, so that none can be restored first. The one
+  // whose move is undone prefers its former place.
+  Blocker LeaveCycle() {
+    KVFS_ASSIGN_OR_RETURN(auto above, AncestorsOf(snapshot_, places_.front().parent()));
+    const auto self = std::ranges::find(above, ref_.ino, &pb::Inode::ino);
+    if (self == above.end()) {
+      return {};
+    }
+    above.erase(self + 1, above.end());
+    KVFS_ASSIGN_OR_RETURN(const Undoing undone, FindMoveToUndo(snapshot_, std::move(above)));
+    if (undone.directory == ref_.ino) {
+      places_.insert(places_.begin(), {undone.place, stamp_});
+      KVFS_ASSIGN_OR_RETURN(places_, FindOwnPlaces(snapshot_, ref_, places_, {}));
+    }
     return {};
   }
 

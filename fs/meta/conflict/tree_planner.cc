@@ -1,8 +1,8 @@
 // Plans what concerns a directory's place in the tree: cycles, and counts of subdirectories.
 #include <algorithm>
-#include <deque>
 #include <set>
 #include "fs/meta/conflict/goals.h"
+#include "fs/meta/conflict/move_undoing.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/places.h"
 #include "fs/meta/model/conflict_items.h"
@@ -88,49 +88,6 @@ Planned<Plan> PlanMoveOut(const Snapshot& snapshot, LoadedInode directory, Place
   return plan;
 }
 
-struct Undoing {
-  Ino directory = 0;
-  pb::Link place{};
-};
-
-// Prefers the latest move. If all former parents now lie below the cycle, it tries theirs.
-Planned<Undoing> FindMoveToUndo(const Snapshot& snapshot, const std::vector<CycleMember>& cycle) {
-  std::vector<pb::Inode> moved;
-  for (const CycleMember& member : cycle) {
-    KVFS_ASSIGN_OR_RETURN(moved.emplace_back(), Decoded(MergedRecord(*member.record, nullptr)));
-  }
-  std::erase_if(moved, [](const pb::Inode& record) { return !record.has_last_link(); });
-  std::ranges::sort(moved, std::greater(),
-                    [](const pb::Inode& one) { return std::pair(one.moved_at(), one.ino()); });
-  std::deque<Undoing> candidates;
-  std::set<Ino> seen;
-  const auto add = [&](Ino directory, const pb::Link& link, Ino parent) {
-    if (seen.insert(parent).second) {
-      candidates.push_back({directory, LinkAt(parent, link.name(), link.link_id())});
-    }
-  };
-  for (const pb::Inode& record : moved) {
-    add(record.ino(), record.last_link(), record.last_link().parent());
-  }
-  for (const pb::Inode& record : moved) {
-    std::for_each(record.former_parents().rbegin(), record.former_parents().rend(),
-                  [&](Ino parent) { add(record.ino(), record.last_link(), parent); });
-  }
-  for (; !candidates.empty(); candidates.pop_front()) {
-    const Undoing& next = candidates.front();
-    KVFS_ASSIGN_OR_RETURN(const auto above, AncestorsOf(snapshot, next.place.parent()));
-    const Ino top = above.empty() ? next.place.parent() : above.back().sole_link().parent();
-    if (top == snapshot.context().root) {
-      return next;
-    }
-    for (const pb::Inode& record : above) {
-      std::for_each(record.former_parents().rbegin(), record.former_parents().rend(),
-                    [&](Ino parent) { add(next.directory, next.place, parent); });
-    }
-  }
-  return Undoing();
-}
-
 // One side's moves look like a cycle while only some of the records are merged. The entry that an
 // outdated record names is then usually gone, or the entry of a new one is yet to come.
 Blocker AwaitRestOfMoves(const Snapshot& snapshot, const std::vector<CycleMember>& cycle) {
@@ -159,7 +116,11 @@ Planned<Plan> PlanCycle(const Snapshot& snapshot, Ino ino, std::optional<Version
   }
   KVFS_RETURN_IF_ERROR(AwaitRestOfMoves(snapshot, cycle));
   cycle.front().stamp = stamp.value_or(cycle.front().stamp);
-  KVFS_ASSIGN_OR_RETURN(const Undoing undone, FindMoveToUndo(snapshot, cycle));
+  std::vector<pb::Inode> records;
+  for (const CycleMember& member : cycle) {
+    KVFS_ASSIGN_OR_RETURN(records.emplace_back(), Decoded(MergedRecord(*member.record, nullptr)));
+  }
+  KVFS_ASSIGN_OR_RETURN(const Undoing undone, FindMoveToUndo(snapshot, std::move(records)));
   const auto order = [](const CycleMember& member) { return std::pair(member.stamp, member.ino); };
   const Ino victim =
       undone.directory != 0 ? undone.directory : std::ranges::max(cycle, {}, order).ino;
