@@ -173,8 +173,11 @@ class Reference:
 
     def _resolve_to_change(self, who: Who, path: str, harmless: Cached) -> None:
         self._locks_a_directory(who)
-        if self._parent(who, path).st_mode & stat.S_ISVTX:
+        parent = self._parent(who, path)
+        if parent.st_mode & stat.S_ISVTX:
             harmless = Cached.NOTHING  # the kernel decides by the owner that it has cached
+        if not parent.st_mode & (stat.S_IWUSR if parent.st_uid == who.uid else stat.S_IWOTH):
+            harmless &= ~Cached.MISSING  # the kernel refuses to create it before the mount hears of it
         self._resolve(who, path, harmless)
 
     def _resolve_if_missing(self, who: Who, path: str, *others: str) -> None:
