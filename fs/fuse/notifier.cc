@@ -97,18 +97,23 @@ void Notifier::GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) 
   Post(ino, store, [is_supported, done = std::move(done)] { done(*is_supported); });
 }
 
-// In these two, a path that cannot be opened has changed again or is closed to the daemon's user.
-// The kernel's time-outs apply then.
+// A path that cannot be opened has changed again or is closed to the daemon's user. The kernel's
+// time-outs apply then.
 void Notifier::StatFile(std::string path, std::function<void()> done) {
   const auto fetch = [this, path] { (void)WithOwnFile(mountpoint_, path, O_PATH, FetchSize); };
   Post(KeyOfPath(path), fetch, std::move(done));
 }
 
-void Notifier::ResolvePath(std::string path, std::function<void()> done) {
-  const auto walk = [this, path] {
-    (void)WithOwnFile(mountpoint_, path, O_PATH | O_DIRECTORY, [](int) {});
+void Notifier::ResolvePath(std::string path, Ino directory, std::function<void(bool)> done) {
+  const auto is_final = std::make_shared<bool>(true);
+  const auto walk = [this, path, directory, is_final] {
+    struct statx reached {};
+    const Errno opened = WithOwnFile(mountpoint_, path, O_PATH | O_DIRECTORY, [&reached](int fd) {
+      (void)statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &reached);
+    });
+    *is_final = reached.stx_ino == directory || opened == Errno(EACCES);
   };
-  Post(KeyOfPath(path), walk, std::move(done));
+  Post(KeyOfPath(path), walk, [is_final, done = std::move(done)] { done(*is_final); });
 }
 
 void Notifier::PostOnce(Target target) {

@@ -39,7 +39,7 @@ class Notifier final : public KernelCache {
   void ForgetPages(Ino ino, std::function<void()> done) override;
   void GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) override;
   void StatFile(std::string path, std::function<void()> done) override;
-  void ResolvePath(std::string path, std::function<void()> done) override;
+  void ResolvePath(std::string path, Ino directory, std::function<void(bool)> done) override;
 
  private:
   // An entry of a directory, or with an empty name the pages of an inode.

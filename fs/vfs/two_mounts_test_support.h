@@ -32,9 +32,10 @@ class NotedKernel final : public KernelCache {
   void StatFile(std::string, std::function<void()> done) override {
     scheduler_->Post(env::Priority::kForeground, std::move(done));
   }
-  void ResolvePath(std::string path, std::function<void()> done) override {
+  void ResolvePath(std::string path, Ino, std::function<void(bool)> done) override {
     resolved.push_back(std::move(path));
-    scheduler_->Post(env::Priority::kForeground, std::move(done));
+    scheduler_->Post(env::Priority::kForeground,
+                     [done, arrives = resolved.size() > stray_walks] { done(arrives); });
   }
   void Clear() {
     sizes.clear();
@@ -49,6 +50,7 @@ class NotedKernel final : public KernelCache {
   std::set<Ino> pages;
   std::map<Ino, uint64_t> sizes;
   std::vector<std::string> resolved;
+  size_t stray_walks = 0;  // so many of the first paths lead elsewhere
 
  private:
   env::Scheduler* const scheduler_;

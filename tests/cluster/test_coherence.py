@@ -443,6 +443,21 @@ class WorkingDirectories(TwoMounts):
             put("file", b"")
             wait_for("getcwd to follow", lambda p=f"{self.b}/{new}": self.cwd() == p)
 
+    def test_move_to_a_name_that_this_kernel_has_cached(self):
+        for number in range(12):
+            old, new = f"old{number}", f"parent{number}/new"
+            os.mkdir(f"{self.b}/{old}")
+            os.makedirs(f"{self.b}/{new}")
+            if number % 2:
+                os.rmdir(f"{self.b}/{new}")
+            self.assertEqual(os.path.exists(f"{self.b}/{new}"), not number % 2)
+            os.chdir(f"{self.b}/{old}")
+            for path in (old, os.path.dirname(new)):
+                wait_for("the directory", lambda p=f"{self.a}/{path}": os.path.isdir(p))
+            os.rename(f"{self.a}/{old}", f"{self.a}/{new}")
+            os.path.exists(f"{self.b}/{old}")  # races with the mount's lookup of the new name
+            wait_for("getcwd to follow", lambda p=f"{self.b}/{new}": self.cwd() == p)
+
     @staticmethod
     def cwd():
         with contextlib.suppress(FileNotFoundError):

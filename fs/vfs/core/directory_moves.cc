@@ -14,6 +14,10 @@ constexpr int kMaxEntryChecks = 256;
 constexpr int64_t kDetachMicros = 100'000;
 // A lookup waits no longer than this, since its caller may hold a lock that the new path needs.
 constexpr int64_t kMaxFollowMicros = 500'000;
+// The kernel may have an outdated entry for a name on the new path, until it is notified or the
+// entry expires. The pauses double, and add up to 20 s.
+constexpr int64_t kFirstRetryMicros = 10'000;
+constexpr int kMaxFollowAttempts = 12;
 
 }  // namespace
 
@@ -99,7 +103,12 @@ Task<void> DirectoryMoves::NoteLookup(EntryName entry, Ino found) {
     (void)co_await followed.Get();
     parts_.scheduler->Cancel(timer);
   }
-  const std::optional<Ino> cached = parts_.kernel->names().DirectoryAt(entry);
+  std::optional<Ino> cached = parts_.kernel->names().DirectoryAt(entry);
+  if (!cached) {
+    // The kernel may have sent this lookup before it moved the entry. The reply then detaches the
+    // directory at its new place.
+    cached = parts_.kernel->names().TakeMovedAway(entry);
+  }
   if (cached && *cached != found && parts_.kernel->is_attached()) {
     parts_.kernel->names().SetDetached(entry, *cached);
     parts_.tasks->PostAfter(kDetachMicros, env::Priority::kForeground, [this, entry, cached] {
@@ -112,18 +121,29 @@ Task<void> DirectoryMoves::NoteLookup(EntryName entry, Ino found) {
   }
 }
 
-Task<void> DirectoryMoves::FollowMove(Ino directory, std::function<void()> done) {
-  if (parts_.inodes->Find(directory)) {
-    // These reads also bring the client's cache of each directory on the path up to date.
-    const auto path = co_await PathOfDirectory(parts_.client, directory);
-    if (path.ok() && path->starts_with('/')) {
-      (void)(co_await LoadInode(parts_.client, parts_.names->Root())).ok();
-      co_await parts_.kernel->ResolvePath(*path);
-    }
+Task<void> DirectoryMoves::FollowMove(Ino directory, std::function<void()> done, int attempt) {
+  const bool is_final = co_await TryToFollowMove(directory);
+  if (!is_final && attempt + 1 < kMaxFollowAttempts) {
+    parts_.tasks->PostAfter(
+        kFirstRetryMicros << attempt, env::Priority::kForeground,
+        [this, directory, attempt] { return FollowMove(directory, {}, attempt + 1); });
   }
   if (done) {
     done();
   }
+}
+
+Task<bool> DirectoryMoves::TryToFollowMove(Ino directory) {
+  if (!parts_.inodes->Find(directory)) {
+    co_return true;
+  }
+  // These reads also bring the client's cache of each directory on the path up to date.
+  const auto path = co_await PathOfDirectory(parts_.client, directory);
+  if (!path.ok() || !path->starts_with('/')) {
+    co_return path.ok();  // a removed directory has no path
+  }
+  (void)(co_await LoadInode(parts_.client, parts_.names->Root())).ok();
+  co_return co_await parts_.kernel->ResolvePath(*path, directory);
 }
 
 }  // namespace kvfs::fs

@@ -38,8 +38,11 @@ class DirectoryMoves {
   Task<void> CheckDirectoryEntry(EntryName entry, Ino directory);
   Task<void> CheckQueuedParents();
   Task<void> CheckSubdirectories(Ino parent);
-  // Moves the directory to its current path in the kernel's cache, if it still has one.
-  Task<void> FollowMove(Ino directory, std::function<void()> done = {});
+  // Moves the directory to its current path in the kernel's cache, if it still has one. If that
+  // fails, further attempts follow in the background.
+  Task<void> FollowMove(Ino directory, std::function<void()> done = {}, int attempt = 0);
+  // Returns false if another attempt is needed.
+  Task<bool> TryToFollowMove(Ino directory);
 
   const Parts parts_;
   std::atomic<int> entry_checks_{0};  // that are posted or running

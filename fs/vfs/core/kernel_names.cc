@@ -1,5 +1,7 @@
 #include "fs/vfs/core/kernel_names.h"
 
+#include <utility>
+
 namespace kvfs::fs {
 
 void KernelNames::Add(const EntryName& entry, InodeRef target) {
@@ -26,6 +28,7 @@ void KernelNames::Rename(const EntryName& from, const EntryName& to, RenameMode 
 
 void KernelNames::Forget(Ino ino) {
   const std::lock_guard lock(mutex_);
+  ForgetMoveLocked(ino);
   if (auto names = by_inode_.extract(ino)) {
     for (const Entries::iterator& name : names.mapped()) {
       EraseLocked(name);
@@ -75,6 +78,23 @@ std::vector<Ino> KernelNames::Parents() const {
   return parents;
 }
 
+std::optional<Ino> KernelNames::TakeMovedAway(const EntryName& entry) {
+  const std::lock_guard lock(mutex_);
+  const auto found = moved_away_.find(entry);
+  if (found == moved_away_.end()) {
+    return std::nullopt;
+  }
+  const Ino directory = found->second;
+  ForgetMoveLocked(directory);
+  return directory;
+}
+
+void KernelNames::ForgetMoveLocked(Ino directory) {
+  if (const auto previous = previous_entries_.extract(directory)) {
+    moved_away_.erase(previous.mapped());
+  }
+}
+
 void KernelNames::SetDetached(const EntryName& entry, Ino directory) {
   const std::lock_guard lock(mutex_);
   detached_[entry] = directory;
@@ -92,6 +112,12 @@ void KernelNames::AddLocked(const EntryName& entry, InodeRef target) {
   // The kernel keeps one entry per directory, and moves it when it finds another name.
   const size_t limit = target.ino == target.home ? 1 : kMaxNamesPerInode;
   if (names.size() >= limit) {
+    if (target.ino == target.home) {
+      const EntryName& previous = names.front()->first;
+      ForgetMoveLocked(target.ino);
+      previous_entries_.erase(std::exchange(moved_away_[previous], target.ino));
+      previous_entries_.emplace(target.ino, previous);
+    }
     EraseLocked(names.front());
     names.erase(names.begin());
   }

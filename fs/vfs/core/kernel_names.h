@@ -37,6 +37,10 @@ class KernelNames {
   // Returns the directories for which SubdirectoriesOf is not empty.
   std::vector<Ino> Parents() const;
 
+  // Returns the directory that had `entry` until a lookup found it under another name, and forgets
+  // that.
+  std::optional<Ino> TakeMovedAway(const EntryName& entry);
+
   // Records that a lookup has just contradicted the entry of a cached directory, which makes the
   // kernel detach that directory. TakeDetached returns the directory once.
   void SetDetached(const EntryName& entry, Ino directory);
@@ -50,6 +54,7 @@ class KernelNames {
 
   void AddLocked(const EntryName& entry, InodeRef target);
   std::optional<InodeRef> RemoveLocked(const EntryName& entry);
+  void ForgetMoveLocked(Ino directory);
   // Does not update by_inode_.
   void EraseLocked(Entries::iterator entry);
 
@@ -60,6 +65,9 @@ class KernelNames {
   // The elements of entries_ that lead to directories, by parent. No inner map is empty.
   std::map<Ino, std::map<Bytes, Ino>> subdirectories_;
   std::map<EntryName, Ino> detached_;
+  // The previous entry of directories that a lookup has moved. Each map is the other's inverse.
+  std::map<EntryName, Ino> moved_away_;
+  std::unordered_map<Ino, EntryName> previous_entries_;
 };
 
 }  // namespace kvfs::fs

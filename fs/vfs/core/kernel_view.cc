@@ -106,14 +106,15 @@ Task<void> KernelView::ForgetName(Ino directory, Bytes name) {
   }
 }
 
-Task<void> KernelView::ResolvePath(std::string path) {
+Task<bool> KernelView::ResolvePath(std::string path, Ino directory) {
   const env::Completion<bool> resolved(parts_.scheduler);
   if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
-    kernel_->ResolvePath(std::move(path), [resolved] { resolved.Set(true); });
+    kernel_->ResolvePath(std::move(path), directory,
+                         [resolved](bool is_final) { resolved.Set(is_final); });
   } else {
-    resolved.Set(false);
+    resolved.Set(true);
   }
-  (void)co_await resolved.Get();
+  co_return co_await resolved.Get();
 }
 
 void KernelView::FollowSoon(InodeRef ref) {

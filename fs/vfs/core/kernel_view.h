@@ -64,7 +64,7 @@ class KernelView {
   void ForgetAttributes(Ino ino);
   Task<void> DropPages(Ino ino);
   // See KernelCache::ResolvePath.
-  Task<void> ResolvePath(std::string path);
+  Task<bool> ResolvePath(std::string path, Ino directory);
   // Brings the kernel's pages and attributes of a file up to what this mount knows of it.
   Task<void> Update(InodeRef ref);
   // Makes later reads, also those from the kernel's pages, no older than this call.

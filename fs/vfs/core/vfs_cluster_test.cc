@@ -25,7 +25,7 @@ class NoKernel final : public KernelCache {
   }
   void GrowFile(Ino, uint64_t, std::function<void(bool)> done) override { done(true); }
   void StatFile(std::string, std::function<void()> done) override { done(); }
-  void ResolvePath(std::string, std::function<void()> done) override { done(); }
+  void ResolvePath(std::string, Ino, std::function<void(bool)> done) override { done(true); }
 };
 
 class VfsClusterTest : public ::testing::Test {

@@ -234,6 +234,39 @@ TEST(VfsMoves, KernelResolvesTheNewPathOfAMovedDirectory) {
   }
 }
 
+TEST(VfsMoves, MoveIsFollowedAgainAfterALateLookupOfTheOldName) {
+  TwoMounts mounts;
+  ASSERT_TRUE(mounts.Await(mounts[0]->MakeDirectory(kRootIno, "old", 0755, mounts.who)).ok());
+  ASSERT_TRUE(mounts.Await(mounts[1]->Lookup(kRootIno, "old")).ok());
+  ASSERT_TRUE(
+      mounts.Await(mounts[0]->Rename(kRootIno, "old", kRootIno, "new", RenameMode::kReplace)).ok());
+  mounts.Advance(10'000);
+  ASSERT_TRUE(mounts.Await(mounts[1]->Lookup(kRootIno, "new")).ok());
+  mounts[1].kernel.Clear();
+  for (int lookup = 0; lookup < 2; ++lookup) {
+    EXPECT_FALSE(mounts.Await(mounts[1]->Lookup(kRootIno, "old")).ok());
+    mounts.Advance(1'000'000);
+    EXPECT_EQ(mounts[1].kernel.resolved, std::vector<std::string>{"/new"});
+  }
+}
+
+TEST(VfsMoves, PathThatLeadsElsewhereIsResolvedAgainButNotForever) {
+  for (const auto& [stray_walks, walks] : {std::pair(3U, 4U), std::pair(1000U, 12U)}) {
+    TwoMounts mounts;
+    ASSERT_TRUE(mounts.Await(mounts[0]->MakeDirectory(kRootIno, "old", 0755, mounts.who)).ok());
+    ASSERT_TRUE(mounts.Await(mounts[1]->Lookup(kRootIno, "old")).ok());
+    mounts.Advance(10'000);
+    mounts[1].kernel.stray_walks = stray_walks;
+    ASSERT_TRUE(
+        mounts.Await(mounts[0]->Rename(kRootIno, "old", kRootIno, "new", RenameMode::kReplace))
+            .ok());
+    for (int second = 0; second < 120; ++second) {
+      mounts.Advance(1'000'000);
+    }
+    EXPECT_EQ(mounts[1].kernel.resolved, std::vector<std::string>(walks, "/new"));
+  }
+}
+
 TEST(VfsMoves, MoveIsFollowedIfTheNotificationNamesNoEntry) {
   using Told = testing::TellingClient::Told;
   for (const Told told : {Told::kPks, Told::kThatThereIsSomething}) {

@@ -42,7 +42,10 @@ class KernelRelay final : public KernelCache {
     done(false);
   }
   void StatFile(std::string /*path*/, std::function<void()> done) override { done(); }
-  void ResolvePath(std::string /*path*/, std::function<void()> done) override { done(); }
+  void ResolvePath(std::string /*path*/, Ino /*directory*/,
+                   std::function<void(bool)> done) override {
+    done(true);
+  }
 
  private:
   std::mutex mutex_;  // held while it is called
