@@ -57,6 +57,28 @@ TEST_P(ConflictPlaces, DirectoriesRemovedInsideEachOtherComeBackWithTheLaterMove
   EXPECT_EQ(common_->Read(GetParam() ? "/a/f" : "/b/y/a/f"), "text");
 }
 
+TEST_P(ConflictPlaces, RenamedDirectoryThatIsMergedBeforeItsParentKeepsItsNewName) {
+  common_->Mkdir("/old");
+  const Bytes parent = keys::DirectoryPk(kRootIno);
+  ConflictFork fork(common_->Contents());
+  ConflictSide& branch = GetParam() ? fork.b : fork.a;
+  ConflictSide& trunk = GetParam() ? fork.a : fork.b;
+  ASSERT_EQ(branch.Rename("/old", "/new"), 0);
+  ASSERT_EQ(trunk.Mkdir("/old/inner"), 0);
+
+  ConflictSide partial(4, testing::MergeContents(fork.base(), trunk.Contents(), branch.Contents(),
+                                                 [&](ByteView pk) { return pk != parent; }));
+  partial.vfs.cluster().unmerged = {parent};
+  const testing::Contents resolved = partial.Contents();
+  EXPECT_EQ(partial.WholeTree().size(), 2U);
+
+  ConflictSide merged(5, testing::MergeContents(fork.base(), resolved, branch.Contents(),
+                                                [&](ByteView pk) { return pk == parent; }));
+  ResolveAll(&merged);
+  ExpectWhole(&merged);
+  EXPECT_EQ(merged.WholeTree(), (ConflictSide::Tree{{"/new", "dir"}, {"/new/inner", "dir"}}));
+}
+
 INSTANTIATE_TEST_SUITE_P(EitherSideLater, ConflictPlaces, ::testing::Bool());
 
 }  // namespace

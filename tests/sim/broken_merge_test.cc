@@ -139,9 +139,10 @@ TEST_P(BrokenMerge, ShowsOnlyUsableNamesAndEndsWithTheWritersTree) {
 INSTANTIATE_TEST_SUITE_P(Seeds, BrokenMerge,
                          ::testing::Range(1, std::getenv("KVFS_LONG") != nullptr ? 501 : 41));
 // Rare histories: a renamed file is read on the other side, one side's moves look like a cycle, a
-// directory's new parent is merged last, and old and new entries form a cycle.
+// directory's new parent is merged last, old and new entries form a cycle, and the resolver
+// changes a renamed directory.
 INSTANTIATE_TEST_SUITE_P(RareHistories, BrokenMerge,
-                         ::testing::Values(385, 406, 449, 300, 311, 407, 273, 280));
+                         ::testing::Values(385, 406, 449, 300, 311, 407, 273, 280, 289));
 
 }  // namespace
 }  // namespace kvfs::fs

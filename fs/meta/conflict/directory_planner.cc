@@ -142,6 +142,19 @@ class DirectoryPlanner {
         std::stable_partition(versions_.begin(), versions_.end(), is_change) - versions_.begin();
   }
 
+  // Puts the version of the latest rename first, since other changes say nothing about the name.
+  // Returns whether there is such a rename that another version has not seen.
+  bool PromoteLastRename() {
+    const auto named_at = [](const RecordVersion& one) {
+      return one.record.sole_link().named_at();
+    };
+    const auto last = std::ranges::max_element(versions_, {}, named_at);
+    std::rotate(versions_.begin(), last, last + 1);
+    return std::ranges::any_of(versions_, [&](const RecordVersion& other) {
+      return named_at(other) < named_at(versions_.front());
+    });
+  }
+
   Blocker MergeVersions() {
     const ItemPointer source = items_.record != nullptr ? items_.record : items_.tombstone;
     if (source == nullptr) {  // only entries are left of it
@@ -174,6 +187,10 @@ class DirectoryPlanner {
 
   // Takes the latest of the names that exist, or else the latest that can be had.
   Blocker ChooseName(const std::vector<pb::Link>& hints, const std::vector<Ino>& restoring) {
+    bool is_name_decided = !is_disputed();
+    if (is_disputed() && !comes_back_) {
+      is_name_decided = PromoteLastRename();
+    }
     Places candidates;
     for (const auto& [stamp, version] : versions_) {
       if (version.has_sole_link()) {
@@ -185,7 +202,7 @@ class DirectoryPlanner {
       KVFS_RETURN_IF_ERROR(LeaveCycle());
     }
     others_ = places_;
-    if (!is_disputed() && !others_.empty() && !others_.front().is_here) {
+    if (is_name_decided && !others_.empty() && !others_.front().is_here) {
       KVFS_ASSIGN_OR_RETURN(const bool may_arrive, MayNameArrive(snapshot_, ref_, others_));
       if (may_arrive) {
         return NameProvisionally();
