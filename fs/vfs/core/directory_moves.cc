@@ -1,5 +1,6 @@
 #include "fs/vfs/core/directory_moves.h"
 
+#include <cstring>
 #include <utility>
 
 #include "fs/meta/namespace/paths.h"
@@ -122,28 +123,38 @@ Task<void> DirectoryMoves::NoteLookup(EntryName entry, Ino found) {
 }
 
 Task<void> DirectoryMoves::FollowMove(Ino directory, std::function<void()> done, int attempt) {
-  const bool is_final = co_await TryToFollowMove(directory);
-  if (!is_final && attempt + 1 < kMaxFollowAttempts) {
+  const Status followed = co_await TryToFollowMove(directory);
+  if (followed.ok()) {
+    has_warned_ = false;
+  } else if (attempt + 1 < kMaxFollowAttempts) {
     parts_.tasks->PostAfter(
         kFirstRetryMicros << attempt, env::Priority::kForeground,
         [this, directory, attempt] { return FollowMove(directory, {}, attempt + 1); });
+  } else if (parts_.warn && !has_warned_.exchange(true)) {
+    parts_.warn("cannot follow another mount's move of directory inode " +
+                std::to_string(directory) + ": " + followed.message() +
+                ". If getcwd fails there, change to its new path");
   }
   if (done) {
     done();
   }
 }
 
-Task<bool> DirectoryMoves::TryToFollowMove(Ino directory) {
+Task<Status> DirectoryMoves::TryToFollowMove(Ino directory) {
   if (!parts_.inodes->Find(directory)) {
-    co_return true;
+    co_return Status::Ok();
   }
   // These reads also bring the client's cache of each directory on the path up to date.
   const auto path = co_await PathOfDirectory(parts_.client, directory);
-  if (!path.ok() || !path->starts_with('/')) {
-    co_return path.ok();  // a removed directory has no path
+  if (!path.ok()) {
+    co_return Status::Unavailable(std::strerror(path.error().value()));
+  }
+  if (!path->starts_with('/')) {  // a removed directory has no path
+    co_return Status::Ok();
   }
   (void)(co_await LoadInode(parts_.client, parts_.names->Root())).ok();
-  co_return co_await parts_.kernel->ResolvePath(*path, directory);
+  const bool is_resolved = co_await parts_.kernel->ResolvePath(*path, directory);
+  co_return is_resolved ? Status::Ok() : Status::NotFound("its path leads the kernel elsewhere");
 }
 
 }  // namespace kvfs::fs

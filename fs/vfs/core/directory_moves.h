@@ -24,8 +24,9 @@ class DirectoryMoves {
     KernelView* kernel = nullptr;
     env::Scheduler* scheduler = nullptr;
     env::TaskSet* tasks = nullptr;
+    std::function<void(const std::string&)> warn;  // may be empty
   };
-  explicit DirectoryMoves(const Parts& parts) : parts_(parts) {}
+  explicit DirectoryMoves(Parts parts) : parts_(std::move(parts)) {}
 
   void OnEntryChanged(const EntryName& entry);
   // For changes whose entries are not known: checks all subdirectories that the kernel has cached
@@ -39,14 +40,14 @@ class DirectoryMoves {
   Task<void> CheckQueuedParents();
   Task<void> CheckSubdirectories(Ino parent);
   // Moves the directory to its current path in the kernel's cache, if it still has one. If that
-  // fails, further attempts follow in the background.
+  // fails, further attempts follow in the background, and the last failure is logged.
   Task<void> FollowMove(Ino directory, std::function<void()> done = {}, int attempt = 0);
-  // Returns false if another attempt is needed.
-  Task<bool> TryToFollowMove(Ino directory);
+  Task<Status> TryToFollowMove(Ino directory);
 
   const Parts parts_;
-  std::atomic<int> entry_checks_{0};  // that are posted or running
-  std::mutex mutex_;                  // guards the rest
+  std::atomic<int> entry_checks_{0};     // that are posted or running
+  std::atomic<bool> has_warned_{false};  // since a move was last followed
+  std::mutex mutex_;                     // guards the rest
   std::set<Ino> unchecked_parents_;
   bool is_checking_parents_ = false;
 };

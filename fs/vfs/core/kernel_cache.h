@@ -28,7 +28,7 @@ class KernelCache {
   virtual void StatFile(std::string path, std::function<void()> done) = 0;
   // Makes the kernel resolve a directory's path ("/a/b", from the root of the mount), which moves
   // the directory there in its cache. Calls `done` as ForgetPages does, with false if the path led
-  // the kernel elsewhere or nowhere, so that a later attempt may succeed.
+  // the kernel elsewhere or nowhere, so that a later attempt may succeed. EACCES gives true.
   virtual void ResolvePath(std::string path, Ino directory, std::function<void(bool)> done) = 0;
 };
 

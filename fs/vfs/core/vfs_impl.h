@@ -236,7 +236,8 @@ class VfsImpl final : public Vfs {
   ScheduledSweep sweep_;
   mutable KernelView kernel_{
       {client_, files_.get(), &inodes_, env_.scheduler, &background_, options_.is_shared}};
-  DirectoryMoves moves_{{client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_}};
+  DirectoryMoves moves_{
+      {client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_, options_.locks.warn}};
   OpenChecks open_checks_{{client_, &namespace_, &conflicts_, files_.get(), &open_set_, &git_,
                            &kernel_, env_.clock, options_.is_shared, options_.open_freshness}};
   env::TaskSet background_;

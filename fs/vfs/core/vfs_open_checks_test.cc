@@ -252,7 +252,10 @@ TEST(VfsMoves, MoveIsFollowedAgainAfterALateLookupOfTheOldName) {
 
 TEST(VfsMoves, PathThatLeadsElsewhereIsResolvedAgainButNotForever) {
   for (const auto& [stray_walks, walks] : {std::pair(3U, 4U), std::pair(1000U, 12U)}) {
-    TwoMounts mounts;
+    int warnings = 0;
+    VfsOptions options;
+    options.locks.warn = [&warnings](const std::string& /*line*/) { ++warnings; };
+    TwoMounts mounts(options);
     ASSERT_TRUE(mounts.Await(mounts[0]->MakeDirectory(kRootIno, "old", 0755, mounts.who)).ok());
     ASSERT_TRUE(mounts.Await(mounts[1]->Lookup(kRootIno, "old")).ok());
     mounts.Advance(10'000);
@@ -264,6 +267,7 @@ TEST(VfsMoves, PathThatLeadsElsewhereIsResolvedAgainButNotForever) {
       mounts.Advance(1'000'000);
     }
     EXPECT_EQ(mounts[1].kernel.resolved, std::vector<std::string>(walks, "/new"));
+    EXPECT_EQ(warnings, stray_walks < walks ? 0 : 1);
   }
 }
 
