@@ -101,12 +101,15 @@ Contents MergeContents(const Contents& base, const Contents& trunk, const Conten
   uint64_t counter = 0;
   for (const auto& [pk, lines] : work) {
     const uint32_t partition = replication::PartitionOf(replication::PlaceOf(pk), kPartitionBits);
-    const replication::WorkKey key{.due_millis = 1, .kind = replication::kMergedWork, .id = pk};
+    const auto place = replication::FirstPlace(partition, kPartitionBits);
+    replication::WorkKey key{.due_millis = 1, .kind = replication::kMergedWork, .id = pk};
+    while (merged.contains(replication::WorkItemKey(place, key))) {  // the job of an earlier merge
+      ++key.due_millis;
+    }
     Bytes value;
     versioning::EncodeLone({kMergeEpoch, ++counter}, 1, replication::EncodeMergedWork(lines),
                            &value);
-    merged[replication::WorkItemKey(replication::FirstPlace(partition, kPartitionBits), key)] =
-        std::move(value);
+    merged[replication::WorkItemKey(place, key)] = std::move(value);
   }
   return merged;
 }
