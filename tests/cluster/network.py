@@ -143,7 +143,7 @@ class Network:
         some = [] if percent == 100 else ["numgen", "random", "mod", "100", "<", str(percent)]
         for machine in here:
             for other in there:
-                self._in(self._name(machine), "nft", "add", "rule", "ip", "cut", "in", "ip",
+                self._in(self._name(machine), "nft", "insert", "rule", "ip", "cut", "in", "ip",
                          "saddr", self.address(other), *some, "drop")
 
     def partition(self, *sides, percent=100):

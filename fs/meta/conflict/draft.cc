@@ -57,20 +57,21 @@ Planned<std::vector<InodeRef>> Draft::InodesAt(const pb::Link& name) {
   return refs;
 }
 
-Planned<std::optional<uint64_t>> Draft::HardLinkId(const Inode& file, const pb::Link& name) const {
-  std::optional<uint64_t> id;
-  if (file.record.has_sole_link()) {
-    return id;
+Planned<std::optional<pb::Link>> Draft::LinkOf(const Inode& inode, const pb::Link& name) const {
+  const pb::Inode& record = inode.record;
+  if (record.has_sole_link()) {
+    // A directory has only this name, although its record may not know of the move to here yet.
+    const bool is_same = IsSameName(record.sole_link(), name) || IsDirectory(inode.ref());
+    return is_same ? std::optional(record.sole_link()) : std::nullopt;
   }
   KVFS_ASSIGN_OR_RETURN(const Items* links,
-                        snapshot_.Scan({file.record.home(), keys::LinkPrefix(file.record.ino())}));
+                        snapshot_.Scan({record.home(), keys::LinkPrefix(record.ino())}));
   for (const client::Item& item : *links) {
     if (const auto link = DecodeLink(item.value()); link.ok() && IsSameName(*link, name)) {
-      id = link->link_id();
-      break;
+      return std::optional(*link);
     }
   }
-  return id;
+  return std::optional<pb::Link>();
 }
 
 Blocker Draft::AddName(const Inode& inode, const pb::Link& name) {
@@ -92,27 +93,27 @@ Blocker Draft::RemoveName(Ino ino, const pb::Link& name) {
 
 Blocker Draft::Move(Inode* inode, const pb::Link& from, pb::Link to) {
   const InodeRef ref = inode->ref();
-  pb::Inode& record = inode->record;
-  to.set_link_id(from.link_id());
-  // The ctime stays, so a concurrent unlink wins. A concurrent rename wins by this mark.
-  to.set_yields(!IsDirectory(ref) && from.parent() != to.parent());
   KVFS_RETURN_IF_ERROR(RemoveName(ref.ino, from));
-  KVFS_ASSIGN_OR_RETURN(const std::optional<uint64_t> id, HardLinkId(*inode, from));
-  if (id.has_value()) {
-    to.set_link_id(*id);
-    changes_->Put(ref.home, keys::Link(ref.ino, *id), EncodeLink(to));
-    inode->is_changed = true;  // its version guards the links
-    return AddName(*inode, to);
+  KVFS_ASSIGN_OR_RETURN(const std::optional<pb::Link> link, LinkOf(*inode, from));
+  to.set_link_id(link.value_or(from).link_id());
+  // The ctime and the time of the name stay, so that a concurrent unlink or rename wins.
+  to.set_named_at(link.value_or(from).named_at());
+  to.set_yields(!IsDirectory(ref));
+  if (!link.has_value()) {  // the record has yet to learn of this name
+    RecheckLater(snapshot_, ref, {{to}}, changes_);
+  } else if (inode->record.has_sole_link()) {
+    *inode->record.mutable_sole_link() = to;
+  } else {
+    changes_->Put(ref.home, keys::Link(ref.ino, to.link_id()), EncodeLink(to));
   }
-  if (record.has_sole_link() && (IsSameName(record.sole_link(), from) || IsDirectory(ref))) {
-    // A directory has only this name, although its record may not know of the move to here yet.
-    to.set_link_id(record.sole_link().link_id());
-    *record.mutable_sole_link() = to;
-    inode->is_changed = true;
-    return AddName(*inode, to);
-  }
-  RecheckLater(snapshot_, ref, {{to}}, changes_);  // the record has yet to learn of this name
+  inode->is_changed |= link.has_value();  // its version also guards the link items
   return AddName(*inode, to);
+}
+
+Blocker Draft::KeepName(Inode* inode, const pb::Link& name) {
+  KVFS_ASSIGN_OR_RETURN(const Entry* entry, EntryAt(name));
+  return HasSiblings(entry->item) && !IsDirectory(inode->ref()) ? Move(inode, name, name)
+                                                                : AddName(*inode, name);
 }
 
 Blocker Draft::Unlink(Inode* file, const pb::Link& name) {
@@ -122,12 +123,12 @@ Blocker Draft::Unlink(Inode* file, const pb::Link& name) {
     return {};
   }
   if (!record.has_sole_link()) {
-    KVFS_ASSIGN_OR_RETURN(const std::optional<uint64_t> id, HardLinkId(*file, name));
-    if (!id.has_value()) {  // the record has yet to learn of this name
+    KVFS_ASSIGN_OR_RETURN(const std::optional<pb::Link> link, LinkOf(*file, name));
+    if (!link.has_value()) {  // the record has yet to learn of this name
       RecheckLater(snapshot_, file->ref(), {{name}}, changes_);
       return {};
     }
-    changes_->Erase(record.home(), keys::Link(record.ino(), *id));
+    changes_->Erase(record.home(), keys::Link(record.ino(), link->link_id()));
   }
   record.clear_sole_link();
   record.set_nlink(record.nlink() - 1);

@@ -21,6 +21,7 @@ class Draft {
 
   const Snapshot& snapshot() const { return snapshot_; }
   ChangeSet* changes() const { return changes_; }
+  bool empty() const { return inodes_.empty() && entries_.empty(); }
 
   // Returns null for an absent inode. One with siblings is resolved first, unless it was adopted.
   Planned<Inode*> Get(InodeRef ref);
@@ -29,9 +30,9 @@ class Draft {
 
   // Returns the inodes under a name. All but one must have been removed before Finish().
   Planned<std::vector<InodeRef>> InodesAt(const pb::Link& name);
-  // Returns the id of the file's link item for `name`, if there is one. A contested entry can carry
+  // Returns the inode's own link for `name`, if it has one. A contested entry can carry
   // the id of another link, because it cannot be rewritten when the file's links are renumbered.
-  Planned<std::optional<uint64_t>> HardLinkId(const Inode& file, const pb::Link& name) const;
+  Planned<std::optional<pb::Link>> LinkOf(const Inode& inode, const pb::Link& name) const;
   // These two change only the entry.
   Blocker AddName(const Inode& inode, const pb::Link& name);
   Blocker RemoveName(Ino ino, const pb::Link& name);
@@ -39,6 +40,9 @@ class Draft {
   // These two change the entries and the inode's links. The last Unlink() leaves an orphan.
   Blocker Move(Inode* inode, const pb::Link& from, pb::Link to);
   Blocker Unlink(Inode* file, const pb::Link& name);
+  // Leaves the inode under its name. An entry with siblings has to be rewritten, and then outlives
+  // its removal by a concurrent rename, so for a file that counts as a move.
+  Blocker KeepName(Inode* inode, const pb::Link& name);
 
   // Adds everything to the change set.
   void Finish();

@@ -4,13 +4,14 @@
 #include "fs/meta/conflict/content_choice.h"
 #include "fs/meta/conflict/copies.h"
 #include "fs/meta/conflict/databases.h"
+#include "fs/meta/conflict/deletions.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/outdated_copies.h"
 #include "fs/meta/conflict/rivals.h"
 #include "fs/meta/conflict/versions.h"
+#include "fs/meta/conflict/yielding_names.h"
 #include "fs/meta/model/conflict_items.h"
-#include "fs/meta/model/lineage.h"
 #include "fs/meta/model/posix.h"
 
 namespace kvfs::fs::resolver {
@@ -42,26 +43,6 @@ Planned<Plan> PlanAbsentFile(const Snapshot& snapshot, InodeRef ref, const FileI
   return plan;
 }
 
-// Removes from `named` the names that yield to another name of the same link, and returns them.
-Places TakeYielding(Places* named, bool do_provisional_ones_yield) {
-  const auto is_weak = [&](const Place& place) {
-    return place.link.yields() || (place.is_provisional && do_provisional_ones_yield);
-  };
-  Places kept;
-  Places yielding;
-  for (const Place& place : *named) {
-    // An entry is written with one value, so at most one other claim to the name can remain.
-    const bool yields = is_weak(place) && place.entry != nullptr &&
-                        place.entry->siblings.size() <= 2 &&
-                        std::ranges::any_of(*named, [&](const Place& other) {
-                          return !is_weak(other) && other.link.link_id() == place.link.link_id();
-                        });
-    (yields ? yielding : kept).push_back(place);
-  }
-  *named = std::move(kept);
-  return yielding;
-}
-
 // The steps of one plan for a file that has a record.
 class FilePlanner {
  public:
@@ -86,21 +67,24 @@ class FilePlanner {
     if (named_.empty() && !merged_.is_deleted) {
       KVFS_RETURN_IF_ERROR(GiveName());
     }
-    KVFS_RETURN_IF_ERROR(PutNames());
+    Draft draft(snapshot_, &changes_);
+    KVFS_RETURN_IF_ERROR(PutNames(&draft));
     Xattrs xattrs = MergeXattrs(ref_, items_, merged_.owner_conflict, &record(), &changes_);
     if (HasSiblings(items_.content)) {
       changes_.AssertVersion(ref_.home, items_.content->ck, items_.content->version);
       changes_.Put(ref_.home, items_.content->ck, merged_.inline_content.value_or(Bytes()));
     }
     EraseOrphanJobs();
-    if (!is_in_conflict_ && !occupant_ && changes_.empty() &&
+    if (is_in_conflict_) {
+      MarkUnseenChanges(LastChange(), &record());
+    }
+    if (!is_in_conflict_ && !occupant_ && changes_.empty() && draft.empty() &&
         EncodeInode(record()) == items_.record->value()) {
       return Plan();
     }
     KVFS_RETURN_IF_ERROR(MoveReferences(
         snapshot_, ref_, {record(), merged_.may_lose_references, merged_.lost, discarded},
         &changes_));
-    Draft draft(snapshot_, &changes_);
     KVFS_RETURN_IF_ERROR(UpdateCopies(&draft));
     draft.Adopt({record(), InlineBytes()}, items_.record->version);
     KVFS_RETURN_IF_ERROR(occupant_ ? MeetOccupant(&draft) : PutVersions(std::move(xattrs), &draft));
@@ -208,33 +192,21 @@ class FilePlanner {
     EraseEntries(places_, &changes_);
   }
 
-  // Whether a live version differs only by its atime from one that a deleting side has replaced.
-  bool WasOnlyRead(const pb::Inode& version) const {
-    return std::ranges::any_of(versions_, [&](const RecordVersion& other) {
-      const pb::Inode& deleted = other.record;
-      return deleted.nlink() == 0 && IsReadBeforeChange(version, deleted) &&
-             (RevisionOf(version) == RevisionOf(deleted) || Precedes(version, deleted));
-    });
-  }
-
-  // Lets a deletion win over reads, and deletes a WAL index that two sides have used.
+  // Lets a deletion win over reads and the resolver's moves, and deletes a WAL index that two sides
+  // have used.
   Blocker DeleteIfNeedless() {
     if (!is_in_conflict_ || merged_.is_deleted || !snapshot_.context().has_content_rules) {
       return {};
     }
     // A write on the reader's side would have left two contents.
-    const bool is_read = survives_deletion() &&
-                         std::ranges::all_of(named_, &Place::is_provisional) &&
-                         !HasSiblings(items_.content) &&
-                         std::ranges::all_of(versions_, [this](const RecordVersion& one) {
-                           return one.record.nlink() == 0 || WasOnlyRead(one.record);
-                         });
+    const bool is_final =
+        survives_deletion() && !HasSiblings(items_.content) && IsDeletionFinal(versions_, named_);
     KVFS_ASSIGN_OR_RETURN(
         const bool is_index,
         survives_deletion() || HasSiblings(items_.content)
             ? IsWalIndex(snapshot_, {record(), InlineBytes()}, record().sole_link())
             : false);
-    if (is_read || is_index) {
+    if (is_final || is_index) {
       merged_.is_deleted = true;
       merged_.lost.clear();
       merged_.may_lose_references = false;
@@ -351,21 +323,9 @@ class FilePlanner {
     return {};
   }
 
-  // Removes the file from these names. Another file that claims one of them keeps it.
-  Blocker GiveUp(const Places& names) {
-    EraseEntries(names, &changes_);
-    Draft contested(snapshot_, &changes_);
-    for (const Place& place : names) {
-      KVFS_RETURN_IF_ERROR(HasSiblings(place.entry) ? contested.RemoveName(ref_.ino, place.link)
-                                                    : Blocker());
-    }
-    contested.Finish();
-    return {};
-  }
-
-  Blocker PutNames() {
+  Blocker PutNames(Draft* draft) {
     const Places yielding = TakeYielding(&named_, !is_in_conflict_);
-    KVFS_RETURN_IF_ERROR(GiveUp(yielding));
+    KVFS_RETURN_IF_ERROR(GiveUpNames(ref_.ino, yielding, draft));
     KVFS_RETURN_IF_ERROR(SpareOldName());
     if (merged_.is_deleted) {
       // The resolver, or a side that only read the file, may have rewritten its entries. Without a
@@ -378,9 +338,12 @@ class FilePlanner {
                             is_certain ? true : snapshot_.AreMerged({ref_.home}));
       EraseEntries(erases ? places_ : Places(), &changes_);
     }
-    PutLinks(ref_, items_, &named_, &record(), &changes_);
     // A rewritten name survives the other side's removal, if that directory is merged later.
     const bool is_threatened = survives_deletion() || !yielding.empty();
+    for (Place& place : named_) {
+      place.link.set_yields(place.link.yields() || is_threatened);
+    }
+    PutLinks(ref_, items_, &named_, &record(), &changes_);
     for (const Place& place : occupant_ || awaits_entry_ ? Places() : named_) {
       PutEntry(snapshot_, ref_, record().mode(), place,
                is_threatened && place.parent() != ref_.home, &changes_);

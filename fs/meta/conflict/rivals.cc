@@ -122,8 +122,8 @@ class ContestPlanner {
     if (is_index) {
       return Evict(inode, claim.place, draft_);
     }
-    KVFS_ASSIGN_OR_RETURN(const auto link_id, draft_->HardLinkId(*inode, claim.place));
-    claim.place.set_link_id(link_id.value_or(claim.place.link_id()));
+    KVFS_ASSIGN_OR_RETURN(const auto link, draft_->LinkOf(*inode, claim.place));
+    claim.place.set_link_id(link.value_or(claim.place).link_id());
     rivals_.push_back({std::move(claim), inode});
     return {};
   }
@@ -225,7 +225,7 @@ class ContestPlanner {
       KVFS_RETURN_IF_ERROR(is_in_trash_ ? Blocker() : MarkAsLoser(rival));
     }
     KVFS_RETURN_IF_ERROR(IsSameName(place, rival.place)
-                             ? draft_->AddName(*rival.inode, place)
+                             ? draft_->KeepName(rival.inode, place)
                              : draft_->Move(rival.inode, rival.place, place));
     rival.place = std::move(place);
     kept_.push_back(std::move(rival));
@@ -286,9 +286,11 @@ Planned<Ino> Contest(std::vector<Claim> claims, const pb::Link& name, Precedence
 }
 
 Blocker DropLoser(Draft::Inode* loser, const pb::Link& place, Draft* draft) {
+  const uint64_t named_at = loser->record.sole_link().named_at();
   KVFS_RETURN_IF_ERROR(draft->Unlink(loser, place));
   if (loser->record.nlink() == 0) {
     *loser->record.mutable_former_link() = place;
+    loser->record.mutable_former_link()->set_named_at(named_at);
     loser->record.set_was_dropped_empty(draft->snapshot().context().has_content_rules &&
                                         loser->record.size() == 0);
   }

@@ -161,6 +161,7 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bo
     SetTime(record.mutable_ctime(), moment.now, moment.set_at);
   }
   if (record.has_sole_link()) {
+    link.set_named_at(record.sole_link().named_at());
     record.clear_sole_link();
   } else {
     changes->Erase(file->ref.home, keys::Link(file->ref.ino, link.link_id()));

@@ -326,7 +326,7 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
                          Moment moment, ChangeSet* changes) {
   pb::Link link = entry.LinkIn(dir, name);
   SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
-  if (options_.is_shared && entry.is_directory() && HasContentRules(client_)) {
+  if (options_.is_shared && HasContentRules(client_)) {
     link.set_named_at(moment.set_at);
   }
   if (options_.is_shared && entry.is_directory() && inode->record.sole_link().parent() != dir.ino) {

@@ -1,0 +1,122 @@
+// One side resolves a conflict, while the writer on the other has not heard of it and goes on.
+#include <gtest/gtest.h>
+#include "fs/vfs/conflict_test_support.h"
+
+namespace kvfs::fs {
+namespace {
+
+using Tree = ConflictSide::Tree;
+
+testing::Contents MergeAll(const testing::Contents& base, const testing::Contents& trunk,
+                           const testing::Contents& branch) {
+  return testing::MergeContents(base, trunk, branch, [](ByteView) { return true; });
+}
+
+// The writer has the later clock, and its directories lose their names.
+class OvertakenResolver : public ::testing::Test {
+ protected:
+  static testing::Contents Base() {
+    ConflictSide side(1, {});
+    side.Write("/f", "base\n");
+    return side.Contents();
+  }
+  void ResolveElsewhere() {
+    sent_ = writer_.Contents();
+    resolved_ = ConflictSide(4, MergeAll(base_, other_.Contents(), sent_)).Contents();
+  }
+  Tree FinalTree() {
+    ConflictSide merged(5, MergeAll(sent_, resolved_, writer_.Contents()));
+    ResolveAll(&merged);
+    ExpectWhole(&merged);
+    return merged.WholeTree();
+  }
+
+  const testing::Contents base_ = Base();
+  ConflictSide other_{2, base_};
+  ConflictSide writer_{3, base_};
+
+ private:
+  testing::Contents sent_;
+  testing::Contents resolved_;
+};
+
+TEST_F(OvertakenResolver, RenamedWinnerDoesNotKeepItsOldName) {
+  other_.Write("/tmp", "");
+  writer_.Write("/tmp", "new");
+  ResolveElsewhere();
+  writer_.Rename("/tmp", "/f");
+  EXPECT_EQ(FinalTree(), (Tree{{"/f", "file new"}}));
+}
+
+TEST_F(OvertakenResolver, RenamedLoserDoesNotKeepItsConflictName) {
+  writer_.Write("/tmp", "new");
+  other_.Mkdir("/tmp");
+  ResolveElsewhere();
+  writer_.Rename("/tmp", "/f");
+  EXPECT_EQ(FinalTree(), (Tree{{"/f", "file new"}, {"/tmp", "dir"}}));
+}
+
+TEST_F(OvertakenResolver, MovedFileThatWasChangedAndDeletedStaysDeleted) {
+  other_.Mkdir("/d");
+  writer_.Mkdir("/d");
+  writer_.Write("/d/tmp", "half");
+  ResolveElsewhere();
+  writer_.Write("/d/tmp", "whole");
+  writer_.Rename("/d/tmp", "/d/done");
+  writer_.Unlink("/d/done");
+  EXPECT_EQ(FinalTree(), (Tree{{"/f", "file base\n"}, {"/d", "dir"}}));
+}
+
+TEST_F(OvertakenResolver, MergedWriteSurvivesADeletionThatHasNotSeenIt) {
+  other_.Write("/f", "edited");
+  writer_.Chmod("/f", 0600);
+  ResolveElsewhere();
+  writer_.Unlink("/f");
+  EXPECT_EQ(FinalTree(), (Tree{{"/f", "file edited"}}));
+}
+
+TEST_F(OvertakenResolver, JoinedLinesSurviveADeletionThatHasNotSeenThem) {
+  other_.Append("/f", "other\n");
+  writer_.Append("/f", "writer\n");
+  ResolveElsewhere();
+  writer_.Unlink("/f");
+  EXPECT_EQ(FinalTree(), (Tree{{"/f", "file base\nother\nwriter\n"}}));
+}
+
+TEST_F(OvertakenResolver, MergedRenameSurvivesADeletionThatHasNotSeenIt) {
+  other_.Rename("/f", "/kept");
+  writer_.Write("/f", "edited");
+  ResolveElsewhere();
+  writer_.Unlink("/f");
+  EXPECT_EQ(FinalTree(), (Tree{{"/kept", "file edited"}}));
+}
+
+TEST_F(OvertakenResolver, MergedChmodSurvivesADeletionThatHasNotSeenIt) {
+  other_.Chmod("/f", 0600);
+  writer_.Write("/f", "edited");
+  ResolveElsewhere();
+  writer_.Unlink("/f");
+  EXPECT_EQ(FinalTree(), (Tree{{"/f", "file edited"}}));
+}
+
+TEST_F(OvertakenResolver, MergedLinkSurvivesADeletionThatHasNotSeenIt) {
+  other_.Link("/f", "/kept");
+  writer_.Write("/f", "edited");
+  ResolveElsewhere();
+  writer_.Unlink("/f");
+  EXPECT_EQ(FinalTree(), (Tree{{"/kept", "file edited"}}));
+}
+
+TEST_F(OvertakenResolver, WriteThatWasMovedSurvivesALaterChmodAndDeletion) {
+  other_.Write("/f", "edited");
+  other_.Write("/g", "");
+  writer_.Rename("/f", "/g");
+  ResolveElsewhere();
+  writer_.vfs.Advance(10'000'000);
+  writer_.Chmod("/g", 0600);
+  writer_.Unlink("/g");
+  EXPECT_EQ(FinalTree(), (Tree{{"/g", "file edited"}}));
+}
+
+}  // namespace
+}  // namespace kvfs::fs
