@@ -198,6 +198,33 @@ class Names(Outcomes):
         self.assertEqual(list(self.machines.path(1).glob("lost+found/*")), [])
 
     @across_partition
+    def test_directories_removed_inside_each_other_return_to_a_former_place(self):
+        self.on(1, "mkdir -p a/x b/y")
+        yield
+        self.on(1, "mv a b/y; rm -r b/y/a")
+        self.on(2, "mv b a/x; rm -r a/x/b; echo text > a/f")
+        yield
+        self.assert_prints("cat b/y/a/f", ["text"])
+
+    @across_partition
+    def test_file_that_loses_one_name_to_an_equal_file_keeps_its_other(self):
+        self.on(1, "mkdir d; echo text > f")
+        yield
+        self.on(1, "mv f a")
+        self.on(2, "mv f d/b; echo text > a")
+        yield
+        self.assert_prints("grep -r . | sort", ["a:text", "d/b:text"])
+
+    @across_partition
+    def test_latest_rename_of_a_directory_wins_over_a_later_change(self):
+        self.on(1, "mkdir old")
+        yield
+        self.on_both("mv old by$M")
+        self.on(1, "mkdir by1/inner")
+        yield
+        self.assert_prints("find *", ["by2", "by2/inner"])
+
+    @across_partition
     def test_appended_lines_are_joined(self):
         self.on(1, "echo base > log")
         yield
