@@ -18,6 +18,7 @@ class OvertakenResolver : public ::testing::Test {
   static testing::Contents Base() {
     ConflictSide side(1, {});
     side.Write("/f", "base\n");
+    side.Mkdir("/old");
     return side.Contents();
   }
   void ResolveElsewhere() {
@@ -28,7 +29,9 @@ class OvertakenResolver : public ::testing::Test {
     ConflictSide merged(5, MergeAll(sent_, resolved_, writer_.Contents()));
     ResolveAll(&merged);
     ExpectWhole(&merged);
-    return merged.WholeTree();
+    Tree tree = merged.WholeTree();
+    tree.erase("/old");
+    return tree;
   }
 
   const testing::Contents base_ = Base();
@@ -65,6 +68,25 @@ TEST_F(OvertakenResolver, MovedFileThatWasChangedAndDeletedStaysDeleted) {
   writer_.Rename("/d/tmp", "/d/done");
   writer_.Unlink("/d/done");
   EXPECT_EQ(FinalTree(), (Tree{{"/f", "file base\n"}, {"/d", "dir"}}));
+}
+
+TEST_F(OvertakenResolver, MovedDirectoryTakesItsNewName) {
+  other_.Mkdir("/d");
+  writer_.Mkdir("/d");
+  writer_.Mkdir("/d/tmp");
+  ResolveElsewhere();
+  writer_.Rename("/d/tmp", "/d/done");
+  EXPECT_EQ(FinalTree(), (Tree{{"/f", "file base\n"}, {"/d", "dir"}, {"/d/done", "dir"}}));
+}
+
+TEST_F(OvertakenResolver, FileThatAMovedDirectoryDisplacedTakesItsNewName) {
+  writer_.Rename("/old", "/d");  // it keeps the name, since it is older
+  writer_.Write("/d/tmp", "new");
+  other_.Mkdir("/d");
+  other_.Mkdir("/d/tmp");
+  ResolveElsewhere();
+  writer_.Rename("/d/tmp", "/f");
+  EXPECT_EQ(FinalTree(), (Tree{{"/f", "file new"}, {"/d", "dir"}, {"/d/tmp", "dir"}}));
 }
 
 TEST_F(OvertakenResolver, MergedWriteSurvivesADeletionThatHasNotSeenIt) {

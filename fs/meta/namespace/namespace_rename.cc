@@ -325,9 +325,14 @@ void Namespace::AssertBorders(const LoadedInode& inode, InodeRef dir, ChangeSet*
 void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef dir, ByteView name,
                          Moment moment, ChangeSet* changes) {
   pb::Link link = entry.LinkIn(dir, name);
-  SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
-  if (options_.is_shared && HasContentRules(client_)) {
+  if (options_.unites_directories) {  // a user's concurrent rename wins, as in Draft::Move
+    link.set_named_at(inode->record.sole_link().named_at());
+    link.set_yields(!entry.is_directory());
+  } else if (options_.is_shared && HasContentRules(client_)) {
     link.set_named_at(moment.set_at);
+  }
+  if (!link.yields()) {
+    SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
   }
   if (options_.is_shared && entry.is_directory() && inode->record.sole_link().parent() != dir.ino) {
     changes->PutWork(inode->ref.ino, keys::Work(keys::WorkKind::kMoved, inode->ref,
