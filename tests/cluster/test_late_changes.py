@@ -20,6 +20,8 @@ CASES = {
     "loser": Case("mkdir t", "echo l > t", "f:base t~:l", "mv t f", "f:l"),
     "union": Case("mkdir d; echo d > d/own", "mkdir d; echo l > d/t", "d/own:d d/t:l f:base",
                   "echo more >> d/t; rm d/t", "d/own:d f:base"),
+    "subdirectory": Case("mkdir d", "mkdir -p d/t; echo l > d/t/g", "d/t/g:l f:base",
+                         "mv d/t d/done", "d/done/g:l f:base"),
 }
 
 
