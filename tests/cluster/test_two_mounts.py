@@ -137,6 +137,20 @@ class SeeingEachOther(TwoMounts):
             os.close(os.open("x", os.O_CREAT | os.O_WRONLY, dir_fd=inside))
         self.assertIn(caught.exception.errno, (errno.ENOENT, errno.ESTALE))
 
+    def test_earlier_read_keeps_the_access_time_that_another_mount_sets(self):
+        for name in ("link", "first", "second"):
+            os.symlink("target", self.here(name))
+            os.utime(self.here(name), (1, 1), follow_symlinks=False)
+        self.until(lambda: os.path.islink(self.there("second")))
+        os.readlink(self.there("link"))
+        time.sleep(0.002)  # mounts are ordered by the millisecond
+        os.utime(self.here("link"), (1000, 1000), follow_symlinks=False)
+        # Access times are written in rounds. Once a later round shows, that of the link is over.
+        for name in ("first", "second"):
+            os.readlink(self.there(name))
+            self.until(lambda name=name: os.lstat(self.here(name)).st_atime > 1)
+        self.assertEqual(os.lstat(self.here("link")).st_atime, 1000)
+
 
 F_OFD_SETLK = 37  # of <fcntl.h>; Python's module has no name for it before 3.13
 

@@ -110,6 +110,12 @@ struct DirPage {
   uint64_t next_cookie = 0;  // where to go on
 };
 
+// The time of a read whose atime is written later.
+struct ReadTime {
+  TimeSpec wall;
+  client::HybridTime hybrid = 0;  // orders the read against the `set_at` of the stored atime
+};
+
 // Whether a read at `now` moves the atime.
 bool RelatimeIsDue(const Attr& attr, TimeSpec now);
 
@@ -143,8 +149,8 @@ class Namespace {
   Task<FsResult<Attr>> SetAttr(InodeRef ref, SetAttrRequest request, Credentials who);
   // Moves atime to now where relatime says so (older than mtime or ctime, or than a day).
   Task<Errno> TouchAtime(InodeRef ref);
-  // The same for a read at `when`, a while ago.
-  Task<Errno> TouchAtimeAt(InodeRef ref, TimeSpec when);
+  // The same for a read at `when`, a while ago. Keeps the atime of a later utimens or read.
+  Task<Errno> TouchAtimeAt(InodeRef ref, ReadTime when);
 
   // Regular files, FIFOs, sockets, devices. `mode` with type bits. EEXIST, ENOENT (dir removed),
   // ENAMETOOLONG, EMLINK, ENOSPC. `ino`: a number from AllocateInode, or 0.
@@ -244,7 +250,7 @@ class Namespace {
   // Returns the error for an entry whose inode was not found; kRetry if a new lookup may succeed.
   Task<Errno> ExplainDanglingEntry(InodeRef dir, Bytes name, const FoundEntry* entry);
   Task<FsResult<Attr>> TrySetAttr(InodeRef ref, SetAttrRequest request, Freshness freshness);
-  Task<Errno> TryTouchAtime(InodeRef ref, TimeSpec now);
+  Task<Errno> TryTouchAtime(InodeRef ref, ReadTime when);
 
   Task<FsResult<NodeInfo>> Make(InodeRef dir, Bytes name, NewInode what, Credentials who);
   Task<FsResult<NodeInfo>> TryMake(InodeRef dir, Bytes name, NewInode what, Credentials who);

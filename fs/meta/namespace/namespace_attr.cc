@@ -10,6 +10,21 @@
 #include "fs/meta/namespace/namespace.h"
 
 namespace kvfs::fs {
+namespace {
+
+// Returns whether the record's atime comes from a utimens or a read that followed `read`.
+bool HasLaterAtime(const pb::Inode& record, ReadTime read, client::HybridTime now) {
+  const client::HybridTime set_at = record.atime().set_at();
+  // A stamp from a clock that was ahead must not freeze the atime until that time has come.
+  if (set_at <= read.hybrid || set_at > now) {
+    return false;
+  }
+  // A read leaves the ctime alone. Its stamp dates the delayed write, and its value the read.
+  const bool is_from_read = set_at > record.ctime().set_at();
+  return !is_from_read || GetTime(record.atime()) > read.wall;
+}
+
+}  // namespace
 
 Task<FsResult<Attr>> Namespace::SetAttr(InodeRef ref, SetAttrRequest request, Credentials) {
   auto attr = co_await RecentThenNow(
@@ -71,25 +86,29 @@ Task<Errno> Namespace::ChmodAcl(const LoadedInode* inode, ChangeSet* changes) {
 }
 
 Task<Errno> Namespace::TouchAtime(InodeRef ref) {
-  const TimeSpec now = WallTime(env_.clock);
+  const ReadTime now{.wall = WallTime(env_.clock), .hybrid = client_->Now()};
   const Errno done = co_await TouchAtimeAt(ref, now);
   co_return done;
 }
 
-Task<Errno> Namespace::TouchAtimeAt(InodeRef ref, TimeSpec when) {
+Task<Errno> Namespace::TouchAtimeAt(InodeRef ref, ReadTime when) {
   const Errno done = co_await RetryOnConflict([&] { return TryTouchAtime(ref, when); });
   co_return done;
 }
 
-Task<Errno> Namespace::TryTouchAtime(InodeRef ref, TimeSpec now) {
+Task<Errno> Namespace::TryTouchAtime(InodeRef ref, ReadTime when) {
   auto inode = co_await Load(ref, Freshness::kRecent);
   if (!inode.ok()) {
     co_return inode.error();
   }
-  if (!RelatimeIsDue(AttrOf(inode->record), now)) {
+  if (!RelatimeIsDue(AttrOf(inode->record), when.wall)) {
     co_return 0;
   }
-  SetTime(inode->record.mutable_atime(), now, client_->Now());
+  const client::HybridTime now = client_->Now();
+  if (HasLaterAtime(inode->record, when, now)) {
+    co_return 0;
+  }
+  SetTime(inode->record.mutable_atime(), when.wall, now);
   ChangeSet changes;
   changes.Update(*inode);
   changes

@@ -1,13 +1,14 @@
 #include "fs/vfs/core/atime_queue.h"
 
-#include "fs/meta/namespace/namespace.h"
+#include "fs/meta/model/names.h"
 
 namespace kvfs::fs {
 
-void AtimeQueue::Add(InodeRef ref, TimeSpec when) {
+void AtimeQueue::Add(InodeRef ref) {
   if (!is_on_) {
     return;
   }
+  const ReadTime when{.wall = WallTime(clock_), .hybrid = client_->Now()};
   std::lock_guard lock(mutex_);
   if (touches_.size() < kMaxTouches || touches_.contains(ref.ino)) {
     touches_[ref.ino] = {.ref = ref, .when = when};
@@ -30,21 +31,30 @@ void AtimeQueue::Overlay(Attr* attr) const {
   }
   std::lock_guard lock(mutex_);
   auto it = touches_.find(attr->ino);
-  if (it != touches_.end() && RelatimeIsDue(*attr, it->second.when)) {
-    attr->atime = it->second.when;
+  if (it != touches_.end() && RelatimeIsDue(*attr, it->second.when.wall)) {
+    attr->atime = it->second.when.wall;
   }
 }
 
-std::vector<AtimeQueue::Touch> AtimeQueue::TakeAll() {
+std::vector<AtimeQueue::Touch> AtimeQueue::Pending() const {
   std::lock_guard lock(mutex_);
   std::vector<Touch> all;
   all.reserve(touches_.size());
   for (const auto& [ino, touch] : touches_) {
     all.push_back(touch);
   }
-  touches_.clear();
-  is_empty_ = true;
   return all;
+}
+
+void AtimeQueue::Finish(const std::vector<Touch>& touches) {
+  std::lock_guard lock(mutex_);
+  for (const Touch& touch : touches) {
+    const auto it = touches_.find(touch.ref.ino);
+    if (it != touches_.end() && it->second.when.hybrid == touch.when.hybrid) {
+      touches_.erase(it);
+    }
+  }
+  is_empty_ = touches_.empty();
 }
 
 }  // namespace kvfs::fs

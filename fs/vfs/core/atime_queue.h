@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "fs/meta/model/types.h"
+#include "fs/meta/namespace/namespace.h"
 
 namespace kvfs::fs {
 
@@ -18,23 +19,30 @@ class AtimeQueue {
  public:
   struct Touch {
     InodeRef ref;
-    TimeSpec when;
+    ReadTime when;
   };
 
   // `is_on`: false drops everything (noatime).
-  explicit AtimeQueue(bool is_on) : is_on_(is_on) {}
+  AtimeQueue(bool is_on, env::Clock* clock, client::Client* client)
+      : is_on_(is_on), clock_(clock), client_(client) {}
 
-  void Add(InodeRef ref, TimeSpec when);
+  // Records a read that happens now.
+  void Add(InodeRef ref);
   // An explicit utimens is newer than what waits here.
   void Drop(Ino ino);
   // What the attributes will say, by the rule of relatime.
   void Overlay(Attr* attr) const;
-  std::vector<Touch> TakeAll();
+  // Returns the touches to write. Overlay goes on showing them until they are passed to Finish.
+  std::vector<Touch> Pending() const;
+  // Removes the touches, except those that a later read has replaced.
+  void Finish(const std::vector<Touch>& touches);
 
  private:
   static constexpr size_t kMaxTouches = 16384;
 
   const bool is_on_;
+  env::Clock* const clock_;
+  client::Client* const client_;
   mutable std::mutex mutex_;  // guards touches_
   std::unordered_map<Ino, Touch> touches_;
   std::atomic<bool> is_empty_ = true;

@@ -61,7 +61,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
                       options.report_conflict),
       trash_(options.trash_micros, options.is_shared, client_, env, &namespace_, files_->contents(),
              [this](Ino directory, const Bytes& name) { kernel_.ForgetNameSoon(directory, name); }),
-      atimes_(options.keeps_atime && client->local_replica() == nullptr),
+      atimes_(options.keeps_atime && client->local_replica() == nullptr, env.clock, client),
       worker_(env.scheduler, options.work_interval_micros, [this] { return RunWork(); }),
       locks_(options.is_shared && options.shares_locks
                  ? std::make_unique<LockManager>(LockOptionsOf(options), client, env)
@@ -301,7 +301,7 @@ uint64_t VfsImpl::DirtyBytes(Ino ino) const { return files_->DirtyBytes(ino); }
 Task<void> VfsImpl::WriteAtimes() {
   // Concurrent updates in one directory share a transaction.
   constexpr size_t kAtOnce = 48;
-  std::vector<AtimeQueue::Touch> touches = atimes_.TakeAll();
+  std::vector<AtimeQueue::Touch> touches = atimes_.Pending();
   std::ranges::stable_sort(touches, {}, [](const auto& touch) { return touch.ref.home; });
   bool is_reachable = true;
   for (size_t first = 0; first < touches.size() && is_reachable; first += kAtOnce) {
@@ -324,6 +324,7 @@ Task<void> VfsImpl::WriteAtimes() {
       is_reachable = is_reachable && done != ETIMEDOUT;
     }
   }
+  atimes_.Finish(touches);
 }
 
 void VfsImpl::CountOperation() {

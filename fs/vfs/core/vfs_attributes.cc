@@ -137,7 +137,7 @@ Task<FsResult<Bytes>> VfsImpl::ReadLink(Ino ino) {
   }
   auto target = co_await namespace_.ReadSymlink(*ref);
   if (target.ok()) {
-    atimes_.Add(*ref, WallTime(env_.clock));
+    atimes_.Add(*ref);
   }
   co_return target;
 }

@@ -55,7 +55,7 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
   }
   constexpr uint32_t kDirectoryType = S_IFDIR >> 12;
   if (cookie == 0) {
-    atimes_.Add(*ref, WallTime(env_.clock));
+    atimes_.Add(*ref);
     const DirEntry self{.name = ".", .ref = *ref, .type = kDirectoryType, .cookie = kDotCookie};
     if (!sink(self, nullptr)) {
       co_return 0;

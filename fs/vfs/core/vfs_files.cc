@@ -201,7 +201,7 @@ Task<FsResult<ReadPieces>> VfsImpl::Read(Ino, uint64_t handle, uint64_t offset, 
     co_return Errno(ESTALE);
   }
   if (pieces.ok() && (file->flags & O_NOATIME) == 0 && !file->has_read.exchange(true)) {
-    atimes_.Add(file->ref, WallTime(env_.clock));
+    atimes_.Add(file->ref);
   }
   co_return pieces;
 }
