@@ -223,9 +223,12 @@ class Observation(ObservationTest):
         buckets = [value for name, value in metrics.items()
                    if name.startswith('kvfs_request_seconds_bucket{method="apply"')]
         self.assertEqual(buckets, sorted(buckets))
-        # The same through kvfs-admin.
-        other = set(parse_metrics(self.admin("metrics").stdout))  # of node 2
-        self.assertEqual((other ^ set(metrics)) - {"kvfs_antientropy_calm_age_seconds"}, set())
+        # A background job's series appear with its first run, which can fall between two requests.
+        def has_same_series():
+            printed = self.admin("metrics", "--peer", self.cluster.addresses[1],
+                                 "--cluster", self.cluster.name, peer=False).stdout
+            return parse_metrics(printed).keys() == parse_metrics(ask(self.http[0], "/metrics")[1]).keys()
+        wait_for("kvfs-admin and HTTP to show the same series", has_same_series)
 
     def test_metrics_of_a_mount(self):
         before = parse_metrics(ask(self.http[1], "/metrics")[1])
