@@ -69,6 +69,22 @@ Row Place(const Member& member) {
   return {std::to_string(member.node), member.datacentre, member.zone.empty() ? "-" : member.zone};
 }
 
+// Counts transfers without chunks separately, because they copy little data and can outnumber the
+// replicas.
+std::string SummarizeTransfers(const Plan& plan) {
+  const uint64_t replicas = uint64_t{plan.next.partition_count()} * plan.next.replica_count();
+  const auto moving =
+      static_cast<uint64_t>(std::ranges::count_if(plan.transfers, [&](const Transfer& transfer) {
+        return plan.next.KeepsChunks(transfer.to, transfer.partition);
+      }));
+  std::string line = std::to_string(moving) + " of " + std::to_string(replicas) +
+                     " replicas move (" + Percent(moving, replicas) + ")";
+  if (moving < plan.transfers.size()) {
+    line += ", plus " + Plural(plan.transfers.size() - moving, "transfer") + " of metadata only";
+  }
+  return line + "\n";
+}
+
 }  // namespace
 
 std::string Picture(const Layout& layout) {
@@ -129,9 +145,7 @@ std::string Picture(const Layout& current, const Plan& plan) {
     sent.push_back(
         {std::to_string(ends.first), std::to_string(ends.second), std::to_string(count)});
   }
-  const uint64_t all = uint64_t{plan.next.partition_count()} * plan.next.replica_count();
-  return out + Table(sent, 2) + std::to_string(plan.transfers.size()) + " of " +
-         std::to_string(all) + " replicas move (" + Percent(plan.transfers.size(), all) + ")\n";
+  return out + Table(sent, 2) + SummarizeTransfers(plan);
 }
 
 }  // namespace kvfs::ring

@@ -132,5 +132,18 @@ TEST(Picture, OfAPlan) {
   EXPECT_THAT(Picture(current, *nothing), HasSubstr("no partition moves\n"));
 }
 
+TEST(Picture, CountsMetadataCopiesApartFromMovingReplicas) {
+  const Layout current = FirstLayout(Even(4, 1, 3, 1));
+  const auto everywhere = PlanChange(current, {{.kind = Change::Kind::kKeysEverywhere}});
+  ASSERT_TRUE(everywhere.ok());
+  EXPECT_THAT(Picture(current, *everywhere),
+              HasSubstr("\n0 of 16 replicas move (0.0 %), plus 32 transfers of metadata only\n"));
+
+  const auto grown = PlanChange(everywhere->next, {Join(7, "z0")});
+  ASSERT_TRUE(grown.ok());
+  EXPECT_THAT(Picture(everywhere->next, *grown),
+              HasSubstr("\n4 of 16 replicas move (25.0 %), plus 12 transfers of metadata only\n"));
+}
+
 }  // namespace
 }  // namespace kvfs::ring
