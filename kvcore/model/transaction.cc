@@ -176,7 +176,9 @@ class Planner {
     KVFS_ASSIGN_OR_RETURN(const VersionedValue current, Current(items_, Key(write.ck)));
     VersionedValue value = Supersede(current, {context_.dot, context_.time, false, write.value});
     for (const Sibling& other : current.siblings) {
-      if (!other.tombstone && VersionId{other.dot.epoch, other.dot.counter} != seen) {
+      // An equal value is no conflict: a restored intent may have been applied before (rule 33).
+      if (!other.tombstone && VersionId{other.dot.epoch, other.dot.counter} != seen &&
+          other.value != write.value) {
         value.siblings.push_back(other);
       }
     }

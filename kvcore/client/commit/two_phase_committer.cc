@@ -196,20 +196,33 @@ Task<std::vector<CommitResult>> TwoPhaseCommitter::PrepareAll(
 Task<Status> TwoPhaseCommitter::RenewIntents(const std::vector<Txn>* txns, OpId op,
                                              std::set<env::NodeId> deciding_nodes,
                                              env::Deadline deadline) {
-  std::vector<Task<CommitResult>> steps;
+  const Intent commit{.deciding_pk = txns->front().pk, .op = op};
+  const auto renew = [&](Txn step) -> Task<Status> {
+    CommitResult result = co_await parts_.keys->Submit(step, kSyncSteps, deadline);
+    if (result.status.code() != Code::kConflict) {
+      co_return result.status;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const Decision decision, co_await ReadDecision(&commit, deadline));
+    if (decision == Decision::kCommitted) {
+      co_return Status::Ok();  // another client has applied the intent
+    }
+    // An abort may have removed it. The decision would override the abort, so it needs the intent.
+    step.asserts.clear();
+    result = co_await parts_.keys->Submit(std::move(step), kSyncSteps, deadline);
+    co_return result.status;
+  };
+  std::vector<Task<Status>> steps;
   for (size_t i = 1; i < txns->size(); ++i) {
     const Txn& txn = (*txns)[i];
     if (!txn.is_new_pk) {
-      steps.push_back(parts_.keys->Submit(Renew(txn, txns->front().pk, op, deciding_nodes),
-                                          kSyncSteps, deadline));
+      steps.push_back(renew(Renew(txn, commit.deciding_pk, op, deciding_nodes)));
     }
   }
   Status failure;
-  for (Task<CommitResult>& step : steps) {
-    const CommitResult renewed = co_await step;
-    // After a conflict the intent is applied, removed or in another branch (rule 29).
-    if (!renewed.status.ok() && renewed.status.code() != Code::kConflict) {
-      failure = Status::Unavailable(renewed.status.message());
+  for (Task<Status>& step : steps) {
+    const Status renewed = co_await step;
+    if (!renewed.ok()) {
+      failure = Status::Unavailable(renewed.message());
     }
   }
   co_return failure;

@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/replication/coordinator/probes.h"
@@ -25,6 +26,12 @@ Status NotMerged(env::NodeId holder) {
 Status OutOfReach(uint32_t partition) {
   return Status::Unavailable("no replica of partition " + std::to_string(partition) +
                              " is reachable from here");
+}
+
+// Returns whether `txn` renews, applies or removes an intent, and requires only that it exists.
+bool IsIntentStep(const Txn& txn) {
+  return txn.asserts.size() == 1 && txn.asserts[0].kind == Assert::Kind::kPresent &&
+         txn.asserts[0].ck.starts_with(kIntentTag) && !txn.writes.empty();
 }
 
 Task<Result<env::NodeId>> Choose(Router* router, std::vector<env::NodeId> candidates) {
@@ -118,7 +125,7 @@ Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, boo
                                        env::Deadline deadline, uint64_t settled, Without without,
                                        FollowUp* follow_up) {
   const int64_t now = clock_->MonotonicMicros();
-  SubmitProgress progress(first_attempt, without.available);
+  SubmitProgress progress(first_attempt, without.available, /*is_idempotent=*/IsIntentStep(txn));
   Submission call{std::move(txn),      op,  sync, settled, deadline, std::move(without),
                   std::move(progress), now, now};
   if (follow_up != nullptr && follow_up->request.pk() == call.txn.pk) {
@@ -179,7 +186,7 @@ Task<std::optional<Setback>> Coordinator::SubmitDegraded(Submission* call, env::
       co_return Setback::kNoAnswer;
     }
   }
-  Bytes body = DegradedRequest(call->txn, call->op, call->progress.attempt(), call->sync,
+  Bytes body = DegradedRequest(call->txn, call->op, call->progress.degraded_attempt(), call->sync,
                                call->settled, without)
                    .SerializeAsString();
   const auto answer = co_await peers_->Call(replica, Method::kSubmit, std::move(body),

@@ -10,10 +10,11 @@ Status WithCause(const Status& failed, const std::string& cause) {
   return is_unanswered && !cause.empty() ? Status(failed.code(), cause, failed.reason()) : failed;
 }
 
-SubmitProgress::SubmitProgress(bool is_first_attempt, bool may_use_branches)
+SubmitProgress::SubmitProgress(bool is_first_attempt, bool may_use_branches, bool is_idempotent)
     : attempt_(is_first_attempt ? 1 : 2),
       may_have_happened_(!is_first_attempt),
-      may_be_in_branch_(!is_first_attempt && may_use_branches) {
+      may_be_in_branch_(!is_first_attempt && may_use_branches),
+      is_idempotent_(is_idempotent) {
   result_.status = Status::Unavailable("no replica of the partition was contacted");
 }
 
@@ -45,7 +46,7 @@ std::optional<Setback> SubmitProgress::TakeFailure(const Status& failure, const 
 
 std::optional<Setback> SubmitProgress::TakeDecision(const pb::SubmitReply& reply) {
   const pb::Outcome& outcome = reply.outcome();
-  if (outcome.conflict() && may_be_in_branch_) {
+  if (outcome.conflict() && may_be_in_branch_ && !is_idempotent_) {
     result_.status =
         Status(Code::kOutcomeUnknown,
                "the write was refused, but another replica may have accepted it without a quorum");

@@ -18,7 +18,8 @@ Status WithCause(const Status& failed, const std::string& cause);
 
 class SubmitProgress {
  public:
-  SubmitProgress(bool is_first_attempt, bool may_use_branches);
+  // With `is_idempotent`, it does not matter which attempt runs, so every refusal is final.
+  SubmitProgress(bool is_first_attempt, bool may_use_branches, bool is_idempotent = false);
 
   struct Attempt {
     bool is_degraded = false;
@@ -37,6 +38,8 @@ class SubmitProgress {
   }
 
   uint32_t attempt() const { return attempt_; }
+  // The number to send to a replica without a majority, which may leave a refused retry open.
+  uint32_t degraded_attempt() const { return is_idempotent_ ? 1 : attempt_; }
   bool may_have_happened() const { return may_have_happened_; }
   // When a replica without a majority first left the outcome open.
   std::optional<int64_t> blocked_since() const { return blocked_since_; }
@@ -52,6 +55,7 @@ class SubmitProgress {
   uint32_t attempt_;  // stays 1 until an attempt may have run
   bool may_have_happened_;
   bool may_be_in_branch_;
+  bool is_idempotent_;
   bool needs_merge_ = false;
   bool is_final_ = false;
   std::optional<int64_t> blocked_since_;

@@ -33,5 +33,13 @@ TEST(SubmitProgress, RefusalIsFinalOnlyOnceNoBranchCanHoldTheWrite) {
   EXPECT_EQ(progress.Finish().status.code(), Code::kConflict);
 }
 
+TEST(SubmitProgress, RefusalOfAnIdempotentTransactionNeedsNoMerge) {
+  SubmitProgress progress(true, true, /*is_idempotent=*/true);
+  EXPECT_EQ(progress.Take(Status(Code::kOutcomeUnknown, "lost"), {.is_degraded = true}),
+            Setback::kNoAnswer);
+  EXPECT_EQ(progress.Take(DecidedConflict(), {}), std::nullopt);
+  EXPECT_EQ(progress.Finish().status.code(), Code::kConflict);
+}
+
 }  // namespace
 }  // namespace kvfs::replication
