@@ -296,7 +296,8 @@ Task<Errno> Namespace::CountSubdirectories(InodeRef dir, int64_t delta, ChangeSe
   }
   const int64_t count = static_cast<int64_t>(parent->record.subdirectories()) + delta;
   if (count < 0) {
-    co_return freshness == Freshness::kRecent ? kRetry : Errno(EIO);
+    // Another mount may have removed the subdirectory since its entry was read.
+    co_return freshness == Freshness::kRecent || options_.is_shared ? kRetry : Errno(EIO);
   }
   if (count + 2 > int64_t{kMaxLinks}) {
     co_return EMLINK;
