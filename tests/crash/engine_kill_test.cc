@@ -144,15 +144,18 @@ TEST_F(EngineKill, EveryWriteThatReturnedIsThere) {
   std::mt19937_64 random(seed_);
   Contents state;
   uint64_t upto = 0;
-  // On a busy machine a writer gets less done before it is killed, so more rounds are needed.
+  // On a busy machine a writer gets less done before it is killed, so more and longer rounds are
+  // needed.
+  constexpr int kMaxExtraRounds = 50;
   const auto is_enough = [&] {
     return upto > 1000 && progress_->compactions > 0 && progress_->blob_rewrites > 0;
   };
-  for (int round = 0; round < rounds || (!is_enough() && round < 10 * rounds); ++round) {
+  for (int round = 0; round < rounds || (!is_enough() && round < rounds + kMaxExtraRounds); ++round) {
     SCOPED_TRACE("seed " + std::to_string(seed_) + ", round " + std::to_string(round));
     const pid_t writer = Start([this] { return WriteForEver(); });
     ASSERT_GT(writer, 0);
-    ::usleep(static_cast<useconds_t>(random() % 4 == 0 ? random() % 5000 : random() % 200'000));
+    const uint64_t longest = 200'000 * static_cast<uint64_t>(std::max(1, round - rounds));
+    ::usleep(static_cast<useconds_t>(random() % 4 == 0 ? random() % 5000 : random() % longest));
     ASSERT_EQ(::kill(writer, SIGKILL), 0);
     int status = 0;
     ASSERT_EQ(::waitpid(writer, &status, 0), writer);
