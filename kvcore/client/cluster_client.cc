@@ -215,7 +215,7 @@ Task<Status> ClusterClient::LoadInfo() {
   }
 }
 
-HybridTime ClusterClient::Now() { return hybrid_clock_.Now(parts_.clock->WallNanos() / 1'000'000); }
+HybridTime ClusterClient::Now() { return hybrid_clock_.Now(parts_.clock->WallNanos()); }
 
 // ---- reads -----------------------------------------------------------------
 

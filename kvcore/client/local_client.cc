@@ -49,7 +49,7 @@ Task<Result<SpaceInfo>> LocalClient::Space() {
 }
 
 HybridTime LocalClient::Now() {
-  return parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000);
+  return parts_.hybrid_clock->Now(parts_.clock->WallNanos());
 }
 
 Task<Result<std::vector<std::optional<Item>>>> LocalClient::GetRecent(std::vector<ItemKey> keys) {

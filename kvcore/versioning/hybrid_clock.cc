@@ -4,8 +4,11 @@
 
 namespace kvfs::versioning {
 
-HybridTime HybridClock::Now(int64_t wall_millis) {
-  const HybridTime wall = HybridFromMillis(wall_millis);
+HybridTime HybridClock::Now(int64_t wall_nanos) {
+  constexpr int64_t kNanosPerMilli = 1'000'000;
+  const auto rest = static_cast<uint64_t>(std::max<int64_t>(wall_nanos, 0) % kNanosPerMilli);
+  const HybridTime wall =
+      HybridFromMillis(wall_nanos / kNanosPerMilli) + (rest << kHybridCounterBits) / kNanosPerMilli;
   HybridTime last = last_.load(std::memory_order_relaxed);
   HybridTime next = 0;
   do {

@@ -28,8 +28,9 @@ class HybridClock {
   // `max_lead_millis`: how far ahead of this machine's clock a time seen elsewhere may be.
   explicit HybridClock(int64_t max_lead_millis) : max_lead_millis_(max_lead_millis) {}
 
-  // Greater than every earlier answer and every time observed.
-  HybridTime Now(int64_t wall_millis);
+  // Greater than every earlier answer and every time observed. The counter starts at the elapsed
+  // fraction of the millisecond: from 0, the busier of two machines would seem to write later.
+  HybridTime Now(int64_t wall_nanos);
 
   // A time from elsewhere. kInvalidArgument, and no change, if it leads by more than the bound: one
   // clock that is years ahead must not drag everybody's along.

@@ -174,21 +174,35 @@ TEST(VersionId, TellsStatesApart) {
   EXPECT_NE(IdOf(two), IdOf(other));
 }
 
+constexpr int64_t kNanosPerMilli = 1'000'000;
+
+TEST(HybridClock, OrdersTwoMachinesWithinOneMillisecond) {
+  HybridClock busy(0);
+  HybridClock idle(0);
+  for (int64_t nanos = 7 * kNanosPerMilli; nanos < 8 * kNanosPerMilli; nanos += 2000) {
+    busy.Now(nanos);
+    const HybridTime earlier = busy.Now(nanos);
+    const HybridTime later = idle.Now(nanos + 1000);
+    ASSERT_LT(earlier, later);
+    ASSERT_EQ(MillisOf(later), 7);
+  }
+}
+
 TEST(HybridClock, NeverGoesBackAndFollowsTheWallClock) {
   HybridClock clock(1000);
-  const HybridTime first = clock.Now(50'000);
+  const HybridTime first = clock.Now(50'000 * kNanosPerMilli);
   EXPECT_EQ(MillisOf(first), 50'000);
-  const HybridTime second = clock.Now(10);
+  const HybridTime second = clock.Now(10 * kNanosPerMilli);
   EXPECT_GT(second, first);
-  EXPECT_EQ(MillisOf(clock.Now(60'000)), 60'000);
+  EXPECT_EQ(MillisOf(clock.Now(60'000 * kNanosPerMilli)), 60'000);
 }
 
 TEST(HybridClock, ATimeTooFarAheadIsRefused) {
   HybridClock clock(1000);
   EXPECT_TRUE(clock.Observe(HybridFromMillis(50'900), 50'000).ok());
-  EXPECT_GT(clock.Now(50'000), HybridFromMillis(50'900));
+  EXPECT_GT(clock.Now(50'000 * kNanosPerMilli), HybridFromMillis(50'900));
   EXPECT_EQ(clock.Observe(HybridFromMillis(52'000), 50'000).code(), Code::kInvalidArgument);
-  EXPECT_LT(clock.Now(50'000), HybridFromMillis(52'000));
+  EXPECT_LT(clock.Now(50'000 * kNanosPerMilli), HybridFromMillis(52'000));
 }
 
 }  // namespace

@@ -294,6 +294,17 @@ class OpenFiles(Outcomes):
         self.assert_prints("cat f f.conflict-*", ["winner", "continued", "loser"])
 
     @across_partition
+    def test_later_write_wins_within_one_millisecond(self):
+        self.on(1, "for n in $(seq 20); do echo base > f$n; done")
+        yield
+        for name in self.names():
+            with open(self.path(1, name), "r+b", 0) as later:
+                self.path(2, name).write_text("loser\n")
+                later.write(b"winner\n")
+        yield
+        self.assert_prints("cat f? f?? | uniq", ["winner"])
+
+    @across_partition
     def test_log_that_was_empty_when_the_machines_met_is_joined(self):
         yield
         self.on(1, "echo first >> log")

@@ -245,7 +245,7 @@ Status Journal::AppendLocked(const replication::Commit& commit,
   record.set_actor(dot.epoch);
   record.set_counter(dot.counter);
   record.set_order(extent_.order + 1);
-  record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000));
+  record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos()));
   Counts deps = Ahead(extent_.applied, extent_.floor);
   deps.erase(actor_);
   replication::ToProto(deps, record.mutable_deps());

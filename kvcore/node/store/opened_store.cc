@@ -124,7 +124,7 @@ Status RenewClusterUid(const env::Env& env, Identity* identity, LocalStore* stor
   writes.back().key = replication::PkPrefix(key.pk) + key.ck;
   versioning::HybridClock clock(0);
   versioning::EncodeLone({identity->storage_epochs.back(), 1},
-                         clock.Now(env.clock->WallNanos() / 1'000'000), before->value(),
+                         clock.Now(env.clock->WallNanos()), before->value(),
                          &writes.back().value);
   KVFS_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
   KVFS_ASSIGN_OR_RETURN(const auto after, items.Get(key));
@@ -196,7 +196,7 @@ Task<Status> FoundCluster(Bytes cluster_id, WorkOwner owner, env::Env env, Opene
   versioning::HybridClock clock(0);
   KVFS_CO_ASSIGN_OR_RETURN(std::vector<StoreWrite> writes,
                            ClusterItems(identity, {identity.storage_epochs.back(), counter},
-                                        clock.Now(env.clock->WallNanos() / 1'000'000), &store));
+                                        clock.Now(env.clock->WallNanos()), &store));
   // What is there was written in the first epoch, so that no reign is to have it.
   for (uint32_t partition = 0; partition >> identity.partition_bits == 0; ++partition) {
     writes.push_back(replication::PromiseWrite(partition, {1, identity.node_id}));

@@ -18,7 +18,7 @@ Task<Result<PkState>> ReplicatedPrimary::MergeHeld(const Hold& hold, Bytes pk,
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t counter, co_await parts_.dots->Take(1));
   MergeContext context;
   context.dot = {options_.storage_epoch, counter};
-  context.time = parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000);
+  context.time = parts_.hybrid_clock->Now(parts_.clock->WallNanos());
   KVFS_CO_ASSIGN_OR_RETURN(const MergePlan plan, planner(context));
   KVFS_CO_ASSIGN_OR_RETURN(const PkState previous, parts_.replica->store.StateOf(pk));
   if (plan.is_merged) {

@@ -428,7 +428,7 @@ Task<Result<Outcome>> ReplicatedPrimary::Decide(const Hold& hold, pb::SubmitRequ
   context.place = PlaceOf(txn.pk);
   context.work_place = FirstPlace(hold.reign.partition, options_.partition_bits);
   context.dot = {options_.storage_epoch, counter};
-  context.time = parts_.hybrid_clock->Now(parts_.clock->WallNanos() / 1'000'000);
+  context.time = parts_.hybrid_clock->Now(parts_.clock->WallNanos());
   context.epoch = hold.reign.epoch;
   context.keep_state = true;
   KVFS_CO_ASSIGN_OR_RETURN(TxnPlan plan, PlanTxn(txn, context, &items));

@@ -150,7 +150,7 @@ Task<CommitResult> Primary::Submit(Commit commit) {
 Result<Position> Primary::Execute(const Commit& commit, const std::vector<uint16_t>& places,
                                   std::vector<ChunkChange>* changes, uint64_t first_dot,
                                   CommitResult* result) {
-  const versioning::HybridTime time = hybrid_clock_->Now(WallMillis());
+  const versioning::HybridTime time = hybrid_clock_->Now(clock_->WallNanos());
   StoreItems items(store_);
   uint64_t counter = first_dot;
   std::vector<StoreWrite> writes;

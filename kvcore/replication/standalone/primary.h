@@ -73,7 +73,6 @@ class Primary {
   // The state items of those of these partition keys (ids of sweep lines) that have no items, and
   // the lines themselves, go. With the partition locked.
   Status Sweep(uint16_t work_place, const std::vector<WorkKey>& lines);
-  int64_t WallMillis() const { return clock_->WallNanos() / 1'000'000; }
   uint32_t PartitionAt(uint16_t place) const;
 
   const PrimaryOptions options_;
