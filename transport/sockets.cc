@@ -657,7 +657,7 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
     }
   }
   if (line->is_router) {
-    switchboard_->Visited(header->sender, routing_id);
+    switchboard_->Visited(header->sender, routing_id, clock_->MonotonicMicros());
   } else if (MaySpeakOn(*line, header->sender)) {
     switchboard_->Heard(line->key);
   } else {

@@ -13,6 +13,14 @@ constexpr int kOfferTicks = 4;
 
 Status PausedError() { return Status::Unavailable("sync is paused; run `kvfs resume`"); }
 
+// Whether both ids are from MakeRoutingId() in one session, and `a` has the lower generation.
+bool IsDialledBefore(ByteView a, ByteView b) {
+  constexpr size_t kGenerationAt = 4 + 2 * sizeof(uint64_t);
+  constexpr size_t kIdBytes = kGenerationAt + sizeof(uint64_t) + 1;
+  return a.size() == kIdBytes && b.size() == kIdBytes && b.starts_with(a.substr(0, kGenerationAt)) &&
+         DecodeFixed64(a.data() + kGenerationAt) < DecodeFixed64(b.data() + kGenerationAt);
+}
+
 }  // namespace
 
 Bytes UserIdOf(const PublicKey& key, env::NodeId node) {
@@ -256,9 +264,18 @@ void Switchboard::HeardThrough(env::NodeId relay, env::NodeId node) {
   link->relay_ticks = kOfferTicks;
 }
 
-void Switchboard::Visited(env::NodeId node, const Bytes& routing_id) {
+void Switchboard::Visited(env::NodeId node, const Bytes& routing_id, int64_t now_micros) {
+  // A peer that waits for an answer pings more often than this.
+  constexpr int64_t kInUseMicros = 1'000'000;
   const std::lock_guard lock(mutex_);
   Link& link = *LinkOfSender(node);
+  // After an outage, TCP still delivers what was queued on a connection that the peer has replaced.
+  // Answers on that connection would be lost.
+  if (IsDialledBefore(routing_id, link.routing_id) &&
+      now_micros - link.routing_id_heard < kInUseMicros) {
+    return;
+  }
+  link.routing_id_heard = now_micros;
   const auto shared_part = [](ByteView id) { return id.substr(0, id.size() - 1); };
   link.watch.OnHeard(shared_part(link.routing_id) != shared_part(routing_id));
   link.routing_id = routing_id;

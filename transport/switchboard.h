@@ -69,7 +69,7 @@ class Switchboard {
   // Queues a message of the bus itself, to which no answer is expected. Returns whether it did.
   bool PushOwn(env::NodeId node, env::Lane lane, Outgoing message, int64_t now_micros);
   // A node that came to us: where to answer it, unless a connection to its own address works.
-  void Visited(env::NodeId node, const Bytes& routing_id);
+  void Visited(env::NodeId node, const Bytes& routing_id, int64_t now_micros);
   // Notes a message that came over one of the link's own connections.
   void Heard(const LinkKey& key);
   // Returns the routing id of the node's latest visit.
@@ -111,6 +111,7 @@ class Switchboard {
     int64_t resting_since = 0;
     int64_t redial_at = 0;
     Bytes routing_id;
+    int64_t routing_id_heard = 0;  // when its connection last carried a message
     env::NodeId relay = 0;
     int relay_ticks = 0;  // with traffic, for which its offer still holds
     LinkWatch watch;
