@@ -61,7 +61,14 @@ Coordinator::Coordinator(const CoordinatorOptions& options, const Placement* pla
       clock_(clock),
       scheduler_(scheduler),
       tasks_(scheduler),
-      reader_(options, placement, peers, scheduler, &tasks_) {}
+      reader_(options, placement, peers, scheduler, &tasks_),
+      stalls_(options.partition_bits, placement, peers, clock, scheduler, &tasks_) {}
+
+Task<Result<Bytes>> Coordinator::Await(Task<Result<Bytes>> answer, const Bytes& pk,
+                                       const Without& without) {
+  const bool may_use_branch = without.available && !without.gives_up;
+  return may_use_branch ? stalls_.Watch(std::move(answer), pk) : std::move(answer);
+}
 
 bool Coordinator::IsRefusedForGood(const Status& status, int64_t began) const {
   return IsStrongRefusal(status) && clock_->MonotonicMicros() - began >= options_.strong_micros;
@@ -202,9 +209,9 @@ Task<bool> Coordinator::SubmitToNext(Submission* call, uint32_t partition, Follo
   pb::SubmitRequest request = ToProto(call->txn, call->op, progress.attempt(), call->sync);
   request.set_settled(call->settled);
   // A follow-up is a first attempt, so it does not travel with a retry.
-  const auto answer =
-      co_await SendWith(progress.attempt() == 1 ? follow_up : nullptr, replica, std::move(request),
-                        call->deadline.Limit(round.patience() * options_.attempt_micros));
+  auto sent = SendWith(progress.attempt() == 1 ? follow_up : nullptr, replica, std::move(request),
+                       call->deadline.Limit(round.patience() * options_.attempt_micros));
+  const auto answer = co_await Await(std::move(sent), call->txn.pk, call->without);
   const std::optional<Setback> setback =
       progress.Take(answer, {.is_last_resort = round.has_asked_all()});
   if (!setback.has_value()) {
@@ -459,8 +466,9 @@ Task<Coordinator::Answer> Coordinator::QueryNext(Lookup* call) {
   pb::ReadRequest settled = call->request;
   settled.set_settled(true);
   Bytes body = settled.SerializeAsString();
-  const auto answer = co_await peers_->Call(replica, Method::kRead, std::move(body),
-                                            call->deadline.Limit(options_.attempt_micros));
+  auto sent = peers_->Call(replica, Method::kRead, std::move(body),
+                           call->deadline.Limit(options_.attempt_micros));
+  const auto answer = co_await Await(std::move(sent), call->request.pk(), call->without);
   if (!answer.ok()) {  // a read leaves nothing unknown
     call->last = Status::Unavailable(WithCause(answer.status(), call->cause).message());
     co_return std::nullopt;

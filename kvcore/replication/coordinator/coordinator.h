@@ -20,6 +20,7 @@
 #include "kvcore/model/types.h"
 #include "kvcore/proto/replication.pb.h"
 #include "kvcore/replication/coordinator/quorum_reader.h"
+#include "kvcore/replication/coordinator/stall_watch.h"
 #include "kvcore/replication/coordinator/replica_round.h"
 #include "kvcore/replication/merge/merge_wait.h"
 #include "kvcore/replication/quorum/placement.h"
@@ -134,6 +135,8 @@ class Coordinator {
   using Answer = std::optional<Result<pb::ReadReply>>;
 
   Task<void> AskToRecover(Bytes pk);
+  // Returns the answer to a request for `pk` that needs a majority.
+  Task<Result<Bytes>> Await(Task<Result<Bytes>> answer, const Bytes& pk, const Without& without);
   // Sends `request` to `home`, with the follow-up if that shortens its way.
   Task<Result<Bytes>> SendWith(FollowUp* follow_up, env::NodeId home, pb::SubmitRequest request,
                                int64_t timeout_micros);
@@ -165,6 +168,7 @@ class Coordinator {
   env::Scheduler* const scheduler_;
   env::TaskSet tasks_;
   QuorumReader reader_;
+  StallWatch stalls_;
 };
 
 }  // namespace kvfs::replication

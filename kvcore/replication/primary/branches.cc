@@ -71,8 +71,7 @@ Task<Result<BranchStore::Accepted>> Branches::TakeIn(pb::SubmitRequest request, 
   while (actor == 0) {
     actor = parts_.random->Next();
   }
-  const versioning::HybridTime time =
-      parts_.hybrid_clock->Now(parts_.clock->WallNanos());
+  const versioning::HybridTime time = parts_.hybrid_clock->Now(parts_.clock->WallNanos());
   KVFS_CO_ASSIGN_OR_RETURN(auto taken,
                            co_await parts_.store->Accept(std::move(request), actor, time, realm));
   if (!taken.is_decided) {

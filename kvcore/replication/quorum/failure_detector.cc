@@ -102,14 +102,22 @@ Task<void> FailureDetector::Tick(env::NodeId node) {
     peers_->GiveUp(node);
   }
   // Pings overlap, so a link whose round trip is longer than the interval still counts as up.
-  const Status pinged =
-      co_await Ping(peers_, node, std::max(options_.silence_micros, kMinPingMicros));
-  const std::lock_guard lock(mutex_);
-  Peer& peer = known_[node];
-  --peer.pending_pings;
+  const int64_t timeout_micros = std::max(options_.silence_micros, kMinPingMicros);
+  const Status pinged = co_await Ping(peers_, node, timeout_micros);
+  bool is_late = false;
   if (pinged.ok()) {
-    RecordAnswer(&peer, now);
+    const std::lock_guard lock(mutex_);
+    RecordAnswer(&known_[node], now);
+    is_late =
+        !is_closed_ && clock_->MonotonicMicros() - now >= options_.silence_micros / 2 + round_trip;
   }
+  if (is_late) {
+    // The ping may have waited out an outage. RPC would take that time for the link's round trip,
+    // and add it to every time-out, until another ping corrects it.
+    (void)(co_await Ping(peers_, node, timeout_micros)).ok();
+  }
+  const std::lock_guard lock(mutex_);
+  --known_[node].pending_pings;
 }
 
 PeerHealth FailureDetector::HealthOf(env::NodeId node) const {

@@ -33,6 +33,7 @@ class DelayedPeer final : public Peers {
       co_return Status(Code::kOutcomeUnknown, "no answer");
     }
     if (is_ping) {
+      last_ping_micros = delay;
       co_return Status::InvalidArgument("refused, as by an older release");
     }
     co_return Bytes("answer");
@@ -42,6 +43,7 @@ class DelayedPeer final : public Peers {
   int64_t ping_micros = 0;
   int64_t work_micros = 0;
   int pings = 0;
+  int64_t last_ping_micros = 0;  // of the ping that was answered last
 
  private:
   testing::StepEnv* const env_;
@@ -70,6 +72,14 @@ class FailureDetectorTest : public ::testing::Test {
   FailureDetector detector_{{}, &peer_, &env_, &env_};
   int64_t took_ = 0;
 };
+
+TEST_F(FailureDetectorTest, PingThatWaitedOutAnOutageIsNotTheLastMeasurement) {
+  SetDelay(2 * kSecond);
+  EXPECT_EQ(Call(), Code::kOutcomeUnknown);
+  SetDelay(10'000);
+  env_.Advance(5 * kSecond);
+  EXPECT_EQ(peer_.last_ping_micros, 10'000);
+}
 
 TEST_F(FailureDetectorTest, PeerThatAnswersPromptlyIsNotPinged) {
   for (int i = 0; i < 100; ++i) {
