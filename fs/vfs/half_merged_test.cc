@@ -117,6 +117,9 @@ TEST(HalfMergedNames, FormatIsStable) {
   const auto entry = DecodeDentry("\x08\x05\x10\x02\x18\x08\x28\x01");
   ASSERT_TRUE(entry.ok());
   EXPECT_TRUE(entry->ino() == 5 && entry->is_provisional());
+  const auto aside = DecodeDentry("\x08\x05\x10\x02\x18\x08\x32\x01n");
+  ASSERT_TRUE(aside.ok());
+  EXPECT_EQ(aside->claimed_name(), "n");
   const auto link = DecodeLink(ByteView("\x08\x02\x12\x01n\x29\x07\0\0\0\0\0\0\0", 14));
   ASSERT_TRUE(link.ok());
   EXPECT_EQ(link->named_at(), 7U);

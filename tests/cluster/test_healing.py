@@ -99,6 +99,36 @@ class Healing(unittest.TestCase):
             self.watch_until_healed(turn)
             self.assert_shows_writes(HOME)
 
+    def test_names_of_directories_that_a_broken_merge_left_behind_can_be_used(self):
+        parent, names = DIRECTORIES[0], [f"sub{number}" for number in range(60)]
+
+        def fill(machine):
+            for name in names:
+                os.makedirs(self.path(machine, parent, name), exist_ok=True)
+                write(self.path(machine, parent, name, f"by{machine}"), os.urandom(2000).hex())
+
+        def is_united(machine):
+            tree = {os.path.basename(path): sorted(files)
+                    for path, _, files in os.walk(self.path(machine, parent))}
+            return tree == {parent: ["notes"], **{name: ["by1", "by2"] for name in names}}
+
+        def has_entries():  # a listing or lookup would have the subdirectories merged too
+            os.stat(self.path(AWAY, parent))
+            return os.stat(self.path(HOME, parent)).st_nlink > 2
+
+        self.network.partition([AWAY], [HOME])
+        fill(AWAY)
+        self.network.limit_rate(AWAY, "1mbit")
+        self.network.heal()
+        wait_for("the parent to be merged", has_entries, 120)
+        self.network.partition([AWAY], [HOME])
+        fill(HOME)
+
+        self.network.limit_rate(AWAY, "1gbit")
+        self.network.heal()
+        self.converge()
+        wait_for("the directories to be united", lambda: is_united(HOME) and is_united(AWAY), 120)
+
 
 if __name__ == "__main__":
     harness.main()

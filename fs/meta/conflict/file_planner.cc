@@ -407,9 +407,9 @@ class FilePlanner {
       records.push_back(lost.record);
       databases.push_back(
           {lost.record, lost.stamp, CopyRefOf(ref_, lost), note.versions().rbegin()->place()});
-      KVFS_ASSIGN_OR_RETURN(
-          const bool is_unfinished,
-          MayBecomeEqual(snapshot_, {lost.record, lost.inline_content}, {record(), InlineBytes()}));
+      KVFS_ASSIGN_OR_RETURN(const bool is_unfinished,
+                            NeedsCompareJob(snapshot_, {lost.record, lost.inline_content},
+                                            {record(), InlineBytes()}));
       if (is_unfinished) {
         PutCompareJob(snapshot_, ref_, CopyRefOf(ref_, lost), &changes_);
       }

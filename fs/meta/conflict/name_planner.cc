@@ -91,21 +91,18 @@ Blocker AwaitClaimants(const Snapshot& snapshot, const std::vector<DentryVersion
 }
 
 // Returns the inode that keeps the name, or 0 if none does.
-Planned<Ino> DecideName(const Snapshot& snapshot, const client::Item& entry,
-                        const std::vector<DentryVersion>& claims, const pb::Link& here,
-                        ChangeSet* changes) {
-  if (!HasSiblings(&entry)) {
-    return claims.front().dentry.ino();
-  }
+Planned<Ino> DecideName(const std::vector<DentryVersion>& claims, const pb::Link& here,
+                        Draft* draft) {
+  const Snapshot& snapshot = draft->snapshot();
   KVFS_RETURN_IF_ERROR(AwaitClaimants(snapshot, claims, here));
-  Draft draft(snapshot, changes);
   std::vector<DentryVersion> staying;
   for (const DentryVersion& claim : claims) {
-    KVFS_ASSIGN_OR_RETURN(const bool stays, StillClaimsName(snapshot, claim, here, changes));
+    KVFS_ASSIGN_OR_RETURN(const bool stays,
+                          StillClaimsName(snapshot, claim, here, draft->changes()));
     if (stays) {
       staying.push_back(claim);
     } else {
-      KVFS_RETURN_IF_ERROR(draft.RemoveName(claim.dentry.ino(), here));
+      KVFS_RETURN_IF_ERROR(draft->RemoveName(claim.dentry.ino(), here));
     }
   }
   std::vector<Claim> rivals;
@@ -114,9 +111,58 @@ Planned<Ino> DecideName(const Snapshot& snapshot, const client::Item& entry,
                       LinkAt(here.parent(), here.name(), claim.dentry.link_id())});
   }
   KVFS_ASSIGN_OR_RETURN(const Ino winner,
-                        Contest(std::move(rivals), here, Precedence::kByRank, &draft));
-  draft.Finish();
+                        Contest(std::move(rivals), here, Precedence::kByRank, draft));
+  draft->Finish();
   return winner;
+}
+
+// Whether the inode is there, and its record has this name.
+Planned<bool> HasLink(const Snapshot& snapshot, InodeRef ref, const pb::Link& name) {
+  Draft reader(snapshot, /*changes=*/nullptr);
+  KVFS_ASSIGN_OR_RETURN(const Draft::Inode* inode, reader.Get(ref));
+  if (inode == nullptr) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto link, reader.LinkOf(*inode, name));
+  return link.has_value() && IsSameName(*link, name);
+}
+
+// Whether HiddenNames has moved the entry here, and its inode has not taken this name since.
+Planned<bool> IsSetAside(const Snapshot& snapshot, const pb::Dentry& dentry, const pb::Link& here) {
+  if (dentry.claimed_name().empty()) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const bool is_own, HasLink(snapshot, RefOf(dentry), here));
+  return !is_own;
+}
+
+// Lets an entry that was set aside contest its name, as if the two had met in the merge. If its
+// inode has given up that name, the entry goes.
+Planned<Plan> PlanReturn(const Snapshot& snapshot, const DentryVersion& aside,
+                         const pb::Link& here) {
+  const InodeRef ref = RefOf(aside.dentry);
+  const pb::Link claimed = LinkAt(here.parent(), aside.dentry.claimed_name());
+  KVFS_ASSIGN_OR_RETURN(const bool still_claims, HasLink(snapshot, ref, claimed));
+  Plan plan{.stages = {{ResolveInode(ref)}, {CountSubdirectories(here.parent())}}};
+  Draft draft(snapshot, &plan.changes);
+  KVFS_RETURN_IF_ERROR(draft.RemoveName(ref.ino, here));
+  if (!still_claims) {
+    KVFS_ASSIGN_OR_RETURN(const bool is_merged, snapshot.AreMerged({ref.home}));
+    if (!is_merged) {
+      return Fail(kPostponed);
+    }
+    KVFS_ASSIGN_OR_RETURN(std::ignore, draft.Get(ref));  // makes its version a precondition
+    draft.Finish();
+    return plan;
+  }
+  KVFS_ASSIGN_OR_RETURN(const Place place, FindPlace(snapshot, ref.ino, {claimed}));
+  std::vector<DentryVersion> claims;
+  if (place.entry != nullptr) {
+    KVFS_ASSIGN_OR_RETURN(claims, Decoded(DentryVersions(*place.entry)));
+  }
+  claims.push_back(aside);
+  KVFS_ASSIGN_OR_RETURN(std::ignore, DecideName(WinnerFirst(std::move(claims)), claimed, &draft));
+  return plan;
 }
 
 Planned<Plan> PlanName(const Snapshot& snapshot, Ino directory, const Bytes& ck) {
@@ -128,8 +174,16 @@ Planned<Plan> PlanName(const Snapshot& snapshot, Ino directory, const Bytes& ck)
   KVFS_ASSIGN_OR_RETURN(auto versions, Decoded(DentryVersions(*entry)));
   const std::vector<DentryVersion> claims = WinnerFirst(std::move(versions));
   const pb::Link here = LinkAt(directory, parts->name);
+  KVFS_ASSIGN_OR_RETURN(const bool is_aside, claims.size() == 1
+                                                 ? IsSetAside(snapshot, claims.front().dentry, here)
+                                                 : false);
+  if (is_aside) {
+    return PlanReturn(snapshot, claims.front(), here);
+  }
   Plan plan;
-  const Planned<Ino> winner = DecideName(snapshot, *entry, claims, here, &plan.changes);
+  Draft draft(snapshot, &plan.changes);
+  const Planned<Ino> winner =
+      HasSiblings(entry) ? DecideName(claims, here, &draft) : claims.front().dentry.ino();
   if (!winner.ok()) {
     if (winner.error().error != kPostponed) {
       return winner.error();

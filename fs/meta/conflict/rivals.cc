@@ -245,7 +245,7 @@ class ContestPlanner {
       PutUniteJob(loser.ref.ino, winner.ref.ino, snapshot_.now_millis(), draft_->changes());
     }
     KVFS_ASSIGN_OR_RETURN(const bool is_unfinished,
-                          MayBecomeEqual(snapshot_, *loser.inode, *winner.inode));
+                          NeedsCompareJob(snapshot_, *loser.inode, *winner.inode));
     if (is_unfinished) {
       PutCompareJob(snapshot_, winner.ref, loser.ref, draft_->changes());
     }

@@ -95,6 +95,10 @@ bool HasLastSharedLine(ByteView text, const Ending& other) {
          ByteView::npos;
 }
 
+bool AreComparable(const FileBytes& a, const FileBytes& b) {
+  return S_ISREG(a.record.mode()) && S_ISREG(b.record.mode()) && !a.record.has_family();
+}
+
 }  // namespace
 
 Planned<bool> HaveSameBytes(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b) {
@@ -173,13 +177,20 @@ Planned<bool> JoinLines(const Snapshot& snapshot, const FileBytes& other, FileBy
 }
 
 Planned<bool> MayBecomeEqual(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b) {
-  if (!S_ISREG(a.record.mode()) || !S_ISREG(b.record.mode()) || a.record.has_family()) {
+  if (!AreComparable(a, b)) {
     return false;
   }
   const uint64_t size = std::min({a.record.size(), b.record.size(), uint64_t{kMaxInlineBytes}});
   KVFS_ASSIGN_OR_RETURN(const auto one, snapshot.Read(a, 0, size));
   KVFS_ASSIGN_OR_RETURN(const auto other, snapshot.Read(b, 0, size));
   return !one.has_value() || !other.has_value() || one == other;
+}
+
+Planned<bool> NeedsCompareJob(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b) {
+  const bool reads_remotely = snapshot.context().is_replicated &&
+                              !snapshot.context().is_local_first &&
+                              (HasChunks(a.record) || HasChunks(b.record));
+  return reads_remotely ? AreComparable(a, b) : MayBecomeEqual(snapshot, a, b);
 }
 
 // A damaged ancestor is left out, so that it does not hold up the versions that people wrote.

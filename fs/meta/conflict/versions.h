@@ -21,6 +21,9 @@ Planned<bool> JoinLines(const Snapshot& snapshot, const FileBytes& other, FileBy
 
 // Whether one of two versions looks like the other while it is still being written.
 Planned<bool> MayBecomeEqual(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b);
+// Whether a job is to ask that. A quorum mount reads no chunk to decide: a program may be waiting,
+// and after a broken merge the other side's chunks are out of reach.
+Planned<bool> NeedsCompareJob(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b);
 
 struct Ancestor {
   FileBytes bytes;

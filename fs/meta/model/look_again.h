@@ -24,4 +24,7 @@ std::pair<client::WorkKey, Bytes> LookAgainLine(InodeRef ref, const std::vector<
 void LookAgainAt(InodeRef ref, const std::vector<pb::Link>& places, int64_t now_millis,
                  ChangeSet* changes);
 
+// Puts a job that resolves the entry `ck` of a directory.
+void LookAgainAtEntry(InodeRef directory, const Bytes& ck, int64_t now_millis, ChangeSet* changes);
+
 }  // namespace kvfs::fs

@@ -107,6 +107,10 @@ Task<FsResult<Namespace::FoundEntry>> Namespace::FindEntry(InodeRef dir, Bytes n
     co_return ToErrno(dentry.error());
   }
   found.dentry = std::move(*dentry);
+  if (found.in_conflict) {
+    KVFS_CO_ASSIGN_OR_RETURN(found.dentry, co_await hidden_.Choose(dir, name, &**item));
+  }
+  found.dentry.clear_claimed_name();  // a rename must not take it along
   found.version = (*item)->version;
   co_return found;
 }
@@ -169,7 +173,8 @@ Task<FsResult<NodeInfo>> Namespace::TryLookup(InodeRef dir, Bytes name, Freshnes
   }
   const InodeRef ref = entry->ref();
   auto inode = co_await LoadNamed(dir, ref, freshness);
-  if (inode.ok() && IsOutdatedName(*inode, dir, name, entry->dentry.is_provisional())) {
+  if (inode.ok() && options_.is_shared &&
+      IsOutdatedName(*inode, dir, name, entry->dentry.is_provisional())) {
     inode = Errno(ENOENT);
   }
   if (inode.ok() && options_.is_shared && entry->is_directory()) {
@@ -196,16 +201,6 @@ Task<FsResult<NodeInfo>> Namespace::TryLookup(InodeRef dir, Bytes name, Freshnes
   }
   const Errno explained = co_await ExplainDanglingEntry(dir, name, &*entry);
   co_return explained;
-}
-
-bool Namespace::IsOutdatedName(const LoadedInode& inode, InodeRef dir, ByteView name,
-                               bool is_provisional) const {
-  const pb::Inode& record = inode.record;
-  const bool has_moved =
-      is_provisional && record.has_sole_link() &&
-      (record.sole_link().parent() != dir.ino || record.sole_link().name() != name);
-  return options_.is_shared && !inode.in_conflict && inode.ref.home != dir.ino &&
-         (record.nlink() == 0 || has_moved);
 }
 
 Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const FoundEntry* entry) {

@@ -21,6 +21,7 @@
 #include "fs/meta/model/xattr_names.h"
 #include "fs/meta/namespace/ancestor_keeper.h"
 #include "fs/meta/namespace/directory_numbers.h"
+#include "fs/meta/namespace/hidden_names.h"
 #include "fs/meta/namespace/vacated_names.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/api/client.h"
@@ -238,9 +239,6 @@ class Namespace {
   Task<FsResult<FoundEntry>> FindEntry(InodeRef dir, Bytes name,
                                        Freshness freshness = Freshness::kNow);
   Task<FsResult<LoadedInode>> Load(InodeRef ref, Freshness freshness = Freshness::kNow);
-  // Whether the inode has given up a name whose own directory is not merged yet.
-  bool IsOutdatedName(const LoadedInode& inode, InodeRef dir, ByteView name,
-                      bool is_provisional) const;
   // What an entry of the directory leads to. EIO: it crosses the border of a realm. Whoever may
   // write there could have it lead anywhere, for others to follow it.
   Task<FsResult<LoadedInode>> LoadNamed(InodeRef dir, InodeRef ref,
@@ -350,6 +348,7 @@ class Namespace {
   env::AsyncMutex move_lock_;
   VacatedNames vacated_;
   AncestorKeeper ancestors_{client_, env_.clock};
+  const HiddenNames hidden_{client_, env_.clock, options_.is_shared};
   DirectoryNumbers directory_numbers_{client_,
                                       options_.is_shared && client_->local_replica() == nullptr};
 };

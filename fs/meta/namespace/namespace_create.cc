@@ -153,6 +153,9 @@ Task<FsResult<NodeInfo>> Namespace::TryMake(InodeRef dir, Bytes name, NewInode w
     changes.TouchDirectory(child.ref.home, moment.now, moment.set_at);
   }
   const Errno done = co_await changes.Commit(client_);
+  if (done == Errno(EEXIST)) {
+    co_return co_await hidden_.SetAside(dir, name, done);
+  }
   if (!done.ok()) {
     co_return done;
   }
@@ -302,6 +305,9 @@ Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Byte
   changes.Put(new_dir.ino, DentryKey(new_name), EncodeDentry(dentry));
   changes.TouchDirectory(new_dir.ino, moment.now, moment.set_at);
   const Errno done = co_await changes.Commit(client_);
+  if (done == Errno(EEXIST)) {
+    co_return co_await hidden_.SetAside(new_dir, new_name, done);
+  }
   if (!done.ok()) {
     co_return done;
   }

@@ -9,17 +9,23 @@
 namespace kvfs::fs {
 namespace {
 
+void PointAt(const pb::Dentry& dentry, DirEntry* entry) {
+  entry->ref = {.ino = dentry.ino(), .home = dentry.home()};
+  entry->type = dentry.type();
+  entry->is_provisional = dentry.is_provisional();
+}
+
 FsResult<DirEntry> ToEntry(const client::Item& item) {
   auto parts = keys::ParseDentry(item.ck);
   auto dentry = DecodeDentry(item.value());
   if (!parts || !dentry.ok()) {
     return Errno(EIO);
   }
-  return DirEntry{.name = Bytes(parts->name),
-                  .ref = {.ino = dentry->ino(), .home = dentry->home()},
-                  .type = dentry->type(),
-                  .cookie = parts->hash,
-                  .is_provisional = dentry->is_provisional()};
+  DirEntry entry;
+  entry.name = Bytes(parts->name);
+  entry.cookie = parts->hash;
+  PointAt(*dentry, &entry);
+  return entry;
 }
 
 }  // namespace
@@ -59,6 +65,10 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
     if (!entry.ok()) {
       co_return entry.error();
     }
+    if (item.siblings.size() > 1) {
+      KVFS_CO_ASSIGN_OR_RETURN(const auto shown, co_await hidden_.Choose(dir, entry->name, &item));
+      PointAt(shown, &*entry);
+    }
     page.entries.push_back(std::move(*entry));
   }
   if (page.more && !page.entries.empty()) {
@@ -93,7 +103,8 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
   const auto is_missing = [&](size_t i) {
     const DirEntry& entry = page.entries[i];
     return !(*inodes)[i].has_value() ||
-           IsOutdatedName(*(*inodes)[i], dir, entry.name, entry.is_provisional);
+           (options_.is_shared &&
+            IsOutdatedName(*(*inodes)[i], dir, entry.name, entry.is_provisional));
   };
   bool is_any_missing = false;
   for (size_t i = 0; inodes.ok() && i < refs.size(); ++i) {

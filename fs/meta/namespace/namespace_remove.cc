@@ -44,7 +44,7 @@ Task<FsResult<Namespace::Removal>> Namespace::BeginRemoval(InodeRef dir, Bytes n
     co_return Errno(is_directory ? ENOTDIR : EISDIR);
   }
   if (entry->in_conflict) {
-    co_return kUnresolved;
+    co_return co_await hidden_.SetAside(dir, name, kUnresolved);
   }
   auto inode = co_await LoadNamed(dir, entry->ref(), freshness);
   if (!inode.ok()) {

@@ -108,6 +108,10 @@ Task<FsResult<RenameOutcome>> Namespace::TryRename(InodeRef from_dir, Bytes from
   const bool to_exists = to_entry.ok();
   if (to_exists) {
     to.entry = std::move(*to_entry);
+    const bool is_hidden = co_await hidden_.IsHidden(to_dir, to_name, to.entry.dentry, freshness);
+    if (is_hidden) {
+      co_return co_await hidden_.SetAside(to_dir, to_name, kRetry);
+    }
     if (mode == RenameMode::kNoReplace) {
       co_return Errno(EEXIST);
     }
@@ -133,7 +137,8 @@ Task<FsResult<RenameOutcome>> Namespace::TryRename(InodeRef from_dir, Bytes from
   }
 
   if (from.entry.in_conflict || to.entry.in_conflict) {
-    co_return kUnresolved;
+    const RenameSide& contested = from.entry.in_conflict ? from : to;
+    co_return co_await hidden_.SetAside(contested.dir, contested.name, kUnresolved);
   }
   const bool exchanges = mode == RenameMode::kExchange;
   const bool is_across = from_dir.ino != to_dir.ino;
