@@ -1,5 +1,6 @@
 #include "kvcore/replication/coordinator/stall_watch.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -20,8 +21,9 @@ constexpr int64_t kSearchMicros = 3'000'000;
 
 Task<Result<Bytes>> StallWatch::Watch(Task<Result<Bytes>> answer, Bytes pk) {
   const env::Completion<bool> has_fired(scheduler_);
+  const int64_t delay = std::max(kStallMicros, quiet_until_ - clock_->MonotonicMicros());
   const auto timer =
-      scheduler_->PostAfter(kStallMicros, env::Priority::kForeground, [this, &pk, has_fired] {
+      scheduler_->PostAfter(delay, env::Priority::kForeground, [this, &pk, has_fired] {
         tasks_->Post(env::Priority::kForeground, [this, pk] { return Alert(pk); });
         has_fired.Set(true);
       });
