@@ -4,6 +4,7 @@
 #include <map>
 #include <random>
 
+#include "fs/meta/fsck/fsck.h"
 #include "fs/vfs/sides_test_support.h"
 
 namespace kvfs::fs {
@@ -78,6 +79,54 @@ class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<int> 
     EXPECT_TRUE(done.ok() || done == EINVAL || done == ENOTEMPTY) << done.value() << log_;
     return !done.ok() ? "-" : kind > 2 ? "mv " + path + " " + to_path + "/" + fresh : "rm " + path;
   }
+  void FillAndCut() {
+    for (const Side side :
+         {kNear, kFar}) {  // nodes take simulated clients for nodes, and do not tell them
+      nodes_.client_rpc(side)->RequireFeatureLevel(replication::kNewestFeatureLevel);
+    }
+    for (const uint64_t kind : {0, 0, 0, 1, 1, 1}) {
+      log_ += "; " + Change(kind);
+    }
+    Sleep(2 * kSecond);
+    Cut();
+    log_ += "; cut";
+  }
+  std::multiset<Bytes> Contents(Side side) {
+    std::multiset<Bytes> contents;
+    for (const auto& [path, name] : ReadTree(side)) {
+      if (!name.is_directory) {
+        contents.insert(ReadFile(side, path));
+      }
+    }
+    return contents;
+  }
+  // Puts a file, or a directory with one, under each name that is hidden from the near side.
+  // Returns the contents of the files.
+  std::multiset<Bytes> TakeHiddenNames() {
+    std::multiset<Bytes> contents;
+    Tree tree = ReadTree(kNear);
+    tree[""] = {.ino = kRootIno, .is_directory = true};
+    std::set<Ino> visited;  // a moved directory can have two paths
+    for (const auto& [path, above] : tree) {
+      if (!above.is_directory || !visited.insert(above.ino).second) {
+        continue;
+      }
+      for (const auto& name : NamesIn(kNear, above.ino)) {
+        if (tree.contains(path + "/" + name)) {
+          continue;
+        }
+        log_ += "; take " + path + "/" + name;
+        Ino parent = above.ino;
+        if (random_() % 2 == 0) {
+          const auto made = nodes_.Run(vfs_[kNear]->MakeDirectory(parent, name, 0755, who_));
+          parent = made.ok() ? made->attr.ino : 0;
+          log_ += "/";
+        }
+        EXPECT_EQ(WriteFile(kNear, parent, name, *contents.insert("near " + name)), 0) << log_;
+      }
+    }
+    return contents;
+  }
   void MergeSomeAndCut() {
     Mend();
     (void)nodes_.world().bus().Partition({nodes_.ClientId(kFar)});
@@ -103,16 +152,7 @@ class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<int> 
 };
 
 TEST_P(BrokenMerge, ShowsOnlyUsableNamesAndEndsWithTheWritersTree) {
-  for (const Side side :
-       {kNear, kFar}) {  // nodes take simulated clients for nodes, and do not tell them
-    nodes_.client_rpc(side)->RequireFeatureLevel(replication::kNewestFeatureLevel);
-  }
-  for (const uint64_t kind : {0, 0, 0, 1, 1, 1}) {
-    log_ += "; " + Change(kind);
-  }
-  Sleep(2 * kSecond);
-  Cut();
-  log_ += "; cut";
+  FillAndCut();
 
   std::string expected;
   for (int round = 0; round < 2; ++round) {
@@ -134,6 +174,31 @@ TEST_P(BrokenMerge, ShowsOnlyUsableNamesAndEndsWithTheWritersTree) {
   Sleep(100 * kSecond);
   ASSERT_EQ(Describe(kFar), expected) << log_;
   EXPECT_EQ(Describe(kNear), expected) << log_;
+}
+
+TEST_P(BrokenMerge, TakingHiddenNamesLosesNoFile) {
+  FillAndCut();
+  Sleep(3 * kSecond);
+  for (int change = 0; change < 8; ++change) {
+    log_ += "; " + Change(random_() % 5);
+  }
+  MergeSomeAndCut();
+  Sleep(3 * kSecond);
+  std::multiset<Bytes> expected = TakeHiddenNames();
+  for (int change = 0; change < 4; ++change) {
+    log_ += "; " + Change(random_() % 5);
+  }
+  expected.merge(Contents(kFar));
+
+  Heal();
+  Sleep(100 * kSecond);
+  EXPECT_EQ(Contents(kNear), expected) << Describe(kNear) << log_;
+  EXPECT_EQ(Describe(kFar), Describe(kNear)) << log_;
+  const auto report = nodes_.Run(CheckFilesystem(client_, Env(), {}, /*repair=*/false));
+  ASSERT_TRUE(report.ok());
+  for (const FsckProblem& problem : report->problems) {
+    ADD_FAILURE() << problem.where << ": " << problem.text << log_;
+  }
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, BrokenMerge,

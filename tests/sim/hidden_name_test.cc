@@ -8,6 +8,7 @@
 #include "fs/meta/fsck/fsck.h"
 #include "fs/meta/model/names.h"
 #include "fs/vfs/sides_test_support.h"
+#include "fs/vfs/tree/tree_cloner.h"
 
 namespace kvfs::fs {
 namespace {
@@ -152,6 +153,18 @@ TEST_F(HiddenName, ContestedNameCanBeWrittenWithoutTheOtherSidesChunks) {
   EXPECT_LT(Now() - began, 5 * kSecond);
   EXPECT_EQ(NamesIn(kFar, top_).size(), 2U);
   ExpectAfterHealing({"/top/it=far", "/top/it~=" + Chunks("n")});
+}
+
+TEST_F(HiddenName, CanBeTheTargetOfAClone) {
+  Separate();
+  MakeFar(/*is_directory=*/true);
+  MergeOnly(top_);
+  EXPECT_EQ(WriteFile(kNear, top_, "source", "near"), 0);
+  CloneProgress progress;
+  TreeCloner cloner({.is_shared = true}, client_, Env(), /*contents=*/nullptr, &progress);
+  const InodeRef source{.ino = Walk(kNear, "/top/source"), .home = top_};
+  EXPECT_EQ(nodes_.Run(cloner.Clone(source, {.ino = top_, .home = top_}, "it")).value(), 0);
+  ExpectAfterHealing({"/top/source=near", "/top/it~=near", "/top/it/far=far"});
 }
 
 class HiddenNameAhead

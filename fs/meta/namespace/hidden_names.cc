@@ -112,7 +112,7 @@ Task<Errno> HiddenNames::SetAside(InodeRef dir, Bytes name, Errno refusal) const
     co_return refusal;
   }
   changes.AllowReserve();  // the caller may be deleting
-  changes.AssertPresent(dir.ino, keys::Alive(), refusal);
+  changes.AssertPresent(dir.ino, keys::Alive(), ENOENT);
   changes.AssertVersion(dir.ino, key.ck, (*entry)->version);
   if (visible.empty()) {
     changes.Erase(dir.ino, key.ck);

@@ -64,6 +64,9 @@ Task<Errno> TreeCloner::Clone(InodeRef source, InodeRef directory, Bytes name) {
     const Errno cloned = co_await CloneTree(std::move(*top), directory, std::move(name));
     co_return cloned;
   }
+  const HiddenNames hidden(client_, env_.clock, options_.is_shared);
+  const Errno freed = co_await hidden.SetAside(directory, name, /*refusal=*/Errno());
+  KVFS_CO_RETURN_IF_ERROR(freed == kRetry ? Errno() : freed);
   const TimeSpec now = WallTime(env_.clock);
   ChangeSet changes;
   changes.AssertPresent(directory.ino, keys::Alive(), ENOENT);
