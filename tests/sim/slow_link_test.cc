@@ -69,7 +69,7 @@ class SlowLink : public ::testing::TestWithParam<env::NodeId> {
 
 TEST_P(SlowLink, LargeBranchIsMerged) {
   WriteDuringPartition(far_);
-  EXPECT_TRUE(IsInSyncWithin(4 * kCopyMicros));
+  EXPECT_TRUE(IsInSyncWithin(2 * kCopyMicros));
   const auto item = cluster_.Run(near_->Get({"pk", KeyOf(kItems - 1)}));
   EXPECT_TRUE(item.ok() && item->has_value());
 }

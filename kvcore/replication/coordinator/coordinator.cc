@@ -9,6 +9,7 @@
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/model/ping.h"
 #include "kvcore/replication/coordinator/probes.h"
 #include "kvcore/replication/coordinator/submit_progress.h"
 #include "kvcore/replication/quorum/absent_replicas.h"
@@ -304,9 +305,17 @@ Task<bool> Coordinator::Repair(Bytes pk, int64_t timeout_micros) {
 Task<bool> Coordinator::RepairBy(std::vector<env::NodeId> replicas, Bytes pk,
                                  int64_t timeout_micros) {
   for (const env::NodeId home : replicas) {
+    const env::Deadline deadline(clock_, timeout_micros);
     const auto outcome = co_await RepairAt(home, pk, timeout_micros);
     if (outcome != pb::RepairReply::ASK_ANOTHER) {
       co_return outcome == pb::RepairReply::AGREE;
+    }
+    if (deadline.IsOver()) {
+      // A primary that is up may be sending a large merge, which the next replica would abort.
+      const Status pinged = co_await Ping(peers_, home, kProbeTimeoutMicros);
+      if (pinged.ok()) {
+        break;
+      }
     }
   }
   co_return false;
