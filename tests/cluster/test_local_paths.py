@@ -144,7 +144,8 @@ class LocalPaths(unittest.TestCase):
         self.machines.converge()
         for machine in (1, 2):
             self.assertEqual(list(self.local(machine)), ["build", "node_modules", "seen.tmp", "target"])
-            self.assertEqual(self.machines.conflicts(machine), [])
+            # Both rewrite package-lock.json. A copy that is made halfway goes once the two are equal.
+            eventually(lambda: self.assertEqual(self.machines.conflicts(machine), []))
             self.assertEqual(self.on(machine, "cat notes?; git reflog --format=%s"), "edited\nedited\nbase\n")
             self.on(machine, "kvfs local clean .")
         eventually(self.machines.check_one_tree)

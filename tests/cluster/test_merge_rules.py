@@ -294,6 +294,20 @@ class OpenFiles(Outcomes):
         self.assert_prints("cat f f.conflict-*", ["winner", "continued", "loser"])
 
     @across_partition
+    def test_conflict_of_a_truncated_open_file_ends_with_its_copy(self):
+        self.on(1, "echo base > f")
+        yield
+        with open(self.path(1, "f"), "wb", 0) as file:
+            self.on(2, "echo winner > f")
+            yield
+            file.write(b"loser\n")
+        self.assert_prints("cat f f.conflict-*", ["winner", "loser"])
+        self.assertEqual([os.path.basename(version["path"]) for version in self.conflicts()[0]["versions"]],
+                         ["f", *self.copies()])
+        self.on(1, "rm f.conflict-*")
+        self.assertEqual(self.conflicts(), [])
+
+    @across_partition
     def test_later_write_wins_within_one_millisecond(self):
         self.on(1, "for n in $(seq 20); do echo base > f$n; done")
         yield

@@ -115,6 +115,8 @@ Planned<Plan> PlanCopyForWriter(const Snapshot& snapshot, InodeRef file, const L
   }
   Plan plan;
   pb::ConflictNote note = NewNote(pb::ConflictNote::CONTENT, file);
+  AddVersion(StampOf(items.record->siblings.front()), winner->record, file.ino, original.link,
+             &note);
   KVFS_RETURN_IF_ERROR(PutCopy(snapshot, original, lost, &note, &plan.changes));
   PutCompareJob(snapshot, file, CopyRefOf(file, lost), &plan.changes);
   PutNote(std::move(note), &plan.changes);
