@@ -24,7 +24,8 @@ class SidesTest : public ::testing::Test {
   enum Side : size_t { kNear, kFar };  // far: with one node, and without a majority
 
   explicit SidesTest(size_t nodes = 3, bool gossip = false,
-                     std::function<void(node::ClusterNodeOptions*)> adjust = {})
+                     std::function<void(node::ClusterNodeOptions*)> adjust = {},
+                     const VfsOptions& mount = {})
       : nodes_(7, nodes, /*shuffle=*/true, gossip, /*members=*/0, /*sites=*/1, std::move(adjust)) {
     client::ClusterClientOptions client_options = nodes_.ClientOptions();
     client_options.inode_block = 1 << 20;  // more than one side uses up alone
@@ -32,7 +33,7 @@ class SidesTest : public ::testing::Test {
                                               nodes_.AnotherClient(1, client_options)};
     client_ = clients[kNear];
     for (const Side side : {kNear, kFar}) {
-      VfsOptions options;
+      VfsOptions options = mount;
       options.is_shared = true;
       options.orphan_grace_micros = 60 * kSecond;
       vfs_[side] =

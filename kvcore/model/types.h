@@ -71,6 +71,9 @@ struct WorkKey {
 // The kind of the lines that the store leaves when it has merged a branch into a pk (the id): items
 // for the user to look at. The value is a MergedWork (merged_work.h). The user erases the line.
 inline constexpr uint8_t kMergedWork = 200;
+// A job that the user writes for items that lack chunk references, from feature level 2. Like
+// kMergedWork, it holds back the drops of its pk. It is due at 0; id and value are the user's.
+inline constexpr uint8_t kReferenceWork = 201;
 
 // How far a job is with the members of a local-first cluster, while some of them are absent.
 enum class Visits : uint8_t {

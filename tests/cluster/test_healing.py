@@ -129,6 +129,43 @@ class Healing(unittest.TestCase):
         self.converge()
         wait_for("the directories to be united", lambda: is_united(HOME) and is_united(AWAY), 120)
 
+    def test_files_stay_usable_when_a_merge_breaks_before_their_chunks_arrive(self):
+        parent, names = DIRECTORIES[0], [f"file{number}" for number in range(40)]
+
+        def fill(machine):
+            texts = [os.urandom(100_000).hex() for _ in names]
+            for name, text in zip(names, texts):
+                write(self.path(machine, parent, name), text)
+            return texts
+
+        def has_records():
+            os.stat(self.path(AWAY, parent))
+            return os.stat(self.path(HOME, parent)).st_nlink > 2
+
+        def contents(machine):
+            return {read(self.path(machine, parent, name))
+                    for name in os.listdir(self.path(machine, parent)) if name.startswith("file")}
+
+        fill(HOME)
+        self.converge()
+        self.network.partition([AWAY], [HOME])
+        away = fill(AWAY)
+        os.mkdir(self.path(AWAY, parent, "marker"))
+        fill(HOME)
+        self.network.limit_rate(AWAY, "1mbit")
+        self.network.heal()
+        wait_for("the records to be merged", has_records, 120)
+        self.network.partition([AWAY], [HOME])
+        expected = {*away, *fill(HOME)}
+
+        self.network.limit_rate(AWAY, "1gbit")
+        self.network.heal()
+        self.converge()
+        self.machines.admin(HOME, "gc")
+        wait_for("both versions of each file",
+                 lambda: expected <= contents(HOME) == contents(AWAY), 120)
+        self.machines.admin(HOME, "fsck")
+
 
 if __name__ == "__main__":
     harness.main()

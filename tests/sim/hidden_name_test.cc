@@ -7,8 +7,8 @@
 
 #include "fs/meta/fsck/fsck.h"
 #include "fs/meta/model/names.h"
-#include "fs/vfs/sides_test_support.h"
 #include "fs/vfs/tree/tree_cloner.h"
+#include "tests/sim/partial_merge_test_support.h"
 
 namespace kvfs::fs {
 namespace {
@@ -19,19 +19,9 @@ enum class NameUse : uint8_t { kMkdir, kCreate, kLink, kRenameFile, kRenameDirec
 enum class Afterwards : uint8_t { kKeep, kChange, kRename, kRemove };
 
 // Each side's /top/it is a file with the name of the side in it, or a directory with such a file.
-class HiddenName : public SidesTest {
+class HiddenName : public PartialMergeTest {
  protected:
   using Files = std::multiset<std::string>;  // "path=content"; conflict names end in "~"
-
-  // Nodes merge only on request.
-  HiddenName()
-      : SidesTest(3, /*gossip=*/false, [](node::ClusterNodeOptions* options) {
-          options->branches.merge_every_micros = 100'000 * kSecond;
-        }) {
-    for (const Side side : {kNear, kFar}) {
-      nodes_.client_rpc(side)->RequireFeatureLevel(replication::kNewestFeatureLevel);
-    }
-  }
 
   Ino Mkdir(Side side, Ino parent, const Bytes& name) {
     const auto made = nodes_.Run(vfs_[side]->MakeDirectory(parent, name, 0755, who_));
@@ -83,19 +73,6 @@ class HiddenName : public SidesTest {
       Move(kNear, top_, name, top_, "it");
     }
     return is_directory;
-  }
-  // The link fails again before the resolver can ask for other directories.
-  void MergeOnly(Ino directory) {
-    Mend();
-    (void)nodes_.world().bus().Partition({nodes_.ClientId(kFar)});
-    Sleep(3 * kSecond);
-    for (int attempt = 0; !*nodes_.Run(client_->IsWhole(keys::DirectoryPk(directory))); ++attempt) {
-      ASSERT_LT(attempt, 100);
-      Sleep(kSecond / 10);
-    }
-    Mend();
-    Cut();
-    Sleep(5 * kSecond);
   }
 
   Files FilesBelow(Side side, const std::string& path = "", const std::string& shown = "") {

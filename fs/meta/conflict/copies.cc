@@ -1,6 +1,7 @@
 #include "fs/meta/conflict/copies.h"
 
 #include <algorithm>
+#include <map>
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/versions.h"
@@ -32,6 +33,33 @@ Planned<bool> AddReferences(const Snapshot& snapshot, InodeRef file, const pb::I
     return Fail(added->error);
   }
   return added->holds;
+}
+
+void DeferMoves(const Snapshot& snapshot, InodeRef file, const std::vector<ContentQuery>& puts,
+                const std::vector<pb::Inode>& leaving, ChangeSet* changes) {
+  std::map<Ino, pb::ReferenceWork> jobs;
+  for (const ContentQuery& put : puts) {
+    assert(put.file.home == file.home && "a job holds back only the drops of its directory");
+    jobs.try_emplace(put.file.ino);
+  }
+  for (const pb::Inode& record : leaving) {
+    *jobs[file.ino].add_former() = record;
+  }
+  for (const auto& [ino, work] : jobs) {
+    PutReferenceJob(snapshot, {.ino = ino, .home = file.home}, work, changes);
+  }
+}
+
+// Returns false if the ancestor is known to be unreadable.
+Planned<bool> ReferToAncestor(const Snapshot& snapshot, InodeRef ref, const pb::Inode& record,
+                              ChangeSet* changes) {
+  if (!snapshot.context().defers_references) {
+    return AddReferences(snapshot, ref, record);
+  }
+  pb::ReferenceWork work;
+  work.set_is_ancestor(true);
+  PutReferenceJob(snapshot, ref, work, changes);
+  return true;
 }
 
 }  // namespace
@@ -126,32 +154,45 @@ Planned<Plan> PlanCopyForWriter(const Snapshot& snapshot, InodeRef file, const L
 Blocker MoveReferences(const Snapshot& snapshot, InodeRef file, const ReferenceMoves& moves,
                        ChangeSet* changes) {
   using Kind = ContentQuery::Kind;
-  std::vector<ContentQuery> queries;
+  std::vector<ContentQuery> puts;
   if (moves.renews && HasChunks(moves.kept)) {
-    queries.push_back({Kind::kRenewReferences, file, {moves.kept}});
+    puts.push_back({Kind::kRenewReferences, file, {moves.kept}});
   }
   std::vector<pb::Inode> leaving = moves.discarded;
   for (const LostContent& lost : moves.copied) {
     leaving.push_back(lost.record);
     if (HasChunks(lost.record)) {
-      queries.push_back({Kind::kAddReferences, CopyRefOf(file, lost), {lost.record}});
+      puts.push_back({Kind::kAddReferences, CopyRefOf(file, lost), {lost.record}});
     }
   }
-  for (const pb::Inode& record : leaving) {
-    if (HasChunks(record)) {
-      queries.push_back({Kind::kSurplus, file, {record}, {moves.kept}});
-    }
+  std::erase_if(leaving, std::not_fn(HasChunks));
+  if (snapshot.context().defers_references) {
+    DeferMoves(snapshot, file, puts, leaving, changes);
+    return {};
   }
-  for (ContentQuery& query : queries) {
+  for (ContentQuery& put : puts) {
+    KVFS_ASSIGN_OR_RETURN(const ContentAnswer* answer, snapshot.Ask(std::move(put)));
+    KVFS_RETURN_IF_ERROR(Fail(answer->error));
+  }
+  KVFS_ASSIGN_OR_RETURN(std::ignore, DropSurplus(snapshot, file, leaving, moves.kept, changes));
+  return {};
+}
+
+Planned<bool> DropSurplus(const Snapshot& snapshot, InodeRef file,
+                          const std::vector<pb::Inode>& former, const pb::Inode& kept,
+                          ChangeSet* changes) {
+  bool has_drops = false;
+  for (const pb::Inode& record : former) {
+    KVFS_ASSIGN_OR_RETURN(const ContentAnswer* answer,
+                          snapshot.Ask({ContentQuery::Kind::kSurplus, file, {record}, {kept}}));
     // The tree of a version that nobody needs may be gone. The sweep then takes what is left.
-    const bool may_be_gone = query.kind == Kind::kSurplus;
-    KVFS_ASSIGN_OR_RETURN(const ContentAnswer* answer, snapshot.Ask(std::move(query)));
-    KVFS_RETURN_IF_ERROR(Fail(may_be_gone && answer->error == ENOENT ? Errno() : answer->error));
+    KVFS_RETURN_IF_ERROR(Fail(answer->error == ENOENT ? Errno() : answer->error));
     for (const client::ChunkDrop& drop : answer->drops) {
       changes->Drop(drop);
+      has_drops = true;
     }
   }
-  return {};
+  return has_drops;
 }
 
 Blocker PutAncestor(const Snapshot& snapshot, const std::vector<pb::Inode>& records,
@@ -166,7 +207,8 @@ Blocker PutAncestor(const Snapshot& snapshot, const std::vector<pb::Inode>& reco
   if (!RecordFits(record)) {
     return {};
   }
-  const Planned<bool> is_readable = HasChunks(record) ? AddReferences(snapshot, ref, record) : true;
+  const Planned<bool> is_readable =
+      HasChunks(record) ? ReferToAncestor(snapshot, ref, record, changes) : true;
   if (!is_readable.ok() || !*is_readable) {
     return is_readable.ok() || is_readable.error().error == EIO ? Blocker() : is_readable.error();
   }

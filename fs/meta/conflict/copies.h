@@ -18,8 +18,13 @@ struct ReferenceMoves {
   std::vector<pb::Inode> discarded{};
 };
 // Gives the copies their chunk references, and drops those that the inode no longer needs.
+// Where the snapshot defers references, it adds jobs that do so.
 Blocker MoveReferences(const Snapshot& snapshot, InodeRef file, const ReferenceMoves& moves,
                        ChangeSet* changes);
+// Drops the file's references that only its `former` contents need. Returns whether there are any.
+Planned<bool> DropSurplus(const Snapshot& snapshot, InodeRef file,
+                          const std::vector<pb::Inode>& former, const pb::Inode& kept,
+                          ChangeSet* changes);
 
 // The file that a copy takes its attributes and its place from.
 struct Original {
@@ -28,7 +33,7 @@ struct Original {
   Xattrs xattrs{};
   pb::Link link{};
 };
-// Creates the copy and adds it to the note. The copy must have its chunk references already.
+// Creates the copy and adds it to the note. The caller sees to its chunk references.
 Blocker PutCopy(const Snapshot& snapshot, const Original& original, const LostContent& lost,
                 pb::ConflictNote* note, ChangeSet* changes);
 

@@ -27,7 +27,7 @@ void Executor::Attempt::Retry() { outcome = ++retries < kMaxRetries ? kRetry : E
 
 Executor::Executor(client::Client* client, env::Env env, ContentKeeper* contents, Permit permit)
     : client_(client),
-      loader_(client, env.clock, contents),
+      loader_(client, env.clock, contents, /*is_awaited=*/!permit),
       names_({.orphan_grace_micros = kGraceMillis * 1000,
               .is_shared = true,
               .unites_directories = true},

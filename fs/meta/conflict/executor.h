@@ -14,6 +14,7 @@ class Executor {
   // Is asked before each step. If it says no, the remaining goals fail with EINTR.
   using Permit = std::function<Task<bool>()>;
 
+  // Only background jobs have a `permit`.
   Executor(client::Client* client, env::Env env, ContentKeeper* contents, Permit permit = {});
 
   // Returns each goal's outcome. A failed goal does not stop others. `depth` counts the goals that

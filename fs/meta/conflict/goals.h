@@ -41,6 +41,15 @@ Goal Reveal(InodeRef ref);
 void PutCompareJob(const Snapshot& snapshot, InodeRef winner, InodeRef copy, ChangeSet* changes);
 Planned<Plan> PlanCompareJob(const Snapshot& snapshot, const client::WorkItem& job, InodeRef copy);
 
+// ---- reference_planner.cc
+
+// Adds a job that moves an inode's references. Until it ends, no inode of the same birth directory
+// loses any.
+void PutReferenceJob(const Snapshot& snapshot, InodeRef ref, const pb::ReferenceWork& work,
+                     ChangeSet* changes);
+// The directory must be fully merged, so that the references get a later stamp than pending drops.
+Planned<Plan> PlanReferenceJob(const Snapshot& snapshot, const client::WorkItem& job, InodeRef ref);
+
 // ---- name_planner.cc
 
 // Leaves one inode under a name, and resolves all inodes that had it.

@@ -248,6 +248,9 @@ Planned<Plan> PlanJob(const Snapshot& snapshot, const client::WorkItem& job) {
   if (Is(job.key, WorkKind::kMoved)) {  // after the records, which say where each directory is
     return Plan{.stages = {{}, {BreakCycle(ref->ino)}}};
   }
+  if (job.key.kind == client::kReferenceWork) {
+    return PlanReferenceJob(snapshot, job, *ref);
+  }
   if (Is(job.key, WorkKind::kCompare)) {
     return PlanCompareJob(snapshot, job, *ref);
   }
@@ -289,7 +292,8 @@ Goal ResolveItems(Ino home, std::vector<Bytes> cks) {
 
 bool IsResolverJob(const client::WorkKey& key) {
   return IsUrgentJob(key) || Is(key, WorkKind::kSettle) || Is(key, WorkKind::kCompare) ||
-         Is(key, WorkKind::kGrave) || Is(key, WorkKind::kAncestors);
+         Is(key, WorkKind::kGrave) || Is(key, WorkKind::kAncestors) ||
+         key.kind == client::kReferenceWork;
 }
 
 bool IsUrgentJob(const client::WorkKey& key) {

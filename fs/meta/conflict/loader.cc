@@ -13,6 +13,8 @@ Task<Planned<Plan>> Loader::LoadAndPlan(const Goal* goal, std::set<Ino>* directo
   context.is_replicated = client_->ReplicasOf(keys::DirectoryPk(context.root)) > 1;
   context.is_local_first = client_->local_replica() != nullptr;
   context.has_content_rules = HasContentRules(client_);
+  context.defers_references =
+      is_awaited_ && context.is_replicated && !context.is_local_first && context.has_content_rules;
   while (true) {
     context.now = WallTime(clock_);
     context.hybrid_now = client_->Now();  // later than everything that was read

@@ -10,9 +10,10 @@ namespace kvfs::fs::resolver {
 
 class Loader {
  public:
-  // `contents` may be null where no file has chunks.
-  Loader(client::Client* client, env::Clock* clock, ContentKeeper* contents)
-      : client_(client), clock_(clock), contents_(contents) {}
+  // `contents` may be null where no file has chunks. `is_awaited` says that programs wait for the
+  // plans.
+  Loader(client::Client* client, env::Clock* clock, ContentKeeper* contents, bool is_awaited)
+      : client_(client), clock_(clock), contents_(contents), is_awaited_(is_awaited) {}
 
   // Plans on a new snapshot, and adds the directories that it read. A Blocker in the result has an
   // error or a prerequisite.
@@ -28,6 +29,7 @@ class Loader {
   client::Client* const client_;
   env::Clock* const clock_;
   ContentKeeper* const contents_;
+  const bool is_awaited_;
 };
 
 }  // namespace kvfs::fs::resolver

@@ -104,6 +104,9 @@ Planned<std::optional<Bytes>> Snapshot::Read(const FileBytes& file, uint64_t beg
   KVFS_ASSIGN_OR_RETURN(
       const ContentAnswer* read,
       Ask({.kind = ContentQuery::Kind::kRead, .first = file, .begin = begin, .end = end}));
+  // No later step would notice that the content is out of reach, and a log would get a copy.
+  KVFS_RETURN_IF_ERROR(
+      Fail(context_.defers_references && read->error == ETIMEDOUT ? read->error : Errno()));
   return read->holds ? std::optional(read->bytes) : std::nullopt;
 }
 

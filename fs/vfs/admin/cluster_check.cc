@@ -48,8 +48,7 @@ class ContentCheck {
         }
       }
     }
-    co_await RecheckReferences();
-    co_return 0;
+    co_return co_await RecheckReferences();
   }
 
  private:
@@ -116,8 +115,10 @@ class ContentCheck {
   }
 
   // A file that was written during the walk is missing from the first list, but not from a second.
-  Task<void> RecheckReferences() {
+  Task<Errno> RecheckReferences() {
     if (!unreferenced_.empty()) {
+      const Errno skipped = co_await SkipFilesWithReferenceJobs();
+      KVFS_CO_RETURN_IF_ERROR(skipped);
       co_await ListReferences();
     }
     for (auto& [file, path] : unreferenced_) {
@@ -138,6 +139,24 @@ class ContentCheck {
       }
       report_->problems.push_back(std::move(problem));
     }
+    co_return 0;
+  }
+
+  // Such a job protects the file's chunks until it has added the references.
+  Task<Errno> SkipFilesWithReferenceJobs() {
+    constexpr uint32_t kMaxJobs = 1U << 16;
+    const auto jobs = co_await client_->DueWork(0, kMaxJobs);
+    KVFS_CO_RETURN_IF_ERROR(ToErrno(jobs.status()));
+    std::set<Ino> waiting;
+    for (const client::WorkItem& job : *jobs) {
+      const auto ref = keys::ParseWorkId(job.key.id);
+      if (job.key.kind == client::kReferenceWork && ref.has_value()) {
+        waiting.insert(ref->ino);
+      }
+    }
+    std::erase_if(unreferenced_,
+                  [&waiting](const auto& file) { return waiting.contains(file.first.ref.ino); });
+    co_return 0;
   }
 
   // False if the file's chunks may have been replaced since it was loaded.

@@ -35,6 +35,7 @@ using replication::HomeOfPk;
 using replication::Item;
 using replication::ItemKey;
 using replication::kMergedWork;
+using replication::kReferenceWork;
 using replication::kRealmCk;
 using replication::MergedItem;
 using replication::MergedWork;

@@ -326,7 +326,7 @@ Result<bool> HasMergedWork(ItemSource* trunk, ByteView pk) {
   const WorkKey beyond{.due_millis = kMergedWorkDueMillis, .kind = 0, .id = {}};
   return trunk->AnyKey(lines, lines + WorkCk(beyond), [&](ByteView key) {
     const auto line = DecodeWorkCk(key.substr(lines.size()));
-    return line.ok() && line->kind == kMergedWork;
+    return line.ok() && (line->kind == kMergedWork || line->kind == kReferenceWork);
   });
 }
 

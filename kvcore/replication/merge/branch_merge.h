@@ -55,7 +55,7 @@ Result<MergePlan> PlanMerge(const Branch& branch, ByteView pk, const MergeContex
 
 // How much of each branch has been merged into the pk.
 Result<BranchCounts> MergedOf(ItemSource* trunk, ByteView pk);
-// Whether a line of work that a merge has left is still there.
+// Whether a line of work that a merge or its resolution has left is still there.
 Result<bool> HasMergedWork(ItemSource* trunk, ByteView pk);
 
 }  // namespace kvfs::replication
