@@ -118,5 +118,79 @@ TEST(InterruptedCommit, IsWholeIfAReaderCompletesItJustBeforeAPowerLoss) {
   EXPECT_TRUE(Has(&cluster, "deciding", "a"));
 }
 
+// A commit has stopped after its intent. A cut then leaves the majority of the intent's key on the
+// client's side, and that of the deciding key on the other.
+class SplitMajorities {
+ public:
+  explicit SplitMajorities(bool is_strong = false) {
+    const std::vector<env::NodeId> deciders = ReplicasOf("deciding");
+    far_ = {deciders[0], deciders[1]};
+    while (std::ranges::count_if(ReplicasOf(pk_), [&](auto node) { return far_.contains(node); }) !=
+           1) {
+      pk_ += "p";
+    }
+    client::Txn first = Put(pk_, "first", "1");
+    first.set_strong = is_strong;
+    EXPECT_TRUE(Step(first, 1));
+    EXPECT_TRUE(Step(client::Prepare(Put(pk_, "b", "1"), "deciding", {7, 3}), 2));
+    cluster_.world().RunFor(kSecond);
+  }
+
+  // Returns how long a write took that began `micros` before the cut, or nullopt if it failed.
+  std::optional<int64_t> WriteAndCut(int64_t micros) {
+    auto& world = cluster_.world();
+    const int64_t began = world.scheduler().NowMicros();
+    auto write = Submit(cluster_.AnotherClient(1), {Put(pk_, "passing", "1")});
+    world.RunFor(micros);
+    far_.insert(cluster_.ClientId(0));
+    (void)world.bus().Partition({far_.begin(), far_.end()});
+    const bool is_done = cluster_.Run(std::move(write)).status.ok();
+    return is_done ? std::optional(world.scheduler().NowMicros() - began) : std::nullopt;
+  }
+
+  void DecideOnTheOtherSideAndExpectAllOrNothing() {
+    const bool is_committed = Step(Put("deciding", "a", "1"), 3);
+    cluster_.world().bus().MendAll();
+    cluster_.world().RunFor(10 * kSecond);
+    EXPECT_TRUE(Has(&cluster_, pk_, "passing"));
+    EXPECT_EQ(Has(&cluster_, "deciding", "a"), is_committed);
+    EXPECT_EQ(Has(&cluster_, pk_, "b"), is_committed);
+  }
+
+ private:
+  std::vector<env::NodeId> ReplicasOf(const Bytes& pk) {
+    return cluster_.placement().HomesOf(
+        replication::PartitionOf(replication::PlaceOf(pk), SimNodes::kPartitionBits));
+  }
+  bool Step(client::Txn txn, uint64_t sequence) {
+    env::Clock* const clock = cluster_.world().machine(5).env().clock;
+    replication::Coordinator coordinator({.partition_bits = SimNodes::kPartitionBits},
+                                         &cluster_.placement(), cluster_.client_rpc(0), clock,
+                                         &cluster_.world().scheduler());
+    const auto result = cluster_.Run(
+        coordinator.Submit(std::move(txn), {7, sequence}, true, true, {clock, 10 * kSecond}));
+    cluster_.Run(coordinator.Close());
+    return result.status.ok();
+  }
+
+  SimNodes cluster_{1, 5};
+  std::set<env::NodeId> far_;
+  Bytes pk_ = "p";
+};
+
+TEST(InterruptedCommit, BlocksNoWriterIfOnlyTheOtherSideCanAbortIt) {
+  // The fine steps are around the writer's attempt to abort the commit.
+  for (int64_t micros = 0; micros < 360'000; micros += micros < 300'000 ? 100'000 : 500) {
+    SCOPED_TRACE("cut after " + std::to_string(micros) + " microseconds");
+    SplitMajorities split;
+    ASSERT_LT(split.WriteAndCut(micros).value_or(INT64_MAX), 5 * kSecond);
+    split.DecideOnTheOtherSideAndExpectAllOrNothing();
+  }
+}
+
+TEST(InterruptedCommit, StillBlocksAStrongKeyIfOnlyTheOtherSideCanAbortIt) {
+  EXPECT_FALSE(SplitMajorities(/*is_strong=*/true).WriteAndCut(0).has_value());
+}
+
 }  // namespace
 }  // namespace kvfs::sim

@@ -346,20 +346,27 @@ Task<Status> TwoPhaseCommitter::ResolveIntents(Bytes pk, Blockers* blockers,
       co_return Status::Ok();
     }
     KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Intent> intents, DecodeIntents(reply.pages(0)));
+    const bool may_pass = parts_.keys->AllowsDegradedWrites() && !reply.strong();
     bool any_pending = false;
     bool passes = false;
     for (const Intent& intent : intents) {
       KVFS_CO_ASSIGN_OR_RETURN(Decision decision, co_await ReadDecision(&intent, deadline));
       const int64_t now = Now();
       const int64_t since = blockers->first_seen.emplace(IntentCk(intent.op), now).first->second;
-      if (decision == Decision::kPending && now - since >= options_.abort_after_micros) {
+      const bool lacks_majority = decision == Decision::kPendingWithoutMajority;
+      if ((decision == Decision::kPending || lacks_majority) &&
+          now - since >= options_.abort_after_micros) {
         if (reply.degraded()) {
           // The commit may be decided on the other side of a network partition, so the intent
           // stays and the write goes past it.
           blockers->skip = SkipIntentCheck::kAlways;
           continue;
         }
-        KVFS_CO_ASSIGN_OR_RETURN(decision, co_await ForceDecision(&intent, deadline));
+        if (may_pass && lacks_majority) {
+          decision = Decision::kInDoubt;
+        } else {
+          KVFS_CO_ASSIGN_OR_RETURN(decision, co_await ForceDecision(&intent, may_pass, deadline));
+        }
       }
       if (decision == Decision::kAborted) {
         KVFS_CO_ASSIGN_OR_RETURN(decision, co_await ConfirmAbort(&intent, deadline));
@@ -410,7 +417,7 @@ Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ReadDecision(const 
   KVFS_CO_ASSIGN_OR_RETURN(const pb::ReadReply reply,
                            co_await parts_.keys->ReadForWrite(std::move(request), deadline));
   if (reply.entries().empty()) {
-    co_return Decision::kPending;
+    co_return reply.degraded() ? Decision::kPendingWithoutMajority : Decision::kPending;
   }
   KVFS_CO_ASSIGN_OR_RETURN(const replication::Outcome outcome,
                            replication::DecodeOutcome(reply.entries(0).value()));
@@ -418,16 +425,23 @@ Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ReadDecision(const 
 }
 
 Task<Result<TwoPhaseCommitter::Decision>> TwoPhaseCommitter::ForceDecision(const Intent* intent,
+                                                                           bool gives_up,
                                                                            env::Deadline deadline) {
   // Sent as a retry, because only then is the refusal recorded for the commit's owner to find.
   Txn abort = Abort(intent->deciding_pk);
-  const CommitResult result = co_await parts_.coordinator->Submit(
-      std::move(abort), intent->op, /*first_attempt=*/false, kSyncSteps, deadline);
+  replication::Without without;
+  without.gives_up = gives_up;
+  const CommitResult result =
+      co_await parts_.coordinator->Submit(std::move(abort), intent->op, /*first_attempt=*/false,
+                                          kSyncSteps, deadline, /*settled=*/0, without);
   if (result.status.ok()) {
     co_return Decision::kCommitted;
   }
   if (result.status.code() == Code::kConflict) {
     co_return Decision::kAborted;
+  }
+  if (gives_up && !deadline.IsOver()) {
+    co_return Decision::kPending;
   }
   co_return Status::Unavailable(result.status.message());
 }

@@ -74,8 +74,14 @@ class TwoPhaseCommitter {
   Task<void> Close() { return tasks_.Drain(); }
 
  private:
-  // kInDoubt: aborted, but a branch that is out of reach may have committed it.
-  enum class Decision : uint8_t { kPending, kCommitted, kAborted, kInDoubt };
+  enum class Decision : uint8_t {
+    kPending,
+    kPendingWithoutMajority,  // the deciding key has none on this side, so nothing here can abort
+                              // it
+    kCommitted,
+    kAborted,
+    kInDoubt,  // overdue or aborted, but replicas that are out of reach may have committed it
+  };
   // The intents of other commits that one call of Submit has run into.
   struct Blockers {
     std::map<Bytes, int64_t> first_seen;  // by clustering key
@@ -121,8 +127,9 @@ class TwoPhaseCommitter {
   // Applies or removes the intents in `pk`. Waits for undecided ones, and aborts them when overdue.
   Task<Status> ResolveIntents(Bytes pk, Blockers* blockers, env::Deadline deadline);
   Task<Result<Decision>> ReadDecision(const Intent* intent, env::Deadline deadline);
-  // Aborts the intent's commit, unless it is already decided. Never returns kPending.
-  Task<Result<Decision>> ForceDecision(const Intent* intent, env::Deadline deadline);
+  // Aborts the intent's commit, unless it is already decided. If `gives_up`, returns kPending
+  // instead of waiting for a majority.
+  Task<Result<Decision>> ForceDecision(const Intent* intent, bool gives_up, env::Deadline deadline);
   // Reads the decision again after the reachable branches, which override an abort, are merged.
   Task<Result<Decision>> ConfirmAbort(const Intent* intent, env::Deadline deadline);
   Task<Status> ApplyIntent(Bytes pk, const Intent* intent, env::Deadline deadline);
