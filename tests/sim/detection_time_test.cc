@@ -25,5 +25,30 @@ TEST_F(DetectionTime, MountAndNodesNoticeACutTogether) {
   }
 }
 
+// Nodes 2 and 4 hold a branch, and do not know yet that the link has failed again.
+TEST(DetectionTimeOfAMerge, DoesNotGrowWithTheNumberOfLostReplicas) {
+  for (int round = 0; round < 8; ++round) {
+    node::test::SimNodes cluster(1, 5, true, false, 0, /*sites=*/2, [](auto* options) {
+      options->branches.merge_every_micros = 100'000 * kSecond;
+    });
+    auto& world = cluster.world();
+    client::Client* const far = cluster.AnotherClient(1);
+    const auto cut_and_write = [&](const Bytes& value) {
+      world.bus().MendAll();
+      (void)world.bus().Partition({2, 4, cluster.ClientId(1)});
+      client::Commit commit;
+      commit.txns.push_back(node::test::Put(std::to_string(round), "item", value));
+      EXPECT_TRUE(cluster.Run(far->Submit(std::move(commit))).status.ok());
+    };
+    cut_and_write("first");
+    world.bus().MendAll();
+    (void)world.bus().Partition({cluster.ClientId(1)});
+    world.RunFor(30 * kSecond);
+    const int64_t began = world.scheduler().NowMicros();
+    cut_and_write("second");
+    EXPECT_LT(world.scheduler().NowMicros() - began, 5 * kSecond / 2) << "round " << round;
+  }
+}
+
 }  // namespace
 }  // namespace kvfs::fs
