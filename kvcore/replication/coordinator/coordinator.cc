@@ -11,6 +11,7 @@
 #include "kvcore/model/messages.h"
 #include "kvcore/model/ping.h"
 #include "kvcore/replication/coordinator/probes.h"
+#include "kvcore/replication/quorum/ping_loop.h"
 #include "kvcore/replication/coordinator/submit_progress.h"
 #include "kvcore/replication/quorum/absent_replicas.h"
 #include "kvcore/versioning/merge.h"
@@ -582,6 +583,10 @@ Task<Coordinator::Merged> Coordinator::MergeNow(Bytes pk, int64_t timeout_micros
   for (const env::NodeId home : homes) {
     merging.push_back(MergeAt(home, pk, timeout_micros, wait));
   }
+  const auto is_over = std::make_shared<env::StopFlag>();
+  if (wait == MergeWait::kSlice) {  // a request to these replicas follows
+    tasks_.Start(PingUntilOver(peers_, scheduler_, homes, is_over));
+  }
   Merged result;
   bool is_held = false;
   for (size_t i = 0; i < merging.size(); ++i) {
@@ -601,6 +606,7 @@ Task<Coordinator::Merged> Coordinator::MergeNow(Bytes pk, int64_t timeout_micros
     }
     is_held |= answer.holds_branch;
   }
+  is_over->Set();
   result.merged = !result.answers.empty() && !is_held;
   result.all = result.merged && result.answers.size() == homes.size();
   co_return result;

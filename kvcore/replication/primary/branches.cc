@@ -7,8 +7,8 @@
 #include "kvcore/env/completion.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
-#include "kvcore/model/ping.h"
 #include "kvcore/model/slow_link.h"
+#include "kvcore/replication/quorum/ping_loop.h"
 
 namespace kvfs::replication {
 namespace {
@@ -19,28 +19,6 @@ constexpr int64_t kReportEveryMicros = 3'000'000;  // a client waits 5 s for eac
 
 Status HasMajority() {
   return Status::Unavailable("a quorum is reachable again; retry the request");
-}
-
-// Keeps the failure detector watching all of `replicas`. A merge asks them in turn, and would
-// otherwise wait for each one that a cut has taken.
-Task<void> PingUntilOver(Peers* detector, env::Scheduler* scheduler,
-                         std::vector<env::NodeId> replicas,
-                         std::shared_ptr<const env::StopFlag> is_over) {
-  constexpr int64_t kPauseMicros = 250'000;
-  constexpr int64_t kPingMicros = 2'000'000;
-  while (true) {
-    const bool is_running = co_await env::SleepUnless(scheduler, kPauseMicros, is_over.get());
-    if (!is_running) {
-      co_return;
-    }
-    std::vector<Task<Status>> pings;
-    for (const env::NodeId replica : replicas) {
-      pings.push_back(Ping(detector, replica, kPingMicros));
-    }
-    for (Task<Status>& ping : pings) {
-      (void)(co_await ping).ok();  // the merge's own calls report an unreachable replica
-    }
-  }
 }
 
 }  // namespace
