@@ -76,8 +76,7 @@ class TwoPhaseCommitter {
  private:
   enum class Decision : uint8_t {
     kPending,
-    kPendingWithoutMajority,  // the deciding key has none on this side, so nothing here can abort
-                              // it
+    kPendingWithoutMajority,  // only the other side of a network partition can abort it
     kCommitted,
     kAborted,
     kInDoubt,  // overdue or aborted, but replicas that are out of reach may have committed it

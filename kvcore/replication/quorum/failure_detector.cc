@@ -33,6 +33,7 @@ Task<Result<Bytes>> FailureDetector::Call(env::NodeId to, Method method, Bytes b
       ScheduleTick(to);
     }
   }
+  const bool is_ping = IsPing(method, body);  // says nothing about how the peer does its work
   auto answer = co_await peers_->Call(to, method, std::move(body), timeout_micros);
   const Code code = answer.status().code();
   const int64_t now = clock_->MonotonicMicros();
@@ -41,10 +42,12 @@ Task<Result<Bytes>> FailureDetector::Call(env::NodeId to, Method method, Bytes b
   --peer.pending_calls;
   const bool timed_out = code == Code::kOutcomeUnknown && now - began >= timeout_micros;
   if (timed_out || code == Code::kUnavailable) {
-    ++peer.health.failed_calls;
+    peer.health.failed_calls += is_ping ? 0 : 1;
   } else if (code != Code::kOutcomeUnknown || !peer.health.is_unreachable) {
     // An early kOutcomeUnknown that Tick did not cause is the peer's report of its restart.
-    peer.health.failed_calls = 0;
+    if (!is_ping) {
+      peer.health.failed_calls = 0;
+    }
     RecordAnswer(&peer, now);
   }
   co_return answer;

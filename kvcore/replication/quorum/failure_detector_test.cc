@@ -127,6 +127,15 @@ TEST_F(FailureDetectorTest, LongWorkGetsItsTimeWhilePingsAreAnswered) {
   EXPECT_EQ(detector_.HealthOf(kRemote).failed_calls, 1);
 }
 
+TEST_F(FailureDetectorTest, CallersPingDoesNotClearFailedCalls) {
+  peer_.work_micros = 20 * kSecond;
+  EXPECT_EQ(Call(10 * kSecond), Code::kOutcomeUnknown);
+  EXPECT_TRUE(env_.Await(Ping(&detector_, kRemote, kSecond)).ok());
+  EXPECT_EQ(detector_.HealthOf(kRemote).failed_calls, 1);
+  EXPECT_EQ(Call(), Code::kOk);
+  EXPECT_EQ(detector_.HealthOf(kRemote).failed_calls, 0);
+}
+
 TEST_F(FailureDetectorTest, RoundTripLongerThanThePingIntervalIsNotSilence) {
   peer_.ping_micros = 600'000;
   peer_.work_micros = 10 * kSecond;
