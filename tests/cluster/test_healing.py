@@ -3,6 +3,7 @@ never reads anything older than it wrote, and never conflicts with itself, even 
 
 import json
 import os
+import shutil
 import time
 import unittest
 
@@ -128,6 +129,33 @@ class Healing(unittest.TestCase):
         self.network.heal()
         self.converge()
         wait_for("the directories to be united", lambda: is_united(HOME) and is_united(AWAY), 120)
+
+    def test_a_tree_that_is_removed_after_a_broken_merge_stays_removed(self):
+        birth, tree = DIRECTORIES[:2]
+
+        def has_records():
+            os.stat(self.path(AWAY, birth))
+            return os.stat(self.path(HOME, birth)).st_nlink > 2
+
+        self.network.partition([AWAY], [HOME])
+        os.mkdir(self.path(AWAY, birth, "marker"))
+        for number in range(40):
+            write(self.path(AWAY, birth, "moved"), "moved")
+            os.renames(self.path(AWAY, birth, "moved"), self.path(AWAY, tree, f"sub{number}", "moved"))
+            write(self.path(AWAY, tree, f"sub{number}", "ballast"), os.urandom(2000).hex())
+        self.network.limit_rate(AWAY, "1mbit")
+        self.network.heal()
+        wait_for("the records to be merged", has_records, 120)
+        self.network.partition([AWAY], [HOME])
+        self.assertTrue(list(os.walk(self.path(HOME, tree))))
+        shutil.rmtree(self.path(AWAY, tree))
+
+        self.network.limit_rate(AWAY, "1gbit")
+        self.network.heal()
+        self.converge()
+        self.machines.admin(HOME, "fsck")
+        wait_for("the tree to go", lambda: not any(
+            tree in os.listdir(self.path(machine)) for machine in (AWAY, HOME)), 60)
 
     def test_files_stay_usable_when_a_merge_breaks_before_their_chunks_arrive(self):
         parent, names = DIRECTORIES[0], [f"file{number}" for number in range(40)]

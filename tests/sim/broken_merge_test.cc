@@ -54,6 +54,10 @@ class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<int> 
   Tree::value_type Pick(const Tree& tree) {
     return *std::next(tree.begin(), static_cast<int>(random_() % tree.size()));
   }
+  Errno Remove(const Name& name) {
+    return nodes_.Run(name.is_directory ? vfs_[kFar]->RemoveDirectory(name.parent, name.name)
+                                        : vfs_[kFar]->Unlink(name.parent, name.name));
+  }
   // Returns what it did.
   std::string Change(uint64_t kind) {
     const Tree tree = ReadTree(kFar);
@@ -72,10 +76,10 @@ class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<int> 
       return "create " + to_path + "/" + fresh;
     }
     const auto [path, from] = Pick(tree);
-    const Errno done = nodes_.Run(
-        kind > 2 ? vfs.Rename(from.parent, from.name, to.ino, fresh, RenameMode::kReplace)
-        : from.is_directory ? vfs.RemoveDirectory(from.parent, from.name)
-                            : vfs.Unlink(from.parent, from.name));
+    const Errno done =
+        kind > 2
+            ? nodes_.Run(vfs.Rename(from.parent, from.name, to.ino, fresh, RenameMode::kReplace))
+            : Remove(from);
     EXPECT_TRUE(done.ok() || done == EINVAL || done == ENOTEMPTY) << done.value() << log_;
     return !done.ok() ? "-" : kind > 2 ? "mv " + path + " " + to_path + "/" + fresh : "rm " + path;
   }
@@ -144,6 +148,13 @@ class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<int> 
     Mend();
     Cut();
   }
+  void ExpectCleanFsck() {
+    const auto report = nodes_.Run(CheckFilesystem(client_, Env(), {}, /*repair=*/false));
+    ASSERT_TRUE(report.ok());
+    for (const FsckProblem& problem : report->problems) {
+      ADD_FAILURE() << problem.where << ": " << problem.text << log_;
+    }
+  }
 
   std::mt19937_64 random_{static_cast<uint64_t>(GetParam())};
   std::map<Ino, std::string> paths_{{kRootIno, "/"}};  // the first name of each directory
@@ -194,20 +205,43 @@ TEST_P(BrokenMerge, TakingHiddenNamesLosesNoFile) {
   Sleep(100 * kSecond);
   EXPECT_EQ(Contents(kNear), expected) << Describe(kNear) << log_;
   EXPECT_EQ(Describe(kFar), Describe(kNear)) << log_;
-  const auto report = nodes_.Run(CheckFilesystem(client_, Env(), {}, /*repair=*/false));
-  ASSERT_TRUE(report.ok());
-  for (const FsckProblem& problem : report->problems) {
-    ADD_FAILURE() << problem.where << ": " << problem.text << log_;
+  ExpectCleanFsck();
+}
+
+TEST_P(BrokenMerge, RemovedTreeStaysRemoved) {
+  FillAndCut();
+  Sleep(3 * kSecond);
+  for (int change = 0; change < 6; ++change) {
+    log_ += "; " + Change(random_() % 5);
   }
+  MergeSomeAndCut();
+  Sleep(20 * kSecond);
+  if (random_() % 2 == 0) {
+    log_ += "; near reads " + Describe(kNear);
+  }
+  const Tree tree = ReadTree(kFar);
+  for (auto entry = tree.rbegin(); entry != tree.rend(); ++entry) {
+    ASSERT_EQ(Remove(entry->second).value(), 0) << entry->first << log_;
+  }
+  log_ += "; rm -r";
+  MergeSomeAndCut();
+  Sleep(20 * kSecond);
+
+  Heal();
+  Sleep(100 * kSecond);
+  ASSERT_EQ(Describe(kFar), "") << log_;
+  EXPECT_EQ(Describe(kNear), "") << log_;
+  ExpectCleanFsck();
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, BrokenMerge,
                          ::testing::Range(1, std::getenv("KVFS_LONG") != nullptr ? 501 : 41));
 // Rare histories: a renamed file is read on the other side, one side's moves look like a cycle, a
-// directory's new parent is merged last, old and new entries form a cycle, and the resolver
-// changes a renamed directory.
+// directory's new parent is merged last, old and new entries form a cycle, the resolver
+// changes a renamed directory, it names a directory just before its removal arrives, and a
+// directory's record gets siblings on a branch.
 INSTANTIATE_TEST_SUITE_P(RareHistories, BrokenMerge,
-                         ::testing::Values(385, 406, 449, 300, 311, 407, 273, 280, 289));
+                         ::testing::Values(385, 406, 449, 300, 311, 407, 273, 280, 289, 187, 337));
 
 }  // namespace
 }  // namespace kvfs::fs

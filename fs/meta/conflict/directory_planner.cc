@@ -5,6 +5,7 @@
 #include "fs/meta/conflict/move_undoing.h"
 #include "fs/meta/conflict/notes.h"
 #include "fs/meta/conflict/places.h"
+#include "fs/meta/conflict/removed_directories.h"
 #include "fs/meta/conflict/rivals.h"
 #include "fs/meta/conflict/versions.h"
 #include "fs/meta/model/conflict_items.h"
@@ -13,67 +14,6 @@
 
 namespace kvfs::fs::resolver {
 namespace {
-
-// Tidies the key of a directory that stays removed.
-Planned<Plan> PlanRemovedDirectory(const Snapshot& snapshot, Ino ino, const InodeItems& items,
-                                   const std::vector<pb::Link>& hints) {
-  Plan plan;
-  KVFS_RETURN_IF_ERROR(EraseDanglingEntries(snapshot, DirectoryRef(ino), hints, &plan.changes));
-  if (items.times == nullptr && !HasSiblings(items.tombstone)) {
-    return plan;
-  }
-  plan.changes.AssertAbsent(ino, keys::Self());
-  plan.changes.AssertNoneWithPrefix(ino, keys::DentryPrefix());
-  if (items.times != nullptr) {  // of a side that did not know of the removal
-    plan.changes.Erase(ino, keys::Times());
-  }
-  if (HasSiblings(items.tombstone)) {
-    plan.changes.AssertVersion(ino, keys::Grave(), items.tombstone->version);
-    plan.changes.Put(ino, keys::Grave(), items.tombstone->value());
-  }
-  return plan;
-}
-
-// Whether `version` was last touched by a listing, and has no later name or mode than `other`.
-bool WasOnlyListed(const pb::Inode& version, const pb::Inode& other) {
-  const pb::Link& name = version.sole_link();
-  return version.atime().set_at() > version.ctime().set_at() &&
-         version.ctime().set_at() <= other.ctime().set_at() &&
-         version.owner_set_at() <= other.owner_set_at() &&
-         (IsSameName(name, other.sole_link()) || name.named_at() < other.sole_link().named_at());
-}
-
-// Whether the record has outlived an rmdir only because the other side has listed the directory.
-Planned<bool> IsKeptByRead(const Snapshot& snapshot, Ino ino, const InodeItems& items) {
-  if (items.record == nullptr || items.alive != nullptr || items.tombstone == nullptr ||
-      snapshot.context().is_local_first || !snapshot.context().has_content_rules) {
-    return false;
-  }
-  KVFS_ASSIGN_OR_RETURN(const pb::Inode kept, Decoded(MergedRecord(*items.record, nullptr)));
-  KVFS_ASSIGN_OR_RETURN(const pb::Inode removed, Decoded(DecodeInode(items.tombstone->value())));
-  KVFS_ASSIGN_OR_RETURN(const Items* entries, snapshot.Scan({ino, keys::DentryPrefix(), 1}));
-  return entries->empty() && kept.atime().set_at() > removed.atime().set_at() &&
-         WasOnlyListed(kept, removed);
-}
-
-Planned<Plan> PlanLateRemoval(const Snapshot& snapshot, Ino ino, const client::Item& record,
-                              std::vector<pb::Link> names) {
-  Plan plan;
-  plan.changes.AllowReserve();
-  plan.changes.AssertVersion(ino, keys::Self(), record.version);
-  plan.changes.AssertNoneWithPrefix(ino, keys::DentryPrefix());
-  plan.changes.Erase(ino, keys::Self());
-  KVFS_ASSIGN_OR_RETURN(const auto versions, Decoded(RecordVersions(record)));
-  std::vector<Goal> counts;
-  for (const auto& [stamp, version] : versions) {
-    names.push_back(version.sole_link());
-    counts.push_back(CountSubdirectories(version.sole_link().parent()));
-  }
-  KVFS_ASSIGN_OR_RETURN(const Places places, FindOwnPlaces(snapshot, DirectoryRef(ino), {}, names));
-  EraseEntries(places, &plan.changes);
-  plan.stages = {{ResolveDirectory(ino, std::move(names))}, std::move(counts)};
-  return plan;
-}
 
 // The steps of one plan for a directory that is to exist.
 class DirectoryPlanner {
@@ -101,6 +41,9 @@ class DirectoryPlanner {
         PutName();
       }
       plan_.stages = {{BreakCycle(ref_.ino, stamp_)}, std::move(counts)};
+    }
+    if (is_in_conflict_) {  // siblings that are resolved on a branch leave no job that would count
+      plan_.stages.push_back({CountSubdirectories(ref_.ino)});
     }
     KVFS_RETURN_IF_ERROR(MergeTimes());
     ChangeSet& changes = plan_.changes;
@@ -135,7 +78,7 @@ class DirectoryPlanner {
       return snapshot_.context().is_local_first ||
              std::ranges::none_of(all, [&](const RecordVersion& other) {
                return IsReadBeforeChange(one.record, other.record) &&
-                      WasOnlyListed(one.record, other.record);
+                      !HasLaterNameOrMode(one.record, other.record);
              });
     };
     changed_versions_ =
@@ -359,13 +302,11 @@ Goal ResolveDirectory(Ino ino, std::vector<pb::Link> hints) {
   Bytes key = hints.empty() ? "directory " + std::to_string(ino) : "";
   const auto plan = [ino, hints = std::move(hints)](const Snapshot& snapshot) -> Planned<Plan> {
     KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
-    KVFS_ASSIGN_OR_RETURN(const bool is_kept_by_read, IsKeptByRead(snapshot, ino, items));
-    if (is_kept_by_read) {
-      return PlanLateRemoval(snapshot, ino, *items.record, hints);
+    KVFS_ASSIGN_OR_RETURN(std::optional<Plan> removal, PlanRemoval(snapshot, ino, items, hints));
+    if (removal.has_value()) {
+      return std::move(*removal);
     }
-    KVFS_ASSIGN_OR_RETURN(const bool is_vacant, IsVacant(snapshot, ino));
-    return is_vacant ? PlanRemovedDirectory(snapshot, ino, items, hints)
-                     : DirectoryPlanner(snapshot, ino, items).Run(hints, {});
+    return DirectoryPlanner(snapshot, ino, items).Run(hints, {});
   };
   return {plan, std::move(key)};
 }

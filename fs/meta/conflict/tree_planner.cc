@@ -13,7 +13,7 @@ namespace {
 Planned<Plan> PlanCount(const Snapshot& snapshot, Ino ino) {
   KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(ino)));
   if (items.record == nullptr || HasSiblings(items.record)) {
-    return Plan();  // the job that resolves the record counts again
+    return Plan();  // the plan that resolves the record counts again
   }
   KVFS_ASSIGN_OR_RETURN(pb::Inode record, Decoded(DecodeInode(items.record->value())));
   KVFS_ASSIGN_OR_RETURN(const Items* entries, snapshot.Scan({ino, keys::DentryPrefix()}));
