@@ -1,4 +1,4 @@
-// How long a removed directory can be restored.
+// When, and for how long, a removed directory can be restored.
 #include <gtest/gtest.h>
 
 #include "fs/vfs/conflict_test_support.h"
@@ -35,6 +35,42 @@ TEST(TombstoneTest, JobOfAnEarlierRemovalLeavesTheTombstoneOfALaterOne) {
   ExpectWhole(&merged);
   const ConflictSide::Tree expected{{"/d", "dir"}, {"/d/second", "file restores it again"}};
   EXPECT_EQ(merged.WholeTree(), expected);
+}
+
+TEST(TombstoneTest, RenameByAMachineWhoseClockIsBehindRestoresTheDirectory) {
+  ConflictSide base(1, {});
+  base.vfs.Advance(60'000'000);
+  ASSERT_EQ(base.Mkdir("/first"), 0);
+  ASSERT_EQ(base.Rename("/first", "/second"), 0);
+  ConflictFork fork(base.Contents());
+  ASSERT_EQ(fork.a.Rmdir("/second"), 0);
+  ASSERT_EQ(fork.b.Rename("/second", "/third"), 0);
+  const std::unique_ptr<ConflictSide> merged = fork.Merge();
+  ResolveAll(merged.get());
+  ExpectWhole(merged.get());
+  EXPECT_EQ(merged->WholeTree(), (ConflictSide::Tree{{"/third", "dir"}}));
+}
+
+TEST(TombstoneTest, EntryOfAnOvertakenRenameGoesWhenItArrives) {
+  ConflictSide base(1, {});
+  ASSERT_EQ(base.Mkdir("/d"), 0);
+  ConflictFork fork(base.Contents());
+  ASSERT_EQ(fork.b.Rename("/d", "/earlier"), 0);
+  fork.a.vfs.Advance(60'000'000);
+  ASSERT_EQ(fork.a.Rename("/d", "/later"), 0);
+  ASSERT_EQ(fork.a.Rmdir("/later"), 0);
+
+  const Bytes root = keys::DirectoryPk(kRootIno);
+  ConflictSide half(4, testing::MergeContents(fork.base(), fork.a.Contents(), fork.b.Contents(),
+                                              [&](ByteView pk) { return pk != root; }));
+  half.vfs.cluster().unmerged = {root};
+  ASSERT_TRUE(half.vfs.Await(half.vfs->RunWorkNow()).ok());
+  ConflictSide merged(5, testing::MergeContents(
+                             fork.base(), half.Contents(), fork.b.Contents(),
+                             [&](ByteView pk) { return pk == root; }, /*with_work=*/false));
+  ResolveAll(&merged);
+  ExpectWhole(&merged);
+  EXPECT_EQ(merged.WholeTree(), ConflictSide::Tree());
 }
 
 }  // namespace

@@ -8,11 +8,22 @@
 namespace kvfs::fs::resolver {
 namespace {
 
+std::vector<Goal> CountParents(const std::vector<pb::Link>& names) {
+  std::vector<Goal> counts;
+  for (const pb::Link& name : names) {
+    counts.push_back(CountSubdirectories(name.parent()));
+  }
+  return counts;
+}
+
 // Tidies the key of a directory that stays removed.
 Planned<Plan> PlanRemovedDirectory(const Snapshot& snapshot, Ino ino, const InodeItems& items,
                                    const std::vector<pb::Link>& hints) {
   Plan plan;
   KVFS_RETURN_IF_ERROR(EraseDanglingEntries(snapshot, DirectoryRef(ino), hints, &plan.changes));
+  if (!plan.changes.empty()) {
+    plan.stages = {CountParents(hints)};
+  }
   if (items.times == nullptr && !HasSiblings(items.tombstone)) {
     return plan;
   }
@@ -93,14 +104,13 @@ Planned<Plan> PlanLateRemoval(const Snapshot& snapshot, Ino ino, const client::I
   plan.changes.Erase(ino, keys::Self());
   plan.changes.Erase(ino, keys::Alive());
   KVFS_ASSIGN_OR_RETURN(const auto versions, Decoded(RecordVersions(record)));
-  std::vector<Goal> counts;
   for (const auto& [stamp, version] : versions) {
     names.push_back(version.sole_link());
-    counts.push_back(CountSubdirectories(version.sole_link().parent()));
   }
   KVFS_ASSIGN_OR_RETURN(const Places places, FindOwnPlaces(snapshot, DirectoryRef(ino), {}, names));
   EraseEntries(places, &plan.changes);
-  plan.stages = {{ResolveDirectory(ino, std::move(names))}, std::move(counts)};
+  RecheckLater(snapshot, DirectoryRef(ino), places, &plan.changes);
+  plan.stages = {{ResolveDirectory(ino, names)}, CountParents(names)};
   return plan;
 }
 

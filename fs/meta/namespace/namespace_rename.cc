@@ -334,15 +334,16 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
     link.set_named_at(inode->record.sole_link().named_at());
     link.set_yields(!entry.is_directory());
   } else if (options_.is_shared && HasContentRules(client_)) {
-    link.set_named_at(moment.set_at);
+    // The previous rename may be from a machine whose clock is ahead.
+    link.set_named_at(std::max(moment.set_at, inode->record.sole_link().named_at() + 1));
   }
   if (!link.yields()) {
     SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
   }
   if (options_.is_shared && entry.is_directory() && inode->record.sole_link().parent() != dir.ino) {
-    changes->PutWork(inode->ref.ino, keys::Work(keys::WorkKind::kMoved, inode->ref,
-                                                moment.now.seconds * 1000 +
-                                                    moment.now.nanos / 1'000'000));
+    changes->PutWork(inode->ref.ino,
+                     keys::Work(keys::WorkKind::kMoved, inode->ref,
+                                moment.now.seconds * 1000 + moment.now.nanos / 1'000'000));
     if (HasContentRules(client_) && !options_.unites_directories) {
       *inode->record.mutable_last_link() = inode->record.sole_link();
       inode->record.set_moved_at(moment.set_at);
@@ -369,8 +370,8 @@ Task<Errno> Namespace::CheckBorders(const LoadedInode* inode, InodeRef new_dir) 
   if (!directory.ok()) {
     co_return directory.error();
   }
-  const bool is_other_quota = !takes_quota_along && !options_.unites_directories &&
-                              directory->record.project() != project;
+  const bool is_other_quota =
+      !takes_quota_along && !options_.unites_directories && directory->record.project() != project;
   co_return is_other_quota || directory->record.realm() != RealmAround(*inode) ? Errno(EXDEV)
                                                                                : Errno();
 }
