@@ -51,6 +51,9 @@ class Keep(harness.MountedTest):
     def test_clone_and_snapshot(self):
         make_tree(self.path("tree"))
         self.assertFalse(os.path.exists(self.path("copy")))  # which the kernel remembers
+        # A memtable flush moves large values into blob files. Flush now, so that a background flush
+        # during the clone has none of the original's left to move.
+        admin("gc", "--data", self.mount.data)
         before = self.stored()
         kvfs("clone", self.path("tree"), self.path("copy"))
         compare_trees(self, self.path("tree"), self.path("copy"))
