@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "fs/vfs/conflict_test_support.h"
+#include "fs/vfs/tree/quotas.h"
 
 namespace kvfs::fs {
 namespace {
@@ -12,6 +13,13 @@ void WorkFor16Hours(ConflictSide* side) {
     EXPECT_TRUE(side->vfs.Await(side->vfs->RunWorkNow()).ok());
     side->vfs.Advance(3'600'000'000);
   }
+}
+
+ConflictSide::Tree TreeAfterMerge(ConflictFork* fork) {
+  const std::unique_ptr<ConflictSide> merged = fork->Merge();
+  ResolveAll(merged.get());
+  ExpectWhole(merged.get());
+  return merged->WholeTree();
 }
 
 TEST(TombstoneTest, JobOfAnEarlierRemovalLeavesTheTombstoneOfALaterOne) {
@@ -45,10 +53,35 @@ TEST(TombstoneTest, RenameByAMachineWhoseClockIsBehindRestoresTheDirectory) {
   ConflictFork fork(base.Contents());
   ASSERT_EQ(fork.a.Rmdir("/second"), 0);
   ASSERT_EQ(fork.b.Rename("/second", "/third"), 0);
-  const std::unique_ptr<ConflictSide> merged = fork.Merge();
-  ResolveAll(merged.get());
-  ExpectWhole(merged.get());
-  EXPECT_EQ(merged->WholeTree(), (ConflictSide::Tree{{"/third", "dir"}}));
+  EXPECT_EQ(TreeAfterMerge(&fork), (ConflictSide::Tree{{"/third", "dir"}}));
+}
+
+TEST(TombstoneTest, ChmodRestoresTheDirectoryUnlessTheRemovingSideMadeALaterOne) {
+  ConflictSide base(1, {});
+  ASSERT_EQ(base.Mkdir("/restored"), 0);
+  ASSERT_EQ(base.Mkdir("/removed"), 0);
+  ConflictFork fork(base.Contents());
+  ASSERT_EQ(fork.a.Chmod("/restored", 0750), 0);
+  fork.b.vfs.Advance(60'000'000);
+  ASSERT_EQ(fork.b.Chmod("/restored", 0700), 0);
+  ASSERT_EQ(fork.b.Chmod("/removed", 0700), 0);
+  fork.a.vfs.Advance(120'000'000);
+  ASSERT_EQ(fork.a.Chmod("/removed", 0750), 0);
+  ASSERT_EQ(fork.a.Rmdir("/restored"), 0);
+  ASSERT_EQ(fork.a.Rmdir("/removed"), 0);
+  EXPECT_EQ(TreeAfterMerge(&fork), (ConflictSide::Tree{{"/restored", "dir"}}));
+}
+
+TEST(TombstoneTest, NewQuotaRestoresTheDirectory) {
+  ConflictSide base(1, {});
+  ASSERT_EQ(base.Mkdir("/d"), 0);
+  ConflictFork fork(base.Contents());
+  auto& vfs = fork.b.vfs;
+  const QuotaState limits{.limit_files = 10};
+  ASSERT_TRUE(vfs.Await(SetQuota(&vfs.cluster(), vfs.Walk("/d"), limits)).ok());
+  fork.a.vfs.Advance(60'000'000);
+  ASSERT_EQ(fork.a.Rmdir("/d"), 0);
+  EXPECT_EQ(TreeAfterMerge(&fork), (ConflictSide::Tree{{"/d", "dir"}}));
 }
 
 TEST(TombstoneTest, EntryOfAnOvertakenRenameGoesWhenItArrives) {
