@@ -157,6 +157,36 @@ class Healing(unittest.TestCase):
         wait_for("the tree to go", lambda: not any(
             tree in os.listdir(self.path(machine)) for machine in (AWAY, HOME)), 60)
 
+    def test_a_change_restores_a_removed_directory_unless_the_remover_made_a_later_one(self):
+        def path(machine, name):
+            return self.path(machine, "parent", name)
+
+        def change(machine, fate):
+            os.chmod(path(machine, f"chmod-{fate}"), 0o700 if machine == HOME else 0o750)
+            os.rename(path(machine, f"rename-{fate}"), path(machine, f"rename-{fate}{machine}"))
+
+        def listings():
+            return [sorted(os.listdir(self.path(machine, "parent"))) for machine in (AWAY, HOME)]
+
+        for name in ("chmod-restored", "chmod-removed", "rename-restored", "rename-removed"):
+            os.makedirs(path(AWAY, name))
+        self.converge()
+        self.network.partition([AWAY], [HOME])
+        change(AWAY, "restored")
+        change(HOME, "restored")
+        change(HOME, "removed")
+        change(AWAY, "removed")
+        for name in os.listdir(self.path(AWAY, "parent")):
+            os.rmdir(path(AWAY, name))
+
+        self.network.heal()
+        self.converge()
+        expected = ["chmod-restored", f"rename-restored{HOME}"]
+        wait_for("two of the directories to return", lambda: listings() == [expected] * 2, 60)
+        self.machines.admin(HOME, "fsck")
+        self.assertEqual(listings(), [expected] * 2)
+        self.assertEqual(os.stat(path(AWAY, "chmod-restored")).st_mode & 0o777, 0o700)
+
     def test_files_stay_usable_when_a_merge_breaks_before_their_chunks_arrive(self):
         parent, names = DIRECTORIES[0], [f"file{number}" for number in range(40)]
 
