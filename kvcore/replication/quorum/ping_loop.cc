@@ -7,10 +7,10 @@ namespace kvfs::replication {
 Task<void> PingUntilOver(Peers* detector, env::Scheduler* scheduler,
                          std::vector<env::NodeId> replicas,
                          std::shared_ptr<const env::StopFlag> is_over) {
-  constexpr int64_t kPauseMicros = 250'000;
+  constexpr int64_t kIntervalMicros = 250'000;
   constexpr int64_t kPingMicros = 2'000'000;
   while (true) {
-    const bool is_running = co_await env::SleepUnless(scheduler, kPauseMicros, is_over.get());
+    const bool is_running = co_await env::SleepUnless(scheduler, kIntervalMicros, is_over.get());
     if (!is_running) {
       co_return;
     }
