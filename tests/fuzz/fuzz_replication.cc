@@ -2,6 +2,9 @@
 // request, or 0 for the frame of a request or reply of any kind) and a length-prefixed body. A
 // node that is its partition's only home, and so its primary, carries out what it can read; whom
 // it calls answers with the next message. Nothing a peer sends may leave a key that cannot be.
+#include <map>
+#include <set>
+
 #include "kvcore/antientropy/service.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/client/cache/watch_message.h"
@@ -75,6 +78,13 @@ void TryParse(ByteView body) {
   FUZZ_CHECK(parsed.ok() || parsed.status().code() == Code::kInvalidArgument);
 }
 
+std::map<Bytes, Bytes> StoredDigests(const testing::MemoryLocalStore& store) {
+  const Bytes prefix = replication::NodeLocalKey("merkle-sum");
+  std::map<Bytes, Bytes> digests = store.Contents();
+  std::erase_if(digests, [&](const auto& entry) { return !entry.first.starts_with(prefix); });
+  return digests;
+}
+
 class Node {
  public:
   explicit Node(ByteView* input)
@@ -82,8 +92,9 @@ class Node {
         dots_(replication::NumberSource::Open(
                   {.key = replication::NodeLocalKey("dots"), .block = 1000}, &merkle_, &env_)
                   .value()),
-        replica_({.partition_bits = 0, .page_bytes = 100, .boot_id = "boot"}, &merkle_, &peers_,
-                 &env_),
+        replica_(
+            {.partition_bits = 0, .page_bytes = 100, .boot_id = "boot", .branch_slice_bytes = 300},
+            &merkle_, &peers_, &env_),
         primary_({.self = 1, .partition_bits = 0, .storage_epoch = 7},
                  {.placement = &only_home_,
                   .replica = &replica_,
@@ -102,9 +113,19 @@ class Node {
   }
   ~Node() {
     env_.Await(Closed());
+    CheckKeys();
     CheckSums();
+  }
+
+  // Checks what is stored, and records the ring positions in use.
+  void CheckKeys() {
     for (const auto& [key, value] : store_.Contents()) {
-      FUZZ_CHECK(replication::ParseKey(key, true).ok());
+      const auto parsed = replication::ParseKey(key, true);
+      FUZZ_CHECK(parsed.ok());
+      used_places_.insert(parsed->place);
+      // Other replicas would refuse such an item, so its branch could never be merged.
+      FUZZ_CHECK(parsed->kind != replication::KeyKind::kBranchItem ||
+                 versioning::Decode(value).ok());
     }
   }
 
@@ -135,6 +156,12 @@ class Node {
         (void)env_.Await(replica_.branches.Accept(std::move(*request), 9, 1)).ok();
       }
     }
+    if (method == Method::kRead) {
+      auto request = replication::Parse<replication::pb::ReadRequest>(part.body);
+      if (request.ok() && request->degraded()) {
+        (void)env_.Await(replica_.branches.Read(std::move(*request))).ok();
+      }
+    }
     TryReadAnswers(part.body);
     TryParse<replication::pb::HomeReply>(part.body);
     TryParse<replication::pb::BranchReply>(part.body);
@@ -160,7 +187,12 @@ class Node {
   }
   // Whatever was written, the sums are those of what is there.
   void CheckSums() {
-    const std::vector<antientropy::PlaceRange> all{{0, 65'536, 65'536}};
+    // Asking for all 65,536 positions would take far longer than the input itself. The stored
+    // digests cover the unused ones.
+    std::vector<antientropy::PlaceRange> used;
+    for (const uint16_t place : used_places_) {
+      used.push_back({.first = place});
+    }
     testing::MemoryLocalStore copy;
     std::vector<replication::StoreWrite> writes;
     for (auto& [key, value] : store_.Contents()) {
@@ -173,8 +205,9 @@ class Node {
     FUZZ_CHECK(copy.Apply(std::move(writes), {}).ok());
     antientropy::MerkleStore anew(0, "cluster", &copy);
     for (const auto tree : antientropy::kTrees) {
-      FUZZ_CHECK(*merkle_.Sums(tree, all) == *anew.Sums(tree, all));
+      FUZZ_CHECK(*merkle_.Sums(tree, used) == *anew.Sums(tree, used));
     }
+    FUZZ_CHECK(StoredDigests(store_) == StoredDigests(copy));
   }
   Task<bool> Closed() {
     co_await primary_.Close();
@@ -200,6 +233,7 @@ class Node {
   replication::ReplicatedPrimary primary_;
   replication::Service service_;
   node::Rpc rpc_;
+  std::set<uint16_t> used_places_;  // includes those whose keys were deleted since
 };
 
 }  // namespace
@@ -210,6 +244,7 @@ void FuzzReplication(const uint8_t* data, size_t size) {
   Part part;
   while (Next(&input, &part)) {
     node.Take(part);
+    node.CheckKeys();
   }
 }
 
