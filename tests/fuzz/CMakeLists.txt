@@ -11,7 +11,7 @@ kvfs_test(kvfs_fuzz_corpus_test LABEL unit SOURCES fuzz_corpus_test.cc DEPS kvfs
 target_compile_definitions(kvfs_fuzz_corpus_test PRIVATE
   KVFS_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 
-add_executable(kvfs_make_corpus EXCLUDE_FROM_ALL make_corpus.cc)
+add_executable(kvfs_make_corpus EXCLUDE_FROM_ALL make_corpus.cc replication_seeds.cc)
 target_link_libraries(kvfs_make_corpus PRIVATE kvfs_flags kvfs_engine kvfs_ring kvfs_membership kvfs_transport
   kvfs_replication kvfs_journal)
 

@@ -17,10 +17,10 @@
 #include "kvcore/journal/log/pending_item.h"
 #include "kvcore/membership/message.h"
 #include "kvcore/model/messages.h"
-#include "kvcore/model/peers.h"
 #include "kvcore/model/wire_compression.h"
 #include "kvcore/ring/compute_layout.h"
 #include "kvcore/ring/layout_agreement.h"
+#include "tests/fuzz/replication_seeds.h"
 #include "tests/support/bytes_file.h"
 #include "transport/frame.h"
 
@@ -237,70 +237,6 @@ Bytes Membership(membership::Message::Kind kind, uint64_t subject) {
                                         {gone, State::kLeft, {}}}});
 }
 
-// Messages as fuzz_replication reads them.
-template <typename Message>
-Bytes Replication(replication::Method method, const Message& message) {
-  Bytes out(1, static_cast<char>(method));
-  PutLengthPrefixed(&out, message.SerializeAsString());
-  return out;
-}
-
-Bytes ReplicationSubmits() {
-  replication::Txn txn;
-  txn.pk = "pk";
-  txn.asserts = {{replication::Assert::Kind::kAbsent, "a", {}}};
-  txn.writes = {{replication::Write::Kind::kPut, "a", "value"},
-                {replication::Write::Kind::kErase, "b", ""}};
-  const Bytes first = Replication(replication::Method::kSubmit, ToProto(txn, {3, 4}, 1, true));
-  const Bytes again = Replication(replication::Method::kSubmit, ToProto(txn, {3, 5}, 2, false));
-  replication::pb::ReadRequest read;
-  read.set_pk("pk");
-  read.add_cks("a");
-  read.set_settled(true);
-  return first + again + Replication(replication::Method::kRead, read);
-}
-
-Bytes ReplicationHome() {
-  const replication::Epoch epoch{5, 2};
-  replication::pb::PromiseRequest promise;
-  *promise.mutable_epoch() = ToProto(epoch);
-  replication::pb::ApplyRequest apply;
-  apply.set_pk("pk");
-  *apply.mutable_epoch() = ToProto(epoch);
-  *apply.mutable_next() = ToProto(replication::PkState{epoch, 1});
-  replication::pb::Entry* const entry = apply.add_entries();
-  entry->set_ck("a");
-  replication::pb::StateRequest state;
-  state.set_pk("pk");
-  *state.mutable_epoch() = ToProto(epoch);
-  replication::pb::ListRequest list;
-  *list.mutable_epoch() = ToProto(epoch);
-  return Replication(replication::Method::kPromise, promise) +
-         Replication(replication::Method::kApply, apply) +
-         Replication(replication::Method::kState, state) +
-         Replication(replication::Method::kList, list);
-}
-
-Bytes ReplicationInstall() {
-  const replication::Epoch epoch{6, 2};
-  replication::pb::InstallRequest install;
-  install.set_pk("pk");
-  *install.mutable_epoch() = ToProto(epoch);
-  *install.mutable_state() = ToProto(replication::PkState{epoch, 1});
-  replication::pb::PageReply page;
-  page.set_valid(true);
-  replication::pb::Entry* const entry = page.add_entries();
-  entry->set_ck("a");
-  entry->set_value("value");
-  replication::pb::PageRequest ask;
-  ask.set_pk("pk");
-  *ask.mutable_state() = install.state();
-  ask.add_spans()->set_last("b");
-  return Replication(replication::Method::kInstall, install) +
-         Replication(replication::Method::kPage, page) +
-         Replication(replication::Method::kPage, ask);
-}
-
 journal::pb::Record JournalRecord(uint64_t actor) {
   journal::pb::Record record;
   record.set_actor(actor);
@@ -367,9 +303,9 @@ void MakeAll(const std::filesystem::path& root) {
   Save(root / "wire", "frame", "f" + Frame());
   Save(root / "wire", "ping", "m" + Membership(membership::Message::Kind::kPing, 1));
   Save(root / "wire", "ping_request", "m" + Membership(membership::Message::Kind::kPingRequest, 3));
-  Save(root / "replication", "submits", ReplicationSubmits());
-  Save(root / "replication", "home", ReplicationHome());
-  Save(root / "replication", "install", ReplicationInstall());
+  for (const auto& [name, input] : ReplicationSeeds()) {
+    Save(root / "replication", name, input);
+  }
   Save(root / "wire", "sync", "m" + Membership(membership::Message::Kind::kSync, 0));
 }
 
