@@ -106,6 +106,8 @@ function(kvfs_test name)
   target_link_libraries(${name} PRIVATE kvfs_flags ${ARG_DEPS} GTest::gmock GTest::gtest_main)
   set(environment "")
   if(KVFS_SANITIZE STREQUAL "thread")
+    # The time-out is there to end a hang, and ThreadSanitizer makes a test up to 30 times slower.
+    math(EXPR ARG_TIMEOUT "3 * ${ARG_TIMEOUT}")
     set(environment ENVIRONMENT
       TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/support/tsan.supp)
   elseif(KVFS_SANITIZE MATCHES "address")
