@@ -1,13 +1,13 @@
 # The build rules shared by every folder.
 #
-# kvfs_module(NAME [FOLDERS folder...] [DEPS target...] [TEST_DEPS target...])
+# kvfs_module(NAME [FOLDERS folder...] [DEPS target...] [TEST_DEPS target...] [TEST_TIMEOUT seconds])
 #   The folder's library: every *.cc but *_test.cc, and every *.proto, of the folder
 #   and of the sub-folders named. FOLDERS are in dependency order, lowest first; the
 #   layer test reads it. A folder without sources becomes an interface library.
 #   *_test.cc become one GoogleTest binary NAME_test, labelled "unit".
 #   In a unity build the files of a folder are one translation unit, so names in
 #   unnamed namespaces must differ within a folder.
-# kvfs_test(NAME LABEL label SOURCES file... DEPS target...)
+# kvfs_test(NAME LABEL label [TIMEOUT seconds] SOURCES file... DEPS target...)
 #   A GoogleTest binary that crosses folders.
 
 add_library(kvfs_flags INTERFACE)
@@ -40,7 +40,7 @@ if(CMAKE_CXX_FLAGS MATCHES "-O[23]")
 endif()
 
 function(kvfs_module name)
-  cmake_parse_arguments(ARG "" "" "FOLDERS;DEPS;TEST_DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "" "TEST_TIMEOUT" "FOLDERS;DEPS;TEST_DEPS" ${ARGN})
   set(sources "")
   set(protos "")
   set(tests "")
@@ -91,7 +91,8 @@ function(kvfs_module name)
     add_dependencies(${name} ${name}_pb)
   endif()
   if(tests AND BUILD_TESTING)
-    kvfs_test(${name}_test LABEL unit SOURCES ${tests} DEPS ${name} ${ARG_TEST_DEPS})
+    kvfs_test(${name}_test LABEL unit TIMEOUT "${ARG_TEST_TIMEOUT}"
+      SOURCES ${tests} DEPS ${name} ${ARG_TEST_DEPS})
   endif()
 endfunction()
 
