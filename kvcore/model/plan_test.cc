@@ -4,6 +4,8 @@
 #include <map>
 
 #include "kvcore/model/chunk_plan.h"
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/model/transaction.h"
 #include "kvcore/versioning/merge.h"
 
@@ -102,6 +104,62 @@ TEST(PlanTxn, DamagedItemsAreCorruptionNotAConflict) {
   Txn txn = PutTxn("v");
   txn.asserts = {{Assert::Kind::kPresent, "a", {}}};
   EXPECT_EQ(PlanTxn(txn, ContextOf(1, 1, true), &items).status().code(), Code::kCorruption);
+}
+
+// An intent that puts item "a" without a precondition.
+class BlindIntent : public ::testing::Test {
+ protected:
+  void SetUp() override { Run(PutTxn("old")); }
+
+  // Returns whether the transaction was overtaken.
+  bool Run(const Txn& txn) {
+    const TxnPlan plan = PlanTxn(txn, ContextOf(1, ++counter_, false), &items_).value();
+    items_.Apply(plan.writes);
+    return plan.is_overtaken;
+  }
+  // Stores the intent in one transaction with the writes of `txn`.
+  void Prepare(Txn txn = {.pk = "dir"}) {
+    pb::Intent intent;
+    *intent.mutable_txn() = ToProto(PutTxn("late"), {1, 1}, 1, false);
+    txn.writes.insert(txn.writes.begin(), {Write::Kind::kPut, ck_, intent.SerializeAsString()});
+    Run(txn);
+  }
+  bool Apply() {
+    Txn txn = PutTxn("late");
+    txn.writes.push_back({Write::Kind::kErase, ck_, {}});
+    return Run(txn);
+  }
+  std::vector<Bytes> Values() const {
+    std::vector<Bytes> values;
+    for (const versioning::Sibling& sibling : Stored(items_).siblings) {
+      values.push_back(sibling.value);
+    }
+    return values;
+  }
+
+  const Bytes ck_ = Bytes(1, kIntentTag) + "op";
+  MapItems items_;
+  uint64_t counter_ = 0;
+};
+
+TEST_F(BlindIntent, ReplacesTheVersionThatItWasPreparedOn) {
+  Prepare();
+  EXPECT_FALSE(Apply());
+  EXPECT_EQ(Values(), std::vector<Bytes>{"late"});
+}
+
+TEST_F(BlindIntent, KeepsALaterVersionAlsoAfterARenewal) {
+  Prepare();
+  Run(PutTxn("since"));
+  Prepare();
+  EXPECT_TRUE(Apply());
+  EXPECT_EQ(Values(), (std::vector<Bytes>{"since", "late"}));
+}
+
+TEST_F(BlindIntent, IsNotOvertakenByItsOwnPreparation) {
+  Prepare(PutTxn("early"));
+  EXPECT_FALSE(Apply());
+  EXPECT_EQ(Values(), std::vector<Bytes>{"late"});
 }
 
 TEST(PlanChunk, AtMostOneReadPerPut) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "kvcore/base/coding.h"
@@ -35,6 +36,10 @@ Result<VersionId> CurrentVersion(ItemSource* items, ByteView key) {
   return IdOf(value);
 }
 
+bool NamesVersion(const Assert& assertion) {
+  return assertion.kind == Assert::Kind::kVersion || assertion.kind == Assert::Kind::kAbsent;
+}
+
 class Planner {
  public:
   Planner(const Txn& txn, const TxnContext& context, ItemSource* items)
@@ -60,6 +65,8 @@ class Planner {
         KVFS_RETURN_IF_ERROR(WriteBeside(write, seen->second));
       } else if (write.kind == Write::Kind::kErase) {
         Erase(Key(write.ck));
+      } else if (write.ck.starts_with(kIntentTag)) {
+        KVFS_RETURN_IF_ERROR(PutIntent(write));
       } else {
         KVFS_RETURN_IF_ERROR(Put(Key(write.ck), write.value));
       }
@@ -141,6 +148,50 @@ class Planner {
     return Status::Ok();
   }
 
+  // Returns nullopt if the item is absent or malformed.
+  Result<std::optional<pb::Intent>> ReadIntent(ByteView ck) {
+    KVFS_ASSIGN_OR_RETURN(const VersionedValue stored, Current(items_, Key(ck)));
+    pb::Intent intent;
+    const bool is_valid =
+        !IsAbsent(stored) && intent.ParseFromString(versioning::Winner(stored.siblings).value);
+    return is_valid ? std::optional(std::move(intent)) : std::nullopt;
+  }
+
+  // Stores an intent with a version for every item that it will write, so that FindOvertaken() also
+  // protects the items for which the client has named none.
+  Status PutIntent(const Write& write) {
+    pb::Intent intent;
+    if (!intent.ParseFromString(write.value)) {
+      return Put(Key(write.ck), write.value);  // the client that decodes it reports the damage
+    }
+    pb::SubmitRequest& prepared = *intent.mutable_txn();
+    // A renewed intent has not seen what was merged since it was first stored.
+    KVFS_ASSIGN_OR_RETURN(const std::optional<pb::Intent> earlier, ReadIntent(write.ck));
+    if (earlier.has_value()) {
+      *prepared.mutable_asserts() = earlier->txn().asserts();
+    }
+    std::set<Bytes> done;
+    for (const Assert& assertion : TxnOf(prepared).asserts) {
+      if (NamesVersion(assertion)) {
+        done.insert(assertion.ck);
+      }
+    }
+    for (const Write& now : txn_.writes) {  // their present versions end with this transaction
+      done.insert(now.ck);
+    }
+    for (const pb::Entry& later : prepared.entries()) {
+      if (done.insert(later.ck()).second) {
+        KVFS_ASSIGN_OR_RETURN(const VersionId version, CurrentVersion(items_, Key(later.ck())));
+        pb::Assert* const seen = prepared.add_asserts();
+        seen->set_kind(static_cast<uint32_t>(Assert::Kind::kVersion));
+        seen->set_ck(later.ck());
+        seen->set_version_high(version.high);
+        seen->set_version_low(version.low);
+      }
+    }
+    return Put(Key(write.ck), intent.SerializeAsString());
+  }
+
   // Of a transaction that carries out an intent, whose erasure stands last. An intent holds off
   // nobody on another side of the network (doc/design/replication.md, rule 30).
   Result<Overtaken> FindOvertaken() {
@@ -149,15 +200,14 @@ class Planner {
         !txn_.writes.back().ck.starts_with(kIntentTag)) {
       return overtaken;
     }
-    KVFS_ASSIGN_OR_RETURN(const VersionedValue stored, Current(items_, Key(txn_.writes.back().ck)));
-    pb::Intent intent;
-    if (IsAbsent(stored) || !intent.ParseFromString(versioning::Winner(stored.siblings).value)) {
+    KVFS_ASSIGN_OR_RETURN(const auto intent, ReadIntent(txn_.writes.back().ck));
+    if (!intent.has_value()) {
       return overtaken;
     }
-    for (const Assert& found : TxnOf(intent.txn()).asserts) {
+    const auto written = FinalValues(txn_);
+    for (const Assert& found : TxnOf(intent->txn()).asserts) {
       // The other kinds say that a directory exists or is empty, which the job then looks into.
-      if ((found.kind == Assert::Kind::kVersion || found.kind == Assert::Kind::kAbsent) &&
-          std::ranges::find(txn_.writes, found.ck, &Write::ck) == txn_.writes.end()) {
+      if (NamesVersion(found) && !written.contains(found.ck)) {
         continue;
       }
       KVFS_ASSIGN_OR_RETURN(const bool holds, Holds(found));

@@ -218,6 +218,27 @@ TEST_F(BranchTest, AnIntentThatIsCarriedOutLateReplacesOnlyWhatItHasSeen) {
   EXPECT_EQ(lines(), of_merges + 1);
 }
 
+TEST_F(BranchTest, LateIntentWithoutPreconditionsKeepsLaterWrites) {
+  Txn late = Erase("dir", "erased");
+  for (const Bytes ck : {"put", "new", "alone"}) {
+    late.writes.push_back({Write::Kind::kPut, ck, "late"});
+  }
+  for (const Bytes ck : {"put", "erased", "alone"}) {
+    ASSERT_TRUE(Submit(near_, Put("dir", ck, "old")).status.ok());
+  }
+  RunFor(1000);
+  PrepareInBranchAndDecideOnTrunk(late);
+  for (const Bytes ck : {"put", "erased", "new"}) {
+    ASSERT_TRUE(Submit(near_, Put("dir", ck, "since")).status.ok());
+  }
+  Mend();
+  RunFor(30'000);
+  EXPECT_EQ(Get(near_, "dir", "put"), "late,since");
+  EXPECT_EQ(Get(near_, "dir", "new"), "late,since");
+  EXPECT_EQ(Get(near_, "dir", "erased"), "since");
+  EXPECT_EQ(Get(near_, "dir", "alone"), "late");
+}
+
 // Its first home is cut off and says so; the others are merely slow to answer.
 TEST_F(BranchTest, AMajorityThatIsSlowIsNotLeftForABranch) {
   const env::NodeId first =
