@@ -194,7 +194,12 @@ TEST_F(BranchTest, CommitDecidedInABranchIsWholeAfterAnAbortAndTheDeathOfItsClie
 
 TEST_F(BranchTest, AnIntentThatIsCarriedOutLateReplacesOnlyWhatItHasSeen) {
   Txn late = Erase("dir", "erased");
-  for (const Bytes ck : {"put", "new", "alone"}) {
+  // The client names no version for the "blind" items.
+  late.writes.push_back({Write::Kind::kErase, "blind erased", {}});
+  for (const Bytes ck : {"blind put", "blind erased", "blind alone"}) {
+    ASSERT_TRUE(Submit(near_, Put("dir", ck, "old")).status.ok());
+  }
+  for (const Bytes ck : {"put", "new", "alone", "blind put", "blind new", "blind alone"}) {
     late.writes.push_back({Write::Kind::kPut, ck, "late"});
   }
   late.asserts.push_back({Assert::Kind::kAbsent, "new", {}});
@@ -204,39 +209,21 @@ TEST_F(BranchTest, AnIntentThatIsCarriedOutLateReplacesOnlyWhatItHasSeen) {
   }
   RunFor(1000);
   PrepareInBranchAndDecideOnTrunk(late);
-  for (const Bytes ck : {"put", "erased", "new"}) {
+  for (const Bytes ck : {"put", "erased", "new", "blind put", "blind erased", "blind new"}) {
     ASSERT_TRUE(Submit(near_, Put("dir", ck, "since")).status.ok());
   }
   Mend();
   RunFor(30'000);
   const auto lines = [&] { return cluster_.Run(near_->DueWork(INT64_MAX, 10))->size(); };
   const size_t of_merges = lines();
-  EXPECT_EQ(Get(near_, "dir", "put"), "late,since");
-  EXPECT_EQ(Get(near_, "dir", "new"), "late,since");
-  EXPECT_EQ(Get(near_, "dir", "erased"), "since");
-  EXPECT_EQ(Get(near_, "dir", "alone"), "late");
+  for (const Bytes kind : {"", "blind "}) {
+    SCOPED_TRACE(kind);
+    EXPECT_EQ(Get(near_, "dir", kind + "put"), "late,since");
+    EXPECT_EQ(Get(near_, "dir", kind + "new"), "late,since");
+    EXPECT_EQ(Get(near_, "dir", kind + "erased"), "since");
+    EXPECT_EQ(Get(near_, "dir", kind + "alone"), "late");
+  }
   EXPECT_EQ(lines(), of_merges + 1);
-}
-
-TEST_F(BranchTest, LateIntentWithoutPreconditionsKeepsLaterWrites) {
-  Txn late = Erase("dir", "erased");
-  for (const Bytes ck : {"put", "new", "alone"}) {
-    late.writes.push_back({Write::Kind::kPut, ck, "late"});
-  }
-  for (const Bytes ck : {"put", "erased", "alone"}) {
-    ASSERT_TRUE(Submit(near_, Put("dir", ck, "old")).status.ok());
-  }
-  RunFor(1000);
-  PrepareInBranchAndDecideOnTrunk(late);
-  for (const Bytes ck : {"put", "erased", "new"}) {
-    ASSERT_TRUE(Submit(near_, Put("dir", ck, "since")).status.ok());
-  }
-  Mend();
-  RunFor(30'000);
-  EXPECT_EQ(Get(near_, "dir", "put"), "late,since");
-  EXPECT_EQ(Get(near_, "dir", "new"), "late,since");
-  EXPECT_EQ(Get(near_, "dir", "erased"), "since");
-  EXPECT_EQ(Get(near_, "dir", "alone"), "late");
 }
 
 // Its first home is cut off and says so; the others are merely slow to answer.
