@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "fs/meta/model/keys.h"
+#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
 namespace {

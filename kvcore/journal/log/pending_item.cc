@@ -4,6 +4,7 @@
 
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/versioning/merge.h"
 
 namespace kvfs::journal {

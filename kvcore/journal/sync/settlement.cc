@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cassert>
+#include <cstddef>
 
 namespace kvfs::replication {
 
@@ -40,7 +41,7 @@ void ReplicaRound::StayIfContended() {
 void ReplicaRound::SkipUnreachable(const std::set<env::NodeId>& unreachable) {
   has_found_unreachable_ = !unreachable.empty();
   replicas_.erase(
-      std::remove_if(replicas_.begin() + static_cast<ptrdiff_t>(next_), replicas_.end(),
+      std::remove_if(replicas_.begin() + static_cast<std::ptrdiff_t>(next_), replicas_.end(),
                      [&](env::NodeId replica) { return unreachable.contains(replica); }),
       replicas_.end());
 }
