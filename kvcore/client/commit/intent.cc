@@ -26,6 +26,7 @@ Bytes EncodeIntent(const Intent& intent) {
   replication::pb::Intent proto;
   proto.set_deciding_pk(intent.deciding_pk);
   proto.mutable_deciding_nodes()->Add(intent.deciding_nodes.begin(), intent.deciding_nodes.end());
+  proto.mutable_other_pks()->Add(intent.other_pks.begin(), intent.other_pks.end());
   *proto.mutable_txn() = replication::ToProto(intent.txn, intent.op, 1, false);
   return proto.SerializeAsString();
 }
@@ -39,6 +40,11 @@ Result<Intent> DecodeIntent(ByteView value) {
   Intent intent;
   intent.deciding_pk = proto.deciding_pk();
   intent.deciding_nodes.insert(proto.deciding_nodes().begin(), proto.deciding_nodes().end());
+  for (const Bytes& pk : proto.other_pks()) {
+    if (replication::CheckUserPk(pk).ok()) {  // a bad hint must not block the commit
+      intent.other_pks.insert(pk);
+    }
+  }
   intent.op = {proto.txn().op().session(), proto.txn().op().sequence()};
   intent.txn = replication::TxnOf(proto.txn());
   return intent;
@@ -72,11 +78,13 @@ Txn EraseNew(const Txn& txn, const VersionId& version) {
 }
 
 Txn Prepare(const Txn& txn, const Bytes& deciding_pk, const OpId& op,
-            const std::set<env::NodeId>& deciding_nodes) {
+            const std::set<env::NodeId>& deciding_nodes, std::set<Bytes> written_pks) {
   Intent intent;
   intent.deciding_pk = deciding_pk;
   intent.op = op;
   intent.deciding_nodes = deciding_nodes;
+  intent.other_pks = std::move(written_pks);
+  intent.other_pks.erase(txn.pk);
   intent.txn.asserts = txn.asserts;
   intent.txn.writes = txn.writes;
   intent.txn.work_puts = txn.work_puts;

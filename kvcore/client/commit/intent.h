@@ -22,6 +22,9 @@ struct Intent {
   replication::Txn txn;  // without its pk; the asserts say what the writes have seen
   // The replicas that were asked to decide the commit without a majority.
   std::set<env::NodeId> deciding_nodes{};
+  // Keys that the commit writes through its other intents. Only a hint for replicas that have
+  // missed those: it may be incomplete.
+  std::set<Bytes> other_pks{};
 };
 
 Bytes IntentCk(const replication::OpId& op);
@@ -40,7 +43,8 @@ replication::Txn EraseNew(const replication::Txn& txn, const replication::Versio
 // In all others: leaves the intent in the pk of `txn`, whose asserts are checked.
 replication::Txn Prepare(const replication::Txn& txn, const Bytes& deciding_pk,
                          const replication::OpId& op,
-                         const std::set<env::NodeId>& deciding_nodes = {});
+                         const std::set<env::NodeId>& deciding_nodes = {},
+                         std::set<Bytes> written_pks = {});
 // Writes the intent of Prepare() again; a conflict if it is gone.
 replication::Txn Renew(const replication::Txn& txn, const Bytes& deciding_pk,
                        const replication::OpId& op, const std::set<env::NodeId>& deciding_nodes);

@@ -13,5 +13,13 @@ TEST(Intent, FormatIsStable) {
   EXPECT_TRUE(DecodeIntent(prepared)->deciding_nodes.empty());
 }
 
+TEST(Intent, FormatOfOtherKeysIsStable) {
+  const Bytes stored = "\x0a\x02pk\x12\x08\x0a\x04\x08\x01\x10\x02\x10\x01\x22\x01y\x22\x01z";
+  EXPECT_EQ(Prepare({.pk = "x"}, "pk", {1, 2}, {}, {"x", "y", "z"}).writes[0].value, stored);
+  EXPECT_EQ(DecodeIntent(stored)->other_pks, (std::set<Bytes>{"y", "z"}));
+  const Bytes reserved_key = "\x22\x01W";
+  EXPECT_EQ(DecodeIntent(stored + reserved_key)->other_pks, (std::set<Bytes>{"y", "z"}));
+}
+
 }  // namespace
 }  // namespace kvfs::client

@@ -46,6 +46,18 @@ Status ContentionTimeout() {
   return Status::Unavailable("too many concurrent changes to the same directories; try again");
 }
 
+// Returns the keys that a commit writes through intents. Each intent repeats them, hence the limit.
+std::set<Bytes> KeysWrittenByIntents(const std::vector<Txn>& txns) {
+  constexpr size_t kMaxListedKeys = 64;
+  std::set<Bytes> pks;
+  for (size_t i = 1; i < txns.size() && pks.size() < kMaxListedKeys; ++i) {
+    if (!txns[i].is_new_pk && !txns[i].writes.empty()) {
+      pks.insert(txns[i].pk);
+    }
+  }
+  return pks;
+}
+
 Task<CommitResult> NothingToApply() { co_return CommitResult(); }
 
 }  // namespace
@@ -177,11 +189,12 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
 Task<std::vector<CommitResult>> TwoPhaseCommitter::PrepareAll(
     const std::vector<Txn>* txns, OpId op, env::Deadline deadline, const Blockers* blockers,
     SingleKeyClient::FollowUp* follow_up) {
+  const std::set<Bytes> written = KeysWrittenByIntents(*txns);
   std::vector<Task<CommitResult>> steps;
   for (size_t i = 1; i < txns->size(); ++i) {
     const Txn& txn = (*txns)[i];
     // No other client knows a new key before the decision, so it is written without an intent.
-    Txn prepare = txn.is_new_pk ? WriteNew(txn) : Prepare(txn, txns->front().pk, op);
+    Txn prepare = txn.is_new_pk ? WriteNew(txn) : Prepare(txn, txns->front().pk, op, {}, written);
     blockers->Pass(&prepare);
     steps.push_back(
         parts_.keys->Submit(std::move(prepare), kSyncSteps, deadline, blockers->skip, follow_up));
