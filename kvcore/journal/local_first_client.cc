@@ -112,6 +112,9 @@ Task<Result<Journal::LockedView>> LocalFirstClient::LockView(Bytes pk) {
 }
 
 Task<Result<Journal::LockedView>> LocalFirstClient::LockCurrentView(Bytes pk) {
+  if (replicator_->lagging_keys()->Contains(pk)) {
+    co_await replicator_->lagging_keys()->Await(pk);
+  }
   KVFS_CO_ASSIGN_OR_RETURN(Journal::LockedView locked, co_await LockView(pk));
   const KeyView& view = *locked.view;
   const bool is_required = view.is_strong() || replicator_->mode() != Mode::kLocal;

@@ -539,6 +539,9 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
   if (session == 0) {
     return;
   }
+  if (mode() == Mode::kLocal) {
+    lagging_keys_.OnTrunkChanged(pk, request);
+  }
   if (request == nullptr || AddsDueJob(*request, parts_.clock->WallNanos() / 1'000'000)) {
     job_index_.NoteDueJob(parts_.replica->PartitionOfKey(pk));
     const std::lock_guard lock(listener_mutex_);

@@ -18,6 +18,7 @@
 #include "kvcore/journal/sync/journal_stream.h"
 #include "kvcore/journal/sync/lag.h"
 #include "kvcore/journal/sync/lag_timer.h"
+#include "kvcore/journal/sync/lagging_keys.h"
 #include "kvcore/journal/sync/pruner.h"
 #include "kvcore/journal/sync/record_server.h"
 #include "kvcore/journal/sync/throttle.h"
@@ -111,6 +112,7 @@ class Replicator final : public replication::JournalHooks {
   const Shared& shared() const { return shared_; }
   const replication::Placement* placement() const { return &placement_; }
   TrunkFeeder* feeder() { return &feeder_; }
+  LaggingKeys* lagging_keys() { return &lagging_keys_; }
   JournalStream* stream() { return &stream_; }
   RecordServer* server() { return &server_; }
   JobIndex* job_index() { return &job_index_; }
@@ -176,6 +178,7 @@ class Replicator final : public replication::JournalHooks {
   JournalStream stream_;
   TrunkFeeder feeder_;
   TrunkForwarder forwarder_{shared_, parts_.primary};
+  LaggingKeys lagging_keys_{shared_, &feeder_, &tasks_};
   Pruner pruner_;
   ChunkAudit audit_;
   DropQueue drops_;

@@ -137,6 +137,15 @@ class Network:
         _run(*self.on(machine), "tc", "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", rate,
              "burst", "4k", "latency", "200ms")
 
+    def limit_link(self, sender, receiver, rate):
+        """Limits what `sender` sends to `receiver` alone. Without a burst, every packet is delayed."""
+        for command in (
+                "qdisc add dev eth0 root handle 1: htb",
+                f"class add dev eth0 parent 1: classid 1:1 htb rate {rate} burst 1 cburst 1",
+                f"filter add dev eth0 parent 1: protocol ip u32 match ip dst {self.address(receiver)} "
+                "flowid 1:1"):
+            _run(*self.on(sender), "tc", *command.split())
+
     def cut(self, here, there, percent=100):
         """What the machines `there` send does not arrive at those `here`; or so much of it, at
         random."""

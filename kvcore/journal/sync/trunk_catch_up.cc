@@ -40,22 +40,25 @@ Task<Status> CatchUpPartition(const Shared* shared, TrunkFeeder* feeder, uint32_
       continue;
     }
     // The listed state may never be decided, so the target is what a quorum read returns.
-    replication::pb::ReadRequest read;
-    read.set_pk(entry.first);
-    KVFS_CO_ASSIGN_OR_RETURN(const auto decided,
-                             co_await shared->coordinator->Query(
-                                 std::move(read), env::Deadline(shared->clock, kListMicros)));
-    const std::function<bool(const KeyView&)> is_current = [&](const KeyView& view) {
-      return view.state() >= replication::FromProto(decided.state());
-    };
-    const Status is_here = co_await feeder->AwaitLocalTrunk(entry.first, is_current,
-                                                            shared->Now() + kCatchUpKeyMicros);
+    const Status is_here = co_await CatchUpTrunkKey(shared, feeder, entry.first);
     KVFS_CO_RETURN_IF_ERROR(is_here);
   }
   co_return Status::Ok();
 }
 
 }  // namespace
+
+Task<Status> CatchUpTrunkKey(const Shared* shared, TrunkFeeder* feeder, Bytes pk) {
+  replication::pb::ReadRequest read;
+  read.set_pk(pk);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto decided,
+                           co_await shared->coordinator->Query(
+                               std::move(read), env::Deadline(shared->clock, kListMicros)));
+  const std::function<bool(const KeyView&)> is_current = [&](const KeyView& view) {
+    return view.state() >= replication::FromProto(decided.state());
+  };
+  co_return co_await feeder->AwaitLocalTrunk(pk, is_current, shared->Now() + kCatchUpKeyMicros);
+}
 
 Task<Status> CatchUpTrunk(const Shared* shared, TrunkFeeder* feeder) {
   const std::function<Task<Status>(size_t)> catch_up = [shared, feeder](size_t partition) {

@@ -9,5 +9,7 @@ namespace kvfs::journal {
 // Returns OK once the local trunk contains everything that was decided before the call. Fails with
 // kUnavailable without a majority, and while this node is recovering.
 Task<Status> CatchUpTrunk(const Shared* shared, TrunkFeeder* feeder);
+// Does the same for one key.
+Task<Status> CatchUpTrunkKey(const Shared* shared, TrunkFeeder* feeder, Bytes pk);
 
 }  // namespace kvfs::journal
