@@ -140,5 +140,21 @@ TEST_F(OvertakenResolver, WriteThatWasMovedSurvivesALaterChmodAndDeletion) {
   EXPECT_EQ(FinalTree(), (Tree{{"/g", "file edited"}}));
 }
 
+// Each resolver advances the ctime of the chmod by one step.
+TEST_F(OvertakenResolver, MergedWriteSurvivesTheDeletionOfAnotherMerge) {
+  other_.Write("/f", "kept");
+  writer_.Write("/f", "deleted");
+  ConflictSide courier(4, base_);
+  courier.Chmod("/f", 0600);
+  ConflictSide keeper(5, MergeAll(base_, other_.Contents(), courier.Contents()));
+  ConflictSide deleter(6, MergeAll(base_, writer_.Contents(), courier.Contents()));
+  ASSERT_EQ(keeper.Read("/f"), "kept");
+  ASSERT_EQ(deleter.Unlink("/f"), 0);
+  ConflictSide merged(7, MergeAll(courier.Contents(), keeper.Contents(), deleter.Contents()));
+  ResolveAll(&merged);
+  ExpectWhole(&merged);
+  EXPECT_EQ(merged.Read("/f"), "kept");
+}
+
 }  // namespace
 }  // namespace kvfs::fs

@@ -7,13 +7,6 @@
 namespace kvfs::fs::resolver {
 namespace {
 
-// Whether `later` has the content, permissions and mtime of `version`, or has replaced them.
-bool Covers(const pb::Inode& later, const pb::Inode& version) {
-  return (RevisionOf(version) == RevisionOf(later) || Precedes(version, later)) &&
-         version.owner_set_at() <= later.owner_set_at() &&
-         version.mtime().set_at() <= later.mtime().set_at();
-}
-
 // Whether the resolver has rewritten a name that is no later than the one that was removed.
 bool YieldsToDeletion(const Place& place, const pb::Inode& deleted) {
   const pb::Link& removed = deleted.has_former_link() ? deleted.former_link() : deleted.last_link();

@@ -45,13 +45,14 @@ bool IsDeleted(const pb::Inode& record) { return record.nlink() == 0; }
 
 // Whether the version is of a side that has at most read the file since another one deleted it:
 // whatever else is done to a file sets its ctime, but not the atime of a read, nor the deletion.
+// The ctime alone is no proof, because two sides can arrive at the same one independently.
 bool IsOnlyRead(const RecordVersion& version, const std::vector<RecordVersion>& records) {
   const pb::Time& changed = version.record.ctime();
   return !IsDeleted(version.record) &&
          std::any_of(records.begin(), records.end(), [&](const RecordVersion& other) {
            const pb::Time& seen = other.record.ctime();
            return IsDeleted(other.record) && seen.set_at() == changed.set_at() &&
-                  GetTime(seen) == GetTime(changed);
+                  GetTime(seen) == GetTime(changed) && Covers(other.record, version.record);
          });
 }
 

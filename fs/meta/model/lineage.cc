@@ -91,6 +91,16 @@ bool Precedes(const pb::Inode& earlier, const pb::Inode& later) {
          (revision == 0 || (of_later != later.lineage().end() && revision <= *of_later));
 }
 
+bool Covers(const pb::Inode& later, const pb::Inode& version) {
+  // Compacting an overlay adds revisions, but changes neither the bytes nor the mtime.
+  const bool is_only_compacted =
+      later.content().overlay() != 0 && version.mtime().set_at() == later.mtime().set_at();
+  return (RevisionOf(version) == RevisionOf(later) || Precedes(version, later) ||
+          is_only_compacted) &&
+         version.owner_set_at() <= later.owner_set_at() &&
+         version.mtime().set_at() <= later.mtime().set_at();
+}
+
 std::optional<Revision> CommonRevision(const pb::Inode& a, const pb::Inode& b) {
   Revision common = 0;
   for (const Revision of_a : a.lineage()) {

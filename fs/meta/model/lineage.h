@@ -35,6 +35,8 @@ void CopyHistory(const pb::Inode& from, pb::Inode* to);
 
 // Whether `later` has come from `earlier` by one publish or more, as far as its lineage goes back.
 bool Precedes(const pb::Inode& earlier, const pb::Inode& later);
+// Whether `later` has the content, permissions and mtime of `version`, or has replaced them.
+bool Covers(const pb::Inode& later, const pb::Inode& version);
 
 // The latest revision from which two different contents have both come; an earlier one where more
 // than kMaxLineage mounts have written since. Nothing: one mount has written on both sides, so that
