@@ -109,8 +109,10 @@ function(kvfs_test name)
   if(KVFS_SANITIZE STREQUAL "thread")
     # The time-out is there to end a hang, and ThreadSanitizer makes a test up to 30 times slower.
     math(EXPR ARG_TIMEOUT "3 * ${ARG_TIMEOUT}")
+    set(suppressions ${PROJECT_SOURCE_DIR}/tests/support/tsan.supp)
+    # CONTRIBUTING.md explains the options.
     set(environment ENVIRONMENT
-      TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/support/tsan.supp)
+      TSAN_OPTIONS=suppressions=${suppressions}:suppress_equal_addresses=0)
   elseif(KVFS_SANITIZE MATCHES "address")
     set(environment ENVIRONMENT
       LSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/support/lsan.supp)
