@@ -15,38 +15,7 @@ import time
 from side_by_side import BINARIES, ROOT, is_mounted, run, wait_until
 
 sys.path.insert(0, str(ROOT / "tests/cluster"))
-import network  # noqa: E402
-
-QUIET = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-
-
-class SlowNetwork(network.Network):
-    """Delays packets in user space with VDE's wirefilter, since not every kernel has netem."""
-
-    def __init__(self, round_trip_millis, work, count=3):
-        super().__init__(count)
-        self.filters = []
-        if round_trip_millis == 0:
-            return
-        switch = self.on(0)
-        for command in ("link add remote type bridge", "link set remote up", "link set p1 master remote",
-                        "tuntap add near mode tap", "link set near master br0 up",
-                        "tuntap add far mode tap", "link set far master remote up"):
-            run(*switch, "ip", *command.split())
-        hub = work / "hub"
-        for command in (["vde_switch", "--hub", "--tap", "far", "--sock", hub],
-                        ["wirefilter", "-v", f"{hub}:tap://near", "-d", str(round_trip_millis / 2)]):
-            self.filters.append(subprocess.Popen([*switch, *command], stdin=subprocess.PIPE, **QUIET))
-            wait_until((hub / "ctl").exists, "the hub is up")
-        ping = [*self.on(1), "ping", "-c1", "-W1", self.address(count)]
-        wait_until(lambda: subprocess.run(ping, **QUIET).returncode == 0, "the slow link is up")
-
-    def close(self):
-        for process in self.filters:
-            process.kill()
-            process.wait()
-        self.filters = []
-        super().close()
+from slow_network import QUIET, SlowNetwork  # noqa: E402
 
 
 class Machines:

@@ -10,9 +10,9 @@ set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_fi
 kvfs_test(kvfs_sim_local_first_test LABEL sim TIMEOUT 1800 SOURCES ${local_first_tests} DEPS kvfs_sim)
 kvfs_test(kvfs_sim_offline_test LABEL sim SOURCES offline_test.cc DEPS kvfs_sim)
 kvfs_test(kvfs_sim_apart_test LABEL sim SOURCES apart_trees_test.cc DEPS kvfs_sim)
-set(servers_tests broken_merge_test.cc detection_time_test.cc ended_intent_test.cc hidden_name_test.cc
-  interrupted_commit_test.cc interrupted_move_test.cc merge_duel_test.cc scale_test.cc slow_link_test.cc
-  removed_directory_test.cc unreachable_version_test.cc)
+set(servers_tests broken_merge_test.cc colliding_commits_test.cc detection_time_test.cc
+  ended_intent_test.cc hidden_name_test.cc interrupted_commit_test.cc interrupted_move_test.cc
+  merge_duel_test.cc scale_test.cc slow_link_test.cc removed_directory_test.cc unreachable_version_test.cc)
 set_source_files_properties(${servers_tests} PROPERTIES UNITY_GROUP servers)
 kvfs_test(kvfs_sim_servers_test LABEL sim SOURCES ${servers_tests} DEPS kvfs_fs_vfs kvfs_node kvfs_env_sim)
 kvfs_test(kvfs_sim_test LABEL sim TIMEOUT 900 SOURCES sim_test.cc DEPS kvfs_sim)

@@ -88,7 +88,7 @@ Task<CommitResult> TwoPhaseCommitter::Submit(std::vector<Txn> txns, bool sync,
     if (deadline.IsOver()) {
       co_return CommitResult{.status = ContentionTimeout()};
     }
-    co_await Backoff();
+    co_await Backoff(std::min(blockers.backoff.TakeWindow(), deadline.MicrosLeft() / 2));
   }
 }
 
@@ -112,6 +112,7 @@ Task<CommitResult> TwoPhaseCommitter::SubmitOnePhase(Txn txn, bool sync, env::De
 Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vector<Txn>* txns,
                                                                   bool sync, env::Deadline deadline,
                                                                   Blockers* blockers) {
+  const int64_t began = Now();
   const OpId op = parts_.ops->Begin();
   Txn decide = txns->front();
   decide.asserts.insert(decide.asserts.begin(), AssertNoIntent());
@@ -178,6 +179,9 @@ Task<std::optional<CommitResult>> TwoPhaseCommitter::TryTwoPhases(const std::vec
   parts_.ops->Finish(op.sequence);  // it was refused or will never be submitted
   co_await RollBack(txns, &prepared, op, deadline);
   if (!failure.has_value() && blocked_pk.has_value()) {
+    if (std::ranges::any_of(prepared, [](const CommitResult& step) { return step.status.ok(); })) {
+      blockers->backoff.NoteCollision(Now() - began);
+    }
     Status resolved = co_await ResolveIntents(std::move(*blocked_pk), blockers, deadline);
     if (!resolved.ok()) {
       failure = CommitResult{.status = std::move(resolved)};
@@ -493,9 +497,9 @@ Task<Status> TwoPhaseCommitter::ApplyIntent(Bytes pk, const Intent* intent,
 }
 
 // The length is random, so that two commits that block each other do not retry in step.
-Task<void> TwoPhaseCommitter::Backoff() {
-  const auto jitter =
-      static_cast<int64_t>(parts_.random->Next() % static_cast<uint64_t>(options_.backoff_micros));
+Task<void> TwoPhaseCommitter::Backoff(int64_t window_micros) {
+  const auto window = static_cast<uint64_t>(std::max(options_.backoff_micros, window_micros));
+  const auto jitter = static_cast<int64_t>(parts_.random->Next() % window);
   return env::SleepFor(parts_.scheduler, options_.backoff_micros / 2 + jitter);
 }
 

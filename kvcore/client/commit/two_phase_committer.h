@@ -21,6 +21,7 @@
 
 #include "kvcore/client/api/types.h"
 #include "kvcore/client/cache/watcher.h"
+#include "kvcore/client/commit/collision_backoff.h"
 #include "kvcore/client/commit/group_committer.h"
 #include "kvcore/client/commit/intent.h"
 #include "kvcore/client/session/op_tracker.h"
@@ -87,6 +88,7 @@ class TwoPhaseCommitter {
     // kAlways once an intent is overdue but cannot be aborted for want of a majority.
     SkipIntentCheck skip = SkipIntentCheck::kWhenBlocked;
     std::map<Bytes, OpId> in_doubt;  // by partition key
+    CollisionBackoff backoff;
 
     // Has the AssertNoIntent() with which `txn` begins pass the intent that is in doubt, if any.
     void Pass(Txn* txn) const {
@@ -133,7 +135,8 @@ class TwoPhaseCommitter {
   Task<Result<Decision>> ConfirmAbort(const Intent* intent, env::Deadline deadline);
   Task<Status> ApplyIntent(Bytes pk, const Intent* intent, env::Deadline deadline);
 
-  Task<void> Backoff();
+  // Pauses for a random time, drawn from a range of at least `window_micros`.
+  Task<void> Backoff(int64_t window_micros = 0);
   int64_t Now() const { return parts_.clock->MonotonicMicros(); }
 
   const Options options_;
