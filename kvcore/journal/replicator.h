@@ -12,7 +12,6 @@
 #include "kvcore/client/api/client.h"
 #include "kvcore/env/random.h"
 #include "kvcore/journal/cache/thin_cache.h"
-#include "kvcore/journal/hub_placement.h"
 #include "kvcore/journal/sync/drop_queue.h"
 #include "kvcore/journal/sync/job_index.h"
 #include "kvcore/journal/sync/journal_stream.h"
@@ -110,7 +109,6 @@ class Replicator final : public replication::JournalHooks {
   // ---- For LocalFirstClient ----
 
   const Shared& shared() const { return shared_; }
-  const replication::Placement* placement() const { return &placement_; }
   TrunkFeeder* feeder() { return &feeder_; }
   LaggingKeys* lagging_keys() { return &lagging_keys_; }
   JournalStream* stream() { return &stream_; }
@@ -167,7 +165,6 @@ class Replicator final : public replication::JournalHooks {
   Members members_;
   Journal journal_;
   Progress progress_;
-  const HubPlacement placement_{parts_.placement, &progress_};
   const Shared shared_;
   env::TaskSet tasks_;
   LogSyncer syncer_;

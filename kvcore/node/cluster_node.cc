@@ -305,8 +305,12 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   primary.pusher = options_.pusher;
   primary.max_hints = options_.chunks.max_hints;
   primary.branch_slice_bytes = options_.home.branch_slice_bytes;
+  hub_placement_.emplace(&*placement_, [this](std::vector<env::NodeId> nodes) {
+    const journal::Progress& progress = *journal_->shared().progress;
+    return journal_->is_enabled() ? progress.HubsFirst(std::move(nodes)) : nodes;
+  });
   replication::ReplicatedPrimary::Parts parts;
-  parts.placement = &*placement_;
+  parts.placement = hub_placement();
   parts.replica = replica_.get();
   parts.peers = paced_.get();
   parts.watch = majority_.get();
@@ -355,8 +359,8 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
                                                            &store_);
   replication::CoordinatorOptions coordinator;
   coordinator.partition_bits = options_.partition_bits;
-  coordinator_ = std::make_unique<replication::Coordinator>(coordinator, &*placement_, rpc_.get(),
-                                                            env_.clock, env_.scheduler);
+  coordinator_ = std::make_unique<replication::Coordinator>(coordinator, hub_placement(),
+                                                            rpc_.get(), env_.clock, env_.scheduler);
   drop_guard_ = std::make_unique<DropGuard>(coordinator_.get(), env_.clock);
   CreateJournal();
   // Taking the life has synced what the previous process left.

@@ -31,6 +31,7 @@
 #include "kvcore/node/topology/eraser.h"
 #include "kvcore/node/topology/former_homes.h"
 #include "kvcore/node/topology/gossip.h"
+#include "kvcore/node/topology/hub_placement.h"
 #include "kvcore/node/topology/layout_keeper.h"
 #include "kvcore/node/topology/mover.h"
 #include "kvcore/node/topology/rollback_detector.h"
@@ -135,6 +136,8 @@ class ClusterNode {
   void set_paused(bool is_paused) { is_paused_ = is_paused; }
   const env::Env& env() const { return env_; }
   const client::RingPlacement* placement() const { return &*placement_; }
+  // Returns the same replicas in the order in which they should become primary. Call after Start().
+  const HubPlacement* hub_placement() const { return &*hub_placement_; }
   // Everything it keeps counts: nothing is suspect. Once it is started.
   bool IsSound() const { return rebuilder_->IsDone(); }
   // Returns the damage that a read or the engine has met in the store's keys, if any. The node
@@ -222,6 +225,7 @@ class ClusterNode {
   std::optional<KeptLayouts> kept_;                 // when it was opened
   std::optional<client::RingPlacement> placement_;  // of these and what came after
   bool is_new_ = false;                             // the store
+  std::optional<HubPlacement> hub_placement_;
   std::unique_ptr<replication::NumberSource> dots_;
   std::unique_ptr<replication::NumberSource> lives_;
   std::unique_ptr<BusFork> bus_;  // from here on: once it is started

@@ -15,7 +15,7 @@ Task<Result<std::unique_ptr<journal::LocalFirstClient>>> OpenLocalFirstClient(
     options.cluster.coordinator.datacentre = member->datacentre;
   }
   client::ClusterClient::Parts parts;
-  parts.placement = node->journal()->placement();
+  parts.placement = node->hub_placement();
   parts.peers = node->peers();
   parts.nodes = [node] { return node->layouts()->Keepers(); };
   parts.reserve = reserve;

@@ -577,6 +577,8 @@ Task<void> ReplicatedPrimary::RepairLagging() {
       for (const Bytes& pk : answer.ok() ? lagging_.Take(home, kAtOnce) : std::vector<Bytes>()) {
         pb::RepairRequest repair;
         repair.set_pk(pk);
+        // Even if it was deposed unawares: its successor may be the very replica that lags.
+        repair.set_as_primary(HasReign(PartitionAt(pk)));
         (void)co_await Repair(std::move(repair));
         if (HasReign(PartitionAt(pk))) {
           continue;
@@ -631,6 +633,15 @@ Task<bool> ReplicatedPrimary::HandOver(env::NodeId home, Bytes pk) {
 Task<pb::RepairReply> ReplicatedPrimary::Repair(pb::RepairRequest request) {
   pb::RepairReply reply;
   const uint32_t partition = PartitionAt(request.pk());
+  // An idle primary has not noticed that it was deposed, and would take the partition back.
+  const Result<Epoch> promised = co_await parts_.replica->store.Promised(partition);
+  if (promised.ok()) {
+    Partition& here = *partitions_[partition];
+    const std::lock_guard lock(here.mutex);
+    if (here.reign.has_value() && *here.reign < *promised) {
+      here.reign.reset();
+    }
+  }
   if (!request.as_primary() && !HasReign(partition) &&
       parts_.placement->HomesOf(partition).front() != options_.self) {
     co_return reply;

@@ -102,5 +102,51 @@ TEST_F(Star, ReturningMachineGetsWhatItHasMissed) {
   EXPECT_TRUE(HasAllFiles(kC));
 }
 
+// B and C have reported their link, and A has merged a change in each directory.
+class SettledStar : public Star {
+ protected:
+  void SetUp() override {
+    Star::SetUp();
+    Write(kB, "b", "text");
+    Write(kC, "c", "text");
+    Sleep(20 * kSecond);
+    for (int i = 0; i < kDirectories; ++i) {
+      Write(kA, std::to_string(i) + "/f", "text");
+      pks_.push_back(fs::keys::DirectoryPk(Find(kA, std::to_string(i))));
+    }
+    AwaitMerge(kA);
+    ExpectHubIsPrimary();
+  }
+  void ExpectHubIsPrimary() {
+    replication::ReplicaStore& store = nodes_.node(kA)->replica()->store;
+    for (const Bytes& pk : pks_) {
+      EXPECT_EQ(nodes_.Run(store.Promised(store.PartitionOfKey(pk)))->node, kA + 1);
+    }
+  }
+
+  std::vector<Bytes> pks_;
+};
+
+// Anti-entropy and the fetch of a lagging key use this coordinator.
+TEST_F(SettledStar, RequestsOfANodeLeaveTheHubPrimary) {
+  for (const Bytes& pk : pks_) {
+    EXPECT_TRUE(nodes_.Run(JournalOf(kB).shared().coordinator->Repair(pk, 10 * kSecond)));
+  }
+  ExpectHubIsPrimary();
+}
+
+// A read that finds differing replicas sends this request to all of them.
+TEST_F(SettledStar, ReadRepairLeavesTheHubPrimary) {
+  for (const Bytes& pk : pks_) {
+    replication::pb::RepairRequest repair;
+    repair.set_pk(pk);
+    EXPECT_TRUE(nodes_
+                    .Run(nodes_.node(kA)->peers()->Call(kB + 1, replication::Method::kRepair,
+                                                        repair.SerializeAsString(), 10 * kSecond))
+                    .ok());
+  }
+  ExpectHubIsPrimary();
+}
+
 }  // namespace
 }  // namespace kvfs::sim

@@ -1,23 +1,32 @@
 // HubPlacement: prefers as primary a member that reaches all others. Two machines whose link is
 // down would otherwise each choose a primary of their own, and those would keep deposing each
-// other. Borrows its arguments. Thread-safe.
+// other. Everything on a node that chooses a primary must therefore use it, also repairs.
+//
+// Borrows `base`. Thread-safe if `hubs_first` is.
 #pragma once
 
-#include "kvcore/journal/sync/progress.h"
+#include <functional>
+#include <utility>
+#include <vector>
 
-namespace kvfs::journal {
+#include "kvcore/replication/quorum/placement.h"
+
+namespace kvfs::node {
 
 class HubPlacement final : public replication::Placement {
  public:
-  HubPlacement(const Placement* base, const Progress* progress)
-      : base_(base), progress_(progress) {}
+  // Returns the same nodes, with those in front that reach all others.
+  using Order = std::function<std::vector<env::NodeId>(std::vector<env::NodeId>)>;
+
+  HubPlacement(const Placement* base, Order hubs_first)
+      : base_(base), hubs_first_(std::move(hubs_first)) {}
 
   std::vector<env::NodeId> HomesOf(uint32_t partition) const override {
-    return progress_->HubsFirst(base_->HomesOf(partition));
+    return hubs_first_(base_->HomesOf(partition));
   }
   replication::Electorate ElectorateOf(uint32_t partition) const override {
     replication::Electorate electorate = base_->ElectorateOf(partition);
-    electorate.homes = progress_->HubsFirst(std::move(electorate.homes));
+    electorate.homes = hubs_first_(std::move(electorate.homes));
     return electorate;
   }
   std::vector<env::NodeId> FallbacksOf(uint32_t partition) const override {
@@ -31,7 +40,7 @@ class HubPlacement final : public replication::Placement {
 
  private:
   const Placement* const base_;
-  const Progress* const progress_;
+  const Order hubs_first_;
 };
 
-}  // namespace kvfs::journal
+}  // namespace kvfs::node
