@@ -113,6 +113,7 @@ Task<void> Executor::RunRound(Attempts attempts, int depth) {
     }
   }
   const Attempts committed = co_await Commit(std::move(planned));
+  co_await RemoveTogether(&committed);
   for (Attempt* attempt : committed) {  // in turn, since they would block each other's directories
     co_await RunOperations(attempt);
   }
@@ -158,6 +159,36 @@ Task<Executor::Attempts> Executor::Commit(Attempts planned) {
     }
   }
   co_return done;
+}
+
+Task<void> Executor::RemoveTogether(const Attempts* attempts) {
+  std::map<Ino, std::vector<Attempts>> batches;  // by parent
+  for (Attempt* attempt : *attempts) {
+    const std::vector<Operation>& operations = attempt->plan.operations;
+    if (operations.size() == 1 && operations[0].kind == Operation::Kind::kRemoveDirectory) {
+      std::vector<Attempts>& of_parent = batches[operations[0].directory];
+      if (of_parent.empty() || of_parent.back().size() + 1 == ChangeBatch::kMaxKeys) {
+        of_parent.emplace_back();
+      }
+      of_parent.back().push_back(attempt);
+    }
+  }
+  for (const auto& [parent, of_parent] : batches) {
+    for (const Attempts& batch : of_parent) {
+      std::set<Bytes> names;
+      for (const Attempt* attempt : batch) {
+        names.insert(attempt->plan.operations[0].name);
+      }
+      const bool may_go_on = co_await MayGoOn();
+      if (!may_go_on || names.size() == 1) {
+        continue;
+      }
+      const Errno removed = co_await names_.RemoveDirectories(DirectoryRef(parent), names);
+      if (removed.ok()) {
+        std::ranges::for_each(batch, [](Attempt* attempt) { attempt->plan.operations.clear(); });
+      }
+    }
+  }
 }
 
 Task<void> Executor::RunOperations(Attempt* attempt) {

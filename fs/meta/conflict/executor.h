@@ -41,6 +41,9 @@ class Executor {
   Task<void> RunRound(Attempts attempts, int depth);
   // Commits the changes that fit together, and returns the attempts that have none left.
   Task<Attempts> Commit(Attempts planned);
+  // Gives the plans that only remove a subdirectory of the same parent one commit. The operations
+  // of a commit that fails stay in their plans, so that each gets its own outcome.
+  Task<void> RemoveTogether(const Attempts* attempts);
   Task<void> RunOperations(Attempt* attempt);
   Task<Errno> Call(const Operation* operation);
   Task<void> RunStages(std::vector<Attempt>* attempts, int depth);

@@ -5,7 +5,6 @@
 namespace kvfs::fs {
 namespace {
 
-constexpr size_t kMaxBatchKeys = 32;
 constexpr size_t kMaxBatchBytes = 256U << 10;
 
 template <typename Set>
@@ -61,7 +60,7 @@ bool ChangeBatch::Fits(const ChangeSet& changes, const Footprint& added) const {
   const client::Commit& commit = changes.commit_;
   const size_t new_keys =
       std::ranges::count_if(added.pks, [&own](const Bytes& pk) { return !own.pks.contains(pk); });
-  if (own.is_exclusive || added.is_exclusive || own.pks.size() + new_keys > kMaxBatchKeys ||
+  if (own.is_exclusive || added.is_exclusive || own.pks.size() + new_keys > kMaxKeys ||
       own.bytes + added.bytes > kMaxBatchBytes ||
       commit.may_use_reserve != joined_.commit_.may_use_reserve) {
     return false;

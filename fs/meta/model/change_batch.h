@@ -8,6 +8,8 @@ namespace kvfs::fs {
 
 class ChangeBatch {
  public:
+  static constexpr size_t kMaxKeys = 32;
+
   // Takes the changes unless they depend on earlier ones or do not fit. The first always fit.
   bool Add(const ChangeSet& changes);
   // Commits all or nothing, once.

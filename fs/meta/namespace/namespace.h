@@ -10,6 +10,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -176,6 +177,8 @@ class Namespace {
   // FileManager::ReclaimOrphan takes it apart.
   Task<FsResult<Removed>> Unlink(InodeRef dir, Bytes name, ExpectedInode expected = {});
   Task<FsResult<Removed>> RemoveDirectory(InodeRef dir, Bytes name, ExpectedInode expected = {});
+  // Removes all of these subdirectories in one commit, or none. Tries once; may return kRetry.
+  Task<Errno> RemoveDirectories(InodeRef dir, std::set<Bytes> names);
   Task<FsResult<RenameOutcome>> Rename(InodeRef from_dir, Bytes from_name, InodeRef to_dir,
                                        Bytes to_name, RenameMode mode,
                                        ExpectedEntries expected = {});
@@ -267,7 +270,8 @@ class Namespace {
 
   // EISDIR, ENOTDIR: the name leads to the other kind.
   Task<FsResult<Removal>> BeginRemoval(InodeRef dir, Bytes name, ExpectedInode expected,
-                                       bool is_directory, Freshness freshness);
+                                       bool is_directory, Freshness freshness,
+                                       ChangeSet earlier = {});
   Task<FsResult<Removed>> TryUnlink(InodeRef dir, Bytes name, ExpectedInode expected,
                                     Freshness freshness);
   Task<FsResult<Removed>> TryRemoveDirectory(InodeRef dir, Bytes name, ExpectedInode expected,

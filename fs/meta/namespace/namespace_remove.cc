@@ -32,7 +32,8 @@ Task<FsResult<Removed>> Namespace::Unlink(InodeRef dir, Bytes name, ExpectedInod
 
 Task<FsResult<Namespace::Removal>> Namespace::BeginRemoval(InodeRef dir, Bytes name,
                                                            ExpectedInode expected,
-                                                           bool is_directory, Freshness freshness) {
+                                                           bool is_directory, Freshness freshness,
+                                                           ChangeSet earlier) {
   auto entry = co_await FindEntry(dir, name, freshness);
   if (!entry.ok()) {
     co_return entry.error();
@@ -54,6 +55,7 @@ Task<FsResult<Namespace::Removal>> Namespace::BeginRemoval(InodeRef dir, Bytes n
   removal.entry = std::move(*entry);
   removal.inode = std::move(*inode);
   removal.moment = Now();
+  removal.changes = std::move(earlier);
   removal.changes.AllowReserve();
   if (options_.may_remove_frozen) {
     removal.changes.AllowFrozen();
@@ -236,6 +238,20 @@ Task<FsResult<Removed>> Namespace::TryRemoveDirectory(InodeRef dir, Bytes name,
     co_return done;
   }
   co_return removed;
+}
+
+Task<Errno> Namespace::RemoveDirectories(InodeRef dir, std::set<Bytes> names) {
+  ChangeSet changes;
+  for (const Bytes& name : names) {
+    auto begun = BeginRemoval(dir, name, {}, true, Freshness::kRecent, std::move(changes));
+    KVFS_CO_ASSIGN_OR_RETURN(Removal removal, co_await begun);
+    changes = std::move(removal.changes);
+    KVFS_CO_ASSIGN_OR_RETURN(std::ignore,
+                             co_await DropDirectory(&removal.inode, removal.moment, &changes));
+  }
+  const Errno counted = co_await CountSubdirectories(dir, -std::ssize(names), &changes);
+  KVFS_CO_RETURN_IF_ERROR(counted);
+  co_return co_await changes.Commit(client_);
 }
 
 Task<FsResult<Removed>> Namespace::DropDirectory(LoadedInode* directory, Moment moment,

@@ -122,5 +122,16 @@ TEST_F(ListedMerge, MachinesWithoutALinkUseOnePrimary) {
   ExpectShortWaits();
 }
 
+// One rmdir after the other would take 6 round trips for each directory, or 27 s.
+TEST_F(ListedMerge, EmptiedDirectoriesAreRemovedTogether) {
+  SetRoundTrip(150 * kMilli);
+  Sleep(20 * kSecond);
+  for (const size_t machine : {kA, kB, kC}) {
+    EXPECT_EQ(Names(machine).size(), kDirectories);
+    EXPECT_THAT(Names(machine, "0"), ElementsAre("1", "2"));
+    EXPECT_EQ(nodes_.Run(mounts_[machine].vfs->GetAttr(fs::kRootIno))->nlink, 2 + kDirectories);
+  }
+}
+
 }  // namespace
 }  // namespace kvfs::sim
