@@ -32,7 +32,7 @@ class Scheduler {
   // Foreground work of a task that ends, or waits, without blocking meanwhile: the thread that
   // runs the task may go on with this itself, which spares another thread its waking.
   virtual void PostNext(Work work) { Post(Priority::kForeground, std::move(work)); }
-  // Runs `work` as a task of `priority` once `delay_micros` (>= 0) have passed.
+  // Runs `work` as a task of `priority` after `delay_micros`. A negative delay counts as 0.
   virtual TimerId PostAfter(int64_t delay_micros, Priority priority, Work work) = 0;
   // True if the work will not run any more; false if it has started or run, or the id is unknown.
   virtual bool Cancel(TimerId id) = 0;

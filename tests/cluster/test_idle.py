@@ -87,6 +87,15 @@ class Pausing(Machines):
         self.assert_arrives("here", 2)
         eventually(lambda: self.assertIn("*:", self.machines.run(1, "ss", "-Htln").stdout), 10)
 
+    def test_paused_mount_outlives_its_wait_for_the_other_machines(self):
+        self.start(2)
+        self.kvfs(2, "pause")
+        self.kvfs(2, "umount")
+        self.machines.mount(2)
+        # A new daemon asks the others for their layouts for 4 s. A crash would break the descriptor.
+        self.machines.shell(2, "", "exec 3> f; for i in 1 2 3 4 5 6; do echo $i >&3; sleep 1; done")
+        self.assertEqual(self.machines.path(2, "f").read_text().split(), list("123456"))
+
     def test_standalone_mount_has_nothing_to_pause(self):
         self.start(1)
         self.assertIn("not shared", self.kvfs(1, "pause", code=1))

@@ -77,8 +77,9 @@ void ThreadPoolScheduler::Post(Priority priority, Work work) {
 
 Scheduler::TimerId ThreadPoolScheduler::PostAfter(int64_t delay_micros, Priority priority,
                                                   Work work) {
-  assert(delay_micros >= 0);
-  const int64_t due = NowMicros() + delay_micros;
+  // A delay that was computed from a deadline is negative once that has passed, and a thread can
+  // be held up between any check and this call.
+  const int64_t due = NowMicros() + std::max<int64_t>(delay_micros, 0);
   std::lock_guard lock(mutex_);
   const TimerId id = ++last_timer_;
   if (draining_) {

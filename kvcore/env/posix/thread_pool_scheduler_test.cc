@@ -119,6 +119,13 @@ TEST(ThreadPoolSchedulerTest, TimersRunWhenDueAndNotBefore) {
   EXPECT_GE(late.get_future().get() - start, 30'000);
 }
 
+TEST(ThreadPoolSchedulerTest, TimerForAPastDeadlineRunsAtOnce) {
+  std::promise<void> fired;
+  ThreadPoolScheduler scheduler(2);
+  scheduler.PostAfter(-3'600'000'000, Priority::kForeground, [&] { fired.set_value(); });
+  EXPECT_EQ(fired.get_future().wait_for(kDeadline), std::future_status::ready);
+}
+
 TEST(ThreadPoolSchedulerTest, WhatATaskLeavesForItsThreadRunsThereWhenItHasEnded) {
   std::atomic<int> ran{0};
   std::atomic<int> elsewhere{0};

@@ -13,9 +13,8 @@ void SimScheduler::Post(Priority priority, Work work) {
 }
 
 Scheduler::TimerId SimScheduler::PostAfter(int64_t delay_micros, Priority priority, Work work) {
-  assert(delay_micros >= 0);
   const TimerId id = ++last_id_;
-  const int64_t due = now_ + delay_micros;
+  const int64_t due = now_ + std::max<int64_t>(delay_micros, 0);
   timers_.emplace(TimerKey{due, id}, Timer{priority, std::move(work)});
   timer_due_.emplace(id, due);
   return id;

@@ -25,6 +25,15 @@ TEST(SimSchedulerTest, UrgentFirstThenInOrder) {
   EXPECT_EQ(order, "abcde");
 }
 
+TEST(SimSchedulerTest, TimerForAPastDeadlineRunsAtOnce) {
+  SimScheduler scheduler(1, false);
+  scheduler.RunFor(400);
+  int64_t at = 0;
+  scheduler.PostAfter(-100, Priority::kForeground, [&] { at = scheduler.NowMicros(); });
+  scheduler.RunFor(1);
+  EXPECT_EQ(at, 400);
+}
+
 TEST(SimSchedulerTest, TimeMovesOnlyToTheNextTimer) {
   SimScheduler scheduler(1, false);
   std::vector<int64_t> at;
