@@ -3,7 +3,8 @@
 A Mount is a directory of its own (data, mnt, log) below KVFS_TEST_TMP (default
 /var/tmp). Everything needed to find its daemon is in that path, so another
 process can work on the same Mount: `harness.py kill BASE` is what the model test
-runs between its batches.
+runs between its batches. A process whose daemons have crashed exits with 1, even if
+a supervisor has restarted them and every test has passed.
 
 Environment:
   KVFS_BIN         where kvfs, kvfs-admin and the test programs are
@@ -21,6 +22,7 @@ Environment:
 import atexit
 import hashlib
 import os
+import re
 import shutil
 import signal
 import stat
@@ -40,6 +42,12 @@ ON_CLUSTER = "--peers" in MOUNT_OPTIONS or LOCAL_FIRST
 LONG = os.environ.get("KVFS_LONG") == "1"
 PREFIX = "kvfs-test."
 SKIP = 77
+DAEMON_LOG = re.compile(r"(?!\d{6}).*\.log")  # the engine's commit logs are numbered
+# Tests end daemons with SIGKILL (9) and SIGTERM (15). A stack overflow leaves only the supervisor's line.
+CRASH = re.compile(r"^kvfs: killed by a fatal signal|the daemon was killed by signal (?!9 |15 )"
+                   r"|^(==\d+==)?(ERROR|WARNING): \w+Sanitizer|: runtime error: ")
+_crashes = []
+_may_crash = set()
 _peers = {}  # with LOCAL_FIRST: data directory of a mount -> base of its two other nodes
 
 
@@ -183,6 +191,36 @@ def peak_memory(pid):
     return 0
 
 
+def crashes_below(base):
+    """Returns each report of a crash or a sanitizer in the daemons' logs, with the lines around it."""
+    fuse_mounts = {mountpoint for _, mountpoint, kind in mounts() if kind.startswith("fuse")}
+    reports = []
+    for directory, folders, files in os.walk(base):
+        folders[:] = [name for name in folders if os.path.join(directory, name) not in fuse_mounts]
+        for path in (os.path.join(directory, name) for name in files if DAEMON_LOG.fullmatch(name)):
+            try:
+                with open(path, errors="replace") as file:
+                    lines = file.readlines()
+            except OSError:  # on a disk that the test has broken
+                continue
+            first = next((number for number, line in enumerate(lines) if CRASH.search(line)), None)
+            if first is not None:
+                reports.append(f"{path}:\n" + "".join(lines[max(0, first - 5):first + 30]))
+    return reports
+
+
+def expect_crash(base):
+    """Lets the daemons below `base` crash, for a test that sends them a fatal signal."""
+    _may_crash.add(str(base))
+
+
+@atexit.register  # before any tear_down is registered, so it runs after them
+def _fail_after_crashes():
+    if _crashes:
+        log("FAILED: a daemon has crashed\n" + "\n".join(_crashes))
+        os._exit(1)
+
+
 def tear_down_mounts(base):
     """Kills the daemons of `base` and unmounts whatever is mounted below it."""
     # More than once: a supervisor may start a daemon between two looks.
@@ -190,6 +228,9 @@ def tear_down_mounts(base):
         if not kill_all(base):
             break
         time.sleep(0.02)
+    # Before the unmounts, because a data directory may be on an image. What `sweep` finds is not ours.
+    if f"{PREFIX}{os.getpid()}." in base and base not in _may_crash:
+        _crashes.extend(report for report in crashes_below(base) if report not in _crashes)
     for _ in range(5):
         below = [m for _, m, _ in mounts() if m.startswith(base + "/")]
         if not below:

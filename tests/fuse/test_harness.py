@@ -1,6 +1,7 @@
-"""When the harness skips a test, and when it fails it instead. Needs no root and mounts nothing."""
+"""When the harness skips a test, and when it fails it instead."""
 
 import os
+import signal
 import sys
 import tempfile
 import unittest
@@ -56,6 +57,38 @@ class Skipping(unittest.TestCase):
                 done = self.run_file(command, 0, "present", CI="true")
                 self.assertEqual(done.returncode, harness.SKIP, done.stdout)
                 self.assertIn("KVFS_LONG=1", done.stdout)
+
+
+# Sends signal argv[1] to a daemon, and waits until its supervisor has restarted it.
+SIGNAL_A_DAEMON = """
+import os, sys, harness
+harness.prepare()
+mount = harness.Mount()
+harness.run([harness.binary("kvfs"), "mount", "--data", mount.data, mount.path])
+pids = harness.kvfs_pids(mount.base)
+parent = {pid: int(open(f"/proc/{pid}/stat").read().rsplit(")", 1)[1].split()[1]) for pid in pids}
+os.kill(next(pid for pid in pids if parent[pid] in pids), int(sys.argv[1]))
+harness.wait_for("the restart", lambda: "restarting" in open(mount.data + "/kvfs.log").read())
+"""
+
+
+class Crashing(unittest.TestCase):
+    def run_with(self, number):
+        done = harness.run([sys.executable, "-c", SIGNAL_A_DAEMON, str(int(number))], check=False,
+                           cwd=os.path.dirname(os.path.abspath(__file__)))
+        if done.returncode == harness.SKIP:
+            self.skipTest(done.stdout)
+        return done
+
+    def test_crash_fails_the_run_although_the_supervisor_repairs_it(self):
+        done = self.run_with(signal.SIGABRT)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("a daemon has crashed", done.stdout)
+        self.assertIn("stack trace", done.stdout)
+
+    def test_kill_is_no_crash(self):
+        done = self.run_with(signal.SIGKILL)
+        self.assertEqual(done.returncode, 0, done.stdout)
 
 
 if __name__ == "__main__":
