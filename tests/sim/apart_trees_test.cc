@@ -8,6 +8,7 @@
 #include "kvcore/node/store/store_check.h"
 #include "tests/sim/sim_files.h"
 #include "tests/sim/sim_mount.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::sim {
 namespace {
@@ -57,7 +58,7 @@ Task<Tree> WalkTree(SimFiles files) {
   co_return tree;
 }
 
-class ApartTrees : public ::testing::TestWithParam<int> {
+class ApartTrees : public ::testing::TestWithParam<uint64_t> {
  protected:
   void SetUp() override {
     for (size_t machine = 0; machine < machines_; ++machine) {
@@ -277,8 +278,7 @@ TEST_P(ApartTrees, HardLinksSurviveWhenMachinesConnectPairByPair) {
             [this] { MeetPairByPair(); });
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, ApartTrees,
-                         ::testing::Range(1, std::getenv("KVFS_LONG") != nullptr ? 201 : 5));
+INSTANTIATE_TEST_SUITE_P(Seeds, ApartTrees, test::SeedParameters(test::IsLongRun() ? 200 : 4));
 
 }  // namespace
 }  // namespace kvfs::sim

@@ -1,16 +1,16 @@
 // One mount works without a quorum, and the link fails again when only some directories are merged.
 #include <gtest/gtest.h>
-#include <cstdlib>
 #include <map>
 #include <random>
 
 #include "fs/meta/fsck/fsck.h"
 #include "fs/vfs/sides_test_support.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::fs {
 namespace {
 
-class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<int> {
+class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<uint64_t> {
  protected:
   struct Name {
     Ino parent = 0;
@@ -156,7 +156,7 @@ class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<int> 
     }
   }
 
-  std::mt19937_64 random_{static_cast<uint64_t>(GetParam())};
+  std::mt19937_64 random_{GetParam()};
   std::map<Ino, std::string> paths_{{kRootIno, "/"}};  // the first name of each directory
   int changes_ = 0;
   std::string log_;
@@ -235,7 +235,7 @@ TEST_P(BrokenMerge, RemovedTreeStaysRemoved) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, BrokenMerge,
-                         ::testing::Range(1, std::getenv("KVFS_LONG") != nullptr ? 501 : 41));
+                         kvfs::test::SeedParameters(kvfs::test::IsLongRun() ? 500 : 40));
 // Rare histories: a renamed file is read on the other side, one side's moves look like a cycle, a
 // directory's new parent is merged last, old and new entries form a cycle, the resolver
 // changes a renamed directory, it names a directory just before its removal arrives, and a

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "kvcore/node/sim_nodes_test_support.h"
+#include "tests/support/seeds.h"
 
 namespace kvfs::sim {
 namespace {
@@ -41,7 +42,8 @@ int64_t MicrosUntilMerged(uint64_t seed) {
 }
 
 TEST(MergeDuel, BranchOnTwoReplicasIsMergedPromptly) {
-  for (uint64_t seed = 1; seed <= 24; ++seed) {
+  const auto seeds = kvfs::test::Seeds(24);
+  for (uint64_t seed = seeds.first; seed <= seeds.last; ++seed) {
     EXPECT_LT(MicrosUntilMerged(seed), 5'000'000) << "seed " << seed;
   }
 }
@@ -79,7 +81,8 @@ int64_t MicrosUntilServed(uint64_t seed) {
 }
 
 TEST(MergeDuel, ConcurrentRequestsLetOnePrimaryFinish) {
-  for (uint64_t seed = 1; seed <= 12; ++seed) {
+  const auto seeds = kvfs::test::Seeds(12);
+  for (uint64_t seed = seeds.first; seed <= seeds.last; ++seed) {
     EXPECT_LT(MicrosUntilServed(seed), 5'000'000) << "seed " << seed;
   }
 }
