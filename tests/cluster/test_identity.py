@@ -1,5 +1,5 @@
 """Which cluster a machine belongs to: lost, restored and rolled-back disks, a late --join, and
-starts that fail. With KVFS_PREVIOUS_BIN=DIR, also beside nodes of that release."""
+starts that fail. With KVFS_RELEASES, also beside nodes of 0.1, which send no uid."""
 
 import json
 import os
@@ -13,9 +13,9 @@ import unittest.mock
 import cluster_harness  # noqa: F401
 import harness
 from cluster_harness import binary, read, run, wait_for, write
+from releases import programs_of
 from test_machines import Machines
 
-PREVIOUS = os.environ.get("KVFS_PREVIOUS_BIN", "")
 REFUSAL = "belongs to a different cluster with the same name"
 
 
@@ -278,10 +278,13 @@ class FailedStart(MachinesTest):
         self.machines.wait_until_all_keep_everything(1, (1, 2))
 
 
-@unittest.skipUnless(PREVIOUS, "only with KVFS_PREVIOUS_BIN=DIR")
 class PreviousRelease(MachinesTest):
+    def setUp(self):
+        self.previous = programs_of("0.1")
+        super().setUp()
+
     def start_previous(self, machine, *options):
-        with unittest.mock.patch.object(harness, "BIN", PREVIOUS):
+        with unittest.mock.patch.object(harness, "BIN", self.previous):
             self.machines.start(machine, *options)
 
     def test_upgraded_nodes_agree_on_the_uid(self):

@@ -1,8 +1,7 @@
 """Nodes of each earlier release are replaced by today's, one after the other, and one goes back.
 Mounts of both versions work all the time, until `kvfs-admin upgrade` locks the old one out.
 
-The releases are built from the git history, with KVFS_LONG=1 only. KVFS_RELEASES=DIR uses the
-programs in DIR/VERSION instead."""
+A test is skipped unless KVFS_RELEASES has the programs of its release; releases.py builds them."""
 
 import json
 import os
@@ -13,26 +12,8 @@ import cluster_harness  # noqa: F401
 import harness
 import test_joining
 from cluster_harness import Cluster, run, wait_for, write
+from releases import programs_of
 from test_trouble import Worker
-
-COMMITS = {"0.1": "8a5aa48", "0.2": "c530179"}  # doc/operations/upgrading.md
-
-
-def programs_of(version):
-    """Returns the directory of a release's programs, or skips the test."""
-    given = os.environ.get("KVFS_RELEASES")
-    if given and os.path.isdir(os.path.join(given, version)):
-        return os.path.join(given, version)
-    if not harness.LONG:
-        raise unittest.SkipTest(f"needs KVFS_LONG=1, or the programs in $KVFS_RELEASES/{version}")
-    source = os.path.join(harness.SOURCE, "build", f"source-{version}")
-    os.makedirs(source, exist_ok=True)
-    run(["bash", "-c",
-         f"set -o pipefail; git -C '{harness.SOURCE}' archive {COMMITS[version]} | tar -x -C '{source}'"])
-    run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS=-O0"], cwd=source)  # quick to compile
-    run(["cmake", "--build", "build/release", "--target", "kvfsd", "kvfs", "kvfs-admin"], cwd=source,
-        timeout=3000)
-    return os.path.join(source, "build", "release", "bin")
 
 
 def own_version():
@@ -41,12 +22,16 @@ def own_version():
 
 class Upgrade(unittest.TestCase):
     def test_from_0_1(self):
-        self.one_node_after_the_other("0.1")
+        self.assert_upgrade_locks_out(self.one_node_after_the_other("0.1"))
 
     def test_from_0_2(self):
-        self.one_node_after_the_other("0.2")
+        self.assert_upgrade_locks_out(self.one_node_after_the_other("0.2"))
+
+    def test_from_0_3(self):
+        self.one_node_after_the_other("0.3")
 
     def one_node_after_the_other(self, version):
+        """Returns the old mount, which still runs."""
         self.version = version
         self.cluster = Cluster(3)
         self.addCleanup(harness.tear_down, self.cluster.base)
@@ -86,7 +71,7 @@ class Upgrade(unittest.TestCase):
                         f"{max(took for _, took in worker.took):.1f} s")
         new_mount.stop()
         self.cluster.admin(1, "wait-converged")
-        self.assert_upgrade_locks_out(old_mount)
+        return old_mount
 
     def assert_upgrade_locks_out(self, old_mount):
         self.assertEqual(json.loads(self.cluster.admin(1, "upgrade", "--json"))["level"], 2)
@@ -121,11 +106,14 @@ class Upgrade(unittest.TestCase):
             self.assertIsNone(worker.failure)
 
 
-class LocalFirst(test_joining.Household):
+class OldHousehold(test_joining.Household):
+    """Machines 1 and 2 run `version`, and have joined."""
+
     count = 3
+    version = None
 
     def setUp(self):
-        self.old = programs_of("0.2")
+        self.old = programs_of(self.version)
         self.programs = dict.fromkeys((1, 2, 3), self.old)
         super().setUp()
         self.join(2, self.invite())
@@ -144,7 +132,7 @@ class LocalFirst(test_joining.Household):
         for machine in (2, 3):
             harness.compare_trees(self, self.path(1), self.path(machine), times=False)
 
-    def test_one_machine_after_the_other_while_the_rest_write(self):
+    def one_machine_after_the_other_while_the_rest_write(self):
         self.programs[3] = harness.BIN
         self.join(3, self.invite())
         for step, (machine, programs) in enumerate(((1, harness.BIN), (1, self.old), (2, harness.BIN),
@@ -162,6 +150,20 @@ class LocalFirst(test_joining.Household):
                 self.assertIsNone(worker.failure)
             self.assert_one_tree()
             self.assertIn("no problems", self.admin(machine, "fsck").stdout)
+
+
+class LocalFirstFrom03(OldHousehold):
+    version = "0.3"
+
+    def test_one_machine_after_the_other_while_the_rest_write(self):
+        self.one_machine_after_the_other_while_the_rest_write()
+
+
+class LocalFirstFrom02(OldHousehold):
+    version = "0.2"
+
+    def test_one_machine_after_the_other_while_the_rest_write(self):
+        self.one_machine_after_the_other_while_the_rest_write()
         self.assertEqual(self.features(1)["level"], 1)
 
     def test_the_level_rises_although_two_machines_never_meet(self):

@@ -197,6 +197,9 @@ class Stores(unittest.TestCase):
     def test_joined_machines_of_0_2(self):
         self.check_joined(os.path.join(fixtures.RELEASES, "0.2"), level=1)
 
+    def test_joined_machines_of_0_3(self):
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.3"), level=2)
+
     def test_joined_machines_at_feature_level_2(self):
         self.check_joined(fixtures.FORMAT_5, level=2)
 
