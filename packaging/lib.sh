@@ -20,8 +20,8 @@ KVFS_TEST_PACKAGES=(
 )
 # The engines that engine_bench compares with; it is built without them where they are missing.
 KVFS_BENCH_PACKAGES=(libleveldb-dev librocksdb-dev)
-# packaging/check --long: the fuzz preset is built with clang.
-KVFS_LONG_PACKAGES=(clang libclang-rt-dev)
+# The fuzz preset is built with clang.
+KVFS_FUZZ_PACKAGES=(clang libclang-rt-dev)
 
 say() { printf '%s: %s\n' "${0##*/}" "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }

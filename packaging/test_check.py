@@ -1,5 +1,7 @@
-"""packaging/check ends with the reasons of its failure. It runs here on a tree of planted tests."""
+"""The stages and the summary of packaging/check. It runs here on a tree of planted tests."""
 
+import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -20,19 +22,32 @@ add_test(unbuilt /no/such/program)
 add_test(jobs sh -c "echo '---- A.one: exit code 1 after 1 s'; echo first-reason
                      echo '---- A.two: exit code 1 after 1 s'; seq 100; exit 1")
 """
+SEEDED = """
+add_test(Sim.Planted sh -c "test $KVFS_FIRST_SEED != $FAILING_SEED")
+add_test(other_stage false)
+"""
+# In the eyes of the script, each run of ctest takes 250 s.
+STAND_INS = """
+need_packages() { :; }; need_promtool() { :; }; build_preset() { :; }
+ctest() { echo "pass with seed ${KVFS_FIRST_SEED:-}."; SECONDS=$((SECONDS + 250)); command ctest "$@"; }
+"""
 
 
-def check(tests, lint):
+def run_check(tests, lint, *words, **variables):
     with tempfile.TemporaryDirectory() as root:
         packaging, build = Path(root, "packaging"), Path(root, "build/release")
         shutil.copytree(HERE, packaging)
         with open(packaging / "lib.sh", "a") as library:
-            library.write("need_packages() { :; }; need_promtool() { :; }; build_preset() { :; }\n")
+            library.write(STAND_INS)
         (packaging / "lint").write_text(f"#!/bin/sh\n{lint}\n")
         build.mkdir(parents=True)
         (build / "CTestTestfile.cmake").write_text(tests)
-        done = subprocess.run([packaging / "check"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              text=True, timeout=120, check=False)
+        return subprocess.run([packaging / "check", *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, timeout=120, check=False, env={**os.environ, **variables})
+
+
+def check(tests, lint):
+    done = run_check(tests, lint)
     return done.returncode, done.stdout.partition("check: what failed")[2]
 
 
@@ -48,6 +63,26 @@ class Check(unittest.TestCase):
         for unwanted in ("all-is-well", "left_out"):
             self.assertNotIn(unwanted, summary)
         self.assertLess(len(summary.splitlines()), 120)
+
+
+class Hour(unittest.TestCase):
+    def run_sim(self, failing_seed):
+        return run_check(SEEDED, "false", "--hour", "sim", KVFS_FIRST_SEED="7", FAILING_SEED=failing_seed)
+
+    def test_named_stage_takes_new_seeds_while_its_budget_lasts_and_prints_its_time(self):
+        done = self.run_sim("0")
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertEqual(re.findall(r"pass with seed (\d+)", done.stdout), ["7", "10007"])
+        self.assertRegex(done.stdout, r"stage sim took [89]:\d\d min")
+
+    def test_summary_names_the_first_seed_of_the_pass_that_failed(self):
+        done = self.run_sim("10007")
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("sim, KVFS_FIRST_SEED=10007", done.stdout.partition("check: what failed")[2])
+
+    def test_stage_of_the_long_check_is_refused(self):
+        done = run_check(PASSING, "true", "--hour", "vm")
+        self.assertEqual((done.returncode, done.stdout), (1, "check: unknown stage: vm (see --help)\n"))
 
 
 if __name__ == "__main__":

@@ -3,7 +3,8 @@
 Most cluster tests sleep through time-outs of kvfs that no option shortens, so their waits overlap
 at little cost. Each still starts a cluster, so the load that the ctest entry declares bounds their
 number. Tests that share a fixture (setUpClass) stay in one process, in order.
-With KVFS_LONG=1 the tests keep the processors busy, and run one after the other."""
+With KVFS_LONG=1, the tests of a file that has long variants keep the processors busy, and run one
+after the other."""
 
 from __future__ import annotations
 
@@ -11,6 +12,7 @@ import argparse
 import concurrent.futures
 import importlib
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -39,6 +41,11 @@ def jobs_of(file: str) -> list[str]:
         else:
             jobs += [f"{name}.{test}" for test in tests]
     return jobs
+
+
+def has_long_variants(file: str) -> bool:
+    with open(file) as source:
+        return re.search(r"\bharness\.(LONG|size)\b", source.read()) is not None
 
 
 def select(jobs: list[str], names: list[str]) -> list[str]:
@@ -79,7 +86,7 @@ def main() -> int:
     jobs = [job for job in select(known, arguments.only) or known if job not in excluded]
     if not jobs:
         sys.exit("no test is selected")
-    at_once = 1 if harness.LONG else JOBS_PER_SLOT * arguments.slots
+    at_once = 1 if harness.LONG and has_long_variants(arguments.file) else JOBS_PER_SLOT * arguments.slots
     with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
         results = list(pool.map(lambda job: run_job(arguments.file, job), jobs))
     failed = {job: report for job, (code, report) in zip(jobs, results) if code not in PASSING}
