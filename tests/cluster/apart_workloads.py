@@ -9,15 +9,15 @@ import itertools
 import os
 import random
 import shutil
-import threading
 import time
 import weakref
 from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
+import saving
 import sqlite_files
-from joined_machines import JoinedMachines
+from model_features import FeaturedMachines, Features
 from watched_tree import WatchedTree
 
 CHANGES = ("mkdir", "create", "create", "overwrite", "unlink", "save", "chmod", "link", "rename",
@@ -25,7 +25,11 @@ CHANGES = ("mkdir", "create", "create", "overwrite", "unlink", "save", "chmod", 
 
 
 class Workload:
-    def __init__(self, machines: JoinedMachines, seed: int) -> None:
+    @staticmethod
+    def works_with(features: Features) -> bool:
+        return True
+
+    def __init__(self, machines: FeaturedMachines, seed: int) -> None:
         self.machines = machines
         self.directory = f"{seed}-{type(self).__name__}"
         self.random = random.Random(self.directory)
@@ -33,6 +37,10 @@ class Workload:
         self.serial = itertools.count()
         self.top(1).mkdir()
         self.prepare()
+
+    @property
+    def features(self) -> Features:
+        return self.machines.features
 
     def top(self, machine: int) -> Path:
         return self.machines.path(machine, self.directory)
@@ -50,9 +58,31 @@ class Workload:
         """Creates the common starting point on machine 1."""
         raise NotImplementedError
 
+    def keep_offline(self) -> None:
+        """Makes the thin machines keep what `work` reads."""
+        for machine in self.features.thin:
+            self.machines.shell(machine, self.directory, "kvfs pin .")
+
+    def unpin(self) -> None:
+        for machine in self.features.thin:
+            self.machines.shell(machine, self.directory, "kvfs unpin .")
+
     def work(self) -> None:
         """Changes the directory on all machines, which are apart."""
         raise NotImplementedError
+
+    def check_among(self, machines: list[int]) -> None:
+        """Checks what must hold once these have met, while the others are off."""
+
+    def check_fetched(self) -> None:
+        """Checks that the thin machines have fetched what `kvfs sync` does not wait for."""
+
+    def check_offline(self, machine: int) -> None:
+        """Checks that a thin machine, which is offline after the merge, has what it keeps."""
+        for directory, _, names in os.walk(self.top(machine)):
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):  # the last steps of the merge may rename it
+                    Path(directory, name).read_bytes()
 
     def watch(self) -> None:
         """Checks what must hold during the merge."""
@@ -83,13 +113,14 @@ class Files(Workload):
         return sorted(path for path, _ in walk), sorted(path / name for path, names in walk for name in names)
 
     def labels(self, machine: int, is_merging: bool = False) -> set[str]:
-        """Returns the labels of all files. During a merge, skips files that cannot be read whole."""
+        """Returns the labels of all files. During a merge, skips files that cannot be read."""
         found = set()
         for path in self.entries(machine)[1]:
-            with contextlib.suppress(*((OSError, AssertionError) if is_merging else ())):
+            with contextlib.suppress(*((OSError,) if is_merging else ())):
                 data = path.read_bytes()
                 label = data[:20].partition(b"\0")[0].decode(errors="replace")
-                assert data == self.content(label), f"{path} is no version that was written"
+                assert data == self.content(label), (
+                    f"{path} is no version that was written: {len(data)} bytes, from {data[:20]!r}")
                 found.add(label)
         return found
 
@@ -167,7 +198,9 @@ class Files(Workload):
 class Rewound(Files):
     """The first machine changes a tree, and the last one rewinds it."""
 
-    rewinding = threading.Lock()  # a mount runs one rewind at a time
+    @staticmethod
+    def works_with(features: Features) -> bool:
+        return features.history
 
     def work(self) -> None:
         time.sleep(1)  # history leaves out what is younger
@@ -179,8 +212,7 @@ class Rewound(Files):
         pass
 
     def finish(self) -> None:
-        with self.rewinding:
-            self.machines.shell(self.machines.all[-1], self.directory, f"kvfs rewind . --at @{self.then:.6f}")
+        self.machines.shell(self.machines.all[-1], self.directory, f"kvfs rewind . --at @{self.then:.6f}")
 
     def check(self) -> None:
         tree = harness.describe_tree(self.top(1), times=False)
@@ -190,6 +222,10 @@ class Rewound(Files):
 
 class Watched(Files):
     """The last machine follows the work of the others by inotify."""
+
+    @staticmethod
+    def works_with(features: Features) -> bool:
+        return features.events
 
     def work(self) -> None:
         *writers, reader = self.machines.all
@@ -210,6 +246,83 @@ class Watched(Files):
         followed = self.watcher.tree()
         with contextlib.closing(WatchedTree(self.top(1))) as fresh:
             assert followed == fresh.tree(), f"the watcher has {followed}, not {fresh.tree()}"
+
+
+class Saved(Workload):
+    """Each document has one author, who saves it in every common way and sometimes renames it.
+
+    The thin machines pin or cache the documents. The ignore list gets a pattern for them after they were
+    shared, and has patterns for the temporary files and for each machine's build results."""
+
+    SIZES = (100, 3_000, 20_000, 300_000)  # a file of up to 4 KiB is stored with its name
+
+    def content(self, machine: int) -> bytes:
+        return self.label(machine).encode() + self.random.randbytes(self.random.choice(self.SIZES))
+
+    def build_result(self, machine: int) -> Path:
+        return self.machines.path(machine, f"{self.directory}-beside", "build", "result")
+
+    def prepare(self) -> None:
+        authors = self.machines.all * 3
+        self.documents = {f"{number}.doc": (author, self.content(1)) for number, author in enumerate(authors)}
+        for name, (_, data) in self.documents.items():
+            (self.top(1) / name).write_bytes(data)
+        self.build_result(1).parents[1].mkdir()
+
+    def keep_offline(self) -> None:
+        if self.features.ignore_list:
+            with self.machines.path(1, ".kvfsignore").open("a") as patterns:
+                patterns.write("*.doc\n")
+        for machine in self.features.thin:
+            self.machines.shell(machine, self.directory, 'for name in *; do kvfs pin "$name"; done'
+                                if self.features.pins else "cat * > /dev/null")
+
+    def unpin(self) -> None:
+        for machine in self.features.thin if self.features.pins else ():
+            self.machines.shell(machine, self.directory, 'for name in *; do kvfs unpin "$name"; done')
+
+    def work(self) -> None:
+        for machine in self.machines.all:
+            self.check_offline(machine)
+        for name, (author, _) in list(self.documents.items()):
+            for _ in range(self.random.randint(1, 2)):
+                # A rename to a name that the list matches would make the document local.
+                if self.random.random() < 0.25:
+                    old, name = name, f"{self.label(author)}.txt"
+                    self.history.append(f"machine {author} renames {old} to {name}")
+                    (self.top(author) / old).rename(self.top(author) / name)
+                    del self.documents[old]
+                save, data = self.random.choice(saving.WAYS), self.content(author)
+                self.history.append(f"machine {author} saves {len(data)} bytes as {name} {save.__name__}")
+                save(self.top(author) / name, data)
+                self.documents[name] = author, data
+        for machine in self.machines.all if self.features.ignore_list else ():
+            self.build_result(machine).parent.mkdir(exist_ok=True)
+            self.build_result(machine).write_text(str(machine))
+
+    def check_documents(self, machine: int, authors: list[int]) -> None:
+        for name, (author, data) in self.documents.items():
+            if author in authors:
+                assert (self.top(machine) / name).read_bytes() == data, f"{name} differs on machine {machine}"
+
+    def check_among(self, machines: list[int]) -> None:
+        for machine in machines:
+            self.check_documents(machine, machines)
+
+    def check_fetched(self) -> None:
+        for machine in () if self.features.pins else self.features.thin:
+            for name in self.documents:
+                cached = os.getxattr(self.top(machine) / name, "user.kvfs.cached")
+                assert cached.startswith(b"all"), f"machine {machine} had {name}, and now has {cached!r}"
+
+    def check_offline(self, machine: int) -> None:
+        self.check_documents(machine, self.machines.all)
+
+    def check(self) -> None:
+        assert sorted(os.listdir(self.top(1))) == sorted(self.documents), os.listdir(self.top(1))
+        self.check_among(self.machines.all)
+        for machine in self.machines.all if self.features.ignore_list else ():
+            assert self.build_result(machine).read_text() == str(machine), "a build result is shared"
 
 
 class Git(Workload):
@@ -258,7 +371,7 @@ class Rollback(Workload):
     def work(self) -> None:
         for machine in self.take_turns(2):
             label, count = self.label(machine), self.random.choice((1, 20, 200))
-            stays_open = self.random.random() < 0.3
+            stays_open = self.random.random() < 0.3 and not (self.features.restarts or self.features.off)
             self.history.append(f"{label} inserts {count} rows" + " and stays open" * stays_open)
             database = self.still_open.enter_context(sqlite_files.connect(self.top(machine) / "n.db"))
             sqlite_files.insert(database, label, count)

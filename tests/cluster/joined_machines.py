@@ -8,7 +8,7 @@ import os
 import subprocess
 import time
 from pathlib import Path
-from typing import Callable, Container, Iterator
+from typing import Callable, Container, Iterator, Sequence
 
 import cluster_harness
 import harness
@@ -45,7 +45,7 @@ class JoinedMachines:
     """Machines 1..count with local-first mounts. Create it before starting any thread."""
 
     def __init__(self, count: int, make_network: Callable[[int], network.Network] = network.Network,
-                 thin: Container[int] = ()) -> None:
+                 thin: Container[int] = (), options: Sequence[str] = ()) -> None:
         private_machine.enter()
         self.network = make_network(count)
         self.all = list(self.network.machines)
@@ -54,7 +54,11 @@ class JoinedMachines:
             self.path(machine).mkdir(parents=True)
         self.mount(1)
         for machine in self.all[1:]:
-            self.join(machine, *(["--cache=32M"] if machine in thin else []))
+            self.join(machine, *options, *(["--cache=32M"] if machine in thin else []))
+        if options:  # some need a local-first mount, which machine 1 has only since it invited
+            with open(self.data(1) / "mount.conf", "a") as remembered:
+                remembered.writelines(f"{word}\n" for word in options if word != "-o")
+            self.remount(1)
         if count > 1:
             self.converge()
 
