@@ -3,6 +3,7 @@ bare directory below the mount, nor held for good."""
 
 import errno
 import fcntl
+import json
 import os
 import shutil
 import signal
@@ -255,6 +256,57 @@ class Supervisor(unittest.TestCase):
         self.assertEqual(self.layers(), 1)
         run([binary("kvfs"), "umount", self.mnt], cwd="/", timeout=60, **user)
         wait_for("all processes to end", lambda: not harness.kvfs_pids(self.base))
+
+    # ---- status tells of it ----
+
+    def crash(self, number):
+        pid = self.daemon()
+        os.kill(pid, number)
+        wait_for("the daemon to die", lambda: harness.has_ended(pid))
+        wait_for("the next daemon", lambda: self.kvfs("status", self.mnt).returncode != 1)
+
+    def status(self, code):
+        done = self.kvfs("status", self.mnt)
+        self.assertEqual(done.returncode, code, done.stdout)
+        return " ".join(done.stdout.split()), json.loads(self.kvfs("status", self.mnt, "--json").stdout)
+
+    def test_status_notes_a_crash_and_warns_of_a_series(self):
+        self.mount()
+        self.assertEqual(self.status(0)[1]["crashes"], [])
+        self.crash(signal.SIGKILL)
+        text, facts = self.status(0)
+        self.assertRegex(text, r"note: The daemon crashed at .* \(signal 9, .* out of memory")
+        self.assertEqual([problem["kind"] for problem in facts["problems"]], ["crashed"])
+        self.assertAlmostEqual(facts["crashes"][0]["time_millis"] / 1000, time.time(), delta=300)
+        self.crash(signal.SIGKILL)
+        self.crash(signal.SIGUSR2)
+        self.umount()
+        self.mount()
+        text, facts = self.status(2)
+        self.assertRegex(text, r"WARNING: The daemon crashed 3 times, last at .*/kvfs\.log")
+        self.assertEqual([crash["signal"] for crash in facts["crashes"]], [9, 9, signal.SIGUSR2])
+
+        with open(os.path.join(self.data, "kvfs.crashes"), "w") as file:
+            file.writelines(f"{int(time.time() - hours * 3600) * 1000} 6\n" for hours in (25, 23, 2, 1))
+        self.assertIn("note: The daemon crashed 3 times", self.status(0)[0])
+        self.umount()
+
+    def test_status_names_the_crash_while_the_daemon_is_down(self):
+        self.mount()
+        below = os.path.join(self.mnt, "below")
+        os.mkdir(below)
+        os.kill(self.supervisor, signal.SIGSTOP)
+        self.kill_daemon()
+        with open(os.path.join(self.data, "LOCK")) as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            os.kill(self.supervisor, signal.SIGCONT)
+            wait_for("a failed attempt", lambda: "could not start" in self.log())
+            for place in (self.mnt, below, os.path.join(below, "unknown"), self.data):
+                done = self.kvfs("status", place)
+                self.assertEqual(done.returncode, 1, done.stdout)
+                self.assertIn(f"the daemon of {self.mnt} is not running. The daemon crashed at", done.stdout)
+        wait_for("the mount to be back", self.answers)
+        self.umount()
 
     # ---- it gives up ----
 

@@ -65,8 +65,12 @@ bool StoppedWithin(int64_t millis) {
 class Supervisor {
  public:
   Supervisor(const Server& server, const std::function<void(const std::string&)>& log_line,
-             int ready_fd, bool* served)
-      : server_(server), log_line_(log_line), ready_fd_(ready_fd), served_(served) {}
+             const std::function<void(int)>& on_crash, int ready_fd, bool* served)
+      : server_(server),
+        log_line_(log_line),
+        on_crash_(on_crash),
+        ready_fd_(ready_fd),
+        served_(served) {}
 
   int Run() {
     setsid();
@@ -132,6 +136,7 @@ class Supervisor {
     if (child < 0) {
       what = "cannot fork the daemon";
     } else if (WIFSIGNALED(status)) {
+      on_crash_(WTERMSIG(status));
       what = "the daemon was killed by signal " + std::to_string(WTERMSIG(status)) + " (" +
              strsignal(WTERMSIG(status)) + ")";
     } else if (worked && WEXITSTATUS(status) != kServerStartAgain) {
@@ -160,6 +165,7 @@ class Supervisor {
 
   const Server& server_;
   const std::function<void(const std::string&)>& log_line_;
+  const std::function<void(int)>& on_crash_;
   int ready_fd_;
   bool* const served_;
   RestartPolicy policy_;
@@ -211,7 +217,8 @@ void ReadyReport::Send(const std::string& text) {
   }
 }
 
-Status Launch(const Server& server, const std::function<void(const std::string&)>& log_line) {
+Status Launch(const Server& server, const std::function<void(const std::string&)>& log_line,
+              const std::function<void(int)>& on_crash) {
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0) {
     return ErrnoStatus("cannot create a pipe", errno);
@@ -228,7 +235,7 @@ Status Launch(const Server& server, const std::function<void(const std::string&)
   }
   if (child == 0) {
     close(ends[0]);
-    _exit(Supervisor(server, log_line, ends[1], served).Run());
+    _exit(Supervisor(server, log_line, on_crash, ends[1], served).Run());
   }
   close(ends[1]);
   Status status = AwaitReport(ends[0]);

@@ -43,7 +43,9 @@ inline constexpr int kServerCannotHeal = 11;  // it could not start, and no othe
 using Server = std::function<int(ReadyReport* report, bool again)>;
 
 // Starts the server in the background. Returns in the calling process. `log_line` is the
-// supervisor's voice.
-Status Launch(const Server& server, const std::function<void(const std::string&)>& log_line);
+// supervisor's voice. It calls `on_crash` with the signal that has killed a server, before it
+// starts the next.
+Status Launch(const Server& server, const std::function<void(const std::string&)>& log_line,
+              const std::function<void(int)>& on_crash);
 
 }  // namespace kvfs::tools

@@ -26,9 +26,10 @@ class LauncherTest : public testing::Test {
     return {std::istreambuf_iterator<char>(in), {}};
   }
   Status Run(const Server& server) {
-    return Launch(server, [this](const std::string& line) {
+    const auto log_line = [this](const std::string& line) {
       std::ofstream(directory_ + "/log", std::ios::app) << line << "\n";
-    });
+    };
+    return Launch(server, log_line, [](int) {});
   }
   bool LogSays(const std::string& text) {
     for (int i = 0; i < 1000 && Log().find(text) == std::string::npos; ++i) {

@@ -12,6 +12,7 @@
 #include "tools/admin/connect/locate.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/log/crash_log.h"
 #include "tools/common/log/log.h"
 #include "tools/common/log/trouble_log.h"
 #include "tools/common/os/paths.h"
@@ -136,11 +137,18 @@ Status LaunchDaemon(const MountPlaces& places, const MountOptions& options) {
   const auto serve = [&](ReadyReport* report, bool again) {
     return ServeInBackground(places, options, log, report, again);
   };
+  const auto log_line = [&](const std::string& line) {
+    AppendLogLine(log, options.log_format, line);
+  };
+  const auto on_crash = [&](int signal) {
+    if (const Status recorded = RecordCrash(places.data_directory, signal); !recorded.ok()) {
+      log_line("cannot record the crash for `kvfs status`: " + recorded.message());
+    }
+  };
   const auto deadline =
       std::chrono::steady_clock::now() + std::chrono::duration<double>(options.retry_seconds);
   for (bool is_first = true;; is_first = false) {
-    Status status = Launch(
-        serve, [&](const std::string& line) { AppendLogLine(log, options.log_format, line); });
+    Status status = Launch(serve, log_line, on_crash);
     if ((status.code() != Code::kUnavailable && status.code() != Code::kOutcomeUnknown) ||
         std::chrono::steady_clock::now() >= deadline) {
       return status;

@@ -7,10 +7,12 @@
 #include "kvcore/ops/job_status.h"
 #include "tools/admin/render/render.h"
 #include "tools/admin/render/render_cache.h"
+#include "tools/admin/render/render_crashes.h"
 #include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {
@@ -96,7 +98,9 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
     AddProblem("long-absent",
                machine.peer.name() + " has lacked changes for " + RoughDuration(away) +
                    ", which holds back space.",
-               "If it is gone for good, run `kvfs-admin remove " + number + "`.", overview)
+               "If it is gone for good, run `kvfs-admin remove " + number + " --data " +
+                   ShellWord(overview->mountpoint) + "`.",
+               overview)
         ->set_is_note(true);
   }
   overview->machines.insert(machine.is_self ? overview->machines.begin() : overview->machines.end(),
@@ -167,7 +171,9 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
         ->set_is_note(true);
   }
   if (status.journal().is_paused()) {
-    AddProblem("paused", "Sync is paused.", "Run `kvfs resume` to continue it.", &overview)
+    AddProblem("paused", "Sync is paused.",
+               "Run `kvfs resume " + ShellWord(overview.mountpoint) + "` to continue it.",
+               &overview)
         ->set_is_note(true);
   }
   if (status.jobs_node() != 0) {
@@ -187,7 +193,14 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
 
 Overview OverviewOf(const admin::StatusResponse& status) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
-  return OverviewOf(status, std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
+  const int64_t now_millis = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
+  Overview overview = OverviewOf(status, now_millis);
+  const std::string& data_directory = status.process().data_directory();
+  overview.crashes = RecentCrashes(data_directory);
+  if (!overview.crashes.empty()) {
+    overview.problems.push_back(CrashProblem(overview.crashes, data_directory, now_millis));
+  }
+  return overview;
 }
 
 bool HasProblems(const Overview& overview) {
@@ -235,6 +248,7 @@ nlohmann::json ToJson(const Overview& overview) {
            {"available_bytes", overview.used_bytes ? json(overview.available_bytes) : json()},
            {"history", overview.history ? HistoryJson(*overview.history) : json()},
            {"cache", overview.cache ? CacheJson(*overview.cache) : json()},
+           {"crashes", CrashesJson(overview.crashes)},
            {"problems", json::array()}};
   for (const Overview::Machine& machine : overview.machines) {
     json one = PeerJson(machine.peer);

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 #include "kvcore/proto/admin.pb.h"
+#include "tools/common/log/crash_log.h"
 
 namespace kvfs::tools {
 
@@ -26,12 +27,13 @@ struct Overview {
   uint64_t available_bytes = 0;
   std::optional<admin::HistoryStatus> history{};
   std::optional<admin::CacheStatus> cache{};
+  std::vector<Crash> crashes{};
   std::vector<admin::Warning> problems{};
 };
 
 // Pure.
 Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis);
-// The same at the present time.
+// The same at the present time, with the crashes that the data directory records.
 Overview OverviewOf(const admin::StatusResponse& status);
 // Whether there is a problem other than a note.
 bool HasProblems(const Overview& overview);

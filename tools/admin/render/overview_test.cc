@@ -10,6 +10,7 @@ constexpr int64_t kDayMillis = 86'400'000;
 admin::StatusResponse LaptopWithServer(const admin::JournalPeer& server) {
   admin::StatusResponse status;
   status.mutable_filesystem()->set_is_local_first(true);
+  status.mutable_filesystem()->set_mountpoint("/my files");
   status.mutable_cluster()->add_warnings()->set_kind("no-majority");
   admin::NodeStatus* const node = status.add_nodes();
   node->set_in_layout(true);
@@ -28,7 +29,8 @@ TEST(Overview, AbsenceIsNotedOnlyAfterThirtyDays) {
   server.set_behind_changes(1);
   server.set_behind_since_millis(kDayMillis);
   const Overview late = OverviewOf(LaptopWithServer(server), 31 * kDayMillis);
-  EXPECT_EQ(late.problems.at(0).advice(), "If it is gone for good, run `kvfs-admin remove 2`.");
+  EXPECT_EQ(late.problems.at(0).advice(),
+            "If it is gone for good, run `kvfs-admin remove 2 --data '/my files'`.");
   EXPECT_FALSE(HasProblems(late));
   server.set_behind_since_millis(30 * kDayMillis);
   EXPECT_TRUE(OverviewOf(LaptopWithServer(server), 31 * kDayMillis).problems.empty())
