@@ -31,6 +31,9 @@
 namespace kvfs::tools {
 namespace {
 
+constexpr char kAnyPathHelp[] =
+    "Any path on the mount (default: the current or the only kvfs mount)";
+
 constexpr char kFooter[] = R"(Examples:
   kvfs mount ~/kvfs                           # standalone filesystem
   kvfs mount --peers 10.0.0.1:7101 /mnt/team  # filesystem of a cluster
@@ -137,7 +140,8 @@ constexpr char kEnableFooter[] =
     R"(The command sets up a systemd unit that repeats this mount, with its
 present options, at every boot. It remounts through that unit, so the mount
 must not be in use. For a user other than root it also turns on lingering
-(see loginctl(1)), so that the mount needs no login.
+(see loginctl(1)), so that the mount needs no login. With an encrypted home,
+the mount starts at login instead.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -181,7 +185,8 @@ some, because it is unreachable or the time-out has passed.)";
 constexpr char kStatusFooter[] =
     R"(The command shows each machine and what it lacks, the space, conflicts, and
 the problems that need you. For a local-first mount, a machine that is off
-is no problem. `kvfs-admin status` has the details.
+is no problem. It also reports the daemon's crashes of the last 24 hours.
+`kvfs-admin status` has the details.
 
 Exit codes: 0 no problem, 1 failure, 2 there is a warning.)";
 
@@ -349,8 +354,7 @@ void AddMachineOptions(CLI::App* command, std::string* name, std::string* listen
 
 CLI::App* AddStatusCommand(CLI::App* app, AdminFlags* flags, bool* watch) {
   CLI::App* status = app->add_subcommand("status", "Show whether the machines are up to date");
-  status->add_option("MOUNTPOINT", flags->store,
-                     "Mount point of the filesystem (default: the only kvfs mount)");
+  status->add_option("MOUNTPOINT", flags->store, kAnyPathHelp);
   status->add_flag("--watch", *watch, "Refresh every two seconds");
   status->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
   return status->footer(kStatusFooter);
@@ -358,8 +362,7 @@ CLI::App* AddStatusCommand(CLI::App* app, AdminFlags* flags, bool* watch) {
 
 CLI::App* AddTokensCommand(CLI::App* app, TokensFlags* flags) {
   CLI::App* tokens = app->add_subcommand("tokens", "List or revoke the unused tokens of `invite`");
-  tokens->add_option("MOUNTPOINT", flags->mountpoint,
-                     "Mount point of the filesystem (default: the only kvfs mount)");
+  tokens->add_option("MOUNTPOINT", flags->mountpoint, kAnyPathHelp);
   tokens
       ->add_option_function<std::string>(
           "--revoke", [flags](const std::string& text) { flags->revoke = text; },
@@ -372,16 +375,14 @@ CLI::App* AddTokensCommand(CLI::App* app, TokensFlags* flags) {
 CLI::App* AddPauseCommand(CLI::App* app, const char* name, const char* summary,
                           std::string* mountpoint) {
   CLI::App* command = app->add_subcommand(name, summary);
-  command->add_option("MOUNTPOINT", *mountpoint,
-                      "Mount point of the filesystem (default: the only kvfs mount)");
+  command->add_option("MOUNTPOINT", *mountpoint, kAnyPathHelp);
   return command->footer(kPauseFooter);
 }
 
 CLI::App* AddInviteCommand(CLI::App* app, InviteFlags* flags) {
   CLI::App* invite =
       app->add_subcommand("invite", "Print a token with which another machine can join");
-  invite->add_option("MOUNTPOINT", flags->mountpoint,
-                     "Mount point of the filesystem (default: the only kvfs mount)");
+  invite->add_option("MOUNTPOINT", flags->mountpoint, kAnyPathHelp);
   invite
       ->add_option("--expires", flags->lifetime_seconds,
                    "Time for which the token is valid, such as 90s, 10m or 2d (default: 1h)")
@@ -608,8 +609,7 @@ int Main(int argc, char** argv) {
   SyncFlags sync_flags;
   CLI::App* sync =
       app.add_subcommand("sync", "Wait until other machines have a local_first mount's changes");
-  sync->add_option("MOUNTPOINT", sync_flags.mountpoint,
-                   "Mount point of the filesystem (default: the only kvfs mount)");
+  sync->add_option("MOUNTPOINT", sync_flags.mountpoint, kAnyPathHelp);
   sync->add_option("--timeout", sync_flags.timeout_seconds,
                    "Give up after this many seconds (default: no limit)")
       ->check(CLI::Range(0.001, 1e9).description(""))

@@ -246,6 +246,13 @@ Status Umount(const std::string& mountpoint, const UmountOptions& options) {
     mount = MountAt(mounts, path);
   }
   if (!mount.has_value()) {
+    // The path may be that of an inner mount that is gone, so the outer one is only offered.
+    if (const auto outer = MountOf(mounts, path); outer.has_value() && outer->is_kvfs()) {
+      return Status::NotFound(
+          path +
+          " is not a mount point; to unmount the filesystem that it is in, run `kvfs umount " +
+          ShellWord(outer->mountpoint) + "`");
+    }
     return Status::NotFound(path + " is not mounted");
   }
   if (!mount->is_kvfs()) {

@@ -7,9 +7,9 @@
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/ops/admin_call.h"
 #include "tools/admin/connect/locate.h"
+#include "tools/admin/connect/no_daemon.h"
 #include "tools/cluster/connection.h"
 #include "tools/common/cli/members.h"
-#include "tools/common/os/mounts.h"
 #include "tools/common/server/admin_channel.h"
 
 namespace kvfs::tools {
@@ -24,14 +24,7 @@ class SocketAsker final : public Asker {
   explicit SocketAsker(std::string data) : data_(std::move(data)) {}
 
   Result<ops::AdminResponse> Ask(const ops::AdminRequest& request) override {
-    auto response = tools::Ask(data_, request);
-    if (!response.ok() && response.error().code() == Code::kNotFound &&
-        !MountOfData(ReadMounts(), data_).has_value()) {
-      return Status::NotFound("no kvfs daemon is running for " + data_ +
-                              "; mount it with `kvfs mount --data " + data_ +
-                              " MOUNTPOINT`, or start its kvfsd");
-    }
-    return response;
+    return tools::Ask(data_, request);
   }
 
  private:
@@ -79,9 +72,13 @@ class PeerAsker final : public Asker {
 
 Result<ops::AdminResponse> Ask(const std::string& data_directory,
                                const ops::AdminRequest& request) {
-  KVFS_ASSIGN_OR_RETURN(Socket socket, ConnectInDirectory(data_directory));
-  KVFS_RETURN_IF_ERROR(SendFrame(socket.fd(), request.SerializeAsString()));
-  Result<Bytes> answer = ReceiveFrame(socket.fd(), ops::kMaxAdminResponseBytes);
+  const Result<Socket> socket = ConnectInDirectory(data_directory);
+  if (!socket.ok()) {
+    return socket.error().code() == Code::kNotFound ? NoDaemonError(data_directory)
+                                                    : socket.error();
+  }
+  KVFS_RETURN_IF_ERROR(SendFrame(socket->fd(), request.SerializeAsString()));
+  Result<Bytes> answer = ReceiveFrame(socket->fd(), ops::kMaxAdminResponseBytes);
   if (!answer.ok()) {
     return Status::IoError("the daemon for " + data_directory +
                            " did not reply (it accepts only root and the user that it runs as): " +

@@ -4,13 +4,17 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
+#include <filesystem>
 #include <optional>
 #include <vector>
 
+#include "tools/admin/connect/no_daemon.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 #include "tools/common/server/admin_channel.h"
 
 namespace kvfs::tools {
@@ -27,12 +31,59 @@ std::optional<std::string> DataXattr(const std::string& path) {
                   : std::nullopt;
 }
 
+// Returns the kvfs mount that a path lies in as it is written, without touching any mount.
+std::optional<MountEntry> KvfsMountOf(const std::vector<MountEntry>& mounts,
+                                      const std::string& path) {
+  std::error_code error;  // an empty result is on no kvfs mount
+  auto mount = MountOf(mounts, std::filesystem::absolute(path, error).lexically_normal().string());
+  return mount.has_value() && mount->is_kvfs() ? mount : std::nullopt;
+}
+
+// Replaces the error of an access to `path` if the cause is that its mount's daemon has died.
+Status BlameDeadDaemon(const std::string& path, const Status& error) {
+  const auto mount = KvfsMountOf(ReadMounts(), path);
+  const bool is_dead = mount.has_value() &&
+                       lgetxattr(mount->mountpoint.c_str(), kDataXattr, nullptr, 0) < 0 &&
+                       (errno == ENOTCONN || errno == ECONNABORTED);
+  return is_dead ? Status::IoError(DeadMountText(*mount)) : error;
+}
+
+Result<std::string> LocateNamedStore(const std::vector<MountEntry>& mounts,
+                                     const std::string& named) {
+  const Result<std::string> path = ResolvedPath(named);
+  if (!path.ok()) {
+    return BlameDeadDaemon(named, path.status());
+  }
+  const auto mount = KvfsMountOf(mounts, *path);
+  // A data directory, such as a checkpoint, can itself lie on a mount.
+  if (!mount.has_value() || (mount->mountpoint != *path && IsDataDirectory(*path))) {
+    return *path;
+  }
+  if (access(path->c_str(), F_OK) != 0 && errno == ENOENT) {
+    return ErrnoStatus("cannot access " + *path, ENOENT);
+  }
+  return StoreOfFile(mount->mountpoint);
+}
+
+// Returns each filesystem once. A bind mount repeats one, and so does the dead mount that a
+// crashed daemon leaves below its successor's.
+std::vector<MountEntry> VisibleFilesystems(const std::vector<MountEntry>& mounts) {
+  std::vector<MountEntry> visible;
+  for (const MountEntry& mount : mounts) {
+    if (mount.is_kvfs() && MountAt(mounts, mount.mountpoint)->device_minor == mount.device_minor &&
+        std::ranges::count(visible, mount.device_minor, &MountEntry::device_minor) == 0) {
+      visible.push_back(mount);
+    }
+  }
+  return visible;
+}
+
 }  // namespace
 
 Result<std::string> StoreOfFile(const std::string& path) {
   struct stat attr {};
   if (lstat(path.c_str(), &attr) != 0) {
-    return ErrnoStatus("cannot access " + path, errno);
+    return BlameDeadDaemon(path, ErrnoStatus("cannot access " + path, errno));
   }
   if (auto data = DataXattr(path)) {
     return *data;
@@ -48,7 +99,7 @@ Result<std::string> StoreOfFile(const std::string& path) {
       return *data;
     }
   }
-  return Status::InvalidArgument(path + " is not on a kvfs mount");
+  return BlameDeadDaemon(path, Status::InvalidArgument(path + " is not on a kvfs mount"));
 }
 
 std::string PathInMount(const std::string& path) {
@@ -67,19 +118,12 @@ std::string MountPointOf(const std::string& path) {
 Result<std::string> LocateStore(const std::string& named) {
   const std::vector<MountEntry> mounts = ReadMounts();
   if (!named.empty()) {
-    KVFS_ASSIGN_OR_RETURN(std::string path, ResolvedPath(named));
-    auto mount = MountAt(mounts, path);
-    if (mount.has_value() && mount->is_kvfs()) {
-      return StoreOfFile(path);
-    }
-    return path;
+    return LocateNamedStore(mounts, named);
   }
-  std::vector<MountEntry> ours;
-  for (const MountEntry& mount : mounts) {
-    if (mount.is_kvfs()) {
-      ours.push_back(mount);
-    }
+  if (const auto here = KvfsMountOf(mounts, ".")) {
+    return StoreOfFile(here->mountpoint);
   }
+  const std::vector<MountEntry> ours = VisibleFilesystems(mounts);
   if (ours.size() == 1) {
     return StoreOfFile(ours[0].mountpoint);
   }
@@ -88,8 +132,10 @@ Result<std::string> LocateStore(const std::string& named) {
     for (const MountEntry& mount : ours) {
       list += "\n  " + mount.mountpoint + " (" + mount.source + ")";
     }
+    const std::string how =
+        OwnProgram().ends_with("/kvfs-admin") ? "pass --data MOUNTPOINT" : "pass its mount point";
     return Status::InvalidArgument(
-        "several kvfs filesystems are mounted; choose one with --data MOUNTPOINT:" + list);
+        "several kvfs filesystems are mounted; run the command inside one, or " + how + ":" + list);
   }
   // Of /etc/kvfs/kvfsd.toml: where nothing is mounted, the node that runs here is meant.
   constexpr char kNodeDirectory[] = "/var/lib/kvfsd/node";

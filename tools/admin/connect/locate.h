@@ -7,8 +7,9 @@
 
 namespace kvfs::tools {
 
-// What the user named, as a data directory: `named` itself, or what is mounted there. Nothing
-// named: the only kvfs mount there is, else the default directory.
+// What the user named, as a data directory: that of the mount in which `named` lies, or `named`
+// itself. Nothing named: the mount of the working directory, else the only kvfs mount there is,
+// else the default directory.
 Result<std::string> LocateStore(const std::string& named);
 
 // The data directory behind a file of a mount. InvalidArgument if the path is in no kvfs mount.
