@@ -9,6 +9,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/ops/metrics.h"
 #include "kvcore/ring/layout.h"
+#include "tools/admin/connect/mount_queries.h"
 #include "tools/admin/render/overview.h"
 #include "tools/admin/render/render.h"
 #include "tools/observe/web_page.h"
@@ -23,6 +24,19 @@ constexpr char kJson[] = "application/json";
 
 ops::AdminResponse Ask(ops::AdminService* service, ops::AdminRequest request) {
   return env::posix::BlockingWait(service->Dispatch(std::move(request)));
+}
+
+Overview MountOverview(ops::AdminService* service, admin::StatusResponse status) {
+  const auto ask = [service](const ops::AdminRequest& request) -> Result<ops::AdminResponse> {
+    ops::AdminResponse response = Ask(service, request);
+    KVFS_RETURN_IF_ERROR(ops::StatusOf(response));
+    return response;
+  };
+  // The page must not wait for other machines.
+  if (status.filesystem().is_local_first() && status.journal().mode() == "local") {
+    AddStoredFacts(ask, status.mutable_filesystem());
+  }
+  return OverviewOf(status);
 }
 
 HttpAnswer Refusal(const Status& status) {
@@ -87,7 +101,7 @@ HttpServer::Pages ObservationPages(ops::AdminService* service, Probe health, Pro
     const Status status = ops::StatusOf(response);
     nlohmann::json out = ToJson(response.status());
     if (response.status().has_filesystem()) {
-      out["overview"] = ToJson(OverviewOf(response.status()));
+      out["overview"] = ToJson(MountOverview(service, response.status()));
     }
     return status.ok() ? Json(out) : Refusal(status);
   });
@@ -101,9 +115,7 @@ HttpServer::Pages ObservationPages(ops::AdminService* service, Probe health, Pro
   }
   if (service->Serves(ops::AdminCommand::kConflicts)) {
     pages["/conflicts.json"] = Caching([service] {
-      ops::AdminRequest request;
-      request.mutable_conflicts();
-      const auto response = Ask(service, request);
+      const auto response = Ask(service, OpenConflictsRequest(""));
       const Status status = ops::StatusOf(response);
       return status.ok() ? Json(ToJson(response.conflicts())) : Refusal(status);
     });

@@ -31,7 +31,7 @@ Task<FsResult<size_t>> CountOpenAmong(client::Client* client,
     if (!note.ParseFromString((*notes)[i].value())) {
       co_return Errno(EIO);
     }
-    const std::vector<int> versions = CopiesInNote(note);
+    const std::vector<int> versions = VersionsToSettle(note);
     if (versions.empty()) {
       open.insert(i);
     }
@@ -60,7 +60,7 @@ Task<FsResult<size_t>> CountOpenAmong(client::Client* client,
 
 }  // namespace
 
-std::vector<int> CopiesInNote(const pb::ConflictNote& note) {
+std::vector<int> VersionsToSettle(const pb::ConflictNote& note) {
   const bool makes_copies = note.kind() == pb::ConflictNote::CONTENT ||
                             note.kind() == pb::ConflictNote::NAME ||
                             note.kind() == pb::ConflictNote::DIRECTORIES;
@@ -72,7 +72,13 @@ std::vector<int> CopiesInNote(const pb::ConflictNote& note) {
       copies.push_back(i);
     }
   }
-  return copies;
+  if (!copies.empty() || note.versions().empty() || note.versions(0).place().parent() == 0) {
+    return copies;
+  }
+  // Such a note names only the place that the directory did not get.
+  const bool is_elsewhere =
+      note.kind() == pb::ConflictNote::MOVED_TWICE && note.versions_size() == 1;
+  return is_elsewhere ? std::vector<int>() : std::vector<int>{0};
 }
 
 Task<FsResult<size_t>> CountOpenConflicts(client::Client* client, size_t limit) {

@@ -11,9 +11,9 @@
 
 namespace kvfs::fs {
 
-// Returns the indexes of the note's versions that are conflict copies. If there are any, removing
-// or renaming all of them settles the conflict.
-std::vector<int> CopiesInNote(const pb::ConflictNote& note);
+// Returns the indexes of the note's versions that keep its conflict open: the conflict copies or,
+// without any, the file itself. If there are any, removing or renaming all of them settles it.
+std::vector<int> VersionsToSettle(const pb::ConflictNote& note);
 
 // Returns the number of conflicts that are not settled, at most `limit`. Reads the notes and the
 // names of their copies in batches, and neither inodes nor paths.

@@ -132,8 +132,8 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
       listed.ancestor = std::move(*ancestor);
     }
   }
-  std::vector<int> copies_left = CopiesInNote(note);
-  const bool had_copies = !copies_left.empty();
+  std::vector<int> unsettled = VersionsToSettle(note);
+  const bool can_settle = !unsettled.empty();
   std::optional<FileGroup> file;  // what has the winner's name now
   for (const auto& version : note.versions()) {
     ListedVersion& one = listed.versions.emplace_back();
@@ -158,7 +158,7 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     }
     const int index = static_cast<int>(listed.versions.size()) - 1;
     if (found.ok() ? !one.is_there : found.error() == Errno(ENOENT)) {
-      std::erase(copies_left, index);
+      std::erase(unsettled, index);
     }
     if (index == 0 ? !found.ok() : !one.is_there) {
       continue;
@@ -177,7 +177,7 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
       one.companions = std::move(group->companions);
     }
   }
-  listed.is_settled = had_copies && copies_left.empty();
+  listed.is_settled = can_settle && unsettled.empty();
   co_return listed;
 }
 

@@ -52,7 +52,7 @@ struct ListedConflict {
   client::HybridTime time = 0;
   std::vector<ListedVersion> versions;  // the winner first
   std::optional<LoadedInode> ancestor;  // what they were made from; it has no name
-  bool is_settled = false;              // it had conflict copies, and all were removed or renamed
+  bool is_settled = false;              // see VersionsToSettle()
   std::string repository;               // the git directory, if git maintains the file
 };
 

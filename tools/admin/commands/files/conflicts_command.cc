@@ -8,6 +8,7 @@
 #include "tools/admin/conflicts/databases.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
+#include "tools/admin/connect/mount_queries.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
@@ -95,8 +96,7 @@ Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& pat
     return Status::InvalidArgument(
         "only a mount can list conflicts; pass a mount point instead of --peer");
   }
-  query.request.mutable_conflicts()->set_descends(true);
-  query.request.mutable_conflicts()->set_skips_settled(true);
+  query.request = OpenConflictsRequest(query.request.conflicts().path());
   KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(query.mounted, query.request));
   if (flags.json) {
     return Print(flags, response.conflicts());

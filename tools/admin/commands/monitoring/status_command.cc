@@ -10,8 +10,10 @@
 #include "kvcore/ops/findings.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/cluster_of.h"
+#include "tools/admin/connect/mount_queries.h"
 #include "tools/admin/render/overview.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {
@@ -87,28 +89,6 @@ class StatusSource {
     note->set_advice("Wait; `kvfs-admin transfers` shows the progress of each node.");
   }
 
-  void AddHistory(admin::FilesystemStatus* filesystem) {
-    ops::AdminRequest request;
-    request.mutable_history();
-    const auto answer = daemon_->Ask(request);
-    if (answer.ok() && answer->history().status().keep_micros() > 0) {
-      *filesystem->mutable_history() = answer->history().status();
-    }
-  }
-
-  void AddCacheAndLocal(admin::FilesystemStatus* filesystem) {
-    ops::AdminRequest request;
-    request.mutable_cache();
-    const auto answer = daemon_->Ask(request);
-    if (answer.ok() && !answer->cache().thin_nodes().empty()) {
-      *filesystem->mutable_cache() = answer->cache();
-    }
-    request.mutable_local();
-    if (const auto local = daemon_->Ask(request); local.ok()) {
-      *filesystem->mutable_local() = local->local();
-    }
-  }
-
   // Asks the mount, because the nodes know nothing about files.
   void AddConflicts(admin::StatusResponse* status) {
     if (!status->has_filesystem()) {
@@ -120,10 +100,8 @@ class StatusSource {
     if (!answer.ok()) {
       return;
     }
-    AddHistory(status->mutable_filesystem());  // only now that the store is known to answer
-    if (status->filesystem().is_local_first()) {
-      AddCacheAndLocal(status->mutable_filesystem());
-    }
+    // Only now that the store is known to answer.
+    AddStoredFacts(std::bind_front(&Asker::Ask, daemon_.get()), status->mutable_filesystem());
     const admin::ConflictsResponse& found = answer->conflicts();
     const uint32_t count =
         found.has_count() ? found.count() : static_cast<uint32_t>(found.conflicts_size());
@@ -137,8 +115,9 @@ class StatusSource {
     note->set_is_note(true);
     note->set_message((found.count_is_more() ? "More than " : "") +
                       Plural(count, "unresolved conflict") + ". All versions are kept.");
-    note->set_advice("Run `kvfs-admin conflicts list " + status->filesystem().mountpoint() +
-                     "`, then `kvfs-admin conflicts resolve` on each path.");
+    note->set_advice("Run `kvfs-admin conflicts list " +
+                     ShellWord(status->filesystem().mountpoint()) +
+                     "`, then see `kvfs-admin conflicts resolve --help`.");
   }
 
   std::unique_ptr<Asker> daemon_;
