@@ -16,6 +16,7 @@
 #include <cstring>
 #include <utility>
 
+#include "fs/fuse/apparmor.h"
 #include "fs/fuse/dispatch.h"
 #include "fs/fuse/fuse_server.h"
 #include "fs/fuse/init_reply.h"
@@ -116,7 +117,8 @@ Result<std::unique_ptr<FuseMount>> FuseMount::Create(const FuseOptions& options,
     return Status::IoError(
         "cannot mount at " + mountpoint +
         (error != 0 ? std::string(": ") + std::strerror(error) : "") +
-        (access("/dev/fuse", F_OK) == 0 ? "" : "; this machine has no /dev/fuse (modprobe fuse)"));
+        (access("/dev/fuse", F_OK) == 0 ? "" : "; this machine has no /dev/fuse (modprobe fuse)") +
+        AppArmorAdvice(mountpoint));
   }
   const int ended_fd = eventfd(0, EFD_CLOEXEC);
   if (ended_fd < 0 || !HookInitReply(session)) {

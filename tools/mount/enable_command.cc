@@ -13,6 +13,7 @@
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 #include "tools/mount/daemon_options.h"
+#include "tools/mount/locked_home.h"
 #include "tools/mount/mount_unit.h"
 #include "tools/mount/option_words.h"
 #include "tools/mount/run_record.h"
@@ -25,7 +26,8 @@ using UndoSteps = std::vector<std::function<Status()>>;
 
 struct ServiceUnit {
   std::string name;
-  std::string directory;  // of the service manager's configuration
+  std::string directory;     // of the service manager's configuration
+  std::string encryption{};  // that hides the directory until login, if any
 
   std::string DropInDirectory() const { return directory + "/" + name + ".d"; }
   std::string DropIn() const { return DropInDirectory() + "/enable.conf"; }
@@ -56,6 +58,7 @@ Result<ServiceUnit> FindUnit(const std::string& mountpoint) {
     KVFS_ASSIGN_OR_RETURN(unit.directory, RunChecked({"systemd-run", "--user", "--quiet", "--pipe",
                                                       "systemd-path", "user-configuration"}));
     unit.directory += "/systemd/user";
+    unit.encryption = EncryptionUntilLogin(unit.directory);
   }
   KVFS_ASSIGN_OR_RETURN(
       unit.name, RunChecked({"systemd-escape", "--path", "--template=kvfs@.service", mountpoint}));
@@ -85,12 +88,18 @@ Result<MountRecipe> RecipeOf(const std::string& mountpoint) {
   return recipe;
 }
 
+Result<bool> IsLingering() {
+  KVFS_ASSIGN_OR_RETURN(
+      const std::string lingers,
+      RunChecked({"loginctl", "show-user", "--value", "-p", "Linger", std::to_string(geteuid())}));
+  return lingers == "yes";
+}
+
 // Without lingering, a user's service manager runs only from login to logout.
 Status EnableLingering(UndoSteps* undo) {
   const std::string user = std::to_string(geteuid());
-  KVFS_ASSIGN_OR_RETURN(const std::string lingers,
-                        RunChecked({"loginctl", "show-user", "--value", "-p", "Linger", user}));
-  if (lingers == "yes") {
+  KVFS_ASSIGN_OR_RETURN(const bool lingers, IsLingering());
+  if (lingers) {
     return Status::Ok();
   }
   if (const auto enabled = RunChecked({"loginctl", "--no-ask-password", "enable-linger", user});
@@ -121,7 +130,7 @@ Status SyncConfiguration(const ServiceUnit& unit) {
 }
 
 Status InstallUnit(const ServiceUnit& unit, const std::string& text, UndoSteps* undo) {
-  if (!IsSystemWide()) {
+  if (!IsSystemWide() && unit.encryption.empty()) {
     KVFS_RETURN_IF_ERROR(EnableLingering(undo));
   }
   const Result<std::string> former = ReadWholeFile(unit.DropIn());
@@ -161,10 +170,37 @@ Status RollBack(const Status& failure, UndoSteps undo) {
   return {failure.code(), message};
 }
 
+// Returns the mount point of the kvfs mount that the canonical `path` lies in, or else `path`.
+std::string EnclosingMountPoint(const std::string& path) {
+  const std::string mountpoint = MountPointOf(path);
+  return IsMounted(mountpoint) ? mountpoint : path;
+}
+
+bool IsEnabled(const ServiceUnit& unit) {
+  return access(unit.DropIn().c_str(), F_OK) == 0 || Systemctl({"is-enabled", unit.name}).ok();
+}
+
+// Says when the unit will mount the filesystem.
+Result<std::string> EnabledText(const ServiceUnit& unit, const std::string& mountpoint) {
+  if (unit.encryption.empty()) {
+    return mountpoint + " now stays mounted after logout, and is mounted at boot";
+  }
+  const std::string cause = "your home is encrypted (" + unit.encryption + ")";
+  KVFS_ASSIGN_OR_RETURN(const bool lingers, IsLingering());
+  if (!lingers) {
+    return mountpoint + " is now mounted from login to logout; it cannot start at boot, because " +
+           cause;
+  }
+  return mountpoint + " is enabled, but will not be mounted after a reboot: " + cause +
+         ", and with lingering systemd looks for your units before it is unlocked. To mount at "
+         "login, run `loginctl disable-linger`.";
+}
+
 }  // namespace
 
 Status Enable(const std::string& mountpoint) {
-  KVFS_ASSIGN_OR_RETURN(const std::string path, ResolvedPath(mountpoint));
+  KVFS_ASSIGN_OR_RETURN(const std::string given, ResolvedPath(mountpoint));
+  const std::string path = access(given.c_str(), F_OK) == 0 ? EnclosingMountPoint(given) : given;
   KVFS_ASSIGN_OR_RETURN(const MountRecipe recipe, RecipeOf(path));
   KVFS_ASSIGN_OR_RETURN(const std::string text, FormatDropIn(recipe));
   if (RunCommand({"findmnt", "--fstab", "-t", "kvfs,fuse.kvfs", "-M", path}).exit_code == 0) {
@@ -177,6 +213,7 @@ Status Enable(const std::string& mountpoint) {
         "systemd does not find the unit kvfs@.service; install kvfs as doc/start/install.md "
         "describes");
   }
+  KVFS_ASSIGN_OR_RETURN(const std::string outcome, EnabledText(unit, path));
   UndoSteps undo;
   Status status = InstallUnit(unit, text, &undo);
   if (status.ok() && !Systemctl({"is-active", unit.name}).ok()) {
@@ -185,7 +222,7 @@ Status Enable(const std::string& mountpoint) {
   if (!status.ok()) {
     return RollBack(status, std::move(undo));
   }
-  PrintLine(path + " now stays mounted after logout, and is mounted at boot");
+  PrintLine(outcome);
   return Status::Ok();
 }
 
@@ -194,8 +231,12 @@ Status Disable(const std::string& mountpoint) {
   if (!IsMounted(path)) {  // a mount may not answer
     KVFS_ASSIGN_OR_RETURN(path, ResolvedPath(path));
   }
-  KVFS_ASSIGN_OR_RETURN(const ServiceUnit unit, FindUnit(path));
-  if (access(unit.DropIn().c_str(), F_OK) != 0 && !Systemctl({"is-enabled", unit.name}).ok()) {
+  KVFS_ASSIGN_OR_RETURN(ServiceUnit unit, FindUnit(path));
+  if (!IsEnabled(unit) && access(path.c_str(), F_OK) == 0) {
+    path = EnclosingMountPoint(path);
+    KVFS_ASSIGN_OR_RETURN(unit, FindUnit(path));
+  }
+  if (!IsEnabled(unit)) {
     return Status::NotFound(path + " is not enabled for this user");
   }
   KVFS_RETURN_IF_ERROR(Systemctl({"disable", unit.name}));
@@ -205,7 +246,7 @@ Status Disable(const std::string& mountpoint) {
   KVFS_RETURN_IF_ERROR(RemoveDropIn(unit));
   KVFS_RETURN_IF_ERROR(SyncConfiguration(unit));
   PrintLine(path + " is no longer mounted at boot");
-  if (!IsSystemWide()) {
+  if (!IsSystemWide() && unit.encryption.empty()) {
     PrintLine("if nothing else of yours has to run after logout: loginctl disable-linger");
   }
   return Status::Ok();
