@@ -114,13 +114,18 @@ void RewriteHelpAndVersion(std::vector<std::string>* words) {
 
 std::optional<int> ParseCommandLine(CLI::App* app, int argc, const char* const* argv) {
   std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+  // Hidden, for tests/manual/test_advice.py: checks the other words and runs nothing.
+  const bool only_parses = !words.empty() && words.front() == "--parse-only";
+  if (only_parses) {
+    words.erase(words.begin());
+  }
   RewriteHelpAndVersion(&words);
   if (const auto code = CheckCommands(*app, words)) {
     return code;
   }
   try {
     app->parse(std::vector<std::string>(words.rbegin(), words.rend()));  // CLI11 reads backwards
-    return std::nullopt;
+    return only_parses ? std::optional<int>(kExitOk) : std::nullopt;
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) {
       return app->exit(error);  // --help, --version
