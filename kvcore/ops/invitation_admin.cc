@@ -129,7 +129,7 @@ Task<Result<admin::Invitation>> InvitationAdmin::Issue(uint32_t lifetime_seconds
   if (node_->access() == nullptr) {
     co_return Status::InvalidArgument(
         "this cluster does not use keys, so it needs no invitation; add a machine with `kvfs mount "
-        "--listen HOST:PORT --join HOST:PORT --insecure`");
+        "--listen HOST:PORT --join HOST:PORT --insecure MOUNTPOINT`");
   }
   if (lifetime_seconds < 1 || lifetime_seconds > kMaxLifetimeSeconds) {
     co_return Status::InvalidArgument("an invitation can last from 1 second to 30 days");
