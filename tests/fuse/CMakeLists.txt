@@ -36,6 +36,7 @@ kvfs_fuse_test(races      PROCESSORS 2 COST 8  TIMEOUT 300)
 kvfs_fuse_test(self_build PROCESSORS 2 COST 12 TIMEOUT 1800)
 kvfs_fuse_test(sqlite     PROCESSORS 1 COST 10 TIMEOUT 300)
 kvfs_fuse_test(supervisor PROCESSORS 1 COST 38 TIMEOUT 300)
+kvfs_fuse_test(surroundings PROCESSORS 1 COST 2 TIMEOUT 300)
 kvfs_fuse_test(syscalls   PROCESSORS 1 COST 15 TIMEOUT 300)
 kvfs_fuse_test(trees      PROCESSORS 2 COST 8  TIMEOUT 600)
 # Skipped without KVFS_LONG=1. It measures rates, so nothing runs beside it.

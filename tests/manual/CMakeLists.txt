@@ -10,3 +10,8 @@ add_test(NAME manual.commands
          COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/command_reference.py
                  --check ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(manual.commands PROPERTIES LABELS unit TIMEOUT 120)
+
+add_test(NAME manual.advice
+         COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/test_advice.py
+                 ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(manual.advice PROPERTIES LABELS unit TIMEOUT 300)
