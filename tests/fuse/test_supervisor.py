@@ -279,6 +279,7 @@ class Supervisor(unittest.TestCase):
         self.assertEqual([problem["kind"] for problem in facts["problems"]], ["crashed"])
         self.assertAlmostEqual(facts["crashes"][0]["time_millis"] / 1000, time.time(), delta=300)
         self.crash(signal.SIGKILL)
+        harness.expect_crash(self.base)
         self.crash(signal.SIGUSR2)
         self.umount()
         self.mount()
