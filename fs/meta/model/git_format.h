@@ -2,17 +2,19 @@
 #pragma once
 
 #include <optional>
+#include "fs/meta/model/program_names.h"
 #include "kvcore/base/bytes.h"
 
 namespace kvfs::fs::git {
 
-inline constexpr ByteView kHeadName = "HEAD";
-inline constexpr ByteView kIndexName = "index";
-inline constexpr ByteView kIndexLockName = "index.lock";
+// Returns the name of the file beside a split index that holds its other entries. Returns nullopt
+// for an index that is whole.
+std::optional<Bytes> SharedIndexName(ByteView index);
 
 // Returns a digest of what an index has staged. It leaves out the cached file attributes and trees,
-// which `git status` rewrites. Returns nullopt for anything but an index of version 2 to 4.
-std::optional<Bytes> DigestOfIndex(ByteView index);
+// and how the entries are divided between `index` and its `shared` index; `git status` rewrites all
+// of these. Returns nullopt for anything but a complete index of version 2 to 4.
+std::optional<Bytes> DigestOfIndex(ByteView index, ByteView shared = {});
 
 // Whether the text begins with an entry of a reflog.
 bool IsReflog(ByteView text);

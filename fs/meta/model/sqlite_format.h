@@ -3,12 +3,13 @@
 
 #include <cstdint>
 #include <optional>
+#include "fs/meta/model/program_names.h"
 #include "kvcore/base/bytes.h"
 
 namespace kvfs::fs::sqlite {
 
-// The files beside a database.
-enum class Companion : uint8_t { kJournal, kWal, kWalIndex };
+// The files beside a database: kJournal, kWal and kWalIndex.
+using Companion = FileRole;
 struct CompanionName {
   Bytes database;
   Companion kind;
@@ -22,6 +23,10 @@ bool IsDatabase(ByteView head);
 // A WAL or journal has its magic number also if the database is encrypted.
 bool IsWalOrJournal(ByteView head);
 bool MayBeWalIndex(ByteView head);
+
+// Returns the path of the super-journal that a journal's last kJournalTailBytes name, or "".
+inline constexpr uint64_t kJournalTailBytes = 4096 + 16;
+Bytes SuperJournalOf(ByteView tail);
 
 inline constexpr uint64_t kWalHeaderBytes = 32;
 inline constexpr uint64_t kFrameHeaderBytes = 24;

@@ -13,6 +13,14 @@ TEST(SqliteFormat, CompanionsAreNamedAfterTheDatabase) {
   EXPECT_FALSE(ParseCompanion("a.db").has_value());
 }
 
+TEST(SqliteFormat, JournalEndsWithThePathOfItsSuperJournal) {
+  const Bytes trailer("\0\0\0\4sum.\xd9\xd5\x05\xf9\x20\xa1\x63\xd7", 16);
+  EXPECT_EQ(SuperJournalOf("pages/a/b" + trailer), "/a/b");
+  EXPECT_EQ(SuperJournalOf("a/b" + trailer), "");
+  EXPECT_EQ(SuperJournalOf("/a/b" + trailer + "page"), "");
+  EXPECT_EQ(SuperJournalOf(trailer.substr(8)), "");
+}
+
 TEST(SqliteFormat, FramesAreFoundByThePageSize) {
   Bytes header(kWalHeaderBytes, '\0');
   header[10] = 0x10;

@@ -46,6 +46,29 @@ ByteView GitIndex::ShownName(ByteView stored) const {
   return !stored.empty() && stored == own_lock_ ? git::kIndexLockName : stored;
 }
 
+Task<Bytes> GitIndex::ReadWhole(InodeRef ref, uint32_t mode, uint64_t size) {
+  if (!S_ISREG(mode) || size > kMaxIndexBytes) {
+    co_return Bytes();
+  }
+  const auto pieces = co_await files_->Read(ref, 0, size);
+  co_return pieces.ok() ? JoinPieces(*pieces) : Bytes();
+}
+
+Task<GitIndex::Index> GitIndex::Digest(InodeRef dir, LoadedInode inode) {
+  const Bytes content = co_await ReadWhole(inode.ref, inode.record.mode(), inode.record.size());
+  const std::optional<Bytes> shared_name = git::SharedIndexName(content);
+  Bytes shared;
+  if (shared_name.has_value()) {
+    const auto node = co_await names_->Lookup(dir, *shared_name);
+    if (node.ok()) {
+      shared = co_await ReadWhole(node->ref, node->attr.mode, node->attr.size);
+    }
+  }
+  Index index{.inode = std::move(inode), .is_split = shared_name.has_value()};
+  index.digest = git::DigestOfIndex(content, shared).value_or(Bytes());
+  co_return index;
+}
+
 Task<FsResult<GitIndex::Index>> GitIndex::Load(InodeRef dir, Bytes name, Freshness freshness) {
   const auto node = co_await names_->Lookup(dir, name, freshness);
   if (!node.ok()) {
@@ -53,17 +76,11 @@ Task<FsResult<GitIndex::Index>> GitIndex::Load(InodeRef dir, Bytes name, Freshne
   }
   const Errno published = co_await files_->Publish(node->ref);
   KVFS_CO_RETURN_IF_ERROR(published);
-  Index index;
-  KVFS_CO_ASSIGN_OR_RETURN(index.inode, co_await LoadInode(client_, node->ref, freshness));
-  const pb::Inode& record = index.inode.record;
-  index.digest = record.edition().digest();
-  if (index.digest.empty() && S_ISREG(record.mode()) && record.size() <= kMaxIndexBytes) {
-    // git must be able to replace an index that cannot be read.
-    const auto pieces = co_await files_->Read(node->ref, 0, record.size());
-    index.digest =
-        git::DigestOfIndex(pieces.ok() ? JoinPieces(*pieces) : Bytes()).value_or(Bytes());
+  KVFS_CO_ASSIGN_OR_RETURN(LoadedInode inode, co_await LoadInode(client_, node->ref, freshness));
+  if (inode.record.edition().digest().empty()) {
+    co_return co_await Digest(dir, std::move(inode));
   }
-  co_return index;
+  co_return Index{.inode = inode, .digest = inode.record.edition().digest()};
 }
 
 Task<FsResult<Bytes>> GitIndex::PrepareCreate(InodeRef dir, Bytes name, bool is_exclusive) {
@@ -104,7 +121,12 @@ Task<FsResult<RenameOutcome>> GitIndex::TryReplace(InodeRef dir, Bytes stored_lo
   const Bytes index_name(git::kIndexName);
   KVFS_CO_ASSIGN_OR_RETURN(Index next, co_await Load(dir, stored_lock, freshness));
   KVFS_CO_ASSIGN_OR_RETURN(const Index present, co_await Load(dir, index_name, freshness));
-  const bool is_refresh = next.digest == present.digest;
+  bool is_refresh = next.digest == present.digest;
+  if (!is_refresh && next.is_split && !next.digest.empty()) {
+    // Release 0.3 stores a digest that covers only one part of a split index.
+    const Index whole = co_await Digest(dir, present.inode);
+    is_refresh = next.digest == whole.digest;
+  }
   if (stored_lock == own_lock_ && !is_refresh && !present.digest.empty()) {
     const std::lock_guard lock(mutex_);
     const auto locked = locked_digests_.find(dir.ino);

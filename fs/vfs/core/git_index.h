@@ -33,11 +33,15 @@ class GitIndex {
 
  private:
   struct Index {
-    LoadedInode inode{};  // number 0 if there is no such file
-    Bytes digest{};       // empty if it is not an index
+    LoadedInode inode{};    // number 0 if there is no such file
+    Bytes digest{};         // empty if it is not an index
+    bool is_split = false;  // known only if the digest was computed from the content
   };
 
   Task<bool> IsRepository(InodeRef dir);
+  // Returns "" for a file that cannot be read: git must be able to replace such an index.
+  Task<Bytes> ReadWhole(InodeRef ref, uint32_t mode, uint64_t size);
+  Task<Index> Digest(InodeRef dir, LoadedInode inode);
   Task<FsResult<Index>> Load(InodeRef dir, Bytes name, Freshness freshness);
   Task<FsResult<RenameOutcome>> TryReplace(InodeRef dir, Bytes stored_lock, Freshness freshness);
 

@@ -27,15 +27,13 @@ std::string_view WithoutGitWorktree(std::string_view path) {
 }
 
 bool IsGitState(std::string_view path) {
-  constexpr std::array kNames{"AUTO_MERGE", "MERGE_MODE", "MERGE_RR", "gc.log",      "gc.pid",
-                              "index",      "logs",       "objects",  "packed-refs", "refs"};
   const std::string file = WithoutConflictMarks(WithoutGitWorktree(path));
   const std::string top = file.substr(0, file.find('/'));
   if (file == "objects/info/alternates") {
     return false;
   }
-  return std::find(kNames.begin(), kNames.end(), top) != kNames.end() || file == "info/refs" ||
-         top.ends_with("HEAD") || top.ends_with("MSG") || top.ends_with(".lock");
+  return HasRole(top, FileRole::kGitRequired) || HasRole(top, FileRole::kGitState) ||
+         file == "info/refs";
 }
 
 }  // namespace kvfs::fs

@@ -4,14 +4,18 @@
 #include <array>
 #include <string>
 #include <string_view>
+#include "fs/meta/model/program_names.h"
 
 namespace kvfs::fs {
 
 // A SQLite database X has the companions X-wal and so on, which are valid only for that file.
-inline constexpr std::array<const char*, 3> kSqliteCompanions{"-wal", "-journal", "-shm"};
+// These are their patterns without the leading `*`.
+inline constexpr std::array<const char*, 3> kSqliteCompanions{
+    PatternsOf<FileRole::kWal>()[0] + 1, PatternsOf<FileRole::kJournal>()[0] + 1,
+    PatternsOf<FileRole::kWalIndex>()[0] + 1};
 
 // A directory with these entries is a git directory: `.git`, or a bare repository.
-inline constexpr std::array<const char*, 3> kGitDirectoryEntries{"HEAD", "objects", "refs"};
+inline constexpr auto kGitDirectoryEntries = PatternsOf<FileRole::kGitRequired>();
 
 // Returns `path` without the marks that ConflictName has put into its last component.
 std::string WithoutConflictMarks(std::string_view path);

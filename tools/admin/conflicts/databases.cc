@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "fs/meta/model/sqlite_format.h"
 #include "fs/vfs/util/program_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -71,8 +72,7 @@ Status RenameToFreeName(const std::string& from, const std::string& to) {
 }  // namespace
 
 bool IsDatabase(const std::string& path) {
-  constexpr std::string_view kHeader("SQLite format 3\0", 16);
-  return FirstBytes(path, kHeader.size()) == kHeader;
+  return fs::sqlite::IsDatabase(FirstBytes(path, fs::sqlite::kMagicBytes));
 }
 
 std::vector<std::string> CompanionsOf(const std::string& database) {
@@ -94,7 +94,8 @@ Status CheckSelfContained(const std::string& path) {
           "Pass the database, or use --keep-both.");
     }
     // SQLite retires a journal by removing it, truncating it or zeroing its header.
-    if (suffix != "-shm" && FirstBytes(path + suffix, 1)[0] != '\0' && IsDatabase(path)) {
+    if (!fs::HasRole(suffix, fs::FileRole::kWalIndex) && FirstBytes(path + suffix, 1)[0] != '\0' &&
+        IsDatabase(path)) {
       return Status::Busy("part of the database " + path + " is in its " + suffix +
                           " file. Nothing was changed. Run `sqlite3 " + ShellWord(path) +
                           " .tables` to apply it, and then run the command again.");

@@ -39,9 +39,7 @@ stdfs::path FollowPointer(const stdfs::path& file, std::string_view prefix) {
 
 Status CheckGitIdle(const std::string& directory, const std::string& path) {
   // The index of these operations holds work that a reset would lose.
-  constexpr std::array kUnfinished{"MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge",
-                                   "rebase-apply"};
-  if (std::count(kUnfinished.begin(), kUnfinished.end(), fs::WithoutGitWorktree(path)) > 0) {
+  if (fs::HasRole(fs::WithoutGitWorktree(path), fs::FileRole::kGitUnfinished)) {
     return Status::Busy(directory + "/" + path +
                         " belongs to an unfinished git operation. Nothing was changed. Finish or "
                         "abort it, as `git status` explains, and run the command again.");
@@ -55,7 +53,6 @@ Status CheckGitIdle(const std::string& directory, const std::string& path) {
 }
 
 Status AddGitFile(const std::string& directory, const std::string& path, GitDirectory* found) {
-  constexpr std::string_view kIndex = "index";
   if (fs::WithoutConflictMarks(path) != path) {
     KVFS_ASSIGN_OR_RETURN(found->copies[path], StampFile(directory + "/" + path));
   }
@@ -63,8 +60,8 @@ Status AddGitFile(const std::string& directory, const std::string& path, GitDire
   if (NamesCommits(path)) {
     KVFS_ASSIGN_OR_RETURN(text, ReadGitFile(directory + "/" + path));
   }
-  if (fs::WithoutGitWorktree(path) == kIndex) {
-    found->worktrees.push_back(path.substr(0, path.size() - kIndex.size()));
+  if (fs::WithoutGitWorktree(path) == fs::git::kIndexName) {
+    found->worktrees.push_back(path.substr(0, path.size() - fs::git::kIndexName.size()));
   }
   return Status::Ok();
 }
@@ -73,7 +70,7 @@ Status AddGitFile(const std::string& directory, const std::string& path, GitDire
 
 Result<std::string> FindGitDirectory(const std::string& path) {
   std::error_code error;
-  stdfs::path directory = stdfs::path(path) / ".git";
+  stdfs::path directory = stdfs::path(path) / fs::git::kDirectoryName;
   if (!stdfs::is_directory(directory, error)) {
     directory = FollowPointer(directory, "gitdir:");
   }

@@ -13,7 +13,7 @@ using fs::WithoutConflictMarks;
 using fs::WithoutGitWorktree;
 
 constexpr char kStash[] = "refs/stash";
-constexpr char kPackedRefs[] = "packed-refs";
+constexpr const char* kPackedRefs = fs::git::kPackedRefsName.data();
 constexpr std::string_view kLogs = "logs/";
 
 bool IsCopy(const std::string& path) { return WithoutConflictMarks(path) != path; }
@@ -197,7 +197,7 @@ bool IsDispensable(const std::string& path, const GitFiles& files, const GitRefs
 
 bool NamesCommits(const std::string& path) {
   const std::string name = WithoutConflictMarks(WithoutGitWorktree(path));
-  return !name.ends_with(".lock") && (name == "HEAD" || name == kPackedRefs ||
+  return !name.ends_with(".lock") && (name == fs::git::kHeadName || name == kPackedRefs ||
                                       name.starts_with("refs/") || name.starts_with(kLogs));
 }
 
