@@ -28,7 +28,7 @@ int VfsFlags(int flags) { return flags & ~(O_APPEND | kKillsSetIds); }
 WriteOptions OptionsOfWrite(const FuseOptions& mount, const fuse_file_info& file, uint64_t offset,
                             uint64_t size) {
   if (!mount.is_shared || (file.flags & O_APPEND) == 0 || file.writepage != 0) {
-    return {};
+    return {.is_writeback = file.writepage != 0};
   }
   static const auto kPageBytes = static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
   // The kernel splits a write where a request is full, and after a first page that it fills only in
@@ -235,7 +235,7 @@ void OnRead(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file
 }
 
 Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, uint64_t offset,
-                 Bytes data, bool kills_set_ids, WriteOptions options, bool is_writeback) {
+                 Bytes data, bool kills_set_ids, WriteOptions options) {
   const uint64_t size = data.size();
   if (kills_set_ids) {
     const Errno dropped = co_await DropSetIds(server, ino, request.who());
@@ -247,7 +247,7 @@ Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, 
   FsResult<uint64_t> written =
       co_await server->vfs().Write(ino, handle, offset, std::move(data), options);
   // As in OnWrite, since the write itself may have revealed that the lock has expired.
-  if (!written.ok() && is_writeback && server->vfs().IsFenced(handle)) {
+  if (!written.ok() && options.is_writeback && server->vfs().IsFenced(handle)) {
     written = size;
   }
   if (written.ok()) {
@@ -268,8 +268,7 @@ void OnWrite(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_
   // Copied: the request's buffer serves the next request once this function returns.
   Write(Request(req, &server->in_flight()), server, ino, file->fh, static_cast<uint64_t>(offset),
         Bytes(data, size), (file->flags & kKillsSetIds) != 0,
-        OptionsOfWrite(server->options(), *file, static_cast<uint64_t>(offset), size),
-        file->writepage != 0)
+        OptionsOfWrite(server->options(), *file, static_cast<uint64_t>(offset), size))
       .Detach();
 }
 

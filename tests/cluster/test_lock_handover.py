@@ -1,13 +1,10 @@
-"""A locked file passes from one machine to the next whole: SQLite in WAL mode, and expired locks."""
+"""A locked file passes from one machine to the next whole: SQLite in WAL mode, LMDB, expired locks."""
 
 import contextlib
 import errno
 import glob
 import os
-import select
 import signal
-import subprocess
-import sys
 import time
 import unittest
 
@@ -15,69 +12,19 @@ import cluster_harness
 import harness
 import test_joining
 from cluster_harness import read, wait_for, write
+from programs import Lmdb, Program
 
 LEASE_SECONDS = 15  # the default
 BUSY = "database is locked"
 INSERT = "insert into t values (randomblob(300))"
 
-INTERPRETER = """
-import errno, fcntl, mmap, os, sqlite3, sys
-path = sys.argv[1]
-
-def insert_in_new_connections(statement, count):
-    for _ in range(count):
-        db = sqlite3.connect(path, isolation_level=None, timeout=60)
-        db.execute(statement)
-        db.close()
-
-for line in sys.stdin:
-    result = "ok"
-    try:
-        exec(line)
-    except OSError as error:
-        result = errno.errorcode[error.errno]
-    except sqlite3.Error as error:
-        result = error
-    print(result, flush=True)
-"""
-
-
-class Program:
-    """A process that runs lines of Python on one file, and answers each with `result` or an error."""
-
-    def __init__(self, path):
-        self.process = subprocess.Popen([sys.executable, "-c", INTERPRETER, path], text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-
-    def send(self, line):
-        print(line, file=self.process.stdin, flush=True)
-
-    def answer(self):
-        assert select.select([self.process.stdout], [], [], 120)[0], "the program hangs"
-        return self.process.stdout.readline().strip() or f"exit {self.process.wait()}"
-
-    def ask(self, line):
-        self.send(line)
-        return self.answer()
-
-    def do(self, line):
-        answer = self.ask(line)
-        assert answer == "ok", f"{line}: {answer}"
-
-    def sql(self, statement):
-        return self.ask(f"result = (db.execute({statement!r}).fetchall() or [['ok']])[0][0]")
-
-    def kill(self):
-        with self.process:
-            self.process.kill()
-
 
 class Scenarios:
     """Needs `path(machine, name)` and `daemon(machine)`, for the machines 1 and 2."""
 
-    def program(self, machine, name):
+    def program(self, machine, name, kind=Program):
         wait_for("the file", lambda: os.path.exists(self.path(machine, name)))
-        program = Program(self.path(machine, name))
+        program = kind(self.path(machine, name))
         self.addCleanup(program.kill)
         return program
 
@@ -162,6 +109,51 @@ class Scenarios:
         self.insert(second)
         second.do("db.close()")
         self.assert_gets_rows(self.connect(2), 4)
+
+    def open_lmdb(self, machine, name, options=""):
+        """Waits out refusals, which last until the previous machine's unlock has arrived."""
+        program = self.program(machine, name, Lmdb)
+        wait_for("the database", lambda: program.connect(options) == "ok", 90)
+        return program
+
+    def test_lmdb_is_open_on_one_machine_at_a_time(self):
+        os.mkdir(self.path(1, "directory"))
+        write(self.path(1, "file"), "")
+        for name in ("directory", "file"):
+            first = self.open_lmdb(1, name)
+            first.put("a")
+            self.await_reunion()
+            second = self.program(2, name, Lmdb)
+            self.assertEqual(second.connect(), "refused")
+            neighbour = self.program(1, name, Lmdb)
+            self.assertEqual(neighbour.connect(), "ok")
+            neighbour.put("b")
+            first.do("env.close()")
+            self.assertEqual(second.connect("readonly=True"), "refused")
+            neighbour.do("env.close()")
+
+            # The last commit of a killed program is still in its mount's write buffer.
+            second = self.open_lmdb(2, name, "sync=False")
+            second.put("c")
+            second.kill()
+            reader = self.open_lmdb(1, name, "readonly=True")
+            self.assertEqual(reader.keys(), ["a", "b", "c"])
+            reader.kill()
+
+        racers = [self.program(machine, "file", Lmdb) for machine in (1, 2, 1, 2)]
+        keys = [f"r{number:02}" for number in range(20)]
+        for start in range(0, len(keys), len(racers)):
+            for racer, key in zip(racers, keys[start:]):
+                racer.send(f"put_in_new_connection({key!r})")
+            self.assertEqual([racer.answer() for racer in racers], ["ok"] * 4)
+        self.assertEqual(self.open_lmdb(2, "file").keys(), ["a", "b", "c", *keys])
+        self.assertEqual(glob.glob(self.path(1, "**/*conflict*"), recursive=True), [])
+
+        # Other programs still share a file that has such a name.
+        write(self.path(1, "job-lock"), "")
+        for machine in (1, 2):
+            self.program(machine, "job-lock").do(
+                "fd = os.open(path, os.O_RDWR); fcntl.lockf(fd, fcntl.LOCK_SH, 1)")
 
     def test_expired_holder_cannot_change_the_file(self):
         write(self.path(1, "f"), "....")

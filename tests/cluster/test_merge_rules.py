@@ -15,7 +15,11 @@ import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 import sqlite_files
 from joined_machines import eventually
+from programs import Lmdb, Program
 from shared_partition import SharedPartition, across_partition
+
+# Enough for several words in the bitmaps of a split index. git does not yet trust a very recent time.
+MANY_FILES = "touch -d '2 days ago' base $(seq -f f%g 140); git add .; git commit -qm many; "
 
 
 class Programs(SharedPartition):
@@ -80,6 +84,76 @@ class Programs(SharedPartition):
         self.resolve("--keep n.conflict-*.db")
         self.assertEqual((sqlite_files.rows(self.path(1, "n.db")), self.copies()), ({"m1": 1}, []))
 
+    def start(self, kind, machine, name):
+        program = kind(self.path(machine, name))
+        self.addClassCleanup(program.kill)
+        return program
+
+    def open_lmdb(self, machine, name):
+        program = self.start(Lmdb, machine, name)
+        eventually(lambda: self.assertEqual(program.connect(), "ok"))
+        return program
+
+    @across_partition
+    def test_lmdb_written_on_both_sides(self):
+        self.path(1, "db").mkdir()
+        loser = self.open_lmdb(1, "db")
+        loser.put("base")
+        yield
+        loser.put("one")
+        winner = self.open_lmdb(2, "db")
+        winner.put("two")
+        winner.kill()
+        yield
+        eventually(lambda: self.assertEqual([name[:8] for name in self.copies()], ["db/data."]))
+        self.assertNotEqual(loser.ask("put('late')"), "ok")
+        loser.kill()
+        versions = [self.open_lmdb(1, name).keys() for name in ("db", *self.copies())]
+        self.assertEqual(versions, [["base", "two"], ["base", "one"]])
+
+    @across_partition
+    def test_lmdb_reader_causes_no_conflict(self):
+        self.path(1, "db").touch()
+        writer = self.open_lmdb(1, "db")
+        writer.put("base")
+        yield
+        writer.put("one")
+        writer.kill()
+        reader = self.open_lmdb(2, "db")
+        self.assertEqual(reader.keys(), ["base"])
+        reader.kill()
+        yield
+        self.assertEqual(self.open_lmdb(2, "db").keys(), ["base", "one"])
+        self.assertEqual((self.copies(), self.conflicts()), ([], []))
+
+    def test_hot_super_journal_is_left_to_the_machine_that_wrote_it(self):
+        for name in ("n.db", "o.db"):
+            sqlite_files.create(self.path(1, name), "delete")
+        rows = "select 'lost', randomblob(200) from generate_series(1, 300)"
+        self.on(1, "strace -o /dev/null -P $PWD/n.db -e inject=pwrite64:signal=KILL:when=5 sqlite3 n.db "
+                   f"\"attach 'o.db' as o; begin; insert into t {rows}; insert into o.t {rows}; commit\" "
+                   "|| ls n.db-mj*")
+        self.machines.converge()
+        query = "sqlite3 -cmd '.timeout 60000' {} 'pragma integrity_check; select count(*) from t'".format
+        self.assertIn("unable to open", self.on(2, "! " + query("n.db")))
+        self.assertIn(f"wherever the filesystem is mounted at {self.machines.path(1)}",
+                      (self.machines.data(2) / "kvfs.log").read_text())
+        # The journal can be copied. Machine 1 then has the right mount point, though it is not the writer.
+        self.on(2, "cp n.db-journal copy; mv copy n.db-journal")
+        self.machines.converge()
+        for machine in (1, 2):
+            for name in ("n.db", "o.db"):
+                self.assertEqual(self.on(machine, query(name)), "ok\n0\n")
+            self.machines.converge()
+
+    def test_sync_sends_what_running_programs_have_written_or_mapped(self):
+        self.on(1, "echo none > mapped; echo none > written")
+        self.start(Program, 1, "written").do("os.write(os.open(path, os.O_WRONLY), b'work')")
+        self.start(Program, 1, "mapped").do("m = mmap.mmap(os.open(path, os.O_RDWR), 4); m[:] = b'work'")
+        self.on(1, "kvfs sync ..")
+        # The kernel would write the page back by itself only after 30 s.
+        eventually(lambda: self.assertEqual(self.on(2, "cat mapped written"), "work\nwork\n"), 10)
+
     def assert_committer_undisturbed(self):
         self.assertEqual(self.on(1, "commit next; git show --format= --name-status"), "A\tnext\n")
         self.assertEqual((self.copies(), self.conflicts()), ([], []))
@@ -93,6 +167,37 @@ class Programs(SharedPartition):
         yield from self.look_while_apart("export GIT_DEFAULT_HASH=sha256 GIT_INDEX_VERSION=4")
 
     @across_partition
+    def test_git_status_with_split_index(self):
+        yield from self.look_while_apart("true", MANY_FILES + "git config core.splitIndex true; "
+                                         "git update-index --split-index; git rm -q f7; commit f70a")
+
+    @across_partition
+    def test_git_status_with_split_index_in_other_formats(self):
+        yield from self.look_while_apart("export GIT_DEFAULT_HASH=sha256 GIT_INDEX_VERSION=4",
+                                         MANY_FILES + "git update-index --split-index; touch -d yesterday f*")
+
+    @across_partition
+    def test_git_status_that_splits_the_index(self):
+        yield from self.look_while_apart("true", look="git -c core.splitIndex=true status")
+
+    @across_partition
+    def test_git_status_that_joins_a_split_index(self):
+        yield from self.look_while_apart("true", "git update-index --split-index",
+                                         "git -c core.splitIndex=false status")
+
+    @across_partition
+    def test_git_status_that_replaces_the_shared_index(self):
+        yield from self.look_while_apart(
+            "true", MANY_FILES + "git config splitIndex.maxPercentChange 100; git update-index --split-index",
+            "git -c splitIndex.maxPercentChange=0 status")
+
+    @across_partition
+    def test_git_status_with_sparse_index_and_caches(self):
+        yield from self.look_while_apart(
+            "true", "mkdir d; commit d/f; git sparse-checkout set --sparse-index; touch new; git add -N new; "
+            "git config core.untrackedCache true; git config index.threads 2")
+
+    @across_partition
     def test_index_lock_of_another_machine_blocks_nothing(self):
         self.on(1, "repository")
         yield
@@ -102,12 +207,13 @@ class Programs(SharedPartition):
         self.assertIn("index.lock", self.on(2, "git add base", code=128))
         self.on(2, "find .git -name index.lock -delete; git add base")
 
-    def look_while_apart(self, settings):
-        self.on(1, f"{settings}; repository; touch -d yesterday base")  # `git status` will rewrite the index
+    def look_while_apart(self, settings, prepare="true", look="git status"):
+        # The new time makes `git status` rewrite the index.
+        self.on(1, f"{settings}; repository; {prepare}; touch -d yesterday base")
         yield
         self.on(1, "commit work")
         index = self.path(2, ".git/index").read_bytes()
-        self.on(2, "git status")
+        self.on(2, look)
         self.assertNotEqual(self.path(2, ".git/index").read_bytes(), index)
         yield
         self.assert_committer_undisturbed()

@@ -2,7 +2,9 @@
 
 import errno
 import json
+import mmap
 import os
+import subprocess
 import unittest
 
 import harness
@@ -47,6 +49,18 @@ class Keep(harness.MountedTest):
     def stored(self):
         """Returns the engine's counters. Its files also grow by the zeros written ahead of the log."""
         return json.loads(admin("engine", "stats", "--json", "--data", self.mount.data).stdout)
+
+    def test_clone_has_what_was_written_through_a_mapping(self):
+        run(["sh", "-ec", "mkdir mapped; printf none > mapped/f"], cwd=self.path())
+        command = [binary("kvfs"), "clone", self.path("mapped"), self.path("copy")]
+        # Started first, because a child that closes a descriptor of the file would write the page back.
+        with subprocess.Popen(["sh", "-c", 'read line; exec "$@"', "sh", *command], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE) as clone:
+            with open(self.path("mapped/f"), "r+b") as file, mmap.mmap(file.fileno(), 0) as view:
+                view[:] = b"work"
+                clone.communicate(b"\n", timeout=120)
+        with open(self.path("copy/f"), "rb") as copy:
+            self.assertEqual(copy.read(), b"work")
 
     def test_clone_and_snapshot(self):
         make_tree(self.path("tree"))

@@ -389,6 +389,7 @@ class MountServiceImpl final : public MountService {
     fs::VfsOptions vfs = ToVfsOptions(options_);
     vfs.jobs = jobs();
     vfs.files.machine = MachineName(options_);
+    vfs.mountpoint = places_.mountpoint;
     if (options_.local_first) {
       KVFS_RETURN_IF_ERROR(CreateSplitVfs(vfs));
     } else {

@@ -4,6 +4,7 @@
 #include "fs/meta/conflict/copies.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/model/conflict_items.h"
+#include "fs/meta/model/lmdb_format.h"
 #include "fs/meta/model/posix.h"
 #include "fs/meta/model/sqlite_format.h"
 #include "fs/meta/model/xattr_names.h"
@@ -255,7 +256,7 @@ class CompanionPlacer {
     for (const InodeRef ref : refs) {
       KVFS_ASSIGN_OR_RETURN(Draft::Inode* const index, GetLatest(ref));
       KVFS_ASSIGN_OR_RETURN(const bool is_index,
-                            index == nullptr ? false : IsWalIndex(snapshot_, *index, name));
+                            index == nullptr ? false : IsSharedMemory(snapshot_, *index, name));
       KVFS_RETURN_IF_ERROR(is_index ? Evict(index, name, draft_) : Blocker());
     }
     names_.push_back(name);
@@ -322,17 +323,21 @@ Blocker AwaitDatabase(const Snapshot& snapshot, const pb::Inode& companion) {
   return is_complete ? Blocker() : Fail(kPostponed);
 }
 
-Planned<bool> IsWalIndex(const Snapshot& snapshot, const FileBytes& file, const pb::Link& name) {
-  const auto parsed = sqlite::ParseCompanion(name.name());
-  if (!snapshot.context().has_content_rules || !parsed.has_value() ||
-      parsed->kind != Companion::kWalIndex || !S_ISREG(file.record.mode()) ||
-      !IsSameName(file.record.sole_link(), name)) {
+Planned<bool> IsSharedMemory(const Snapshot& snapshot, const FileBytes& file,
+                             const pb::Link& name) {
+  const std::optional<Bytes> sqlite_name = DatabaseOf(name.name(), FileRole::kWalIndex);
+  const std::optional<Bytes> database_name =
+      sqlite_name.has_value() ? sqlite_name : DatabaseOf(name.name(), FileRole::kLmdbLock);
+  if (!snapshot.context().has_content_rules || !database_name.has_value() ||
+      !S_ISREG(file.record.mode()) || !IsSameName(file.record.sole_link(), name)) {
     return false;
   }
   KVFS_ASSIGN_OR_RETURN(const ItemPointer database,
-                        snapshot.Get(name.parent(), snapshot.EntryKey(parsed->database)));
+                        snapshot.Get(name.parent(), snapshot.EntryKey(*database_name)));
+  static_assert(sqlite::kMagicBytes == lmdb::kLockHeadBytes);
   KVFS_ASSIGN_OR_RETURN(const auto head, snapshot.Read(file, 0, sqlite::kMagicBytes));
-  return database != nullptr && head.has_value() && sqlite::MayBeWalIndex(*head);
+  return database != nullptr && head.has_value() &&
+         (sqlite_name.has_value() ? sqlite::MayBeWalIndex(*head) : lmdb::MayBeLockFile(*head));
 }
 
 Blocker Evict(Draft::Inode* file, const pb::Link& name, Draft* draft) {

@@ -22,8 +22,9 @@ Blocker PlaceCompanions(const std::vector<DatabaseVersion>& versions, Draft* dra
 // own.
 Blocker AwaitDatabase(const Snapshot& snapshot, const pb::Inode& companion);
 
-// Whether the file at `name` is a `-shm`. It holds no data, and fits only the WAL of its own side.
-Planned<bool> IsWalIndex(const Snapshot& snapshot, const FileBytes& file, const pb::Link& name);
+// Whether the file at `name` is SQLite's `-shm` or LMDB's lock file. Neither holds data, and each
+// fits only the database of its own side.
+Planned<bool> IsSharedMemory(const Snapshot& snapshot, const FileBytes& file, const pb::Link& name);
 // Unlinks a member of a database so that the connections that use it notice.
 Blocker Evict(Draft::Inode* file, const pb::Link& name, Draft* draft);
 

@@ -204,7 +204,7 @@ class FilePlanner {
     KVFS_ASSIGN_OR_RETURN(
         const bool is_index,
         survives_deletion() || HasSiblings(items_.content)
-            ? IsWalIndex(snapshot_, {record(), InlineBytes()}, record().sole_link())
+            ? IsSharedMemory(snapshot_, {record(), InlineBytes()}, record().sole_link())
             : false);
     if (is_final || is_index) {
       merged_.is_deleted = true;

@@ -118,7 +118,7 @@ class ContestPlanner {
       return draft_->RemoveName(claim.ref.ino, claim.place);
     }
     KVFS_ASSIGN_OR_RETURN(const bool is_index,
-                          is_alone ? false : IsWalIndex(snapshot_, *inode, claim.place));
+                          is_alone ? false : IsSharedMemory(snapshot_, *inode, claim.place));
     if (is_index) {
       return Evict(inode, claim.place, draft_);
     }

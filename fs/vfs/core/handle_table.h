@@ -31,6 +31,8 @@ struct OpenFile {
   std::atomic<int> writes = 0;             // under way; each is counted before it tests `is_stale`
   std::atomic<bool> is_wal_index = false;  // the `-shm` file of a SQLite database in use
   std::atomic<bool> is_wal = false;        // its `-wal` file
+  // It is LMDB's lock file, and the process has asked in vain for the write lock (lmdb_locks.h).
+  std::atomic<bool> lacks_lmdb_write_lock = false;
   history::WriteBursts bursts;
 };
 
@@ -63,11 +65,15 @@ class HandleTable {
   }
   // Returns the handles of one file, by searching the whole table.
   std::vector<std::shared_ptr<OpenFile>> AllOf(Ino ino) {
+    return AllWhere([ino](const OpenFile& file) { return file.ref.ino == ino; });
+  }
+  template <typename Predicate>
+  std::vector<std::shared_ptr<OpenFile>> AllWhere(Predicate is_wanted) {
     std::vector<std::shared_ptr<OpenFile>> found;
     for (Shard& shard : shards_) {
       std::lock_guard lock(shard.mutex);
       for (const auto& [handle, file] : shard.files) {
-        if (file->ref.ino == ino) {
+        if (is_wanted(*file)) {
           found.push_back(file);
         }
       }

@@ -6,11 +6,10 @@
 
 #include "fs/meta/model/lineage.h"
 #include "fs/vfs/file/file_state.h"
+#include "fs/vfs/lock/lmdb_locks.h"
 
 namespace kvfs::fs {
 namespace {
-
-using sqlite::Companion;
 
 constexpr int64_t kFencePollMicros = 2'000;
 
@@ -66,18 +65,19 @@ void LockFence::Watch(InodeRef ref) {
   }
 }
 
-bool LockFence::AddCompanion(Ino database, Companion kind, InodeRef companion) {
+bool LockFence::AddCompanion(Ino database, FileRole kind, InodeRef companion) {
   const std::lock_guard lock(mutex_);
   const auto found = watched_.find(database);
+  const auto is_in_use = kind == FileRole::kLmdbData ? lmdb_locks::IsInUse : sqlite_locks::IsInUse;
   if (found == watched_.end() || found->second.is_fencing ||
-      !sqlite_locks::IsInUse(parts_.locks->HoldingOf(database).locks)) {
+      !is_in_use(parts_.locks->HoldingOf(database).locks)) {
     return false;
   }
   if (const Watched* const known = FindLocked(companion.ino)) {
     return known == &found->second && companion.ino != database;
   }
-  const auto index = found->second.companions.find(Companion::kWalIndex);
-  if (kind == Companion::kWalIndex && index != found->second.companions.end() &&
+  const auto index = found->second.companions.find(FileRole::kWalIndex);
+  if (kind == FileRole::kWalIndex && index != found->second.companions.end() &&
       parts_.locks->HoldsAny(index->second.ino)) {
     FenceLocked(&found->second);  // connections with different indexes would overwrite each other
     return false;
@@ -147,8 +147,9 @@ void LockFence::PruneAll() {
 void LockFence::NoteReload(const FileState& state, const pb::Inode& next) {
   const std::lock_guard lock(mutex_);
   Watched* const watched = FindLocked(state.ref.ino);
-  // The resolver removes the WAL index of the winner too.
-  if (watched != nullptr && watched->companions.contains(Companion::kWalIndex) &&
+  const bool is_lmdb = watched != nullptr && watched->companions.contains(FileRole::kLmdbData);
+  // The resolver removes the WAL index or lock file of the winner too.
+  if (watched != nullptr && (is_lmdb || watched->companions.contains(FileRole::kWalIndex)) &&
       next.content_conflicts() > state.inode.record.content_conflicts()) {
     FenceLocked(watched);
   }
@@ -156,12 +157,14 @@ void LockFence::NoteReload(const FileState& state, const pb::Inode& next) {
       !IsForeignWrite(state, next, static_cast<uint32_t>(parts_.client->info().storage_epoch))) {
     return;
   }
-  const auto journal = watched->companions.find(Companion::kJournal);
+  const auto journal = watched->companions.find(FileRole::kJournal);
   if (journal != watched->companions.end() && journal->second == state.ref && state.dirty.empty()) {
     return;  // a writer fills its journal while readers still hold their locks
   }
   const Holding holding = parts_.locks->HoldingOf(watched->ref.ino);
-  const ForeignWrite verdict = JudgeForeignWrite(holding);
+  const ForeignWrite verdict = is_lmdb && lmdb_locks::IsInUse(holding.locks)
+                                   ? ForeignWrite::kViolation
+                                   : JudgeForeignWrite(holding);
   const bool outlive_lock =
       holding.locks.empty() && watched->has_unpublished && !state.dirty.empty();
   if (verdict == ForeignWrite::kViolation || outlive_lock) {

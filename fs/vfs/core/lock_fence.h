@@ -3,7 +3,8 @@
 // To *fence* a file is to make its open handles stale, discard its buffered writes and cached
 // pages, and give up its locks. That happens when another mount has revoked the locks, or has
 // written in spite of them (JudgeForeignWrite). All handles go together, because they share the
-// write buffer and the kernel's pages. A SQLite database is fenced with its companions.
+// write buffer and the kernel's pages. A SQLite database is fenced with its companions, and
+// LMDB's lock file with its data file, which counts as its companion here.
 //
 // Owned by the Vfs. Thread-safe. Lock order: FileState::mutex, mutex_, LockManager's mutex.
 #pragma once
@@ -16,7 +17,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/meta/model/sqlite_format.h"
+#include "fs/meta/model/program_names.h"
 #include "fs/vfs/core/handle_table.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/write_fence.h"
@@ -43,7 +44,7 @@ class LockFence final : public WriteFence {
   // Starts to watch a file on which a lock has been granted.
   void Watch(InodeRef ref);
   // Extends the watch of a database to a file beside it. Returns false if it is not in use.
-  bool AddCompanion(Ino database, sqlite::Companion kind, InodeRef companion);
+  bool AddCompanion(Ino database, FileRole kind, InodeRef companion);
   // Commits the buffered writes of a database's companions. Precedes an unlock.
   Task<void> PublishCompanions(Ino database);
   // Reports a failed commit. The file stays watched until its buffered writes are committed.
@@ -70,7 +71,7 @@ class LockFence final : public WriteFence {
     std::vector<InodeRef> Members() const;
 
     InodeRef ref;
-    std::map<sqlite::Companion, InodeRef> companions;
+    std::map<FileRole, InodeRef> companions;
     bool has_undecided_write = false;  // ForeignWrite::kUndecided
     bool has_unpublished = false;
     bool is_fencing = false;  // then only Discard changes or removes this entry

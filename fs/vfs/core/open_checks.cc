@@ -36,6 +36,10 @@ Task<Errno> OpenChecks::Check(InodeRef ref, OpenIntent intent) {
   if (!parts_.is_shared) {
     co_return Errno();
   }
+  if ((intent.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR) {
+    const Errno writable = co_await parts_.super_journals->CheckWritable(&*inode);
+    KVFS_CO_RETURN_IF_ERROR(writable);
+  }
   Attr attr = AttrOf(record);
   parts_.files->Overlay(&attr, 0);
   if (intent.is_unchecked) {

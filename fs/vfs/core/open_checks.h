@@ -9,6 +9,7 @@
 #include "fs/vfs/core/git_index.h"
 #include "fs/vfs/core/kernel_view.h"
 #include "fs/vfs/core/open_set.h"
+#include "fs/vfs/core/super_journals.h"
 #include "fs/vfs/core/vfs.h"
 
 namespace kvfs::fs {
@@ -31,6 +32,7 @@ class OpenChecks {
     FileManager* files = nullptr;
     const OpenSet* open_set = nullptr;
     GitIndex* git = nullptr;
+    SuperJournals* super_journals = nullptr;
     KernelView* kernel = nullptr;
     env::Clock* clock = nullptr;
     bool is_shared = false;

@@ -274,9 +274,10 @@ int64_t VfsImpl::TimeUntilWork(int64_t began_millis) {
 }
 
 Task<Errno> VfsImpl::WhileStill(std::function<Task<Errno>()> work) {
+  const Errno written = co_await WriteBackPages();
   const Errno published = co_await files_->PublishAll();
-  if (!published.ok()) {
-    co_return published;
+  if (!written.ok() || !published.ok()) {
+    co_return written.ok() ? published : written;
   }
   co_await gate_.Close();
   const Errno done = co_await work();

@@ -48,6 +48,7 @@ struct VfsOptions {
   std::function<void(const std::string&)> report_conflict;
   // If set, is told what other mounts have changed. It must not wait.
   std::function<void(const ForeignChanges&)> on_changes;
+  std::string mountpoint;  // absolute; where it is shared
   LockOptions locks;         // where it is shared
   bool shares_locks = true;  // false: locks are left to the kernel, and bind only this machine
   // Where it is shared: in how long the mounts together sweep all references once. 0: this one
@@ -97,6 +98,7 @@ struct WriteOptions {
   // parts in parallel.
   bool may_continue = false;
   bool may_be_reordered = false;
+  bool is_writeback = false;  // of the kernel's dirty pages, so that no program sees an error
 };
 
 struct CreateReply {
@@ -217,6 +219,7 @@ class Vfs {
 
   // Publishes what is buffered, then runs `work` while nothing that is asked of this mount changes
   // the store: whoever writes waits. `work` uses the client that Create was given, not this.
+  // The kernel's dirty pages count as buffered, so the handler of a request must not call it.
   virtual Task<Errno> WhileStill(std::function<Task<Errno>()> work) = 0;
   // Somebody has put a name into the directory, or taken it away, not by way of this. Returns when
   // the kernel knows. Not to be awaited by whoever serves a request of the kernel.

@@ -248,6 +248,10 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
     end = flushed.ok() ? end : flushed;
   }
   if (!end.ok()) {
+    if (options.is_writeback && end.error() != Errno(ESTALE)) {  // a fence discards on purpose
+      writeback_error_ = end.error().value();
+      ++failed_writebacks_;
+    }
     kernel_.NoteRefusedWrite(file->ref.ino);
     co_return end.error();
   }
@@ -256,6 +260,23 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
     kernel_.FollowSoon(file->ref);  // the kernel has cached the bytes at the wrong offset
   }
   co_return size;
+}
+
+// The kernel writes a dirty page back before it drops it, and waits for the answer. On FUSE,
+// syncfs(2) would only start the writes. A file keeps its handle for as long as it is mapped.
+Task<Errno> VfsImpl::WriteBackPages() {
+  const auto may_have_data = [](const OpenFile& file) {
+    return (file.flags & O_ACCMODE) != O_RDONLY && !file.is_wal_index;
+  };
+  std::set<Ino> inodes;
+  for (const std::shared_ptr<OpenFile>& file : handles_.AllWhere(may_have_data)) {
+    inodes.insert(file->ref.ino);
+  }
+  const uint64_t failed_before = failed_writebacks_;
+  for (const Ino ino : inodes) {
+    co_await kernel_.DropPages(ino);
+  }
+  co_return Errno(failed_writebacks_ == failed_before ? 0 : writeback_error_.load());
 }
 
 Task<Errno> VfsImpl::Flush(Ino, uint64_t handle) {

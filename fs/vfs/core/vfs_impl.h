@@ -187,6 +187,20 @@ class VfsImpl final : public Vfs {
   // Puts a file that was just opened under the locks of the database that it belongs to, if any.
   void NoteCompanion(Ino ino, uint64_t handle);
 
+  // ---- LMDB databases (vfs_lmdb.cc)
+  // Returns the entry of the data file if `wanted` is the lock with which LMDB opens a database.
+  std::optional<EntryName> LmdbDataOf(Ino ino, const FileLock& wanted);
+  // Takes that lock. Errors as in LockManager::Set, but EAGAIN also with `wait`.
+  Task<Errno> LockLmdb(OpenFile* file, Bytes data_name, FileLock wanted,
+                       std::shared_ptr<LockWait> wait);
+  // These two put a data file under the locks of its lock file: after a lock, and after an open.
+  Task<Errno> WatchLmdbData(Ino lock_file, EntryName entry);
+  void NoteLmdbData(const EntryName& entry, InodeRef ref);
+
+  // Makes the kernel send the pages that programs have changed, as through mmap. Fails if one of
+  // them is refused. Not for the handler of a request.
+  Task<Errno> WriteBackPages();
+
   // Numbers for new files are had from a majority only: some are, before the network breaks.
   Task<void> TakeNumbers();
   // The periodic job: the work index, and access times.
@@ -238,12 +252,17 @@ class VfsImpl final : public Vfs {
       {client_, files_.get(), &inodes_, env_.scheduler, &background_, options_.is_shared}};
   DirectoryMoves moves_{
       {client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_, options_.locks.warn}};
+  SuperJournals super_journals_{&options_, client_, &namespace_, files_.get()};
   OpenChecks open_checks_{{client_, &namespace_, &conflicts_, files_.get(), &open_set_, &git_,
-                           &kernel_, env_.clock, options_.is_shared, options_.open_freshness}};
+                           &super_journals_, &kernel_, env_.clock, options_.is_shared,
+                           options_.open_freshness}};
   env::TaskSet background_;
   FileEvents events_{EventParts()};
   std::atomic<uint64_t> next_directory_handle_{1};
   mutable std::atomic<uint64_t> operations_{0};
+  std::atomic<Ino> last_refused_lmdb_{0};  // programs retry; one line in the log is enough
+  std::atomic<uint64_t> failed_writebacks_{0};
+  std::atomic<int> writeback_error_{0};  // of the latest of these
 };
 
 }  // namespace kvfs::fs

@@ -48,7 +48,9 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
   const LockList before = locks_->HeldBy(ino, owner);
   const bool is_database =
       wait == nullptr && !file->is_stale && sqlite_locks::BeginsAccess(wanted, before);
+  const std::optional<EntryName> lmdb_data = LmdbDataOf(ino, wanted);
   Task<Errno> setting = is_database ? LockDatabase(file->ref, wanted)
+                        : lmdb_data ? LockLmdb(file.get(), lmdb_data->name, wanted, std::move(wait))
                                     : locks_->Set(file->ref, wanted, std::move(wait));
   Errno outcome = co_await setting;
   if (!outcome.ok()) {
@@ -72,10 +74,15 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
       outcome = locks_->HeldBy(ino, owner).empty() && locks_->Holds(ino, owner) ? EIO : 0;
     }
   }
+  if (outcome.ok() && lmdb_data.has_value() && before.empty()) {
+    outcome = co_await WatchLmdbData(ino, *lmdb_data);
+  }
   if (outcome.ok() && request.confirm && !request.confirm()) {
     outcome = EINTR;
   }
-  if (!outcome.ok()) {
+  if (outcome.ok()) {
+    file->lacks_lmdb_write_lock = false;
+  } else {
     (void)co_await locks_->Reduce(file->ref, owner, request.begin, request.last, before);
   }
   co_return outcome;

@@ -1,5 +1,6 @@
 // VfsImpl: gives a SQLite database in WAL mode to one mount at a time (lock/sqlite_locks.h).
 
+#include "fs/meta/model/sqlite_format.h"
 #include "fs/vfs/core/vfs_impl.h"
 #include "fs/vfs/file/content_reader.h"
 #include "fs/vfs/lock/sqlite_locks.h"
@@ -62,12 +63,13 @@ void VfsImpl::NoteCompanion(Ino ino, uint64_t handle) {
   if (locks_ == nullptr) {
     return;
   }
+  const auto file = handles_.Find(handle);
   for (const EntryName& entry : kernel_.names().NamesOf(ino)) {
+    NoteLmdbData(entry, file->ref);
     const auto name = sqlite::ParseCompanion(entry.name);
     if (!name.has_value()) {
       continue;
     }
-    const auto file = handles_.Find(handle);
     const Ino database = kernel_.names().InodeAt({entry.parent, name->database});
     const bool is_in_use = fence_.AddCompanion(database, name->kind, file->ref);
     file->is_wal = is_in_use && name->kind == sqlite::Companion::kWal;

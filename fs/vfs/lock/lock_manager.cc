@@ -256,7 +256,8 @@ Task<Errno> LockManager::Set(InodeRef ref, FileLock wanted, std::shared_ptr<Lock
       (void)co_await Clear(ref, wanted.owner, 0, kLastByte);
     }
     bool looks_again = false;
-    if (outcome == Errno(EAGAIN) && wait != nullptr) {
+    const bool may_wait = wait != nullptr && !(unshared.has_value() && WasLockedElsewhere(ref.ino));
+    if (outcome == Errno(EAGAIN) && may_wait) {
       if (wait->Begin(wake)) {
         const auto timer = env_.scheduler->PostAfter(
             std::min(poll, again), env::Priority::kForeground, [wake] { wake.Set(false); });

@@ -55,7 +55,7 @@ class LockManager {
   Task<FsResult<std::optional<FileLock>>> Test(InodeRef ref, FileLock wanted);
   // `wait` null: EAGAIN where it would have to wait. EINTR. ENOLCK: too many. EIO: the owner has
   // lost locks on this file. ESTALE: the file is gone.
-  // Any lock of another mount within `unshared` also forbids it.
+  // Any lock of another mount within `unshared` also forbids it, and is not waited for.
   Task<Errno> Set(InodeRef ref, FileLock wanted, std::shared_ptr<LockWait> wait,
                   std::optional<ByteRange> unshared = std::nullopt);
   // Whether nobody else can have had a lock on the file since WasRead.
