@@ -83,7 +83,8 @@ Task<FsResult<FileGroup>> LoadGroup(client::Client* client, Namespace* names, In
       co_return companion.error();
     }
     group.companions.push_back({suffix, FileStamp::Of(AttrOf(companion->record))});
-    if (suffix != "-shm" && companion->record.size() > 0) {  // readers create the others
+    // Readers create the others.
+    if (!HasRole(suffix, FileRole::kWalIndex) && companion->record.size() > 0) {
       group.written_at = std::max(group.written_at, companion->record.mtime().set_at());
       group.content_time = std::max(group.content_time, ContentTime(companion->record));
     }

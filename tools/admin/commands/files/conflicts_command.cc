@@ -4,6 +4,7 @@
 #include <map>
 #include <vector>
 
+#include "fs/meta/model/program_names.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/conflicts/databases.h"
 #include "tools/admin/connect/ask.h"
@@ -46,7 +47,7 @@ Result<ConflictQuery> QueryAbout(const AdminFlags& flags, const std::string& pat
 // Prints one line for each git repository, and the other conflicts in full. `mountpoint` may be
 // empty if it is not known.
 void PrintGrouped(const admin::ConflictsResponse& all, const std::string& mountpoint) {
-  constexpr std::string_view kDotGit = "/.git";
+  const std::string dot_git = "/" + std::string(fs::git::kDirectoryName);
   std::map<std::string, size_t> repositories;
   admin::ConflictsResponse others;
   for (const admin::Conflict& conflict : all.conflicts()) {
@@ -55,8 +56,8 @@ void PrintGrouped(const admin::ConflictsResponse& all, const std::string& mountp
       *others.add_conflicts() = conflict;
       continue;
     }
-    if (top.ends_with(kDotGit)) {
-      top.resize(top.size() - kDotGit.size());
+    if (top.ends_with(dot_git)) {
+      top.resize(top.size() - dot_git.size());
     }
     ++repositories[top.empty() ? "/" : top];
   }
