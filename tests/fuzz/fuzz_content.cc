@@ -12,6 +12,9 @@ void FuzzContent(const uint8_t* data, size_t size) {
   const ByteView content(reinterpret_cast<const char*>(data), size);
   FUZZ_CHECK(!fs::git::DigestOfIndex(content).has_value() ||
              !fs::appended_lines::AreLines(content));
+  // A split index is merged with any file that is given as its shared index, even itself.
+  FUZZ_CHECK(!fs::git::DigestOfIndex(content, content).has_value() || content.starts_with("DIRC"));
+  FUZZ_CHECK(fs::sqlite::SuperJournalOf(content).size() <= size);
   FUZZ_CHECK(!fs::git::IsReflog(content) || !fs::appended_lines::AreLines(content));
   const fs::IgnoreList list = fs::ParseIgnoreList(content);
   const fs::IgnorePattern* const match = list.Match("node_modules", /*is_directory=*/false);
