@@ -35,6 +35,7 @@ engine::Options EngineOptions(const NodeOptions& options) {
       options.memory_bytes - std::min(options.memory_bytes / 2, 3 * engine.memtable_bytes);
   engine.capacity_bytes = options.capacity_bytes;
   engine.reserve_bytes = options.reserve_bytes;
+  engine.holds_reserve = options.holds_reserve;
   engine.background_sync_micros = options.background_sync_micros;
   engine.read_only = options.read_only;
   engine.holder = options.holder;

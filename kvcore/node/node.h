@@ -23,6 +23,7 @@ struct NodeOptions {
   uint64_t capacity_bytes = 0;
   uint64_t reserve_bytes = 64u << 20;
   int64_t background_sync_micros = 5'000'000;
+  bool holds_reserve = false;  // as in engine::Options
   // Refuses every write and touches no file.
   bool read_only = false;
   // Said to whoever finds the directory in use.

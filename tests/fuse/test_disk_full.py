@@ -2,6 +2,7 @@
 
 import errno
 import os
+import shutil
 import unittest
 
 import harness
@@ -132,6 +133,45 @@ class DiskFull(unittest.TestCase):
         os.mkdir(self.path("d"))
         wait_for("space to come back", lambda: self.put("large", 60 * MIB) is None, 90)
         self.check_content()
+
+    def fill_from_outside(self):
+        """Takes every free block of the disk, as another program would."""
+        with open(os.path.join(self.base, "disk/other"), "ab", buffering=0) as file:
+            for size in 16 * MIB, MIB, 4096, 1024:
+                os.fsync(file.fileno())  # ext4 hands out freed blocks only after a commit
+                with self.assertRaises(OSError) as full:
+                    while True:
+                        os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
+                self.assertEqual(full.exception.errno, errno.ENOSPC)
+
+    def delete_for_space(self, name):
+        self.remove([name])
+        wait_for(f"the space of {name}", lambda: shutil.disk_usage(self.mount.data).free > 15 * MIB, 60)
+
+    @unittest.skipIf(harness.LOCAL, "the reserve of kvfs")
+    def test_deleting_frees_a_disk_that_another_program_has_filled(self):
+        self.start_on_disk(400)
+        for name in "first", "second", "third":
+            self.assertIsNone(self.put(name, 30 * MIB))
+        self.assertIsNone(self.put("kept", MIB))
+        run(["sync", self.path("kept")])
+        self.fill_from_outside()
+        self.delete_for_space("first")
+        self.fill_from_outside()  # the reserve must have been refilled
+        self.delete_for_space("second")
+        self.still_the_same_daemon()
+        self.mount.kill()
+        self.fill_from_outside()
+        self.mount.start()
+        self.delete_for_space("third")
+        self.check_content()
+
+    @unittest.skipIf(harness.LOCAL, "the reserve of kvfs")
+    def test_small_store_holds_a_small_reserve(self):
+        self.start(os.path.join(self.base, "data"))
+        held = os.stat(os.path.join(self.mount.data, "RESERVE"))
+        self.assertGreaterEqual(held.st_blocks * 512, held.st_size)
+        self.assertEqual(held.st_size, 8 * MIB)
 
     @unittest.skipIf(harness.LOCAL, "an option of kvfs")
     def test_capacity(self):

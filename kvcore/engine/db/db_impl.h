@@ -51,9 +51,9 @@ Status CheckDirectory(env::FileSystem* files, const std::string& directory);
 
 class DbImpl final : public Db {
  public:
-  // `lock`: on the directory; null where that is read-only.
+  // `lock`: on the directory; null where that is read-only. `reserve`: null, or `env.files`.
   DbImpl(const Options& options, const env::Env& env, std::string directory,
-         std::unique_ptr<env::FileLock> lock);
+         std::unique_ptr<env::FileLock> lock, std::unique_ptr<HeldReserve> reserve);
   ~DbImpl() override;
 
   // db_open.cc
@@ -211,6 +211,7 @@ class DbImpl final : public Db {
   const env::Env env_;
   const std::string directory_;
   const std::unique_ptr<env::FileLock> lock_;
+  const std::unique_ptr<HeldReserve> reserve_;  // outlives all files
   const std::shared_ptr<ArenaPool> arena_pool_;
   BlockCache block_cache_;
   TableCache tables_;

@@ -109,11 +109,12 @@ Status CheckDirectory(env::FileSystem* files, const std::string& directory) {
 }
 
 DbImpl::DbImpl(const Options& options, const env::Env& env, std::string directory,
-               std::unique_ptr<env::FileLock> lock)
+               std::unique_ptr<env::FileLock> lock, std::unique_ptr<HeldReserve> reserve)
     : options_(options),
       env_(env),
       directory_(std::move(directory)),
       lock_(std::move(lock)),
+      reserve_(std::move(reserve)),
       arena_pool_(std::make_shared<ArenaPool>(options.memtable_bytes, env.memory)),
       block_cache_(options.block_cache_bytes, CacheShards(options.block_cache_bytes)),
       tables_(env.files, directory_, &block_cache_, kMaxOpenFiles, options.cipher),
@@ -125,7 +126,7 @@ DbImpl::DbImpl(const Options& options, const env::Env& env, std::string director
             PublishView();
           },
           options.cipher),
-      space_(options, env, directory_),
+      space_(options, env, directory_, reserve_.get()),
       blobs_(options, env, directory_, &versions_, &mutex_),
       waiters_(env.scheduler),
       sync_(env.scheduler, options_.sync_gather_micros, [this] { return SyncLogs(); }),
@@ -171,7 +172,14 @@ Result<std::unique_ptr<Db>> Db::Open(const Options& options, const env::Env& env
   Options complete = options;
   KVFS_ASSIGN_OR_RETURN(complete.cipher,
                         OpenCipher(env.files, directory, options.encryption_key.get()));
-  auto db = std::make_unique<DbImpl>(complete, env, directory, std::move(lock));
+  env::Env own_env = env;
+  std::unique_ptr<HeldReserve> reserve;
+  if (options.holds_reserve && !options.read_only) {
+    KVFS_ASSIGN_OR_RETURN(reserve, HeldReserve::Open(env.files, directory));
+    own_env.files = reserve.get();
+  }
+  auto db =
+      std::make_unique<DbImpl>(complete, own_env, directory, std::move(lock), std::move(reserve));
   KVFS_RETURN_IF_ERROR(db->OpenStore());
   return std::unique_ptr<Db>(std::move(db));
 }
@@ -194,6 +202,10 @@ Status DbImpl::OpenStore() {
     KVFS_RETURN_IF_ERROR(RemoveLeftovers(/*is_recovered=*/false));
     KVFS_RETURN_IF_ERROR(FinishRecovery());
     KVFS_RETURN_IF_ERROR(RemoveLeftovers(/*is_recovered=*/true));
+    std::unique_lock lock(mutex_);
+    const uint64_t own = OwnBytes();
+    lock.unlock();
+    KVFS_RETURN_IF_ERROR(space_.HoldReserve(own));
     StartBackground();
   }
   return Status::Ok();

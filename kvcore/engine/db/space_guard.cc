@@ -15,8 +15,19 @@ constexpr uint64_t kCreditPerByte = 2;
 constexpr uint64_t kCreditPerWrite = 128;
 }  // namespace
 
-SpaceGuard::SpaceGuard(const Options& options, const env::Env& env, std::string directory)
-    : options_(options), env_(env), directory_(std::move(directory)) {}
+SpaceGuard::SpaceGuard(const Options& options, const env::Env& env, std::string directory,
+                       HeldReserve* held)
+    : options_(options), env_(env), directory_(std::move(directory)), held_(held) {}
+
+// Freeing space writes a new log and at most what the store holds, so a small store needs little.
+Status SpaceGuard::HoldReserve(uint64_t own) {
+  if (held_ == nullptr) {
+    return Status::Ok();
+  }
+  const uint64_t needed = (own / HeldReserve::kStepBytes + 2) * HeldReserve::kStepBytes;
+  const uint64_t most = options_.capacity_bytes == 0 ? options_.reserve_bytes : CapacityReserve();
+  return held_->Hold(std::min(needed, most));
+}
 
 // Within a bound the reserve is smaller where the bound is small.
 uint64_t SpaceGuard::CapacityReserve() const {
@@ -57,6 +68,7 @@ Status SpaceGuard::Check(uint64_t bytes, bool may_use_reserve, uint64_t own, uin
   if (may_use_reserve) {
     return Status::Ok();
   }
+  KVFS_RETURN_IF_ERROR(HoldReserve(own));
   uint64_t left = kMostCredit * kCreditShare;
   if (options_.capacity_bytes != 0) {
     const uint64_t wanted = own + promised + bytes + CapacityReserve();

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "kvcore/base/status.h"
+#include "kvcore/engine/db/held_reserve.h"
 #include "kvcore/engine/util/options.h"
 #include "kvcore/env/env.h"
 
@@ -16,7 +17,12 @@ namespace kvfs::engine {
 
 class SpaceGuard {
  public:
-  SpaceGuard(const Options& options, const env::Env& env, std::string directory);
+  // `held` is borrowed, and may be null.
+  SpaceGuard(const Options& options, const env::Env& env, std::string directory,
+             HeldReserve* held = nullptr);
+
+  // Fits the held reserve to a store of `own` bytes. Check does so too.
+  Status HoldReserve(uint64_t own);
 
   // kNoSpace if `bytes` more would touch the reserve. `own`: size of the directory; `promised`:
   // bytes taken in that background work has yet to write.
@@ -39,6 +45,7 @@ class SpaceGuard {
   const Options options_;
   const env::Env env_;
   const std::string directory_;
+  HeldReserve* const held_;
   std::mutex mutex_;
   bool known_ = false;
   env::SpaceInfo disk_;

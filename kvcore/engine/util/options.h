@@ -50,6 +50,8 @@ struct Options {
   int64_t sync_gather_micros = 100;
   // Free space on the disk below which only deletes are taken. 0 .. 1 TiB.
   uint64_t reserve_bytes = 64u << 20;
+  // Also keeps up to `reserve_bytes` allocated, for when other programs fill the disk.
+  bool holds_reserve = false;
   // Bound on the size of everything in the directory, 0 = the disk's. Writes that would exceed it
   // are refused with NoSpace; deletes are taken.
   uint64_t capacity_bytes = 0;
