@@ -249,6 +249,7 @@ class NodeServiceImpl final : public NodeService {
     node::NodeOptions store;
     store.memory_bytes = options_.memory_bytes / 2;  // the rest: messages, tables being built
     store.capacity_bytes = options_.capacity_bytes;
+    store.holds_reserve = true;
     store.holder =
         options_.node == 0 || !options_.has_admin_socket
             ? "pid " + std::to_string(getpid()) + ", a node of cluster " + options_.cluster

@@ -86,6 +86,7 @@ node::NodeOptions ToNodeOptions(const MountPlaces& places, const MountOptions& o
   node::NodeOptions node;
   node.memory_bytes = DivideMemory(options.memory_bytes).store;
   node.capacity_bytes = options.capacity_bytes;
+  node.holds_reserve = true;
   node.encryption_key = options.encryption_key;
   node.holder = "pid " + std::to_string(getpid()) + ", mounting it at " + places.mountpoint;
   return node;
