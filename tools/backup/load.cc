@@ -2,11 +2,9 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
@@ -15,6 +13,7 @@
 #include <set>
 
 #include "kvcore/env/posix/unique_fd.h"
+#include "tools/backup/entry_files.h"
 #include "tools/backup/frames.h"
 #include "tools/common/os/paths.h"
 
@@ -23,15 +22,10 @@ namespace {
 
 using env::posix::UniqueFd;
 
-constexpr uint32_t kPermissionBits = 07777;
 // Lies in the directory while it is being filled, and says from what, in one line; behind it the
 // files whose content is damaged, each with a zero byte at its end.
 constexpr char kMarkerName[] = ".kvfs-restore";
 constexpr size_t kMostNamed = 1000;
-
-timespec ToTimespec(const backup::Time& time) {
-  return {.tv_sec = time.seconds(), .tv_nsec = static_cast<long>(time.nanos())};
-}
 
 class Loader {
  public:
@@ -203,7 +197,7 @@ class Loader {
       return Status::Ok();
     }
     if (!exists) {
-      return Make(entry, directory, name, path);
+      return Make(entry, directory, path);
     }
     if ((there.st_mode & S_IFMT) != (entry.mode() & S_IFMT)) {
       return LeaveAlone(path);
@@ -216,7 +210,7 @@ class Loader {
     const bool is_same = S_ISLNK(entry.mode())
                              ? std::filesystem::read_symlink(Reached(name), error) == entry.target()
                              : there.st_rdev == entry.rdev();
-    return is_same ? SetAttributes(entry, Reached(name), path) : LeaveAlone(path);
+    return is_same ? SetEntryAttributes(directory, name, entry, Shown(path)) : LeaveAlone(path);
   }
 
   Status LeaveAlone(const std::string& path) {
@@ -284,7 +278,7 @@ class Loader {
     if (unlinkat(directory, file.entry.name().c_str(), 0) != 0) {
       return ErrnoStatus("cannot replace " + Shown(file.path), errno);
     }
-    KVFS_RETURN_IF_ERROR(Make(file.entry, directory, file.entry.name(), file.path));
+    KVFS_RETURN_IF_ERROR(Make(file.entry, directory, file.path));
     for (const backup::Content& content : file.contents) {
       KVFS_RETURN_IF_ERROR(WriteChunks(content));
     }
@@ -335,45 +329,22 @@ class Loader {
   Status LeaveDirectory() {
     const Level level = std::move(levels_.back());
     levels_.pop_back();
-    return SetAttributes(level.entry, "/proc/self/fd/" + std::to_string(level.fd.get()) + "/.",
-                         level.path);
+    return SetEntryAttributes(level.fd.get(), ".", level.entry, Shown(level.path));
   }
 
-  Status Make(const backup::Entry& entry, int directory, const std::string& name,
-              const std::string& path) {
-    if (S_ISREG(entry.mode())) {
-      file_ =
-          UniqueFd(openat(directory, name.c_str(),
-                          O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR));
-      if (file_.get() < 0) {
-        return ErrnoStatus("cannot create " + Shown(path), errno);
-      }
-      file_entry_ = entry;
-      file_path_ = path;
-      counts_.bytes += entry.size();
-      return entry.data().empty() ? Status::Ok() : WriteAt(0, entry.data());
+  Status Make(const backup::Entry& entry, int directory, const std::string& path) {
+    KVFS_ASSIGN_OR_RETURN(file_, CreateEntry(directory, entry, Shown(path)));
+    if (!S_ISREG(entry.mode())) {
+      return SetEntryAttributes(directory, entry.name(), entry, Shown(path));
     }
-    const int made = S_ISLNK(entry.mode())
-                         ? symlinkat(entry.target().c_str(), directory, name.c_str())
-                         : mknodat(directory, name.c_str(),
-                                   (entry.mode() & S_IFMT) | S_IRUSR | S_IWUSR, entry.rdev());
-    if (made != 0) {
-      return ErrnoStatus("cannot create " + Shown(path), errno);
-    }
-    return SetAttributes(entry, Reached(name), path);
+    file_entry_ = entry;
+    file_path_ = path;
+    counts_.bytes += entry.size();
+    return WriteAt(0, entry.data());
   }
 
   Status WriteAt(uint64_t offset, ByteView bytes) {
-    size_t done = 0;
-    while (done < bytes.size()) {
-      const ssize_t put = pwrite(file_.get(), bytes.data() + done, bytes.size() - done,
-                                 static_cast<off_t>(offset + done));
-      if (put < 0 && errno != EINTR) {
-        return ErrnoStatus("cannot write " + Shown(file_path_), errno);
-      }
-      done += put > 0 ? static_cast<size_t>(put) : 0;
-    }
-    return Status::Ok();
+    return WriteFully(file_.get(), offset, bytes, Shown(file_path_));
   }
 
   Status WriteChunks(const backup::Content& content) {
@@ -416,29 +387,8 @@ class Loader {
     }
     // Closed first: what close publishes has times of its own.
     file_ = UniqueFd();
-    return SetAttributes(file_entry_, Reached(file_entry_.name()), file_path_);
-  }
-
-  Status SetAttributes(const backup::Entry& entry, const std::string& reached,
-                       const std::string& path) {
-    if (lchown(reached.c_str(), entry.uid(), entry.gid()) != 0 && geteuid() == 0) {
-      return ErrnoStatus("cannot set the owner of " + Shown(path), errno);
-    }
-    if (!S_ISLNK(entry.mode()) && chmod(reached.c_str(), entry.mode() & kPermissionBits) != 0) {
-      return ErrnoStatus("cannot set the permissions of " + Shown(path), errno);
-    }
-    for (const backup::Xattr& xattr : entry.xattrs()) {
-      if (lsetxattr(reached.c_str(), xattr.name().c_str(), xattr.value().data(),
-                    xattr.value().size(), 0) != 0) {
-        return ErrnoStatus(
-            "cannot set the extended attribute " + xattr.name() + " of " + Shown(path), errno);
-      }
-    }
-    const std::array<timespec, 2> times{ToTimespec(entry.atime()), ToTimespec(entry.mtime())};
-    if (utimensat(AT_FDCWD, reached.c_str(), times.data(), AT_SYMLINK_NOFOLLOW) != 0) {
-      return ErrnoStatus("cannot set the times of " + Shown(path), errno);
-    }
-    return Status::Ok();
+    return SetEntryAttributes(levels_.back().fd.get(), file_entry_.name(), file_entry_,
+                              Shown(file_path_));
   }
 
   const LoadRequest& request_;
