@@ -258,6 +258,20 @@ class Commands {
           ->type_name("NAME");
       return Run([this] { return BackupsCommand(flags_, backup_); });
     });
+    Add(app, "export", "Write the files of an unmounted store to a directory",
+        [this](CLI::App* sub) {
+          sub->add_option("DATA_DIR", flags_.store, "Data directory that is not in use")
+              ->required();
+          sub->add_option("OUT", path_, "New or empty target directory, on any filesystem")
+              ->required();
+          AddEncryptionKey(sub);
+          sub->footer(
+              "Needs neither FUSE nor a network, and does not change the store. Unsent\nchanges, "
+              "machine-local files and all versions of a conflict are included.\nFiles that are "
+              "damaged or not on this machine are listed and left out,\nand the exit code is then "
+              "2.");
+          return Run([this] { return ExportCommand(flags_, path_); });
+        });
   }
 
   void AddTrash(CLI::App* app) {

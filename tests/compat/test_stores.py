@@ -101,6 +101,21 @@ class Stores(unittest.TestCase):
             mount.stop()
 
     @for_each_release
+    def test_export(self, release):
+        for name in "standalone", "encrypted", "machines", "joined":
+            if not os.path.exists(os.path.join(release, name + ".json")):
+                continue
+            with self.subTest(store=name), fixtures.scratch() as base:
+                state = fixtures.unpack(release, name, base)
+                data = os.path.dirname(min(glob.glob(base + "/**/FORMAT", recursive=True)))
+                key = ["--encryption-key", fixtures.write_key(base)] if name == "encrypted" else []
+                out = os.path.join(base, "out")
+                admin_json("export", data, out, *key)
+                self.assert_tree(out, state["tree"], without=("apart",))
+                if "left" in state:
+                    self.assert_tree(os.path.join(out, "apart/left"), state["left"])
+
+    @for_each_release
     def test_backup(self, release):
         with fixtures.scratch() as base:
             tree = fixtures.unpack(release, "backup", base)["tree"]

@@ -17,7 +17,8 @@ struct FsckFlags {
 };
 
 // kBusy if the directory is in use. Verifies the engine's files, then what is in them. Without
-// `repair` nothing is changed. Interrupted: as CheckInPieces.
+// `repair` nothing is changed; with it, the store of a cluster is refused. Interrupted: as
+// CheckInPieces.
 Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
                                             const FsckFlags& flags, const KeySource& encryption,
                                             const Interrupts* interrupts);

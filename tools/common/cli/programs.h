@@ -18,14 +18,15 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
                  "umount", "unpin"})) {
     return "kvfs";
   }
-  if (is_one_of({"abort",      "apply",   "backup",         "backups", "bench",
-                 "checkpoint", "config",  "conflicts",      "engine",  "explain",
-                 "fsck",       "gc",      "hints",          "keygen",  "keys",
-                 "kv",         "leave",   "log-level",      "members", "metrics",
-                 "plan",       "profile", "quota",          "recover", "remove",
-                 "repair",     "replace", "restore",        "ring",    "rotate-key",
-                 "salvage",    "scrub",   "support-bundle", "top",     "trace",
-                 "transfers",  "trash",   "upgrade",        "verify",  "wait-converged"})) {
+  if (is_one_of({"abort",         "apply",     "backup",    "backups",        "bench",
+                 "checkpoint",    "config",    "conflicts", "engine",         "explain",
+                 "export",        "fsck",      "gc",        "hints",          "keygen",
+                 "keys",          "kv",        "leave",     "log-level",      "members",
+                 "metrics",       "plan",      "profile",   "quota",          "recover",
+                 "remove",        "repair",    "replace",   "restore",        "ring",
+                 "rotate-key",    "salvage",   "scrub",     "support-bundle", "top",
+                 "trace",         "transfers", "trash",     "upgrade",        "verify",
+                 "wait-converged"})) {
     return "kvfs-admin";
   }
   return {};

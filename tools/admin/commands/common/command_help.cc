@@ -76,6 +76,7 @@ constexpr CommandHelp kHelp[] = {
      "restore /media/disk/backups /mnt/new --name 20260131T120000Z"},
     {"backups", kKeep, Asks::kNobody,
      "backups /media/disk/backups\nbackups /media/disk/backups --verify"},
+    {"export", kKeep, Asks::kNobody, "export /var/lib/kvfs /media/disk/files"},
     {"trash", kKeep, Asks::kNobody, ""},
     {"trash list", "", Asks::kNobody, "trash list ~/kvfs"},
     {"trash restore", "", Asks::kNobody, "trash restore ~/kvfs/thesis.pdf"},

@@ -8,6 +8,7 @@
 #include <ctime>
 
 #include "kvcore/base/plural.h"
+#include "tools/admin/check/export_tree.h"
 #include "tools/admin/commands/common/standard_error.h"
 #include "tools/admin/commands/files/copy_commands.h"
 #include "tools/admin/commands/files/local_commands.h"
@@ -50,6 +51,7 @@ class Progress {
     line_.Show(Plural(count, noun) + ", " + FormatSize(bytes) + ": " +
                ProgressText(done, whole, bytes, took.count()));
   }
+  void Clear() { line_.Clear(); }
   const std::atomic<bool>* is_cancelled() const { return &is_cancelled_; }
 
  private:
@@ -227,6 +229,44 @@ Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {
                   "another directory to get the version in the backup");
   }
   return counts.damaged.empty() && counts.in_the_way.empty() ? kExitOk : kExitProblems;
+}
+
+Result<int> ExportCommand(const AdminFlags& flags, const std::string& target) {
+  if (flags.store.empty() || target.empty()) {
+    return Status::InvalidArgument("a path is empty");
+  }
+  Progress progress;
+  ExportRequest request;
+  KVFS_ASSIGN_OR_RETURN(request.data_directory, LocateStore(flags.store));
+  KVFS_ASSIGN_OR_RETURN(request.target, ResolvedPath(target));
+  request.encryption = flags.encryption;
+  request.progress = [&](const ExportCounts& counts) {
+    if (progress.IsDue()) {
+      // Compressed or shared content can outgrow the estimate.
+      progress.Show(counts.entries, "file", counts.bytes, counts.bytes,
+                    counts.bytes < counts.whole_bytes ? counts.whole_bytes : 0);
+    }
+    return !*progress.is_cancelled();
+  };
+  json problems = json::array();
+  request.report = [&](const ExportProblem& problem) {
+    problems.push_back(
+        {{"path", problem.path}, {"kind", problem.kind}, {"message", problem.message}});
+    progress.Clear();
+    PrintToStderr(problem.message);
+  };
+  KVFS_ASSIGN_OR_RETURN(const ExportCounts counts, Export(request));
+  progress.Clear();
+  if (flags.json) {
+    PrintJson({{"directory", request.target},
+               {"entries", counts.entries},
+               {"bytes", counts.bytes},
+               {"problems", problems}});
+  } else {
+    PrintLine(EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) + ", in " +
+              request.target + (problems.empty() ? "" : "; " + Plural(problems.size(), "problem")));
+  }
+  return problems.empty() ? kExitOk : kExitProblems;
 }
 
 Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup) {

@@ -1,5 +1,5 @@
-// `kvfs-admin backup`, `restore` and `backups`. Each prints its answer and returns an exit code, or
-// the error to be printed.
+// `kvfs-admin backup`, `restore`, `backups` and `export`. Each prints its answer and returns an exit
+// code, or the error to be printed.
 #pragma once
 
 #include <string>
@@ -20,5 +20,7 @@ struct BackupFlags {
 Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup);
 Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup);
 Result<int> BackupsCommand(const AdminFlags& flags, const BackupFlags& backup);
+// Writes the files of the data directory `flags.store` to `target`.
+Result<int> ExportCommand(const AdminFlags& flags, const std::string& target);
 
 }  // namespace kvfs::tools

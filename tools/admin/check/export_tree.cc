@@ -1,0 +1,406 @@
+#include "tools/admin/check/export_tree.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/names.h"
+#include "kvcore/env/posix/posix_env.h"
+#include "tools/admin/check/stored_tree.h"
+#include "tools/backup/entry_files.h"
+#include "tools/common/os/paths.h"
+
+namespace kvfs::tools {
+namespace {
+
+using env::posix::UniqueFd;
+
+backup::Entry EntryOf(const fs::pb::Inode& record, const Bytes& name) {
+  backup::Entry entry;
+  entry.set_name(name);
+  entry.set_mode(record.mode());
+  entry.set_uid(record.uid());
+  entry.set_gid(record.gid());
+  entry.set_rdev(record.rdev());
+  entry.mutable_atime()->set_seconds(record.atime().seconds());
+  entry.mutable_atime()->set_nanos(record.atime().nanos());
+  entry.mutable_mtime()->set_seconds(record.mtime().seconds());
+  entry.mutable_mtime()->set_nanos(record.mtime().nanos());
+  return entry;
+}
+
+// One of the two stores of a data directory: the shared one, or that of the machine-local files.
+struct ExportSource {
+  ExportSource(std::unique_ptr<OfflineStore> opened, std::string path, env::Env env)
+      : store(std::move(opened)), directory(std::move(path)), tree(store.get(), env) {}
+
+  const std::unique_ptr<OfflineStore> store;
+  const std::string directory;
+  StoredTree tree;
+  std::set<fs::Ino> seen;
+  std::map<fs::Ino, std::string> linked;  // the first path of each file with several names
+};
+
+// A directory of the target that is being filled.
+struct ExportDirectory {
+  // Returns a name that is free, and takes it.
+  Bytes Claim(const Bytes& wanted) {
+    Bytes name = wanted.substr(0, fs::kMaxNameBytes);
+    for (int number = 1; !taken.insert(name).second; ++number) {
+      const std::string suffix = ".conflict-" + std::to_string(number);
+      name = wanted.substr(0, fs::kMaxNameBytes - suffix.size()) + suffix;
+    }
+    return name;
+  }
+
+  UniqueFd fd;
+  std::string path;  // below the target, with a leading slash; empty for the target itself
+  std::set<Bytes> taken;
+};
+
+// Its methods return only the errors that end the export.
+class Exporter {
+ public:
+  // `local` is null if there are no machine-local files.
+  Exporter(const ExportRequest& request, ExportSource* shared, ExportSource* local)
+      : request_(request), shared_(shared), local_(local) {}
+
+  Result<ExportCounts> Run() {
+    KVFS_RETURN_IF_ERROR(MakeDirectories(request_.target));
+    top_.fd = UniqueFd(open(request_.target.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (top_.fd.get() < 0) {
+      return ErrnoStatus("cannot open " + request_.target, errno);
+    }
+    Prepare(shared_);
+    if (local_ != nullptr) {
+      Prepare(local_);
+      for (const StoredTree::Name& shadow : NamesIn(local_, fs::kRootIno, local_->directory)) {
+        shadows_[shadow.name] = shadow.ref;
+      }
+    }
+    KVFS_RETURN_IF_ERROR(FillDirectory(shared_, fs::kRootIno, &top_));
+    KVFS_RETURN_IF_ERROR(WriteNameless(shared_));
+    KVFS_RETURN_IF_ERROR(local_ == nullptr ? Status::Ok() : WriteNameless(local_));
+    KVFS_RETURN_IF_ERROR(FinishDirectory(shared_, fs::kRootIno, top_));
+    // The user may delete the store next.
+    if (syncfs(top_.fd.get()) != 0) {
+      return ErrnoStatus("cannot write " + request_.target, errno);
+    }
+    return counts_;
+  }
+
+ private:
+  std::string Shown(const std::string& path) const { return request_.target + path; }
+
+  void ReportUnreadable(const std::string& shown, fs::Errno error, const std::string& outcome) {
+    const bool is_damaged = error == fs::Errno(EIO);
+    request_.report({shown, is_damaged ? "damaged" : "missing",
+                     shown + (is_damaged ? " is damaged in the store" : " is not on this machine") +
+                         "; " + outcome});
+  }
+
+  // Reports what the target has refused.
+  Status Tolerate(const Status& status, const std::string& path) {
+    if (!status.ok() && status.code() != Code::kNoSpace) {
+      request_.report({Shown(path), "refused", status.message()});
+      return Status::Ok();
+    }
+    return status;
+  }
+
+  Status ShowProgress() const {
+    return request_.progress(counts_) ? Status::Ok() : Status::Unavailable("interrupted");
+  }
+
+  void Prepare(ExportSource* source) {
+    source->seen.insert(fs::kRootIno);
+    const engine::Stats stats = source->store->db()->GetStats();
+    counts_.whole_bytes += stats.DiskBytes();
+    if (!stats.background_error.ok()) {
+      request_.report({source->directory, "damaged",
+                       stats.background_error.message() + "; the latest changes are missing"});
+    }
+    if (!source->store->KeepsAllKeys()) {
+      request_.report({source->directory, "missing",
+                       source->directory + " holds only a part of its cluster's directories"});
+    }
+  }
+
+  std::vector<StoredTree::Name> NamesIn(ExportSource* source, fs::Ino directory,
+                                        const std::string& shown) {
+    std::vector<StoredTree::Name> names;
+    if (const fs::Errno listed = source->tree.ListNames(directory, &names); !listed.ok()) {
+      ReportUnreadable(shown, listed, "some of its entries were not exported");
+    }
+    return names;
+  }
+
+  // The shadow is the directory of the local store that holds a shared directory's local children.
+  std::optional<fs::InodeRef> ShadowOf(const ExportSource* source, fs::Ino directory) const {
+    const auto found = shadows_.find(std::to_string(directory));
+    return source == shared_ && found != shadows_.end() ? std::optional(found->second)
+                                                        : std::nullopt;
+  }
+
+  Status FillDirectory(ExportSource* source, fs::Ino ino, ExportDirectory* directory) {
+    // Local names go first: as on the mount, they prevail over shared ones.
+    if (const auto shadow = ShadowOf(source, ino)) {
+      local_->seen.insert(shadow->ino);
+      KVFS_RETURN_IF_ERROR(FillDirectory(local_, shadow->ino, directory));
+    }
+    std::vector<StoredTree::Name> names = NamesIn(source, ino, Shown(directory->path));
+    for (StoredTree::Name& name : names) {
+      name.name = directory->Claim(name.name);
+    }
+    for (const StoredTree::Name& name : names) {
+      KVFS_RETURN_IF_ERROR(WriteInode(source, name.ref, name.name, directory));
+    }
+    return Status::Ok();
+  }
+
+  // Comes last, because the mode may forbid new entries, and they would change the mtime.
+  Status FinishDirectory(ExportSource* source, fs::Ino ino, const ExportDirectory& directory) {
+    auto versions = source->tree.Load({ino, ino});
+    if (!versions.ok()) {
+      ReportUnreadable(Shown(directory.path), versions.error(), "its attributes were not exported");
+      return Status::Ok();
+    }
+    fs::pb::Inode& record = versions->front().record;
+    if (const auto shadow = ShadowOf(source, ino)) {
+      const auto local = local_->tree.Load(*shadow);
+      if (local.ok() && fs::GetTime(local->front().record.mtime()) > fs::GetTime(record.ctime())) {
+        *record.mutable_mtime() = local->front().record.mtime();
+      }
+    }
+    if (source == local_ && record.sole_link().parent() == fs::kRootIno) {
+      record.clear_xattr_bits();  // those of a shadow are kvfs's own
+    }
+    return SetAttributes(source, versions->front(), directory.fd.get(), ".", directory.path);
+  }
+
+  Status SetAttributes(ExportSource* source, const StoredTree::Version& version, int directory,
+                       const Bytes& name, const std::string& path) {
+    backup::Entry entry = EntryOf(version.record, name);
+    if (version.record.xattr_bits() != 0) {
+      if (const fs::Errno read = source->tree.ReadXattrs(version.ref, &entry); !read.ok()) {
+        ReportUnreadable(Shown(path), read, "some of its extended attributes were not exported");
+      }
+    }
+    const Status set = SetEntryAttributes(directory, name, entry, Shown(path));
+    if (!set.ok() && entry.xattrs_size() > 0) {
+      // A target without extended attributes still gets modes and times. If that fails too, the
+      // first error stands for both.
+      entry.clear_xattrs();
+      (void)SetEntryAttributes(directory, name, entry, Shown(path));
+    }
+    return Tolerate(set, path);
+  }
+
+  Result<ExportDirectory> MakeDirectory(const ExportDirectory& parent, const Bytes& name) const {
+    ExportDirectory directory{.path = parent.path + "/" + name};
+    if (mkdirat(parent.fd.get(), name.c_str(), S_IRWXU) == 0) {
+      directory.fd = UniqueFd(
+          openat(parent.fd.get(), name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    }
+    if (directory.fd.get() < 0) {
+      return ErrnoStatus("cannot create " + Shown(directory.path), errno);
+    }
+    return directory;
+  }
+
+  // `name` has been claimed in `parent`.
+  Status WriteInode(ExportSource* source, fs::InodeRef ref, const Bytes& name,
+                    ExportDirectory* parent) {
+    KVFS_RETURN_IF_ERROR(ShowProgress());
+    const std::string path = parent->path + "/" + name;
+    const bool is_new = source->seen.insert(ref.ino).second;
+    if (ref.ino == ref.home) {
+      if (!is_new) {  // concurrent moves can give a directory two names, or form a cycle
+        return Status::Ok();
+      }
+      auto directory = MakeDirectory(*parent, name);
+      if (!directory.ok()) {
+        return Tolerate(directory.error(), path);
+      }
+      ++counts_.entries;
+      KVFS_RETURN_IF_ERROR(FillDirectory(source, ref.ino, &*directory));
+      return FinishDirectory(source, ref.ino, *directory);
+    }
+    if (const auto first = source->linked.find(ref.ino); first != source->linked.end()) {
+      if (linkat(top_.fd.get(), first->second.c_str() + 1, parent->fd.get(), name.c_str(), 0) ==
+          0) {
+        ++counts_.entries;
+        return Status::Ok();
+      }
+      KVFS_RETURN_IF_ERROR(Tolerate(
+          ErrnoStatus(Shown(path) + " is a copy: cannot link it to " + Shown(first->second), errno),
+          path));
+    }
+    const auto versions = source->tree.Load(ref);
+    if (!versions.ok()) {
+      ReportUnreadable(Shown(path), versions.error(), "it was not exported");
+      return Status::Ok();
+    }
+    for (const StoredTree::Version& version : *versions) {
+      const Bytes own = version.lost ? parent->Claim(fs::ConflictName(name, *version.lost)) : name;
+      KVFS_RETURN_IF_ERROR(WriteFile(source, version, own, *parent));
+    }
+    return Status::Ok();
+  }
+
+  Status WriteFile(ExportSource* source, const StoredTree::Version& version, const Bytes& name,
+                   const ExportDirectory& parent) {
+    const std::string path = parent.path + "/" + name;
+    backup::Entry entry = EntryOf(version.record, name);
+    entry.set_target(version.inline_bytes);
+    auto file = CreateEntry(parent.fd.get(), entry, Shown(path));
+    if (!file.ok()) {
+      return Tolerate(file.error(), path);
+    }
+    if (S_ISREG(entry.mode())) {
+      Status written;
+      Status may_go_on;
+      const fs::Errno read = source->tree.ReadData(version, [&](uint64_t offset, ByteView bytes) {
+        counts_.bytes += bytes.size();
+        written = WriteFully(file->get(), offset, bytes, Shown(path));
+        may_go_on = ShowProgress();
+        return written.ok() && may_go_on.ok();
+      });
+      if (read.ok() && ftruncate(file->get(), static_cast<off_t>(version.record.size())) != 0) {
+        written = ErrnoStatus("cannot write " + Shown(path), errno);
+      }
+      *file = UniqueFd();  // on some filesystems, closing sets the mtime
+      if (!read.ok() || !written.ok()) {
+        // A part of a file would pass for the whole.
+        if (unlinkat(parent.fd.get(), name.c_str(), 0) != 0) {
+          return ErrnoStatus("cannot remove the incomplete " + Shown(path), errno);
+        }
+        if (written.ok() && may_go_on.ok()) {
+          ReportUnreadable(Shown(path), read, "it was not exported");
+        }
+        return may_go_on.ok() ? Tolerate(written, path) : may_go_on;
+      }
+    }
+    ++counts_.entries;
+    if (version.record.nlink() > 1 && !version.lost.has_value()) {
+      source->linked.emplace(version.ref.ino, path);
+    }
+    return SetAttributes(source, version, parent.fd.get(), name, path);
+  }
+
+  // Returns the inodes that the walk has not reached, by number.
+  std::map<fs::Ino, fs::pb::Inode> FindNameless(ExportSource* source) {
+    std::set<Bytes> keys;
+    bool is_complete = source->store->ListKeys(&keys).ok();
+    std::map<fs::Ino, fs::pb::Inode> nameless;
+    for (const Bytes& key : keys) {
+      std::vector<fs::pb::Inode> records;
+      if (const auto home = fs::keys::HomeOfPk(key)) {
+        is_complete &= source->tree.ListInodes(*home, &records).ok();
+      }
+      for (const fs::pb::Inode& record : records) {
+        if (!source->seen.contains(record.ino())) {
+          nameless.emplace(record.ino(), record);
+        }
+      }
+    }
+    if (!is_complete) {
+      ReportUnreadable(source->directory, EIO, "files that have lost their names may be missing");
+    }
+    return nameless;
+  }
+
+  // Rescues what no path leads to: the contents of a damaged directory, or of one that another
+  // machine has removed in a conflict that is not resolved yet.
+  Status WriteNameless(ExportSource* source) {
+    const std::map<fs::Ino, fs::pb::Inode> nameless = FindNameless(source);
+    // The tops of the lost trees come first, so that the rest keeps its names.
+    for (const bool only_tops : {true, false}) {
+      for (const auto& [ino, record] : nameless) {
+        std::vector<StoredTree::Name> names;
+        if (source->seen.contains(ino) ||
+            (only_tops &&
+             (nameless.contains(record.sole_link().parent()) || !record.has_sole_link())) ||
+            (S_ISDIR(record.mode()) && !ShadowOf(source, ino).has_value() &&
+             source->tree.ListNames(ino, &names).ok() && names.empty())) {
+          continue;
+        }
+        if (lost_and_found_.fd.get() < 0) {
+          KVFS_ASSIGN_OR_RETURN(lost_and_found_, MakeDirectory(top_, top_.Claim("lost+found")));
+        }
+        const Bytes& last_name = record.sole_link().name();
+        const Bytes name = lost_and_found_.Claim(
+            std::to_string(ino) + (fs::CheckName(last_name).ok() ? "-" + last_name : ""));
+        const std::string shown = Shown(lost_and_found_.path + "/" + name);
+        request_.report({shown, "nameless", shown + " has no path in the store"});
+        KVFS_RETURN_IF_ERROR(WriteInode(source, {ino, record.home()}, name, &lost_and_found_));
+      }
+    }
+    return Status::Ok();
+  }
+
+  const ExportRequest& request_;
+  ExportSource* const shared_;
+  ExportSource* const local_;
+  std::map<Bytes, fs::InodeRef> shadows_;  // by name, which is the shared directory's inode number
+  ExportDirectory top_;
+  ExportDirectory lost_and_found_;  // made when it is needed
+  ExportCounts counts_;
+};
+
+Status CheckExportTarget(const ExportRequest& request) {
+  if (IsWithin(request.target, request.data_directory)) {
+    return Status::InvalidArgument(request.target +
+                                   " is inside the data directory; export to another place");
+  }
+  std::error_code error;
+  if (std::filesystem::exists(request.target, error) &&
+      !(std::filesystem::is_directory(request.target, error) &&
+        std::filesystem::is_empty(request.target, error))) {
+    return Status::AlreadyExists(request.target +
+                                 " is not empty; export into an empty or new directory");
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+Result<ExportCounts> Export(const ExportRequest& request) {
+  constexpr int kThreads = 2;
+  KVFS_RETURN_IF_ERROR(CheckExportTarget(request));
+  env::posix::PosixEnv posix(kThreads);
+  const env::Env env = posix.env();
+  KVFS_ASSIGN_OR_RETURN(const auto key, LoadEncryptionKey(request.encryption));
+  const std::string command = "kvfs-admin export";
+  KVFS_ASSIGN_OR_RETURN(auto store, OfflineStore::Open(request.data_directory, key, command, env));
+  ExportSource shared(std::move(store), request.data_directory, env);
+
+  const std::string local_directory = LocalStoreIn(request.data_directory);
+  KVFS_ASSIGN_OR_RETURN(const bool has_local, env.files->Exists(local_directory));
+  std::optional<ExportSource> local;
+  if (has_local) {
+    auto opened = OfflineStore::Open(local_directory, key, command, env);
+    if (opened.ok()) {
+      local.emplace(std::move(*opened), local_directory, env);
+    } else {
+      request.report({local_directory, "damaged",
+                      opened.error().message() + "; no machine-local file was exported"});
+    }
+  }
+  auto counts = Exporter(request, &shared, local ? &*local : nullptr).Run();
+  if (!counts.ok()) {
+    return Status(counts.error().code(), counts.error().message() +
+                                             "; the export is incomplete, so empty " +
+                                             request.target + " before you repeat it");
+  }
+  return counts;
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,38 @@
+// Writes the files of a data directory that no daemon has open as plain files.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "kvcore/base/status.h"
+#include "tools/common/os/secrets.h"
+
+namespace kvfs::tools {
+
+struct ExportCounts {
+  uint64_t entries = 0;
+  uint64_t bytes = 0;        // of content, without holes
+  uint64_t whole_bytes = 0;  // an estimate, from the size of the store
+};
+
+struct ExportProblem {
+  std::string path;  // in the target, or the data directory
+  std::string kind;  // one word, for programs
+  std::string message;
+};
+
+struct ExportRequest {
+  std::string data_directory;
+  KeySource encryption;
+  std::string target;                                 // empty, or not there
+  std::function<bool(const ExportCounts&)> progress;  // returns false to cancel
+  std::function<void(const ExportProblem&)> report;
+};
+
+// Reports what it cannot read or reproduce, and goes on; a file is written whole or not at all.
+// Fails before it creates anything if the store is in use or does not open, or the target is not
+// empty. Fails later only if it is cancelled or the target's disk is full.
+Result<ExportCounts> Export(const ExportRequest& request);
+
+}  // namespace kvfs::tools

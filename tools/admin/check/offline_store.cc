@@ -1,0 +1,214 @@
+#include "tools/admin/check/offline_store.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kvcore/base/coding.h"
+#include "kvcore/client/api/forwarding_client.h"
+#include "kvcore/client/local_client.h"
+#include "kvcore/engine/util/file_names.h"
+#include "kvcore/env/posix/blocking_wait.h"
+#include "kvcore/journal/log/key_view.h"
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/store_items.h"
+#include "kvcore/node/node.h"
+#include "kvcore/proto/storage.pb.h"
+#include "kvcore/replication/merge/branch_view.h"
+#include "kvcore/versioning/merge.h"
+
+namespace kvfs::tools {
+namespace {
+
+using client::Item;
+using client::ItemKey;
+
+Item ItemOf(ByteView ck, versioning::VersionedValue value) {
+  const replication::VersionId version = versioning::IdOf(value);
+  return {Bytes(ck), version, std::move(value.siblings)};
+}
+
+// `base` serves the chunks. It has no primary and no clock, so all that needs them ends here.
+class OfflineClient final : public client::ForwardingClient {
+ public:
+  OfflineClient(client::Client* base, replication::LocalStore* store, env::Scheduler* scheduler)
+      : ForwardingClient(base),
+        replica_({.partition_bits = base->info().partition_bits}, store, scheduler) {}
+
+  Task<Result<std::optional<Item>>> Get(ItemKey key) override { co_return Read(key); }
+  Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override {
+    std::vector<std::optional<Item>> items;
+    for (const ItemKey& key : keys) {
+      KVFS_CO_ASSIGN_OR_RETURN(items.emplace_back(), Read(key));
+    }
+    co_return items;
+  }
+  Task<Result<std::vector<std::optional<Item>>>> GetRecent(std::vector<ItemKey> keys) override {
+    return GetMany(std::move(keys));
+  }
+  Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
+    co_return ReadRange(pk, begin, end, limit);
+  }
+  Task<Result<client::ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end,
+                                            uint32_t limit) override {
+    return Scan(std::move(pk), std::move(begin), std::move(end), limit);
+  }
+
+  // One replica cannot tell which jobs and references are still on their way.
+  Task<Result<bool>> IsWhole(Bytes /*pk*/) override { co_return false; }
+  Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t /*now_millis*/,
+                                                      uint32_t /*limit*/) override {
+    co_return std::vector<client::WorkItem>();
+  }
+  Task<Result<client::ReferencePage>> ListReferences(client::ReferenceCursor /*cursor*/) override {
+    co_return Status::Unavailable("the other replicas are not asked");
+  }
+
+  Task<client::CommitResult> Submit(client::Commit /*commit*/) override {
+    client::CommitResult result;
+    result.status = Refusal();
+    co_return result;
+  }
+  Task<Result<uint64_t>> AllocateInode() override { co_return Refusal(); }
+  client::HybridTime Now() override { return 0; }
+
+ private:
+  static Status Refusal() { return Status::ReadOnly("the store is open read-only"); }
+
+  Result<std::optional<Item>> Read(const ItemKey& key) {
+    KVFS_ASSIGN_OR_RETURN(const auto view, journal::KeyView::Load(&replica_, key.pk));
+    if (view.has_unmerged()) {
+      return view.Get(key.ck);
+    }
+    KVFS_ASSIGN_OR_RETURN(auto branch, replication::BranchView::Of(replica_.local(), key.pk));
+    KVFS_ASSIGN_OR_RETURN(auto value, branch.Item(key.ck));
+    if (!value.has_value() || IsAbsent(*value)) {
+      return std::optional<Item>();
+    }
+    return std::optional<Item>(ItemOf(key.ck, std::move(*value)));
+  }
+
+  Result<client::ScanPage> ReadRange(const Bytes& pk, const Bytes& begin, const Bytes& end,
+                                     uint32_t limit) {
+    KVFS_ASSIGN_OR_RETURN(const auto view, journal::KeyView::Load(&replica_, pk));
+    if (view.has_unmerged()) {
+      return view.Scan(begin, end, limit);
+    }
+    KVFS_ASSIGN_OR_RETURN(auto branch, replication::BranchView::Of(replica_.local(), pk));
+    replication::pb::Range range;
+    range.set_begin(begin);
+    range.set_end(end);
+    range.set_limit(limit);
+    replication::pb::Page stored;
+    KVFS_RETURN_IF_ERROR(branch.ReadRange(range, UINT64_MAX, &stored));
+    client::ScanPage page;
+    page.more = stored.more();
+    for (const replication::pb::Entry& entry : stored.entries()) {
+      KVFS_ASSIGN_OR_RETURN(auto value, versioning::Decode(entry.value()));
+      page.items.push_back(ItemOf(entry.ck(), std::move(value)));
+    }
+    return page;
+  }
+
+  replication::ReplicaStore replica_;
+};
+
+// Returns the partition key whose items the stored key is part of, if any.
+std::optional<ByteView> ItemOwner(ByteView key) {
+  const Bytes pending = journal::TablePrefix(journal::Table::kPending);
+  if (key.starts_with(pending)) {
+    key.remove_prefix(pending.size());
+    ByteView pk;
+    return GetLengthPrefixed(&key, &pk) ? std::optional(pk) : std::nullopt;
+  }
+  const auto parsed = replication::ParseKey(key, /*check_place=*/false);
+  const bool is_item = parsed.ok() && (parsed->kind == replication::KeyKind::kItem ||
+                                       parsed->kind == replication::KeyKind::kBranchItem);
+  return is_item ? std::optional(parsed->pk) : std::nullopt;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<OfflineStore>> OfflineStore::Open(const std::string& directory,
+                                                         std::shared_ptr<const SecretKey> key,
+                                                         const std::string& command, env::Env env) {
+  // The engine would leave its lock file in an empty directory.
+  KVFS_ASSIGN_OR_RETURN(const bool is_store,
+                        env.files->Exists(FilePath(directory, engine::FileKind::kFormat)));
+  if (!is_store) {
+    return Status::NotFound(directory + " contains no kvfs store");
+  }
+  node::NodeOptions options;
+  options.read_only = true;
+  options.holder = "pid " + std::to_string(getpid()) + ", " + command;
+  options.encryption_key = std::move(key);
+  auto opened =
+      env::posix::BlockingWait(node::OpenStore(node::EngineOptions(options), env, directory));
+  if (opened.status().code() == Code::kBusy) {
+    return Status::Busy(directory + " is in use: " + opened.error().message() +
+                        "; unmount it or stop its node first");
+  }
+  KVFS_RETURN_IF_ERROR(opened.status());
+  std::optional<node::Identity> identity = opened->identity;
+  if (!identity.has_value()) {
+    KVFS_RETURN_IF_ERROR(opened->db->GetStats().background_error);
+    return Status::InvalidArgument(directory +
+                                   ": the store is incomplete: its creation was interrupted");
+  }
+  return std::unique_ptr<OfflineStore>(
+      new OfflineStore(std::move(*opened), std::move(*identity), env));
+}
+
+OfflineStore::OfflineStore(node::OpenedStore opened, node::Identity identity, env::Env env)
+    : opened_(std::move(opened)), identity_(std::move(identity)), store_(opened_.db.get()) {
+  client::StoreInfo info = identity_.ToStoreInfo();
+  // A node that has joined takes the hash of names from the cluster, not from its identity.
+  const auto item =
+      replication::StoreItems(&store_).Get({replication::kClusterPk, replication::kInfoCk});
+  replication::pb::ClusterInfo cluster;
+  if (item.ok() && item->has_value() && cluster.ParseFromString((*item)->value())) {
+    info.name_hash_key = {cluster.name_hash_k0(), cluster.name_hash_k1()};
+    info.chunk_bytes = cluster.chunk_bytes();
+  }
+  base_ = std::make_unique<client::LocalClient>(std::move(info),
+                                                client::LocalClient::Parts{.store = &store_});
+  client_ = std::make_unique<OfflineClient>(base_.get(), &store_, env.scheduler);
+}
+
+bool OfflineStore::KeepsAll(bool (ring::Layout::*keeps)(ring::NodeId, uint32_t) const) const {
+  if (!opened_.layouts.has_value()) {
+    return !identity_.in_cluster;
+  }
+  const ring::Layout& layout = opened_.layouts->view.current();
+  for (uint32_t partition = 0; partition < layout.partition_count(); ++partition) {
+    if (!(layout.*keeps)(identity_.node_id, partition)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+Status OfflineStore::ListKeys(std::set<Bytes>* keys) {
+  // A scan ends at a damaged block, so each partition gets one of its own.
+  std::vector<std::pair<Bytes, Bytes>> ranges{replication::BranchRange()};
+  const Bytes pending = journal::TablePrefix(journal::Table::kPending);
+  ranges.emplace_back(pending, replication::PrefixEnd(pending));
+  for (uint32_t partition = 0; partition >> identity_.partition_bits == 0; ++partition) {
+    ranges.push_back(replication::PartitionRange(partition, identity_.partition_bits));
+  }
+  Status damage;
+  for (const auto& [begin, end] : ranges) {
+    const auto entries = store_.Scan(begin, end);
+    for (; entries->Valid(); entries->Next()) {
+      if (const auto pk = ItemOwner(entries->key())) {
+        keys->emplace(*pk);
+      }
+    }
+    damage = damage.ok() ? entries->status() : damage;
+  }
+  return damage;
+}
+
+}  // namespace kvfs::tools
