@@ -1,9 +1,11 @@
 #include "kvcore/base/hash.h"
 
+#include <openssl/err.h>
 #include <openssl/evp.h>
 
 #include <bit>
-#include <cassert>
+#include <cstdio>
+#include <cstdlib>
 
 #include "kvcore/base/coding.h"
 
@@ -18,11 +20,19 @@ Sha256Digest Sha256(ByteView data) {
   } context;
   Sha256Digest digest;
   unsigned int size = 0;
-  const bool ok = EVP_DigestInit_ex2(context.ctx, algorithm, nullptr) == 1 &&
+  const bool ok = algorithm != nullptr && context.ctx != nullptr &&
+                  EVP_DigestInit_ex2(context.ctx, algorithm, nullptr) == 1 &&
                   EVP_DigestUpdate(context.ctx, data.data(), data.size()) == 1 &&
                   EVP_DigestFinal_ex(context.ctx, digest.data(), &size) == 1;
-  assert(ok && size == digest.size());
-  (void)ok;
+  if (!ok || size != digest.size()) {
+    // Chunks are stored under their digests, so a wrong one would mix up the content of files.
+    std::fputs(
+        "kvfs: OpenSSL cannot compute SHA-256; check the providers in openssl.cnf and "
+        "OPENSSL_CONF\n",
+        stderr);
+    ERR_print_errors_fp(stderr);
+    std::abort();
+  }
   return digest;
 }
 

@@ -1,6 +1,7 @@
 #include "kvcore/base/hash.h"
 
 #include <gtest/gtest.h>
+#include <openssl/evp.h>
 
 #include <thread>
 #include <vector>
@@ -11,6 +12,12 @@ namespace kvfs {
 namespace {
 
 std::string Hex(ByteView data) { return ToHex(AsBytes(Sha256(data))); }
+
+TEST(Sha256DeathTest, FailureOfOpenSslEndsTheProcessAndNamesTheCause) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");  // a new process, which has not hashed yet
+  EXPECT_DEATH((EVP_set_default_properties(nullptr, "provider=absent"), Sha256("abc")),
+               "OpenSSL cannot compute SHA-256");
+}
 
 // FIPS 180-2, appendix B, and the empty message.
 TEST(Sha256Test, PublishedVectors) {

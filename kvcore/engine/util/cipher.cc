@@ -1,5 +1,6 @@
 #include "kvcore/engine/util/cipher.h"
 
+#include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
@@ -20,10 +21,12 @@ constexpr size_t kTagBytes = 16;
 constexpr size_t kMaxRememberedKeys = 1024;
 constexpr char kPurpose[] = "kvfs store session";
 
-// OpenSSL fails here for want of memory only, and what could not be encrypted must not be written.
+// OpenSSL fails here if it lacks memory or the algorithm. Plain text must then not be written.
 void Must(bool ok) {
   if (!ok) {
-    std::fputs("kvfs: OpenSSL cannot encrypt\n", stderr);
+    std::fputs("kvfs: OpenSSL cannot encrypt or decrypt; check the providers in openssl.cnf\n",
+               stderr);
+    ERR_print_errors_fp(stderr);
     std::abort();
   }
 }
@@ -136,10 +139,11 @@ bool Cipher::Open(const SealedPlace& place, ByteView sealed, char* out) const {
   char tag[kTagBytes];
   std::copy_n(sealed.end() - kTagBytes, kTagBytes, tag);
   int done = 0;
-  return EVP_CipherUpdate(evp, Raw(out), &done, Raw(sealed.data() + kFrontBytes),
-                          static_cast<int>(size)) == 1 &&
-         EVP_CIPHER_CTX_ctrl(evp, EVP_CTRL_AEAD_SET_TAG, kTagBytes, tag) == 1 &&
-         EVP_CipherFinal_ex(evp, Raw(out) + done, &done) == 1;
+  // Only the last step judges the data. A failure before it must not be taken for damage.
+  Must(EVP_CipherUpdate(evp, Raw(out), &done, Raw(sealed.data() + kFrontBytes),
+                        static_cast<int>(size)) == 1 &&
+       EVP_CIPHER_CTX_ctrl(evp, EVP_CTRL_AEAD_SET_TAG, kTagBytes, tag) == 1);
+  return EVP_CipherFinal_ex(evp, Raw(out) + done, &done) == 1;
 }
 
 }  // namespace kvfs::engine
