@@ -14,15 +14,13 @@ namespace {
 constexpr char kMonitorEndpoint[] = "inproc://kvfs.handshakes";
 
 // libzmq may have closed the descriptor since, so it must still be a connection to that port.
-void EndConnection(int fd, const std::string& endpoint) {
+bool IsConnectionTo(int fd, const std::string& endpoint) {
   sockaddr_in6 local{};  // IPv4 has the port at the same offset
   socklen_t size = sizeof(local);
-  if (getpeername(fd, reinterpret_cast<sockaddr*>(&local), &size) == 0 &&
-      (local.sin6_family == AF_INET || local.sin6_family == AF_INET6) &&
-      getsockname(fd, reinterpret_cast<sockaddr*>(&local), &size) == 0 &&
-      std::to_string(ntohs(local.sin6_port)) == PortOf(endpoint)) {
-    shutdown(fd, SHUT_RDWR);
-  }
+  return getpeername(fd, reinterpret_cast<sockaddr*>(&local), &size) == 0 &&
+         (local.sin6_family == AF_INET || local.sin6_family == AF_INET6) &&
+         getsockname(fd, reinterpret_cast<sockaddr*>(&local), &size) == 0 &&
+         std::to_string(ntohs(local.sin6_port)) == PortOf(endpoint);
 }
 
 }  // namespace
@@ -44,7 +42,7 @@ void StopHandshakeMonitor(zmq::socket_ref router) {
   zmq_socket_monitor(router.handle(), nullptr, 0);
 }
 
-bool TakeHandshakeEvents(zmq::socket_ref events) {
+bool TakeHandshakeEvents(zmq::socket_ref events, const std::function<void(int fd)>& accepted) {
   bool has_mismatch = false;
   zmq::message_t header;
   zmq::message_t endpoint;
@@ -56,8 +54,12 @@ bool TakeHandshakeEvents(zmq::socket_ref events) {
     if (event == ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL) {
       has_mismatch |= value == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH ||
                       value == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC;
-    } else if (IsAmongLastDescriptors(value, /*divisor=*/8)) {
-      EndConnection(value, endpoint.to_string());
+    } else if (IsConnectionTo(value, endpoint.to_string())) {
+      if (IsAmongLastDescriptors(value, /*divisor=*/8)) {
+        shutdown(value, SHUT_RDWR);
+      } else {
+        accepted(value);
+      }
     }
   }
   return has_mismatch;

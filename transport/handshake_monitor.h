@@ -1,6 +1,7 @@
-// Watches a ROUTER's connections that never get as far as ZAP.
+// Reports a ROUTER's connections, including those that never get as far as ZAP.
 #pragma once
 
+#include <functional>
 #include <zmq.hpp>
 
 namespace kvfs::transport {
@@ -11,7 +12,8 @@ zmq::socket_t StartHandshakeMonitor(zmq::context_t* context, zmq::socket_ref rou
 void StopHandshakeMonitor(zmq::socket_ref router);
 
 // Takes the waiting events, and ends new connections that have taken one of the last descriptors.
+// Passes the other new ones to `accepted`.
 // Returns whether a handshake has failed because the keys of the two sides do not fit.
-bool TakeHandshakeEvents(zmq::socket_ref events);
+bool TakeHandshakeEvents(zmq::socket_ref events, const std::function<void(int fd)>& accepted);
 
 }  // namespace kvfs::transport

@@ -23,7 +23,7 @@ namespace {
 constexpr int kBurst = 64;
 constexpr int kFullMillis = 1;  // before answers that found no room are tried again
 constexpr int kConnectMillis = 2'000;
-constexpr int kSilenceMillis = 10'000;  // of a connection, before it is given up
+constexpr int kProbeCount = 4;  // that stay unanswered before a connection is given up
 constexpr int kProbeSeconds = 2;
 // Between nodes, the probes are nearly all the traffic of an idle link. Those of the dialling side
 // keep NAT mappings open, and those of the other side only clear connections away.
@@ -33,6 +33,7 @@ constexpr int kListenerKeepAliveSeconds = 900;
 constexpr int kProbeDialMillis = 5'000;
 constexpr int kHandshakeMillis = 5'000;
 constexpr uint64_t kTickEvent = UINT64_MAX;
+constexpr int kZeroCopyReceiveOption = 10;  // ZMQ_ZERO_COPY_RECV, which zmq.h shows only as a draft
 
 // Up to here it is cheaper to copy the parts into one.
 constexpr size_t kPackedBytes = 16u << 10;
@@ -106,7 +107,7 @@ Sockets::Sockets(const BusOptions& options, Switchboard* switchboard, std::share
 
 Sockets::~Sockets() {
   resolver_.Close();
-  if (monitor_ != nullptr) {
+  if (guard_ != nullptr) {
     const std::lock_guard lock(router_->mutex);
     StopHandshakeMonitor(router_->socket);
   }
@@ -140,6 +141,10 @@ Status Sockets::Start() {
   } catch (const zmq::error_t& error) {
     return Status::IoError("cannot set up sockets: " + std::string(error.what()));
   }
+  // Otherwise a frame of a few bytes can hold on to a whole receive buffer.
+  if (zmq_ctx_set(context_->handle(), kZeroCopyReceiveOption, 0) != 0) {
+    return Status::IoError("cannot set up sockets: libzmq 4.3 or later is needed");
+  }
   if (!options_.listen.empty()) {
     zap_ = std::make_shared<Line>();
     try {
@@ -148,7 +153,6 @@ Status Sockets::Start() {
     } catch (const zmq::error_t&) {
       return Status::IoError("cannot set up authentication");
     }
-    Add(zap_);
     KVFS_RETURN_IF_ERROR(Listen());
   }
   for (int i = 0; i < options_.threads; ++i) {
@@ -175,14 +179,15 @@ zmq::socket_t Sockets::NewSocket(zmq::socket_type type, const std::string& addre
   // itself repeats ever more rarely, and finds a network that is whole again a minute too late. An
   // idle connection is probed by the kernel, which answers for a process that is stopped, too.
   // ZeroMQ's own heartbeats would not, and end connections that are only slow.
-  socket.set(zmq::sockopt::tcp_maxrt, kSilenceMillis);
+  const int idle_seconds = type == zmq::socket_type::router ? kListenerKeepAliveSeconds
+                           : options_.listen.empty()        ? kProbeSeconds
+                                                            : kDiallerKeepAliveSeconds;
+  // This is TCP_USER_TIMEOUT. Linux ignores the count of probes when it is set, and measures it
+  // from the last packet received, so it must cover the idle time as well as the probes.
+  socket.set(zmq::sockopt::tcp_maxrt, (idle_seconds + kProbeCount * kProbeSeconds) * 1000);
   socket.set(zmq::sockopt::tcp_keepalive, 1);
-  socket.set(zmq::sockopt::tcp_keepalive_idle,
-             type == zmq::socket_type::router ? kListenerKeepAliveSeconds
-             : options_.listen.empty()        ? kProbeSeconds
-                                              : kDiallerKeepAliveSeconds);
+  socket.set(zmq::sockopt::tcp_keepalive_idle, idle_seconds);
   socket.set(zmq::sockopt::tcp_keepalive_intvl, kProbeSeconds);
-  socket.set(zmq::sockopt::tcp_keepalive_cnt, kSilenceMillis / 1000 / kProbeSeconds);
   socket.set(zmq::sockopt::connect_timeout, kConnectMillis);
   if (options_.keys != nullptr) {
     socket.set(zmq::sockopt::curve_secretkey, zmq::buffer(options_.keys->secret_key));
@@ -227,19 +232,18 @@ Status Sockets::Listen() {
       socket.set(zmq::sockopt::curve_server, 1);
     }
     socket.set(zmq::sockopt::zap_domain, kZapDomain);
-    auto monitor = std::make_shared<Line>();
-    monitor->socket = StartHandshakeMonitor(&*context_, socket);
-    monitor_ = std::move(monitor);
+    guard_ = std::make_unique<ConnectionGuard>(GuardParts(), &*context_, socket);
   } catch (const zmq::error_t&) {
     return Status::IoError("cannot create a socket");
   }
   KVFS_RETURN_IF_ERROR(listener_.Start(socket));
-  Add(monitor_);
-  Add(router_);
+  if (!Add(zap_) || !Add(router_)) {
+    return Status::IoError("cannot wait for connections: " + std::string(std::strerror(errno)));
+  }
   return Status::Ok();
 }
 
-void Sockets::Add(std::shared_ptr<Line> line) noexcept {
+bool Sockets::Add(std::shared_ptr<Line> line) noexcept {
   epoll_event event{.events = EPOLLIN | EPOLLET, .data = {}};
   const int fd = line->socket.get(zmq::sockopt::fd);  // cannot fail on an open socket
   {
@@ -248,8 +252,16 @@ void Sockets::Add(std::shared_ptr<Line> line) noexcept {
     lines_.emplace(last_line_, std::move(line));
   }
   // Wakes one thread at once if there is something already. Closing the socket takes it out.
-  [[maybe_unused]] const int added = epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, fd, &event);
-  assert(added == 0);
+  return epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, fd, &event) == 0;
+}
+
+Sockets::Link Sockets::TakeLink(const LinkKey& key) {
+  auto entry = links_.extract(key);
+  assert(!entry.empty());
+  std::erase_if(lines_, [&](const auto& line) {
+    return std::ranges::count(entry.mapped().lines, line.second) > 0;
+  });
+  return std::move(entry.mapped());
 }
 
 std::shared_ptr<Sockets::Line> Sockets::FindLine(uint64_t number) {
@@ -291,10 +303,10 @@ void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connect
     const std::lock_guard lock(mutex_);
     links_[key] = link;
   }
-  for (std::shared_ptr<Line>& line : link.lines) {
-    if (line != nullptr) {
-      Add(std::move(line));
-    }
+  if (!std::ranges::all_of(link.lines, [this](const auto& line) { return !line || Add(line); })) {
+    const std::lock_guard lock(mutex_);
+    TakeLink(key);  // `link` closes the sockets, without the lock
+    unconnected_.insert(key);
   }
 }
 
@@ -333,6 +345,12 @@ void Sockets::Follow() {
   }
 }
 
+void Sockets::FollowAllowed() {
+  if (guard_ != nullptr) {
+    guard_->ReviewKeys();
+  }
+}
+
 // A link that came, went or moved.
 void Sockets::Follow(const LinkKey& key) {
   const auto connection = switchboard_->ConnectionOf(key);
@@ -345,11 +363,7 @@ void Sockets::Follow(const LinkKey& key) {
     if (at != links_.end() && connect && at->second.generation == connection->generation) {
       connect = false;
     } else if (at != links_.end()) {
-      old = std::move(at->second);
-      links_.erase(at);
-      std::erase_if(lines_, [&](const auto& entry) {
-        return std::find(old.lines.begin(), old.lines.end(), entry.second) != old.lines.end();
-      });
+      old = TakeLink(key);
     }
   }
   if (connect) {
@@ -476,21 +490,10 @@ void Sockets::RetryFull() {
 // ---- receiving -------------------------------------------------------------
 
 void Sockets::Serve(Line* line) {
-  if (line == monitor_.get()) {
-    const std::lock_guard lock(line->mutex);
-    if (TakeHandshakeEvents(line->socket) && MayWarnAbout("handshake")) {
-      options_.warn(options_.keys == nullptr
-                        ? "refused a connection from a peer that uses keys; give --key and --allow "
-                          "to all nodes and clients, or to none"
-                        : "refused a connection from a peer that has no key, or the wrong public "
-                          "key for this node; check its --key and --allow");
-    }
-    return;
-  }
   if (line == zap_.get()) {
     const std::lock_guard lock(line->mutex);
     AnswerZap(line->socket, options_.keys != nullptr, switchboard_,
-              [this](const Bytes& address, const Bytes& key) { WarnOfUnknownKey(address, key); });
+              [this](const Bytes& address, const PublicKey& key) { return Admit(address, key); });
     return;
   }
   bool more = true;
@@ -615,8 +618,10 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
   }
   std::vector<ByteView> views;
   views.reserve(parts.size());
+  size_t bytes = 0;
   for (const auto& part : parts) {
     views.push_back(part.to_string_view());
+    bytes += part.size();
   }
   if (views.size() == 1) {
     auto unpacked = Unpack(views.front());
@@ -653,6 +658,9 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
       WarnOfDroppedMessage(
           &parts.front(),
           "has been removed; stop the peer, or allow it again with `kvfs-admin keys add`");
+      return drop(&BusStats::unauthorized);
+    }
+    if (!switchboard_->ChargeGuest(user_id, bytes, WallMillis())) {
       return drop(&BusStats::unauthorized);
     }
   }
@@ -696,12 +704,53 @@ bool Sockets::MayWarnAbout(const Bytes& subject) {
   return options_.warn && refusals_.Allow(subject, clock_->MonotonicMicros());
 }
 
-void Sockets::WarnOfUnknownKey(const Bytes& address, const Bytes& key) {
-  if (MayWarnAbout(key)) {
-    options_.warn(
-        "refused a connection from " + address + ": key " + ToHex(key) +
-        " is not allowed; if you trust this peer, add the key with `kvfs-admin keys add`");
+ConnectionGuard::Parts Sockets::GuardParts() {
+  ConnectionGuard::Parts parts{.clock = clock_};
+  if (options_.keys != nullptr) {
+    parts.has_rights = [this](const PublicKey& key) {
+      return switchboard_->NodeOfKey(key).has_value();
+    };
   }
+  parts.on_mismatch = [this] {
+    if (MayWarnAbout("handshake")) {
+      options_.warn(options_.keys == nullptr
+                        ? "refused a connection from a peer that uses keys; give --key and --allow "
+                          "to all nodes and clients, or to none"
+                        : "refused a connection from a peer that has no key, or the wrong public "
+                          "key for this node; check its --key and --allow");
+    }
+  };
+  parts.on_close = [this](const ConnectionTable::Verdict& verdict) {
+    switchboard_->Count(&BusStats::unauthorized);
+    if (verdict.reason != ConnectionTable::Reason::kTooOld && MayWarnAbout("closed")) {
+      options_.warn("closed a connection from " + verdict.address + ", which has " +
+                    (verdict.reason == ConnectionTable::Reason::kTooMuch
+                         ? "sent too much"
+                         : "opened too many") +
+                    " without an allowed key; if this goes on, block the address in the firewall");
+    }
+  };
+  return parts;
+}
+
+std::optional<Bytes> Sockets::Admit(const Bytes& address, const PublicKey& key) {
+  const std::optional<env::NodeId> node = switchboard_->NodeOfKey(key);
+  const Bytes user_id = UserIdOf(key, node.value_or(kClientKey));
+  const std::optional<bool> guest = switchboard_->IsGuestAdmitted(key, WallMillis());
+  if (node.has_value() || guest.value_or(false)) {
+    guard_->NoteKey(address, key);
+    return user_id;
+  }
+  if (MayWarnAbout(Bytes(AsBytes(key)))) {
+    options_.warn("refused a connection from " + address + ": " +
+                  (guest.has_value()
+                       ? "its token was used, has expired or was revoked; `kvfs invite` makes a "
+                         "new one"
+                       : "key " + ToHex(AsBytes(key)) +
+                             " is not allowed; if you trust this peer, add the key with "
+                             "`kvfs-admin keys add`"));
+  }
+  return std::nullopt;
 }
 
 void Sockets::WarnOfDroppedMessage(zmq::message_t* part, const std::string& problem) {

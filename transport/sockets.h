@@ -22,6 +22,7 @@
 
 #include "kvcore/base/log_limiter.h"
 #include "kvcore/env/clock.h"
+#include "transport/connection_guard.h"
 #include "transport/inbox.h"
 #include "transport/listener.h"
 #include "transport/relay.h"
@@ -45,6 +46,8 @@ class Sockets {
   void Follow();
   // The same after Switchboard::SetPaused().
   void FollowPause();
+  // The same after Switchboard::SetAllowed().
+  void FollowAllowed();
   // There is something to send on this lane: sends what finds room.
   void Send(const LinkKey& key, env::Lane lane);
   const Listener& listener() const { return listener_; }
@@ -75,8 +78,10 @@ class Sockets {
   zmq::socket_t NewSocket(zmq::socket_type type, const std::string& address);
   zmq::socket_t NewDealer(const Switchboard::Connection& connection, const std::string& endpoint,
                           env::Lane lane);
-  // Has the threads wait for it.
-  void Add(std::shared_ptr<Line> line) noexcept;
+  // Has the threads wait for it. Returns false if the kernel refuses; errno then says why.
+  [[nodiscard]] bool Add(std::shared_ptr<Line> line) noexcept;
+  // Returns the link, which closes its sockets when it is destroyed. Requires mutex_.
+  Link TakeLink(const LinkKey& key);
   std::shared_ptr<Line> FindLine(uint64_t number);
   void Connect(const LinkKey& key, const Switchboard::Connection& connection);
   void Loop();
@@ -104,7 +109,9 @@ class Sockets {
   env::Message ToMessage(const FrameHeader& header, const std::vector<ByteView>& parts) const;
   void RefuseVersion(const Bytes& routing_id);
   bool MayWarnAbout(const Bytes& subject);
-  void WarnOfUnknownKey(const Bytes& address, const Bytes& key);
+  ConnectionGuard::Parts GuardParts();
+  std::optional<Bytes> Admit(const Bytes& address, const PublicKey& key);  // a ZapJudge
+  int64_t WallMillis() const { return clock_->WallNanos() / 1'000'000; }
   // Logs that `part` is dropped because of its sender's key; `problem` follows the key.
   void WarnOfDroppedMessage(zmq::message_t* part, const std::string& problem);
   void Deliver(env::Message message, Inbox::Where where);
@@ -148,9 +155,9 @@ class Sockets {
   Resolver resolver_;
   Listener listener_;  // guarded by the ROUTER's mutex
   LogLimiter refusals_;
-  std::shared_ptr<Line> zap_;     // null unless it listens
-  std::shared_ptr<Line> monitor_;  // likewise
-  std::shared_ptr<Line> router_;   // null for a client
+  std::shared_ptr<Line> zap_;               // null unless it listens
+  std::unique_ptr<ConnectionGuard> guard_;  // likewise
+  std::shared_ptr<Line> router_;            // null for a client
   // Nodes whose answers found no room; a ROUTER does not say when there is some. Guarded by its
   // mutex.
   std::set<LinkKey> full_visitors_;

@@ -160,6 +160,35 @@ void Switchboard::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
   allowed_ = std::move(allowed);
 }
 
+void Switchboard::AdmitGuests(const std::map<PublicKey, int64_t>& until_millis) {
+  const std::lock_guard lock(mutex_);
+  for (const auto& [key, until] : until_millis) {
+    Guest& guest = guests_[UserIdOf(key, kClientKey)];
+    guest.key = key;
+    guest.until_millis = until;
+  }
+}
+
+std::optional<bool> Switchboard::IsGuestAdmitted(const PublicKey& key, int64_t wall_millis) const {
+  const std::lock_guard lock(mutex_);
+  const auto at = guests_.find(UserIdOf(key, kClientKey));
+  // A user id holds only part of the key.
+  if (at == guests_.end() || at->second.key != key) {
+    return std::nullopt;
+  }
+  return at->second.IsAdmitted(wall_millis);
+}
+
+bool Switchboard::ChargeGuest(const Bytes& user_id, size_t bytes, int64_t wall_millis) {
+  const std::lock_guard lock(mutex_);
+  const auto at = guests_.find(user_id);
+  if (at == guests_.end()) {
+    return true;
+  }
+  at->second.charged_bytes += std::max(bytes, kGuestMessageBytes);
+  return at->second.IsAdmitted(wall_millis);
+}
+
 void Switchboard::SetPaused(bool is_paused) {
   const std::lock_guard lock(mutex_);
   if (is_paused_.exchange(is_paused) == is_paused) {

@@ -49,6 +49,7 @@ class Switchboard {
   Status PushTo(const PeerAddress& address, env::Lane lane, Outgoing message, int64_t now_micros,
                 bool* is_new);
   void SetAllowed(std::map<PublicKey, env::NodeId> allowed);
+  void AdmitGuests(const std::map<PublicKey, int64_t>& until_millis);
   void SetPaused(bool is_paused);
   bool is_paused() const { return is_paused_; }
 
@@ -95,6 +96,10 @@ class Switchboard {
   std::optional<PublicKey> KeyOfUser(const Bytes& user_id) const;
   // As which node a key may speak, or kClientKey; nullopt: not at all.
   std::optional<env::NodeId> NodeOfKey(const PublicKey& key) const;
+  // Returns whether a guest may still connect, or nullopt if the key was never a guest's.
+  std::optional<bool> IsGuestAdmitted(const PublicKey& key, int64_t wall_millis) const;
+  // Counts a message against its sender's allowance, if that is a guest. Returns false to drop it.
+  bool ChargeGuest(const Bytes& user_id, size_t bytes, int64_t wall_millis);
 
   void Count(uint64_t BusStats::*counter, uint64_t by = 1);
   BusStats GetStats() const;
@@ -118,6 +123,16 @@ class Switchboard {
     std::vector<Outbox> outboxes;  // by lane
   };
 
+  struct Guest {
+    bool IsAdmitted(int64_t wall_millis) const {
+      return wall_millis < until_millis && charged_bytes <= kGuestAllowanceBytes;
+    }
+
+    PublicKey key{};
+    int64_t until_millis = 0;
+    size_t charged_bytes = 0;
+  };
+
   Link MakeLink() const;
   // Adds a visitor if the node has no link. Requires mutex_.
   Link* LinkOfSender(env::NodeId node);
@@ -132,6 +147,7 @@ class Switchboard {
   std::set<LinkKey> changed_;
   std::map<PublicKey, env::NodeId> allowed_;
   std::map<Bytes, PublicKey> revoked_;  // by user id
+  std::map<Bytes, Guest> guests_;       // likewise
   std::atomic<bool> any_revoked_{false};
   std::atomic<bool> is_paused_{false};
   uint64_t next_generation_ = 1;

@@ -25,18 +25,14 @@ std::vector<Bytes> ReceiveAll(zmq::socket_ref socket) {
 
 // version, request id, domain, address, identity, mechanism, credentials...
 // The user id of who may come.
-std::optional<Bytes> Judge(const std::vector<Bytes>& question, const Switchboard& switchboard) {
+std::optional<Bytes> Judge(const std::vector<Bytes>& question, const ZapJudge& judge) {
   PublicKey key;
   if (question.size() != 7 || question[0] != "1.0" || question[2] != kZapDomain ||
       question[5] != "CURVE" || question[6].size() != key.size()) {
     return std::nullopt;
   }
   std::memcpy(key.data(), question[6].data(), key.size());
-  const auto node = switchboard.NodeOfKey(key);
-  if (!node) {
-    return std::nullopt;
-  }
-  return UserIdOf(key, *node);
+  return judge(question[3], key);
 }
 
 }  // namespace
@@ -51,16 +47,12 @@ bool MaySpeakFor(ByteView user_id, env::NodeId sender) {
                    : user_id.substr(0, colon) == std::to_string(sender);
 }
 
-void AnswerZap(
-    zmq::socket_ref socket, bool has_keys, Switchboard* switchboard,
-    const std::function<void(const Bytes& address, const Bytes& key)>& refused) noexcept {
+void AnswerZap(zmq::socket_ref socket, bool has_keys, Switchboard* switchboard,
+               const ZapJudge& judge) noexcept {
   for (auto question = ReceiveAll(socket); !question.empty(); question = ReceiveAll(socket)) {
-    const auto user = has_keys ? Judge(question, *switchboard) : Bytes();
+    const auto user = has_keys ? Judge(question, judge) : Bytes();
     if (!user) {
       switchboard->Count(&BusStats::unauthorized);
-      if (question.size() == 7) {
-        refused(question[3], question[6]);
-      }
     }
     const Bytes request_id = question.size() > 1 ? question[1] : Bytes();
     std::array<Bytes, 6> answer = {

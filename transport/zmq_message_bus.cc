@@ -1,6 +1,7 @@
 #include "transport/zmq_message_bus.h"
 
 #include <algorithm>
+#include <cstdio>
 #include <cstring>
 #include <utility>
 
@@ -10,6 +11,12 @@ namespace kvfs::transport {
 namespace {
 
 Status Invalid(const std::string& what) { return Status::InvalidArgument("transport: " + what); }
+
+[[noreturn]] void DieWithoutCurve() {
+  std::fputs("kvfs: libzmq cannot make CURVE keys; install one that is built with libsodium\n",
+             stderr);
+  std::abort();
+}
 
 Status Check(const BusOptions& options) {
   const auto is_size = [](size_t bytes) { return bytes >= (64u << 10) && bytes <= (1u << 30); };
@@ -58,7 +65,7 @@ KeyPair NewKeyPair() {
   if (zmq_curve_keypair(public_text, secret_text) != 0 ||
       zmq_z85_decode(keys.public_key.data(), public_text) == nullptr ||
       zmq_z85_decode(keys.secret_key.data(), secret_text) == nullptr) {
-    std::abort();  // a libzmq without CURVE
+    DieWithoutCurve();
   }
   return keys;
 }
@@ -70,7 +77,7 @@ KeyPair KeyPairOf(const std::array<uint8_t, 32>& secret_key) {
   if (zmq_z85_encode(secret_text.data(), secret_key.data(), secret_key.size()) == nullptr ||
       zmq_curve_public(public_text.data(), secret_text.data()) != 0 ||
       zmq_z85_decode(keys.public_key.data(), public_text.data()) == nullptr) {
-    std::abort();  // a libzmq without CURVE
+    DieWithoutCurve();
   }
   return keys;
 }
@@ -223,6 +230,11 @@ void ZmqMessageBus::SetPaused(bool is_paused) {
 
 void ZmqMessageBus::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
   core_->switchboard()->SetAllowed(std::move(allowed));
+  core_->sockets()->FollowAllowed();
+}
+
+void ZmqMessageBus::AdmitGuests(const std::map<PublicKey, int64_t>& until_millis) {
+  core_->switchboard()->AdmitGuests(until_millis);
 }
 
 const std::string& ZmqMessageBus::listen_address() const {

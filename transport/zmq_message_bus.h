@@ -39,6 +39,10 @@ inline env::NodeId ClientNumber(uint64_t random) { return random | uint64_t{1} <
 // In BusOptions::allowed: a key that speaks for the client numbers of its own and for no node. That
 // of a node speaks for both.
 inline constexpr env::NodeId kClientKey = 0;
+// What all connections of one guest key may send in the life of a bus. Each message counts at least
+// kGuestMessageBytes, because the receiver keeps a record for each client number that it meets.
+inline constexpr size_t kGuestAllowanceBytes = 4u << 20;
+inline constexpr size_t kGuestMessageBytes = 1u << 10;
 
 struct PeerAddress {
   std::string address;     // "host:port", an IPv6 host in brackets
@@ -141,6 +145,9 @@ class ZmqMessageBus final : public env::MessageBus {
   // For connections made from now on; over those of keys that may not come any more nothing is
   // taken and nothing sent.
   void SetAllowed(std::map<PublicKey, env::NodeId> allowed);
+  // Lets each key connect as a client until its time, in milliseconds since 1970, and send a few
+  // small messages. Guests that are not named keep their times.
+  void AdmitGuests(const std::map<PublicKey, int64_t>& until_millis);
 
   // Where this one listens, with the port it got; empty for a client.
   const std::string& listen_address() const;

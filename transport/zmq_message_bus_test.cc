@@ -2,7 +2,10 @@
 #include "transport/zmq_message_bus.h"
 
 #include <gtest/gtest.h>
+#include <linux/tcp.h>
+#include <netinet/in.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -19,6 +22,7 @@
 #include "kvcore/base/hash.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "transport/relay.h"
+#include "transport/switchboard.h"
 
 namespace kvfs::transport {
 namespace {
@@ -593,6 +597,97 @@ TEST(ZmqMessageBus, AKeyThatIsTakenBackIsHeardNoMore) {
   a->SetAllowed(allowed);
   ASSERT_TRUE((*removed)->Send(To(1, 6)).ok());
   EXPECT_TRUE(a.WaitFor(6));
+}
+
+class GuestTest : public ::testing::Test {
+ protected:
+  void AdmitUntil(int64_t millis) { host_->AdmitGuests({{guest_keys_.keys->public_key, millis}}); }
+
+  World world_;
+  const Keyed host_keys_;
+  const Keyed guest_keys_;
+  Node host_{&world_, host_keys_.Options(1, {})};
+  Node guest_{&world_,
+              {.self = ClientNumber(guest_keys_.keys->public_key, 5), .keys = guest_keys_.keys}};
+};
+
+TEST_F(GuestTest, IsHeardUntilItsTimeIsOver) {
+  AdmitUntil(INT64_MAX);
+  guest_->SetPeer(1, host_.address(host_keys_.keys->public_key));
+  ASSERT_TRUE(guest_->Send(To(1, 1)).ok());
+  ASSERT_TRUE(host_.WaitFor(1));
+  AdmitUntil(1);
+  const uint64_t refused = host_->GetStats().unauthorized;
+  ASSERT_TRUE(guest_->Send(To(1, 2)).ok());
+  EXPECT_TRUE(Eventually([&] { return host_->GetStats().unauthorized > refused; }));
+  EXPECT_EQ(host_.Count(), 1u);
+}
+
+TEST(Guests, AllowanceCoversAllConnectionsAndIsNotRenewed) {
+  const PublicKey key{7};
+  Switchboard switchboard({});
+  switchboard.AdmitGuests({{key, 100}});
+  size_t taken = 0;
+  while (switchboard.ChargeGuest(UserIdOf(key, kClientKey), 1, 0)) {
+    ++taken;
+  }
+  EXPECT_EQ(taken, kGuestAllowanceBytes / kGuestMessageBytes);
+  switchboard.AdmitGuests({{key, 200}});
+  EXPECT_EQ(switchboard.IsGuestAdmitted(key, 0), false);
+  PublicKey similar = key;
+  similar.back() = 1;
+  EXPECT_EQ(switchboard.IsGuestAdmitted(similar, 0), std::nullopt);
+}
+
+TEST(ZmqMessageBus, OnlyARemovedKeyLosesItsConnectionOverALargeMessage) {
+  World world;
+  const Keyed one;
+  const Keyed two;
+  std::atomic<bool> is_closed = false;
+  BusOptions options = one.Options(1, {{two.keys->public_key, 2}});
+  options.warn = [&](const std::string& line) {
+    is_closed = is_closed || line.find("sent too much") != std::string::npos;
+  };
+  Node a(&world, options);
+  Node b(&world, two.Options(2, {}));
+  b->SetPeer(1, a.address(one.keys->public_key));
+  ASSERT_TRUE(b->Send(To(1, 1, Bytes(4u << 20, 'x'), Lane::kBulk)).ok());
+  ASSERT_TRUE(a.WaitFor(1));
+  EXPECT_FALSE(is_closed);
+  a->SetAllowed({});
+  ASSERT_TRUE(b->Send(To(1, 2, Bytes(1u << 20, 'x'), Lane::kBulk)).ok());
+  EXPECT_TRUE(Eventually([&] { return is_closed.load(); }));
+}
+
+// Linux resets an idle connection at the first unanswered probe after TCP_USER_TIMEOUT.
+TEST(ZmqMessageBus, IdleConnectionsOutliveThreeLostProbesAndNoMore) {
+  World world;
+  Node a(&world, Listening(1));
+  Node b(&world, Listening(2));
+  Node client(&world, {.self = ClientNumber(3)});
+  uint64_t id = 0;
+  for (Node* const dialler : {&b, &client}) {
+    (*dialler)->SetPeer(1, a.address());
+    for (const Lane lane : {Lane::kControl, Lane::kRequest, Lane::kBulk}) {
+      ASSERT_TRUE((*dialler)->Send(To(1, ++id, "body", lane)).ok());
+      ASSERT_TRUE(a.WaitFor(id));
+    }
+  }
+  const auto option = [](int fd, int level, int name) {
+    int value = 0;
+    socklen_t size = sizeof(value);
+    return getsockopt(fd, level, name, &value, &size) == 0 ? value : 0;
+  };
+  std::set<int> idle_seconds;
+  for (int fd = 0; fd < 1024; ++fd) {
+    const int timeout = option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT);
+    if (timeout != 0 && option(fd, SOL_SOCKET, SO_KEEPALIVE) != 0) {
+      const int idle = option(fd, IPPROTO_TCP, TCP_KEEPIDLE);
+      idle_seconds.insert(idle);
+      EXPECT_EQ(timeout / 1000, idle + 4 * option(fd, IPPROTO_TCP, TCP_KEEPINTVL));
+    }
+  }
+  EXPECT_EQ(idle_seconds, (std::set{2, 60, 900}));
 }
 
 class RefusedKeyTest : public ::testing::Test {

@@ -1,6 +1,7 @@
 #include "kvcore/ops/invitation_admin.h"
 
 #include <algorithm>
+#include <map>
 
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
@@ -15,7 +16,10 @@ using node::Grant;
 using node::pb::IssuedInvitation;
 
 constexpr uint32_t kMaxLifetimeSeconds = 30 * 86'400;
-// Until then a refusal can say that the invitation was used or has expired.
+// A token's key connects for this long after the token has ended, so that a join whose reply was
+// lost can ask again, and a join that comes too late learns the reason.
+constexpr int64_t kGuestGraceMillis = 300'000;
+// Until then the log can tell a token's key from an unknown one.
 constexpr int64_t kKeepExpiredMillis = int64_t{30} * 86'400'000;
 constexpr int64_t kInviterPingMicros = 2'000'000;
 constexpr size_t kIdDigits = 8;
@@ -73,6 +77,18 @@ Status CheckUsable(const IssuedInvitation& issued, const Bytes& key, int64_t now
   return Status::Ok();
 }
 
+int64_t GuestUntilMillis(const IssuedInvitation& issued) {
+  if (issued.ended_millis() != 0) {
+    return issued.ended_millis() + kGuestGraceMillis;
+  }
+  // Releases before 0.4 did not record when a token was used.
+  return issued.used_by().empty() ? issued.expires_millis() + kGuestGraceMillis : 0;
+}
+
+std::vector<replication::StoreWrite> WritesOf(Bytes key, const IssuedInvitation& issued) {
+  return {replication::WriteOf(std::move(key), issued.SerializeAsString())};
+}
+
 }  // namespace
 
 std::string InvitationId(ByteView code) {
@@ -93,16 +109,15 @@ Task<Result<admin::TokensResponse>> InvitationAdmin::ListOrRevoke(admin::TokensR
         token->set_id(Bytes(rows->key().substr(InvitationPrefix().size(), kIdDigits)));
         token->set_expires_millis(issued.expires_millis());
         issued.set_expires_millis(0);  // so that setting the clock back does not revive it
+        issued.set_ended_millis(NowMillis());
         revocations.push_back(replication::WriteOf(Bytes(rows->key()), issued.SerializeAsString()));
       }
     }
     KVFS_CO_RETURN_IF_ERROR(rows->status());
   }
   if (request.has_revoke() && !revocations.empty()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto position,
-                             node_->store()->Apply(std::move(revocations), {.will_sync = true}));
-    const Status synced = co_await node_->store()->Sync(position);
-    KVFS_CO_RETURN_IF_ERROR(synced);
+    const Status saved = co_await Save(std::move(revocations));
+    KVFS_CO_RETURN_IF_ERROR(saved);
   }
   co_return response;
 }
@@ -134,24 +149,60 @@ Task<Result<admin::Invitation>> InvitationAdmin::Issue(uint32_t lifetime_seconds
   if (lifetime_seconds < 1 || lifetime_seconds > kMaxLifetimeSeconds) {
     co_return Status::InvalidArgument("an invitation can last from 1 second to 30 days");
   }
-  admin::Invitation invitation = parts_.describe_node();
+  const auto guard = co_await redeeming_.Lock();
+  Bytes code;
+  PutFixed64(&code, node_->env().random->Next());
+  PutFixed64(&code, node_->env().random->Next());
+  const Bytes key = InvitationKey(code);
+  admin::Invitation invitation = parts_.describe_node(key);
   invitation.set_node_id(node_->self());
-  PutFixed64(invitation.mutable_code(), node_->env().random->Next());
-  PutFixed64(invitation.mutable_code(), node_->env().random->Next());
+  invitation.set_code(code);
   KVFS_CO_RETURN_IF_ERROR(EraseOldInvitations(node_->store(), NowMillis()));
   IssuedInvitation issued;
   issued.set_expires_millis(NowMillis() + int64_t{lifetime_seconds} * 1000);
-  const Status saved = co_await Save(InvitationKey(invitation.code()), &issued);
+  issued.set_has_own_key(true);
+  const Status saved = co_await Save(WritesOf(key, issued));
   KVFS_CO_RETURN_IF_ERROR(saved);
   co_return invitation;
 }
 
-Task<Status> InvitationAdmin::Save(Bytes key, const IssuedInvitation* invitation) {
-  std::vector<replication::StoreWrite> writes(
-      1, replication::WriteOf(std::move(key), invitation->SerializeAsString()));
+Task<Status> InvitationAdmin::Save(std::vector<replication::StoreWrite> writes) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto position,
                            node_->store()->Apply(std::move(writes), {.will_sync = true}));
-  co_return co_await node_->store()->Sync(position);
+  const Status synced = co_await node_->store()->Sync(position);
+  KVFS_CO_RETURN_IF_ERROR(synced);
+  co_return co_await AdmitGuests();
+}
+
+Task<Status> InvitationAdmin::Start() {
+  const auto guard = co_await redeeming_.Lock();
+  co_return co_await AdmitGuests();
+}
+
+Task<Status> InvitationAdmin::AdmitGuests() {
+  if (node_->access() == nullptr) {
+    co_return Status::Ok();
+  }
+  std::map<Bytes, int64_t> until_millis;  // by the seed of the key
+  {
+    const Bytes prefix = InvitationPrefix();
+    const auto rows = node_->store()->Scan(prefix, replication::PrefixEnd(prefix));
+    for (IssuedInvitation issued; rows->Valid(); rows->Next()) {
+      if (issued.ParseFromString(Bytes(rows->value()))) {
+        int64_t& until = until_millis[issued.has_own_key() ? Bytes(rows->key()) : Bytes()];
+        until = std::max(until, GuestUntilMillis(issued));
+      }
+    }
+    KVFS_CO_RETURN_IF_ERROR(rows->status());
+  }
+  std::vector<Grant> guests;
+  guests.reserve(until_millis.size());
+  for (const auto& [seed, until] : until_millis) {
+    guests.push_back(
+        {.key = parts_.guest_key(seed), .is_guest = true, .guest_until_millis = until});
+  }
+  co_await node_->access()->SetGuests(std::move(guests));
+  co_return Status::Ok();
 }
 
 Task<Result<Grant>> InvitationAdmin::Place(Grant grant) {
@@ -236,7 +287,8 @@ Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
     issued.set_used_by(request.public_key());
     issued.set_name(grant.name);
     issued.set_has_replaced(node_->layouts()->newest().FindMember(grant.node) != nullptr);
-    Status status = co_await Save(key, &issued);
+    issued.set_ended_millis(NowMillis());
+    Status status = co_await Save(WritesOf(key, issued));
     KVFS_CO_RETURN_IF_ERROR(status);
     status = co_await Allow(grant);
     KVFS_CO_RETURN_IF_ERROR(status);

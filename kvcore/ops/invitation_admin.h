@@ -20,8 +20,11 @@ class InvitationAdmin final : public AdminHandler {
  public:
   struct Parts {
     node::ClusterNode* node = nullptr;
-    // Returns an invitation with the keys and addresses that lead to this node.
-    std::function<admin::Invitation()> describe_node;
+    // Returns an invitation with the keys and addresses that lead to this node. Its guest key
+    // depends on `seed`; the empty seed gives the key of all tokens from before 0.4.
+    std::function<admin::Invitation(ByteView seed)> describe_node;
+    // Returns the public half of that guest key.
+    std::function<node::AccessKey(ByteView seed)> guest_key;
     // Returns a node id above the given one that was never used. Needs a majority.
     std::function<Task<Result<uint64_t>>(uint64_t)> allocate_node;
   };
@@ -33,6 +36,8 @@ class InvitationAdmin final : public AdminHandler {
     service->Register(AdminCommand::kInvite, this);
     service->Register(AdminCommand::kTokens, this);
   }
+  // Lets the holders of the stored invitations connect. Call it once the node has started.
+  Task<Status> Start();
   Task<AdminResponse> Handle(AdminRequest request) override;
 
   // Answers a RedeemRequest. Repeating one with the same key gives the same result.
@@ -44,7 +49,9 @@ class InvitationAdmin final : public AdminHandler {
   // Chooses the node id and name of the new machine. Changes no key.
   Task<Result<node::Grant>> Place(node::Grant grant);
   Task<Status> Allow(node::Grant grant);
-  Task<Status> Save(Bytes key, const node::pb::IssuedInvitation* invitation);
+  // These two require redeeming_. Save() makes the records durable, and calls AdmitGuests().
+  Task<Status> Save(std::vector<replication::StoreWrite> writes);
+  Task<Status> AdmitGuests();
   int64_t NowMillis() const { return node_->env().clock->WallNanos() / 1'000'000; }
 
   const Parts parts_;

@@ -96,8 +96,9 @@ Result<admin::Invitation> DecodeToken(std::string_view text) {
   return invitation;
 }
 
-Bytes GuestSecretOf(const transport::KeyPair& node) {
-  const Sha256Digest digest = Sha256("kvfs guest secret " + Bytes(AsBytes(node.secret_key)));
+Bytes GuestSecretOf(const transport::KeyPair& node, ByteView seed) {
+  const Sha256Digest digest =
+      Sha256("kvfs guest secret " + Bytes(AsBytes(node.secret_key)) + Bytes(seed));
   return Bytes(AsBytes(digest).substr(0, kGuestSecretBytes));
 }
 

@@ -15,8 +15,8 @@ std::string EncodeToken(const admin::Invitation& invitation);
 // Ignores blanks and line breaks, which mail programs insert. Fails with kInvalidArgument.
 Result<admin::Invitation> DecodeToken(std::string_view text);
 
-// Returns what a node puts into all its invitations as `guest_secret`.
-Bytes GuestSecretOf(const transport::KeyPair& node);
+// Returns the `guest_secret` of a node's invitation; see InvitationAdmin::Parts for `seed`.
+Bytes GuestSecretOf(const transport::KeyPair& node, ByteView seed);
 transport::KeyPair GuestKeysOf(ByteView guest_secret);
 
 }  // namespace kvfs::tools

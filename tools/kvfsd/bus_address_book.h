@@ -33,7 +33,9 @@ class BusAddressBook final : public node::AddressBook {
       const std::vector<node::Grant>& allowed) {
     std::map<transport::PublicKey, env::NodeId> keys;
     for (const node::Grant& grant : allowed) {
-      keys[grant.key] = grant.role == node::Role::kNode ? grant.node : transport::kClientKey;
+      if (!grant.is_guest) {
+        keys[grant.key] = grant.role == node::Role::kNode ? grant.node : transport::kClientKey;
+      }
     }
     return keys;
   }
@@ -41,6 +43,13 @@ class BusAddressBook final : public node::AddressBook {
   // Who is let in from now on.
   void SetAllowed(const std::vector<node::Grant>& allowed) {
     bus_->SetAllowed(ForBus(allowed));
+    std::map<transport::PublicKey, int64_t> guests;
+    for (const node::Grant& grant : allowed) {
+      if (grant.is_guest) {
+        guests[grant.key] = grant.guest_until_millis;
+      }
+    }
+    bus_->AdmitGuests(guests);
     std::map<env::NodeId, std::string> addresses;
     {
       const std::lock_guard lock(mutex_);

@@ -291,10 +291,6 @@ class NodeServiceImpl final : public NodeService {
     node.access.is_on = security.keys != nullptr;
     node.access.warn = [](const std::string& line) { spdlog::warn("{}", line); };
     node.access.own = security.allowed;
-    if (security.keys != nullptr) {
-      node.access.own.push_back(
-          {.key = GuestKeysOf(GuestSecretOf(*security.keys)).public_key, .is_guest = true});
-    }
     node.access.client_number = [](const node::AccessKey& key) {
       return transport::ClientNumber(key, 0);
     };
@@ -369,6 +365,9 @@ class NodeServiceImpl final : public NodeService {
     admin_.RegisterMetrics(&*bus_metrics_);
     node_->SetAdmin([this](Bytes request) { return admin_.Serve(std::move(request)); });
     KVFS_RETURN_IF_ERROR(BlockingWait(node_->Start(guard_.get())));
+    if (const Status read = BlockingWait(invitation_admin_->Start()); !read.ok()) {
+      spdlog::warn("this node's earlier tokens do not work: {}", read.message());
+    }
     if (guard.uid == client::kUnknownCluster) {
       learning_uid_.emplace(LearnUid());
     }
@@ -505,11 +504,11 @@ class NodeServiceImpl final : public NodeService {
   void AcceptInvitations(const Security& security) {
     ops::InvitationAdmin::Parts parts;
     parts.node = node_.get();
-    parts.describe_node = [this, keys = security.keys] {
+    parts.describe_node = [this, keys = security.keys](ByteView seed) {
       admin::Invitation invitation;
       invitation.set_cluster(options_.cluster);
       invitation.set_public_key(Bytes(AsBytes(keys->public_key)));
-      invitation.set_guest_secret(GuestSecretOf(*keys));
+      invitation.set_guest_secret(GuestSecretOf(*keys, seed));
       for (const std::string& address : AddressesForInvitation(options_)) {
         invitation.add_addresses(address);
       }
@@ -517,6 +516,9 @@ class NodeServiceImpl final : public NodeService {
         *invitation.mutable_owner() = *options_.owner;
       }
       return invitation;
+    };
+    parts.guest_key = [keys = security.keys](ByteView seed) {
+      return GuestKeysOf(GuestSecretOf(*keys, seed)).public_key;
     };
     parts.allocate_node = [this](uint64_t above) { return cluster_admin_->AllocateNode(above); };
     invitation_admin_.emplace(std::move(parts));

@@ -125,7 +125,9 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
     }
     return Status::Unavailable("the inviting machine does not answer at " + addresses +
                                "; check that it is mounted and that its firewall admits the port. "
-                               "If only this machine is reachable, invite from here instead");
+                               "If only this machine is reachable, invite from here instead. "
+                               "The machine also ignores a token that was already used, has "
+                               "expired or was revoked; `kvfs tokens` there lists the valid ones");
   }
   KVFS_RETURN_IF_ERROR(connection.status());
   // The address that works is tried first from now on.

@@ -162,6 +162,17 @@ Task<Result<std::vector<env::NodeId>>> AccessKeeper::Remove(AccessKey key) {
   co_return silent;
 }
 
+Task<void> AccessKeeper::SetGuests(std::vector<Grant> guests) {
+  auto guard = co_await changing_.Lock();
+  AccessList next;
+  {
+    const std::lock_guard lock(mutex_);
+    next = list_;
+  }
+  next.SetGuests(guests);
+  Publish(next);
+}
+
 // Both say what they have; who has it all already is told no more than a digest.
 Task<Result<Bytes>> AccessKeeper::Handle(Bytes body) {
   KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeGrants(body));

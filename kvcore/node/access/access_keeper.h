@@ -62,6 +62,9 @@ class AccessKeeper {
   Task<Result<std::vector<env::NodeId>>> Add(Grant grant);
   Task<Result<std::vector<env::NodeId>>> Remove(AccessKey key);
 
+  // Puts these guests in force in place of the earlier ones. They are neither stored nor shared.
+  Task<void> SetGuests(std::vector<Grant> guests);
+
   // What another node says of its list.
   Task<Result<Bytes>> Handle(Bytes body);
 

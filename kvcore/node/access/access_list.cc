@@ -57,6 +57,13 @@ AccessList::AccessList(const std::vector<Grant>& own) {
   }
 }
 
+void AccessList::SetGuests(const std::vector<Grant>& guests) {
+  std::erase_if(own_, [](const auto& entry) { return entry.second.is_guest; });
+  for (const Grant& guest : guests) {
+    own_.emplace(guest.key, guest);
+  }
+}
+
 bool AccessList::Merge(const std::vector<Grant>& told) {
   bool is_new = false;
   for (const Grant& grant : told) {

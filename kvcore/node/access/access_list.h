@@ -39,6 +39,7 @@ struct Grant {
   replication::Realm realm;   // of a kClient: what it is limited to
   bool is_removed = false;
   bool is_guest = false;  // of a kClient that is never shared: it may only present an invitation
+  int64_t guest_until_millis = 0;  // since 1970; then a guest can no longer connect
   // Of the change, in milliseconds of some clock or later than all that were known; 0: of a file.
   uint64_t stamp = 0;
 
@@ -57,6 +58,8 @@ class AccessList {
   AccessList() = default;
   explicit AccessList(const std::vector<Grant>& own);
 
+  // Replaces the guests, which belong to the own part.
+  void SetGuests(const std::vector<Grant>& guests);
   // What others know. Whether anything was new.
   bool Merge(const std::vector<Grant>& told);
   // Changes of the shared part. kAlreadyExists: the key, or one of this node, is let in already;
