@@ -66,11 +66,15 @@ void EchoCaller::Raise(Echo echo, std::function<void(Errno)> done) {
   const auto raise = [this, echo = std::move(echo), done] {
     // Another program's lookup can renew an entry, so that the echo's is never asked for.
     constexpr int kMaxEchoAttempts = 4;
+    const SuspendWatch::Mark mark = SuspendWatch::Begin();
     Errno outcome = EAGAIN;
     for (int i = 0; i < kMaxEchoAttempts && (outcome == Errno(EAGAIN) || outcome == Errno(EEXIST));
          ++i) {
       outcome = Attempt(echo);
     }
+    suspend_watch_.End(mark,
+                       "the daemon was raising a file event; suspend again, or mount with "
+                       "-o noevents if this recurs");
     done(outcome == Errno(ENOMEM) ? EBUSY : outcome);  // see ShowName()
   };
   if (!worker_.Post(0, raise)) {

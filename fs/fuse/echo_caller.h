@@ -9,6 +9,7 @@
 #include <mutex>
 #include <string>
 #include "fs/fuse/keyed_workers.h"
+#include "fs/fuse/suspend_watch.h"
 #include "fs/vfs/events/echo.h"
 
 namespace kvfs::fs {
@@ -28,8 +29,8 @@ class EchoCaller final : public EchoSink {
   // Is never listed, and never reaches the store.
   static const std::string& ProbeName();
 
-  EchoCaller(int device, std::string mountpoint)
-      : device_(device), mountpoint_(std::move(mountpoint)) {}
+  EchoCaller(int device, std::string mountpoint, std::function<void(const std::string&)> warn = {})
+      : device_(device), mountpoint_(std::move(mountpoint)), suspend_watch_(std::move(warn)) {}
 
   // Fails with ESRCH if the mount does not recognise the daemon's calls. Blocks while it serves
   // them.
@@ -46,6 +47,7 @@ class EchoCaller final : public EchoSink {
 
   const int device_;
   const std::string mountpoint_;
+  SuspendWatch suspend_watch_;
   uint64_t attempts_ = 0;  // they never overlap
   std::atomic<pid_t> thread_{0};
   std::mutex mutex_;  // guards the next

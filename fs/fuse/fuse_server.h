@@ -13,6 +13,7 @@
 #include "fs/fuse/libfuse.h"
 #include "fs/fuse/operation_meters.h"
 #include "fs/fuse/path_retries.h"
+#include "fs/fuse/suspend_watch.h"
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/local/local_numbers.h"
 
@@ -45,6 +46,7 @@ class FuseServer {
   EchoCaller* echoes() { return echoes_; }
   void SetEchoes(EchoCaller* echoes) { echoes_ = echoes; }
   PathRetries& path_retries() { return path_retries_; }
+  SuspendWatch& suspend_watch() { return suspend_watch_; }
 
   // Set once, before anything is served.
   void SetSession(fuse_session* session) { session_ = session; }
@@ -78,6 +80,7 @@ class FuseServer {
   EchoCaller* echoes_ = nullptr;
   OperationMeters operations_;
   PathRetries path_retries_;
+  SuspendWatch suspend_watch_{options_.warn};
   std::atomic<uint32_t> init_flags_{0};
   std::atomic<bool> awaiting_init_{true};
 };

@@ -65,13 +65,19 @@ Task<void> SetLock(Request request, FuseServer* server, Ino ino, uint64_t handle
     };
   }
   std::shared_ptr<LockWait> wait;
+  SuspendWatch::Mark mark;
   if (waits) {
+    mark = SuspendWatch::Begin();
     wait = std::make_shared<LockWait>();
     fuse_req_interrupt_func(request.raw(), OnInterrupt, wait.get());
   }
   const Errno set = co_await server->vfs().SetLock(ino, handle, wanted, wait);
   if (waits) {
     fuse_req_interrupt_func(request.raw(), nullptr, nullptr);  // waits for one that is under way
+    server->suspend_watch().End(
+        mark, "process " + std::to_string(fuse_req_ctx(request.raw())->pid) +
+                  " was waiting for a file lock; release the lock or end that process, and "
+                  "suspend again");
   }
   request.Error(set);
 }
