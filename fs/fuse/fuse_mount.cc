@@ -161,7 +161,8 @@ Status FuseMount::Start() {
     StartInterruptMonitor();
   }
   if (server_->options().raises_events) {
-    echoes_ = std::make_unique<EchoCaller>(fuse_session_fd(session_), mountpoint_);
+    echoes_ = std::make_unique<EchoCaller>(fuse_session_fd(session_), mountpoint_,
+                                           server_->options().warn);
     server_->SetEchoes(echoes_.get());
   }
   const uint32_t count = server_->options().threads;

@@ -40,6 +40,8 @@ kvfs_cluster_test(disasters       PROCESSORS 2 COST 35 TIMEOUT 600)
 kvfs_cluster_test(events          PROCESSORS 1 COST 20 TIMEOUT 600)
 kvfs_cluster_test(finding         PROCESSORS 1 COST 15 TIMEOUT 400)
 kvfs_cluster_test(export          PROCESSORS 1 COST 20 TIMEOUT 600)
+kvfs_cluster_test(failed_suspend  PROCESSORS 1 COST 10 TIMEOUT 400)
+kvfs_cluster_test(strangers       PROCESSORS 2 COST 10 TIMEOUT 400)
 kvfs_cluster_test(fsck            PROCESSORS 1 COST 10 TIMEOUT 400)
 kvfs_cluster_test(grow_fallback   PROCESSORS 2 COST 5  TIMEOUT 300)
 kvfs_cluster_test(growth          PROCESSORS 2 COST 30 TIMEOUT 900)
@@ -101,10 +103,11 @@ target_link_libraries(kvfs_suspend_preload PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(kvfs_suspend_preload PROPERTIES
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
-# Likewise for test_grow_fallback.py and test_events.py.
+# Likewise for test_grow_fallback.py, test_events.py and test_strangers.py.
 add_library(kvfs_store_preload MODULE store_preload.cc)
 add_library(kvfs_thread_id_preload MODULE thread_id_preload.cc)
-set_target_properties(kvfs_store_preload kvfs_thread_id_preload PROPERTIES
+add_library(kvfs_wall_clock_preload MODULE wall_clock_preload.cc)
+set_target_properties(kvfs_store_preload kvfs_thread_id_preload kvfs_wall_clock_preload PROPERTIES
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
 # Tests of tests/fuse on mounts of a cluster: as it is, and while its nodes are killed.
