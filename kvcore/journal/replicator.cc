@@ -88,7 +88,8 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
                         .chunks = &chunk_fetcher_,
                         .stash = &stash_,
                         .tasks = &tasks_,
-                        .on_record = [this](const pb::Record& record) { OnRecord(record); }}),
+                        .on_record = [this](const pb::Record& record) { OnRecord(record); },
+                        .before_record = [this] { return AwaitListener(); }}),
       feeder_(shared_, &syncer_, parts_.primary, options.await_follower_micros),
       pruner_(shared_, &feeder_, parts_.has_branches),
       audit_(shared_, parts_.compare_chunks),
@@ -135,7 +136,7 @@ Task<void> Replicator::Close() {
   co_await tasks_.Drain();
   if (is_started_) {
     Status saved = lag_.Update();
-    env::KeepWorst(&saved, cache_.Save());
+    env::KeepWorst(&saved, cache_.SaveUses());
     env::Job(parts_.jobs, kSaveJob).Report(saved, 0);
   }
 }
@@ -464,9 +465,26 @@ Task<Status> Replicator::CatchUp(int64_t deadline) {
 }
 
 void Replicator::SetListener(uint64_t session, client::ChangeListener listener) {
-  const std::lock_guard lock(listener_mutex_);
-  own_session_ = listener ? session : 0;
-  listener_ = std::move(listener);
+  {
+    const std::lock_guard lock(listener_mutex_);
+    unheard_since_micros_ = shared_.Now();
+    own_session_ = listener ? session : 0;
+    listener_ = std::move(listener);
+  }
+  if (shared_.caches()) {
+    changed_.Notify();
+  }
+}
+
+Task<void> Replicator::AwaitListener() {
+  constexpr int64_t kMaxHoldMicros = 5'000'000;  // the node may run without a mount
+  // A mount cannot start until its node has caught up.
+  const std::function<bool()> may_apply = [this] {
+    return own_session_ != 0 || !shared_.caches() || mode() != Mode::kLocal;
+  };
+  if (const int64_t left = unheard_since_micros_ + kMaxHoldMicros - shared_.Now(); left > 0) {
+    (void)co_await changed_.Await(may_apply, left);
+  }
 }
 
 void Replicator::SetJobListener(std::function<void()> listener) {

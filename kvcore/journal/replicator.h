@@ -155,6 +155,9 @@ class Replicator final : public replication::JournalHooks {
   void ReportCatchUp(Mode before, const Status& outcome) const;
   // Returns the records that the journal has lacked for too long, given that `merged` are merged.
   std::optional<Frontier> OverdueRecords(const Frontier& merged);
+  // Holds a thin member's records back while its mount starts or stops. Pins and cached files
+  // follow their paths by the changes that the mount is told.
+  Task<void> AwaitListener();
   void OnRecord(const pb::Record& record);
   void Notify(const std::vector<client::Change>& changes);
 
@@ -193,7 +196,8 @@ class Replicator final : public replication::JournalHooks {
   std::atomic<uint64_t> absences_at_catch_up_{0};
 
   std::atomic<uint64_t> own_session_{0};  // 0 while there is no listener
-  std::mutex listener_mutex_;             // held while the listener runs
+  std::atomic<int64_t> unheard_since_micros_{shared_.Now()};
+  std::mutex listener_mutex_;  // held while the listener runs
   client::ChangeListener listener_;
   std::function<void()> job_listener_;
 };

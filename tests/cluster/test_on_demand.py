@@ -20,6 +20,24 @@ FILES = """
 mkdir work media; echo small > media/small
 for name in work/a work/b media/a media/b media/c; do noise 3M > $name; done
 """
+# The ways in which programs save $1.
+SAVES = {
+    "in_place": "noise 200K > $1",
+    "rename": "noise 200K > t; mv t $1",
+    "unlink": "rm $1; noise 200K > $1",
+    "aside": "mv $1 old; noise 200K > $1; rm old",
+    "backup": "mv $1 $1~; noise 200K > $1",
+    "link": "ln $1 $1.old; noise 200K > t; mv t $1; rm $1.old",
+    "mapping": "python3 -S -c 'import mmap, os, sys; m = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 0); "
+               "m[:] = os.urandom(len(m)); m.flush()' $1",
+    "append": "noise 200K >> $1",
+}
+
+
+def save_all(directory, *kinds):
+    """Returns a script that saves the file KIND.WAY of each kind in each way."""
+    return "".join(f"set -- {directory}/{kind}.{way}; {script}\n"
+                   for kind in kinds for way, script in SAVES.items())
 
 
 class OnDemand(unittest.TestCase):
@@ -41,6 +59,11 @@ class OnDemand(unittest.TestCase):
     def cache(self, machine=LAPTOP):
         return json.loads(self.machines.shell(machine, "", "kvfs cache . --json"))
 
+    def lost_content(self):
+        reports = (self.machines.run(machine, "kvfs", "status", self.machines.path(machine), code=None).stdout
+                   for machine in self.machines.all)
+        return [report for report in reports if "has the content of" in " ".join(report.split())]
+
     @contextlib.contextmanager
     def no_download(self, except_bytes=0):
         before = self.machines.network.received(LAPTOP)
@@ -60,6 +83,7 @@ class OnDemand(unittest.TestCase):
         self.assertEqual([self.cached(name) for name in ("work/a", "work/b")], ["all", "none"])
         for script in ("cat work/b", "echo x | dd of=work/b conv=notrunc", "echo x | dd of=work/b seek=9"):
             self.assertRegex(self.laptop(script, code=1), r"^[^\0]*timed out[^\0]*$")
+        self.assertEqual(self.lost_content(), [])
         self.laptop("ls -lR; du; mv work/b b; rm media/moved; noise 1M > media/c")
         self.assertEqual(self.cached("media/c"), "all,unsent")
         self.assertEqual(self.cache()["unsent_bytes"], MIB)
@@ -90,6 +114,97 @@ class OnDemand(unittest.TestCase):
         self.assertIn("Pinned files lack 3", self.laptop("kvfs pin w/a; kvfs sync .", code=2))
         self.machines.network.heal()
         eventually(lambda: self.assertEqual(self.cached("w/a"), "all,pinned"))
+
+    def test_pins_and_cached_files_follow_every_save(self):
+        def check_offline(directory):
+            self.machines.converge()
+            self.laptop("kvfs pause .")
+            script = f"cd {directory}; cksum $(ls pinned.* cached.* small.* | grep -v '~$')"
+            self.assertEqual(self.laptop(script), self.server(script))
+            self.assertEqual([way for way in SAVES if self.cached(f"{directory}/absent.{way}") != "none"], [])
+            self.assertEqual(sorted(self.cache()["pins"]),
+                             sorted(f"/{directory}/pinned.{way}" for way in SAVES))
+            for way in SAVES:
+                self.assertEqual(self.cached(f"{directory}/pinned.{way}"), "all,pinned")
+
+        def rename_all(directory, old, new):
+            return "".join(f"mv {directory}/{old}.{way} {directory}/{new}.{way}\n" for way in SAVES)
+
+        kinds = ("pinned", "cached", "small", "absent")
+        self.server(f"mkdir a; cd a; for way in {' '.join(SAVES)}; do echo 1 > small.$way\n"
+                    "for kind in draft cached absent; do noise 200K > $kind.$way; done; done")
+        self.machines.converge()
+        self.laptop("kvfs pin a/draft.*; cksum a/cached.* a/small.*\n" + rename_all("a", "draft", "pinned"))
+        self.machines.converge()
+        self.server(save_all("a", *kinds))
+        check_offline("a")
+
+        # While the laptop is paused, and then while it is off.
+        self.server("mv a b\n" + save_all("b", *kinds) * 2)
+        self.laptop("kvfs resume .")
+        check_offline("b")
+        self.laptop("kvfs resume .")
+        self.machines.run(LAPTOP, "kvfs", "umount", self.machines.path(LAPTOP))
+        self.server("mv b c\n" + rename_all("c", "pinned", "between") + save_all("c", "between")
+                    + rename_all("c", "between", "pinned") + save_all("c", *kinds))
+        self.machines.mount(LAPTOP)
+        check_offline("c")
+
+        self.laptop("kvfs resume .; kvfs unpin c/pinned.*[a-z]")
+        eventually(lambda: self.laptop("kvfs evict c"))
+        self.server(save_all("c", "pinned", "cached"))
+        self.machines.converge()
+        self.assertEqual(self.cache()["pins"], [])
+        for kind in ("pinned", "cached"):
+            for way in ("in_place", "rename", "unlink", "aside", "backup"):
+                self.assertEqual(self.cached(f"c/{kind}.{way}"), "none", (kind, way))
+
+    def test_pin_covers_a_directory_that_is_made_anew_but_not_the_trash(self):
+        self.machines.remount(SERVER, "-o", "trash=1")
+        self.laptop("kvfs pin work/a; kvfs sync .")
+        self.server("rm -r work; mkdir work; noise 1M > work/a; noise 1M > work/b")
+        self.machines.converge()
+        self.assertEqual([self.cached(name) for name in ("work/a", "work/b")], ["all,pinned", "none"])
+        self.assertEqual(self.cache()["pins"], ["/work/a"])
+
+    def test_small_file_stays_kept_after_a_restart(self):
+        self.laptop("cat media/small; echo 1 > mine")
+        self.server("echo 1 > unused")
+        self.machines.converge()
+        self.machines.remount(LAPTOP)
+        self.server("for name in media/small mine unused; do noise 1M >> $name; done")
+        self.machines.converge()
+        self.assertEqual([self.cached(name) for name in ("media/small", "mine", "unused")],
+                         ["all", "all", "none"])
+
+    def test_listed_programs_fetch_nothing(self):
+        programs = self.machines.base
+        for name in ("gdk-pixbuf-thumbnailer", "tracker-extract-3", "viewer"):
+            shutil.copy(shutil.which("cksum"), programs / name)
+        script = programs / "a-script-with-a-long-name"
+        script.write_text('#!/bin/sh\nread -r line < "$1"\n')
+        script.chmod(0o755)
+        with self.no_download():
+            for name in ("gdk-pixbuf-thumbnailer", "tracker-extract-3"):
+                self.assertIn("Permission denied", self.laptop(f"{programs / name} media/a", code=1))
+        self.laptop(f"{programs}/viewer media/a; {programs}/tracker-extract-3 media/a media/small")
+        self.server(f"{programs}/tracker-extract-3 media/b")
+        self.machines.remount(LAPTOP, "-o", f"nofetch=view*:{script.name}")
+        for program in (programs / "viewer", script):
+            self.assertIn("Permission denied", self.laptop(f"! {program} media/b"))
+        self.laptop(f"{programs}/tracker-extract-3 media/b")
+
+    def test_scan_leaves_the_files_in_use(self):
+        self.server("mkdir archive; for i in $(seq 24); do noise 3M > archive/$i; done")
+        self.machines.converge()
+        self.laptop("cksum work/a work/b media/a; cksum work/a work/b")
+        self.server("noise 3M > t; mv t work/b")
+        self.machines.converge()
+        self.machines.remount(LAPTOP)
+        self.laptop("cksum archive/*")
+        eventually(lambda: self.assertLessEqual(self.cache()["cached_bytes"], 32 * MIB))
+        self.assertEqual([self.cached(name) for name in ("work/a", "work/b", "media/a")],
+                         ["all", "all", "none"])
 
     def test_small_changes_to_pinned_and_cached_files_cost_little(self):
         self.laptop("kvfs pin work; kvfs sync .; cksum media/a")
@@ -132,6 +247,7 @@ class OnDemand(unittest.TestCase):
         eventually(lambda: self.assertEqual(self.cache(SERVER)["cached_bytes"], 9 * MIB))
         self.assertIn("evicted 9", self.server("kvfs evict ."))
         self.assertFalse(self.cache()["is_thin"])
+        self.assertEqual(self.lost_content(), [])
         self.machines.check_one_tree()
 
     def test_maintenance_downloads_nothing(self):
@@ -152,6 +268,9 @@ class OnDemand(unittest.TestCase):
         self.assertEqual(json.loads(self.laptop(f"{backup} second --json"))["read_bytes"], 0)
 
     def test_cache_returns_to_a_server_with_a_new_disk(self):
+        def problems(machine):
+            return " ".join(self.machines.shell(machine, "", "kvfs status .", code=2).split())
+
         digest = self.laptop("cksum work/a")
         name = json.loads(self.server("kvfs status . --json"))["machines"][0]["name"]
         self.machines.run(SERVER, "kvfs", "umount", self.machines.path(SERVER))
@@ -160,7 +279,15 @@ class OnDemand(unittest.TestCase):
         eventually(lambda: self.assertEqual(
             os.getxattr(self.machines.path(SERVER, "work/a"), "user.kvfs.cached"), b"all"))
         self.assertEqual(self.server("cksum work/a"), digest)
+        for machine in (SERVER, LAPTOP):
+            eventually(lambda: self.assertRegex(problems(machine), r"no machine has .* and 3 other files"))
         self.assertIn("Input/output error", self.laptop("cat work/b", code=1))
+        self.machines.remount(SERVER)
+        self.server("rm media/a media/b; echo restored > media/c")
+        eventually(lambda: self.assertIn("content of /work/b;", problems(SERVER)))
+        self.assertIn("work/b", self.server("kvfs-admin fsck .", code=2))
+        self.server("rm work/b")
+        eventually(lambda: self.assertEqual(self.lost_content(), []))
 
 
 class Servers(unittest.TestCase):

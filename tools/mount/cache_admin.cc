@@ -109,8 +109,9 @@ Task<Status> CacheAdmin::Pin(Pins pins, admin::CacheStatus* status) {
   std::vector<fs::InodeRef> roots = InodesOf(pins);
   KVFS_CO_ASSIGN_OR_RETURN(const auto presence, co_await CheckFits(roots));
   *status->mutable_presence() = ToProto(presence);
-  if (presence.absent_bytes > 0 && !parts_.files->pins().pins().empty()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto earlier, co_await parts_.files->prefetcher()->Roots());
+  const fs::pb::Pins all = co_await parts_.files->CurrentPins();
+  if (presence.absent_bytes > 0 && !all.pins().empty()) {
+    const std::vector<fs::InodeRef> earlier = parts_.files->prefetcher()->Roots();
     roots.insert(roots.end(), earlier.begin(), earlier.end());
     const auto together = co_await CheckFits(roots);
     KVFS_CO_RETURN_IF_ERROR(together.status().Annotate("with the earlier pins"));
@@ -119,7 +120,7 @@ Task<Status> CacheAdmin::Pin(Pins pins, admin::CacheStatus* status) {
 }
 
 Task<Status> CacheAdmin::Unpin(const Request* request, Pins pins) {
-  const fs::pb::Pins all = parts_.files->pins();
+  const fs::pb::Pins all = co_await parts_.files->CurrentPins();
   for (int i = 0; i < request->paths_size(); ++i) {
     if (std::ranges::none_of(all.pins(), std::bind_front(fs::IsSamePin, pins[i]))) {
       co_return Status::NotFound(request->paths(i) +
@@ -183,15 +184,12 @@ Task<Status> CacheAdmin::Measure(admin::CacheStatus* status) {
   status->set_cached_bytes(usage.cached_bytes);
   status->set_pinned_bytes(usage.pinned_bytes);
   status->set_unsent_bytes(usage.unsent_bytes);
-  const fs::pb::Pins pins = parts_.files->pins();
-  for (const fs::pb::Pin& pin : pins.pins()) {
-    const fs::InodeRef ref{pin.ino(), pin.home()};
-    const auto inode = co_await fs::LoadInode(parts_.client, ref);
-    const bool has_link = inode.ok() && inode->record.has_sole_link() && ref.ino != fs::kRootIno;
-    const fs::Ino parent = has_link ? inode->record.sole_link().parent() : pin.parent();
-    const auto path = co_await fs::PathOfDirectory(parts_.client, parent);
+  const fs::pb::Pins all = co_await parts_.files->CurrentPins();
+  const Pins pins = fs::ListedPins(all);
+  for (const fs::pb::Pin& pin : pins) {
+    const auto path = co_await fs::PathOfDirectory(parts_.client, pin.parent());
     if (path.ok() && !path->starts_with('?')) {
-      status->add_pins(*path + "/" + (has_link ? inode->record.sole_link().name() : pin.name()));
+      status->add_pins(*path + "/" + pin.name());
     }
   }
   co_return Status::Ok();

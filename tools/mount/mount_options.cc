@@ -107,6 +107,10 @@ Status ParseValue(std::string_view word, std::string_view key, std::string_view 
     KVFS_ASSIGN_OR_RETURN(options->cache_bytes, ParseCacheSize(value));
     return Status::Ok();
   }
+  if (key == "nofetch") {
+    KVFS_ASSIGN_OR_RETURN(options->nofetch, ParseNofetch(value));
+    return Status::Ok();
+  }
   if (key == "capacity" || key == "memory" || key == "bwlimit") {
     Result<uint64_t> size = ParseSize(value);
     if (!size.ok()) {
@@ -421,6 +425,7 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
     warn_if(!options.is_shared(), name, "standalone");
   }
   warn_if(options.read_only && options.is_shared(), "gc", "read-only");
+  warn_if(!options.local_first, "nofetch", options.is_shared() ? "quorum" : "standalone");
   warn_if(options.read_only, "trash", "read-only");
   if (!options.is_close_to_open && (!options.is_shared() || options.local_first)) {
     warnings.emplace_back("the option nocto has no effect on a standalone or local-first mount");

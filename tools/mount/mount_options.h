@@ -15,6 +15,7 @@
 #include "tools/common/cli/members.h"
 #include "tools/common/log/log_format.h"
 #include "tools/common/os/secrets.h"
+#include "tools/mount/nofetch.h"
 #include "tools/observe/slow_log.h"
 
 namespace kvfs::tools {
@@ -57,6 +58,8 @@ struct MountOptions {
   bool allow_other = false;
   bool default_permissions = false;
   std::vector<std::string> kernel;  // passed on to mount(2) as they are
+  // Patterns for the programs that may not fetch content on a thin machine.
+  std::vector<std::string> nofetch = DefaultNofetch();
   fs::FuseOptions fuse;             // source, data_directory and mount_options are filled in later
   // Names of the NAME=VALUE options that were given, to tell them from defaults.
   std::set<std::string, std::less<>> explicit_names;

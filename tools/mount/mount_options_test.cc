@@ -55,6 +55,16 @@ TEST(MountOptions, NoctoNeedsTheCacheOfAQuorumMount) {
   EXPECT_THAT(CheckMountOptions(options).message(), HasSubstr("nocto"));
 }
 
+TEST(MountOptions, NofetchReplacesOrExtendsTheDefault) {
+  EXPECT_THAT(Parsed("").nofetch, Contains("tumblerd"));
+  EXPECT_THAT(Parsed("nofetch=a:b*").nofetch, ElementsAre("a", "b*"));
+  EXPECT_THAT(Parsed("nofetch=\"a,b\"").nofetch, ElementsAre("a", "b"));
+  EXPECT_EQ(Parsed("nofetch=default:a").nofetch.size(), DefaultNofetch().size() + 1);
+  EXPECT_THAT(Parsed("nofetch=none").nofetch, IsEmpty());
+  EXPECT_THAT(Parsed("nofetch=").nofetch, IsEmpty());
+  EXPECT_THAT(Refusal("nofetch=/bin/cat"), HasSubstr("leave out the directory"));
+}
+
 TEST(MountOptions, ClusterAndKeys) {
   const MountOptions options = Parsed("cluster=home,key=/etc/kvfs/key,allow=/etc/kvfs/allow");
   EXPECT_EQ(options.cluster, "home");

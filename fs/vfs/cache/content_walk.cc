@@ -80,7 +80,7 @@ Task<Status> VisitFiles(client::Client* client, std::vector<InodeRef> roots,
 }
 
 Task<Status> VisitChunks(client::Client* client, const LoadedInode* file, uint8_t lowest_level,
-                         const ChunkVisitor* visit) {
+                         const ChunkVisitor* visit, AbsentNodes absent) {
   const Geometry geometry{.chunk_bytes = client->info().chunk_bytes};
   KVFS_CO_ASSIGN_OR_RETURN(const Content content, ParseContent(file->record, geometry));
   if (!content.chunked || content.tree.depth < lowest_level) {
@@ -95,7 +95,8 @@ Task<Status> VisitChunks(client::Client* client, const LoadedInode* file, uint8_
     const Status visited = co_await (*visit)(&run);
     KVFS_CO_RETURN_IF_ERROR(visited);
     std::copy_if(run.rbegin(), run.rend(), std::back_inserter(nodes), [&](const FileChunk& one) {
-      return one.ref.level > lowest_level && client->local_replica()->HasChunk(one.id);
+      return one.ref.level > lowest_level &&
+             (absent == AbsentNodes::kRead || client->local_replica()->HasChunk(one.id));
     });
     if (nodes.empty()) {
       co_return Status::Ok();

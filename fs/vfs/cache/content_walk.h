@@ -19,10 +19,11 @@ struct FileChunk {
   client::ChunkRef ref;
 };
 using ChunkVisitor = std::function<Task<Status>(const std::vector<FileChunk>* chunks)>;
-// Visits the file's chunks down to `lowest_level`, those of one tree node at a time. It enters a
-// node only if that is on this machine after its visit, so it causes no traffic itself.
+enum class AbsentNodes : uint8_t { kSkip, kRead };
+// Visits the file's chunks down to `lowest_level`, those of one tree node at a time. With kSkip it
+// enters a node only if that is on this machine after its visit, so it causes no traffic itself.
 Task<Status> VisitChunks(client::Client* client, const LoadedInode* file, uint8_t lowest_level,
-                         const ChunkVisitor* visit);
+                         const ChunkVisitor* visit, AbsentNodes absent = AbsentNodes::kSkip);
 
 // Returns how many of the file's bytes are only on other machines.
 Task<Result<uint64_t>> AbsentBytes(client::Client* client, const LoadedInode* file);

@@ -1,48 +1,75 @@
 #include "fs/vfs/cache/on_demand.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 
 #include "fs/meta/model/keys.h"
+#include "fs/meta/model/posix.h"
 #include "kvcore/client/api/local_replica.h"
 
 namespace kvfs::fs {
 namespace {
 
-void RemovePins(const std::vector<pb::Pin>& removed, pb::Pins* pins) {
-  auto* const all = pins->mutable_pins();
-  const auto is_removed = [&](const pb::Pin& pin) {
-    return std::ranges::any_of(removed, std::bind_front(IsSamePin, std::cref(pin)));
-  };
-  all->erase(std::remove_if(all->begin(), all->end(), is_removed), all->end());
+constexpr env::JobKind kSaveUsesJob{"cache-save", "note which files are pinned or in use"};
+constexpr int64_t kSaveUsesMicros = 500'000;
+
+// Appends what an item of the directory `home` says. `value` is null if the item was erased.
+void AddEdit(Ino home, ByteView ck, std::optional<ByteView> value, TreeEdits* edits) {
+  if (const std::optional<Ino> ino = keys::ParseInode(ck); ino.has_value() && value.has_value()) {
+    if (Result<pb::Inode> record = DecodeInode(*value); record.ok() && S_ISREG(record->mode())) {
+      edits->files.push_back(std::move(*record));
+    }
+  } else if (const std::optional<keys::DentryParts> name = keys::ParseDentry(ck)) {
+    const Result<pb::Dentry> entry = value.has_value() ? DecodeDentry(*value) : pb::Dentry();
+    if (entry.ok()) {
+      edits->names.push_back({home, Bytes(name->name), {entry->ino(), entry->home()}});
+    }
+  }
 }
 
 }  // namespace
 
-bool IsSamePin(const pb::Pin& a, const pb::Pin& b) {
-  return a.ino() == b.ino() || (a.parent() == b.parent() && a.name() == b.name());
-}
-
 OnDemand::OnDemand(Parts parts)
     : parts_(std::move(parts)),
       cache_(parts_.client->local_replica()->cache()),
-      pins_(cache_, parts_.env.scheduler),
-      prefetcher_(parts_.client, parts_.env, parts_.jobs, &pins_),
+      pins_(parts_.client, parts_.env),
+      uses_(parts_.client, parts_.env.clock),
+      prefetcher_(parts_.client, parts_.env, parts_.jobs, &pins_, &uses_),
+      losses_(parts_.client, parts_.env, parts_.jobs, &pins_),
       policy_{.is_pinned =
                   [this](client::ContentCache::File file) {
                     return pins_.Covers({file.ino, file.home});
                   },
-              .on_commit = std::bind_front(&OnDemand::OnCommit, this)} {}
+              .on_commit = std::bind_front(&OnDemand::OnCommit, this),
+              .on_lost =
+                  [this](client::ContentCache::File file) {
+                    losses_.Check({file.ino, file.home});
+                  }},
+      tasks_(parts_.env.scheduler) {}
 
 Task<Status> OnDemand::Start() {
   KVFS_CO_RETURN_IF_ERROR(pins_.Load());
+  // 0.3 did not note who holds a pinned name, which must be known before any rename arrives.
+  pb::Pins pins = pins_.Get();
+  if (parts_.client->local_replica()->connectivity() != 0 &&
+      std::ranges::any_of(pins.pins(), [](const auto& pin) { return pin.directory().empty(); })) {
+    pins = co_await CurrentPins();
+  }
+  losses_.Start();
   co_await cache_->SetPolicy(&policy_);
+  CheckKeptFiles();  // the previous process may have ended before it fetched them
   RunUpkeep();
   co_return Status::Ok();
 }
 
 Task<void> OnDemand::Stop() {
+  stop_.Set();
   co_await cache_->SetPolicy(nullptr);
   co_await prefetcher_.Stop();
+  co_await losses_.Stop();
+  co_await tasks_.Drain();
+  co_await Save();
 }
 
 void OnDemand::RunUpkeep() {
@@ -51,51 +78,106 @@ void OnDemand::RunUpkeep() {
   } else {
     pins_.ForgetDirectories();  // a full machine does not follow their moves
   }
-}
-
-void OnDemand::OnOpen(Ino ino) {
-  if (cache_->is_on()) {
-    cache_->Touch(ino);
+  losses_.Resume();
+  if (has_save_failed_) {
+    SaveSoon();
   }
 }
 
-void OnDemand::OnItem(Ino home, ByteView ck, std::optional<ByteView> value) {
-  if (const std::optional<Ino> ino = keys::ParseInode(ck); ino.has_value() && value.has_value()) {
-    const Result<pb::Inode> record = DecodeInode(*value);
-    if (record.ok() && HasChunks(*record) &&
-        (record->content().tree_depth() > 0 || !pins_.empty())) {
-      prefetcher_.Check({*ino, home});
+void OnDemand::CheckKeptFiles() {
+  if (cache_->is_on()) {
+    for (const client::ContentCache::File& file : cache_->KeptFiles()) {
+      prefetcher_.Check({file.ino, file.home});
     }
-  } else if (!keys::ParseDentry(ck).has_value() || pins_.empty()) {
+  }
+}
+
+void OnDemand::SaveSoon() {
+  if (!stop_ && !is_save_scheduled_.exchange(true)) {
+    tasks_.PostAfter(kSaveUsesMicros, env::Priority::kForeground, [this] { return Save(); });
+  }
+}
+
+Task<void> OnDemand::Save() {
+  is_save_scheduled_ = false;
+  Status saved = co_await pins_.Save();
+  env::KeepWorst(&saved, cache_->SaveUses());
+  has_save_failed_ = !saved.ok();
+  env::Job(parts_.jobs, kSaveUsesJob).Report(saved, kSaveUsesMicros);
+}
+
+Task<Errno> OnDemand::BeforeOpen(InodeRef ref, int flags, int32_t pid) {
+  if (!cache_->is_on() || ref.ino == ref.home) {
+    co_return Errno();
+  }
+  if (uses_.NoteReopen(ref.ino)) {
+    SaveSoon();
+    co_return Errno();
+  }
+  const auto file = co_await LoadInode(parts_.client, ref, Freshness::kRecent);
+  if (!file.ok()) {
+    co_return Errno();  // the open meets the error itself, and knows what it means
+  }
+  if (is_barred_ && (flags & O_TRUNC) == 0 && is_barred_(pid)) {
+    const Result<uint64_t> absent = co_await AbsentBytes(parts_.client, &*file);
+    co_return !absent.ok() ? ToErrno(absent.status()) : *absent > 0 ? Errno(EACCES) : Errno();
+  }
+  const Status noted = uses_.NoteOpen(file->record);
+  SaveSoon();
+  co_return ToErrno(noted);
+}
+
+void OnDemand::FollowPins(const TreeEdits& edits) {
+  if (pins_.empty()) {
     return;
-  } else if (!value.has_value()) {
-    cache_->Reconsider();
-  } else if (const Result<pb::Dentry> entry = DecodeDentry(*value);
-             entry.ok() && entry->ino() == entry->home()) {
-    pins_.ForgetDirectories();
-    prefetcher_.Check({entry->ino(), entry->home()});
+  }
+  bool has_moves = pins_.Follow(edits.names);
+  for (const pb::Inode& file : edits.files) {
+    if (HasChunks(file)) {
+      prefetcher_.Check({file.ino(), file.home()});
+    }
+  }
+  for (const NameChange& name : edits.names) {
+    if (name.inode.ino == 0) {
+      cache_->Reconsider();
+    } else if (name.inode.ino == name.inode.home) {
+      pins_.ForgetDirectories();
+      prefetcher_.Check(name.inode);
+      has_moves = true;
+    }
+  }
+  if (has_moves) {
+    prefetcher_.CheckPinNames();
   }
 }
 
 void OnDemand::OnCommit(const client::Commit& commit) {
-  if (pins_.empty()) {
-    return;
-  }
+  TreeEdits edits;
   for (const client::Txn& txn : commit.txns) {
     const std::optional<Ino> home = keys::HomeOfPk(txn.pk);
     for (size_t i = 0; home.has_value() && i < txn.writes.size(); ++i) {
       const client::Write& write = txn.writes[i];
-      OnItem(*home, write.ck,
-             write.kind == client::Write::Kind::kPut ? std::optional<ByteView>(write.value)
-                                                     : std::nullopt);
+      const bool is_put = write.kind == client::Write::Kind::kPut;
+      AddEdit(*home, write.ck, is_put ? std::optional<ByteView>(write.value) : std::nullopt,
+              &edits);
     }
   }
+  FollowPins(edits);
+  uses_.FollowOwn(edits, commit);
+  SaveSoon();
 }
 
 void OnDemand::OnChanges(const std::vector<client::Change>& changes) {
+  const bool is_anything =
+      std::ranges::any_of(changes, [](const client::Change& change) { return change.pk.empty(); });
+  if (is_anything) {
+    losses_.CheckAll();
+    CheckKeptFiles();
+  }
   if (!cache_->is_on()) {
     return;
   }
+  TreeEdits edits;
   for (const client::Change& change : changes) {
     const std::optional<Ino> home = change.pk.empty() ? kRootIno : keys::HomeOfPk(change.pk);
     if (home.has_value() && change.cks.empty()) {
@@ -103,9 +185,31 @@ void OnDemand::OnChanges(const std::vector<client::Change>& changes) {
       prefetcher_.CheckBornIn(*home);
     }
     for (size_t i = 0; home.has_value() && i < change.values.size(); ++i) {
-      OnItem(*home, change.cks[i], change.values[i]);
+      AddEdit(*home, change.cks[i], change.values[i], &edits);
     }
   }
+  FollowPins(edits);
+  std::vector<InodeRef> to_fetch;
+  if (const Status followed = uses_.FollowForeign(edits, &to_fetch); !followed.ok()) {
+    env::Job(parts_.jobs, kSaveUsesJob).Report(followed, kSaveUsesMicros);
+  }
+  for (const pb::Inode& file : edits.files) {
+    if (file.content().tree_depth() > 0) {
+      to_fetch.push_back({file.ino(), file.home()});
+    }
+  }
+  for (const InodeRef& file : to_fetch) {
+    prefetcher_.Check(file);
+  }
+  SaveSoon();
+}
+
+Task<pb::Pins> OnDemand::CurrentPins() {
+  const Status reconciled = co_await pins_.Reconcile();
+  if (!reconciled.ok()) {
+    prefetcher_.CheckPinNames();  // which tries again, and reports the error
+  }
+  co_return pins_.Get();
 }
 
 Task<Result<OnDemand::Presence>> OnDemand::PresenceOf(std::vector<InodeRef> roots) {
@@ -169,7 +273,11 @@ Task<Result<uint64_t>> OnDemand::Evict(std::vector<InodeRef> roots) {
     std::vector<client::ContentCache::File> unused;
     for (const LoadedInode& file : *files) {
       KVFS_CO_ASSIGN_OR_RETURN(const bool is_pinned, co_await pins_.Covers(file.ref));
-      if (HasChunks(file.record) && !is_pinned && !parts_.is_dirty(file.ref.ino)) {
+      if (is_pinned || parts_.is_dirty(file.ref.ino)) {
+        continue;
+      }
+      uses_.StopKeeping(file.ref.ino);
+      if (HasChunks(file.record)) {
         unused.push_back({file.ref.home, file.ref.ino});
       }
     }
@@ -181,6 +289,7 @@ Task<Result<uint64_t>> OnDemand::Evict(std::vector<InodeRef> roots) {
     co_return Status::Ok();
   };
   const Status visited = co_await VisitFiles(parts_.client, std::move(roots), &evict, &stop_);
+  SaveSoon();
   KVFS_CO_RETURN_IF_ERROR(visited);
   co_return evicted;
 }

@@ -5,6 +5,7 @@
 #include <functional>
 #include <string>
 
+#include "fs/vfs/cache/loss_check.h"
 #include "fs/vfs/cache/prefetcher.h"
 
 namespace kvfs::fs {
@@ -33,7 +34,11 @@ class OnDemand {
   void Interrupt() { stop_.Set(); }
   Task<void> Stop();
   void OnChanges(const std::vector<client::Change>& changes);
-  void OnOpen(Ino ino);
+  // Precedes an open, and counts it as a use. Fails with EACCES if the file is not all here and the
+  // thread `pid` may not fetch it.
+  Task<Errno> BeforeOpen(InodeRef ref, int flags, int32_t pid);
+  // Sets the test for the threads that may not fetch. Call it before the first open.
+  void SetNofetch(std::function<bool(int32_t)> is_barred) { is_barred_ = std::move(is_barred); }
   // Call it now and then while the process is active.
   void RunUpkeep();
 
@@ -45,7 +50,8 @@ class OnDemand {
   Task<Status> Pin(std::vector<pb::Pin> pins);
   // Removes the pins that have the inode or the name of one of these.
   Task<Status> Unpin(std::vector<pb::Pin> pins);
-  pb::Pins pins() const { return pins_.Get(); }
+  // Returns the pins at their present names, as far as those can be looked up.
+  Task<pb::Pins> CurrentPins();
   // Evicts the content below `roots`, except what is pinned, unsent or being written. Returns its
   // bytes.
   Task<Result<uint64_t>> Evict(std::vector<InodeRef> roots);
@@ -53,17 +59,24 @@ class OnDemand {
 
  private:
   void OnCommit(const client::Commit& commit);
-  // `value` is null if the item was erased.
-  void OnItem(Ino home, ByteView ck, std::optional<ByteView> value);
+  void FollowPins(const TreeEdits& edits);
+  void CheckKeptFiles();
+  // Saves the pins and the uses after a moment, so that a burst of changes costs one write.
+  void SaveSoon();
+  Task<void> Save();
 
   const Parts parts_;
   client::ContentCache* const cache_;
   PinSet pins_;
+  FileUses uses_;
   Prefetcher prefetcher_;
+  LossCheck losses_;
+  std::function<bool(int32_t)> is_barred_;
   const client::ContentCache::Policy policy_;
   env::StopFlag stop_;
+  std::atomic<bool> is_save_scheduled_{false};
+  std::atomic<bool> has_save_failed_{false};
+  env::TaskSet tasks_;
 };
-
-bool IsSamePin(const pb::Pin& a, const pb::Pin& b);
 
 }  // namespace kvfs::fs

@@ -2,7 +2,6 @@
 
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
-#include "fs/meta/namespace/namespace.h"
 #include "kvcore/client/api/local_replica.h"
 #include "kvcore/env/concurrently.h"
 
@@ -16,12 +15,14 @@ constexpr int64_t kRetryPrefetchMicros = 30'000'000;
 
 }  // namespace
 
-Prefetcher::Prefetcher(client::Client* client, env::Env env, env::JobBoard* jobs, PinSet* pins)
+Prefetcher::Prefetcher(client::Client* client, env::Env env, env::JobBoard* jobs, PinSet* pins,
+                       FileUses* uses)
     : client_(client),
       replica_(client->local_replica()),
       env_(env),
       jobs_(jobs),
       pins_(pins),
+      uses_(uses),
       window_(env.clock, env.scheduler),
       running_(env.scheduler),
       tasks_(env.scheduler) {}
@@ -31,6 +32,7 @@ void Prefetcher::Add(Work work) {
   work_.inodes.merge(work.inodes);
   work_.homes.merge(work.homes);
   work_.has_pins |= work.has_pins;
+  work_.has_pin_names |= work.has_pin_names;
   work_.has_all_trees |= work.has_all_trees;
   if (work_.inodes.size() + work_.homes.size() > kMaxQueued) {
     work_ = {.has_pins = true, .has_all_trees = true};
@@ -39,8 +41,8 @@ void Prefetcher::Add(Work work) {
 }
 
 void Prefetcher::Schedule() {
-  const bool has_work =
-      work_.has_pins || work_.has_all_trees || !work_.inodes.empty() || !work_.homes.empty();
+  const bool has_work = work_.has_pins || work_.has_pin_names || work_.has_all_trees ||
+                        !work_.inodes.empty() || !work_.homes.empty();
   if (is_scheduled_ || begun_ > progress_.passes || !has_work || stop_) {
     return;
   }
@@ -63,6 +65,11 @@ void Prefetcher::Check(InodeRef ref) {
 void Prefetcher::CheckBornIn(Ino directory) {
   const std::lock_guard lock(mutex_);
   Add({.homes = {directory}, .has_pins = true});
+}
+
+void Prefetcher::CheckPinNames() {
+  const std::lock_guard lock(mutex_);
+  Add({.has_pin_names = true});
 }
 
 void Prefetcher::Resume() {
@@ -113,24 +120,15 @@ Task<void> Prefetcher::RunPass() {
   Add(outcome.ok() ? Work() : std::move(work));
 }
 
-Task<Result<std::vector<InodeRef>>> Prefetcher::Roots() {
-  Namespace names({}, client_, env_, nullptr);
+std::vector<InodeRef> Prefetcher::Roots() const {
   const pb::Pins pins = pins_->Get();
   std::vector<InodeRef> roots;
   for (const pb::Pin& pin : pins.pins()) {
-    roots.push_back({pin.ino(), pin.home()});
-    if (pin.ino() == kRootIno) {
-      continue;
-    }
-    const InodeRef parent{pin.parent(), pin.parent()};
-    const auto named = co_await names.Lookup(parent, pin.name());
-    if (named.ok() && named->ref.ino != pin.ino()) {
-      roots.push_back(named->ref);
-    } else if (!named.ok() && named.error() != Errno(ENOENT)) {
-      co_return ToJobStatus(named.error());
+    if (!pin.is_vacant()) {
+      roots.push_back({pin.ino(), pin.home()});
     }
   }
-  co_return roots;
+  return roots;
 }
 
 Task<Status> Prefetcher::ListBornIn(Ino directory, std::vector<InodeRef>* files) {
@@ -145,7 +143,7 @@ Task<Status> Prefetcher::ListBornIn(Ino directory, std::vector<InodeRef>* files)
     }
     for (const client::Item& item : *items) {
       KVFS_CO_ASSIGN_OR_RETURN(const pb::Inode record, DecodeInode(item.value()));
-      if (record.content().tree_depth() > 0) {
+      if (record.content().tree_depth() > 0 || uses_->IsKept(record.ino())) {
         files->push_back({record.ino(), directory});
       }
     }
@@ -155,15 +153,23 @@ Task<Status> Prefetcher::ListBornIn(Ino directory, std::vector<InodeRef>* files)
 
 Task<Status> Prefetcher::Do(Work* work) {
   work->has_pins |= work->awaits_incoming;
-  for (bool has_arrived = !work->awaits_incoming || pins_->empty();
+  for (bool has_arrived = !work->awaits_incoming ||
+                          (pins_->empty() && replica_->cache()->KeptFiles().empty());
        !has_arrived && !stop_ && !replica_->is_any_disk_full();) {
     has_arrived = co_await replica_->AwaitIncoming(5 * kGatherChangesMicros);
   }
-  std::vector<InodeRef> pinned;
-  std::vector<InodeRef> others;
-  if (work->has_pins) {
-    KVFS_CO_ASSIGN_OR_RETURN(pinned, co_await Roots());
+  if (work->awaits_incoming) {  // the files that those changes have named
+    const std::lock_guard lock(mutex_);
+    work->inodes.merge(work_.inodes);
   }
+  Status worst;
+  if (work->has_pins || work->has_pin_names) {
+    worst = co_await pins_->Reconcile();
+  }
+  const uint64_t repairs = pins_->repairs();
+  work->has_pins |= std::exchange(pin_repairs_, repairs) != repairs;
+  std::vector<InodeRef> pinned = work->has_pins ? Roots() : std::vector<InodeRef>();
+  std::vector<InodeRef> others;
   for (const auto& [ino, home] : work->inodes) {
     const InodeRef ref{ino, home};
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_pinned, co_await pins_->Covers(ref));
@@ -171,9 +177,10 @@ Task<Status> Prefetcher::Do(Work* work) {
       (is_pinned ? pinned : others).push_back(ref);
     }
   }
-  Status worst = co_await CountMissing(pinned);
-  KVFS_CO_RETURN_IF_ERROR(worst);
-  worst = co_await FetchBelow(std::move(pinned), 0);
+  Status fetched = co_await CountMissing(pinned);
+  KVFS_CO_RETURN_IF_ERROR(fetched);
+  fetched = co_await FetchBelow(std::move(pinned), /*is_pinned=*/true);
+  env::KeepWorst(&worst, fetched);
 
   const bool is_first = !pins_->Get().has_trees();
   if (is_first || work->has_all_trees) {
@@ -184,7 +191,7 @@ Task<Status> Prefetcher::Do(Work* work) {
     const Status listed = co_await ListBornIn(home, &others);
     env::KeepWorst(&worst, listed);
   }
-  Status fetched = co_await FetchBelow(std::move(others), 1);
+  fetched = co_await FetchBelow(std::move(others), /*is_pinned=*/false);
   if (fetched.ok() && is_first) {
     const std::function<void(pb::Pins*)> note = [](pb::Pins* pins) { pins->set_has_trees(true); };
     fetched = co_await pins_->Update(note);
@@ -209,11 +216,11 @@ Task<Status> Prefetcher::CountMissing(std::vector<InodeRef> roots) {
   co_return counted;
 }
 
-Task<Status> Prefetcher::FetchBelow(std::vector<InodeRef> roots, uint8_t lowest_level) {
+Task<Status> Prefetcher::FetchBelow(std::vector<InodeRef> roots, bool is_pinned) {
   Status worst;
   const FileVisitor fetch_all = [&](const std::vector<LoadedInode>* files) -> Task<Status> {
     const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
-      const Status fetched = co_await FetchFile(&(*files)[i], lowest_level);
+      const Status fetched = co_await FetchFile(&(*files)[i], is_pinned);
       const std::lock_guard lock(mutex_);
       env::KeepWorst(&worst, fetched);
       co_return fetched.code() == Code::kNoSpace ? fetched
@@ -227,29 +234,43 @@ Task<Status> Prefetcher::FetchBelow(std::vector<InodeRef> roots, uint8_t lowest_
   co_return worst;
 }
 
-Task<Status> Prefetcher::FetchFile(const LoadedInode* file, uint8_t lowest_level) {
+Task<Status> Prefetcher::FetchFile(const LoadedInode* file, bool is_pinned) {
+  const bool is_kept = !is_pinned && uses_->KeepsIfItFits(file->record);
   const ChunkVisitor fetch_all = [&](const std::vector<FileChunk>* chunks) -> Task<Status> {
-    if (lowest_level == 0) {  // the pin may have been removed meanwhile
-      const Result<bool> is_pinned = co_await pins_->Covers(file->ref);
-      if (!is_pinned.ok() || !*is_pinned) {
-        co_return is_pinned.status();
+    if (is_pinned) {  // the pin may have been removed meanwhile
+      const Result<bool> is_covered = co_await pins_->Covers(file->ref);
+      if (!is_covered.ok() || !*is_covered) {
+        co_return is_covered.status();
       }
     }
-    const std::function<Task<Status>(size_t)> fetch = [&](size_t i) {
-      return FetchChunk(&(*chunks)[i]);
+    const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
+      const FileChunk& chunk = (*chunks)[i];
+      if (!is_pinned && chunk.ref.level == 0 && !uses_->IsKept(file->ref.ino)) {
+        co_return Status::Ok();  // it is being evicted
+      }
+      co_return co_await FetchChunk(&chunk, is_pinned);
     };
     co_return co_await env::ForEachConcurrently(chunks->size(), kConcurrentPrefetches, fetch);
   };
+  const uint8_t lowest_level = is_pinned || is_kept ? 0 : 1;
   const Status fetched = co_await VisitChunks(client_, file, lowest_level, &fetch_all);
+  if (is_kept && (fetched.code() == Code::kNoSpace || fetched.code() == Code::kNotFound)) {
+    const auto now = co_await LoadInode(client_, file->ref);
+    if (now.ok() && now->version == file->version) {  // a cache promises nothing
+      uses_->StopKeeping(file->ref.ino);
+      Check(file->ref);  // for its tree nodes
+    }
+    co_return Status::Ok();
+  }
   if (fetched.code() != Code::kNotFound) {
     co_return fetched;
   }
   const auto now = co_await LoadInode(client_, file->ref);
-  const bool is_lost = lowest_level == 0 && now.ok() && now->version == file->version;
+  const bool is_lost = is_pinned && now.ok() && now->version == file->version;
   co_return is_lost ? fetched.Annotate(file->record.sole_link().name()) : Status::Ok();
 }
 
-Task<Status> Prefetcher::FetchChunk(const FileChunk* chunk) {
+Task<Status> Prefetcher::FetchChunk(const FileChunk* chunk, bool is_pinned) {
   const std::function<Task<Status>()> keep = [&]() -> Task<Status> {
     if (stop_) {
       co_return Status::Unavailable("the mount is stopping");
@@ -258,7 +279,7 @@ Task<Status> Prefetcher::FetchChunk(const FileChunk* chunk) {
                              co_await replica_->cache()->Keep(chunk->id, chunk->ref));
     const std::lock_guard lock(mutex_);
     has_fetched_ |= bytes > 0;
-    progress_.missing_bytes -= std::min(progress_.missing_bytes, bytes);
+    progress_.missing_bytes -= std::min(progress_.missing_bytes, is_pinned ? bytes : 0);
     co_return Status::Ok();
   };
   // The window must measure only the link.

@@ -1,12 +1,13 @@
-// Prefetcher: brings a thin mount the content of pinned files and the tree nodes of all files,
-// where the journal has not: after a new pin, a move, a conflict or a quorum mount's write. Borrows
-// its arguments. Thread-safe.
+// Prefetcher: brings a thin mount the content of pinned and kept files and the tree nodes of all
+// files, where the journal has not: after a new pin, a move, a conflict or a quorum mount's write.
+// Borrows its arguments. Thread-safe.
 #pragma once
 
 #include <map>
 #include <mutex>
 
 #include "fs/vfs/cache/content_walk.h"
+#include "fs/vfs/cache/file_uses.h"
 #include "fs/vfs/cache/pin_set.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/job_board.h"
@@ -23,11 +24,14 @@ class Prefetcher {
     uint64_t missing_bytes = 0;  // of pinned files
   };
 
-  Prefetcher(client::Client* client, env::Env env, env::JobBoard* jobs, PinSet* pins);
+  Prefetcher(client::Client* client, env::Env env, env::JobBoard* jobs, PinSet* pins,
+             FileUses* uses);
 
   // These have a pass look at a file or tree, or at the files born in a directory.
   void Check(InodeRef ref);
   void CheckBornIn(Ino directory);
+  // Has a pass reconcile the pins with the tree.
+  void CheckPinNames();
   // Schedules a pass if work is left and worth another attempt.
   void Resume();
   // Starts a pass that also covers the changes on their way here. Returns what Progress::passes
@@ -37,13 +41,14 @@ class Prefetcher {
   Task<void> Stop();
 
   // Returns what the pins name at present.
-  Task<Result<std::vector<InodeRef>>> Roots();
+  std::vector<InodeRef> Roots() const;
 
  private:
   struct Work {
     std::map<Ino, Ino> inodes;  // -> birth directory
     std::set<Ino> homes;
     bool has_pins = false;
+    bool has_pin_names = false;
     bool has_all_trees = false;
     bool awaits_incoming = false;
   };
@@ -55,19 +60,22 @@ class Prefetcher {
   Task<Status> Do(Work* work);
   Task<Status> ListBornIn(Ino directory, std::vector<InodeRef>* files);
   Task<Status> CountMissing(std::vector<InodeRef> roots);
-  Task<Status> FetchBelow(std::vector<InodeRef> roots, uint8_t lowest_level);
-  Task<Status> FetchFile(const LoadedInode* file, uint8_t lowest_level);
-  Task<Status> FetchChunk(const FileChunk* chunk);
+  // Of files that are not pinned these fetch the tree nodes, and the content if they are kept.
+  Task<Status> FetchBelow(std::vector<InodeRef> roots, bool is_pinned);
+  Task<Status> FetchFile(const LoadedInode* file, bool is_pinned);
+  Task<Status> FetchChunk(const FileChunk* chunk, bool is_pinned);
 
   client::Client* const client_;
   client::LocalReplica* const replica_;
   const env::Env env_;
   env::JobBoard* const jobs_;
   PinSet* const pins_;
+  FileUses* const uses_;
   env::StopFlag stop_;
   env::TransferWindow window_;
   env::AsyncMutex running_;
   env::TaskSet tasks_;
+  uint64_t pin_repairs_ = 0;  // that passes have seen; guarded by running_
 
   mutable std::mutex mutex_;  // guards the rest
   Work work_{.has_pins = true};

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <vector>
 
 #include "kvcore/base/task.h"
@@ -25,10 +26,25 @@ class ContentCache {
     uint64_t pinned_bytes = 0;
     uint64_t unsent_bytes = 0;  // which no full member has yet
   };
+  // How a file has been used on this machine. Times are milliseconds since 1970, or 0 for never.
+  struct Use {
+    uint64_t home = 0;  // 0 in an entry that stands for a name
+    int64_t first_millis = 0;
+    int64_t last_millis = 0;
+    bool is_kept = false;  // all of the file was here, so its new versions are fetched
+
+    bool operator==(const Use&) const = default;
+  };
+  // The members that content relies on.
+  struct Keepers {
+    uint64_t digest = 0;  // changes when a member comes, goes, or changes its role
+    bool has_thin = false;
+  };
   // What only the mount knows. Nothing is evicted without it.
   struct Policy {
     std::function<Task<Result<bool>>(File)> is_pinned;  // may only use ScanLocal()
     std::function<void(const Commit&)> on_commit;       // of this machine; must not wait
+    std::function<void(File)> on_lost;  // no member had a chunk of the file; must not wait
   };
 
   virtual ~ContentCache() = default;
@@ -54,9 +70,22 @@ class ContentCache {
   virtual Task<Result<uint64_t>> Keep(ChunkId id, ChunkRef ref) = 0;
   // Protects a chunk on which a buffered write builds, until a few hundred others have followed.
   virtual void Hold(const ChunkId& id) = 0;
-  // Makes the file the last to be evicted.
-  virtual void Touch(uint64_t ino) = 0;
 
+  // A bounded table by inode, which ranks the files for eviction. Eviction erases a file's entry.
+  virtual std::optional<Use> UseOf(uint64_t ino) const = 0;
+  virtual void SetUse(uint64_t ino, std::optional<Use> use) = 0;
+  virtual std::vector<File> KeptFiles() const = 0;
+  // Writes the changed entries to the store, without a sync.
+  virtual Status SaveUses() = 0;
+
+  // These two also work on a full member. Locate() succeeds if a reachable member has the chunk,
+  // and otherwise fails like Fetch().
+  virtual Task<Status> Locate(ChunkId id) = 0;
+  virtual Keepers keepers() const = 0;
+
+  virtual uint64_t limit_bytes() const = 0;
+  // Returns at how many positions the file has a data chunk here.
+  virtual Result<uint64_t> CountChunksOf(File file) = 0;
   virtual Task<Result<Usage>> Measure() = 0;
   virtual Result<uint64_t> UnsentBytesOf(File file) = 0;
   // Evicts all that is neither pinned nor unsent, and returns its bytes. Needs a full member.

@@ -123,17 +123,20 @@ Task<Status> CacheKeeper::RunPass() {
 
 Task<Status> CacheKeeper::Shrink(Level* level) {
   const uint64_t limit = limit_bytes_;
+  // What a pass leaves has room for a step of new files beside the protected ones.
+  const uint64_t protected_bytes = limit - 2 * (limit / kCacheStepShare);
   uint64_t& cached = level->usage.cached_bytes;
   uint64_t evicted = 0;
   do {
     const int64_t began = shared_.Now();
-    KVFS_CO_ASSIGN_OR_RETURN(const Evictor::Survey survey, co_await evictor_->TakeSurvey());
+    KVFS_CO_ASSIGN_OR_RETURN(const Evictor::Survey survey,
+                             co_await evictor_->TakeSurvey(protected_bytes));
     survey_micros_ = shared_.Now() - began;
     level->usage = survey.usage;
     if (cached > limit) {
       const uint64_t excess = cached - limit + limit / kCacheStepShare;
       KVFS_CO_ASSIGN_OR_RETURN(
-          evicted, co_await evictor_->Evict(&survey.oldest, excess, Evictor::Held::kStay));
+          evicted, co_await evictor_->Evict(&survey.victims, excess, Evictor::Held::kStay));
       cached -= std::min(cached, evicted);
     }
   } while (cached > limit && evicted > 0);

@@ -1,5 +1,7 @@
 #include "kvcore/journal/cache/evictor.h"
 
+#include <algorithm>
+#include <map>
 #include <set>
 
 #include "kvcore/journal/log/entry_check.h"
@@ -7,13 +9,44 @@
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
+namespace {
 
-Task<Result<Evictor::Survey>> Evictor::TakeSurvey() {
+using ReusedFiles = std::map<Evictor::File, std::pair<UseRank, uint64_t>>;  // with cached bytes
+
+// Orders the files as a segmented LRU list does: the best of `reused` that fit into `room` go last,
+// and the others go by age among the files of `by_age`.
+std::vector<Evictor::File> OrderVictims(std::set<std::pair<int64_t, Evictor::File>> by_age,
+                                        const ReusedFiles& reused, uint64_t room) {
+  std::multimap<UseRank, Evictor::File, std::greater<>> best_first;
+  for (const auto& [file, one] : reused) {
+    best_first.emplace(one.first, file);
+  }
+  std::vector<Evictor::File> order;  // reversed
+  for (const auto& [rank, file] : best_first) {
+    if (const uint64_t bytes = reused.at(file).second; bytes <= room) {
+      room -= bytes;
+      order.push_back(file);
+    } else {
+      by_age.emplace(rank.last_millis, file);
+    }
+  }
+  for (auto newest = by_age.rbegin(); newest != by_age.rend(); ++newest) {
+    order.push_back(newest->second);
+  }
+  std::ranges::reverse(order);
+  return order;
+}
+
+}  // namespace
+
+Task<Result<Evictor::Survey>> Evictor::TakeSurvey(uint64_t protected_bytes) {
   constexpr size_t kMaxListedFiles = 65'536;
   const Frontier sent = parts_.full->Records();
   Survey survey;
   std::set<std::pair<int64_t, File>> by_age;
   std::pair<int64_t, File> current;
+  ReusedFiles reused;  // bounded by the table of uses
+  UseRank rank;
   bool is_pinned = false;
   for (CacheIndex::Cursor cursor(shared_.journal->store());
        cursor.HasMore() && !shared_.is_closing();) {
@@ -27,11 +60,14 @@ Task<Result<Evictor::Survey>> Evictor::TakeSurvey() {
         continue;
       }
       if (const File file = entry.file(); file != current.second) {
-        current = {parts_.uses->LastUseOf(file.ino), file};
+        rank = RecentUses::RankOf(parts_.uses->Find(file.ino).value_or(RecentUses::Use()));
+        current = {rank.last_millis, file};
         KVFS_CO_ASSIGN_OR_RETURN(is_pinned, co_await parts_.is_pinned(file));
       }
       (is_pinned ? survey.usage.pinned_bytes : survey.usage.cached_bytes) += entry.bytes;
-      if (!is_pinned) {
+      if (!is_pinned && rank.reuse != UseRank::Reuse::kNone) {
+        reused[current.second] = {rank, reused[current.second].second + entry.bytes};
+      } else if (!is_pinned) {
         by_age.erase(current);
         current.first = std::max(current.first, entry.millis);
         by_age.insert(current);
@@ -42,9 +78,11 @@ Task<Result<Evictor::Survey>> Evictor::TakeSurvey() {
     }
     (void)co_await shared_.Sleep(1);  // lets other tasks have the thread
   }
-  for (const auto& [millis, file] : by_age) {
-    survey.oldest.push_back(file);
+  // Files that the list has no room for must go before any reused one. A later survey finds them.
+  if (by_age.size() == kMaxListedFiles) {
+    reused.clear();
   }
+  survey.victims = OrderVictims(std::move(by_age), reused, protected_bytes);
   co_return survey;
 }
 
@@ -90,6 +128,7 @@ Task<Result<uint64_t>> Evictor::EvictBatch(std::vector<CacheEntry> entries, Held
         (held == Held::kStay && parts_.uses->IsHeld(entry.id))) {
       continue;
     }
+    parts_.uses->Set(file.ino, std::nullopt);  // first, so that the mount does not fetch it again
     replication::pb::DropChunkRequest drop;
     drop.set_id(Bytes(AsBytes(entry.id)));
     *drop.add_refs() = replication::ToProto(entry.ref);

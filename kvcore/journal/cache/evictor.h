@@ -17,18 +17,19 @@ class Evictor {
   struct Parts {
     const CacheIndex* index = nullptr;
     FullMembers* full = nullptr;
-    const RecentUses* uses = nullptr;
+    RecentUses* uses = nullptr;
     std::function<Task<Result<bool>>(File)> is_pinned;
   };
   struct Survey {
     client::ContentCache::Usage usage;
-    std::vector<File> oldest;  // of the files with cached bytes, the least recently used first
+    std::vector<File> victims;  // files with cached bytes, in the order of eviction
   };
   enum class Held : uint8_t { kStay, kGo };  // see RecentUses::Hold()
 
   Evictor(const Shared& shared, Parts parts) : shared_(shared), parts_(std::move(parts)) {}
 
-  Task<Result<Survey>> TakeSurvey();
+  // Reused files that fit into `protected_bytes` become victims last.
+  Task<Result<Survey>> TakeSurvey(uint64_t protected_bytes);
   // Evicts from these files, in order, until about `bytes` are gone. Returns how many are.
   Task<Result<uint64_t>> Evict(const std::vector<File>* files, uint64_t bytes, Held held);
   // Gives the full members all that they lack of the cache.

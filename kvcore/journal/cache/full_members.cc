@@ -53,10 +53,11 @@ Status FullMembers::LackedBy(size_t members) const {
              : Status::Unavailable("no machine that has the content is reachable");
 }
 
-Task<Result<Bytes>> FullMembers::ReadAt(env::NodeId node, replication::ChunkId id) {
+Task<Result<Bytes>> FullMembers::ReadAt(env::NodeId node, replication::ChunkId id, uint32_t size) {
   constexpr int64_t kRetryReadMicros = 50'000;
   replication::pb::ReadChunkRequest request;
   request.set_id(Bytes(AsBytes(id)));
+  request.set_size(size);
   Result<Bytes> answer = Bytes();
   for (const int64_t deadline = shared_.Now() + kContentCallMicros;;) {
     Bytes body = request.SerializeAsString();
@@ -75,14 +76,19 @@ Task<Result<Bytes>> FullMembers::ReadAt(env::NodeId node, replication::ChunkId i
   if (!reply.present()) {
     co_return Status::NotFound("the peer does not have the chunk");
   }
-  if (Sha256(reply.data()) != id) {
+  if (size == 0 && Sha256(reply.data()) != id) {
     co_return Status::Corruption("chunk " + ToHex(AsBytes(id)) + " is damaged on node " +
                                  std::to_string(node));
   }
   co_return std::move(*reply.mutable_data());
 }
 
-Task<Result<Bytes>> FullMembers::Read(replication::ChunkId id) {
+Task<Status> FullMembers::Locate(replication::ChunkId id) {
+  const Result<Bytes> start = co_await ReadAny(id, 1);
+  co_return start.status();
+}
+
+Task<Result<Bytes>> FullMembers::ReadAny(replication::ChunkId id, uint32_t size) {
   constexpr int64_t kFirstContactMicros = 3'000'000;
   if (const int64_t left = started_micros_ + kFirstContactMicros - shared_.Now(); left > 0) {
     const std::function<bool()> is_online = [this] { return !Reachable().empty(); };
@@ -98,7 +104,7 @@ Task<Result<Bytes>> FullMembers::Read(replication::ChunkId id) {
   size_t lacking = 0;
   Status damage;
   for (const env::NodeId node : nodes) {
-    Result<Bytes> bytes = co_await ReadAt(node, id);
+    Result<Bytes> bytes = co_await ReadAt(node, id, size);
     if (bytes.ok()) {
       co_return bytes;
     }

@@ -21,13 +21,17 @@ class FullMembers {
 
   // Returns verified bytes, from a thin member as a last resort. Fails with kNotFound if all full
   // members lack the chunk, and with kUnavailable if one that may have it is unreachable.
-  Task<Result<Bytes>> Read(replication::ChunkId id);
+  Task<Result<Bytes>> Read(replication::ChunkId id) { return ReadAny(id, 0); }
+  // Does the same without transferring the chunk.
+  Task<Status> Locate(replication::ChunkId id);
   // Makes the references durable on two full members, or on one if only one takes them. Sends the
   // bytes that they lack. Fails like Read() if this node lacks them too.
   Task<Status> Confirm(const Puts* puts);
 
  private:
-  Task<Result<Bytes>> ReadAt(env::NodeId node, replication::ChunkId id);
+  // These two read the first `size` bytes, or all for 0. Only a whole chunk is verified.
+  Task<Result<Bytes>> ReadAny(replication::ChunkId id, uint32_t size);
+  Task<Result<Bytes>> ReadAt(env::NodeId node, replication::ChunkId id, uint32_t size);
   Task<Status> ConfirmAt(env::NodeId node, const Puts* puts);
   Task<Status> Upload(env::NodeId node, replication::pb::PutChunkRequest put);
   // Returns the error for a chunk that so many full members lack.

@@ -1,33 +1,129 @@
 #include "kvcore/journal/cache/recent_uses.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
+#include "kvcore/base/coding.h"
+#include "kvcore/journal/log/key_view.h"
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/pk_items.h"
+
 namespace kvfs::journal {
+namespace {
 
-void RecentUses::Touch(uint64_t ino, int64_t millis) {
-  constexpr size_t kMaxFiles = 32'768;
-  const std::lock_guard lock(mutex_);
-  if (times_.size() >= kMaxFiles) {
-    std::vector<uint64_t> times;
-    for (const auto& [file, time] : times_) {
-      times.push_back(time);
-    }
-    const auto median = times.begin() + kMaxFiles / 2;
-    std::ranges::nth_element(times, median);
-    std::erase_if(times_, [&](const auto& use) { return use.second <= *median; });
+Bytes EncodeUse(const RecentUses::Use& use) {
+  Bytes value;
+  PutFixed64(&value, use.home);
+  PutFixed64(&value, use.first_millis);
+  PutFixed64(&value, use.last_millis);
+  return value + static_cast<char>(use.is_kept);
+}
+
+Result<RecentUses::Use> DecodeUse(ByteView value) {
+  if (value.size() < 25) {
+    return Status::Corruption("malformed entry in the table of used files");
   }
-  times_[ino] = std::max<int64_t>(millis, 1);
+  return RecentUses::Use{.home = DecodeFixed64(value.data()),
+                         .first_millis = static_cast<int64_t>(DecodeFixed64(&value[8])),
+                         .last_millis = static_cast<int64_t>(DecodeFixed64(&value[16])),
+                         .is_kept = value[24] != 0};
 }
 
-int64_t RecentUses::LastUseOf(uint64_t ino) const {
-  const std::lock_guard lock(mutex_);
-  return static_cast<int64_t>(CountOf(times_, ino));
+}  // namespace
+
+UseRank RecentUses::RankOf(const Use& use) {
+  constexpr int64_t kInARowMillis = 60'000;
+  return {use.last_millis <= use.first_millis                  ? UseRank::Reuse::kNone
+          : use.last_millis < use.first_millis + kInARowMillis ? UseRank::Reuse::kInARow
+                                                               : UseRank::Reuse::kLater,
+          use.last_millis};
 }
 
-Counts RecentUses::times() const {
+Status RecentUses::Load(replication::LocalStore* store) {
+  const Bytes prefix = CacheStateKey(CacheState::kUse);
+  const auto rows = store->Scan(prefix, replication::PrefixEnd(prefix));
+  const std::scoped_lock lock(saving_, mutex_);
+  for (; rows->Valid(); rows->Next()) {
+    KVFS_ASSIGN_OR_RETURN(const uint64_t ino, LastNumberOf(rows->key()));
+    KVFS_ASSIGN_OR_RETURN(uses_[ino], DecodeUse(rows->value()));
+  }
+  KVFS_ASSIGN_OR_RETURN(const Counts times, ReadFrontier(store, CacheStateKey(CacheState::kUses)));
+  for (const auto& [ino, time] : times) {
+    const auto millis = static_cast<int64_t>(time);
+    uses_.emplace(ino, Use{.first_millis = millis, .last_millis = millis});
+    unsaved_.insert(ino);
+    has_old_table_ = true;
+  }
+  return rows->status();
+}
+
+Status RecentUses::Save(replication::LocalStore* store) {
+  const std::lock_guard saving(saving_);
+  std::set<uint64_t> changed;
+  {
+    const std::lock_guard lock(mutex_);
+    changed.swap(unsaved_);
+  }
+  std::vector<replication::StoreWrite> writes;
+  for (const uint64_t ino : changed) {
+    Bytes key = CacheStateKey(CacheState::kUse);
+    PutBigEndian64(&key, ino);
+    const std::optional<Use> use = Find(ino);
+    writes.push_back(replication::WriteOf(
+        std::move(key), use.has_value() ? std::optional(EncodeUse(*use)) : std::nullopt));
+  }
+  if (has_old_table_) {
+    writes.push_back(replication::WriteOf(CacheStateKey(CacheState::kUses), std::nullopt));
+  }
+  const Status saved = writes.empty() ? Status::Ok() : store->Apply(std::move(writes), {}).status();
+  if (saved.ok()) {
+    has_old_table_ = false;
+  } else {
+    const std::lock_guard lock(mutex_);
+    unsaved_.merge(changed);
+  }
+  return saved;
+}
+
+std::optional<RecentUses::Use> RecentUses::Find(uint64_t ino) const {
   const std::lock_guard lock(mutex_);
-  return times_;
+  const auto found = uses_.find(ino);
+  return found == uses_.end() ? std::nullopt : std::optional(found->second);
+}
+
+void RecentUses::Set(uint64_t ino, std::optional<Use> use) {
+  constexpr size_t kMaxFiles = 65'536;
+  const std::lock_guard lock(mutex_);
+  if (uses_.erase(ino) > 0 || use.has_value()) {
+    unsaved_.insert(ino);
+  }
+  if (uses_.size() >= kMaxFiles) {
+    std::vector<std::pair<UseRank, uint64_t>> ranks;
+    for (const auto& [other, its_use] : uses_) {
+      ranks.emplace_back(RankOf(its_use), other);
+    }
+    const auto median = ranks.end() - kMaxFiles / 2;
+    std::ranges::nth_element(ranks, median);
+    for (auto lower = ranks.begin(); lower != median; ++lower) {
+      uses_.erase(lower->second);
+      unsaved_.insert(lower->second);
+    }
+  }
+  if (use.has_value()) {
+    uses_.emplace(ino, *use);
+  }
+}
+
+std::vector<client::ContentCache::File> RecentUses::KeptFiles() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<client::ContentCache::File> files;
+  for (const auto& [ino, use] : uses_) {
+    if (use.is_kept && use.home != 0) {
+      files.push_back({use.home, ino});
+    }
+  }
+  return files;
 }
 
 void RecentUses::Hold(const replication::ChunkId& id) {

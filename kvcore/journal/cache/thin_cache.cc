@@ -1,5 +1,6 @@
 #include "kvcore/journal/cache/thin_cache.h"
 
+#include "kvcore/base/hash.h"
 #include "kvcore/journal/log/key_view.h"
 #include "kvcore/model/store_items.h"
 
@@ -15,18 +16,8 @@ ThinCache::ThinCache(const Shared& shared, uint64_t limit_bytes)
       keeper_(shared, &index_, &full_, &evictor_, limit_bytes) {}
 
 Status ThinCache::Load() {
-  KVFS_ASSIGN_OR_RETURN(const Counts times, ReadFrontier(store_, CacheStateKey(CacheState::kUses)));
-  for (const auto& [ino, millis] : times) {
-    uses_.Touch(ino, static_cast<int64_t>(millis));
-  }
+  KVFS_RETURN_IF_ERROR(uses_.Load(store_));
   return index_.Load();
-}
-
-Status ThinCache::Save() {
-  const Counts times = uses_.times();
-  return times.empty()
-             ? Status::Ok()
-             : WriteCacheState(store_, CacheState::kUses, replication::EncodeCounts(times));
 }
 
 Task<void> ThinCache::SetPolicy(const Policy* policy) {
@@ -47,8 +38,9 @@ Task<Result<bool>> ThinCache::IsPinned(File file) {
 Task<bool> ThinCache::IsWanted(client::ChunkRef ref) {
   const File file{ref.home, ref.ino};
   const Result<bool> is_pinned = co_await IsPinned(file);
+  const bool is_cached = uses_.Find(ref.ino).value_or(Use()).is_kept || index_.HasChunkNear(ref);
   // After an error the mount fetches what a pin lacks.
-  co_return (is_pinned.ok() && *is_pinned) || (index_.HasChunkNear(ref) && !keeper_.is_stuck());
+  co_return (is_pinned.ok() && *is_pinned) || (is_cached && !keeper_.is_stuck());
 }
 
 Task<Status> ThinCache::ReferToAbsent(const client::Commit* commit) {
@@ -104,8 +96,18 @@ Task<Status> ThinCache::Store(client::ChunkId id, client::ChunkRef ref, Bytes by
   co_return stored.status();
 }
 
+Task<Result<Bytes>> ThinCache::Download(client::ChunkId id, client::ChunkRef ref) {
+  Result<Bytes> bytes = co_await full_.Read(id);
+  if (bytes.status().code() == Code::kNotFound) {
+    if (const std::lock_guard lock(telling_); policy_ != nullptr) {
+      policy_->on_lost({ref.home, ref.ino});
+    }
+  }
+  co_return bytes;
+}
+
 Task<Result<Bytes>> ThinCache::Fetch(client::ChunkId id, client::ChunkRef ref) {
-  KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await full_.Read(id));
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await Download(id, ref));
   if (!keeper_.is_stuck()) {
     const Status stored = co_await Store(id, ref, bytes);
     KVFS_CO_RETURN_IF_ERROR(stored.code() == Code::kNoSpace ? Status::Ok() : stored);
@@ -122,7 +124,7 @@ Task<Result<uint64_t>> ThinCache::Keep(client::ChunkId id, client::ChunkRef ref)
   if (shared.stored()) {
     co_return uint64_t{0};
   }
-  KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await full_.Read(id));
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await Download(id, ref));
   const uint64_t size = bytes.size();
   const Status stored = co_await Store(id, ref, std::move(bytes));
   KVFS_CO_RETURN_IF_ERROR(stored);
@@ -130,8 +132,32 @@ Task<Result<uint64_t>> ThinCache::Keep(client::ChunkId id, client::ChunkRef ref)
 }
 
 Task<Result<ThinCache::Usage>> ThinCache::Measure() {
-  KVFS_CO_ASSIGN_OR_RETURN(const Evictor::Survey survey, co_await evictor_.TakeSurvey());
+  KVFS_CO_ASSIGN_OR_RETURN(const Evictor::Survey survey, co_await evictor_.TakeSurvey(0));
   co_return survey.usage;
+}
+
+ThinCache::Keepers ThinCache::keepers() const {
+  const auto members = shared_.members->Get();
+  Bytes roles;
+  for (const env::NodeId node : members->electorate.homes) {
+    roles += EncodePair(node, members->content.Includes(node) ? 1 : 0);
+  }
+  return {.digest = SipHash24({}, roles), .has_thin = !members->thin.empty()};
+}
+
+Result<uint64_t> ThinCache::CountChunksOf(File file) {
+  uint64_t count = 0;
+  uint64_t next_position = 0;  // a position has several chunks until the old ones are dropped
+  for (CacheIndex::Cursor cursor(store_, file); cursor.HasMore();) {
+    KVFS_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
+    for (const CacheEntry& entry : entries) {
+      if (entry.ref.level == 0 && entry.ref.position >= next_position) {
+        next_position = entry.ref.position + 1;
+        ++count;
+      }
+    }
+  }
+  return count;
 }
 
 Result<uint64_t> ThinCache::UnsentBytesOf(File file) {

@@ -11,9 +11,8 @@ class ThinCache final : public client::ContentCache {
  public:
   ThinCache(const Shared& shared, uint64_t limit_bytes);
 
-  // Call Load() before any chunk changes, and Save() when nothing runs any more.
+  // Call it before any chunk changes.
   Status Load();
-  Status Save();
 
   CacheKeeper* keeper() { return &keeper_; }
   FullMembers* full_members() { return &full_; }
@@ -36,13 +35,22 @@ class ThinCache final : public client::ContentCache {
   Task<Result<Bytes>> Fetch(client::ChunkId id, client::ChunkRef ref) override;
   Task<Result<uint64_t>> Keep(client::ChunkId id, client::ChunkRef ref) override;
   void Hold(const client::ChunkId& id) override { uses_.Hold(id); }
-  void Touch(uint64_t ino) override { uses_.Touch(ino, shared_.clock->WallNanos() / 1'000'000); }
+  std::optional<Use> UseOf(uint64_t ino) const override { return uses_.Find(ino); }
+  void SetUse(uint64_t ino, std::optional<Use> use) override { uses_.Set(ino, use); }
+  std::vector<File> KeptFiles() const override { return uses_.KeptFiles(); }
+  Status SaveUses() override { return uses_.Save(store_); }
+  Task<Status> Locate(client::ChunkId id) override { return full_.Locate(id); }
+  Keepers keepers() const override;
+  uint64_t limit_bytes() const override { return keeper_.limit_bytes(); }
+  Result<uint64_t> CountChunksOf(File file) override;
   Task<Result<Usage>> Measure() override;
   Result<uint64_t> UnsentBytesOf(File file) override;
   Task<Result<uint64_t>> Evict(std::vector<File> files) override;
 
  private:
   Task<Result<bool>> IsPinned(File file);
+  // As FullMembers::Read(), and tells the mount of a chunk that is lost.
+  Task<Result<Bytes>> Download(client::ChunkId id, client::ChunkRef ref);
   Task<Status> Store(client::ChunkId id, client::ChunkRef ref, Bytes bytes);
 
   const Shared shared_;

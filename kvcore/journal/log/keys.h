@@ -27,10 +27,11 @@ enum class Table : char {
 };
 
 enum class CacheState : char {
+  kUse = 'f',      // then an inode -> its ContentCache::Use
   kIndexed = 'i',  // exists once kCached lists all references
   kPins = 'p',     // the mount's
   kStore = 's',    // node and store id of the only full member
-  kUses = 'u',     // inode -> time of its last use
+  kUses = 'u',     // from 0.3: inode -> time of its last use
 };
 
 Bytes TablePrefix(Table table);

@@ -377,6 +377,7 @@ Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
   Received received(reply);
   link->superseded_by = replication::FromProto(reply->superseded_by());
   for (int i = 0; i < reply->records_size() && status.ok() && !shared_.is_closing(); ++i) {
+    co_await parts_.before_record();
     status = co_await ApplyRecord(link, &received, i);
   }
   if (status.ok() && !link->stashed.empty()) {

@@ -24,6 +24,7 @@ class JournalStream {
     RecordStash* stash = nullptr;
     env::TaskSet* tasks = nullptr;
     RecordListener on_record;  // called after each record is added; it must not wait
+    std::function<Task<void>()> before_record;
   };
 
   JournalStream(const Shared& shared, Parts parts) : shared_(shared), parts_(std::move(parts)) {}

@@ -44,6 +44,14 @@ class Thin : public Household {
     return nodes_.Run(mounts_[machine].vfs->on_demand()->Evict({{fs::kRootIno, fs::kRootIno}}))
         .ok();
   }
+  std::string LossOn(size_t machine) {
+    for (const env::JobState& job : nodes_.node(machine)->jobs()->ListStuck()) {
+      if (job.name == "content-check") {
+        return job.last_error.message();
+      }
+    }
+    return "";
+  }
   void Clone(size_t machine, const std::string& from, const std::string& to) {
     Write(machine, to, "");
     const auto copied = nodes_.Run(
@@ -80,6 +88,48 @@ TEST_F(Thin, LeastRecentlyUsedFileGoesFirst) {
   EXPECT_LE(UsageOf(kB).cached_bytes, kCacheBytes);
   EXPECT_TRUE(Has(kB, 'a') && Has(kB, 'g'));
   EXPECT_FALSE(Has(kB, 'd'));
+}
+
+TEST_F(Thin, FileInDailyUseOutlastsScansThatOpenEachFileTwice) {
+  for (const char* name : {"abcd", "efg", "hij", "klm"}) {
+    Publish(kA, name, name);
+  }
+  for (int day = 0; day < 2; ++day, Sleep(kDay)) {
+    EXPECT_EQ(Read(kB, "abcd"), Chunks("abcd"));
+  }
+  for (int scan = 0; scan < 2; ++scan, Sleep(kHour)) {
+    for (const char* name : {"efg", "efg", "hij", "hij", "klm", "klm"}) {
+      EXPECT_EQ(Read(kB, name), Chunks(name));
+      Sleep(kSecond);
+    }
+  }
+  GoOffline(kB);
+  EXPECT_EQ(Read(kB, "abcd"), Chunks("abcd"));
+}
+
+TEST_F(Thin, FileThatOutgrowsTheCacheIsNotFetched) {
+  Publish(kA, "file", "a");
+  EXPECT_EQ(Read(kB, "file"), Chunks("a"));
+  Publish(kA, "next", "bcdefghijk");
+  ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("next"), std::string("file")), 0);
+  EXPECT_LT(TrafficOf([&] { Sleep(10 * kSecond); }), kChunkBytes);
+}
+
+TEST_F(Thin, FailedReadReportsLostContentUntilTheFileIsDeleted) {
+  Publish(kA, "file", "ab");
+  ASSERT_TRUE(
+      *nodes_.Run(nodes_.node(kA)->chunks()->Discard(Sha256(Chunks("b")), [] { return true; })));
+  EXPECT_EQ(Read(kB, "file"), "errno " + std::to_string(EIO));
+  Sleep(5 * kSecond);
+  EXPECT_THAT(LossOn(kB), HasSubstr("has the content of /file;"));
+  SwitchOff(kA);
+  SwitchOff(kB);
+  Boot(kB);
+  Sleep(kHour);
+  EXPECT_THAT(LossOn(kB), HasSubstr("has the content of /file;"));
+  Remove(kB, "file");
+  Sleep(40 * kSecond);
+  EXPECT_EQ(LossOn(kB), "");
 }
 
 TEST_F(Thin, TwoThinMembersNeitherMergeNorEvict) {
@@ -238,6 +288,9 @@ TEST_F(OneThin, EvictsWhileAFullMemberIsOffAndCarriesNamesToIt) {
   Boot(kB);
   Sleep(30 * kSecond);
   EXPECT_EQ(Read(kB, "file"), "errno " + std::to_string(ETIMEDOUT));
+  EXPECT_EQ(Read(kC, "file"), "errno " + std::to_string(ETIMEDOUT));
+  Sleep(30 * kSecond);
+  EXPECT_EQ(LossOn(kB) + LossOn(kC), "");
   Boot(kA);
   EXPECT_TRUE(Within(60 * kSecond, [&] { return Has(kB, 'a') && Has(kB, 'b'); }));
 }

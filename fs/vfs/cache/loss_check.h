@@ -1,0 +1,74 @@
+// LossCheck: finds the files whose content no machine has, and reports them as a failing job for as
+// long as they exist. A full machine checks all files after it has copied the tree and whenever the
+// members change. A thin one checks those that it has failed to read. Borrows its arguments.
+// Thread-safe.
+#pragma once
+
+#include <map>
+#include <mutex>
+#include <optional>
+
+#include "fs/vfs/cache/content_walk.h"
+#include "fs/vfs/cache/pin_set.h"
+#include "kvcore/env/job_board.h"
+#include "kvcore/env/task_set.h"
+
+namespace kvfs::fs {
+
+class LossCheck {
+ public:
+  // `state` stores the results.
+  LossCheck(client::Client* client, env::Env env, env::JobBoard* jobs, PinSet* state);
+
+  // Call it once `state` is loaded.
+  void Start();
+  void Check(InodeRef file);
+  void CheckAll();
+  // Schedules a pass if one is due. Call it now and then while the process is active.
+  void Resume();
+  Task<void> Stop();
+
+ private:
+  // The finding holds while none of these changes.
+  struct Loss {
+    Ino home = 0;
+    client::VersionId version{};
+    uint64_t connectivity = 0;
+    client::ChunkId chunk{};  // is not here
+  };
+
+  // These two require mutex_.
+  bool NeedsWalk() const;
+  void Schedule();
+  Task<void> RunPass();
+  Task<Status> Recheck(std::map<Ino, Ino> suspects);
+  Task<Status> Walk();
+  // Adds the file to lost_, or removes it. Fails with kUnavailable if an absent machine may have
+  // its content.
+  Task<Status> Examine(const LoadedInode* file);
+  Task<Status> Save();
+  // Returns the error that describes lost_.
+  Task<Status> Describe();
+
+  client::Client* const client_;
+  client::LocalReplica* const replica_;
+  const env::Env env_;
+  env::JobBoard* const jobs_;
+  PinSet* const state_;
+  env::StopFlag stop_;
+  env::AsyncMutex running_;
+  env::TaskSet tasks_;
+  std::map<Ino, Loss> lost_;  // guarded by running_
+
+  mutable std::mutex mutex_;     // guards the rest
+  std::map<Ino, Ino> suspects_;  // -> birth directory
+  uint64_t checked_ = 0;         // the keepers' digest at the latest complete walk, or 0
+  size_t lost_count_ = 0;
+  bool is_scheduled_ = false;
+  bool has_failed_ = false;   // the latest pass, for another reason than an absent machine
+  int64_t pause_micros_ = 0;  // before the next pass
+  uint64_t stuck_at_ = 0;     // the connectivity at which the latest pass missed a machine
+  int64_t retry_micros_ = 0;  // when that is tried again although no machine has come
+};
+
+}  // namespace kvfs::fs
