@@ -106,6 +106,8 @@ Mount options with --listen only:
                         doc/guides/local-first.md
   cache=SIZE            With local_first: keep only this much content; see
                         `kvfs cache --help` (default: all)
+  nofetch=NAME:...      With cache: programs that may not fetch content
+                        (default: common thumbnailers and indexers)
   fsync=disk|majority   With local_first: what fsync waits for
                         (default: disk)
   locks=cluster|local   With local_first: whether file locks exclude

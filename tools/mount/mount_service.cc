@@ -206,6 +206,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
   if (options.local_first) {
     shown.emplace_back("fsync", options.sync_majority ? "majority" : "disk");
     shown.emplace_back("locks", options.fuse.has_local_locks ? "local" : "cluster");
+    shown.emplace_back("nofetch", FormatNofetch(options.nofetch));
   }
   shown.emplace_back("cluster", options.cluster);
   shown.emplace_back("key", options.key_file);
@@ -439,6 +440,9 @@ class MountServiceImpl final : public MountService {
     KVFS_RETURN_IF_ERROR(WatchSignals());
     fs::FuseOptions fuse = BaseFuseOptions();
     fuse.raises_events = options_.local_first && options_.wants_events && !options_.read_only;
+    if (options_.local_first) {
+      vfs_->on_demand()->SetNofetch(std::bind_front(IsListedProgram, options_.nofetch));
+    }
     fuse.request_numbers = env_.env().random->Next();
     fuse.warn = [](const std::string& text) { spdlog::warn("{}", text); };
     fuse.tell_ended = [this](const fs::OperationMeters::Operation& operation) {

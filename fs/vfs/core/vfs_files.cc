@@ -104,6 +104,10 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
   if (!ref.ok()) {
     co_return ref.error();
   }
+  if (on_demand_ != nullptr) {
+    const Errno allowed = co_await on_demand_->BeforeOpen(*ref, flags, who.pid);
+    KVFS_CO_RETURN_IF_ERROR(allowed);
+  }
   const OpenIntent intent{.flags = flags, .attempt = attempt, .is_by_inode = true, .who = who};
   auto open = co_await OpenRef(*ref, intent);
   if (!open.ok() && open.error() == Errno(ENOENT)) {
@@ -111,9 +115,6 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
   }
   if (open.ok()) {
     NoteCompanion(ino, open->handle);
-    if (on_demand_ != nullptr) {
-      on_demand_->OnOpen(ino);
-    }
   }
   co_return open;
 }
