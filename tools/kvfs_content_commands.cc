@@ -32,11 +32,12 @@ Exit codes: 0 success, 1 failure.)";
 constexpr char kLocalFooter[] = R"(Example:
   printf '%s\n' node_modules/ target/ '*.swp' > ~/kvfs/.kvfsignore
   kvfs local list
+  kvfs local take ~/kvfs/project/target
   kvfs local clean ~/kvfs/project
 
 New names that match a line of .kvfsignore stay on their machine, without
-history or backup. The syntax is git's for single names: * ? [a-z], a final /
-for directories, and ! for exceptions. Paths such as /build are not supported.
+history or backup. The syntax is that of .gitignore. An existing file keeps
+its side, also when it is saved again, until take or share moves it.
 
 Exit codes: 0 success, 1 failure, 2 list found errors in .kvfsignore.)";
 
@@ -54,7 +55,7 @@ ContentCommands::ContentCommands(CLI::App* app) {
 
 void ContentCommands::AddLocal(CLI::App* app) {
   CLI::App* const local =
-      app->add_subcommand("local", "List or delete the files that .kvfsignore keeps here");
+      app->add_subcommand("local", "List, move or delete the files that .kvfsignore keeps here");
   local->require_subcommand(1)->footer(kLocalFooter);
   CLI::App* const list =
       local->add_subcommand("list", "List the machine-local names, with their sizes");
@@ -69,6 +70,16 @@ void ContentCommands::AddLocal(CLI::App* app) {
     actions_[command] = [this, removes = command == clean] {
       return LocalCommand(local_, removes);
     };
+  }
+  CLI::App* const take =
+      local->add_subcommand("take", "Keep a shared path here only; the other machines lose it");
+  CLI::App* const share = local->add_subcommand("share", "Share a machine-local path");
+  for (CLI::App* const command : {take, share}) {
+    command->add_option("PATH", local_.path, "File or directory on a local-first mount")
+        ->required();
+    command->add_flag("--dry-run", local_.dry_run, "Only say what would move");
+    command->add_flag("--json", local_.json, kJsonHelp);
+    actions_[command] = [this, takes = command == take] { return LocalMoveCommand(local_, takes); };
   }
 }
 

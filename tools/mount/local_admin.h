@@ -14,6 +14,9 @@ class LocalAdmin final : public ops::AdminHandler {
 
  private:
   Task<Status> Serve(const admin::LocalRequest* request, admin::LocalStatus* status);
+  Task<Status> Move(const admin::LocalRequest* request, admin::LocalMove* move);
+  // Adds what there is to say about .kvfsignore.
+  Task<void> DescribeList(const admin::LocalRequest* request, admin::LocalStatus* status);
 
   fs::LocalPaths* const paths_;
 };

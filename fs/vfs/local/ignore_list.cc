@@ -7,15 +7,18 @@
 namespace kvfs::fs {
 namespace {
 
+constexpr ByteView kAnyNames = "**";
+constexpr ByteView kByteOrderMark = "\xef\xbb\xbf";
 // Space, tab, no-break space, zero-width space and byte order mark.
 constexpr std::array<ByteView, 5> kIgnoredBlanks{" ", "\t", "\xc2\xa0", "\xe2\x80\x8b",
-                                                 "\xef\xbb\xbf"};
+                                                 kByteOrderMark};
 
 bool EndsInEscape(ByteView text) {
   return (text.size() - (text.find_last_not_of('\\') + 1)) % 2 == 1;
 }
 
-ByteView WithoutBlanksAndComment(ByteView line) {
+// Returns what release 0.3 took for the pattern of a line.
+ByteView FormerPatternOf(ByteView line) {
   line = line.substr(0, std::min(line.find(" #"), line.find("\t#")));
   for (size_t before = 0; before != line.size();) {
     before = line.size();
@@ -29,47 +32,181 @@ ByteView WithoutBlanksAndComment(ByteView line) {
   return line.starts_with('#') ? ByteView() : line;
 }
 
-// Returns null if the glob is supported.
-const char* WhatIsUnsupported(ByteView glob) {
-  if (glob.empty() || glob.find('/') != ByteView::npos) {
-    return "patterns match single names anywhere, so a slash can only stand at the end";
+ByteView PatternOf(ByteView line) {
+  while (line.ends_with(' ') && !EndsInEscape(line.substr(0, line.size() - 1))) {
+    line.remove_suffix(1);
   }
-  if (EndsInEscape(glob)) {
-    return "it ends in a backslash; a directory is written NAME/";
-  }
-  const size_t bracket = glob.rfind('[');
-  const bool is_open = bracket != ByteView::npos && !EndsInEscape(glob.substr(0, bracket)) &&
-                       glob.find(']', bracket) == ByteView::npos;
-  return is_open ? "its [ is not closed" : nullptr;
+  return line.starts_with('#') ? ByteView() : line;
 }
 
-void AddPattern(size_t number, ByteView line, IgnoreList* list) {
-  IgnorePattern pattern{.line = number,
-                        .text = std::string(line),
-                        .is_for_directories = line.ends_with('/'),
-                        .is_negated = line.starts_with('!')};
-  line.remove_prefix(pattern.is_negated ? 1 : 0);
-  line.remove_suffix(pattern.is_for_directories ? 1 : 0);
-  line.remove_prefix(line.starts_with("**/") ? 3 : 0);
-  if (const char* const reason = WhatIsUnsupported(line)) {
-    constexpr size_t kMaxQuotedBytes = 80;
-    list->errors.push_back("line " + std::to_string(number) + " (" +
-                           pattern.text.substr(0, kMaxQuotedBytes) + ") is not used: " + reason);
+// Returns the length of the character, escape or [class] that `glob` starts with, or 0 if that is
+// not complete.
+size_t GlobTokenBytes(ByteView glob) {
+  if (glob[0] != '[') {
+    return glob[0] != '\\' ? 1 : glob.size() > 1 ? 2 : 0;
+  }
+  const size_t first = glob.starts_with("[!") || glob.starts_with("[^") ? 2 : 1;
+  for (size_t at = first; at < glob.size(); ++at) {
+    if (glob[at] == ']' && at > first) {
+      return at + 1;
+    }
+    const size_t end = glob.substr(at).starts_with("[:") ? glob.find(']', at) : ByteView::npos;
+    at = end != ByteView::npos && glob[end - 1] == ':' ? end : at + (glob[at] == '\\' ? 1 : 0);
+  }
+  return 0;
+}
+
+// Fills in the globs. Returns why the pattern can never match, or null.
+const char* SplitIntoGlobs(ByteView text, std::vector<std::string>* globs) {
+  if (text.find('/') == ByteView::npos) {
+    globs->emplace_back(kAnyNames);
+  }
+  text.remove_prefix(text.starts_with('/') ? 1 : 0);
+  globs->emplace_back();
+  while (!text.empty()) {
+    const ByteView token = text.substr(0, GlobTokenBytes(text));
+    if (token.empty()) {
+      return text[0] == '[' ? "its [ is not closed"
+                            : "it ends in a backslash; a directory is written NAME/";
+    }
+    if (token == "/" || token == "\\/") {
+      globs->emplace_back();
+    } else if (token != "*" || globs->back() != kAnyNames) {  // more stars mean the same as two
+      globs->back() += token;
+    }
+    text.remove_prefix(token.size());
+  }
+  if (globs->back() == kAnyNames) {  // at the end it stands for at least one name
+    globs->emplace_back("*");
+  }
+  const auto are_stars = [](ByteView a, ByteView b) { return a == kAnyNames && b == kAnyNames; };
+  globs->erase(std::unique(globs->begin(), globs->end(), are_stars), globs->end());
+  const auto is_no_name = [](ByteView glob) { return glob.empty() || glob == "." || glob == ".."; };
+  return std::ranges::any_of(*globs, is_no_name) ? "no path has an empty name, . or .. in it"
+                                                 : nullptr;
+}
+
+// Returns advice if the line means something else in a .stignore, or null.
+const char* SyncthingAdviceFor(ByteView line) {
+  line.remove_prefix(line.starts_with('!') ? 1 : 0);
+  if (line.starts_with("(?d)") || line.starts_with("(?i)")) {
+    return "remove the prefix; for either case of a letter, write [Aa]";
+  }
+  if (line.starts_with("#include ")) {
+    return "copy the lines of that file into this one";
+  }
+  const size_t open = line.find('{');
+  const bool has_braces = !line.starts_with('#') &&
+                          line.find('}', line.find(',', open)) != ByteView::npos &&
+                          !EndsInEscape(line.substr(0, open));
+  return has_braces ? "write one line for each alternative, or \\{ for a brace" : nullptr;
+}
+
+std::string QuoteIgnoreLine(size_t number, ByteView line) {
+  constexpr size_t kMaxQuotedBytes = 80;
+  return "line " + std::to_string(number) + " (" + std::string(line.substr(0, kMaxQuotedBytes)) +
+         ")";
+}
+
+void AddIgnoreLine(size_t number, ByteView line, IgnoreList* list) {
+  ByteView text = PatternOf(line);
+  const std::string quoted = QuoteIgnoreLine(number, line);
+  if (const char* const advice = SyncthingAdviceFor(line)) {
+    list->errors.push_back(quoted + " has Syncthing's syntax, but is read as git does: " + advice);
+  }
+  if (line.find('\r') != ByteView::npos) {
+    list->errors.push_back(quoted + " has a carriage return, which ended a line in kvfs 0.3; " +
+                           "end lines with LF or CRLF");
+  } else if (const ByteView former = FormerPatternOf(line); former != text) {
+    list->notes.push_back(
+        quoted + " includes its blanks and any #, as in git; kvfs 0.3 " +
+        (former.empty() ? "skipped it" : "read it as (" + std::string(former) + ")"));
+  }
+  if (text.empty()) {
     return;
   }
-  pattern.glob = line;
-  list->patterns.push_back(std::move(pattern));
+  IgnorePattern pattern{.line = number,
+                        .text = std::string(text),
+                        .is_for_directories = text.ends_with('/'),
+                        .is_negated = text.starts_with('!')};
+  text.remove_prefix(pattern.is_negated ? 1 : 0);
+  text.remove_suffix(pattern.is_for_directories ? 1 : 0);
+  if (const char* const reason = SplitIntoGlobs(text, &pattern.globs)) {
+    list->errors.push_back(quoted + " is not used: " + reason);
+  } else {
+    list->patterns.push_back(std::move(pattern));
+  }
+}
+
+// One note for all of them, because a list that comes from a .gitignore has many.
+void NotePatternsWithPaths(IgnoreList* list) {
+  constexpr size_t kMaxNamed = 10;
+  std::string lines;
+  size_t count = 0;
+  for (const IgnorePattern& pattern : list->patterns) {
+    const bool is_name = pattern.globs[0] == kAnyNames && pattern.globs.size() == 2;
+    if (!is_name && ++count <= kMaxNamed) {
+      lines += (lines.empty() ? "" : ", ") + QuoteIgnoreLine(pattern.line, pattern.text);
+    }
+  }
+  if (count > 0) {
+    lines += count > kMaxNamed ? " and " + std::to_string(count - kMaxNamed) + " more" : "";
+    list->notes.push_back("patterns with a path apply, but kvfs 0.3 skipped them: " + lines);
+  }
+}
+
+bool MatchesGlob(const std::string& glob, const Bytes& name) {
+  return fnmatch(glob.c_str(), name.c_str(), 0) == 0;
+}
+
+// Only the latest "**" ever has to take more names, so the time is not exponential.
+bool MatchesGlobs(const std::vector<std::string>& globs, const std::vector<Bytes>& names) {
+  size_t glob = 0;
+  size_t retry_glob = 0;
+  size_t retry_name = 0;
+  for (size_t name = 0; name < names.size();) {
+    if (glob < globs.size() && globs[glob] == kAnyNames) {
+      retry_glob = ++glob;
+      retry_name = name;
+    } else if (glob < globs.size() && MatchesGlob(globs[glob], names[name])) {
+      ++glob;
+      ++name;
+    } else if (retry_glob > 0) {
+      glob = retry_glob;
+      name = ++retry_name;
+    } else {
+      return false;
+    }
+  }
+  return glob == globs.size();
 }
 
 }  // namespace
 
-const IgnorePattern* IgnoreList::Match(const Bytes& name, bool is_directory) const {
+const IgnorePattern* IgnoreList::Match(ByteView path, bool is_directory) const {
+  std::vector<Bytes> names(1);
+  for (const char byte : path.substr(path.starts_with('/') ? 1 : 0)) {
+    if (byte == '/') {
+      names.emplace_back();
+    } else {
+      names.back() += byte;
+    }
+  }
   const auto last =
       std::find_if(patterns.rbegin(), patterns.rend(), [&](const IgnorePattern& pattern) {
         return (is_directory || !pattern.is_for_directories) &&
-               fnmatch(pattern.glob.c_str(), name.c_str(), 0) == 0;
+               MatchesGlob(pattern.globs.back(), names.back()) &&
+               MatchesGlobs(pattern.globs, names);
       });
-  return last == patterns.rend() || last->is_negated || name == kIgnoreFileName ? nullptr : &*last;
+  return last == patterns.rend() || last->is_negated || names.back() == kIgnoreFileName ? nullptr
+                                                                                        : &*last;
+}
+
+bool IgnoreList::MayMatch(const Bytes& name, bool is_directory) const {
+  return std::ranges::any_of(patterns, [&](const IgnorePattern& pattern) {
+    return !pattern.is_negated && (is_directory || !pattern.is_for_directories) &&
+           MatchesGlob(pattern.globs.back(), name);
+  });
 }
 
 IgnoreList ParseIgnoreList(ByteView text) {
@@ -79,15 +216,15 @@ IgnoreList ParseIgnoreList(ByteView text) {
   if (text.find('\0') != ByteView::npos) {
     return {.errors = {"it is not used, because it is UTF-16 or binary; save it as UTF-8"}};
   }
+  text.remove_prefix(text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
   IgnoreList list;
   for (size_t number = 1; !text.empty(); ++number) {
-    const size_t end = std::min(text.find_first_of("\r\n"), text.size());
-    if (const ByteView line = WithoutBlanksAndComment(text.substr(0, end)); !line.empty()) {
-      AddPattern(number, line, &list);
-    }
-    text.remove_prefix(end);
-    text.remove_prefix(text.starts_with("\r\n") ? 2 : std::min<size_t>(1, text.size()));
+    ByteView line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    line.remove_suffix(line.ends_with('\r') ? 1 : 0);
+    AddIgnoreLine(number, line, &list);
   }
+  NotePatternsWithPaths(&list);
   return list;
 }
 

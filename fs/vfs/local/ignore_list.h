@@ -1,5 +1,4 @@
-// IgnoreList: the patterns of `.kvfsignore`, which are those of gitignore(5) for single names.
-// Pure.
+// IgnoreList: the patterns of `.kvfsignore`, which are those of gitignore(5). Pure.
 #pragma once
 
 #include <string>
@@ -15,17 +14,25 @@ inline constexpr size_t kMaxIgnoreFileBytes = 64U << 10;
 struct IgnorePattern {
   size_t line = 0;   // from 1
   std::string text;  // as it was written
-  std::string glob;
+  // One for each name of a path from the root, or "**" for any number of names, which is never
+  // last.
+  std::vector<std::string> globs;
   bool is_for_directories = false;
   bool is_negated = false;
+
+  bool operator==(const IgnorePattern&) const = default;
 };
 
 struct IgnoreList {
   std::vector<IgnorePattern> patterns;
-  std::vector<std::string> errors;  // about the lines that were left out
+  std::vector<std::string> errors;  // about lines that cannot do what their author meant
+  std::vector<std::string> notes;   // about lines that release 0.3 read differently
 
-  // Returns the pattern that makes a new name local, or null. The last one that matches decides.
-  const IgnorePattern* Match(const Bytes& name, bool is_directory) const;
+  // Returns the pattern that makes a new name at `path` local, or null. The last one that matches
+  // decides. The directories above the name do not count, since each has its side already.
+  const IgnorePattern* Match(ByteView path, bool is_directory) const;
+  // Returns false if Match() is null for this name in every directory.
+  bool MayMatch(const Bytes& name, bool is_directory) const;
 };
 
 IgnoreList ParseIgnoreList(ByteView text);

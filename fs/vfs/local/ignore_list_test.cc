@@ -25,16 +25,35 @@ TEST(IgnoreList, MatchesNamesAsGitDoes) {
   EXPECT_FALSE(IsIgnored("*", ".kvfsignore"));
 }
 
+TEST(IgnoreList, MatchesPathsFromTheRoot) {
+  EXPECT_TRUE(IsIgnored("/dist", "/dist"));
+  EXPECT_FALSE(IsIgnored("/dist", "/web/dist"));
+  EXPECT_FALSE(IsIgnored("web/dist", "/old/web/dist"));
+  EXPECT_TRUE(IsIgnored("a/**/b", "/a/b"));
+  EXPECT_TRUE(IsIgnored("a/**/b/c", "/a/b/b/c"));
+  EXPECT_FALSE(IsIgnored("a/**", "/a", true));
+  EXPECT_FALSE(IsIgnored("a/*", "/a/b/c"));
+}
+
 TEST(IgnoreList, ReadsFilesAsPeopleSaveThem) {
-  for (const ByteView text : {"out/", "\xef\xbb\xbfout/\r\nx\r\n", "x\rout/\r", "\t out/ \n",
-                              "# it/is\n\nout/  # built\n", "out/\xc2\xa0"}) {
+  for (const ByteView text :
+       {"out/", "\xef\xbb\xbfout/\r\nx\r\n", "# it/is {a,b}\n\n**/out/  \n"}) {
     EXPECT_TRUE(IsIgnored(text, "out", true)) << text;
+    EXPECT_THAT(ParseIgnoreList(text).notes, ::testing::IsEmpty()) << text;
   }
 }
 
+TEST(IgnoreList, NotesWhatAnEarlierReleaseReadDifferently) {
+  for (const char* line : {"/build", "web/out", "a/**/b", "out/*", "!src/x", "\t out/",
+                           "out/ # built", "out\xc2\xa0", "  # comment"}) {
+    EXPECT_THAT(ParseIgnoreList(std::string("good\n") + line).notes,
+                ::testing::Contains(::testing::HasSubstr("line 2 (")));
+  }
+  EXPECT_THAT(ParseIgnoreList("x\rout/\r").errors.at(0), ::testing::HasSubstr("carriage return"));
+}
+
 TEST(IgnoreList, ReportsWhatItDoesNotUse) {
-  for (const char* line :
-       {"/build", "web/out", "a/**/b", "out/*", "!src/x", "[ab", "out\\", "/", "!"}) {
+  for (const char* line : {"[ab", "out\\", "/", "!", "./a", "// comment"}) {
     const IgnoreList list = ParseIgnoreList(std::string("good\r\n\r\n") + line);
     EXPECT_EQ(list.patterns.size(), 1U) << line;
     EXPECT_THAT(list.errors, ::testing::ElementsAre(::testing::StartsWith("line 3 (")));

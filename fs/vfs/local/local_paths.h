@@ -1,13 +1,14 @@
-// LocalPaths: lists, explains and removes the machine-local names in shared directories. Names
-// whose directory another machine has removed are *stranded*; they return when their path exists
-// again. Borrows its arguments. Thread-safe.
+// LocalPaths: lists, explains, moves and removes the machine-local names in shared directories.
+// Names whose directory another machine has removed are *stranded*; they return when their path
+// exists again. Borrows its arguments. Thread-safe.
 #pragma once
 
 #include <set>
 #include <string>
 #include <vector>
 
-#include "fs/vfs/local/border.h"
+#include "fs/vfs/local/border_move.h"
+#include "fs/vfs/local/shared_matches.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 
@@ -30,13 +31,16 @@ class LocalPaths {
     std::string reason;
   };
 
-  LocalPaths(Border* border, env::Env env, env::JobBoard* jobs, IgnoreFile::Warn warn)
+  LocalPaths(Border* border, BorderMover* mover, env::Env env, env::JobBoard* jobs,
+             IgnoreFile::Warn warn)
       : border_(border),
+        mover_(mover),
         shadows_(border->parts().shadows),
         env_(env),
         jobs_(jobs),
         warn_(std::move(warn)),
-        tasks_(env.scheduler) {}
+        tasks_(env.scheduler),
+        shared_matches_(border, env) {}
 
   // Brings the shadows in line with the shared directories that have moved, gone or returned.
   Task<Errno> Follow();
@@ -44,7 +48,10 @@ class LocalPaths {
   // Whether a new directory of this name may be the place of stranded names.
   bool Awaits(const Bytes& name) const;
   // Ends the running walks. Stop() follows.
-  void Interrupt() { stop_.Set(); }
+  void Interrupt() {
+    stop_.Set();
+    mover_->Interrupt();
+  }
   Task<void> Stop();
 
   // Returns the names at and below `path`, sorted.
@@ -54,6 +61,14 @@ class LocalPaths {
   // Returns nullopt if the path is not local.
   Task<FsResult<std::optional<Explanation>>> Explain(std::string path);
   Task<std::shared_ptr<const IgnoreList>> GetList() { return border_->parts().list->Get(); }
+  SharedMatches* shared_matches() { return &shared_matches_; }
+
+  // Moves `path` to the side `target`. Fails as BorderMover::Cross(), with EPERM if the path must
+  // stay shared, and with EINVAL if it must stay local because its directory is.
+  Task<FsResult<BorderMover::Crossing>> Move(std::string path, Side target, bool is_dry_run);
+  // Follows the making of a name. If that has completed a git directory, shares the local names
+  // that were made in it before it could be recognised.
+  Task<void> ShareIfGitDirectory(EntryName made);
 
  private:
   Task<void> FollowInBackground();
@@ -61,14 +76,17 @@ class LocalPaths {
   Task<FsResult<bool>> FollowOne(Ino directory, const ShadowStore::Shadow* shadow);
   Task<Errno> MoveEntries(Ino shadow, Ino to_directory);
   Task<Errno> Visit(Entry* entry, bool removes);
+  Task<Errno> ShareGitDirectory(EntryName made);
 
   Border* const border_;
+  BorderMover* const mover_;
   ShadowStore* const shadows_;
   const env::Env env_;
   env::JobBoard* const jobs_;
   const IgnoreFile::Warn warn_;
   env::StopFlag stop_;
   env::TaskSet tasks_;
+  SharedMatches shared_matches_;
   std::atomic<bool> is_scheduled_{false};
   std::atomic<int64_t> pause_micros_{0};
 

@@ -43,6 +43,14 @@ Task<Errno> ShadowStore::Stop() {
   co_return co_await vfs_->Stop();
 }
 
+Task<FsResult<Vfs*>> ShadowStore::Require() {
+  if (vfs() == nullptr) {
+    const Errno opened = co_await Open(/*may_create=*/true);
+    KVFS_CO_RETURN_IF_ERROR(opened);
+  }
+  co_return vfs();
+}
+
 void ShadowStore::Add(Ino directory, Shadow shadow) {
   const std::lock_guard lock(mutex_);
   directories_[shadow.attr.ino] = directory;
@@ -85,11 +93,8 @@ void ShadowStore::Overlay(Attr* directory) const {
 
 Task<FsResult<Ino>> ShadowStore::Prepare(const Attr* directory, std::string path,
                                          Bytes default_acl) {
-  Errno done;
-  if (vfs() == nullptr) {
-    done = co_await Open(/*may_create=*/true);
-    KVFS_CO_RETURN_IF_ERROR(done);
-  }
+  const auto store = co_await Require();
+  KVFS_CO_RETURN_IF_ERROR(store.ok() ? Errno() : store.error());
   const Credentials root;
   if (Find(directory->ino) == 0) {
     KVFS_CO_ASSIGN_OR_RETURN(
@@ -98,7 +103,7 @@ Task<FsResult<Ino>> ShadowStore::Prepare(const Attr* directory, std::string path
     Add(directory->ino, {made.attr, "?"});
   }
   const Ino shadow = Find(directory->ino);
-  done = co_await SetPath(directory->ino, std::move(path));
+  Errno done = co_await SetPath(directory->ino, std::move(path));
   KVFS_CO_RETURN_IF_ERROR(done);
   KVFS_CO_ASSIGN_OR_RETURN(const Attr attr, co_await vfs_->PeekAttr(shadow));
   if (attr.mode != directory->mode || attr.gid != directory->gid) {

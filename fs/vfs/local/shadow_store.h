@@ -34,6 +34,8 @@ class ShadowStore {
   Task<Errno> Stop();
   // Null until the store exists.
   Vfs* vfs() const { return started_; }
+  // The same, but makes the store if need be. Requires Lock().
+  Task<FsResult<Vfs*>> Require();
   auto Lock() { return changing_.Lock(); }
 
   // Returns the shadow's inode, or 0.

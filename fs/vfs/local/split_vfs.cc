@@ -1,5 +1,6 @@
 #include "fs/vfs/local/split_vfs.h"
 
+#include "fs/meta/model/posix.h"
 #include "fs/vfs/core/foreign_changes.h"
 #include "fs/vfs/local/border_move.h"
 #include "fs/vfs/local/local_locks.h"
@@ -8,7 +9,7 @@
 namespace kvfs::fs {
 namespace {
 
-using Side = Border::Side;
+using MovedFile = std::shared_ptr<MovedInodes::OpenFile>;
 
 constexpr uint64_t kLocalHandleBit = uint64_t{1} << 60;
 
@@ -26,9 +27,11 @@ class SplitVfsImpl final : public SplitVfs {
         names_({}, client, env, nullptr),
         list_(client, env, &names_, options.warn),
         shadows_(options.local, options.open_local, env, &kernel_),
-        border_({shared_.get(), client, &names_, &list_, &shadows_}),
-        paths_(&border_, env, options.shared.jobs, options.warn),
-        mover_(this, env, &kernel_),
+        kept_(&shadows_, options.shared.jobs),
+        border_({shared_.get(), client, &names_, &list_, &shadows_, &kept_}),
+        moved_(this, env, &kernel_),
+        mover_(this, &border_, &moved_, env, &kernel_),
+        paths_(&border_, &mover_, env, options.shared.jobs, options.warn),
         locks_(env.scheduler) {}
 
   LocalPaths* local_paths() override { return &paths_; }
@@ -38,6 +41,9 @@ class SplitVfsImpl final : public SplitVfs {
   // ---- Names ----
 
   Task<FsResult<NodeReply>> Lookup(Ino parent, Bytes name, PathAttempt attempt) override {
+    if (attempt == PathAttempt::kRepeated) {
+      moved_.NoteRetry();
+    }
     return !IsLocalIno(parent) && shadows_.Find(parent) != 0
                ? LookUpBoth(parent, std::move(name), attempt)
                : Shown(IsLocalIno(parent),
@@ -62,9 +68,12 @@ class SplitVfsImpl final : public SplitVfs {
     });
   }
   Task<FsResult<NodeReply>> Link(Ino ino, Ino parent, Bytes name) override {
-    return Make<NodeReply>(parent, name, false, [=, this](Vfs* side, Ino at) {
-      return side == Of(ino) ? side->Link(Stored(ino), at, name)
-                             : Ready<FsResult<NodeReply>>(Errno(Stored(ino) == 0 ? ESTALE : EXDEV));
+    return OnFile(ino, 0, [=, this](Ino file, uint64_t /*handle*/) {
+      return Make<NodeReply>(parent, name, false, [=, this](Vfs* side, Ino at) {
+        return side == Of(file)
+                   ? side->Link(Stored(file), at, name)
+                   : Ready<FsResult<NodeReply>>(Errno(Stored(file) == 0 ? ESTALE : EXDEV));
+      });
     });
   }
   Task<FsResult<CreateReply>> CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
@@ -82,22 +91,43 @@ class SplitVfsImpl final : public SplitVfs {
   Task<Errno> Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name, RenameMode mode,
                      PathAttempt attempt) override;
 
+  Task<FsResult<NodeReply>> LookUpOn(Side side, EntryName entry) override {
+    const bool is_local = side == Side::kLocal;
+    const Ino parent = is_local ? border_.LocalParent(entry.parent) : entry.parent;
+    return parent == 0 ? Ready<FsResult<NodeReply>>(Errno(ENOENT))
+                       : Shown(is_local, (is_local ? shadows_.vfs() : shared_.get())
+                                             ->Lookup(parent, std::move(entry.name)));
+  }
+  Task<FsResult<NodeReply>> MakeOn(Side side, EntryName entry, Maker make) override {
+    return MakeAt<NodeReply>(side, std::move(entry), std::move(make));
+  }
+  Task<Errno> RemoveOn(Side side, EntryName entry, bool is_directory, PathAttempt attempt) override;
+  Task<Errno> RenameOn(Side side, EntryName from, EntryName to, RenameMode mode,
+                       PathAttempt attempt) override;
+
   // ---- Calls on one inode ----
 
-  void Forget(Ino ino, uint64_t count) override { Of(ino)->Forget(Known(ino), count); }
+  void Forget(Ino ino, uint64_t count) override { Of(ino)->Forget(InoInStore(ino), count); }
   bool MayKeepNames(Ino ino) const override {
     return IsLocalIno(ino) || shared_->MayKeepNames(ino);
   }
-  uint64_t DirtyBytes(Ino ino) const override { return Of(ino)->DirtyBytes(Known(ino)); }
-  bool IsOpen(Ino ino) const override { return Of(ino)->IsOpen(Known(ino)); }
+  uint64_t DirtyBytes(Ino ino) const override { return Of(ino)->DirtyBytes(InoInStore(ino)); }
+  bool IsOpen(Ino ino) const override { return Of(ino)->IsOpen(InoInStore(ino)); }
   Task<FsResult<Attr>> PeekAttr(Ino ino) override {
-    return Shown(IsLocalIno(ino), Of(ino)->PeekAttr(Known(ino)));
+    return OnFile(ino, 0, [this](Ino file, uint64_t /*handle*/) { return PeekStored(file); });
+  }
+  Task<FsResult<Attr>> PeekStored(Ino ino) override {
+    return Shown(IsLocalIno(ino), Of(ino)->PeekAttr(InoInStore(ino)));
   }
   Task<FsResult<Attr>> GetAttr(Ino ino) override {
-    return Shown(IsLocalIno(ino), Of(ino)->GetAttr(Stored(ino)));
+    return OnFile(ino, 0, [this](Ino file, uint64_t /*handle*/) {
+      return Shown(IsLocalIno(file), Of(file)->GetAttr(Stored(file)));
+    });
   }
   Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who) override {
-    return Shown(IsLocalIno(ino), Of(ino)->SetAttr(Stored(ino), request, who));
+    return OnFile(ino, 0, [=, this](Ino file, uint64_t /*handle*/) {
+      return Shown(IsLocalIno(file), Of(file)->SetAttr(Stored(file), request, who));
+    });
   }
   Task<FsResult<Bytes>> ReadLink(Ino ino) override { return Of(ino)->ReadLink(Stored(ino)); }
   Task<FsResult<CreateReply>> CreateUnnamed(Ino ino, uint32_t mode, int flags,
@@ -106,54 +136,67 @@ class SplitVfsImpl final : public SplitVfs {
   }
   Task<FsResult<OpenReply>> Open(Ino ino, int flags, PathAttempt attempt,
                                  Credentials who) override {
-    return Shown(IsLocalIno(ino), Of(ino)->Open(Stored(ino), flags, attempt, who));
+    auto moved = moved_.FindOpen(ino);
+    return moved != nullptr
+               ? OpenMoved(std::move(moved), flags, attempt, who)
+               : Shown(IsLocalIno(ino), Of(ino)->Open(Stored(ino), flags, attempt, who));
   }
   Task<FsResult<ReadPieces>> Read(Ino ino, uint64_t handle, uint64_t offset,
                                   uint64_t size) override {
-    return Of(ino)->Read(Stored(ino), Plain(handle), offset, size);
+    return InStore(&Vfs::Read, ino, handle, offset, size);
   }
   Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data,
                                  WriteOptions options) override {
-    return Of(ino)->Write(Stored(ino), Plain(handle), offset, std::move(data),
-                          IsLocalIno(ino) ? WriteOptions() : options);
+    return OnFile(ino, handle, [=, this, data = std::move(data)](Ino file, uint64_t open) mutable {
+      return Of(file)->Write(Stored(file), Plain(open), offset, std::move(data),
+                             IsLocalIno(file) ? WriteOptions() : options);
+    });
   }
-  Task<Errno> Flush(Ino ino, uint64_t handle) override {
-    return Of(ino)->Flush(Stored(ino), Plain(handle));
-  }
+  Task<Errno> Flush(Ino ino, uint64_t handle) override { return InStore(&Vfs::Flush, ino, handle); }
   Task<Errno> Release(Ino ino, uint64_t handle) override {
     if (IsLocalIno(ino)) {
       locks_.Release(ino, handle);
     }
-    return Of(ino)->Release(Stored(ino), Plain(handle));
+    auto moved = moved_.FindOpen(ino);
+    return moved != nullptr ? ReleaseMoved(std::move(moved), handle)
+                            : Of(ino)->Release(Stored(ino), Plain(handle));
   }
   Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) override {
-    return Of(ino)->Fsync(Stored(ino), Plain(handle), data_only);
+    return InStore(&Vfs::Fsync, ino, handle, data_only);
   }
   Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
                         uint64_t size) override {
-    return Of(ino)->Fallocate(Stored(ino), Plain(handle), mode, offset, size);
+    return InStore(&Vfs::Fallocate, ino, handle, mode, offset, size);
   }
   Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) override {
-    return Of(ino)->Seek(Stored(ino), Plain(handle), offset, whence);
+    return InStore(&Vfs::Seek, ino, handle, offset, whence);
   }
   Task<Errno> SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool kill_sgid) override {
-    return Of(ino)->SetXattr(Stored(ino), std::move(name), std::move(value), flags, kill_sgid);
+    return OnFile(ino, 0, [=, this](Ino file, uint64_t /*handle*/) {
+      return Of(file)->SetXattr(Stored(file), name, value, flags, kill_sgid);
+    });
   }
   Task<FsResult<Bytes>> GetXattr(Ino ino, Bytes name) override {
-    return Of(ino)->GetXattr(Stored(ino), std::move(name));
+    return OnFile(ino, 0, [=, this](Ino file, uint64_t /*handle*/) {
+      return Of(file)->GetXattr(Stored(file), name);
+    });
   }
   Task<FsResult<std::vector<Bytes>>> ListXattrs(Ino ino) override {
-    return Of(ino)->ListXattrs(Stored(ino));
+    return OnFile(ino, 0, [this](Ino file, uint64_t /*handle*/) {
+      return Of(file)->ListXattrs(Stored(file));
+    });
   }
   Task<Errno> RemoveXattr(Ino ino, Bytes name) override {
-    return Of(ino)->RemoveXattr(Stored(ino), std::move(name));
+    return OnFile(ino, 0, [=, this](Ino file, uint64_t /*handle*/) {
+      return Of(file)->RemoveXattr(Stored(file), name);
+    });
   }
   bool IsStale(uint64_t handle) override { return shared_->IsStale(handle); }
   bool IsFenced(uint64_t handle) override { return shared_->IsFenced(handle); }
   // After EXDEV the kernel copies the bytes itself.
   Task<FsResult<uint64_t>> CopyRange(Ino from, uint64_t from_offset, Ino to, uint64_t to_offset,
                                      uint64_t size) override {
-    return Of(from) == Of(to)
+    return Of(from) == Of(to) && moved_.FindOpen(from) == nullptr && moved_.FindOpen(to) == nullptr
                ? Of(to)->CopyRange(Stored(from), from_offset, Stored(to), to_offset, size)
                : Ready<FsResult<uint64_t>>(Errno(EXDEV));
   }
@@ -168,6 +211,9 @@ class SplitVfsImpl final : public SplitVfs {
     if (shadows_.vfs() == nullptr) {
       return shared_->ReadDirectory(ino, handle, cookie, with_attrs, std::move(sink));
     }
+    if (moved_.has_open()) {
+      sink = ShowingOriginals(std::move(sink));
+    }
     return IsLocalIno(ino)
                ? listings_.ReadLocal(Stored(ino), handle, cookie, with_attrs, std::move(sink))
                : listings_.ReadShared(Stored(ino), handle, cookie, with_attrs, std::move(sink));
@@ -176,7 +222,7 @@ class SplitVfsImpl final : public SplitVfs {
     if (!IsLocalIno(ino)) {
       listings_.ReleaseShared(handle);
     }
-    return Of(ino)->ReleaseDirectory(Known(ino), handle);
+    return Of(ino)->ReleaseDirectory(InoInStore(ino), handle);
   }
   Task<Errno> FsyncDirectory(Ino ino) override;
 
@@ -202,7 +248,7 @@ class SplitVfsImpl final : public SplitVfs {
     if (IsLocalIno(ino)) {
       locks_.Clear(ino, {.owner = owner});
     }
-    return Of(ino)->DropLocks(Known(ino), owner);
+    return Of(ino)->DropLocks(InoInStore(ino), owner);
   }
   void EndLockWaits() override {
     locks_.EndWaits();
@@ -232,24 +278,65 @@ class SplitVfsImpl final : public SplitVfs {
 
  private:
   Vfs* Of(Ino ino) const { return IsLocalIno(ino) ? shadows_.vfs() : shared_.get(); }
-  static Ino Known(Ino ino) { return IsLocalIno(ino) ? StoredLocalIno(ino) : ino; }
   // Neither store knows the number 0, so both answer ESTALE for it.
-  Ino Stored(Ino ino) { return mover_.IsReplaced(ino) ? 0 : Known(ino); }
+  Ino Stored(Ino ino) { return moved_.IsReplaced(ino) ? 0 : InoInStore(ino); }
+
+  // Calls `call` with the inode and the handle, or with those of the copy if the file has been
+  // moved while it was open.
+  template <typename Call, typename Reply = std::invoke_result_t<Call&, Ino, uint64_t>>
+  Reply OnFile(Ino ino, uint64_t handle, Call call) {
+    auto moved = moved_.FindOpen(ino);
+    return moved == nullptr ? call(ino, handle)
+                            : OnMoved<Reply>(std::move(moved), handle, std::move(call));
+  }
+  template <typename Reply, typename Call>
+  static Reply OnMoved(MovedFile file, uint64_t handle, Call call) {
+    const auto guard = co_await file->mutex.Lock();
+    Reply calling = file->copy != nullptr ? call(file->copy->ino, file->handle)
+                                          : call(file->original->ino, handle);
+    co_return co_await calling;
+  }
+  template <typename Reply, typename... Rest>
+  Reply InStore(Reply (Vfs::*method)(Ino, uint64_t, Rest...), Ino ino, uint64_t handle,
+                Rest... rest) {
+    return OnFile(ino, handle, [=, this](Ino file, uint64_t open) {
+      return (Of(file)->*method)(Stored(file), Plain(open), rest...);
+    });
+  }
+  Task<FsResult<OpenReply>> OpenMoved(MovedFile file, int flags, PathAttempt attempt,
+                                      Credentials who);
+  Task<Errno> ReleaseMoved(MovedFile file, uint64_t handle);
+  DirSink ShowingOriginals(DirSink sink);
 
   // These turn a store's reply into the kernel's.
-  void Show(bool is_local, Attr* attr) const {
+  void ShowStored(bool is_local, Attr* attr) const {
     if (is_local) {
       attr->ino = ShownLocalIno(attr->ino);
     } else {
       shadows_.Overlay(attr);
     }
   }
+  // Returns the number that it has replaced by the original's, or 0.
+  Ino ShowOriginal(Attr* attr) const {
+    const Ino original = moved_.OriginalOf(attr->ino);
+    attr->is_settled = attr->is_settled && original == 0;
+    return original == 0 ? 0 : std::exchange(attr->ino, original);
+  }
+  void Show(bool is_local, Attr* attr) const {
+    ShowStored(is_local, attr);
+    ShowOriginal(attr);
+  }
   static void Show(bool is_local, OpenReply* open) {
     open->handle |= is_local ? kLocalHandleBit : 0;
   }
-  void Show(bool is_local, NodeReply* node) const { Show(is_local, &node->attr); }
+  void Show(bool is_local, NodeReply* node) {
+    ShowStored(is_local, &node->attr);
+    if (const Ino copy = ShowOriginal(&node->attr); copy != 0) {
+      Forget(copy, 1);
+    }
+  }
   void Show(bool is_local, CreateReply* created) const {
-    Show(is_local, &created->attr);
+    ShowStored(is_local, &created->attr);
     Show(is_local, &created->open);
   }
   template <typename Reply>
@@ -267,23 +354,26 @@ class SplitVfsImpl final : public SplitVfs {
   void NoteName(Ino parent, ByteView name);
   Task<FsResult<NodeReply>> LookUpBoth(Ino parent, Bytes name, PathAttempt attempt);
   // Calls `make` with the store and the directory in which the name belongs.
-  template <typename Reply, typename Maker>
-  Task<FsResult<Reply>> Make(Ino parent, Bytes name, bool is_directory, Maker make);
+  template <typename Reply, typename Call>
+  Task<FsResult<Reply>> Make(Ino parent, Bytes name, bool is_directory, Call make);
+  template <typename Reply, typename Call>
+  Task<FsResult<Reply>> MakeAt(Side side, EntryName entry, Call make);
+  // Follows a program's making of a name, or its rename to it.
+  Task<void> NoteMade(EntryName entry);
   Task<Errno> Remove(Ino parent, Bytes name, bool is_directory, PathAttempt attempt);
   // Precedes the removal of a shared directory. Fails with ENOTEMPTY if it has local children.
   Task<Errno> RemoveShadowAt(Ino parent, Bytes name);
-  // Returns the sides of a rename's source and destination.
-  Task<FsResult<std::pair<Side, Side>>> SidesOf(const EntryName* from, const EntryName* to);
-  Task<Errno> RenameLocal(const EntryName* from, const EntryName* to, RenameMode mode);
 
   KernelRelay kernel_;
   const std::unique_ptr<Vfs> shared_;
   Namespace names_;
   IgnoreFile list_;
   ShadowStore shadows_;
+  KeptSides kept_;
   Border border_;
-  LocalPaths paths_;
+  MovedInodes moved_;
   BorderMover mover_;
+  LocalPaths paths_;
   MixedListings listings_{shared_.get(), &shadows_};
   LocalLocks locks_;
 };
@@ -298,6 +388,16 @@ VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
         std::ranges::any_of(changes.records, [](InodeRef ref) { return ref.ino == ref.home; })) {
       paths_.FollowSoon();
     }
+    SharedMatches* const matches = paths_.shared_matches();
+    for (const auto& [directory, name] : changes.names) {
+      matches->NoteName({directory, name});
+    }
+    for (const Ino directory : changes.homes) {
+      matches->NoteDirectory(directory);
+    }
+    if (changes.everything) {
+      matches->NoteDirectory(kRootIno);
+    }
   };
   return options;
 }
@@ -306,10 +406,14 @@ void SplitVfsImpl::NoteName(Ino parent, ByteView name) {
   if (parent == kRootIno && name == kIgnoreFileName) {
     list_.NoteRenamed();
   }
+  paths_.shared_matches()->NoteName({parent, Bytes(name)});
 }
 
 Task<Errno> SplitVfsImpl::Start(Credentials owner) {
   Errno started = co_await shadows_.Start();
+  if (started.ok()) {
+    started = co_await kept_.Load();
+  }
   if (started.ok()) {
     started = co_await shared_->Start(owner);
   }
@@ -322,6 +426,7 @@ Task<Errno> SplitVfsImpl::Start(Credentials owner) {
 }
 
 Task<Errno> SplitVfsImpl::Stop() {
+  moved_.Clear();
   const Errno shared = co_await shared_->Stop();
   co_await paths_.Stop();
   const Errno local = co_await shadows_.Stop();
@@ -344,27 +449,90 @@ Task<FsResult<NodeReply>> SplitVfsImpl::LookUpBoth(Ino parent, Bytes name, PathA
   co_return co_await Shown(false, shared_->Lookup(parent, std::move(name), attempt));
 }
 
-template <typename Reply, typename Maker>
-Task<FsResult<Reply>> SplitVfsImpl::Make(Ino parent, Bytes name, bool is_directory, Maker make) {
-  if (IsLocalIno(parent) || Stored(parent) == 0) {
-    co_return co_await Shown(IsLocalIno(parent), make(Of(parent), Stored(parent)));
+// The kernel's handle is one of the original, which counts the opens and carries the locks.
+Task<FsResult<OpenReply>> SplitVfsImpl::OpenMoved(MovedFile file, int flags, PathAttempt attempt,
+                                                  Credentials who) {
+  const auto guard = co_await file->mutex.Lock();
+  const Ino ino = file->original->ino;
+  if (file->copy != nullptr && (flags & O_TRUNC) != 0) {
+    const Ino copy = file->copy->ino;
+    const SetAttrRequest empty{.set_size = true};
+    const auto emptied = co_await Of(copy)->SetAttr(Stored(copy), empty, who);
+    KVFS_CO_RETURN_IF_ERROR(emptied.ok() ? Errno() : emptied.error());
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const Side side, co_await border_.SideFor(parent, name, is_directory));
-  // Failures after the name is made are not the call's. The next pass of LocalPaths reports them.
-  if (side == Side::kShared) {
-    auto made = co_await make(shared_.get(), parent);
-    NoteName(parent, name);
-    if (is_directory && paths_.Awaits(name)) {
-      (void)co_await paths_.Follow();
-      paths_.FollowSoon();
+  KVFS_CO_ASSIGN_OR_RETURN(
+      OpenReply open,
+      co_await Shown(IsLocalIno(ino), Of(ino)->Open(Stored(ino), flags, attempt, who)));
+  open.keep_cache = false;  // another machine may have changed the copy
+  co_return open;
+}
+
+Task<Errno> SplitVfsImpl::ReleaseMoved(MovedFile file, uint64_t handle) {
+  auto guard = co_await file->mutex.Lock();
+  const Ino ino = file->original->ino;
+  const Errno released = co_await Of(ino)->Release(Stored(ino), Plain(handle));
+  if (file->copy == nullptr) {
+    co_return released;
+  }
+  guard.Release();
+  co_return co_await moved_.EndIfUnused(file.get());
+}
+
+DirSink SplitVfsImpl::ShowingOriginals(DirSink sink) {
+  return [this, sink = std::move(sink)](DirEntry entry, const Attr* attr) {
+    const Ino original = moved_.OriginalOf(entry.ref.ino);
+    if (original == 0) {
+      return sink(entry, attr);
+    }
+    const Ino copy = std::exchange(entry.ref.ino, original);
+    const bool is_taken = sink(entry, nullptr);
+    if (is_taken && attr != nullptr) {
+      Forget(copy, 1);
+    }
+    return is_taken;
+  };
+}
+
+// Failures after a name has changed are not the call's. The next pass of LocalPaths reports them.
+template <typename Reply, typename Call>
+Task<FsResult<Reply>> SplitVfsImpl::MakeAt(Side side, EntryName entry, Call make) {
+  if (side == SideOf(entry.parent)) {
+    auto made =
+        co_await Shown(side == Side::kLocal, make(Of(entry.parent), InoInStore(entry.parent)));
+    if (side == Side::kShared) {
+      NoteName(entry.parent, entry.name);
     }
     co_return made;
   }
+  assert(side == Side::kLocal);
   const auto guard = co_await shadows_.Lock();
-  KVFS_CO_ASSIGN_OR_RETURN(const Ino shadow, co_await border_.PrepareParent(parent));
+  KVFS_CO_ASSIGN_OR_RETURN(const Ino shadow, co_await border_.PrepareParent(entry.parent));
   auto made = co_await Shown(true, make(shadows_.vfs(), shadow));
-  (void)co_await shadows_.Refresh(parent);
+  (void)co_await shadows_.Refresh(entry.parent);
   co_return made;
+}
+
+template <typename Reply, typename Call>
+Task<FsResult<Reply>> SplitVfsImpl::Make(Ino parent, Bytes name, bool is_directory, Call make) {
+  if (IsLocalIno(parent) || Stored(parent) == 0) {
+    co_return co_await Shown(IsLocalIno(parent), make(Of(parent), Stored(parent)));
+  }
+  const EntryName entry{parent, std::move(name)};
+  KVFS_CO_ASSIGN_OR_RETURN(const Side side, co_await border_.SideFor(entry, is_directory));
+  auto made = co_await MakeAt<Reply>(side, entry, make);
+  if (side == Side::kShared && is_directory && paths_.Awaits(entry.name)) {
+    (void)co_await paths_.Follow();
+    paths_.FollowSoon();
+  }
+  if (made.ok()) {
+    co_await NoteMade(entry);
+  }
+  co_return made;
+}
+
+Task<void> SplitVfsImpl::NoteMade(EntryName entry) {
+  (void)co_await border_.KeepSide(entry, Side::kNone);  // an existing name overrides the record
+  co_await paths_.ShareIfGitDirectory(entry);
 }
 
 Task<Errno> SplitVfsImpl::RemoveShadowAt(Ino parent, Bytes name) {
@@ -380,83 +548,62 @@ Task<Errno> SplitVfsImpl::RemoveShadowAt(Ino parent, Bytes name) {
   co_return co_await shadows_.Remove(found.ino);
 }
 
-Task<Errno> SplitVfsImpl::Remove(Ino parent, Bytes name, bool is_directory, PathAttempt attempt) {
+Task<Errno> SplitVfsImpl::RemoveOn(Side side, EntryName entry, bool is_directory,
+                                   PathAttempt attempt) {
   const auto remove = is_directory ? &Vfs::RemoveDirectory : &Vfs::Unlink;
-  if (IsLocalIno(parent)) {
-    co_return co_await (shadows_.vfs()->*remove)(Stored(parent), std::move(name), attempt);
+  if (IsLocalIno(entry.parent)) {
+    co_return co_await (shadows_.vfs()->*remove)(InoInStore(entry.parent), entry.name, attempt);
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const Border::Found found, co_await border_.FindLocal(parent, name));
   Errno done;
-  if (found.side == Side::kLocal) {
+  if (side == Side::kLocal) {
     const auto guard = co_await shadows_.Lock();
-    done = co_await (shadows_.vfs()->*remove)(shadows_.Find(parent), name, attempt);
+    done = co_await (shadows_.vfs()->*remove)(shadows_.Find(entry.parent), entry.name, attempt);
     KVFS_CO_RETURN_IF_ERROR(done);
-    co_return co_await shadows_.Refresh(parent);
+    co_return co_await shadows_.Refresh(entry.parent);
   }
   if (is_directory) {
-    done = co_await RemoveShadowAt(parent, name);
+    done = co_await RemoveShadowAt(entry.parent, entry.name);
     KVFS_CO_RETURN_IF_ERROR(done);
   }
-  done = co_await (shared_.get()->*remove)(Stored(parent), name, attempt);
-  NoteName(parent, name);
+  done = co_await (shared_.get()->*remove)(entry.parent, entry.name, attempt);
+  NoteName(entry.parent, entry.name);
   co_return done;
 }
 
-Task<FsResult<std::pair<Side, Side>>> SplitVfsImpl::SidesOf(const EntryName* from,
-                                                            const EntryName* to) {
-  if (shadows_.vfs() == nullptr && list_.is_known_absent()) {
-    co_return std::pair(Side::kShared, Side::kShared);
+Task<Errno> SplitVfsImpl::Remove(Ino parent, Bytes name, bool is_directory, PathAttempt attempt) {
+  KVFS_CO_RETURN_IF_ERROR(Errno(Stored(parent) == 0 ? ESTALE : 0));
+  const EntryName entry{parent, std::move(name)};
+  Border::Found found{SideOf(parent)};
+  Side exception = Side::kNone;
+  if (!IsLocalIno(parent)) {
+    KVFS_CO_ASSIGN_OR_RETURN(const Border::Found local,
+                             co_await border_.FindLocal(parent, entry.name));
+    found = local.side == Side::kLocal ? local : found;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const Border::Found source,
-                           co_await border_.Find(from->parent, from->name));
-  KVFS_CO_ASSIGN_OR_RETURN(Side side,
-                           co_await border_.SideFor(to->parent, to->name, source.is_directory));
-  if (source.side == Side::kShared && side == Side::kLocal && !IsLocalIno(to->parent)) {
-    // What was shared before its pattern was added stays so.
-    KVFS_CO_ASSIGN_OR_RETURN(const bool matches, co_await border_.Matches(from->parent, from->name,
-                                                                          source.is_directory));
-    KVFS_CO_ASSIGN_OR_RETURN(const Border::Found target,
-                             co_await border_.FindLocal(to->parent, to->name));
-    side = matches && target.side == Side::kNone ? Side::kShared : side;
+  if (!is_directory) {
+    KVFS_CO_ASSIGN_OR_RETURN(exception, co_await border_.ExceptionOf(entry, found));
   }
-  if (source.side == Side::kShared && source.is_directory) {
-    paths_.FollowSoon();
+  const Errno removed = co_await RemoveOn(found.side, entry, is_directory, attempt);
+  if (!removed.ok() || is_directory) {
+    co_return removed;
   }
-  co_return std::pair(
-      source.side == Side::kLocal || IsLocalIno(from->parent) ? Side::kLocal : Side::kShared, side);
+  // The kernel holds the directory's lock, so no program makes the name before this.
+  co_return co_await border_.KeepSide(entry, exception);
 }
 
-Task<Errno> SplitVfsImpl::RenameLocal(const EntryName* from, const EntryName* to, RenameMode mode) {
-  const auto guard = co_await shadows_.Lock();
-  KVFS_CO_ASSIGN_OR_RETURN(const Ino parent, co_await border_.PrepareParent(to->parent));
-  Errno done = co_await shadows_.vfs()->Rename(border_.LocalParent(from->parent), from->name,
-                                               parent, to->name, mode);
-  KVFS_CO_RETURN_IF_ERROR(done);
-  done = co_await shadows_.Refresh(from->parent);
-  KVFS_CO_RETURN_IF_ERROR(done);
-  co_return co_await shadows_.Refresh(to->parent);
-}
-
-Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name,
-                                 RenameMode mode, PathAttempt attempt) {
-  if (Stored(parent) == 0 || Stored(new_parent) == 0) {
-    co_return ESTALE;
-  }
-  if (IsLocalIno(parent) && IsLocalIno(new_parent)) {
-    co_return co_await shadows_.vfs()->Rename(Known(parent), name, Known(new_parent), new_name,
-                                              mode, attempt);
-  }
-  const EntryName from{parent, std::move(name)};
-  const EntryName to{new_parent, std::move(new_name)};
-  KVFS_CO_ASSIGN_OR_RETURN(const auto sides, co_await SidesOf(&from, &to));
-  if (sides.first != sides.second) {
-    KVFS_CO_RETURN_IF_ERROR(Errno(mode == RenameMode::kExchange ? EXDEV : 0));
-    co_return co_await mover_.Move(from, to, sides.second == Side::kLocal, mode);
-  }
-  if (sides.first == Side::kLocal) {
-    co_return co_await RenameLocal(&from, &to, mode);
-  }
+Task<Errno> SplitVfsImpl::RenameOn(Side side, EntryName from, EntryName to, RenameMode mode,
+                                   PathAttempt attempt) {
   Errno done;
+  if (side == Side::kLocal) {
+    const auto guard = co_await shadows_.Lock();
+    KVFS_CO_ASSIGN_OR_RETURN(const Ino parent, co_await border_.PrepareParent(to.parent));
+    done = co_await shadows_.vfs()->Rename(border_.LocalParent(from.parent), from.name, parent,
+                                           to.name, mode);
+    KVFS_CO_RETURN_IF_ERROR(done);
+    done = co_await shadows_.Refresh(from.parent);
+    KVFS_CO_RETURN_IF_ERROR(done);
+    co_return co_await shadows_.Refresh(to.parent);
+  }
   if (mode == RenameMode::kReplace) {
     done = co_await RemoveShadowAt(to.parent, to.name);
     KVFS_CO_RETURN_IF_ERROR(done);
@@ -465,6 +612,44 @@ Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes n
   NoteName(from.parent, from.name);
   NoteName(to.parent, to.name);
   co_return done;
+}
+
+Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name,
+                                 RenameMode mode, PathAttempt attempt) {
+  if (Stored(parent) == 0 || Stored(new_parent) == 0) {
+    co_return ESTALE;
+  }
+  if (IsLocalIno(parent) && IsLocalIno(new_parent)) {
+    co_return co_await shadows_.vfs()->Rename(InoInStore(parent), name, InoInStore(new_parent),
+                                              new_name, mode, attempt);
+  }
+  const EntryName from{parent, std::move(name)};
+  const EntryName to{new_parent, std::move(new_name)};
+  if (shadows_.vfs() == nullptr && list_.is_known_absent()) {
+    co_return co_await RenameOn(Side::kShared, from, to, mode, attempt);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Border::Found source,
+                           co_await border_.Find(from.parent, from.name));
+  KVFS_CO_ASSIGN_OR_RETURN(const Side exception, co_await border_.ExceptionOf(from, source));
+  // A local file that the list does not match passes its side on only to a name like `NAME~`.
+  // Otherwise a temporary name that was local once would keep all files made through it local.
+  const Side passed =
+      exception == Side::kShared || to.name.starts_with(from.name) ? exception : Side::kNone;
+  KVFS_CO_ASSIGN_OR_RETURN(const Side target,
+                           co_await border_.SideFor(to, source.is_directory, passed));
+  const bool crosses = (source.side == Side::kNone ? SideOf(parent) : source.side) != target;
+  KVFS_CO_RETURN_IF_ERROR(Errno(crosses && mode == RenameMode::kExchange ? EXDEV : 0));
+  auto renaming =
+      crosses ? mover_.Rename(from, to, target, mode) : RenameOn(target, from, to, mode, attempt);
+  const Errno renamed = co_await renaming;
+  if (target == Side::kShared && source.is_directory) {
+    paths_.FollowSoon();
+  }
+  if (!renamed.ok() || mode == RenameMode::kExchange) {
+    co_return renamed;
+  }
+  co_await NoteMade(to);
+  co_return co_await border_.KeepSide(from, source.is_directory ? Side::kNone : exception);
 }
 
 }  // namespace

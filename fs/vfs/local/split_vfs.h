@@ -15,7 +15,7 @@ struct SplitOptions {
   IgnoreFile::Warn warn;
 };
 
-class SplitVfs : public Vfs {
+class SplitVfs : public SidedVfs {
  public:
   // `client` must be that of a local-first mount.
   static std::unique_ptr<SplitVfs> Create(const SplitOptions& options, client::Client* client,

@@ -27,7 +27,7 @@ Task<FsResult<std::vector<DirEntry>>> ListEntries(Vfs* vfs, Ino directory, size_
   co_return entries;
 }
 
-Task<Errno> WalkTree(Vfs* vfs, Ino parent, Bytes name, const TreeVisitor* visit) {
+Task<Errno> WalkTree(Vfs* vfs, Ino parent, Bytes name, const TreeVisitor* visit, HeldNode top) {
   std::vector<TreeEntry> stack(1, {parent, std::move(name), nullptr});
   while (!stack.empty()) {
     TreeEntry& entry = stack.back();
@@ -37,7 +37,10 @@ Task<Errno> WalkTree(Vfs* vfs, Ino parent, Bytes name, const TreeVisitor* visit)
       stack.pop_back();
       continue;
     }
-    const auto node = co_await HoldNode(vfs, vfs->Lookup(entry.parent, entry.name));
+    FsResult<HeldNode> node = std::exchange(top, nullptr);
+    if (*node == nullptr) {
+      node = co_await HoldNode(vfs, vfs->Lookup(entry.parent, entry.name));
+    }
     if (!node.ok()) {
       KVFS_CO_RETURN_IF_ERROR(node.error() == Errno(ENOENT) ? Errno() : node.error());
       stack.pop_back();

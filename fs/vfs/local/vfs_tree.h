@@ -24,7 +24,9 @@ struct TreeEntry {
 };
 using TreeVisitor = std::function<Task<Errno>(const TreeEntry* entry)>;
 // Visits the entry and all below it, each directory after its children, until one visit fails.
-Task<Errno> WalkTree(Vfs* vfs, Ino parent, Bytes name, const TreeVisitor* visit);
+// `top`, unless it is null, is taken for what the entry leads to.
+Task<Errno> WalkTree(Vfs* vfs, Ino parent, Bytes name, const TreeVisitor* visit,
+                     HeldNode top = nullptr);
 Task<Errno> RemoveEntry(Vfs* vfs, const TreeEntry* entry);
 Task<Errno> RemoveTreeAt(Vfs* vfs, Ino parent, Bytes name);
 

@@ -1,5 +1,9 @@
 #include "tools/admin/commands/files/local_commands.h"
 
+#include <unistd.h>
+
+#include <cstring>
+
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
@@ -23,7 +27,7 @@ Result<MountedPath> LocateOnlyMount() {
 }
 
 Result<admin::LocalStatus> AskLocal(const MountedPath& place, admin::LocalRequest::Action action,
-                                    bool only_stranded) {
+                                    const LocalFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const bool is_local_first, IsLocalFirst(place.data_directory));
   if (!is_local_first) {
     return Status::InvalidArgument(
@@ -33,7 +37,8 @@ Result<admin::LocalStatus> AskLocal(const MountedPath& place, admin::LocalReques
   ops::AdminRequest request;
   request.mutable_local()->set_action(action);
   request.mutable_local()->set_path(PathInMount(place.path));
-  request.mutable_local()->set_only_stranded(only_stranded);
+  request.mutable_local()->set_only_stranded(flags.only_stranded);
+  request.mutable_local()->set_is_dry_run(flags.dry_run);
   KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(place.data_directory, request));
   return response.local();
 }
@@ -48,13 +53,74 @@ nlohmann::json LocalJson(const admin::LocalStatus& local, const std::string& mou
                        {"is_stranded", entry.is_stranded()},
                        {"hides_shared", entry.hides_shared()}});
   }
+  nlohmann::json matches = nlohmann::json::array();
+  for (const std::string& path : local.shared_matches()) {
+    matches.push_back(mountpoint + path);
+  }
   return {{"entries", entries},
+          {"shared_matches", matches},
+          {"has_more_shared_matches", local.has_more_shared_matches() || local.is_searching()},
+          {"list_notes",
+           std::vector<std::string>(local.list_notes().begin(), local.list_notes().end())},
           {"count", local.count()},
           {"list_errors",
            std::vector<std::string>(local.list_errors().begin(), local.list_errors().end())}};
 }
 
+void PrintLocalMove(const std::string& path, const admin::LocalMove& move, bool takes,
+                    bool dry_run) {
+  if (!move.is_needed()) {
+    PrintLine(path + (takes ? " is machine-local already." : " is shared already."));
+    return;
+  }
+  const std::string verb = dry_run ? "would" : "will";
+  const std::string amount = Plural(move.files(), "file") + ", " + FormatSize(move.bytes());
+  PrintLine(path + (dry_run ? " would become " : " is now ") +
+            (takes ? "machine-local." : "shared."));
+  if (takes) {
+    PrintLine("The other machines " + verb + " lose it: " + amount + ".");
+    PrintLine(
+        "A local file has one copy, without history or backup. `kvfs local share` moves it back.");
+    return;
+  }
+  PrintLine("The other machines " + verb + " get it, and lose nothing: " + amount + ".");
+  if (move.kept_files() > 0) {
+    PrintLine(Plural(move.kept_files(), "file in it matches .kvfsignore and stays",
+                     "files in it match .kvfsignore and stay") +
+              " local.");
+  }
+}
+
 }  // namespace
+
+Result<int> LocalMoveCommand(const LocalFlags& flags, bool takes) {
+  KVFS_ASSIGN_OR_RETURN(const MountedPath place, LocatePath(flags.path, /*follows_link=*/false));
+  const std::string what = (takes ? "cannot take " : "cannot share ") + place.path;
+  // The daemon moves the files itself, so the kernel does not enforce modes or `ro`.
+  const std::string parent = place.path.substr(0, place.path.rfind('/') + 1);
+  if (place.path != place.mountpoint && access(parent.c_str(), W_OK) != 0) {
+    return Status::InvalidArgument(what + ": " + std::strerror(errno));
+  }
+  const auto local =
+      AskLocal(place, takes ? admin::LocalRequest::TAKE : admin::LocalRequest::SHARE, flags);
+  if (!local.ok()) {
+    return local.error().Annotate(what);
+  }
+  if (!local->has_move()) {
+    return Status::InvalidArgument(what + ": the mount runs an older kvfs; mount it again");
+  }
+  const admin::LocalMove& move = local->move();
+  if (flags.json) {
+    PrintJson({{"path", place.path},
+               {"is_moved", move.is_needed() && !flags.dry_run},
+               {"files", move.files()},
+               {"bytes", move.bytes()},
+               {"kept_files", move.kept_files()}});
+  } else {
+    PrintLocalMove(place.path, move, takes, flags.dry_run);
+  }
+  return kExitOk;
+}
 
 Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
   KVFS_ASSIGN_OR_RETURN(const MountedPath place,
@@ -63,8 +129,7 @@ Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
                             : LocateOnlyMount());
   KVFS_ASSIGN_OR_RETURN(
       const admin::LocalStatus local,
-      AskLocal(place, removes ? admin::LocalRequest::CLEAN : admin::LocalRequest::LIST,
-               flags.only_stranded));
+      AskLocal(place, removes ? admin::LocalRequest::CLEAN : admin::LocalRequest::LIST, flags));
   const int code = removes || local.list_errors().empty() ? kExitOk : kExitProblems;
   if (flags.json) {
     PrintJson(LocalJson(local, place.mountpoint));
@@ -82,6 +147,16 @@ Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
         "A stranded name returns when you create its directory again; `kvfs local clean --stranded "
         "PATH` deletes it.");
   }
+  for (const std::string& path : local.shared_matches()) {
+    PrintLine("Shared, although .kvfsignore matches it: " + place.mountpoint + path);
+  }
+  if (local.has_more_shared_matches() || local.is_searching()) {
+    PrintLine(local.is_searching() ? "The search for shared paths that .kvfsignore matches goes on."
+                                   : "There are more such paths.");
+  }
+  for (const std::string& note : local.list_notes()) {
+    PrintError("kvfs local", "note: .kvfsignore: " + note);
+  }
   for (const std::string& error : local.list_errors()) {
     PrintError("kvfs local", ".kvfsignore: " + error);
   }
@@ -90,8 +165,7 @@ Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
 
 uint64_t WarnOfLocalNames(const std::string& command, const std::string& path) {
   const auto place = LocatePath(path, /*follows_link=*/true);
-  const auto local =
-      place.ok() ? AskLocal(*place, admin::LocalRequest::COUNT, false) : place.status();
+  const auto local = place.ok() ? AskLocal(*place, admin::LocalRequest::COUNT, {}) : place.status();
   const uint64_t count = local.ok() ? local->count() : 0;
   if (count > 0) {
     PrintError(command, Plural(count, "machine-local name is", "machine-local names are") +
