@@ -227,7 +227,7 @@ Task<Errno> BorderMover::Rename(EntryName from, EntryName to, Side target, Renam
     done = co_await Carry(&plan);
   }
   if (plan.open != nullptr) {
-    const Errno ended = co_await moved_->EndIfUnused(plan.open.get());
+    const Errno ended = co_await moved_->EndIfUnused(plan.open.get(), /*awaits_retries=*/false);
     done = done.ok() ? ended : done;
   }
   co_return done;

@@ -26,7 +26,11 @@ bool MovedInodes::IsReplaced(Ino ino) {
     has_replaced_ = !replaced_.empty();
   }
   const auto found = replaced_.find(ino);
-  return found != replaced_.end() && found->second > now;
+  const bool is_replaced = found != replaced_.end() && found->second > now;
+  if (is_replaced) {
+    retry_ends_micros_ = now + kRetryMicros;
+  }
+  return is_replaced;
 }
 
 void MovedInodes::Mark(Ino ino, int64_t until_micros) {
@@ -94,8 +98,8 @@ bool MovedInodes::TryErase(const OpenFile& file, int64_t deadline_micros) {
   return true;
 }
 
-Task<Errno> MovedInodes::EndIfUnused(OpenFile* file) {
-  const int64_t deadline = env_.clock->MonotonicMicros() + 3 * kRetryMicros;
+Task<Errno> MovedInodes::EndIfUnused(OpenFile* file, bool awaits_retries) {
+  const int64_t deadline = awaits_retries ? env_.clock->MonotonicMicros() + 3 * kRetryMicros : 0;
   const Ino original = file->original->ino;
   HeldNode copy;
   for (;;) {

@@ -29,7 +29,7 @@ class MovedInodes {
       : vfs_(vfs), env_(env), kernel_(kernel) {}
 
   // Whether the inode was just replaced by its copy. The kernel still has it under the new name,
-  // and looks that up again when it is answered ESTALE.
+  // and looks that up again when it is answered ESTALE. True implies NoteRetry().
   bool IsReplaced(Ino ino);
   // The mark lasts until the next of these calls.
   void MarkMoving(Ino ino) { Mark(ino, INT64_MAX); }
@@ -48,7 +48,8 @@ class MovedInodes {
   // program, so EndIfUnused() leaves time for the open that follows.
   void NoteRetry();
   // Forgets the file, unless it has a copy and is still open. Takes the file's mutex.
-  Task<Errno> EndIfUnused(OpenFile* file);
+  // `awaits_retries` can be false while the kernel has not been shown the new name.
+  Task<Errno> EndIfUnused(OpenFile* file, bool awaits_retries);
   // Precedes the stop of the stores.
   void Clear();
 

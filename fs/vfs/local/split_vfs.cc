@@ -475,7 +475,7 @@ Task<Errno> SplitVfsImpl::ReleaseMoved(MovedFile file, uint64_t handle) {
     co_return released;
   }
   guard.Release();
-  co_return co_await moved_.EndIfUnused(file.get());
+  co_return co_await moved_.EndIfUnused(file.get(), /*awaits_retries=*/true);
 }
 
 DirSink SplitVfsImpl::ShowingOriginals(DirSink sink) {
