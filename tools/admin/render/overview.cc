@@ -107,7 +107,34 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
                             machine);
 }
 
+void AddIgnoreListNotes(const admin::LocalStatus& local, Overview* overview) {
+  for (const std::string& note : local.list_notes()) {
+    AddProblem("ignore-list-changed", ".kvfsignore: " + note + ".",
+               "Check that this is what you mean.", overview)
+        ->set_is_note(true);
+  }
+  std::string paths;
+  for (const std::string& path : local.shared_matches()) {
+    paths += (paths.empty() ? "" : ", ") + overview->mountpoint + path;
+  }
+  if (!paths.empty()) {
+    AddProblem("ignored-but-shared",
+               "Shared, although .kvfsignore matches: " + paths +
+                   (local.has_more_shared_matches() ? ", and more." : "."),
+               "Run `kvfs local take PATH` to keep one here only, or list it as !PATTERN.",
+               overview)
+        ->set_is_note(true);
+  }
+  if (local.is_searching()) {
+    AddProblem("ignore-list-searching",
+               "The search for shared paths that .kvfsignore matches goes on.", "Ask again later.",
+               overview)
+        ->set_is_note(true);
+  }
+}
+
 void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
+  AddIgnoreListNotes(local, overview);
   for (const std::string& error : local.list_errors()) {
     AddProblem("ignore-list", ".kvfsignore: " + error + ".", "See `kvfs local --help`.", overview);
   }
