@@ -8,6 +8,7 @@
     record_format.py BIN_DIRECTORY contents     the same, with an unmerged database, index, log and cycle
     record_format.py BIN_DIRECTORY history      the same, with an overwritten and deleted tree in history
     record_format.py BIN_DIRECTORY thin         the same, with a cache, a pin and machine-local files
+    record_format.py BIN_DIRECTORY half_saved   the same, with files that were removed to be saved again
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
@@ -108,10 +109,30 @@ def record_thin():
         save(fixtures.FORMAT_5, "thin", cluster.base, ["node1", "node2"], {"tree": {}})
 
 
+def record_half_saved() -> None:
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        left, right = cluster.set_up()
+        cluster.admin(1, "wait-converged")
+        cluster.kvfs(2, "cache", right.path, "--size", "64M")
+        harness.run("for f in cached draft shared.env; do yes $f | head -9999 > $f; done", cwd=left.path)
+        cluster.kvfs(1, "sync", left.path)
+        wait_for("the eviction", lambda: "here: 0 B" in cluster.kvfs(2, "evict", right.path))
+        cluster.kvfs(2, "pin", os.path.join(right.path, "draft"))
+        harness.run("cat cached; echo '*.env' > .kvfsignore; rm shared.env", cwd=right.path)
+        cluster.kvfs(2, "sync", right.path)
+        harness.run("mv draft pinned", cwd=left.path)
+        cluster.kvfs(1, "sync", left.path)
+        harness.run("rm pinned cached", cwd=left.path)
+        cluster.kvfs(1, "sync", left.path)
+        for mount in (left, right):
+            mount.stop()
+        save(fixtures.FORMAT_5, "half_saved", cluster.base, ["node1", "node2"], {"tree": {}})
+
+
 def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
                  "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents,
-                 "history": record_history, "thin": record_thin}
+                 "history": record_history, "thin": record_thin, "half_saved": record_half_saved}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

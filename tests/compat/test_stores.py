@@ -252,6 +252,19 @@ class Stores(unittest.TestCase):
                 for name in names:
                     self.assertEqual(harness.run(["cat", name], cwd=top).stdout, f"{name}\n" * 9999)
 
+    def test_files_that_were_removed_to_be_saved_keep_their_pin_cache_and_side(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            fixtures.unpack(fixtures.FORMAT_5, "half_saved", cluster.base)
+            full, thin = cluster.machine(1).start().path, cluster.machine(2).start().path
+            cluster.admin(1, "wait-converged")
+            harness.run("for f in absent cached pinned; do yes new $f | head -9999 > $f; done", cwd=full)
+            harness.run("echo shared > shared.env; echo local > other.env", cwd=thin)
+            cluster.kvfs(1, "sync", full)
+            cluster.kvfs(2, "sync", thin)
+            for name, state in {"absent": b"none", "cached": b"all", "pinned": b"all,pinned"}.items():
+                self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state, name)
+            self.assertEqual([name for name in os.listdir(full) if name.endswith(".env")], ["shared.env"])
+
     def test_older_changes_merge_after_an_upgrade_that_began_with_a_machine_off(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.2"), "joined", cluster.base)
