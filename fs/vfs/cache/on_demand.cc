@@ -1,7 +1,5 @@
 #include "fs/vfs/cache/on_demand.h"
 
-#include <fcntl.h>
-
 #include <algorithm>
 
 #include "fs/meta/model/keys.h"

@@ -5,7 +5,6 @@
 #include <filesystem>
 #include <vector>
 
-#include "tools/admin/render/render_crashes.h"
 #include "tools/common/log/crash_log.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"

@@ -1,22 +1,9 @@
 #include "tools/admin/render/render_crashes.h"
 
 #include <algorithm>
-#include <cassert>
 #include <csignal>
-#include <cstring>
-
-#include "tools/admin/render/render_jobs.h"
 
 namespace kvfs::tools {
-
-std::string CrashesText(const std::vector<Crash>& crashes) {
-  assert(!crashes.empty());
-  const Crash& last = crashes.back();
-  return "The daemon crashed " +
-         (crashes.size() == 1 ? "" : std::to_string(crashes.size()) + " times, last ") + "at " +
-         LocalTimeText(last.time_millis) + " (signal " + std::to_string(last.signal) + ", " +
-         strsignal(last.signal) + ").";
-}
 
 admin::Warning CrashProblem(const std::vector<Crash>& crashes, const std::string& data_directory,
                             int64_t now_millis) {

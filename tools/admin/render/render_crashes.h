@@ -11,9 +11,6 @@
 
 namespace kvfs::tools {
 
-// Returns one sentence about the crashes, of which there must be at least one.
-std::string CrashesText(const std::vector<Crash>& crashes);
-
 // Returns a warning while the daemon keeps crashing, and otherwise a note: it has recovered.
 admin::Warning CrashProblem(const std::vector<Crash>& crashes, const std::string& data_directory,
                             int64_t now_millis);

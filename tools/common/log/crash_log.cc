@@ -1,8 +1,11 @@
 #include "tools/common/log/crash_log.h"
 
+#include <cassert>
 #include <chrono>
+#include <cstring>
 #include <fstream>
 
+#include "tools/common/cli/time_input.h"
 #include "tools/common/os/durable_files.h"
 
 namespace kvfs::tools {
@@ -34,6 +37,15 @@ std::vector<Crash> RecentCrashes(const std::string& data_directory) {
     }
   }
   return crashes;
+}
+
+std::string CrashesText(const std::vector<Crash>& crashes) {
+  assert(!crashes.empty());
+  const Crash& last = crashes.back();
+  return "The daemon crashed " +
+         (crashes.size() == 1 ? "" : std::to_string(crashes.size()) + " times, last ") + "at " +
+         FormatLocalTime(last.time_millis * 1000) + " (signal " + std::to_string(last.signal) +
+         ", " + strsignal(last.signal) + ").";
 }
 
 Status RecordCrash(const std::string& data_directory, int signal) {

@@ -18,6 +18,9 @@ struct Crash {
 // Returns the crashes of the last 24 hours, oldest first; at most the latest 100.
 std::vector<Crash> RecentCrashes(const std::string& data_directory);
 
+// Returns one sentence about the crashes, of which there must be at least one.
+std::string CrashesText(const std::vector<Crash>& crashes);
+
 // Durably adds a crash at the present time.
 Status RecordCrash(const std::string& data_directory, int signal);
 
