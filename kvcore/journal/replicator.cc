@@ -445,6 +445,14 @@ Task<std::set<env::NodeId>> Replicator::ExchangeProgress() {
   co_return heard;
 }
 
+void Replicator::AskForNews() {
+  if (shared_.caches() && !shared_.is_closing()) {
+    tasks_.Post(env::Priority::kForeground, [this]() -> Task<void> {
+      (void)co_await ExchangeProgress();  // the answers go to `progress_`
+    });
+  }
+}
+
 Task<Status> Replicator::CatchUp(int64_t deadline) {
   const std::set<env::NodeId> heard = co_await ExchangeProgress();
   Frontier target;

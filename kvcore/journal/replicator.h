@@ -119,6 +119,8 @@ class Replicator final : public replication::JournalHooks {
   Task<replication::CommitResult> Append(const replication::Commit* commit,
                                          MissingChunks missing = MissingChunks::kFail);
   Task<Status> Sync() { return syncer_.SyncNow(); }
+  // On a thin member, asks the reachable members in the background which records they have.
+  void AskForNews();
   // Waits while stashed records are being applied. Returns whether it had to.
   Task<bool> AwaitStash(int64_t timeout_micros);
   // Waits until this node has every record that a majority had when it was called.

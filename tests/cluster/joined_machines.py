@@ -85,7 +85,7 @@ class JoinedMachines:
             f"exit {done.returncode} on machine {machine}: {command}\n{done.stdout}{done.stderr}")
         return done
 
-    def shell(self, machine: int, directory: str, script: str, code: int = 0) -> str:
+    def shell(self, machine: int, directory: str, script: str, code: int | None = 0) -> str:
         """Runs `sh -e` in a directory of the mount, with the machine's number in $M. Returns all output."""
         done = self.run(machine, "env", "-C", self.path(machine, directory), f"M={machine}",
                         "sh", "-ec", SHELL_FUNCTIONS + script, code=code)

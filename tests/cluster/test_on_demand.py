@@ -159,6 +159,18 @@ class OnDemand(unittest.TestCase):
             for way in ("in_place", "rename", "unlink", "aside", "backup"):
                 self.assertEqual(self.cached(f"c/{kind}.{way}"), "none", (kind, way))
 
+    def test_sync_after_a_return_fetches_the_latest_versions(self):
+        self.laptop("kvfs pin work/a; cksum work/b; kvfs sync .")
+        for restarts in (False, True, False):
+            self.laptop("kvfs pause .")
+            self.assertIn("may be outdated", self.laptop("kvfs sync .", code=None))
+            expected = self.server("noise 200K > work/a; noise 200K > work/b; cksum work/?")
+            if restarts:
+                self.machines.remount(LAPTOP)
+            report = self.laptop("kvfs resume .; kvfs sync . --json; kvfs pause .")
+            self.assertEqual(self.laptop("cksum work/?"), expected)
+            self.assertIn('"cache_may_be_outdated": false', report)
+
     def test_pin_covers_a_directory_that_is_made_anew_but_not_the_trash(self):
         self.machines.remount(SERVER, "-o", "trash=1")
         self.laptop("kvfs pin work/a; kvfs sync .")

@@ -18,6 +18,7 @@ Task<ops::AdminResponse> JournalAdmin::Handle(ops::AdminRequest request) {
     if (!synced.ok()) {
       co_return ops::ErrorResponse(synced);
     }
+    node_->journal()->AskForNews();
   }
   ops::AdminResponse response;
   *response.mutable_journal() = ops::DescribeJournal(node_);

@@ -20,6 +20,10 @@ Status LocalMoveError(fs::Errno error) {
     case EINVAL:
       return Status::InvalidArgument(
           "it lies in a machine-local directory; share that, or move this out of it");
+    case ETIMEDOUT:
+      return Status::Unavailable(
+          "it needs a machine that is unreachable, which may have its content; connect the "
+          "machines and try again");
     case E2BIG:
       return Status::InvalidArgument("it has over 2 million entries; move its parts first");
     default:

@@ -267,7 +267,8 @@ Task<Status> Prefetcher::FetchFile(const LoadedInode* file, bool is_pinned) {
   }
   const auto now = co_await LoadInode(client_, file->ref);
   const bool is_lost = is_pinned && now.ok() && now->version == file->version;
-  co_return is_lost ? fetched.Annotate(file->record.sole_link().name()) : Status::Ok();
+  co_return is_lost ? fetched.Annotate("file '" + file->record.sole_link().name() + "'")
+                    : Status::Ok();
 }
 
 Task<Status> Prefetcher::FetchChunk(const FileChunk* chunk, bool is_pinned) {

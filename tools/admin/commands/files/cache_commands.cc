@@ -100,6 +100,19 @@ Result<int> CachePathsCommand(CacheRequest::Action action, const CacheFlags& fla
   return kExitOk;
 }
 
+Result<std::optional<std::set<uint64_t>>> ThinMembersIfThin(const std::string& data_directory) {
+  const Result<admin::CacheStatus> status = AskCache(data_directory, CacheRequest::PROGRESS);
+  std::optional<std::set<uint64_t>> thin;
+  if (status.status().code() == Code::kInvalidArgument) {
+    return thin;  // an older daemon has no cache
+  }
+  KVFS_RETURN_IF_ERROR(status.status());
+  if (status->is_thin()) {
+    thin.emplace(status->thin_nodes().begin(), status->thin_nodes().end());
+  }
+  return thin;
+}
+
 Result<admin::CacheStatus> AwaitPins(const std::string& data_directory, double timeout_seconds) {
   using std::chrono::steady_clock;
   const auto began = steady_clock::now();

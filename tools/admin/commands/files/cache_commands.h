@@ -2,6 +2,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,9 @@ struct CacheFlags {
 Result<int> CacheCommand(const CacheFlags& flags);
 // `action` is PIN, UNPIN or EVICT.
 Result<int> CachePathsCommand(admin::CacheRequest::Action action, const CacheFlags& flags);
+
+// Returns nullopt for a mount that has all content, and otherwise the thin members.
+Result<std::optional<std::set<uint64_t>>> ThinMembersIfThin(const std::string& data_directory);
 
 // Has a thin mount fetch what its pins lack, and waits with a line of progress. The result has a
 // `fetch_error` if that has failed or timed out. A time-out of 0 is none.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
+#include <optional>
+#include <set>
 #include <thread>
 
 #include "kvcore/base/plural.h"
@@ -33,9 +35,26 @@ Result<admin::JournalStatus> AskForJournal(const std::string& data_directory, bo
   return response.journal();
 }
 
+int64_t WallMillis() {
+  return std::chrono::duration_cast<std::chrono::milliseconds>(
+             std::chrono::system_clock::now().time_since_epoch())
+      .count();
+}
+
 struct SyncOutcome {
   admin::JournalStatus journal;
+  int64_t began_millis = 0;
   int64_t flushed_millis = 0;
+  std::optional<std::set<uint64_t>> thin_members;  // if this machine has to fetch its content
+
+  // A thin machine knows which versions to fetch only after a full one has reported.
+  bool LacksNews() const {
+    return thin_members.has_value() &&
+           std::ranges::none_of(journal.peers(), [&](const admin::JournalPeer& peer) {
+             return !thin_members->contains(peer.node_id()) && peer.is_reachable() &&
+                    peer.last_seen_millis() >= began_millis;
+           });
+  }
 
   // Later changes do not count, or a program that keeps writing would prevent an end.
   bool IsBehind(const admin::JournalPeer& peer) const {
@@ -52,21 +71,20 @@ bool CanReceive(const admin::JournalPeer& peer) {
 
 // Gives up on a peer once it has been unreachable, or unable to store changes, for `patience`.
 Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout_seconds,
-                               std::chrono::seconds patience) {
+                               std::chrono::seconds patience,
+                               std::optional<std::set<uint64_t>> thin_members = {}) {
   using std::chrono::steady_clock;
   const auto began = steady_clock::now();
-  SyncOutcome outcome;
+  SyncOutcome outcome{.began_millis = WallMillis(), .thin_members = std::move(thin_members)};
   KVFS_ASSIGN_OR_RETURN(outcome.journal, AskForJournal(data_directory, /*flush=*/true));
-  outcome.flushed_millis = std::chrono::duration_cast<std::chrono::milliseconds>(
-                               std::chrono::system_clock::now().time_since_epoch())
-                               .count();
+  outcome.flushed_millis = WallMillis();
   ProgressLine line;
   std::map<uint64_t, steady_clock::time_point> last_receiving;
   bool has_explained = false;
   for (uint64_t total = 0;;) {
-    bool is_waiting = false;
-    uint64_t left = 0;
     const auto now = steady_clock::now();
+    bool is_waiting = now - began <= patience && outcome.LacksNews();
+    uint64_t left = 0;
     for (const admin::JournalPeer& peer : outcome.journal.peers()) {
       auto& seen = last_receiving.try_emplace(peer.node_id(), began).first->second;
       seen = CanReceive(peer) ? now : seen;
@@ -109,8 +127,9 @@ Result<int> SyncCommand(const SyncFlags& flags) {
         "for all replicas");
   }
   const auto began = std::chrono::steady_clock::now();
-  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome,
-                        AwaitPeers(data_directory, flags.timeout_seconds, kReconnectTime));
+  KVFS_ASSIGN_OR_RETURN(const auto thin_members, ThinMembersIfThin(data_directory));
+  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome, AwaitPeers(data_directory, flags.timeout_seconds,
+                                                              kReconnectTime, thin_members));
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
   const double left =
       flags.timeout_seconds > 0 ? std::max(flags.timeout_seconds - took.count(), 0.1) : 0;
@@ -122,6 +141,7 @@ Result<int> SyncCommand(const SyncFlags& flags) {
   if (flags.json) {
     nlohmann::json out = JournalJson(outcome.journal);
     out["synced"] = is_everywhere && has_pins;
+    out["cache_may_be_outdated"] = outcome.LacksNews();
     out["missing_pinned_bytes"] = cache.missing_bytes();
     PrintJson(out);
   } else {
@@ -136,6 +156,10 @@ Result<int> SyncCommand(const SyncFlags& flags) {
               : is_stuck                    ? "Some machines lack changes, and cannot store them."
                          : "Some machines lack changes; they get them when they reach a machine "
                            "that has them.");
+    if (outcome.LacksNews()) {
+      PrintLine(
+          "No machine with all content has answered, so pinned and cached files may be outdated.");
+    }
     if (!has_pins) {
       PrintLine("Pinned files lack " + FormatSize(cache.missing_bytes()) + ": " +
                 cache.fetch_error() + ".");
