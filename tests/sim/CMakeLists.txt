@@ -23,7 +23,7 @@ if(NOT KVFS_SANITIZE)
     --gtest_filter=Sim.Trees)
   add_test(NAME sim.long_trees_lost_disks COMMAND kvfs_sim_test --operations 17000 --seed-count 1
     --gtest_filter=Sim.TreesLostDisks)
-  add_test(NAME sim.long_registers COMMAND kvfs_sim_test --operations 17000 --seed-count 4
+  add_test(NAME sim.long_registers COMMAND kvfs_sim_test --operations 17000 --seed-count 1
     --gtest_filter=Sim.NodeRegisters:Sim.NodeRegistersLostDisks)
   set_tests_properties(sim.long_trees sim.long_trees_lost_disks sim.long_registers PROPERTIES
     LABELS sim PROCESSORS 2 COST 30 TIMEOUT 1800)

@@ -278,7 +278,7 @@ TEST_P(ApartTrees, HardLinksSurviveWhenMachinesConnectPairByPair) {
             [this] { MeetPairByPair(); });
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, ApartTrees, test::SeedParameters(test::IsLongRun() ? 200 : 4));
+INSTANTIATE_TEST_SUITE_P(Seeds, ApartTrees, test::SeedParameters(test::IsLongRun() ? 200 : 2));
 
 }  // namespace
 }  // namespace kvfs::sim

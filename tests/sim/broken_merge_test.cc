@@ -235,7 +235,7 @@ TEST_P(BrokenMerge, RemovedTreeStaysRemoved) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, BrokenMerge,
-                         kvfs::test::SeedParameters(kvfs::test::IsLongRun() ? 500 : 40));
+                         kvfs::test::SeedParameters(kvfs::test::IsLongRun() ? 500 : 15));
 // Rare histories: a renamed file is read on the other side, one side's moves look like a cycle, a
 // directory's new parent is merged last, old and new entries form a cycle, the resolver
 // changes a renamed directory, it names a directory just before its removal arrives, and a

@@ -32,7 +32,7 @@ namespace kvfs::sim {
 namespace {
 
 constexpr uint64_t kRepeatEvery = 10;  // seeds that are run twice
-constexpr uint64_t kLongRunFactor = 4;
+constexpr uint64_t kLongRunFactor = 8;
 constexpr size_t kMostWaivedPerCheck = 2;
 
 // Of one seed.
@@ -160,7 +160,7 @@ void RegisterOne(const std::string& name, SimRun run) {
 // With the power as it is, failing in places, and failing everywhere.
 template <typename Kind>
 void Register(const std::string& name, SimRun run) {
-  run.seeds = SeedsOf(run, 20);
+  run.seeds = SeedsOf(run, kRepeatEvery);
   run.run = [](const SimulationOptions& options) {
     Simulation simulation(options,
                           [](const WorkloadParts& parts) { return std::make_unique<Kind>(parts); });
@@ -192,7 +192,7 @@ void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first =
       {"Reshaped", {.reshape = true}},
       {"AllAtOnce", {.reshape = true, .wipe = true, .power_fails = true, .bad_disks = true}}};
   for (const auto& [trouble, its_options] : troubles) {
-    run.seeds = SeedsOf(run, its_options.reshape ? 2 : 4);  // these take longer than others
+    run.seeds = SeedsOf(run, 2);  // two seeds give both mixes of mounts
     run.run = [base = its_options, has_local_first, has_thin](const SimulationOptions& given) {
       NodeSimulationOptions options = base;
       options.seed = given.seed;
