@@ -118,6 +118,8 @@ class Files(Workload):
         for path in self.entries(machine)[1]:
             with contextlib.suppress(*((OSError,) if is_merging else ())):
                 data = path.read_bytes()
+                if is_merging and not data:  # its writer showed it so too, between open and write
+                    continue
                 label = data[:20].partition(b"\0")[0].decode(errors="replace")
                 assert data == self.content(label), (
                     f"{path} is no version that was written: {len(data)} bytes, from {data[:20]!r}")
