@@ -101,6 +101,7 @@ class ClusterClient final : public Client {
 
   const StoreInfo& info() const override { return info_; }
   replication::FeatureLevel feature_level() const override { return parts_.peers->feature_level(); }
+  bool derives_tree() const override { return false; }
   Task<CommitResult> Submit(Commit commit) override;
   Task<Result<std::optional<Item>>> Get(ItemKey key) override;
   Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override;

@@ -31,6 +31,7 @@ class LocalClient final : public Client {
   LocalClient(StoreInfo info, const Parts& parts);
 
   const StoreInfo& info() const override { return info_; }
+  bool derives_tree() const override { return false; }
   replication::FeatureLevel feature_level() const override {
     return replication::kBaseFeatureLevel;
   }

@@ -11,6 +11,10 @@ target_link_libraries(fs_bench PRIVATE kvfs_flags CLI11::CLI11 nlohmann_json::nl
 add_executable(content_bench content_bench.cc)
 target_link_libraries(content_bench PRIVATE kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_posix)
 
+# derive_bench DIR: deriving a tree from records that conflict.
+add_executable(derive_bench derive_bench.cc)
+target_link_libraries(derive_bench PRIVATE kvfs_derive_machine kvfs_env_posix)
+
 # quorum_floor DIR: what a replicated transaction costs before anything is done with it.
 add_executable(quorum_floor quorum_floor.cc posix_util.cc)
 target_link_libraries(quorum_floor PRIVATE kvfs_flags kvfs_transport)

@@ -2,6 +2,7 @@
 // thread-safe.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <set>
 #include <string>
@@ -36,8 +37,10 @@ class TestVfs {
       : options_(options), store_(seed) {
     Start();
   }
-  TestVfs(LocalFsStore::Options store, const fs::VfsOptions& options)
-      : options_(options), store_(std::move(store)) {
+  // Returns the client that the mount is to use in place of the store's own.
+  using Wrap = std::function<client::Client*(client::Client*)>;
+  TestVfs(LocalFsStore::Options store, const fs::VfsOptions& options, Wrap wrap = {})
+      : options_(options), wrap_(std::move(wrap)), store_(std::move(store)) {
     Start();
   }
   ~TestVfs() {
@@ -137,7 +140,7 @@ class TestVfs {
   void Start() {
     const auto level = cluster_.has_value() ? cluster_->level : replication::kBaseFeatureLevel;
     const uint32_t replicas = cluster_.has_value() ? cluster_->replicas : 1;
-    cluster_.emplace(store_.client());
+    cluster_.emplace(wrap_ ? wrap_(store_.client()) : store_.client());
     cluster_->replicas = replicas;
     cluster_->level = level;
     vfs_ = fs::Vfs::Create(options_, &*cluster_, store_.env());
@@ -146,6 +149,7 @@ class TestVfs {
   }
 
   const fs::VfsOptions options_;
+  const Wrap wrap_;
   LocalFsStore store_;
   std::optional<ClusterFacts> cluster_;
   std::unique_ptr<fs::Vfs> vfs_;

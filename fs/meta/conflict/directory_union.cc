@@ -1,7 +1,7 @@
 #include "fs/meta/conflict/directory_union.h"
 
-#include "fs/meta/model/posix.h"
 #include "fs/meta/model/posix_acl.h"
+#include "fs/meta/model/union_rules.h"
 #include "fs/meta/model/xattr_names.h"
 
 namespace kvfs::fs::resolver {
@@ -17,45 +17,29 @@ Planned<std::optional<PosixAcl>> AclOf(const Snapshot& snapshot, const pb::Inode
   return item != nullptr ? PosixAcl::Parse(item->value()) : std::nullopt;
 }
 
-// Returns the bits of group and others that `to` may have without admitting anyone whom `from`
-// keeps out.
 Planned<uint32_t> SharedBits(const Snapshot& snapshot, const pb::Inode& from, const pb::Inode& to) {
   KVFS_ASSIGN_OR_RETURN(const auto own, AclOf(snapshot, from));
-  KVFS_ASSIGN_OR_RETURN(auto other, AclOf(snapshot, to));
-  if (other.has_value()) {
-    other->Chmod(from.mode());
-  }
-  const auto entries = own.value_or(PosixAcl()).entries();
-  if (from.gid() == to.gid() && entries == other.value_or(PosixAcl()).entries()) {
-    return from.mode() & (S_IRWXG | S_IRWXO);
-  }
-  uint32_t least = from.mode() >> 3 & from.mode() & S_IRWXO;
-  for (const PosixAcl::Entry& entry : entries) {
-    least &= entry.perm;
-  }
-  return least << 3 | least;
+  KVFS_ASSIGN_OR_RETURN(const auto other, AclOf(snapshot, to));
+  return union_rules::SharedBits(from, own, to, other);
 }
 
 }  // namespace
 
 Planned<bool> CanUnite(const Snapshot& snapshot, const pb::Inode& from, const pb::Inode& to) {
-  if (!S_ISDIR(from.mode()) || !S_ISDIR(to.mode()) || from.is_frozen() || to.is_frozen() ||
-      from.realm() != to.realm() || from.project() == from.ino()) {
+  if (!union_rules::AreAlike(from, to) || from.project() == from.ino()) {
     return false;
   }
-  if (from.uid() == to.uid() || to.uid() == 0 || !snapshot.context().has_content_rules) {
+  if (union_rules::AdmitsOwner(from, to, 0) || !snapshot.context().has_content_rules) {
     return true;
   }
-  constexpr uint32_t kMayList = S_IRGRP | S_IXGRP;  // no mode keeps the owner of `to` out
   KVFS_ASSIGN_OR_RETURN(const uint32_t shared, SharedBits(snapshot, from, to));
-  return (shared & kMayList) == kMayList;
+  return union_rules::AdmitsOwner(from, to, shared);
 }
 
 Blocker RestrictTo(const Snapshot& snapshot, const pb::Inode& from, LoadedInode to,
                    ChangeSet* changes) {
   KVFS_ASSIGN_OR_RETURN(const uint32_t shared, SharedBits(snapshot, from, to.record));
-  const uint32_t refused = ~((from.mode() & S_IRWXU) | shared) & (S_IRWXU | S_IRWXG | S_IRWXO);
-  const uint32_t mode = (to.record.mode() & ~refused) | (from.mode() & S_ISVTX);
+  const uint32_t mode = union_rules::UnitedMode(from, to.record, shared);
   if (mode == to.record.mode()) {
     return {};
   }

@@ -137,10 +137,7 @@ Planned<bool> AddsNothing(const Snapshot& snapshot, const FileBytes& version,
     return true;
   }
   if (!own.edition().digest().empty()) {
-    const pb::Inode earlier = AncestryOf(own);
-    const pb::Inode later = AncestryOf(rival);
-    return own.edition().digest() == rival.edition().digest() ||
-           (earlier.ino() == later.ino() && Precedes(earlier, later));
+    return IsRefreshedIndex(own, rival);
   }
   KVFS_ASSIGN_OR_RETURN(const auto ancestor, FindAncestor(snapshot, {own, rival}));
   return ancestor.has_value() && ancestor->is_latest ? AreEqual(snapshot, version, ancestor->bytes)

@@ -23,9 +23,23 @@ void SetBytesBy(uint32_t id, uint64_t bytes, pb::Appends* appends) {
   writer->set_bytes(bytes);
 }
 
+bool IsBinary(unsigned char byte) {
+  return byte < '\a' || (byte > '\r' && byte < ' ' && byte != '\x1b');
+}
+
+void AddRun(uint32_t writer, uint64_t bytes, pb::Appends* appends) {
+  constexpr int kMaxRuns = 32;
+  auto& runs = *appends->mutable_runs();
+  if (runs.empty() || runs.rbegin()->writer() != writer) {
+    runs.DeleteSubrange(0, runs.size() >= kMaxRuns ? 1 : 0);
+    runs.Add()->set_writer(writer);
+  }
+  runs.rbegin()->set_bytes(runs.rbegin()->bytes() + bytes);
+}
+
 }  // namespace
 
-void Count(uint64_t machine, uint64_t bytes, pb::Inode* record) {
+uint32_t Count(uint64_t machine, uint64_t bytes, pb::Inode* record) {
   // Two files can be joined too, so a machine is a different writer in each.
   const auto writer = static_cast<uint32_t>(SipHash24({machine, record->ino()}, {}));
   const uint64_t before = BytesBy(record->appends(), writer);
@@ -35,6 +49,7 @@ void Count(uint64_t machine, uint64_t bytes, pb::Inode* record) {
     record->mutable_appends()->set_base_size(record->size());
   }
   SetBytesBy(writer, before + bytes, record->mutable_appends());
+  return writer;
 }
 
 bool HaveSameBase(const pb::Inode& a, const pb::Inode& b) {
@@ -81,11 +96,65 @@ std::optional<pb::Appends> Join(const pb::Appends& own, const pb::Appends& other
 
 // The copy of a reflog may be the only sign of a commit that is on no branch.
 bool AreLines(ByteView text) {
-  const auto is_binary = [](unsigned char byte) {
-    return byte < '\a' || (byte > '\r' && byte < ' ' && byte != '\x1b');
-  };
   return text.empty() ||
-         (text.ends_with('\n') && std::ranges::none_of(text, is_binary) && !git::IsReflog(text));
+         (text.ends_with('\n') && std::ranges::none_of(text, IsBinary) && !git::IsReflog(text));
+}
+
+void Describe(uint32_t writer, ByteView text, pb::Appends* appends) {
+  AddRun(writer, text.size(), appends);
+  appends->set_ends_line(text.ends_with('\n'));
+  appends->set_has_binary(appends->has_binary() || std::ranges::any_of(text, IsBinary) ||
+                          git::IsReflog(text));
+}
+
+std::optional<JoinPlan> PlanJoin(const pb::Inode& own, const pb::Inode& other) {
+  constexpr uint64_t kMaxJoinedBytes = 8U << 20;
+  const auto is_text = [](const pb::Appends& one) { return one.ends_line() && !one.has_binary(); };
+  const pb::Appends& known = own.appends();
+  if (!HaveSameBase(own, other) || !is_text(known) || !is_text(other.appends()) ||
+      MissingBytes(known, other.appends()) > kMaxJoinedBytes) {
+    return std::nullopt;
+  }
+  // Takes the runs off the end of `other`, and collects the parts of them that are missing.
+  pb::Appends rest = other.appends();
+  uint64_t end = other.size();
+  std::vector<std::pair<uint32_t, Piece>> missing;
+  for (auto run = other.appends().runs().rbegin(); run != other.appends().runs().rend(); ++run) {
+    const uint64_t count = BytesBy(rest, run->writer());
+    if (run->bytes() > count) {
+      return std::nullopt;
+    }
+    const uint64_t size =
+        std::min(run->bytes(), count - std::min(count, BytesBy(known, run->writer())));
+    if (size > 0) {
+      missing.emplace_back(run->writer(), Piece{end - size, size});
+    }
+    SetBytesBy(run->writer(), count - run->bytes(), &rest);
+    end -= run->bytes();
+  }
+  // What precedes the runs is joined as one piece, under the condition of Join().
+  for (Writer& writer : *rest.mutable_writers()) {
+    writer.set_joined_bytes(std::min(writer.joined_bytes(), writer.bytes()));
+  }
+  std::optional<pb::Appends> joined = Join(known, rest);
+  if (!joined.has_value()) {
+    return std::nullopt;
+  }
+  JoinPlan plan{.pieces = {}, .joined = std::move(*joined)};
+  if (const uint64_t size = MissingBytes(known, rest); size > 0) {
+    plan.pieces.push_back({end - size, size});
+    plan.joined.clear_runs();
+  }
+  for (auto one = missing.rbegin(); one != missing.rend(); ++one) {
+    const auto& [writer, piece] = *one;
+    plan.pieces.push_back(piece);
+    SetBytesBy(writer, BytesBy(plan.joined, writer) + piece.size, &plan.joined);
+    AddRun(writer, piece.size, &plan.joined);
+  }
+  for (Writer& writer : *plan.joined.mutable_writers()) {
+    writer.set_joined_bytes(writer.bytes());
+  }
+  return plan;
 }
 
 }  // namespace kvfs::fs::appended_lines

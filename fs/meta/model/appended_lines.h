@@ -3,6 +3,7 @@
 #pragma once
 
 #include <optional>
+#include <vector>
 #include "fs/meta/model/records.pb.h"
 #include "kvcore/base/bytes.h"
 
@@ -11,7 +12,8 @@ namespace kvfs::fs::appended_lines {
 inline constexpr int kMaxWriters = 16;  // one more starts the counts anew
 
 // Counts `bytes` that a machine appends. `record` still has the size and revision from before.
-void Count(uint64_t machine, uint64_t bytes, pb::Inode* record);
+// Returns the writer's id.
+uint32_t Count(uint64_t machine, uint64_t bytes, pb::Inode* record);
 
 // Whether both versions have only been appended to since the same content.
 bool HaveSameBase(const pb::Inode& a, const pb::Inode& b);
@@ -24,5 +26,23 @@ std::optional<pb::Appends> Join(const pb::Appends& own, const pb::Appends& other
 
 // Whether appended bytes are lines of text, which stay valid when other lines come between them.
 bool AreLines(ByteView text);
+
+// ---- Where the tree is derived ----
+
+// Adds the next part of what `writer` has appended, so that PlanJoin needs no content.
+void Describe(uint32_t writer, ByteView text, pb::Appends* appends);
+
+struct Piece {
+  uint64_t offset = 0;
+  uint64_t size = 0;
+};
+struct JoinPlan {
+  std::vector<Piece> pieces;  // of the other version, ascending
+  pb::Appends joined;
+};
+// Returns the lines that `own` lacks. Returns nullopt unless both versions have only had whole
+// lines appended. Unlike Join, it can join two versions that are themselves joins, so that all
+// writers of a log may join at the same time.
+std::optional<JoinPlan> PlanJoin(const pb::Inode& own, const pb::Inode& other);
 
 }  // namespace kvfs::fs::appended_lines

@@ -164,6 +164,31 @@ Bytes ContentMark(const pb::Inode& record) {
   return Bytes(AsBytes(Sha256(ContentKey(record))).substr(0, kMarkBytes));
 }
 
+Bytes ContentDigest(const pb::Inode& record, ByteView inline_bytes) {
+  constexpr size_t kDigestBytes = 16;
+  pb::Inode plain;
+  plain.set_size(record.size());
+  if (HasChunks(record)) {
+    *plain.mutable_content() = record.content();
+    plain.mutable_content()->clear_is_chunked();
+  } else if (const size_t last = inline_bytes.find_last_not_of('\0'); last != ByteView::npos) {
+    plain.mutable_content()->add_chunks(Bytes(AsBytes(Sha256(inline_bytes.substr(0, last + 1)))));
+  }
+  auto& chunks = *plain.mutable_content()->mutable_chunks();
+  while (!chunks.empty() && chunks.rbegin()->empty()) {  // holes at the end need not be listed
+    chunks.RemoveLast();
+  }
+  const ByteView patch = HasChunks(record) ? inline_bytes : ByteView();
+  return Bytes(AsBytes(Sha256(ContentKey(plain).append(patch))).substr(0, kDigestBytes));
+}
+
+bool IsRefreshedIndex(const pb::Inode& version, const pb::Inode& other) {
+  const pb::Inode earlier = AncestryOf(version);
+  const pb::Inode later = AncestryOf(other);
+  return version.edition().digest() == other.edition().digest() ||
+         (earlier.ino() == later.ino() && Precedes(earlier, later));
+}
+
 std::optional<Bytes> InlineBytesOf(const pb::Inode& record, const client::Item& item) {
   if (!HasChunks(record)) {
     return item.value();
@@ -329,6 +354,13 @@ MergedDentry MergeDentry(std::vector<DentryVersion> versions) {
 }
 
 Bytes ConflictName(ByteView name, const VersionStamp& stamp) {
+  Bytes dot_bytes;
+  PutFixed64(&dot_bytes, stamp.dot.epoch);
+  PutFixed64(&dot_bytes, stamp.dot.counter);
+  return ConflictName(name, stamp, static_cast<uint32_t>(HashOf(dot_bytes)), kMaxNameBytes);
+}
+
+Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size_t max_bytes) {
   Bytes stem(name);
   Bytes extension;
   const size_t dot = name.rfind('.');
@@ -337,14 +369,10 @@ Bytes ConflictName(ByteView name, const VersionStamp& stamp) {
     stem = Bytes(name.substr(0, dot));
     extension = Bytes(name.substr(dot));
   }
-  Bytes dot_bytes;
-  PutFixed64(&dot_bytes, stamp.dot.epoch);
-  PutFixed64(&dot_bytes, stamp.dot.counter);
   char mark[80];
   std::snprintf(mark, sizeof mark, ".conflict-%08x-%s-%08x", static_cast<unsigned>(stamp.dot.epoch),
-                UtcText(stamp.time).c_str(), static_cast<unsigned>(HashOf(dot_bytes)));
-  const size_t room =
-      kMaxNameBytes - std::min<size_t>(kMaxNameBytes, Bytes(mark).size()) - extension.size();
+                UtcText(stamp.time).c_str(), static_cast<unsigned>(hash));
+  const size_t room = max_bytes - std::min(max_bytes, Bytes(mark).size()) - extension.size();
   if (stem.size() > room) {
     size_t cut = room;
     while (cut > 0 && (static_cast<unsigned char>(stem[cut]) & 0xc0) == 0x80) {

@@ -41,6 +41,11 @@ struct ContentVersion {
 // c/<ino> say which sides have written content, and the records alone, which every chmod writes,
 // need not.
 Bytes ContentMark(const pb::Inode& record);
+// Returns a digest that is equal only for equal bytes. It is the same for all ways of storing them
+// but those with a patch or an overlay.
+Bytes ContentDigest(const pb::Inode& record, ByteView inline_bytes);
+// Whether a git index, which has a digest in its edition, stages nothing that `other` lacks.
+bool IsRefreshedIndex(const pb::Inode& version, const pb::Inode& other);
 // The inline bytes of the record's content, out of its c/<ino>. Nothing: those are of another.
 std::optional<Bytes> InlineBytesOf(const pb::Inode& record, const client::Item& item);
 
@@ -94,6 +99,8 @@ std::string UtcText(client::HybridTime time);
 
 // `name.conflict-<node>-<time>-<hash>.ext`, at most kMaxNameBytes.
 Bytes ConflictName(ByteView name, const VersionStamp& stamp);
+// The same with a given hash, and at most `max_bytes`.
+Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size_t max_bytes);
 inline bool IsConflictName(ByteView name) { return name.find(".conflict-") != ByteView::npos; }
 
 // The number of a conflict copy: of kCopyInoBit and up, which AllocateInode never reaches.

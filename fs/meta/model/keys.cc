@@ -210,4 +210,10 @@ Bytes ConflictNote(client::HybridTime time, uint64_t hash) {
 
 Bytes ConflictNotePrefix() { return Tagged(Tag::kNote); }
 
+client::ItemKey LinesToJoin(Ino log) {
+  Bytes ck = ConflictNotePrefix();
+  PutBigEndian64(&ck, log);
+  return {"J", std::move(ck)};
+}
+
 }  // namespace kvfs::fs::keys

@@ -141,5 +141,7 @@ std::optional<std::pair<Ino, Ino>> ParseUniteId(ByteView id);
 Bytes ConflictsPk(const client::Realm& realm);
 Bytes ConflictNote(client::HybridTime time, uint64_t hash);
 Bytes ConflictNotePrefix();
+// Where the tree is derived: a pb::ConflictNote of a log and the versions that have lines for it.
+client::ItemKey LinesToJoin(Ino log);
 
 }  // namespace kvfs::fs::keys

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "kvcore/base/coding.h"
+
 namespace kvfs::fs {
 namespace {
 
@@ -47,6 +49,36 @@ void Succeed(uint32_t writer, const pb::Inode& predecessor, pb::Inode* record) {
   ancestry->set_origin(before.ino());
   *ancestry->mutable_lineage() = before.lineage();
   Advance(writer, *ancestry->mutable_lineage());
+  *record->mutable_earlier() = predecessor.earlier();
+  RememberEarlier(predecessor, record);
+}
+
+void RememberEarlier(const pb::Inode& before, pb::Inode* record) {
+  constexpr int kMaxEarlier = 8;
+  if (before.digest().size() < sizeof(uint64_t) || before.size() == 0) {
+    return;
+  }
+  if (record->earlier_size() >= kMaxEarlier) {
+    record->mutable_earlier()->DeleteSubrange(0, 1);
+  }
+  pb::Earlier* const earlier = record->add_earlier();
+  earlier->set_revision(RevisionOf(AncestryOf(before)));
+  earlier->set_digest(DecodeFixed64(before.digest().data()));
+}
+
+bool IsSavedUnchanged(const pb::Inode& version, const pb::Inode& other) {
+  const pb::Inode own = AncestryOf(version);
+  const pb::Inode rival = AncestryOf(other);
+  const std::optional<Revision> common = CommonRevision(own, rival);
+  if (own.ino() != rival.ino() || !common || version.digest().size() < sizeof(uint64_t)) {
+    return false;
+  }
+  const auto is_same = [&](const pb::Earlier& earlier) {
+    return earlier.revision() == *common &&
+           earlier.digest() == DecodeFixed64(version.digest().data());
+  };
+  return std::ranges::any_of(version.earlier(), is_same) ||
+         std::ranges::any_of(other.earlier(), is_same);
 }
 
 void StandInFor(const pb::Inode& predecessor, pb::Inode* record) {
@@ -77,6 +109,9 @@ void CopyHistory(const pb::Inode& from, pb::Inode* to) {
   to->set_allocated_appends(from.has_appends() ? new pb::Appends(from.appends()) : nullptr);
   *to->mutable_lineage() = from.lineage();
   to->set_writer(from.writer());
+  to->set_digest(from.digest());
+  *to->mutable_earlier() = from.earlier();
+  to->set_is_shared_memory(from.is_shared_memory());
   if (from.has_ancestry()) {
     *to->mutable_ancestry() = from.ancestry();
   } else {

@@ -26,6 +26,11 @@ void AddRevision(uint32_t writer, pb::Inode* record);
 pb::Inode AncestryOf(const pb::Inode& record);
 // Makes `record` the next revision of `predecessor`, whose name it takes.
 void Succeed(uint32_t writer, const pb::Inode& predecessor, pb::Inode* record);
+// Notes in `record` that the version `before` has been overwritten, if that has a digest.
+void RememberEarlier(const pb::Inode& before, pb::Inode* record);
+// Whether `version` has the bytes of the revision at which it parted from `other`, as far as the
+// two remember it.
+bool IsSavedUnchanged(const pb::Inode& version, const pb::Inode& other);
 // Gives `record` the ancestry of `predecessor` unchanged, since it means the same.
 void StandInFor(const pb::Inode& predecessor, pb::Inode* record);
 // Makes `record` a revision that has come from both itself and `other`, a version of one inode.

@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "fs/meta/derive/log_joiner.h"
 #include "fs/meta/model/keys.h"
 #include "fs/vfs/core/vfs_impl.h"
 
@@ -92,10 +93,12 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
   }
   namespace_.SetQuotaMeter(&quotas_);
   files_->SetQuotaMeter(&quotas_);
-  namespace_.SetConflictHandler(&conflicts_);
-  files_->SetConflictHandler(&conflicts_);
+  ConflictHandler* const handler =
+      client->derives_tree() ? static_cast<ConflictHandler*>(&derived_conflicts_) : &conflicts_;
+  namespace_.SetConflictHandler(handler);
+  files_->SetConflictHandler(handler);
   rewind_names_.SetQuotaMeter(&quotas_);
-  rewind_names_.SetConflictHandler(&conflicts_);
+  rewind_names_.SetConflictHandler(handler);
   files_->SetRoomMaker([this](uint64_t bytes) { return history_.MakeRoom(bytes); });
   // The kernel keeps a file that another mount has unlinked until it needs the memory.
   files_->SetHeld([this](Ino ino) {
@@ -206,9 +209,15 @@ Task<void> VfsImpl::FlushQuotas() {
 }
 
 Task<FsResult<bool>> VfsImpl::RunDueWork(bool is_forced) {
-  return files_->RunDueWork([this, is_forced](std::vector<client::WorkItem> jobs) {
+  Errno joined;
+  if (client_->derives_tree()) {
+    joined = co_await derive::JoinLogsOf(&announcing_, files_->contents(), options_.files.machine);
+  }
+  auto running = files_->RunDueWork([this, is_forced](std::vector<client::WorkItem> jobs) {
     return RunOtherJobs(std::move(jobs), is_forced);
   });
+  const FsResult<bool> more = co_await running;
+  co_return joined.ok() ? more : joined;
 }
 
 Task<FsResult<bool>> VfsImpl::RunOtherJobs(std::vector<client::WorkItem> jobs, bool is_forced) {

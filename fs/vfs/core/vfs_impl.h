@@ -17,6 +17,7 @@
 #include "fs/vfs/core/directory_moves.h"
 #include "fs/vfs/core/file_events.h"
 #include "fs/vfs/core/foreign_changes.h"
+#include "fs/vfs/core/derived_conflicts.h"
 #include "fs/vfs/core/git_index.h"
 #include "fs/vfs/core/handle_table.h"
 #include "fs/vfs/core/hidden_files.h"
@@ -232,6 +233,7 @@ class VfsImpl final : public Vfs {
   Namespace namespace_;
   Namespace rewind_names_;
   ConflictResolver conflicts_;  // that somebody comes upon
+  DerivedConflicts derived_conflicts_{&announcing_, files_->contents(), &conflicts_};
   HiddenFiles hidden_{&conflicts_, env_.scheduler};
   GitIndex git_{options_.is_shared, client_, &namespace_, files_.get()};
   QuotaRecounter recounter_{&majority_, &quotas_, env_.clock};

@@ -11,6 +11,7 @@
 #include "fs/meta/model/look_again.h"
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/appends.h"
+#include "fs/vfs/file/content_description.h"
 #include "fs/vfs/file/lost_version.h"
 
 namespace kvfs::fs {
@@ -233,6 +234,14 @@ Task<Errno> Publisher::PublishTo(FileState* state, FileState* owner, const Conte
       std::lock_guard lock(owner->mutex);
       RebaseAppends(owner, *state, chunks_->geometry().chunk_bytes);
     }
+    if (state->inode.record.has_lines_to_join() && conflicts_ != nullptr) {
+      // This machine's last lines may be in the other version, and the next must follow them.
+      const Errno joined = co_await conflicts_->ResolveInode(state->ref);
+      KVFS_CO_RETURN_IF_ERROR(joined);
+      const Errno reloaded = co_await Reload(state);
+      KVFS_CO_RETURN_IF_ERROR(reloaded);
+      continue;
+    }
     const ContentChange nothing;
     auto plan = co_await planner_->Plan(state, base, change != nullptr ? change : &nothing);
     if (!plan.ok() && plan.error() == Errno(ENOENT) && is_shared_) {
@@ -312,7 +321,12 @@ void Publisher::StampContent(const PublishOptions& options, pb::Inode* record) c
         options.generation != nullptr ? PurelyAppended(*options.generation, record->size()) : 0;
     if (appended > 0 && HasContentRules(client_)) {
       const client::LocalReplica* const replica = client_->local_replica();
-      appended_lines::Count(replica != nullptr ? replica->node_id() : session, appended, record);
+      const uint64_t machine = replica != nullptr ? replica->node_id() : session;
+      if (client_->derives_tree()) {
+        DescribeAppend(machine, options.generation->buffer, record);
+      } else {
+        appended_lines::Count(machine, appended, record);
+      }
     } else {
       record->clear_appends();
     }
@@ -336,6 +350,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
   const bool has_several_disks = is_shared_ && replica == nullptr;
   StampContent(*options, &inode.record);
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
+  if (client_->derives_tree()) {
+    co_await DescribeContent({planner_, contents_, chunks_->geometry()}, state, plan, &inode.record);
+  }
   client::Txn txn;
   if (options->of_writer && inode.record.nlink() == 0 && inode.record.has_former_link()) {
     // It is no duplicate any more. The resolver finds it a name.

@@ -34,6 +34,8 @@ LoadedInode InodeCloner::CopyRecord(const pb::Inode& source, InodeRef copy) cons
   record.clear_gc_gen();
   record.clear_lineage();
   record.clear_ancestry();
+  record.clear_earlier();
+  record.clear_has_lines_to_join();
   record.clear_family();
   record.clear_appends();
   record.clear_last_link();

@@ -34,6 +34,8 @@ class Client {
   virtual const StoreInfo& info() const = 0;
   // Says which kinds of data all programs of the cluster understand. It may lag, but never falls.
   virtual replication::FeatureLevel feature_level() const = 0;
+  // Whether the items are derived from facts, so that no mount resolves a conflict (tree_rules.h).
+  virtual bool derives_tree() const = 0;
 
   virtual Task<CommitResult> Submit(Commit commit) = 0;
 

@@ -31,6 +31,7 @@ class ForwardingClient : public Client {
     return base_->ScanRecent(std::move(pk), std::move(begin), std::move(end), limit);
   }
   replication::FeatureLevel feature_level() const override { return base_->feature_level(); }
+  bool derives_tree() const override { return base_->derives_tree(); }
   std::optional<Item> Peek(const ItemKey& key) override { return base_->Peek(key); }
   Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) override {
     return base_->ReadChunk(id, offset, size);

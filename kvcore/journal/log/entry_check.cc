@@ -28,6 +28,11 @@ Result<pb::Receipt> ParseReceipt(ByteView stored) {
 
 Status CheckEntry(ByteView key, ByteView value) {
   switch (static_cast<Table>(key.size() < 2 ? '\0' : key[1])) {
+    case Table::kTreeItem:
+    case Table::kTreeJob:
+      return versioning::Decode(value).status();
+    case Table::kTreeRow:
+      return Status::Ok();  // only client::TreeRules can read it
     case Table::kHead:
     case Table::kPruned:
       return DecodePair(value).status();

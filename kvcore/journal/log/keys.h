@@ -23,7 +23,10 @@ enum class Table : char {
   kPending = 'p',     // pk, ck -> PendingItem
   kRecord = 'r',      // actor, counter -> pb::Record
   kState = 's',       // exists once the journal is enabled
+  kTreeItem = 't',    // pk, ck -> versioned value, where the tree is derived
   kUnstashing = 'u',  // the frontier up to which stashed records are being applied
+  kTreeRow = 'v',     // a key of client::TreeRules -> its value
+  kTreeJob = 'w',     // due, kind, id, pk, length of pk -> versioned value
 };
 
 enum class CacheState : char {

@@ -1,0 +1,73 @@
+// Deriver: brings the items up to date with the facts of one record, at a cost that follows what
+// they change (doc/design/derived-tree.md). It works in four steps, each of which reads only the
+// results of those before:
+//
+//   1. each directory takes a place that forms no cycle;
+//   2. each changed inode renews its claims, and a removed directory has one while it has entries;
+//   3. each slot with a changed claim is decided, from the root down;
+//   4. the items of whatever has changed are rendered.
+//
+// Not thread-safe.
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "fs/meta/derive/workspace.h"
+
+namespace kvfs::fs::derive {
+
+class Deriver {
+ public:
+  // Borrows `workspace`.
+  Deriver(Workspace* workspace, const SipHashKey& name_key)
+      : workspace_(workspace), name_key_(name_key) {}
+
+  void Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp& record);
+  // Steps 1 to 3. More changes may follow.
+  void Derive();
+  // All steps. More changes may follow.
+  void Render();
+
+  // Valid until the inode's facts change, or the next Derive().
+  const InodeView& ViewOf(Node* node);
+  Slot SlotOfName(ByteView name) const { return SlotOf(name_key_, name); }
+
+ private:
+  using SlotName = std::pair<Ino, Slot>;
+
+  Node* Directory(Ino ino) { return workspace_->Get(DirectoryRef(ino)); }
+  void NoteCompanions(Node* file);
+  void NoteUnownedDirectories();
+
+  void PlaceDirectories();
+
+  void Reclaim(Node* node);
+  void Enter(Node* node, const Bytes& id, const pb::Claim& claim);
+  void Withdraw(Node* node, const Bytes& id, const pb::Claim& claim);
+  void Reopen(const pb::Claim& claim);
+
+  void Decide(SlotName name);
+  void SetOutcome(Node* node, pb::Seat* seat, pb::Outcome outcome);
+  // Has `group` list the directory's entries, and pass `context` on to them if it is its own.
+  void Regroup(Node* directory, Ino group, const pb::Outcome& context);
+
+  Items RenderNode(Node* node);
+  void CountLosses(Node* file, Items* items);
+  // Adds a producer's items to `changes`, and the erasures of those that it showed before.
+  using ItemChanges = std::map<ItemName, std::optional<Bytes>>;
+  void ReplaceNodeItems(Node* node, ItemChanges* changes);
+  void SetItem(const ItemName& name, std::optional<Bytes> value);
+
+  Workspace* const workspace_;
+  const SipHashKey name_key_;
+
+  // What each step has left to do.
+  std::set<Ino> moved_;
+  std::map<Ino, Node*> changed_;
+  std::set<SlotName> open_slots_;
+  std::map<SlotName, Items> slot_items_;
+  std::map<Ino, Node*> outdated_;
+};
+
+}  // namespace kvfs::fs::derive

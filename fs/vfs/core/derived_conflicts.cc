@@ -1,0 +1,28 @@
+#include "fs/vfs/core/derived_conflicts.h"
+
+#include "fs/meta/derive/log_joiner.h"
+#include "fs/meta/model/conflict.h"
+#include "fs/meta/model/lineage.h"
+
+namespace kvfs::fs {
+
+Task<Errno> DerivedConflicts::ResolveInode(InodeRef ref) {
+  return derive::JoinLog(client_, contents_, ref.ino);
+}
+
+Task<FsResult<InodeRef>> DerivedConflicts::CopyOf(InodeRef original, LostContent lost) {
+  KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode winner, co_await LoadInode(client_, original));
+  for (const Ino ino : winner.record.copies()) {
+    const InodeRef ref{.ino = ino, .home = original.home};
+    const FsResult<LoadedInode> copy = co_await LoadInode(client_, ref);
+    if (!copy.ok() && copy.error() != ENOENT) {
+      co_return copy.error();
+    }
+    if (copy.ok() && RevisionOf(copy->record) == RevisionOf(lost.record)) {
+      co_return ref;
+    }
+  }
+  co_return co_await copier_->CopyOf(original, std::move(lost));
+}
+
+}  // namespace kvfs::fs

@@ -1,0 +1,276 @@
+#include "kvcore/journal/tree/tree_store.h"
+
+#include <algorithm>
+
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/pk_items.h"
+#include "kvcore/model/store_items.h"
+#include "kvcore/model/transaction.h"
+
+namespace kvfs::journal {
+namespace {
+
+using versioning::Sibling;
+using versioning::VersionedValue;
+
+// No item has it, so a mount that builds on it reads the item again.
+constexpr client::VersionId kOutdatedVersion{.high = 0, .low = 1};
+
+bool IsJobCk(ByteView ck) { return ck.starts_with(replication::kPkWorkCk); }
+
+// Jobs lie in the order in which they are due, whatever their pk.
+Bytes TreeKey(ByteView pk, ByteView ck) {
+  if (!IsJobCk(ck)) {
+    return PkKey(Table::kTreeItem, pk).append(ck);
+  }
+  ck.remove_prefix(ByteView(replication::kPkWorkCk).size());
+  return TablePrefix(Table::kTreeJob).append(ck).append(pk) + static_cast<char>(pk.size());
+}
+
+Result<client::WorkKey> JobOfKey(ByteView key) {
+  const size_t around = TablePrefix(Table::kTreeJob).size() + 1 + static_cast<uint8_t>(key.back());
+  if (key.size() < around) {
+    return Status::Corruption("the key of a job is malformed");
+  }
+  return replication::DecodeWorkCk(
+      key.substr(TablePrefix(Table::kTreeJob).size(), key.size() - around));
+}
+
+client::Item ToItem(ByteView ck, VersionedValue value) {
+  const client::VersionId version = versioning::IdOf(value);
+  return {.ck = Bytes(ck), .version = version, .siblings = std::move(value.siblings)};
+}
+
+// Records arrive in causal order, so the siblings need no context beyond their own dots.
+std::optional<Bytes> EncodeSiblings(std::vector<Sibling> siblings) {
+  if (siblings.empty()) {
+    return std::nullopt;
+  }
+  std::ranges::sort(siblings, {}, &Sibling::dot);
+  VersionedValue value{.siblings = std::move(siblings), .context = {}};
+  for (const Sibling& sibling : value.siblings) {
+    if (!value.context.empty() && value.context.back().epoch == sibling.dot.epoch) {
+      value.context.pop_back();
+    }
+    value.context.push_back(sibling.dot);
+  }
+  Bytes encoded;
+  versioning::Encode(value, &encoded);
+  return encoded;
+}
+
+bool Replaces(const pb::ItemChange& change, const Sibling& sibling) {
+  return std::ranges::any_of(change.context(), [&](const replication::pb::BranchCount& seen) {
+    return seen.actor() == sibling.dot.epoch && seen.count() >= sibling.dot.counter;
+  });
+}
+
+}  // namespace
+
+class TreeStore::Reader final : public client::TreeReader {
+ public:
+  explicit Reader(const TreeStore* tree) : tree_(tree) {}
+
+  Result<std::optional<Bytes>> GetRow(ByteView key) override {
+    return replication::StoreItems(tree_->store_).Read(TablePrefix(Table::kTreeRow).append(key));
+  }
+
+  Status ScanRows(ByteView prefix, const Visit& visit) override {
+    const Bytes table = TablePrefix(Table::kTreeRow);
+    const Bytes begin = table + Bytes(prefix);
+    const auto rows = tree_->store_->Scan(begin, replication::PrefixEnd(begin));
+    while (rows->Valid() && visit(rows->key().substr(table.size()), rows->value())) {
+      rows->Next();
+    }
+    return rows->status();
+  }
+
+  Result<std::optional<Bytes>> GetItem(ByteView pk, ByteView ck) override {
+    KVFS_ASSIGN_OR_RETURN(VersionedValue value, tree_->Read(pk, ck));
+    return value.siblings.empty() ? std::nullopt
+                                  : std::optional(std::move(value.siblings[0].value));
+  }
+
+ private:
+  const TreeStore* const tree_;
+};
+
+// ---- Reading ----
+
+Result<VersionedValue> TreeStore::Read(ByteView pk, ByteView ck) const {
+  KVFS_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(store_).Read(TreeKey(pk, ck)));
+  return stored.has_value() ? versioning::Decode(*stored) : VersionedValue();
+}
+
+Result<std::optional<client::Item>> TreeStore::Get(ByteView pk, ByteView ck) const {
+  KVFS_ASSIGN_OR_RETURN(VersionedValue value, Read(pk, ck));
+  return value.siblings.empty() ? std::nullopt : std::optional(ToItem(ck, std::move(value)));
+}
+
+Result<client::ScanPage> TreeStore::Scan(ByteView pk, ByteView begin, ByteView end,
+                                         uint32_t limit) const {
+  const Bytes prefix = PkKey(Table::kTreeItem, pk);
+  const auto rows = store_->Scan(
+      prefix + Bytes(begin), end.empty() ? replication::PrefixEnd(prefix) : prefix + Bytes(end));
+  client::ScanPage page;
+  for (; rows->Valid() && page.items.size() < limit; rows->Next()) {
+    KVFS_ASSIGN_OR_RETURN(VersionedValue value, versioning::Decode(rows->value()));
+    page.items.push_back(ToItem(rows->key().substr(prefix.size()), std::move(value)));
+  }
+  page.more = rows->Valid();
+  KVFS_RETURN_IF_ERROR(rows->status());
+  return page;
+}
+
+Result<std::vector<client::WorkItem>> TreeStore::DueWork(int64_t now_millis, uint32_t limit) const {
+  const Bytes prefix = TablePrefix(Table::kTreeJob);
+  const auto rows = store_->Scan(prefix, replication::PrefixEnd(prefix));
+  std::vector<client::WorkItem> due;
+  for (; rows->Valid() && due.size() < limit; rows->Next()) {
+    KVFS_ASSIGN_OR_RETURN(client::WorkKey key, JobOfKey(rows->key()));
+    if (key.due_millis > now_millis) {
+      break;
+    }
+    KVFS_ASSIGN_OR_RETURN(VersionedValue value, versioning::Decode(rows->value()));
+    const client::Item job = ToItem({}, std::move(value));
+    due.push_back({.key = std::move(key), .value = job.value(), .dot = job.siblings.front().dot});
+  }
+  KVFS_RETURN_IF_ERROR(rows->status());
+  return due;
+}
+
+Result<int64_t> TreeStore::NextWorkDue(int64_t after_millis) const {
+  const Bytes prefix = TablePrefix(Table::kTreeJob);
+  const auto rows = store_->Scan(prefix + replication::WorkCk({.due_millis = after_millis + 1}),
+                                 replication::PrefixEnd(prefix));
+  KVFS_RETURN_IF_ERROR(rows->status());
+  if (!rows->Valid()) {
+    return INT64_MAX;
+  }
+  KVFS_ASSIGN_OR_RETURN(const client::WorkKey next, JobOfKey(rows->key()));
+  return next.due_millis;
+}
+
+// ---- Planning ----
+
+Result<bool> TreeStore::Holds(ByteView pk, const client::Assert& precondition) const {
+  using Kind = client::Assert::Kind;
+  if (precondition.kind == Kind::kPrefixEmpty) {
+    KVFS_ASSIGN_OR_RETURN(const client::ScanPage page,
+                          Scan(pk, precondition.ck, replication::PrefixEnd(precondition.ck), 0));
+    return !page.more;
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto item, Get(pk, precondition.ck));
+  if (precondition.kind == Kind::kVersion) {
+    return (item.has_value() ? item->version : client::VersionId()) == precondition.version;
+  }
+  return item.has_value() == (precondition.kind == Kind::kPresent);
+}
+
+Status TreeStore::AddPlainChange(ByteView pk, const Bytes& ck, const Bytes* value,
+                                 pb::Record* record) const {
+  KVFS_ASSIGN_OR_RETURN(const VersionedValue before, Read(pk, ck));
+  if (value == nullptr && before.siblings.empty()) {
+    return Status::Ok();
+  }
+  if (record->keys().empty() || record->keys().rbegin()->pk() != pk) {
+    record->add_keys()->set_pk(Bytes(pk));
+  }
+  pb::ItemChange* const change = record->mutable_keys()->rbegin()->add_items();
+  change->set_ck(ck);
+  change->set_erase(value == nullptr);
+  change->set_value(value != nullptr ? *value : Bytes());
+  for (const client::Dot& seen : before.context) {
+    replication::pb::BranchCount* const entry = change->add_context();
+    entry->set_actor(seen.epoch);
+    entry->set_count(seen.counter);
+  }
+  return Status::Ok();
+}
+
+Result<TreePlan> TreeStore::PlanCommit(const std::vector<client::Txn>& txns, pb::Record* record,
+                                       client::CommitResult* result) const {
+  for (size_t i = 0; i < txns.size(); ++i) {
+    for (size_t j = 0; j < txns[i].asserts.size(); ++j) {
+      KVFS_ASSIGN_OR_RETURN(const bool holds, Holds(txns[i].pk, txns[i].asserts[j]));
+      if (!holds) {
+        result->failed_txn = i;
+        result->failed_assert = j;
+        return Status::Conflict("a precondition of the transaction failed");
+      }
+    }
+  }
+  const client::RecordId id{{record->actor(), record->counter()}, record->time()};
+  Reader reader(this);
+  KVFS_ASSIGN_OR_RETURN(client::Translation translation, rules_->Translate(txns, id, &reader));
+  record->set_facts(std::move(translation.facts));
+
+  const Bytes no_value;
+  std::map<std::pair<ByteView, Bytes>, const Bytes*> plain;
+  for (const auto& [pk, job] : translation.jobs) {
+    plain[{pk, replication::kPkWorkCk + replication::WorkCk(job)}] = &no_value;
+  }
+  for (const client::Txn& txn : txns) {
+    // A mount remembers what it has put, under this version. So that must be what the tree shows.
+    client::VersionId& version = result->versions.emplace_back(id.dot.epoch, id.dot.counter);
+    for (const auto& [ck, value] : replication::FinalValues(txn)) {
+      if (!rules_->IsDerived(txn.pk, ck)) {
+        plain[{txn.pk, ck}] = value;
+      } else if (value != nullptr && !value->empty()) {
+        const auto derived = translation.effects.items.find({txn.pk, ck});
+        if (derived == translation.effects.items.end() || derived->second != *value) {
+          version = kOutdatedVersion;
+        }
+      }
+    }
+  }
+  for (const auto& [name, value] : plain) {
+    KVFS_RETURN_IF_ERROR(AddPlainChange(name.first, name.second, value, record));
+  }
+  return Plan(*record, std::move(translation.effects));
+}
+
+Result<TreePlan> TreeStore::PlanRecord(const pb::Record& record) const {
+  Reader reader(this);
+  const client::RecordId id{{record.actor(), record.counter()}, record.time()};
+  KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, rules_->Apply(record.facts(), id, &reader));
+  return Plan(record, std::move(effects));
+}
+
+Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects effects) const {
+  const client::Dot dot{record.actor(), record.counter()};
+  TreePlan plan{.writes = {}, .items = std::move(effects.items)};
+  for (auto& [key, value] : effects.rows) {
+    plan.writes.push_back(
+        replication::WriteOf(TablePrefix(Table::kTreeRow) + key, std::move(value)));
+  }
+  for (const auto& [name, value] : plan.items) {
+    std::optional<Bytes> encoded;
+    if (value.has_value()) {
+      versioning::EncodeLone(dot, record.time(), *value, &encoded.emplace());
+    }
+    plan.writes.push_back(
+        replication::WriteOf(TreeKey(name.first, name.second), std::move(encoded)));
+  }
+  for (const pb::KeyChange& key : record.keys()) {
+    for (const pb::ItemChange& change : key.items()) {
+      if (rules_->IsDerived(key.pk(), change.ck())) {
+        return Status::Corruption("a record writes an item that is derived");
+      }
+      KVFS_ASSIGN_OR_RETURN(VersionedValue value, Read(key.pk(), change.ck()));
+      std::erase_if(value.siblings, std::bind_front(Replaces, std::cref(change)));
+      if (!change.erase()) {
+        value.siblings.push_back({dot, record.time(), /*tombstone=*/false, change.value()});
+      }
+      if (!IsJobCk(change.ck())) {
+        plan.items[{key.pk(), change.ck()}] =
+            value.siblings.empty() ? std::nullopt : std::optional(value.siblings.back().value);
+      }
+      plan.writes.push_back(replication::WriteOf(TreeKey(key.pk(), change.ck()),
+                                                 EncodeSiblings(std::move(value.siblings))));
+    }
+  }
+  return plan;
+}
+
+}  // namespace kvfs::journal

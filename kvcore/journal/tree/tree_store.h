@@ -1,0 +1,52 @@
+// TreeStore: the items of a node whose tree is derived (doc/design/derived-tree.md). It reads them,
+// and plans the writes by which a record changes them; the caller applies those in one batch.
+//
+// Borrows its parts. Thread-safe, but nothing else may change the tree between a plan and its
+// batch.
+#pragma once
+
+#include <vector>
+
+#include "kvcore/client/api/tree_rules.h"
+#include "kvcore/model/local_store.h"
+#include "kvcore/proto/journal.pb.h"
+
+namespace kvfs::journal {
+
+struct TreePlan {
+  std::vector<replication::StoreWrite> writes;
+  // The items that change, with one of their new values. Jobs are left out.
+  std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;
+};
+
+class TreeStore {
+ public:
+  TreeStore(replication::LocalStore* store, const client::TreeRules* rules)
+      : store_(store), rules_(rules) {}
+
+  // As in Client.
+  Result<std::optional<client::Item>> Get(ByteView pk, ByteView ck) const;
+  Result<client::ScanPage> Scan(ByteView pk, ByteView begin, ByteView end, uint32_t limit) const;
+  Result<std::vector<client::WorkItem>> DueWork(int64_t now_millis, uint32_t limit) const;
+  Result<int64_t> NextWorkDue(int64_t after_millis) const;
+
+  // Checks the preconditions and adds the changes to `record`, which has its dot and time. Fails
+  // with kConflict if a precondition does not hold. Sets all of `result` but the status.
+  Result<TreePlan> PlanCommit(const std::vector<client::Txn>& txns, pb::Record* record,
+                              client::CommitResult* result) const;
+  // Plans another actor's record, which must follow all that its author had.
+  Result<TreePlan> PlanRecord(const pb::Record& record) const;
+
+ private:
+  class Reader;
+
+  Result<versioning::VersionedValue> Read(ByteView pk, ByteView ck) const;
+  Result<bool> Holds(ByteView pk, const client::Assert& precondition) const;
+  Status AddPlainChange(ByteView pk, const Bytes& ck, const Bytes* value, pb::Record* record) const;
+  Result<TreePlan> Plan(const pb::Record& record, client::TreeEffects effects) const;
+
+  replication::LocalStore* const store_;
+  const client::TreeRules* const rules_;
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,239 @@
+#include "tests/derive/machine.h"
+
+#include "kvcore/base/coding.h"
+#include "kvcore/journal/log/keys.h"
+
+namespace kvfs::fs::derive {
+
+class Machine::CountingRules final : public client::TreeRules {
+ public:
+  CountingRules(const SipHashKey& name_key, uint64_t* reads) : rules_(name_key), reads_(reads) {}
+
+  bool IsDerived(ByteView pk, ByteView ck) const override { return rules_.IsDerived(pk, ck); }
+  Result<client::Translation> Translate(const std::vector<client::Txn>& txns,
+                                        const client::RecordId& record,
+                                        client::TreeReader* tree) const override {
+    Reader reader(tree, reads_);
+    return rules_.Translate(txns, record, &reader);
+  }
+  Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
+                                    client::TreeReader* tree) const override {
+    Reader reader(tree, reads_);
+    return rules_.Apply(facts, record, &reader);
+  }
+
+ private:
+  struct Reader final : client::TreeReader {
+    Reader(client::TreeReader* tree, uint64_t* count) : base(tree), reads(count) {}
+
+    Result<std::optional<Bytes>> GetRow(ByteView key) override {
+      ++*reads;
+      return base->GetRow(key);
+    }
+    Status ScanRows(ByteView prefix, const Visit& visit) override {
+      return base->ScanRows(prefix, [&](ByteView key, ByteView value) {
+        ++*reads;
+        return visit(key, value);
+      });
+    }
+    Result<std::optional<Bytes>> GetItem(ByteView pk, ByteView ck) override {
+      ++*reads;
+      return base->GetItem(pk, ck);
+    }
+
+    client::TreeReader* const base;
+    uint64_t* const reads;
+  };
+
+  const FilesystemRules rules_;
+  uint64_t* const reads_;
+};
+
+// Takes only the clock and inode numbers from the store below.
+class Machine::Client final : public client::ForwardingClient {
+ public:
+  Client(client::Client* base, Machine* machine) : ForwardingClient(base), machine_(machine) {}
+
+  bool derives_tree() const override { return true; }
+  client::HybridTime Now() override {
+    return machine_->latest_ = std::max(base()->Now(), machine_->latest_ + 1);
+  }
+  void SetChangeListener(client::ChangeListener listener) override {
+    machine_->listener_ = std::move(listener);
+  }
+
+  Task<client::CommitResult> Submit(client::Commit commit) override {
+    for (const client::ChunkPut& put : commit.chunks) {
+      if (put.data.has_value()) {
+        (*machine_->chunks_)[put.id] = *put.data;
+      }
+    }
+    Record record;
+    record.set_actor(machine_->number_);
+    record.set_counter(machine_->counts_[record.actor()] + 1);
+    record.set_time(Now());
+    for (const auto& [actor, count] : machine_->counts_) {
+      replication::pb::BranchCount* const dependency = record.add_deps();
+      dependency->set_actor(actor);
+      dependency->set_count(count);
+    }
+    client::CommitResult result;
+    Result<journal::TreePlan> plan = machine_->tree_->PlanCommit(commit.txns, &record, &result);
+    result.status = plan.status();
+    EXPECT_TRUE(plan.ok() || plan.status().code() == Code::kConflict) << plan.status().message();
+    if (plan.ok() && !plan->writes.empty()) {
+      machine_->Store(record, std::move(*plan));
+    }
+    co_return result;
+  }
+
+  using Found = Result<std::vector<std::optional<client::Item>>>;
+  Task<Result<std::optional<client::Item>>> Get(client::ItemKey key) override {
+    co_return machine_->tree_->Get(key.pk, key.ck);
+  }
+  Task<Found> GetMany(std::vector<client::ItemKey> keys) override {
+    std::vector<std::optional<client::Item>> items;
+    for (const client::ItemKey& key : keys) {
+      KVFS_CO_ASSIGN_OR_RETURN(items.emplace_back(), machine_->tree_->Get(key.pk, key.ck));
+    }
+    co_return items;
+  }
+  Task<Found> GetRecent(std::vector<client::ItemKey> keys) override {
+    return GetMany(std::move(keys));
+  }
+  Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
+    co_return machine_->tree_->Scan(pk, begin, end, limit);
+  }
+  Task<Result<client::ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end,
+                                            uint32_t limit) override {
+    return Scan(std::move(pk), std::move(begin), std::move(end), limit);
+  }
+  Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override {
+    const Bytes& chunk = machine_->chunks_->at(id);
+    co_return chunk.substr(std::min<uint64_t>(offset, chunk.size()), size);
+  }
+  Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override {
+    co_return machine_->tree_->DueWork(now_millis, limit);
+  }
+  Result<int64_t> NextWorkDue(int64_t after_millis) override {
+    return machine_->tree_->NextWorkDue(after_millis);
+  }
+
+ private:
+  Machine* const machine_;
+};
+
+Machine::Machine(uint64_t number, const Machine* parent, Checks checks)
+    : number_(number),
+      checks_(checks),
+      chunks_(parent != nullptr ? parent->chunks_
+                                : std::make_shared<std::map<client::ChunkId, Bytes>>()) {
+  const auto wrap = [this, parent](client::Client* base) {
+    if (rules_ == nullptr) {
+      rules_ = std::make_unique<CountingRules>(base->info().name_hash_key, &reads_);
+      oracle_.emplace(base->info().name_hash_key);
+      tree_.emplace(&store_, rules_.get());
+      if (parent != nullptr) {
+        ReceiveAllOf(*parent);
+      }
+    }
+    client_ = std::make_unique<Client>(base, this);
+    return client_.get();
+  };
+  side_ = std::make_unique<ConflictSide>(number, testing::Contents(), SideOptions{.wrap = wrap});
+}
+
+Machine::~Machine() { side_.reset(); }
+
+bool Machine::Has(const Record& record) const {
+  const auto count = counts_.find(record.actor());
+  return count != counts_.end() && count->second >= record.counter();
+}
+
+bool Machine::CanReceive(const Record& record) const {
+  return !Has(record) && std::ranges::all_of(record.deps(), [this](const auto& dependency) {
+    const auto count = counts_.find(dependency.actor());
+    return dependency.count() <= (count != counts_.end() ? count->second : 0);
+  });
+}
+
+void Machine::Receive(const Record& record) {
+  ASSERT_TRUE(CanReceive(record));
+  Result<journal::TreePlan> plan = tree_->PlanRecord(record);
+  ASSERT_TRUE(plan.ok()) << plan.status().message();
+  std::vector<client::Change> changes;
+  for (const auto& [name, value] : plan->items) {
+    changes.push_back({.pk = name.first, .cks = {name.second}});
+  }
+  Store(record, std::move(*plan));
+  if (listener_) {
+    listener_(changes);
+  }
+}
+
+void Machine::ReceiveAllOf(const Machine& other) {
+  for (const Record& record : other.log_) {
+    if (!Has(record)) {
+      Receive(record);
+    }
+  }
+}
+
+void Machine::Store(const Record& record, journal::TreePlan plan) {
+  writes_ += plan.writes.size();
+  ASSERT_TRUE(store_.Apply(std::move(plan.writes), {}).ok());
+  log_.push_back(record);
+  counts_[record.actor()] = record.counter();
+  latest_ = std::max(latest_, record.time());
+  oracle_->Apply(record.facts(), {record.time(), {record.actor(), record.counter()}});
+  if (checks_ == Checks::kEachRecord) {
+    ExpectOracle();
+  }
+}
+
+Items Machine::items() const {
+  const Bytes prefix = journal::TablePrefix(journal::Table::kTreeItem);
+  Items items;
+  auto& store = const_cast<testing::MemoryLocalStore&>(store_);
+  for (const auto rows = store.Scan(prefix, replication::PrefixEnd(prefix)); rows->Valid();
+       rows->Next()) {
+    ByteView ck = rows->key().substr(prefix.size());
+    ByteView pk;
+    if (GetLengthPrefixed(&ck, &pk) && rules_->IsDerived(pk, ck)) {
+      items[{Bytes(pk), Bytes(ck)}] = versioning::Decode(rows->value())->siblings.front().value;
+    }
+  }
+  return items;
+}
+
+void Machine::ExpectOracle() {
+  if (!::testing::Test::HasFailure()) {
+    EXPECT_EQ(testing::FirstDifference(oracle_->Derive(), items()), "") << "on machine " << number_;
+  }
+}
+
+void Machine::ExpectSound() {
+  std::vector<Bytes> pks;
+  for (const auto& [name, value] : items()) {
+    if (pks.empty() || pks.back() != name.first) {
+      pks.push_back(name.first);
+    }
+  }
+  const auto report =
+      vfs().Await(CheckFilesystem(client(), vfs().store().env(), HomesAmong(pks), false));
+  ASSERT_TRUE(report.ok());
+  for (const FsckProblem& problem : report->problems) {
+    ADD_FAILURE() << KindName(problem.kind) << " " << problem.where << " " << problem.text;
+  }
+}
+
+int Machine::SetXattr(const std::string& path, const Bytes& name, const Bytes& value) {
+  return vfs().Await(vfs()->SetXattr(vfs().Walk(path), name, value, 0, false)).value();
+}
+
+void Machine::Work(int days) {
+  vfs().Advance(days * int64_t{86'400'000'000});
+  EXPECT_EQ(vfs().Await(vfs()->RunWorkNow()).value(), 0);
+}
+
+}  // namespace kvfs::fs::derive

@@ -1,0 +1,77 @@
+// Machine: a real mount on a TreeStore in memory, without a network. A test decides which records
+// it receives, and when. After each record, its items are compared with those of WholeTree.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "fs/meta/derive/filesystem_rules.h"
+#include "fs/vfs/conflict_test_support.h"
+#include "kvcore/journal/tree/tree_store.h"
+#include "tests/support/whole_tree.h"
+
+namespace kvfs::fs::derive {
+
+using Record = journal::pb::Record;
+using Counts = std::map<uint64_t, uint64_t>;  // how many records of each machine
+
+class Machine {
+ public:
+  enum class Checks : uint8_t { kEachRecord, kNone };
+
+  // A machine with a `parent` begins with all its records, and shares its chunks.
+  explicit Machine(uint64_t number, const Machine* parent = nullptr,
+                   Checks checks = Checks::kEachRecord);
+  ~Machine();
+
+  ConflictSide* operator->() { return side_.get(); }
+  testing::TestVfs& vfs() { return side_->vfs; }
+  client::Client* client() { return &vfs().cluster(); }
+
+  uint64_t number() const { return number_; }
+  const std::vector<Record>& log() const { return log_; }
+  const Counts& counts() const { return counts_; }
+  bool Has(const Record& record) const;
+  // Whether the record is new, and the machine has all that its author had.
+  bool CanReceive(const Record& record) const;
+  void Receive(const Record& record);
+  void ReceiveAllOf(const Machine& other);
+
+  // The derived items.
+  Items items() const;
+  size_t inode_count() const { return oracle_->inode_count(); }
+  uint64_t writes() const { return writes_; }  // to the local store
+  uint64_t reads() const { return reads_; }    // of rows and items, by the rules
+  testing::MemoryLocalStore& store() { return store_; }
+  void ExpectOracle();
+  void ExpectSound();
+
+  int SetXattr(const std::string& path, const Bytes& name, const Bytes& value);
+  // Joins logs, and runs the jobs that are due after so many more days.
+  void Work(int days = 0);
+
+ private:
+  class Client;
+  class CountingRules;
+
+  void Store(const Record& record, journal::TreePlan plan);
+
+  const uint64_t number_;
+  const Checks checks_;
+  const std::shared_ptr<std::map<client::ChunkId, Bytes>> chunks_;
+  testing::MemoryLocalStore store_;
+  std::unique_ptr<client::TreeRules> rules_;
+  std::optional<journal::TreeStore> tree_;
+  std::optional<testing::WholeTree> oracle_;
+  std::vector<Record> log_;
+  Counts counts_;
+  client::HybridTime latest_ = 0;
+  uint64_t writes_ = 0;
+  uint64_t reads_ = 0;
+  client::ChangeListener listener_;
+  std::unique_ptr<Client> client_;
+  std::unique_ptr<ConflictSide> side_;
+};
+
+}  // namespace kvfs::fs::derive
