@@ -14,7 +14,6 @@
 namespace kvfs::fs {
 
 inline constexpr uint32_t kListedChunks = 8;
-inline constexpr uint32_t kTreeFanOut = 256;
 inline constexpr uint32_t kBlockBytes = 4096;  // of overlays
 
 struct Geometry {

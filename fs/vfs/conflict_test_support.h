@@ -19,7 +19,6 @@ struct SideOptions {
   replication::FeatureLevel level = replication::kNewestFeatureLevel;
   bool keeps_atime = false;
   uint64_t continues = 0;  // if set, lineages name that side as the writer, but the dots differ
-  testing::TestVfs::Wrap wrap{};
 };
 
 // A mounted filesystem, driven by paths.
@@ -27,9 +26,10 @@ class ConflictSide {
  public:
   static constexpr uint32_t kChunkBytes = 8u << 10;
 
-  ConflictSide(uint64_t number, testing::Contents contents, SideOptions options = {})
-      : vfs(StoreOptions(number, std::move(contents), options), SharedOptions(number, options),
-            options.wrap) {
+  ConflictSide(uint64_t number, testing::Contents contents, SideOptions options = {},
+               const testing::TestVfs::Wrap& wrap = {})
+      : vfs(StoreOptions(number, std::move(contents), options),
+            SharedOptions(options, wrap ? "machine " + std::to_string(number) : ""), wrap) {
     vfs.cluster().level = options.level;
     vfs.cluster().replicas = 3;
     vfs.Advance(static_cast<int64_t>(1'000'000 * number));  // no two clocks are the same
@@ -146,9 +146,9 @@ class ConflictSide {
             .one_actor = false,
             .contents = std::move(contents)};
   }
-  static VfsOptions SharedOptions(uint64_t number, const SideOptions& side) {
+  static VfsOptions SharedOptions(SideOptions side, std::string machine) {
     VfsOptions options;
-    options.files.machine = side.wrap ? "machine " + std::to_string(number) : "";
+    options.files.machine = std::move(machine);
     options.is_shared = true;
     options.work_interval_micros = int64_t{3600} * 1'000'000;  // only when told
     options.orphan_grace_micros = int64_t{86'400} * 1'000'000;

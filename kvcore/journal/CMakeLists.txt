@@ -1,4 +1,4 @@
 kvfs_module(kvfs_journal
-  FOLDERS log tree sync cache
+  FOLDERS log sync cache
   DEPS kvfs_client
   TEST_DEPS kvfs_env_sim kvfs_testing)

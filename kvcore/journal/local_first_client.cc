@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "kvcore/journal/derived_client.h"
 #include "kvcore/journal/online_peers.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/pk_items.h"
@@ -21,17 +22,6 @@ constexpr int64_t kRetryMicros = 50'000;
 constexpr int64_t kPrimaryMicros = 10'000'000;
 constexpr int64_t kLingerMicros = 2'000'000;
 constexpr int64_t kAwaitMajorityMicros = 5'000'000;
-
-// Whether a request has failed because the majority is gone. The stream notices that a moment
-// later.
-Task<bool> IsDueToCut(const Shared* shared, Status outcome) {
-  constexpr int64_t kNoticeMicros = 500'000;
-  const std::function<bool()> is_cut = [shared] { return !shared->progress->ReachesMajority(); };
-  if (!env::IsUnanswered(outcome)) {
-    co_return !outcome.ok() && is_cut();
-  }
-  co_return co_await shared->changed->Await(is_cut, kNoticeMicros);
-}
 
 CommitResult FailedCommit(Status status) {
   CommitResult result;
@@ -79,8 +69,12 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
   if ((reserved.ok() && *reserved > 0) || shared.progress->ReachesMajority()) {
     (void)(co_await cluster->AllocateInode()).ok();
   }
-  co_return std::unique_ptr<LocalFirstClient>(
-      new LocalFirstClient(options, replicator, std::move(peers), std::move(cluster)));
+  if (shared.journal->tree() != nullptr) {
+    co_return std::unique_ptr<LocalFirstClient>(
+        std::make_unique<DerivedClient>(options, replicator, std::move(peers), std::move(cluster)));
+  }
+  co_return std::make_unique<LocalFirstClient>(options, replicator, std::move(peers),
+                                               std::move(cluster));
 }
 
 Task<void> LocalFirstClient::Close() {
@@ -95,6 +89,16 @@ Task<void> LocalFirstClient::Close() {
 
 void LocalFirstClient::SetChangeListener(client::ChangeListener listener) {
   replicator_->SetListener(info().storage_epoch, std::move(listener));
+}
+
+// The stream notices that a moment later.
+Task<bool> LocalFirstClient::IsDueToCut(Status outcome) {
+  constexpr int64_t kNoticeMicros = 500'000;
+  const std::function<bool()> is_cut = [this] { return !shared_.progress->ReachesMajority(); };
+  if (!env::IsUnanswered(outcome)) {
+    co_return !outcome.ok() && is_cut();
+  }
+  co_return co_await shared_.changed->Await(is_cut, kNoticeMicros);
 }
 
 // ---- Views ----
@@ -371,12 +375,16 @@ Task<CommitResult> LocalFirstClient::Route(client::Commit* commit) {
     if (shared_.progress->ReachesMajority() &&
         (commit->chunks.empty() || shared_.members->Get()->content.HasMajority(is_reachable))) {
       result = co_await SubmitToTrunk(commit, false);
-      (void)co_await IsDueToCut(&shared_, result.status);  // so that the caller can tell
+      (void)co_await IsDueToCut(result.status);  // so that the caller can tell
     }
     if (commit->needs_majority || result.status.code() != Code::kUnavailable) {
       co_return result;
     }
   }
+  co_return co_await SubmitWithChunks(commit);
+}
+
+Task<CommitResult> LocalFirstClient::SubmitWithChunks(client::Commit* commit) {
   CommitResult result = co_await SubmitToJournal(commit);
   if (result.status.code() == Code::kNotFound && shared_.caches()) {
     result.status = co_await replicator_->cache()->ReferToAbsent(commit);
@@ -530,7 +538,7 @@ Task<Status> LocalFirstClient::Refresh(Bytes pk) {
     co_return Status::Ok();
   }
   const Status refreshed = co_await CatchUpKey(std::move(pk));
-  const bool is_cut = co_await IsDueToCut(&shared_, refreshed);
+  const bool is_cut = co_await IsDueToCut(refreshed);
   co_return is_cut ? Status::Ok() : refreshed;
 }
 
@@ -554,7 +562,7 @@ Task<Status> LocalFirstClient::Acquire() {
     co_return Status::Ok();
   }
   const Status caught_up = co_await replicator_->CatchUp(Deadline());
-  const bool is_cut = co_await IsDueToCut(&shared_, caught_up);
+  const bool is_cut = co_await IsDueToCut(caught_up);
   co_return is_cut ? Status::Ok() : caught_up;
 }
 
@@ -608,8 +616,14 @@ uint64_t LocalFirstClient::isolation() const {
 }
 
 Task<Result<std::vector<uint64_t>>> LocalFirstClient::HoldersOf(client::ItemKey key) {
-  KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked, co_await LockView(key.pk));
-  KVFS_CO_ASSIGN_OR_RETURN(const std::optional<Item> item, locked.view->Get(key.ck));
+  Result<std::optional<Item>> found = std::optional<Item>();
+  if (const TreeStore* const tree = shared_.journal->tree()) {
+    found = tree->Get(key.pk, key.ck);
+  } else {
+    KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked, co_await LockView(key.pk));
+    found = locked.view->Get(key.ck);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const std::optional<Item> item, std::move(found));
   const Journal::Extent extent = shared_.journal->extent();
   Frontier records;  // that wrote the item and that some member may lack
   for (const client::Sibling& one :

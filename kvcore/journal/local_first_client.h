@@ -22,7 +22,7 @@ struct LocalFirstOptions {
   client::ClusterClientOptions cluster;
 };
 
-class LocalFirstClient final : public client::ForwardingClient, public client::LocalReplica {
+class LocalFirstClient : public client::ForwardingClient, public client::LocalReplica {
  public:
   // Enables the journal if need be; fails like Replicator::EnableCluster(). `parts.peers` must be
   // the node's own.
@@ -30,6 +30,10 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
                                                               Bytes cluster_id,
                                                               Replicator* replicator,
                                                               client::ClusterClient::Parts parts);
+  // Use Open().
+  LocalFirstClient(const LocalFirstOptions& options, Replicator* replicator,
+                   std::unique_ptr<replication::Peers> peers,
+                   std::unique_ptr<client::ClusterClient> cluster);
   // Returns when nothing runs. No call may follow.
   Task<void> Close();
 
@@ -82,6 +86,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
     return replicator_->server()->SetBaseFinder(std::move(finder));
   }
   bool HasNeverLeft(uint64_t ino) override { return unsent_.Contains(ino); }
+  Result<bool> IsKeptUnseen(const client::ChunkDrop& /*reference*/) override { return false; }
   bool HasChunk(const client::ChunkId& id) override;
   client::ContentCache* cache() override { return replicator_->cache(); }
   uint64_t node_id() const override { return shared_.self(); }
@@ -92,11 +97,7 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   int64_t offline_micros() const override;
   Task<Result<std::vector<uint64_t>>> HoldersOf(client::ItemKey key) override;
 
- private:
-  LocalFirstClient(const LocalFirstOptions& options, Replicator* replicator,
-                   std::unique_ptr<replication::Peers> peers,
-                   std::unique_ptr<client::ClusterClient> cluster);
-
+ protected:
   int64_t Deadline() const { return shared_.Now() + options_.cluster.timeout_micros; }
   bool is_remote() const { return replicator_->mode() == Replicator::Mode::kRemote; }
 
@@ -112,7 +113,12 @@ class LocalFirstClient final : public client::ForwardingClient, public client::L
   Task<Status> WithMajority(const Attempt& attempt);
   Task<Status> MergeOwnRecords(Bytes pk);
 
-  Task<client::CommitResult> Route(client::Commit* commit);
+  // Whether a request has failed because the majority is gone.
+  Task<bool> IsDueToCut(Status outcome);
+
+  virtual Task<client::CommitResult> Route(client::Commit* commit);
+  // Appends the commit to the journal, after getting the chunks that it refers to.
+  Task<client::CommitResult> SubmitWithChunks(client::Commit* commit);
   Task<client::CommitResult> SubmitToJournal(const client::Commit* commit,
                                              MissingChunks missing = MissingChunks::kFail);
   Task<client::CommitResult> SubmitToTrunk(const client::Commit* commit, bool is_strong);

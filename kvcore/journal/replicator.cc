@@ -60,11 +60,14 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       parts_(std::move(parts)),
       changed_(parts_.clock, parts_.scheduler),
       members_(parts_.placement, parts_.replica->partition_bits()),
-      journal_(NewActor(parts_.random), {.replica = parts_.replica,
-                                         .chunks = parts_.chunks,
-                                         .hybrid_clock = parts_.hybrid_clock,
-                                         .clock = parts_.clock,
-                                         .scheduler = parts_.scheduler}),
+      journal_(NewActor(parts_.random),
+               {.replica = parts_.replica,
+                .chunks = parts_.chunks,
+                .hybrid_clock = parts_.hybrid_clock,
+                .clock = parts_.clock,
+                .scheduler = parts_.scheduler,
+                .rules = rules_,
+                .on_items = [this](const TreePlan& plan) { OnItems(plan); }}),
       progress_(
           parts_.self, journal_.actor(), &members_, [this] { OnProgress(); }, parts_.clock),
       shared_{.journal = &journal_,
@@ -87,13 +90,14 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       stream_(shared_, {.syncer = &syncer_,
                         .chunks = &chunk_fetcher_,
                         .stash = &stash_,
+                        .copier = &copier_,
                         .tasks = &tasks_,
                         .on_record = [this](const pb::Record& record) { OnRecord(record); },
                         .before_record = [this] { return AwaitListener(); }}),
       feeder_(shared_, &syncer_, parts_.primary, options.await_follower_micros),
       pruner_(shared_, &feeder_, parts_.has_branches),
       audit_(shared_, parts_.compare_chunks),
-      drops_(shared_, &audit_),
+      drops_(shared_, &audit_, &keeper_),
       throttle_(shared_, options.max_backlog_bytes),
       lag_timer_(options.defer_trunk_micros) {}
 
@@ -109,7 +113,7 @@ Status Replicator::Open() {
   KVFS_RETURN_IF_ERROR(is_enabled() ? pruner_.Load() : Status::Ok());
   const Journal::Extent extent = journal_.extent();
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
-  progress_.Advance(Stage::kMerged, extent.pruned);
+  progress_.Advance(Stage::kMerged, rules_ == nullptr ? extent.pruned : Frontier());
   progress_.Advance(Stage::kMerged, extent.floor);
   progress_.Advance(Stage::kPruned, extent.pruned);
   progress_.Advance(Stage::kFloor, extent.floor);
@@ -123,10 +127,16 @@ void Replicator::Start() {
   parts_.jobs->scheduler()->AllowIdle();
   tasks_.Post(env::Priority::kForeground, [this] { return ForwardWakeUps(); });
   tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
-  tasks_.Post(env::Priority::kForeground, [this] { return feeder_.Run(); });
+  if (rules_ == nullptr) {
+    tasks_.Post(env::Priority::kForeground, [this] { return feeder_.Run(); });
+  } else {
+    tasks_.Post(env::Priority::kForeground, [this] { return TrackMajority(); });
+  }
   tasks_.Post(env::Priority::kForeground, [this] { return forwarder_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
-  tasks_.Post(env::Priority::kForeground, [this] { return audit_.Run(); });
+  if (rules_ == nullptr) {
+    tasks_.Post(env::Priority::kForeground, [this] { return audit_.Run(); });
+  }
   tasks_.Post(env::Priority::kForeground, [this] { return RunUpkeep(); });
 }
 
@@ -155,6 +165,16 @@ Task<void> Replicator::ForwardWakeUps() {
   }
 }
 
+Task<void> Replicator::TrackMajority() {
+  const std::function<bool()> has_news = [this] {
+    return !CoversAll(progress_.Own(Stage::kMerged), progress_.HeldByMajority());
+  };
+  while (!shared_.is_closing()) {
+    (void)co_await changed_.Await(has_news, env::kUntilWoken);
+    progress_.Advance(Stage::kMerged, progress_.HeldByMajority());
+  }
+}
+
 Task<void> Replicator::KeepConnected() {
   const env::Job job(parts_.jobs, kSaveJob);
   uint64_t layout = members_.Get()->electorate.version;
@@ -167,6 +187,7 @@ Task<void> Replicator::KeepConnected() {
       changed_.Notify();
     }
     cache_.keeper()->StartIfNeeded(&tasks_);
+    copier_.ForgetOldSnapshots();
     (void)OverdueRecords(progress_.Own(Stage::kMerged));
     (void)co_await shared_.Sleep(kMaintainMicros);
     job.Report(lag_.Update(), kMaintainMicros);
@@ -191,13 +212,17 @@ Task<void> Replicator::RunUpkeep() {
     ReportCatchUp(before, updated);
     const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
     env::Job(parts_.jobs, kFetchJob).ReportPass(fetched, kMaintainMicros);
+    if (rules_ != nullptr) {
+      const Result<bool> kept = co_await keeper_.Process();
+      env::Job(parts_.jobs, kKeepJob).ReportPass(kept, kMaintainMicros);
+    }
     const Result<bool> dropped = co_await drops_.Process();
     env::Job(parts_.jobs, kDropJob).ReportPass(dropped, kMaintainMicros);
     if (!updated.ok() || can_catch_up()) {
       (void)co_await shared_.Sleep(kMaintainMicros / 4);
     }
     int64_t patience = can_catch_up() ? env::BackOff(parts_.jobs) : env::kUntilWoken;
-    for (const env::JobKind& kind : {kUnstashJob, kCatchUpJob, kFetchJob, kDropJob}) {
+    for (const env::JobKind& kind : {kUnstashJob, kCatchUpJob, kFetchJob, kKeepJob, kDropJob}) {
       patience = std::min(patience, env::Job(parts_.jobs, kind).Patience());
     }
     co_await shared_.AwaitEvent(patience);
@@ -236,6 +261,9 @@ Task<Status> Replicator::UpdateCompleteness() {
   is_completing_ = true;
   progress_.NoteGap();
   status = co_await CatchUp(shared_.Now() + kCompleteMicros);
+  if (status.ok() && !journal_.is_tree_current()) {
+    status = Status::Busy("the journal lacks records that the copy of the tree holds");
+  }
   if (status.ok()) {
     absences_at_catch_up_ = absences;
     status = co_await journal_.SetComplete(true, floor);
@@ -342,6 +370,10 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
     reply.set_is_enabled(is_enabled());
     co_return reply.SerializeAsString();
   }
+  if (request.has_tree() && rules_ != nullptr) {
+    KVFS_CO_ASSIGN_OR_RETURN(const pb::TreePage page, co_await copier_.Serve(from, request.tree()));
+    co_return page.SerializeAsString();
+  }
   if (request.progress().session() == 0) {
     co_return Status::InvalidArgument("invalid message from a peer: missing session");
   }
@@ -380,8 +412,8 @@ Replicator::Mode Replicator::mode() const {
 
 Replicator::Summary Replicator::Summarize() const {
   const Journal::Extent extent = journal_.extent();
-  return {
-      .mode = mode(), .unmerged = Distance(extent.applied, extent.pruned), .peers = lag_.Measure()};
+  const Frontier merged = rules_ == nullptr ? extent.pruned : progress_.Own(Stage::kMerged);
+  return {.mode = mode(), .unmerged = Distance(extent.applied, merged), .peers = lag_.Measure()};
 }
 
 std::optional<Frontier> Replicator::OverdueRecords(const Frontier& merged) {
@@ -507,8 +539,24 @@ void Replicator::Notify(const std::vector<client::Change>& changes) {
   }
 }
 
+void Replicator::OnItems(const TreePlan& plan) {
+  if (own_session_ == 0 || plan.items.empty()) {
+    return;
+  }
+  std::vector<client::Change> changes;
+  for (const auto& [name, value] : plan.items) {
+    if (changes.empty() || changes.back().pk != name.first) {
+      changes.push_back({name.first, {}, /*is_from_journal=*/true});
+    }
+    changes.back().cks.push_back(name.second);
+    changes.back().values.push_back(value.has_value() ? std::optional<ByteView>(*value)
+                                                      : std::nullopt);
+  }
+  Notify(changes);
+}
+
 void Replicator::OnRecord(const pb::Record& record) {
-  if (own_session_ == 0) {
+  if (own_session_ == 0 || rules_ != nullptr) {
     return;
   }
   std::vector<client::Change> changes;

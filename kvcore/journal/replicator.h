@@ -38,6 +38,9 @@ struct ReplicatorOptions {
   uint32_t max_fetch_bytes = kMaxFetchBytes;
   // The size of the cache, while the layout has this node as a thin member.
   uint64_t cache_bytes = uint64_t{10} << 30;
+  // If set, the tree is derived by these rules. All members must have had them since the cluster
+  // began, so only tests set them.
+  std::shared_ptr<const client::TreeRules> rules{};
 };
 
 class Replicator final : public replication::JournalHooks {
@@ -109,6 +112,7 @@ class Replicator final : public replication::JournalHooks {
   // ---- For LocalFirstClient ----
 
   const Shared& shared() const { return shared_; }
+  const ReferenceKeeper& keeper() const { return keeper_; }
   TrunkFeeder* feeder() { return &feeder_; }
   LaggingKeys* lagging_keys() { return &lagging_keys_; }
   JournalStream* stream() { return &stream_; }
@@ -161,6 +165,9 @@ class Replicator final : public replication::JournalHooks {
   // follow their paths by the changes that the mount is told.
   Task<void> AwaitListener();
   void OnRecord(const pb::Record& record);
+  void OnItems(const TreePlan& plan);
+  // Where the tree is derived, a record counts as merged once a majority holds it.
+  Task<void> TrackMajority();
   void Notify(const std::vector<client::Change>& changes);
 
   const ReplicatorOptions options_;
@@ -168,6 +175,7 @@ class Replicator final : public replication::JournalHooks {
   env::StopFlag closing_;
   Signal changed_;
   Members members_;
+  const client::TreeRules* const rules_ = options_.rules.get();
   Journal journal_;
   Progress progress_;
   const Shared shared_;
@@ -177,12 +185,14 @@ class Replicator final : public replication::JournalHooks {
   ChunkFetcher chunk_fetcher_;
   RecordStash stash_;
   RecordServer server_{shared_, &stash_};
+  TreeCopier copier_{shared_, &syncer_, &stash_};
   JournalStream stream_;
   TrunkFeeder feeder_;
   TrunkForwarder forwarder_{shared_, parts_.primary};
   LaggingKeys lagging_keys_{shared_, &feeder_, &tasks_};
   Pruner pruner_;
   ChunkAudit audit_;
+  ReferenceKeeper keeper_{shared_, &chunk_fetcher_};
   DropQueue drops_;
   Throttle throttle_;
   LagTimer lag_timer_;

@@ -45,8 +45,8 @@ bool Measure(const std::string& directory, Scenario scenario, int files) {
     return false;
   }
   kvfs::node::EngineLocalStore store(db->get());
-  const kvfs::fs::FilesystemRules rules(base.client()->info().name_hash_key);
-  const kvfs::journal::TreeStore tree(&store, &rules);
+  const kvfs::fs::FilesystemRules rules;
+  const kvfs::journal::TreeStore tree(&store, &rules, base.client()->info().name_hash_key);
   const auto apply = [&](const Record& record) {
     auto plan = tree.PlanRecord(record);
     return plan.ok() && store.Apply(std::move(plan->writes), {}).ok();

@@ -5,27 +5,27 @@
 
 namespace kvfs::fs::derive {
 
-class Machine::CountingRules final : public client::TreeRules {
+class Machine::CountingRules final : public FilesystemRules {
  public:
-  CountingRules(const SipHashKey& name_key, uint64_t* reads) : rules_(name_key), reads_(reads) {}
+  explicit CountingRules(uint64_t* reads) : reads_(reads) {}
 
-  bool IsDerived(ByteView pk, ByteView ck) const override { return rules_.IsDerived(pk, ck); }
   Result<client::Translation> Translate(const std::vector<client::Txn>& txns,
                                         const client::RecordId& record,
                                         client::TreeReader* tree) const override {
     Reader reader(tree, reads_);
-    return rules_.Translate(txns, record, &reader);
+    return FilesystemRules::Translate(txns, record, &reader);
   }
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override {
     Reader reader(tree, reads_);
-    return rules_.Apply(facts, record, &reader);
+    return FilesystemRules::Apply(facts, record, &reader);
   }
 
  private:
   struct Reader final : client::TreeReader {
     Reader(client::TreeReader* tree, uint64_t* count) : base(tree), reads(count) {}
 
+    Result<SipHashKey> NameKey() override { return base->NameKey(); }
     Result<std::optional<Bytes>> GetRow(ByteView key) override {
       ++*reads;
       return base->GetRow(key);
@@ -45,7 +45,6 @@ class Machine::CountingRules final : public client::TreeRules {
     uint64_t* const reads;
   };
 
-  const FilesystemRules rules_;
   uint64_t* const reads_;
 };
 
@@ -130,9 +129,9 @@ Machine::Machine(uint64_t number, const Machine* parent, Checks checks)
                                 : std::make_shared<std::map<client::ChunkId, Bytes>>()) {
   const auto wrap = [this, parent](client::Client* base) {
     if (rules_ == nullptr) {
-      rules_ = std::make_unique<CountingRules>(base->info().name_hash_key, &reads_);
+      rules_ = std::make_unique<CountingRules>(&reads_);
       oracle_.emplace(base->info().name_hash_key);
-      tree_.emplace(&store_, rules_.get());
+      tree_.emplace(&store_, rules_.get(), base->info().name_hash_key);
       if (parent != nullptr) {
         ReceiveAllOf(*parent);
       }
@@ -140,7 +139,7 @@ Machine::Machine(uint64_t number, const Machine* parent, Checks checks)
     client_ = std::make_unique<Client>(base, this);
     return client_.get();
   };
-  side_ = std::make_unique<ConflictSide>(number, testing::Contents(), SideOptions{.wrap = wrap});
+  side_ = std::make_unique<ConflictSide>(number, testing::Contents(), SideOptions(), wrap);
 }
 
 Machine::~Machine() { side_.reset(); }

@@ -8,7 +8,7 @@
 
 #include "fs/meta/derive/filesystem_rules.h"
 #include "fs/vfs/conflict_test_support.h"
-#include "kvcore/journal/tree/tree_store.h"
+#include "kvcore/journal/log/tree_store.h"
 #include "tests/support/whole_tree.h"
 
 namespace kvfs::fs::derive {

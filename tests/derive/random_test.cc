@@ -172,7 +172,7 @@ class RandomRun {
         continue;
       }
       const auto replaces = [&](const Deed* other) {
-        return deed->IsKnownTo(other->after) && std::ranges::count(other->gone, deed->written) > 0;
+        return deed->HasBegunIn(other->after) && std::ranges::count(other->gone, deed->written) > 0;
       };
       EXPECT_TRUE(deed->written.empty() || contents.contains(deed->written) ||
                   std::ranges::any_of(known, replaces))

@@ -2,10 +2,12 @@
 add_library(kvfs_sim STATIC history.cc sim_cluster.cc simulation.cc workload.cc registers.cc counters.cc sets.cc available_sets.cc
   node_simulation.cc node_registers.cc trees.cc edits.cc own_files.cc sim_mount.cc
   sim_files.cc repositories.cc thin_members.cc)
-target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_sim kvfs_tools_common)
+target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_sim kvfs_tools_common
+  kvfs_whole_tree)
 kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc DEPS kvfs_sim)
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
 set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_first)
+set_source_files_properties(local_first/derived_test.cc PROPERTIES UNITY_GROUP derived)
 # With KVFS_LONG=1 one test simulates a year, which takes 7 minutes on an idle machine.
 kvfs_test(kvfs_sim_local_first_test LABEL sim TIMEOUT 1800 SOURCES ${local_first_tests} DEPS kvfs_sim)
 kvfs_test(kvfs_sim_offline_test LABEL sim SOURCES offline_test.cc DEPS kvfs_sim)

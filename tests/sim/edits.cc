@@ -71,6 +71,19 @@ std::string Describe(const client::ChunkId& id, const client::ChunkRef& ref) {
          ToHex(AsBytes(id).substr(0, 4)) + ")";
 }
 
+// A derived tree keeps the chunks of all contents of a file, also of those that have lost.
+bool IsNamedByFacts(node::test::SimNodes* cluster, const client::ChunkId& id,
+                    const client::ChunkRef& ref) {
+  const journal::TreeStore* const tree = cluster->node(0)->journal()->shared().journal->tree();
+  if (tree == nullptr) {
+    return false;
+  }
+  const auto chunks = tree->TopChunks(ref, client::TreeRules::Kept::kAll);
+  return chunks.ok() && std::ranges::any_of(*chunks, [&](const client::ChunkDrop& chunk) {
+           return chunk.id == id && chunk.ref == ref;
+         });
+}
+
 }  // namespace
 
 Edits::Edits(const NodeWorkloadParts& given) : NodeWorkload(given) {
@@ -208,7 +221,7 @@ Task<Status> Edits::CheckReferences(Mount* mount) {
     }
   }
   for (const auto& [reference, stamped] : is_stamped) {
-    if (stamped) {
+    if (stamped && !IsNamedByFacts(parts().cluster, reference.first, reference.second)) {
       co_return Status::Corruption(Describe(reference.first, reference.second) + " is left over");
     }
   }

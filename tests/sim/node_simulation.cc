@@ -65,7 +65,10 @@ NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeN
       cluster_(options.seed, options.reshape ? 5 : MembersOf(options), /*shuffle=*/true,
                /*gossip=*/options.reshape, MembersOf(options),
                /*sites=*/options.two_sites ? 2 : 1,
-               [seed = options.seed](node::ClusterNodeOptions* node) {
+               [this, seed = options.seed](node::ClusterNodeOptions* node) {
+                 if (options_.derives_tree) {
+                   node->journal.rules = std::make_shared<testing::CheckedRules>(findings_);
+                 }
                  node->journal.cache_bytes = 200'000;
                  if (seed % 4 == 0) {
                    node->chunks.max_hints = kFewHints;
@@ -175,6 +178,9 @@ std::string NodeSimulation::Run() {
   std::string wrong = Quiet();
   cluster_.Run(workload_->Close());
   trace_hash_ = cluster_.world().trace_hash();
+  if (!findings_->first_difference.empty()) {
+    return "a node's tree differs from the whole derivation: " + findings_->first_difference;
+  }
   return excess.empty() ? wrong : excess;
 }
 

@@ -12,6 +12,7 @@
 #include "kvcore/node/reshaper_test_support.h"
 #include "kvcore/proto/admin.pb.h"
 #include "tests/sim/node_workload.h"
+#include "tests/support/checked_rules.h"
 
 namespace kvfs::sim {
 
@@ -27,6 +28,7 @@ struct NodeSimulationOptions {
   bool two_sites = false;    // datacentres of three nodes and of two; not with `reshape`
   size_t local_first_mounts = 0;  // of the clients, on the first nodes
   size_t thin_members = 0;        // of the first three; any further members are thin too
+  bool derives_tree = false;      // all mounts must then be local-first
 };
 
 class NodeSimulation {
@@ -63,6 +65,8 @@ class NodeSimulation {
 
   const NodeSimulationOptions options_;
   env::sim::SimRandom random_;
+  const std::shared_ptr<testing::CheckedRules::Findings> findings_ =
+      std::make_shared<testing::CheckedRules::Findings>();
   node::test::SimNodes cluster_;
   const std::unique_ptr<NodeWorkload> workload_;
   env::TaskSet tasks_;

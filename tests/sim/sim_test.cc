@@ -181,7 +181,7 @@ void Register(const std::string& name, SimRun run) {
 // `has_local_first`: all mounts are local-first or, in every second seed, all but one.
 template <typename Kind>
 void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first = false,
-                     bool has_thin = false) {
+                     bool has_thin = false, bool derives_tree = false) {
   const std::pair<std::string, NodeSimulationOptions> troubles[] = {
       {"", {}},
       {"LostDisks", {.wipe = true}},
@@ -192,12 +192,18 @@ void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first =
       {"Reshaped", {.reshape = true}},
       {"AllAtOnce", {.reshape = true, .wipe = true, .power_fails = true, .bad_disks = true}}};
   for (const auto& [trouble, its_options] : troubles) {
-    run.seeds = SeedsOf(run, 2);  // two seeds give both mixes of mounts
-    run.run = [base = its_options, has_local_first, has_thin](const SimulationOptions& given) {
+    if (derives_tree && its_options.reshape) {
+      continue;  // a node that has left the layout has no tree for its mount
+    }
+    run.seeds = SeedsOf(run, derives_tree ? 1 : 2);  // two seeds give both mixes of mounts
+    run.run = [base = its_options, has_local_first, has_thin,
+               derives_tree](const SimulationOptions& given) {
       NodeSimulationOptions options = base;
       options.seed = given.seed;
       options.operations = given.operations;
       options.local_first_mounts = has_local_first ? options.clients - given.seed % 2 : 0;
+      options.local_first_mounts = derives_tree ? options.clients : options.local_first_mounts;
+      options.derives_tree = derives_tree;
       options.thin_members = has_thin ? 1 + given.seed / 2 % 2 : 0;
       NodeSimulation simulation(
           options, [](const NodeWorkloadParts& parts) { return std::make_unique<Kind>(parts); });
@@ -280,5 +286,11 @@ int main(int argc, char** argv) {
   kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("ThinTrees", run, true, true);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("ThinEdits", run, true, true);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("ThinRepositories", run, true, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("DerivedTrees", run, true, false, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("DerivedEdits", run, true, false, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("DerivedRepositories", run, true, false,
+                                                      true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("DerivedThinTrees", run, true, true, true);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("DerivedThinEdits", run, true, true, true);
   return RUN_ALL_TESTS();
 }

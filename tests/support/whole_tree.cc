@@ -199,8 +199,9 @@ void WholeTree::Apply(ByteView facts, const VersionStamp& record) {
 Items WholeTree::Derive() const {
   Items items = Derivation(inodes_, name_key_).Run();
   for (const auto& [ck, values] : notes_) {
-    items.erase(NoteItem(ck));
-    if (!values.empty() && !values.begin()->value().empty()) {
+    if (!values.empty() && values.begin()->value().empty()) {
+      items.erase(NoteItem(ck));
+    } else if (!values.empty()) {
       items[NoteItem(ck)] = values.begin()->value();
     }
   }

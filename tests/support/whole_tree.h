@@ -15,6 +15,9 @@ class WholeTree {
 
   // Takes the facts of a record.
   void Apply(ByteView facts, const fs::VersionStamp& record);
+  // Take facts as they are stored.
+  void Set(const fs::derive::InodeFacts& inode) { inodes_[inode.ref.ino] = inode; }
+  void SetNote(const Bytes& ck, const fs::derive::Facts& values) { notes_[ck] = values; }
   fs::derive::Items Derive() const;
   size_t inode_count() const { return inodes_.size(); }
 

@@ -4,6 +4,7 @@
 #include <cassert>
 
 #include "fs/meta/derive/cycles.h"
+#include "fs/meta/derive/file_chunks.h"
 #include "fs/meta/model/appended_lines.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
@@ -68,6 +69,7 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
   const bool existed = exists();
   workspace_->LoadLink(node, fact.link());
   NoteCompanions(node);
+  NoteChunks(node, change);
   Facts* const part = PartFor(fact, &node->facts);
   ApplyChange(change, record, part);
   if (fact.link() != 0 && part->empty()) {
@@ -92,6 +94,63 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
 void Deriver::NoteCompanions(Node* file) {
   for (const InodeRef ref : CompanionsOf(file->facts)) {
     changed_[ref.ino] = workspace_->Get(ref);
+  }
+}
+
+// Call it before the change is applied.
+void Deriver::NoteChunks(Node* file, const pb::FactChange& change) {
+  const InodeFacts& facts = file->facts;
+  const Kind kind = change.fact().kind();
+  std::vector<client::ChunkDrop> released;
+  std::vector<client::ChunkDrop> named;
+  if (kind == pb::Fact::CONTENT && !IsPlainWrite(change, facts)) {
+    AddTopChunks(facts.ref, change.fact().record(), &named);
+    for (const pb::Stamp& replaced : change.replaces()) {
+      if (const pb::Fact* const content = FindValue(facts.own, kind, replaced)) {
+        AddTopChunks(facts.ref, content->record(), &released);
+      }
+    }
+  } else if (!change.only_removes() && !facts.is_directory() && facts.links.empty() &&
+             Latest(facts.own, pb::Fact::MARK) == nullptr && kind != pb::Fact::ATTRIBUTES) {
+    // A deleted file may come back, after this machine has freed its chunks.
+    for (const pb::Fact* content : ValuesOf(facts.own, pb::Fact::CONTENT)) {
+      if (FindAnnotation(facts.own, pb::Fact::SPARE, *content) != nullptr) {
+        AddTopChunks(facts.ref, content->record(), &named);
+      }
+    }
+  }
+  if (!released.empty() || !named.empty()) {
+    workspace_->NoteContents(facts.ref, released);
+  }
+}
+
+// A copy has references of its own while it is shown, as any file does.
+void Deriver::NoteChunksOfCopies(Node* file) {
+  const auto shown_in = [](const Seats& seats) {
+    std::set<Ino> copies;
+    for (const auto& [id, seat] : seats) {
+      if (IsShown(seat) && !IsName(seat)) {
+        copies.insert(seat.claim().ino());
+      }
+    }
+    return copies;
+  };
+  const std::set<Ino> before = shown_in(file->seats_before);
+  const std::set<Ino> now = shown_in(file->seats);
+  const Ino home = file->facts.ref.home;
+  for (const Ino ino : now) {
+    if (!before.contains(ino) && HasChunks(ViewOf(file).SubjectOf(ino).record)) {
+      workspace_->NoteContents({.ino = ino, .home = home}, {});
+    }
+  }
+  for (const Ino ino : before) {
+    const Result<pb::Inode> old =
+        DecodeInode(workspace_->ItemBefore(ItemOf(home, keys::Inode(ino))).value_or("?"));
+    if (!now.contains(ino) && old.ok() && HasChunks(*old)) {
+      std::vector<client::ChunkDrop> released;
+      AddTopChunks({.ino = ino, .home = home}, *old, &released);
+      workspace_->NoteContents({.ino = ino, .home = home}, released);
+    }
   }
 }
 
@@ -338,6 +397,7 @@ Items Deriver::RenderNode(Node* node) {
     }
     RenderFile(node->facts, ViewOf(node), std::move(seats), node->state.names(), &items);
     CountLosses(node, &items);
+    NoteChunksOfCopies(node);
     return items;
   }
   const pb::InodeState& state = node->state;

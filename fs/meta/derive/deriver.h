@@ -38,6 +38,8 @@ class Deriver {
 
   Node* Directory(Ino ino) { return workspace_->Get(DirectoryRef(ino)); }
   void NoteCompanions(Node* file);
+  void NoteChunks(Node* file, const pb::FactChange& change);
+  void NoteChunksOfCopies(Node* file);
   void NoteUnownedDirectories();
 
   void PlaceDirectories();

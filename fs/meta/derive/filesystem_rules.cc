@@ -1,6 +1,9 @@
 #include "fs/meta/derive/filesystem_rules.h"
 
+#include "fs/meta/derive/file_chunks.h"
 #include "fs/meta/derive/translator.h"
+#include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
 
@@ -8,11 +11,16 @@ bool FilesystemRules::IsDerived(ByteView pk, ByteView ck) const {
   return derive::IsDerivedItem(pk, ck);
 }
 
+bool FilesystemRules::IsExact(ByteView pk, ByteView ck) const {
+  return ck.starts_with(static_cast<char>(keys::Tag::kLock)) && keys::HomeOfPk(pk).has_value();
+}
+
 Result<client::Translation> FilesystemRules::Translate(const std::vector<client::Txn>& txns,
                                                        const client::RecordId& record,
                                                        client::TreeReader* tree) const {
   KVFS_ASSIGN_OR_RETURN(const derive::CommitItems commit, derive::SortWrites(txns));
-  derive::RecordDraft draft(tree, name_key_, derive::ToProto({record.time, record.dot}));
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::RecordDraft draft(tree, name_key, derive::ToProto({record.time, record.dot}));
   derive::Translate(commit, &draft);
   return draft.Finish();
 }
@@ -26,7 +34,8 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   KVFS_RETURN_IF_ERROR(derive::CheckChanges(changes));
   const pb::Stamp stamp = derive::ToProto({record.time, record.dot});
   derive::Workspace workspace(tree);
-  derive::Deriver deriver(&workspace, name_key_);
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::Deriver deriver(&workspace, name_key);
   for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
     for (const pb::FactChange& change : inode.changes()) {
       deriver.Apply({.ino = inode.ino(), .home = inode.home()}, change, stamp);
@@ -34,6 +43,59 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   }
   deriver.Render();
   return workspace.Finish();
+}
+
+Result<std::vector<client::ChunkDrop>> FilesystemRules::TopChunks(uint64_t ino, uint64_t home,
+                                                                  Kept kept,
+                                                                  client::TreeReader* tree) const {
+  derive::Workspace workspace(tree);
+  const derive::InodeFacts& file = workspace.Get({.ino = ino, .home = home})->facts;
+  const bool is_alive = !file.links.empty() || derive::Latest(file.own, pb::Fact::MARK) != nullptr;
+  std::vector<client::ChunkDrop> chunks;
+  for (const pb::Fact* content : derive::ValuesOf(file.own, pb::Fact::CONTENT)) {
+    if (kept == Kept::kAll || is_alive ||
+        derive::FindAnnotation(file.own, pb::Fact::PIN, *content) != nullptr) {
+      derive::AddTopChunks(file.ref, content->record(), &chunks);
+    }
+  }
+  if (file.own.empty() && ino > kCopyInoBit) {  // a conflict copy has only its items
+    const auto& item = workspace.ItemBefore(derive::ItemOf(home, keys::Inode(ino)));
+    KVFS_ASSIGN_OR_RETURN(const pb::Inode copy, DecodeInode(item.value_or(Bytes())));
+    derive::AddTopChunks(file.ref, copy, &chunks);
+  }
+  KVFS_RETURN_IF_ERROR(workspace.Finish().status());
+  return chunks;
+}
+
+std::vector<client::ChunkDrop> FilesystemRules::ChunksBelow(const client::ChunkDrop& node,
+                                                            ByteView bytes) const {
+  return derive::ChunksBelow(node, bytes);
+}
+
+bool FilesystemRules::IsAbove(const client::ChunkRef& upper, const client::ChunkRef& lower) const {
+  uint64_t position = lower.position;
+  for (uint8_t level = lower.level; level < upper.level; ++level) {
+    position /= kTreeFanOut;
+  }
+  return upper.level > lower.level && upper.position == position;
+}
+
+std::vector<client::ChunkRef> FilesystemRules::FilesWithChunks(ByteView key, ByteView value) const {
+  const std::optional<derive::InodeFacts> file = derive::Workspace::ParseInodeRow(key, value);
+  std::vector<client::ChunkRef> files;
+  const auto contents = file.has_value() ? derive::ValuesOf(file->own, pb::Fact::CONTENT)
+                                         : std::vector<const pb::Fact*>();
+  for (const pb::Fact* content : contents) {
+    if (HasChunks(content->record())) {
+      files.push_back({.home = file->ref.home, .ino = file->ref.ino});
+      if (contents.size() > 1 ||
+          derive::FindAnnotation(file->own, pb::Fact::PIN, *content) != nullptr) {
+        files.push_back(
+            {.home = file->ref.home, .ino = CopyIno(file->ref.ino, derive::StampOf(*content).dot)});
+      }
+    }
+  }
+  return files;
 }
 
 }  // namespace kvfs::fs

@@ -5,20 +5,21 @@
 
 namespace kvfs::fs {
 
-class FilesystemRules final : public client::TreeRules {
+class FilesystemRules : public client::TreeRules {
  public:
-  // `name_key` is the cluster's key of the name hash.
-  explicit FilesystemRules(const SipHashKey& name_key) : name_key_(name_key) {}
-
   bool IsDerived(ByteView pk, ByteView ck) const override;
+  bool IsExact(ByteView pk, ByteView ck) const override;
   Result<client::Translation> Translate(const std::vector<client::Txn>& txns,
                                         const client::RecordId& record,
                                         client::TreeReader* tree) const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override;
-
- private:
-  const SipHashKey name_key_;
+  Result<std::vector<client::ChunkDrop>> TopChunks(uint64_t ino, uint64_t home, Kept kept,
+                                                   client::TreeReader* tree) const override;
+  std::vector<client::ChunkDrop> ChunksBelow(const client::ChunkDrop& node,
+                                             ByteView bytes) const override;
+  bool IsAbove(const client::ChunkRef& upper, const client::ChunkRef& lower) const override;
+  std::vector<client::ChunkRef> FilesWithChunks(ByteView key, ByteView value) const override;
 };
 
 }  // namespace kvfs::fs

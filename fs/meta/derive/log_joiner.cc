@@ -78,6 +78,11 @@ Task<Errno> JoinPair(client::Client* client, ContentKeeper* contents, InodeRef l
   JoinTime(record.mutable_mtime(), rival.mtime());
   record.set_digest(ContentDigest(record, joined.inline_bytes));
   ChangeSet changes;
+  KVFS_CO_ASSIGN_OR_RETURN(const auto replaced,
+                           co_await contents->Surplus(log_ref, before, record));
+  for (const client::ChunkDrop& drop : replaced) {
+    changes.Drop(drop);
+  }
   changes.Update(log.inode);
   changes.Put(log_ref.home, keys::Inline(log_ref.ino), ContentMark(record) + joined.inline_bytes);
   co_return co_await changes.Commit(client);

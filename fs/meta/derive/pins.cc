@@ -179,13 +179,17 @@ class Confiner {
         }
       }
     }
+    // A companion may have met its heir under another name than the one that it wants.
+    const pb::Seat* best = nullptr;
     for (const auto& [id, seat] : heirs_[heir]) {
       if (IsShown(*seat) && seat->outcome().directory() == twin.outcome().directory() &&
-          seat->claim().place().name() == twin.claim().place().name()) {
-        *twin.mutable_outcome() = seat->outcome();
-        Propose(Fix::kPinTwin, node, twin);
-        return;
+          (best == nullptr || seat->claim().place().name() == twin.claim().place().name())) {
+        best = seat;
       }
+    }
+    if (best != nullptr) {
+      *twin.mutable_outcome() = best->outcome();
+      Propose(Fix::kPinTwin, node, twin);
     }
   }
 

@@ -205,6 +205,22 @@ void Workspace::SetItem(const ItemName& name, std::optional<Bytes> value) {
   }
 }
 
+void Workspace::NoteContents(InodeRef file, const std::vector<client::ChunkDrop>& released) {
+  client::ContentChange& change = effects_.contents[file.ino];
+  change.home = file.home;
+  change.released.insert(change.released.end(), released.begin(), released.end());
+}
+
+std::optional<InodeFacts> Workspace::ParseInodeRow(ByteView key, ByteView value) {
+  pb::InodeRow row;
+  if (!key.starts_with(RowKey(Row::kInode)) ||
+      !row.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+    return std::nullopt;
+  }
+  return InodeFacts{.ref = {.ino = LastNumber(key), .home = row.home()},
+                    .own = std::move(*row.mutable_own()->mutable_facts())};
+}
+
 void Workspace::Fail(Status status) {
   if (status_.ok()) {
     status_ = std::move(status);

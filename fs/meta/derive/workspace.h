@@ -55,6 +55,11 @@ class Workspace {
   void SetItem(const ItemName& name, std::optional<Bytes> value);
   const std::map<ItemName, std::optional<Bytes>>& changed_items() const { return items_; }
 
+  // See client::ContentChange.
+  void NoteContents(InodeRef file, const std::vector<client::ChunkDrop>& released);
+  // Returns the facts in a row, if it is the first one of an inode.
+  static std::optional<InodeFacts> ParseInodeRow(ByteView key, ByteView value);
+
   void Fail(Status status);
   bool ok() const { return status_.ok(); }
   Result<client::TreeEffects> Finish();

@@ -19,6 +19,7 @@ inline constexpr uint32_t kMaxNameBytes = 255;
 inline constexpr uint32_t kMaxSymlinkBytes = 4095;
 inline constexpr uint64_t kMaxFileBytes = uint64_t{16} << 40;  // EFBIG beyond
 inline constexpr uint32_t kMaxInlineBytes = 4096;
+inline constexpr uint32_t kTreeFanOut = 256;  // names in a node of a content tree
 inline constexpr uint32_t kMaxLinks = 1'000'000'000;
 
 // An inode's place in the store: home = the directory it was born in (its own number for a

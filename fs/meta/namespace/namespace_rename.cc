@@ -340,7 +340,8 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
   if (!link.yields()) {
     SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
   }
-  if (options_.is_shared && entry.is_directory() && inode->record.sole_link().parent() != dir.ino) {
+  if (options_.is_shared && !client_->derives_tree() && entry.is_directory() &&
+      inode->record.sole_link().parent() != dir.ino) {
     changes->PutWork(inode->ref.ino,
                      keys::Work(keys::WorkKind::kMoved, inode->ref,
                                 moment.now.seconds * 1000 + moment.now.nanos / 1'000'000));

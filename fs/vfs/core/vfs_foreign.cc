@@ -1,7 +1,9 @@
 // VfsImpl: what other mounts have changed.
 
+#include <algorithm>
 #include <utility>
 
+#include "fs/meta/model/keys.h"
 #include "fs/vfs/core/foreign_changes.h"
 #include "fs/vfs/core/vfs_impl.h"
 
@@ -21,11 +23,17 @@ FileEvents::Parts VfsImpl::EventParts() {
 
 void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   const ForeignChanges meaning = Understand(changes);
-  if (client_->local_replica() != nullptr) {
+  if (client_->derives_tree()) {
+    if (std::ranges::count(changes, keys::LinesToJoin(0).pk, &client::Change::pk) > 0) {
+      worker_.Poke();
+    }
+  } else if (client_->local_replica() != nullptr) {
     hidden_.Note(meaning.records);
     for (const auto& [directory, name] : meaning.names) {  // it may have been removed here
       hidden_.Note({{.ino = directory, .home = directory}});
     }
+  }
+  if (client_->local_replica() != nullptr) {
     on_demand_->OnChanges(changes);
   }
   if (options_.on_changes) {

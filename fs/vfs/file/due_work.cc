@@ -68,8 +68,8 @@ Task<Result<DueWork::Jobs>> DueWork::ReadLocalJobs(int64_t now, uint32_t limit, 
   while (true) {
     KVFS_CO_ASSIGN_OR_RETURN(Jobs jobs, co_await replica_->RunnableJobs(now, limit));
     const std::vector<Ino> directories = TakeUnrefreshed(jobs);
-    if (directories.empty() || is_interrupted_ || !pass->first_error.ok() ||
-        replica_->is_any_disk_full()) {
+    if (directories.empty() || parts_.client->derives_tree() || is_interrupted_ ||
+        !pass->first_error.ok() || replica_->is_any_disk_full()) {
       co_return jobs;
     }
     const std::function<Task<Status>(size_t)> refresh = [&](size_t i) {

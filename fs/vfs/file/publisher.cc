@@ -351,15 +351,18 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
   StampContent(*options, &inode.record);
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
   if (client_->derives_tree()) {
-    co_await DescribeContent({planner_, contents_, chunks_->geometry()}, state, plan, &inode.record);
+    co_await DescribeContent({planner_, contents_, chunks_->geometry()}, state, plan,
+                             &inode.record);
   }
   client::Txn txn;
   if (options->of_writer && inode.record.nlink() == 0 && inode.record.has_former_link()) {
     // It is no duplicate any more. The resolver finds it a name.
     inode.record.set_nlink(1);
     *inode.record.mutable_sole_link() = inode.record.former_link();
-    txn.work_puts.push_back(
-        LookAgainLine(state->ref, {inode.record.former_link()}, clock_->WallNanos() / 1'000'000));
+    if (!client_->derives_tree()) {
+      txn.work_puts.push_back(
+          LookAgainLine(state->ref, {inode.record.former_link()}, clock_->WallNanos() / 1'000'000));
+    }
     if (!HasContentRules(client_)) {  // else it tells the resolver that no entry is on its way
       inode.record.clear_former_link();
     }

@@ -89,6 +89,17 @@ Task<FsResult<size_t>> ReferenceSweeper::SweepFile(InodeRef ref, const Reference
   if (!commit.ok()) {
     co_return commit.error();
   }
+  if (client::LocalReplica* const replica = client_->local_replica()) {
+    std::vector<client::ChunkDrop> garbage;
+    for (const client::ChunkDrop& drop : commit->drops) {
+      const Result<bool> is_kept = replica->IsKeptUnseen(drop);
+      KVFS_CO_RETURN_IF_ERROR(ToErrno(is_kept.status()));
+      if (!*is_kept) {
+        garbage.push_back(drop);
+      }
+    }
+    commit->drops = std::move(garbage);
+  }
   const size_t count = commit->drops.size();
   if (count == 0) {
     co_return count;

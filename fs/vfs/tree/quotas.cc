@@ -64,6 +64,10 @@ void Quotas::Note(Ino project, int64_t bytes, int64_t files) {
     return;
   }
   std::lock_guard lock(mutex_);
+  if (client_->derives_tree()) {  // the commit has counted it, so the item is to be read again
+    known_.erase(project);
+    return;
+  }
   Known& known = known_[project];
   if (known.read_at_micros == 0) {
     known.read_at_micros = -kFreshMicros;  // never
@@ -257,7 +261,8 @@ Task<FsResult<QuotaState>> SetQuota(client::Client* client, Ino directory,
     first.Erase(directory, keys::Quota());
   }
   const Result<bool> is_whole = co_await client->IsWhole(keys::DirectoryPk(directory));
-  if (!is_whole.ok() || !*is_whole) {  // another side goes on without knowing
+  // Another side goes on without knowing. A derived tree counts its changes when they arrive.
+  if ((!is_whole.ok() || !*is_whole) && !client->derives_tree()) {
     first.PutWork(directory,
                   keys::Work(keys::WorkKind::kRecount, {.ino = directory, .home = directory},
                              client::MillisOf(quota.limits_set_at())),

@@ -56,6 +56,8 @@ class LocalReplica {
   virtual Task<void> SetBaseFinder(BaseFinder finder) = 0;
   // Whether this mount has made the inode, and no other machine has confirmed that.
   virtual bool HasNeverLeft(uint64_t ino) = 0;
+  // Whether a content that no item shows may need the reference. Only a derived tree has any.
+  virtual Result<bool> IsKeptUnseen(const ChunkDrop& reference) = 0;
   // Whether reading the chunk needs no other machine.
   virtual bool HasChunk(const ChunkId& id) = 0;
 

@@ -25,6 +25,8 @@ class TreeReader {
 
   virtual ~TreeReader() = default;
 
+  // As in StoreInfo. Fails with kUnavailable until the node has learnt it.
+  virtual Result<SipHashKey> NameKey() = 0;
   virtual Result<std::optional<Bytes>> GetRow(ByteView key) = 0;
   virtual Status ScanRows(ByteView prefix, const Visit& visit) = 0;
   virtual Result<std::optional<Bytes>> GetItem(ByteView pk, ByteView ck) = 0;
@@ -35,10 +37,19 @@ struct RecordId {
   HybridTime time = 0;
 };
 
+// A file whose references need more than the puts and drops that the record lists.
+struct ContentChange {
+  uint64_t home = 0;
+  // The topmost chunks of contents that are gone. The file may also name chunks without a
+  // reference.
+  std::vector<ChunkDrop> released;
+};
+
 // What a record changes in the local store. nullopt erases.
 struct TreeEffects {
   std::map<Bytes, std::optional<Bytes>> rows;
   std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;  // by pk and ck
+  std::map<uint64_t, ContentChange> contents;                     // by inode
 };
 
 struct Translation {
@@ -53,6 +64,8 @@ class TreeRules {
   virtual ~TreeRules() = default;
 
   virtual bool IsDerived(ByteView pk, ByteView ck) const = 0;
+  // Whether the item is a lock, which a majority must decide while there is one.
+  virtual bool IsExact(ByteView pk, ByteView ck) const = 0;
 
   // Turns the writes of a local commit to derived items into facts. The caller has checked the
   // preconditions. Fails with kInvalidArgument if the writes make no sense.
@@ -63,6 +76,20 @@ class TreeRules {
   // had. Fails with kCorruption if the facts are malformed.
   virtual Result<TreeEffects> Apply(ByteView facts, const RecordId& record,
                                     TreeReader* tree) const = 0;
+
+  // ---- Chunks ----
+
+  enum class Kept : uint8_t { kAll, kUnlessDeleted };
+  // Returns the topmost chunks of all contents that the facts of a file hold, each with its
+  // reference.
+  virtual Result<std::vector<ChunkDrop>> TopChunks(uint64_t ino, uint64_t home, Kept kept,
+                                                   TreeReader* tree) const = 0;
+  // Returns the chunks that a chunk above level 0 names.
+  virtual std::vector<ChunkDrop> ChunksBelow(const ChunkDrop& node, ByteView bytes) const = 0;
+  // Whether the way down to the place `lower` leads through `upper`.
+  virtual bool IsAbove(const ChunkRef& upper, const ChunkRef& lower) const = 0;
+  // Returns the inode and home of each file that may have chunks because of a row.
+  virtual std::vector<ChunkRef> FilesWithChunks(ByteView key, ByteView value) const = 0;
 };
 
 }  // namespace kvfs::client

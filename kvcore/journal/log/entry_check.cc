@@ -31,6 +31,10 @@ Status CheckEntry(ByteView key, ByteView value) {
     case Table::kTreeItem:
     case Table::kTreeJob:
       return versioning::Decode(value).status();
+    case Table::kContentJob:
+      return pb::ContentJob().ParseFromString(Bytes(value))
+                 ? Status::Ok()
+                 : Status::Corruption("malformed job in the journal");
     case Table::kTreeRow:
       return Status::Ok();  // only client::TreeRules can read it
     case Table::kHead:
@@ -43,6 +47,7 @@ Status CheckEntry(ByteView key, ByteView value) {
       return ParseReceipt(value).status();
     case Table::kUnpruned:
     case Table::kPeer:
+    case Table::kTreeCopy:
     case Table::kUnstashing:
       return replication::DecodeCounts(value).status();
     case Table::kPending:

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <cassert>
+#include <span>
 
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/journal/log/record_plan.h"
 #include "kvcore/model/chunk_stage.h"
 #include "kvcore/model/pk_items.h"
@@ -85,7 +87,11 @@ Journal::Journal(uint64_t actor, const Parts& parts)
       parts_(parts),
       store_(parts.replica->local()),
       views_(parts.replica),
-      write_lock_(parts.scheduler) {}
+      write_lock_(parts.scheduler) {
+  if (parts.rules != nullptr) {
+    tree_.emplace(store_, parts.rules);
+  }
+}
 
 Status Journal::Load() {
   KVFS_ASSIGN_OR_RETURN(const auto state,
@@ -105,6 +111,11 @@ Status Journal::Load() {
         Raise(&extent_.pruned, actor, pruned);
         Raise(&extent_.floor, actor, floor);
       }));
+  KVFS_ASSIGN_OR_RETURN(const auto copied,
+                        replication::StoreItems(store_).Read(TablePrefix(Table::kTreeCopy)));
+  KVFS_ASSIGN_OR_RETURN(copied_, replication::DecodeCounts(copied.value_or(Bytes())));
+  has_tree_ = !copied.has_value() || !copied->empty();
+  is_tree_current_ = has_tree_ && CoversAll(extent_.applied, copied_);
   ShareOldActors(&extent_);
   unbacked_ = Ahead(extent_.applied, extent_.pruned);
   // What the assertions below rely on is an error when it comes from the disk.
@@ -182,7 +193,8 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
   if (result.status.ok()) {
     std::vector<uint32_t> partitions;
     partitions.reserve(commit->txns.size());
-    for (const replication::Txn& txn : commit->txns) {
+    for (const replication::Txn& txn :
+         tree_.has_value() ? std::span<const replication::Txn>() : commit->txns) {
       partitions.push_back(parts_.replica->PartitionOfKey(txn.pk));
     }
     const auto write_guard = co_await write_lock_.Lock();
@@ -192,7 +204,8 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
       result.status = SkipAbsent(store_, &chunks);
     }
     if (result.status.ok()) {
-      result.status = AppendLocked(*commit, partitions, &chunks, &result);
+      result.status = tree_.has_value() ? AppendToTree(*commit, &chunks, &result)
+                                        : AppendLocked(*commit, partitions, &chunks, &result);
     }
     if (result.status.ok() && missing == MissingChunks::kSkip) {
       const std::lock_guard lock(mutex_);
@@ -229,8 +242,8 @@ Status Journal::AppendLocked(const replication::Commit& commit,
     }
   }
 
-  pb::Record record;
-  const Dot dot{actor_, CountOf(extent_.applied, actor_) + 1};
+  pb::Record record = NewRecord();
+  const Dot dot = DotOf(record);
   result->versions.assign(commit.txns.size(), {dot.epoch, dot.counter});
   uint64_t chunk_bytes = 0;
   const PkState seen = planned.empty() ? PkState() : planned[commit.txns[0].pk].txn.basis;
@@ -242,13 +255,6 @@ Status Journal::AppendLocked(const replication::Commit& commit,
   if (planned.empty() && !commit.txns.empty()) {
     GuardDrops(commit.txns[0], &record);
   }
-  record.set_actor(dot.epoch);
-  record.set_counter(dot.counter);
-  record.set_order(extent_.order + 1);
-  record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos()));
-  Counts deps = Ahead(extent_.applied, extent_.floor);
-  deps.erase(actor_);
-  replication::ToProto(deps, record.mutable_deps());
 
   Writes writes;
   for (auto& [pk, one] : planned) {
@@ -256,12 +262,7 @@ Status Journal::AppendLocked(const replication::Commit& commit,
     *key = std::move(one.txn.change);
     PlanKey(record, *key, std::move(one.txn.before), one.view->unpruned(), &writes);
   }
-  const uint64_t record_bytes = record.ByteSizeLong();
-  if (record_bytes > kMaxRecordBytes) {
-    return Status::InvalidArgument("a commit on a local-first mount cannot exceed 12 MiB");
-  }
-  record.set_bytes(record_bytes + chunk_bytes);
-  record.set_total_bytes(extent_.own_bytes + record.bytes());
+  KVFS_RETURN_IF_ERROR(Measure(chunk_bytes, &record));
   KVFS_RETURN_IF_ERROR(
       Store(record, chunks, std::move(writes),
             {.will_sync = commit.sync, .may_use_reserve = commit.may_use_reserve}));
@@ -269,6 +270,28 @@ Status Journal::AppendLocked(const replication::Commit& commit,
   for (const auto& [pk, one] : planned) {
     views_.NoteRecord(one.partition, (key++)->pk(), dot);
   }
+  return Status::Ok();
+}
+
+pb::Record Journal::NewRecord() const {
+  pb::Record record;
+  record.set_actor(actor_);
+  record.set_counter(CountOf(extent_.applied, actor_) + 1);
+  record.set_order(extent_.order + 1);
+  record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos()));
+  Counts deps = Ahead(extent_.applied, extent_.floor);
+  deps.erase(actor_);
+  replication::ToProto(deps, record.mutable_deps());
+  return record;
+}
+
+Status Journal::Measure(uint64_t chunk_bytes, pb::Record* record) const {
+  const uint64_t record_bytes = record->ByteSizeLong();
+  if (record_bytes > kMaxRecordBytes) {
+    return Status::InvalidArgument("a commit on a local-first mount cannot exceed 12 MiB");
+  }
+  record->set_bytes(record_bytes + chunk_bytes);
+  record->set_total_bytes(extent_.own_bytes + record->bytes());
   return Status::Ok();
 }
 
@@ -367,6 +390,11 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
     KVFS_CO_RETURN_IF_ERROR(SkipAbsent(store_, &chunks));
   }
   const bool lacks_chunks = !writes.empty();
+  if (tree_.has_value()) {
+    KVFS_CO_RETURN_IF_ERROR(ApplyToTree(*record, &chunks, std::move(writes)));
+    missing_count_ += lacks_chunks ? 1 : 0;
+    co_return true;
+  }
   for (const pb::KeyChange& key : record->keys()) {
     KVFS_CO_ASSIGN_OR_RETURN(Frontier unpruned,
                              ReadFrontier(store_, PkKey(Table::kUnpruned, key.pk())));
@@ -385,6 +413,94 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
     views_.NoteRecord(*partition++, key.pk(), dot);
   }
   co_return true;
+}
+
+// ---- The derived tree ----
+
+Status Journal::AppendToTree(const replication::Commit& commit, std::vector<ChunkChange>* chunks,
+                             replication::CommitResult* result) {
+  if (!is_tree_current_) {
+    return Status::Unavailable("this machine is copying the cluster's files");
+  }
+  pb::Record record = NewRecord();
+  KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_->PlanCommit(commit.txns, &record, result));
+  uint64_t chunk_bytes = 0;
+  KVFS_RETURN_IF_ERROR(AddReferences(commit, PkState(), &record, &chunk_bytes));
+  if (record.facts().empty() && record.keys().empty()) {
+    if (record.puts().empty() && record.drops().empty()) {
+      return Status::Ok();
+    }
+    if (!commit.txns.empty() && commit.txns[0].writes.empty()) {
+      GuardDrops(commit.txns[0], &record);
+    }
+  }
+  KVFS_RETURN_IF_ERROR(Measure(chunk_bytes, &record));
+  KVFS_RETURN_IF_ERROR(
+      StoreWithTree(record, chunks, &plan,
+                    {.will_sync = commit.sync, .may_use_reserve = commit.may_use_reserve}));
+  for (const replication::Txn& txn : commit.txns) {
+    for (const replication::Write& write : txn.writes) {
+      plan.items.erase({txn.pk, write.ck});
+    }
+  }
+  parts_.on_items(plan);
+  return Status::Ok();
+}
+
+Status Journal::ApplyToTree(const pb::Record& record, std::vector<ChunkChange>* chunks,
+                            Writes writes) {
+  if (!has_tree_) {
+    return Status::Unavailable("this machine is copying the cluster's files");
+  }
+  TreePlan plan;
+  if (!Has(copied_, DotOf(record))) {
+    KVFS_ASSIGN_OR_RETURN(plan, tree_->PlanRecord(record));
+  }
+  std::ranges::move(writes, std::back_inserter(plan.writes));
+  KVFS_RETURN_IF_ERROR(StoreWithTree(record, chunks, &plan, {}));
+  is_tree_current_ = CoversAll(extent_.applied, copied_);
+  parts_.on_items(plan);
+  return Status::Ok();
+}
+
+Status Journal::StoreWithTree(const pb::Record& record, std::vector<ChunkChange>* chunks,
+                              TreePlan* plan, const replication::ApplyOptions& options) {
+  const std::unique_lock lock(tree_mutex_);
+  KVFS_RETURN_IF_ERROR(Store(record, chunks, std::move(plan->writes), options));
+  content_job_count_ += plan->has_content_jobs ? 1 : 0;
+  return Status::Ok();
+}
+
+Status Journal::DiscardTree() {
+  const std::unique_lock lock(tree_mutex_);
+  Writes writes{WriteOf(TablePrefix(Table::kTreeCopy), Bytes()),
+                WriteOf(TablePrefix(Table::kState), kIncompleteState)};
+  KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
+  has_tree_ = is_tree_current_ = is_complete_ = false;
+  return Status::Ok();
+}
+
+Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order) {
+  assert(!has_tree_ && CoversAll(records, extent_.floor) &&
+         "the records to apply again are stored");
+  RecordCursor cursor(store_, records, extent_.applied);
+  while (true) {
+    KVFS_ASSIGN_OR_RETURN(const std::optional<pb::Record> record, cursor.Next());
+    if (!record.has_value()) {
+      break;
+    }
+    KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_->PlanRecord(*record));
+    KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
+  }
+  // A cluster without a floor needs no copy, so the value is not empty.
+  KVFS_RETURN_IF_ERROR(RaiseFloorLocked(
+      floor, order,
+      {WriteOf(TablePrefix(Table::kTreeCopy), replication::EncodeCounts(records.ToCounts()))}));
+  copied_ = records;
+  ++content_job_count_;
+  has_tree_ = true;
+  is_tree_current_ = CoversAll(extent_.applied, copied_);
+  return Status::Ok();
 }
 
 // ---- Reading ----
@@ -462,7 +578,10 @@ Task<Status> Journal::RaisePruned(Frontier pruned) {
 
 Task<Status> Journal::RaiseFloor(Frontier floor, uint64_t order) {
   const auto guard = co_await write_lock_.Lock();
-  Writes writes;
+  co_return RaiseFloorLocked(floor, order, {});
+}
+
+Status Journal::RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes writes) {
   for (const auto& [actor, counter] : Ahead(floor, extent_.floor)) {
     writes.push_back(WriteOf(NumberKey(Table::kPruned, actor),
                              EncodePair(CountOf(extent_.pruned, actor), counter)));
@@ -476,13 +595,13 @@ Task<Status> Journal::RaiseFloor(Frontier floor, uint64_t order) {
     JoinInto(&skipped_, skipped);
     writes.push_back(WriteOf(TablePrefix(Table::kState), kIncompleteState));
   }
-  KVFS_CO_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
+  KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
   const std::lock_guard lock(mutex_);
   JoinInto(&extent_.floor, Ahead(floor, extent_.floor));
   JoinInto(&extent_.applied, skipped);
   ShareOldActors(&extent_);
   extent_.order = std::max(extent_.order, order);
-  co_return Status::Ok();
+  return Status::Ok();
 }
 
 Task<Status> Journal::SetComplete(bool is_complete, Frontier caught_up) {

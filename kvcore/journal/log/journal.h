@@ -10,9 +10,11 @@
 #include <memory>
 #include <mutex>
 #include <set>
+#include <shared_mutex>
 #include <vector>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/journal/log/tree_store.h"
 #include "kvcore/journal/log/view_cache.h"
 #include "kvcore/replication/chunks/chunk_home.h"
 #include "kvcore/versioning/hybrid_clock.h"
@@ -34,6 +36,11 @@ class Journal {
     versioning::HybridClock* hybrid_clock = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
+    // If set, the tree is derived: records change it directly, and there are no pending items.
+    const client::TreeRules* rules = nullptr;
+    // Told of the items that change then, other than those that a local commit has written. It must
+    // not wait.
+    std::function<void(const TreePlan&)> on_items{};
   };
 
   // The records that the journal holds.
@@ -91,6 +98,25 @@ class Journal {
   Result<bool> HasUnmerged(const Bytes& pk);
   void OnTrunkChanged(const Bytes& pk);
 
+  // ---- The derived tree ----
+
+  // Null unless the tree is derived.
+  const TreeStore* tree() const { return tree_.has_value() ? &*tree_ : nullptr; }
+  // Keeps records from changing the tree. The holder must not wait.
+  std::shared_lock<std::shared_mutex> LockTree() { return std::shared_lock(tree_mutex_); }
+  // False from DiscardTree() to AdoptTree(), also across a restart. No record is added meanwhile.
+  bool has_tree() const { return has_tree_; }
+  // Whether the journal also has all records that the tree holds.
+  bool is_tree_current() const { return is_tree_current_; }
+  // These two require the write lock. The copy holds `records`; the journal skips those of `floor`,
+  // and takes the others without applying them again.
+  Status DiscardTree();
+  Status AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order);
+  // Changes with each new content job.
+  uint64_t content_job_count() const { return content_job_count_; }
+  // Has the queue of drops looked at again.
+  void NoteDrops() { ++drop_count_; }
+
   // ---- Upkeep ----
 
   // Deletes the key's pending items among `cks`, and its index entries `records`, as far as they
@@ -120,6 +146,19 @@ class Journal {
   Status AppendLocked(const replication::Commit& commit, const std::vector<uint32_t>& partitions,
                       std::vector<replication::ChunkChange>* chunks,
                       replication::CommitResult* result);
+  Status AppendToTree(const replication::Commit& commit,
+                      std::vector<replication::ChunkChange>* chunks,
+                      replication::CommitResult* result);
+  Status ApplyToTree(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
+                     Writes writes);
+  Status StoreWithTree(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
+                       TreePlan* plan, const replication::ApplyOptions& options);
+  // Returns the next record of this actor, without changes.
+  pb::Record NewRecord() const;
+  // Sets the sizes of a new record, or fails if it is too large.
+  Status Measure(uint64_t chunk_bytes, pb::Record* record) const;
+  // The part of RaiseFloor() under the lock. It adds to `writes`, and applies them.
+  Status RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes writes);
   // Adds the commit's chunk references to `record`. `seen` is the state of the owner's trunk.
   Status AddReferences(const replication::Commit& commit, const replication::PkState& seen,
                        pb::Record* record, uint64_t* new_bytes);
@@ -136,7 +175,14 @@ class Journal {
   std::atomic<uint64_t> drop_count_{0};
   std::atomic<uint64_t> missing_count_{0};
 
+  std::optional<TreeStore> tree_;
+  std::shared_mutex tree_mutex_;
+  std::atomic<bool> has_tree_{true};
+  std::atomic<bool> is_tree_current_{true};
+  std::atomic<uint64_t> content_job_count_{0};
+
   env::AsyncMutex write_lock_;
+  Frontier copied_;   // the records that came with a copy of the tree; guarded by write_lock_
   Frontier skipped_;  // the floors that this process has jumped to; guarded by write_lock_
   // Changing extent_ requires both this and write_lock_; reading it requires either.
   mutable std::mutex mutex_;

@@ -16,11 +16,13 @@ enum class Table : char {
   kPruned = 'f',      // actor -> how far its records are pruned, and its floor
   kUnpruned = 'h',    // pk -> frontier of its unpruned records
   kIndex = 'i',       // pk, actor, counter of each unpruned record -> nothing
+  kContentJob = 'j',  // inode, actor, counter -> pb::ContentJob
   kCached = 'k',      // reference, chunk -> pb::CachedReference, on a thin member
   kCacheState = 'l',  // a CacheState -> its value
   kMissing = 'm',     // reference, chunk -> pb::PendingDrop of a chunk that is still to be fetched
   kPeer = 'n',        // node -> frontier that it last reported as durable
   kPending = 'p',     // pk, ck -> PendingItem
+  kTreeCopy = 'q',    // the records that a copied tree holds; empty while it is being copied
   kRecord = 'r',      // actor, counter -> pb::Record
   kState = 's',       // exists once the journal is enabled
   kTreeItem = 't',    // pk, ck -> versioned value, where the tree is derived

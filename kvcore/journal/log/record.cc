@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 
 namespace kvfs::journal {
 namespace {
@@ -97,6 +98,13 @@ replication::ChunkId IdOf(const pb::Reference& reference) {
 replication::ChunkRef RefOf(const pb::Reference& reference) {
   const auto& ref = reference.ref();
   return {ref.home(), ref.ino(), static_cast<uint8_t>(ref.level()), ref.position()};
+}
+
+pb::Reference ToReference(const replication::ChunkDrop& chunk) {
+  pb::Reference reference;
+  reference.set_id(Bytes(AsBytes(chunk.id)));
+  *reference.mutable_ref() = replication::ToProto(chunk.ref);
+  return reference;
 }
 
 versioning::Context ContextOf(const pb::ItemChange& change) {

@@ -22,6 +22,7 @@ Result<pb::Record> ParseRecord(ByteView stored);
 Status CheckReference(const pb::Reference& reference);
 replication::ChunkId IdOf(const pb::Reference& reference);
 replication::ChunkRef RefOf(const pb::Reference& reference);
+pb::Reference ToReference(const replication::ChunkDrop& chunk);
 
 versioning::Context ContextOf(const pb::ItemChange& change);
 // Returns the version that the change writes: a value or a tombstone.

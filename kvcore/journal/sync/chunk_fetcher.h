@@ -46,6 +46,8 @@ class ChunkFetcher {
   // Asks all reachable members for the chunks without which records were applied.
   // Returns whether there were any, or why one is still missing.
   Task<Result<bool>> FetchMissing();
+  // Succeeds if the chunk is here now, or no member has it.
+  Task<Status> FetchFromAny(pb::PendingDrop missing);
 
  private:
   struct Lacked {
@@ -62,8 +64,6 @@ class ChunkFetcher {
   // damaged.
   Task<Status> FetchOne(replication::pb::PutChunkRequest put, std::optional<Dot> record,
                         Source source);
-  // Succeeds if the chunk is here now, or no member has it.
-  Task<Status> FetchFromAny(pb::PendingDrop missing);
 
   const Shared shared_;
   const Filter is_wanted_;

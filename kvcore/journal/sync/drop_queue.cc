@@ -32,9 +32,10 @@ void DropQueue::UpdateMembers() {
     idle_at_.reset();
     barrier_.reset();  // a member that has returned may have records that name the chunks
   }
-  uses_receipts_ = members->thin.empty();
+  // Where the tree is derived, all content comes with records.
+  uses_receipts_ = members->thin.empty() && shared_.journal->tree() == nullptr;
   std::optional<Frontier> settled;
-  if (!uses_receipts_ && !absent_.empty() && !shared_.caches()) {
+  if (!members->thin.empty() && !absent_.empty() && !shared_.caches()) {
     settled = Meet(shared_.progress->Own(Stage::kFloor), shared_.progress->Own(Stage::kPruned));
   }
   if (std::exchange(settled_, settled) != settled) {
@@ -171,7 +172,7 @@ Task<Result<bool>> DropQueue::IsStillWanted(const pb::PendingDrop* drop) {
 }
 
 Task<Result<bool>> DropQueue::DropIfSafe(Bytes owner, const Entries* entries) {
-  if (!owner.empty()) {
+  if (!owner.empty() && shared_.journal->tree() == nullptr) {
     for (const env::NodeId replica : shared_.members->ReplicasOf(owner)) {
       if (std::ranges::count(absent_, replica) > 0) {
         continue;
@@ -219,7 +220,16 @@ Task<Status> DropQueue::DropUnshared() {
 }
 
 Task<Status> DropQueue::DropLocked(Bytes key, const pb::PendingDrop* drop) {
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_wanted, co_await IsStillWanted(drop));
+  bool is_wanted = false;
+  if (shared_.journal->tree() != nullptr) {
+    KVFS_CO_ASSIGN_OR_RETURN(const ReferenceKeeper::Need need, keeper_->NeedOf(*drop));
+    if (need == ReferenceKeeper::Need::kUnknown) {
+      co_return Status::Ok();
+    }
+    is_wanted = need == ReferenceKeeper::Need::kNone;
+  } else {
+    KVFS_CO_ASSIGN_OR_RETURN(is_wanted, co_await IsStillWanted(drop));
+  }
   if (is_wanted) {
     replication::pb::DropChunkRequest request;
     request.set_id(drop->reference().id());

@@ -7,13 +7,15 @@
 #include <optional>
 
 #include "kvcore/journal/sync/chunk_audit.h"
+#include "kvcore/journal/sync/reference_keeper.h"
 #include "kvcore/journal/sync/unshared_chunks.h"
 
 namespace kvfs::journal {
 
 class DropQueue {
  public:
-  DropQueue(const Shared& shared, const ChunkAudit* audit) : shared_(shared), audit_(audit) {}
+  DropQueue(const Shared& shared, const ChunkAudit* audit, const ReferenceKeeper* keeper)
+      : shared_(shared), audit_(audit), keeper_(keeper) {}
 
   // Goes through the queue once, and returns whether it dropped anything. Fails with kUnavailable
   // while absent members hold up the whole queue.
@@ -46,6 +48,7 @@ class DropQueue {
 
   const Shared shared_;
   const ChunkAudit* const audit_;
+  const ReferenceKeeper* const keeper_;  // used where the tree is derived
   UnsharedChunks unshared_{shared_};
   // The members for which the next two hold.
   std::vector<env::NodeId> reachable_;

@@ -16,6 +16,7 @@ inline constexpr env::JobKind kPruneJob{"journal-prune", "delete merged changes 
 inline constexpr env::JobKind kUnstashJob{"journal-unstash", "apply received changes"};
 inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster's files"};
 inline constexpr env::JobKind kFetchJob{"journal-fetch", "fetch missing content"};
+inline constexpr env::JobKind kKeepJob{"journal-keep", "fetch the content of merged files"};
 inline constexpr env::JobKind kAuditJob{"journal-audit", "compare content with"};
 inline constexpr env::JobKind kDropJob{"journal-drop", "free replaced content"};
 inline constexpr env::JobKind kEvictJob{"cache-evict", "keep the cache within its size"};

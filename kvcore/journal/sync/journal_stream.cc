@@ -363,15 +363,20 @@ Task<void> JournalStream::SkipRestOf(uint64_t ino) {
 Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
   Journal* const journal = shared_.journal;
   const Frontier floor = shared_.progress->OfPeer(link->peer, Stage::kFloor);
-  const bool is_below_floor = shared_.is_member() && !journal->HasApplied(floor);
+  const bool is_below_floor =
+      shared_.is_member() && (!journal->HasApplied(floor) || !journal->has_tree());
   if (!is_below_floor && reply->records().empty() && link->stashed.empty()) {
     co_return Status::Ok();
   }
   Status status;
   if (is_below_floor) {
-    status = co_await journal->RaiseFloor(floor, reply->progress().order());
+    const uint64_t order = reply->progress().order();
+    Task<Status> raising = journal->tree() != nullptr
+                               ? parts_.copier->CopyIfNeeded(link->peer, floor, order)
+                               : journal->RaiseFloor(floor, order);
+    status = co_await raising;
     if (status.ok()) {
-      shared_.progress->Advance(Stage::kFloor, floor, reply->progress().order());
+      shared_.progress->Advance(Stage::kFloor, floor, order);
     }
   }
   Received received(reply);

@@ -13,6 +13,7 @@
 #include "kvcore/journal/sync/log_syncer.h"
 #include "kvcore/journal/sync/record_stash.h"
 #include "kvcore/journal/sync/space_balance.h"
+#include "kvcore/journal/sync/tree_copier.h"
 
 namespace kvfs::journal {
 
@@ -22,6 +23,7 @@ class JournalStream {
     LogSyncer* syncer = nullptr;
     ChunkFetcher* chunks = nullptr;
     RecordStash* stash = nullptr;
+    TreeCopier* copier = nullptr;
     env::TaskSet* tasks = nullptr;
     RecordListener on_record;  // called after each record is added; it must not wait
     std::function<Task<void>()> before_record;

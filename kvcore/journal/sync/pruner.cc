@@ -29,6 +29,9 @@ struct PrunedKey {
 
 Frontier Pruner::Prunable() const {
   const Progress& progress = *shared_.progress;
+  if (shared_.journal->tree() != nullptr) {  // which has no pending items to wait for
+    return Ahead(progress.Own(Stage::kDurable), progress.Own(Stage::kPruned));
+  }
   return Ahead(Meet(progress.Own(Stage::kMerged), progress.Own(Stage::kDurable)),
                progress.Own(Stage::kPruned));
 }
@@ -71,6 +74,12 @@ Task<void> Pruner::Run() {
 }
 
 Task<Status> Pruner::PruneBatch(Frontier target) {
+  if (shared_.journal->tree() != nullptr) {
+    const Status raised = co_await shared_.journal->RaisePruned(target);
+    KVFS_CO_RETURN_IF_ERROR(raised);
+    shared_.progress->Advance(Stage::kPruned, target);
+    co_return Status::Ok();
+  }
   assert(CoversAll(shared_.progress->Own(Stage::kMerged), target) &&
          "only merged records are pruned");
   Frontier upto = shared_.progress->Own(Stage::kPruned);

@@ -17,12 +17,25 @@ struct TreePlan {
   std::vector<replication::StoreWrite> writes;
   // The items that change, with one of their new values. Jobs are left out.
   std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;
+  bool has_content_jobs = false;
 };
+
+// Returns the write that leaves a content job for a file. `record` tells the jobs of one file
+// apart.
+replication::StoreWrite ContentJobWrite(uint64_t ino, const client::ContentChange& change,
+                                        const client::Dot& record);
 
 class TreeStore {
  public:
-  TreeStore(replication::LocalStore* store, const client::TreeRules* rules)
-      : store_(store), rules_(rules) {}
+  // Without `name_key`, it is read from the cluster's item in the trunk.
+  TreeStore(replication::LocalStore* store, const client::TreeRules* rules,
+            std::optional<SipHashKey> name_key = std::nullopt)
+      : store_(store), rules_(rules), name_key_(name_key) {}
+
+  const client::TreeRules* rules() const { return rules_; }
+  // As in TreeRules, for the file of a reference.
+  Result<std::vector<client::ChunkDrop>> TopChunks(const client::ChunkRef& file,
+                                                   client::TreeRules::Kept kept) const;
 
   // As in Client.
   Result<std::optional<client::Item>> Get(ByteView pk, ByteView ck) const;
@@ -47,6 +60,7 @@ class TreeStore {
 
   replication::LocalStore* const store_;
   const client::TreeRules* const rules_;
+  mutable std::optional<SipHashKey> name_key_;  // only plans use it, one at a time
 };
 
 }  // namespace kvfs::journal

@@ -1,8 +1,11 @@
-#include "kvcore/journal/tree/tree_store.h"
+#include "kvcore/journal/log/tree_store.h"
 
 #include <algorithm>
 
+#include "kvcore/base/coding.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record.h"
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
 #include "kvcore/model/transaction.h"
@@ -67,9 +70,39 @@ bool Replaces(const pb::ItemChange& change, const Sibling& sibling) {
 
 }  // namespace
 
+replication::StoreWrite ContentJobWrite(uint64_t ino, const client::ContentChange& change,
+                                        const client::Dot& record) {
+  pb::ContentJob job;
+  job.set_ino(ino);
+  job.set_home(change.home);
+  job.set_actor(record.epoch);
+  job.set_counter(record.counter);
+  for (const client::ChunkDrop& chunk : change.released) {
+    *job.add_released() = ToReference(chunk);
+  }
+  Bytes key = NumberKey(Table::kContentJob, ino);
+  PutBigEndian64(&key, record.epoch);
+  PutBigEndian64(&key, record.counter);
+  return replication::WriteOf(std::move(key), job.SerializeAsString());
+}
+
 class TreeStore::Reader final : public client::TreeReader {
  public:
   explicit Reader(const TreeStore* tree) : tree_(tree) {}
+
+  Result<SipHashKey> NameKey() override {
+    if (tree_->name_key_.has_value()) {
+      return *tree_->name_key_;
+    }
+    KVFS_ASSIGN_OR_RETURN(const auto item,
+                          replication::StoreItems(tree_->store_)
+                              .Get({replication::kClusterPk, replication::kInfoCk}));
+    replication::pb::ClusterInfo info;
+    if (!item.has_value() || !info.ParseFromString(item->value())) {
+      return Status::Unavailable("this node has not received the cluster's settings yet");
+    }
+    return tree_->name_key_.emplace(SipHashKey{info.name_hash_k0(), info.name_hash_k1()});
+  }
 
   Result<std::optional<Bytes>> GetRow(ByteView key) override {
     return replication::StoreItems(tree_->store_).Read(TablePrefix(Table::kTreeRow).append(key));
@@ -100,6 +133,12 @@ class TreeStore::Reader final : public client::TreeReader {
 Result<VersionedValue> TreeStore::Read(ByteView pk, ByteView ck) const {
   KVFS_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(store_).Read(TreeKey(pk, ck)));
   return stored.has_value() ? versioning::Decode(*stored) : VersionedValue();
+}
+
+Result<std::vector<client::ChunkDrop>> TreeStore::TopChunks(const client::ChunkRef& file,
+                                                            client::TreeRules::Kept kept) const {
+  Reader reader(this);
+  return rules_->TopChunks(file.ino, file.home, kept, &reader);
 }
 
 Result<std::optional<client::Item>> TreeStore::Get(ByteView pk, ByteView ck) const {
@@ -133,7 +172,7 @@ Result<std::vector<client::WorkItem>> TreeStore::DueWork(int64_t now_millis, uin
     }
     KVFS_ASSIGN_OR_RETURN(VersionedValue value, versioning::Decode(rows->value()));
     const client::Item job = ToItem({}, std::move(value));
-    due.push_back({.key = std::move(key), .value = job.value(), .dot = job.siblings.front().dot});
+    due.push_back({.key = std::move(key), .value = job.value(), .dot = job.siblings.back().dot});
   }
   KVFS_RETURN_IF_ERROR(rows->status());
   return due;
@@ -240,6 +279,10 @@ Result<TreePlan> TreeStore::PlanRecord(const pb::Record& record) const {
 Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects effects) const {
   const client::Dot dot{record.actor(), record.counter()};
   TreePlan plan{.writes = {}, .items = std::move(effects.items)};
+  for (const auto& [ino, change] : effects.contents) {
+    plan.writes.push_back(ContentJobWrite(ino, change, dot));
+    plan.has_content_jobs = true;
+  }
   for (auto& [key, value] : effects.rows) {
     plan.writes.push_back(
         replication::WriteOf(TablePrefix(Table::kTreeRow) + key, std::move(value)));

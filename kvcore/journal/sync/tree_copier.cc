@@ -1,0 +1,166 @@
+#include "kvcore/journal/sync/tree_copier.h"
+
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/pk_items.h"
+
+namespace kvfs::journal {
+namespace {
+
+constexpr size_t kTreePageBytes = 512U << 10;
+constexpr int64_t kTreePageMicros = 30'000'000;
+
+bool IsTreeKey(ByteView key) {
+  return std::ranges::any_of(std::array{Table::kTreeItem, Table::kTreeRow, Table::kTreeJob},
+                             [key](Table table) { return key.starts_with(TablePrefix(table)); });
+}
+
+std::unique_ptr<replication::StoreIterator> ScanTree(replication::LocalStore* store) {
+  return store->Scan(TablePrefix(Table::kTreeItem),
+                     replication::PrefixEnd(TablePrefix(Table::kTreeJob)));
+}
+
+}  // namespace
+
+// ---- The source ----
+
+Task<Result<pb::TreePage>> TreeCopier::Serve(env::NodeId from, pb::TreeRequest request) {
+  Journal* const journal = shared_.journal;
+  pb::TreePage page;
+  Snapshot snapshot{.copy = request.copy()};
+  if (request.page() == 0) {
+    // Two nodes that are both copying must not wait for each other's write lock.
+    if (!journal->is_tree_current() || stash_->is_applying()) {
+      co_return Status::Unavailable("the peer is catching up itself");
+    }
+    {
+      const auto guard = co_await journal->LockWrites();
+      if (!journal->is_tree_current()) {
+        co_return Status::Unavailable("the peer is catching up itself");
+      }
+      snapshot.rows = ScanTree(journal->store());
+      replication::ToProto(journal->extent().applied.ToCounts(), page.mutable_records());
+    }
+    const Status synced = co_await syncer_->SyncNow();  // only durable records are sent
+    KVFS_CO_RETURN_IF_ERROR(synced);
+  } else {
+    const std::lock_guard lock(mutex_);
+    const auto found = snapshots_.find(from);
+    if (found == snapshots_.end() || found->second.copy != request.copy() ||
+        found->second.next_page != request.page()) {
+      co_return Status::Unavailable("the peer no longer has that snapshot of its tree");
+    }
+    snapshot = std::move(snapshots_.extract(found).mapped());
+  }
+  const size_t limit = std::min<size_t>(kTreePageBytes, shared_.max_fetch_bytes);
+  for (size_t bytes = 0; snapshot.rows->Valid() && bytes < limit; snapshot.rows->Next()) {
+    if (IsTreeKey(snapshot.rows->key())) {
+      pb::TreePage::Row* const row = page.add_rows();
+      row->set_key(Bytes(snapshot.rows->key()));
+      row->set_value(Bytes(snapshot.rows->value()));
+      bytes += row->key().size() + row->value().size();
+    }
+  }
+  KVFS_CO_RETURN_IF_ERROR(snapshot.rows->status());
+  page.set_more(snapshot.rows->Valid());
+  if (page.more()) {
+    snapshot.next_page = request.page() + 1;
+    snapshot.used_micros = shared_.Now();
+    const std::lock_guard lock(mutex_);
+    snapshots_[from] = std::move(snapshot);
+  }
+  co_return page;
+}
+
+void TreeCopier::ForgetOldSnapshots() {
+  const std::lock_guard lock(mutex_);
+  std::erase_if(snapshots_, [this](const auto& one) {
+    return shared_.Now() - one.second.used_micros > kTreePageMicros;
+  });
+}
+
+// ---- The copy ----
+
+Task<Result<pb::TreePage>> TreeCopier::AskFor(env::NodeId peer, pb::TreeRequest request) {
+  pb::FetchRequest fetch;
+  *fetch.mutable_tree() = std::move(request);
+  Bytes body = fetch.SerializeAsString();
+  const Result<Bytes> answer = co_await shared_.peers->Call(
+      peer, replication::Method::kJournalFetch, std::move(body), kTreePageMicros);
+  co_return ParseMessage<pb::TreePage>(answer);
+}
+
+Task<Status> TreeCopier::EraseTree() {
+  constexpr size_t kErasuresPerBatch = 1024;
+  replication::LocalStore* const store = shared_.journal->store();
+  const auto rows = ScanTree(store);
+  while (rows->Valid()) {
+    std::vector<replication::StoreWrite> writes;
+    for (; rows->Valid() && writes.size() < kErasuresPerBatch; rows->Next()) {
+      if (IsTreeKey(rows->key())) {
+        writes.push_back(replication::WriteOf(Bytes(rows->key()), std::nullopt));
+      }
+    }
+    const Status admitted = co_await replication::AdmitEvenIfFull(store, 64 * writes.size());
+    KVFS_CO_RETURN_IF_ERROR(admitted);
+    KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
+  }
+  co_return rows->status();
+}
+
+// Each file with chunks gets a content job, which fetches them.
+Task<Status> TreeCopier::StorePage(pb::TreePage* page, uint64_t copy) {
+  replication::LocalStore* const store = shared_.journal->store();
+  const Status admitted = co_await store->Admit(page->ByteSizeLong());
+  KVFS_CO_RETURN_IF_ERROR(admitted);
+  const Bytes rows = TablePrefix(Table::kTreeRow);
+  std::vector<replication::StoreWrite> writes;
+  for (pb::TreePage::Row& row : *page->mutable_rows()) {
+    if (!IsTreeKey(row.key())) {
+      co_return Status::InvalidArgument("invalid message from a peer: no key of a tree");
+    }
+    if (row.key().starts_with(rows)) {
+      const ByteView key = ByteView(row.key()).substr(rows.size());
+      for (const client::ChunkRef& file :
+           shared_.journal->tree()->rules()->FilesWithChunks(key, row.value())) {
+        writes.push_back(ContentJobWrite(file.ino, {.home = file.home}, {copy, 0}));
+      }
+    }
+    writes.push_back(
+        replication::WriteOf(std::move(*row.mutable_key()), std::move(*row.mutable_value())));
+  }
+  co_return store->Apply(std::move(writes), {}).status();
+}
+
+Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t order) {
+  Journal* const journal = shared_.journal;
+  const auto guard = co_await journal->LockWrites();
+  if (journal->has_tree() && journal->HasApplied(floor)) {
+    co_return Status::Ok();  // from another peer
+  }
+  pb::TreeRequest request;
+  {
+    const std::lock_guard lock(mutex_);
+    request.set_copy(journal->actor() + ++copies_);
+  }
+  // The old tree stays until a peer has answered.
+  KVFS_CO_ASSIGN_OR_RETURN(pb::TreePage page, co_await AskFor(peer, request));
+  const Frontier records = replication::FromProto(page.records());
+  // This node's own records below its floor are deleted, so they could not be applied again.
+  if (!CoversAll(records, floor) || !CoversAll(records, journal->extent().floor)) {
+    co_return Status::Unavailable("the peer's tree is behind this node's");
+  }
+  KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree());
+  Status status = co_await EraseTree();
+  while (status.ok()) {
+    status = co_await StorePage(&page, request.copy());
+    if (!status.ok() || !page.more()) {
+      break;
+    }
+    request.set_page(request.page() + 1);
+    KVFS_CO_ASSIGN_OR_RETURN(page, co_await AskFor(peer, request));
+  }
+  KVFS_CO_RETURN_IF_ERROR(status);
+  co_return journal->AdoptTree(records, floor, order);
+}
+
+}  // namespace kvfs::journal

@@ -1,0 +1,51 @@
+// TreeCopier: gives a node the derived tree whose records the others have already deleted.
+//
+// The node replaces its own tree by a snapshot of one peer's. Then it applies again those of its
+// stored records that the snapshot lacks, such as its unsent work; they commute with the rest. No
+// majority is needed. Thread-safe.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <mutex>
+
+#include "kvcore/journal/sync/log_syncer.h"
+#include "kvcore/journal/sync/record_stash.h"
+
+namespace kvfs::journal {
+
+class TreeCopier {
+ public:
+  TreeCopier(const Shared& shared, LogSyncer* syncer, const RecordStash* stash)
+      : shared_(shared), syncer_(syncer), stash_(stash) {}
+
+  // Copies the peer's tree if this node has none, or lacks records of the peer's `floor`. `order`
+  // is a Lamport time after those. A copy that fails leaves the node without a tree.
+  Task<Status> CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t order);
+
+  // Fails with kUnavailable if this node has no tree to give now, or no longer has that snapshot.
+  Task<Result<pb::TreePage>> Serve(env::NodeId from, pb::TreeRequest request);
+  // Releases the snapshots that nobody has asked for lately.
+  void ForgetOldSnapshots();
+
+ private:
+  struct Snapshot {
+    uint64_t copy = 0;
+    uint64_t next_page = 0;
+    int64_t used_micros = 0;
+    std::unique_ptr<replication::StoreIterator> rows;
+  };
+
+  Task<Status> EraseTree();
+  Task<Result<pb::TreePage>> AskFor(env::NodeId peer, pb::TreeRequest request);
+  Task<Status> StorePage(pb::TreePage* page, uint64_t copy);
+
+  const Shared shared_;
+  LogSyncer* const syncer_;
+  const RecordStash* const stash_;
+  std::mutex mutex_;  // guards the rest
+  std::map<env::NodeId, Snapshot> snapshots_;
+  uint64_t copies_ = 0;
+};
+
+}  // namespace kvfs::journal
