@@ -225,7 +225,7 @@ class RandomRun {
       return step.may_equal && !after.contains(one.first) &&
              WithoutConflictMarks(one.first) != one.first && std::ranges::any_of(after, is_equal);
     });
-    EXPECT_EQ(after, step.expected);
+    EXPECT_EQ(after, step.expected) << "before: " << ::testing::PrintToString(before);
     deeds_.push_back(std::move(step.deed));
   }
 

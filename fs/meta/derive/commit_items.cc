@@ -19,7 +19,8 @@ Status AddEntry(Ino directory, const client::Write& write, CommitItems* items) {
   if (!parts.has_value()) {
     return Status::Corruption("malformed key of an entry");
   }
-  EntryWrite& added = items->entries.emplace_back(directory, write.ck, Bytes(parts->name));
+  EntryWrite& added = items->entries.emplace_back(
+      EntryWrite{.directory = directory, .ck = write.ck, .name = Bytes(parts->name), .entry = {}});
   if (write.kind == client::Write::Kind::kPut) {
     KVFS_ASSIGN_OR_RETURN(added.entry, DecodeDentry(write.value));
   }

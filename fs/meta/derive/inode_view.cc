@@ -278,8 +278,8 @@ pb::Claim LastResort(Ino directory) {
 void ListPlaces(const InodeFacts& directory, InodeView* view) {
   const Ino ino = directory.ref.ino;
   std::vector<const pb::Fact*> values = ValuesOf(directory.own, pb::Fact::PLACE);
-  std::ranges::stable_partition(values,
-                                [](const pb::Fact* one) { return !one->place().is_removed(); });
+  std::stable_partition(values.begin(), values.end(),
+                        [](const pb::Fact* one) { return !one->place().is_removed(); });
   for (const pb::Fact* value : values) {
     const pb::Fact* const pin = FindAnnotation(directory.own, pb::Fact::PIN, *value);
     if (pin != nullptr) {

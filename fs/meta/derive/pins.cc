@@ -148,12 +148,12 @@ class Confiner {
 
   void CheckHidden(Node* node, const pb::Seat& before, const pb::Seat* now) {
     const Ino heir = before.outcome().heir();
-    if (heir == 0) {  // shared memory, which would be contested again with its successor
-      Propose(Fix::kBury, node, before);
-    } else if (now == nullptr || !IsShown(*now) || intent_.revived.contains(node->facts.ref.ino)) {
+    // Only shared memory has no heir. It would be contested again with its successor.
+    if (heir != 0 &&
+        (now == nullptr || !IsShown(*now) || intent_.revived.contains(node->facts.ref.ino))) {
       return;
-    } else if (intent_.named.contains(heir) || intent_.named.contains(before.claim().ino()) ||
-               IsMade(Fix::kPinTwin, node, before)) {
+    }
+    if (heir == 0 || intent_.named.contains(heir) || intent_.named.contains(before.claim().ino())) {
       Propose(Fix::kBury, node, before);
     } else {
       PinWith(heir, node, before);
@@ -163,15 +163,24 @@ class Confiner {
   // It was absorbed by a copy that has been pinned.
   void CheckNewCopy(Node* node, const pb::Seat& now) {
     const InodeView& view = draft_->deriver().ViewOf(node);
+    const auto as_version = [node](Subject copy) {  // lineages count only within one inode
+      copy.record.set_ino(node->facts.ref.ino);
+      return copy;
+    };
     for (const Subject& copy : view.copies) {
       if (IsShown(now) && copy.record.ino() != now.claim().ino() &&
-          Absorbs(copy, view.SubjectOf(now.claim().ino()))) {
+          Absorbs(as_version(copy), as_version(view.SubjectOf(now.claim().ino())))) {
         PinWith(copy.record.ino(), node, now);
       }
     }
   }
 
+  // A twin that still shows after that is deleted, since the heir has all that it holds.
   void PinWith(Ino heir, Node* node, pb::Seat twin) {
+    if (IsMade(Fix::kPinTwin, node, twin)) {
+      Propose(Fix::kBury, node, twin);
+      return;
+    }
     if (heirs_.empty() || !heirs_.contains(heir)) {
       for (const auto& [ino, other] : workspace_->nodes()) {
         for (const auto& [id, seat] : other.seats_before) {

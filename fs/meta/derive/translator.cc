@@ -67,11 +67,14 @@ class Translator {
 
   void Run() {
     Collect();
+    // The copies of a database and its WAL both need the seats that the mount has seen.
+    bool has_new_files = false;
     for (auto& [ino, operation] : operations_) {
       operation.before = ShownRecord(operation.ref);
-      if (operation.ref.ino != operation.ref.home) {
-        Materialise(operation);
-      }
+      has_new_files |= operation.ref.ino != operation.ref.home && Materialise(operation);
+    }
+    if (has_new_files) {
+      draft_->deriver().Derive();
     }
     // Step by step, the tree would pass through states that the commit does not mean. So from here
     // on nothing is derived until all facts are written.
@@ -143,7 +146,8 @@ class Translator {
 
   // ---- Giving facts to what was only derived ----
 
-  void Materialise(const Operation& operation) {
+  // Returns whether the inode needed that.
+  bool Materialise(const Operation& operation) {
     Node* const file = workspace_->Get(operation.ref);
     if (operation.before.has_value() && !ViewOf(file).self.has_value()) {
       MaterialiseCopy(file, operation);
@@ -151,9 +155,9 @@ class Translator {
                seat != file->seats.end() && IsShown(seat->second) && operation.renames()) {
       GivePlace(file, pb::Seat(seat->second), /*is_beside=*/false);
     } else {
-      return;
+      return false;
     }
-    draft_->deriver().Derive();
+    return true;
   }
 
   void GivePlace(Node* file, const pb::Seat& seat, bool is_beside) {
@@ -214,8 +218,13 @@ class Translator {
         draft_->Spare(original, stamp);
       }
     }
-    if (view.self.has_value() && ValuesOf(original->facts.own, pb::Fact::ATTRIBUTES).size() > 1) {
-      draft_->PutAttributes(original, view.self->record);  // the copy's mtime is among them
+    // The copy's mtime is among the attributes. A deleted file gets no new value, because another
+    // machine may be forgetting it.
+    if (view.is_alive && view.self.has_value() &&
+        ValuesOf(original->facts.own, pb::Fact::ATTRIBUTES).size() > 1) {
+      pb::Inode record = view.self->record;
+      record.clear_orphan_due_millis();  // of a deletion that it has survived
+      draft_->PutAttributes(original, record);
     }
     pb::Fact content = Register(pb::Fact::CONTENT);
     *content.mutable_stamp() = ToProto(copy.stamp);

@@ -251,7 +251,8 @@ Result<TreePlan> TreeStore::PlanCommit(const std::vector<client::Txn>& txns, pb:
   }
   for (const client::Txn& txn : txns) {
     // A mount remembers what it has put, under this version. So that must be what the tree shows.
-    client::VersionId& version = result->versions.emplace_back(id.dot.epoch, id.dot.counter);
+    client::VersionId& version = result->versions.emplace_back(
+        client::VersionId{.high = id.dot.epoch, .low = id.dot.counter});
     for (const auto& [ck, value] : replication::FinalValues(txn)) {
       if (!rules_->IsDerived(txn.pk, ck)) {
         plain[{txn.pk, ck}] = value;

@@ -38,7 +38,7 @@ class Derived : public Household {
   // Waits until history lets go of what was deleted, and the space is freed.
   void AwaitExpiry() { Sleep(9 * kDay); }
   void AwaitDeletedRecords() {
-    ASSERT_TRUE(Within(10 * 60 * kSecond, [&] {
+    ASSERT_TRUE(Within(600 * kSecond, [&] {
       return CountKeys(kA, journal::Table::kRecord) + CountKeys(kB, journal::Table::kRecord) == 0;
     }));
   }
