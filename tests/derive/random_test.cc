@@ -319,6 +319,7 @@ class RandomRun {
       step->deed.written = step->text == "same" ? "" : step->text;
     } else if (kind == "unlink") {
       NoteFamily(step);
+      step->may_equal = file.ends_with("-wal");  // it is part of its database's content
       EXPECT_EQ(machine->Unlink(file), 0);
       step->Remove(file);
     } else if (kind == "link" && !step->Has(fresh)) {
@@ -385,6 +386,8 @@ class RandomTrees : public ::testing::TestWithParam<uint64_t> {};
 TEST_P(RandomTrees, EqualRecordsGiveEqualTreesAndNothingIsLost) { RandomRun(GetParam()).Run(90); }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, RandomTrees, test::SeedParameters(test::IsLongRun() ? 2000 : 24));
+// These combine copies of databases with hard links and deletions, which few seeds do.
+INSTANTIATE_TEST_SUITE_P(Rare, RandomTrees, ::testing::Values(397, 471, 603, 855, 985, 1253));
 
 class RandomLogs : public ::testing::TestWithParam<uint64_t> {};
 
