@@ -244,17 +244,17 @@ class Importer {
         renameat2(directory, temporary_.c_str(), directory, name->c_str(), RENAME_NOREPLACE) != 0) {
       error = errno;
     }
-    if (error != 0 && Remove(*target, temporary_) == ENOENT && is_staged) {
-      RemoveMoved(target);
+    if (error != 0 && IsRace(Remove(*target, temporary_))) {
+      RemoveMoved(target, /*must_exist=*/is_staged);
     }
     return error;
   }
 
   // A merge of two directories has moved the temporary file. This mount may see it arrive later.
-  void RemoveMoved(Target* target) const {
-    const auto deadline = std::chrono::steady_clock::now() + kMoveTimeout;
+  void RemoveMoved(Target* target, bool must_exist) const {
+    const auto deadline = std::chrono::steady_clock::now() + (must_exist ? 1 : 0) * kMoveTimeout;
     target->Reopen();
-    while (Remove(*target, temporary_) == ENOENT && std::chrono::steady_clock::now() < deadline) {
+    while (IsRace(Remove(*target, temporary_)) && std::chrono::steady_clock::now() < deadline) {
       std::this_thread::sleep_for(kMovePoll);
       target->Reopen();
     }
