@@ -88,6 +88,7 @@ struct FileState {
   // REQUIRES: mutex held. Whoever opens it now goes on from what it is.
   void ForgetWriting() {
     written_here = false;
+    own_twin.reset();
     may_be_lost = false;
   }
   // REQUIRES: mutex held. Returns null if the handle has the file's present version.
@@ -116,6 +117,8 @@ struct FileState {
 
   // The content was published here while `handles` had it open.
   bool written_here = false;
+  // What was published here, while an equal version of another machine shows in its place.
+  std::optional<pb::Inode> own_twin;
   bool may_be_lost = false;  // what was published last, with the power of other machines
   bool is_ahead = false;  // of the home that answered last, whose older version was not taken
   std::map<FileHandle, std::shared_ptr<LostVersion>> lost_handles;

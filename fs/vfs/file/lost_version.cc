@@ -34,4 +34,20 @@ void DetachLoser(client::HybridTime now, FileState* state) {
   ++state->foreign_changes;
 }
 
+// The other machine may go on writing its twin before it has seen this one. The handles then lose,
+// as they would if both changes had arrived together.
+void NoteNextVersion(client::HybridTime now, const pb::Inode& next, bool has_same_bytes,
+                     FileState* state) {
+  const pb::Inode& own = state->own_twin.has_value() ? *state->own_twin : state->inode.record;
+  if (HasLost(own, next, has_same_bytes)) {
+    state->inode.record = pb::Inode(own);
+    DetachLoser(now, state);
+    state->own_twin.reset();
+  } else if (!has_same_bytes) {
+    state->own_twin.reset();
+  } else if (state->written_here && next.content_conflicts() > own.content_conflicts()) {
+    state->own_twin = pb::Inode(own);
+  }
+}
+
 }  // namespace kvfs::fs

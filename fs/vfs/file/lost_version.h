@@ -15,4 +15,8 @@ bool HasLost(const pb::Inode& own, const pb::Inode& next, bool has_same_bytes);
 // replace. REQUIRES: state->mutex and state->publishing held.
 void DetachLoser(client::HybridTime now, FileState* state);
 
+// Does that if the handles' version has lost to `next`. It has the same requirements.
+void NoteNextVersion(client::HybridTime now, const pb::Inode& next, bool has_same_bytes,
+                     FileState* state);
+
 }  // namespace kvfs::fs

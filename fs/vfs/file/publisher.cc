@@ -134,10 +134,10 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
     inline_bytes = std::make_shared<const Bytes>(std::move(*bytes));
   }
   std::lock_guard lock(state->mutex);
-  if (state->loaded && HasLost(state->inode.record, inode->record,
-                               *content == *state->content &&
-                                   (content->chunked || *inline_bytes == *state->inline_bytes))) {
-    DetachLoser(client_->Now(), state);
+  if (state->loaded) {
+    const bool has_same_bytes =
+        *content == *state->content && (content->chunked || *inline_bytes == *state->inline_bytes);
+    NoteNextVersion(client_->Now(), inode->record, has_same_bytes, state);
   }
   if (fence_ != nullptr && state->loaded) {
     fence_->NoteReload(*state, inode->record);
@@ -442,6 +442,7 @@ void Publisher::Take(FileState* state, LoadedInode inode, ContentPlan* plan) {
   }
   const bool is_changed = !(*state->content == plan->content) || !plan->blocks.empty();
   state->written_here = true;
+  state->own_twin.reset();
   state->inode = std::move(inode);
   if (!is_changed && plan->inline_bytes == state->inline_bytes) {
     return;
