@@ -115,6 +115,10 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
                .cache = &recent_,
                .watcher = &watcher_,
                .clock = parts_.clock}),
+      tree_({.available = options.available,
+             .write_level = options.write_level,
+             .timeout_micros = options.timeout_micros},
+            {.peers = &peers_, .ops = &ops_, .clock = parts_.clock, .scheduler = parts_.scheduler}),
       ids_({.realm = options.realm,
             .inode_block = options.inode_block,
             .inode_gap = options.inode_gap,
@@ -122,6 +126,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
             .jobs = options.jobs},
            {.coordinator = &coordinator_,
             .ops = &ops_,
+            .items = this,
             .reserve = parts_.reserve,
             .clock = parts_.clock,
             .scheduler = parts_.scheduler,
@@ -140,6 +145,11 @@ Task<Result<std::unique_ptr<ClusterClient>>> ClusterClient::Open(ClusterClientOp
   if (loaded.ok()) {
     // The key is drawn when a cluster is made, so it tells clusters of one name apart.
     loaded = client->keys_.Start(static_cast<uint32_t>(client->info_.name_hash_key.k0));
+  }
+  if (loaded.ok() && !options.branched.directory.empty()) {
+    loaded = client->tree_.Start(SessionLog(client->parts_.files, options.branched.directory,
+                                            static_cast<uint32_t>(client->info_.name_hash_key.k0),
+                                            kSeenLogName));
   }
   if (!loaded.ok()) {
     co_await client->Close();
@@ -164,6 +174,7 @@ void ClusterClient::SetChangeListener(ChangeListener listener) {
 
 Task<void> ClusterClient::Close() {
   co_await ids_.Close();
+  co_await tree_.Close();
   co_await committer_.Close();
   co_await drops_.Close();
   co_await watcher_.Close();
@@ -220,6 +231,9 @@ HybridTime ClusterClient::Now() { return hybrid_clock_.Now(parts_.clock->WallNan
 // ---- reads -----------------------------------------------------------------
 
 Task<Result<bool>> ClusterClient::IsWhole(Bytes pk) {
+  if (IsInTree(pk)) {
+    co_return co_await tree_.IsWhole();
+  }
   const auto merged = co_await coordinator_.MergeNow(pk, options_.merge_micros);
   if (!merged.all) {
     co_return false;
@@ -263,22 +277,54 @@ Task<Result<std::optional<Item>>> ClusterClient::Get(ItemKey key) {
   co_return std::move(items[0]);
 }
 
+Level ClusterClient::ReadLevelOf(ItemReader::Source source) const {
+  return options_.read_level.value_or(source == ItemReader::Source::kReplicas ? Level::kQuorum
+                                                                              : Level::kOne);
+}
+
+Task<Result<std::vector<std::optional<Item>>>> ClusterClient::GetFrom(std::vector<ItemKey> keys,
+                                                                      ItemReader::Source source) {
+  if (keys.empty() || !IsInTree(keys[0].pk)) {
+    auto items = co_await reader_.Get(keys, source, Deadline());
+    if (items.ok() || keys.empty() || !IsInTree(keys[0].pk)) {
+      co_return items;
+    }
+  }
+  for (const ItemKey& key : keys) {
+    watcher_.Used(key.pk);
+  }
+  co_return co_await tree_.Get(std::move(keys), ReadLevelOf(source));
+}
+
+Task<Result<ScanPage>> ClusterClient::ScanFrom(Bytes pk, Bytes begin, Bytes end, uint32_t limit,
+                                               ItemReader::Source source) {
+  if (!IsInTree(pk)) {
+    ItemCache::Range range{begin, end};
+    auto page = co_await reader_.Scan(pk, std::move(range), limit, source, Deadline());
+    if (page.ok() || !IsInTree(pk)) {
+      co_return page;
+    }
+  }
+  watcher_.Used(pk);
+  co_return co_await tree_.Scan(pk, begin, end, limit, ReadLevelOf(source));
+}
+
 Task<Result<std::vector<std::optional<Item>>>> ClusterClient::GetMany(std::vector<ItemKey> keys) {
-  return reader_.Get(std::move(keys), ItemReader::Source::kReplicas, Deadline());
+  return GetFrom(std::move(keys), ItemReader::Source::kReplicas);
 }
 
 Task<Result<std::vector<std::optional<Item>>>> ClusterClient::GetRecent(std::vector<ItemKey> keys) {
-  return reader_.Get(std::move(keys), ItemReader::Source::kCacheOrReplicas, Deadline());
+  return GetFrom(std::move(keys), ItemReader::Source::kCacheOrReplicas);
 }
 
 Task<Result<ScanPage>> ClusterClient::Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) {
-  return reader_.Scan(std::move(pk), {std::move(begin), std::move(end)}, limit,
-                      ItemReader::Source::kReplicas, Deadline());
+  return ScanFrom(std::move(pk), std::move(begin), std::move(end), limit,
+                  ItemReader::Source::kReplicas);
 }
 
 Task<Result<ScanPage>> ClusterClient::ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) {
-  return reader_.Scan(std::move(pk), {std::move(begin), std::move(end)}, limit,
-                      ItemReader::Source::kCacheOrReplicas, Deadline());
+  return ScanFrom(std::move(pk), std::move(begin), std::move(end), limit,
+                  ItemReader::Source::kCacheOrReplicas);
 }
 
 // ---- chunks ----------------------------------------------------------------
@@ -327,6 +373,9 @@ Task<std::vector<std::pair<env::NodeId, Result<Bytes>>>> ClusterClient::AskAll(
 }
 
 Task<Result<std::vector<WorkItem>>> ClusterClient::DueWork(int64_t now_millis, uint32_t limit) {
+  if (derives_tree()) {
+    co_return co_await tree_.DueWork(now_millis, limit);
+  }
   std::vector<uint32_t> partitions;
   for (uint32_t partition = 0; partition >> options_.partition_bits == 0; ++partition) {
     partitions.push_back(partition);

@@ -28,6 +28,7 @@
 #include "kvcore/client/session/near_writes.h"
 #include "kvcore/client/session/op_tracker.h"
 #include "kvcore/client/session/single_key_client.h"
+#include "kvcore/client/tree_client.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
@@ -101,14 +102,20 @@ class ClusterClient final : public Client {
 
   const StoreInfo& info() const override { return info_; }
   replication::FeatureLevel feature_level() const override { return parts_.peers->feature_level(); }
-  bool derives_tree() const override { return false; }
+  // A client beside a journal leaves it to its owner when to use tree().
+  bool derives_tree() const override {
+    return !options_.is_beside_journal && parts_.peers->derives_tree();
+  }
+  TreeClient* tree() { return &tree_; }
   Task<CommitResult> Submit(Commit commit) override;
   Task<Result<std::optional<Item>>> Get(ItemKey key) override;
   Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override;
   Task<Result<std::vector<std::optional<Item>>>> GetRecent(std::vector<ItemKey> keys) override;
   Task<Result<ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override;
   Task<Result<ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override;
-  std::optional<Item> Peek(const ItemKey& key) override { return recent_.Peek(key.pk, key.ck); }
+  std::optional<Item> Peek(const ItemKey& key) override {
+    return derives_tree() ? std::nullopt : recent_.Peek(key.pk, key.ck);
+  }
   Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) override;
   Task<Result<ChunkInfo>> GetChunkInfo(ChunkId id) override;
   Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override { return chunks_.Copies(id); }
@@ -116,7 +123,11 @@ class ClusterClient final : public Client {
     return chunks_.List(std::move(cursor));
   }
   Task<bool> IsInReach(Bytes pk) override;
-  void WarmUp(Bytes pk) override { coordinator_.WarmUp(std::move(pk)); }
+  void WarmUp(Bytes pk) override {
+    if (!derives_tree()) {
+      coordinator_.WarmUp(std::move(pk));
+    }
+  }
   uint32_t ReplicasOf(ByteView pk) const override;
   Task<Status> Sync() override;
   Task<Result<uint64_t>> AllocateInode() override { return ids_.AllocateInode(); }
@@ -147,6 +158,14 @@ class ClusterClient final : public Client {
  private:
   ClusterClient(ClusterClientOptions options, Bytes cluster_id, Parts parts);
   Task<Status> LoadInfo();
+  bool IsInTree(ByteView pk) const { return derives_tree() && !replication::IsTrunkPk(pk); }
+  Level ReadLevelOf(ItemReader::Source source) const;
+  // These use the trunk, or the tree if the cluster turns out to have one.
+  Task<Result<std::vector<std::optional<Item>>>> GetFrom(std::vector<ItemKey> keys,
+                                                         ItemReader::Source source);
+  Task<Result<ScanPage>> ScanFrom(Bytes pk, Bytes begin, Bytes end, uint32_t limit,
+                                  ItemReader::Source source);
+  Task<CommitResult> SubmitToTrunk(Commit commit);
   env::Deadline Deadline() const { return keys_.DeadlineIn(options_.timeout_micros); }
 
   // ---- commits (cluster_commit.cc) -----------------------------------------
@@ -175,6 +194,7 @@ class ClusterClient final : public Client {
   SingleKeyClient keys_;
   TwoPhaseCommitter committer_;
   ItemReader reader_;
+  TreeClient tree_;
   IdAllocator ids_;
 };
 

@@ -36,6 +36,20 @@ Status CheckTxns(const std::vector<Txn>& txns) {
 }  // namespace
 
 Task<CommitResult> ClusterClient::Submit(Commit commit) {
+  const Bytes pk = commit.txns.empty() ? Bytes() : commit.txns[0].pk;
+  if (!IsInTree(pk)) {
+    CommitResult result = co_await SubmitToTrunk(commit);
+    if (result.status.code() != Code::kInvalidArgument || !IsInTree(pk)) {
+      co_return result;
+    }
+  }
+  for (const Txn& txn : commit.txns) {
+    watcher_.Used(txn.pk);
+  }
+  co_return co_await tree_.Submit(&commit);
+}
+
+Task<CommitResult> ClusterClient::SubmitToTrunk(Commit commit) {
   return IsWide(options_.write_level) ? SubmitWidely(std::move(commit), Deadline())
                                       : SubmitToMajority(std::move(commit), Deadline());
 }

@@ -10,6 +10,7 @@ using replication::Method;
 
 Task<Status> ClusterClient::Sync() {
   co_await keys_.Sync();
+  KVFS_CO_RETURN_IF_ERROR(tree_.Sync());
   const env::Deadline deadline = Deadline();
   std::vector<env::NodeId> synced;
   Status last;

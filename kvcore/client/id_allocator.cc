@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "kvcore/model/cluster_items.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/proto/storage.pb.h"
 
 namespace kvfs::client {
@@ -206,6 +207,9 @@ Task<Result<uint64_t>> IdAllocator::FetchAdd(Counter counter, uint64_t count,
 }
 
 Task<Result<std::optional<Item>>> IdAllocator::Read(ItemKey key, env::Deadline deadline) {
+  if (parts_.items->derives_tree() && !replication::IsTrunkPk(key.pk)) {
+    co_return co_await parts_.items->Get(std::move(key));
+  }
   std::vector<Bytes> cks(1, key.ck);
   auto items = co_await parts_.coordinator->Read(std::move(key.pk), std::move(cks), deadline);
   if (!items.ok()) {
@@ -223,6 +227,12 @@ Task<Status> IdAllocator::WriteIf(Bytes pk, Assert precondition, uint64_t number
   txn.may_use_reserve = true;  // freeing space on a full disk can need new numbers
   txn.writes.push_back({Write::Kind::kPut, precondition.ck, value.SerializeAsString()});
   txn.asserts.push_back(std::move(precondition));
+  if (parts_.items->derives_tree() && !replication::IsTrunkPk(txn.pk)) {
+    Commit commit;
+    commit.txns.push_back(std::move(txn));
+    commit.may_use_reserve = commit.needs_majority = true;
+    co_return (co_await parts_.items->Submit(std::move(commit))).status;
+  }
   const OpId op = parts_.ops->Begin();
   const CommitResult result = co_await parts_.coordinator->Submit(
       std::move(txn), op, /*first_attempt=*/true, /*sync=*/true, deadline);

@@ -15,6 +15,7 @@
 #include <mutex>
 #include <optional>
 
+#include "kvcore/client/api/client.h"
 #include "kvcore/client/api/types.h"
 #include "kvcore/client/inode_reserve.h"
 #include "kvcore/client/session/op_tracker.h"
@@ -41,6 +42,7 @@ class IdAllocator {
   struct Parts {
     replication::Coordinator* coordinator = nullptr;
     OpTracker* ops = nullptr;
+    Client* items = nullptr;          // for the counter of a realm, where the tree is derived
     InodeReserve* reserve = nullptr;  // may be null
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;

@@ -13,7 +13,8 @@ Result<ExactItem> ExactItem::Read(replication::LocalStore* store, const TreeStor
   constexpr uint32_t kMaxSides = 1000;
   ExactItem item;
   item.key_ = key;
-  KVFS_ASSIGN_OR_RETURN(item.trunk_, replication::StoreItems(store).Get(key));
+  KVFS_ASSIGN_OR_RETURN(item.trunk_,
+                        replication::StoreItems(store).Get({LocksPkOf(key.pk), key.ck}));
   KVFS_ASSIGN_OR_RETURN(client::ScanPage page,
                         tree.Scan(key.pk, key.ck, replication::PrefixEnd(key.ck), kMaxSides));
   item.journal_ = std::move(page.items);
@@ -45,7 +46,7 @@ std::optional<client::Item> ExactItem::Shown() const {
 }
 
 client::Txn ExactItem::ToTrunk(const client::Write& write) const {
-  client::Txn txn{.pk = key_.pk, .asserts = {}, .writes = {write}};
+  client::Txn txn{.pk = LocksPkOf(key_.pk), .asserts = {}, .writes = {write}};
   txn.asserts.push_back(
       {.kind = client::Assert::Kind::kVersion, .ck = key_.ck, .version = trunk_version()});
   return txn;

@@ -10,8 +10,12 @@
 #include <vector>
 
 #include "kvcore/journal/log/tree_store.h"
+#include "kvcore/model/cluster_items.h"
 
 namespace kvfs::journal {
+
+// Returns the key of the trunk that holds the locks of a key of the tree.
+inline Bytes LocksPkOf(ByteView pk) { return Bytes(replication::kLocksPk).append(pk); }
 
 class ExactItem {
  public:

@@ -60,16 +60,19 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
   }
   KVFS_CO_ASSIGN_OR_RETURN(auto cluster, co_await client::ClusterClient::Open(
                                              options.cluster, std::move(cluster_id), parts));
+  const std::function<bool()> is_converted = [replicator] { return !replicator->is_converting(); };
+  (void)co_await shared.changed->Await(is_converted, env::kUntilWoken);
   const std::function<bool()> is_warm = [replicator] {
     return replicator->mode() != Mode::kCatchingUp;
   };
   (void)co_await shared.changed->Await(is_warm, options.warm_up_micros);
   // The first inode number takes round trips, or a second offline. No program should wait for it.
   const Result<uint64_t> reserved = parts.reserve != nullptr ? parts.reserve->Left() : 0;
-  if ((reserved.ok() && *reserved > 0) || shared.progress->ReachesMajority()) {
+  if (options.takes_inodes &&
+      ((reserved.ok() && *reserved > 0) || shared.progress->ReachesMajority())) {
     (void)(co_await cluster->AllocateInode()).ok();
   }
-  if (shared.journal->tree() != nullptr) {
+  if (shared.journal->has_rules()) {
     co_return std::unique_ptr<LocalFirstClient>(
         std::make_unique<DerivedClient>(options, replicator, std::move(peers), std::move(cluster)));
   }
@@ -384,12 +387,12 @@ Task<CommitResult> LocalFirstClient::Route(client::Commit* commit) {
   co_return co_await SubmitWithChunks(commit);
 }
 
-Task<CommitResult> LocalFirstClient::SubmitWithChunks(client::Commit* commit) {
-  CommitResult result = co_await SubmitToJournal(commit);
+Task<CommitResult> LocalFirstClient::SubmitWithChunks(client::Commit* commit, Author author) {
+  CommitResult result = co_await SubmitToJournal(commit, MissingChunks::kFail, author);
   if (result.status.code() == Code::kNotFound && shared_.caches()) {
     result.status = co_await replicator_->cache()->ReferToAbsent(commit);
     if (result.status.ok()) {
-      result = co_await SubmitToJournal(commit, MissingChunks::kSkip);
+      result = co_await SubmitToJournal(commit, MissingChunks::kSkip, author);
     }
   } else if (result.status.code() == Code::kNotFound) {
     std::map<client::ChunkId, Bytes> bytes;
@@ -397,20 +400,20 @@ Task<CommitResult> LocalFirstClient::SubmitWithChunks(client::Commit* commit) {
     if (!supplied.ok()) {
       co_return FailedCommit(supplied);
     }
-    result = co_await SubmitToJournal(commit);
+    result = co_await SubmitToJournal(commit, MissingChunks::kFail, author);
   }
   co_return result;
 }
 
 Task<CommitResult> LocalFirstClient::SubmitToJournal(const client::Commit* commit,
-                                                     MissingChunks missing) {
-  CommitResult result = co_await replicator_->Append(commit, missing);
+                                                     MissingChunks missing, Author author) {
+  CommitResult result = co_await replicator_->Append(commit, missing, author);
   // A state transfer has begun since Submit() looked at the keys.
   for (int64_t waited = 0; result.status.code() == Code::kUnavailable && !shared_.is_closing() &&
                            waited < options_.cluster.timeout_micros;
        waited += kTransferPollMicros) {
     co_await env::SleepFor(shared_.scheduler, kTransferPollMicros);
-    result = co_await replicator_->Append(commit, missing);
+    result = co_await replicator_->Append(commit, missing, author);
   }
   if (result.status.ok() && commit->sync) {
     if (const Status held = co_await AwaitPeers(); !held.ok()) {

@@ -19,6 +19,7 @@ struct LocalFirstOptions {
   bool sync_majority = false;
   // How long Open() waits for a node that is catching up.
   int64_t warm_up_micros = 10'000'000;
+  bool takes_inodes = true;  // false if nobody will call AllocateInode()
   client::ClusterClientOptions cluster;
 };
 
@@ -118,9 +119,10 @@ class LocalFirstClient : public client::ForwardingClient, public client::LocalRe
 
   virtual Task<client::CommitResult> Route(client::Commit* commit);
   // Appends the commit to the journal, after getting the chunks that it refers to.
-  Task<client::CommitResult> SubmitWithChunks(client::Commit* commit);
+  Task<client::CommitResult> SubmitWithChunks(client::Commit* commit, Author author = {});
   Task<client::CommitResult> SubmitToJournal(const client::Commit* commit,
-                                             MissingChunks missing = MissingChunks::kFail);
+                                             MissingChunks missing = MissingChunks::kFail,
+                                             Author author = {});
   Task<client::CommitResult> SubmitToTrunk(const client::Commit* commit, bool is_strong);
   // Fetches the chunks that the commit refers to and this node lacks into `bytes`.
   Task<Status> SupplyChunks(client::Commit* commit, std::map<client::ChunkId, Bytes>* bytes);

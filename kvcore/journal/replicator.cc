@@ -18,7 +18,7 @@ constexpr int64_t kMergeNowMicros = 4'000'000;
 // Less than a primary waits for a replica's answer.
 constexpr int64_t kAwaitStreamMicros = 100'000;
 
-uint64_t NewActor(env::Random* random) {
+uint64_t RandomActor(env::Random* random) {
   uint64_t actor = 0;
   while (actor == 0) {
     actor = random->Next();
@@ -60,17 +60,18 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       parts_(std::move(parts)),
       changed_(parts_.clock, parts_.scheduler),
       members_(parts_.placement, parts_.replica->partition_bits()),
-      journal_(NewActor(parts_.random),
+      journal_(RandomActor(parts_.random),
                {.replica = parts_.replica,
                 .chunks = parts_.chunks,
                 .hybrid_clock = parts_.hybrid_clock,
                 .clock = parts_.clock,
                 .scheduler = parts_.scheduler,
-                .rules = rules_,
-                .on_items = [this](const TreePlan& plan) { OnItems(plan); }}),
+                .rules = options_.rules.get(),
+                .on_items = std::bind_front(&Replicator::OnItems, this)}),
       progress_(
           parts_.self, journal_.actor(), &members_, [this] { OnProgress(); }, parts_.clock),
       shared_{.journal = &journal_,
+              .base = &base_,
               .progress = &progress_,
               .members = &members_,
               .changed = &changed_,
@@ -90,7 +91,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       stream_(shared_, {.syncer = &syncer_,
                         .chunks = &chunk_fetcher_,
                         .stash = &stash_,
-                        .copier = &copier_,
+                        .joiner = &joiner_,
                         .tasks = &tasks_,
                         .on_record = [this](const pb::Record& record) { OnRecord(record); },
                         .before_record = [this] { return AwaitListener(); }}),
@@ -106,6 +107,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
 Status Replicator::Open() {
   KVFS_RETURN_IF_ERROR(journal_.Load());
   OnLayoutChanged();  // the previous process may have ended before it marked the journal incomplete
+  KVFS_RETURN_IF_ERROR(is_enabled() ? base_.Load() : Status::Ok());
   KVFS_RETURN_IF_ERROR(stash_.Load());
   KVFS_RETURN_IF_ERROR(audit_.Load());
   KVFS_RETURN_IF_ERROR(is_enabled() ? cache_.Load() : Status::Ok());
@@ -113,7 +115,7 @@ Status Replicator::Open() {
   KVFS_RETURN_IF_ERROR(is_enabled() ? pruner_.Load() : Status::Ok());
   const Journal::Extent extent = journal_.extent();
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
-  progress_.Advance(Stage::kMerged, rules_ == nullptr ? extent.pruned : Frontier());
+  progress_.Advance(Stage::kMerged, is_derived() ? Frontier() : extent.pruned);
   progress_.Advance(Stage::kMerged, extent.floor);
   progress_.Advance(Stage::kPruned, extent.pruned);
   progress_.Advance(Stage::kFloor, extent.floor);
@@ -127,15 +129,13 @@ void Replicator::Start() {
   parts_.jobs->scheduler()->AllowIdle();
   tasks_.Post(env::Priority::kForeground, [this] { return ForwardWakeUps(); });
   tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
-  if (rules_ == nullptr) {
-    tasks_.Post(env::Priority::kForeground, [this] { return feeder_.Run(); });
-  } else {
-    tasks_.Post(env::Priority::kForeground, [this] { return TrackMajority(); });
-  }
+  tasks_.Post(env::Priority::kForeground,
+              [this] { return is_derived() ? TrackMajority() : feeder_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return forwarder_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
-  if (rules_ == nullptr) {
-    tasks_.Post(env::Priority::kForeground, [this] { return audit_.Run(); });
+  tasks_.Post(env::Priority::kForeground, [this] { return audit_.Run(); });
+  if (journal_.has_rules()) {
+    tasks_.Post(env::Priority::kForeground, [this] { return converter_.Run(); });
   }
   tasks_.Post(env::Priority::kForeground, [this] { return RunUpkeep(); });
 }
@@ -155,6 +155,14 @@ void Replicator::OnProgress() {
   changed_.Notify();  // first, so that a record leaves before other jobs start
   env::Wake(parts_.jobs);
 }
+
+void Replicator::OnConverted() {
+  tasks_.Post(env::Priority::kForeground, [this] { return TrackMajority(); });
+  OnProgress();
+  Notify(std::vector<client::Change>(1));
+}
+
+uint64_t Replicator::NewActor() const { return RandomActor(parts_.random); }
 
 Task<void> Replicator::ForwardWakeUps() {
   while (!closing_) {
@@ -212,7 +220,7 @@ Task<void> Replicator::RunUpkeep() {
     ReportCatchUp(before, updated);
     const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
     env::Job(parts_.jobs, kFetchJob).ReportPass(fetched, kMaintainMicros);
-    if (rules_ != nullptr) {
+    if (is_derived()) {
       const Result<bool> kept = co_await keeper_.Process();
       env::Job(parts_.jobs, kKeepJob).ReportPass(kept, kMaintainMicros);
     }
@@ -370,9 +378,8 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
     reply.set_is_enabled(is_enabled());
     co_return reply.SerializeAsString();
   }
-  if (request.has_tree() && rules_ != nullptr) {
-    KVFS_CO_ASSIGN_OR_RETURN(const pb::TreePage page, co_await copier_.Serve(from, request.tree()));
-    co_return page.SerializeAsString();
+  if (request.has_tree() || request.has_base_page()) {
+    co_return co_await ServePage(from, &request);
   }
   if (request.progress().session() == 0) {
     co_return Status::InvalidArgument("invalid message from a peer: missing session");
@@ -384,9 +391,37 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   }
   const Status enabled = co_await Enable();
   KVFS_CO_RETURN_IF_ERROR(enabled);
-  KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await server_.Serve(from, std::move(request)));
+  const std::function<bool()> is_ready = [this] { return !is_converting(); };
+  (void)co_await changed_.Await(is_ready, kMaintainMicros);
+  const bool has_base = request.has_base();
+  if (has_base != is_derived()) {
+    co_return Status::Unavailable("only one of the two has converted to feature level 3 so far");
+  }
+  KVFS_CO_RETURN_IF_ERROR(has_base ? joiner_.Note(from, request.base()) : Status::Ok());
+  KVFS_CO_ASSIGN_OR_RETURN(auto reply, co_await server_.Serve(from, std::move(request)));
+  if (has_base != is_derived()) {
+    co_return Status::Busy("this node has just converted its store");
+  }
+  if (has_base) {
+    *reply.mutable_base() = base_.state();
+  }
   stream_.Connect(from);
   co_return reply.SerializeAsString();
+}
+
+Task<Result<Bytes>> Replicator::ServePage(env::NodeId from, const pb::FetchRequest* request) {
+  constexpr size_t kBasePageBytes = 512U << 10;
+  if (!is_derived()) {
+    co_return Status::Unavailable("this node has not converted to feature level 3 yet");
+  }
+  if (request->has_tree()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const pb::TreePage page,
+                             co_await copier_.Serve(from, request->tree()));
+    co_return page.SerializeAsString();
+  }
+  const size_t bytes = std::min<size_t>(kBasePageBytes, options_.max_fetch_bytes);
+  KVFS_CO_ASSIGN_OR_RETURN(const pb::BasePage page, base_.ReadPage(request->base_page(), bytes));
+  co_return page.SerializeAsString();
 }
 
 // ---- State ----
@@ -412,8 +447,15 @@ Replicator::Mode Replicator::mode() const {
 
 Replicator::Summary Replicator::Summarize() const {
   const Journal::Extent extent = journal_.extent();
-  const Frontier merged = rules_ == nullptr ? extent.pruned : progress_.Own(Stage::kMerged);
-  return {.mode = mode(), .unmerged = Distance(extent.applied, merged), .peers = lag_.Measure()};
+  const Frontier merged = is_derived() ? progress_.Own(Stage::kMerged) : extent.pruned;
+  Summary summary{.mode = mode(),
+                  .unmerged = Distance(extent.applied, merged),
+                  .peers = lag_.Measure(),
+                  .conversion = converter_.progress()};
+  for (PeerLag& peer : summary.peers) {  // the base counts as one change
+    peer.behind.changes += is_derived() && !base_.IsSharedWith(peer.node) ? 1 : 0;
+  }
+  return summary;
 }
 
 std::optional<Frontier> Replicator::OverdueRecords(const Frontier& merged) {
@@ -428,19 +470,23 @@ bool Replicator::HasUnmergedRecords() const {
   return !CoversAll(progress_.Own(Stage::kMerged), journal_.extent().applied);
 }
 
+bool Replicator::HasBaseOf(env::NodeId node) const {
+  return node == parts_.self || !is_derived() || joiner_.HasMet(node);
+}
+
 bool Replicator::IsBehindPeers() const {
   return is_enabled() &&
          std::ranges::any_of(progress_.ReachableMembers(), [this](env::NodeId node) {
-           return !journal_.HasApplied(progress_.OfPeer(node, Stage::kDurable));
+           return !journal_.HasApplied(progress_.OfPeer(node, Stage::kDurable)) || !HasBaseOf(node);
          });
 }
 
 // ---- For LocalFirstClient ----
 
 Task<replication::CommitResult> Replicator::Append(const replication::Commit* commit,
-                                                   MissingChunks missing) {
+                                                   MissingChunks missing, Author author) {
   co_await throttle_.Admit();
-  replication::CommitResult result = co_await journal_.Append(commit, missing);
+  replication::CommitResult result = co_await journal_.Append(commit, missing, author);
   if (!result.status.ok()) {
     result.versions.clear();
   } else if (!commit->sync) {
@@ -491,9 +537,12 @@ Task<Status> Replicator::CatchUp(int64_t deadline) {
   for (const env::NodeId node : heard) {
     JoinInto(&target, progress_.OfPeer(node, Stage::kDurable));
   }
+  const auto has_target = [&] {
+    return journal_.HasApplied(target) &&
+           std::ranges::all_of(heard, std::bind_front(&Replicator::HasBaseOf, this));
+  };
   const std::function<bool()> is_decided = [&] {
-    return journal_.HasApplied(target) || !progress_.ReachesMajority() ||
-           progress_.IsFull(parts_.self);
+    return has_target() || !progress_.ReachesMajority() || progress_.IsFull(parts_.self);
   };
   (void)co_await changed_.Await(is_decided, deadline - shared_.Now());
   if (progress_.IsFull(parts_.self) && !journal_.HasApplied(target)) {
@@ -501,7 +550,8 @@ Task<Status> Replicator::CatchUp(int64_t deadline) {
   }
   const bool has_majority = members_.Get()->electorate.HasMajority(
       [&](env::NodeId node) { return heard.contains(node); });
-  co_return has_majority&& journal_.HasApplied(target) ? Status::Ok() : NoMajorityError();
+  const bool is_done = has_majority && has_target();
+  co_return is_done ? Status::Ok() : NoMajorityError();
 }
 
 void Replicator::SetListener(uint64_t session, client::ChangeListener listener) {
@@ -539,12 +589,23 @@ void Replicator::Notify(const std::vector<client::Change>& changes) {
   }
 }
 
-void Replicator::OnItems(const TreePlan& plan) {
+void Replicator::OnItems(const TreePlan& plan, uint64_t session, const replication::Commit* own) {
+  parts_.on_items(plan, session);
   if (own_session_ == 0 || plan.items.empty()) {
     return;
   }
+  std::set<std::pair<ByteView, ByteView>> known;  // to the mount
+  for (const replication::Txn& txn :
+       own != nullptr ? std::span(own->txns) : std::span<const replication::Txn>()) {
+    for (const replication::Write& write : txn.writes) {
+      known.emplace(txn.pk, write.ck);
+    }
+  }
   std::vector<client::Change> changes;
   for (const auto& [name, value] : plan.items) {
+    if (known.contains({name.first, name.second})) {
+      continue;
+    }
     if (changes.empty() || changes.back().pk != name.first) {
       changes.push_back({name.first, {}, /*is_from_journal=*/true});
     }
@@ -552,11 +613,13 @@ void Replicator::OnItems(const TreePlan& plan) {
     changes.back().values.push_back(value.has_value() ? std::optional<ByteView>(*value)
                                                       : std::nullopt);
   }
-  Notify(changes);
+  if (!changes.empty()) {
+    Notify(changes);
+  }
 }
 
 void Replicator::OnRecord(const pb::Record& record) {
-  if (own_session_ == 0 || rules_ != nullptr) {
+  if (own_session_ == 0 || is_derived()) {
     return;
   }
   std::vector<client::Change> changes;
@@ -584,7 +647,8 @@ Task<Status> Replicator::AdmitTrunk(Bytes merged) {
   KVFS_CO_RETURN_IF_ERROR(enabled);
   // Otherwise no mount relies on the order in which this replica changes.
   const std::function<bool()> is_safe = [&] {
-    return (!is_completing_ && mode() != Mode::kLocal) || journal_.HasApplied(records);
+    return is_derived() || (!is_completing_ && mode() != Mode::kLocal) ||
+           journal_.HasApplied(records);
   };
   const bool is_in_order = co_await changed_.Await(is_safe, kAwaitStreamMicros);
   if (is_in_order) {
@@ -610,10 +674,10 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
     forwarder_.Note(*request);
   }
   const uint64_t session = own_session_;
-  if (session == 0) {
+  if (session == 0 || (is_derived() && !pk.starts_with(replication::kLocksPk))) {
     return;
   }
-  if (mode() == Mode::kLocal) {
+  if (mode() == Mode::kLocal && !is_derived()) {
     lagging_keys_.OnTrunkChanged(pk, request);
   }
   if (request == nullptr || AddsDueJob(*request, parts_.clock->WallNanos() / 1'000'000)) {
@@ -623,7 +687,7 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
       job_listener_();
     }
   }
-  std::vector<client::Change> changes(1, {pk, {}});
+  std::vector<client::Change> changes(1, {Bytes(replication::OwnerOfLocks(pk)), {}});
   if (request == nullptr) {
     Notify(changes);
     return;
@@ -648,7 +712,7 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
 }
 
 Task<Status> Replicator::MergeNow(Bytes pk) {
-  if (!is_enabled()) {
+  if (!is_enabled() || is_derived()) {
     co_return Status::Ok();
   }
   co_return co_await feeder_.Flush(std::move(pk), shared_.Now() + kMergeNowMicros);

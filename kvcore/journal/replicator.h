@@ -12,6 +12,7 @@
 #include "kvcore/client/api/client.h"
 #include "kvcore/env/random.h"
 #include "kvcore/journal/cache/thin_cache.h"
+#include "kvcore/journal/sync/converter.h"
 #include "kvcore/journal/sync/drop_queue.h"
 #include "kvcore/journal/sync/job_index.h"
 #include "kvcore/journal/sync/journal_stream.h"
@@ -38,9 +39,10 @@ struct ReplicatorOptions {
   uint32_t max_fetch_bytes = kMaxFetchBytes;
   // The size of the cache, while the layout has this node as a thin member.
   uint64_t cache_bytes = uint64_t{10} << 30;
-  // If set, the tree is derived by these rules. All members must have had them since the cluster
-  // began, so only tests set them.
+  // How the tree is derived from feature level 3 on. Without them the node never converts.
   std::shared_ptr<const client::TreeRules> rules{};
+  // Receives the progress of the conversion. Must not wait; may be empty.
+  std::function<void(const std::string&)> log{};
 };
 
 class Replicator final : public replication::JournalHooks {
@@ -63,7 +65,10 @@ class Replicator final : public replication::JournalHooks {
     // Writes the store format that older releases refuse. Called before the journal's first write.
     std::function<Status()> raise_format;
     ChunkAudit::Compare compare_chunks;
-    std::function<bool()> has_branches;  // see Pruner
+    std::function<bool()> has_branches;       // see Pruner
+    std::function<Task<void>()> close_trunk;  // see Converter
+    // Told of the items of a derived tree that a record of the client `session`, or 0, changes.
+    std::function<void(const TreePlan&, uint64_t session)> on_items;
   };
 
   // How a local-first mount on this node can use the replica.
@@ -77,6 +82,7 @@ class Replicator final : public replication::JournalHooks {
     Mode mode = Mode::kRemote;
     uint64_t unmerged = 0;  // commits that this node's trunk may still lack
     std::vector<PeerLag> peers;
+    Converter::Progress conversion{};
   };
 
   Replicator(const ReplicatorOptions& options, Parts parts);
@@ -97,8 +103,12 @@ class Replicator final : public replication::JournalHooks {
 
   // Call it after each change of the layouts in force, and before the next one.
   void OnLayoutChanged();
+  void OnLevelChanged() { OnProgress(); }
 
   bool is_enabled() const { return journal_.is_enabled(); }
+  bool is_derived() const { return journal_.tree() != nullptr; }
+  // Whether the store is being converted, or is about to be.
+  bool is_converting() const { return converter_.is_due(); }
   Mode mode() const;
   Summary Summarize() const;
   // Whether this node has records that the trunk may lack.
@@ -121,7 +131,10 @@ class Replicator final : public replication::JournalHooks {
   ThinCache* cache() { return &cache_; }
   // Appends the commit to the journal, and makes it durable if it asks for that.
   Task<replication::CommitResult> Append(const replication::Commit* commit,
-                                         MissingChunks missing = MissingChunks::kFail);
+                                         MissingChunks missing = MissingChunks::kFail,
+                                         Author author = {});
+  void SyncSoon() { syncer_.SyncSoon(); }
+  uint64_t NewActor() const;
   Task<Status> Sync() { return syncer_.SyncNow(); }
   // On a thin member, asks the reachable members in the background which records they have.
   void AskForNews();
@@ -129,6 +142,8 @@ class Replicator final : public replication::JournalHooks {
   Task<bool> AwaitStash(int64_t timeout_micros);
   // Waits until this node has every record that a majority had when it was called.
   Task<Status> CatchUp(int64_t deadline);
+  // Calls the reachable members. Returns those that answered, and this node.
+  Task<std::set<env::NodeId>> ExchangeProgress();
   // Reports the changes of the local replica, except those by the cluster client `session` and by
   // Append(). An empty listener ends it; no call runs after that returns.
   void SetListener(uint64_t session, client::ChangeListener listener);
@@ -146,6 +161,7 @@ class Replicator final : public replication::JournalHooks {
  private:
   // Whether the layouts in force leave this node out, or give it only a part of the keys.
   bool IsAbsent() const;
+  bool HasBaseOf(env::NodeId node) const;
   Task<Status> Enable();
   // Returns whether the node has enabled the journal.
   Task<Result<bool>> Probe(env::NodeId node);
@@ -153,8 +169,6 @@ class Replicator final : public replication::JournalHooks {
   // Tells the jobs that wait for `changed_` when the node stops being idle.
   Task<void> ForwardWakeUps();
   void OnProgress();
-  // Calls the reachable members. Returns those that answered, and this node.
-  Task<std::set<env::NodeId>> ExchangeProgress();
   // Catches up with the stash and the trunk, fetches missing chunks and carries out drops.
   Task<void> RunUpkeep();
   Task<Status> UpdateCompleteness();
@@ -165,7 +179,10 @@ class Replicator final : public replication::JournalHooks {
   // follow their paths by the changes that the mount is told.
   Task<void> AwaitListener();
   void OnRecord(const pb::Record& record);
-  void OnItems(const TreePlan& plan);
+  void OnItems(const TreePlan& plan, uint64_t session, const replication::Commit* own);
+  void OnConverted();
+  // Answers the requests for pages of a tree or a base.
+  Task<Result<Bytes>> ServePage(env::NodeId from, const pb::FetchRequest* request);
   // Where the tree is derived, a record counts as merged once a majority holds it.
   Task<void> TrackMajority();
   void Notify(const std::vector<client::Change>& changes);
@@ -175,8 +192,8 @@ class Replicator final : public replication::JournalHooks {
   env::StopFlag closing_;
   Signal changed_;
   Members members_;
-  const client::TreeRules* const rules_ = options_.rules.get();
   Journal journal_;
+  BaseStore base_{&journal_};
   Progress progress_;
   const Shared shared_;
   env::TaskSet tasks_;
@@ -186,6 +203,12 @@ class Replicator final : public replication::JournalHooks {
   RecordStash stash_;
   RecordServer server_{shared_, &stash_};
   TreeCopier copier_{shared_, &syncer_, &stash_};
+  BaseJoiner joiner_{shared_, &syncer_, &copier_};
+  Converter converter_{shared_,
+                       {.syncer = &syncer_,
+                        .close_trunk = parts_.close_trunk,
+                        .on_converted = [this] { OnConverted(); },
+                        .log = options_.log}};
   JournalStream stream_;
   TrunkFeeder feeder_;
   TrunkForwarder forwarder_{shared_, parts_.primary};

@@ -12,6 +12,11 @@ inline constexpr char kInodesCk[] = "\x01inodes";  // InodeCounter
 inline constexpr char kNodesCk[] = "\x01nodes";    // InodeCounter
 inline constexpr char kRealmsCk[] = "\x01realm";  // + its number: InodeCounter, where its own begin
 
+// Where the tree is derived, only the partition keys that begin with kClusterPk stay in the trunk.
+inline constexpr char kExactPk[] = "cluster-exact";
+inline constexpr char kExactCk[] = "\x01";           // the latest exact record
+inline constexpr char kLocksPk[] = "cluster-locks";  // + a partition key of the tree: its locks
+
 inline constexpr uint64_t kFirstInode = (uint64_t{1} << 32) + 1;  // below: the root, and nobody's
 
 // Of a realm, under the partition key of its number: InodeCounter of what its clients make.

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/model/cluster_items.h"
 
 namespace kvfs::replication {
 namespace {
@@ -108,6 +109,18 @@ Bytes BranchPrefix(ByteView pk) { return PrefixIn(kBranchSpace, PlaceOf(pk), pk)
 std::pair<Bytes, Bytes> BranchRange() {
   const Bytes begin(1, kBranchSpace);
   return {begin, PrefixEnd(begin)};
+}
+
+Bytes TreePrefix(ByteView pk) {
+  Bytes key{kJournalSpace, 't'};
+  PutLengthPrefixed(&key, pk);
+  return key;
+}
+
+bool IsTrunkPk(ByteView pk) { return pk.starts_with(kClusterPk); }
+
+ByteView OwnerOfLocks(ByteView pk) {
+  return pk.substr(pk.starts_with(kLocksPk) ? ByteView(kLocksPk).size() : 0);
 }
 
 Bytes NodeLocalKey(ByteView name) {

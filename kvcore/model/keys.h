@@ -96,6 +96,12 @@ bool IsBranchOutcomeCk(ByteView ck);
 std::pair<OpId, uint64_t> DecodeBranchOutcomeCk(ByteView ck);
 
 Bytes NodeLocalKey(ByteView name);
+// Where the tree is derived, this takes the place of PkPrefix().
+Bytes TreePrefix(ByteView pk);
+// Whether the key is one of the store's own, which stay in the trunk where the tree is derived.
+bool IsTrunkPk(ByteView pk);
+// Returns the key of the tree whose locks `pk` holds, or else `pk`.
+ByteView OwnerOfLocks(ByteView pk);
 Bytes ChunkPrefix(const ChunkId& id);
 Bytes ChunkDataKey(const ChunkId& id);
 Bytes ChunkRefKey(const ChunkId& id, const ChunkRef& ref);

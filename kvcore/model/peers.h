@@ -52,6 +52,8 @@ enum class Method : uint8_t {
   kJournalMerge = 43,
   kJournalProgress = 44,  // as kJournalFetch, but without records and so on the request lane
   kJournalChunk = 45,     // a chunk of a record, as a delta if possible
+  kTreeRead = 46,         // of a client, where the tree is derived
+  kTreeCommit = 47,
 };
 
 // What may be passed on: it is the same for all homes, and does no harm if it comes twice.
@@ -76,6 +78,8 @@ class Peers {
   virtual int64_t RoundTripTo(env::NodeId /*node*/) { return 0; }
   // Returns the highest feature level that the cluster is known to have.
   virtual FeatureLevel feature_level() const { return kBaseFeatureLevel; }
+  // Whether any node is known to derive its tree. That never ends.
+  virtual bool derives_tree() const { return false; }
 };
 
 }  // namespace kvfs::replication

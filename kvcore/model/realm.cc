@@ -51,7 +51,10 @@ bool HasNumberOf(ByteView pk, const Realm& realm) {
 }
 
 Result<bool> IsMarked(ItemSource* items, ByteView pk, const Realm& realm) {
-  KVFS_ASSIGN_OR_RETURN(const auto stored, items->Read(PkPrefix(pk) + kRealmCk));
+  KVFS_ASSIGN_OR_RETURN(auto stored, items->Read(PkPrefix(pk) + kRealmCk));
+  if (!stored.has_value()) {
+    KVFS_ASSIGN_OR_RETURN(stored, items->Read(TreePrefix(pk) + kRealmCk));
+  }
   if (!stored.has_value()) {
     return false;
   }

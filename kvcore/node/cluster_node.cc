@@ -7,6 +7,7 @@
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/node/local_first.h"
 #include "kvcore/node/store/boot_note.h"
 #include "kvcore/node/store/counter_floor.h"
 #include "kvcore/node/store/layout_note.h"
@@ -321,7 +322,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   parts.scheduler = env_.scheduler;
   const auto changed = [watch = watch_.get()](const Bytes& pk, const std::vector<Bytes>& cks,
                                               uint64_t session) {
-    watch->Changed(pk, cks, session);
+    watch->Changed(Bytes(replication::OwnerOfLocks(pk)), cks, session);
   };
   parts.changed = changed;
   primary_ = std::make_unique<replication::ReplicatedPrimary>(primary, parts);
@@ -367,6 +368,9 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   if (Status opened = journal_->Open(); !opened.ok()) {
     rpc_.reset();
     co_return opened;
+  }
+  if (journal_->is_derived()) {
+    rpc_->NoteDerivedTree();
   }
   if (gossip_ != nullptr) {
     gossip_->Start();  // says where the others are reached
@@ -424,7 +428,12 @@ Status ClusterNode::OpenFeatures() {
                            .clock = env_.clock,
                            .scheduler = env_.scheduler,
                            .jobs = &jobs_,
-                           .update_identity = std::bind_front(&ClusterNode::UpdateIdentity, this)});
+                           .update_identity = std::bind_front(&ClusterNode::UpdateIdentity, this),
+                           .on_level = [this] {
+                             if (journal_ != nullptr) {
+                               journal_->OnLevelChanged();
+                             }
+                           }});
   rpc_->AddInspector(features_.get());
   return features_->Open(identity_);
 }
@@ -434,6 +443,7 @@ void ClusterNode::StartRouter() {
                    .storage = storage_.get(),
                    .anti_entropy = &sums_,
                    .journal = journal_.get(),
+                   .tree = tree_server_.get(),
                    .watch = watch_.get(),
                    .layouts = keeper_.get(),
                    .access = access_.get(),
@@ -479,12 +489,38 @@ void ClusterNode::CreateJournal() {
     const auto branches = replica_->branches.List({}, 1);
     return !branches.ok() || !branches->empty();
   };
+  parts.close_trunk = [this] { return CloseTrunk(); };
+  parts.on_items = std::bind_front(&ClusterNode::TellWatchers, this);
   journal::ReplicatorOptions options = options_.journal;
   if (const uint64_t rate = options_.background_bytes_per_second; rate != 0) {
     options.max_fetch_bytes = std::min<uint64_t>(options.max_fetch_bytes, rate / 4);  // no bursts
   }
   journal_ = std::make_unique<journal::Replicator>(options, std::move(parts));
   replica_->store.set_journal(journal_.get());
+  tree_server_ = std::make_unique<journal::TreeServer>(
+      journal_.get(), std::bind_front(&OpenLocalFirstClient, this, nullptr));
+}
+
+Task<void> ClusterNode::CloseTrunk() {
+  constexpr int64_t kLookMicros = 5'000;
+  rpc_->NoteDerivedTree();
+  while (router_.tree_transactions() > 0 && !stopping_) {
+    co_await env::SleepFor(env_.scheduler, kLookMicros);
+  }
+}
+
+void ClusterNode::TellWatchers(const journal::TreePlan& plan, uint64_t session) {
+  if (watch_->watchers() == 0) {
+    return;
+  }
+  for (auto item = plan.items.begin(); item != plan.items.end();) {
+    const Bytes& pk = item->first.first;
+    std::vector<Bytes> cks;
+    for (; item != plan.items.end() && item->first.first == pk; ++item) {
+      cks.push_back(item->first.second);
+    }
+    watch_->Changed(pk, cks, session);
+  }
 }
 
 Status ClusterNode::UpdateIdentity(const std::function<void(Identity*)>& change) {
@@ -728,6 +764,7 @@ Task<void> ClusterNode::Stop() {
     Task<void> features = features_->Close();
     Task<void> journal = journal_->Close();
     co_await rpc_->Close();
+    co_await tree_server_->Close();
     co_await primary;
     co_await rebuilder;
     co_await branches;

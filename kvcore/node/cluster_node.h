@@ -194,6 +194,9 @@ class ClusterNode {
   Task<Status> RecoverFromRollback(env::NodeId witness);
   void StartRouter();
   void CreateJournal();
+  // See journal::Converter.
+  Task<void> CloseTrunk();
+  void TellWatchers(const journal::TreePlan& plan, uint64_t session);
   void CreateAntiEntropy();
   void CreateRebalancing();
   bool IsAlive(env::NodeId node) const;
@@ -250,6 +253,7 @@ class ClusterNode {
   std::unique_ptr<replication::ChunkCopy> chunk_copy_;
   std::unique_ptr<replication::Coordinator> coordinator_;
   std::unique_ptr<journal::Replicator> journal_;
+  std::unique_ptr<journal::TreeServer> tree_server_;
   antientropy::Service sums_;
   antientropy::Scrubber scrubber_;
   std::unique_ptr<antientropy::AntiEntropy> anti_entropy_;

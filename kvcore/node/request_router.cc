@@ -17,7 +17,7 @@ Task<Result<Bytes>> Ready(Result<Bytes> reply) { co_return reply; }
 bool IsEvent(replication::Method method) {
   using enum replication::Method;
   return method == kAdmin || method == kRedeem || method == kSubmit || method == kPutChunk ||
-         method == kBranchPush || method == kBranchInstall;
+         method == kBranchPush || method == kBranchInstall || method == kTreeCommit;
 }
 
 }  // namespace
@@ -111,6 +111,12 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
   if (journal::Replicator::Serves(method)) {
     return services_.journal->Handle(from, method, std::move(body));
   }
+  if (journal::TreeServer::Serves(method)) {
+    return services_.tree->Handle(method, std::move(body), realm);
+  }
+  if (method == Method::kSubmit || (method == Method::kRead && services_.peers->derives_tree())) {
+    return UseTrunk(from, method, std::move(body), realm);
+  }
   if (method == Method::kRelay) {
     return Relay(from, std::move(body));
   }
@@ -133,6 +139,21 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
     return Administer(std::move(body));
   }
   return services_.replication->Handle(from, method, std::move(body), realm);
+}
+
+Task<Result<Bytes>> RequestRouter::UseTrunk(env::NodeId from, Method method, Bytes body,
+                                            replication::Realm realm) {
+  const int counted = replication::IsTrunkPk(PkOf(method, body).value_or(Bytes())) ? 0 : 1;
+  tree_transactions_ += counted;  // before the check, so that the conversion cannot miss it
+  Result<Bytes> answer = Status::InvalidArgument("the cluster's files are in a derived tree now");
+  replication::pb::ReadRequest read;
+  if (counted == 0 || !services_.peers->derives_tree() ||
+      (method == Method::kRead && read.ParseFromString(body) && read.cks().empty() &&
+       read.ranges().empty())) {
+    answer = co_await services_.replication->Handle(from, method, std::move(body), realm);
+  }
+  tree_transactions_ -= counted;
+  co_return answer;
 }
 
 Task<Result<Bytes>> RequestRouter::DropChunk(Bytes body, replication::Realm realm) {

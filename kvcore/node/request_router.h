@@ -12,7 +12,7 @@
 #include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/job_board.h"
-#include "kvcore/journal/replicator.h"
+#include "kvcore/journal/tree_server.h"
 #include "kvcore/membership/view.h"
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/access/drop_guard.h"
@@ -45,6 +45,7 @@ class RequestRouter {
     replication::StorageService* storage = nullptr;
     antientropy::Service* anti_entropy = nullptr;
     journal::Replicator* journal = nullptr;
+    journal::TreeServer* tree = nullptr;
     WatchService* watch = nullptr;
     LayoutKeeper* layouts = nullptr;
     AccessKeeper* access = nullptr;  // Null if the cluster has no keys: everything is allowed.
@@ -75,6 +76,8 @@ class RequestRouter {
   Task<Result<Bytes>> Serve(env::NodeId from, Method method, Bytes body);
   void Notify(env::NodeId from, Method method, Bytes body);
 
+  // Counts the running transactions on keys that a derived tree takes over.
+  int tree_transactions() const { return tree_transactions_; }
   const RequestMeters& meters() const { return meters_; }
   const ClientGate& gate() const { return gate_; }
   TraceBook* traces() { return &traces_; }
@@ -85,6 +88,9 @@ class RequestRouter {
   Task<Result<Bytes>> Meter(env::NodeId from, Method method, Bytes body, int64_t waited_micros);
   Task<Result<Bytes>> Dispatch(env::NodeId from, Method method, Bytes body);
 
+  // Reads or writes the trunk, unless the key has moved into a derived tree.
+  Task<Result<Bytes>> UseTrunk(env::NodeId from, Method method, Bytes body,
+                               replication::Realm realm);
   // Drops chunk references for a client that is restricted to the subtree `realm`.
   Task<Result<Bytes>> DropChunk(Bytes body, replication::Realm realm);
   // Runs a request on this node and on others of its datacentre, on behalf of `from`.
@@ -98,6 +104,7 @@ class RequestRouter {
   Services services_;
   AdminHandler admin_;
   RedeemHandler redeem_;
+  std::atomic<int> tree_transactions_{0};
   RequestMeters meters_;
   ClientGate gate_;
   TraceBook traces_;

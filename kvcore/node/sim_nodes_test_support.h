@@ -228,7 +228,7 @@ class SimNodes {
   int losses(size_t number) const { return losses_of_power_[number] + disks_[number]; }
   // Keeps a node's object alive, for a mount that runs on it.
   void Hold(const ClusterNode* node) { held_.insert(node); }
-  void Release(const ClusterNode* node) { held_.erase(node); }
+  void Release(const ClusterNode* node) { held_.erase(held_.find(node)); }
 
   // Destroys dead nodes in which nothing runs any more. Not from within a task.
   void Bury() {
@@ -365,7 +365,7 @@ class SimNodes {
   std::vector<int> losses_of_power_;                 // the same
   std::set<size_t> skipped_ahead_;
   std::vector<Dead> dead_;
-  std::set<const ClusterNode*> held_;
+  std::multiset<const ClusterNode*> held_;
   const bool gossip_;
   const std::function<void(ClusterNodeOptions*)> adjust_;
   SimAddressBook addresses_;

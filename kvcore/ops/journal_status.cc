@@ -17,6 +17,9 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
                                                   : "catching-up");
   status.set_is_paused(node->is_paused());
   status.set_unmerged_changes(summary.unmerged);
+  if (const auto [done, total] = summary.conversion; total > 0) {
+    status.set_converted_percent(static_cast<uint32_t>(100 * done / total));
+  }
   *status.mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->ListStuck());
   auto names = node->NodeNames();
   for (const journal::PeerLag& lag : summary.peers) {

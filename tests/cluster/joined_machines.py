@@ -44,6 +44,8 @@ def eventually(check: Callable[[], object], seconds: float = 60) -> None:
 class JoinedMachines:
     """Machines 1..count with local-first mounts. Create it before starting any thread."""
 
+    environment = ENVIRONMENT
+
     def __init__(self, count: int, make_network: Callable[[int], network.Network] = network.Network,
                  thin: Container[int] = (), options: Sequence[str] = ()) -> None:
         private_machine.enter()
@@ -80,7 +82,7 @@ class JoinedMachines:
     def run(self, machine: int, *command: str | Path, code: int | None = 0) -> subprocess.CompletedProcess:
         """Runs a program on a machine, and checks its exit code unless `code` is None."""
         done = harness.run([*self.network.on(machine), *command], check=False, cwd="/",
-                           stderr=subprocess.PIPE, env={**os.environ, **ENVIRONMENT})
+                           stderr=subprocess.PIPE, env={**os.environ, **self.environment})
         assert code in (None, done.returncode), (
             f"exit {done.returncode} on machine {machine}: {command}\n{done.stdout}{done.stderr}")
         return done

@@ -32,11 +32,11 @@ SETTLE_SECONDS = 30
 class Run:
     """The workloads of one seed. One that fails drops out, and the rest go on."""
 
-    def __init__(self, machines, seed):
+    def __init__(self, machines, seed, workloads=WORKLOADS):
         self.machines = machines
         self.features = machines.features
         self.random = random.Random(seed)
-        kinds = [getattr(apart_workloads, name) for name in WORKLOADS]
+        kinds = [getattr(apart_workloads, name) for name in workloads]
         self.running = [kind(machines, seed) for kind in kinds if kind.works_with(self.features)]
         self.failures = []
         machines.converge()

@@ -96,7 +96,7 @@ class Joined(unittest.TestCase):
         machines.converge()
         machines.separate()
         for machine in 1, 2:
-            machines.shell(machine, "", "echo $M > small; seq $M 99999 > large; echo $M > new; "
+            machines.shell(machine, "", "echo $M > small; seq 1$M 99999 > large; echo $M > new; "
                                         "mkdir twice; echo $M > twice/$M")
         machines.shell(1, "", "rm deleted; rmdir removed")
         machines.shell(2, "", "echo edited > deleted; echo rescued > removed/file")

@@ -16,7 +16,7 @@ CASES = {
     "write": Case("echo edit > f", "chmod 600 f", "f:edit", "rm f", "f:edit"),
     "append": Case("echo d >> f", "echo l >> f", "f:base f:d f:l", "rm f", "f:base f:d f:l"),
     "rename": Case("mv f kept", "echo edit > f", "kept:edit", "rm f", "kept:edit"),
-    "winner": Case("echo d > t", "echo l > t", "f:base t:l t~:d", "mv t f", "f:l t~:d"),
+    "winner": Case("echo d > t", "echo l > t", "f:base t:l t~:d", "mv t f", "f:l t:d"),
     "loser": Case("mkdir t", "echo l > t", "f:base t~:l", "mv t f", "f:l"),
     "union": Case("mkdir d; echo d > d/own", "mkdir d; echo l > d/t", "d/own:d d/t:l f:base",
                   "echo more >> d/t; rm d/t", "d/own:d f:base"),

@@ -28,7 +28,7 @@ class Upgrade(unittest.TestCase):
         self.assert_upgrade_locks_out(self.one_node_after_the_other("0.2"))
 
     def test_from_0_3(self):
-        self.one_node_after_the_other("0.3")
+        self.assert_upgrade_locks_out(self.one_node_after_the_other("0.3"))
 
     def one_node_after_the_other(self, version):
         """Returns the old mount, which still runs."""
@@ -74,7 +74,7 @@ class Upgrade(unittest.TestCase):
         return old_mount
 
     def assert_upgrade_locks_out(self, old_mount):
-        self.assertEqual(json.loads(self.cluster.admin(1, "upgrade", "--json"))["level"], 2)
+        self.assertEqual(json.loads(self.cluster.admin(1, "upgrade", "--json"))["level"], 3)
         self.assertRaises(OSError, os.mkdir, os.path.join(old_mount.path, "refused"))
         self.assertIn("refused a client", "".join(self.cluster.tail(node) for node in (1, 2, 3)))
         old_mount.kill()
@@ -84,7 +84,7 @@ class Upgrade(unittest.TestCase):
         self.cluster.old_nodes = {3, 4}
         self.assertRaisesRegex(AssertionError, "too old", self.cluster.join, 4)
         self.cluster.stop(3)
-        self.assertRaisesRegex(AssertionError, "format 5", self.cluster.start, 3)
+        self.assertRaisesRegex(AssertionError, "format 5|feature level 3", self.cluster.start, 3)
         for node in (1, 2):
             self.cluster.stop(node)
 
@@ -157,6 +157,22 @@ class LocalFirstFrom03(OldHousehold):
 
     def test_one_machine_after_the_other_while_the_rest_write(self):
         self.one_machine_after_the_other_while_the_rest_write()
+        workers = [Worker(self.path(machine, f"upgrade-{machine}")) for machine in (1, 2, 3)]
+        for worker in workers:
+            self.addCleanup(worker.stop.set)
+            os.mkdir(worker.directory)
+            worker.start()
+        self.admin(1, "upgrade")
+        for machine, worker in enumerate(workers, 1):
+            wait_for("the new level", lambda machine=machine: self.features(machine)["level"] == 3)
+            done = len(worker.took)
+            wait_for("work to go on", lambda one=worker, done=done: len(one.took) > done + 1000 or one.failure)
+        for worker in workers:
+            worker.stop.set()
+            worker.join(60)
+            self.assertIsNone(worker.failure)
+        self.assert_one_tree()
+        self.assertIn("no problems", self.admin(1, "fsck").stdout)
 
 
 class LocalFirstFrom02(OldHousehold):
@@ -187,7 +203,7 @@ class LocalFirstFrom02(OldHousehold):
         self.lose(3)
         for machine in (1, 3):
             self.start(machine, harness.BIN)
-        wait_for("the new level", lambda: self.features(1)["level"] == 2)
+        wait_for("the new level", lambda: self.features(1)["level"] == 3)
         wait_for("the file", lambda: test_joining.content(self.path(1, "late")) == "written by 0.2")
         self.programs[2] = self.old
         refused = self.kvfs(2, "join", self.invite(), self.path(2), "--data", self.data(2) + "2", code=1)

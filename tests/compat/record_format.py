@@ -9,6 +9,7 @@
     record_format.py BIN_DIRECTORY history      the same, with an overwritten and deleted tree in history
     record_format.py BIN_DIRECTORY thin         the same, with a cache, a pin and machine-local files
     record_format.py BIN_DIRECTORY half_saved   the same, with files that were removed to be saved again
+    record_format.py BIN_DIRECTORY derived      machines that joined by token, at feature level 3
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
@@ -129,10 +130,27 @@ def record_half_saved() -> None:
         save(fixtures.FORMAT_5, "half_saved", cluster.base, ["node1", "node2"], {"tree": {}})
 
 
+def record_derived() -> None:
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        mounts = cluster.set_up("-o", "trash=3650")
+        cluster.admin(1, "wait-converged")
+        cluster.network.partition([1], [2])
+        wait_until_apart(mounts)
+        for number, mount in enumerate(mounts, 1):
+            harness.run(f"mkdir united; cd united; echo {number} > {number}; echo same > twin",
+                        cwd=mount.path)
+        cluster.network.heal()
+        for mount in mounts:
+            wait_for("the union", lambda mount=mount: len(os.listdir(mount.path + "/united")) == 3, 60)
+        state = diverge(cluster, *mounts, lambda: wait_until_apart(mounts))
+        save(fixtures.FORMAT_5, "derived", cluster.base, ["node1", "node2"], state)
+
+
 def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
                  "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents,
-                 "history": record_history, "thin": record_thin, "half_saved": record_half_saved}
+                 "history": record_history, "thin": record_thin, "half_saved": record_half_saved,
+                 "derived": record_derived}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

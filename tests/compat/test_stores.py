@@ -22,7 +22,7 @@ def for_each_release(test):
     return run_all
 
 
-class Stores(unittest.TestCase):
+class StoreChecks(unittest.TestCase):
     # No mount here has the option trash=DAYS, so the recorded trash never expires.
     maxDiff = None
 
@@ -65,6 +65,27 @@ class Stores(unittest.TestCase):
         done = run([*mount.on, binary("kvfs-admin"), "fsck", mount.data, "--json"], stderr=None)
         self.assertEqual(json.loads(done.stdout)["problems"], [])
 
+    def check_merged(self, cluster, mounts, state, without=("apart",)):
+        """Checks that the work of both sides of the recorded partition arrives on each mount."""
+        cluster.admin(1, "wait-converged", "--timeout", "120")
+        for mount in mounts:
+            apart = os.path.join(mount.path, "apart")
+            (copy,) = wait_for("the conflict copy", lambda: glob.glob(apart + "/both.conflict-*"), 60)
+            self.assertEqual(sorted(os.listdir(apart)),
+                             ["both", os.path.basename(copy), "left", "right"])
+            self.assertEqual((read(apart + "/both"), read(copy)), ("right\n", "left\n"))
+            self.assertEqual(run([binary("kvfs-admin"), "conflicts", "ancestor", copy]).stdout,
+                             "old\n")
+            for side in ("left", "right"):
+                self.assert_tree(os.path.join(apart, side), state[side])
+            self.assert_tree(mount.path, state["tree"], without=without)
+        self.assert_features_work(mounts[-1], state)
+        self.assert_sound(mounts[0])
+        for mount in mounts:
+            mount.stop()
+
+
+class Stores(StoreChecks):
     def check_standalone(self, release, name, is_encrypted):
         with fixtures.scratch() as base:
             state = fixtures.unpack(release, name, base)
@@ -136,25 +157,6 @@ class Stores(unittest.TestCase):
             self.assert_tree(third, tree)
             mount.stop()
 
-    def check_merged(self, cluster, mounts, state, without=("apart",)):
-        """Checks that the work of both sides of the recorded partition arrives on each mount."""
-        cluster.admin(1, "wait-converged", "--timeout", "120")
-        for mount in mounts:
-            apart = os.path.join(mount.path, "apart")
-            (copy,) = wait_for("the conflict copy", lambda: glob.glob(apart + "/both.conflict-*"), 60)
-            self.assertEqual(sorted(os.listdir(apart)),
-                             ["both", os.path.basename(copy), "left", "right"])
-            self.assertEqual((read(apart + "/both"), read(copy)), ("right\n", "left\n"))
-            self.assertEqual(run([binary("kvfs-admin"), "conflicts", "ancestor", copy]).stdout,
-                             "old\n")
-            for side in ("left", "right"):
-                self.assert_tree(os.path.join(apart, side), state[side])
-            self.assert_tree(mount.path, state["tree"], without=without)
-        self.assert_features_work(mounts[-1], state)
-        self.assert_sound(mounts[0])
-        for mount in mounts:
-            mount.stop()
-
     @for_each_release
     def test_cluster_with_unmerged_work(self, release):
         with fixtures.machines(3) as cluster:
@@ -198,73 +200,6 @@ class Stores(unittest.TestCase):
             cluster.wait_until_all_count()
             self.check_merged(cluster, mounts, state)
 
-    def check_joined(self, directory, level):
-        with fixtures.machines(3, fixtures.JoinedMachines) as cluster:
-            state = fixtures.unpack(directory, "joined", cluster.base)
-            mounts = [cluster.machine(number).start("-o", "trash=0") for number in (1, 2)]
-            cluster.wait_until_all_count()
-            self.assertIn("has expired", cluster.kvfs(3, "join", state["token"], cluster.machine(3).path,
-                                                      "--data", cluster.data(3), check=False))
-            self.assertEqual(cluster.admin(2, "config", "get", "bwlimit").strip(), "100 MiB")
-            self.assertIn(f"kvfs_feature_level {level}\n", cluster.admin(1, "metrics"))
-            self.check_merged(cluster, mounts, state)
-
-    def test_joined_machines_of_0_2(self):
-        self.check_joined(os.path.join(fixtures.RELEASES, "0.2"), level=1)
-
-    def test_joined_machines_of_0_3(self):
-        self.check_joined(os.path.join(fixtures.RELEASES, "0.3"), level=2)
-
-    def test_joined_machines_at_feature_level_2(self):
-        self.check_joined(fixtures.FORMAT_5, level=2)
-
-    def test_database_index_log_and_cycle_of_feature_level_2(self):
-        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
-            fixtures.unpack(fixtures.FORMAT_5, "contents", cluster.base)
-            mounts = [cluster.machine(number).start() for number in (1, 2)]
-            cluster.wait_until_all_count()
-            for number, mount in enumerate(mounts, 1):
-                cluster.kvfs(number, "sync", mount.path)
-            cluster.admin(1, "wait-converged")
-            script = ("cat log; git ls-files; ls -d y/x .git/index*; sqlite3 n.db 'select a from t'; "
-                      "sqlite3 n.conflict-*.db 'select a from t'")
-            self.assertEqual(harness.run(["sh", "-ec", script], cwd=mounts[0].path).stdout.split(),
-                             ["0", "1", "2", "base", "work", ".git/index", "y/x", "2", "1"])
-
-    def test_history_of_feature_level_2(self):
-        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
-            state = fixtures.unpack(fixtures.FORMAT_5, "history", cluster.base)
-            tree = os.path.join(cluster.machine(2).start().path, "d")
-            cluster.kvfs(2, "rewind", tree, "--at", state["at"])
-            self.assertEqual(fixtures.describe(tree), state["tree"])
-
-    def test_thin_machine_with_local_files(self):
-        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
-            fixtures.unpack(fixtures.FORMAT_5, "thin", cluster.base)
-            thin = cluster.machine(2).start().path
-            states = {"absent": b"none", "cached": b"all", "pinned": b"all,pinned", "unsent": b"all,unsent"}
-            for name, state in states.items():
-                self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state)
-            full = cluster.machine(1).start().path
-            cluster.admin(1, "wait-converged")
-            self.assertNotIn("local", os.listdir(full))
-            for top, names in ((thin, [*states, "local"]), (full, states)):
-                for name in names:
-                    self.assertEqual(harness.run(["cat", name], cwd=top).stdout, f"{name}\n" * 9999)
-
-    def test_files_that_were_removed_to_be_saved_keep_their_pin_cache_and_side(self):
-        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
-            fixtures.unpack(fixtures.FORMAT_5, "half_saved", cluster.base)
-            full, thin = cluster.machine(1).start().path, cluster.machine(2).start().path
-            cluster.admin(1, "wait-converged")
-            harness.run("for f in absent cached pinned; do yes new $f | head -9999 > $f; done", cwd=full)
-            harness.run("echo shared > shared.env; echo local > other.env", cwd=thin)
-            cluster.kvfs(1, "sync", full)
-            cluster.kvfs(2, "sync", thin)
-            for name, state in {"absent": b"none", "cached": b"all", "pinned": b"all,pinned"}.items():
-                self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state, name)
-            self.assertEqual([name for name in os.listdir(full) if name.endswith(".env")], ["shared.env"])
-
     def test_older_changes_merge_after_an_upgrade_that_began_with_a_machine_off(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.2"), "joined", cluster.base)
@@ -280,12 +215,111 @@ class Stores(unittest.TestCase):
             self.assertIn("waits for node 2 (machine2)", notes()["upgrading"]["message"])
             second = cluster.machine(2).start()
             wait_for("the upgrade", lambda: not {"upgrade", "upgrading"} & set(notes()), 60)
-            self.assertIn("is at feature level 2", cluster.admin(2, "upgrade"))
+            self.assertIn("is at feature level 3", cluster.admin(2, "upgrade"))
             cluster.wait_until_all_count()
             self.check_merged(cluster, [first, second], state)
             first.start()
             version = cluster.kvfs(1, "--version").split()[1]
             self.assertRegex(cluster.admin(1, "members"), f"machine2 .* {version} ")
+
+    def test_joined_machines_at_feature_level_3(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            state = fixtures.unpack(fixtures.FORMAT_5, "derived", cluster.base)
+            mounts = [cluster.machine(number).start("-o", "trash=0") for number in (1, 2)]
+            cluster.wait_until_all_count()
+            self.check_merged(cluster, mounts, state)
+
+
+class JoinedStores(StoreChecks):
+    is_converted = False
+
+    def unpack(self, directory, name, cluster):
+        return fixtures.unpack(directory, name, cluster.base)
+
+    def check_joined(self, directory, level):
+        with fixtures.machines(3, fixtures.JoinedMachines) as cluster:
+            state = self.unpack(directory, "joined", cluster)
+            mounts = [cluster.machine(number).start("-o", "trash=0") for number in (1, 2)]
+            cluster.wait_until_all_count()
+            self.assertIn("has expired", cluster.kvfs(3, "join", state["token"], cluster.machine(3).path,
+                                                      "--data", cluster.data(3), check=False))
+            self.assertEqual(cluster.admin(2, "config", "get", "bwlimit").strip(), "100 MiB")
+            self.assertIn(f"kvfs_feature_level {3 if self.is_converted else level}\n",
+                          cluster.admin(1, "metrics"))
+            self.check_merged(cluster, mounts, state)
+
+    def test_joined_machines_of_0_2(self):
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.2"), level=1)
+
+    def test_joined_machines_of_0_3(self):
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.3"), level=2)
+
+    def test_joined_machines_at_feature_level_2(self):
+        self.check_joined(fixtures.FORMAT_5, level=2)
+
+    def test_database_index_log_and_cycle_of_feature_level_2(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            self.unpack(fixtures.FORMAT_5, "contents", cluster)
+            mounts = [cluster.machine(number).start() for number in (1, 2)]
+            cluster.wait_until_all_count()
+            for number, mount in enumerate(mounts, 1):
+                cluster.kvfs(number, "sync", mount.path)
+            cluster.admin(1, "wait-converged")
+            script = ("cat log; git ls-files; ls -d y/x .git/index*; sqlite3 n.db 'select a from t'; "
+                      "sqlite3 n.conflict-*.db 'select a from t'")
+            self.assertEqual(harness.run(["sh", "-ec", script], cwd=mounts[0].path).stdout.split(),
+                             ["0", "1", "2", "base", "work", ".git/index", "y/x", "2", "1"])
+
+    def test_history_of_feature_level_2(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            state = self.unpack(fixtures.FORMAT_5, "history", cluster)
+            tree = os.path.join(cluster.machine(2).start().path, "d")
+            cluster.kvfs(2, "rewind", tree, "--at", state["at"])
+            self.assertEqual(fixtures.describe(tree), state["tree"])
+
+    def test_thin_machine_with_local_files(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            self.unpack(fixtures.FORMAT_5, "thin", cluster)
+            thin = cluster.machine(2).start().path
+            states = {"absent": b"none", "cached": b"all", "pinned": b"all,pinned",
+                      "unsent": b"all" if self.is_converted else b"all,unsent"}
+            for name, state in states.items():
+                self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state)
+            full = cluster.machine(1).start().path
+            cluster.admin(1, "wait-converged")
+            self.assertNotIn("local", os.listdir(full))
+            for top, names in ((thin, [*states, "local"]), (full, states)):
+                for name in names:
+                    self.assertEqual(harness.run(["cat", name], cwd=top).stdout, f"{name}\n" * 9999)
+
+    def test_files_that_were_removed_to_be_saved_keep_their_pin_cache_and_side(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            self.unpack(fixtures.FORMAT_5, "half_saved", cluster)
+            full, thin = cluster.machine(1).start().path, cluster.machine(2).start().path
+            cluster.admin(1, "wait-converged")
+            harness.run("for f in absent cached pinned; do yes new $f | head -9999 > $f; done", cwd=full)
+            harness.run("echo shared > shared.env; echo local > other.env", cwd=thin)
+            cluster.kvfs(1, "sync", full)
+            cluster.kvfs(2, "sync", thin)
+            for name, state in {"absent": b"none", "cached": b"all", "pinned": b"all,pinned"}.items():
+                self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state, name)
+            self.assertEqual([name for name in os.listdir(full) if name.endswith(".env")], ["shared.env"])
+
+
+class ConvertedStores(JoinedStores):
+    """The same after `kvfs-admin upgrade`."""
+
+    def unpack(self, directory, name, cluster):
+        state = super().unpack(directory, name, cluster)
+        mounts = [cluster.machine(number).start() for number in (1, 2)]
+        cluster.admin(1, "upgrade")
+        for number, mount in enumerate(mounts, 1):
+            wait_for("the conversion", lambda mount=mount: "converted the store" in mount.tail(200), 60)
+            cluster.kvfs(number, "sync", mount.path)
+        for mount in mounts:
+            mount.stop()
+        self.is_converted = True
+        return state
 
 
 if __name__ == "__main__":

@@ -148,6 +148,20 @@ TEST_F(OpenFiles, WritesOfAVersionThatLostWhileEmptyGetACopy) {
   ExpectFiles({{"/f", "late"}, {"/f~", "early"}});
 }
 
+TEST_F(OpenFiles, VersionThatWasEqualAtFirstLosesWhenTheOtherGoesOn) {
+  base()->Write("/f", "base");
+  Descriptor first(early(), "f", 0);
+  Descriptor second(late(), "f", 0);
+  ASSERT_EQ(first.Write(0, "same"), 0);
+  ASSERT_EQ(second.Write(0, "same"), 0);
+  early().ReceiveAllOf(late());
+  EXPECT_EQ(early()->Read("/f"), "same");
+  ASSERT_EQ(second.Write(4, " late"), 0);
+  early().ReceiveAllOf(late());
+  EXPECT_EQ(first.Write(4, " early"), 0);
+  ExpectFiles({{"/f", "same late"}, {"/f~", "same early"}});
+}
+
 TEST_F(OpenFiles, EqualFileThatWasStillBeingWrittenKeepsNoCopy) {
   Descriptor file(early(), "f", 0);
   late()->Write("/f", "first half, second half");
@@ -197,6 +211,17 @@ TEST_F(Exactness, RemovingAFileRemovesItsHiddenTwin) {
   ExpectFiles({});
   early().Work(/*days=*/2);
   EXPECT_EQ(early().inode_count(), 1U);
+}
+
+TEST_F(Exactness, RemovedFileKeepsItsContentAgainstOneThatWasDeletedBefore) {
+  base()->Write("/f", "old");
+  early()->Write("/f", "work");
+  late()->Write("/f", "later, but deleted");
+  late()->Unlink("/f");
+  ExpectFiles({{"/f", "work"}});
+  const InodeRef file{.ino = Stat("/f").ino, .home = kRootIno};
+  early()->Unlink("/f");
+  EXPECT_EQ(early().vfs().Await(LoadInode(early().client(), file))->record.size(), 4U);
 }
 
 TEST_F(Exactness, RestoredDirectoryOutlivesItsLastFile) {

@@ -112,7 +112,11 @@ class Machine::Client final : public client::ForwardingClient {
     co_return chunk.substr(std::min<uint64_t>(offset, chunk.size()), size);
   }
   Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override {
-    co_return machine_->tree_->DueWork(now_millis, limit);
+    KVFS_CO_ASSIGN_OR_RETURN(auto jobs, machine_->tree_->DueWork(now_millis, limit));
+    for (client::WorkItem& job : jobs) {
+      job.visits = replication::Visits::kComplete;  // a test decides when they are due
+    }
+    co_return jobs;
   }
   Result<int64_t> NextWorkDue(int64_t after_millis) override {
     return machine_->tree_->NextWorkDue(after_millis);

@@ -189,6 +189,20 @@ TEST_F(Outcomes, DirectoryKeepsTheNameAgainstAFile) {
   ExpectFiles({{"/x", "/"}, {"/x~", "file"}});
 }
 
+TEST_F(Outcomes, ListShowsWhenEachWinnerWasMade) {
+  base()->Write("/edited", "old");
+  const client::HybridTime parted = base().log().back().time();
+  early()->Write("/edited", "new");
+  early()->Write("/name", "file");
+  late()->Unlink("/edited");
+  late()->Mkdir("/name");
+  Meet();
+  ASSERT_EQ(Conflicts().size(), 2U);
+  for (const ListedConflict& conflict : Conflicts()) {
+    EXPECT_GT(conflict.versions.front().time, parted) << conflict.kind;
+  }
+}
+
 TEST_F(Outcomes, AnyChangeWinsOverADeletion) {
   const std::vector<std::string> paths{"/written", "/mode",   "/xattr",
                                        "/renamed", "/linked", "/read"};

@@ -78,7 +78,7 @@ bool IsNamedByFacts(node::test::SimNodes* cluster, const client::ChunkId& id,
   if (tree == nullptr) {
     return false;
   }
-  const auto chunks = tree->TopChunks(ref, client::TreeRules::Kept::kAll);
+  const auto chunks = tree->TopChunks(ref, client::TreeRules::Kept::kWithAncestor);
   return chunks.ok() && std::ranges::any_of(*chunks, [&](const client::ChunkDrop& chunk) {
            return chunk.id == id && chunk.ref == ref;
          });

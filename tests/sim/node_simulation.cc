@@ -66,7 +66,9 @@ NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeN
                /*gossip=*/options.reshape, MembersOf(options),
                /*sites=*/options.two_sites ? 2 : 1,
                [this, seed = options.seed](node::ClusterNodeOptions* node) {
-                 if (options_.derives_tree) {
+                 if (runs_older_release_) {
+                   node->features.program.max_level = 2;
+                 } else if (options_.tree != NodeSimulationOptions::Tree::kMerged) {
                    node->journal.rules = std::make_shared<testing::CheckedRules>(findings_);
                  }
                  node->journal.cache_bytes = 200'000;
@@ -152,7 +154,39 @@ Task<void> NodeSimulation::Client(int client) {
   ++done_;
 }
 
+void NodeSimulation::InstallNewRelease() {
+  for (size_t node = 0; node < cluster_.nodes(); ++node) {
+    (void)cluster_.Run(cluster_.node(node)->features()->Upgrade()).ok();
+  }
+  runs_older_release_ = false;
+  for (size_t node = 0; node < cluster_.nodes(); ++node) {
+    cluster_.Kill(node);
+    cluster_.Start(node);
+    cluster_.world().RunFor(10 * kSecond);
+  }
+}
+
+Task<void> NodeSimulation::RaiseLevelSoon() {
+  auto& scheduler = cluster_.world().scheduler();
+  co_await env::SleepFor(&scheduler,
+                         static_cast<int64_t>(Uniform(random_, options_.operations * 100'000)));
+  for (bool has_risen = false; !has_risen;) {  // a node can lose the target with its disk
+    if (node::ClusterNode* const node = cluster_.node(Uniform(random_, 3))) {
+      cluster_.Hold(node);
+      (void)(co_await node->features()->Upgrade()).ok();
+      has_risen = node->peers()->feature_level() >= replication::kDerivedTreeLevel;
+      cluster_.Release(node);
+    }
+    co_await env::SleepFor(&scheduler, kSecond);
+  }
+  ++done_;
+}
+
 std::string NodeSimulation::Run() {
+  const bool converts = runs_older_release_;
+  if (converts) {
+    InstallNewRelease();
+  }
   cluster_.Run(workload_->Setup());
   if (options_.thin_members > 0) {
     MakeLastMembersThin(&cluster_, options_.thin_members + MembersOf(options_) - 3);
@@ -160,6 +194,10 @@ std::string NodeSimulation::Run() {
   nemesis_.Start();
   for (int client = 0; client < options_.clients; ++client) {
     tasks_.Start(Client(client));
+  }
+  if (converts) {
+    --done_;
+    tasks_.Start(RaiseLevelSoon());
   }
   if (options_.reshape) {
     reshaper_.keeps_full_replicas = options_.local_first_mounts > 0;
@@ -244,6 +282,10 @@ std::string NodeSimulation::WhatIsLeft() {
     const std::string name = "node " + std::to_string(number + 1);
     if (!node->IsSound()) {
       return name + " is not rebuilt";
+    }
+    if (options_.tree != NodeSimulationOptions::Tree::kMerged &&
+        node->journal()->shared().is_member() && !node->journal()->shared().base->is_erased()) {
+      return name + " still has the items from before the conversion";
     }
     const auto of_node = ops::DescribeHints(node);
     if (!of_node.ok()) {

@@ -181,7 +181,8 @@ void Register(const std::string& name, SimRun run) {
 // `has_local_first`: all mounts are local-first or, in every second seed, all but one.
 template <typename Kind>
 void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first = false,
-                     bool has_thin = false, bool derives_tree = false) {
+                     bool has_thin = false,
+                     NodeSimulationOptions::Tree tree = NodeSimulationOptions::Tree::kMerged) {
   const std::pair<std::string, NodeSimulationOptions> troubles[] = {
       {"", {}},
       {"LostDisks", {.wipe = true}},
@@ -192,18 +193,14 @@ void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first =
       {"Reshaped", {.reshape = true}},
       {"AllAtOnce", {.reshape = true, .wipe = true, .power_fails = true, .bad_disks = true}}};
   for (const auto& [trouble, its_options] : troubles) {
-    if (derives_tree && its_options.reshape) {
-      continue;  // a node that has left the layout has no tree for its mount
-    }
-    run.seeds = SeedsOf(run, derives_tree ? 1 : 2);  // two seeds give both mixes of mounts
+    run.seeds = SeedsOf(run, 2);  // two seeds give both mixes of mounts
     run.run = [base = its_options, has_local_first, has_thin,
-               derives_tree](const SimulationOptions& given) {
+               tree](const SimulationOptions& given) {
       NodeSimulationOptions options = base;
       options.seed = given.seed;
       options.operations = given.operations;
       options.local_first_mounts = has_local_first ? options.clients - given.seed % 2 : 0;
-      options.local_first_mounts = derives_tree ? options.clients : options.local_first_mounts;
-      options.derives_tree = derives_tree;
+      options.tree = tree;
       options.thin_members = has_thin ? 1 + given.seed / 2 % 2 : 0;
       NodeSimulation simulation(
           options, [](const NodeWorkloadParts& parts) { return std::make_unique<Kind>(parts); });
@@ -286,11 +283,15 @@ int main(int argc, char** argv) {
   kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("ThinTrees", run, true, true);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("ThinEdits", run, true, true);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("ThinRepositories", run, true, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("DerivedTrees", run, true, false, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("DerivedEdits", run, true, false, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("DerivedRepositories", run, true, false,
-                                                      true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("DerivedThinTrees", run, true, true, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("DerivedThinEdits", run, true, true, true);
+  using Tree = kvfs::sim::NodeSimulationOptions::Tree;
+  for (const auto& [mode, tree] : {std::pair<std::string, Tree>("Derived", Tree::kDerived),
+                                   std::pair<std::string, Tree>("Converted", Tree::kConverted)}) {
+    kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>(mode + "Trees", run, true, false, tree);
+    kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>(mode + "Edits", run, true, false, tree);
+    kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>(mode + "Repositories", run, true, false,
+                                                        tree);
+    kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>(mode + "ThinTrees", run, true, true, tree);
+    kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>(mode + "ThinEdits", run, true, true, tree);
+  }
   return RUN_ALL_TESTS();
 }

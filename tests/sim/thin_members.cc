@@ -16,14 +16,18 @@ bool MayHave(node::ClusterNode* node, const client::ChunkId& id) {
   return !is_here.ok() || *is_here;
 }
 
-bool IsKept(SimNodes* cluster, const client::ChunkId& id, const client::ChunkRef& ref) {
+// The author of a conflict copy has written its chunks for the `original`.
+bool IsKept(SimNodes* cluster, const client::ChunkId& id, const client::ChunkRef& ref,
+            fs::Ino original) {
   for (size_t number = 0; number < cluster->nodes(); ++number) {
     node::ClusterNode* const node = cluster->node(number);
     const journal::Shared& shared = node->journal()->shared();
     const auto entry = journal::CacheIndex(shared).Find(id, ref);
     // Content without an entry is not indexed yet, and so cannot be evicted.
     const bool is_written = !entry.ok() || !entry->has_value() || (*entry)->record.epoch != 0;
-    if (MayHave(node, id) && (!shared.caches() || is_written)) {
+    const auto first = journal::CacheIndex(shared).Find(id, {ref.home, original, 0, ref.position});
+    const bool was_written = first.ok() && first->has_value() && (*first)->record.epoch != 0;
+    if (MayHave(node, id) && (!shared.caches() || is_written || was_written)) {
       return true;
     }
   }
@@ -32,6 +36,11 @@ bool IsKept(SimNodes* cluster, const client::ChunkId& id, const client::ChunkRef
 
 // Returns nothing if the key is busy, since time must not pass during the check.
 std::vector<client::Item> ItemsAt(node::ClusterNode* node, fs::Ino directory, const Bytes& prefix) {
+  if (const journal::TreeStore* const tree = node->journal()->shared().journal->tree()) {
+    const auto page =
+        tree->Scan(fs::keys::DirectoryPk(directory), prefix, fs::keys::PrefixEnd(prefix), 10'000);
+    return page.ok() ? page->items : std::vector<client::Item>();
+  }
   const auto view =
       journal::KeyView::Load(&node->replica()->store, fs::keys::DirectoryPk(directory));
   const auto page =
@@ -46,7 +55,8 @@ std::string FindStrayChunkOf(SimNodes* cluster, const client::Item& item) {
   }
   const std::vector<client::ChunkId> ids = Must(fs::ParseContent(record, {})).tree.list;
   for (size_t i = 0; i < ids.size(); ++i) {
-    if (ids[i] != fs::kHole && !IsKept(cluster, ids[i], {record.home(), record.ino(), 0, i})) {
+    if (ids[i] != fs::kHole &&
+        !IsKept(cluster, ids[i], {record.home(), record.ino(), 0, i}, record.conflict().ino())) {
       return "chunk " + std::to_string(i) + " of " + record.sole_link().name() +
              " is neither on a full member nor with its author; ";
     }

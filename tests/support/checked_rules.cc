@@ -63,6 +63,16 @@ Result<client::TreeEffects> CheckedRules::Apply(ByteView facts, const client::Re
   return effects;
 }
 
+Result<client::TreeEffects> CheckedRules::Import(const std::vector<client::ItemKey>& changed,
+                                                 const client::OldItems& before,
+                                                 const client::OldItems& after,
+                                                 client::TreeReader* tree) const {
+  KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects,
+                        FilesystemRules::Import(changed, before, after, tree));
+  Check(effects, tree);
+  return effects;
+}
+
 // A disk that fails to read leaves the record unchecked.
 void CheckedRules::Check(const client::TreeEffects& effects, client::TreeReader* before) const {
   if (!findings_->first_difference.empty() || (effects.rows.empty() && effects.items.empty())) {

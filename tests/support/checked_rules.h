@@ -28,6 +28,9 @@ class CheckedRules final : public fs::FilesystemRules {
                                         client::TreeReader* tree) const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override;
+  Result<client::TreeEffects> Import(const std::vector<client::ItemKey>& changed,
+                                     const client::OldItems& before, const client::OldItems& after,
+                                     client::TreeReader* tree) const override;
 
  private:
   void Check(const client::TreeEffects& effects, client::TreeReader* before) const;

@@ -12,6 +12,7 @@
 #include <thread>
 #include <utility>
 
+#include "fs/meta/derive/filesystem_rules.h"
 #include "fs/meta/model/keys.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
@@ -297,6 +298,8 @@ class NodeServiceImpl final : public NodeService {
     node.access.changed = [this](const std::vector<node::Grant>& allowed) {
       addresses_.SetAllowed(allowed);
     };
+    node.journal.rules = std::make_shared<fs::FilesystemRules>();
+    node.journal.log = [](const std::string& line) { spdlog::info("{}", line); };
     node.features.program.version = kVersion;
     node.features.log = [](const std::string& line) { spdlog::info("{}", line); };
     node.log_job = LogJob;

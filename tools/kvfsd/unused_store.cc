@@ -5,6 +5,7 @@
 
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
+#include "kvcore/base/coding.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
@@ -17,7 +18,8 @@ using replication::KeyKind;
 
 bool IsUserData(const replication::ParsedKey& key, ByteView value) {
   if (!fs::keys::HomeOfPk(key.pk).has_value()) {
-    return key.pk != replication::kClusterPk && key.pk != fs::keys::SweepItem().pk;
+    return !replication::IsTrunkPk(key.pk) && !key.pk.starts_with(journal::kOperationsPk) &&
+           key.pk != fs::keys::SweepItem().pk;
   }
   const auto tag = static_cast<fs::keys::Tag>(key.ck.front());
   if (tag == fs::keys::Tag::kInode) {  // a deleted file stays a while, without links
@@ -32,9 +34,14 @@ bool IsUserData(const replication::ParsedKey& key, ByteView value) {
 Result<bool> HoldsUserData(replication::LocalStore* store) {
   const auto all = store->Scan({}, {});
   for (; all->Valid(); all->Next()) {
-    KVFS_ASSIGN_OR_RETURN(const auto key, replication::ParseKey(all->key(), false));
+    KVFS_ASSIGN_OR_RETURN(auto key, replication::ParseKey(all->key(), false));
     if (all->key().starts_with(journal::TablePrefix(journal::Table::kPending))) {
       return true;
+    }
+    const Bytes tree = journal::TablePrefix(journal::Table::kTreeItem);
+    if (all->key().starts_with(tree)) {
+      key.ck = all->key().substr(tree.size());
+      key.kind = GetLengthPrefixed(&key.ck, &key.pk) && !key.ck.empty() ? KeyKind::kItem : key.kind;
     }
     if (key.kind != KeyKind::kItem && key.kind != KeyKind::kBranchItem) {
       continue;

@@ -372,7 +372,7 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
     Describe(conflict, response.mutable_conflicts()->add_conflicts());
     if (conflict.ancestor.has_value() && conflict.ancestor->ref.ino == request.ancestor()) {
       auto bytes = co_await fs::ReadAncestor(client_, env_, &*conflict.ancestor, request.offset(),
-                                             kMostBytes);
+                                             kMostBytes, conflict.kept ? &*conflict.kept : nullptr);
       if (!bytes.ok()) {
         co_return ops::ErrorResponse(
             FromErrno(bytes.error())

@@ -224,7 +224,7 @@ class Referee {
   }
 
   void Note(size_t i, pb::ConflictNote* note) {
-    const bool is_of_content = subject(i).source == note->ino();
+    const bool is_of_content = subject(i).source == note->ino() && !S_ISDIR(record(i).mode());
     AddToNote(is_of_content ? subject(i).stamp : FromProto(claim(i).place().named_by()), subject(i),
               outcome(i), note);
   }
@@ -345,7 +345,8 @@ void AddToNote(const VersionStamp& stamp, const Subject& subject, const pb::Outc
                                                                         : subject.source);
   *version->mutable_ancestry()->mutable_lineage() = ancestry.lineage();
   note->set_noted_at(std::max(note->noted_at(), stamp.time));
-  note->set_written_at(std::max(note->written_at(), subject.stamp.time));
+  note->set_written_at(
+      std::max({note->written_at(), subject.stamp.time, subject.record.mtime().set_at()}));
 }
 
 }  // namespace kvfs::fs::derive

@@ -1,9 +1,13 @@
 #include "fs/meta/derive/filesystem_rules.h"
 
+#include <algorithm>
+
 #include "fs/meta/derive/file_chunks.h"
+#include "fs/meta/derive/old_facts.h"
 #include "fs/meta/derive/translator.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
+#include "fs/meta/model/lineage.h"
 
 namespace kvfs::fs {
 
@@ -45,6 +49,29 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   return workspace.Finish();
 }
 
+bool FilesystemRules::IsObsoleteItem(ByteView pk, ByteView ck) const {
+  return keys::HomeOfPk(pk).has_value() && ck == keys::Moves();
+}
+
+bool FilesystemRules::IsObsoleteJob(const client::WorkKey& job) const {
+  using enum keys::WorkKind;
+  constexpr keys::WorkKind kOfResolver[] = {kSettle, kUnite, kMoved, kCompare, kRecount};
+  return job.kind >= client::kMergedWork ||
+         std::ranges::count(kOfResolver, static_cast<keys::WorkKind>(job.kind)) > 0;
+}
+
+Result<client::TreeEffects> FilesystemRules::Import(const std::vector<client::ItemKey>& changed,
+                                                    const client::OldItems& before,
+                                                    const client::OldItems& after,
+                                                    client::TreeReader* tree) const {
+  derive::Workspace workspace(tree);
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::Deriver deriver(&workspace, name_key);
+  KVFS_RETURN_IF_ERROR(derive::ImportOldItems(changed, before, after, &workspace, &deriver));
+  deriver.Render();
+  return workspace.Finish();
+}
+
 Result<std::vector<client::ChunkDrop>> FilesystemRules::TopChunks(uint64_t ino, uint64_t home,
                                                                   Kept kept,
                                                                   client::TreeReader* tree) const {
@@ -53,9 +80,22 @@ Result<std::vector<client::ChunkDrop>> FilesystemRules::TopChunks(uint64_t ino, 
   const bool is_alive = !file.links.empty() || derive::Latest(file.own, pb::Fact::MARK) != nullptr;
   std::vector<client::ChunkDrop> chunks;
   for (const pb::Fact* content : derive::ValuesOf(file.own, pb::Fact::CONTENT)) {
-    if (kept == Kept::kAll || is_alive ||
+    if (kept != Kept::kUnlessDeleted || is_alive ||
         derive::FindAnnotation(file.own, pb::Fact::PIN, *content) != nullptr) {
       derive::AddTopChunks(file.ref, content->record(), &chunks);
+    }
+  }
+  const auto contents = derive::ValuesOf(file.own, pb::Fact::CONTENT);
+  for (size_t i = 1; kept == Kept::kWithAncestor && is_alive && i < contents.size(); ++i) {
+    const pb::Inode& latest = contents.front()->record();
+    const Ino origin = latest.has_ancestry() ? latest.ancestry().origin() : ino;
+    const auto parting = CommonRevision(AncestryOf(latest), AncestryOf(contents[i]->record()));
+    const auto& item =
+        workspace.ItemBefore(derive::ItemOf(home, keys::Ancestor(origin, parting.value_or(0))));
+    if (pb::Ancestor ancestor; item.has_value() && ancestor.ParseFromString(*item)) {
+      pb::Inode version;
+      *version.mutable_content() = ancestor.content();
+      derive::AddTopChunks(file.ref, version, &chunks);
     }
   }
   if (file.own.empty() && ino > kCopyInoBit) {  // a conflict copy has only its items

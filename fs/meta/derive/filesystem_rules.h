@@ -14,6 +14,11 @@ class FilesystemRules : public client::TreeRules {
                                         client::TreeReader* tree) const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override;
+  bool IsObsoleteItem(ByteView pk, ByteView ck) const override;
+  bool IsObsoleteJob(const client::WorkKey& job) const override;
+  Result<client::TreeEffects> Import(const std::vector<client::ItemKey>& changed,
+                                     const client::OldItems& before, const client::OldItems& after,
+                                     client::TreeReader* tree) const override;
   Result<std::vector<client::ChunkDrop>> TopChunks(uint64_t ino, uint64_t home, Kept kept,
                                                    client::TreeReader* tree) const override;
   std::vector<client::ChunkDrop> ChunksBelow(const client::ChunkDrop& node,

@@ -70,7 +70,7 @@ class FileViewer {
   struct Content {
     const pb::Fact* value = nullptr;
     const pb::Fact* pin = nullptr;
-    bool is_spare = false;
+    const pb::Fact* spare = nullptr;
     Subject subject;  // with only the content
   };
   using Contents = std::vector<const Content*>;
@@ -100,7 +100,7 @@ class FileViewer {
       Content& content = contents_.emplace_back();
       content.value = value;
       content.pin = FindAnnotation(file_.own, pb::Fact::PIN, *value);
-      content.is_spare = FindAnnotation(file_.own, pb::Fact::SPARE, *value) != nullptr;
+      content.spare = FindAnnotation(file_.own, pb::Fact::SPARE, *value);
       content.subject.bytes = value->value();
       content.subject.stamp = StampOf(*value);
       pb::Inode& record = content.subject.record = value->record();
@@ -142,9 +142,9 @@ class FileViewer {
   // file has no other, and spare ones only if it has no other that is not pinned.
   Contents Rank() {
     const auto tier = [](const Content& one) {
-      return one.pin != nullptr ? 2 : one.is_spare ? 1 : 0;
+      return one.pin != nullptr ? 3 : one.spare == nullptr ? 0 : one.spare->was_shown() ? 1 : 2;
     };
-    int best = view_.is_alive ? 2 : 1;
+    int best = view_.is_alive ? 3 : 2;
     for (const Content& content : contents_) {
       best = std::min(best, tier(content));
     }

@@ -91,27 +91,28 @@ void RecordDraft::PutAttributes(Node* node, const pb::Inode& record) {
   Put(node, std::move(attributes));
 }
 
-void RecordDraft::Spare(Node* file, const VersionStamp& content) {
+void RecordDraft::Spare(Node* file, const VersionStamp& content, bool was_shown) {
   const pb::Fact* const value = FindValue(file->facts.own, pb::Fact::CONTENT, ToProto(content));
   if (value == nullptr) {
     return;
   }
   const pb::Fact pin = AnnotationOn(pb::Fact::PIN, *value);
-  if (FindAnnotation(file->facts.own, pb::Fact::SPARE, *value) == nullptr) {
-    Put(file, AnnotationOn(pb::Fact::SPARE, *value));
+  const pb::Fact* const old = FindAnnotation(file->facts.own, pb::Fact::SPARE, *value);
+  if (old == nullptr || old->was_shown() != was_shown) {
+    pb::Fact spare = AnnotationOn(pb::Fact::SPARE, *value);
+    spare.set_was_shown(was_shown);
+    Put(file, std::move(spare));
   }
   Clear(file, pin);
 }
 
 void RecordDraft::Kill(Node* file) {
   const InodeView& view = deriver_.ViewOf(file);
-  std::vector<VersionStamp> contents = view.absorbed;
-  if (view.self.has_value()) {
-    contents.push_back(view.self->stamp);
-  }
-  for (const VersionStamp& content : contents) {
+  const VersionStamp shown = view.self.has_value() ? view.self->stamp : VersionStamp();
+  for (const VersionStamp& content : std::vector(view.absorbed)) {
     Spare(file, content);
   }
+  Spare(file, shown, /*was_shown=*/true);
   Clear(file, Register(pb::Fact::MARK));
 }
 

@@ -31,7 +31,7 @@ class RecordDraft {
 
   void PutAttributes(Node* node, const pb::Inode& record);
   // Says that a content holds no work of its own, and lets it go wherever it is pinned.
-  void Spare(Node* file, const VersionStamp& content);
+  void Spare(Node* file, const VersionStamp& content, bool was_shown = false);
   // Takes away the marks of a file without links. Its contents stay, for a concurrent change.
   void Kill(Node* file);
   // Has the file reclaimed once it is due. `record` gets that time.

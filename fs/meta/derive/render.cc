@@ -12,16 +12,19 @@
 namespace kvfs::fs::derive {
 namespace {
 
-// Its key names the versions, so that it is the same on every machine.
-void RenderNote(const pb::ConflictNote& note, Items* items) {
+// Its key names the versions from `first` on, so that it is the same on every machine.
+void RenderNote(const pb::ConflictNote& note, int first, Items* items) {
   Bytes identity(1, static_cast<char>(note.kind()));
-  for (const pb::ConflictNote::Version& version : note.versions()) {
+  client::HybridTime time = 0;
+  for (int i = first; i < note.versions_size(); ++i) {
+    const pb::ConflictNote::Version& version = note.versions(i);
     for (const uint64_t number : {version.ino(), version.dot_epoch(), version.dot_counter()}) {
       PutFixed64(&identity, number);
     }
+    time = std::max(time, version.time());
   }
   const uint64_t hash = DecodeFixed64(AsBytes(Sha256(identity)).data());
-  (*items)[NoteItem(keys::ConflictNote(note.noted_at(), hash))] = note.SerializeAsString();
+  (*items)[NoteItem(keys::ConflictNote(time, hash))] = note.SerializeAsString();
 }
 
 // Notes a conflict that has left no copy.
@@ -34,7 +37,7 @@ void RenderNoteOn(pb::ConflictNote::Kind kind, const std::vector<const pb::Fact*
   for (const pb::Fact* value : values) {
     AddToNote(StampOf(*value), subject, outcome, &note);
   }
-  RenderNote(note, items);
+  RenderNote(note, 0, items);
 }
 
 void RenderXattrNotes(const InodeFacts& facts, const Subject& subject, const pb::Outcome& outcome,
@@ -148,7 +151,7 @@ void RenderSlot(const SipHashKey& key, const std::vector<Rival>& rivals, const V
     (*items)[ItemOf(outcome.directory(), ck)] = EncodeDentry(entry);
   }
   for (const pb::ConflictNote& note : verdict.conflicts) {
-    RenderNote(note, items);
+    RenderNote(note, 1, items);  // it is the same conflict when the winner is written again
   }
   for (const pb::ConflictNote& log : verdict.logs) {
     // A log with several names can have rivals at each.
@@ -194,9 +197,9 @@ void RenderFile(const InodeFacts& facts, const InodeView& view, std::vector<cons
     }
     if (names > 0 && first.claim().kind() == pb::Claim::REVIVED && !first.claim().is_pinned() &&
         !first.outcome().has_origin() && first.claim().leader() == 0) {
-      pb::Fact named;
-      *named.mutable_stamp() = first.claim().place().named_by();
-      RenderNoteOn(pb::ConflictNote::EDIT_AND_DELETE, {&named}, *view.self, first.outcome(), items);
+      pb::Fact mark;
+      *mark.mutable_stamp() = first.claim().value();
+      RenderNoteOn(pb::ConflictNote::EDIT_AND_DELETE, {&mark}, *view.self, first.outcome(), items);
     }
   }
   record.set_nlink(static_cast<uint32_t>(names));

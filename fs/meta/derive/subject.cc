@@ -48,7 +48,9 @@ pb::Inode AttributesPart(pb::Inode record) {
   record.clear_content_conflicts();
   record.clear_has_lines_to_join();
   // These serve only the resolver of quorum clusters.
-  record.clear_last_link();
+  if (S_ISDIR(record.mode())) {
+    record.clear_last_link();
+  }
   record.clear_moved_at();
   record.clear_former_parents();
   record.clear_was_dropped_empty();

@@ -133,6 +133,15 @@ bool SameOwner(const pb::Inode& a, const pb::Inode& b) {
 
 }  // namespace
 
+const RecordVersion* RecordOfContent(const ContentVersion& content,
+                                     const std::vector<RecordVersion>& records) {
+  return RecordOf(content, records);
+}
+
+bool WasOnlyRead(const RecordVersion& version, const std::vector<RecordVersion>& records) {
+  return IsOnlyRead(version, records);
+}
+
 // The civil date of a count of days is H. Hinnant's algorithm; libc's would ask for the time zone.
 std::string UtcText(client::HybridTime time) {
   constexpr int64_t kDaySeconds = 86'400;

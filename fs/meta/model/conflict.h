@@ -49,6 +49,12 @@ bool IsRefreshedIndex(const pb::Inode& version, const pb::Inode& other);
 // The inline bytes of the record's content, out of its c/<ino>. Nothing: those are of another.
 std::optional<Bytes> InlineBytesOf(const pb::Inode& record, const client::Item& item);
 
+// Returns the record that belongs to the content, or null if none does.
+const RecordVersion* RecordOfContent(const ContentVersion& content,
+                                     const std::vector<RecordVersion>& records);
+// Whether the version's side has at most read the file since another one deleted it.
+bool WasOnlyRead(const RecordVersion& version, const std::vector<RecordVersion>& records);
+
 // A version of the content that did not win, to become a file of its own.
 struct LostContent {
   VersionStamp stamp;

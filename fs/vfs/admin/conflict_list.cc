@@ -132,6 +132,12 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
         ancestor->record.conflict().ino() == note.ino()) {
       listed.ancestor = std::move(*ancestor);
     }
+  } else if (client->derives_tree()) {
+    KVFS_CO_ASSIGN_OR_RETURN(listed.kept, co_await derive::FindKeptAncestor(client, &note));
+    if (listed.kept.has_value()) {
+      const pb::Inode& record = listed.ancestor.emplace().record = listed.kept->record;
+      listed.ancestor->ref = {.ino = record.ino(), .home = record.home()};
+    }
   }
   std::vector<int> unsettled = VersionsToSettle(note);
   const bool can_settle = !unsettled.empty();
@@ -173,7 +179,10 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     } else if (index == 0) {
       file = std::move(*group);
     } else {
-      one.keep_reason = JudgeCopy(*group, file, one.size, item->siblings.front().time);
+      // A derived note has no time of its own, and follows the versions until a copy is changed.
+      one.keep_reason =
+          JudgeCopy(*group, file, one.size,
+                    note.written_at() != 0 ? note.written_at() : item->siblings.front().time);
       one.stamp = FileStamp::Of(group->attr);
       one.companions = std::move(group->companions);
     }
@@ -218,6 +227,7 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
     wanted = ref->ino;
   }
   std::vector<ListedConflict> found;
+  std::set<std::string> copies;
   const Bytes prefix = keys::ConflictNotePrefix();
   ItemPages pages(client, keys::ConflictsPk(client->info().realm), prefix, keys::PrefixEnd(prefix),
                   kPageItems);
@@ -230,6 +240,16 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
       auto listed = co_await ToListed(client, &names, &item);
       if (!listed.ok()) {
         co_return listed.error();
+      }
+      // A conflict that has gained a version since its note was saved has a second one.
+      for (size_t i = 1; client->derives_tree() && i < listed->versions.size(); ++i) {
+        ListedVersion& version = listed->versions[i];
+        if (version.is_there && !copies.insert(version.path).second) {
+          version.is_there = false;
+          version.companions.clear();
+          listed->is_settled = std::none_of(listed->versions.begin() + 1, listed->versions.end(),
+                                            [](const ListedVersion& one) { return one.is_there; });
+        }
       }
       if (!listed->versions.empty()) {
         auto repository = co_await repositories.Find(listed->versions.front().path);
@@ -254,7 +274,8 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
 }
 
 Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
-                                   const LoadedInode* ancestor, uint64_t offset, uint32_t size) {
+                                   const LoadedInode* ancestor, uint64_t offset, uint32_t size,
+                                   const derive::KeptAncestor* kept) {
   constexpr uint64_t kCacheBytes = 1u << 20;  // for the nodes of its tree
   Geometry geometry;
   geometry.chunk_bytes = client->info().chunk_bytes;
@@ -268,7 +289,9 @@ Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
   const uint64_t end = std::min(offset + size, content->size);
   FileState state(ancestor->ref, env.scheduler);
   state.content = std::make_shared<const Content>(std::move(*content));
-  if (HasInlineBytes(ancestor->record)) {
+  if (HasInlineBytes(ancestor->record) && kept != nullptr) {
+    state.inline_bytes = std::make_shared<const Bytes>(kept->inline_bytes);
+  } else if (HasInlineBytes(ancestor->record)) {
     const auto item =
         co_await client->Get({keys::DirectoryPk(state.ref.home), keys::Inline(state.ref.ino)});
     if (!item.ok() || !item->has_value()) {
@@ -314,7 +337,7 @@ Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict 
       co_return removed;
     }
   }
-  if (conflict.ancestor.has_value()) {
+  if (conflict.ancestor.has_value() && !conflict.kept.has_value()) {
     const Errno released = co_await RetryOnConflict(
         [&] { return TryReleaseAncestor(client, env.clock, conflict.ancestor->ref); });
     if (!released.ok()) {
@@ -328,6 +351,12 @@ Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict 
   erase.kind = client::Write::Kind::kErase;
   erase.ck = conflict.id;
   commit.txns.push_back(std::move(txn));
+  if (conflict.kept.has_value()) {
+    client::Txn& job = commit.txns.emplace_back();
+    job.pk = conflict.kept->key.pk;
+    job.work_puts.emplace_back(
+        derive::AncestorsJob(*conflict.kept, env.clock->WallNanos() / 1'000'000), Bytes());
+  }
   auto result = co_await client->Submit(std::move(commit));
   co_return ToErrno(result.status);
 }

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "fs/meta/derive/ancestors.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/types.h"
 #include "fs/vfs/admin/copy_removal.h"
@@ -52,6 +53,7 @@ struct ListedConflict {
   client::HybridTime time = 0;
   std::vector<ListedVersion> versions;  // the winner first
   std::optional<LoadedInode> ancestor;  // what they were made from; it has no name
+  std::optional<derive::KeptAncestor> kept;  // where the tree is derived: the same, as stored
   bool is_settled = false;              // see VersionsToSettle()
   std::string repository;               // the git directory, if git maintains the file
 };
@@ -71,7 +73,8 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
 // Bytes [offset, offset + size) of the ancestor of a listed conflict, cut at its end. ENOENT: the
 // conflict has been settled since.
 Task<FsResult<Bytes>> ReadAncestor(client::Client* client, env::Env env,
-                                   const LoadedInode* ancestor, uint64_t offset, uint32_t size);
+                                   const LoadedInode* ancestor, uint64_t offset, uint32_t size,
+                                   const derive::KeptAncestor* kept = nullptr);
 
 // Forgets the note and the ancestor. With `newest`, first unlinks the copies that are still where
 // they were put; fails with EBUSY and changes nothing if one of them has a keep_reason. The copies

@@ -7,10 +7,28 @@
 namespace kvfs::fs {
 
 Task<Errno> DerivedConflicts::ResolveInode(InodeRef ref) {
-  return derive::JoinLog(client_, contents_, ref.ino);
+  return client_->derives_tree() ? derive::JoinLog(client_, contents_, ref.ino)
+                                 : resolver_->ResolveInode(ref);
+}
+
+Task<Errno> DerivedConflicts::ResolveEntry(Ino directory, Bytes name) {
+  if (client_->derives_tree()) {
+    co_return Errno();
+  }
+  co_return co_await resolver_->ResolveEntry(directory, std::move(name));
+}
+
+Task<Errno> DerivedConflicts::ResolveEntries(Ino directory, const std::vector<Bytes>& names) {
+  if (client_->derives_tree()) {
+    co_return Errno();
+  }
+  co_return co_await resolver_->ResolveEntries(directory, names);
 }
 
 Task<FsResult<InodeRef>> DerivedConflicts::CopyOf(InodeRef original, LostContent lost) {
+  if (!client_->derives_tree()) {
+    co_return co_await resolver_->CopyOf(original, std::move(lost));
+  }
   KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode winner, co_await LoadInode(client_, original));
   for (const Ino ino : winner.record.copies()) {
     const InodeRef ref{.ino = ino, .home = original.home};
@@ -22,7 +40,7 @@ Task<FsResult<InodeRef>> DerivedConflicts::CopyOf(InodeRef original, LostContent
       co_return ref;
     }
   }
-  co_return co_await copier_->CopyOf(original, std::move(lost));
+  co_return co_await resolver_->CopyOf(original, std::move(lost));
 }
 
 }  // namespace kvfs::fs

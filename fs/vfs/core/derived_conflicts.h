@@ -12,19 +12,20 @@ namespace kvfs::fs {
 
 class DerivedConflicts final : public ConflictHandler {
  public:
-  // `copier` makes the copy of a version that has none, such as one that was still empty.
-  DerivedConflicts(client::Client* client, ContentKeeper* contents, ConflictHandler* copier)
-      : client_(client), contents_(contents), copier_(copier) {}
+  // `resolver` serves while the tree is not derived, which can change under a running mount. It
+  // also makes the copy of a version that has none, such as one that was still empty.
+  DerivedConflicts(client::Client* client, ContentKeeper* contents, ConflictHandler* resolver)
+      : client_(client), contents_(contents), resolver_(resolver) {}
 
   Task<Errno> ResolveInode(InodeRef ref) override;
-  Task<Errno> ResolveEntry(Ino, Bytes) override { co_return Errno(); }
-  Task<Errno> ResolveEntries(Ino, const std::vector<Bytes>&) override { co_return Errno(); }
+  Task<Errno> ResolveEntry(Ino directory, Bytes name) override;
+  Task<Errno> ResolveEntries(Ino directory, const std::vector<Bytes>& names) override;
   Task<FsResult<InodeRef>> CopyOf(InodeRef original, LostContent lost) override;
 
  private:
   client::Client* const client_;
   ContentKeeper* const contents_;
-  ConflictHandler* const copier_;
+  ConflictHandler* const resolver_;
 };
 
 }  // namespace kvfs::fs

@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "fs/meta/derive/cleanup_jobs.h"
 #include "fs/meta/derive/log_joiner.h"
 #include "fs/meta/model/keys.h"
 #include "fs/vfs/core/vfs_impl.h"
@@ -93,8 +94,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
   }
   namespace_.SetQuotaMeter(&quotas_);
   files_->SetQuotaMeter(&quotas_);
-  ConflictHandler* const handler =
-      client->derives_tree() ? static_cast<ConflictHandler*>(&derived_conflicts_) : &conflicts_;
+  ConflictHandler* const handler = &derived_conflicts_;
   namespace_.SetConflictHandler(handler);
   files_->SetConflictHandler(handler);
   rewind_names_.SetQuotaMeter(&quotas_);
@@ -221,6 +221,9 @@ Task<FsResult<bool>> VfsImpl::RunDueWork(bool is_forced) {
 }
 
 Task<FsResult<bool>> VfsImpl::RunOtherJobs(std::vector<client::WorkItem> jobs, bool is_forced) {
+  if (client_->derives_tree()) {
+    co_return co_await derive::RunCleanupJobs(client_, &jobs);
+  }
   const FsResult<bool> resolved = co_await conflict_jobs_.Run(jobs, is_forced);
   if (!resolved.ok() || *resolved) {
     co_return resolved;

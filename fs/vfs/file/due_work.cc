@@ -184,7 +184,8 @@ Task<FsResult<size_t>> DueWork::SetAsideWaiting(const Jobs* jobs) {
       const Errno written = co_await changes.Commit(parts_.client);
       KVFS_CO_RETURN_IF_ERROR(written);
     }
-    if (is_waiting && !open.contains(job.partition) && replica_->SetAside(job)) {
+    if (is_waiting && !open.contains(job.partition) && replica_ != nullptr &&
+        replica_->SetAside(job)) {
       ++count;
     } else {
       open.insert(job.partition);

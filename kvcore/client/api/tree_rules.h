@@ -58,6 +58,9 @@ struct Translation {
   std::vector<std::pair<Bytes, WorkKey>> jobs;  // further ones for the record, each with its pk
 };
 
+// Returns the values that an item had before the tree was derived, ordered by dot.
+using OldItems = std::function<Result<std::vector<Sibling>>(const ItemKey& key)>;
+
 // Implementations read no clock, chunk or peer. Thread-safe.
 class TreeRules {
  public:
@@ -77,9 +80,22 @@ class TreeRules {
   virtual Result<TreeEffects> Apply(ByteView facts, const RecordId& record,
                                     TreeReader* tree) const = 0;
 
+  // ---- Converting ----
+  // Whether the item or job served only the trunk and its resolver.
+  virtual bool IsObsoleteItem(ByteView pk, ByteView ck) const = 0;
+  virtual bool IsObsoleteJob(const WorkKey& job) const = 0;
+  // Returns the effects of the old items `changed` having other values. An old value always gives
+  // facts with the same stamps, so records that replace them mean the same on every machine.
+  virtual Result<TreeEffects> Import(const std::vector<ItemKey>& changed, const OldItems& before,
+                                     const OldItems& after, TreeReader* tree) const = 0;
+
   // ---- Chunks ----
 
-  enum class Kept : uint8_t { kAll, kUnlessDeleted };
+  enum class Kept : uint8_t {
+    kAll,
+    kUnlessDeleted,
+    kWithAncestor,  // all, and the version at which they parted, which may be gone already
+  };
   // Returns the topmost chunks of all contents that the facts of a file hold, each with its
   // reference.
   virtual Result<std::vector<ChunkDrop>> TopChunks(uint64_t ino, uint64_t home, Kept kept,

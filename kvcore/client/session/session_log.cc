@@ -50,10 +50,11 @@ Status SessionLog::SyncJob::Run() const {
   return files->SyncDirectory(directory);
 }
 
-SessionLog::SessionLog(env::FileSystem* files, std::string directory, uint32_t cluster)
+SessionLog::SessionLog(env::FileSystem* files, std::string directory, uint32_t cluster,
+                       const char* name)
     : files_(files),
       directory_(std::move(directory)),
-      path_(directory_ + "/" + kSessionLogName),
+      path_(directory_ + "/" + name),
       cluster_(cluster) {}
 
 Result<std::vector<SessionRecord>> SessionLog::Load() {

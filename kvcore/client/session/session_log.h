@@ -19,6 +19,8 @@
 namespace kvfs::client {
 
 inline constexpr char kSessionLogName[] = "kvfs.session";
+// Takes its place where the tree is derived.
+inline constexpr char kSeenLogName[] = "kvfs.seen";
 
 // A change of the key's pin or, if `written` is set, the state that the client's writes left.
 struct SessionRecord {
@@ -42,7 +44,8 @@ class SessionLog {
   };
 
   // Records that were written for another `cluster` read as damaged.
-  SessionLog(env::FileSystem* files, std::string directory, uint32_t cluster);
+  SessionLog(env::FileSystem* files, std::string directory, uint32_t cluster,
+             const char* name = kSessionLogName);
 
   // Returns the records up to the first torn or damaged one; none if there is no file. Call it
   // before the first Append.

@@ -40,7 +40,7 @@ std::vector<env::NodeId> FullMembers::Reachable() const {
 
 Frontier FullMembers::Records() const {
   const auto members = shared_.members->Get();
-  Frontier records = shared_.progress->Own(Stage::kFloor);
+  Frontier records = shared_.awaits_bases() ? Frontier() : shared_.progress->Own(Stage::kFloor);
   for (const env::NodeId node : members->content.homes) {
     JoinInto(&records, shared_.progress->OfPeer(node, Stage::kDurable));
   }

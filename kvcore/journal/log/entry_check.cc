@@ -7,6 +7,16 @@
 
 namespace kvfs::journal {
 
+namespace {
+
+Status CheckBaseRow(google::protobuf::MessageLite&& message, ByteView value) {
+  return message.ParseFromArray(value.data(), static_cast<int>(value.size()))
+             ? Status::Ok()
+             : Status::Corruption("malformed item from before the conversion");
+}
+
+}  // namespace
+
 Result<pb::PendingDrop> ParseDrop(ByteView stored) {
   pb::PendingDrop drop;
   if (!drop.ParseFromArray(stored.data(), static_cast<int>(stored.size())) ||
@@ -35,6 +45,12 @@ Status CheckEntry(ByteView key, ByteView value) {
       return pb::ContentJob().ParseFromString(Bytes(value))
                  ? Status::Ok()
                  : Status::Corruption("malformed job in the journal");
+    case Table::kBaseItem:
+      return CheckBaseRow(pb::BaseItem(), value);
+    case Table::kBaseKey:
+      return CheckBaseRow(pb::BaseKey(), value);
+    case Table::kBaseState:
+      return CheckBaseRow(pb::BaseState(), value);
     case Table::kTreeRow:
       return Status::Ok();  // only client::TreeRules can read it
     case Table::kHead:

@@ -20,8 +20,6 @@ using replication::WriteOf;
 
 // Synced commits up to this size keep their chunks in the log, so that one sync covers all.
 constexpr uint64_t kInlineSyncBytes = 64U << 10;
-constexpr char kCompleteState[] = "c";
-constexpr char kIncompleteState[] = "i";
 
 // Calls `take` with the actor and the two numbers of each row.
 Status ReadActorTable(replication::LocalStore* store, Table table,
@@ -67,19 +65,6 @@ void FillReference(const replication::ChunkId& id, const replication::ChunkRef& 
   *reference->mutable_ref() = replication::ToProto(ref);
 }
 
-// A commit that writes nothing cannot conflict with a concurrent one that needs the chunks. Its
-// precondition is therefore checked again when the drops are carried out.
-void GuardDrops(const replication::Txn& txn, pb::Record* record) {
-  if (record->drops().empty() || txn.asserts.empty() ||
-      txn.asserts[0].kind != replication::Assert::Kind::kVersion) {
-    return;
-  }
-  pb::DropGuard* const guard = record->mutable_drop_guard();
-  guard->set_ck(txn.asserts[0].ck);
-  guard->set_version_high(txn.asserts[0].version.high);
-  guard->set_version_low(txn.asserts[0].version.low);
-}
-
 }  // namespace
 
 Journal::Journal(uint64_t actor, const Parts& parts)
@@ -101,6 +86,12 @@ Status Journal::Load() {
   if (!is_enabled_) {
     return Status::Ok();
   }
+  KVFS_ASSIGN_OR_RETURN(is_derived_, store_->Contains(TablePrefix(Table::kBaseState)));
+  if (is_derived_ && !has_rules()) {
+    return Status::InvalidArgument(
+        "the store's tree is derived, and this node has no rules for it");
+  }
+  KVFS_RETURN_IF_ERROR(is_derived_ ? LoadStrongKeys() : Status::Ok());
   KVFS_RETURN_IF_ERROR(
       ReadActorTable(store_, Table::kHead, [&](uint64_t actor, uint64_t counter, uint64_t order) {
         Raise(&extent_.applied, actor, counter);
@@ -179,7 +170,7 @@ Task<Journal::Guards> Journal::LockPartitions(std::vector<uint32_t> partitions) 
 }
 
 Task<replication::CommitResult> Journal::Append(const replication::Commit* commit,
-                                                MissingChunks missing) {
+                                                MissingChunks missing, Author author) {
   replication::CommitResult result;
   const uint64_t bytes = SizeOf(*commit);
   result.status = co_await store_->Admit(bytes);
@@ -191,21 +182,21 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
     result.status = co_await replication::StageChunks(store_, parts_.scheduler, &chunks);
   }
   if (result.status.ok()) {
+    const auto write_guard = co_await write_lock_.Lock();
     std::vector<uint32_t> partitions;
     partitions.reserve(commit->txns.size());
     for (const replication::Txn& txn :
-         tree_.has_value() ? std::span<const replication::Txn>() : commit->txns) {
+         is_derived_ ? std::span<const replication::Txn>() : commit->txns) {
       partitions.push_back(parts_.replica->PartitionOfKey(txn.pk));
     }
-    const auto write_guard = co_await write_lock_.Lock();
     const Guards key_guards = co_await LockPartitions(partitions);
     const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
     if (missing == MissingChunks::kSkip) {
       result.status = SkipAbsent(store_, &chunks);
     }
     if (result.status.ok()) {
-      result.status = tree_.has_value() ? AppendToTree(*commit, &chunks, &result)
-                                        : AppendLocked(*commit, partitions, &chunks, &result);
+      result.status = is_derived_ ? AppendToTree(*commit, author, &chunks, &result)
+                                  : AppendLocked(*commit, partitions, &chunks, &result);
     }
     if (result.status.ok() && missing == MissingChunks::kSkip) {
       const std::lock_guard lock(mutex_);
@@ -273,14 +264,15 @@ Status Journal::AppendLocked(const replication::Commit& commit,
   return Status::Ok();
 }
 
-pb::Record Journal::NewRecord() const {
+pb::Record Journal::NewRecord(const Dot& dot) const {
   pb::Record record;
-  record.set_actor(actor_);
-  record.set_counter(CountOf(extent_.applied, actor_) + 1);
+  record.set_actor(dot.epoch);
+  record.set_counter(dot.counter);
+  record.set_is_for_tree(is_derived_);
   record.set_order(extent_.order + 1);
   record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos()));
   Counts deps = Ahead(extent_.applied, extent_.floor);
-  deps.erase(actor_);
+  deps.erase(dot.epoch);
   replication::ToProto(deps, record.mutable_deps());
   return record;
 }
@@ -358,7 +350,8 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   return Status::Ok();
 }
 
-Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missing) {
+Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missing,
+                                  const replication::Commit* own) {
   // Deletions must arrive on a full disk too. The chunks were admitted when they were stored.
   const Status admitted = co_await replication::AdmitEvenIfFull(store_, 2 * record->ByteSizeLong());
   KVFS_CO_RETURN_IF_ERROR(admitted);
@@ -377,6 +370,9 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   if (Has(extent_.applied, dot)) {
     co_return false;
   }
+  if (record->is_for_tree() != is_derived_) {
+    co_return Status::Conflict("a journal record is from the other side of the conversion");
+  }
   if (dot.epoch == actor_ || CountOf(extent_.applied, dot.epoch) + 1 != dot.counter ||
       !CoversAll(extent_.applied, replication::FromProto(record->deps()))) {
     co_return Status::Conflict("a journal record arrived before one that precedes it");
@@ -390,8 +386,8 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
     KVFS_CO_RETURN_IF_ERROR(SkipAbsent(store_, &chunks));
   }
   const bool lacks_chunks = !writes.empty();
-  if (tree_.has_value()) {
-    KVFS_CO_RETURN_IF_ERROR(ApplyToTree(*record, &chunks, std::move(writes)));
+  if (is_derived_) {
+    KVFS_CO_RETURN_IF_ERROR(ApplyToTree(*record, own, &chunks, std::move(writes)));
     missing_count_ += lacks_chunks ? 1 : 0;
     co_return true;
   }
@@ -415,94 +411,6 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   co_return true;
 }
 
-// ---- The derived tree ----
-
-Status Journal::AppendToTree(const replication::Commit& commit, std::vector<ChunkChange>* chunks,
-                             replication::CommitResult* result) {
-  if (!is_tree_current_) {
-    return Status::Unavailable("this machine is copying the cluster's files");
-  }
-  pb::Record record = NewRecord();
-  KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_->PlanCommit(commit.txns, &record, result));
-  uint64_t chunk_bytes = 0;
-  KVFS_RETURN_IF_ERROR(AddReferences(commit, PkState(), &record, &chunk_bytes));
-  if (record.facts().empty() && record.keys().empty()) {
-    if (record.puts().empty() && record.drops().empty()) {
-      return Status::Ok();
-    }
-    if (!commit.txns.empty() && commit.txns[0].writes.empty()) {
-      GuardDrops(commit.txns[0], &record);
-    }
-  }
-  KVFS_RETURN_IF_ERROR(Measure(chunk_bytes, &record));
-  KVFS_RETURN_IF_ERROR(
-      StoreWithTree(record, chunks, &plan,
-                    {.will_sync = commit.sync, .may_use_reserve = commit.may_use_reserve}));
-  for (const replication::Txn& txn : commit.txns) {
-    for (const replication::Write& write : txn.writes) {
-      plan.items.erase({txn.pk, write.ck});
-    }
-  }
-  parts_.on_items(plan);
-  return Status::Ok();
-}
-
-Status Journal::ApplyToTree(const pb::Record& record, std::vector<ChunkChange>* chunks,
-                            Writes writes) {
-  if (!has_tree_) {
-    return Status::Unavailable("this machine is copying the cluster's files");
-  }
-  TreePlan plan;
-  if (!Has(copied_, DotOf(record))) {
-    KVFS_ASSIGN_OR_RETURN(plan, tree_->PlanRecord(record));
-  }
-  std::ranges::move(writes, std::back_inserter(plan.writes));
-  KVFS_RETURN_IF_ERROR(StoreWithTree(record, chunks, &plan, {}));
-  is_tree_current_ = CoversAll(extent_.applied, copied_);
-  parts_.on_items(plan);
-  return Status::Ok();
-}
-
-Status Journal::StoreWithTree(const pb::Record& record, std::vector<ChunkChange>* chunks,
-                              TreePlan* plan, const replication::ApplyOptions& options) {
-  const std::unique_lock lock(tree_mutex_);
-  KVFS_RETURN_IF_ERROR(Store(record, chunks, std::move(plan->writes), options));
-  content_job_count_ += plan->has_content_jobs ? 1 : 0;
-  return Status::Ok();
-}
-
-Status Journal::DiscardTree() {
-  const std::unique_lock lock(tree_mutex_);
-  Writes writes{WriteOf(TablePrefix(Table::kTreeCopy), Bytes()),
-                WriteOf(TablePrefix(Table::kState), kIncompleteState)};
-  KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
-  has_tree_ = is_tree_current_ = is_complete_ = false;
-  return Status::Ok();
-}
-
-Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order) {
-  assert(!has_tree_ && CoversAll(records, extent_.floor) &&
-         "the records to apply again are stored");
-  RecordCursor cursor(store_, records, extent_.applied);
-  while (true) {
-    KVFS_ASSIGN_OR_RETURN(const std::optional<pb::Record> record, cursor.Next());
-    if (!record.has_value()) {
-      break;
-    }
-    KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_->PlanRecord(*record));
-    KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
-  }
-  // A cluster without a floor needs no copy, so the value is not empty.
-  KVFS_RETURN_IF_ERROR(RaiseFloorLocked(
-      floor, order,
-      {WriteOf(TablePrefix(Table::kTreeCopy), replication::EncodeCounts(records.ToCounts()))}));
-  copied_ = records;
-  ++content_job_count_;
-  has_tree_ = true;
-  is_tree_current_ = CoversAll(extent_.applied, copied_);
-  return Status::Ok();
-}
-
 // ---- Reading ----
 
 Task<Result<Journal::LockedView>> Journal::LockView(Bytes pk) {
@@ -514,7 +422,7 @@ Task<Result<Journal::LockedView>> Journal::LockView(Bytes pk) {
 }
 
 Result<bool> Journal::HasUnmerged(const Bytes& pk) {
-  if (!is_enabled_) {
+  if (!is_enabled_ || is_derived_) {
     return false;
   }
   KVFS_ASSIGN_OR_RETURN(const auto view, views_.Get(parts_.replica->PartitionOfKey(pk), pk));
@@ -578,10 +486,14 @@ Task<Status> Journal::RaisePruned(Frontier pruned) {
 
 Task<Status> Journal::RaiseFloor(Frontier floor, uint64_t order) {
   const auto guard = co_await write_lock_.Lock();
+  if (is_derived_ && !CoversAll(extent_.applied, floor)) {
+    co_return Status::Busy("this node has just converted its store");
+  }
   co_return RaiseFloorLocked(floor, order, {});
 }
 
-Status Journal::RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes writes) {
+Status Journal::RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes writes,
+                                 bool has_effects) {
   for (const auto& [actor, counter] : Ahead(floor, extent_.floor)) {
     writes.push_back(WriteOf(NumberKey(Table::kPruned, actor),
                              EncodePair(CountOf(extent_.pruned, actor), counter)));
@@ -590,7 +502,7 @@ Status Journal::RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes w
   for (const auto& [actor, counter] : skipped) {
     writes.push_back(WriteOf(NumberKey(Table::kHead, actor), EncodePair(counter, order)));
   }
-  if (!skipped.empty()) {
+  if (!skipped.empty() && !has_effects) {
     is_complete_ = false;
     JoinInto(&skipped_, skipped);
     writes.push_back(WriteOf(TablePrefix(Table::kState), kIncompleteState));

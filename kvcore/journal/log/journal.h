@@ -36,11 +36,12 @@ class Journal {
     versioning::HybridClock* hybrid_clock = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
-    // If set, the tree is derived: records change it directly, and there are no pending items.
+    // How to derive the tree. Once it is derived, records change it directly.
     const client::TreeRules* rules = nullptr;
-    // Told of the items that change then, other than those that a local commit has written. It must
-    // not wait.
-    std::function<void(const TreePlan&)> on_items{};
+    // Told of the items that change then. `own` is the commit of this node's mount that has changed
+    // them, or null. It must not wait.
+    std::function<void(const TreePlan&, uint64_t session, const replication::Commit* own)>
+        on_items{};
   };
 
   // The records that the journal holds.
@@ -84,11 +85,17 @@ class Journal {
   // Checks the commit against the views and appends it as a record of this actor. Does not sync.
   // Fails as Client::Submit does, and like KeyView::Load.
   Task<replication::CommitResult> Append(const replication::Commit* commit,
-                                         MissingChunks missing = MissingChunks::kFail);
+                                         MissingChunks missing = MissingChunks::kFail,
+                                         Author author = {});
+  // As Append(), but only makes the record `dot` of another actor, for Apply(). It stays without an
+  // actor if the commit changes nothing. Requires a derived tree.
+  Task<replication::CommitResult> Draft(const replication::Commit* commit, Author author, Dot dot,
+                                        pb::Record* record);
 
   // Adds another actor's record. Returns false if the journal has it already. Fails with kConflict
   // if a record that precedes it is missing.
-  Task<Result<bool>> Apply(const pb::Record* record, MissingChunks missing);
+  Task<Result<bool>> Apply(const pb::Record* record, MissingChunks missing,
+                           const replication::Commit* own = nullptr);
 
   // ---- Reading ----
 
@@ -101,7 +108,9 @@ class Journal {
   // ---- The derived tree ----
 
   // Null unless the tree is derived.
-  const TreeStore* tree() const { return tree_.has_value() ? &*tree_ : nullptr; }
+  const TreeStore* tree() const { return is_derived_ ? &*tree_ : nullptr; }
+  // Whether the key refuses all use without a majority.
+  Result<bool> IsStrong(ByteView pk) const;
   // Keeps records from changing the tree. The holder must not wait.
   std::shared_lock<std::shared_mutex> LockTree() { return std::shared_lock(tree_mutex_); }
   // False from DiscardTree() to AdoptTree(), also across a restart. No record is added meanwhile.
@@ -116,6 +125,20 @@ class Journal {
   uint64_t content_job_count() const { return content_job_count_; }
   // Has the queue of drops looked at again.
   void NoteDrops() { ++drop_count_; }
+
+  // ---- Converting; all but the first require the write lock ----
+
+  bool has_rules() const { return tree_.has_value(); }
+  // As in TreeStore. `id` is new.
+  Result<TreePlan> PlanImport(const std::vector<client::ItemKey>& changed,
+                              const client::OldItems& before, const client::OldItems& after,
+                              uint64_t id) const;
+  Status ApplyImport(TreePlan plan);
+  // From then on records change the tree. The base stands for all earlier ones, so they become the
+  // floor. `writes` go into the same batch.
+  Status BeginDeriving(std::vector<replication::StoreWrite> writes);
+  // Adds the earlier records of a peer whose base has been joined.
+  Status SkipOldRecords(const Frontier& records, uint64_t order);
 
   // ---- Upkeep ----
 
@@ -146,19 +169,27 @@ class Journal {
   Status AppendLocked(const replication::Commit& commit, const std::vector<uint32_t>& partitions,
                       std::vector<replication::ChunkChange>* chunks,
                       replication::CommitResult* result);
-  Status AppendToTree(const replication::Commit& commit,
+  Result<TreePlan> PlanForTree(const replication::Commit& commit, const Author& author,
+                               pb::Record* record, replication::CommitResult* result);
+  Status AppendToTree(const replication::Commit& commit, const Author& author,
                       std::vector<replication::ChunkChange>* chunks,
                       replication::CommitResult* result);
-  Status ApplyToTree(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
-                     Writes writes);
+  Status ApplyToTree(const pb::Record& record, const replication::Commit* own,
+                     std::vector<replication::ChunkChange>* chunks, Writes writes);
+  // Call it after each change of the tree.
+  void NotePlan(const TreePlan& plan);
+  Status LoadStrongKeys();
   Status StoreWithTree(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
                        TreePlan* plan, const replication::ApplyOptions& options);
   // Returns the next record of this actor, without changes.
-  pb::Record NewRecord() const;
+  pb::Record NewRecord() const { return NewRecord({actor_, own_records() + 1}); }
+  pb::Record NewRecord(const Dot& dot) const;
   // Sets the sizes of a new record, or fails if it is too large.
   Status Measure(uint64_t chunk_bytes, pb::Record* record) const;
-  // The part of RaiseFloor() under the lock. It adds to `writes`, and applies them.
-  Status RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes writes);
+  // The part of RaiseFloor() under the lock. It adds to `writes`, and applies them. With
+  // `has_effects`, the store has what the skipped records did, so the journal stays complete.
+  Status RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes writes,
+                          bool has_effects = false);
   // Adds the commit's chunk references to `record`. `seen` is the state of the owner's trunk.
   Status AddReferences(const replication::Commit& commit, const replication::PkState& seen,
                        pb::Record* record, uint64_t* new_bytes);
@@ -176,6 +207,8 @@ class Journal {
   std::atomic<uint64_t> missing_count_{0};
 
   std::optional<TreeStore> tree_;
+  std::atomic<bool> is_derived_{false};
+  std::atomic<bool> may_have_strong_keys_{false};
   std::shared_mutex tree_mutex_;
   std::atomic<bool> has_tree_{true};
   std::atomic<bool> is_tree_current_{true};

@@ -11,9 +11,12 @@ namespace kvfs::journal {
 // The byte after replication::kJournalSpace.
 enum class Table : char {
   kHead = 'a',        // actor -> its last record here
+  kBaseItem = 'b',    // pk, ck -> pb::BaseItem
   kReceipt = 'c',     // node -> pb::Receipt
   kDrop = 'd',        // reference, chunk -> pb::PendingDrop
+  kBaseState = 'e',   // pb::BaseState; exists once the tree is derived
   kPruned = 'f',      // actor -> how far its records are pruned, and its floor
+  kBaseKey = 'g',     // pk -> pb::BaseKey
   kUnpruned = 'h',    // pk -> frontier of its unpruned records
   kIndex = 'i',       // pk, actor, counter of each unpruned record -> nothing
   kContentJob = 'j',  // inode, actor, counter -> pb::ContentJob
@@ -30,6 +33,13 @@ enum class Table : char {
   kTreeRow = 'v',     // a key of client::TreeRules -> its value
   kTreeJob = 'w',     // due, kind, id, pk, length of pk -> versioned value
 };
+
+// This and a client's session are the key of a derived tree that lists its unfinished operations.
+inline constexpr char kOperationsPk[] = "operations";
+
+// The values of kState.
+inline constexpr char kCompleteState[] = "c";
+inline constexpr char kIncompleteState[] = "i";
 
 enum class CacheState : char {
   kUse = 'f',      // then an inode -> its ContentCache::Use

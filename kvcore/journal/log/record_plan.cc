@@ -137,6 +137,17 @@ Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
   return Status::Ok();
 }
 
+void GuardDrops(const replication::Txn& txn, pb::Record* record) {
+  if (record->drops().empty() || txn.asserts.empty() ||
+      txn.asserts[0].kind != replication::Assert::Kind::kVersion) {
+    return;
+  }
+  pb::DropGuard* const guard = record->mutable_drop_guard();
+  guard->set_ck(txn.asserts[0].ck);
+  guard->set_version_high(txn.asserts[0].version.high);
+  guard->set_version_low(txn.asserts[0].version.low);
+}
+
 Status PlanMissing(const pb::Record& record, replication::LocalStore* store,
                    std::vector<replication::ChunkChange>* chunks,
                    std::vector<replication::StoreWrite>* writes) {

@@ -32,6 +32,10 @@ void PlanKey(const pb::Record& record, const pb::KeyChange& key, std::vector<Pen
 Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
                  std::vector<replication::StoreWrite>* writes);
 
+// A commit that writes nothing cannot conflict with a concurrent one that needs the chunks. Its
+// precondition is therefore checked again when the drops are carried out.
+void GuardDrops(const replication::Txn& txn, pb::Record* record);
+
 // Appends the writes that note the record's chunks that this node lacks, and removes those from
 // `chunks`.
 Status PlanMissing(const pb::Record& record, replication::LocalStore* store,

@@ -7,6 +7,7 @@
 #include "kvcore/journal/log/record.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/pk_items.h"
+#include "kvcore/model/realm.h"
 #include "kvcore/model/store_items.h"
 #include "kvcore/model/transaction.h"
 
@@ -16,15 +17,12 @@ namespace {
 using versioning::Sibling;
 using versioning::VersionedValue;
 
-// No item has it, so a mount that builds on it reads the item again.
-constexpr client::VersionId kOutdatedVersion{.high = 0, .low = 1};
-
 bool IsJobCk(ByteView ck) { return ck.starts_with(replication::kPkWorkCk); }
 
 // Jobs lie in the order in which they are due, whatever their pk.
 Bytes TreeKey(ByteView pk, ByteView ck) {
   if (!IsJobCk(ck)) {
-    return PkKey(Table::kTreeItem, pk).append(ck);
+    return replication::TreePrefix(pk).append(ck);
   }
   ck.remove_prefix(ByteView(replication::kPkWorkCk).size());
   return TablePrefix(Table::kTreeJob).append(ck).append(pk) + static_cast<char>(pk.size());
@@ -66,6 +64,38 @@ bool Replaces(const pb::ItemChange& change, const Sibling& sibling) {
   return std::ranges::any_of(change.context(), [&](const replication::pb::BranchCount& seen) {
     return seen.actor() == sibling.dot.epoch && seen.count() >= sibling.dot.counter;
   });
+}
+
+// `job` tells the content jobs apart.
+TreePlan PlanEffects(client::TreeEffects effects, const client::RecordId& id,
+                     const client::Dot& job) {
+  TreePlan plan{.writes = {}, .items = std::move(effects.items)};
+  for (const auto& [ino, change] : effects.contents) {
+    plan.writes.push_back(ContentJobWrite(ino, change, job));
+    plan.has_content_jobs = true;
+  }
+  for (auto& [key, value] : effects.rows) {
+    plan.writes.push_back(
+        replication::WriteOf(TablePrefix(Table::kTreeRow) + key, std::move(value)));
+  }
+  for (const auto& [name, value] : plan.items) {
+    std::optional<Bytes> encoded;
+    if (value.has_value()) {
+      versioning::EncodeLone(id.dot, id.time, *value, &encoded.emplace());
+    }
+    plan.writes.push_back(
+        replication::WriteOf(TreeKey(name.first, name.second), std::move(encoded)));
+  }
+  return plan;
+}
+
+void PlanPlainItem(const Bytes& pk, const Bytes& ck, std::vector<Sibling> siblings,
+                   TreePlan* plan) {
+  if (!IsJobCk(ck)) {
+    plan->items[{pk, ck}] = siblings.empty() ? std::nullopt : std::optional(siblings.back().value);
+  }
+  plan->writes.push_back(
+      replication::WriteOf(TreeKey(pk, ck), EncodeSiblings(std::move(siblings))));
 }
 
 }  // namespace
@@ -148,7 +178,7 @@ Result<std::optional<client::Item>> TreeStore::Get(ByteView pk, ByteView ck) con
 
 Result<client::ScanPage> TreeStore::Scan(ByteView pk, ByteView begin, ByteView end,
                                          uint32_t limit) const {
-  const Bytes prefix = PkKey(Table::kTreeItem, pk);
+  const Bytes prefix = replication::TreePrefix(pk);
   const auto rows = store_->Scan(
       prefix + Bytes(begin), end.empty() ? replication::PrefixEnd(prefix) : prefix + Bytes(end));
   client::ScanPage page;
@@ -253,6 +283,9 @@ Result<TreePlan> TreeStore::PlanCommit(const std::vector<client::Txn>& txns, pb:
     // A mount remembers what it has put, under this version. So that must be what the tree shows.
     client::VersionId& version = result->versions.emplace_back(
         client::VersionId{.high = id.dot.epoch, .low = id.dot.counter});
+    if (txn.set_strong.has_value()) {
+      plain[{kStrongKeysPk, StrongKeyCk(txn.pk)}] = *txn.set_strong ? &no_value : nullptr;
+    }
     for (const auto& [ck, value] : replication::FinalValues(txn)) {
       if (!rules_->IsDerived(txn.pk, ck)) {
         plain[{txn.pk, ck}] = value;
@@ -279,23 +312,7 @@ Result<TreePlan> TreeStore::PlanRecord(const pb::Record& record) const {
 
 Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects effects) const {
   const client::Dot dot{record.actor(), record.counter()};
-  TreePlan plan{.writes = {}, .items = std::move(effects.items)};
-  for (const auto& [ino, change] : effects.contents) {
-    plan.writes.push_back(ContentJobWrite(ino, change, dot));
-    plan.has_content_jobs = true;
-  }
-  for (auto& [key, value] : effects.rows) {
-    plan.writes.push_back(
-        replication::WriteOf(TablePrefix(Table::kTreeRow) + key, std::move(value)));
-  }
-  for (const auto& [name, value] : plan.items) {
-    std::optional<Bytes> encoded;
-    if (value.has_value()) {
-      versioning::EncodeLone(dot, record.time(), *value, &encoded.emplace());
-    }
-    plan.writes.push_back(
-        replication::WriteOf(TreeKey(name.first, name.second), std::move(encoded)));
-  }
+  TreePlan plan = PlanEffects(std::move(effects), {dot, record.time()}, dot);
   for (const pb::KeyChange& key : record.keys()) {
     for (const pb::ItemChange& change : key.items()) {
       if (rules_->IsDerived(key.pk(), change.ck())) {
@@ -306,13 +323,76 @@ Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects e
       if (!change.erase()) {
         value.siblings.push_back({dot, record.time(), /*tombstone=*/false, change.value()});
       }
-      if (!IsJobCk(change.ck())) {
-        plan.items[{key.pk(), change.ck()}] =
-            value.siblings.empty() ? std::nullopt : std::optional(value.siblings.back().value);
-      }
-      plan.writes.push_back(replication::WriteOf(TreeKey(key.pk(), change.ck()),
-                                                 EncodeSiblings(std::move(value.siblings))));
+      PlanPlainItem(key.pk(), change.ck(), std::move(value.siblings), &plan);
     }
+  }
+  return plan;
+}
+
+Status TreeStore::CheckRealm(const TreePlan& plan, const replication::Realm& realm) const {
+  if (realm.is_everything()) {
+    return Status::Ok();
+  }
+  replication::StoreItems items(store_);
+  for (const auto& [name, value] : plan.items) {
+    if (replication::HomeOfPk(realm.pk_tag, name.first).has_value()) {
+      KVFS_ASSIGN_OR_RETURN(const bool is_inside, IsOfRealm(&items, name.first, realm));
+      if (!is_inside) {
+        return Status::ReadOnly(
+            "the client's key is restricted to a subtree, and the change is not");
+      }
+    }
+  }
+  return Status::Ok();
+}
+
+// ---- Converting ----
+
+Status TreeStore::ImportPlain(client::ItemKey key, const std::vector<Sibling>& before,
+                              const std::vector<Sibling>& after, TreePlan* plan) const {
+  if (key.ck == replication::kStrongCk) {
+    key = {kStrongKeysPk, StrongKeyCk(key.pk)};
+  } else if (rules_->IsExact(key.pk, key.ck)) {  // as if it was taken without a majority
+    key.ck.append(2 * sizeof(uint64_t), '\0');
+  }
+  const auto lacks = [](const std::vector<Sibling>& values, const Sibling& one) {
+    return std::ranges::count(values, one.dot, &Sibling::dot) == 0;
+  };
+  KVFS_ASSIGN_OR_RETURN(VersionedValue value, Read(key.pk, key.ck));
+  std::erase_if(value.siblings,
+                [&](const Sibling& one) { return !lacks(before, one) && lacks(after, one); });
+  for (const Sibling& one : after) {
+    if (lacks(before, one) && lacks(value.siblings, one)) {
+      value.siblings.push_back(one);
+    }
+  }
+  PlanPlainItem(key.pk, key.ck, std::move(value.siblings), plan);
+  return Status::Ok();
+}
+
+Result<TreePlan> TreeStore::PlanImport(const std::vector<client::ItemKey>& changed,
+                                       const client::OldItems& before,
+                                       const client::OldItems& after,
+                                       const client::RecordId& id) const {
+  std::vector<client::ItemKey> derived;
+  std::vector<client::ItemKey> plain;
+  for (const client::ItemKey& key : changed) {
+    const Result<client::WorkKey> job = key.ck.starts_with(replication::kPkWorkCk)
+                                            ? replication::DecodePkWorkCk(key.ck)
+                                            : Status::NotFound("it is an item");
+    if (!(job.ok() ? rules_->IsObsoleteJob(*job) : rules_->IsObsoleteItem(key.pk, key.ck))) {
+      (rules_->IsDerived(key.pk, key.ck) ? derived : plain).push_back(key);
+    }
+  }
+  Reader reader(this);
+  KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects,
+                        rules_->Import(derived, before, after, &reader));
+  // No record has released the chunks, so their drops wait for none.
+  TreePlan plan = PlanEffects(std::move(effects), id, {id.dot.epoch, 0});
+  for (const client::ItemKey& key : plain) {
+    KVFS_ASSIGN_OR_RETURN(const std::vector<Sibling> old_values, before(key));
+    KVFS_ASSIGN_OR_RETURN(const std::vector<Sibling> new_values, after(key));
+    KVFS_RETURN_IF_ERROR(ImportPlain(key, old_values, new_values, &plan));
   }
   return plan;
 }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "kvcore/client/api/tree_rules.h"
+#include "kvcore/model/keys.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/proto/journal.pb.h"
 
@@ -24,6 +25,19 @@ struct TreePlan {
 // apart.
 replication::StoreWrite ContentJobWrite(uint64_t ino, const client::ContentChange& change,
                                         const client::Dot& record);
+
+// No item has it, so a mount that builds on it reads the item again.
+inline constexpr client::VersionId kOutdatedVersion{.high = 0, .low = 1};
+
+// Who a commit is made for. The default is this node's own mount.
+struct Author {
+  uint64_t session = 0;  // of a client without a journal
+  replication::Realm realm{};
+};
+
+// The plain items of this key name the partition keys that are strong.
+inline constexpr char kStrongKeysPk[] = "strong-keys";
+inline Bytes StrongKeyCk(ByteView pk) { return Bytes(1, replication::kFirstUserCk).append(pk); }
 
 class TreeStore {
  public:
@@ -49,6 +63,13 @@ class TreeStore {
                               client::CommitResult* result) const;
   // Plans another actor's record, which must follow all that its author had.
   Result<TreePlan> PlanRecord(const pb::Record& record) const;
+  // Plans a change of the base, as in TreeRules::Import(). `id` is new.
+  Result<TreePlan> PlanImport(const std::vector<client::ItemKey>& changed,
+                              const client::OldItems& before, const client::OldItems& after,
+                              const client::RecordId& id) const;
+  // Fails with kReadOnly if the plan changes a directory outside the realm, as an entry that names
+  // another's file would.
+  Status CheckRealm(const TreePlan& plan, const replication::Realm& realm) const;
 
  private:
   class Reader;
@@ -57,6 +78,8 @@ class TreeStore {
   Result<bool> Holds(ByteView pk, const client::Assert& precondition) const;
   Status AddPlainChange(ByteView pk, const Bytes& ck, const Bytes* value, pb::Record* record) const;
   Result<TreePlan> Plan(const pb::Record& record, client::TreeEffects effects) const;
+  Status ImportPlain(client::ItemKey key, const std::vector<client::Sibling>& before,
+                     const std::vector<client::Sibling>& after, TreePlan* plan) const;
 
   replication::LocalStore* const store_;
   const client::TreeRules* const rules_;

@@ -93,7 +93,7 @@ std::vector<env::NodeId> ChunkAudit::DueMembers() const {
 
 Task<void> ChunkAudit::Run() {
   const std::function<bool()> has_work = [this] { return !DueMembers().empty(); };
-  while (!shared_.is_closing()) {
+  while (!shared_.is_closing() && shared_.journal->tree() == nullptr) {
     const std::vector<env::NodeId> members = DueMembers();
     for (const env::NodeId member : members) {
       Attempt& attempt = attempts_[member];
@@ -122,6 +122,9 @@ Task<void> ChunkAudit::Run() {
           return shared_.progress->IsReachable(attempt.first) && !HasReceipt(attempt.first);
         });
     co_await shared_.AwaitEvent(lacks_receipt ? env::BackOff(shared_.jobs) : env::kUntilWoken);
+  }
+  for (const auto& [member, attempt] : attempts_) {
+    env::Job(shared_.jobs, kAuditJob, member).ReportIdle();
   }
 }
 

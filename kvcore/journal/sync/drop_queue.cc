@@ -15,6 +15,9 @@ namespace {
 constexpr size_t kDropPageEntries = 4096;
 constexpr size_t kConcurrentOwners = 16;
 constexpr int64_t kDropCheckMicros = 3'000'000;
+// Where the tree is derived, the contents decide, also about a reference that the trunk has
+// stamped.
+constexpr replication::PkState kLatestStamp{.epoch = {.number = UINT64_MAX}};
 
 }  // namespace
 
@@ -38,7 +41,7 @@ void DropQueue::UpdateMembers() {
   if (!members->thin.empty() && !absent_.empty() && !shared_.caches()) {
     settled = Meet(shared_.progress->Own(Stage::kFloor), shared_.progress->Own(Stage::kPruned));
   }
-  if (std::exchange(settled_, settled) != settled) {
+  if (std::exchange(settled_, settled) != settled || shared_.awaits_bases()) {
     idle_at_.reset();
   }
 }
@@ -83,6 +86,9 @@ Status DropQueue::CheckMembers() const {
   };
   if (!shared_.members->Get()->electorate.HasMajority(is_reachable)) {
     return NoMajorityError();
+  }
+  if (shared_.awaits_bases()) {
+    return Status::Unavailable("not all machines have been in contact since feature level 3");
   }
   for (const env::NodeId member : absent_) {
     if (uses_receipts_ && !audit_->HasReceipt(member)) {
@@ -234,7 +240,8 @@ Task<Status> DropQueue::DropLocked(Bytes key, const pb::PendingDrop* drop) {
     replication::pb::DropChunkRequest request;
     request.set_id(drop->reference().id());
     *request.add_refs() = drop->reference().ref();
-    *request.mutable_stamp() = drop->stamp();
+    *request.mutable_stamp() =
+        shared_.journal->tree() != nullptr ? replication::ToProto(kLatestStamp) : drop->stamp();
     const Status dropped = co_await shared_.chunks->Drop(std::move(request));
     KVFS_CO_RETURN_IF_ERROR(dropped);
   }

@@ -129,6 +129,9 @@ env::NodeId JournalStream::ForwarderFor(env::NodeId author) const {
 Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequest request,
                                                  int64_t timeout_micros) {
   *request.mutable_progress() = shared_.progress->ReportFor(peer);
+  if (shared_.journal->tree() != nullptr) {
+    *request.mutable_base() = shared_.base->state();
+  }
   const std::vector<env::JobState> stuck = shared_.jobs->ListStuck();
   shared_.progress->SetFull(shared_.self(), SaysDiskIsFull(stuck));
   *request.mutable_stuck_jobs() = replication::EncodeJobs(stuck);
@@ -142,6 +145,11 @@ Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequ
   const Result<Bytes> answer = co_await peers->Call(peer, method, std::move(body), timeout_micros);
   KVFS_CO_ASSIGN_OR_RETURN(pb::FetchReply reply, ParseMessage<pb::FetchReply>(answer));
 
+  if (reply.has_base() != (shared_.journal->tree() != nullptr)) {
+    co_return Status::Busy("this node has just converted its store");
+  }
+  KVFS_CO_RETURN_IF_ERROR(reply.has_base() ? parts_.joiner->Note(peer, reply.base())
+                                           : Status::Ok());
   if (!shared_.progress->Take(peer, reply.progress())) {
     co_return Status::Busy("node " + std::to_string(peer) + " has restarted");
   }
@@ -215,6 +223,7 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
     request.set_forwarder(request.is_thin() ? 0 : ForwarderFor(link->peer));
   }
   if (may_wait && shared_.is_idle() && shared_.is_member() &&
+      (shared_.journal->tree() == nullptr || parts_.joiner->HasMet(link->peer)) &&
       (!takes_records ||
        shared_.journal->HasApplied(progress.OfPeer(link->peer, Stage::kDurable)))) {
     Result<pb::FetchReply> reply = co_await Park(link->peer, std::move(request));
@@ -363,18 +372,19 @@ Task<void> JournalStream::SkipRestOf(uint64_t ino) {
 Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
   Journal* const journal = shared_.journal;
   const Frontier floor = shared_.progress->OfPeer(link->peer, Stage::kFloor);
+  const uint64_t order = reply->progress().order();
+  if (reply->has_base() && shared_.is_member()) {
+    const Status met = co_await parts_.joiner->Meet(link->peer, reply->base(), order);
+    KVFS_CO_RETURN_IF_ERROR(met);
+  }
   const bool is_below_floor =
-      shared_.is_member() && (!journal->HasApplied(floor) || !journal->has_tree());
+      shared_.is_member() && journal->tree() == nullptr && !journal->HasApplied(floor);
   if (!is_below_floor && reply->records().empty() && link->stashed.empty()) {
     co_return Status::Ok();
   }
   Status status;
   if (is_below_floor) {
-    const uint64_t order = reply->progress().order();
-    Task<Status> raising = journal->tree() != nullptr
-                               ? parts_.copier->CopyIfNeeded(link->peer, floor, order)
-                               : journal->RaiseFloor(floor, order);
-    status = co_await raising;
+    status = co_await journal->RaiseFloor(floor, order);
     if (status.ok()) {
       shared_.progress->Advance(Stage::kFloor, floor, order);
     }

@@ -9,11 +9,11 @@
 #include <mutex>
 #include <set>
 
+#include "kvcore/journal/sync/base_joiner.h"
 #include "kvcore/journal/sync/chunk_fetcher.h"
 #include "kvcore/journal/sync/log_syncer.h"
 #include "kvcore/journal/sync/record_stash.h"
 #include "kvcore/journal/sync/space_balance.h"
-#include "kvcore/journal/sync/tree_copier.h"
 
 namespace kvfs::journal {
 
@@ -23,7 +23,7 @@ class JournalStream {
     LogSyncer* syncer = nullptr;
     ChunkFetcher* chunks = nullptr;
     RecordStash* stash = nullptr;
-    TreeCopier* copier = nullptr;
+    BaseJoiner* joiner = nullptr;
     env::TaskSet* tasks = nullptr;
     RecordListener on_record;  // called after each record is added; it must not wait
     std::function<Task<void>()> before_record;

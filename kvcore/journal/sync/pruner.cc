@@ -38,7 +38,9 @@ Frontier Pruner::Prunable() const {
 
 Counts Pruner::Deletable() {
   Frontier floor = shared_.progress->Own(Stage::kFloor);
-  JoinInto(&floor, settlement_.Update());
+  if (!shared_.awaits_bases()) {
+    JoinInto(&floor, settlement_.Update());
+  }
   return Ahead(Meet(floor, shared_.progress->Own(Stage::kPruned)), deleted_);
 }
 

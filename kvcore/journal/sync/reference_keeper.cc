@@ -12,9 +12,8 @@ constexpr size_t kContentJobsPerPage = 256;
 constexpr size_t kFilesAtOnce = 16;
 constexpr size_t kChunksAtOnce = 4;
 
-// No trunk orders puts and drops here, so all puts have one stamp, and each drop a later one.
+// No trunk orders puts and drops here, so all puts have one stamp.
 constexpr replication::PkState kPutStamp{.epoch = {}, .seq = 1};
-constexpr replication::PkState kDropStamp{.epoch = {.number = UINT64_MAX}};
 
 }  // namespace
 
@@ -56,15 +55,15 @@ Result<ReferenceKeeper::Need> ReferenceKeeper::NeedOf(const pb::PendingDrop& dro
   }
   const client::ChunkDrop chunk{IdOf(drop.reference()), RefOf(drop.reference())};
   // A mount that frees a deleted file ahead of its facts guards the drops.
-  KVFS_ASSIGN_OR_RETURN(const Chunks tops,
-                        shared_.journal->tree()->TopChunks(
-                            chunk.ref, drop.has_guard() ? Kept::kUnlessDeleted : Kept::kAll));
+  KVFS_ASSIGN_OR_RETURN(const Chunks tops, shared_.journal->tree()->TopChunks(
+                                               chunk.ref, drop.has_guard() ? Kept::kUnlessDeleted
+                                                                           : Kept::kWithAncestor));
   return Find(chunk, tops);
 }
 
 Result<bool> ReferenceKeeper::MayName(const client::ChunkDrop& chunk) const {
   KVFS_ASSIGN_OR_RETURN(const Chunks tops,
-                        shared_.journal->tree()->TopChunks(chunk.ref, Kept::kAll));
+                        shared_.journal->tree()->TopChunks(chunk.ref, Kept::kWithAncestor));
   KVFS_ASSIGN_OR_RETURN(const Need need, Find(chunk, tops));
   return need != Need::kNone;
 }
@@ -153,7 +152,6 @@ Task<Status> ReferenceKeeper::Release(const pb::ContentJob* job) {
       }
       pb::PendingDrop drop;
       *drop.mutable_reference() = ToReference(chunk);
-      *drop.mutable_stamp() = replication::ToProto(kDropStamp);
       drop.set_actor(job->actor());
       drop.set_counter(job->counter());
       writes.push_back(replication::WriteOf(ReferenceKey(Table::kDrop, chunk.id, chunk.ref),

@@ -7,6 +7,7 @@
 
 #include "kvcore/env/concurrently.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/journal/convert/base_store.h"
 #include "kvcore/journal/log/journal.h"
 #include "kvcore/journal/sync/jobs.h"
 #include "kvcore/journal/sync/progress.h"
@@ -17,6 +18,7 @@ namespace kvfs::journal {
 
 struct Shared {
   Journal* journal = nullptr;
+  BaseStore* base = nullptr;
   Progress* progress = nullptr;
   const Members* members = nullptr;
   Signal* changed = nullptr;  // of `progress`; closed when the node stops
@@ -34,6 +36,8 @@ struct Shared {
   int64_t Now() const { return clock->MonotonicMicros(); }
   bool is_closing() const { return changed->is_closed(); }
   bool is_member() const { return members->Get()->electorate.Includes(self()); }
+  // Whether members may still have changes from before the conversion that this node lacks.
+  bool awaits_bases() const { return journal->tree() != nullptr && !base->is_retired(); }
   bool caches() const { return members->Get()->Caches(self()); }
   // Returns false if the node is stopping.
   Task<bool> Sleep(int64_t micros) const;

@@ -131,10 +131,11 @@ Task<Status> TreeCopier::StorePage(pb::TreePage* page, uint64_t copy) {
   co_return store->Apply(std::move(writes), {}).status();
 }
 
-Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t order) {
+Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t order,
+                                      uint64_t digest) {
   Journal* const journal = shared_.journal;
   const auto guard = co_await journal->LockWrites();
-  if (journal->has_tree() && journal->HasApplied(floor)) {
+  if (shared_.base->is_retired() && journal->has_tree() && journal->HasApplied(floor)) {
     co_return Status::Ok();  // from another peer
   }
   pb::TreeRequest request;
@@ -147,9 +148,14 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
   const Frontier records = replication::FromProto(page.records());
   // This node's own records below its floor are deleted, so they could not be applied again.
   if (!CoversAll(records, floor) || !CoversAll(records, journal->extent().floor)) {
-    co_return Status::Unavailable("the peer's tree is behind this node's");
+    co_return shared_.base->is_retired() || !CoversAll(records, floor)
+        ? Status::Unavailable("the peer's tree is behind this node's")
+        : Status::InvalidArgument(
+              "this machine has unsent changes from before feature level 3, which the cluster "
+              "reached without it; copy them out, and join again with an empty data directory");
   }
   KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree());
+  KVFS_CO_RETURN_IF_ERROR(shared_.base->Retire(digest));
   Status status = co_await EraseTree();
   while (status.ok()) {
     status = co_await StorePage(&page, request.copy());

@@ -19,10 +19,10 @@ class TreeCopier {
   TreeCopier(const Shared& shared, LogSyncer* syncer, const RecordStash* stash)
       : shared_(shared), syncer_(syncer), stash_(stash) {}
 
-  // Copies the peer's tree if this node has none, or lacks records of the peer's `floor`. `order`
-  // is a Lamport time after those. A copy that fails leaves the node without a tree.
-  Task<Status> CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t order);
-
+  // Copies the peer's tree if this node has none, lacks records of the peer's `floor`, or still has
+  // a base, which is then retired with the peer's `digest`. `order` is a Lamport time after those
+  // records. A copy that fails leaves the node without a tree.
+  Task<Status> CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t order, uint64_t digest);
   // Fails with kUnavailable if this node has no tree to give now, or no longer has that snapshot.
   Task<Result<pb::TreePage>> Serve(env::NodeId from, pb::TreeRequest request);
   // Releases the snapshots that nobody has asked for lately.

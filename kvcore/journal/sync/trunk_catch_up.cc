@@ -1,5 +1,6 @@
 #include "kvcore/journal/sync/trunk_catch_up.h"
 
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/replication/replica/rebuilder.h"
 
 namespace kvfs::journal {
@@ -61,6 +62,9 @@ Task<Status> CatchUpTrunkKey(const Shared* shared, TrunkFeeder* feeder, Bytes pk
 }
 
 Task<Status> CatchUpTrunk(const Shared* shared, TrunkFeeder* feeder) {
+  if (shared->journal->tree() != nullptr) {  // then only the cluster's settings are read from it
+    co_return co_await CatchUpTrunkKey(shared, feeder, replication::kClusterPk);
+  }
   const std::function<Task<Status>(size_t)> catch_up = [shared, feeder](size_t partition) {
     return CatchUpPartition(shared, feeder, static_cast<uint32_t>(partition));
   };

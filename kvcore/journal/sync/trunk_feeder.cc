@@ -38,15 +38,17 @@ Frontier TrunkFeeder::Feedable() {
 
 Task<void> TrunkFeeder::Run() {
   const Progress& progress = *shared_.progress;
-  const std::function<bool()> has_work = [&] { return shared_.is_member() && !Feedable().empty(); };
+  const std::function<bool()> has_work = [&] {
+    return shared_.journal->tree() != nullptr || (shared_.is_member() && !Feedable().empty());
+  };
   const env::Job job(shared_.jobs, kMergeJob);
-  while (!shared_.is_closing()) {
+  while (!shared_.is_closing() && shared_.journal->tree() == nullptr) {
     if (Ahead(progress.HeldByMajority(), progress.Own(Stage::kMerged)).empty()) {
       job.ReportIdle();
       co_await shared_.AwaitEvent(env::kUntilWoken);
     }
     const bool is_due = co_await shared_.changed->Await(has_work, kFeederIdleMicros);
-    if (!is_due) {
+    if (!is_due || shared_.journal->tree() != nullptr) {
       continue;
     }
     const std::vector<env::NodeId> members = progress.ReachableMembers();
@@ -77,9 +79,13 @@ Task<void> TrunkFeeder::Run() {
       co_await shared_.AwaitEvent(job.Patience());
     }
   }
+  job.ReportIdle();
 }
 
 Task<Status> TrunkFeeder::FeedBatch(Frontier target) {
+  if (shared_.journal->tree() != nullptr) {
+    co_return Status::Unavailable("the tree is derived now");
+  }
   assert(shared_.progress->Holds(shared_.self(), target) && "only durable records are merged");
   Frontier upto;
   std::set<Bytes> pks;
@@ -202,7 +208,11 @@ Task<Result<pb::MergeReply>> TrunkFeeder::ServeMerge(pb::MergeRequest request) {
 
 Task<Status> TrunkFeeder::MergeHere(Bytes pk, const Frontier* upto) {
   bool is_complete = false;
-  const replication::MergePlanner plan = [&](const replication::MergeContext& context) {
+  const replication::MergePlanner plan =
+      [&](const replication::MergeContext& context) -> Result<replication::MergePlan> {
+    if (shared_.journal->tree() != nullptr) {
+      return Status::Unavailable("the tree is derived now");
+    }
     return PlanRecordMerge(shared_.journal->store(), pk, *upto, kMergeTxnBytes, context,
                            &is_complete);
   };

@@ -32,6 +32,8 @@ bool IsForClients(Method method) {
     case Method::kMergeNow:
     case Method::kRelay:  // what is in it is looked at too
     case Method::kWatch:
+    case Method::kTreeRead:
+    case Method::kTreeCommit:
       return true;
     default:
       return false;
@@ -40,7 +42,8 @@ bool IsForClients(Method method) {
 
 // Of those for clients. (kMergeNow and kSync have nodes do what they would do anyway.)
 bool Changes(Method method) {
-  return method == Method::kSubmit || method == Method::kPutChunk || method == Method::kDropChunk;
+  return method == Method::kSubmit || method == Method::kPutChunk || method == Method::kDropChunk ||
+         method == Method::kTreeCommit;
 }
 
 }  // namespace

@@ -86,7 +86,9 @@ Status FeatureKeeper::Update(const Change& change) {
   }
   table_ = std::move(next);
   parts_.rpc->RequireFeatureLevel(table_.level);
-  level_ = table_.level;
+  if (level_.exchange(table_.level) != table_.level && parts_.on_level) {
+    parts_.on_level();
+  }
   digest_ = static_cast<uint32_t>(SipHash24({}, encoded)) | 1;
   return Status::Ok();
 }
@@ -185,9 +187,13 @@ bool FeatureKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
     }
   }
   // A node with another layout may have founded another cluster of the same name.
-  if (IsClient(from) || header.feature_digest() == digest_ ||
+  const bool tells_of_tree = header.derives_tree() && !parts_.rpc->derives_tree();
+  if (IsClient(from) || (header.feature_digest() == digest_ && !tells_of_tree) ||
       header.layout_hash() != parts_.placement->view()->newest().id().hash) {
     return true;
+  }
+  if (tells_of_tree) {
+    parts_.rpc->NoteDerivedTree();
   }
   if (header.max_feature_level() == 0) {
     OnLegacyNode(from, header);

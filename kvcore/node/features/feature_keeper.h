@@ -36,6 +36,7 @@ class FeatureKeeper final : public Rpc::Inspector {
     env::JobBoard* jobs = nullptr;
     // Changes the stored identity, without a sync.
     std::function<Status(const std::function<void(Identity*)>&)> update_identity;
+    std::function<void()> on_level{};  // Called when the level has risen. Must not wait.
   };
 
   FeatureKeeper(FeatureOptions options, Parts parts);

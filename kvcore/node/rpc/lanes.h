@@ -25,7 +25,8 @@ constexpr env::Lane LaneOf(replication::Method method) {
 constexpr env::Lane LaneOfRequest(replication::Method method, size_t bytes,
                                   int64_t timeout_micros) {
   using enum replication::Method;
-  const bool is_bulk = (method == kApply || method == kRelay) && bytes >= kLargeMessageBytes &&
+  const bool is_bulk = (method == kApply || method == kRelay || method == kTreeCommit) &&
+                       bytes >= kLargeMessageBytes &&
                        timeout_micros >= replication::SlowLinkMicros(kLargeMessageBytes);
   return is_bulk ? env::Lane::kBulk : LaneOf(method);
 }

@@ -113,6 +113,7 @@ Status Rpc::CheckFeatureLevel(const pb::RpcHeader& header) const {
 void Rpc::Stamp(env::NodeId to, pb::RpcHeader* header) const {
   header->set_max_feature_level(max_level_);
   header->set_accepts_compressed(true);
+  header->set_derives_tree(derives_tree_);
   for (Inspector* const inspector : inspectors_) {
     inspector->OnSend(to, header);
   }
@@ -426,6 +427,9 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
     return;
   }
   // Only clients get no digest. A node first checks that the sender is of its own cluster.
+  if (inspectors_.empty() && is_awaited && header.derives_tree()) {  // this is a client
+    derives_tree_ = true;
+  }
   if (header.feature_digest() == 0 && is_awaited && header.code() == 0 && !header.wrong_life()) {
     reported_level_ = std::max(reported_level_.load(), header.feature_level());
   }

@@ -74,6 +74,9 @@ class Rpc final : public replication::Peers {
   int64_t RoundTripTo(env::NodeId node) override;
   int64_t LongestRoundTrip();
   replication::FeatureLevel feature_level() const override;
+  bool derives_tree() const override { return derives_tree_; }
+  // From then on each message says so.
+  void NoteDerivedTree() { derives_tree_ = true; }
   // No request is taken any more, no call waits any longer. Returns when no handler runs and every
   // call has returned; so a handler must not wait for it.
   Task<void> Close();
@@ -127,6 +130,7 @@ class Rpc final : public replication::Peers {
   const replication::FeatureLevel max_level_;
   std::atomic<replication::FeatureLevel> required_level_{replication::kBaseFeatureLevel};
   std::atomic<replication::FeatureLevel> reported_level_{0};  // in the replies to a client
+  std::atomic<bool> derives_tree_{false};
   std::vector<Inspector*> inspectors_;  // set before anything is received
   const uint64_t numbers_;          // env::RequestNumber's source
   std::atomic<uint32_t> begun_{0};  // calls that were for no request

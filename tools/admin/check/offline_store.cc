@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fs/meta/derive/filesystem_rules.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/client/api/forwarding_client.h"
 #include "kvcore/client/local_client.h"
@@ -12,6 +13,7 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/journal/log/key_view.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/tree_store.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/store_items.h"
 #include "kvcore/node/node.h"
@@ -115,11 +117,49 @@ class OfflineClient final : public client::ForwardingClient {
   replication::ReplicaStore replica_;
 };
 
+// The same where the tree is derived.
+class OfflineTreeClient final : public client::ForwardingClient {
+ public:
+  OfflineTreeClient(std::unique_ptr<client::Client> base, replication::LocalStore* store)
+      : ForwardingClient(base.get()), owned_(std::move(base)), tree_(store, &rules_) {}
+
+  bool derives_tree() const override { return true; }
+  Task<Result<std::optional<Item>>> Get(ItemKey key) override {
+    co_return tree_.Get(key.pk, key.ck);
+  }
+  Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override {
+    std::vector<std::optional<Item>> items;
+    for (const ItemKey& key : keys) {
+      KVFS_CO_ASSIGN_OR_RETURN(items.emplace_back(), tree_.Get(key.pk, key.ck));
+    }
+    co_return items;
+  }
+  Task<Result<std::vector<std::optional<Item>>>> GetRecent(std::vector<ItemKey> keys) override {
+    return GetMany(std::move(keys));
+  }
+  Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
+    co_return tree_.Scan(pk, begin, end, limit);
+  }
+  Task<Result<client::ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end,
+                                            uint32_t limit) override {
+    return Scan(std::move(pk), std::move(begin), std::move(end), limit);
+  }
+
+ private:
+  const std::unique_ptr<client::Client> owned_;
+  const fs::FilesystemRules rules_{};
+  const journal::TreeStore tree_;
+};
+
+bool IsDerived(replication::LocalStore* store) {
+  const Result<bool> has_base = store->Contains(journal::TablePrefix(journal::Table::kBaseState));
+  return has_base.ok() && *has_base;
+}
+
 // Returns the partition key whose items the stored key is part of, if any.
 std::optional<ByteView> ItemOwner(ByteView key) {
-  const Bytes pending = journal::TablePrefix(journal::Table::kPending);
-  if (key.starts_with(pending)) {
-    key.remove_prefix(pending.size());
+  if (key.starts_with(replication::kJournalSpace)) {  // a pending item, or one of the tree
+    key.remove_prefix(journal::TablePrefix(journal::Table::kPending).size());
     ByteView pk;
     return GetLengthPrefixed(&key, &pk) ? std::optional(pk) : std::nullopt;
   }
@@ -175,6 +215,9 @@ OfflineStore::OfflineStore(node::OpenedStore opened, node::Identity identity, en
   base_ = std::make_unique<client::LocalClient>(std::move(info),
                                                 client::LocalClient::Parts{.store = &store_});
   client_ = std::make_unique<OfflineClient>(base_.get(), &store_, env.scheduler);
+  if (IsDerived(&store_)) {
+    client_ = std::make_unique<OfflineTreeClient>(std::move(client_), &store_);
+  }
 }
 
 bool OfflineStore::KeepsAll(bool (ring::Layout::*keeps)(ring::NodeId, uint32_t) const) const {
@@ -197,6 +240,10 @@ Status OfflineStore::ListKeys(std::set<Bytes>* keys) {
   ranges.emplace_back(pending, replication::PrefixEnd(pending));
   for (uint32_t partition = 0; partition >> identity_.partition_bits == 0; ++partition) {
     ranges.push_back(replication::PartitionRange(partition, identity_.partition_bits));
+  }
+  if (client_->derives_tree()) {
+    const Bytes tree = journal::TablePrefix(journal::Table::kTreeItem);
+    ranges = {{tree, replication::PrefixEnd(tree)}};
   }
   Status damage;
   for (const auto& [begin, end] : ranges) {

@@ -85,6 +85,9 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
     machine.state = status.journal().mode() == "catching-up"
                         ? "this machine; still copying, so it needs the others"
                         : "this machine";
+    if (status.journal().has_converted_percent()) {
+      machine.state = "this machine; " + ConversionText(status.journal());
+    }
     overview->used_bytes = node.used_bytes();
     overview->available_bytes = node.available_bytes();
   }

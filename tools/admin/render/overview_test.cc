@@ -47,6 +47,14 @@ TEST(Overview, TimeLeftFollowsFromTheRate) {
             "lacks 2 changes (900 B), 3 B/s, 5 min left");
 }
 
+TEST(Overview, ShowsHowFarTheStoreIsConverted) {
+  admin::StatusResponse status = LaptopWithServer({});
+  status.set_jobs_node(2);
+  status.mutable_journal()->set_converted_percent(0);
+  EXPECT_EQ(OverviewOf(status).machines.at(0).state,
+            "this machine; converting its store (0%), so changes wait");
+}
+
 TEST(Overview, FullDiskIsAProblemAndLostQuorumOnlyForAQuorumMount) {
   admin::StatusResponse full = LaptopWithServer({});
   full.mutable_cluster()->add_warnings()->set_kind("disk-full");

@@ -51,10 +51,17 @@ std::string PeerLagText(const admin::JournalPeer& peer) {
   return text;
 }
 
+std::string ConversionText(const admin::JournalStatus& journal) {
+  return "converting its store (" + std::to_string(journal.converted_percent()) +
+         "%), so changes wait";
+}
+
 std::string JournalText(const admin::JournalStatus& journal) {
   std::string text = "\nLocal-first changes\n";
   text += journal.is_paused() ? "  sync is paused; `kvfs resume` continues it\n" : "";
-  if (journal.mode() == "catching-up") {
+  if (journal.has_converted_percent()) {
+    text += "  this node is " + ConversionText(journal) + "\n";
+  } else if (journal.mode() == "catching-up") {
     text += "  this node is catching up, so its mount waits for a majority\n";
   } else if (journal.mode() == "remote") {
     text += "  this node does not store all data, so its mount waits for a majority\n";

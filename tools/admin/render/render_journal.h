@@ -13,6 +13,8 @@ nlohmann::json JournalJson(const admin::JournalStatus& journal);
 
 // Such as "node 2: up to date" or "node 3: unreachable; lacks 4 changes (1.2 MiB) since ...".
 std::string PeerLagText(const admin::JournalPeer& peer);
+// Requires `converted_percent`.
+std::string ConversionText(const admin::JournalStatus& journal);
 // A section for `kvfs-admin status`.
 std::string JournalText(const admin::JournalStatus& journal);
 

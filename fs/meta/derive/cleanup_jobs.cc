@@ -1,0 +1,117 @@
+#include "fs/meta/derive/cleanup_jobs.h"
+
+#include <map>
+#include <set>
+
+#include "fs/meta/derive/ancestors.h"
+#include "fs/meta/model/change_set.h"
+#include "fs/meta/model/item_pages.h"
+#include "fs/meta/model/keys.h"
+
+namespace kvfs::fs::derive {
+namespace {
+
+constexpr size_t kCleanupsPerCommit = 128;
+constexpr uint32_t kCleanupPageItems = 256;
+
+// The conflicts that are open, by the inode from which their versions have come.
+using NotesByOrigin = std::multimap<Ino, pb::ConflictNote>;
+
+Task<FsResult<NotesByOrigin>> ReadOpenNotes(client::Client* client) {
+  NotesByOrigin notes;
+  const Bytes prefix = keys::ConflictNotePrefix();
+  ItemPages pages(client, keys::ConflictsPk({}), prefix, keys::PrefixEnd(prefix),
+                  kCleanupPageItems);
+  while (pages.HasMore()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const std::vector<client::Item> items, co_await pages.Next());
+    for (const client::Item& item : items) {
+      if (pb::ConflictNote note; note.ParseFromString(item.value()) && note.versions_size() > 1) {
+        notes.emplace(note.versions(0).ancestry().origin(), note);
+      }
+    }
+  }
+  co_return notes;
+}
+
+// Returns how many items it has erased.
+Task<FsResult<size_t>> EraseAncestors(client::Client* client, InodeRef file,
+                                      const NotesByOrigin* notes, ChangeSet* changes) {
+  std::set<Bytes> needed;
+  for (auto [note, end] = notes->equal_range(file.ino); note != end; ++note) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto ancestor, co_await FindKeptAncestor(client, &note->second));
+    needed.insert(ancestor.has_value() ? ancestor->key.ck : Bytes());
+  }
+  size_t erased = 0;
+  const Bytes prefix = keys::AncestorPrefix(file.ino);
+  ItemPages pages(client, keys::DirectoryPk(file.home), prefix, keys::PrefixEnd(prefix),
+                  kCleanupPageItems);
+  while (pages.HasMore() && erased < kCleanupPageItems) {
+    KVFS_CO_ASSIGN_OR_RETURN(const std::vector<client::Item> items, co_await pages.Next());
+    for (const client::Item& item : items) {
+      if (!needed.contains(item.ck)) {
+        changes->Erase(file.home, item.ck);
+        ++erased;
+      }
+    }
+  }
+  co_return erased;
+}
+
+Task<Errno> EraseTombstone(client::Client* client, Ino directory, int64_t due_millis,
+                           ChangeSet* changes) {
+  client::ItemKey key(keys::DirectoryPk(directory), keys::Grave());
+  const Result<std::optional<client::Item>> item = co_await client->Get(std::move(key));
+  if (!item.ok() || !item->has_value()) {
+    co_return ToErrno(item.status());
+  }
+  // A later removal has a job of its own.
+  const Result<pb::Inode> tombstone = DecodeInode((*item)->value());
+  if (!tombstone.ok() || tombstone->orphan_due_millis() <= due_millis) {
+    changes->AssertVersion(directory, keys::Grave(), (*item)->version);
+    changes->Erase(directory, keys::Grave());
+  }
+  co_return Errno();
+}
+
+}  // namespace
+
+Task<FsResult<bool>> RunCleanupJobs(client::Client* client,
+                                    const std::vector<client::WorkItem>* jobs) {
+  std::optional<NotesByOrigin> notes;
+  bool has_worked = false;
+  for (auto job = jobs->begin(); job != jobs->end();) {
+    ChangeSet changes;
+    changes.AllowReserve();
+    for (size_t count = 0; job != jobs->end() && count < kCleanupsPerCommit; ++job) {
+      const auto kind = static_cast<keys::WorkKind>(job->key.kind);
+      const std::optional<InodeRef> ref = keys::ParseWorkId(job->key.id);
+      if (job->visits != replication::Visits::kComplete || !ref.has_value() ||
+          (kind != keys::WorkKind::kGrave && kind != keys::WorkKind::kAncestors)) {
+        continue;
+      }
+      size_t erased = 1;
+      if (kind == keys::WorkKind::kGrave) {
+        const Errno planned =
+            co_await EraseTombstone(client, ref->home, job->key.due_millis, &changes);
+        KVFS_CO_RETURN_IF_ERROR(planned);
+      } else {
+        if (!notes.has_value()) {
+          KVFS_CO_ASSIGN_OR_RETURN(notes, co_await ReadOpenNotes(client));
+        }
+        KVFS_CO_ASSIGN_OR_RETURN(erased, co_await EraseAncestors(client, *ref, &*notes, &changes));
+      }
+      if (erased < kCleanupPageItems) {
+        changes.EraseWork(ref->home, job->key);
+      }
+      count += std::max<size_t>(erased, 1);
+    }
+    if (!changes.empty()) {
+      const Errno committed = co_await changes.Commit(client);
+      KVFS_CO_RETURN_IF_ERROR(committed == kRetry ? Errno() : committed);
+      has_worked = true;
+    }
+  }
+  co_return has_worked;
+}
+
+}  // namespace kvfs::fs::derive
