@@ -17,11 +17,16 @@ bool EntryLeadsTo(const client::Item& entry, Ino ino) {
   });
 }
 
+// Where the tree is derived, two notes can name one copy. It counts for the first, as in the list.
+// `counted` holds the names of the copies so far.
 Task<FsResult<size_t>> CountOpenAmong(client::Client* client,
-                                      const std::vector<client::Item>* notes) {
+                                      const std::vector<client::Item>* notes,
+                                      std::set<std::pair<Ino, Bytes>>* counted) {
   struct NotedCopy {
     size_t note = 0;
     Ino ino = 0;
+    bool is_winner = false;
+    std::pair<Ino, Bytes> name;
   };
   std::set<size_t> open;
   std::vector<NotedCopy> copies;
@@ -38,7 +43,10 @@ Task<FsResult<size_t>> CountOpenAmong(client::Client* client,
     for (const int version : versions) {
       const pb::Link& place = note.versions(version).place();
       const auto hash = keys::NameHash(client->info().name_hash_key, place.name());
-      copies.push_back({.note = i, .ino = note.versions(version).ino()});
+      copies.push_back({.note = i,
+                        .ino = note.versions(version).ino(),
+                        .is_winner = version == 0,
+                        .name = {place.parent(), place.name()}});
       names.push_back({keys::DirectoryPk(place.parent()), keys::Dentry(hash, place.name())});
     }
   }
@@ -51,7 +59,9 @@ Task<FsResult<size_t>> CountOpenAmong(client::Client* client,
   }
   for (size_t i = 0; i < copies.size(); ++i) {
     const auto& entry = (*entries)[i];
-    if (entry.has_value() && EntryLeadsTo(*entry, copies[i].ino)) {
+    if (entry.has_value() && EntryLeadsTo(*entry, copies[i].ino) &&
+        (!client->derives_tree() || copies[i].is_winner ||
+         counted->insert(copies[i].name).second)) {
       open.insert(copies[i].note);
     }
   }
@@ -87,12 +97,13 @@ Task<FsResult<size_t>> CountOpenConflicts(client::Client* client, size_t limit) 
   ItemPages pages(client, keys::ConflictsPk(client->info().realm), prefix, keys::PrefixEnd(prefix),
                   kNotesPerBatch);
   size_t count = 0;
+  std::set<std::pair<Ino, Bytes>> counted;
   while (pages.HasMore() && count < limit) {
     const auto notes = co_await pages.Next();
     if (!notes.ok()) {
       co_return notes.error();
     }
-    const auto open = co_await CountOpenAmong(client, &*notes);
+    const auto open = co_await CountOpenAmong(client, &*notes, &counted);
     if (!open.ok()) {
       co_return open.error();
     }

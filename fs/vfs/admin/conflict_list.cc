@@ -244,7 +244,8 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
       // A conflict that has gained a version since its note was saved has a second one.
       for (size_t i = 1; client->derives_tree() && i < listed->versions.size(); ++i) {
         ListedVersion& version = listed->versions[i];
-        if (version.is_there && !copies.insert(version.path).second) {
+        if (version.is_there && version.path != listed->versions.front().path &&
+            !copies.insert(version.path).second) {
           version.is_there = false;
           version.companions.clear();
           listed->is_settled = std::none_of(listed->versions.begin() + 1, listed->versions.end(),
