@@ -56,6 +56,19 @@ class FullDisk(test_joining.Household):
         with open(self.path(2, "video"), "rb") as file:
             self.assertTrue(file.read() == video)
 
+    def test_deleting_the_file_that_does_not_fit_lets_later_changes_through(self):
+        run(["mount", "-t", "tmpfs", "-o", "size=400M", "tmpfs", self.home(2)])
+        self.join(2, self.invite())
+        space = os.statvfs(self.home(2))
+        run(["fallocate", "-l", str(space.f_bavail * space.f_frsize - (40 << 20)),
+             os.path.join(self.home(2), "filler")])
+        with open(self.path(1, "video"), "wb") as file:
+            file.write(os.urandom(48 << 20))
+        wait_for("the writer to hear of it", lambda: "is full" in self.log(1), 90)
+        os.unlink(self.path(1, "video"))
+        self.assert_syncs(1, 2, seconds=40)  # less than a deleted file's grace period
+        self.assertFalse(os.path.exists(self.path(2, "video")))
+
 
 class SeveralPeers(test_joining.Household):
     count = 3

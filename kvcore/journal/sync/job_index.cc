@@ -67,7 +67,9 @@ Result<std::vector<client::LocalReplica::UnmergedJob>> JobIndex::TakeUnmerged() 
   if (const uint64_t now = shared_.progress->connectivity(); std::exchange(taken_in_, now) != now) {
     taken_ = {};
   }
-  JoinInto(&taken_, shared_.progress->Own(Stage::kPruned));
+  const bool is_derived = shared_.journal->tree() != nullptr;
+  JoinInto(&taken_, shared_.progress->Own(is_derived ? Stage::kMerged : Stage::kPruned));
+  JoinInto(&taken_, shared_.progress->Own(Stage::kFloor));
   RecordCursor cursor(shared_.journal->store(), taken_, shared_.journal->extent().applied);
   std::vector<client::LocalReplica::UnmergedJob> jobs;
   while (jobs.size() < kJobsPerCall) {
