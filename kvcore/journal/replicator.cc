@@ -4,6 +4,7 @@
 #include "kvcore/journal/sync/trunk_catch_up.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/job_messages.h"
+#include "kvcore/model/wire_compression.h"
 
 namespace kvfs::journal {
 namespace {
@@ -417,7 +418,7 @@ Task<Result<Bytes>> Replicator::ServePage(env::NodeId from, const pb::FetchReque
   if (request->has_tree()) {
     KVFS_CO_ASSIGN_OR_RETURN(const pb::TreePage page,
                              co_await copier_.Serve(from, request->tree()));
-    co_return page.SerializeAsString();
+    co_return replication::Compress(page.SerializeAsString());
   }
   const size_t bytes = std::min<size_t>(kBasePageBytes, options_.max_fetch_bytes);
   KVFS_CO_ASSIGN_OR_RETURN(const pb::BasePage page, base_.ReadPage(request->base_page(), bytes));

@@ -1,7 +1,9 @@
 #include "kvcore/journal/sync/tree_copier.h"
 
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record.h"
 #include "kvcore/model/pk_items.h"
+#include "kvcore/model/wire_compression.h"
 
 namespace kvfs::journal {
 namespace {
@@ -86,7 +88,8 @@ Task<Result<pb::TreePage>> TreeCopier::AskFor(env::NodeId peer, pb::TreeRequest 
   Bytes body = fetch.SerializeAsString();
   const Result<Bytes> answer = co_await shared_.peers->Call(
       peer, replication::Method::kJournalFetch, std::move(body), kTreePageMicros);
-  co_return ParseMessage<pb::TreePage>(answer);
+  KVFS_CO_RETURN_IF_ERROR(answer.status());
+  co_return ParseMessage<pb::TreePage>(replication::Decompress(*answer, 2 * kMaxRecordBytes));
 }
 
 Task<Status> TreeCopier::EraseTree() {
