@@ -92,7 +92,9 @@ Task<fs::Errno> SimFiles::WriteWith(std::string path, int flags, uint64_t offset
     co_return opened.error();
   }
   const fs::Ino ino = opened->attr.ino;
-  const auto written = co_await vfs_->Write(ino, opened->open.handle, offset, std::move(data));
+  const fs::WriteOptions options{.append = (flags & O_APPEND) != 0};
+  const auto written =
+      co_await vfs_->Write(ino, opened->open.handle, offset, std::move(data), options);
   const fs::Errno flushed = co_await vfs_->Flush(ino, opened->open.handle);
   (void)(co_await vfs_->Release(ino, opened->open.handle)).ok();
   co_return written.ok() ? flushed : written.error();
@@ -104,6 +106,10 @@ Task<fs::Errno> SimFiles::Write(std::string path, Bytes content) {
 
 Task<fs::Errno> SimFiles::WriteAt(std::string path, uint64_t offset, Bytes data) {
   return WriteWith(std::move(path), O_RDWR, offset, std::move(data));
+}
+
+Task<fs::Errno> SimFiles::Append(std::string path, Bytes data) {
+  return WriteWith(std::move(path), O_RDWR | O_APPEND, 0, std::move(data));
 }
 
 Task<fs::Errno> SimFiles::MakeDirectory(std::string path) {

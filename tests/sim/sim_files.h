@@ -21,6 +21,7 @@ class SimFiles {
   Task<fs::Errno> Write(std::string path, Bytes content);
   // Creates the file if need be, and keeps the rest of its content.
   Task<fs::Errno> WriteAt(std::string path, uint64_t offset, Bytes data);
+  Task<fs::Errno> Append(std::string path, Bytes data);
   Task<fs::Errno> MakeDirectory(std::string path);
   Task<fs::Errno> RemoveDirectory(std::string path);
   Task<fs::Errno> Unlink(std::string path);

@@ -34,10 +34,11 @@ Task<FsResult<LogVersion>> ReadLogVersion(client::Client* client, InodeRef ref) 
   co_return LogVersion{std::move(inode), std::move(bytes)};
 }
 
-// Returns `first` with the lines that only `second` has. Fails with kRetry if there are none to
-// join any more.
-Task<FsResult<FileBytes>> AppendMissing(ContentKeeper* contents, const FileBytes* first,
-                                        const FileBytes* second) {
+// Returns `first` with the lines that only `second` has, or nullopt if the bytes are no lines after
+// all. Fails with kRetry if there are none to join any more.
+Task<FsResult<std::optional<FileBytes>>> AppendMissing(ContentKeeper* contents,
+                                                       const FileBytes* first,
+                                                       const FileBytes* second) {
   const auto plan = appended_lines::PlanJoin(first->record, second->record);
   if (!plan.has_value()) {
     co_return kRetry;
@@ -48,9 +49,19 @@ Task<FsResult<FileBytes>> AppendMissing(ContentKeeper* contents, const FileBytes
         const Bytes text, co_await contents->Read(second, piece.offset, piece.offset + piece.size));
     lines += text;
   }
+  constexpr uint64_t kCheckedBytes = 4096;
+  const uint64_t end = first->record.size();
+  const uint64_t appended = end - first->record.appends().base_size();
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const Bytes tail,
+      co_await contents->Read(first, end - std::min(appended, kCheckedBytes), end));
+  if (!appended_lines::AreLines(tail) || !appended_lines::AreLines(lines)) {
+    co_return std::optional<FileBytes>();
+  }
   KVFS_CO_ASSIGN_OR_RETURN(FileBytes joined, co_await contents->Append(first, &lines));
   *joined.record.mutable_appends() = plan->joined;
-  co_return joined;
+  joined.record.mutable_appends()->set_ends_line(true);
+  co_return std::optional(std::move(joined));
 }
 
 Task<Errno> JoinPair(client::Client* client, ContentKeeper* contents, InodeRef log_ref,
@@ -67,16 +78,21 @@ Task<Errno> JoinPair(client::Client* client, ContentKeeper* contents, InodeRef l
   const bool other_goes_first = is_copy && ContentTime(rival) < ContentTime(log.inode.record) &&
                                 appended_lines::PlanJoin(other.bytes.record, log.bytes.record);
   KVFS_CO_ASSIGN_OR_RETURN(
-      const FileBytes joined,
+      const std::optional<FileBytes> joined,
       co_await AppendMissing(contents, other_goes_first ? &other.bytes : &log.bytes,
                              other_goes_first ? &log.bytes : &other.bytes));
   pb::Inode& record = log.inode.record;
   const pb::Inode before = record;
-  CopyContent(joined.record, &record);
-  JoinLineages(other_goes_first ? before : rival, &record);
-  AddRevision(static_cast<uint32_t>(client->info().storage_epoch), &record);
-  JoinTime(record.mutable_mtime(), rival.mtime());
-  record.set_digest(ContentDigest(record, joined.inline_bytes));
+  const Bytes& inline_bytes = joined.has_value() ? joined->inline_bytes : log.bytes.inline_bytes;
+  if (joined.has_value()) {
+    CopyContent(joined->record, &record);
+    JoinLineages(other_goes_first ? before : rival, &record);
+    AddRevision(static_cast<uint32_t>(client->info().storage_epoch), &record);
+    JoinTime(record.mutable_mtime(), rival.mtime());
+    record.set_digest(ContentDigest(record, inline_bytes));
+  } else {
+    record.mutable_appends()->set_has_binary(true);  // which makes the other a conflict copy
+  }
   ChangeSet changes;
   KVFS_CO_ASSIGN_OR_RETURN(const auto replaced,
                            co_await contents->Surplus(log_ref, before, record));
@@ -84,7 +100,7 @@ Task<Errno> JoinPair(client::Client* client, ContentKeeper* contents, InodeRef l
     changes.Drop(drop);
   }
   changes.Update(log.inode);
-  changes.Put(log_ref.home, keys::Inline(log_ref.ino), ContentMark(record) + joined.inline_bytes);
+  changes.Put(log_ref.home, keys::Inline(log_ref.ino), ContentMark(record) + inline_bytes);
   co_return co_await changes.Commit(client);
 }
 

@@ -109,7 +109,10 @@ void Describe(uint32_t writer, ByteView text, pb::Appends* appends) {
 
 std::optional<JoinPlan> PlanJoin(const pb::Inode& own, const pb::Inode& other) {
   constexpr uint64_t kMaxJoinedBytes = 8U << 20;
-  const auto is_text = [](const pb::Appends& one) { return one.ends_line() && !one.has_binary(); };
+  // What was appended below feature level 3 has no runs. Only its bytes tell whether it is text.
+  const auto is_text = [](const pb::Appends& one) {
+    return (one.ends_line() || one.runs().empty()) && !one.has_binary();
+  };
   const pb::Appends& known = own.appends();
   if (!HaveSameBase(own, other) || !is_text(known) || !is_text(other.appends()) ||
       MissingBytes(known, other.appends()) > kMaxJoinedBytes) {

@@ -134,6 +134,26 @@ TEST_F(Conversion, UnsentWorkAndOpenConflictsSurvive) {
   EXPECT_EQ(TreeOf(kB), TreeOf(kC));
 }
 
+TEST_F(Conversion, AppendsThatMeetOnlyAfterwardsAreJoinedIfTheyAreLines) {
+  const Bytes start = Bytes(10'000, 'x') + "\n";
+  Write(kA, "text.log", start);
+  Write(kA, "binary.log", start);
+  Sleep(30 * kSecond);
+  HoldBackAllRecords();
+  for (const auto& [machine, line] : {std::pair(kA, "a\n"), std::pair(kB, "b\n")}) {
+    ASSERT_EQ(Try(machine, &SimFiles::Append, "text.log", line), 0);
+    ASSERT_EQ(Try(machine, &SimFiles::Append, "binary.log", Bytes(1, '\0') + line), 0);
+    Sleep(kSecond);
+  }
+  UpgradeApart();
+  Heal();
+  AwaitCleanUp();
+  const Bytes zero(1, '\0');
+  EXPECT_EQ(ContentsOf(kC),
+            (std::multiset<Bytes>{start + "a\nb\n", start + zero + "a\n", start + zero + "b\n"}));
+  EXPECT_EQ(TreeOf(kA), TreeOf(kC));
+}
+
 TEST_F(Conversion, MachinesThatNeverMeetGetEachOthersOldWork) {
   HoldBackAllRecords();
   Write(kA, "a.txt", "of A");
