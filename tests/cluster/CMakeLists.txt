@@ -91,6 +91,7 @@ kvfs_cluster_test(latency         PROCESSORS 1 COST 5  TIMEOUT 300 FILE two_moun
 set_tests_properties(cluster.latency PROPERTIES RUN_SERIAL TRUE)
 # Skipped without KVFS_RELEASES.
 kvfs_cluster_test(conversion_model PROCESSORS 2 COST 1 TIMEOUT 3600)
+kvfs_cluster_test(unions          PROCESSORS 1 COST 15 TIMEOUT 400)
 kvfs_cluster_test(upgrade         PROCESSORS 2 COST 1  TIMEOUT 3600)
 
 # The commands of the pages in doc/start.

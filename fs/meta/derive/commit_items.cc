@@ -64,8 +64,9 @@ bool IsDerivedItem(ByteView pk, ByteView ck) {
     return !ck.empty() && static_cast<Tag>(ck.front()) == Tag::kNote &&
            (pk == keys::ConflictsPk({}) || pk == keys::LinesToJoin(0).pk);
   }
-  constexpr Tag kDerived[] = {Tag::kSelf,   Tag::kAlive, Tag::kTimes,  Tag::kGrave, Tag::kQuota,
-                              Tag::kDentry, Tag::kInode, Tag::kInline, Tag::kLink,  Tag::kXattr};
+  constexpr Tag kDerived[] = {Tag::kSelf,  Tag::kAlive,  Tag::kTimes, Tag::kGrave,
+                              Tag::kQuota, Tag::kDentry, Tag::kInode, Tag::kInline,
+                              Tag::kLink,  Tag::kXattr,  Tag::kHeir,  Tag::kMember};
   return !ck.empty() && std::ranges::count(kDerived, static_cast<Tag>(ck.front())) > 0;
 }
 

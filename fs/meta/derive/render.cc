@@ -220,7 +220,13 @@ void RenderDirectory(const DirectoryParts& parts, Items* items) {
   const InodeFacts& facts = *parts.self.facts;
   const InodeView& view = *parts.self.view;
   const Ino ino = facts.ref.ino;
-  if (!view.self.has_value() || (parts.members.empty() && parts.seat != nullptr)) {
+  if (!view.self.has_value()) {
+    return;
+  }
+  if (parts.members.empty() && parts.seat != nullptr) {
+    if (const Ino heir = parts.seat->outcome().heir(); heir != 0) {
+      (*items)[ItemOf(ino, keys::Heir(heir))] = Bytes();
+    }
     return;
   }
   if (parts.members.empty()) {
@@ -231,6 +237,11 @@ void RenderDirectory(const DirectoryParts& parts, Items* items) {
       RenderSubject(*view.self, std::move(tombstone), keys::Grave(), items);
     }
     return;
+  }
+  for (const Member& member : parts.members) {
+    if (member.facts != &facts) {
+      (*items)[ItemOf(ino, keys::Member(member.facts->ref.ino))] = Bytes();
+    }
   }
   pb::DirectoryTimes times;
   const Subject united = UniteMembers(parts, &times);

@@ -250,6 +250,8 @@ Task<Errno> FsckWalk::ReadHome(Ino home, std::string path, HomeFacts* facts) {
         case keys::Tag::kNote:
         case keys::Tag::kHistory:
         case keys::Tag::kHistorySetting:
+        case keys::Tag::kHeir:
+        case keys::Tag::kMember:
           break;
         case keys::Tag::kAlive:
           facts->is_alive = true;

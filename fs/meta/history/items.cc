@@ -4,6 +4,7 @@
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
+#include "fs/meta/model/unions.h"
 #include "kvcore/base/coding.h"
 
 namespace kvfs::fs::history {
@@ -79,9 +80,15 @@ Task<Errno> VisitEntries(client::Client* client, Ino directory, Bytes prefix,
 }
 
 Task<FsResult<Entries>> EntriesOfName(client::Client* client, Ino directory, Bytes name) {
-  KVFS_CO_ASSIGN_OR_RETURN(Entries entries,
-                           co_await ReadEntries(client, directory, NamePrefix(*client, name)));
+  Entries entries;
+  KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Ino> members, co_await MembersOf(client, directory));
+  for (const Ino member : members) {
+    KVFS_CO_ASSIGN_OR_RETURN(Entries own,
+                             co_await ReadEntries(client, member, NamePrefix(*client, name)));
+    std::ranges::move(own, std::back_inserter(entries));
+  }
   std::erase_if(entries, [&](const StoredEntry& one) { return one.entry.name() != name; });
+  std::ranges::stable_sort(entries, {}, [](const StoredEntry& one) { return one.entry.until(); });
   co_return entries;
 }
 

@@ -38,6 +38,8 @@ Bytes Grave() { return Tagged(Tag::kGrave); }
 Bytes Quota() { return Tagged(Tag::kQuota); }
 Bytes Moves() { return Tagged(Tag::kMoves); }
 Bytes Realm() { return client::kRealmCk; }
+Bytes Heir(Ino heir) { return Tagged(Tag::kHeir, heir); }
+Bytes Member(Ino member) { return Tagged(Tag::kMember, member); }
 
 uint64_t NameHash(const SipHashKey& key, ByteView name) {
   uint64_t hash = SipHash24(key, name) >> 1;

@@ -28,6 +28,8 @@ enum class Tag : uint8_t {
   kRealm = 0x07,    // of which realm the partition key is (client::kRealmCk); stays for good
   kNumbers = 0x08,  // of a realm's topmost directory: which numbers its clients have taken
   kHistorySetting = 0x09,  // of the root: pb::HistorySetting
+  kHeir = 0x0a,            // h/<ino>, empty: of a hidden member, the derived union that lists it
+  kMember = 0x0b,          // m/<ino>, empty: of that union, the hidden member
   kDentry = 0x10,          // d/<hash of the name><name>: pb::Dentry
   kInode = 0x20,           // i/<ino>: pb::Inode of a file born here
   kInline = 0x21,          // c/<ino>: content of at most kMaxInlineBytes; target of a symlink
@@ -57,6 +59,8 @@ Bytes Grave();
 Bytes Quota();
 Bytes Moves();
 Bytes Realm();
+Bytes Heir(Ino heir);
+Bytes Member(Ino member);
 
 // Readdir cookie and order of a name: 63 bits of a keyed hash, at least kFirstCookie.
 inline constexpr uint64_t kFirstCookie = 16;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/unions.h"
 
 namespace kvfs::fs {
 
@@ -29,6 +30,7 @@ Task<FsResult<InodeRef>> FindPath(Namespace* names, Bytes path) {
 Task<FsResult<std::string>> PathOfDirectory(client::Client* client, Ino directory) {
   constexpr int kDeepest = 1000;
   std::string path;
+  KVFS_CO_ASSIGN_OR_RETURN(directory, co_await UnionOf(client, directory));
   for (int depth = 0; directory != RootOf(client).ino; ++depth) {
     auto self = co_await LoadInode(client, {.ino = directory, .home = directory});
     if (!self.ok() || depth > kDeepest) {

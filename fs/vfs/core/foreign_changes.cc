@@ -73,6 +73,12 @@ ForeignChanges Understand(const std::vector<client::Change>& changes) {
     for (const Bytes& ck : change.cks) {
       Understand(*home, ck, change.is_from_journal, &meaning);
     }
+    for (size_t i = 0; i < change.values.size(); ++i) {
+      if (change.cks[i].starts_with(static_cast<char>(keys::Tag::kHeir))) {
+        std::optional<Ino>& heir = meaning.heirs[*home];
+        heir = change.values[i].has_value() ? keys::ParseOwner(change.cks[i]) : heir;
+      }
+    }
   }
   for (const Ino ino : meaning.contents) {
     meaning.attributes.erase(ino);

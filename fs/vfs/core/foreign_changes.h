@@ -2,6 +2,8 @@
 // remember. Pure functions on values.
 #pragma once
 
+#include <map>
+#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -19,8 +21,10 @@ struct ForeignChanges {
   std::set<Ino> offline_locks;            // those of `locks` that no majority has decided
   std::set<Ino> homes;                    // perhaps anything of what lies under these pks
   std::vector<InodeRef> records;          // that were written or erased
+  // The directories that have become hidden members of a union, or are no longer.
+  std::map<Ino, std::optional<Ino>> heirs;
   bool history_setting = false;
-  bool everything = false;                // perhaps anything
+  bool everything = false;  // perhaps anything
 
   bool empty() const { return size() == 0 && !everything; }
   size_t size() const {

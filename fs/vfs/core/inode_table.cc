@@ -30,6 +30,7 @@ bool InodeTable::Forget(Ino ino, uint64_t count) {
   }
   shard.entries.erase(it);
   shard.gone.erase(ino);
+  shard.heirs.erase(ino);
   return true;
 }
 
@@ -44,6 +45,23 @@ std::optional<InodeRef> InodeTable::Find(Ino ino) const {
     return std::nullopt;
   }
   return InodeRef{.ino = ino, .home = it->second.home};
+}
+
+InodeRef InodeTable::HeirOf(InodeRef ref) const {
+  const Shard& shard = ShardOf(ref.ino);
+  const std::lock_guard lock(shard.mutex);
+  const auto found = shard.heirs.find(ref.ino);
+  return found == shard.heirs.end() ? ref : InodeRef{.ino = found->second, .home = found->second};
+}
+
+void InodeTable::SetHeir(Ino directory, std::optional<Ino> heir) {
+  Shard& shard = ShardOf(directory);
+  const std::lock_guard lock(shard.mutex);
+  if (heir.has_value() && shard.entries.contains(directory)) {
+    shard.heirs[directory] = *heir;
+  } else {
+    shard.heirs.erase(directory);
+  }
 }
 
 void InodeTable::SetGone(const Attr& attr) {

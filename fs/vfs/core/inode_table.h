@@ -26,6 +26,9 @@ class InodeTable {
   // Takes lookups back; with the last one the inode is forgotten: true.
   bool Forget(Ino ino, uint64_t count);
   std::optional<InodeRef> Find(Ino ino) const;
+  // Returns the union that a merge has made a known directory part of, or else `ref`.
+  InodeRef HeirOf(InodeRef ref) const;
+  void SetHeir(Ino directory, std::optional<Ino> heir);
   // The number by which the kernel knows it: the topmost directory is always its first inode.
   Ino ToKernel(Ino ino) const { return ino == root_.ino ? kRootIno : ino; }
 
@@ -44,6 +47,7 @@ class InodeTable {
     mutable std::mutex mutex;  // guards all below
     std::unordered_map<Ino, Entry> entries;
     std::unordered_map<Ino, Attr> gone;
+    std::unordered_map<Ino, Ino> heirs;
   };
   static constexpr size_t kShards = 16;
 

@@ -353,7 +353,7 @@ FsResult<InodeRef> VfsImpl::Ref(Ino ino) {
   if (!ref) {
     return Errno(ESTALE);
   }
-  return *ref;
+  return ref->ino == ref->home ? inodes_.HeirOf(*ref) : *ref;
 }
 
 FsResult<NodeReply> VfsImpl::Tell(const EntryName& entry, const NodeInfo& node,

@@ -23,6 +23,9 @@ FileEvents::Parts VfsImpl::EventParts() {
 
 void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   const ForeignChanges meaning = Understand(changes);
+  for (const auto& [directory, heir] : meaning.heirs) {
+    inodes_.SetHeir(directory, heir);
+  }
   if (client_->derives_tree()) {
     if (std::ranges::count(changes, keys::LinesToJoin(0).pk, &client::Change::pk) > 0) {
       worker_.Poke();

@@ -60,7 +60,7 @@ Task<Errno> EntryWalk::VisitDirectory(InodeRef ref, Place place) {
     }
   }
   for (const Bytes& name : names) {
-    const Errno visited = co_await VisitName(ref.ino, name, place);
+    const Errno visited = co_await VisitName(directory->origin.ino, name, place);
     KVFS_CO_RETURN_IF_ERROR(visited);
   }
   co_return Errno();

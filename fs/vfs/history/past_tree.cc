@@ -4,6 +4,7 @@
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
+#include "fs/meta/model/unions.h"
 #include "fs/vfs/history/timeline.h"
 
 namespace kvfs::fs::history {
@@ -73,6 +74,10 @@ bool PastTree::MayRead(const pb::Inode& record) const {
 }
 
 Task<FsResult<PastFile>> PastTree::Load(InodeRef ref) {
+  if (ref.ino == ref.home) {
+    KVFS_CO_ASSIGN_OR_RETURN(ref.ino, co_await UnionOf(client_, ref.ino));
+    ref.home = ref.ino;
+  }
   KVFS_CO_ASSIGN_OR_RETURN(std::optional<LoadedInode> source, co_await LoadIntact(client_, ref));
   const auto since = source.has_value() ? std::optional(ChangedAt(source->record)) : std::nullopt;
   Entries versions;
@@ -173,9 +178,13 @@ Task<FsResult<TimeSpec>> PastTree::AddNames(const PastFile* directory, std::set<
     }
     co_return Errno();
   };
-  Errno read = co_await VisitEntries(client_, directory->origin.ino, AllEntriesPrefix(), &add);
-  KVFS_CO_RETURN_IF_ERROR(read);
-  read = co_await AddPresentNames(client_, directory->origin.ino, names);
+  KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Ino> members,
+                           co_await MembersOf(client_, directory->origin.ino));
+  for (const Ino member : members) {
+    const Errno visited = co_await VisitEntries(client_, member, AllEntriesPrefix(), &add);
+    KVFS_CO_RETURN_IF_ERROR(visited);
+  }
+  const Errno read = co_await AddPresentNames(client_, directory->origin.ino, names);
   KVFS_CO_RETURN_IF_ERROR(read);
   // Creating a file leaves no entry, so the time before that is not known.
   co_return MicrosOf(mtime) <= at_ ? GetTime(mtime) : TimeSpec{.seconds = at_ / kSecond};
