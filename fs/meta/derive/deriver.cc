@@ -52,7 +52,8 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
   const pb::Fact& fact = change.fact();
   if (ref == kNotesRef) {
     ApplyChange(change, record, workspace_->GetNote(fact.key()));
-    SetItem(NoteItem(fact.key()), workspace_->Item(NoteItem(fact.key())));
+    // The remaining values give the item. Only a conversion removes the last one.
+    SetItem(NoteItem(fact.key()), std::nullopt);
     return;
   }
   Node* const node = workspace_->Get(ref);

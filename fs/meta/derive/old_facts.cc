@@ -11,6 +11,7 @@
 #include "fs/meta/derive/subject.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
+#include "fs/meta/model/program_names.h"
 #include "kvcore/base/coding.h"
 
 namespace kvfs::fs::derive {
@@ -210,10 +211,20 @@ class OldFactReader {
     return {.stamp = {.time = record.btime().set_at(), .dot = dot}, .value = ContentMark(record)};
   }
 
+  // Older writers did not note this, and deriving reads no chunk. SQLite maps whole regions.
+  static bool LooksLikeWalIndex(const pb::Inode& record) {
+    constexpr uint64_t kRegionBytes = 32U << 10;
+    return HasRole(record.sole_link().name(), FileRole::kWalIndex) && record.size() > 0 &&
+           record.size() % kRegionBytes == 0;
+  }
+
   void AddContent(InodeRef ref, const ContentVersion& content, const RecordVersion& version,
                   const std::vector<RecordVersion>& records) {
     pb::Fact fact = Register(pb::Fact::CONTENT);
     *fact.mutable_record() = ContentPart(version.record);
+    if (LooksLikeWalIndex(version.record)) {
+      fact.mutable_record()->set_is_shared_memory(true);
+    }
     fact.set_value(content.value.substr(ContentMark(version.record).size()));
     const pb::Fact* const added = Add(ref, std::move(fact), content.stamp);
     for (const RecordVersion& other : records) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "fs/meta/model/posix.h"
+#include "fs/meta/model/unions.h"
 #include "fs/meta/namespace/paths.h"
 #include "fs/vfs/local/local_numbers.h"
 #include "fs/vfs/util/program_files.h"
@@ -66,14 +67,15 @@ Task<Errno> LocalPaths::MoveEntries(Ino shadow, Ino to_directory) {
 }
 
 Task<FsResult<bool>> LocalPaths::FollowOne(Ino directory, const ShadowStore::Shadow* shadow) {
-  KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
-                           co_await PathOfDirectory(border_->parts().client, directory));
-  if (!path.starts_with('?')) {
+  client::Client* const client = border_->parts().client;
+  KVFS_CO_ASSIGN_OR_RETURN(const std::string path, co_await PathOfDirectory(client, directory));
+  KVFS_CO_ASSIGN_OR_RETURN(const Ino shown, co_await UnionOf(client, directory));
+  if (!path.starts_with('?') && shown == directory) {
     const Errno set = co_await shadows_->SetPath(directory, path);
     KVFS_CO_RETURN_IF_ERROR(set);
     co_return false;
   }
-  const std::string plain = PathAfterUniting(shadow->path);
+  const std::string plain = path.starts_with('?') ? PathAfterUniting(shadow->path) : path;
   const Errno renamed = co_await shadows_->SetPath(directory, plain);
   KVFS_CO_RETURN_IF_ERROR(renamed);
   const auto successor = co_await FindPath(border_->parts().names, plain);
