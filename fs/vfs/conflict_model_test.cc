@@ -133,10 +133,7 @@ TEST_P(ConflictModel, NothingIsLostAndEverythingAgrees) {
   for (uint64_t i = 0; i < kSeedsPerTest && !HasFailure(); ++i) {
     const uint64_t seed = GetParam() + i;
     SCOPED_TRACE("seed " + std::to_string(seed));
-    for (options_.level = 1; options_.level <= replication::kNewestFeatureLevel; ++options_.level) {
-      SCOPED_TRACE("feature level " + std::to_string(options_.level));
-      OneSeed(seed);
-    }
+    OneSeed(seed);
   }
 }
 
@@ -262,10 +259,7 @@ TEST_P(ConflictModel, PartitionKeysMayComeOneByOne) {
   for (uint64_t i = 0; i < kSeedsPerTest && !HasFailure(); ++i) {
     const uint64_t seed = GetParam() + i;
     SCOPED_TRACE("seed " + std::to_string(seed));
-    for (options_.level = 1; options_.level <= replication::kNewestFeatureLevel; ++options_.level) {
-      SCOPED_TRACE("feature level " + std::to_string(options_.level));
-      OneSeedInStages(seed);
-    }
+    OneSeedInStages(seed);
   }
 }
 

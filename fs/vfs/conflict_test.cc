@@ -424,7 +424,6 @@ TEST_F(ConflictTest, ReadersSeeTheWinnerBeforeItIsWrittenDown) {
 // Says that it is done once more than it is, as where another version comes meanwhile.
 class TooEarly final : public ConflictHandler {
  public:
-  Task<Errno> ResolveEntries(Ino, const std::vector<Bytes>&) override { co_return Errno(); }
   explicit TooEarly(ConflictHandler* real) : real_(real) {}
   Task<Errno> ResolveInode(InodeRef ref) override {
     return first_++ == 0 ? Done() : real_->ResolveInode(ref);

@@ -16,7 +16,6 @@
 namespace kvfs::fs {
 
 struct SideOptions {
-  replication::FeatureLevel level = replication::kNewestFeatureLevel;
   bool keeps_atime = false;
   uint64_t continues = 0;  // if set, lineages name that side as the writer, but the dots differ
 };
@@ -30,7 +29,7 @@ class ConflictSide {
                const testing::TestVfs::Wrap& wrap = {})
       : vfs(StoreOptions(number, std::move(contents), options),
             SharedOptions(options, wrap ? "machine " + std::to_string(number) : ""), wrap) {
-    vfs.cluster().level = options.level;
+    vfs.cluster().level = replication::kNewestFeatureLevel;
     vfs.cluster().replicas = 3;
     vfs.Advance(static_cast<int64_t>(1'000'000 * number));  // no two clocks are the same
   }

@@ -133,9 +133,6 @@ TEST_F(OpenDuplicatesTest, DuplicateThatIsWrittenLaterGetsItsNameBack) {
 }
 
 TEST_F(OpenDuplicatesTest, EmptyLogThatIsWrittenLaterIsJoined) {
-  for (const Side side : {kNear, kFar}) {
-    nodes_.client_rpc(side)->RequireFeatureLevel(replication::kNewestFeatureLevel);
-  }
   Cut();
   std::array<Open, 2> open;
   for (const Side side : {kNear, kFar}) {

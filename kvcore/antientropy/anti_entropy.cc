@@ -69,16 +69,6 @@ Task<AntiEntropy::Round> AntiEntropy::CompareNow() {
   co_return round;
 }
 
-Task<Result<std::set<replication::ChunkId>>> AntiEntropy::FindChunksMissingOn(env::NodeId peer) {
-  std::vector<uint32_t> partitions(size_t{1} << options_.partition_bits);
-  std::iota(partitions.begin(), partitions.end(), 0);
-  Exchange exchange(options_.exchange, parts_.store, parts_.service, parts_.peers);
-  KVFS_CO_ASSIGN_OR_RETURN(Differences found,
-                           co_await exchange.Compare(peer, Tree::kChunks, std::move(partitions),
-                                                     options_.partition_bits));
-  co_return std::move(found.chunks_missing_there);
-}
-
 void AntiEntropy::CountRound(const Round& round) {
   const std::lock_guard lock(mutex_);
   ++counts_.rounds;

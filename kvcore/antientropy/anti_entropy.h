@@ -89,8 +89,6 @@ class AntiEntropy {
   };
   // A round now, or after the one that is under way.
   Task<Round> CompareNow();
-  // Returns the chunks, of all partitions, with a reference that this node has and `peer` lacks.
-  Task<Result<std::set<replication::ChunkId>>> FindChunksMissingOn(env::NodeId peer);
   // How far the round is that is under way, 0 to 1, and what it has done so far.
   struct Progress {
     double part = 0;

@@ -52,7 +52,6 @@ Status DifferingChunks(const pb::PlacesReply& own, const pb::PlacesReply& other,
   KVFS_ASSIGN_OR_RETURN(const References here, ReferencesOf(own));
   KVFS_ASSIGN_OR_RETURN(const References there, ReferencesOf(other));
   MissingChunks(here, there, &found->chunks);
-  MissingChunks(/*here=*/there, /*there=*/here, &found->chunks_missing_there);
   return Status::Ok();
 }
 

@@ -19,7 +19,6 @@ struct ExchangeOptions {
 struct Differences {
   std::set<Bytes> keys;                   // in another state there, or on one side only
   std::set<replication::ChunkId> chunks;  // with a reference there that is not here, or older here
-  std::set<replication::ChunkId> chunks_missing_there;  // the reverse
 };
 
 class Exchange {

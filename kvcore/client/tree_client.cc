@@ -135,6 +135,9 @@ std::vector<env::NodeId> TreeClient::Members() const {
   std::vector<env::NodeId> members = parts_.peers->HomesOf(0);
   std::stable_partition(members.begin(), members.end(),
                         [this](env::NodeId node) { return !parts_.peers->IsThin(node); });
+  const env::NodeId slow = slow_member_;
+  std::stable_partition(members.begin(), members.end(),
+                        [slow](env::NodeId node) { return node != slow; });
   return members;
 }
 
@@ -144,7 +147,8 @@ Task<Result<Reply>> TreeClient::AskOne(env::NodeId member, Method method, Reques
   request->mutable_terms()->clear_seen();
   replication::ToProto(seen(), request->mutable_terms()->mutable_seen());
   Bytes body = request->SerializeAsString();
-  const int64_t left = std::max(deadline - parts_.clock->MonotonicMicros(), kAskAgainMicros);
+  const int64_t began = parts_.clock->MonotonicMicros();
+  const int64_t left = std::max(deadline - began, kAskAgainMicros);
   ++requests_;
   const Result<Bytes> answer = co_await parts_.peers->Call(member, method, std::move(body), left);
   Reply reply;
@@ -155,6 +159,9 @@ Task<Result<Reply>> TreeClient::AskOne(env::NodeId member, Method method, Reques
                                                : Take(reply.served());
   }
   --requests_;
+  if (!status.ok() && parts_.clock->MonotonicMicros() - began >= options_.timeout_micros / 4) {
+    slow_member_ = member;
+  }
   KVFS_CO_RETURN_IF_ERROR(status);
   co_return reply;
 }

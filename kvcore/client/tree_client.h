@@ -1,5 +1,5 @@
 // TreeClient: reads and commits through one member of a cluster whose tree is derived
-// (doc/design/derived-tree.md). It prefers a member that has a majority. Each request names the
+// (doc/design/local-first.md). It prefers a member that has a majority. Each request names the
 // records that the client has seen, so no member shows it an older tree.
 //
 // Borrows its parts. Thread-safe. Errors are as in Client.
@@ -82,6 +82,8 @@ class TreeClient {
   const Parts parts_;
   std::atomic<int> requests_{0};
   std::atomic<bool> has_committed_{false};
+  // The latest one that took long to fail. It is asked last, or each request would wait for it.
+  std::atomic<env::NodeId> slow_member_{0};
 
   mutable std::mutex mutex_;  // guards the rest
   replication::BranchCounts seen_;

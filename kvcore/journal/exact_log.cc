@@ -42,15 +42,6 @@ Task<Result<client::VersionId>> ExactLog::Confirm(int64_t deadline) {
   co_return (*item)->version;
 }
 
-Task<Status> ExactLog::Publish(int64_t deadline) {
-  Frontier records =
-      Ahead(shared_.journal->extent().applied, shared_.progress->Own(Stage::kMerged));
-  if (records.empty()) {
-    co_return Status::Ok();
-  }
-  co_return co_await replicator_->feeder()->AwaitMajority(std::move(records), deadline);
-}
-
 Task<Status> ExactLog::Decide(const pb::Record* record, client::VersionId previous,
                               bool may_use_reserve) {
   client::Commit swap;
@@ -80,7 +71,7 @@ Task<std::optional<client::CommitResult>> ExactLog::TryCommit(const client::Comm
   if (!result.status.ok() || record.actor() == 0) {
     co_return result;
   }
-  result.status = co_await Publish(deadline);
+  result.status = co_await replicator_->Publish(deadline);
   if (!result.status.ok()) {
     co_return result;
   }
@@ -120,7 +111,7 @@ Task<client::CommitResult> ExactLog::Commit(const client::Commit* commit, Author
     result.emplace().status = Status::Unavailable("other machines keep committing first");
   } else if (result->status.ok()) {
     // A lock's next holder only catches up with a majority's journals. The commit stands anyway.
-    (void)(co_await Publish(deadline)).ok();
+    (void)(co_await replicator_->Publish(deadline)).ok();
   }
   co_return std::move(*result);
 }

@@ -1,5 +1,5 @@
 // ExactLog: puts the commits of strong directories and quorum mounts into one order, so that each
-// is checked against all that precede it (doc/design/derived-tree.md).
+// is checked against all that precede it (doc/design/local-first.md).
 //
 // One item of the trunk holds the latest *exact record*. A member drafts the next one on its tree,
 // and replaces the item on condition that it is unchanged. No node applies the record before that,
@@ -24,8 +24,6 @@ class ExactLog {
   // Waits until this node's tree has every exact commit, and every record that a majority had, as
   // of the call. Returns the version of the item. Fails with kUnavailable without a majority.
   Task<Result<client::VersionId>> Confirm(int64_t deadline);
-  // Waits until a majority has the records that this node has now.
-  Task<Status> Publish(int64_t deadline);
   // Fails as Client::Submit does. Earlier records of this node must have put the commit's chunks.
   Task<client::CommitResult> Commit(const client::Commit* commit, Author author, int64_t deadline);
 

@@ -1,7 +1,5 @@
 #include "kvcore/journal/replicator.h"
 
-#include "kvcore/journal/sync/record_server.h"
-#include "kvcore/journal/sync/trunk_catch_up.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/job_messages.h"
 #include "kvcore/model/wire_compression.h"
@@ -15,9 +13,6 @@ constexpr int64_t kMaintainMicros = 1'000'000;
 constexpr int64_t kProbeMicros = 3'000'000;
 constexpr int64_t kConnectMicros = 15'000'000;  // with handshakes at a round trip of 1 s
 constexpr int64_t kCompleteMicros = 30'000'000;
-constexpr int64_t kMergeNowMicros = 4'000'000;
-// Less than a primary waits for a replica's answer.
-constexpr int64_t kAwaitStreamMicros = 100'000;
 
 uint64_t RandomActor(env::Random* random) {
   uint64_t actor = 0;
@@ -27,31 +22,10 @@ uint64_t RandomActor(env::Random* random) {
   return actor;
 }
 
-// Returns the new value of each of the mount's items; one of them, if it has siblings.
-std::vector<std::optional<Bytes>> UserValuesOf(const replication::pb::ApplyRequest& request) {
-  std::vector<std::optional<Bytes>> values;
-  for (const replication::pb::Entry& entry : request.entries()) {
-    if (!replication::CheckUserCk(entry.ck()).ok()) {
-      continue;
-    }
-    std::optional<Bytes>& value = values.emplace_back();
-    if (auto item = versioning::Decode(entry.value()); item.ok() && !entry.erase()) {
-      const auto live = std::ranges::find(item->siblings, false, &versioning::Sibling::tombstone);
-      value = live != item->siblings.end() ? std::optional(std::move(live->value)) : std::nullopt;
-    }
-  }
-  return values;
-}
-
-bool AddsDueJob(const replication::pb::ApplyRequest& request, int64_t now_millis) {
-  const Bytes prefix = Bytes() + replication::kPkWorkCk;
-  return std::ranges::any_of(request.entries(), [&](const replication::pb::Entry& entry) {
-    if (entry.erase() || !entry.ck().starts_with(prefix)) {
-      return false;
-    }
-    const auto key = replication::DecodeWorkCk(ByteView(entry.ck()).substr(prefix.size()));
-    return key.ok() && key->due_millis <= now_millis;
-  });
+Status CheckRules(const ReplicatorOptions& options) {
+  return options.rules != nullptr
+             ? Status::Ok()
+             : Status::InvalidArgument("this node has no rules to derive a tree from a journal");
 }
 
 }  // namespace
@@ -60,9 +34,9 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
     : options_(options),
       parts_(std::move(parts)),
       changed_(parts_.clock, parts_.scheduler),
-      members_(parts_.placement, parts_.replica->partition_bits()),
+      members_(parts_.placement, parts_.partition_bits),
       journal_(RandomActor(parts_.random),
-               {.replica = parts_.replica,
+               {.store = parts_.store,
                 .chunks = parts_.chunks,
                 .hybrid_clock = parts_.hybrid_clock,
                 .clock = parts_.clock,
@@ -76,69 +50,71 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
               .progress = &progress_,
               .members = &members_,
               .changed = &changed_,
-              .replica = parts_.replica,
               .chunks = parts_.chunks,
-              .coordinator = parts_.coordinator,
               .peers = parts_.peers,
               .unwatched_peers = parts_.unwatched_peers,
               .clock = parts_.clock,
               .scheduler = parts_.scheduler,
               .jobs = parts_.jobs,
-              .max_fetch_bytes = options.max_fetch_bytes},
+              .max_fetch_bytes = options.max_fetch_bytes,
+              .mode = [this] { return mode(); }},
       tasks_(parts_.scheduler),
       syncer_(shared_, &tasks_),
       chunk_fetcher_(shared_, std::bind_front(&ThinCache::IsWanted, &cache_)),
-      stash_(shared_, &syncer_, [this](const pb::Record& record) { OnRecord(record); }),
       stream_(shared_, {.syncer = &syncer_,
                         .chunks = &chunk_fetcher_,
                         .stash = &stash_,
                         .joiner = &joiner_,
                         .tasks = &tasks_,
-                        .on_record = [this](const pb::Record& record) { OnRecord(record); },
                         .before_record = [this] { return AwaitListener(); }}),
-      feeder_(shared_, &syncer_, parts_.primary, options.await_follower_micros),
-      pruner_(shared_, &feeder_, parts_.has_branches),
-      audit_(shared_, parts_.compare_chunks),
-      drops_(shared_, &audit_, &keeper_),
-      throttle_(shared_, options.max_backlog_bytes),
-      lag_timer_(options.defer_trunk_micros) {}
+      throttle_(shared_, options.max_backlog_bytes) {
+  trunk_.SetListener(std::bind_front(&Replicator::OnTrunkChanged, this));
+}
 
 // ---- Life cycle ----
 
-Status Replicator::Open() {
-  KVFS_RETURN_IF_ERROR(journal_.Load());
-  OnLayoutChanged();  // the previous process may have ended before it marked the journal incomplete
-  KVFS_RETURN_IF_ERROR(is_enabled() ? base_.Load() : Status::Ok());
-  KVFS_RETURN_IF_ERROR(stash_.Load());
-  KVFS_RETURN_IF_ERROR(audit_.Load());
-  KVFS_RETURN_IF_ERROR(is_enabled() ? cache_.Load() : Status::Ok());
+Task<Status> Replicator::Open() {
+  KVFS_CO_RETURN_IF_ERROR(journal_.Load());
   progress_.set_store_id(parts_.store_id);
-  KVFS_RETURN_IF_ERROR(is_enabled() ? pruner_.Load() : Status::Ok());
+  if (!is_enabled()) {
+    co_return Status::Ok();
+  }
+  KVFS_CO_RETURN_IF_ERROR(CheckRules(options_));
+  if (is_converting()) {
+    const Status fits = co_await converter_.CheckSpace();
+    KVFS_CO_RETURN_IF_ERROR(fits);
+  }
+  OnLayoutChanged();  // the previous process may have ended before it marked the journal incomplete
+  KVFS_CO_RETURN_IF_ERROR(base_.Load());
+  KVFS_CO_RETURN_IF_ERROR(cache_.Load());
+  KVFS_CO_RETURN_IF_ERROR(pruner_.Load());
+  // The conversion discards the stash, since its records are of the earlier kind.
+  KVFS_CO_RETURN_IF_ERROR(is_converting() ? Status::Ok() : stash_.Load());
   const Journal::Extent extent = journal_.extent();
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
-  progress_.Advance(Stage::kMerged, is_derived() ? Frontier() : extent.pruned);
   progress_.Advance(Stage::kMerged, extent.floor);
-  progress_.Advance(Stage::kPruned, extent.pruned);
   progress_.Advance(Stage::kFloor, extent.floor);
-  return is_enabled() ? lag_.Load() : Status::Ok();
+  co_return lag_.Load();
 }
 
 void Replicator::Start() {
   if (!is_enabled() || shared_.is_closing() || is_started_.exchange(true)) {
     return;
   }
-  parts_.jobs->scheduler()->AllowIdle();
   tasks_.Post(env::Priority::kForeground, [this] { return ForwardWakeUps(); });
-  tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
-  tasks_.Post(env::Priority::kForeground,
-              [this] { return is_derived() ? TrackMajority() : feeder_.Run(); });
-  tasks_.Post(env::Priority::kForeground, [this] { return forwarder_.Run(); });
-  tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
-  tasks_.Post(env::Priority::kForeground, [this] { return audit_.Run(); });
-  if (journal_.has_rules()) {
-    tasks_.Post(env::Priority::kForeground, [this] { return converter_.Run(); });
+  if (!is_converting()) {
+    StartSync();
   }
+  tasks_.Post(env::Priority::kForeground, [this] { return converter_.Run(); });
+}
+
+void Replicator::StartSync() {
+  parts_.jobs->scheduler()->AllowIdle();
+  tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
+  tasks_.Post(env::Priority::kForeground, [this] { return TrackMajority(); });
+  tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
   tasks_.Post(env::Priority::kForeground, [this] { return RunUpkeep(); });
+  OnProgress();
 }
 
 Task<void> Replicator::Close() {
@@ -155,12 +131,6 @@ Task<void> Replicator::Close() {
 void Replicator::OnProgress() {
   changed_.Notify();  // first, so that a record leaves before other jobs start
   env::Wake(parts_.jobs);
-}
-
-void Replicator::OnConverted() {
-  tasks_.Post(env::Priority::kForeground, [this] { return TrackMajority(); });
-  OnProgress();
-  Notify(std::vector<client::Change>(1));
 }
 
 uint64_t Replicator::NewActor() const { return RandomActor(parts_.random); }
@@ -197,7 +167,6 @@ Task<void> Replicator::KeepConnected() {
     }
     cache_.keeper()->StartIfNeeded(&tasks_);
     copier_.ForgetOldSnapshots();
-    (void)OverdueRecords(progress_.Own(Stage::kMerged));
     (void)co_await shared_.Sleep(kMaintainMicros);
     job.Report(lag_.Update(), kMaintainMicros);
     co_await shared_.AwaitEvent(job.Patience());
@@ -221,10 +190,8 @@ Task<void> Replicator::RunUpkeep() {
     ReportCatchUp(before, updated);
     const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
     env::Job(parts_.jobs, kFetchJob).ReportPass(fetched, kMaintainMicros);
-    if (is_derived()) {
-      const Result<bool> kept = co_await keeper_.Process();
-      env::Job(parts_.jobs, kKeepJob).ReportPass(kept, kMaintainMicros);
-    }
+    const Result<bool> kept = co_await keeper_.Process();
+    env::Job(parts_.jobs, kKeepJob).ReportPass(kept, kMaintainMicros);
     const Result<bool> dropped = co_await drops_.Process();
     env::Job(parts_.jobs, kDropJob).ReportPass(dropped, kMaintainMicros);
     if (!updated.ok() || can_catch_up()) {
@@ -261,23 +228,21 @@ Task<Status> Replicator::UpdateCompleteness() {
     co_return Status::Ok();
   }
   const Frontier floor = journal_.extent().floor;
-  Status status = co_await CatchUpTrunk(&shared_, &feeder_);
+  Status status = co_await trunk_.CatchUpSettings();
   KVFS_CO_RETURN_IF_ERROR(status);
-  if (!CoversAll(progress_.Own(Stage::kPruned), floor)) {
-    co_return Status::Busy("the journal still has pending items below its floor");
-  }
-  // The trunk may be ahead of the journal by now, and was copied without its chunks.
-  is_completing_ = true;
-  progress_.NoteGap();
   status = co_await CatchUp(shared_.Now() + kCompleteMicros);
   if (status.ok() && !journal_.is_tree_current()) {
     status = Status::Busy("the journal lacks records that the copy of the tree holds");
+  }
+  // The others free what they replace, so offline work must not build on chunks that are not here.
+  if (status.ok()) {
+    const Result<bool> fetched = co_await keeper_.Process();
+    status = fetched.status();
   }
   if (status.ok()) {
     absences_at_catch_up_ = absences;
     status = co_await journal_.SetComplete(true, floor);
   }
-  is_completing_ = false;
   changed_.Notify();
   Notify(std::vector<client::Change>(1));
   co_return status;
@@ -287,7 +252,8 @@ Task<Status> Replicator::UpdateCompleteness() {
 
 Task<Status> Replicator::Enable() {
   if (!is_enabled()) {
-    KVFS_CO_RETURN_IF_ERROR(parts_.raise_format());
+    KVFS_CO_RETURN_IF_ERROR(CheckRules(options_));
+    KVFS_CO_RETURN_IF_ERROR(parts_.raise_level());
     const Status enabled = co_await journal_.Enable();
     KVFS_CO_RETURN_IF_ERROR(enabled);
     Start();
@@ -313,9 +279,11 @@ Task<Result<bool>> Replicator::Probe(env::NodeId node) {
     (void)co_await shared_.Sleep(kMaintainMicros / 20);
   }
   const std::string name = "node " + std::to_string(node);
-  if (answer.status().code() == Code::kInvalidArgument) {
-    co_return Status::InvalidArgument(name + " does not support local_first (" +
-                                      answer.status().message() + "); upgrade all nodes first");
+  if (answer.status().code() == Code::kInvalidArgument ||
+      (answer.ok() && parts_.level_known_by(node) < replication::kDerivedTreeLevel)) {
+    co_return Status::InvalidArgument("local_first needs kvfs 0.4 or later on " + name +
+                                      (answer.ok() ? "" : " (" + answer.status().message() + ")") +
+                                      "; upgrade all nodes first");
   }
   const auto reply = ParseMessage<pb::FetchReply>(answer);
   if (!reply.ok()) {
@@ -351,23 +319,20 @@ Task<Status> Replicator::EnableCluster() {
   if (!refusal.ok() && !is_enabled_elsewhere) {
     co_return refusal;
   }
+  const Status fits = co_await converter_.CheckSpace();
+  KVFS_CO_RETURN_IF_ERROR(fits);
   co_return co_await Enable();  // the other members follow when its first request arrives
 }
 
 // ---- Requests of peers ----
 
 bool Replicator::Serves(Method method) {
-  return method == Method::kJournalFetch || method == Method::kJournalMerge ||
-         method == Method::kJournalProgress || method == Method::kJournalChunk;
+  return method == Method::kJournalFetch || method == Method::kJournalProgress ||
+         method == Method::kJournalChunk;
 }
 
 Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes body) {
   const Result<Bytes> message = std::move(body);
-  if (method == Method::kJournalMerge) {
-    KVFS_CO_ASSIGN_OR_RETURN(auto request, ParseMessage<pb::MergeRequest>(message));
-    KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await feeder_.ServeMerge(std::move(request)));
-    co_return reply.SerializeAsString();
-  }
   if (method == Method::kJournalChunk) {
     KVFS_CO_ASSIGN_OR_RETURN(auto put, ParseMessage<pb::Reference>(message));
     KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await server_.ServeChunk(from, std::move(put)));
@@ -394,25 +359,20 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   KVFS_CO_RETURN_IF_ERROR(enabled);
   const std::function<bool()> is_ready = [this] { return !is_converting(); };
   (void)co_await changed_.Await(is_ready, kMaintainMicros);
-  const bool has_base = request.has_base();
-  if (has_base != is_derived()) {
+  // A node of 0.4 converts when it hears of the level, which this reply tells it.
+  if (is_converting() || !request.has_base()) {
     co_return Status::Unavailable("only one of the two has converted to feature level 3 so far");
   }
-  KVFS_CO_RETURN_IF_ERROR(has_base ? joiner_.Note(from, request.base()) : Status::Ok());
+  KVFS_CO_RETURN_IF_ERROR(joiner_.Note(from, request.base()));
   KVFS_CO_ASSIGN_OR_RETURN(auto reply, co_await server_.Serve(from, std::move(request)));
-  if (has_base != is_derived()) {
-    co_return Status::Busy("this node has just converted its store");
-  }
-  if (has_base) {
-    *reply.mutable_base() = base_.state();
-  }
+  *reply.mutable_base() = base_.state();
   stream_.Connect(from);
   co_return reply.SerializeAsString();
 }
 
 Task<Result<Bytes>> Replicator::ServePage(env::NodeId from, const pb::FetchRequest* request) {
   constexpr size_t kBasePageBytes = 512U << 10;
-  if (!is_derived()) {
+  if (!journal_.is_derived()) {
     co_return Status::Unavailable("this node has not converted to feature level 3 yet");
   }
   if (request->has_tree()) {
@@ -438,7 +398,7 @@ void Replicator::OnLayoutChanged() {
   }
 }
 
-Replicator::Mode Replicator::mode() const {
+Mode Replicator::mode() const {
   if (!is_enabled() || IsAbsent()) {
     return Mode::kRemote;
   }
@@ -448,23 +408,14 @@ Replicator::Mode Replicator::mode() const {
 
 Replicator::Summary Replicator::Summarize() const {
   const Journal::Extent extent = journal_.extent();
-  const Frontier merged = is_derived() ? progress_.Own(Stage::kMerged) : extent.pruned;
   Summary summary{.mode = mode(),
-                  .unmerged = Distance(extent.applied, merged),
+                  .unmerged = Distance(extent.applied, progress_.Own(Stage::kMerged)),
                   .peers = lag_.Measure(),
                   .conversion = converter_.progress()};
   for (PeerLag& peer : summary.peers) {  // the base counts as one change
-    peer.behind.changes += is_derived() && !base_.IsSharedWith(peer.node) ? 1 : 0;
+    peer.behind.changes += base_.IsSharedWith(peer.node) ? 0 : 1;
   }
   return summary;
-}
-
-std::optional<Frontier> Replicator::OverdueRecords(const Frontier& merged) {
-  if (progress_.ReachableMembers().size() < 2) {
-    lag_timer_.Reset();
-    return std::nullopt;
-  }
-  return lag_timer_.Observe(merged, journal_.extent().applied, shared_.Now());
 }
 
 bool Replicator::HasUnmergedRecords() const {
@@ -472,7 +423,7 @@ bool Replicator::HasUnmergedRecords() const {
 }
 
 bool Replicator::HasBaseOf(env::NodeId node) const {
-  return node == parts_.self || !is_derived() || joiner_.HasMet(node);
+  return node == parts_.self || joiner_.HasMet(node);
 }
 
 bool Replicator::IsBehindPeers() const {
@@ -483,6 +434,20 @@ bool Replicator::IsBehindPeers() const {
 }
 
 // ---- For LocalFirstClient ----
+
+Task<Status> Replicator::AwaitConversion() {
+  // A sole member is about to invite another, which would copy the old items too.
+  const std::function<bool()> is_over = [this] {
+    const bool is_sole = members_.Get()->electorate.homes == std::vector{parts_.self};
+    return (is_sole ? base_.is_erased() : !is_converting()) || !converter_.failure().ok();
+  };
+  (void)co_await changed_.Await(is_over, env::kUntilWoken);
+  if (!is_converting()) {
+    co_return Status::Ok();
+  }
+  const Status failure = converter_.failure();
+  co_return failure.ok() ? Status::Unavailable("the store is still being converted") : failure;
+}
 
 Task<replication::CommitResult> Replicator::Append(const replication::Commit* commit,
                                                    MissingChunks missing, Author author) {
@@ -525,34 +490,56 @@ Task<std::set<env::NodeId>> Replicator::ExchangeProgress() {
 }
 
 void Replicator::AskForNews() {
-  if (shared_.caches() && !shared_.is_closing()) {
+  if (shared_.caches() && !is_converting() && !shared_.is_closing()) {
     tasks_.Post(env::Priority::kForeground, [this]() -> Task<void> {
       (void)co_await ExchangeProgress();  // the answers go to `progress_`
     });
   }
 }
 
-Task<Status> Replicator::CatchUp(int64_t deadline) {
-  const std::set<env::NodeId> heard = co_await ExchangeProgress();
-  Frontier target;
-  for (const env::NodeId node : heard) {
-    JoinInto(&target, progress_.OfPeer(node, Stage::kDurable));
+Task<Status> Replicator::Publish(int64_t deadline) {
+  const Frontier records = Ahead(journal_.extent().applied, progress_.Own(Stage::kMerged));
+  if (records.empty()) {
+    co_return Status::Ok();
   }
-  const auto has_target = [&] {
-    return journal_.HasApplied(target) &&
-           std::ranges::all_of(heard, std::bind_front(&Replicator::HasBaseOf, this));
-  };
+  progress_.NoteUrgency();
+  if (!progress_.Holds(parts_.self, records)) {
+    const Status synced = co_await syncer_.SyncNow();
+    KVFS_CO_RETURN_IF_ERROR(synced);
+  }
   const std::function<bool()> is_decided = [&] {
-    return has_target() || !progress_.ReachesMajority() || progress_.IsFull(parts_.self);
+    return progress_.MajorityHolds(records) || !progress_.MajorityReceives();
   };
   (void)co_await changed_.Await(is_decided, deadline - shared_.Now());
-  if (progress_.IsFull(parts_.self) && !journal_.HasApplied(target)) {
+  co_return progress_.MajorityHolds(records) ? Status::Ok() : NoMajorityError();
+}
+
+Task<Status> Replicator::CatchUp(int64_t deadline) {
+  const std::set<env::NodeId> heard = co_await ExchangeProgress();
+  std::map<env::NodeId, Frontier> held;
+  for (const env::NodeId node : heard) {
+    held[node] = progress_.OfPeer(node, Stage::kDurable);
+  }
+  const auto has_all_of = [&](env::NodeId node) {
+    return held.contains(node) && journal_.HasApplied(held[node]) && HasBaseOf(node);
+  };
+  const auto has_majority = [&] { return members_.Get()->electorate.HasMajority(has_all_of); };
+  // Any majority would do, but one of its members may have lost its disk. So this waits for every
+  // member whose records arrive.
+  const auto is_done = [&] {
+    return has_majority() && std::ranges::all_of(heard, [&](env::NodeId node) {
+             return has_all_of(node) || progress_.IsStalled(node);
+           });
+  };
+  const std::function<bool()> is_decided = [&] {
+    return is_done() || std::ranges::all_of(heard, has_all_of) || !progress_.ReachesMajority() ||
+           progress_.IsFull(parts_.self);
+  };
+  (void)co_await changed_.Await(is_decided, deadline - shared_.Now());
+  if (progress_.IsFull(parts_.self) && !std::ranges::all_of(heard, has_all_of)) {
     co_return Status::NoSpace("the disk has no room for the changes of the other machines");
   }
-  const bool has_majority = members_.Get()->electorate.HasMajority(
-      [&](env::NodeId node) { return heard.contains(node); });
-  const bool is_done = has_majority && has_target();
-  co_return is_done ? Status::Ok() : NoMajorityError();
+  co_return is_done() ? Status::Ok() : NoMajorityError();
 }
 
 void Replicator::SetListener(uint64_t session, client::ChangeListener listener) {
@@ -578,11 +565,6 @@ Task<void> Replicator::AwaitListener() {
   }
 }
 
-void Replicator::SetJobListener(std::function<void()> listener) {
-  const std::lock_guard lock(listener_mutex_);
-  job_listener_ = std::move(listener);
-}
-
 void Replicator::Notify(const std::vector<client::Change>& changes) {
   const std::lock_guard lock(listener_mutex_);
   if (listener_) {
@@ -592,6 +574,7 @@ void Replicator::Notify(const std::vector<client::Change>& changes) {
 
 void Replicator::OnItems(const TreePlan& plan, uint64_t session, const replication::Commit* own) {
   parts_.on_items(plan, session);
+  job_index_.NoteJob(plan.first_job_millis);
   if (own_session_ == 0 || plan.items.empty()) {
     return;
   }
@@ -619,74 +602,12 @@ void Replicator::OnItems(const TreePlan& plan, uint64_t session, const replicati
   }
 }
 
-void Replicator::OnRecord(const pb::Record& record) {
-  if (own_session_ == 0 || is_derived()) {
-    return;
-  }
-  std::vector<client::Change> changes;
-  for (const pb::KeyChange& key : record.keys()) {
-    client::Change change{key.pk(), {}, /*is_from_journal=*/true};
-    for (const pb::ItemChange& item : key.items()) {
-      if (!item.ck().starts_with(replication::kPkWorkCk)) {
-        change.cks.push_back(item.ck());
-        change.values.push_back(item.erase() ? std::nullopt
-                                             : std::optional<ByteView>(item.value()));
-      }
-    }
-    if (!change.cks.empty()) {
-      changes.push_back(std::move(change));
-    }
-  }
-  Notify(changes);
-}
-
-// ---- JournalHooks ----
-
-Task<Status> Replicator::AdmitTrunk(Bytes merged) {
-  KVFS_CO_ASSIGN_OR_RETURN(const Frontier records, replication::DecodeCounts(merged));
-  const Status enabled = co_await Enable();
-  KVFS_CO_RETURN_IF_ERROR(enabled);
-  // Otherwise no mount relies on the order in which this replica changes.
-  const std::function<bool()> is_safe = [&] {
-    return is_derived() || (!is_completing_ && mode() != Mode::kLocal) ||
-           journal_.HasApplied(records);
-  };
-  const bool is_in_order = co_await changed_.Await(is_safe, kAwaitStreamMicros);
-  if (is_in_order) {
-    co_return Status::Ok();
-  }
-  const std::optional<Frontier> overdue = OverdueRecords(records);
-  if (overdue.has_value() && !progress_.MajorityHolds(*overdue)) {
-    // The mount can build on the trunk at once, so a peer must first know to keep its chunks.
-    progress_.NoteGap();
-    const std::set<env::NodeId> told = co_await ExchangeProgress();
-    if (told.size() > 1) {
-      has_skipped_ahead_ = true;
-      co_return Status::Ok();
-    }
-  }
-  co_return Status::Unavailable("this replica is still receiving the journal");
-}
-
+// Of the trunk's keys, the mount watches only locks.
 void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request) {
-  journal_.OnTrunkChanged(pk);
   env::Wake(parts_.jobs);
-  if (request != nullptr && is_started_) {
-    forwarder_.Note(*request);
-  }
   const uint64_t session = own_session_;
-  if (session == 0 || (is_derived() && !pk.starts_with(replication::kLocksPk))) {
+  if (session == 0 || !pk.starts_with(replication::kLocksPk)) {
     return;
-  }
-  if (mode() == Mode::kLocal && !is_derived()) {
-    lagging_keys_.OnTrunkChanged(pk, request);
-  }
-  if (request == nullptr || AddsDueJob(*request, parts_.clock->WallNanos() / 1'000'000)) {
-    job_index_.NoteDueJob(parts_.replica->PartitionOfKey(pk));
-    const std::lock_guard lock(listener_mutex_);
-    if (job_listener_ && mode() == Mode::kLocal) {
-      job_listener_();
-    }
   }
   std::vector<client::Change> changes(1, {Bytes(replication::OwnerOfLocks(pk)), {}});
   if (request == nullptr) {
@@ -694,34 +615,18 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
     return;
   }
   const Bytes own_outcomes = replication::OutcomeCk({session, 0}).substr(0, 2 + sizeof(session));
-  bool is_known = false;  // to the mount
-  bool has_intent = false;
   for (const replication::pb::Entry& entry : request->entries()) {
-    is_known |= (entry.ck() == replication::kJournalCk && !has_skipped_ahead_) ||
-                (entry.ck().starts_with(own_outcomes) && !entry.erase());
-    has_intent |= entry.ck().starts_with(replication::kIntentTag);
+    if (entry.ck().starts_with(own_outcomes) && !entry.erase()) {
+      return;  // the mount has made the change
+    }
     if (replication::CheckUserCk(entry.ck()).ok()) {
       changes[0].cks.push_back(entry.ck());
+      changes[0].values.emplace_back();  // the mount reads a lock again
     }
   }
-  // The mount's client also completes the commits of other mounts.
-  if ((!is_known || has_intent) && !changes[0].cks.empty()) {
-    const std::vector<std::optional<Bytes>> values = UserValuesOf(*request);
-    changes[0].values.assign(values.begin(), values.end());
+  if (!changes[0].cks.empty()) {
     Notify(changes);
   }
-}
-
-Task<Status> Replicator::MergeNow(Bytes pk) {
-  if (!is_enabled() || is_derived()) {
-    co_return Status::Ok();
-  }
-  co_return co_await feeder_.Flush(std::move(pk), shared_.Now() + kMergeNowMicros);
-}
-
-bool Replicator::HoldsBackDrops() const {
-  return is_enabled() && members_.Get()->thin.contains(parts_.self) &&
-         !CoversAll(progress_.Own(Stage::kMerged), journal_.unbacked());
 }
 
 }  // namespace kvfs::journal

@@ -93,7 +93,7 @@ Result<client::Commit> CommitOf(replication::LocalStore* store, const TreeCommit
 
 // Returns the transaction that records the operation, so that no member carries it out again, and
 // forgets the session's finished ones. An operation 0 only does the latter.
-Result<client::Txn> RecordOperation(DerivedClient* client, const TreeCommitRequest& request) {
+Result<client::Txn> RecordOperation(LocalFirstClient* client, const TreeCommitRequest& request) {
   const auto ck_of = [](uint64_t sequence) {
     Bytes ck(1, replication::kFirstUserCk);
     PutBigEndian64(&ck, sequence);
@@ -158,9 +158,9 @@ Task<void> TreeServer::Close() {
 // ---- Terms ----
 
 // Opening enables the journal, so it waits until some node derives its tree.
-Task<Result<DerivedClient*>> TreeServer::OpenClient() {
-  if (!shared_.journal->has_rules() || !shared_.unwatched_peers->derives_tree() ||
-      !shared_.is_member() || replicator_->is_converting() || shared_.is_closing()) {
+Task<Result<LocalFirstClient*>> TreeServer::OpenClient() {
+  if (!shared_.unwatched_peers->derives_tree() || !shared_.is_member() ||
+      replicator_->is_converting() || shared_.is_closing()) {
     co_return Status::Unavailable("this node has no derived tree");
   }
   const auto guard = co_await open_lock_.Lock();
@@ -176,7 +176,7 @@ Task<Result<DerivedClient*>> TreeServer::OpenClient() {
     }
     client_ = std::move(*opened);
   }
-  co_return static_cast<DerivedClient*>(client_.get());  // as it has rules
+  co_return client_.get();
 }
 
 Task<bool> TreeServer::HasMajority() {
@@ -212,8 +212,8 @@ Task<Status> TreeServer::AwaitLevel(const TreeTerms* terms) {
                     : Status::Unavailable("not all replicas that the level needs have answered");
 }
 
-Task<Result<DerivedClient*>> TreeServer::Admit(const TreeTerms* terms, TreeService* served) {
-  KVFS_CO_ASSIGN_OR_RETURN(DerivedClient* const client, co_await OpenClient());
+Task<Result<LocalFirstClient*>> TreeServer::Admit(const TreeTerms* terms, TreeService* served) {
+  KVFS_CO_ASSIGN_OR_RETURN(LocalFirstClient* const client, co_await OpenClient());
   const Frontier seen = replication::FromProto(terms->seen());
   const std::function<bool()> is_current = [&] {
     return client->has_tree() && shared_.journal->HasApplied(seen);
@@ -243,7 +243,7 @@ void TreeServer::TellSeen(const TreeTerms& terms, TreeService* served) const {
 
 // ---- Reads ----
 
-Task<Status> TreeServer::BringUpToDate(DerivedClient* client, const TreeReadRequest* request,
+Task<Status> TreeServer::BringUpToDate(LocalFirstClient* client, const TreeReadRequest* request,
                                        bool is_degraded) {
   std::set<Bytes> pks;
   std::set<Bytes> with_locks;
@@ -267,13 +267,13 @@ Task<Status> TreeServer::BringUpToDate(DerivedClient* client, const TreeReadRequ
     KVFS_CO_RETURN_IF_ERROR(confirmed.status());
   }
   for (const Bytes& pk : with_locks) {
-    const Status refreshed = co_await client->Refresh(pk);
+    const Status refreshed = co_await client->local_replica()->RefreshLocks(pk);
     KVFS_CO_RETURN_IF_ERROR(refreshed);
   }
   co_return Status::Ok();
 }
 
-Task<Status> TreeServer::ListJobs(DerivedClient* client, const TreeReadRequest::Jobs* wanted,
+Task<Status> TreeServer::ListJobs(LocalFirstClient* client, const TreeReadRequest::Jobs* wanted,
                                   replication::Realm realm, TreeReadReply* reply) {
   constexpr uint32_t kMaxJobs = 100'000;
   const uint32_t limit = std::min(wanted->limit(), kMaxJobs);
@@ -302,7 +302,8 @@ Task<Status> TreeServer::ListJobs(DerivedClient* client, const TreeReadRequest::
 Task<Result<TreeReadReply>> TreeServer::Read(TreeReadRequest request, replication::Realm realm) {
   TreeReadReply reply;
   TreeService* const served = reply.mutable_served();
-  KVFS_CO_ASSIGN_OR_RETURN(DerivedClient* const client, co_await Admit(&request.terms(), served));
+  KVFS_CO_ASSIGN_OR_RETURN(LocalFirstClient* const client,
+                           co_await Admit(&request.terms(), served));
   if (served->lacks_majority()) {
     co_return reply;
   }
@@ -339,7 +340,7 @@ Task<Result<TreeReadReply>> TreeServer::Read(TreeReadRequest request, replicatio
   TellSeen(request.terms(), served);
   // What one client has read must not depend on this node's disk alone, or the next would miss it.
   if (!served->is_degraded()) {
-    status = co_await client->exact()->Publish(Deadline());
+    status = co_await replicator_->Publish(Deadline());
     KVFS_CO_RETURN_IF_ERROR(status);
   }
   co_return reply;
@@ -354,7 +355,8 @@ Task<Result<TreeCommitReply>> TreeServer::Commit(TreeCommitRequest request,
   if (request.op().session() == 0) {
     co_return Status::InvalidArgument("invalid message from a peer: operation without an id");
   }
-  KVFS_CO_ASSIGN_OR_RETURN(DerivedClient* const client, co_await Admit(&request.terms(), served));
+  KVFS_CO_ASSIGN_OR_RETURN(LocalFirstClient* const client,
+                           co_await Admit(&request.terms(), served));
   if (served->lacks_majority()) {
     co_return reply;
   }
@@ -376,9 +378,9 @@ Task<Result<TreeCommitReply>> TreeServer::Commit(TreeCommitRequest request,
     KVFS_CO_ASSIGN_OR_RETURN(commit.txns.emplace_back(), RecordOperation(client, request));
   }
   const Author author{.session = request.op().session(), .realm = realm};
-  client::CommitResult result = co_await client->SubmitAs(
+  client::CommitResult result = co_await client->committer()->Submit(
       &commit, author,
-      served->is_degraded() ? DerivedClient::Order::kExactIfStrong : DerivedClient::Order::kExact);
+      served->is_degraded() ? Committer::Order::kExactIfStrong : Committer::Order::kExact);
   if (result.status.code() == Code::kConflict && is_recorded) {
     const client::Txn& recording = commit.txns.back();
     KVFS_CO_ASSIGN_OR_RETURN(const auto earlier,

@@ -1,5 +1,5 @@
 // TreeServer: reads and commits on this node's derived tree for clients that have none, such as
-// quorum mounts (doc/design/derived-tree.md). client::TreeClient is the other end.
+// quorum mounts (doc/design/local-first.md). client::TreeClient is the other end.
 //
 // Owned by the node; borrows the replicator. Thread-safe.
 #pragma once
@@ -8,7 +8,7 @@
 #include <functional>
 #include <memory>
 
-#include "kvcore/journal/derived_client.h"
+#include "kvcore/journal/local_first_client.h"
 #include "kvcore/proto/tree.pb.h"
 
 namespace kvfs::journal {
@@ -31,10 +31,10 @@ class TreeServer {
   Task<void> Close();
 
  private:
-  Task<Result<DerivedClient*>> OpenClient();
+  Task<Result<LocalFirstClient*>> OpenClient();
   // Waits until this node can meet the terms, and says in `served` whether it has a majority.
-  Task<Result<DerivedClient*>> Admit(const replication::pb::TreeTerms* terms,
-                                     replication::pb::TreeService* served);
+  Task<Result<LocalFirstClient*>> Admit(const replication::pb::TreeTerms* terms,
+                                        replication::pb::TreeService* served);
   Task<bool> HasMajority();
   // Whether the members that a wide level asks for are reachable and have `records`.
   bool MeetsLevel(const replication::pb::TreeTerms& terms, const Frontier& records) const;
@@ -44,9 +44,10 @@ class TreeServer {
 
   Task<Result<replication::pb::TreeReadReply>> Read(replication::pb::TreeReadRequest request,
                                                     replication::Realm realm);
-  Task<Status> BringUpToDate(DerivedClient* client, const replication::pb::TreeReadRequest* request,
-                             bool is_degraded);
-  Task<Status> ListJobs(DerivedClient* client, const replication::pb::TreeReadRequest::Jobs* wanted,
+  Task<Status> BringUpToDate(LocalFirstClient* client,
+                             const replication::pb::TreeReadRequest* request, bool is_degraded);
+  Task<Status> ListJobs(LocalFirstClient* client,
+                        const replication::pb::TreeReadRequest::Jobs* wanted,
                         replication::Realm realm, replication::pb::TreeReadReply* reply);
   Task<Result<replication::pb::TreeCommitReply>> Commit(replication::pb::TreeCommitRequest request,
                                                         replication::Realm realm);

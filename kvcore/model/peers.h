@@ -49,7 +49,7 @@ enum class Method : uint8_t {
   kSums = 40,          // of what places hold; kvcore/antientropy
   kPlaces = 41,        // what places hold
   kJournalFetch = 42,  // kvcore/journal
-  kJournalMerge = 43,
+  // 43 merged journal records into the trunk, up to 0.4.
   kJournalProgress = 44,  // as kJournalFetch, but without records and so on the request lane
   kJournalChunk = 45,     // a chunk of a record, as a delta if possible
   kTreeRead = 46,         // of a client, where the tree is derived
@@ -77,7 +77,7 @@ class Peers {
   // measure it.
   virtual int64_t RoundTripTo(env::NodeId /*node*/) { return 0; }
   // Returns the highest feature level that the cluster is known to have.
-  virtual FeatureLevel feature_level() const { return kBaseFeatureLevel; }
+  virtual FeatureLevel feature_level() const { return kOldestClusterLevel; }
   // Whether any node is known to derive its tree. That never ends.
   virtual bool derives_tree() const { return false; }
 };

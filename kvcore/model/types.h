@@ -71,16 +71,15 @@ struct WorkKey {
 // The kind of the lines that the store leaves when it has merged a branch into a pk (the id): items
 // for the user to look at. The value is a MergedWork (merged_work.h). The user erases the line.
 inline constexpr uint8_t kMergedWork = 200;
-// A job that the user writes for items that lack chunk references, from feature level 2. Like
+// A job that the user writes for items that lack chunk references. Like
 // kMergedWork, it holds back the drops of its pk. It is due at 0; id and value are the user's.
 inline constexpr uint8_t kReferenceWork = 201;
 
-// How far a job is with the members of a local-first cluster, while some of them are absent.
+// How far a job is with the members of a local-first cluster.
 enum class Visits : uint8_t {
   kUnknown,
-  kUncounted,  // no journal record has written the job, so writing it again starts the count
   kAwaited,
-  kComplete,  // each has seen the job, and whatever it had changed before is merged
+  kComplete,  // each has seen the job, and whatever it had changed before has arrived
 };
 
 struct WorkItem {
@@ -171,9 +170,6 @@ struct Commit {
   // Refused at once where no majority answers, strong or not (kUnavailable): it is not worth a
   // conflict with what the other side does.
   bool needs_majority = false;
-  // On a local-first mount: goes to the trunk while a majority answers, because other machines may
-  // make the same commit at the same time.
-  bool prefers_majority = false;
   bool awaits_drops = false;  // over several nodes they are else done a moment later
 };
 

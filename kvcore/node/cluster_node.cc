@@ -239,11 +239,8 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   const uint64_t storage_epoch = identity_.storage_epochs.back();
   rpc_ = std::make_unique<Rpc>(env_, options_.self, life, options_.features.program.max_level);
   rpc_->AddInspector(&rollbacks_);
-  Status guarded = StartAccess();
-  if (guarded.ok()) {
-    guarded = OpenFeatures();
-  }
-  if (!guarded.ok()) {
+  CreateFeatures();
+  if (Status guarded = StartAccess(); !guarded.ok()) {
     rpc_.reset();  // Stop() takes it as the sign that all the parts below exist
     co_return guarded;
   }
@@ -365,12 +362,16 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   drop_guard_ = std::make_unique<DropGuard>(coordinator_.get(), env_.clock);
   CreateJournal();
   // Taking the life has synced what the previous process left.
-  if (Status opened = journal_->Open(); !opened.ok()) {
+  Status opened = co_await journal_->Open();
+  // Only now, so that an earlier release can still open a store that cannot be converted.
+  opened = opened.ok() ? features_->Open(identity_) : opened;
+  if (opened.ok() && journal_->is_enabled()) {
+    opened = features_->Require(replication::kDerivedTreeLevel);
+    rpc_->NoteDerivedTree();
+  }
+  if (!opened.ok()) {
     rpc_.reset();
     co_return opened;
-  }
-  if (journal_->is_derived()) {
-    rpc_->NoteDerivedTree();
   }
   if (gossip_ != nullptr) {
     gossip_->Start();  // says where the others are reached
@@ -418,7 +419,7 @@ Status ClusterNode::StartAccess() {
   return Status::Ok();
 }
 
-Status ClusterNode::OpenFeatures() {
+void ClusterNode::CreateFeatures() {
   features_ = std::make_unique<FeatureKeeper>(
       options_.features,
       FeatureKeeper::Parts{.self = options_.self,
@@ -428,14 +429,8 @@ Status ClusterNode::OpenFeatures() {
                            .clock = env_.clock,
                            .scheduler = env_.scheduler,
                            .jobs = &jobs_,
-                           .update_identity = std::bind_front(&ClusterNode::UpdateIdentity, this),
-                           .on_level = [this] {
-                             if (journal_ != nullptr) {
-                               journal_->OnLevelChanged();
-                             }
-                           }});
+                           .update_identity = std::bind_front(&ClusterNode::UpdateIdentity, this)});
   rpc_->AddInspector(features_.get());
-  return features_->Open(identity_);
 }
 
 void ClusterNode::StartRouter() {
@@ -468,10 +463,12 @@ void ClusterNode::CreateJournal() {
   parts.self = options_.self;
   parts.store_id = identity_.storage_epochs.back();
   parts.placement = &*placement_;
-  parts.replica = &replica_->store;
+  parts.partition_bits = options_.partition_bits;
+  parts.store = &store_;
   parts.chunks = chunks_.get();
-  parts.primary = primary_.get();
-  parts.coordinator = coordinator_.get();
+  parts.trunk = {.replica = &replica_->store,
+                 .coordinator = coordinator_.get(),
+                 .close_to_files = [this] { return CloseTrunk(); }};
   parts.peers = paced_.get();
   parts.unwatched_peers = rpc_.get();
   parts.hybrid_clock = &hybrid_clock_;
@@ -479,24 +476,17 @@ void ClusterNode::CreateJournal() {
   parts.scheduler = env_.scheduler;
   parts.random = env_.random;
   parts.jobs = &jobs_;
-  parts.raise_format = [this] {
-    return UpdateIdentity([](Identity* identity) { identity->has_journal = true; });
+  parts.raise_level = [this] {
+    KVFS_RETURN_IF_ERROR(UpdateIdentity([](Identity* identity) { identity->has_journal = true; }));
+    return features_->Require(replication::kDerivedTreeLevel);
   };
-  parts.compare_chunks = [this](env::NodeId peer) {
-    return anti_entropy_->FindChunksMissingOn(peer);
-  };
-  parts.has_branches = [this] {
-    const auto branches = replica_->branches.List({}, 1);
-    return !branches.ok() || !branches->empty();
-  };
-  parts.close_trunk = [this] { return CloseTrunk(); };
+  parts.level_known_by = [this](env::NodeId node) { return features_->LevelKnownBy(node); };
   parts.on_items = std::bind_front(&ClusterNode::TellWatchers, this);
   journal::ReplicatorOptions options = options_.journal;
   if (const uint64_t rate = options_.background_bytes_per_second; rate != 0) {
     options.max_fetch_bytes = std::min<uint64_t>(options.max_fetch_bytes, rate / 4);  // no bursts
   }
   journal_ = std::make_unique<journal::Replicator>(options, std::move(parts));
-  replica_->store.set_journal(journal_.get());
   tree_server_ = std::make_unique<journal::TreeServer>(
       journal_.get(), std::bind_front(&OpenLocalFirstClient, this, nullptr));
 }

@@ -206,7 +206,7 @@ class ClusterNode {
   bool HidesChunks() const;
   bool IsRemoved() const;  // or not yet added: it is in no layout in force
   Status StartAccess();
-  Status OpenFeatures();
+  void CreateFeatures();
   Task<void> Tidy();
   Task<void> CloseGossip();
   Task<void> CloseAccess();

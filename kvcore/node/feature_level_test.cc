@@ -23,7 +23,7 @@ class FeatureLevelTest : public ::testing::Test {
   }
   void InstallOnFirst(size_t count) {
     for (size_t node = 0; node < count; ++node) {
-      Restart(node, 2);
+      Restart(node, 3);
     }
   }
   void Upgrade() { ASSERT_TRUE(cluster_.Run(cluster_.node(0)->features()->Upgrade()).ok()); }
@@ -38,7 +38,7 @@ class FeatureLevelTest : public ::testing::Test {
   }
 
   env::NodeId founder_ = 0;  // starts as the only member of its layout
-  std::vector<FeatureLevel> max_levels_ = std::vector<FeatureLevel>(kNodeCount, 1);
+  std::vector<FeatureLevel> max_levels_ = std::vector<FeatureLevel>(kNodeCount, 2);
   test::SimNodes cluster_{
       7, kNodeCount, true, false, 0, 1, [this](ClusterNodeOptions* options) {
         options->features.program.max_level = max_levels_[options->self - 1];
@@ -70,16 +70,16 @@ TEST(NewClusterTest, StartsAtTheNewestFeatureLevelAndThenExchangesNothing) {
 TEST_F(FeatureLevelTest, StaysUntilUpgradeAlthoughEveryDiskIsReplaced) {
   for (size_t node = 0; node < kNodeCount; ++node) {
     cluster_.LoseDisk(node);
-    Restart(node, 2);
+    Restart(node, 3);
   }
-  for (size_t node = 0; node < kNodeCount; ++node) {
-    EXPECT_EQ(LevelOf(node), 1);
-    EXPECT_EQ(StoreLevelOf(node), 1);
-  }
-  Upgrade();
   for (size_t node = 0; node < kNodeCount; ++node) {
     EXPECT_EQ(LevelOf(node), 2);
     EXPECT_EQ(StoreLevelOf(node), 2);
+  }
+  Upgrade();
+  for (size_t node = 0; node < kNodeCount; ++node) {
+    EXPECT_EQ(LevelOf(node), 3);
+    EXPECT_EQ(StoreLevelOf(node), 3);
   }
 }
 
@@ -87,27 +87,27 @@ TEST_F(FeatureLevelTest, NamesakeClusterDoesNotRaiseTheLevel) {
   InstallOnFirst(1);
   founder_ = 5;
   cluster_.LoseDisk(4);
-  Restart(4, 2);
+  Restart(4, 3);
   EXPECT_EQ(Call(0, 4, replication::Method::kMembers), Code::kOk);
   Settle();
-  EXPECT_EQ(LevelOf(4), 2);
-  EXPECT_EQ(LevelOf(0), 1);
+  EXPECT_EQ(LevelOf(4), 3);
+  EXPECT_EQ(LevelOf(0), 2);
 }
 
 TEST_F(FeatureLevelTest, RisesAlthoughOnlyTwoOfFiveAreEverOnTogether) {
   for (size_t node = 1; node < kNodeCount; ++node) {
     cluster_.Kill(node);
   }
-  Restart(0, 2);
+  Restart(0, 3);
   Upgrade();
   for (size_t node = 1; node < kNodeCount; ++node) {
-    EXPECT_EQ(LevelOf(node - 1), 1);
-    Restart(node, 2);
+    EXPECT_EQ(LevelOf(node - 1), 2);
+    Restart(node, 3);
     cluster_.CutPower(node - 1);
   }
-  EXPECT_EQ(LevelOf(4), 2);
-  Restart(0, 2);
-  EXPECT_EQ(LevelOf(0), 2);
+  EXPECT_EQ(LevelOf(4), 3);
+  Restart(0, 3);
+  EXPECT_EQ(LevelOf(0), 3);
 }
 
 TEST_F(FeatureLevelTest, ConsentThatWasSentSurvivesAPowerCut) {
@@ -116,15 +116,15 @@ TEST_F(FeatureLevelTest, ConsentThatWasSentSurvivesAPowerCut) {
   cluster_.CutPower(0);
   cluster_.CutPower(1);
   (void)cluster_.world().bus().Partition({2});
-  Restart(1, 2);
-  EXPECT_EQ(StoreLevelOf(1), 2);
+  Restart(1, 3);
+  EXPECT_EQ(StoreLevelOf(1), 3);
 }
 
 TEST_F(FeatureLevelTest, WaitsForAnOlderMemberUntilThatIsRemoved) {
   InstallOnFirst(4);
   Upgrade();
   Settle();
-  EXPECT_EQ(LevelOf(0), 1);
+  EXPECT_EQ(LevelOf(0), 2);
   EXPECT_EQ(Call(4, 0, replication::Method::kMembers), Code::kOk);
   const std::vector<ring::Change> leave{
       {.kind = ring::Change::Kind::kLeave, .member = {.node = 5}}};
@@ -133,19 +133,32 @@ TEST_F(FeatureLevelTest, WaitsForAnOlderMemberUntilThatIsRemoved) {
       cluster_.Run(cluster_.node(0)->ProposeLayout(std::make_shared<ring::Layout>(plan.next)))
           .ok());
   Settle();
-  EXPECT_EQ(LevelOf(0), 2);
+  EXPECT_EQ(LevelOf(0), 3);
 }
 
 TEST_F(FeatureLevelTest, OlderProgramOnANewDiskNeitherCallsNorIsCalled) {
   InstallOnFirst(kNodeCount);
   Upgrade();
   cluster_.LoseDisk(4);
-  Restart(4, 1);
+  Restart(4, 2);
   EXPECT_EQ(Call(4, 0, replication::Method::kMembers), Code::kInvalidArgument);
   EXPECT_EQ(Call(0, 4, replication::Method::kMembers), Code::kInvalidArgument);
-  Restart(4, 2);
-  EXPECT_EQ(StoreLevelOf(4), 2);
+  Restart(4, 3);
+  EXPECT_EQ(StoreLevelOf(4), 3);
   EXPECT_TRUE(cluster_.AllSound());
+}
+
+TEST_F(FeatureLevelTest, RequiredLevelReachesTheMembersThatKnowItAndRefusesTheOthers) {
+  InstallOnFirst(4);
+  ASSERT_TRUE(cluster_.node(0)->features()->Require(3).ok());
+  EXPECT_EQ(Call(0, 1, replication::Method::kMembers), Code::kOk);
+  EXPECT_EQ(Call(0, 4, replication::Method::kMembers), Code::kOutcomeUnknown);
+  EXPECT_EQ(Call(0, 4, replication::Method::kMembers), Code::kInvalidArgument);
+  Settle();
+  EXPECT_EQ(StoreLevelOf(1), 3);
+  EXPECT_EQ(StoreLevelOf(4), 2);
+  const FeatureKeeper& keeper = *cluster_.node(0)->features();
+  EXPECT_EQ(keeper.table().Awaited(keeper.Members()), std::set<env::NodeId>{5});
 }
 
 TEST_F(FeatureLevelTest, ForcedLayoutKeepsTheLevel) {
@@ -159,8 +172,8 @@ TEST_F(FeatureLevelTest, ForcedLayoutKeepsTheLevel) {
       cluster_
           .Run(cluster_.node(0)->layout_keeper()->Impose(std::make_shared<ring::Layout>(forced)))
           .ok());
-  Restart(0, 2);
-  EXPECT_EQ(LevelOf(0), 2);
+  Restart(0, 3);
+  EXPECT_EQ(LevelOf(0), 3);
 }
 
 TEST_F(FeatureLevelTest, StoreOfAnUnknownLevelIsRefused) {

@@ -35,7 +35,6 @@ Task<Result<Bytes>> RequestRouter::Serve(env::NodeId from, Method method, Bytes 
   if (IsClient(from)) {
     return Admit(from, method, std::move(body));
   }
-  services_.bandwidth->NoteRequest(method, body);
   if (from != options_.self && services_.bandwidth->Limits(method)) {
     return services_.bandwidth->Serve(
         from, method, [this, from, method, body] { return Meter(from, method, body, 0); });

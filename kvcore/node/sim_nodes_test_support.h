@@ -177,11 +177,6 @@ class SimNodes {
   size_t nodes() const { return nodes_.size(); }
   ClusterNode* node(size_t number) { return nodes_[number].get(); }
   bool WasWiped(size_t number) const { return disks_[number] > 0; }
-  // Whether the node, in any of its runs, has accepted a trunk that was ahead of its journal.
-  bool HasSkippedAhead(size_t number) const {
-    return skipped_ahead_.contains(number) ||
-           (nodes_[number] != nullptr && nodes_[number]->journal()->has_skipped_ahead());
-  }
   bool AllUp() const {
     return std::all_of(nodes_.begin(), nodes_.end(),
                        [](const auto& node) { return node != nullptr; });
@@ -203,9 +198,6 @@ class SimNodes {
   }
   // The node's machine was killed: what ran on it goes to its end by itself.
   void Killed(size_t number) {
-    if (HasSkippedAhead(number)) {
-      skipped_ahead_.insert(number);
-    }
     ++lives_[number];
     if (nodes_[number] != nullptr) {
       ClusterNode* const node = nodes_[number].get();
@@ -363,7 +355,6 @@ class SimNodes {
   std::vector<int> lives_;                           // of the machines
   std::vector<int> disks_;                           // of the machines, so far
   std::vector<int> losses_of_power_;                 // the same
-  std::set<size_t> skipped_ahead_;
   std::vector<Dead> dead_;
   std::multiset<const ClusterNode*> held_;
   const bool gossip_;

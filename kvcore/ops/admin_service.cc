@@ -4,16 +4,6 @@
 #include <utility>
 
 namespace kvfs::ops {
-namespace {
-
-// Daemons of 8a5aa48 send no reason. Their messages cannot change, so this one is wire format.
-Reason LegacyReason(const AdminResponse& response) {
-  const bool is_damaged_blob = response.code() == static_cast<uint32_t>(Code::kCorruption) &&
-                               response.message().find(".blob at ") != std::string::npos;
-  return is_damaged_blob ? Reason::kDamagedBlob : Reason::kNone;
-}
-
-}  // namespace
 
 AdminResponse ErrorResponse(const Status& status) {
   assert(!status.ok());
@@ -31,7 +21,7 @@ Status StatusOf(const AdminResponse& response) {
   // A newer node may know more codes.
   const bool known = response.code() <= static_cast<uint32_t>(Code::kOutcomeUnknown);
   return {known ? static_cast<Code>(response.code()) : Code::kIoError, response.message(),
-          response.has_reason() ? ReasonFromWire(response.reason()) : LegacyReason(response)};
+          ReasonFromWire(response.reason())};
 }
 
 void AdminService::Register(AdminCommand command, AdminHandler* handler) {

@@ -88,14 +88,11 @@ TEST(AdminService, AnyBytesGetAnAnswer) {
             Code::kInvalidArgument);
 }
 
-TEST(AdminErrors, ReasonIsCarriedAndInferredOnlyForFirstRelease) {
+TEST(AdminErrors, ReasonIsCarriedAndNeverInferred) {
   const Status damaged(Code::kCorruption, "any text", Reason::kDamagedBlob);
   EXPECT_EQ(StatusOf(ErrorResponse(damaged)).reason(), Reason::kDamagedBlob);
-  AdminResponse response = ErrorResponse(Status::Corruption("/my.blob at home/7.sst at 0: bad"));
+  const AdminResponse response = ErrorResponse(Status::Corruption("000012.blob at 4096: bad"));
   EXPECT_EQ(StatusOf(response).reason(), Reason::kNone);
-  response.clear_reason();
-  response.set_message("000012.blob at 4096: bad checksum");
-  EXPECT_EQ(StatusOf(response).reason(), Reason::kDamagedBlob);
 }
 
 }  // namespace

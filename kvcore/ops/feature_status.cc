@@ -39,6 +39,16 @@ admin::FeatureStatus DescribeFeatures(node::ClusterNode* node) {
 
 std::optional<admin::Warning> UpgradeNote(const admin::FeatureStatus& features) {
   admin::Warning note;
+  if (!features.waiting_for().empty() && features.level() >= features.target()) {
+    note.set_kind("outdated");
+    note.set_message("This machine cannot sync with " + AwaitedMembersText(features) +
+                     ", which may be too old for feature level " +
+                     std::to_string(features.level()) + ".");
+    note.set_advice(
+        "Install this version there, or remove a lost machine with `kvfs-admin remove`. Changes on "
+        "both sides are kept, and merge afterwards.");
+    return note;
+  }
   note.set_is_note(true);
   if (!features.waiting_for().empty()) {
     note.set_kind("upgrading");

@@ -273,11 +273,6 @@ Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
     co_return Status::NotFound("the inviting machine does not know the token");
   }
   KVFS_CO_RETURN_IF_ERROR(CheckUsable(issued, request.public_key(), NowMillis()));
-  if (request.is_thin() && node_->peers()->feature_level() < replication::kChunkPlacementLevel) {
-    co_return Status::Unavailable(
-        "--cache needs feature level 2; upgrade all machines, run `kvfs-admin upgrade`, and join "
-        "again with this token");
-  }
   // Its first use is its only one: a key that was removed since must not come back.
   if (issued.used_by().empty()) {
     std::ranges::copy(request.public_key(), grant.key.begin());

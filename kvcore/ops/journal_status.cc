@@ -6,7 +6,7 @@ namespace kvfs::ops {
 
 admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
   const journal::Replicator& journal = *node->journal();
-  using Mode = journal::Replicator::Mode;
+  using journal::Mode;
   admin::JournalStatus status;
   if (!journal.is_enabled()) {
     return status;

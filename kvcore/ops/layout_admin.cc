@@ -58,7 +58,7 @@ Status CheckHasFullCopy(node::ClusterNode* node) {
   KVFS_ASSIGN_OR_RETURN(const bool may_lack,
                         node->store()->Contains(antientropy::MayLackChunksKey()));
   const bool is_filling = node->journal()->is_enabled()
-                              ? node->journal()->mode() != journal::Replicator::Mode::kLocal
+                              ? node->journal()->mode() != journal::Mode::kLocal
                               : may_lack && !node->IsSound();
   return !is_filling
              ? Status::Ok()
@@ -145,12 +145,6 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
   auto plan = ring::PlanChange(newest, *changes);
   if (!plan.ok()) {
     co_return ErrorResponse(plan.status());
-  }
-  if (ring::PlacesChunksApart(plan->next.spec()) &&
-      node_->peers()->feature_level() < replication::kChunkPlacementLevel) {
-    co_return ErrorResponse(
-        Status::InvalidArgument("thin members and --metadata-replicas need feature level 2; "
-                                "upgrade all machines, and run `kvfs-admin upgrade`"));
   }
   const auto view = node_->view();
   for (const ring::Member& member : plan->next.members()) {

@@ -34,7 +34,6 @@ constexpr std::array kNamedMethods =
                                 {Method::kBranchPage, "branch_page"},
                                 {Method::kMerge, "merge"},
                                 {Method::kMergeNow, "merge_now"},
-                                {Method::kJournalMerge, "journal_merge"},
                                 {Method::kRelay, "relay"},
                                 {Method::kListChunks, "list_chunks"},
                                 {Method::kDueWork, "due_work"},

@@ -62,13 +62,6 @@ Task<Status> Ask(node::ClusterNode* node, env::NodeId member, Bytes request) {
 Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopFlag* stopping,
                     std::function<void(const std::string&)> tell) {
   std::string told;
-  const auto lacks_level = [&] {
-    return self.is_thin && node->peers()->feature_level() < replication::kChunkPlacementLevel;
-  };
-  // A new node learns the level from the first reply of a member.
-  for (int look = 0; look < 100 && lacks_level(); ++look) {
-    (void)co_await env::SleepUnless(node->env().scheduler, 20'000, stopping);
-  }
   for (size_t turn = 0;; ++turn) {
     const auto layouts = node->layouts();
     const ring::Layout& newest = layouts->newest();
@@ -82,10 +75,7 @@ Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopF
     const std::vector<ring::Member>& members = newest.members();
     const env::NodeId asked = members[turn % members.size()].node;
     Status status = Status::Busy("another layout change is in progress");
-    if (lacks_level()) {
-      // An older member would overlook the flag, and add a full node.
-      status = Status::Busy("cache= needs feature level 2; run `kvfs-admin upgrade`");
-    } else if (!layouts->stage().in_transition) {
+    if (!layouts->stage().in_transition) {
       auto request = RequestFor(newest, self);
       status = request.status();
       if (request.ok()) {

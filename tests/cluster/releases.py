@@ -17,7 +17,8 @@ import unittest
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
-COMMITS = {"0.1": "8a5aa48", "0.2": "c530179", "0.3": "b97be1e"}  # doc/operations/upgrading.md
+# As in doc/operations/upgrading.md.
+COMMITS = {"0.1": "8a5aa48", "0.2": "c530179", "0.3": "b97be1e", "0.4": "04a81e07"}
 PREVIOUS = list(COMMITS)[-1]
 PROGRAMS = ("kvfs", "kvfsd", "kvfs-admin")
 

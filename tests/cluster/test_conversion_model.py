@@ -5,7 +5,6 @@ It is skipped unless KVFS_RELEASES has the programs of 0.3. KVFS_SEEDS works as 
 
 import contextlib
 import dataclasses
-import json
 import os
 import time
 import unittest
@@ -13,7 +12,7 @@ import unittest
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 import test_apart_model
-from joined_machines import ENVIRONMENT, eventually
+from joined_machines import ENVIRONMENT
 from model_features import FeaturedMachines, Features
 from releases import programs_of
 
@@ -25,10 +24,6 @@ class OldMachines(FeaturedMachines):
     def __init__(self, features):
         self.environment = {**ENVIRONMENT, "PATH": f"{programs_of('0.3')}:{os.environ['PATH']}"}
         super().__init__(features)
-
-    def level(self, machine):
-        done = self.run(machine, "kvfs-admin", "status", "--data", self.data(machine), "--json", code=None)
-        return json.loads(done.stdout)["cluster"]["features"]["level"]
 
     def has_converted(self, machine):
         return "converted the store" in (self.data(machine) / "kvfs.log").read_text()
@@ -48,7 +43,6 @@ class ConversionRun(test_apart_model.Run):
         machines.environment = ENVIRONMENT
         for machine in machines.all:
             machines.restart(machine, is_killed=True)
-        machines.run(1, "kvfs-admin", "upgrade", "--data", machines.data(1))
         for _ in range(6):
             self.meet_briefly(1)
             machines.restart(self.random.choice(machines.all), is_killed=True)
@@ -56,10 +50,7 @@ class ConversionRun(test_apart_model.Run):
     def meet(self):
         machines = self.machines
         machines.network.heal()
-
-        def check_converted():
-            assert all(map(machines.has_converted, machines.all)), list(map(machines.level, machines.all))
-        eventually(check_converted)
+        assert all(map(machines.has_converted, machines.all))
         machines.converge()
 
 

@@ -1,17 +1,19 @@
-"""Nodes of each earlier release are replaced by today's, one after the other, and one goes back.
-Mounts of both versions work all the time, until `kvfs-admin upgrade` locks the old one out.
+"""Nodes of an earlier release are replaced by today's, one after the other, and one goes back, while mounts
+of both versions work. Where a release is too old for that, nothing is lost.
 
 A test is skipped unless KVFS_RELEASES has the programs of its release; releases.py builds them."""
 
+import glob
 import json
 import os
+import shutil
 import unittest
 from unittest import mock
 
 import cluster_harness  # noqa: F401
 import harness
 import test_joining
-from cluster_harness import Cluster, run, wait_for, write
+from cluster_harness import Cluster, read, run, wait_for, write
 from releases import programs_of
 from test_trouble import Worker
 
@@ -22,16 +24,19 @@ def own_version():
 
 class Upgrade(unittest.TestCase):
     def test_from_0_1(self):
-        self.assert_upgrade_locks_out(self.one_node_after_the_other("0.1"))
+        self.all_nodes_at_once("0.1")
 
     def test_from_0_2(self):
-        self.assert_upgrade_locks_out(self.one_node_after_the_other("0.2"))
+        self.all_nodes_at_once("0.2")
 
     def test_from_0_3(self):
         self.assert_upgrade_locks_out(self.one_node_after_the_other("0.3"))
 
-    def one_node_after_the_other(self, version):
-        """Returns the old mount, which still runs."""
+    def test_from_0_4(self):
+        self.one_node_after_the_other("0.4").stop()
+
+    def start_old_cluster(self, version):
+        """Returns a mount of that version."""
         self.version = version
         self.cluster = Cluster(3)
         self.addCleanup(harness.tear_down, self.cluster.base)
@@ -39,7 +44,25 @@ class Upgrade(unittest.TestCase):
         self.cluster.old_nodes = {1, 2, 3}
         self.cluster.start_all()
         with mock.patch.object(harness, "BIN", self.cluster.previous):
-            old_mount = self.cluster.mount("old")
+            return self.cluster.mount("old")
+
+    def all_nodes_at_once(self, version):
+        old_mount = self.start_old_cluster(version)
+        write(os.path.join(old_mount.path, "file"), version)
+        old_mount.stop()
+        for node in (1, 2, 3):
+            self.cluster.stop(node)
+        self.cluster.old_nodes = set()
+        self.cluster.start_all()
+        new_mount = self.cluster.mount("new")
+        self.assertEqual(read(os.path.join(new_mount.path, "file")), version)
+        new_mount.stop()
+        with mock.patch.object(harness, "BIN", self.cluster.previous):
+            self.assertRaisesRegex(AssertionError, "too old", old_mount.start)
+
+    def one_node_after_the_other(self, version):
+        """Returns the old mount, which still runs."""
+        old_mount = self.start_old_cluster(version)
         new_mount = self.cluster.mount("new")
         workers = [Worker(os.path.join(old_mount.path, "old")),
                    Worker(os.path.join(new_mount.path, "new"))]
@@ -122,9 +145,6 @@ class OldHousehold(test_joining.Household):
         self.programs[machine] = programs
         return self.kvfs(machine, "mount", self.path(machine), code=code)
 
-    def features(self, machine):
-        return json.loads(self.admin(machine, "status", "--json", code=None).stdout)["cluster"]["features"]
-
     def assert_one_tree(self):
         for machine in (1, 2, 3):
             wait_for("the sync", lambda: self.kvfs(machine, "sync", self.path(machine), code=None).returncode == 0)
@@ -132,7 +152,11 @@ class OldHousehold(test_joining.Household):
         for machine in (2, 3):
             harness.compare_trees(self, self.path(1), self.path(machine), times=False)
 
-    def one_machine_after_the_other_while_the_rest_write(self):
+
+class LocalFirstFrom04(OldHousehold):
+    version = "0.4"
+
+    def test_one_machine_after_the_other_while_the_rest_write(self):
         self.programs[3] = harness.BIN
         self.join(3, self.invite())
         for step, (machine, programs) in enumerate(((1, harness.BIN), (1, self.old), (2, harness.BIN),
@@ -155,61 +179,61 @@ class OldHousehold(test_joining.Household):
 class LocalFirstFrom03(OldHousehold):
     version = "0.3"
 
-    def test_one_machine_after_the_other_while_the_rest_write(self):
-        self.one_machine_after_the_other_while_the_rest_write()
-        workers = [Worker(self.path(machine, f"upgrade-{machine}")) for machine in (1, 2, 3)]
-        for worker in workers:
-            self.addCleanup(worker.stop.set)
-            os.mkdir(worker.directory)
-            worker.start()
-        self.admin(1, "upgrade")
-        for machine, worker in enumerate(workers, 1):
-            wait_for("the new level", lambda machine=machine: self.features(machine)["level"] == 3)
-            done = len(worker.took)
-            wait_for("work to go on", lambda one=worker, done=done: len(one.took) > done + 1000 or one.failure)
-        for worker in workers:
-            worker.stop.set()
-            worker.join(60)
-            self.assertIsNone(worker.failure)
+    def test_each_machine_converts_alone_and_names_those_that_are_too_old(self):
+        self.join(3, self.invite())
+        write(self.path(1, "both"), "old")
         self.assert_one_tree()
-        self.assertIn("no problems", self.admin(1, "fsck").stdout)
-
-
-class LocalFirstFrom02(OldHousehold):
-    version = "0.2"
-
-    def test_one_machine_after_the_other_while_the_rest_write(self):
-        self.one_machine_after_the_other_while_the_rest_write()
-        self.assertEqual(self.features(1)["level"], 1)
-
-    def test_the_level_rises_although_two_machines_never_meet(self):
+        self.lose(2)
+        write(self.path(1, "unsent"), "before the conversion")
         self.lose(1)
         self.start(1, harness.BIN)
-        self.assert_syncs(2, 1)
-        self.join(3, self.invite())
-        self.lose(3)
-        self.assertIn("node 3 (tablet), last seen with kvfs 0.2.0",
-                      " ".join(self.admin(1, "upgrade").stdout.split()))
-        self.assert_syncs(2, 1)
-        self.lose(2)
-        self.start(2, harness.BIN)
-        wait_for("the consent", lambda: len(self.features(1)["waiting_for"]) == 1)
-        self.lose(2)
-        self.assertIn("format 5", self.start(2, self.old, code=1).stderr)
+        self.start(2, self.old)
+        for machine in (1, 2):
+            write(self.path(machine, "both"), f"by {machine}")
+            write(self.path(machine, f"only-{machine}"), "apart")
+        self.assert_syncs(2, 3)
+        status = " ".join(self.kvfs(1, "status", self.path(1), code=None).stdout.split())
+        self.assertRegex(status, r"cannot sync with node 2 \(laptop\).*node 3 \(tablet\)")
+        self.assertEqual(os.listdir(self.path(1)).count("only-2"), 0)
 
-        self.lose(1)
-        self.start(3, self.old)
-        write(self.path(3, "late"), "written by 0.2")
-        self.lose(3)
-        for machine in (1, 3):
-            self.start(machine, harness.BIN)
-        wait_for("the new level", lambda: self.features(1)["level"] == 3)
-        wait_for("the file", lambda: test_joining.content(self.path(1, "late")) == "written by 0.2")
-        self.programs[2] = self.old
-        refused = self.kvfs(2, "join", self.invite(), self.path(2), "--data", self.data(2) + "2", code=1)
-        self.assertIn("too old", refused.stderr)
+        self.lose(2)
         self.start(2, harness.BIN)
+        self.assert_syncs(2, 1)
+        self.assertNotIn("cannot sync with node 2", self.kvfs(1, "status", self.path(1), code=None).stdout)
+        write(self.path(3, "only-3"), "apart")
+        self.lose(3)
+        self.start(3, harness.BIN)
         self.assert_one_tree()
+        self.assertEqual(sorted(map(read, glob.glob(self.path(3, "both*")))), ["by 1", "by 2"])
+        self.assertEqual(read(self.path(3, "unsent")), "before the conversion")
+        self.assertEqual([read(self.path(1, f"only-{machine}")) for machine in (1, 2, 3)], ["apart"] * 3)
+        self.assertIn("no problems", self.admin(1, "fsck").stdout)
+        self.assertNotIn("cannot sync", self.kvfs(1, "status", self.path(1)).stdout)
+        self.lose(3)
+        self.assertRegex(self.start(3, self.old, code=1).stderr, "format 5|feature level 3")
+
+    def test_store_that_is_too_full_to_convert_stays_as_it_was(self):
+        run(["mount", "-t", "tmpfs", "-o", "size=400M", "tmpfs", self.home(3)])
+        self.addCleanup(run, ["umount", "-l", self.home(3)])
+        self.join(3, self.invite())
+        for number in range(4000):
+            write(self.path(3, str(number)), os.urandom(2000).hex())
+        self.assert_one_tree()
+        self.lose(3)
+        filler = os.path.join(self.home(3), "filler")
+        run(["fallocate", "-l", str(shutil.disk_usage(self.home(3)).free - (30 << 20)), filler])
+        self.assertRegex(self.start(3, harness.BIN, code=1).stderr, r"needs \d+ MiB .* free some space")
+        self.start(3, self.old)
+        self.assertEqual(len(os.listdir(self.path(3))), 4000)
+        self.lose(3)
+        os.unlink(filler)
+        self.assertIn("converting the store", self.start(3, harness.BIN).stderr)
+        harness.compare_trees(self, self.path(1), self.path(3), times=False)
+        self.lose(3)
+
+
+class LocalFirstFrom02(LocalFirstFrom03):
+    version = "0.2"
 
 
 if __name__ == "__main__":

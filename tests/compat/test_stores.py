@@ -200,21 +200,19 @@ class Stores(StoreChecks):
             cluster.wait_until_all_count()
             self.check_merged(cluster, mounts, state)
 
-    def test_older_changes_merge_after_an_upgrade_that_began_with_a_machine_off(self):
+    def test_machine_that_converts_first_names_the_other(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.2"), "joined", cluster.base)
 
-            def notes():
+            def warnings():
                 status = json.loads(cluster.admin(1, "status", "--json", check=False))
-                return {note["kind"]: note for note in status["cluster"]["warnings"] if note["is_note"]}
+                return {one["kind"]: one for one in status["cluster"]["warnings"]}
 
             first = cluster.machine(1).start()
-            self.assertIn("kvfs-admin upgrade", notes()["upgrade"]["advice"])
-            self.assertEqual(json.loads(cluster.admin(1, "upgrade", "--json"))["level"], 1)
-            first.crash()
-            self.assertIn("waits for node 2 (machine2)", notes()["upgrading"]["message"])
+            self.assert_tree(os.path.join(first.path, "apart/left"), state["left"])
+            self.assertIn("cannot sync with node 2 (machine2)", warnings()["outdated"]["message"])
             second = cluster.machine(2).start()
-            wait_for("the upgrade", lambda: not {"upgrade", "upgrading"} & set(notes()), 60)
+            wait_for("the news", lambda: "outdated" not in warnings(), 60)
             self.assertIn("is at feature level 3", cluster.admin(2, "upgrade"))
             cluster.wait_until_all_count()
             self.check_merged(cluster, [first, second], state)
@@ -231,35 +229,32 @@ class Stores(StoreChecks):
 
 
 class JoinedStores(StoreChecks):
-    is_converted = False
-
-    def unpack(self, directory, name, cluster):
-        return fixtures.unpack(directory, name, cluster.base)
-
-    def check_joined(self, directory, level):
+    def check_joined(self, directory):
         with fixtures.machines(3, fixtures.JoinedMachines) as cluster:
-            state = self.unpack(directory, "joined", cluster)
+            state = fixtures.unpack(directory, "joined", cluster.base)
             mounts = [cluster.machine(number).start("-o", "trash=0") for number in (1, 2)]
             cluster.wait_until_all_count()
             self.assertIn("has expired", cluster.kvfs(3, "join", state["token"], cluster.machine(3).path,
                                                       "--data", cluster.data(3), check=False))
             self.assertEqual(cluster.admin(2, "config", "get", "bwlimit").strip(), "100 MiB")
-            self.assertIn(f"kvfs_feature_level {3 if self.is_converted else level}\n",
-                          cluster.admin(1, "metrics"))
+            self.assertIn("kvfs_feature_level 3\n", cluster.admin(1, "metrics"))
             self.check_merged(cluster, mounts, state)
 
     def test_joined_machines_of_0_2(self):
-        self.check_joined(os.path.join(fixtures.RELEASES, "0.2"), level=1)
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.2"))
 
     def test_joined_machines_of_0_3(self):
-        self.check_joined(os.path.join(fixtures.RELEASES, "0.3"), level=2)
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.3"))
+
+    def test_joined_machines_of_0_4(self):
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.4"))
 
     def test_joined_machines_at_feature_level_2(self):
-        self.check_joined(fixtures.FORMAT_5, level=2)
+        self.check_joined(fixtures.FORMAT_5)
 
     def test_database_index_log_and_cycle_of_feature_level_2(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
-            self.unpack(fixtures.FORMAT_5, "contents", cluster)
+            fixtures.unpack(fixtures.FORMAT_5, "contents", cluster.base)
             mounts = [cluster.machine(number).start() for number in (1, 2)]
             cluster.wait_until_all_count()
             for number, mount in enumerate(mounts, 1):
@@ -272,17 +267,17 @@ class JoinedStores(StoreChecks):
 
     def test_history_of_feature_level_2(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
-            state = self.unpack(fixtures.FORMAT_5, "history", cluster)
+            state = fixtures.unpack(fixtures.FORMAT_5, "history", cluster.base)
             tree = os.path.join(cluster.machine(2).start().path, "d")
             cluster.kvfs(2, "rewind", tree, "--at", state["at"])
             self.assertEqual(fixtures.describe(tree), state["tree"])
 
     def test_thin_machine_with_local_files(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
-            self.unpack(fixtures.FORMAT_5, "thin", cluster)
+            fixtures.unpack(fixtures.FORMAT_5, "thin", cluster.base)
             thin = cluster.machine(2).start().path
             states = {"absent": b"none", "cached": b"all", "pinned": b"all,pinned",
-                      "unsent": b"all" if self.is_converted else b"all,unsent"}
+                      "unsent": b"all,unsent"}
             for name, state in states.items():
                 self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state)
             full = cluster.machine(1).start().path
@@ -294,7 +289,7 @@ class JoinedStores(StoreChecks):
 
     def test_files_that_were_removed_to_be_saved_keep_their_pin_cache_and_side(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
-            self.unpack(fixtures.FORMAT_5, "half_saved", cluster)
+            fixtures.unpack(fixtures.FORMAT_5, "half_saved", cluster.base)
             full, thin = cluster.machine(1).start().path, cluster.machine(2).start().path
             cluster.admin(1, "wait-converged")
             harness.run("for f in absent cached pinned; do yes new $f | head -9999 > $f; done", cwd=full)
@@ -304,22 +299,6 @@ class JoinedStores(StoreChecks):
             for name, state in {"absent": b"none", "cached": b"all", "pinned": b"all,pinned"}.items():
                 self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state, name)
             self.assertEqual([name for name in os.listdir(full) if name.endswith(".env")], ["shared.env"])
-
-
-class ConvertedStores(JoinedStores):
-    """The same after `kvfs-admin upgrade`."""
-
-    def unpack(self, directory, name, cluster):
-        state = super().unpack(directory, name, cluster)
-        mounts = [cluster.machine(number).start() for number in (1, 2)]
-        cluster.admin(1, "upgrade")
-        for number, mount in enumerate(mounts, 1):
-            wait_for("the conversion", lambda mount=mount: "converted the store" in mount.tail(200), 60)
-            cluster.kvfs(number, "sync", mount.path)
-        for mount in mounts:
-            mount.stop()
-        self.is_converted = True
-        return state
 
 
 if __name__ == "__main__":

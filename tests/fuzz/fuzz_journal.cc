@@ -5,7 +5,7 @@
 #include "kvcore/base/hash.h"
 #include "kvcore/journal/cache/cache_index.h"
 #include "kvcore/journal/log/entry_check.h"
-#include "kvcore/journal/log/pending_item.h"
+#include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/sync/chunk_delta.h"
 #include "kvcore/journal/sync/reply_packing.h"
 #include "kvcore/model/job_messages.h"
@@ -26,28 +26,16 @@ void FuzzJournalEntry(ByteView input) {
   }
 }
 
-// A record that passes the check must never leave a pending item that cannot be read back.
+// A record that passes the check must pass it again when it is read from the store.
 void FuzzFetchReply(ByteView input) {
   journal::pb::FetchReply reply;
   if (!reply.ParseFromArray(input.data(), static_cast<int>(input.size()))) {
     return;
   }
-  journal::PendingItem item;
   for (const journal::pb::Record& record : reply.records()) {
-    if (!journal::CheckRecord(record).ok()) {
-      continue;
-    }
-    journal::Counts deps;
-    for (const auto& dep : record.deps()) {
-      deps[dep.actor()] = dep.count();
-    }
-    for (const auto& key : record.keys()) {
-      for (const auto& change : key.items()) {
-        journal::ApplyChange(record, deps, key, change, &item);
-        const auto again = journal::DecodePending(journal::EncodePending(item));
-        FUZZ_CHECK(again.ok() && again->value == item.value);
-      }
-    }
+    const Status stored =
+        journal::CheckEntry(journal::RecordKey(journal::DotOf(record)), record.SerializeAsString());
+    FUZZ_CHECK(stored.ok() == journal::CheckRecord(record).ok());
   }
 }
 

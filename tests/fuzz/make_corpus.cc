@@ -247,7 +247,6 @@ journal::pb::Record JournalRecord(uint64_t actor) {
   dep->set_count(3);
   auto* key = record.add_keys();
   key->set_pk("directory");
-  key->mutable_seen()->set_seq(4);
   auto* item = key->add_items();
   item->set_ck("name");
   item->set_value("value");
@@ -265,8 +264,9 @@ void MakeJournal(const std::filesystem::path& directory) {
   journal::pb::FetchReply reply;
   journal::PendingItem item;
   for (const uint64_t actor : {8U, 9U}) {
-    const journal::pb::Record& record = *reply.add_records() = JournalRecord(actor);
-    journal::ApplyChange(record, {}, record.keys(0), record.keys(0).items(0), &item);
+    *reply.add_records() = JournalRecord(actor);
+    item.value.siblings.push_back({{actor, 2}, 0, /*tombstone=*/false, "value"});
+    item.value.context.push_back({actor, 2});
   }
   journal::pb::PendingDrop drop;
   *drop.mutable_reference() = reply.records(0).puts(0);

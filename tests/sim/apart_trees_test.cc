@@ -1,9 +1,9 @@
 // Three or four local-first machines rearrange one tree while apart. They then meet over links of
-// random speed while programs walk the tree, so that several machines resolve the same conflicts at
-// once.
+// random speed while programs walk the tree.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "fs/meta/derive/filesystem_rules.h"
 #include "fs/meta/fsck/fsck.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/sim/sim_files.h"
@@ -155,12 +155,8 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
   Task<void> WatchOwnFiles(size_t machine, int64_t end) {
     while (Now() < end && !HasFailure()) {
       Contents missing = own_.at(machine);
-      const int64_t patience = Now() + replica_lag_micros_;
       // A walk is not atomic.
-      for (int walk = 0; !missing.empty() && (walk < 4 || Now() < patience); ++walk) {
-        if (walk >= 4) {
-          co_await env::SleepFor(&nodes_.world().scheduler(), 50 * kMilli);
-        }
+      for (int walk = 0; !missing.empty() && walk < 4; ++walk) {
         const Tree tree = co_await WalkTree(Files(machine));
         missing = Without(missing, tree.contents);
       }
@@ -249,7 +245,7 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
   }
 
   const uint64_t seed_ = GetParam();
-  // Two of four are no majority, so each of them resolves in its own journal.
+  // Two of four are no majority.
   const uint32_t machines_ = seed_ % 4 == 0 ? 4 : 3;
   env::sim::SimRandom random_{seed_};
   SimNodes nodes_{seed_,
@@ -258,12 +254,12 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
                   /*gossip=*/true,
                   /*members=*/machines_,
                   /*sites=*/1,
-                  /*adjust=*/{},
+                  [](node::ClusterNodeOptions* options) {
+ options->journal.rules = std::make_shared<fs::FilesystemRules>();
+ },
                   SimNodes::kPartitionBits,
                   /*replicas=*/machines_};
   std::vector<SimMount> mounts_;
-  // How long a replica may have only a part of a commit, because its primary is out of reach.
-  int64_t replica_lag_micros_ = 0;
   int writes_ = 0;
   std::vector<Contents> own_{machines_};  // written in this round, and not removed again
 };
@@ -273,7 +269,6 @@ TEST_P(ApartTrees, EveryMachineKeepsWhatItWrote) {
 }
 
 TEST_P(ApartTrees, HardLinksSurviveWhenMachinesConnectPairByPair) {
-  replica_lag_micros_ = 1500 * kMilli;
   RunRounds([this](size_t machine) { Below(8) == 0 ? ChangeInode(machine) : Change(machine); },
             [this] { MeetPairByPair(); });
 }

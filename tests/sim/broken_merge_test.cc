@@ -84,10 +84,6 @@ class BrokenMerge : public SidesTest, public ::testing::WithParamInterface<uint6
     return !done.ok() ? "-" : kind > 2 ? "mv " + path + " " + to_path + "/" + fresh : "rm " + path;
   }
   void FillAndCut() {
-    for (const Side side :
-         {kNear, kFar}) {  // nodes take simulated clients for nodes, and do not tell them
-      nodes_.client_rpc(side)->RequireFeatureLevel(replication::kNewestFeatureLevel);
-    }
     for (const uint64_t kind : {0, 0, 0, 1, 1, 1}) {
       log_ += "; " + Change(kind);
     }

@@ -74,11 +74,11 @@ std::string Describe(const client::ChunkId& id, const client::ChunkRef& ref) {
 // A derived tree keeps the chunks of all contents of a file, also of those that have lost.
 bool IsNamedByFacts(node::test::SimNodes* cluster, const client::ChunkId& id,
                     const client::ChunkRef& ref) {
-  const journal::TreeStore* const tree = cluster->node(0)->journal()->shared().journal->tree();
-  if (tree == nullptr) {
+  const journal::Journal* const journal = cluster->node(0)->journal()->shared().journal;
+  if (!journal->is_derived()) {
     return false;
   }
-  const auto chunks = tree->TopChunks(ref, client::TreeRules::Kept::kWithAncestor);
+  const auto chunks = journal->tree()->TopChunks(ref, client::TreeRules::Kept::kWithAncestor);
   return chunks.ok() && std::ranges::any_of(*chunks, [&](const client::ChunkDrop& chunk) {
            return chunk.id == id && chunk.ref == ref;
          });

@@ -52,9 +52,9 @@ env::sim::FaultPlan DrawPlan(const NodeSimulationOptions& options, const SimNode
 
 // In a blackout it matters whether partitions have their disks in common.
 size_t MembersOf(const NodeSimulationOptions& options) {
-  return options.two_sites                                                               ? 5
-         : options.blackouts && options.seed % 2 == 0 && options.local_first_mounts == 0 ? 6
-                                                                                         : 3;
+  return options.two_sites                                                      ? 5
+         : options.blackouts && options.seed % 2 == 0 && !options.has_journal() ? 6
+                                                                                : 3;
 }
 
 }  // namespace
@@ -66,11 +66,7 @@ NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeN
                /*gossip=*/options.reshape, MembersOf(options),
                /*sites=*/options.two_sites ? 2 : 1,
                [this, seed = options.seed](node::ClusterNodeOptions* node) {
-                 if (runs_older_release_) {
-                   node->features.program.max_level = 2;
-                 } else if (options_.tree != NodeSimulationOptions::Tree::kMerged) {
-                   node->journal.rules = std::make_shared<testing::CheckedRules>(findings_);
-                 }
+                 node->journal.rules = std::make_shared<testing::CheckedRules>(findings_);
                  node->journal.cache_bytes = 200'000;
                  if (seed % 4 == 0) {
                    node->chunks.max_hints = kFewHints;
@@ -79,14 +75,13 @@ NodeSimulation::NodeSimulation(const NodeSimulationOptions& options, const MakeN
                    node->home.branch_slice_bytes = node->home.page_bytes = kTinySliceBytes;
                  }
                }),
-      workload_(make(
-          {.cluster = &cluster_,
-           .random = &random_,
-           .clients = options.clients,
-           .syncs = options.blackouts || (options.power_fails && options.local_first_mounts > 0),
-           .near = options.two_sites && options.seed % 2 == 0 ? "site1" : "",
-           .local_first_mounts = options.local_first_mounts,
-           .disks_work = !options.bad_disks})),
+      workload_(make({.cluster = &cluster_,
+                      .random = &random_,
+                      .clients = options.clients,
+                      .syncs = options.blackouts || (options.power_fails && options.has_journal()),
+                      .near = options.two_sites && options.seed % 2 == 0 ? "site1" : "",
+                      .local_first_mounts = options.local_first_mounts,
+                      .disks_work = !options.bad_disks})),
       tasks_(&cluster_.world().scheduler()),
       reshaper_(&cluster_, &random_, 3),
       nemesis_(&cluster_.world(), DrawPlan(options, cluster_, random_),
@@ -154,27 +149,15 @@ Task<void> NodeSimulation::Client(int client) {
   ++done_;
 }
 
-void NodeSimulation::InstallNewRelease() {
-  for (size_t node = 0; node < cluster_.nodes(); ++node) {
-    (void)cluster_.Run(cluster_.node(node)->features()->Upgrade()).ok();
-  }
-  runs_older_release_ = false;
-  for (size_t node = 0; node < cluster_.nodes(); ++node) {
-    cluster_.Kill(node);
-    cluster_.Start(node);
-    cluster_.world().RunFor(10 * kSecond);
-  }
-}
-
-Task<void> NodeSimulation::RaiseLevelSoon() {
+Task<void> NodeSimulation::EnableJournalSoon() {
   auto& scheduler = cluster_.world().scheduler();
   co_await env::SleepFor(&scheduler,
                          static_cast<int64_t>(Uniform(random_, options_.operations * 100'000)));
-  for (bool has_risen = false; !has_risen;) {  // a node can lose the target with its disk
+  for (bool is_known = false; !is_known;) {  // a node can lose its journal with its disk
     if (node::ClusterNode* const node = cluster_.node(Uniform(random_, 3))) {
       cluster_.Hold(node);
-      (void)(co_await node->features()->Upgrade()).ok();
-      has_risen = node->peers()->feature_level() >= replication::kDerivedTreeLevel;
+      const Status enabled = co_await node->journal()->EnableCluster();
+      is_known = enabled.ok() && node->journal()->shared().progress->ReachesMajority();
       cluster_.Release(node);
     }
     co_await env::SleepFor(&scheduler, kSecond);
@@ -183,10 +166,6 @@ Task<void> NodeSimulation::RaiseLevelSoon() {
 }
 
 std::string NodeSimulation::Run() {
-  const bool converts = runs_older_release_;
-  if (converts) {
-    InstallNewRelease();
-  }
   cluster_.Run(workload_->Setup());
   if (options_.thin_members > 0) {
     MakeLastMembersThin(&cluster_, options_.thin_members + MembersOf(options_) - 3);
@@ -195,12 +174,12 @@ std::string NodeSimulation::Run() {
   for (int client = 0; client < options_.clients; ++client) {
     tasks_.Start(Client(client));
   }
-  if (converts) {
+  if (options_.converts) {
     --done_;
-    tasks_.Start(RaiseLevelSoon());
+    tasks_.Start(EnableJournalSoon());
   }
   if (options_.reshape) {
-    reshaper_.keeps_full_replicas = options_.local_first_mounts > 0;
+    reshaper_.keeps_full_replicas = options_.has_journal();
     tasks_.Start(reshaper_.Run(&quiet_));
   }
   const int64_t end = Now() + kMinute + options_.operations * kSecond;
@@ -283,8 +262,8 @@ std::string NodeSimulation::WhatIsLeft() {
     if (!node->IsSound()) {
       return name + " is not rebuilt";
     }
-    if (options_.tree != NodeSimulationOptions::Tree::kMerged &&
-        node->journal()->shared().is_member() && !node->journal()->shared().base->is_erased()) {
+    if (options_.has_journal() && node->journal()->shared().is_member() &&
+        !node->journal()->shared().base->is_erased()) {
       return name + " still has the items from before the conversion";
     }
     const auto of_node = ops::DescribeHints(node);

@@ -28,8 +28,9 @@ struct NodeSimulationOptions {
   bool two_sites = false;    // datacentres of three nodes and of two; not with `reshape`
   size_t local_first_mounts = 0;  // of the clients, on the first nodes
   size_t thin_members = 0;        // of the first three; any further members are thin too
-  enum class Tree : uint8_t { kMerged, kDerived, kConverted };  // the last: while the clients work
-  Tree tree = Tree::kMerged;
+  bool converts = false;          // the cluster gets its journal while quorum mounts work
+
+  bool has_journal() const { return converts || local_first_mounts > 0; }
 };
 
 class NodeSimulation {
@@ -55,8 +56,7 @@ class NodeSimulation {
   bool MayForget(size_t node);
   static bool HoldsAlone(node::ClusterNode* node);
   Task<void> Client(int client);
-  void InstallNewRelease();
-  Task<void> RaiseLevelSoon();
+  Task<void> EnableJournalSoon();
   Task<void> Look(std::string* wrong);
   // Of the nodes' memory and hints, at any time.
   std::string WhatIsBeyondBounds();
@@ -70,7 +70,6 @@ class NodeSimulation {
   env::sim::SimRandom random_;
   const std::shared_ptr<testing::CheckedRules::Findings> findings_ =
       std::make_shared<testing::CheckedRules::Findings>();
-  bool runs_older_release_ = options_.tree == NodeSimulationOptions::Tree::kConverted;
   node::test::SimNodes cluster_;
   const std::unique_ptr<NodeWorkload> workload_;
   env::TaskSet tasks_;

@@ -9,9 +9,6 @@ class PartialMergeTest : public SidesTest {
  protected:
   explicit PartialMergeTest(const VfsOptions& mount = {})
       : SidesTest(3, /*gossip=*/false, MergeOnRequest, mount) {
-    for (const Side side : {kNear, kFar}) {
-      nodes_.client_rpc(side)->RequireFeatureLevel(replication::kNewestFeatureLevel);
-    }
   }
 
   // The link fails again before the resolver can ask for other directories.

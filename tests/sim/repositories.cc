@@ -88,8 +88,7 @@ Task<void> Repositories::Commit(size_t writer) {
   const int commit = std::atoi(ref->c_str()) + 1;
   const std::string repository = RepositoryOf(writer);
   const auto uses_trunk = [&mount] {
-    return !mount.is_local_first() ||
-           mount.node()->journal()->mode() != journal::Replicator::Mode::kLocal;
+    return !mount.is_local_first() || mount.node()->journal()->mode() != journal::Mode::kLocal;
   };
   const bool used_trunk = uses_trunk();
   mount.has_used_trunk |= used_trunk;
@@ -170,16 +169,15 @@ Task<void> Repositories::Step(int client, int number) {
   }
   for (size_t writer = 0; writer < mounts_.size() && mount.is_local_first(); ++writer) {
     const journal::Replicator& journal = *mount.node()->journal();
-    const bool was_local = journal.mode() == journal::Replicator::Mode::kLocal;
+    const bool was_local = journal.mode() == journal::Mode::kLocal;
     const bool had_chunks = !cluster.WasWiped(self) || !node::test::MayLackChunks(mount.node());
     const bool has_thin = !journal.shared().members->Get()->thin.empty();
     const std::string wrong = co_await Inspect(self, writer, /*may_be_absent=*/has_thin);
-    // The order of a quorum mount's writes is not promised, nor that of a trunk ahead of the
-    // journal, nor the content on a replaced disk that is still being filled.
-    const bool is_promised =
-        parts().disks_work && cluster.node(self) == mount.node() && had_chunks && was_local &&
-        journal.mode() == journal::Replicator::Mode::kLocal && mounts_[writer].is_local_first() &&
-        !mounts_[writer].has_used_trunk && (writer == self || !cluster.HasSkippedAhead(self));
+    // The order of a quorum mount's writes is not promised, nor the content on a replaced disk that
+    // is still being filled.
+    const bool is_promised = parts().disks_work && cluster.node(self) == mount.node() &&
+                             had_chunks && was_local && journal.mode() == journal::Mode::kLocal &&
+                             mounts_[writer].is_local_first() && !mounts_[writer].has_used_trunk;
     if (parts().disks_work && writer != self && mounts_[writer].is_local_first()) {
       ++(is_promised ? checks_.applied : checks_.waived);
     }

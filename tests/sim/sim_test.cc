@@ -177,12 +177,16 @@ void Register(const std::string& name, SimRun run) {
   }
 }
 
+enum class Cluster : uint8_t {
+  kQuorum,
+  kLocalFirst,  // all mounts are or, in every second seed, all but one
+  kThin,        // the same, with thin members
+  kConverted,   // as NodeSimulationOptions::converts
+};
+
 // On whole nodes: as they are, and with each kind of trouble more.
-// `has_local_first`: all mounts are local-first or, in every second seed, all but one.
 template <typename Kind>
-void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first = false,
-                     bool has_thin = false,
-                     NodeSimulationOptions::Tree tree = NodeSimulationOptions::Tree::kMerged) {
+void RegisterOnNodes(const std::string& name, SimRun run, Cluster cluster = Cluster::kQuorum) {
   const std::pair<std::string, NodeSimulationOptions> troubles[] = {
       {"", {}},
       {"LostDisks", {.wipe = true}},
@@ -194,13 +198,14 @@ void RegisterOnNodes(const std::string& name, SimRun run, bool has_local_first =
       {"AllAtOnce", {.reshape = true, .wipe = true, .power_fails = true, .bad_disks = true}}};
   for (const auto& [trouble, its_options] : troubles) {
     run.seeds = SeedsOf(run, 2);  // two seeds give both mixes of mounts
-    run.run = [base = its_options, has_local_first, has_thin,
-               tree](const SimulationOptions& given) {
+    run.run = [base = its_options, cluster](const SimulationOptions& given) {
+      const bool has_thin = cluster == Cluster::kThin;
+      const bool has_local_first = has_thin || cluster == Cluster::kLocalFirst;
       NodeSimulationOptions options = base;
       options.seed = given.seed;
       options.operations = given.operations;
       options.local_first_mounts = has_local_first ? options.clients - given.seed % 2 : 0;
-      options.tree = tree;
+      options.converts = cluster == Cluster::kConverted;
       options.thin_members = has_thin ? 1 + given.seed / 2 % 2 : 0;
       NodeSimulation simulation(
           options, [](const NodeWorkloadParts& parts) { return std::make_unique<Kind>(parts); });
@@ -265,6 +270,7 @@ bool ReadArguments(int argc, char** argv, SimRun* run) {
 
 int main(int argc, char** argv) {
   ::testing::InitGoogleTest(&argc, argv);
+  using kvfs::sim::Cluster;
   kvfs::sim::SimRun run;
   if (!kvfs::sim::ReadArguments(argc, argv, &run)) {
     return 2;
@@ -277,21 +283,14 @@ int main(int argc, char** argv) {
   kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("Trees", run);
   kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("Edits", run);
   kvfs::sim::RegisterOnNodes<kvfs::sim::OwnFiles>("OwnFiles", run);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("LocalFirstTrees", run, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("LocalFirstEdits", run, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("LocalFirstRepositories", run, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("ThinTrees", run, true, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("ThinEdits", run, true, true);
-  kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("ThinRepositories", run, true, true);
-  using Tree = kvfs::sim::NodeSimulationOptions::Tree;
-  for (const auto& [mode, tree] : {std::pair<std::string, Tree>("Derived", Tree::kDerived),
-                                   std::pair<std::string, Tree>("Converted", Tree::kConverted)}) {
-    kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>(mode + "Trees", run, true, false, tree);
-    kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>(mode + "Edits", run, true, false, tree);
-    kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>(mode + "Repositories", run, true, false,
-                                                        tree);
-    kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>(mode + "ThinTrees", run, true, true, tree);
-    kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>(mode + "ThinEdits", run, true, true, tree);
-  }
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("LocalFirstTrees", run, Cluster::kLocalFirst);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("LocalFirstEdits", run, Cluster::kLocalFirst);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("LocalFirstRepositories", run,
+                                                      Cluster::kLocalFirst);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("ThinTrees", run, Cluster::kThin);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("ThinEdits", run, Cluster::kThin);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Repositories>("ThinRepositories", run, Cluster::kThin);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Trees>("ConvertedTrees", run, Cluster::kConverted);
+  kvfs::sim::RegisterOnNodes<kvfs::sim::Edits>("ConvertedEdits", run, Cluster::kConverted);
   return RUN_ALL_TESTS();
 }

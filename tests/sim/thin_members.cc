@@ -34,17 +34,9 @@ bool IsKept(SimNodes* cluster, const client::ChunkId& id, const client::ChunkRef
   return false;
 }
 
-// Returns nothing if the key is busy, since time must not pass during the check.
 std::vector<client::Item> ItemsAt(node::ClusterNode* node, fs::Ino directory, const Bytes& prefix) {
-  if (const journal::TreeStore* const tree = node->journal()->shared().journal->tree()) {
-    const auto page =
-        tree->Scan(fs::keys::DirectoryPk(directory), prefix, fs::keys::PrefixEnd(prefix), 10'000);
-    return page.ok() ? page->items : std::vector<client::Item>();
-  }
-  const auto view =
-      journal::KeyView::Load(&node->replica()->store, fs::keys::DirectoryPk(directory));
-  const auto page =
-      view.ok() ? view->Scan(prefix, fs::keys::PrefixEnd(prefix), 10'000) : view.status();
+  const auto page = node->journal()->shared().journal->tree()->Scan(
+      fs::keys::DirectoryPk(directory), prefix, fs::keys::PrefixEnd(prefix), 10'000);
   return page.ok() ? page->items : std::vector<client::Item>();
 }
 
@@ -88,8 +80,7 @@ std::string FindStrayChunk(SimNodes* cluster) {
   std::string wrong;
   for (size_t number = 0; number < cluster->nodes(); ++number) {
     node::ClusterNode* const node = cluster->node(number);
-    if (!node->journal()->shared().caches() ||
-        node->journal()->mode() != journal::Replicator::Mode::kLocal) {
+    if (!node->journal()->shared().caches() || node->journal()->mode() != journal::Mode::kLocal) {
       continue;
     }
     std::vector<fs::Ino> directories{fs::kRootIno};

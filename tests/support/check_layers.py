@@ -28,6 +28,13 @@ FORBIDDEN = [
     ("kvcore/antientropy", ("kvcore/engine/", "kvcore/membership/"), ()),
     ("fs", ("kvcore/",), ("kvcore/base/", "kvcore/env/", "kvcore/client/", "kvcore/node/")),
 ]
+# (who, what it must not include, the files that may): local-first machines and quorum replication
+# meet only at journal::Trunk, and in the readers of stores that are not converted yet.
+QUORUM_CODE = ("kvcore/client/cluster_client.h", "kvcore/replication/coordinator/",
+               "kvcore/replication/merge/", "kvcore/replication/primary/", "kvcore/replication/replica/")
+GATES = [
+    ("kvcore/journal", QUORUM_CODE, ("kvcore/journal/sync/trunk.", "kvcore/journal/convert/old_")),
+]
 # The composition roots: the only ones that choose between the real world and the simulated one.
 USES_POSIX_ENV = ("kvcore/env/posix", "transport", "fs/fuse", "tools", "tests")
 USES_SIM_ENV = ("kvcore/env/sim", "tests")
@@ -152,6 +159,9 @@ def check_file(root, path, order, report):
             if within(own, (who,)) and not within(name, (who,)) and not is_test:
                 if name.startswith(what) and not name.startswith(but or ("\0",)):
                     say(f"{who} does not see it")
+        for who, what, gates in GATES:
+            if within(own, (who,)) and name.startswith(what) and not is_test and not path.startswith(gates):
+                say(f"{who} reaches it only through {gates[0]}h")
 
 
 def check_tree(root):
@@ -167,9 +177,12 @@ def check_tree(root):
 
 SELF_TEST_ORDER = ["kvcore/base", "kvcore/env", "kvcore/env/posix", "kvcore/env/sim",
                    "kvcore/engine", "kvcore/versioning", "kvcore/membership",
-                   "kvcore/replication", "kvcore/antientropy", "kvcore/client", "transport",
+                   "kvcore/replication", "kvcore/antientropy", "kvcore/client", "kvcore/journal",
+                   "transport",
                    "fs/meta", "fs/fuse", "tools", "tests"]
 SELF_TEST_BUILD_FILES = {
+    "kvcore/replication": "kvfs_module(kvfs_replication FOLDERS replica)\n",
+    "kvcore/journal": "kvfs_module(kvfs_journal FOLDERS sync)\n",
     "kvcore/engine": "kvfs_module(kvfs_engine\n  FOLDERS util db\n  DEPS kvfs_env)\n",
     "fs/meta": "kvfs_module(kvfs_fs_meta FOLDERS model)\n",
     "tools": "add_subdirectory(common)\nadd_subdirectory(admin)\n",
@@ -188,6 +201,8 @@ SELF_TEST = [
     ("kvcore/replication/x.cc", '"kvcore/versioning/a.h"', True),
     ("kvcore/antientropy/x.cc", '"kvcore/membership/a.h"', False),
     ("kvcore/antientropy/x.cc", '"kvcore/replication/a.h"', True),
+    ("kvcore/journal/sync/x.cc", '"kvcore/replication/replica/a.h"', False),
+    ("kvcore/journal/sync/trunk.cc", '"kvcore/replication/replica/a.h"', True),
     ("fs/meta/x.cc", '"kvcore/engine/a.h"', False),
     ("fs/meta/x.cc", '"kvcore/client/a.h"', True),
     ("kvcore/engine/x.cc", '"kvcore/env/posix/a.h"', False),

@@ -83,6 +83,7 @@ class ClusterConnectionImpl final : public ClusterConnection {
       SetPeer(node, address);
     }
     rpc_ = std::make_unique<node::Rpc>(env_, self, 1);
+    rpc_->RequireFeatureLevel(options_.required_level);
     rpc_->OnNewerLayout(options_.newer);
     rpc_->Start(
         [](env::NodeId, Method, Bytes) -> Task<Result<Bytes>> {

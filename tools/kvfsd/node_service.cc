@@ -299,7 +299,12 @@ class NodeServiceImpl final : public NodeService {
       addresses_.SetAllowed(allowed);
     };
     node.journal.rules = std::make_shared<fs::FilesystemRules>();
-    node.journal.log = [](const std::string& line) { spdlog::info("{}", line); };
+    node.journal.log = [show = options_.show_progress](const std::string& line) {
+      spdlog::info("{}", line);
+      if (show) {
+        show(line);
+      }
+    };
     node.features.program.version = kVersion;
     node.features.log = [](const std::string& line) { spdlog::info("{}", line); };
     node.log_job = LogJob;

@@ -74,6 +74,8 @@ struct NodeServiceOptions {
   LogFormat log_format = LogFormat::kText;            // of the process, to be shown
   int64_t slow_log_millis = SlowLog::kDefaultMillis;  // slower requests are logged; 0: none
   SlowLog* slow_log = nullptr;   // that of the process it is a part of; null: its own
+  // Gets the progress of a conversion, besides the log. May be empty.
+  std::function<void(const std::string&)> show_progress;
   bool may_rebuild = true;       // Run ends with kCorruption if a damaged store can be rebuilt
   bool is_rebuilding = false;    // set by ResumeRebuild()
   bool has_admin_socket = true;  // in `data`; false: that is another's in this process

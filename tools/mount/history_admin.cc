@@ -142,9 +142,6 @@ Task<Status> HistoryAdmin::SetPeriod(int64_t keep_micros) {
   if (parts_.standalone != nullptr) {
     const Status raised = co_await parts_.standalone->RequireFeatureLevel(kHistoryLevel);
     KVFS_CO_RETURN_IF_ERROR(raised);
-  } else if (parts_.client->feature_level() < kHistoryLevel) {
-    co_return Status::InvalidArgument(
-        "history needs feature level 2; upgrade all machines, and run `kvfs-admin upgrade`");
   }
   const fs::Errno set = co_await parts_.history->SetPeriod(keep_micros);
   co_return set.ok() ? Status::Ok() : FromErrno(set).Annotate("cannot set the period");

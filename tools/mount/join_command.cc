@@ -112,6 +112,7 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
                                      bool is_thin, Settings* settings, env::Env env) {
   ConnectionOptions guest;
   guest.cluster = invitation.cluster();
+  guest.required_level = replication::kDerivedTreeLevel;
   guest.find_millis = kFindInviterMillis;
   guest.peers = settings->join;
   guest.security.keys =
@@ -316,10 +317,6 @@ Status Join(const JoinFlags& flags) {
   UseOwnNode("[::]:1", &options);  // so that the other options are checked as for such a mount
   options.local_first = true;
   KVFS_RETURN_IF_ERROR(CheckMountOptions(options));
-  if (options.cache_bytes != 0 && !invitation.has_owner()) {
-    return Status::InvalidArgument(
-        "--cache needs kvfs 0.3 or later on the inviting machine; upgrade it");
-  }
   options.listen = listen;
   options.advertise = flags.advertise.empty() ? options.advertise : flags.advertise;
   if (!options.advertise.empty()) {

@@ -34,6 +34,7 @@
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/version.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/log/log.h"
 #include "tools/common/log/trouble_log.h"
 #include "tools/common/os/mounts.h"
@@ -252,6 +253,11 @@ class MountServiceImpl final : public MountService {
         return CheckDatacentre(cluster, options_.levels);
       };
       own.slow_log = &slow_log_;
+      own.show_progress = [this](const std::string& line) {
+        if (circumstances_.log_to_file && !has_started_) {  // the command is waiting
+          PrintError("kvfs mount", line);
+        }
+      };
       own.is_paused = options_.local_first && IsPaused(places_.data_directory);
       KVFS_ASSIGN_OR_RETURN(own_node_, OpenStoreOf(places_, circumstances_.again,
                                                    [&] { return NodeService::Start(own); }));
@@ -307,6 +313,7 @@ class MountServiceImpl final : public MountService {
       (void)TakeDown(false);
       return status;
     }
+    has_started_ = true;
     if (circumstances_.log_to_file) {
       RedirectStderr(log);  // only now: until here fusermount3 has things to say to the user
     }
@@ -673,6 +680,7 @@ class MountServiceImpl final : public MountService {
   const MountPlaces places_;
   const MountOptions options_;
   const Circumstances circumstances_;
+  std::atomic<bool> has_started_{false};
   env::posix::PosixEnv env_;
   env::JobBoard own_jobs_;  // unless the process runs a node, which has one
   ops::JobStatus job_status_{&own_jobs_};

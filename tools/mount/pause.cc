@@ -23,7 +23,7 @@ bool IsPaused(const std::string& data_directory) {
 }
 
 Status PauseAdmin::SetPaused(bool is_paused) {
-  if (is_paused && node_->cluster_node()->journal()->mode() != journal::Replicator::Mode::kLocal) {
+  if (is_paused && node_->cluster_node()->journal()->mode() != journal::Mode::kLocal) {
     return Status::InvalidArgument(
         "this machine does not have all files yet, so its mount needs the others; wait until `kvfs "
         "status` shows that it has copied them, or unmount it");

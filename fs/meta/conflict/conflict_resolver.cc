@@ -1,32 +1,19 @@
 #include "fs/meta/conflict/conflict_resolver.h"
 
-#include <algorithm>
-
 #include "fs/meta/conflict/copies.h"
 #include "fs/meta/conflict/executor.h"
-#include "fs/meta/conflict/goal_queue.h"
 #include "fs/meta/conflict/goals.h"
 #include "fs/meta/conflict/rivals.h"
 
 namespace kvfs::fs {
 
 ConflictResolver::ConflictResolver(client::Client* client, env::Env env, ContentKeeper* contents)
-    : client_(client),
-      executor_(std::make_unique<resolver::Executor>(client, env, contents)),
-      queue_(std::make_unique<resolver::GoalQueue>(executor_.get(), env.scheduler)) {}
+    : executor_(std::make_unique<resolver::Executor>(client, env, contents)) {}
 
 ConflictResolver::~ConflictResolver() = default;
 
 Task<Errno> ConflictResolver::Resolve(resolver::Goal goal) {
-  // A version whose successor is on its way would get a copy of its own.
-  constexpr int64_t kAwaitIncomingMicros = 3'000'000;
-  Errno done;
-  if (client::LocalReplica* const replica = client_->local_replica()) {
-    (void)co_await replica->AwaitIncoming(kAwaitIncomingMicros);
-    done = co_await queue_->Run(std::move(goal));
-  } else {  // a directory whose replicas are out of reach must not hold up the others
-    done = co_await executor_->Run(std::move(goal));
-  }
+  const Errno done = co_await executor_->Run(std::move(goal));
   co_return done == resolver::kPostponed ? Errno() : done;
 }
 
@@ -45,33 +32,6 @@ Task<FsResult<bool>> ConflictResolver::ResolveItems(Ino home, std::vector<Bytes>
     co_return done;
   }
   co_return done.ok();
-}
-
-Task<bool> ConflictResolver::IsHidden(InodeRef ref) {
-  const resolver::Goal goal = resolver::Reveal(ref);
-  std::set<Ino> directories;
-  const auto plan = co_await executor_->loader().LoadAndPlan(&goal, &directories);
-  co_return plan.ok() && !plan->stages.empty();
-}
-
-Task<Errno> ConflictResolver::Reveal(const std::vector<InodeRef>& refs) {
-  std::vector<resolver::Goal> goals(refs.size());
-  std::ranges::transform(refs, goals.begin(), resolver::Reveal);
-  return ResolveTogether(std::move(goals));
-}
-
-Task<Errno> ConflictResolver::ResolveEntries(Ino directory, const std::vector<Bytes>& cks) {
-  std::vector<resolver::Goal> goals(cks.size());
-  std::ranges::transform(cks, goals.begin(), [directory](const Bytes& ck) {
-    return resolver::ResolveName(directory, ck);
-  });
-  return ResolveTogether(std::move(goals));
-}
-
-Task<Errno> ConflictResolver::ResolveTogether(std::vector<resolver::Goal> goals) {
-  const resolver::Plan plan{.stages = {std::move(goals)}};
-  return Resolve(
-      {[plan](const resolver::Snapshot&) -> resolver::Planned<resolver::Plan> { return plan; }});
 }
 
 Task<FsResult<InodeRef>> ConflictResolver::CopyOf(InodeRef original, LostContent lost) {

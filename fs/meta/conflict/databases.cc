@@ -328,8 +328,8 @@ Planned<bool> IsSharedMemory(const Snapshot& snapshot, const FileBytes& file,
   const std::optional<Bytes> sqlite_name = DatabaseOf(name.name(), FileRole::kWalIndex);
   const std::optional<Bytes> database_name =
       sqlite_name.has_value() ? sqlite_name : DatabaseOf(name.name(), FileRole::kLmdbLock);
-  if (!snapshot.context().has_content_rules || !database_name.has_value() ||
-      !S_ISREG(file.record.mode()) || !IsSameName(file.record.sole_link(), name)) {
+  if (!database_name.has_value() || !S_ISREG(file.record.mode()) ||
+      !IsSameName(file.record.sole_link(), name)) {
     return false;
   }
   KVFS_ASSIGN_OR_RETURN(const ItemPointer database,

@@ -51,10 +51,8 @@ class DirectoryPlanner {
         !changes.empty()) {
       changes.Update({.ref = ref_, .record = record_, .version = VersionOf(items_.record)});
       changes.AssertVersion(ref_.ino, keys::Alive(), VersionOf(items_.alive));
-      AssertEntries(snapshot_, places_, &changes);
       // A needless write of the mark would undo an rmdir that is merged later.
-      if (!record_.is_frozen() &&
-          (is_disputed() || HasSiblings(items_.alive) || snapshot_.context().is_local_first)) {
+      if (!record_.is_frozen() && (is_disputed() || HasSiblings(items_.alive))) {
         changes.Put(ref_.ino, keys::Alive(), {});
       }
       if (items_.tombstone != nullptr) {
@@ -75,11 +73,10 @@ class DirectoryPlanner {
   void DemoteReads() {
     const std::vector<RecordVersion> all = versions_;
     const auto is_change = [&](const RecordVersion& one) {
-      return snapshot_.context().is_local_first ||
-             std::ranges::none_of(all, [&](const RecordVersion& other) {
-               return IsReadBeforeChange(one.record, other.record) &&
-                      !HasLaterNameOrMode(one.record, other.record);
-             });
+      return std::ranges::none_of(all, [&](const RecordVersion& other) {
+        return IsReadBeforeChange(one.record, other.record) &&
+               !HasLaterNameOrMode(one.record, other.record);
+      });
     };
     changed_versions_ =
         std::stable_partition(versions_.begin(), versions_.end(), is_change) - versions_.begin();
@@ -193,8 +190,7 @@ class DirectoryPlanner {
   // happens if it comes back before the new one arrives.
   Planned<bool> UniteWithSuccessor() {
     const auto former = std::ranges::find(others_, place_.parent(), &Place::parent);
-    if (!comes_back_ || !snapshot_.context().has_content_rules || place_.is_here ||
-        former == others_.end() || former->entry == nullptr) {
+    if (!comes_back_ || place_.is_here || former == others_.end() || former->entry == nullptr) {
       return false;
     }
     if (HasSiblings(former->entry)) {

@@ -29,7 +29,7 @@ Planned<bool> CanUnite(const Snapshot& snapshot, const pb::Inode& from, const pb
   if (!union_rules::AreAlike(from, to) || from.project() == from.ino()) {
     return false;
   }
-  if (union_rules::AdmitsOwner(from, to, 0) || !snapshot.context().has_content_rules) {
+  if (union_rules::AdmitsOwner(from, to, 0)) {
     return true;
   }
   KVFS_ASSIGN_OR_RETURN(const uint32_t shared, SharedBits(snapshot, from, to));

@@ -89,7 +89,6 @@ class FilePlanner {
     draft.Adopt({record(), InlineBytes()}, items_.record->version);
     KVFS_RETURN_IF_ERROR(occupant_ ? MeetOccupant(&draft) : PutVersions(std::move(xattrs), &draft));
     draft.Finish();
-    AssertEntries(snapshot_, DoubtfulPlaces(), &changes_);
     RecheckMissingNames();
     return Plan{std::move(changes_)};
   }
@@ -119,9 +118,7 @@ class FilePlanner {
       KVFS_RETURN_IF_ERROR(is_in_conflict_ ? AwaitDatabase(snapshot_, version) : Blocker());
     }
     std::ranges::sort(versions_, std::greater(), &RecordVersion::stamp);
-    merged_ = MergeInode(
-        versions_, ContentVersions(items_.content),
-        snapshot_.context().has_content_rules ? Ranking::kByContent : Ranking::kByCommit);
+    merged_ = MergeInode(versions_, ContentVersions(items_.content));
     return {};
   }
 
@@ -144,21 +141,6 @@ class FilePlanner {
       std::ranges::copy_if(places_, std::back_inserter(named_), &Place::is_here);
     }
     return {};
-  }
-
-  // Leaves out the hard links whose item and entry agree, since a file can have thousands.
-  Places DoubtfulPlaces() const {
-    std::set<ByteView> links;
-    for (const client::Item& item : *items_.links) {
-      if (!HasSiblings(&item)) {
-        links.insert(item.value());
-      }
-    }
-    Places doubtful = places_;
-    std::erase_if(doubtful, [&links](const Place& place) {
-      return place.is_here && links.contains(EncodeLink(place.link));
-    });
-    return doubtful;
   }
 
   // The record forgets these names, although their entries may yet arrive.
@@ -195,7 +177,7 @@ class FilePlanner {
   // Lets a deletion win over reads and the resolver's moves, and deletes a WAL index that two sides
   // have used.
   Blocker DeleteIfNeedless() {
-    if (!is_in_conflict_ || merged_.is_deleted || !snapshot_.context().has_content_rules) {
+    if (!is_in_conflict_ || merged_.is_deleted) {
       return {};
     }
     // A write on the reader's side would have left two contents.
@@ -379,7 +361,7 @@ class FilePlanner {
   }
 
   Blocker UpdateCopies(Draft* draft) {
-    if (!is_in_conflict_ || !snapshot_.context().has_content_rules || !S_ISREG(record().mode())) {
+    if (!is_in_conflict_ || !S_ISREG(record().mode())) {
       return {};
     }
     KVFS_RETURN_IF_ERROR(DropOutdatedCopies(versions_, places_, &record(), draft));

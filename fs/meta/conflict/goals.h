@@ -32,8 +32,6 @@ Goal CountSubdirectories(Ino ino);
 // directory that was changed last goes to lost+found. `stamp` is that of the directory's record
 // before the resolver rewrote it.
 Goal BreakCycle(Ino ino, std::optional<VersionStamp> stamp = std::nullopt);
-// Resolves an inode only if a conflict may have left it without a path. Then the plan has a stage.
-Goal Reveal(InodeRef ref);
 
 // ---- compare_planner.cc
 

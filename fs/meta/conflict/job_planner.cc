@@ -302,8 +302,7 @@ bool IsUrgentJob(const client::WorkKey& key) {
 
 AwaitedKeys AwaitedBy(const client::WorkItem& job) {
   const auto ref = keys::ParseWorkId(job.key.id);
-  if (IsUrgentJob(job.key) || Is(job.key, WorkKind::kCompare) || !ref.has_value() ||
-      job.visits == replication::Visits::kComplete) {
+  if (IsUrgentJob(job.key) || Is(job.key, WorkKind::kCompare) || !ref.has_value()) {
     return {};
   }
   if (!Is(job.key, WorkKind::kSettle)) {

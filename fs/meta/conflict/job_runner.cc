@@ -7,8 +7,7 @@
 namespace kvfs::fs {
 
 JobRunner::JobRunner(client::Client* client, env::Env env, ContentKeeper* contents)
-    : client_(client),
-      lease_(client, env.clock),
+    : lease_(client, env.clock),
       leased_(std::make_unique<resolver::Executor>(client, env, contents,
                                                    [this] { return MayGoOn(false); })),
       forced_(std::make_unique<resolver::Executor>(client, env, contents,
@@ -16,35 +15,11 @@ JobRunner::JobRunner(client::Client* client, env::Env env, ContentKeeper* conten
 
 JobRunner::~JobRunner() = default;
 
-bool JobRunner::WaitsForVisits(const client::WorkItem& job) {
-  return job.visits != replication::Visits::kUnknown && resolver::IsResolverJob(job.key) &&
-         !resolver::AwaitedBy(job).runs_meanwhile;
-}
-
 Task<bool> JobRunner::MayGoOn(bool is_forced) {
   if (is_interrupted_ || is_forced) {
     co_return !is_interrupted_;
   }
-  const bool is_current = co_await AwaitIncoming();
-  if (!is_current) {
-    co_return false;
-  }
   co_return co_await lease_.Hold();
-}
-
-// A version whose successor is on its way would get a copy of its own. A link that never catches up
-// must not stop the jobs, though.
-Task<bool> JobRunner::AwaitIncoming() {
-  constexpr int64_t kWaitMicros = 2'000'000;
-  constexpr int kMaxDeferrals = 10;
-  client::LocalReplica* const replica = client_->local_replica();
-  if (replica == nullptr) {
-    co_return true;
-  }
-  const bool may_defer = deferrals_ < kMaxDeferrals;
-  const bool has_arrived = co_await replica->AwaitIncoming(may_defer ? kWaitMicros : 0);
-  deferrals_ = has_arrived ? 0 : std::min(deferrals_ + 1, kMaxDeferrals);
-  co_return has_arrived || !may_defer;
 }
 
 Task<FsResult<bool>> JobRunner::Run(Jobs jobs, bool is_forced) {
@@ -82,9 +57,7 @@ Task<std::set<Ino>> JobRunner::FindMerged(const Jobs* jobs) {
   constexpr size_t kAtOnce = 16;
   std::set<Ino> awaited;
   for (const client::WorkItem& job : *jobs) {
-    if (!WaitsForVisits(job)) {
-      awaited.merge(resolver::AwaitedBy(job).directories);
-    }
+    awaited.merge(resolver::AwaitedBy(job).directories);
   }
   std::set<Ino> merged;
   for (auto next = awaited.begin(); next != awaited.end() && !is_interrupted_;) {
@@ -120,8 +93,8 @@ Task<std::vector<Errno>> JobRunner::RunTogether(Jobs jobs, resolver::Executor* e
   for (size_t i = 0; i < jobs.size(); ++i) {
     if (ran[i].error.ok() || ran[i].error == resolver::kPostponed) {
       endings.push_back(FinishJob(jobs[i], ran[i],
-                                  jobs[i].visits == replication::Visits::kComplete ||
-                                      std::ranges::includes(merged, ran[i].directories)));
+
+                                  std::ranges::includes(merged, ran[i].directories)));
     } else {
       outcomes.push_back(ran[i].error);
     }

@@ -17,9 +17,6 @@ class JobRunner {
   // Runs those of the jobs that are the resolver's and need not wait. Returns whether any got on,
   // or else the first error. With `is_forced`, it ignores which mount has the lease.
   Task<FsResult<bool>> Run(std::vector<client::WorkItem> jobs, bool is_forced);
-  // Whether the job is the resolver's, and Run() leaves it alone until absent machines have
-  // visited.
-  static bool WaitsForVisits(const client::WorkItem& job);
   // Makes Run() return soon, from now on. The jobs stay stored.
   void Interrupt() { is_interrupted_ = true; }
 
@@ -27,18 +24,14 @@ class JobRunner {
   using Jobs = std::vector<client::WorkItem>;
 
   Task<bool> MayGoOn(bool is_forced);
-  // Returns false if the jobs should wait for more commits of other machines.
-  Task<bool> AwaitIncoming();
   // Returns the directories that the jobs await and that are fully merged.
   Task<std::set<Ino>> FindMerged(const Jobs* jobs);
   // Returns an outcome for each job that has run.
   Task<std::vector<Errno>> RunTogether(Jobs jobs, resolver::Executor* executor);
 
-  client::Client* const client_;
   JobLease lease_;
   const std::unique_ptr<resolver::Executor> leased_;
   const std::unique_ptr<resolver::Executor> forced_;
-  std::atomic<int> deferrals_{0};  // in a row
   std::atomic<bool> is_interrupted_{false};
 };
 

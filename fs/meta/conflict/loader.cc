@@ -11,10 +11,7 @@ Task<Planned<Plan>> Loader::LoadAndPlan(const Goal* goal, std::set<Ino>* directo
   Snapshot::Context context{.name_hash_key = client_->info().name_hash_key,
                             .root = RootOf(client_).ino};
   context.is_replicated = client_->ReplicasOf(keys::DirectoryPk(context.root)) > 1;
-  context.is_local_first = client_->local_replica() != nullptr;
-  context.has_content_rules = HasContentRules(client_);
-  context.defers_references =
-      is_awaited_ && context.is_replicated && !context.is_local_first && context.has_content_rules;
+  context.defers_references = is_awaited_ && context.is_replicated && !client_->derives_tree();
   while (true) {
     context.now = WallTime(clock_);
     context.hybrid_now = client_->Now();  // later than everything that was read
@@ -78,13 +75,8 @@ Task<FsResult<Items>> Loader::Scan(const Range* range) const {
 }
 
 Task<bool> Loader::Merge(Ino directory) const {
-  const Bytes pk = keys::DirectoryPk(directory);
-  const Result<bool> is_whole = co_await client_->IsWhole(pk);
-  Status refreshed;
-  if (client::LocalReplica* const replica = client_->local_replica()) {
-    refreshed = co_await replica->Refresh(pk);
-  }
-  co_return is_whole.ok() && *is_whole&& refreshed.ok();
+  const Result<bool> is_whole = co_await client_->IsWhole(keys::DirectoryPk(directory));
+  co_return is_whole.ok() && *is_whole;
 }
 
 Task<ContentAnswer> Loader::Answer(const ContentQuery* query) const {

@@ -25,8 +25,7 @@ Planned<bool> IsRemovedForGood(const Snapshot& snapshot, InodeRef ref) {
   KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(ref));
   KVFS_ASSIGN_OR_RETURN(const bool is_vacant, IsVacant(snapshot, ref.ino));
   const bool is_removed = is_vacant && items.tombstone != nullptr;
-  return is_removed && !snapshot.context().is_local_first ? snapshot.AreMerged({ref.ino})
-                                                          : is_removed;
+  return is_removed ? snapshot.AreMerged({ref.ino}) : is_removed;
 }
 
 // Whether a directory has another name than `here`, as its record and that entry agree.
@@ -54,11 +53,8 @@ Planned<bool> StillClaimsName(const Snapshot& snapshot, const DentryVersion& cla
   }
   // The record may be older than the move to here.
   KVFS_ASSIGN_OR_RETURN(const bool is_merged, snapshot.AreMerged({ref.ino}));
-  if (!is_merged && !snapshot.context().is_local_first) {
+  if (!is_merged) {
     return Fail(kPostponed);
-  }
-  if (!is_merged) {  // waiting for an absent machine would hide the other claimants
-    RecheckLater(snapshot, ref, {{here}}, changes);
   }
   pb::ConflictNote note = NewNote(pb::ConflictNote::MOVED_TWICE, ref);
   AddVersion(claim.stamp, {}, ref.ino, here, &note);

@@ -203,7 +203,7 @@ Planned<bool> AreAllMerged(const Snapshot& snapshot, InodeRef ref, const Places&
 }  // namespace
 
 Planned<bool> MayNameArrive(const Snapshot& snapshot, InodeRef ref, const Places& places) {
-  if (snapshot.context().is_local_first || places.empty()) {
+  if (places.empty()) {
     return false;
   }
   KVFS_ASSIGN_OR_RETURN(const bool is_merged, AreAllMerged(snapshot, ref, places));
@@ -269,14 +269,6 @@ void PutEntry(const Snapshot& snapshot, InodeRef ref, uint32_t mode, const Place
   if (place.entry == nullptr) {
     changes->AssertPresent(place.parent(), keys::Alive());
     snapshot.Touch(place.parent(), changes);
-  }
-}
-
-void AssertEntries(const Snapshot& snapshot, const Places& places, ChangeSet* changes) {
-  if (snapshot.context().is_local_first) {
-    for (const Place& place : places) {
-      changes->AssertVersion(place.parent(), place.ck, VersionOf(place.entry));
-    }
   }
 }
 

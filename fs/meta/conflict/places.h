@@ -57,9 +57,6 @@ Planned<Place> ChoosePlace(const Snapshot& snapshot, InodeRef ref, Places places
 // Writes the entry unless it is right already, or has siblings. With `rewrite`, also a right one.
 void PutEntry(const Snapshot& snapshot, InodeRef ref, uint32_t mode, const Place& place,
               bool rewrite, ChangeSet* changes);
-// Makes the entries preconditions. A local-first mount reads its own replica, in which one
-// directory can lag behind another, so a record's version does not vouch for them.
-void AssertEntries(const Snapshot& snapshot, const Places& places, ChangeSet* changes);
 // Erases the entries that lead to the inode alone.
 void EraseEntries(const Places& places, ChangeSet* changes);
 // Erases the `names` of an absent inode, once no replica can bring it any more.

@@ -131,8 +131,7 @@ Planned<std::optional<Plan>> PlanRemoval(const Snapshot& snapshot, Ino ino, cons
     KVFS_ASSIGN_OR_RETURN(plan, PlanRemovedDirectory(snapshot, ino, items, hints));
     return plan;
   }
-  const Snapshot::Context& context = snapshot.context();
-  if (items.tombstone == nullptr || context.is_local_first || !context.has_content_rules) {
+  if (items.tombstone == nullptr) {
     return plan;
   }
   KVFS_ASSIGN_OR_RETURN(const bool is_changed, HasChangeSinceRemoval(items));

@@ -79,8 +79,7 @@ class ContestPlanner {
     if (rivals_.empty()) {
       return Ino{0};
     }
-    if (rivals_.size() > 1 && snapshot_.context().has_content_rules &&
-        !IsDirectory(rivals_.front().ref)) {
+    if (rivals_.size() > 1 && !IsDirectory(rivals_.front().ref)) {
       KVFS_RETURN_IF_ERROR(Rank());
     }
     std::vector<DatabaseVersion> databases;
@@ -291,8 +290,7 @@ Blocker DropLoser(Draft::Inode* loser, const pb::Link& place, Draft* draft) {
   if (loser->record.nlink() == 0) {
     *loser->record.mutable_former_link() = place;
     loser->record.mutable_former_link()->set_named_at(named_at);
-    loser->record.set_was_dropped_empty(draft->snapshot().context().has_content_rules &&
-                                        loser->record.size() == 0);
+    loser->record.set_was_dropped_empty(loser->record.size() == 0);
   }
   return {};
 }

@@ -45,8 +45,6 @@ class Snapshot {
     SipHashKey name_hash_key{};
     Ino root = kRootIno;
     bool is_replicated = true;
-    bool is_local_first = false;     // the commits of such machines arrive whole
-    bool has_content_rules = false;  // see HasContentRules()
     bool defers_references = false;  // jobs move them, since chunks may be out of reach
     TimeSpec now{};
     client::HybridTime hybrid_now = 0;

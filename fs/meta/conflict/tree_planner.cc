@@ -138,55 +138,11 @@ Planned<Plan> PlanCycle(const Snapshot& snapshot, Ino ino, std::optional<Version
   return plan;
 }
 
-Planned<bool> IsCutOff(const Snapshot& snapshot, Ino directory) {
-  KVFS_ASSIGN_OR_RETURN(const InodeItems items, snapshot.ItemsOf(DirectoryRef(directory)));
-  if (items.tombstone != nullptr) {
-    KVFS_ASSIGN_OR_RETURN(const bool is_vacant, IsVacant(snapshot, directory));
-    return !is_vacant;
-  }
-  if (items.record == nullptr) {
-    return false;
-  }
-  KVFS_ASSIGN_OR_RETURN(const auto versions, Decoded(RecordVersions(*items.record)));
-  const pb::Inode& first = versions.front().record;
-  if (std::ranges::any_of(versions, [&](const RecordVersion& one) {
-        return one.record.moved_at() != first.moved_at();
-      })) {
-    return true;
-  }
-  KVFS_ASSIGN_OR_RETURN(const auto cycle, first.moved_at() != 0 ? FindCycle(snapshot, directory)
-                                                                : std::vector<CycleMember>());
-  return !cycle.empty();
-}
-
-// Whether a file that survives the merge may have no name left. That happens if one side deleted
-// it while another changed it, or if it had several hard links and each side removed different
-// ones.
-Planned<bool> MayBeNameless(const Snapshot& snapshot, InodeRef file) {
-  KVFS_ASSIGN_OR_RETURN(const ItemPointer record, snapshot.Get(file.home, keys::Inode(file.ino)));
-  if (!HasSiblings(record)) {
-    return false;
-  }
-  KVFS_ASSIGN_OR_RETURN(auto versions, Decoded(RecordVersions(*record)));
-  const bool has_several_links = std::ranges::any_of(
-      versions, [](const RecordVersion& one) { return !one.record.has_sole_link(); });
-  const MergedInode merged = MergeInode(std::move(versions), {});
-  return (merged.was_deleted || has_several_links) && !merged.is_deleted;
-}
-
 }  // namespace
 
 Goal CountSubdirectories(Ino ino) {
   return {[ino](const Snapshot& snapshot) { return PlanCount(snapshot, ino); },
           "count " + std::to_string(ino)};
-}
-
-Goal Reveal(InodeRef ref) {
-  return {[ref](const Snapshot& snapshot) -> Planned<Plan> {
-    KVFS_ASSIGN_OR_RETURN(const bool is_hidden, IsDirectory(ref) ? IsCutOff(snapshot, ref.ino)
-                                                                 : MayBeNameless(snapshot, ref));
-    return is_hidden ? Plan{.stages = {{ResolveInode(ref)}}} : Plan();
-  }};
 }
 
 Goal BreakCycle(Ino ino, std::optional<VersionStamp> stamp) {

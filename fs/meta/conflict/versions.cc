@@ -124,8 +124,7 @@ Planned<bool> AddsNothing(const Snapshot& snapshot, const FileBytes& version,
                           const FileBytes& other) {
   const pb::Inode& own = version.record;
   const pb::Inode& rival = other.record;
-  if (!snapshot.context().has_content_rules || !S_ISREG(own.mode()) || !S_ISREG(rival.mode()) ||
-      rival.size() == 0) {
+  if (!S_ISREG(own.mode()) || !S_ISREG(rival.mode()) || rival.size() == 0) {
     return false;
   }
   if (own.size() == 0) {
@@ -184,9 +183,8 @@ Planned<bool> MayBecomeEqual(const Snapshot& snapshot, const FileBytes& a, const
 }
 
 Planned<bool> NeedsCompareJob(const Snapshot& snapshot, const FileBytes& a, const FileBytes& b) {
-  const bool reads_remotely = snapshot.context().is_replicated &&
-                              !snapshot.context().is_local_first &&
-                              (HasChunks(a.record) || HasChunks(b.record));
+  const bool reads_remotely =
+      snapshot.context().is_replicated && (HasChunks(a.record) || HasChunks(b.record));
   return reads_remotely ? AreComparable(a, b) : MayBecomeEqual(snapshot, a, b);
 }
 

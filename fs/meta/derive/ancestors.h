@@ -1,5 +1,5 @@
 // Finds the version from which the versions of a conflict have come, among those that their writers
-// have kept (doc/design/derived-tree.md).
+// have kept (doc/design/local-first.md).
 #pragma once
 
 #include <optional>

@@ -1,5 +1,5 @@
 // Deriver: brings the items up to date with the facts of one record, at a cost that follows what
-// they change (doc/design/derived-tree.md). It works in four steps, each of which reads only the
+// they change (doc/design/local-first.md). It works in four steps, each of which reads only the
 // results of those before:
 //
 //   1. each directory takes a place that forms no cycle;

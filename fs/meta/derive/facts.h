@@ -1,5 +1,5 @@
 // Facts: the multi-value registers of one inode. A write replaces exactly the values that it names,
-// so concurrent records commute (doc/design/derived-tree.md). Pure.
+// so concurrent records commute (doc/design/local-first.md). Pure.
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// The filesystem's TreeRules: the tree as a function of the facts (doc/design/derived-tree.md).
+// The filesystem's TreeRules: the tree as a function of the facts (doc/design/local-first.md).
 #pragma once
 
 #include "kvcore/client/api/tree_rules.h"

@@ -1,5 +1,5 @@
 // Joins the lines that several machines have appended to one log. That takes the bytes, which
-// deriving does not read, so it is the one merge that is written (doc/design/derived-tree.md).
+// deriving does not read, so it is the one merge that is written (doc/design/local-first.md).
 #pragma once
 
 #include "fs/meta/model/content_keeper.h"

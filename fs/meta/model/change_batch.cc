@@ -30,7 +30,7 @@ ChangeBatch::Footprint ChangeBatch::FootprintOf(const ChangeSet& changes) {
   // The first three fail, and must not take others with them.
   found.is_exclusive = changes.record_too_large_ || changes.in_conflict_ ||
                        (changes.is_frozen_ && !changes.may_change_frozen_) ||
-                       changes.commit_.needs_majority || changes.commit_.prefers_majority;
+                       changes.commit_.needs_majority;
   found.bytes = changes.commit_.drops.size() * sizeof(client::ChunkDrop);
   for (const client::Txn& txn : changes.commit_.txns) {
     found.pks.insert(txn.pk);

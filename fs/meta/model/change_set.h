@@ -62,8 +62,6 @@ class ChangeSet {
   void AllowReserve() { commit_.may_use_reserve = true; }
   // It is not worth a conflict: ETIMEDOUT at once where no majority answers.
   void NeedMajority() { commit_.needs_majority = true; }
-  // See client::Commit::prefers_majority.
-  void PreferMajority() { commit_.prefers_majority = true; }
   // Also what lies in a snapshot; else the commit answers EROFS.
   void AllowFrozen() { may_change_frozen_ = true; }
 

@@ -235,8 +235,7 @@ void CopyContent(const pb::Inode& from, pb::Inode* to) {
   CopyHistory(from, to);
 }
 
-MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents,
-                       Ranking ranking) {
+MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents) {
   assert(!records.empty());
   std::sort(records.begin(), records.end(),
             [](const RecordVersion& a, const RecordVersion& b) { return b.stamp < a.stamp; });
@@ -296,10 +295,8 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   }
 
   std::vector<Candidate> candidates = CandidatesOf(records, contents, merged.is_deleted);
-  if (ranking == Ranking::kByContent) {
-    std::ranges::stable_sort(candidates, std::greater(),
-                             [](const Candidate& candidate) { return RankOf(*candidate.record); });
-  }
+  std::ranges::stable_sort(candidates, std::greater(),
+                           [](const Candidate& candidate) { return RankOf(*candidate.record); });
   const Candidate& best = candidates.front();
   CopyContent(*best.record, &record);
   merged.content_record = *best.record;
@@ -325,9 +322,7 @@ MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVe
   }
   if (is_conflict) {  // whoever goes on writing one of the versions finds out
     record.set_content_conflicts(record.content_conflicts() + 1);
-    if (ranking == Ranking::kByContent) {
-      *record.mutable_mtime() = best.record->mtime();
-    }
+    *record.mutable_mtime() = best.record->mtime();
   }
   return merged;
 }

@@ -83,10 +83,8 @@ bool HaveSameCompanions(const pb::Inode& a, const pb::Inode& b);
 // Gives `to` the content of `from`, with its size and history.
 void CopyContent(const pb::Inode& from, pb::Inode* to);
 
-enum class Ranking : uint8_t { kByCommit, kByContent };
 // REQUIRES: at least one record; all say the same inode and type.
-MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents,
-                       Ranking ranking = Ranking::kByCommit);
+MergedInode MergeInode(std::vector<RecordVersion> records, std::vector<ContentVersion> contents);
 
 struct DentryVersion {
   VersionStamp stamp;

@@ -39,9 +39,6 @@ bool RecordFits(const pb::Inode& record);
 bool IsStrong(const pb::Inode& record);
 void MakeStrong(pb::Inode* record, bool strong);
 
-// Whether all mounts know the conflict rules and record fields of feature level 2.
-inline bool HasContentRules(const client::Client* client) { return client->feature_level() >= 2; }
-
 // The topmost directory that the client reaches.
 InodeRef RootOf(const client::Client* client);
 

@@ -1,5 +1,5 @@
 // Follows the links between directories of one name that a derived tree shows as one *union*
-// (doc/design/derived-tree.md). What names a directory by its inode, such as history, needs them.
+// (doc/design/local-first.md). What names a directory by its inode, such as history, needs them.
 #pragma once
 
 #include <vector>

@@ -115,9 +115,6 @@ Task<Errno> DatabaseFamily::LoadCompanions(const pb::Inode* database, Ino skippe
 }
 
 Task<Errno> DatabaseFamily::Load(const pb::Inode* file, Bytes head) {
-  if (!HasContentRules(parts_.client)) {
-    co_return Errno();
-  }
   content_time_ = ContentTime(*file);
   const bool is_database =
       sqlite::IsDatabase(head) || (file->has_family() && !file->family().has_database());

@@ -70,7 +70,6 @@ Task<Errno> Namespace::Initialise(Credentials owner) {
   ChangeSet changes;
   changes.Update(loaded);
   changes.Put(kRootIno, keys::Alive(), {});
-  changes.PreferMajority();
   const Errno done = co_await changes.Commit(client_);
   co_return done == kRetry ? Errno() : done;  // somebody else made it meanwhile
 }
@@ -212,12 +211,9 @@ Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const Foun
   if (!changed.ok() || !options_.is_shared) {
     co_return changed.ok() ? Errno(EIO) : changed;
   }
-  // The inode's directory may be merged or copied later than the name. Both calls hasten that.
+  // The inode's directory may be merged or copied later than the name. This call hastens that.
   const Bytes home = keys::DirectoryPk(entry->ref().home);
   const auto is_whole = co_await client_->IsWhole(home);
-  if (client::LocalReplica* const replica = client_->local_replica()) {
-    (void)(co_await replica->Refresh(home)).ok();
-  }
   const auto arrived = co_await Load(entry->ref());
   if (arrived.ok() && !IsOutdatedName(*arrived, dir, name, entry->dentry.is_provisional())) {
     co_return kRetry;

@@ -82,7 +82,6 @@ class ConflictHandler {
 
   virtual Task<Errno> ResolveInode(InodeRef ref) = 0;
   virtual Task<Errno> ResolveEntry(Ino directory, Bytes ck) = 0;
-  virtual Task<Errno> ResolveEntries(Ino directory, const std::vector<Bytes>& cks) = 0;
   // The conflict copy of a version of a file's content that did not win; made if there is none.
   // ENODATA where others have replaced that version, and its chunks are gone.
   virtual Task<FsResult<InodeRef>> CopyOf(InodeRef original, LostContent lost) = 0;

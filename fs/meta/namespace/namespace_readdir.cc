@@ -43,19 +43,6 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
       freshness == Freshness::kRecent ? &client::Client::ScanRecent : &client::Client::Scan;
   auto scanned =
       co_await (client_->*scan)(pk, keys::DentryFrom(cookie + 1), keys::DentryEnd(), wanted);
-  // A contested name shows only one file, and no job resolves it while there is no majority.
-  std::vector<Bytes> contested;
-  if (scanned.ok() && conflicts_ != nullptr && client_->local_replica() != nullptr) {
-    for (const client::Item& item : scanned->items) {
-      if (item.siblings.size() > 1) {
-        contested.push_back(item.ck);
-      }
-    }
-  }
-  if (!contested.empty()) {
-    (void)co_await conflicts_->ResolveEntries(dir.ino, contested);  // else the winners are listed
-    scanned = co_await client_->Scan(pk, keys::DentryFrom(cookie + 1), keys::DentryEnd(), wanted);
-  }
   if (!scanned.ok()) {
     co_return ToErrno(scanned.error());
   }

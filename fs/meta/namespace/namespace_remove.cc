@@ -168,7 +168,7 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bo
   } else {
     changes->Erase(file->ref.home, keys::Link(file->ref.ino, link.link_id()));
   }
-  if (options_.is_shared && HasContentRules(client_)) {
+  if (options_.is_shared) {
     *record.mutable_last_link() = std::move(link);
   }
 

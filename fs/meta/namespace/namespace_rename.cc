@@ -217,7 +217,7 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
   const std::optional<pb::Inode> predecessor =
       Succeed(to->dir, to->name, to_exists ? &to->inode.record : nullptr, &from->inode.record);
   pb::Inode& record = from->inode.record;
-  if (options_.is_shared && HasContentRules(client_) && from->name.starts_with(kImportPrefix)) {
+  if (options_.is_shared && from->name.starts_with(kImportPrefix)) {
     RankByMtime(moment.set_at, &record);
   }
   // As when a database and its WAL are copied here under temporary names.
@@ -333,7 +333,7 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
   if (options_.unites_directories) {  // a user's concurrent rename wins, as in Draft::Move
     link.set_named_at(inode->record.sole_link().named_at());
     link.set_yields(!entry.is_directory());
-  } else if (options_.is_shared && HasContentRules(client_)) {
+  } else if (options_.is_shared) {
     // The previous rename may be from a machine whose clock is ahead.
     link.set_named_at(std::max(moment.set_at, inode->record.sole_link().named_at() + 1));
   }
@@ -345,7 +345,7 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
     changes->PutWork(inode->ref.ino,
                      keys::Work(keys::WorkKind::kMoved, inode->ref,
                                 moment.now.seconds * 1000 + moment.now.nanos / 1'000'000));
-    if (HasContentRules(client_) && !options_.unites_directories) {
+    if (!options_.unites_directories) {
       *inode->record.mutable_last_link() = inode->record.sole_link();
       inode->record.set_moved_at(moment.set_at);
       constexpr int kMaxFormerParents = 8;

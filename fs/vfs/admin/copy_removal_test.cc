@@ -61,6 +61,7 @@ TEST_F(CopyRemovalTest, WriteOfAnotherMountSurvivesWheneverItIsFlushed) {
   for (int moment = 0; moment < kMoments; ++moment) {
     const std::string path = "/copy" + std::to_string(moment);
     const FileStamp judged = MakeCopy(path);
+    Sleep(kSecond);  // for the cache of the other mount
     const Open file = OpenFile(kFar, path);
     Write(kFar, file, 0, "new");
     tasks.Start(FlushAfter(3 * duration * moment / kMoments, file));

@@ -18,13 +18,6 @@ Task<Errno> DerivedConflicts::ResolveEntry(Ino directory, Bytes name) {
   co_return co_await resolver_->ResolveEntry(directory, std::move(name));
 }
 
-Task<Errno> DerivedConflicts::ResolveEntries(Ino directory, const std::vector<Bytes>& names) {
-  if (client_->derives_tree()) {
-    co_return Errno();
-  }
-  co_return co_await resolver_->ResolveEntries(directory, names);
-}
-
 Task<FsResult<InodeRef>> DerivedConflicts::CopyOf(InodeRef original, LostContent lost) {
   if (!client_->derives_tree()) {
     co_return co_await resolver_->CopyOf(original, std::move(lost));

@@ -19,7 +19,6 @@ class DerivedConflicts final : public ConflictHandler {
 
   Task<Errno> ResolveInode(InodeRef ref) override;
   Task<Errno> ResolveEntry(Ino directory, Bytes name) override;
-  Task<Errno> ResolveEntries(Ino directory, const std::vector<Bytes>& names) override;
   Task<FsResult<InodeRef>> CopyOf(InodeRef original, LostContent lost) override;
 
  private:

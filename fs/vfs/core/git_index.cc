@@ -26,7 +26,7 @@ GitIndex::GitIndex(bool is_shared, client::Client* client, Namespace* names, Fil
       own_lock_(OwnLockName(client->local_replica())) {}
 
 Task<bool> GitIndex::IsRepository(InodeRef dir) {
-  if (!is_shared_ || !HasContentRules(client_)) {
+  if (!is_shared_) {
     co_return false;
   }
   const Bytes name(git::kHeadName);

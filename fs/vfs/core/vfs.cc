@@ -42,12 +42,11 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       client_(&gate_),
       announcing_(&gate_, [this](const auto& changes) { OnChanges(changes); }),
       majority_(&announcing_),
-      prefer_majority_(&announcing_),
       env_(env),
       files_(FileManager::Create(FileOptions(options), client_, env)),
       inodes_(RootOf(client)),
       open_set_(env.scheduler, files_.get(), &inodes_),
-      quotas_(&prefer_majority_, env.clock),
+      quotas_(&announcing_, env.clock),
       namespace_({.orphan_grace_micros = options.orphan_grace_micros,
                   .is_shared = options.is_shared,
                   .history = &recorder_},
@@ -57,7 +56,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
                      .history = &recorder_,
                      .keeps_every_removal = true},
                     RewindClient(), env, &open_set_),
-      conflicts_(&prefer_majority_, env, files_->contents()),
+      conflicts_(&announcing_, env, files_->contents()),
       conflict_jobs_(&majority_, env, files_->contents()),
       conflict_watch_(client->local_replica() != nullptr ? client_ : &majority_,
                       options.report_conflict),
@@ -155,7 +154,6 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
   }
   worker_.Start();
   if (client::LocalReplica* const replica = client_->local_replica()) {
-    replica->SetJobListener([this] { worker_.Poke(); });
     client::LocalReplica::BaseFinder finder =
         std::bind_front(&FileManager::FindBases, files_.get());
     co_await replica->SetBaseFinder(std::move(finder));
@@ -170,7 +168,6 @@ Task<Errno> VfsImpl::Stop() {
     client_->SetChangeListener({});
   }
   if (client::LocalReplica* const replica = client_->local_replica()) {
-    replica->SetJobListener({});
     client::LocalReplica::BaseFinder none;
     co_await replica->SetBaseFinder(std::move(none));
     co_await on_demand_->Stop();
@@ -254,7 +251,7 @@ Task<void> VfsImpl::RunWork() {
     env::Job(options_.jobs, kTrashJob).Report(ToJobStatus(expired), Trash::kExpiryPauseMicros);
   }
   int64_t until_history = env::kUntilWoken;
-  if (options_.expires_history && (!options_.is_shared || HasContentRules(client_))) {
+  if (options_.expires_history) {
     until_history = co_await history_.RunUpkeep();
   }
   if (options_.is_shared && !env::IsIdle(options_.jobs)) {

@@ -37,7 +37,6 @@ Task<FsResult<uint64_t>> VfsImpl::OpenDirectory(Ino ino) {
   if (ref->ino != ref->home) {
     co_return Errno(ENOTDIR);
   }
-  (void)co_await hidden_.Reveal();
   co_return next_directory_handle_.fetch_add(1, std::memory_order_relaxed);
 }
 

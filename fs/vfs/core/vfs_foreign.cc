@@ -26,15 +26,8 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   for (const auto& [directory, heir] : meaning.heirs) {
     inodes_.SetHeir(directory, heir);
   }
-  if (client_->derives_tree()) {
-    if (std::ranges::count(changes, keys::LinesToJoin(0).pk, &client::Change::pk) > 0) {
-      worker_.Poke();
-    }
-  } else if (client_->local_replica() != nullptr) {
-    hidden_.Note(meaning.records);
-    for (const auto& [directory, name] : meaning.names) {  // it may have been removed here
-      hidden_.Note({{.ino = directory, .home = directory}});
-    }
+  if (std::ranges::count(changes, keys::LinesToJoin(0).pk, &client::Change::pk) > 0) {
+    worker_.Poke();
   }
   if (client_->local_replica() != nullptr) {
     on_demand_->OnChanges(changes);

@@ -20,7 +20,6 @@
 #include "fs/vfs/core/foreign_changes.h"
 #include "fs/vfs/core/git_index.h"
 #include "fs/vfs/core/handle_table.h"
-#include "fs/vfs/core/hidden_files.h"
 #include "fs/vfs/core/inode_table.h"
 #include "fs/vfs/core/kernel_view.h"
 #include "fs/vfs/core/linkable_files.h"
@@ -221,7 +220,6 @@ class VfsImpl final : public Vfs {
   client::Client* const client_;  // the gate
   AnnouncingClient announcing_;
   client::MajorityClient majority_;
-  client::PreferMajorityClient prefer_majority_;
   const env::Env env_;
   const std::unique_ptr<FileManager> files_;
   InodeTable inodes_;
@@ -234,7 +232,6 @@ class VfsImpl final : public Vfs {
   Namespace rewind_names_;
   ConflictResolver conflicts_;  // that somebody comes upon
   DerivedConflicts derived_conflicts_{&announcing_, files_->contents(), &conflicts_};
-  HiddenFiles hidden_{&conflicts_, env_.scheduler};
   GitIndex git_{options_.is_shared, client_, &namespace_, files_.get()};
   QuotaRecounter recounter_{&majority_, &quotas_, env_.clock};
   JobRunner conflict_jobs_;

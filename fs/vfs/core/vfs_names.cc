@@ -17,12 +17,6 @@ Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt at
       attempt == PathAttempt::kRepeated ? Freshness::kNow : Freshness::kRecent;
   const Bytes stored = co_await git_.StoredName(*dir, name);
   auto node = co_await namespace_.Lookup(*dir, stored, freshness);
-  if (!node.ok() && node.error() == Errno(ENOENT)) {
-    const bool may_be_back = co_await hidden_.Reveal();
-    if (may_be_back) {
-      node = co_await namespace_.Lookup(*dir, stored, freshness);
-    }
-  }
   const EntryName entry{dir->ino, std::move(name)};
   if (options_.is_shared && (node.ok() || node.error() == Errno(ENOENT))) {
     co_await moves_.NoteLookup(entry, node.ok() ? node->ref.ino : 0);

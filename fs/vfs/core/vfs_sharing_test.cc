@@ -103,7 +103,7 @@ TEST_F(OpenFileTest, IsResolvedThoughAWriterHasMadeTheCopyBefore) {
   const LostContent lost{
       .stamp = {.time = client_->Now(), .dot = {near->version.high, near->version.low}},
       .record = near->record,
-      .inline_content = "near"};
+      .inline_content = "copy"};  // one that equals the file would be removed
   ASSERT_TRUE(nodes_.Run(ConflictResolver(client_, Env(), nullptr).CopyOf(near->ref, lost)).ok());
   Write(kFar, open_, 0, "far");
   Close(kFar, open_);

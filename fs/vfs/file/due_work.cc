@@ -1,10 +1,6 @@
 #include "fs/vfs/file/due_work.h"
 
-#include <set>
-#include "fs/meta/conflict/job_runner.h"
-#include "fs/meta/model/change_set.h"
 #include "fs/meta/model/keys.h"
-#include "kvcore/env/concurrently.h"
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
@@ -15,7 +11,6 @@ using replication::Visits;
 constexpr uint32_t kFirstPageJobs = 64;
 constexpr uint32_t kMaxPageJobs = kFirstPageJobs << 12;
 constexpr size_t kOrphansAtOnce = 32;
-constexpr size_t kRefreshesAtOnce = 16;
 
 std::optional<InodeRef> InodeOfJob(const client::WorkKey& job, keys::WorkKind kind) {
   return job.kind == static_cast<uint8_t>(kind) ? keys::ParseWorkId(job.id) : std::nullopt;
@@ -35,8 +30,8 @@ Task<FsResult<bool>> DueWork::Run(FileManager::OtherJobs others) {
   pass.first_error = co_await ReleaseUnmergedOrphans();
   // What cannot be done now stays at the head of the index, so each page reaches further.
   for (uint32_t limit = kFirstPageJobs; limit <= kMaxPageJobs && !is_interrupted_;) {
-    auto reading =
-        replica_ != nullptr ? ReadLocalJobs(now, limit, &pass) : parts_.client->DueWork(now, limit);
+    auto reading = replica_ != nullptr ? replica_->RunnableJobs(now, limit)
+                                       : parts_.client->DueWork(now, limit);
     const Result<Jobs> due = co_await reading;
     KVFS_CO_RETURN_IF_ERROR(ToErrno(due.status()));
     if (others != nullptr && pass.tried < due->size()) {
@@ -51,7 +46,7 @@ Task<FsResult<bool>> DueWork::Run(FileManager::OtherJobs others) {
     if (has_worked || is_interrupted_) {
       co_return due->size() == limit && !is_interrupted_;
     }
-    KVFS_CO_ASSIGN_OR_RETURN(const size_t set_aside, co_await SetAsideWaiting(&*due));
+    const size_t set_aside = replica_ != nullptr ? SetAsideWaiting(*due) : 0;
     if (due->size() < limit) {
       break;
     }
@@ -60,42 +55,6 @@ Task<FsResult<bool>> DueWork::Run(FileManager::OtherJobs others) {
   }
   KVFS_CO_RETURN_IF_ERROR(pass.first_error);
   co_return false;
-}
-
-// A machine that returns still lists the jobs that others have done meanwhile. Doing one again
-// would cost a transaction, whose outcome stays for good in the key of a removed directory.
-Task<Result<DueWork::Jobs>> DueWork::ReadLocalJobs(int64_t now, uint32_t limit, Pass* pass) {
-  while (true) {
-    KVFS_CO_ASSIGN_OR_RETURN(Jobs jobs, co_await replica_->RunnableJobs(now, limit));
-    const std::vector<Ino> directories = TakeUnrefreshed(jobs);
-    if (directories.empty() || parts_.client->derives_tree() || is_interrupted_ ||
-        !pass->first_error.ok() || replica_->is_any_disk_full()) {
-      co_return jobs;
-    }
-    const std::function<Task<Status>(size_t)> refresh = [&](size_t i) {
-      return replica_->Refresh(keys::DirectoryPk(directories[i]));
-    };
-    const Status refreshed =
-        co_await env::ForEachConcurrently(directories.size(), kRefreshesAtOnce, refresh);
-    KeepFirst(&pass->first_error, ToErrno(refreshed));
-  }
-}
-
-std::vector<Ino> DueWork::TakeUnrefreshed(const Jobs& jobs) {
-  const uint64_t connectivity = replica_->connectivity();
-  const std::lock_guard lock(mutex_);
-  if (std::exchange(refreshed_in_, connectivity) != connectivity ||
-      refreshed_.size() > kMaxPageJobs) {
-    refreshed_.clear();
-  }
-  std::vector<Ino> directories;
-  for (const client::WorkItem& job : jobs) {
-    const auto ref = keys::ParseWorkId(job.key.id);
-    if (job.visits == Visits::kComplete && ref.has_value() && refreshed_.insert(ref->home).second) {
-      directories.push_back(ref->home);
-    }
-  }
-  return directories;
 }
 
 Task<bool> DueWork::RunFileJobs(const Jobs* jobs, Pass* pass) {
@@ -169,29 +128,19 @@ Task<bool> DueWork::IsInSync(Ino directory, Pass* pass) const {
   co_return is_in_sync;
 }
 
-Task<FsResult<size_t>> DueWork::SetAsideWaiting(const Jobs* jobs) {
+size_t DueWork::SetAsideWaiting(const Jobs& jobs) {
   size_t count = 0;
-  std::set<uint32_t> open;  // partitions with an earlier job that must be read again
-  for (const client::WorkItem& job : *jobs) {
-    const auto ref = keys::ParseWorkId(job.key.id);
-    const bool is_waiting =
-        (job.visits == Visits::kUncounted || job.visits == Visits::kAwaited) && ref.has_value() &&
-        (OrphanOfJob(job.key) ? !parts_.is_held(ref->ino) : JobRunner::WaitsForVisits(job));
-    if (is_waiting && job.visits == Visits::kUncounted) {
-      ChangeSet changes;
-      changes.AllowReserve();
-      changes.PutWork(ref->home, job.key, job.value);
-      const Errno written = co_await changes.Commit(parts_.client);
-      KVFS_CO_RETURN_IF_ERROR(written);
+  for (const client::WorkItem& job : jobs) {
+    const auto orphan = OrphanOfJob(job.key);
+    const bool is_waiting = job.visits == Visits::kAwaited &&
+                            !InodeOfJob(job.key, keys::WorkKind::kFold).has_value() &&
+                            !(orphan.has_value() && parts_.is_held(orphan->ino));
+    if (!is_waiting || !replica_->SetAside(job)) {
+      break;  // this job must be read again, and so must all later ones
     }
-    if (is_waiting && !open.contains(job.partition) && replica_ != nullptr &&
-        replica_->SetAside(job)) {
-      ++count;
-    } else {
-      open.insert(job.partition);
-    }
+    ++count;
   }
-  co_return count;
+  return count;
 }
 
 Task<void> DueWork::ReleaseUnsent(InodeRef ref, env::Scheduler* scheduler) const {

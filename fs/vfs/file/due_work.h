@@ -6,7 +6,6 @@
 #include <functional>
 #include <map>
 #include <mutex>
-#include <set>
 #include <vector>
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/orphan_reclaimer.h"
@@ -45,17 +44,13 @@ class DueWork {
     Errno first_error;
   };
 
-  Task<Result<Jobs>> ReadLocalJobs(int64_t now, uint32_t limit, Pass* pass);
-  // Returns the directories of the jobs that would run on the local replica's word alone. It
-  // returns each once until the connectivity changes.
-  std::vector<Ino> TakeUnrefreshed(const Jobs& jobs);
   // Runs the untried orphan and compaction jobs. Returns whether any got on.
   Task<bool> RunFileJobs(const Jobs* jobs, Pass* pass);
   Task<FsResult<bool>> RunFileJob(const client::WorkItem* job, Pass* pass);
   Task<bool> IsInSync(Ino directory, Pass* pass) const;
   // Sets aside the jobs that wait for an absent machine. Returns how many.
-  Task<FsResult<size_t>> SetAsideWaiting(const Jobs* jobs);
-  // Frees the chunks of orphans whose deletion cannot be merged now.
+  size_t SetAsideWaiting(const Jobs& jobs);
+  // Frees the chunks of orphans whose deletion cannot be sent now.
   Task<Errno> ReleaseUnmergedOrphans();
   // Returns false if the orphan must be looked at again.
   Task<FsResult<bool>> TryRelease(const client::LocalReplica::UnmergedJob* job);
@@ -65,8 +60,6 @@ class DueWork {
   std::atomic<bool> is_interrupted_{false};
   std::mutex mutex_;  // guards the rest
   std::vector<client::LocalReplica::UnmergedJob> unreleased_;
-  std::set<Ino> refreshed_;
-  uint64_t refreshed_in_ = 0;  // the connectivity
 };
 
 }  // namespace kvfs::fs

@@ -84,7 +84,6 @@ Task<FsResult<bool>> OrphanReclaimer::DeleteOrphan(FileState* state) {
       // Too large for one commit: a piece is cut off first, as by a truncation.
       PublishOptions options;
       options.may_use_reserve = true;
-      options.prefers_majority = true;
       std::function<void()> no_action = [] {};
       const Errno published = co_await parts_.publisher->Publish(state, &cut, options, no_action);
       if (!published.ok()) {
@@ -113,7 +112,6 @@ Task<FsResult<bool>> OrphanReclaimer::EraseItems(LoadedInode inode,
   while (true) {
     client::Commit commit;
     commit.may_use_reserve = true;
-    commit.prefers_majority = true;
     client::Txn txn;
     txn.pk = pk;
     bool is_last = true;
@@ -234,7 +232,6 @@ Task<Errno> OrphanReclaimer::EraseWork(InodeRef ref, client::WorkKey key) {
   client::Commit commit;
   commit.txns.push_back(std::move(txn));
   commit.may_use_reserve = true;
-  commit.prefers_majority = true;
   auto result = co_await client_->Submit(std::move(commit));
   co_return ToErrno(result.status);
 }

@@ -221,7 +221,6 @@ Task<Errno> Publisher::PublishTo(FileState* state, FileState* owner, const Conte
       // What an earlier truncation has left goes first, so that it cannot come back.
       PublishOptions trim_options;
       trim_options.may_use_reserve = true;
-      trim_options.prefers_majority = options.prefers_majority;
       std::function<void()> no_action = [] {};
       const Errno trimmed = co_await Publish(state, nullptr, trim_options, no_action);
       if (!trimmed.ok()) {
@@ -319,7 +318,7 @@ void Publisher::StampContent(const PublishOptions& options, pb::Inode* record) c
     record->clear_edition();
     const uint64_t appended =
         options.generation != nullptr ? PurelyAppended(*options.generation, record->size()) : 0;
-    if (appended > 0 && HasContentRules(client_)) {
+    if (appended > 0 && is_shared_) {
       const client::LocalReplica* const replica = client_->local_replica();
       const uint64_t machine = replica != nullptr ? replica->node_id() : session;
       if (client_->derives_tree()) {
@@ -356,15 +355,13 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
   }
   client::Txn txn;
   if (options->of_writer && inode.record.nlink() == 0 && inode.record.has_former_link()) {
-    // It is no duplicate any more. The resolver finds it a name.
+    // It is no duplicate any more. The resolver finds it a name; `former_link` tells it that no
+    // entry is on its way.
     inode.record.set_nlink(1);
     *inode.record.mutable_sole_link() = inode.record.former_link();
     if (!client_->derives_tree()) {
       txn.work_puts.push_back(
           LookAgainLine(state->ref, {inode.record.former_link()}, clock_->WallNanos() / 1'000'000));
-    }
-    if (!HasContentRules(client_)) {  // else it tells the resolver that no entry is on its way
-      inode.record.clear_former_link();
     }
   }
   if (options->mtime) {
@@ -407,7 +404,6 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
   commit.drops = plan->drops;
   commit.sync = options->sync;
   commit.may_use_reserve = options->may_use_reserve;
-  commit.prefers_majority = options->prefers_majority;
   const bool is_synced = commit.sync;
   auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {

@@ -19,7 +19,6 @@ struct PublishOptions {
   std::vector<HeldAttributes> attributes;  // changed after that, in order
   bool sync = false;
   bool may_use_reserve = false;
-  bool prefers_majority = false;  // as in client::Commit
   bool of_writer = false;  // a program has asked for it
   // The buffered writes that are being published. They follow their version if it loses.
   Generation* generation = nullptr;

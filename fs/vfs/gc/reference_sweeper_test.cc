@@ -112,6 +112,7 @@ TEST_F(ReferenceSweeperTest, GoesThroughAPartitionByPages) {
 }
 
 TEST_F(ReferenceSweeperTest, OfAFileThatIsNotThereLeavesWhatMayBeACloneUnderWay) {
+  Fill(kNear, "source", "a");
   Refer(1'000'000'000, {Chunks("a")});
   const Bytes published = Chunks("b");
   client::Commit commit;

@@ -40,11 +40,8 @@ Task<Errno> IgnoreFile::Refresh() {
   if (file.version == version_) {
     co_return Errno();
   }
-  // Otherwise an older machine would share what this one takes for local.
-  if (!HasContentRules(client_) || !S_ISREG(file.record.mode())) {
-    Replace({.errors = {HasContentRules(client_)
-                            ? "it is not used, because it is not a regular file"
-                            : "it needs feature level 2; run `kvfs-admin upgrade`"}});
+  if (!S_ISREG(file.record.mode())) {
+    Replace({.errors = {"it is not used, because it is not a regular file"}});
     co_return Errno();
   }
   FileBytes bytes{file.record, {}};

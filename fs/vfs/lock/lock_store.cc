@@ -45,12 +45,12 @@ Task<Status> LockStore::RefreshReplica(LockedFile* file) {
     co_await FetchRevocations();
   }
   const Bytes pk = keys::DirectoryPk(file->ref.home);
-  Status refreshed = co_await replica->Refresh(pk);
+  Status refreshed = co_await replica->RefreshLocks(pk);
   // The request may fail just before the replica finds itself offline, and answers alone.
   for (const int64_t until = now() + kReconnectMicros;
        refreshed.code() == Code::kUnavailable && now() < until;) {
     co_await env::SleepFor(env_.scheduler, options_.poll_micros);
-    refreshed = co_await replica->Refresh(pk);
+    refreshed = co_await replica->RefreshLocks(pk);
   }
   co_return refreshed;
 }
@@ -216,7 +216,6 @@ Task<Errno> LockStore::Store(LockedFile* file, LockRecord next, bool keep) {
   txn.writes.push_back(std::move(write));
   client::Commit commit;
   commit.may_use_reserve = next.locks.size() <= file->record.locks.size();
-  commit.prefers_majority = true;
   commit.txns.push_back(std::move(txn));
   const int64_t began = env_.clock->MonotonicMicros();
   const auto result = co_await client_->Submit(std::move(commit));

@@ -74,7 +74,7 @@ bool LockTable::MayRest(const LockedFile& file) const {
       !file.mine.empty() || (!file.lease.is_resting() && files.size() <= kMaxRestingFiles);
   return file.kept.is_kept() && is_worth_it &&
          file.kept.IdleTime(env.clock->MonotonicMicros()) >= options.keep_micros &&
-         PresenceNow().connectivity != 0 && HasContentRules(client);
+         PresenceNow().connectivity != 0;
 }
 
 bool LockTable::IsRenewalDue(const LockedFile& file) const {

@@ -81,15 +81,4 @@ class MajorityClient final : public ForwardingClient {
   }
 };
 
-// For work that several mounts may do at the same time: see Commit::prefers_majority.
-class PreferMajorityClient final : public ForwardingClient {
- public:
-  using ForwardingClient::ForwardingClient;
-
-  Task<CommitResult> Submit(Commit commit) override {
-    commit.prefers_majority = true;
-    return ForwardingClient::Submit(std::move(commit));
-  }
-};
-
 }  // namespace kvfs::client

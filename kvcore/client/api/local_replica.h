@@ -2,8 +2,8 @@
 // its own machine's replica, which may be behind the others, and its commits reach them later
 // (doc/design/local-first.md). Thread-safe.
 //
-// Without a majority Refresh, Release and Acquire return OK at once: as on a quorum mount, locks
-// are not exact across a network partition.
+// Without a majority RefreshLocks, Release and Acquire return OK at once: as on a quorum mount,
+// locks are not exact across a network partition.
 #pragma once
 
 #include <cstdint>
@@ -20,8 +20,8 @@ class LocalReplica {
  public:
   virtual ~LocalReplica() = default;
 
-  // Waits until reads of `pk` show everything that a majority has decided.
-  virtual Task<Status> Refresh(Bytes pk) = 0;
+  // Waits until the locks of `pk` show everything that a majority has decided.
+  virtual Task<Status> RefreshLocks(Bytes pk) = 0;
   // Waits until a majority has this machine's commits. Precedes handing a lock over. Fails with
   // kBusy if they are still on their way after `timeout_micros`.
   virtual Task<Status> Release(int64_t timeout_micros) = 0;
@@ -34,19 +34,16 @@ class LocalReplica {
   // those commits without their content; else they would count as edits that outlive the deletion.
   virtual Task<void> SkipRestOf(uint64_t ino) = 0;
 
-  // Sets the function that is called when a job arrives that is due. It must not wait. An empty one
-  // ends the calls.
-  virtual void SetJobListener(std::function<void()> listener) = 0;
   // As Client::DueWork, but without the jobs that are set aside, and with WorkItem::visits.
   virtual Task<Result<std::vector<WorkItem>>> RunnableJobs(int64_t now_millis, uint32_t limit) = 0;
-  // Leaves out a job, and the earlier ones of its partition, until a machine has visited. Returns
-  // false if the partition has changed since RunnableJobs().
+  // Leaves out a job, and all earlier ones, until a machine has visited. Returns false if an
+  // earlier one has arrived since RunnableJobs().
   virtual bool SetAside(const WorkItem& job) = 0;
   struct UnmergedJob {
     WorkKey key;
     bool is_own = false;  // written by this process
   };
-  // Returns the jobs that only the journal has so far, each once for as long as connectivity()
+  // Returns the jobs that no majority has so far, each once for as long as connectivity()
   // stays. Empty when there are no more.
   virtual Result<std::vector<UnmergedJob>> TakeUnmergedJobs() = 0;
 
@@ -56,7 +53,7 @@ class LocalReplica {
   virtual Task<void> SetBaseFinder(BaseFinder finder) = 0;
   // Whether this mount has made the inode, and no other machine has confirmed that.
   virtual bool HasNeverLeft(uint64_t ino) = 0;
-  // Whether a content that no item shows may need the reference. Only a derived tree has any.
+  // Whether a content that no item shows may need the reference.
   virtual Result<bool> IsKeptUnseen(const ChunkDrop& reference) = 0;
   // Whether reading the chunk needs no other machine.
   virtual bool HasChunk(const ChunkId& id) = 0;

@@ -1,5 +1,5 @@
 // TreeRules: how the items that a mount reads follow from the records of a journal
-// (doc/design/derived-tree.md). The filesystem implements it, and the node that stores the journal
+// (doc/design/local-first.md). The filesystem implements it, and the node that stores the journal
 // calls it, so that the store need not know what an inode is.
 //
 // A record carries *facts*, which only the rules can read. The rules keep them, and whatever else

@@ -60,7 +60,6 @@ Task<Result<pb::ReadReply>> SingleKeyClient::Query(pb::ReadRequest request, env:
   replication::Without fallback;
   fallback.available = options_.available;
   fallback.gives_up = options_.is_beside_journal;
-  fallback.merges_journals = !options_.is_beside_journal;
   fallback.router = &route;
   auto reply = co_await parts_.coordinator->Query(std::move(request), deadline, level, fallback);
   if (reply.ok() && reply->degraded() && reply->branch()) {

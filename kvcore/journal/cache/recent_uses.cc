@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/journal/log/key_view.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {

@@ -1,7 +1,7 @@
 #include "kvcore/journal/cache/thin_cache.h"
 
 #include "kvcore/base/hash.h"
-#include "kvcore/journal/log/key_view.h"
+#include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
@@ -68,15 +68,11 @@ Task<void> ThinCache::NoteCommit(const client::Commit* commit) {
 
 Task<Result<client::ScanPage>> ThinCache::ScanLocal(Bytes pk, Bytes begin, Bytes end,
                                                     uint32_t limit) {
-  if (const TreeStore* const tree = shared_.journal->tree()) {
-    const auto lock = shared_.journal->LockTree();
-    co_return shared_.journal->has_tree()
-        ? tree->Scan(pk, begin, end, limit)
-        : Status::Unavailable("this machine is copying the cluster's files");
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const Journal::LockedView locked,
-                           co_await shared_.journal->LockView(std::move(pk)));
-  co_return locked.view->Scan(begin, end, limit);
+  Journal* const journal = shared_.journal;
+  const auto lock = journal->LockTree();
+  co_return journal->is_derived() && journal->has_tree()
+      ? journal->tree()->Scan(pk, begin, end, limit)
+      : CopyingError();
 }
 
 Result<Bytes> ThinCache::LoadPins() {

@@ -83,7 +83,7 @@ Status BaseStore::Save(const pb::BaseState& next) {
 }
 
 Result<bool> BaseStore::NoteDigest(env::NodeId peer, uint64_t digest) {
-  assert(journal_->tree() != nullptr && "the row of the state says that the tree is derived");
+  assert(journal_->is_derived() && "the row of the state says that the tree is derived");
   const std::lock_guard lock(mutex_);
   const auto reported = stored_.reported().find(peer);
   if (stored_.is_retired() ||
@@ -208,7 +208,7 @@ Result<TreePlan> BaseStore::PlanTree(const Joined& joined) {
 
 Status BaseStore::Join(const std::vector<BasePart>& parts) {
   if (is_retired_ || !journal_->has_tree()) {
-    return Status::Unavailable("this machine is copying the cluster's files");
+    return CopyingError();
   }
   Joined joined;
   std::vector<replication::StoreWrite> writes;

@@ -4,8 +4,9 @@
 
 #include "kvcore/base/coding.h"
 #include "kvcore/client/commit/intent.h"
-#include "kvcore/journal/log/key_view.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/pending_item.h"
+#include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/outcome.h"

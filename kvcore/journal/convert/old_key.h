@@ -8,6 +8,7 @@
 
 #include "kvcore/proto/journal.pb.h"
 #include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/versioning/version.h"
 
 namespace kvfs::journal {
 

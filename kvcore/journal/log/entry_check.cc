@@ -19,21 +19,11 @@ Status CheckBaseRow(google::protobuf::MessageLite&& message, ByteView value) {
 
 Result<pb::PendingDrop> ParseDrop(ByteView stored) {
   pb::PendingDrop drop;
-  if (!drop.ParseFromArray(stored.data(), static_cast<int>(stored.size())) ||
-      (!drop.owner().empty() && !replication::CheckUserPk(drop.owner()).ok())) {
+  if (!drop.ParseFromArray(stored.data(), static_cast<int>(stored.size()))) {
     return Status::Corruption("malformed chunk drop in the journal");
   }
   KVFS_RETURN_IF_ERROR(CheckReference(drop.reference()));
   return drop;
-}
-
-Result<pb::Receipt> ParseReceipt(ByteView stored) {
-  pb::Receipt receipt;
-  if (!receipt.ParseFromArray(stored.data(), static_cast<int>(stored.size())) ||
-      !std::is_sorted(receipt.lacking().begin(), receipt.lacking().end())) {
-    return Status::Corruption("malformed chunk receipt in the journal");
-  }
-  return receipt;
 }
 
 Status CheckEntry(ByteView key, ByteView value) {
@@ -54,13 +44,11 @@ Status CheckEntry(ByteView key, ByteView value) {
     case Table::kTreeRow:
       return Status::Ok();  // only client::TreeRules can read it
     case Table::kHead:
-    case Table::kPruned:
+    case Table::kFloor:
       return DecodePair(value).status();
     case Table::kDrop:
     case Table::kMissing:
       return ParseDrop(value).status();
-    case Table::kReceipt:
-      return ParseReceipt(value).status();
     case Table::kUnpruned:
     case Table::kPeer:
     case Table::kTreeCopy:
@@ -74,12 +62,13 @@ Status CheckEntry(ByteView key, ByteView value) {
                  ? Status::Ok()
                  : Status::Corruption("a journal record is stored under the wrong key");
     }
-    case Table::kIndex:
     case Table::kCached:
       return pb::CachedReference().ParseFromString(Bytes(value))
                  ? Status::Ok()
                  : Status::Corruption("malformed entry in the index of the cache");
     case Table::kCacheState:
+    case Table::kIndex:
+    case Table::kReceipt:
     case Table::kState:
       return Status::Ok();
   }

@@ -10,6 +10,5 @@ Status CheckEntry(ByteView key, ByteView value);
 
 // Fails with kCorruption.
 Result<pb::PendingDrop> ParseDrop(ByteView stored);
-Result<pb::Receipt> ParseReceipt(ByteView stored);
 
 }  // namespace kvfs::journal

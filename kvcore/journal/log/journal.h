@@ -1,21 +1,18 @@
-// Journal: the records that this node holds, and the pending items that follow from them. It adds
-// each record in one batch of the local store (doc/design/local-first.md). It sends no messages.
+// Journal: the records that this node holds, and the tree that follows from them. It adds each
+// record in one batch of the local store (doc/design/local-first.md). It sends no messages.
 //
-// Borrows its parts. Thread-safe. Lock order: the write lock, partitions in ascending order,
-// chunks.
+// Borrows its parts. Thread-safe. Lock order: the write lock, chunks, the tree.
 #pragma once
 
 #include <atomic>
 #include <functional>
-#include <memory>
 #include <mutex>
-#include <set>
 #include <shared_mutex>
 #include <vector>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/journal/log/record.h"
 #include "kvcore/journal/log/tree_store.h"
-#include "kvcore/journal/log/view_cache.h"
 #include "kvcore/replication/chunks/chunk_home.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
@@ -28,17 +25,19 @@ enum class MissingChunks : uint8_t {
   kSkip,  // on a thin member
 };
 
+// The error of a node that has no current tree.
+Status CopyingError();
+
 class Journal {
  public:
   struct Parts {
-    replication::ReplicaStore* replica = nullptr;
+    replication::LocalStore* store = nullptr;
     replication::ChunkHome* chunks = nullptr;
     versioning::HybridClock* hybrid_clock = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
-    // How to derive the tree. Once it is derived, records change it directly.
-    const client::TreeRules* rules = nullptr;
-    // Told of the items that change then. `own` is the commit of this node's mount that has changed
+    const client::TreeRules* rules = nullptr;  // may be null while the journal is not enabled
+    // Told of the items that change. `own` is the commit of this node's mount that has changed
     // them, or null. It must not wait.
     std::function<void(const TreePlan&, uint64_t session, const replication::Commit* own)>
         on_items{};
@@ -47,16 +46,9 @@ class Journal {
   // The records that the journal holds.
   struct Extent {
     Frontier applied;
-    Frontier pruned;     // whose pending items are gone
     Frontier floor;      // that this node no longer offers to its peers, or never had
     uint64_t order = 0;  // Lamport clock
     uint64_t own_bytes = 0;
-  };
-
-  // A key's view, with the lock that keeps it valid.
-  struct LockedView {
-    env::AsyncMutex::Guard guard;
-    std::shared_ptr<const KeyView> view;
   };
 
   // `actor` must never have been used before. Reusing one after a restart would repeat dots if the
@@ -70,25 +62,25 @@ class Journal {
 
   uint64_t actor() const { return actor_; }
   bool is_enabled() const { return is_enabled_; }
-  // Whether the local trunk is known to contain everything that the journal lacks.
+  // False until the store is converted. No record is added before.
+  bool is_derived() const { return is_derived_; }
+  // Whether the node has caught up with a majority since it got its tree.
   bool is_complete() const { return is_complete_; }
   Extent extent() const;
   uint64_t own_bytes() const;
   uint64_t own_records() const;
   bool HasApplied(const Frontier& records) const;
-  // Returns the records that this node may have appended without having their chunks.
-  Frontier unbacked() const;
   replication::LocalStore* store() const { return store_; }
 
   // ---- Adding records ----
 
-  // Checks the commit against the views and appends it as a record of this actor. Does not sync.
-  // Fails as Client::Submit does, and like KeyView::Load.
+  // Checks the commit against the tree and appends it as a record of this actor. Does not sync.
+  // Fails as Client::Submit does.
   Task<replication::CommitResult> Append(const replication::Commit* commit,
                                          MissingChunks missing = MissingChunks::kFail,
                                          Author author = {});
   // As Append(), but only makes the record `dot` of another actor, for Apply(). It stays without an
-  // actor if the commit changes nothing. Requires a derived tree.
+  // actor if the commit changes nothing.
   Task<replication::CommitResult> Draft(const replication::Commit* commit, Author author, Dot dot,
                                         pb::Record* record);
 
@@ -97,22 +89,19 @@ class Journal {
   Task<Result<bool>> Apply(const pb::Record* record, MissingChunks missing,
                            const replication::Commit* own = nullptr);
 
-  // ---- Reading ----
+  // ---- The tree ----
 
-  // Fails like KeyView::Load.
-  Task<Result<LockedView>> LockView(Bytes pk);
-  // These two require the lock of the key's partition.
-  Result<bool> HasUnmerged(const Bytes& pk);
-  void OnTrunkChanged(const Bytes& pk);
-
-  // ---- The derived tree ----
-
-  // Null unless the tree is derived.
-  const TreeStore* tree() const { return is_derived_ ? &*tree_ : nullptr; }
+  const TreeStore* tree() const { return &tree_; }
   // Whether the key refuses all use without a majority.
   Result<bool> IsStrong(ByteView pk) const;
   // Keeps records from changing the tree. The holder must not wait.
   std::shared_lock<std::shared_mutex> LockTree() { return std::shared_lock(tree_mutex_); }
+  // Calls `read` under that lock. Fails with kUnavailable unless the tree is current.
+  template <typename Read>
+  std::invoke_result_t<Read> ReadTree(Read read) {
+    const auto lock = LockTree();
+    return is_tree_current_ ? read() : CopyingError();
+  }
   // False from DiscardTree() to AdoptTree(), also across a restart. No record is added meanwhile.
   bool has_tree() const { return has_tree_; }
   // Whether the journal also has all records that the tree holds.
@@ -126,9 +115,8 @@ class Journal {
   // Has the queue of drops looked at again.
   void NoteDrops() { ++drop_count_; }
 
-  // ---- Converting; all but the first require the write lock ----
+  // ---- Converting; these require the write lock ----
 
-  bool has_rules() const { return tree_.has_value(); }
   // As in TreeStore. `id` is new.
   Result<TreePlan> PlanImport(const std::vector<client::ItemKey>& changed,
                               const client::OldItems& before, const client::OldItems& after,
@@ -142,14 +130,8 @@ class Journal {
 
   // ---- Upkeep ----
 
-  // Deletes the key's pending items among `cks`, and its index entries `records`, as far as they
-  // are within `upto`. The local trunk must contain those records.
-  Task<Status> PruneKey(Bytes pk, const std::set<Bytes>* cks, const std::vector<Dot>* records,
-                        const Frontier* upto);
-  Task<Status> RaisePruned(Frontier pruned);
-  // If the journal lacks records of `floor`, skips them and becomes incomplete: from then on only
-  // the trunk can supply them. `order` is a Lamport time after all of them.
-  Task<Status> RaiseFloor(Frontier floor, uint64_t order);
+  // `settled` must be among the applied records.
+  Task<Status> RaiseFloor(Frontier settled);
   // Completing fails with kConflict if the floor has skipped records beyond `caught_up`.
   Task<Status> SetComplete(bool is_complete, Frontier caught_up = {});
 
@@ -164,49 +146,38 @@ class Journal {
   using Writes = std::vector<replication::StoreWrite>;
   using Guards = std::vector<env::AsyncMutex::Guard>;
 
-  Task<Guards> LockPartitions(std::vector<uint32_t> partitions);
-  // The part of Append() under the locks.
-  Status AppendLocked(const replication::Commit& commit, const std::vector<uint32_t>& partitions,
+  Result<TreePlan> PlanCommit(const replication::Commit& commit, const Author& author,
+                              pb::Record* record, replication::CommitResult* result);
+  Status AppendLocked(const replication::Commit& commit, const Author& author,
                       std::vector<replication::ChunkChange>* chunks,
                       replication::CommitResult* result);
-  Result<TreePlan> PlanForTree(const replication::Commit& commit, const Author& author,
-                               pb::Record* record, replication::CommitResult* result);
-  Status AppendToTree(const replication::Commit& commit, const Author& author,
-                      std::vector<replication::ChunkChange>* chunks,
-                      replication::CommitResult* result);
-  Status ApplyToTree(const pb::Record& record, const replication::Commit* own,
-                     std::vector<replication::ChunkChange>* chunks, Writes writes);
   // Call it after each change of the tree.
   void NotePlan(const TreePlan& plan);
   Status LoadStrongKeys();
-  Status StoreWithTree(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
-                       TreePlan* plan, const replication::ApplyOptions& options);
   // Returns the next record of this actor, without changes.
   pb::Record NewRecord() const { return NewRecord({actor_, own_records() + 1}); }
   pb::Record NewRecord(const Dot& dot) const;
   // Sets the sizes of a new record, or fails if it is too large.
   Status Measure(uint64_t chunk_bytes, pb::Record* record) const;
-  // The part of RaiseFloor() under the lock. It adds to `writes`, and applies them. With
-  // `has_effects`, the store has what the skipped records did, so the journal stays complete.
+  // Skips the records of `floor` that the journal lacks; `order` is a Lamport time after them. The
+  // journal is then incomplete, unless it `has_effects`. It adds to `writes`, and applies them.
   Status RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes writes,
                           bool has_effects = false);
-  // Adds the commit's chunk references to `record`. `seen` is the state of the owner's trunk.
-  Status AddReferences(const replication::Commit& commit, const replication::PkState& seen,
-                       pb::Record* record, uint64_t* new_bytes);
-  // Completes `writes`, which hold the record's pending items, and applies them.
+  // Adds the commit's chunk references to `record`.
+  Status AddReferences(const replication::Commit& commit, pb::Record* record, uint64_t* new_bytes);
+  // Applies the record, its chunks and the plan's writes in one batch.
   Status Store(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
-               Writes writes, const replication::ApplyOptions& options);
+               TreePlan* plan, const replication::ApplyOptions& options);
 
   const uint64_t actor_;
   const Parts parts_;
   replication::LocalStore* const store_;
-  ViewCache views_;
   std::atomic<bool> is_enabled_{false};
   std::atomic<bool> is_complete_{false};
   std::atomic<uint64_t> drop_count_{0};
   std::atomic<uint64_t> missing_count_{0};
 
-  std::optional<TreeStore> tree_;
+  const TreeStore tree_;
   std::atomic<bool> is_derived_{false};
   std::atomic<bool> may_have_strong_keys_{false};
   std::shared_mutex tree_mutex_;
@@ -220,7 +191,6 @@ class Journal {
   // Changing extent_ requires both this and write_lock_; reading it requires either.
   mutable std::mutex mutex_;
   Extent extent_;
-  Frontier unbacked_;
 };
 
 }  // namespace kvfs::journal

@@ -1,27 +1,16 @@
-// Journal: what records, copies and the conversion do to a derived tree.
+// Journal: what copies and the conversion do to the tree.
 #include <cassert>
 
 #include "kvcore/journal/log/journal.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/journal/log/record_cursor.h"
-#include "kvcore/journal/log/record_plan.h"
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
-namespace {
-
-Status CopyingError() { return Status::Unavailable("this machine is copying the cluster's files"); }
-
-bool ChangesNothing(const pb::Record& record) {
-  return record.facts().empty() && record.keys().empty() && record.puts().empty() &&
-         record.drops().empty();
-}
-
-}  // namespace
 
 Status Journal::LoadStrongKeys() {
-  KVFS_ASSIGN_OR_RETURN(const client::ScanPage page, tree_->Scan(kStrongKeysPk, {}, {}, 0));
+  KVFS_ASSIGN_OR_RETURN(const client::ScanPage page, tree_.Scan(kStrongKeysPk, {}, {}, 0));
   may_have_strong_keys_ = page.more;
   return Status::Ok();
 }
@@ -39,81 +28,6 @@ void Journal::NotePlan(const TreePlan& plan) {
   if (strong != plan.items.end() && strong->first.first == kStrongKeysPk) {
     may_have_strong_keys_ = true;
   }
-}
-
-// ---- Records ----
-
-Result<TreePlan> Journal::PlanForTree(const replication::Commit& commit, const Author& author,
-                                      pb::Record* record, replication::CommitResult* result) {
-  if (!is_tree_current_) {
-    return CopyingError();
-  }
-  record->set_session(author.session);
-  KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_->PlanCommit(commit.txns, record, result));
-  KVFS_RETURN_IF_ERROR(tree_->CheckRealm(plan, author.realm));
-  uint64_t chunk_bytes = 0;
-  KVFS_RETURN_IF_ERROR(AddReferences(commit, replication::PkState(), record, &chunk_bytes));
-  if (record->facts().empty() && !commit.txns.empty() && commit.txns[0].writes.empty() &&
-      commit.txns[0].work_erases.empty() && commit.txns[0].work_puts.empty()) {
-    GuardDrops(commit.txns[0], record);
-  }
-  KVFS_RETURN_IF_ERROR(Measure(chunk_bytes, record));
-  return plan;
-}
-
-Status Journal::AppendToTree(const replication::Commit& commit, const Author& author,
-                             std::vector<replication::ChunkChange>* chunks,
-                             replication::CommitResult* result) {
-  pb::Record record = NewRecord();
-  KVFS_ASSIGN_OR_RETURN(TreePlan plan, PlanForTree(commit, author, &record, result));
-  if (ChangesNothing(record)) {
-    return Status::Ok();
-  }
-  KVFS_RETURN_IF_ERROR(
-      StoreWithTree(record, chunks, &plan,
-                    {.will_sync = commit.sync, .may_use_reserve = commit.may_use_reserve}));
-  parts_.on_items(plan, author.session, author.session == 0 ? &commit : nullptr);
-  return Status::Ok();
-}
-
-Task<replication::CommitResult> Journal::Draft(const replication::Commit* commit, Author author,
-                                               Dot dot, pb::Record* record) {
-  assert(is_derived_ && dot.epoch != actor_);
-  const auto guard = co_await write_lock_.Lock();
-  replication::CommitResult result;
-  *record = NewRecord(dot);
-  result.status = PlanForTree(*commit, author, record, &result).status();
-  record->set_bytes(0);  // they would count towards this node's own backlog
-  record->set_total_bytes(0);
-  if (ChangesNothing(*record)) {
-    record->Clear();
-  }
-  co_return result;
-}
-
-Status Journal::ApplyToTree(const pb::Record& record, const replication::Commit* own,
-                            std::vector<replication::ChunkChange>* chunks, Writes writes) {
-  if (!has_tree_) {
-    return CopyingError();
-  }
-  TreePlan plan;
-  if (!Has(copied_, DotOf(record))) {
-    KVFS_ASSIGN_OR_RETURN(plan, tree_->PlanRecord(record));
-  }
-  std::ranges::move(writes, std::back_inserter(plan.writes));
-  KVFS_RETURN_IF_ERROR(StoreWithTree(record, chunks, &plan, {}));
-  is_tree_current_ = CoversAll(extent_.applied, copied_);
-  parts_.on_items(plan, record.session(), own);
-  return Status::Ok();
-}
-
-Status Journal::StoreWithTree(const pb::Record& record,
-                              std::vector<replication::ChunkChange>* chunks, TreePlan* plan,
-                              const replication::ApplyOptions& options) {
-  const std::unique_lock lock(tree_mutex_);
-  KVFS_RETURN_IF_ERROR(Store(record, chunks, std::move(plan->writes), options));
-  NotePlan(*plan);
-  return Status::Ok();
 }
 
 // ---- Copies ----
@@ -136,7 +50,7 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
     if (!record.has_value()) {
       break;
     }
-    KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_->PlanRecord(*record));
+    KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRecord(*record));
     KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
   }
   KVFS_RETURN_IF_ERROR(LoadStrongKeys());
@@ -157,7 +71,7 @@ Result<TreePlan> Journal::PlanImport(const std::vector<client::ItemKey>& changed
                                      const client::OldItems& before, const client::OldItems& after,
                                      uint64_t id) const {
   const client::RecordId as{{id, 1}, parts_.hybrid_clock->Now(parts_.clock->WallNanos())};
-  return tree_->PlanImport(changed, before, after, as);
+  return tree_.PlanImport(changed, before, after, as);
 }
 
 Status Journal::ApplyImport(TreePlan plan) {
@@ -173,7 +87,7 @@ Status Journal::ApplyImport(TreePlan plan) {
 }
 
 Status Journal::BeginDeriving(std::vector<replication::StoreWrite> writes) {
-  assert(has_rules() && !is_derived_);
+  assert(!is_derived_);
   KVFS_RETURN_IF_ERROR(LoadStrongKeys());
   writes.push_back(replication::WriteOf(TablePrefix(Table::kUnstashing), std::nullopt));
   KVFS_RETURN_IF_ERROR(RaiseFloorLocked(extent().applied, 0, std::move(writes)));

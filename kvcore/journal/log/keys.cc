@@ -30,13 +30,6 @@ Bytes RecordKey(const Dot& dot) {
   return key;
 }
 
-Bytes IndexKey(ByteView pk, const Dot& dot) {
-  Bytes key = PkKey(Table::kIndex, pk);
-  PutBigEndian64(&key, dot.epoch);
-  PutBigEndian64(&key, dot.counter);
-  return key;
-}
-
 // The birth directory comes first, so that the drops of one directory are adjacent.
 Bytes ReferenceKey(Table table, const replication::ChunkId& id, const replication::ChunkRef& ref) {
   Bytes key = NumberKey(table, ref.home);

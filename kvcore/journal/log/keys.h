@@ -12,19 +12,15 @@ namespace kvfs::journal {
 enum class Table : char {
   kHead = 'a',        // actor -> its last record here
   kBaseItem = 'b',    // pk, ck -> pb::BaseItem
-  kReceipt = 'c',     // node -> pb::Receipt
   kDrop = 'd',        // reference, chunk -> pb::PendingDrop
   kBaseState = 'e',   // pb::BaseState; exists once the tree is derived
-  kPruned = 'f',      // actor -> how far its records are pruned, and its floor
+  kFloor = 'f',       // actor -> a number that only 0.4 and earlier read, and its floor
   kBaseKey = 'g',     // pk -> pb::BaseKey
-  kUnpruned = 'h',    // pk -> frontier of its unpruned records
-  kIndex = 'i',       // pk, actor, counter of each unpruned record -> nothing
   kContentJob = 'j',  // inode, actor, counter -> pb::ContentJob
   kCached = 'k',      // reference, chunk -> pb::CachedReference, on a thin member
   kCacheState = 'l',  // a CacheState -> its value
   kMissing = 'm',     // reference, chunk -> pb::PendingDrop of a chunk that is still to be fetched
   kPeer = 'n',        // node -> frontier that it last reported as durable
-  kPending = 'p',     // pk, ck -> PendingItem
   kTreeCopy = 'q',    // the records that a copied tree holds; empty while it is being copied
   kRecord = 'r',      // actor, counter -> pb::Record
   kState = 's',       // exists once the journal is enabled
@@ -32,6 +28,12 @@ enum class Table : char {
   kUnstashing = 'u',  // the frontier up to which stashed records are being applied
   kTreeRow = 'v',     // a key of client::TreeRules -> its value
   kTreeJob = 'w',     // due, kind, id, pk, length of pk -> versioned value
+
+  // From before the conversion, which reads and erases them.
+  kReceipt = 'c',   // node -> which chunks it holds
+  kUnpruned = 'h',  // pk -> frontier of the records with pending items
+  kIndex = 'i',     // pk, actor, counter of each of those -> nothing
+  kPending = 'p',   // pk, ck -> PendingItem
 };
 
 // This and a client's session are the key of a derived tree that lists its unfinished operations.
@@ -59,14 +61,13 @@ Bytes NumberKey(Table table, uint64_t number);
 Bytes PkKey(Table table, ByteView pk);
 
 Bytes RecordKey(const Dot& dot);
-Bytes IndexKey(ByteView pk, const Dot& dot);
 // For the tables whose keys are a chunk reference.
 Bytes ReferenceKey(Table table, const replication::ChunkId& id, const replication::ChunkRef& ref);
 
 // Returns the number in the last eight bytes of a key. Fails with kCorruption if it is too short.
 Result<uint64_t> LastNumberOf(ByteView key);
 
-// The values of kHead and kPruned: two numbers. Decoding fails with kCorruption.
+// The values of kHead and kFloor: two numbers. Decoding fails with kCorruption.
 Bytes EncodePair(uint64_t first, uint64_t second);
 Result<std::pair<uint64_t, uint64_t>> DecodePair(ByteView value);
 

@@ -31,21 +31,6 @@ Result<PendingItem> DecodePending(ByteView stored) {
   return item;
 }
 
-void ApplyChange(const pb::Record& record, const Frontier& deps, const pb::KeyChange& key,
-                 const pb::ItemChange& change, PendingItem* item) {
-  const Dot dot = DotOf(record);
-  const versioning::Context replaced = ContextOf(change);
-  versioning::VersionedValue& value = item->value;
-  // The author has seen all of `deps`, also the writes that its trunk had since erased.
-  std::erase_if(value.siblings, [&](const Sibling& one) {
-    return one.dot.epoch == dot.epoch || Has(deps, one.dot) || Covers(replaced, one.dot);
-  });
-  const auto at = std::ranges::lower_bound(value.siblings, dot, {}, &Sibling::dot);
-  value.siblings.insert(at, SiblingOf(record, change));
-  value.context = versioning::Join(versioning::Join(replaced, value.context), {dot});
-  item->seen = std::max(item->seen, replication::FromProto(key.seen()));
-}
-
 std::vector<Sibling> VisibleSiblings(versioning::VersionedValue trunk,
                                      const replication::PkState& state, const Frontier& merged,
                                      PendingItem pending) {
@@ -68,11 +53,6 @@ std::vector<Sibling> VisibleSiblings(versioning::VersionedValue trunk,
   }
   std::ranges::sort(visible, {}, &Sibling::dot);
   return visible;
-}
-
-bool IsCoveredBy(const PendingItem& item, const Frontier& records) {
-  return std::ranges::all_of(item.value.siblings,
-                             [&](const Sibling& one) { return Has(records, one.dot); });
 }
 
 }  // namespace kvfs::journal

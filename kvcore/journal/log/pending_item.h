@@ -1,5 +1,6 @@
-// PendingItem: what the unpruned records have done to one item, and how that looks on top of the
-// trunk (doc/design/local-first.md). Values and pure functions.
+// PendingItem: what the unmerged records of a store that is not converted yet have done to one
+// item, and how that looks on top of the trunk (doc/design/converting.md). Values and pure
+// functions.
 #pragma once
 
 #include <vector>
@@ -21,17 +22,10 @@ Bytes EncodePending(const PendingItem& item);
 // Fails with kCorruption.
 Result<PendingItem> DecodePending(ByteView stored);
 
-// Applies one change of `record`. `deps` are the record's.
-void ApplyChange(const pb::Record& record, const Frontier& deps, const pb::KeyChange& key,
-                 const pb::ItemChange& change, PendingItem* item);
-
 // Returns the values that users see, ordered by dot. `trunk` is the item in the local copy of the
 // trunk, which is in `state` and has merged the records `merged`.
 std::vector<versioning::Sibling> VisibleSiblings(versioning::VersionedValue trunk,
                                                  const replication::PkState& state,
                                                  const Frontier& merged, PendingItem pending);
-
-// Returns whether all writes that the item holds are among `records`.
-bool IsCoveredBy(const PendingItem& item, const Frontier& records);
 
 }  // namespace kvfs::journal

@@ -61,9 +61,6 @@ Status CheckRecord(const pb::Record& record) {
       record.order() > kMaxCounter || !IsValidVector(record.deps(), DotOf(record))) {
     return MalformedRecord("invalid counters");
   }
-  if (!record.owner().empty() && !replication::CheckUserPk(record.owner()).ok()) {
-    return MalformedRecord("invalid partition key");
-  }
   ByteView previous;
   for (const pb::KeyChange& key : record.keys()) {
     KVFS_RETURN_IF_ERROR(CheckKeyChange(key, DotOf(record)));
@@ -105,19 +102,6 @@ pb::Reference ToReference(const replication::ChunkDrop& chunk) {
   reference.set_id(Bytes(AsBytes(chunk.id)));
   *reference.mutable_ref() = replication::ToProto(chunk.ref);
   return reference;
-}
-
-versioning::Context ContextOf(const pb::ItemChange& change) {
-  versioning::Context context;
-  context.reserve(static_cast<size_t>(change.context_size()) + 1);
-  for (const auto& one : change.context()) {
-    context.push_back({one.actor(), one.count()});
-  }
-  return context;
-}
-
-versioning::Sibling SiblingOf(const pb::Record& record, const pb::ItemChange& change) {
-  return {DotOf(record), record.time(), change.erase(), change.value()};
 }
 
 }  // namespace kvfs::journal

@@ -24,8 +24,4 @@ replication::ChunkId IdOf(const pb::Reference& reference);
 replication::ChunkRef RefOf(const pb::Reference& reference);
 pb::Reference ToReference(const replication::ChunkDrop& chunk);
 
-versioning::Context ContextOf(const pb::ItemChange& change);
-// Returns the version that the change writes: a value or a tombstone.
-versioning::Sibling SiblingOf(const pb::Record& record, const pb::ItemChange& change);
-
 }  // namespace kvfs::journal

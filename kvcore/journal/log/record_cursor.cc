@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
 
@@ -11,14 +12,16 @@ Result<pb::Record> ReadRecord(replication::LocalStore* store, const Dot& dot) {
   return ParseRecord(stored);
 }
 
+Result<Counts> ReadFrontier(replication::LocalStore* store, ByteView key) {
+  KVFS_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(store).Read(key));
+  return stored.has_value() ? replication::DecodeCounts(*stored) : Counts();
+}
+
 RecordCursor::RecordCursor(replication::LocalStore* store, const Frontier& after,
-                           const Frontier& upto, ByteView pk)
-    : store_(store), uses_index_(!pk.empty()) {
-  const auto key = [&](const Dot& dot) { return uses_index_ ? IndexKey(pk, dot) : RecordKey(dot); };
+                           const Frontier& upto) {
   for (const auto& [actor, last] : Ahead(upto, after)) {
-    Run& run = runs_.emplace_back();
-    run.actor = actor;
-    run.keys = store->Scan(key({actor, CountOf(after, actor) + 1}), key({actor, last}) + '\0');
+    runs_.emplace_back().keys =
+        store->Scan(RecordKey({actor, CountOf(after, actor) + 1}), RecordKey({actor, last}) + '\0');
   }
 }
 
@@ -26,12 +29,7 @@ Status RecordCursor::Fill(Run* run) {
   if (run->head.has_value() || !run->keys->Valid()) {
     return run->keys->status();
   }
-  if (uses_index_) {
-    KVFS_ASSIGN_OR_RETURN(const uint64_t counter, LastNumberOf(run->keys->key()));
-    KVFS_ASSIGN_OR_RETURN(run->head, ReadRecord(store_, {run->actor, counter}));
-  } else {
-    KVFS_ASSIGN_OR_RETURN(run->head, ParseRecord(run->keys->value()));
-  }
+  KVFS_ASSIGN_OR_RETURN(run->head, ParseRecord(run->keys->value()));
   run->keys->Next();
   return Status::Ok();
 }

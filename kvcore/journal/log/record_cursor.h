@@ -13,10 +13,8 @@ namespace kvfs::journal {
 
 class RecordCursor {
  public:
-  // Covers the records that are in `upto` and not in `after`. With a `pk`, only those that change
-  // that key and are not pruned.
-  RecordCursor(replication::LocalStore* store, const Frontier& after, const Frontier& upto,
-               ByteView pk = {});
+  // Covers the records that are in `upto` and not in `after`.
+  RecordCursor(replication::LocalStore* store, const Frontier& after, const Frontier& upto);
 
   // Returns nullopt after the last record.
   Result<std::optional<pb::Record>> Next();
@@ -24,18 +22,17 @@ class RecordCursor {
  private:
   // The remaining records of one actor.
   struct Run {
-    uint64_t actor = 0;
     std::unique_ptr<replication::StoreIterator> keys;
     std::optional<pb::Record> head;
   };
 
-  Status Fill(Run* run);
+  static Status Fill(Run* run);
 
-  replication::LocalStore* const store_;
-  const bool uses_index_;
   std::vector<Run> runs_;
 };
 
 Result<pb::Record> ReadRecord(replication::LocalStore* store, const Dot& dot);
+// Reads a stored frontier; an absent one is empty.
+Result<Counts> ReadFrontier(replication::LocalStore* store, ByteView key);
 
 }  // namespace kvfs::journal

@@ -93,6 +93,8 @@ void PlanPlainItem(const Bytes& pk, const Bytes& ck, std::vector<Sibling> siblin
                    TreePlan* plan) {
   if (!IsJobCk(ck)) {
     plan->items[{pk, ck}] = siblings.empty() ? std::nullopt : std::optional(siblings.back().value);
+  } else if (const auto job = replication::DecodePkWorkCk(ck); job.ok() && !siblings.empty()) {
+    plan->first_job_millis = std::min(plan->first_job_millis, job->due_millis);
   }
   plan->writes.push_back(
       replication::WriteOf(TreeKey(pk, ck), EncodeSiblings(std::move(siblings))));
@@ -191,9 +193,12 @@ Result<client::ScanPage> TreeStore::Scan(ByteView pk, ByteView begin, ByteView e
   return page;
 }
 
-Result<std::vector<client::WorkItem>> TreeStore::DueWork(int64_t now_millis, uint32_t limit) const {
+Result<std::vector<client::WorkItem>> TreeStore::DueWork(
+    int64_t now_millis, uint32_t limit, const std::optional<client::WorkKey>& after) const {
   const Bytes prefix = TablePrefix(Table::kTreeJob);
-  const auto rows = store_->Scan(prefix, replication::PrefixEnd(prefix));
+  const Bytes begin =
+      after.has_value() ? replication::PrefixEnd(prefix + replication::WorkCk(*after)) : prefix;
+  const auto rows = store_->Scan(begin, replication::PrefixEnd(prefix));
   std::vector<client::WorkItem> due;
   for (; rows->Valid() && due.size() < limit; rows->Next()) {
     KVFS_ASSIGN_OR_RETURN(client::WorkKey key, JobOfKey(rows->key()));

@@ -1,4 +1,4 @@
-// TreeStore: the items of a node whose tree is derived (doc/design/derived-tree.md). It reads them,
+// TreeStore: the items of a node whose tree is derived (doc/design/local-first.md). It reads them,
 // and plans the writes by which a record changes them; the caller applies those in one batch.
 //
 // Borrows its parts. Thread-safe, but nothing else may change the tree between a plan and its
@@ -19,6 +19,7 @@ struct TreePlan {
   // The items that change, with one of their new values. Jobs are left out.
   std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;
   bool has_content_jobs = false;
+  int64_t first_job_millis = INT64_MAX;  // when the earliest of the new jobs is due
 };
 
 // Returns the write that leaves a content job for a file. `record` tells the jobs of one file
@@ -54,7 +55,8 @@ class TreeStore {
   // As in Client.
   Result<std::optional<client::Item>> Get(ByteView pk, ByteView ck) const;
   Result<client::ScanPage> Scan(ByteView pk, ByteView begin, ByteView end, uint32_t limit) const;
-  Result<std::vector<client::WorkItem>> DueWork(int64_t now_millis, uint32_t limit) const;
+  Result<std::vector<client::WorkItem>> DueWork(
+      int64_t now_millis, uint32_t limit, const std::optional<client::WorkKey>& after = {}) const;
   Result<int64_t> NextWorkDue(int64_t after_millis) const;
 
   // Checks the preconditions and adds the changes to `record`, which has its dot and time. Fails

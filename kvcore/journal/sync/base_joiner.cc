@@ -33,7 +33,7 @@ Task<Status> BaseJoiner::Meet(env::NodeId peer, pb::BaseState state, uint64_t or
     co_return co_await CopyOrRetire(peer, state.digest(), order);
   }
   if (!shared_.journal->has_tree()) {
-    co_return Status::Unavailable("this machine is copying the cluster's files");
+    co_return CopyingError();
   }
   if (shared_.base->is_retired() || shared_.base->state().digest() == state.digest()) {
     co_return Status::Ok();

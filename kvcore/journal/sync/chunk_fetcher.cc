@@ -142,9 +142,6 @@ Task<Result<pb::ChunkData>> ChunkFetcher::AskFor(const pb::Reference* put, Sourc
   Bytes body = put->SerializeAsString();
   const Result<Bytes> answer = co_await shared_.peers->Call(
       source.peer, replication::Method::kJournalChunk, std::move(body), source.timeout_micros);
-  if (answer.status().code() == Code::kInvalidArgument) {
-    co_return pb::ChunkData();  // the peer's release does not know the method
-  }
   KVFS_CO_ASSIGN_OR_RETURN(auto reply, ParseMessage<pb::FetchReply>(answer));
   KVFS_CO_RETURN_IF_ERROR(ReplyHistory().Unpack(&reply));
   co_return reply.chunks().empty() ? pb::ChunkData() : std::move(*reply.mutable_chunks(0));

@@ -17,18 +17,17 @@ std::string MebibytesOf(uint64_t bytes) { return std::to_string((bytes >> 20) + 
 
 }  // namespace
 
-bool Converter::IsWanted() const {
-  return shared_.journal->has_rules() && shared_.journal->is_enabled() &&
-         shared_.journal->tree() == nullptr &&
-         shared_.unwatched_peers->feature_level() >= replication::kDerivedTreeLevel;
-}
-
 bool Converter::IsAgreed() const {
   const auto members = shared_.members->Get();
   return shared_.is_member() && shared_.journal->has_tree() &&
          std::ranges::all_of(members->electorate.homes, [this](env::NodeId node) {
            return node == shared_.self() || shared_.base->IsSharedWith(node);
          });
+}
+
+Status Converter::failure() const {
+  const std::lock_guard lock(mutex_);
+  return failure_;
 }
 
 void Converter::Log(const std::string& line) const {
@@ -38,12 +37,10 @@ void Converter::Log(const std::string& line) const {
 }
 
 Task<void> Converter::Run() {
-  const std::function<bool()> is_wanted = [this] { return IsWanted(); };
   const std::function<bool()> may_retire = [this] {
     return shared_.base->is_retired() || IsAgreed();
   };
-  if (shared_.journal->tree() == nullptr) {
-    (void)co_await shared_.changed->Await(is_wanted, env::kUntilWoken);
+  if (!shared_.journal->is_derived()) {
     (void)co_await Insist(&kConvertJob, &Converter::Convert);
   }
   while (!shared_.base->is_retired() && !shared_.is_closing()) {
@@ -60,12 +57,16 @@ Task<bool> Converter::Insist(const env::JobKind* kind, Task<Status> (Converter::
   while (!shared_.is_closing()) {
     const Status status = co_await (this->*step)();
     job.Report(status, kRetryConvertMicros);
-    has_failed_ = !status.ok() && status.code() != Code::kUnavailable;
+    const bool has_failed = !status.ok() && status.code() != Code::kUnavailable;
+    {
+      const std::lock_guard lock(mutex_);
+      failure_ = has_failed ? status : Status::Ok();
+    }
     shared_.changed->Notify();
     if (status.ok()) {
       co_return true;
     }
-    (void)co_await shared_.Sleep(has_failed_ ? kRetryConvertMicros : kRetryConvertMicros / 20);
+    (void)co_await shared_.Sleep(has_failed ? kRetryConvertMicros : kRetryConvertMicros / 20);
     co_await shared_.AwaitEvent(job.Patience());
   }
   co_return false;
@@ -73,40 +74,31 @@ Task<bool> Converter::Insist(const env::JobKind* kind, Task<Status> (Converter::
 
 // ---- Converting ----
 
-Task<Result<OldKeys>> Converter::ListKeys() {
-  OldKeys keys;
-  // A merge moves items into the trunk before it erases them elsewhere.
-  KVFS_CO_RETURN_IF_ERROR(ListUnmergedKeys(shared_.journal->store(), &keys));
-  for (uint32_t partition = 0; partition < shared_.members->partition_count(); ++partition) {
-    const size_t before = keys.pks.size();
-    KVFS_CO_RETURN_IF_ERROR(ListTrunkKeys(shared_.replica, partition, &keys));
-    if (keys.pks.size() > before) {
-      co_await env::SleepFor(shared_.scheduler, 0);
-    }
-  }
-  co_return keys;
-}
-
 // The base, the facts and the items are each about as large as the old items.
-Status Converter::CheckSpace(uint64_t old_bytes) const {
-  KVFS_ASSIGN_OR_RETURN(const auto space, shared_.journal->store()->GetSpace());
-  const uint64_t needed = 3 * old_bytes;
-  return space.available_bytes >= needed
-             ? Status::Ok()
-             : Status::NoSpace("converting needs " + MebibytesOf(needed) + " for a while, and " +
-                               MebibytesOf(space.available_bytes) +
-                               " are free at most; free some space on the disk");
+Task<Status> Converter::CheckSpace() {
+  if (has_space_) {
+    co_return Status::Ok();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const OldKeys keys, co_await parts_.trunk->ListOldKeys());
+  KVFS_CO_ASSIGN_OR_RETURN(const auto space, shared_.journal->store()->GetSpace());
+  const uint64_t needed = 3 * keys.bytes;
+  if (space.available_bytes < needed) {
+    co_return Status::NoSpace("converting the store to feature level 3 needs " +
+                              MebibytesOf(needed) + " for a while, and " +
+                              MebibytesOf(space.available_bytes) +
+                              " are free at most; free some space on the disk");
+  }
+  has_space_ = true;
+  co_return Status::Ok();
 }
 
 Task<Status> Converter::Convert() {
-  if (!shared_.unwatched_peers->derives_tree() || total_ == 0) {
-    KVFS_CO_ASSIGN_OR_RETURN(const OldKeys estimate, co_await ListKeys());
-    KVFS_CO_RETURN_IF_ERROR(CheckSpace(estimate.bytes));
-  }
-  co_await parts_.close_trunk();
+  const Status fits = co_await CheckSpace();
+  KVFS_CO_RETURN_IF_ERROR(fits);
+  co_await parts_.trunk->CloseToFiles();
   {
     const auto guard = co_await shared_.journal->LockWrites();
-    KVFS_CO_ASSIGN_OR_RETURN(const OldKeys keys, co_await ListKeys());
+    KVFS_CO_ASSIGN_OR_RETURN(const OldKeys keys, co_await parts_.trunk->ListOldKeys());
     const Status converted = co_await ConvertKeys(&keys);
     KVFS_CO_RETURN_IF_ERROR(converted);
     // Peers build on what they are told of the base, so the switch must find it on the disk.
@@ -133,9 +125,7 @@ Task<Status> Converter::ConvertKeys(const OldKeys* keys) {
   std::vector<BasePart> parts;
   size_t items = 0;
   for (const Bytes& pk : keys->pks) {
-    auto guard = co_await shared_.replica->Lock(shared_.replica->PartitionOfKey(pk));
-    KVFS_CO_ASSIGN_OR_RETURN(OldKey old, OldKey::Open(shared_.replica, pk));
-    guard = {};
+    KVFS_CO_ASSIGN_OR_RETURN(OldKey old, co_await parts_.trunk->OpenOldKey(pk));
     KVFS_CO_ASSIGN_OR_RETURN(const pb::BaseKey known, shared_.base->KeyOf(pk));
     for (bool has_more = HasNewsFor(old.key(), known); has_more;) {
       KVFS_CO_ASSIGN_OR_RETURN(parts.emplace_back(), old.Next(kConvertedItemsPerBatch));
@@ -197,13 +187,12 @@ Task<Status> Converter::EraseOldItems() {
     const Status erased = co_await EraseTable(table);
     KVFS_CO_RETURN_IF_ERROR(erased);
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const OldKeys keys, co_await ListKeys());
+  KVFS_CO_ASSIGN_OR_RETURN(const OldKeys keys, co_await parts_.trunk->ListOldKeys());
   for (auto pk = keys.pks.begin(); pk != keys.pks.end() && !shared_.is_closing();) {
     co_await env::SleepFor(shared_.scheduler, 0);
     const Status admitted = co_await replication::AdmitEvenIfFull(shared_.journal->store(), 4096);
     KVFS_CO_RETURN_IF_ERROR(admitted);
-    const auto guard = co_await shared_.replica->Lock(shared_.replica->PartitionOfKey(*pk));
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_done, EraseSomeOldItems(shared_.replica, *pk));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_done, co_await parts_.trunk->EraseSomeOldItems(*pk));
     std::advance(pk, is_done ? 1 : 0);
   }
   co_return shared_.is_closing() ? Status::Ok() : shared_.base->MarkErased();

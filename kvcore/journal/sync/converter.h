@@ -7,11 +7,12 @@
 
 #include <atomic>
 #include <functional>
+#include <mutex>
 #include <string>
 
 #include "kvcore/journal/convert/base_store.h"
 #include "kvcore/journal/sync/log_syncer.h"
-#include "kvcore/journal/sync/shared.h"
+#include "kvcore/journal/sync/trunk.h"
 
 namespace kvfs::journal {
 
@@ -19,8 +20,7 @@ class Converter {
  public:
   struct Parts {
     LogSyncer* syncer = nullptr;
-    // Makes this node refuse transactions on the old items. Returns when none is running.
-    std::function<Task<void>()> close_trunk;
+    Trunk* trunk = nullptr;
     std::function<void()> on_converted;           // must not wait
     std::function<void(const std::string&)> log;  // may be empty
   };
@@ -31,20 +31,19 @@ class Converter {
 
   Converter(const Shared& shared, Parts parts) : shared_(shared), parts_(std::move(parts)) {}
 
+  // Fails with kNoSpace if the conversion would not fit on the disk. It changes nothing.
+  Task<Status> CheckSpace();
   // Returns when nothing is left to do, or the node stops.
   Task<void> Run();
 
-  // Whether the store is about to be converted. It is not while the last attempt has failed.
-  bool is_due() const { return IsWanted() && !has_failed_; }
+  // Returns why the last attempt has failed, unless waiting will mend that.
+  Status failure() const;
   Progress progress() const { return {.done = done_, .total = total_}; }
 
  private:
-  bool IsWanted() const;
   bool IsAgreed() const;
   // Repeats `step` until it succeeds. Returns false if the node stops.
   Task<bool> Insist(const env::JobKind* kind, Task<Status> (Converter::*step)());
-  Task<Result<OldKeys>> ListKeys();
-  Status CheckSpace(uint64_t old_bytes) const;
   Task<Status> Convert();
   Task<Status> ConvertKeys(const OldKeys* keys);
   Task<Status> JoinParts(std::vector<BasePart>* parts);
@@ -55,7 +54,9 @@ class Converter {
 
   const Shared shared_;
   const Parts parts_;
-  std::atomic<bool> has_failed_{false};
+  mutable std::mutex mutex_;  // guards failure_
+  Status failure_;
+  std::atomic<bool> has_space_{false};
   std::atomic<uint64_t> done_{0};
   std::atomic<uint64_t> total_{0};
 };

@@ -5,60 +5,59 @@
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
-namespace {
 
-replication::Visits VisitsOf(const Dot& write, const Journal::Extent& extent) {
-  if (CountOf(extent.applied, write.epoch) == 0) {
-    return replication::Visits::kUncounted;
+// A job may forget things once its record is settled: no concurrent change can arrive any more.
+Result<std::vector<client::WorkItem>> JobIndex::Due(
+    int64_t now_millis, uint32_t limit, const std::optional<client::WorkKey>& after) const {
+  Journal* const journal = shared_.journal;
+  const bool awaits_bases = shared_.awaits_bases();
+  const Frontier settled = shared_.progress->Own(Stage::kFloor);
+  KVFS_ASSIGN_OR_RETURN(std::vector<client::WorkItem> jobs, journal->ReadTree([&] {
+    return journal->tree()->DueWork(now_millis, limit, after);
+  }));
+  const Frontier applied = journal->extent().applied;
+  for (client::WorkItem& job : jobs) {
+    const bool is_of_base = CountOf(applied, job.dot.epoch) == 0;
+    job.visits = !awaits_bases && (is_of_base || Has(settled, job.dot))
+                     ? replication::Visits::kComplete
+                     : replication::Visits::kAwaited;
   }
-  return Has(extent.floor, write) ? replication::Visits::kComplete : replication::Visits::kAwaited;
+  return jobs;
 }
 
-}  // namespace
-
-Result<std::vector<client::WorkItem>> JobIndex::Runnable(int64_t now_millis, uint32_t limit,
-                                                         bool trusts_floor) {
-  const uint64_t connectivity = shared_.progress->connectivity();
-  const Journal::Extent extent = shared_.journal->extent();
-  if (const std::lock_guard lock(mutex_); connectivity != connectivity_ || extent.floor != floor_) {
-    std::ranges::fill(partitions_, Partition());
-    connectivity_ = connectivity;
-    floor_ = extent.floor;
-  }
-  std::vector<client::WorkItem> due;
-  for (uint32_t partition = 0; partition < partitions_.size() && due.size() < limit; ++partition) {
-    Bytes after;
-    {
-      const std::lock_guard lock(mutex_);
-      after = partitions_[partition].last_set_aside;
-      partitions_[partition].is_read = true;
+Result<std::vector<client::WorkItem>> JobIndex::Runnable(int64_t now_millis, uint32_t limit) {
+  Conditions now{.settled = shared_.progress->Own(Stage::kFloor),
+                 .connectivity = shared_.progress->connectivity(),
+                 .awaits_bases = shared_.awaits_bases(),
+                 .is_any_disk_full = shared_.progress->IsAnyFull()};
+  std::optional<client::WorkKey> after;
+  {
+    const std::lock_guard lock(mutex_);
+    if (now != conditions_) {
+      conditions_ = std::move(now);
+      last_set_aside_.reset();
     }
-    KVFS_ASSIGN_OR_RETURN(
-        auto jobs, replication::DueLines(shared_.journal->store(), partition,
-                                         shared_.replica->partition_bits(), now_millis,
-                                         limit - static_cast<uint32_t>(due.size()), {}, after));
-    std::ranges::move(jobs, std::back_inserter(due));
+    after = last_set_aside_;
+    read_until_ = INT64_MAX;
   }
-  if (!shared_.progress->ReachesAll()) {
-    for (client::WorkItem& job : due) {
-      job.visits = trusts_floor ? VisitsOf(job.dot, extent) : replication::Visits::kAwaited;
-    }
-  }
-  return due;
+  return Due(now_millis, limit, after);
 }
 
 bool JobIndex::SetAside(const client::WorkItem& job) {
   const std::lock_guard lock(mutex_);
-  Partition& partition = partitions_[job.partition];
-  if (partition.is_read) {
-    partition.last_set_aside = replication::WorkCk(job.key);
+  const bool has_seen_earlier = job.key.due_millis < read_until_;
+  if (has_seen_earlier) {
+    last_set_aside_ = job.key;
   }
-  return partition.is_read;
+  return has_seen_earlier;
 }
 
-void JobIndex::NoteDueJob(uint32_t partition) {
+void JobIndex::NoteJob(int64_t due_millis) {
   const std::lock_guard lock(mutex_);
-  partitions_[partition] = {};
+  read_until_ = std::min(read_until_, due_millis);
+  if (last_set_aside_.has_value() && due_millis <= last_set_aside_->due_millis) {
+    last_set_aside_ = client::WorkKey{.due_millis = due_millis};  // precedes all jobs of that time
+  }
 }
 
 Result<std::vector<client::LocalReplica::UnmergedJob>> JobIndex::TakeUnmerged() {
@@ -67,8 +66,7 @@ Result<std::vector<client::LocalReplica::UnmergedJob>> JobIndex::TakeUnmerged() 
   if (const uint64_t now = shared_.progress->connectivity(); std::exchange(taken_in_, now) != now) {
     taken_ = {};
   }
-  const bool is_derived = shared_.journal->tree() != nullptr;
-  JoinInto(&taken_, shared_.progress->Own(is_derived ? Stage::kMerged : Stage::kPruned));
+  JoinInto(&taken_, shared_.progress->Own(Stage::kMerged));
   JoinInto(&taken_, shared_.progress->Own(Stage::kFloor));
   RecordCursor cursor(shared_.journal->store(), taken_, shared_.journal->extent().applied);
   std::vector<client::LocalReplica::UnmergedJob> jobs;

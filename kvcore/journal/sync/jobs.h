@@ -10,9 +10,7 @@ namespace kvfs::journal {
 
 inline constexpr env::JobKind kReceiveJob{"journal-receive", "receive changes from"};
 inline constexpr env::JobKind kSyncJob{"journal-sync", "write changes to the disk"};
-inline constexpr env::JobKind kMergeJob{"journal-merge", "merge changes"};
-inline constexpr env::JobKind kForwardJob{"journal-forward", "pass changes on between other nodes"};
-inline constexpr env::JobKind kPruneJob{"journal-prune", "delete merged changes from the journal"};
+inline constexpr env::JobKind kPruneJob{"journal-prune", "delete settled changes from the journal"};
 inline constexpr env::JobKind kUnstashJob{"journal-unstash", "apply received changes"};
 inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster's files"};
 inline constexpr env::JobKind kFetchJob{"journal-fetch", "fetch missing content"};
@@ -20,7 +18,6 @@ inline constexpr env::JobKind kKeepJob{"journal-keep", "fetch the content of mer
 inline constexpr env::JobKind kConvertJob{"journal-convert",
                                           "convert the store to feature level 3"};
 inline constexpr env::JobKind kRetireJob{"journal-retire", "delete what the conversion has left"};
-inline constexpr env::JobKind kAuditJob{"journal-audit", "compare content with"};
 inline constexpr env::JobKind kDropJob{"journal-drop", "free replaced content"};
 inline constexpr env::JobKind kEvictJob{"cache-evict", "keep the cache within its size"};
 inline constexpr env::JobKind kSaveJob{"journal-save", "save the progress of the other nodes"};

@@ -108,7 +108,7 @@ bool JournalStream::IsWanted(env::NodeId peer) const {
     return shared_.is_member() &&
            !shared_.journal->HasApplied(progress.OfPeer(peer, Stage::kDurable));
   }
-  // A node that was removed stays in touch until the members have merged its records.
+  // A node that was removed stays in touch until a majority has its records.
   return shared_.is_member() ||
          !CoversAll(progress.Own(Stage::kMerged), progress.Own(Stage::kDurable));
 }
@@ -129,9 +129,7 @@ env::NodeId JournalStream::ForwarderFor(env::NodeId author) const {
 Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequest request,
                                                  int64_t timeout_micros) {
   *request.mutable_progress() = shared_.progress->ReportFor(peer);
-  if (shared_.journal->tree() != nullptr) {
-    *request.mutable_base() = shared_.base->state();
-  }
+  *request.mutable_base() = shared_.base->state();
   const std::vector<env::JobState> stuck = shared_.jobs->ListStuck();
   shared_.progress->SetFull(shared_.self(), SaysDiskIsFull(stuck));
   *request.mutable_stuck_jobs() = replication::EncodeJobs(stuck);
@@ -145,11 +143,7 @@ Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequ
   const Result<Bytes> answer = co_await peers->Call(peer, method, std::move(body), timeout_micros);
   KVFS_CO_ASSIGN_OR_RETURN(pb::FetchReply reply, ParseMessage<pb::FetchReply>(answer));
 
-  if (reply.has_base() != (shared_.journal->tree() != nullptr)) {
-    co_return Status::Busy("this node has just converted its store");
-  }
-  KVFS_CO_RETURN_IF_ERROR(reply.has_base() ? parts_.joiner->Note(peer, reply.base())
-                                           : Status::Ok());
+  KVFS_CO_RETURN_IF_ERROR(parts_.joiner->Note(peer, reply.base()));
   if (!shared_.progress->Take(peer, reply.progress())) {
     co_return Status::Busy("node " + std::to_string(peer) + " has restarted");
   }
@@ -222,8 +216,7 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
     request.mutable_direct()->Add(direct.begin(), direct.end());
     request.set_forwarder(request.is_thin() ? 0 : ForwarderFor(link->peer));
   }
-  if (may_wait && shared_.is_idle() && shared_.is_member() &&
-      (shared_.journal->tree() == nullptr || parts_.joiner->HasMet(link->peer)) &&
+  if (may_wait && shared_.is_idle() && shared_.is_member() && parts_.joiner->HasMet(link->peer) &&
       (!takes_records ||
        shared_.journal->HasApplied(progress.OfPeer(link->peer, Stage::kDurable)))) {
     Result<pb::FetchReply> reply = co_await Park(link->peer, std::move(request));
@@ -370,25 +363,15 @@ Task<void> JournalStream::SkipRestOf(uint64_t ino) {
 }
 
 Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
-  Journal* const journal = shared_.journal;
-  const Frontier floor = shared_.progress->OfPeer(link->peer, Stage::kFloor);
-  const uint64_t order = reply->progress().order();
-  if (reply->has_base() && shared_.is_member()) {
-    const Status met = co_await parts_.joiner->Meet(link->peer, reply->base(), order);
+  if (reply->has_base() && shared_.is_member()) {  // a parked call that was given up has none
+    const Status met =
+        co_await parts_.joiner->Meet(link->peer, reply->base(), reply->progress().order());
     KVFS_CO_RETURN_IF_ERROR(met);
   }
-  const bool is_below_floor =
-      shared_.is_member() && journal->tree() == nullptr && !journal->HasApplied(floor);
-  if (!is_below_floor && reply->records().empty() && link->stashed.empty()) {
+  if (reply->records().empty() && link->stashed.empty()) {
     co_return Status::Ok();
   }
   Status status;
-  if (is_below_floor) {
-    status = co_await journal->RaiseFloor(floor, order);
-    if (status.ok()) {
-      shared_.progress->Advance(Stage::kFloor, floor, order);
-    }
-  }
   Received received(reply);
   link->superseded_by = replication::FromProto(reply->superseded_by());
   for (int i = 0; i < reply->records_size() && status.ok() && !shared_.is_closing(); ++i) {
@@ -413,18 +396,12 @@ Task<Status> JournalStream::ApplyRecord(Link* link, Received* received, int inde
   const auto fetched = co_await parts_.chunks->FetchFor(received, index, source);
   const bool has_chunks = fetched.ok() && *fetched == ChunkFetcher::Outcome::kComplete;
   if (fetched.status().code() == Code::kNoSpace && Has(link->fitting, DotOf(*record))) {
-    if (link->stashed.empty()) {
-      shared_.progress->NoteGap();
-    }
     JoinInto(&link->stash_until, link->fitting);
   } else if (!fetched.ok()) {
     co_return fetched.status();
   } else if (*fetched == ChunkFetcher::Outcome::kSkipped) {
     JoinInto(&link->stash_until, link->superseded_by);
   } else if (!has_chunks) {  // the peer has the record that dropped them, unless it has lost them
-    if (link->stashed.empty() && shared_.members->Get()->thin.contains(link->peer)) {
-      shared_.progress->NoteGap();
-    }
     link->stash_until = shared_.progress->OfPeer(link->peer, Stage::kDurable);
   }
   if (!has_chunks || !link->stashed.empty()) {
@@ -438,11 +415,7 @@ Task<Status> JournalStream::ApplyRecord(Link* link, Received* received, int inde
     co_return Status::Ok();
   }
   const MissingChunks missing = shared_.caches() ? MissingChunks::kSkip : MissingChunks::kFail;
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_new, co_await shared_.journal->Apply(record, missing));
-  if (is_new) {
-    parts_.on_record(*record);
-  }
-  co_return Status::Ok();
+  co_return (co_await shared_.journal->Apply(record, missing)).status();
 }
 
 Task<Status> JournalStream::Unstash(Link* link) {

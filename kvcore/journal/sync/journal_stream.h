@@ -25,7 +25,6 @@ class JournalStream {
     RecordStash* stash = nullptr;
     BaseJoiner* joiner = nullptr;
     env::TaskSet* tasks = nullptr;
-    RecordListener on_record;  // called after each record is added; it must not wait
     std::function<Task<void>()> before_record;
   };
 

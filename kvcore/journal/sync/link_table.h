@@ -2,7 +2,6 @@
 #pragma once
 
 #include <map>
-#include <optional>
 #include <set>
 #include <vector>
 
@@ -13,10 +12,7 @@ namespace kvfs::journal {
 class LinkTable {
  public:
   // Replaces the peer's report. Returns whether it has changed.
-  bool Take(env::NodeId peer, const std::set<env::NodeId>& unreachable, int64_t now);
-
-  // Returns since when one of two peers reports the other as unreachable, if it does.
-  std::optional<int64_t> ApartSince(env::NodeId a, env::NodeId b) const;
+  bool Take(env::NodeId peer, const std::set<env::NodeId>& unreachable);
 
   // Moves the *hubs*, which reach all running members, to the front. `connected` are the peers that
   // answer `self`. A member that no node reaches is off, and changes nothing.
@@ -24,10 +20,7 @@ class LinkTable {
                     std::vector<env::NodeId>* members) const;
 
  private:
-  bool ReportsUnreachable(env::NodeId peer, env::NodeId other) const;
-
-  // By reporting peer. Peers of earlier releases have no entry.
-  std::map<env::NodeId, std::map<env::NodeId, int64_t>> unreachable_since_;
+  std::map<env::NodeId, std::set<env::NodeId>> unreachable_;  // by reporting peer
 };
 
 }  // namespace kvfs::journal

@@ -17,35 +17,30 @@ std::vector<env::NodeId> OrderAt(const LinkTable& links, env::NodeId self,
 
 TEST(LinkTableTest, HubAndSpokeAgreeOnTheHub) {
   LinkTable at_hub;
-  at_hub.Take(2, {3}, 0);
-  at_hub.Take(3, {2}, 0);
+  at_hub.Take(2, {3});
+  at_hub.Take(3, {2});
   EXPECT_THAT(OrderAt(at_hub, 1, {2, 3}), ElementsAre(1, 3, 2));
   LinkTable at_spoke;
-  at_spoke.Take(1, {}, 0);
+  at_spoke.Take(1, {});
   EXPECT_THAT(OrderAt(at_spoke, 2, {1}), ElementsAre(1, 3, 2));
   EXPECT_THAT(OrderAt(at_spoke, 2, {1, 3}), ElementsAre(3, 2, 1));
 }
 
 TEST(LinkTableTest, MemberThatIsOffChangesNothing) {
   LinkTable links;
-  links.Take(1, {3}, 0);
+  links.Take(1, {3});
   EXPECT_THAT(OrderAt(links, 2, {1}), ElementsAre(3, 2, 1));
 }
 
-TEST(LinkTableTest, PeerOfAnEarlierReleaseIsNotTakenForAHub) {
+TEST(LinkTableTest, PeerWithoutAReportIsNotTakenForAHub) {
   EXPECT_THAT(OrderAt(LinkTable(), 2, {1}), ElementsAre(3, 2, 1));
 }
 
-TEST(LinkTableTest, PeersAreApartFromTheFirstReportUntilBothWithdrawIt) {
+TEST(LinkTableTest, OnlyADifferentReportIsNews) {
   LinkTable links;
-  EXPECT_TRUE(links.Take(2, {3}, 10));
-  EXPECT_FALSE(links.Take(2, {3}, 20));
-  EXPECT_TRUE(links.Take(3, {2}, 30));
-  EXPECT_EQ(links.ApartSince(3, 2), 10);
-  EXPECT_TRUE(links.Take(2, {}, 40));
-  EXPECT_EQ(links.ApartSince(3, 2), 30);
-  EXPECT_TRUE(links.Take(3, {}, 50));
-  EXPECT_EQ(links.ApartSince(3, 2), std::nullopt);
+  EXPECT_TRUE(links.Take(2, {3}));
+  EXPECT_FALSE(links.Take(2, {3}));
+  EXPECT_TRUE(links.Take(2, {}));
 }
 
 }  // namespace

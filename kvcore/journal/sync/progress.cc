@@ -7,7 +7,6 @@ namespace {
 
 constexpr auto kDurableStage = static_cast<size_t>(Stage::kDurable);
 constexpr auto kMergedStage = static_cast<size_t>(Stage::kMerged);
-constexpr auto kPrunedStage = static_cast<size_t>(Stage::kPruned);
 constexpr auto kFloorStage = static_cast<size_t>(Stage::kFloor);
 
 }  // namespace
@@ -53,15 +52,6 @@ void Progress::Advance(Stage stage, const Frontier& frontier, uint64_t order) {
   }
 }
 
-void Progress::NoteGap() {
-  {
-    const std::lock_guard lock(mutex_);
-    ++gaps_;
-    ++version_;
-  }
-  on_change_();
-}
-
 // ---- Exchange ----
 
 pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
@@ -83,7 +73,6 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
                                                                           : known.acknowledged);
   report.set_version(version_);
   report.set_order(order_);
-  report.set_gaps(gaps_);
   if (known.acknowledged == 0) {
     report.set_store_id(store_id_);
   }
@@ -95,7 +84,7 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
     row->set_actor(actor);
     row->set_durable(CountOf(own_[kDurableStage], actor));
     row->set_merged(CountOf(own_[kMergedStage], actor));
-    row->set_pruned(CountOf(own_[kPrunedStage], actor));
+    row->set_pruned(row->durable());
     row->set_floor(CountOf(own_[kFloorStage], actor));
   }
   return report;
@@ -113,20 +102,17 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
       has_changed = true;
     }
     known.acknowledged = report.known_session() == session_ ? report.known_version() : 0;
-    known.gaps = std::max(known.gaps, report.gaps());
     known.store_id = std::max(known.store_id, report.store_id());
     known.reported_millis = clock_->WallNanos() / 1'000'000;
     contact_micros_ = clock_->MonotonicMicros();
-    if (const auto& nodes = report.links().unreachable(); report.has_links()) {
-      has_changed |= links_.Take(peer, {nodes.begin(), nodes.end()}, contact_micros_);
-    }
+    const auto& unreachable = report.links().unreachable();
+    has_changed |= links_.Take(peer, {unreachable.begin(), unreachable.end()});
     is_whole = report.base() <= known.version;
     if (is_whole && report.version() > known.version) {
       known.version = report.version();
       has_changed = true;
       for (const pb::ActorProgress& row : report.actors()) {
         Raise(&known.stages[kDurableStage], row.actor(), row.durable());
-        Raise(&known.stages[kPrunedStage], row.actor(), row.pruned());
         Raise(&known.stages[kFloorStage], row.actor(), row.floor());
         AdvanceLocked(Stage::kMerged, row.actor(), row.merged());
       }
@@ -169,15 +155,6 @@ Frontier Progress::OfPeer(env::NodeId peer, Stage stage) const {
   return found == peers_.end() ? Frontier() : found->second.stages[static_cast<size_t>(stage)];
 }
 
-std::optional<uint64_t> Progress::GenerationOf(env::NodeId peer) const {
-  const std::lock_guard lock(mutex_);
-  const auto found = peers_.find(peer);
-  if (found == peers_.end() || found->second.session == 0) {
-    return std::nullopt;
-  }
-  return found->second.session + found->second.gaps;  // sessions are random
-}
-
 void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
   {
     const std::lock_guard lock(mutex_);
@@ -192,8 +169,17 @@ void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
 }
 
 void Progress::SetStalled(env::NodeId peer, bool is_stalled) {
+  std::unique_lock lock(mutex_);
+  if (std::exchange(peers_[peer].is_stalled, is_stalled) != is_stalled) {
+    lock.unlock();
+    on_change_();
+  }
+}
+
+bool Progress::IsStalled(env::NodeId peer) const {
   const std::lock_guard lock(mutex_);
-  peers_[peer].is_stalled = is_stalled;
+  const auto found = peers_.find(peer);
+  return found != peers_.end() && found->second.is_stalled;
 }
 
 void Progress::SetMayForward(env::NodeId peer, bool may_forward) {
@@ -224,6 +210,10 @@ void Progress::SetFull(env::NodeId node, bool is_full) {
 bool Progress::IsFull(env::NodeId node) const {
   const std::lock_guard lock(mutex_);
   return full_.contains(node) && StagesOf(node) != nullptr;
+}
+
+bool Progress::IsAnyFull() const {
+  return std::ranges::any_of(ReachableMembers(), [this](env::NodeId node) { return IsFull(node); });
 }
 
 bool Progress::MajorityReceives() const {
@@ -287,11 +277,6 @@ std::optional<int64_t> Progress::AloneSince() const {
   const bool has_peer =
       std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.is_reachable; });
   return has_peer ? std::nullopt : std::optional(contact_micros_);
-}
-
-std::optional<int64_t> Progress::ApartSince(env::NodeId a, env::NodeId b) const {
-  const std::lock_guard lock(mutex_);
-  return links_.ApartSince(a, b);
 }
 
 std::vector<env::NodeId> Progress::HubsFirst(std::vector<env::NodeId> members) const {
@@ -369,20 +354,6 @@ Frontier Progress::HeldByMajority() const {
       counter = std::min(counter, counters[set.size() / 2]);
     }
     Raise(&held, actor, counter);
-  }
-  return held;
-}
-
-Frontier Progress::HeldByFollowers() const {
-  const auto members = members_->Get();
-  const std::lock_guard lock(mutex_);
-  Frontier held = own_[kDurableStage];
-  for (const env::NodeId node : members->electorate.homes) {
-    const Stages* const stages = StagesOf(node);
-    if (stages != nullptr && !full_.contains(node) &&
-        CoversAll((*stages)[kDurableStage], own_[kMergedStage])) {
-      held = Meet(held, (*stages)[kDurableStage]);
-    }
   }
   return held;
 }

@@ -24,8 +24,7 @@ namespace kvfs::journal {
 // The stages that a record goes through on a node.
 enum class Stage : uint8_t {
   kDurable,  // on this node's disk; only such records are sent
-  kMerged,   // in the trunk, as decided by a majority; the same for the whole cluster
-  kPruned,   // in this node's copy of the trunk
+  kMerged,   // on the disks of a majority; the same for the whole cluster
   kFloor,    // settled (see Settlement), and no longer sent
 };
 
@@ -49,8 +48,6 @@ class Progress {
   void set_store_id(uint64_t id) { store_id_ = id; }
   Frontier Own(Stage stage) const;
   void Advance(Stage stage, const Frontier& frontier, uint64_t order = 0);
-  // Notes that this node is about to show content whose chunks it may lack.
-  void NoteGap();
   // Notes that a program waits for peers to have this node's records, and is likely to do so again.
   void NoteUrgency() { urgent_until_ = clock_->MonotonicMicros() + 1'000'000; }
   bool is_urgent() const { return clock_->MonotonicMicros() < urgent_until_; }
@@ -70,14 +67,14 @@ class Progress {
   // ---- Peers ----
 
   Frontier OfPeer(env::NodeId peer, Stage stage) const;
-  // A number that changes when the peer restarts or notes a gap. Empty until the peer reports.
-  std::optional<uint64_t> GenerationOf(env::NodeId peer) const;
   void SetReachable(env::NodeId peer, bool is_reachable);
   // A peer is stalled while it answers but its records do not arrive.
   void SetStalled(env::NodeId peer, bool is_stalled);
+  bool IsStalled(env::NodeId peer) const;
   // A node is full while it has no room for the records of others. Nothing waits for it then.
   void SetFull(env::NodeId node, bool is_full);
   bool IsFull(env::NodeId node) const;
+  bool IsAnyFull() const;  // of the reachable members
   // Whether a majority is reachable and has room for this node's records.
   bool MajorityReceives() const;
   void SetMayForward(env::NodeId peer, bool may_forward);
@@ -97,8 +94,7 @@ class Progress {
   bool ReachesAll() const;
   // The monotonic time since which no node has been reachable or has reported, if that is so.
   std::optional<int64_t> AloneSince() const;
-  // These two are as in LinkTable. Times are monotonic.
-  std::optional<int64_t> ApartSince(env::NodeId a, env::NodeId b) const;
+  // As in LinkTable.
   std::vector<env::NodeId> HubsFirst(std::vector<env::NodeId> members) const;
   // The wall time of the peer's last report to this process, or 0.
   int64_t LastReportOf(env::NodeId peer) const;
@@ -116,17 +112,14 @@ class Progress {
   bool AllReachableHold(const Frontier& records) const;
   // Returns this node's durable records that a reachable majority holds.
   Frontier HeldByMajority() const;
-  // Returns the records that all followers hold: the reachable members that lack no merged record.
-  Frontier HeldByFollowers() const;
 
  private:
-  using Stages = std::array<Frontier, 4>;  // by Stage
+  using Stages = std::array<Frontier, 3>;  // by Stage
 
   struct Peer {
     uint64_t session = 0;
     uint64_t version = 0;       // of its table, as far as `stages` reflects it
     uint64_t acknowledged = 0;  // version of this node's table that it has
-    uint64_t gaps = 0;
     uint64_t store_id = 0;
     int64_t reported_millis = 0;
     bool is_reachable = false;
@@ -153,7 +146,6 @@ class Progress {
   mutable std::mutex mutex_;  // guards the rest
   Stages own_;
   uint64_t order_ = 0;
-  uint64_t gaps_ = 0;
   uint64_t version_ = 1;
   std::map<uint64_t, uint64_t> changed_in_;  // actor -> version of its latest change
   std::map<uint64_t, uint64_t> changes_;     // the reverse

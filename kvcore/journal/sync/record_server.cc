@@ -159,7 +159,6 @@ Task<Result<pb::FetchReply>> RecordServer::ServeChunk(env::NodeId from, pb::Refe
   put.set_is_new(true);  // to the peer
   pb::FetchRequest request;
   request.set_max_bytes(kMaxFetchBytes);
-  request.set_accepts_packed(true);
   StreamMemory memory;  // not the stream's, because these requests overlap
   const client::LocalReplica::BaseFinder find_bases =
       std::bind_front(&RecordServer::FindBases, this);

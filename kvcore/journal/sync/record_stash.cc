@@ -63,9 +63,6 @@ Task<Status> RecordStash::ApplyLocked(Frontier upto) {
       co_return WriteEntry(store, key, std::nullopt);
     }
     KVFS_CO_RETURN_IF_ERROR(is_new.status());
-    if (*is_new) {
-      on_record_(*record);
-    }
   }
   co_return Status::Unavailable("the node is stopping");
 }

@@ -6,23 +6,16 @@
 #pragma once
 
 #include <atomic>
-#include <functional>
 
 #include "kvcore/journal/sync/log_syncer.h"
 #include "kvcore/journal/sync/shared.h"
 
 namespace kvfs::journal {
 
-using RecordListener = std::function<void(const pb::Record&)>;
-
 class RecordStash {
  public:
-  // `on_record` is called after each record is applied; it must not wait.
-  RecordStash(const Shared& shared, LogSyncer* syncer, RecordListener on_record)
-      : shared_(shared),
-        syncer_(syncer),
-        on_record_(std::move(on_record)),
-        apply_lock_(shared.scheduler) {}
+  RecordStash(const Shared& shared, LogSyncer* syncer)
+      : shared_(shared), syncer_(syncer), apply_lock_(shared.scheduler) {}
 
   // Finds out whether the previous process was interrupted in Apply(). Call it first.
   Status Load();
@@ -39,7 +32,6 @@ class RecordStash {
 
   const Shared shared_;
   LogSyncer* const syncer_;
-  const RecordListener on_record_;
   env::AsyncMutex apply_lock_;
   std::atomic<bool> is_applying_{false};
 };

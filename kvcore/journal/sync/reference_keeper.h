@@ -1,4 +1,4 @@
-// ReferenceKeeper: where the tree is derived, keeps this node's chunk references in line with the
+// ReferenceKeeper: keeps this node's chunk references in line with the
 // contents that its facts hold. Each node does that for itself, and writes no record for it.
 //
 // The drops of a record are only candidates, since a concurrent version may still name the chunk.

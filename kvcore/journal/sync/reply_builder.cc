@@ -52,7 +52,7 @@ Task<bool> ReplyBuilder::Add(pb::Record record) {
   }
   pb::SupersededPuts superseded;
   for (int i = 0; i < record.puts_size(); ++i) {
-    if (request_->accepts_packed() && TrySupersede(record, record.puts(i))) {
+    if (TrySupersede(record, record.puts(i))) {
       superseded.add_puts(i);
     } else if (request_->is_thin() && record.puts(i).ref().level() == 0) {
       bytes_ += kDeltaBytes;
@@ -74,11 +74,9 @@ Task<bool> ReplyBuilder::Add(pb::Record record) {
 
 pb::FetchReply ReplyBuilder::Finish() {
   const bool is_empty = compressible_.records().empty() && compressible_.chunks().empty();
-  if (request_->accepts_packed() && !is_empty) {
+  if (!is_empty) {
     replication::ToProto(superseded_by_.ToCounts(), compressible_.mutable_superseded_by());
     memory_->history.Pack(compressible_, request_->history(), &rest_);
-  } else {
-    rest_.MergeFrom(compressible_);
   }
   return std::move(rest_);
 }
@@ -126,7 +124,7 @@ Task<void> ReplyBuilder::AddChunk(const pb::Reference* put) {
   }
   chunk.set_id(put->id());
   bool is_delta = false;
-  if (request_->accepts_packed() && !chunk.is_gone()) {
+  if (!chunk.is_gone()) {
     is_delta = co_await TryDelta(RefOf(*put), &chunk);
   }
   bytes_ += std::max<uint64_t>(chunk.ByteSizeLong(), is_delta ? kDeltaBytes : 0);

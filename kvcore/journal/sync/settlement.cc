@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
 
@@ -28,25 +29,23 @@ Status Settlement::Load() {
 std::optional<Settlement::Report> Settlement::ReportOf(env::NodeId node) const {
   const Progress& progress = *shared_.progress;
   if (node == shared_.self()) {
-    return Report{0, progress.Own(Stage::kPruned), {}, shared_.journal->extent().applied};
+    return Report{0, progress.Own(Stage::kDurable), {}, shared_.journal->extent().applied};
   }
-  const std::optional<uint64_t> generation = progress.GenerationOf(node);
-  if (!generation.has_value()) {
-    return std::nullopt;
-  }
-  Report report{*generation, progress.OfPeer(node, Stage::kPruned),
-                progress.OfPeer(node, Stage::kFloor), progress.OfPeer(node, Stage::kDurable)};
-  return generation == progress.GenerationOf(node) ? std::optional(std::move(report))
-                                                   : std::nullopt;
+  const uint64_t session = progress.ActorOf(node);
+  const Frontier floor = progress.OfPeer(node, Stage::kFloor);
+  const Frontier durable = progress.OfPeer(node, Stage::kDurable);
+  return session != 0 && session == progress.ActorOf(node)
+             ? std::optional(Report{session, durable, floor, durable})
+             : std::nullopt;
 }
 
 void Settlement::TryAccept(env::NodeId node, Member* member) {
   if (!member->awaited.has_value() ||
-      !CoversAll(shared_.progress->Own(Stage::kPruned), member->awaited->held)) {
+      !CoversAll(shared_.progress->Own(Stage::kDurable), member->awaited->held)) {
     return;
   }
   const Frontier floor = shared_.progress->Own(Stage::kFloor);
-  for (const auto& [actor, counter] : Ahead(member->awaited->pruned, floor)) {
+  for (const auto& [actor, counter] : Ahead(member->awaited->durable, floor)) {
     if (Raise(&member->acknowledged, actor, counter) && node != shared_.self()) {
       member->is_saved = false;
     }
@@ -62,14 +61,14 @@ Counts Settlement::Update() {
   if (!layout->electorate.Includes(shared_.self())) {
     nodes.push_back(shared_.self());
   }
-  Frontier settled = Ahead(shared_.progress->Own(Stage::kPruned), floor);
+  Frontier settled = Ahead(shared_.progress->Own(Stage::kDurable), floor);
   for (const env::NodeId node : nodes) {
     Member& member = members_[node];
     TryAccept(node, &member);
     std::optional<Report> report = ReportOf(node);
     // A member that has restarted may have lost the records of its earlier report.
     if (report.has_value() &&
-        (!member.awaited.has_value() || member.awaited->generation != report->generation)) {
+        (!member.awaited.has_value() || member.awaited->session != report->session)) {
       member.awaited = std::move(report);
       TryAccept(node, &member);
     }

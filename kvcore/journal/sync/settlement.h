@@ -1,5 +1,5 @@
-// Settlement: finds the *settled* records. A record is settled once every member has pruned it,
-// and this node has pruned all that the member had by then. No change that is concurrent with it
+// Settlement: finds the *settled* records. A record is settled once every member has it,
+// and this node has all that the member had by then. No change that is concurrent with it
 // can arrive any more. The members need never be on together, because their reports are stored.
 // One task uses it.
 #pragma once
@@ -23,19 +23,19 @@ class Settlement {
  private:
   // A snapshot to wait for, since a busy member always has newer records.
   struct Report {
-    uint64_t generation = 0;
-    Frontier pruned;
+    uint64_t session = 0;
+    Frontier durable;
     Frontier floor;
     Frontier held;
   };
   struct Member {
     std::optional<Report> awaited;
-    Frontier acknowledged;  // what it had pruned in the reports that count, above the floor
+    Frontier acknowledged;  // what it had in the reports that count, above the floor
     bool is_saved = true;
   };
 
   std::optional<Report> ReportOf(env::NodeId node) const;
-  // Lets the awaited report count if this node has pruned enough.
+  // Lets the awaited report count if this node has caught up with it.
   void TryAccept(env::NodeId node, Member* member);
 
   const Shared shared_;

@@ -1,7 +1,5 @@
 #include "kvcore/journal/sync/shared.h"
 
-#include <atomic>
-
 namespace kvfs::journal {
 
 Task<bool> Shared::Sleep(int64_t micros) const { return changed->Sleep(micros); }

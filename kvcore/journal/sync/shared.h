@@ -12,9 +12,15 @@
 #include "kvcore/journal/sync/jobs.h"
 #include "kvcore/journal/sync/progress.h"
 #include "kvcore/model/peers.h"
-#include "kvcore/replication/coordinator/coordinator.h"
 
 namespace kvfs::journal {
+
+// How a local-first mount on this node can use the tree.
+enum class Mode : uint8_t {
+  kRemote,      // not at all: the node does not store everything
+  kCatchingUp,  // not yet: another member serves the mount
+  kLocal,
+};
 
 struct Shared {
   Journal* journal = nullptr;
@@ -22,22 +28,21 @@ struct Shared {
   Progress* progress = nullptr;
   const Members* members = nullptr;
   Signal* changed = nullptr;  // of `progress`; closed when the node stops
-  replication::ReplicaStore* replica = nullptr;
   replication::ChunkHome* chunks = nullptr;
-  replication::Coordinator* coordinator = nullptr;
   replication::Peers* peers = nullptr;            // fails at once for unreachable nodes
   replication::Peers* unwatched_peers = nullptr;  // sends no pings while a call is open
   env::Clock* clock = nullptr;
   env::Scheduler* scheduler = nullptr;
   env::JobBoard* jobs = nullptr;
   uint32_t max_fetch_bytes = 0;  // as in ReplicatorOptions
+  std::function<Mode()> mode;
 
   env::NodeId self() const { return progress->self(); }
   int64_t Now() const { return clock->MonotonicMicros(); }
   bool is_closing() const { return changed->is_closed(); }
   bool is_member() const { return members->Get()->electorate.Includes(self()); }
   // Whether members may still have changes from before the conversion that this node lacks.
-  bool awaits_bases() const { return journal->tree() != nullptr && !base->is_retired(); }
+  bool awaits_bases() const { return !base->is_retired(); }
   bool caches() const { return members->Get()->Caches(self()); }
   // Returns false if the node is stopping.
   Task<bool> Sleep(int64_t micros) const;

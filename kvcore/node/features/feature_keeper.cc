@@ -11,11 +11,6 @@ namespace {
 constexpr int64_t kExchangeMicros = 3'000'000;
 constexpr int64_t kRetryExchangeMicros = 1'000'000;
 
-// Both releases call themselves 0.1.0, but only nodes of 0.2 send their store's position.
-const char* LegacyVersionOf(const pb::RpcHeader& header) {
-  return header.durable_position() == 0 ? "0.1.0" : "0.2.0";
-}
-
 }  // namespace
 
 FeatureKeeper::FeatureKeeper(FeatureOptions options, Parts parts)
@@ -30,6 +25,10 @@ Status FeatureKeeper::Open(const Identity& identity) {
     KVFS_ASSIGN_OR_RETURN(table_, DecodeFeatureTable(*identity.feature_table));
   }
   return Update([](FeatureTable*) {});
+}
+
+Status FeatureKeeper::Require(FeatureLevel level) {
+  return Update([level](FeatureTable* table) { table->Merge({.level = level}); });
 }
 
 void FeatureKeeper::OnLayoutChanged() {
@@ -47,6 +46,14 @@ Task<void> FeatureKeeper::Close() {
 FeatureTable FeatureKeeper::table() const {
   const std::lock_guard lock(mutex_);
   return table_;
+}
+
+FeatureLevel FeatureKeeper::LevelKnownBy(env::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = known_levels_.find(node);
+  return node == parts_.self            ? program().max_level
+         : found != known_levels_.end() ? found->second
+                                        : kBaseFeatureLevel;
 }
 
 std::set<env::NodeId> FeatureKeeper::Members() const {
@@ -85,10 +92,8 @@ Status FeatureKeeper::Update(const Change& change) {
     options_.log("the cluster is at feature level " + std::to_string(next.level));
   }
   table_ = std::move(next);
-  parts_.rpc->RequireFeatureLevel(table_.level);
-  if (level_.exchange(table_.level) != table_.level && parts_.on_level) {
-    parts_.on_level();
-  }
+  parts_.rpc->RequireFeatureLevel(std::max(table_.level, kOldestClusterLevel));
+  level_ = table_.level;
   digest_ = static_cast<uint32_t>(SipHash24({}, encoded)) | 1;
   return Status::Ok();
 }
@@ -186,6 +191,10 @@ bool FeatureKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
                    std::to_string(level_));
     }
   }
+  if (!IsClient(from) && header.is_reply()) {
+    const std::lock_guard lock(mutex_);
+    known_levels_[from] = header.max_feature_level();
+  }
   // A node with another layout may have founded another cluster of the same name.
   const bool tells_of_tree = header.derives_tree() && !parts_.rpc->derives_tree();
   if (IsClient(from) || (header.feature_digest() == digest_ && !tells_of_tree) ||
@@ -195,9 +204,6 @@ bool FeatureKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
   if (tells_of_tree) {
     parts_.rpc->NoteDerivedTree();
   }
-  if (header.max_feature_level() == 0) {
-    OnLegacyNode(from, header);
-  }
   if (header.feature_level() > level_) {  // before this message can bring data of that level
     UpdateInBackground(
         [&header](FeatureTable* table) { table->Merge({.level = header.feature_level()}); });
@@ -206,18 +212,6 @@ bool FeatureKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
     ExchangeSoon(from);
   }
   return true;
-}
-
-void FeatureKeeper::OnLegacyNode(env::NodeId node, const pb::RpcHeader& header) {
-  const char* const version = LegacyVersionOf(header);
-  {
-    const std::lock_guard lock(mutex_);
-    const auto known = table_.nodes.find(node);
-    if (known != table_.nodes.end() && known->second.program.version == version) {
-      return;
-    }
-  }
-  UpdateInBackground([&](FeatureTable* table) { table->NoteLegacyNode(node, version); });
 }
 
 }  // namespace kvfs::node

@@ -36,13 +36,15 @@ class FeatureKeeper final : public Rpc::Inspector {
     env::JobBoard* jobs = nullptr;
     // Changes the stored identity, without a sync.
     std::function<Status(const std::function<void(Identity*)>&)> update_identity;
-    std::function<void()> on_level{};  // Called when the level has risen. Must not wait.
   };
 
   FeatureKeeper(FeatureOptions options, Parts parts);
 
   // Loads the table. Call it before the node serves requests.
   Status Open(const Identity& identity);
+  // Raises the level without the consent of the other members. Those that know it follow when they
+  // hear of it, and the others are refused.
+  Status Require(FeatureLevel level);
   // Raises the level if the member that it waited for has been removed.
   void OnLayoutChanged();
   // Returns when nothing runs.
@@ -50,6 +52,8 @@ class FeatureKeeper final : public Rpc::Inspector {
 
   const Program& program() const { return options_.program; }
   FeatureTable table() const;
+  // Returns the newest level that a node's program knows, as of its last message to this process.
+  FeatureLevel LevelKnownBy(env::NodeId node) const;
   // Returns the members of all layouts in force.
   std::set<env::NodeId> Members() const;
 
@@ -74,7 +78,6 @@ class FeatureKeeper final : public Rpc::Inspector {
   void ExchangeSoon(env::NodeId peer);
   Task<void> ExchangeAndReport(env::NodeId peer);
   Task<Status> Exchange(env::NodeId peer);
-  void OnLegacyNode(env::NodeId node, const pb::RpcHeader& header);
 
   const FeatureOptions options_;
   const Parts parts_;
@@ -88,6 +91,7 @@ class FeatureKeeper final : public Rpc::Inspector {
   FeatureTable table_;
   replication::Position written_at_ = 0;
   std::map<env::NodeId, int64_t> next_exchange_micros_;  // INT64_MAX while one is running
+  std::map<env::NodeId, FeatureLevel> known_levels_;
   bool is_closing_ = false;
   env::TaskSet tasks_;
 };

@@ -48,17 +48,15 @@ void FeatureTable::Merge(const FeatureTable& other) {
   }
 }
 
-void FeatureTable::NoteLegacyNode(env::NodeId node, const std::string& version) {
-  level = std::max(level, kBaseFeatureLevel);
-  Rewrite(&nodes[node], {version, kBaseFeatureLevel}, kBaseFeatureLevel);
-}
-
 void FeatureTable::Advance(env::NodeId self, const Program& program,
                            const std::set<env::NodeId>& members) {
   assert(!members.empty());
+  if (level != kUndecidedFeatureLevel) {
+    level = std::max(level, kOldestClusterLevel);
+  }
   const auto consent = [&] {
     target = std::max(target, level);
-    Rewrite(&nodes[self], program, std::clamp(target, kBaseFeatureLevel, program.max_level));
+    Rewrite(&nodes[self], program, std::clamp(target, kOldestClusterLevel, program.max_level));
   };
   consent();
   level = std::max(level, AllowedByAll(*this, members));
@@ -68,7 +66,10 @@ void FeatureTable::Advance(env::NodeId self, const Program& program,
 std::set<env::NodeId> FeatureTable::Awaited(std::set<env::NodeId> members) const {
   std::erase_if(members, [this](env::NodeId member) {
     const auto found = nodes.find(member);
-    return level >= target || (found != nodes.end() && found->second.consent >= target);
+    if (found == nodes.end()) {
+      return target == kUndecidedFeatureLevel;
+    }
+    return (level < target ? found->second.consent : found->second.program.max_level) >= target;
   });
   return members;
 }

@@ -16,6 +16,7 @@ namespace kvfs::node {
 
 using replication::FeatureLevel;
 using replication::kBaseFeatureLevel;
+using replication::kOldestClusterLevel;
 using replication::kUndecidedFeatureLevel;
 
 // The program that a node runs.
@@ -44,12 +45,11 @@ struct FeatureTable {
   bool operator==(const FeatureTable&) const = default;
 
   void Merge(const FeatureTable& other);
-  // Records a node of kvfs 0.1 or 0.2, which cannot write its own entry.
-  void NoteLegacyNode(env::NodeId node, const std::string& version);
   // Takes the steps that are up to `self`: it consents to the target, and raises the level as far
   // as all `members` allow.
   void Advance(env::NodeId self, const Program& program, const std::set<env::NodeId>& members);
-  // Returns the members that have not consented to the target, or none if it is reached.
+  // Returns the members that have not consented to the target. Once that is reached, returns those
+  // that were last seen with a program that does not know it, or never.
   std::set<env::NodeId> Awaited(std::set<env::NodeId> members) const;
 };
 

@@ -28,14 +28,6 @@ bool IsListing(Method method) {
          method == Method::kSums || method == Method::kPlaces;
 }
 
-bool IsMerge(Method method, const Bytes& body) {
-  replication::pb::ApplyRequest request;
-  return method == Method::kApply && request.ParseFromString(body) &&
-         std::ranges::any_of(request.entries(), [](const auto& entry) {
-           return entry.ck() == replication::kJournalCk;
-         });
-}
-
 // Booked in advance, so that concurrent requests do not all pass at once.
 int64_t ExpectedBytes(Method method) { return IsChunkFetch(method) ? 128 << 10 : 0; }
 
@@ -101,9 +93,6 @@ Task<Result<Bytes>> BandwidthLimit::Call(env::NodeId to, Method method, Bytes bo
       co_return Status::Unavailable("the node is stopping");
     }
   }
-  if (rate_ != 0 && IsMerge(method, body)) {
-    Reserve(kOut, static_cast<int64_t>(body.size()));
-  }
   if (!is_fetch) {
     Result<Bytes> reply = co_await peers_->Call(to, method, std::move(body), timeout_micros);
     Reserve(kIn, IsListing(method) ? SizeOf(reply) : 0);
@@ -121,12 +110,6 @@ Task<Result<Bytes>> BandwidthLimit::Call(env::NodeId to, Method method, Bytes bo
 
 bool BandwidthLimit::Limits(Method method) const {
   return rate_ != 0 && (IsFetch(method) || IsListing(method));
-}
-
-void BandwidthLimit::NoteRequest(Method method, const Bytes& body) {
-  if (rate_ != 0 && IsMerge(method, body)) {
-    Reserve(kIn, static_cast<int64_t>(body.size()));
-  }
 }
 
 Task<Result<Bytes>> BandwidthLimit::Serve(env::NodeId from, Method method,

@@ -35,8 +35,6 @@ class BandwidthLimit final : public replication::Peers {
 
   // Whether the replies to another node's requests of this method have to go through Serve.
   bool Limits(Method method) const;
-  // Counts a request of another node, if it merges journal records.
-  void NoteRequest(Method method, const Bytes& body);
   Task<Result<Bytes>> Serve(env::NodeId from, Method method,
                             std::function<Task<Result<Bytes>>()> answer);
 

@@ -18,7 +18,6 @@ int NestedTrips(replication::Method method) {
     case kRepair:
     case kMerge:
     case kMergeNow:
-    case kJournalMerge:
       return 6;  // to become primary, recover the key and commit
     default:
       return 0;

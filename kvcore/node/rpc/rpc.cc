@@ -57,6 +57,12 @@ constexpr size_t kMaxBodyBytes = 32u << 20;
 // A client, whose number has the top bit set, could exceed its limit of bytes in flight that way.
 bool MayCompress(env::NodeId sender) { return sender >> 63 == 0; }
 
+Status TooOld(env::NodeId node, replication::FeatureLevel level) {
+  return Status::InvalidArgument("the version of kvfs on node " + std::to_string(node) +
+                                 " is too old for feature level " + std::to_string(level) +
+                                 "; upgrade it");
+}
+
 Status Stopping() { return {Code::kOutcomeUnknown, "the node is stopping"}; }
 
 }  // namespace
@@ -98,7 +104,8 @@ Status Rpc::CheckLayout(env::NodeId from, const pb::RpcHeader& header) const {
 }
 
 replication::FeatureLevel Rpc::feature_level() const {
-  return std::max(required_level_.load(), reported_level_.load());
+  const replication::FeatureLevel reported = reported_level_;
+  return reported != replication::kUndecidedFeatureLevel ? reported : required_level_.load();
 }
 
 Status Rpc::CheckFeatureLevel(const pb::RpcHeader& header) const {
@@ -181,18 +188,6 @@ Task<Result<Bytes>> Rpc::CallHandler(Method method, Bytes body) {
   return handler_(self_, method, std::move(body));
 }
 
-uint64_t Rpc::CompressFor(env::NodeId to, Method method, Bytes* body) {
-  uint64_t life = 0;
-  if (MayCompress(self_) && IsWorthCompressing(method, *body)) {
-    std::lock_guard lock(mutex_);
-    life = decompressors_.contains(to) ? lives_[to] : 0;
-  }
-  if (life != 0) {
-    *body = replication::Compress(*body);
-  }
-  return life;
-}
-
 Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t timeout_micros) {
   env::Completion<Result<Bytes>> done(env_.scheduler);
   if (to == self_) {
@@ -220,7 +215,10 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
   }
   uint64_t number = 0;
   const bool is_ping = replication::IsPing(method, body);
-  const uint64_t compressed_for = CompressFor(to, method, &body);
+  const bool is_compressed = MayCompress(self_) && IsWorthCompressing(method, body);
+  if (is_compressed) {
+    body = replication::Compress(body);
+  }
   const int64_t began = env_.clock->MonotonicMicros();
   {
     std::lock_guard lock(mutex_);
@@ -234,8 +232,7 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
                                                  began + timeout_micros, 0, RequestOfCaller()})
                         .first->second;
     call.timer = StartTimer(to, done, timeout_micros);
-    call.is_compressed = compressed_for != 0;
-    call.life = call.is_compressed ? compressed_for : call.life;
+    call.is_compressed = is_compressed;
     const Status sent = Send(number, &call);
     if (!sent.ok()) {
       env_.scheduler->Cancel(call.timer);
@@ -415,14 +412,13 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
   const uint64_t known = life;
   const auto found = pending_.find(header.number());
   const bool is_awaited = found != pending_.end() && found->second.to == from;
-  if (const Status allowed = CheckFeatureLevel(header); !allowed.ok()) {
+  if (!CheckFeatureLevel(header).ok()) {
     // The peer's incarnation stays unknown, so it carries out no request from this process.
     life = 0;
     if (is_awaited) {
       env_.scheduler->Cancel(found->second.timer);
-      found->second.done.SetNext(found->second.life == 0
-                                     ? allowed.Annotate("node " + std::to_string(from))
-                                     : StartedAnew(from));
+      found->second.done.SetNext(found->second.life == 0 ? TooOld(from, required_level_)
+                                                         : StartedAnew(from));
     }
     return;
   }
@@ -436,11 +432,6 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
   // Of an answer to what was just asked: also where it is lower.
   life = is_awaited && header.wrong_life() ? header.sender_life()
                                            : std::max(life, header.sender_life());
-  if (life != known && header.accepts_compressed()) {
-    decompressors_.insert(from);
-  } else if (life != known) {
-    decompressors_.erase(from);
-  }
   if (known != 0 && life != known) {
     for (const auto& [number, call] : pending_) {
       if (call.to == from && call.life == known) {  // nobody will answer these
@@ -508,8 +499,7 @@ Task<void> Rpc::Serve(env::NodeId from, pb::RpcHeader header, Bytes body) {
 }
 
 void Rpc::Reply(env::NodeId to, const pb::RpcHeader& request, pb::RpcHeader reply, Bytes body) {
-  if (request.accepts_compressed() &&
-      IsWorthCompressing(static_cast<Method>(request.method()), body)) {
+  if (IsWorthCompressing(static_cast<Method>(request.method()), body)) {
     body = replication::Compress(body);
     reply.set_is_compressed(true);
   }

@@ -99,8 +99,6 @@ class Rpc final : public replication::Peers {
   // What a call is for: the request that the caller works for. What nobody asked for, like repair,
   // gets a number of its own.
   uint64_t RequestOfCaller();
-  // Returns the life for which it has compressed a request, or 0 if it has not.
-  uint64_t CompressFor(env::NodeId to, Method method, Bytes* body);
   // Sends what is pending under this number.
   Status Send(uint64_t number, Pending* pending);
   void Receive(env::Message message);
@@ -128,7 +126,7 @@ class Rpc final : public replication::Peers {
   const env::NodeId self_;
   std::atomic<uint64_t> life_;
   const replication::FeatureLevel max_level_;
-  std::atomic<replication::FeatureLevel> required_level_{replication::kBaseFeatureLevel};
+  std::atomic<replication::FeatureLevel> required_level_{replication::kOldestClusterLevel};
   std::atomic<replication::FeatureLevel> reported_level_{0};  // in the replies to a client
   std::atomic<bool> derives_tree_{false};
   std::vector<Inspector*> inspectors_;  // set before anything is received
@@ -147,7 +145,6 @@ class Rpc final : public replication::Peers {
   std::map<uint64_t, Pending> pending_;
   std::map<env::NodeId, uint64_t> lives_;  // of peers, the latest known
   RoundTrips round_trips_;
-  std::set<env::NodeId> decompressors_;  // peers whose latest known life accepts compressed bodies
   Once once_;
   env::TaskSet tasks_;
 };

@@ -164,7 +164,6 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request,
     if (planned.ok()) {
       const versioning::Dot own{storage_epoch_, *counter};
       planned = PlanPut(stamp, record.value_or(own), &change, &writes);
-      put_count_ += record.has_value() ? 0 : 1;
     }
     if (planned.ok() && request.hint()) {
       auto note = NoteHint(change.id, *counter);

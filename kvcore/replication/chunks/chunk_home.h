@@ -63,8 +63,6 @@ class ChunkHome {
   Result<std::optional<versioning::Dot>> DotOf(const ChunkId& id, const ChunkRef& ref);
   // Returns a counter that separates this store's dots of earlier references from later ones.
   Task<Result<uint64_t>> Mark();
-  // Counts the puts since the start that no journal record made.
-  uint64_t put_count() const { return put_count_; }
   // The observer is borrowed, and may be null.
   void SetObserver(ReferenceObserver* observer) { observer_ = observer; }
 
@@ -118,7 +116,6 @@ class ChunkHome {
   const uint64_t storage_epoch_;
   LocalStore* const store_;
   NumberSource* const dots_;
-  std::atomic<uint64_t> put_count_{0};
   std::atomic<ReferenceObserver*> observer_{nullptr};
   std::mutex hints_mutex_;              // guards the next
   std::optional<uint64_t> hint_count_;  // counted when first asked for; no less than there are

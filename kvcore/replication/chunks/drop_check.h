@@ -14,9 +14,4 @@ enum class DropConsent : uint8_t { kGiven, kNotYet, kUnknown };
 Task<DropConsent> AskToDrop(Peers* peers, env::NodeId replica, Bytes pk, PkState state,
                             int64_t timeout_micros);
 
-// The same for a caller that knows the relevant journal records to be in the replica's trunk: asks
-// only about branches and unresolved conflicts.
-Task<DropConsent> AskToDropMerged(Peers* peers, env::NodeId replica, Bytes pk,
-                                  int64_t timeout_micros);
-
 }  // namespace kvfs::replication

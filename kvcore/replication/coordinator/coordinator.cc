@@ -11,9 +11,9 @@
 #include "kvcore/model/messages.h"
 #include "kvcore/model/ping.h"
 #include "kvcore/replication/coordinator/probes.h"
-#include "kvcore/replication/quorum/ping_loop.h"
 #include "kvcore/replication/coordinator/submit_progress.h"
 #include "kvcore/replication/quorum/absent_replicas.h"
+#include "kvcore/replication/quorum/ping_loop.h"
 #include "kvcore/versioning/merge.h"
 
 namespace kvfs::replication {
@@ -392,27 +392,13 @@ struct Coordinator::Lookup {
   Status last{};
   std::string cause{};  // see WithCause()
   bool was_repaired = false;
-  std::set<env::NodeId> with_journal{};  // the replicas that reported unmerged journal records
 };
 
 Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, env::Deadline deadline,
                                                Level level, Without without) {
   without.available &= !IsWide(level);
   Lookup call{std::move(request), deadline, level, std::move(without)};
-  auto reply = co_await QueryTrunk(&call);
-  if (!reply.ok() || reply->degraded() || call.with_journal.empty() ||
-      !call.without.merges_journals) {
-    co_return reply;
-  }
-  // A merged record may depend on one that is not merged yet, such as a name on its directory. A
-  // majority holds that one, so this read has met it.
-  for (const env::NodeId home : call.with_journal) {
-    (void)(co_await MergeAt(home, call.request.pk(), deadline.Limit(options_.degraded_micros),
-                            MergeWait::kWhole))
-        .ok();
-  }
-  Lookup again{std::move(call.request), deadline, level, std::move(call.without)};
-  co_return co_await QueryTrunk(&again);
+  co_return co_await QueryTrunk(&call);
 }
 
 Task<Result<pb::ReadReply>> Coordinator::QueryTrunk(Lookup* call) {
@@ -423,7 +409,7 @@ Task<Result<pb::ReadReply>> Coordinator::QueryTrunk(Lookup* call) {
   for (bool is_first = true; !answer.has_value(); is_first = false) {
     // Again: for all homes to agree, what the primary settles has to reach them.
     if (is_first || call->level != Level::kQuorum) {
-      auto at_once = co_await reader_.Read(call->request, call->level, &call->with_journal);
+      auto at_once = co_await reader_.Read(call->request, call->level);
       if (at_once.has_value()) {
         co_return std::move(*at_once);
       }
@@ -485,9 +471,6 @@ Task<Coordinator::Answer> Coordinator::QueryNext(Lookup* call) {
   }
   call->heard = clock_->MonotonicMicros();
   auto reply = Parse<pb::ReadReply>(*answer);
-  if (reply.ok() && reply->journal()) {
-    call->with_journal.insert(replica);
-  }
   call->round.Note(replica,
                    reply.ok() && reply->no_majority() ? Setback::kNoMajority : Setback::kDeclined);
   if (!reply.ok()) {
@@ -553,7 +536,7 @@ Task<Status> Coordinator::Replay(env::NodeId home, OpId op, std::vector<pb::Deci
   if (!reply.decided()) {
     co_return ErrorOf(reply);
   }
-  co_return reply.knows_replay() && !reply.outcome().conflict()
+  co_return !reply.outcome().conflict()
       ? Status::Ok()
       : Status::Unavailable("the replica did not take the replay");
 }

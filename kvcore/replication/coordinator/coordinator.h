@@ -20,8 +20,8 @@
 #include "kvcore/model/types.h"
 #include "kvcore/proto/replication.pb.h"
 #include "kvcore/replication/coordinator/quorum_reader.h"
-#include "kvcore/replication/coordinator/stall_watch.h"
 #include "kvcore/replication/coordinator/replica_round.h"
+#include "kvcore/replication/coordinator/stall_watch.h"
 #include "kvcore/replication/merge/merge_wait.h"
 #include "kvcore/replication/quorum/placement.h"
 
@@ -57,7 +57,6 @@ struct Without {
   // refusal is not final, so the client cannot clear the obstacle and start a new operation.
   uint32_t skip_asserts_when_blocked = 0;
   Router* router = nullptr;  // borrowed; null: any replica may serve the request
-  bool merges_journals = false;  // a read first has the journal records that it meets merged
   // Awaited before each attempt to write without a majority, which is left out if this fails.
   std::function<Task<Status>(env::NodeId replica)> before_write;
   PkState seen;  // the latest that the client was told of; who does it may be behind that
@@ -147,7 +146,7 @@ class Coordinator {
   Task<bool> ConcludeRound(Submission* call, uint32_t partition);
   Task<std::optional<Setback>> SubmitDegraded(Submission* call, env::NodeId replica);
 
-  // Query() without merging, and its steps. They return nullopt unless it is over.
+  // Query() and its steps. Those return nullopt unless it is over.
   Task<Result<pb::ReadReply>> QueryTrunk(Lookup* call);
   Task<Answer> QueryHolder(Lookup* call);
   Task<Answer> QueryNext(Lookup* call);

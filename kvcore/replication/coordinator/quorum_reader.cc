@@ -17,7 +17,6 @@ struct QuorumReader::Reading {
   pb::ReadRequest request;  // does not change
   std::mutex mutex;         // guards the three below
   ReadRound round;
-  std::set<env::NodeId> with_journal;
   bool repairs = false;
   const env::Completion<bool> over;
   const env::Completion<bool> is_late;  // false: it is over before that
@@ -46,9 +45,6 @@ Task<void> QuorumReader::ReadFrom(ReadRound::Ask ask, std::shared_ptr<Reading> r
   bool repair = false;
   {
     std::lock_guard lock(reading->mutex);
-    if (told.has_value() && told->journal()) {
-      reading->with_journal.insert(ask.home);
-    }
     more = reading->round.Answer(ask.home, std::move(told));
     if (reading->round.verdict() != ReadRound::Verdict::kOpen) {
       reading->over.SetNext(true);
@@ -93,8 +89,7 @@ Task<void> QuorumReader::RepairLater(Bytes pk) {
   repairs_ = false;
 }
 
-Task<std::optional<pb::ReadReply>> QuorumReader::Read(pb::ReadRequest request, Level level,
-                                                      std::set<env::NodeId>* with_journal) {
+Task<std::optional<pb::ReadReply>> QuorumReader::Read(pb::ReadRequest request, Level level) {
   Electorate electorate = ElectorateAt(
       level, options_.datacentre,
       placement_->ElectorateOf(PartitionOf(PlaceOf(request.pk()), options_.partition_bits)));
@@ -126,7 +121,6 @@ Task<std::optional<pb::ReadReply>> QuorumReader::Read(pb::ReadRequest request, L
   (void)co_await reading->over.Get();
   reading->is_late.SetNext(false);
   std::lock_guard lock(reading->mutex);
-  with_journal->merge(reading->with_journal);
   // A majority of an older layout proves nothing.
   if (reading->round.verdict() != ReadRound::Verdict::kDecided ||
       placement_->Version() != version) {

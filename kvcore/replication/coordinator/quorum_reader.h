@@ -28,10 +28,8 @@ class QuorumReader {
         scheduler_(scheduler),
         tasks_(tasks) {}
 
-  // Returns nullopt if the replicas differ or too few answer. Adds those that report unmerged
-  // journal records to `with_journal`.
-  Task<std::optional<pb::ReadReply>> Read(pb::ReadRequest request, Level level,
-                                          std::set<env::NodeId>* with_journal);
+  // Returns nullopt if the replicas differ or too few answer.
+  Task<std::optional<pb::ReadReply>> Read(pb::ReadRequest request, Level level);
 
  private:
   struct Reading;

@@ -44,14 +44,6 @@ Task<Result<PkState>> ReplicatedPrimary::MergeHeld(const Hold& hold, Bytes pk,
   co_return next;
 }
 
-Task<Result<PkState>> ReplicatedPrimary::MergeWith(Bytes pk, MergePlanner planner) {
-  if (const uint32_t partition = PartitionAt(pk); KnowsOfNoMajority(partition)) {
-    co_return NoQuorum(partition);
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const Hold hold, co_await LockSettled(pk));
-  co_return co_await MergeHeld(hold, std::move(pk), planner);
-}
-
 Task<Result<PkState>> ReplicatedPrimary::MergeSlice(pb::MergeRequest request, env::NodeId holder,
                                                     bool* has_more) {
   const Bytes& pk = request.pk();

@@ -73,9 +73,6 @@ class ReplicatedPrimary {
 
   // Merges the branch that `from` holds of a pk into its trunk (merging.cc).
   Task<pb::MergeReply> Merge(pb::MergeRequest request, env::NodeId from);
-  // Has a majority durably apply what `planner` returns. It runs while the key is locked and the
-  // local trunk is decided. Returns the key's new state.
-  Task<Result<PkState>> MergeWith(Bytes pk, MergePlanner planner);
 
   // Brings homes that lag behind with the pk up to date, if this node reigns over it, is the one
   // that should, or is told to.

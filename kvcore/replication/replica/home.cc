@@ -105,8 +105,6 @@ Task<Result<pb::HomeReply>> Home::Apply(pb::ApplyRequest request) {
   const Epoch epoch = FromProto(request.epoch());
   const PkState next = FromProto(request.next());
   const bool sync = request.sync();
-  const Status allowed = co_await replica_->AdmitEntries(&request.entries());
-  KVFS_CO_RETURN_IF_ERROR(allowed);
   const Status admitted = co_await store_->Admit(static_cast<uint64_t>(request.ByteSizeLong()));
   const bool is_full = admitted.code() == Code::kNoSpace;
   if (!admitted.ok() && !is_full) {
@@ -133,7 +131,7 @@ Task<Result<pb::HomeReply>> Home::Apply(pb::ApplyRequest request) {
       KVFS_CO_ASSIGN_OR_RETURN(writes.emplace_back(), NoteLatest(request));
       KVFS_CO_ASSIGN_OR_RETURN(position, replica_->Advance(partition, prefix, epoch, state, next,
                                                            std::move(writes), sync));
-      replica_->NotifyJournal(request.pk(), &request);
+      replica_->NotifyListener(request.pk(), &request);
     }
   }
   Status safe = co_await replica_->AwaitSafeToReply(partition, position, sync);
@@ -199,16 +197,11 @@ Task<Result<pb::ReadReply>> Home::Read(pb::ReadRequest request, Realm realm) {
   *reply.mutable_state() = ToProto(state);
   reply.set_state_only(request.state_only());
   KVFS_CO_ASSIGN_OR_RETURN(const bool branch, branches_->Contains(request.pk()));
-  if (JournalHooks* const journal = replica_->journal(); journal && !request.without_journal()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool has_records, journal->HasUnmerged(request.pk()));
-    reply.set_journal(has_records);
-  }
-  reply.set_branch(branch || reply.journal());
+  reply.set_branch(branch);
   if (request.to_reclaim()) {
     StoreItems items(store_);
     KVFS_CO_ASSIGN_OR_RETURN(const bool merged_work, HasMergedWork(&items, request.pk()));
-    const JournalHooks* const journal = replica_->journal();
-    reply.set_merged_work(merged_work || (journal != nullptr && journal->HoldsBackDrops()));
+    reply.set_merged_work(merged_work);
     reply.set_former_homes(options_.has_former_homes && options_.has_former_homes(partition));
   }
   if (request.state_only()) {

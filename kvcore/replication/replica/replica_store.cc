@@ -82,19 +82,9 @@ uint32_t ReplicaStore::PartitionOfKey(ByteView pk) const {
   return PartitionOf(PlaceOf(pk), options_.partition_bits);
 }
 
-Task<Status> ReplicaStore::AdmitEntries(
-    const google::protobuf::RepeatedPtrField<pb::Entry>* entries) {
-  for (const pb::Entry& entry : *entries) {
-    if (journal_ != nullptr && entry.ck() == kJournalCk) {
-      co_return co_await journal_->AdmitTrunk(entry.value());
-    }
-  }
-  co_return Status::Ok();
-}
-
-void ReplicaStore::NotifyJournal(const Bytes& pk, const pb::ApplyRequest* request) {
-  if (journal_ != nullptr) {
-    journal_->OnTrunkChanged(pk, request);
+void ReplicaStore::NotifyListener(const Bytes& pk, const pb::ApplyRequest* request) {
+  if (listener_) {
+    listener_(pk, request);
   }
 }
 

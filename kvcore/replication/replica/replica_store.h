@@ -12,6 +12,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -22,9 +23,9 @@
 #include "kvcore/env/message_bus.h"
 #include "kvcore/model/epoch.h"
 #include "kvcore/model/local_store.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/proto/replication.pb.h"
 #include "kvcore/replication/replica/change_log.h"
-#include "kvcore/replication/replica/journal_hooks.h"
 
 namespace kvfs::replication {
 
@@ -46,13 +47,12 @@ class ReplicaStore {
   size_t partition_count() const { return partitions_.size(); }
   uint32_t PartitionOfKey(ByteView pk) const;
 
-  // Must be set before the first request. Null if the node has no journal.
-  void set_journal(JournalHooks* journal) { journal_ = journal; }
-  JournalHooks* journal() const { return journal_; }
-  // Waits, with no lock held, until the journal allows the trunk to get these entries.
-  Task<Status> AdmitEntries(const google::protobuf::RepeatedPtrField<pb::Entry>* entries);
-  // With the partition locked. See JournalHooks::OnTrunkChanged().
-  void NotifyJournal(const Bytes& pk, const pb::ApplyRequest* request);
+  // Is told of each change of a key, with its partition locked. `request` is null after a state
+  // transfer.
+  using Listener = std::function<void(const Bytes& pk, const pb::ApplyRequest* request)>;
+  // Must be called before the first request.
+  void set_listener(Listener listener) { listener_ = std::move(listener); }
+  void NotifyListener(const Bytes& pk, const pb::ApplyRequest* request);
 
   // Returns TransferInProgress() while a state transfer is replacing the key's entries.
   Result<PkState> StateOf(ByteView pk);
@@ -132,7 +132,7 @@ class ReplicaStore {
 
   const Options options_;
   LocalStore* const store_;
-  JournalHooks* journal_ = nullptr;
+  Listener listener_;
   ChangeLog change_log_;
   std::vector<std::unique_ptr<Partition>> partitions_;
 };

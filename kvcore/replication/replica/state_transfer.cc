@@ -191,8 +191,6 @@ Task<Status> StateTransfer::Fetch(Difference* difference, env::NodeId source, Pk
                                                    options_.page_timeout_micros));
     KVFS_CO_ASSIGN_OR_RETURN(const pb::PageReply page, Parse<pb::PageReply>(answer));
     if (page.valid()) {
-      const Status allowed = co_await replica_->AdmitEntries(&page.entries());
-      KVFS_CO_RETURN_IF_ERROR(allowed);
       const Status added = co_await difference->Add(&request, &page);
       KVFS_CO_RETURN_IF_ERROR(added);
     } else if (std::exchange(may_restart, false)) {
@@ -233,7 +231,7 @@ Status StateTransfer::BeginSwitch(Difference* difference, const Epoch& epoch, co
         replica_->Advance(partition, PkPrefix(pk), epoch, own, to, std::move(writes), false)
             .status());
   }
-  replica_->NotifyJournal(pk, nullptr);
+  replica_->NotifyListener(pk, nullptr);
   return Status::Ok();
 }
 

@@ -128,12 +128,9 @@ Task<Result<Bytes>> Service::HandleBranch(env::NodeId from, Method method, Bytes
         break;
       }
       Bytes pk = request.pk();
-      Status merged = co_await branches_->MergeNow(
+      const Status merged = co_await branches_->MergeNow(
           std::move(pk), request.reports_progress() ? MergeWait::kSlice : MergeWait::kWhole);
       const bool has_advanced = merged.code() == Code::kBusy;
-      if (JournalHooks* const journal = replica_->store.journal(); journal && merged.ok()) {
-        merged = co_await journal->MergeNow(request.pk());
-      }
       pb::MergeReply reply;
       reply.set_merged(merged.ok());
       reply.set_has_more(has_advanced);

@@ -16,53 +16,6 @@ TEST_F(LocalFirst, LateDropSparesChunkThatWasPutAgain) {
   EXPECT_EQ(CopiesOf('y'), 0);
 }
 
-// C learns of a quorum mount's write only through A's journal, and the mount's drop waits for C.
-class LaggingTrunk : public LocalFirst {
- protected:
-  // The quorum mount replaces chunk x by y, which does not reach C's trunk.
-  LaggingTrunk() {
-    Write(kA, "f", Chunks("xz"));
-    Sleep(10 * kSecond);
-    bus().SetFilter([](const env::Message& message) {
-      node::pb::RpcHeader header;
-      (void)header.ParseFromString(message.header);
-      const auto method = static_cast<replication::Method>(header.method());
-      return message.to != kC + 1 || header.is_reply() ||
-             (method != replication::Method::kApply && method != replication::Method::kInstall);
-    });
-    Edit(kQuorum, 0, "y");
-    Sleep(kSecond);
-  }
-  void Edit(size_t machine, uint64_t chunk, std::string_view letter) {
-    EXPECT_EQ(Try(machine, &SimFiles::WriteAt, "f", chunk * kChunkBytes, Chunks(letter)), 0);
-  }
-};
-
-TEST_F(LaggingTrunk, DropOfQuorumMountSparesChunkThatWasPutAgain) {
-  Edit(kA, 1, "w");
-  Sleep(kSecond);
-  ASSERT_TRUE(Read(kC, "f") == Chunks("yw"));
-  Edit(kC, 0, "x");
-  Heal();
-  EXPECT_EQ(CopiesOf('x'), 3);
-  EXPECT_THAT(Names(kA), ElementsAre("f"));
-}
-
-TEST_F(LaggingTrunk, DropOfQuorumMountSparesChunkOfWinningVersion) {
-  SetRoundTrip(20 * kMilli);
-  Edit(kA, 1, "v");
-  Sleep(kMilli);
-  Edit(kC, 1, "w");
-  Sleep(100 * kMilli);  // C has both versions, and resolves them before anyone else can
-  SimFiles files = Files(kC);
-  auto resolving = files.Read("f");
-  Sleep(10 * kMilli);
-  Heal();
-  (void)nodes_.Run(std::move(resolving));
-  EXPECT_EQ(CopiesOf('x'), 3);
-  EXPECT_TRUE(Read(kA, "f") == Chunks("xw"));
-}
-
 class WriterAheadOfTheLink : public LocalFirst {
  protected:
   // Returns how many copies of a file's first version are left after a minute of rewriting it. The
@@ -164,106 +117,34 @@ TEST_F(LocalFirst, AbsentMachineSuppliesChunkThatTheOthersHaveDropped) {
   EXPECT_TRUE(contents == std::set({Chunks("yz"), Chunks("xw")}));
 }
 
-// B shows a file whose first chunk it lacks, and edits the second while A overwrites the first.
-class AbsentMachineLacksChunk : public LocalFirst {
- protected:
-  using Method = replication::Method;
-
-  void WithholdFromB(std::set<Method> methods) {
-    bus().SetFilter([methods = std::move(methods)](const env::Message& message) {
-      node::pb::RpcHeader header;
-      (void)header.ParseFromString(message.header);
-      return (message.to != kB + 1 && message.from != kB + 1) ||
-             !methods.contains(static_cast<Method>(header.method()));
-    });
-  }
-  void ExpectThatBothEditsSurvive() {
-    ASSERT_THAT(Names(kB), ElementsAre("f"));
-    Isolate(kB);
-    ASSERT_EQ(CopiesOf('x'), 2);
-    EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("y")), 0);
-    Sleep(20 * kSecond);
-    EXPECT_EQ(Try(kB, &SimFiles::WriteAt, "f", kChunkBytes, Chunks("w")), 0);
-    Heal();
-    std::set<Bytes> contents;
-    for (const std::string& name : Names(kC)) {
-      contents.insert(Read(kC, name));
-    }
-    EXPECT_TRUE(contents == std::set({Chunks("yz"), Chunks("xw")}));
-  }
-};
-
-TEST_F(AbsentMachineLacksChunk, ThatQuorumMountWroteAfterTheAudit) {
-  Sleep(10 * kSecond);
-  WithholdFromB({Method::kPutChunk, Method::kReadChunk, Method::kSums});
-  Write(kQuorum, "f", Chunks("xz"));
-  Sleep(10 * kSecond);
-  ExpectThatBothEditsSurvive();
-}
-
-TEST_F(AbsentMachineLacksChunk, ThatQuorumMountWroteBeforeTheAudit) {
-  WithholdFromB({Method::kPutChunk, Method::kReadChunk});
-  Write(kQuorum, "f", Chunks("xz"));
-  Sleep(10 * kSecond);
-  ExpectThatBothEditsSurvive();
-}
-
-TEST_F(AbsentMachineLacksChunk, AfterItsDiskWasReplaced) {
+// Otherwise B could edit the second chunk offline, while the others replace the first and free it.
+TEST_F(LocalFirst, NewDiskWorksOfflineOnlyOnceItHasItsChunks) {
   Write(kA, "f", Chunks("xz"));
   Sleep(10 * kSecond);
-  WithholdFromB({Method::kReadChunk, Method::kSums});
+  bus().SetFilter([](const env::Message& message) {
+    node::pb::RpcHeader header;
+    (void)header.ParseFromString(message.header);
+    return message.from != kB + 1 ||
+           static_cast<replication::Method>(header.method()) != replication::Method::kReadChunk;
+  });
   nodes_.Kill(kB);
   nodes_.LoseDisk(kB);
   Boot(kB);
-  ASSERT_TRUE(Within(60 * kSecond, [&] { return JournalOf(kB).mode() == Mode::kLocal; }));
-  Sleep(10 * kSecond);
-  for (const size_t machine : {kA, kC}) {  // they must not go back to the old receipt
-    Isolate(kB);
-    nodes_.Kill(machine);
-    Boot(machine);
-  }
-  ExpectThatBothEditsSurvive();
+  const auto is_local = [&] { return JournalOf(kB).mode() == Mode::kLocal; };
+  EXPECT_FALSE(Within(60 * kSecond, is_local));
+  EXPECT_THAT(Names(kB), ElementsAre("f"));
+  bus().SetFilter({});
+  ASSERT_TRUE(Within(60 * kSecond, is_local));
+  EXPECT_EQ(CopiesOf('x'), 3);
 }
 
-TEST_F(AbsentMachineLacksChunk, AfterItsTrunkSkippedAhead) {
-  Sleep(10 * kSecond);
-  WithholdFromB({Method::kJournalFetch, Method::kReadChunk, Method::kSums});
-  Sleep(5 * kSecond);  // for the open requests to end
-  Write(kA, "f", Chunks("xz"));
-  AwaitMerge(kA);
-  nodes_.Kill(kA);
-  Sleep(20 * kSecond);
-  Write(kQuorum, "g", "needs B");
-  EXPECT_EQ(Try(kQuorum, &SimFiles::Unlink, "g"), 0);
-  ASSERT_TRUE(JournalOf(kB).has_skipped_ahead());
-  Sleep(5 * kSecond);
-  Isolate(kB);
-  Boot(kA);
-  ExpectThatBothEditsSurvive();
-}
-
-TEST_F(LocalFirst, AuditedChunkOfQuorumMountIsDroppedWhileMachineIsAway) {
+TEST_F(LocalFirst, ChunkOfQuorumMountIsDroppedWhileMachineIsAway) {
   Write(kQuorum, "f", Chunks("xz"));
   Sleep(10 * kSecond);
   Isolate(kB);
-  nodes_.Kill(kA);  // the receipt outlasts a restart
+  nodes_.Kill(kA);
   Boot(kA);
   EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("y")), 0);
-  Sleep(20 * kSecond);
-  EXPECT_EQ(CopiesOf('x'), 1);
-}
-
-TEST_F(LocalFirst, ChunkThatWasInTransitDuringTheAuditIsDroppedWhileMachineIsAway) {
-  HoldBackStream(kB);
-  Write(kA, "f", Chunks("x"));
-  nodes_.Kill(kB);  // a restart calls for an audit
-  Boot(kB);
-  Sleep(2 * kSecond);
-  bus().SetFilter({});
-  ASSERT_TRUE(Within(10 * kSecond, [&] { return CopiesOf('x') == 3; }));
-  Sleep(3 * kSecond);
-  Isolate(kB);
-  Write(kA, "f", Chunks("y"));
   Sleep(20 * kSecond);
   EXPECT_EQ(CopiesOf('x'), 1);
 }
@@ -310,7 +191,7 @@ TEST_F(LocalFirst, FileRenamedOfflineReturnsWholeAfterItsSpaceWasFreed) {
   EXPECT_TRUE(Read(kC, "kept") == Chunks(kLongFile));
 }
 
-TEST_F(LocalFirst, DropOfCommitWithoutWritesIsVoidIfItsItemHasChanged) {
+TEST_F(LocalFirst, DropSparesAChunkThatAContentNames) {
   Write(kA, "f", Chunks("xz"));
   Sleep(10 * kSecond);
   const fs::Ino ino = Find(kA, "f");
@@ -325,9 +206,9 @@ TEST_F(LocalFirst, DropOfCommitWithoutWritesIsVoidIfItsItemHasChanged) {
   ASSERT_TRUE(nodes_.Run(mounts_[kA].client->Submit(commit)).status.ok());
   EXPECT_EQ(Try(kB, &SimFiles::Rename, "f", "g"), 0);
   Sleep(20 * kSecond);
-  ASSERT_EQ(CopiesOf('x'), 1);
+  EXPECT_EQ(CopiesOf('x'), 3);
   Heal();
-  EXPECT_EQ(CopiesOf('x'), 1);
+  EXPECT_EQ(Read(kC, "g"), Chunks("xz"));
 }
 
 TEST_F(LocalFirst, ReturningMachineNeverShowsVersionWhoseChunksAreGone) {

@@ -1,43 +1,59 @@
-// Stores of feature level 2 that get a derived tree.
+// Stores that get a derived tree. Quorum mounts write them here, and branches hold the unsent work;
+// tests/compat has the stores of earlier local-first mounts.
+#include "kvcore/model/pk_items.h"
 #include "tests/sim/local_first/machines_test_support.h"
 #include "tests/support/checked_rules.h"
 
 namespace kvfs::sim {
 namespace {
 
-struct Release {
-  replication::FeatureLevel max_level = 2;
-  std::shared_ptr<testing::CheckedRules::Findings> findings =
-      std::make_shared<testing::CheckedRules::Findings>();
-};
-
-// Three machines at level 2 that run a release which knows level 3.
-class Conversion : public Household {
+// Three nodes without a journal, and two quorum mounts.
+class Conversion : public LocalFirst {
  protected:
-  explicit Conversion(std::shared_ptr<Release> release = std::make_shared<Release>())
-      : Household([release](node::ClusterNodeOptions* options) {
-          options->features.program.max_level = release->max_level;
-          options->journal.rules = std::make_shared<testing::CheckedRules>(release->findings);
-        }),
-        release_(release) {
-    release->max_level = 3;
-    for (const size_t machine : {kA, kB, kC}) {
-      SwitchOff(machine);
-      Boot(machine);
-    }
+  using Findings = testing::CheckedRules::Findings;
+  static constexpr size_t kBesideA = kQuorum + 1;
+
+  explicit Conversion(std::shared_ptr<Findings> findings = std::make_shared<Findings>())
+      : LocalFirst(
+            [findings](node::ClusterNodeOptions* options) {
+              options->journal.rules = std::make_shared<testing::CheckedRules>(findings);
+            },
+            Mounts::kNone),
+        findings_(findings) {
+    mounts_.emplace_back(NodeWorkloadParts{.cluster = &nodes_}, kBesideA);
+    Mount(kQuorum);
+    Mount(kBesideA);
+  }
+  ~Conversion() override { EXPECT_EQ(findings_->first_difference, ""); }
+
+  void SeparateA() {
+    (void)bus().Partition({kA + 1, nodes_.ClientId(kBesideA % 2)});
     Sleep(10 * kSecond);
   }
-  ~Conversion() override { EXPECT_EQ(release_->findings->first_difference, ""); }
-
-  // The level rises while no record gets through, so each machine converts what it has.
-  void UpgradeApart() {
-    ASSERT_TRUE(nodes_.Run(nodes_.node(kA)->features()->Upgrade()).ok());
-    ASSERT_TRUE(Within(10 * kSecond, [&] { return IsDerived(kA) && IsDerived(kB); }));
+  // Leaves the store as a release does that has a journal and no tree, and starts the node again.
+  void RestartWithJournal(size_t machine) {
+    replication::LocalStore* const store = nodes_.node(machine)->store();
+    std::vector<replication::StoreWrite> writes{replication::WriteOf(
+        journal::TablePrefix(journal::Table::kState), Bytes(journal::kCompleteState))};
+    ASSERT_TRUE(store->Apply(std::move(writes), {}).ok());
+    nodes_.Kill(machine);
+    nodes_.Start(machine);
   }
-  void HoldBackAllRecords() {
-    bus().SetFilter([](const env::Message& message) { return message.lane != env::Lane::kBulk; });
+  // Each machine converts what it has, while it reaches no other.
+  void ConvertApart() {
+    for (const size_t machine : {kA, kB, kC}) {
+      Isolate(machine);
+      RestartWithJournal(machine);
+    }
+    for (const size_t machine : {kA, kB, kC}) {
+      ASSERT_TRUE(Within(10 * kSecond, [&] { return IsDerived(machine); }));
+      Mount(machine);
+    }
   }
-  bool IsDerived(size_t machine) { return JournalOf(machine).is_derived(); }
+  void Enable() { ASSERT_TRUE(nodes_.Run(JournalOf(kA).EnableCluster()).ok()); }
+  bool IsDerived(size_t machine) {
+    return nodes_.node(machine) != nullptr && JournalOf(machine).shared().journal->is_derived();
+  }
   void AwaitCleanUp() {
     ASSERT_TRUE(Within(120 * kSecond, [&] {
       return std::ranges::all_of(std::array{kA, kB, kC}, [&](size_t machine) {
@@ -70,37 +86,35 @@ class Conversion : public Household {
   void MakeTree(int directories, int files) {
     for (int d = 0; d < directories; ++d) {
       const std::string directory = "d" + std::to_string(d);
-      MakeDirectory(kA, directory);
+      MakeDirectory(kQuorum, directory);
       for (int f = 0; f < files; ++f) {
-        Write(kA, directory + "/" + std::to_string(f) + ".txt", directory + std::to_string(f));
+        Write(kQuorum, directory + "/" + std::to_string(f) + ".txt", directory + std::to_string(f));
       }
     }
     Sleep(30 * kSecond);
   }
 
-  const std::shared_ptr<Release> release_;
+  const std::shared_ptr<Findings> findings_;
 };
 
 TEST_F(Conversion, ConvergedClusterKeepsItsTreeAndInodeNumbers) {
   MakeTree(20, 20);
-  Write(kB, "large.bin", Chunks("abcdefghijk"));
-  Write(kB, "empty.txt", "");
-  ASSERT_EQ(Try(kB, &SimFiles::Link, "large.bin", "d1/linked.bin"), 0);
-  ASSERT_EQ(Try(kB, &SimFiles::Rename, "d2", "d3/moved"), 0);
-  Remove(kB, "d4/0.txt");
-  Sleep(30 * kSecond);
-  const Tree before = TreeOf(kA);
-  ASSERT_FALSE(IsDerived(kA));
+  Write(kQuorum, "large.bin", Chunks("abcdefghijk"));
+  Write(kQuorum, "empty.txt", "");
+  ASSERT_EQ(Try(kQuorum, &SimFiles::Link, "large.bin", "d1/linked.bin"), 0);
+  ASSERT_EQ(Try(kQuorum, &SimFiles::Rename, "d2", "d3/moved"), 0);
+  ASSERT_EQ(Try(kQuorum, &SimFiles::Unlink, "d4/0.txt"), 0);
+  Sleep(120 * kSecond);
+  const Tree before = TreeOf(kQuorum);
 
-  const uint64_t traffic = TrafficOf([&] {
-    UpgradeApart();
-    AwaitCleanUp();
-  });
-  EXPECT_LT(traffic, 50'000U) << "equal bases are not sent";
+  const uint64_t traffic = bus().sent_bytes();
+  Enable();
+  AwaitCleanUp();
+  EXPECT_LT(bus().sent_bytes() - traffic, 50'000U) << "equal bases are not sent";
   for (const size_t machine : {kA, kB, kC}) {
+    Mount(machine);
     EXPECT_EQ(TreeOf(machine), before);
     EXPECT_EQ(CountKeys(machine, journal::Table::kBaseItem), 0U);
-    EXPECT_EQ(CountKeys(machine, journal::Table::kPending), 0U);
   }
   Write(kC, "d0/0.txt", "afterwards");
   EXPECT_TRUE(Within(kSecond, [&] { return Read(kA, "d0/0.txt") == "afterwards"; }));
@@ -108,44 +122,71 @@ TEST_F(Conversion, ConvergedClusterKeepsItsTreeAndInodeNumbers) {
 
 TEST_F(Conversion, UnsentWorkAndOpenConflictsSurvive) {
   for (const char* const name : {"both.txt", "deleted.txt", "edited.txt", "late.txt"}) {
-    Write(kA, name, "base");
+    Write(kQuorum, name, "base");
   }
-  MakeDirectory(kA, "removed");
+  MakeDirectory(kQuorum, "removed");
   Sleep(30 * kSecond);
-  HoldBackAllRecords();
-  Write(kA, "both.txt", "of A");
-  Write(kB, "both.txt", "of B");
-  Remove(kA, "deleted.txt");
-  Remove(kA, "edited.txt");
-  Write(kB, "edited.txt", "edited");
-  Write(kB, "late.txt", "before");
-  ASSERT_EQ(Try(kA, &SimFiles::RemoveDirectory, "removed"), 0);
-  Write(kB, "removed/new.bin", Chunks("xy"));
-  UpgradeApart();
+  SeparateA();
+  Write(kBesideA, "both.txt", "of A");
+  Write(kQuorum, "both.txt", "of B");
+  ASSERT_EQ(Try(kBesideA, &SimFiles::Unlink, "deleted.txt"), 0);
+  ASSERT_EQ(Try(kBesideA, &SimFiles::Unlink, "edited.txt"), 0);
+  Write(kQuorum, "edited.txt", "edited");
+  Write(kQuorum, "late.txt", "before");
+  ASSERT_EQ(Try(kBesideA, &SimFiles::RemoveDirectory, "removed"), 0);
+  Write(kQuorum, "removed/new.bin", Chunks("xy"));
+  ConvertApart();
   EXPECT_EQ(Read(kA, "both.txt"), "of A");
-  Write(kA, "late.txt", "after");
+  const OpenFile late = Open(kA, "late.txt");
+  ASSERT_TRUE(nodes_.Run(late.vfs->Write(late.ino, late.handle, 0, "after")).ok());
+  ASSERT_TRUE(nodes_.Run(late.vfs->Flush(late.ino, late.handle)).ok());
+  ASSERT_TRUE(nodes_.Run(late.vfs->Release(late.ino, late.handle)).ok());
 
   Heal();
   AwaitCleanUp();
   EXPECT_EQ(ContentsOf(kC),
             (std::multiset<Bytes>{"of A", "of B", "edited", "before", "after", Chunks("xy")}));
-  EXPECT_EQ(Read(kC, "removed/new.bin"), Chunks("xy"));
+  EXPECT_EQ(Read(kA, "removed/new.bin"), Chunks("xy"));
   EXPECT_EQ(TreeOf(kA), TreeOf(kC));
   EXPECT_EQ(TreeOf(kB), TreeOf(kC));
 }
 
+TEST_F(Conversion, ConflictThatWasSettledElsewhereIsListedNowhere) {
+  const Bytes pk = fs::keys::ConflictsPk({});
+  const auto notes_on = [&](size_t machine) {
+    return nodes_.Run(mounts_[machine].client->Scan(pk, {}, {}, 10))->items;
+  };
+  Write(kBesideA, "f.txt", "base");
+  SeparateA();
+  Write(kBesideA, "f.txt", "of A");
+  Write(kQuorum, "f.txt", "of B");
+  Heal();
+  const std::vector<client::Item> notes = notes_on(kQuorum);
+  ASSERT_EQ(notes.size(), 1U);
+  SeparateA();
+  client::Commit commit;
+  commit.txns.push_back({.pk = pk, .writes = {{client::Write::Kind::kErase, notes[0].ck, {}}}});
+  ASSERT_TRUE(nodes_.Run(mounts_[kQuorum].client->Submit(commit)).status.ok());
+  ConvertApart();
+  EXPECT_EQ(notes_on(kA).size(), 1U);
+  Heal();
+  AwaitCleanUp();
+  EXPECT_EQ(notes_on(kA).size(), 0U);
+}
+
 TEST_F(Conversion, AppendsThatMeetOnlyAfterwardsAreJoinedIfTheyAreLines) {
   const Bytes start = Bytes(10'000, 'x') + "\n";
-  Write(kA, "text.log", start);
-  Write(kA, "binary.log", start);
+  Write(kQuorum, "text.log", start);
+  Write(kQuorum, "binary.log", start);
   Sleep(30 * kSecond);
-  HoldBackAllRecords();
-  for (const auto& [machine, line] : {std::pair(kA, "a\n"), std::pair(kB, "b\n")}) {
-    ASSERT_EQ(Try(machine, &SimFiles::Append, "text.log", line), 0);
-    ASSERT_EQ(Try(machine, &SimFiles::Append, "binary.log", Bytes(1, '\0') + line), 0);
+  SeparateA();
+  for (const auto& [mount, line] :
+       {std::pair(kBesideA, "a\n"), std::pair(size_t{kQuorum}, "b\n")}) {
+    ASSERT_EQ(Try(mount, &SimFiles::Append, "text.log", line), 0);
+    ASSERT_EQ(Try(mount, &SimFiles::Append, "binary.log", Bytes(1, '\0') + line), 0);
     Sleep(kSecond);
   }
-  UpgradeApart();
+  ConvertApart();
   Heal();
   AwaitCleanUp();
   const Bytes zero(1, '\0');
@@ -155,59 +196,48 @@ TEST_F(Conversion, AppendsThatMeetOnlyAfterwardsAreJoinedIfTheyAreLines) {
 }
 
 TEST_F(Conversion, MachinesThatNeverMeetGetEachOthersOldWork) {
-  HoldBackAllRecords();
-  Write(kA, "a.txt", "of A");
-  Write(kC, "c.txt", "of C");
-  UpgradeApart();
-  SwitchOff(kC);
-  Heal();
-  Write(kB, "a.txt", "of B, over A's");
-  EXPECT_GT(JournalOf(kB).Summarize().peers.back().behind.changes, 0U);
-  SwitchOff(kA);
-  Boot(kC);
+  Write(kBesideA, "a.txt", "");  // takes inode numbers
+  SeparateA();
+  Write(kBesideA, "a.txt", "of A");
+  Write(kQuorum, "c.txt", "of C");
+  ConvertApart();
+  bus().MendAll();
+  CutBetween(kA, kC);
   Sleep(30 * kSecond);
-  EXPECT_EQ(ContentsOf(kC), (std::multiset<Bytes>{"of B, over A's", "of C"}));
-  EXPECT_FALSE(JournalOf(kB).shared().base->is_retired()) << "A lacks C's base";
-  SwitchOff(kC);
-  Boot(kA);
-  Sleep(30 * kSecond);
-  EXPECT_EQ(ContentsOf(kA), (std::multiset<Bytes>{"of B, over A's", "of C"}));
-  EXPECT_TRUE(JournalOf(kA).shared().base->is_retired());
+  for (const size_t machine : {kA, kB, kC}) {
+    EXPECT_EQ(ContentsOf(machine), (std::multiset<Bytes>{"of A", "of C"}));
+  }
 }
 
 TEST_F(Conversion, GoesOnAloneAfterEachKill) {
   MakeTree(2, 1500);
-  HoldBackAllRecords();
-  Write(kC, "unsent.txt", "unsent");
-  ASSERT_EQ(Try(kC, &SimFiles::Sync), 0);
-  const Tree before = TreeOf(kC);
-  nodes_.Run(mounts_[kC].Stop());
-  auto upgrading = nodes_.node(kA)->features()->Upgrade();
-  auto& scheduler = nodes_.world().scheduler();
+  SeparateA();
+  Write(kBesideA, "unsent.txt", "unsent");
+  ASSERT_EQ(Try(kBesideA, &SimFiles::Sync), 0);
+  const Tree before = TreeOf(kBesideA);
+  RestartWithJournal(kA);
   int kills = 0;
   for (size_t converted = 0;; ++kills) {
-    ASSERT_TRUE(scheduler.RunUntil(
-        [&] {
-          return nodes_.node(kC) != nullptr &&
-                 (IsDerived(kC) || (JournalOf(kC).Summarize().conversion.total > 0 &&
-                                    CountKeys(kC, journal::Table::kBaseItem) > converted));
-        },
-        60 * kSecond));
-    if (IsDerived(kC)) {
+    const auto has_advanced = [&] {
+      return IsDerived(kA) ||
+             (nodes_.node(kA) != nullptr && JournalOf(kA).Summarize().conversion.total > 0 &&
+              CountKeys(kA, journal::Table::kBaseItem) > converted);
+    };
+    ASSERT_TRUE(nodes_.world().scheduler().RunUntil(has_advanced, 60 * kSecond));
+    if (IsDerived(kA)) {
       break;
     }
-    converted = CountKeys(kC, journal::Table::kBaseItem);
-    Isolate(kC);
-    nodes_.Kill(kC);
-    nodes_.Start(kC);
+    converted = CountKeys(kA, journal::Table::kBaseItem);
+    nodes_.Kill(kA);
+    nodes_.Start(kA);
   }
   EXPECT_GE(kills, 2);
-  (void)nodes_.Run(std::move(upgrading)).ok();
-  Mount(kC);
-  EXPECT_EQ(TreeOf(kC), before);
+  Mount(kA);
+  EXPECT_EQ(TreeOf(kA), before);
   Heal();
   AwaitCleanUp();
-  EXPECT_EQ(TreeOf(kA), before);
+  Mount(kC);
+  EXPECT_EQ(TreeOf(kC), before);
 }
 
 TEST_F(Conversion, WaitsForSpaceAndSaysSo) {
@@ -215,7 +245,10 @@ TEST_F(Conversion, WaitsForSpaceAndSaysSo) {
   auto& disk = nodes_.world().machine(kC).files();
   const uint64_t capacity = disk.UsedBytes() + (1U << 30);
   disk.SetCapacity(disk.UsedBytes());
-  UpgradeApart();
+  EXPECT_THAT(nodes_.Run(JournalOf(kC).EnableCluster()).message(), HasSubstr("free some space"));
+  EXPECT_FALSE(JournalOf(kC).is_enabled());
+
+  Enable();
   Sleep(20 * kSecond);
   EXPECT_FALSE(IsDerived(kC));
   EXPECT_EQ(CountKeys(kC, journal::Table::kBaseItem), 0U);
@@ -223,28 +256,27 @@ TEST_F(Conversion, WaitsForSpaceAndSaysSo) {
   const auto job = std::ranges::find(stuck, journal::kConvertJob.name, &env::JobState::name);
   ASSERT_NE(job, stuck.end());
   EXPECT_THAT(job->last_error.message(), HasSubstr("free some space"));
-  EXPECT_EQ(Read(kC, "d0/7.txt"), "d07");
 
   disk.SetCapacity(capacity);
   Sleep(kHour);
-  EXPECT_TRUE(IsDerived(kC));
-  EXPECT_EQ(TreeOf(kC), TreeOf(kA));
+  Mount(kC);
+  EXPECT_EQ(JournalOf(kC).mode(), Mode::kLocal);
+  EXPECT_EQ(TreeOf(kC), TreeOf(kQuorum));
 }
 
 TEST_F(Conversion, OpenFilesLocksAndStrongDirectoriesCarryOver) {
-  MakeDirectory(kA, "strong");
-  const fs::Ino strong = Find(kA, "strong");
-  ASSERT_TRUE(
-      nodes_.Run(mounts_[kA].vfs->SetXattr(strong, "user.kvfs.consistency", "strong", 0, false))
-          .ok());
-  Write(kA, "db.txt", "old");
-  Sleep(5 * kSecond);
-  const OpenFile holder = Open(kA, "db.txt");
-  const OpenFile next = Open(kB, "db.txt");
+  MakeDirectory(kQuorum, "strong");
+  const fs::Ino strong = Find(kQuorum, "strong");
+  fs::Vfs* const vfs = mounts_[kQuorum].vfs.get();
+  ASSERT_TRUE(nodes_.Run(vfs->SetXattr(strong, "user.kvfs.consistency", "strong", 0, false)).ok());
+  Write(kQuorum, "db.txt", "old");
+  const OpenFile holder = Open(kQuorum, "db.txt");
   Lock(holder);
-  ASSERT_TRUE(nodes_.Run(holder.vfs->Write(holder.ino, holder.handle, 0, "new")).ok());
-  UpgradeApart();
+  ASSERT_TRUE(nodes_.Run(vfs->Write(holder.ino, holder.handle, 0, "new")).ok());
+  Mount(kB);
+  Mount(kC);
   Sleep(60 * kSecond);
+  const OpenFile next = Open(kB, "db.txt");
   EXPECT_EQ(TryLock(next), EAGAIN);
   Unlock(holder);
   Lock(next, std::make_shared<fs::LockWait>());
@@ -256,16 +288,16 @@ TEST_F(Conversion, OpenFilesLocksAndStrongDirectoriesCarryOver) {
 }
 
 TEST_F(Conversion, QuorumMountWorksThroughIt) {
-  Mount(kQuorum);
   Write(kQuorum, "f.txt", "before");
-  UpgradeApart();
+  Enable();
   Write(kQuorum, "g.bin", Chunks("pq"));
   EXPECT_EQ(Read(kQuorum, "f.txt"), "before");
   AwaitCleanUp();
+  Mount(kA);
   Write(kA, "f.txt", "after");
   AwaitMerge(kA);
   EXPECT_EQ(Read(kQuorum, "f.txt"), "after");
-  EXPECT_EQ(TreeOf(kQuorum), TreeOf(kB));
+  EXPECT_EQ(TreeOf(kQuorum), TreeOf(kA));
 }
 
 }  // namespace

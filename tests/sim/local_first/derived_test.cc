@@ -81,7 +81,6 @@ TEST_F(Derived, OrdinaryWorkLeavesNothingInTheTrunk) {
   const Bytes pk = replication::PkOfHome('D', Find(kB, "d"));
   EXPECT_THAT(replication::StoreItems(nodes_.node(kB)->store()).Scan(pk, {}, {}, 10)->items,
               IsEmpty());
-  EXPECT_EQ(CountKeys(kB, journal::Table::kPending), 0U);
 }
 
 TEST_F(Derived, EditedFileThatWasDeletedShowsAfterARestartWithoutAMajority) {

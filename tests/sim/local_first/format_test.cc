@@ -57,22 +57,5 @@ TEST_F(LocalFirst, StoredNoteOfMissingChunkIsActedOnAfterRestart) {
   EXPECT_EQ(CopiesOf('x'), 2);
 }
 
-TEST_F(LocalFirst, StoredReceiptSparesTheChunksThatItLists) {
-  Write(kA, "f", Chunks("xz"));
-  Sleep(10 * kSecond);
-  Isolate(kB);
-  Sleep(5 * kSecond);
-  const Bytes key("\x03\x63\0\0\0\0\0\0\0\2", 10);
-  const Bytes receipt = "\x10\x01\x1a\x20" + Bytes(AsBytes(Sha256(Chunks("x"))));
-  Writes writes{replication::WriteOf(key, receipt)};
-  ASSERT_TRUE(nodes_.node(kA)->store()->Apply(std::move(writes), {}).ok());
-  nodes_.Kill(kA);
-  Boot(kA);
-  Write(kA, "f", Chunks("y"));
-  Sleep(20 * kSecond);
-  EXPECT_EQ(CopiesOf('x'), 2);
-  EXPECT_EQ(CopiesOf('z'), 1);
-}
-
 }  // namespace
 }  // namespace kvfs::sim

@@ -73,7 +73,7 @@ TEST_F(NeverTogether, DeletedFilesGoOnceEachHasVisited) {
   });
 }
 
-TEST_F(NeverTogether, RemovedDirectoryIsClearedOnceAndLeavesLittle) {
+TEST_F(NeverTogether, RemovedDirectoryLeavesNothing) {
   std::vector<fs::Ino> removed;
   for (size_t day = 0; day < 12; ++day) {
     const size_t machine = day % 2 == 0 ? kB : kC;
@@ -87,16 +87,9 @@ TEST_F(NeverTogether, RemovedDirectoryIsClearedOnceAndLeavesLittle) {
   removed.resize(8);  // the later ones may still wait for a visit
   for (const fs::Ino directory : removed) {
     const Bytes pk = fs::keys::DirectoryPk(directory);
-    const Bytes prefix = replication::PkPrefix(pk) + replication::kOutcomeCk;
-    std::set<Bytes> sessions;
-    for (auto keys = nodes_.node(kA)->store()->Scan(replication::OutcomeKey(pk, {1, 0}),
-                                                    replication::PrefixEnd(prefix));
-         keys->Valid(); keys->Next()) {
-      sessions.emplace(keys->key().substr(prefix.size(), sizeof(uint64_t)));
-    }
-    EXPECT_EQ(sessions.size(), 1U) << "mounts that erased the tombstone of " << directory;
-    const auto latest = nodes_.node(kA)->store()->Get(replication::OutcomeKey(pk, {0, 0}));
-    EXPECT_LT(latest->size(), 32U) << "the last transaction's deletions stay on record";
+    const Bytes prefix = journal::PkKey(journal::Table::kTreeItem, pk);
+    EXPECT_FALSE(nodes_.node(kA)->store()->Scan(prefix, replication::PrefixEnd(prefix))->Valid())
+        << directory;
   }
 }
 

@@ -1,4 +1,4 @@
-// Local-first mounts whose nodes stop storing everything, and later do so again.
+// Local-first mounts whose nodes leave the layout, and later return.
 #include "kvcore/ring/plan.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
@@ -7,11 +7,10 @@ namespace {
 
 class ChangingReplicas : public LocalFirst {
  protected:
-  void Propose(uint32_t replicas) {
+  void Propose(ring::Change::Kind kind) {
     const auto before = nodes_.node(kA)->layouts();
-    const ring::Change change{
-        .kind = ring::Change::Kind::kSetDatacentre,
-        .datacentre = {before->newest().members().front().datacentre, replicas}};
+    ring::Change change{.kind = kind, .member = before->newest().members().front()};
+    change.member.node = kC + 1;
     const auto next = std::make_shared<const ring::Layout>(
         node::test::Must(ring::PlanChange(before->newest(), {change})).next);
     ASSERT_TRUE(nodes_.Run(nodes_.node(kA)->ProposeLayout(next)).ok());
@@ -22,16 +21,16 @@ class ChangingReplicas : public LocalFirst {
 };
 
 TEST_F(ChangingReplicas, MountCatchesUpBeforeItUsesItsReplicaAgain) {
-  Propose(2);
+  Propose(ring::Change::Kind::kLeave);
   ASSERT_TRUE(Becomes(Mode::kRemote));
   Sleep(60 * kSecond);
-  constexpr int kDirectories = 12;  // so that some are in partitions that C lacks
+  constexpr int kDirectories = 12;
   for (int i = 0; i < kDirectories; ++i) {
     MakeDirectory(kA, std::to_string(i));
     Write(kA, std::to_string(i) + "/f", "written meanwhile");
   }
 
-  Propose(3);
+  Propose(ring::Change::Kind::kJoin);
   EXPECT_TRUE(Becomes(Mode::kCatchingUp));
   ASSERT_TRUE(Becomes(Mode::kLocal));
   Isolate(kC);

@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "fs/meta/derive/filesystem_rules.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/node/local_first.h"
 #include "tests/sim/sim_files.h"
@@ -12,13 +13,13 @@
 
 namespace kvfs::sim {
 
+using journal::Mode;
 using journal::Stage;
 using node::test::SimNodes;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::StartsWith;
-using Mode = journal::Replicator::Mode;
 
 inline constexpr int64_t kMilli = 1000;
 inline constexpr int64_t kSecond = 1000 * kMilli;
@@ -28,21 +29,36 @@ inline constexpr size_t kChunkBytes = 128U << 10;
 // The mounts; each of the first three is on the node of its index, whose id is one higher.
 enum Machine : size_t { kA, kB, kC, kQuorum };
 
+using AdjustNode = std::function<void(node::ClusterNodeOptions*)>;
+
+inline AdjustNode WithRules(AdjustNode adjust = {}) {
+  return [adjust = std::move(adjust)](node::ClusterNodeOptions* options) {
+    options->journal.rules = std::make_shared<fs::FilesystemRules>();
+    if (adjust) {
+      adjust(options);
+    }
+  };
+}
+
 class LocalFirst : public ::testing::Test {
  protected:
-  explicit LocalFirst(std::function<void(node::ClusterNodeOptions*)> adjust = {},
-                      bool is_household = false)
-      : nodes_(11, 3, /*shuffle=*/true, /*gossip=*/is_household, /*members=*/3, 1,
-               std::move(adjust)) {
+  // Which mounts are started.
+  enum class Mounts : uint8_t { kAll, kHousehold, kNone };
+
+  explicit LocalFirst(AdjustNode adjust = {}, Mounts started = Mounts::kAll)
+      : nodes_(11, 3, /*shuffle=*/true, /*gossip=*/started == Mounts::kHousehold, /*members=*/3, 1,
+               WithRules(std::move(adjust))) {
     const NodeWorkloadParts parts{.cluster = &nodes_, .local_first_mounts = 3};
     for (size_t number = 0; number <= kQuorum; ++number) {
       mounts_.emplace_back(parts, number);
     }
-    for (size_t number = 0; number <= (is_household ? kC : kQuorum); ++number) {
-      if (is_household) {
+    for (size_t number = 0; number <= kQuorum; ++number) {
+      if (started == Mounts::kHousehold) {
         mounts_[number].sweep_micros = 7 * kDay;
       }
-      Mount(number);
+      if (started == Mounts::kAll || (started == Mounts::kHousehold && number != kQuorum)) {
+        Mount(number);
+      }
     }
     Sleep(2 * kSecond);
   }
@@ -121,7 +137,6 @@ class LocalFirst : public ::testing::Test {
   }
 
   journal::Replicator& JournalOf(size_t machine) { return *nodes_.node(machine)->journal(); }
-  // Long enough for the members to leave a follower behind.
   void AwaitMerge(size_t machine) {
     ASSERT_TRUE(Within(90 * kSecond, [&] { return !JournalOf(machine).HasUnmergedRecords(); }));
   }
@@ -185,8 +200,7 @@ class LocalFirst : public ::testing::Test {
 // As `kvfs invite` and `kvfs join` set them up: with gossip and weekly sweeps, and no quorum mount.
 class Household : public LocalFirst {
  protected:
-  explicit Household(std::function<void(node::ClusterNodeOptions*)> adjust = {})
-      : LocalFirst(std::move(adjust), /*is_household=*/true) {}
+  explicit Household(AdjustNode adjust = {}) : LocalFirst(std::move(adjust), Mounts::kHousehold) {}
 
   void SwitchOff(size_t machine) {
     nodes_.Run(mounts_[machine].Stop());

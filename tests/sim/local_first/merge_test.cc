@@ -85,7 +85,7 @@ class ListedMerge : public Household {
 
   void ExpectShortWaits() {
     nodes_.Run(ListEverywhere());
-    EXPECT_LT(slowest_micros_, 7 * kSecond);
+    EXPECT_LT(slowest_micros_, 10 * kMilli);
     for (const size_t machine : {kA, kB, kC}) {
       EXPECT_EQ(Names(machine).size(), kDirectories);
       EXPECT_THAT(Names(machine, "0"), ElementsAre("1", "2"));
@@ -115,15 +115,14 @@ class ListedMerge : public Household {
   int64_t slowest_micros_ = 0;
 };
 
-TEST_F(ListedMerge, ResolutionsDoNotBlockEachOther) { ExpectShortWaits(); }
+TEST_F(ListedMerge, ListingsDoNotWait) { ExpectShortWaits(); }
 
-TEST_F(ListedMerge, MachinesWithoutALinkUseOnePrimary) {
+TEST_F(ListedMerge, ListingsDoNotWaitBehindAHub) {
   CutBetween(kB, kC);
   ExpectShortWaits();
 }
 
-// One rmdir after the other would take 6 round trips for each directory, or 27 s.
-TEST_F(ListedMerge, EmptiedDirectoriesAreRemovedTogether) {
+TEST_F(ListedMerge, UnionsCountOnce) {
   SetRoundTrip(150 * kMilli);
   Sleep(20 * kSecond);
   for (const size_t machine : {kA, kB, kC}) {

@@ -67,7 +67,7 @@ TEST_F(LocalFirst, RemovalIsAppliedAfterTheCreationThatItSaw) {
   }
 }
 
-TEST_F(LocalFirst, ReplicaDefersTrunkThatIsAheadOfItsJournal) {
+TEST_F(LocalFirst, MachineShowsNothingThatItsStreamHasNotBrought) {
   MakeDirectory(kA, "objects");
   MakeDirectory(kA, "refs");
   Sleep(10 * kSecond);
@@ -79,62 +79,12 @@ TEST_F(LocalFirst, ReplicaDefersTrunkThatIsAheadOfItsJournal) {
   EXPECT_EQ(Read(kQuorum, "refs/main"), "1");
   EXPECT_EQ(Read(kC, "refs/main"), no_file_);
   Heal();
-  EXPECT_EQ(Read(kC, "refs/main"), "1");
-  EXPECT_FALSE(JournalOf(kC).has_skipped_ahead());
-}
-
-class NeededReplica : public LocalFirst {
- protected:
-  NeededReplica()
-      : LocalFirst([](node::ClusterNodeOptions* options) {
-          options->journal.await_follower_micros = 0;
-        }) {}
-
-  // C lacks A's file and is needed for a majority, but gets the records only after some seconds.
-  void ExpectOrderIsKept() {
-    SimFiles files = Files(kQuorum);
-    Task<fs::Errno> writing = files.Write("g", "needs C");
-    Sleep(7 * kSecond);
-    EXPECT_EQ(Read(kC, "f"), no_file_);
-    bus().SetFilter({});
-    EXPECT_TRUE(nodes_.Run(std::move(writing)).ok());
-    EXPECT_TRUE(Within(10 * kSecond, [&] { return Read(kC, "f") == Chunks("a"); }));
-  }
-};
-
-TEST_F(NeededReplica, KeepsTheOrderWhenTheAuthorCrashes) {
-  HoldBackStream(kC);
-  Write(kA, "f", Chunks("a"));
-  AwaitMerge(kA);
-  nodes_.Kill(kA);
-  ExpectOrderIsKept();
-}
-
-TEST_F(NeededReplica, KeepsTheOrderWhenItReturns) {
-  Isolate(kC);
-  Write(kA, "f", Chunks("a"));
-  Sleep(30 * kSecond);
-  nodes_.Kill(kA);
-  HoldBackStream(kC);
-  bus().MendAll();
-  ExpectOrderIsKept();
-}
-
-TEST_F(LocalFirst, LaggingReplicaStillMakesMajority) {
-  HoldBackStream(kC);
-  Write(kA, "f", "merged without C");
-  AwaitMerge(kA);
-  Sleep(10 * kSecond);
-  nodes_.Kill(kA);
-  Sleep(3 * kSecond);
-  Write(kQuorum, "g", "needs C");
-  EXPECT_TRUE(JournalOf(kC).has_skipped_ahead());
-  EXPECT_EQ(*nodes_.node(kB)->replica()->branches.List({}, 1), std::vector<Bytes>());
+  EXPECT_TRUE(Within(60 * kSecond, [&] { return Read(kC, "refs/main") == "1"; }));
 }
 
 // ---- Quorum mounts beside ----
 
-TEST_F(LocalFirst, QuorumReadMergesWhatMajorityHolds) {
+TEST_F(LocalFirst, QuorumReadShowsWhatMajorityHolds) {
   mounts_[kA].local_first_options.sync_majority = true;
   nodes_.Run(mounts_[kA].Stop());
   Mount(kA);
@@ -143,7 +93,7 @@ TEST_F(LocalFirst, QuorumReadMergesWhatMajorityHolds) {
   EXPECT_EQ(Try(kA, &SimFiles::Sync), 0);
   const int64_t began = Now();
   EXPECT_EQ(Read(kQuorum, "d/f"), "just now");
-  EXPECT_LT(Now() - began, 100 * kMilli);  // before the feeder would have merged it
+  EXPECT_LT(Now() - began, 100 * kMilli);
 }
 
 TEST_F(LocalFirst, WritesOfQuorumMountReachLocalFirstMounts) {
@@ -187,7 +137,7 @@ TEST_F(LocalFirst, RemovedDirectoryReturnsForFileMadeInItMeanwhile) {
   }
 }
 
-TEST_F(LocalFirst, ConflictThatTwoMachinesMeetIsResolvedOnce) {
+TEST_F(LocalFirst, ConflictThatTwoMachinesMeetHasOneCopy) {
   Write(kA, "f", "ancestor");
   Sleep(10 * kSecond);
   Isolate(kA);
@@ -201,14 +151,12 @@ TEST_F(LocalFirst, ConflictThatTwoMachinesMeetIsResolvedOnce) {
     return JournalOf(kA).shared().journal->extent().applied ==
            JournalOf(kB).shared().journal->extent().applied;
   }));
-  const uint64_t records = JournalOf(kA).shared().journal->extent().order;
   SimFiles on_a = Files(kA);
   SimFiles on_b = Files(kB);
   auto reading = on_a.Read("f");
   EXPECT_EQ(*nodes_.Run(on_b.Read("f")), "of B");
   EXPECT_EQ(*nodes_.Run(std::move(reading)), "of B");
   Heal();
-  EXPECT_EQ(JournalOf(kA).shared().journal->extent().order, records);
   const std::set<std::string> names = Names(kC);
   ASSERT_THAT(names, ElementsAre("f", StartsWith("f.conflict")));
   EXPECT_EQ(Read(kC, *names.rbegin()), "of A");

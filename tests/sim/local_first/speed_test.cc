@@ -93,17 +93,13 @@ TEST_F(LocalFirstWithSmallBacklog, FastWriterIsSlowedDown) {
   }
 }
 
-TEST_F(LocalFirstWithSmallBacklog, ThirdMachineSlowsTheWriterDownForOneMinuteAtMost) {
+TEST_F(LocalFirstWithSmallBacklog, SlowThirdMachineDoesNotSetThePace) {
   HoldBackStream(kC);
   const int64_t began = Now();
-  int files = 0;
-  for (; Now() - began < 55 * kSecond; ++files) {
-    Write(kA, std::to_string(files), "x");
+  for (int i = 0; i < 300; ++i) {
+    Write(kA, std::to_string(i), "x");
   }
-  EXPECT_LT(Unmerged(), 150);
-  EXPECT_LT(files, 150);
-  EXPECT_TRUE(Within(20 * kSecond, [&] { return Unmerged() == 0; }));
-  Write(kA, "later", "x");
+  EXPECT_LT(Now() - began, 10 * kSecond);
   EXPECT_TRUE(Within(5 * kSecond, [&] { return Unmerged() == 0; }));
   EXPECT_THAT(Names(kC), IsEmpty());
 }

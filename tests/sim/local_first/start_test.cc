@@ -34,13 +34,12 @@ TEST_F(LocalFirst, ManyStartsOfflineLoseNothing) {
   EXPECT_EQ(Read(kQuorum, "same"), std::to_string(kStarts - 1));
 }
 
-TEST_F(LocalFirst, JournalIsEmptyOnceAllMembersHaveMergedIt) {
+TEST_F(LocalFirst, JournalIsEmptyOnceAllMembersHaveIt) {
   Isolate(kC);
   MakeDirectory(kA, "d");
   Write(kA, "d/f", Chunks("a"));
   Write(kA, "d/f", Chunks("b"));
   Sleep(20 * kSecond);
-  EXPECT_EQ(CountKeys(kA, journal::Table::kPending), 0);
   EXPECT_GT(CountKeys(kA, journal::Table::kRecord), 0);  // for C
   const journal::PeerLag lag = JournalOf(kA).Summarize().peers.back();
   EXPECT_FALSE(lag.is_reachable);
@@ -48,15 +47,13 @@ TEST_F(LocalFirst, JournalIsEmptyOnceAllMembersHaveMergedIt) {
   EXPECT_GT(lag.behind.bytes, 2 * kChunkBytes);
   Heal();
   for (const size_t machine : {kA, kB, kC}) {
-    for (const auto table :
-         {journal::Table::kRecord, journal::Table::kPending, journal::Table::kIndex,
-          journal::Table::kUnpruned, journal::Table::kDrop}) {
+    for (const auto table : {journal::Table::kRecord, journal::Table::kDrop}) {
       EXPECT_EQ(CountKeys(machine, table), 0) << machine << static_cast<char>(table);
     }
   }
 }
 
-TEST_F(LocalFirst, WipedMachineAsksMajorityUntilItsJournalReachesItsTrunk) {
+TEST_F(LocalFirst, WipedMachineIsServedByOthersUntilItHasItsTree) {
   nodes_.Kill(kC);
   nodes_.LoseDisk(kC);
   Write(kA, "f", "merged without C");
@@ -69,7 +66,7 @@ TEST_F(LocalFirst, WipedMachineAsksMajorityUntilItsJournalReachesItsTrunk) {
   EXPECT_EQ(JournalOf(kC).mode(), Mode::kLocal);
 }
 
-TEST_F(LocalFirst, WipedMachineCatchesUpThroughTheTrunk) {
+TEST_F(LocalFirst, WipedMachineCopiesTheTree) {
   MakeDirectory(kA, "d");
   Write(kA, "d/f", Chunks("a"));
   Sleep(20 * kSecond);
@@ -95,16 +92,21 @@ TEST_F(LocalFirst, StoreWithJournalHasItsOwnFormat) {
 
 // ---- Enabling ----
 
+SimNodes NodesWithRules(size_t count, const AdjustNode& adjust = {}) {
+  return SimNodes(5, count, /*shuffle=*/true, /*gossip=*/false, /*members=*/0, 1,
+                  WithRules(adjust));
+}
+
 Status EnableOn(SimNodes* nodes) { return nodes->Run(nodes->node(0)->journal()->EnableCluster()); }
 
 TEST(LocalFirstCluster, IsRefusedWithMoreNodesThanReplicas) {
-  SimNodes nodes(5, 4);
+  SimNodes nodes = NodesWithRules(4);
   EXPECT_THAT(EnableOn(&nodes).message(), HasSubstr("--replicas all"));
   EXPECT_FALSE(nodes.node(0)->journal()->is_enabled());
 }
 
 TEST(LocalFirstCluster, AsksAgainIfTheFirstRequestFails) {
-  SimNodes nodes(5);
+  SimNodes nodes = NodesWithRules(3);
   (void)nodes.world().bus().Partition({3});
   auto enabling = nodes.node(0)->journal()->EnableCluster();
   nodes.world().RunFor(2 * kSecond);
@@ -112,8 +114,18 @@ TEST(LocalFirstCluster, AsksAgainIfTheFirstRequestFails) {
   EXPECT_TRUE(nodes.Run(std::move(enabling)).ok());
 }
 
+TEST(LocalFirstCluster, IsRefusedWhileANodeKnowsNoDerivedTree) {
+  SimNodes nodes = NodesWithRules(3, [](node::ClusterNodeOptions* options) {
+    options->features.program.max_level = options->self == 3 ? 2 : 3;
+  });
+  EXPECT_THAT(EnableOn(&nodes).message(), HasSubstr("0.4 or later on node 3"));
+  nodes.world().RunFor(5 * kSecond);
+  EXPECT_FALSE(nodes.node(0)->journal()->is_enabled());
+  EXPECT_EQ(nodes.node(0)->features()->table().level, 2);
+}
+
 TEST(LocalFirstCluster, NeedsAllNodesOnce) {
-  SimNodes nodes(5);
+  SimNodes nodes = NodesWithRules(3);
   nodes.Kill(2);
   EXPECT_THAT(EnableOn(&nodes).message(), HasSubstr("node 3 does not answer"));
   nodes.world().RunFor(5 * kSecond);

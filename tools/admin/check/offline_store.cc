@@ -11,7 +11,7 @@
 #include "kvcore/client/local_client.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/env/posix/blocking_wait.h"
-#include "kvcore/journal/log/key_view.h"
+#include "kvcore/journal/convert/old_view.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/tree_store.h"
 #include "kvcore/model/cluster_items.h"
@@ -80,7 +80,7 @@ class OfflineClient final : public client::ForwardingClient {
   static Status Refusal() { return Status::ReadOnly("the store is open read-only"); }
 
   Result<std::optional<Item>> Read(const ItemKey& key) {
-    KVFS_ASSIGN_OR_RETURN(const auto view, journal::KeyView::Load(&replica_, key.pk));
+    KVFS_ASSIGN_OR_RETURN(const auto view, journal::OldView::Load(&replica_, key.pk));
     if (view.has_unmerged()) {
       return view.Get(key.ck);
     }
@@ -94,7 +94,7 @@ class OfflineClient final : public client::ForwardingClient {
 
   Result<client::ScanPage> ReadRange(const Bytes& pk, const Bytes& begin, const Bytes& end,
                                      uint32_t limit) {
-    KVFS_ASSIGN_OR_RETURN(const auto view, journal::KeyView::Load(&replica_, pk));
+    KVFS_ASSIGN_OR_RETURN(const auto view, journal::OldView::Load(&replica_, pk));
     if (view.has_unmerged()) {
       return view.Scan(begin, end, limit);
     }

@@ -159,7 +159,8 @@ void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
 bool NeedsUser(const admin::Warning& warning, bool is_local_first) {
   static const std::set<std::string> kPassing{"no-majority", "node-down", "silent", "rebuilding",
                                               "unmerged"};
-  return warning.is_note() ? warning.kind() == "upgrade" || warning.kind() == "not-told"
+  return warning.is_note() ? warning.kind() == "upgrade" || warning.kind() == "upgrading" ||
+                                 warning.kind() == "not-told"
                            : !is_local_first || !kPassing.contains(warning.kind());
 }
 

@@ -1,56 +1,10 @@
-// A machine's replica has a quorum transaction in one directory, but not yet in another.
-#include "fs/meta/conflict/conflict_resolver.h"
+// Machines that reach each other only through a third.
 #include "fs/meta/model/keys.h"
-#include "kvcore/client/api/forwarding_client.h"
+#include "kvcore/journal/exact_item.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
 namespace kvfs::sim {
 namespace {
-
-// A file has two names. C knows from its record that one has changed, and still has the old entry.
-class LaggingEntry : public LocalFirst {
- protected:
-  void SetUp() override {
-    MakeDirectory(kA, "d");
-    Write(kA, "f", "text");
-    ASSERT_EQ(Try(kA, &SimFiles::Link, "f", "d/old"), 0);
-    Sleep(10 * kSecond);
-    file_ = {.ino = Find(kC, "f"), .home = fs::kRootIno};
-    bus().SetFilter([pk = fs::keys::DirectoryPk(Find(kC, "d"))](const env::Message& message) {
-      const auto names_key = [&pk](const Bytes& part) { return part.find(pk) != Bytes::npos; };
-      return message.to != kC + 1 ||
-             !(names_key(message.header) || std::ranges::any_of(message.data, names_key));
-    });
-    ASSERT_EQ(Try(kQuorum, &SimFiles::Rename, "d/old", "d/new"), 0);
-    Sleep(kSecond);
-    ASSERT_THAT(Names(kC, "d"), ElementsAre("old"));
-  }
-
-  void ResolveOnC() {
-    client::PreferMajorityClient client(mounts_[kC].client);
-    fs::ConflictResolver resolver(&client, mounts_[kC].env, nullptr);
-    EXPECT_EQ(nodes_.Run(resolver.ResolveInode(file_)).value(), 0);
-  }
-  uint32_t LinksOn(size_t machine) {
-    return nodes_.Run(fs::LoadInode(mounts_[machine].client, file_))->record.nlink();
-  }
-
-  fs::InodeRef file_;
-};
-
-TEST_F(LaggingEntry, ResolverKeepsTheLink) {
-  bus().SetFilter({});
-  ResolveOnC();
-  EXPECT_EQ(LinksOn(kC), 2U);
-}
-
-TEST_F(LaggingEntry, LinkThatWasDroppedOfflineReturns) {
-  Isolate(kC);
-  Sleep(10 * kSecond);
-  ResolveOnC();
-  Heal();
-  EXPECT_EQ(LinksOn(kA), 2U);
-}
 
 // B and C reach A, but not each other. Among the directories, each is the primary of some.
 class Star : public LocalFirst {
@@ -66,7 +20,7 @@ class Star : public LocalFirst {
     SetRoundTrip(20 * kMilli);
   }
 
-  void WriteToTrunk() {
+  void WriteOnQuorumMount() {
     for (int i = 0; i < kDirectories; ++i) {
       Write(kQuorum, std::to_string(i) + "/f", "text");
     }
@@ -81,9 +35,9 @@ class Star : public LocalFirst {
   }
 };
 
-TEST_F(Star, TransactionsReachTheMachineThatTheirPrimaryDoesNot) {
+TEST_F(Star, CommitsOfAQuorumMountReachBothSpokes) {
   Sleep(10 * kSecond);
-  WriteToTrunk();
+  WriteOnQuorumMount();
   Sleep(200 * kMilli);
   EXPECT_TRUE(HasAllFiles(kB));
   EXPECT_TRUE(HasAllFiles(kC));
@@ -92,7 +46,7 @@ TEST_F(Star, TransactionsReachTheMachineThatTheirPrimaryDoesNot) {
 TEST_F(Star, ReturningMachineGetsWhatItHasMissed) {
   Isolate(kC);
   Sleep(10 * kSecond);
-  WriteToTrunk();
+  WriteOnQuorumMount();
   Sleep(30 * kSecond);
   bus().MendAll();
   CutBetween(kB, kC);
@@ -102,7 +56,7 @@ TEST_F(Star, ReturningMachineGetsWhatItHasMissed) {
   EXPECT_TRUE(HasAllFiles(kC));
 }
 
-// B and C have reported their link, and A has merged a change in each directory.
+// B and C have reported their link, and A has taken a lock in each directory.
 class SettledStar : public Star {
  protected:
   void SetUp() override {
@@ -112,7 +66,8 @@ class SettledStar : public Star {
     Sleep(20 * kSecond);
     for (int i = 0; i < kDirectories; ++i) {
       Write(kA, std::to_string(i) + "/f", "text");
-      pks_.push_back(fs::keys::DirectoryPk(Find(kA, std::to_string(i))));
+      Lock(Open(kA, std::to_string(i) + "/f"));
+      pks_.push_back(journal::LocksPkOf(fs::keys::DirectoryPk(Find(kA, std::to_string(i)))));
     }
     AwaitMerge(kA);
     ExpectHubIsPrimary();
@@ -127,12 +82,25 @@ class SettledStar : public Star {
   std::vector<Bytes> pks_;
 };
 
-// Anti-entropy and the fetch of a lagging key use this coordinator.
-TEST_F(SettledStar, RequestsOfANodeLeaveTheHubPrimary) {
-  for (const Bytes& pk : pks_) {
-    EXPECT_TRUE(nodes_.Run(JournalOf(kB).shared().coordinator->Repair(pk, 10 * kSecond)));
+TEST_F(SettledStar, LockRequestsOfASpokeLeaveTheHubPrimary) {
+  for (int i = 0; i < kDirectories; ++i) {
+    EXPECT_EQ(TryLock(Open(kB, std::to_string(i) + "/f")), EAGAIN);
   }
   ExpectHubIsPrimary();
+}
+
+TEST_F(SettledStar, SpokeGetsTheLockThatTheOtherReleases) {
+  for (int i = 0; i < kDirectories; ++i) {
+    const std::string path = std::to_string(i) + "/g";
+    Write(kB, path, "text");
+    const OpenFile holder = Open(kB, path);
+    Lock(holder);
+    Sleep(kSecond);
+    const OpenFile next = Open(kC, path);
+    EXPECT_EQ(TryLock(next), EAGAIN);
+    Unlock(holder);
+    EXPECT_LT(Lock(next, std::make_shared<fs::LockWait>()), 2 * kSecond);
+  }
 }
 
 // A read that finds differing replicas sends this request to all of them.

@@ -1,0 +1,181 @@
+#include "kvcore/journal/committer.h"
+
+#include <algorithm>
+
+#include "kvcore/journal/exact_item.h"
+#include "kvcore/journal/sync/majority.h"
+#include "kvcore/model/transaction.h"
+
+namespace kvfs::journal {
+
+Task<client::CommitResult> Committer::Submit(client::Commit* commit, Author author, Order order) {
+  bool is_exact = order == Order::kExact;
+  for (client::Txn& txn : commit->txns) {
+    const Status checked = replication::CheckTxn(txn);
+    const Result<bool> is_strong = checked.ok() ? shared_.journal->IsStrong(txn.pk) : checked;
+    if (!is_strong.ok()) {
+      co_return FailedCommit(is_strong.status());
+    }
+    is_exact |= *is_strong || txn.set_strong.has_value();
+    const auto is_lock = [&](const client::Write& write) {
+      return shared_.journal->tree()->rules()->IsExact(txn.pk, write.ck);
+    };
+    if (commit->txns.size() == 1 && txn.writes.size() == 1 && is_lock(txn.writes.front())) {
+      co_return co_await SubmitLock(commit, author, is_exact ? Order::kExact : order);
+    }
+    std::erase_if(txn.writes, is_lock);  // of a file that is reclaimed; its lease runs out
+  }
+  if (is_exact) {
+    co_return co_await SubmitExact(commit, author, order);
+  }
+  co_return co_await SubmitWithChunks(commit, author);
+}
+
+// The chunks travel in a record of their own, on which the exact one depends.
+Task<client::CommitResult> Committer::SubmitExact(client::Commit* commit, Author author,
+                                                  Order order) {
+  parts_.unsent->Clear();
+  client::Commit step;
+  step.may_use_reserve = commit->may_use_reserve;
+  step.chunks = commit->chunks;
+  client::CommitResult result;
+  if (!step.chunks.empty()) {
+    result = co_await SubmitWithChunks(&step, author);
+  }
+  step = *commit;
+  for (client::ChunkPut& put : step.chunks) {
+    put.data.reset();
+  }
+  const Attempt decide = [&]() -> Task<Status> {
+    if (step.txns.empty() && step.drops.empty()) {
+      co_return co_await parts_.replicator->Publish(Deadline());
+    }
+    result = co_await parts_.exact->Commit(&step, author, Deadline());
+    co_return result.status;
+  };
+  if (result.status.ok()) {
+    Task<Status> deciding =
+        order == Order::kExact ? decide() : WithMajority(&shared_, Deadline(), decide);
+    Status status = co_await deciding;
+    result.status = std::move(status);
+  }
+  co_return result;
+}
+
+Task<client::CommitResult> Committer::SubmitLock(const client::Commit* commit, Author author,
+                                                 Order order) {
+  const client::Txn& txn = commit->txns.front();
+  const client::Write& write = txn.writes.front();
+  const client::ItemKey key(txn.pk, write.ck);
+  Journal* const journal = shared_.journal;
+  const Result<ExactItem> item =
+      journal->ReadTree([&] { return ExactItem::Read(journal->store(), *journal->tree(), key); });
+  if (!item.ok()) {
+    co_return FailedCommit(item.status());
+  }
+  const std::optional<client::Item> shown = item->Shown();
+  if (!txn.asserts.empty() &&
+      txn.asserts.front().version != (shown ? shown->version : client::VersionId())) {
+    co_return FailedCommit(Status::Conflict("a precondition of the transaction failed"));
+  }
+  client::Commit step;
+  step.may_use_reserve = commit->may_use_reserve;
+  client::CommitResult result = FailedCommit(NoMajorityError());
+  if (shared_.progress->ReachesMajority()) {
+    step.txns = {item->ToTrunk(write)};
+    result = co_await parts_.trunk->Submit(step);
+    (void)co_await IsDueToCut(&shared_, result.status);  // so that the caller can tell
+  }
+  if (result.status.code() == Code::kUnavailable && order != Order::kExact) {
+    step.txns = {item->ToJournal(write)};
+    result = co_await Append(&step, MissingChunks::kFail, author);
+    result.failed_assert = 0;
+  } else if (step.txns = {item->WithoutJournal()};
+             result.status.ok() && !step.txns[0].writes.empty()) {
+    // The trunk's value includes the journal's. If that stays, the next read finds both again.
+    (void)(co_await Append(&step, MissingChunks::kFail, author)).status.ok();
+  }
+  co_return result;
+}
+
+Task<client::CommitResult> Committer::SubmitWithChunks(client::Commit* commit, Author author) {
+  client::CommitResult result = co_await Append(commit, MissingChunks::kFail, author);
+  if (result.status.code() == Code::kNotFound && shared_.caches()) {
+    result.status = co_await parts_.replicator->cache()->ReferToAbsent(commit);
+    if (result.status.ok()) {
+      result = co_await Append(commit, MissingChunks::kSkip, author);
+    }
+  } else if (result.status.code() == Code::kNotFound) {
+    std::map<client::ChunkId, Bytes> bytes;
+    const Status supplied = co_await SupplyChunks(commit, &bytes);
+    if (!supplied.ok()) {
+      co_return FailedCommit(supplied);
+    }
+    result = co_await Append(commit, MissingChunks::kFail, author);
+  }
+  co_return result;
+}
+
+Task<client::CommitResult> Committer::Append(const client::Commit* commit, MissingChunks missing,
+                                             Author author) {
+  client::CommitResult result = co_await parts_.replicator->Append(commit, missing, author);
+  // The node has begun to replace its tree since the client looked.
+  constexpr int64_t kPollMicros = 5'000;
+  for (int64_t waited = 0; result.status.code() == Code::kUnavailable && !shared_.is_closing() &&
+                           waited < options_.timeout_micros;
+       waited += kPollMicros) {
+    co_await env::SleepFor(shared_.scheduler, kPollMicros);
+    result = co_await parts_.replicator->Append(commit, missing, author);
+  }
+  if (result.status.ok() && commit->sync) {
+    if (const Status held = co_await AwaitPeers(); !held.ok()) {
+      result.status = Status(Code::kOutcomeUnknown, held.message());
+    }
+  }
+  co_return result;
+}
+
+Task<Status> Committer::SupplyChunks(client::Commit* commit,
+                                     std::map<client::ChunkId, Bytes>* bytes) {
+  std::set<client::ChunkId> supplied;
+  for (const client::ChunkPut& put : commit->chunks) {
+    if (put.data.has_value()) {
+      supplied.insert(put.id);
+    }
+  }
+  for (client::ChunkPut& put : commit->chunks) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_here,
+                             shared_.journal->store()->Contains(replication::ChunkDataKey(put.id)));
+    if (!is_here && supplied.insert(put.id).second) {
+      KVFS_CO_ASSIGN_OR_RETURN(Bytes data,
+                               co_await parts_.chunks->ReadChunk(put.id, 0, UINT32_MAX));
+      put.data = (*bytes)[put.id] = std::move(data);
+    }
+  }
+  co_return Status::Ok();
+}
+
+Task<Status> Committer::AwaitPeers() {
+  if (!options_.sync_majority) {
+    co_return Status::Ok();
+  }
+  shared_.progress->NoteUrgency();
+  const Progress& progress = *shared_.progress;
+  const Frontier records = progress.Own(Stage::kDurable);
+  const std::function<bool()> is_held = [&] {
+    return progress.MajorityHolds(records) || progress.AllReachableHold(records);
+  };
+  // A long backlog takes its time, so only a standstill is an error.
+  for (Frontier before;;) {
+    const bool is_done = co_await shared_.changed->Await(is_held, options_.timeout_micros);
+    if (is_done) {
+      co_return Status::Ok();
+    }
+    const Frontier merged = Meet(progress.Own(Stage::kMerged), records);
+    if (std::exchange(before, merged) == merged || shared_.is_closing()) {
+      co_return Status::Unavailable("the other nodes do not confirm the data");
+    }
+  }
+}
+
+}  // namespace kvfs::journal
