@@ -1,5 +1,8 @@
 #include "kvcore/model/messages.h"
 
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+
 #include <limits>
 #include <utility>
 
@@ -414,5 +417,17 @@ void SetError(const Status& status, pb::SubmitReply* reply) {
 void SetError(const Status& status, pb::ReadReply* reply) { WriteError(status, reply); }
 Status ErrorOf(const pb::SubmitReply& reply) { return ReadError(reply); }
 Status ErrorOf(const pb::ReadReply& reply) { return ReadError(reply); }
+
+Bytes SerializeInOrder(const google::protobuf::MessageLite& message) {
+  Bytes bytes;
+  {
+    google::protobuf::io::StringOutputStream stream(&bytes);
+    google::protobuf::io::CodedOutputStream coded(&stream);
+    coded.SetSerializationDeterministic(true);
+    [[maybe_unused]] const bool fits = message.SerializeToCodedStream(&coded);
+    assert(fits);
+  }
+  return bytes;
+}
 
 }  // namespace kvfs::replication

@@ -24,6 +24,10 @@ PkState FromProto(const pb::PkState& state);
 template <typename Message>
 Result<Message> Parse(ByteView body);
 
+// For a message with a map. Its default order depends on addresses, so a simulated run would not
+// repeat.
+Bytes SerializeInOrder(const google::protobuf::MessageLite& message);
+
 // The writes of a plan, all within the pk's range, as entries, and back.
 void ToEntries(const std::vector<StoreWrite>& writes, size_t prefix_bytes,
                google::protobuf::RepeatedPtrField<pb::Entry>* entries);

@@ -75,7 +75,7 @@ bool BaseStore::IsSharedWith(env::NodeId peer) const {
 
 Status BaseStore::Save(const pb::BaseState& next) {
   std::vector<replication::StoreWrite> writes(
-      1, WriteOf(TablePrefix(Table::kBaseState), next.SerializeAsString()));
+      1, WriteOf(TablePrefix(Table::kBaseState), replication::SerializeInOrder(next)));
   KVFS_RETURN_IF_ERROR(journal_->store()->Apply(std::move(writes), {}).status());
   stored_ = next;
   is_retired_ = next.is_retired();

@@ -1,13 +1,11 @@
 #include "kvcore/node/topology/rollback_detector.h"
 
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
-
 #include <cassert>
 #include <utility>
 #include <vector>
 
 #include "kvcore/model/keys.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/node/access/access_list.h"
 
 namespace kvfs::node {
@@ -17,19 +15,6 @@ namespace {
 constexpr int kMaxStarts = 256;
 
 Bytes PositionsKey() { return replication::NodeLocalKey("positions"); }
-
-// By default the order of a map depends on addresses, and a simulated run would not repeat.
-Bytes Encode(const pb::StorePositions& positions) {
-  Bytes bytes;
-  {
-    google::protobuf::io::StringOutputStream stream(&bytes);
-    google::protobuf::io::CodedOutputStream coded(&stream);
-    coded.SetSerializationDeterministic(true);
-    [[maybe_unused]] const bool fits = positions.SerializeToCodedStream(&coded);
-    assert(fits);
-  }
-  return bytes;
-}
 
 }  // namespace
 
@@ -63,7 +48,7 @@ Status RollbackDetector::Save() {
 Result<replication::Position> RollbackDetector::Write() {
   std::vector<replication::StoreWrite> writes(1);
   writes[0].key = PositionsKey();
-  writes[0].value = Encode(positions_);
+  writes[0].value = replication::SerializeInOrder(positions_);
   auto written = parts_.store->Apply(std::move(writes), {});
   is_changed_ = !written.ok();
   return written;
