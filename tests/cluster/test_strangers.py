@@ -135,9 +135,12 @@ class MemoryCap(Inviter):
     def test_silent_connections_are_limited_and_keep_no_other_address_out(self):
         with self.capped():
             silent = select.poll()
+            opened = 0
             for _ in range(700):
-                silent.register(self.connect(), select.POLLRDHUP)
-            wait_for("the surplus to be closed", lambda: len(silent.poll(0)) >= 700 - 512)
+                with contextlib.suppress(BrokenPipeError):  # closed before connect() has returned
+                    silent.register(self.connect(), select.POLLRDHUP)
+                    opened += 1
+            wait_for("the surplus to be closed", lambda: len(silent.poll(0)) >= opened - 512)
             self.assertIn("desktop", self.nodes(1))
 
 
