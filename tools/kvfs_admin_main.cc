@@ -37,6 +37,7 @@
 #include "tools/common/cli/self_description.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
+#include "tools/remove_options.h"
 
 namespace kvfs::tools {
 namespace {
@@ -311,8 +312,8 @@ class Commands {
       return apply(sub);
     });
     Add(app, "remove", "Remove a lost machine and revoke its key", [this](CLI::App* sub) -> Run {
-      sub->add_option("MACHINE", machine_, "Name or node id of the machine")->required();
-      return [this] { return RemoveCommand(flags_, machine_); };
+      AddRemoveOptions(sub, &remove_);
+      return [this] { return RemoveCommand(flags_, remove_); };
     });
     Add(app, "replace", "Replace nodes with staged nodes", [this, apply](CLI::App* sub) {
       sub->add_option("NODES", plan_.replace, "Pairs of node ids, each as OLD=NEW")->required();
@@ -576,7 +577,7 @@ class Commands {
   KvFlags kv_;
   PlanFlags plan_;
   MergeFlags merge_;
-  std::string machine_;
+  RemoveFlags remove_;
   BackupFlags backup_;
   QuotaFlags quota_;
   TopFlags top_;

@@ -107,19 +107,4 @@ void ContentCommands::AddOnPaths(CLI::App* command, admin::CacheRequest::Action 
   };
 }
 
-std::optional<int> ContentCommands::Run() const {
-  for (const auto& [command, run] : actions_) {
-    if (command->parsed()) {
-      const Result<int> done = run();
-      if (!done.ok()) {
-        const CLI::App* const parent = command->get_parent();
-        PrintError("kvfs " + (parent->get_parent() != nullptr ? parent : command)->get_name(),
-                   done.status().message());
-      }
-      return done.ok() ? *done : kExitFailed;
-    }
-  }
-  return std::nullopt;
-}
-
 }  // namespace kvfs::tools

@@ -2,11 +2,10 @@
 #pragma once
 
 #include <CLI/CLI.hpp>
-#include <functional>
-#include <map>
 
 #include "tools/admin/commands/files/cache_commands.h"
 #include "tools/admin/commands/files/local_commands.h"
+#include "tools/command_actions.h"
 
 namespace kvfs::tools {
 
@@ -18,7 +17,7 @@ class ContentCommands {
   ContentCommands& operator=(const ContentCommands&) = delete;
 
   // Runs the command that was given, if it is one of these, and returns its exit code.
-  std::optional<int> Run() const;
+  std::optional<int> Run() const { return RunGivenCommand(actions_); }
 
  private:
   void AddCache(CLI::App* app);
@@ -28,7 +27,7 @@ class ContentCommands {
   CacheFlags cache_;
   std::string size_;
   LocalFlags local_;
-  std::map<CLI::App*, std::function<Result<int>()>> actions_;
+  CommandActions actions_;
 };
 
 }  // namespace kvfs::tools

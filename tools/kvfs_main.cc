@@ -18,6 +18,7 @@
 #include "tools/common/cli/version.h"
 #include "tools/import/import_command.h"
 #include "tools/kvfs_content_commands.h"
+#include "tools/kvfs_machine_commands.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/invite_command.h"
 #include "tools/mount/join_command.h"
@@ -590,6 +591,7 @@ int Main(int argc, char** argv) {
   CLI::App* join = AddJoinCommand(&app, &join_flags);
   TokensFlags tokens_flags;
   CLI::App* tokens = AddTokensCommand(&app, &tokens_flags);
+  MachineCommands machine_commands(&app);
   AdminFlags status_flags;
   bool watch = false;
   CLI::App* status_command = AddStatusCommand(&app, &status_flags, &watch);
@@ -654,6 +656,9 @@ int Main(int argc, char** argv) {
     return *code;
   }
   if (const auto code = content_commands.Run()) {
+    return *code;
+  }
+  if (const auto code = machine_commands.Run()) {
     return *code;
   }
   if (app.got_subcommand(umount)) {

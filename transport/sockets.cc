@@ -136,8 +136,8 @@ Status Sockets::Start() {
     return Status::IoError("cannot set up sockets: " + std::string(std::strerror(errno)));
   }
   try {
-    // 4,096 peers with a socket for each lane.
-    context_.emplace().set(zmq::ctxopt::max_sockets, 3 * 4096 + 16);
+    // 4,096 peers with a socket for each lane, and two for a RefusalMonitor.
+    context_.emplace().set(zmq::ctxopt::max_sockets, 5 * 4096 + 16);
   } catch (const zmq::error_t& error) {
     return Status::IoError("cannot set up sockets: " + std::string(error.what()));
   }
@@ -287,6 +287,10 @@ void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connect
     line->lane = static_cast<env::Lane>(lane);
     try {
       line->socket = NewDealer(connection, link.endpoint, line->lane);
+      if (options_.keys != nullptr && router_ != nullptr && key.node != 0 &&
+          line->lane == env::Lane::kControl) {
+        line->refusals.emplace(&*context_, line->socket);
+      }
     } catch (const zmq::error_t&) {
       const std::lock_guard lock(mutex_);
       unconnected_.insert(key);  // out of descriptors

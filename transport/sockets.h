@@ -25,6 +25,7 @@
 #include "transport/connection_guard.h"
 #include "transport/inbox.h"
 #include "transport/listener.h"
+#include "transport/refusal_monitor.h"
 #include "transport/relay.h"
 #include "transport/switchboard.h"
 
@@ -50,12 +51,15 @@ class Sockets {
   void FollowAllowed();
   // There is something to send on this lane: sends what finds room.
   void Send(const LinkKey& key, env::Lane lane);
+  // As in ZmqMessageBus.
+  std::set<env::NodeId> RefusingNodes();
   const Listener& listener() const { return listener_; }
 
  private:
   struct Line {
     std::mutex mutex;  // guards the socket, and the rest of what changes
     zmq::socket_t socket;
+    std::optional<RefusalMonitor> refusals;  // of a node's control DEALER, with keys
     bool is_router = false;
     LinkKey key;  // of a DEALER
     PublicKey server_key{};
@@ -127,6 +131,7 @@ class Sockets {
   // Redials the links whose names have new addresses.
   void DialResolved();
   void Tick();
+  void TakeRefusals(const LinkKey& key);
   void SetTickSeconds(int seconds) const;
   void ResumeTicks();
   FrameHeader OwnHeader(env::Lane lane, uint16_t type) const;
@@ -166,6 +171,7 @@ class Sockets {
   std::mutex following_;  // held while links come and go; before mutex_
   std::mutex mutex_;      // guards the rest; held for a few instructions
   std::map<LinkKey, Link> links_;
+  std::set<env::NodeId> refusing_;
   std::set<LinkKey> unconnected_;  // their sockets could not be created; the next Send tries again
   std::map<uint64_t, std::shared_ptr<Line>> lines_;  // by the number that epoll tells
   uint64_t last_line_ = 0;                           // 0: wake_fd_

@@ -123,6 +123,33 @@ void Sockets::ResumeTicks() {
   }
 }
 
+void Sockets::TakeRefusals(const LinkKey& key) {
+  const std::shared_ptr<Line> line = LineOf(key, env::Lane::kControl);
+  if (line == nullptr) {
+    return;
+  }
+  std::unique_lock using_line(line->mutex);
+  const Handshake latest = line->refusals ? line->refusals->Take() : Handshake::kNone;
+  using_line.unlock();
+  if (latest == Handshake::kRefused) {
+    switchboard_->Redial(key);  // libzmq does not try again, and the removal may be undone
+  }
+  const std::lock_guard lock(mutex_);
+  if (latest == Handshake::kRefused) {
+    refusing_.insert(key.node);
+  } else if (latest == Handshake::kAccepted) {
+    refusing_.erase(key.node);
+  }
+}
+
+std::set<env::NodeId> Sockets::RefusingNodes() {
+  for (const auto& [key, endpoint] : DialledEndpoints()) {
+    TakeRefusals(key);
+  }
+  const std::lock_guard lock(mutex_);
+  return refusing_;
+}
+
 void Sockets::Tick() {
   may_tick_slowly_ = true;
   bool is_resting = options_.is_idle && options_.is_idle();
@@ -132,6 +159,7 @@ void Sockets::Tick() {
     if (!connection.has_value()) {
       continue;
     }
+    TakeRefusals(key);
     const bool is_connected = IsConnected(key);
     if (TickLanes(key, is_connected)) {
       switchboard_->Redial(key);

@@ -160,6 +160,19 @@ void Switchboard::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
   allowed_ = std::move(allowed);
 }
 
+void Switchboard::SetRemoved(const std::vector<PublicKey>& keys) {
+  const std::lock_guard lock(mutex_);
+  removed_.clear();
+  for (const PublicKey& key : keys) {
+    removed_.emplace(AsBytes(key));
+  }
+}
+
+bool Switchboard::IsRemoved(ByteView key) const {
+  const std::lock_guard lock(mutex_);
+  return removed_.contains(key);
+}
+
 void Switchboard::AdmitGuests(const std::map<PublicKey, int64_t>& until_millis) {
   const std::lock_guard lock(mutex_);
   for (const auto& [key, until] : until_millis) {

@@ -49,6 +49,8 @@ class Switchboard {
   Status PushTo(const PeerAddress& address, env::Lane lane, Outgoing message, int64_t now_micros,
                 bool* is_new);
   void SetAllowed(std::map<PublicKey, env::NodeId> allowed);
+  void SetRemoved(const std::vector<PublicKey>& keys);
+  bool IsRemoved(ByteView key) const;
   void AdmitGuests(const std::map<PublicKey, int64_t>& until_millis);
   void SetPaused(bool is_paused);
   bool is_paused() const { return is_paused_; }
@@ -147,6 +149,7 @@ class Switchboard {
   std::set<LinkKey> changed_;
   std::map<PublicKey, env::NodeId> allowed_;
   std::map<Bytes, PublicKey> revoked_;  // by user id
+  std::set<Bytes, std::less<>> removed_;
   std::map<Bytes, Guest> guests_;       // likewise
   std::atomic<bool> any_revoked_{false};
   std::atomic<bool> is_paused_{false};

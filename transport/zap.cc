@@ -63,7 +63,9 @@ void AnswerZap(zmq::socket_ref socket, bool has_keys, Switchboard* switchboard,
         user.value_or(""),
         ""};
     if (user && IsOverDescriptorBudget()) {
-      answer[2] = "400";  // unlike 300, this ends the connection at once
+      answer[2] = "500";  // unlike 300, this ends the connection at once
+    } else if (!user && question.size() == 7 && switchboard->IsRemoved(question[6])) {
+      answer[2] = "400";  // see RefusalMonitor
     }
     for (size_t i = 0; i < answer.size(); ++i) {
       if (TrySend(socket, zmq::message_t(answer[i]), i + 1 < answer.size()) != SendResult::kSent) {

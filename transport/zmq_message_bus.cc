@@ -233,6 +233,14 @@ void ZmqMessageBus::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
   core_->sockets()->FollowAllowed();
 }
 
+void ZmqMessageBus::SetRemoved(const std::vector<PublicKey>& keys) {
+  core_->switchboard()->SetRemoved(keys);
+}
+
+std::set<env::NodeId> ZmqMessageBus::RefusingNodes() const {
+  return core_->sockets()->RefusingNodes();
+}
+
 void ZmqMessageBus::AdmitGuests(const std::map<PublicKey, int64_t>& until_millis) {
   core_->switchboard()->AdmitGuests(until_millis);
 }

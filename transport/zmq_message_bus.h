@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -140,6 +141,10 @@ class ZmqMessageBus final : public env::MessageBus {
   // Where a node is reached; replaces what was known.
   void SetPeer(env::NodeId node, PeerAddress address);
   void RemovePeer(env::NodeId node);
+  // These keys are told that they are refused; other unknown keys just get no answer.
+  void SetRemoved(const std::vector<PublicKey>& keys);
+  // Returns the nodes that have told this one so in their latest handshake.
+  std::set<env::NodeId> RefusingNodes() const;
   // A paused bus has no connections to other machines, and exchanges nothing with other nodes.
   void SetPaused(bool is_paused);
   // For connections made from now on; over those of keys that may not come any more nothing is

@@ -414,8 +414,18 @@ Status ClusterNode::StartAccess() {
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
   parts.jobs = &jobs_;
-  parts.others = [this] { return OtherNodes(); };
+  parts.others = [this] {
+    std::vector<env::NodeId> others = OtherNodes();
+    const auto view = layouts();
+    for (const ring::Member& member : view->newest().members()) {  // also those that have stopped
+      if (member.node != options_.self && std::ranges::count(others, member.node) == 0) {
+        others.push_back(member.node);
+      }
+    }
+    return others;
+  };
   KVFS_ASSIGN_OR_RETURN(access_, AccessKeeper::Open(options_.access, std::move(parts)));
+  rpc_->AddInspector(access_.get());
   return Status::Ok();
 }
 

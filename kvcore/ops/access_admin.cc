@@ -58,6 +58,10 @@ Task<AdminResponse> AccessAdmin::Handle(AdminRequest request) {
     for (const Grant& grant : access->Allowed()) {
       Describe(grant, out->add_keys());
     }
+    for (const Grant& grant : access->Leaving()) {
+      Describe(grant, out->add_removed());
+    }
+    out->set_removes_later(node_->journal()->is_enabled());
     co_return response;
   }
   const Result<Grant> grant = GrantOf(asked.key());
@@ -65,7 +69,8 @@ Task<AdminResponse> AccessAdmin::Handle(AdminRequest request) {
     co_return ErrorResponse(grant.status());
   }
   Task<Result<std::vector<env::NodeId>>> change =
-      asked.action() == admin::KeysRequest::ADD ? access->Add(*grant) : access->Remove(grant->key);
+      asked.action() == admin::KeysRequest::ADD ? access->Add(*grant)
+                                                : access->Remove(grant->key, asked.is_leaving());
   const auto silent = co_await change;
   if (!silent.ok()) {
     co_return ErrorResponse(silent.status());

@@ -12,6 +12,7 @@
 #include "kvcore/ops/feature_status.h"
 #include "kvcore/ops/journal_status.h"
 #include "kvcore/ops/node_metrics.h"
+#include "kvcore/ops/removals.h"
 #include "kvcore/ops/store_admin.h"
 
 namespace kvfs::ops {
@@ -34,11 +35,13 @@ std::vector<admin::NodeStatus> DescribeNamedNodes(node::ClusterNode* node,
   std::vector<admin::NodeStatus> lines = DescribeNodes(node->layouts()->newest(), view);
   if (node->access() != nullptr) {
     auto names = node->access()->NodeNames();
+    const auto removed = PendingRemovals(node);
     std::erase_if(lines, [&](const admin::NodeStatus& line) {
       return !line.in_layout() && !names.contains(line.node_id());
     });
     for (admin::NodeStatus& line : lines) {
-      line.set_name(names[line.node_id()]);
+      line.set_is_removed(removed.contains(line.node_id()));
+      line.set_name(line.is_removed() ? removed.at(line.node_id()) : names[line.node_id()]);
     }
   }
   const node::FeatureTable features = node->features()->table();
@@ -261,6 +264,9 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   *status->mutable_cluster()->mutable_features() = DescribeFeatures(node_);
   if (auto note = UpgradeNote(status->cluster().features())) {
     *status->mutable_cluster()->add_warnings() = std::move(*note);
+  }
+  for (const auto& [removed, name] : PendingRemovals(node_)) {
+    *status->mutable_cluster()->add_warnings() = PendingRemovalNote(removed, name);
   }
   status->set_jobs_node(node_->self());
   if (node_->journal()->is_enabled()) {

@@ -1,6 +1,7 @@
 #include "kvcore/ops/journal_status.h"
 
 #include "kvcore/ops/job_status.h"
+#include "kvcore/ops/removals.h"
 
 namespace kvfs::ops {
 
@@ -22,7 +23,11 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
   }
   *status.mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->ListStuck());
   auto names = node->NodeNames();
+  const auto removed = PendingRemovals(node);
   for (const journal::PeerLag& lag : summary.peers) {
+    if (removed.contains(lag.node)) {
+      continue;  // nothing waits for it to get changes
+    }
     admin::JournalPeer* const peer = status.add_peers();
     peer->set_node_id(lag.node);
     peer->set_name(names[lag.node]);

@@ -24,6 +24,7 @@
 #include "kvcore/ops/cluster_admin.h"
 #include "kvcore/ops/invitation_admin.h"
 #include "kvcore/ops/layout_admin.h"
+#include "kvcore/ops/removals.h"
 #include "kvcore/ops/take_part.h"
 #include "tools/cluster/connection.h"
 #include "tools/cluster/security.h"
@@ -41,6 +42,7 @@
 #include "tools/kvfsd/bus_metrics.h"
 #include "tools/kvfsd/damaged_store.h"
 #include "tools/kvfsd/machine_watch.h"
+#include "tools/kvfsd/refusal_status.h"
 #include "tools/kvfsd/request_log.h"
 #include "tools/kvfsd/start_plan.h"
 #include "tools/observe/pages.h"
@@ -298,6 +300,9 @@ class NodeServiceImpl final : public NodeService {
     node.access.changed = [this](const std::vector<node::Grant>& allowed) {
       addresses_.SetAllowed(allowed);
     };
+    node.access.leaving_changed = [this](const std::vector<node::AccessKey>& keys) {
+      bus_->SetRemoved(keys);
+    };
     node.journal.rules = std::make_shared<fs::FilesystemRules>();
     node.journal.log = [show = options_.show_progress](const std::string& line) {
       spdlog::info("{}", line);
@@ -366,6 +371,7 @@ class NodeServiceImpl final : public NodeService {
     cluster_admin_.emplace(node_.get());
     layout_admin_.emplace(node_.get());
     access_admin_.emplace(node_.get());
+    refusal_status_.emplace(bus_.get());
     AcceptInvitations(security);
     RegisterWith(&admin_);
     process_admin_.RegisterWith(&admin_);
@@ -381,6 +387,9 @@ class NodeServiceImpl final : public NodeService {
     }
     compared_.emplace(node_->CompareLayouts(kCompareMicros));
     KVFS_RETURN_IF_ERROR(TakePart());
+    if (node_->access() != nullptr) {
+      following_removals_.emplace(ops::FollowRemovals(node_.get(), &stopping_));
+    }
     if (options_.has_admin_socket) {
       KVFS_ASSIGN_OR_RETURN(admin_server_, AdminServer::Start(options_.data, &admin_));
     }
@@ -436,6 +445,7 @@ class NodeServiceImpl final : public NodeService {
   void RegisterWith(ops::AdminService* service) override {
     service->RegisterJobs(node_->jobs());
     cluster_admin_->RegisterWith(service);
+    service->RegisterStatus(&*refusal_status_);
     layout_admin_->RegisterWith(service);
     access_admin_->RegisterWith(service);
     invitation_admin_->RegisterWith(service);
@@ -469,6 +479,10 @@ class NodeServiceImpl final : public NodeService {
     if (taking_part_.has_value()) {  // nothing answers any more
       BlockingWait(std::move(*taking_part_));
       taking_part_.reset();
+    }
+    if (following_removals_.has_value()) {
+      BlockingWait(std::move(*following_removals_));
+      following_removals_.reset();
     }
     if (learning_uid_.has_value()) {
       BlockingWait(std::move(*learning_uid_));
@@ -606,6 +620,7 @@ class NodeServiceImpl final : public NodeService {
   std::optional<client::InodeReserve> inodes_;
   std::unique_ptr<transport::ZmqMessageBus> bus_;
   std::optional<BusMetrics> bus_metrics_;
+  std::optional<RefusalStatus> refusal_status_;
   ops::AdminService admin_;
   std::optional<ops::ClusterAdmin> cluster_admin_;
   std::optional<ops::LayoutAdmin> layout_admin_;
@@ -619,6 +634,7 @@ class NodeServiceImpl final : public NodeService {
   env::StopFlag stopping_;
   std::optional<Task<void>> learning_uid_;  // where the store did not know it
   std::optional<Task<void>> taking_part_;  // where it has to become a member
+  std::optional<Task<void>> following_removals_;
 };
 
 Status CheckPlace(const NodeServiceOptions& options) {

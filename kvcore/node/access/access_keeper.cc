@@ -1,15 +1,18 @@
 #include "kvcore/node/access/access_keeper.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "kvcore/base/hash.h"
 #include "kvcore/model/keys.h"
+#include "kvcore/proto/rpc.pb.h"
 
 namespace kvfs::node {
 namespace {
 
 using replication::Method;
 
+constexpr env::JobKind kKeysJob{"keys", "exchange access keys"};
 constexpr int64_t kTellMicros = 2'000'000;
 constexpr int64_t kNanosPerMilli = 1'000'000;
 
@@ -83,6 +86,16 @@ std::vector<Grant> AccessKeeper::Allowed() const {
   return allowed;
 }
 
+std::vector<Grant> AccessKeeper::Leaving() const {
+  const std::lock_guard lock(mutex_);
+  return list_.Leaving();
+}
+
+AccessList AccessKeeper::list() const {
+  const std::lock_guard lock(mutex_);
+  return list_;
+}
+
 std::map<env::NodeId, std::string> AccessKeeper::NodeNames() const {
   std::map<env::NodeId, std::string> names;
   for (const Grant& grant : Allowed()) {
@@ -99,43 +112,89 @@ void AccessKeeper::Publish(const AccessList& list) {
   for (const Grant& grant : allowed) {
     clients->emplace(options_.client_number(grant.key), grant);
   }
-  {
-    const std::lock_guard lock(mutex_);
-    list_ = list;
-    clients_ = std::move(clients);
+  Removals removals;
+  if (const std::vector<Grant> removed = list.RemovedNodes(); !removed.empty()) {
+    removals.encoded = EncodeGrants(0, removed);
+    removals.digest = SipHash24({}, removals.encoded) | 1;
   }
+  // First, so that the connections are closed when anybody is told that this node has the list.
   if (options_.changed) {
     options_.changed(allowed);
   }
+  if (options_.leaving_changed) {
+    std::vector<AccessKey> keys;
+    std::ranges::transform(list.Leaving(), std::back_inserter(keys), &Grant::key);
+    options_.leaving_changed(keys);
+  }
+  const std::lock_guard lock(mutex_);
+  list_ = list;
+  clients_ = std::move(clients);
+  removals_ = std::move(removals);
 }
 
-Task<Status> AccessKeeper::Take(AccessList next) {
+Result<bool> AccessKeeper::Merge(const std::vector<Grant>& told) {
+  const std::lock_guard lock(publishing_);
+  AccessList next = list();
+  if (!next.Merge(told)) {
+    return false;
+  }
   std::vector<replication::StoreWrite> writes(1);
   writes[0].key = AccessNoteKey();
   writes[0].value = EncodeGrants(next.Digest(), next.Shared());
-  KVFS_CO_ASSIGN_OR_RETURN(const replication::Position position,
-                           parts_.store->Apply(std::move(writes), {.will_sync = true}));
-  Status synced = co_await parts_.store->Sync(position);
-  KVFS_CO_RETURN_IF_ERROR(synced);
+  KVFS_RETURN_IF_ERROR(parts_.store->Apply(std::move(writes), {.will_sync = true}).status());
   env::Wake(parts_.jobs);
   Publish(next);
-  co_return Status::Ok();
+  return true;
+}
+
+Task<Status> AccessKeeper::Take(std::vector<Grant> told) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_changed, Merge(told));
+  if (!has_changed && !has_unsynced_.exchange(false)) {
+    co_return Status::Ok();
+  }
+  co_return co_await parts_.store->Sync(parts_.store->LastPosition());
+}
+
+void AccessKeeper::OnSend(env::NodeId to, pb::RpcHeader* header) {
+  const std::lock_guard lock(mutex_);
+  if (IsClient(to) || removals_.digest == 0) {
+    return;
+  }
+  header->set_removals_digest(removals_.digest);
+  if (reported_[to] != std::pair(header->receiver_life(), removals_.digest)) {
+    header->set_removals(removals_.encoded);
+  }
+}
+
+bool AccessKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
+  if (IsClient(from) || header.removals_digest() == 0) {
+    return true;
+  }
+  if (!header.removals().empty()) {
+    const Result<ToldGrants> told = DecodeGrants(header.removals());
+    const Result<bool> merged = told.ok() ? Merge(told->grants) : told.status();
+    if (!merged.ok()) {
+      env::Job(parts_.jobs, kKeysJob).Report(merged.status(), options_.compare_micros);
+      return false;
+    }
+    has_unsynced_ = has_unsynced_ || *merged;
+  }
+  const std::lock_guard lock(mutex_);
+  reported_[from] = {header.sender_life(), header.removals_digest()};
+  return true;
 }
 
 Task<Result<std::vector<env::NodeId>>> AccessKeeper::Change(
     const std::function<Status(AccessList*)>& change) {
   {
     auto guard = co_await changing_.Lock();
-    AccessList next;
-    {
-      const std::lock_guard lock(mutex_);
-      next = list_;
-    }
+    AccessList next = list();
     KVFS_CO_RETURN_IF_ERROR(change(&next));
-    Status taken = co_await Take(std::move(next));
+    Status taken = co_await Take(next.Shared());
     KVFS_CO_RETURN_IF_ERROR(taken);
   }
-  const std::vector<env::NodeId> others = parts_.others();
+  std::vector<env::NodeId> others = parts_.others();
+  std::erase_if(others, [names = NodeNames()](env::NodeId node) { return !names.contains(node); });
   std::vector<Task<Status>> told;  // all at once
   for (const env::NodeId node : others) {
     told.push_back(Exchange(node));
@@ -158,20 +217,17 @@ Task<Result<std::vector<env::NodeId>>> AccessKeeper::Add(Grant grant) {
   co_return silent;
 }
 
-Task<Result<std::vector<env::NodeId>>> AccessKeeper::Remove(AccessKey key) {
+Task<Result<std::vector<env::NodeId>>> AccessKeeper::Remove(AccessKey key, bool is_leaving) {
   const int64_t now = parts_.clock->WallNanos() / kNanosPerMilli;
-  auto silent =
-      co_await Change([&key, now](AccessList* list) { return list->Remove(key, now).status(); });
+  auto silent = co_await Change(
+      [&](AccessList* list) { return list->Remove(key, now, is_leaving).status(); });
   co_return silent;
 }
 
 Task<void> AccessKeeper::SetGuests(std::vector<Grant> guests) {
   auto guard = co_await changing_.Lock();
-  AccessList next;
-  {
-    const std::lock_guard lock(mutex_);
-    next = list_;
-  }
+  const std::lock_guard lock(publishing_);
+  AccessList next = list();
   next.SetGuests(guests);
   Publish(next);
 }
@@ -179,16 +235,9 @@ Task<void> AccessKeeper::SetGuests(std::vector<Grant> guests) {
 // Both say what they have; who has it all already is told no more than a digest.
 Task<Result<Bytes>> AccessKeeper::Handle(Bytes body) {
   KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeGrants(body));
-  auto guard = co_await changing_.Lock();
-  AccessList next;
-  {
-    const std::lock_guard lock(mutex_);
-    next = list_;
-  }
-  if (next.Merge(told.grants)) {
-    Status taken = co_await Take(next);
-    KVFS_CO_RETURN_IF_ERROR(taken);
-  }
+  Status taken = co_await Take(told.grants);
+  KVFS_CO_RETURN_IF_ERROR(taken);
+  const AccessList next = list();
   const uint64_t digest = next.Digest();
   co_return EncodeGrants(digest, digest == told.digest ? std::vector<Grant>() : next.Shared());
 }
@@ -203,21 +252,11 @@ Task<Status> AccessKeeper::Exchange(env::NodeId with) {
       co_await parts_.peers->Call(with, Method::kAccess, std::move(own), kTellMicros);
   KVFS_CO_RETURN_IF_ERROR(answer.status());
   KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeGrants(*answer));
-  auto guard = co_await changing_.Lock();
-  AccessList next;
-  {
-    const std::lock_guard lock(mutex_);
-    next = list_;
-  }
-  if (next.Merge(told.grants)) {
-    Status taken = co_await Take(std::move(next));
-    co_return taken;
-  }
-  co_return Status::Ok();
+  co_return co_await Take(told.grants);
 }
 
 Task<void> AccessKeeper::Compare() {
-  const env::Job job(parts_.jobs, {"keys", "exchange access keys"});
+  const env::Job job(parts_.jobs, kKeysJob);
   while (true) {
     const bool goes_on =
         co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.compare_micros);

@@ -2,9 +2,13 @@
 // shared part (access_list.h) on its disk, tells all others of a change at once, and compares with
 // one of them now and then, so that who was away learns of it too.
 //
+// The removal of a node's key travels faster: each message carries it until its receiver has it.
+// So no node gets data from one that has heard of a removal without having heard of it first.
+//
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -22,6 +26,7 @@
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/node/access/access_list.h"
+#include "kvcore/node/rpc/rpc.h"
 
 namespace kvfs::node {
 
@@ -33,12 +38,14 @@ struct AccessOptions {
   std::function<env::NodeId(const AccessKey&)> client_number{};
   // Told who is let in: at the start, and when that has changed. Must not wait. May be empty.
   std::function<void(const std::vector<Grant>&)> changed{};
+  // The same for the keys of removed machines.
+  std::function<void(const std::vector<AccessKey>&)> leaving_changed{};
   // Receives a log line when a key's role forbids a request, at a limited rate. May be empty.
   std::function<void(const std::string&)> warn{};
   int64_t compare_micros = 5'000'000;  // with one other node
 };
 
-class AccessKeeper {
+class AccessKeeper final : public Rpc::Inspector {
  public:
   struct Parts {
     replication::LocalStore* store = nullptr;
@@ -55,12 +62,13 @@ class AccessKeeper {
   Task<void> Close();
 
   std::vector<Grant> Allowed() const;  // without guests
+  std::vector<Grant> Leaving() const;  // as in AccessList
   // Has an entry for each node with a key; the name may be empty.
   std::map<env::NodeId, std::string> NodeNames() const;
   // Durable here, in force, and told to the others when it is done: those that did not answer, who
   // learn of it when they do.
   Task<Result<std::vector<env::NodeId>>> Add(Grant grant);
-  Task<Result<std::vector<env::NodeId>>> Remove(AccessKey key);
+  Task<Result<std::vector<env::NodeId>>> Remove(AccessKey key, bool is_leaving = false);
 
   // Puts these guests in force in place of the earlier ones. They are neither stored nor shared.
   Task<void> SetGuests(std::vector<Grant> guests);
@@ -68,17 +76,28 @@ class AccessKeeper {
   // What another node says of its list.
   Task<Result<Bytes>> Handle(Bytes body);
 
+  void OnSend(env::NodeId to, pb::RpcHeader* header) override;
+  bool OnReceive(env::NodeId from, const pb::RpcHeader& header) override;
+
   // Whether `from` may have this carried out, and what it may be about. kInvalidArgument;
   // kReadOnly: it may only read.
   Result<replication::Realm> Check(env::NodeId from, replication::Method method) const;
 
  private:
   using Clients = std::map<env::NodeId, Grant>;
+  struct Removals {
+    uint64_t digest = 0;  // 0: there are none
+    Bytes encoded;
+  };
 
   AccessKeeper(AccessOptions options, Parts parts);
   Task<Result<std::vector<env::NodeId>>> Change(const std::function<Status(AccessList*)>& change);
-  // Makes `next` durable, then has it in force.
-  Task<Status> Take(AccessList next);
+  AccessList list() const;
+  // Stores what is new, and puts it in force. Returns whether there was any. Nothing that is
+  // stored later outlasts it in a power loss, because the store has one log.
+  Result<bool> Merge(const std::vector<Grant>& told);
+  // The same, and makes it durable.
+  Task<Status> Take(std::vector<Grant> told);
   void Publish(const AccessList& list);
   Task<Status> Exchange(env::NodeId with);
   Task<void> Compare();
@@ -89,10 +108,15 @@ class AccessKeeper {
   const Parts parts_;
   env::StopFlag closing_;
   mutable LogLimiter refusals_;
+  std::atomic<bool> has_unsynced_{false};  // removals that came with a message
   env::AsyncMutex changing_;  // one change at a time, until it is durable
-  mutable std::mutex mutex_;  // guards the two below
+  std::mutex publishing_;     // held from reading the list until its successor is in force
+  mutable std::mutex mutex_;  // guards the four below
   AccessList list_;
   std::shared_ptr<const Clients> clients_;
+  Removals removals_;
+  // By node: its incarnation, and the digest of the removals that this has reported.
+  std::map<env::NodeId, std::pair<uint64_t, uint64_t>> reported_;
   size_t next_ = 0;  // whom to compare with
   env::TaskSet tasks_;
 };

@@ -7,6 +7,7 @@
 
 #include "kvcore/env/sim/sim_clock.h"
 #include "kvcore/env/sim/sim_scheduler.h"
+#include "kvcore/proto/rpc.pb.h"
 #include "tests/support/memory_local_store.h"
 
 namespace kvfs::node {
@@ -207,6 +208,36 @@ TEST_F(AccessKeeperTest, GuestMayOnlyRedeemAndIsNotListed) {
         << number;
   }
   EXPECT_EQ((*keeper)->Allowed(), std::vector{options.own[0]});
+}
+
+TEST_F(AccessKeeperTest, RemovalOfANodeComesWithEachMessageUntilItsReceiverHasIt) {
+  const auto send = [this](env::NodeId from, env::NodeId to, uint64_t receiver_life = 1) {
+    pb::RpcHeader header;
+    header.set_sender_life(1);
+    header.set_receiver_life(receiver_life);
+    keepers_[from]->OnSend(to, &header);
+    EXPECT_TRUE(keepers_[to]->OnReceive(from, header));
+    return !header.removals().empty();
+  };
+  EXPECT_FALSE(send(1, 2));
+  away_ = {2, 3};
+  const auto silent = scheduler_.Run(keepers_[1]->Remove(KeyStartingWith(3), /*is_leaving=*/true));
+  EXPECT_EQ(*silent, std::vector<env::NodeId>{2});
+  EXPECT_TRUE(keepers_[2]->NodeNames().contains(3));
+
+  EXPECT_TRUE(send(1, 2));
+  EXPECT_FALSE(keepers_[2]->NodeNames().contains(3));
+  EXPECT_EQ(let_in_[2], 4U);
+  EXPECT_EQ(keepers_[2]->Leaving().size(), 1U);
+  EXPECT_TRUE(send(1, 2));
+  EXPECT_FALSE(send(2, 1));
+  EXPECT_FALSE(send(1, 2));
+  EXPECT_TRUE(send(1, 2, /*receiver_life=*/2)) << "it may have lost its disk";
+
+  ASSERT_TRUE(scheduler_.Run(keepers_[2]->Add(Of(3, Role::kNode, 3))).ok());
+  EXPECT_TRUE(send(1, 2, /*receiver_life=*/2));
+  EXPECT_TRUE(keepers_[2]->NodeNames().contains(3)) << "an older removal does not count";
+  EXPECT_TRUE(keepers_[2]->Leaving().empty());
 }
 
 }  // namespace

@@ -16,7 +16,7 @@ constexpr uint64_t kMaxStamp = uint64_t{1} << 62;
 bool IsLater(const Grant& a, const Grant& b) {
   const auto order = [](const Grant& grant) {
     return std::tie(grant.stamp, grant.is_removed, grant.is_read_only, grant.role, grant.node,
-                    grant.name, grant.realm.number, grant.realm.first_of_home);
+                    grant.name, grant.realm.number, grant.realm.first_of_home, grant.is_leaving);
   };
   return order(a) > order(b);
 }
@@ -86,7 +86,7 @@ uint64_t AccessList::NextStamp(int64_t now_millis) const {
 
 Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
   KVFS_RETURN_IF_ERROR(CheckName(grant.name));
-  grant.is_removed = false;
+  grant.is_removed = grant.is_leaving = false;
   grant.stamp = NextStamp(now_millis);
   if (!IsSound(grant)) {
     return Status::InvalidArgument(
@@ -114,7 +114,7 @@ Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
   return grant;
 }
 
-Result<Grant> AccessList::Remove(const AccessKey& key, int64_t now_millis) {
+Result<Grant> AccessList::Remove(const AccessKey& key, int64_t now_millis, bool is_leaving) {
   for (Grant& grant : Allowed()) {
     if (grant.key == key) {
       if (!shared_.contains(key) && shared_.size() >= kMaxGrants) {
@@ -122,6 +122,7 @@ Result<Grant> AccessList::Remove(const AccessKey& key, int64_t now_millis) {
                                std::to_string(kMaxGrants) + " keys, which includes removed keys");
       }
       grant.is_removed = true;
+      grant.is_leaving = is_leaving && grant.role == Role::kNode;
       grant.stamp = NextStamp(now_millis);
       shared_[key] = grant;
       return grant;
@@ -152,6 +153,31 @@ std::vector<Grant> AccessList::Shared() const {
   return grants;
 }
 
+std::vector<Grant> AccessList::RemovedNodes() const {
+  std::vector<Grant> removed = Shared();
+  std::erase_if(removed, [](const Grant& grant) { return !grant.is_removed || grant.node == 0; });
+  return removed;
+}
+
+std::vector<Grant> AccessList::Leaving() const {
+  std::map<env::NodeId, Grant> latest;
+  for (const Grant& grant : RemovedNodes()) {
+    if (grant.stamp > latest[grant.node].stamp) {
+      latest[grant.node] = grant;
+    }
+  }
+  for (const Grant& grant : Allowed()) {
+    latest.erase(grant.node);
+  }
+  std::vector<Grant> leaving;
+  for (const auto& [node, grant] : latest) {
+    if (grant.is_leaving) {
+      leaving.push_back(grant);
+    }
+  }
+  return leaving;
+}
+
 uint64_t AccessList::Digest() const {
   const Sha256Digest hash = Sha256(EncodeGrants(0, Shared()));
   uint64_t digest = 0;
@@ -169,6 +195,7 @@ Bytes EncodeGrants(uint64_t digest, const std::vector<Grant>& grants) {
     out->set_node(grant.node);
     out->set_name(grant.name);
     out->set_is_removed(grant.is_removed);
+    out->set_is_leaving(grant.is_leaving);
     out->set_is_read_only(grant.is_read_only);
     out->set_realm(grant.realm.number);
     out->set_realm_numbers(grant.realm.first_of_home);
@@ -197,6 +224,7 @@ Result<ToldGrants> DecodeGrants(ByteView bytes) {
     grant.node = in.node();
     grant.name = in.name();
     grant.is_removed = in.is_removed();
+    grant.is_leaving = in.is_leaving();
     grant.is_read_only = in.is_read_only();
     grant.realm = {.number = in.realm(), .first_of_home = in.realm_numbers()};
     grant.stamp = in.stamp();

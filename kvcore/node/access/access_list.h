@@ -38,6 +38,7 @@ struct Grant {
   bool is_read_only = false;  // of a kClient: changes nothing
   replication::Realm realm;   // of a kClient: what it is limited to
   bool is_removed = false;
+  bool is_leaving = false;  // of a removed kNode: the machine is removed, not only its key
   bool is_guest = false;  // of a kClient that is never shared: it may only present an invitation
   int64_t guest_until_millis = 0;  // since 1970; then a guest can no longer connect
   // Of the change, in milliseconds of some clock or later than all that were known; 0: of a file.
@@ -66,11 +67,15 @@ class AccessList {
   // kInvalidArgument: a name that is none; kNoSpace.
   Result<Grant> Add(Grant grant, int64_t now_millis);
   // kNotFound: nobody with this key is let in.
-  Result<Grant> Remove(const AccessKey& key, int64_t now_millis);
+  Result<Grant> Remove(const AccessKey& key, int64_t now_millis, bool is_leaving = false);
 
   // Everybody who is let in, by key.
   std::vector<Grant> Allowed() const;
   std::vector<Grant> Shared() const;
+  // The removed keys of nodes.
+  std::vector<Grant> RemovedNodes() const;
+  // Of these, one for each removed machine that has not got a key again.
+  std::vector<Grant> Leaving() const;
   uint64_t Digest() const;  // of the shared part
 
  private:

@@ -77,7 +77,7 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
   } else {
     machine.peer.set_node_id(node.node_id());
     machine.peer.set_is_reachable(node.answers());
-    machine.state = node.answers() ? "online" : "offline";
+    machine.state = node.is_removed() ? "removed" : node.answers() ? "online" : "offline";
   }
   const std::string number = std::to_string(node.node_id());
   machine.peer.set_name(node.name().empty() ? "node " + number : node.name());
@@ -159,8 +159,9 @@ void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
 bool NeedsUser(const admin::Warning& warning, bool is_local_first) {
   static const std::set<std::string> kPassing{"no-majority", "node-down", "silent", "rebuilding",
                                               "unmerged"};
-  return warning.is_note() ? warning.kind() == "upgrade" || warning.kind() == "upgrading" ||
-                                 warning.kind() == "not-told"
+  static const std::set<std::string> kNotes{"upgrade", "upgrading", "not-told", "removing",
+                                            "refused"};
+  return warning.is_note() ? kNotes.contains(warning.kind())
                            : !is_local_first || !kPassing.contains(warning.kind());
 }
 

@@ -1,4 +1,5 @@
-// `kvfs-admin remove`: takes a lost machine out of the cluster and revokes its key.
+// `kvfs remove` and `kvfs-admin remove`: lock a machine out and take it out of the cluster, or let
+// it in again.
 #pragma once
 
 #include <string>
@@ -8,7 +9,13 @@
 
 namespace kvfs::tools {
 
-// `machine` is a name or a node id. The command can be repeated after an interruption.
-Result<int> RemoveCommand(const AdminFlags& flags, const std::string& machine);
+struct RemoveFlags {
+  std::string machine;  // a name or a node id
+  bool force = false;   // also if it is running
+  bool undo = false;
+};
+
+// The command can be repeated after an interruption.
+Result<int> RemoveCommand(const AdminFlags& flags, const RemoveFlags& remove);
 
 }  // namespace kvfs::tools

@@ -1,0 +1,45 @@
+#include "tools/kvfs_machine_commands.h"
+
+#include "tools/admin/commands/cluster/cluster_commands.h"
+#include "tools/admin/commands/files/conflicts_command.h"
+#include "tools/remove_options.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr char kPathHelp[] = "Any path on the mount (default: the current or the only kvfs mount)";
+
+constexpr char kRemoveFooter[] = R"(Examples:
+  kvfs remove laptop
+  kvfs remove --undo laptop
+
+Any one machine can remove another. Nothing that is written on a machine which
+has heard of the removal reaches the removed one. It keeps what it has.)";
+
+constexpr char kConflictsFooter[] = "To compare and resolve them, see `kvfs-admin conflicts`.";
+
+}  // namespace
+
+MachineCommands::MachineCommands(CLI::App* app) {
+  CLI::App* const machines =
+      app->add_subcommand("machines", "List the machines, with their addresses and versions");
+  actions_[machines] = [this] { return MembersCommand(flags_); };
+
+  CLI::App* const remove = app->add_subcommand("remove", "Lock out a lost or stolen machine");
+  AddRemoveOptions(remove->footer(kRemoveFooter), &remove_);
+  actions_[remove] = [this] { return RemoveCommand(flags_, remove_); };
+
+  CLI::App* const conflicts = app->add_subcommand("conflicts", "List the open conflicts");
+  conflicts->footer(kConflictsFooter)
+      ->add_option("PATH", path_, "Only those at and below it (default: the only kvfs mount)");
+  actions_[conflicts] = [this] { return ListConflictsCommand(flags_, path_); };
+
+  for (CLI::App* const command : {machines, remove}) {
+    command->add_option("MOUNTPOINT", flags_.store, kPathHelp);
+  }
+  for (CLI::App* const command : {machines, remove, conflicts}) {
+    command->add_flag("--json", flags_.json, "Print JSON (see doc/reference/json.md)");
+  }
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,27 @@
+// The command line of the `kvfs` commands that concern the other machines.
+#pragma once
+
+#include <CLI/CLI.hpp>
+
+#include "tools/admin/commands/cluster/remove_command.h"
+#include "tools/command_actions.h"
+
+namespace kvfs::tools {
+
+class MachineCommands {
+ public:
+  // Adds the commands to `app`, whose options then point into this object.
+  explicit MachineCommands(CLI::App* app);
+  MachineCommands(const MachineCommands&) = delete;
+  MachineCommands& operator=(const MachineCommands&) = delete;
+
+  std::optional<int> Run() const { return RunGivenCommand(actions_); }
+
+ private:
+  AdminFlags flags_;
+  RemoveFlags remove_;
+  std::string path_;
+  CommandActions actions_;
+};
+
+}  // namespace kvfs::tools

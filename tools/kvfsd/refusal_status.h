@@ -1,0 +1,45 @@
+// RefusalStatus: tells `status` which members refuse this node's key, as they do once it has been
+// removed. Register it after the contributor that lists the nodes. Borrows the bus; thread-safe.
+#pragma once
+
+#include <set>
+#include <string>
+
+#include "kvcore/ops/admin_service.h"
+#include "transport/zmq_message_bus.h"
+
+namespace kvfs::tools {
+
+class RefusalStatus final : public ops::StatusContributor {
+ public:
+  explicit RefusalStatus(const transport::ZmqMessageBus* bus) : bus_(bus) {}
+
+  Task<Status> Contribute(admin::StatusResponse* status) override {
+    const std::set<env::NodeId> refusing = bus_->RefusingNodes();
+    std::string names;
+    bool reaches_any = false;
+    for (const admin::NodeStatus& node : status->nodes()) {
+      if (node.answers()) {
+        reaches_any |= node.node_id() != bus_->self();
+      } else if (refusing.contains(node.node_id())) {
+        names += (names.empty() ? "" : ", ") +
+                 (node.name().empty() ? "node " + std::to_string(node.node_id()) : node.name());
+      }
+    }
+    if (!names.empty()) {
+      admin::Warning* const warning = status->mutable_cluster()->add_warnings();
+      warning->set_kind("refused");
+      warning->set_is_note(reaches_any);  // the removal may have been undone there
+      warning->set_message("This machine was removed, and is refused by " + names + ".");
+      warning->set_advice(
+          "Its unsent changes are only here. To send them, run `kvfs remove --undo NAME` on "
+          "another machine; or copy them out of the mount.");
+    }
+    co_return Status::Ok();
+  }
+
+ private:
+  const transport::ZmqMessageBus* const bus_;
+};
+
+}  // namespace kvfs::tools
