@@ -89,15 +89,17 @@ class Removing(test_joining.Household):
     def test_removed_machine_counts_until_a_majority_is_on(self):
         for machine in (2, 3):
             self.lose(machine)
-        self.assertIn("is this machine", self.remove(1, "--force", "desktop", code=1).stderr)
+        self.assertIn("is running this command", self.remove(1, "--force", "desktop", code=1).stderr)
         self.remove(1, "tablet")
         self.assertIn("tablet is locked out, but still counts", self.status(1))
+        self.assertIn("tablet (removed)", self.kvfs(1, "machines", self.path(1)).stdout)
         self.lose(1)
         for machine in (1, 2):
             self.kvfs(machine, "mount", self.path(machine))
         wait_for("the layout", lambda: self.members(2) == ["desktop", "laptop"], 60)
         wait_for("the note to go", lambda: "tablet" not in self.status(1))
-        self.assertEqual(json.loads(self.kvfs(2, "conflicts", self.path(2), "--json").stdout)["conflicts"], [])
+        listed = json.loads(self.kvfs(2, "conflicts", self.path(2), "--json").stdout)
+        self.assertEqual(listed["conflicts"], [])
 
 
 if __name__ == "__main__":

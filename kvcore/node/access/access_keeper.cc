@@ -132,7 +132,7 @@ void AccessKeeper::Publish(const AccessList& list) {
   removals_ = std::move(removals);
 }
 
-Result<bool> AccessKeeper::Merge(const std::vector<Grant>& told) {
+Result<bool> AccessKeeper::Merge(const std::vector<Grant>& told, Effect effect) {
   const std::lock_guard lock(publishing_);
   AccessList next = list();
   if (!next.Merge(told)) {
@@ -142,17 +142,24 @@ Result<bool> AccessKeeper::Merge(const std::vector<Grant>& told) {
   writes[0].key = AccessNoteKey();
   writes[0].value = EncodeGrants(next.Digest(), next.Shared());
   KVFS_RETURN_IF_ERROR(parts_.store->Apply(std::move(writes), {.will_sync = true}).status());
-  env::Wake(parts_.jobs);
-  Publish(next);
+  if (effect == Effect::kInForce) {
+    env::Wake(parts_.jobs);
+    Publish(next);
+  }
   return true;
 }
 
+// The second step stores it again, because a removal may have come with a message meanwhile.
 Task<Status> AccessKeeper::Take(std::vector<Grant> told) {
-  KVFS_CO_ASSIGN_OR_RETURN(const bool has_changed, Merge(told));
-  if (!has_changed && !has_unsynced_.exchange(false)) {
-    co_return Status::Ok();
+  static constexpr std::array kSteps{Effect::kStored, Effect::kInForce};
+  for (const Effect effect : kSteps) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool has_changed, Merge(told, effect));
+    if (has_unsynced_.exchange(false) || has_changed) {
+      const Status synced = co_await parts_.store->Sync(parts_.store->LastPosition());
+      KVFS_CO_RETURN_IF_ERROR(synced);
+    }
   }
-  co_return co_await parts_.store->Sync(parts_.store->LastPosition());
+  co_return Status::Ok();
 }
 
 void AccessKeeper::OnSend(env::NodeId to, pb::RpcHeader* header) {
@@ -172,7 +179,7 @@ bool AccessKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
   }
   if (!header.removals().empty()) {
     const Result<ToldGrants> told = DecodeGrants(header.removals());
-    const Result<bool> merged = told.ok() ? Merge(told->grants) : told.status();
+    const Result<bool> merged = told.ok() ? Merge(told->grants, Effect::kInForce) : told.status();
     if (!merged.ok()) {
       env::Job(parts_.jobs, kKeysJob).Report(merged.status(), options_.compare_micros);
       return false;

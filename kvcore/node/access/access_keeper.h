@@ -93,10 +93,11 @@ class AccessKeeper final : public Rpc::Inspector {
   AccessKeeper(AccessOptions options, Parts parts);
   Task<Result<std::vector<env::NodeId>>> Change(const std::function<Status(AccessList*)>& change);
   AccessList list() const;
-  // Stores what is new, and puts it in force. Returns whether there was any. Nothing that is
-  // stored later outlasts it in a power loss, because the store has one log.
-  Result<bool> Merge(const std::vector<Grant>& told);
-  // The same, and makes it durable.
+  // Stores what is new, and returns whether there was any. Nothing that is stored later outlasts it
+  // in a power loss, because the store has one log.
+  enum class Effect : uint8_t { kStored, kInForce };
+  Result<bool> Merge(const std::vector<Grant>& told, Effect effect);
+  // Makes what is new durable, then has it in force.
   Task<Status> Take(std::vector<Grant> told);
   void Publish(const AccessList& list);
   Task<Status> Exchange(env::NodeId with);

@@ -220,7 +220,7 @@ TEST_F(AccessKeeperTest, RemovalOfANodeComesWithEachMessageUntilItsReceiverHasIt
     return !header.removals().empty();
   };
   EXPECT_FALSE(send(1, 2));
-  away_ = {2, 3};
+  away_ = {1, 2, 3};
   const auto silent = scheduler_.Run(keepers_[1]->Remove(KeyStartingWith(3), /*is_leaving=*/true));
   EXPECT_EQ(*silent, std::vector<env::NodeId>{2});
   EXPECT_TRUE(keepers_[2]->NodeNames().contains(3));

@@ -112,7 +112,8 @@ std::string NodeTable(const google::protobuf::RepeatedPtrField<admin::NodeStatus
     header.insert(header.begin() + 1, "NAME");
     auto row = rows.begin();
     for (const auto& node : nodes) {
-      row->insert(row->begin() + 1, Short(node.name(), kShownName));
+      row->insert(row->begin() + 1,
+                  Short(node.name(), kShownName) + (node.is_removed() ? " (removed)" : ""));
       ++row;
     }
   }

@@ -105,20 +105,21 @@ Result<Removal> FindMachine(const ClusterState& cluster, const RemoveFlags& flag
 }
 
 Status CheckMayRemove(Asker* asker, const ClusterState& cluster, const Removal& lost, bool force) {
+  if (cluster.Answers(lost.node)) {
+    ops::AdminRequest request;
+    request.mutable_report();
+    KVFS_ASSIGN_OR_RETURN(const auto own, asker->Ask(request));
+    if (own.report().node().node_id() == lost.node) {
+      return Status::InvalidArgument(lost.label() +
+                                     " is running this command; run it on another machine");
+    }
+  }
   // A running machine may have changes that it has not sent.
   if (cluster.Answers(lost.node) && !(force && lost.key.has_value())) {
     return Status::Busy(lost.label() +
                         " is running; run `kvfs sync` and `kvfs umount` there first, and this "
                         "command on another machine" +
                         (lost.key.has_value() ? ". To lock it out at once, add --force" : ""));
-  }
-  if (force) {
-    ops::AdminRequest request;
-    request.mutable_report();
-    KVFS_ASSIGN_OR_RETURN(const auto own, asker->Ask(request));
-    if (own.report().node().node_id() == lost.node) {
-      return Status::InvalidArgument(lost.label() + " is this machine; run the command on another");
-    }
   }
   if (cluster.layout.FindMember(lost.node) == nullptr) {
     return Status::Ok();
