@@ -255,8 +255,8 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
                   /*members=*/machines_,
                   /*sites=*/1,
                   [](node::ClusterNodeOptions* options) {
- options->journal.rules = std::make_shared<fs::FilesystemRules>();
- },
+                    options->journal.rules = std::make_shared<fs::FilesystemRules>();
+                  },
                   SimNodes::kPartitionBits,
                   /*replicas=*/machines_};
   std::vector<SimMount> mounts_;

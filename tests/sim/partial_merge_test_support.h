@@ -8,8 +8,7 @@ namespace kvfs::fs {
 class PartialMergeTest : public SidesTest {
  protected:
   explicit PartialMergeTest(const VfsOptions& mount = {})
-      : SidesTest(3, /*gossip=*/false, MergeOnRequest, mount) {
-  }
+      : SidesTest(3, /*gossip=*/false, MergeOnRequest, mount) {}
 
   // The link fails again before the resolver can ask for other directories.
   void MergeOnly(Ino directory) {
