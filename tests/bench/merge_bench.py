@@ -15,8 +15,11 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
+import random
 import statistics
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Callable
 
@@ -52,7 +55,17 @@ def time_round(machines: JoinedMachines, seed: int) -> float:
     return time_merge(machines, files.directory, files.check)
 
 
-def time_conflicts(machines: JoinedMachines, count: int) -> float:
+def longest_listing(directories: list[Path], stop: threading.Event) -> float:
+    longest = 0.0
+    while not stop.wait(0.02):
+        began = time.monotonic()
+        os.listdir(random.choice(directories))
+        longest = max(longest, time.monotonic() - began)
+    return longest
+
+
+def time_conflicts(machines: JoinedMachines, count: int) -> tuple[float, float]:
+    """Returns the seconds of the merge, and of the longest listing meanwhile."""
     def write_all(machine: int, version: str) -> None:
         for number in range(count):
             path = machines.path(machine, "files", str(number // 100), str(number))
@@ -68,7 +81,14 @@ def time_conflicts(machines: JoinedMachines, count: int) -> float:
     machines.separate()
     for machine in (1, 2):
         write_all(machine, f"version {machine}")
-    return time_merge(machines, "files", check_copies)
+    stop = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        listing = pool.submit(longest_listing, list(machines.path(1, "files").iterdir()), stop)
+        try:
+            took = time_merge(machines, "files", check_copies)
+        finally:
+            stop.set()
+    return took, listing.result()
 
 
 def start(rtt: int) -> contextlib.closing[JoinedMachines]:
@@ -94,8 +114,9 @@ def main() -> None:
     for rtt in arguments.rtt or (0,):
         for count in arguments.files:
             with start(rtt) as machines:
-                took = time_conflicts(machines, count)
-            harness.log(f"{count} conflicts at {rtt} ms: {took:.1f} s, {1000 * took / count:.1f} ms each")
+                took, listing = time_conflicts(machines, count)
+            harness.log(f"{count} conflicts at {rtt} ms: {took:.1f} s, {1000 * took / count:.1f} ms each; "
+                        f"longest listing {listing:.2f} s")
 
 
 if __name__ == "__main__":
