@@ -570,6 +570,10 @@ void Sockets::Deliver(env::Message message, Inbox::Where where) {
   if (switchboard_->is_paused() && IsNode(message.from)) {
     return;
   }
+  if (IsAboutTwins(message.type)) {
+    TakeTwinMessage(message);
+    return;
+  }
   if (message.type == kRelayOfferType || message.type == kRelayedType) {
     std::optional<env::Message> inner = TakeRelayMessage(std::move(message));
     if (!inner.has_value()) {
@@ -670,6 +674,9 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
   }
   if (line->is_router) {
     switchboard_->Visited(header->sender, routing_id, clock_->MonotonicMicros());
+    if (!IsAboutTwins(header->type)) {  // else the answers would bring new questions
+      LookForTwin(header->sender, routing_id);
+    }
   } else if (MaySpeakOn(*line, header->sender)) {
     switchboard_->Heard(line->key);
   } else {
@@ -767,6 +774,10 @@ void Sockets::WarnOfDroppedMessage(zmq::message_t* part, const std::string& prob
 }
 
 // Says in the own version that the other's is not understood; whoever speaks both may use it.
+void Sockets::TellVisitor(const Bytes& routing_id, Outgoing message) {
+  (void)SendParts(router_->socket, &routing_id, &message, Packed::kYes);
+}
+
 void Sockets::RefuseVersion(const Bytes& routing_id) {
   Outgoing answer;
   answer.body = "this node speaks protocol version " + std::to_string(kProtocolVersion);

@@ -28,6 +28,7 @@
 #include "transport/refusal_monitor.h"
 #include "transport/relay.h"
 #include "transport/switchboard.h"
+#include "transport/twins.h"
 
 namespace kvfs::transport {
 
@@ -53,6 +54,8 @@ class Sockets {
   void Send(const LinkKey& key, env::Lane lane);
   // As in ZmqMessageBus.
   std::set<env::NodeId> RefusingNodes();
+  env::NodeId twin_witness() const { return twin_witness_; }
+  void ForgetTwin() { twin_witness_ = 0; }
   const Listener& listener() const { return listener_; }
 
  private:
@@ -112,6 +115,8 @@ class Sockets {
   bool MaySpeakOn(const Line& dealer, env::NodeId sender) const;
   env::Message ToMessage(const FrameHeader& header, const std::vector<ByteView>& parts) const;
   void RefuseVersion(const Bytes& routing_id);
+  // Sends on one connection to the ROUTER, if that exists and has room. Requires the ROUTER's mutex.
+  void TellVisitor(const Bytes& routing_id, Outgoing message);
   bool MayWarnAbout(const Bytes& subject);
   ConnectionGuard::Parts GuardParts();
   std::optional<Bytes> Admit(const Bytes& address, const PublicKey& key);  // a ZapJudge
@@ -141,11 +146,20 @@ class Sockets {
   // Returns the message inside, if there is one for this node.
   std::optional<env::Message> TakeRelayMessage(env::Message message);
 
+  // ---- sockets_twins.cc ----
+  Outgoing TwinOutgoing(uint16_t type, const TwinMessage& message) const;
+  // Follows each message to the ROUTER, and requires its mutex.
+  void LookForTwin(env::NodeId node, const Bytes& routing_id);
+  // Requires that no line's mutex is held.
+  void TakeTwinMessage(const env::Message& message);
+
   const BusOptions options_;
   Switchboard* const switchboard_;
   const std::shared_ptr<Inbox> inbox_;
   env::Clock* const clock_;
   const uint64_t session_;  // told apart from an earlier life of this node by its peers' ROUTERs
+  const int64_t started_millis_ = WallMillis();
+  std::atomic<env::NodeId> twin_witness_{0};
 
   std::optional<zmq::context_t> context_;  // declared before the sockets, which must close first
   int wake_fd_ = -1;
@@ -166,6 +180,7 @@ class Sockets {
   // Nodes whose answers found no room; a ROUTER does not say when there is some. Guarded by its
   // mutex.
   std::set<LinkKey> full_visitors_;
+  std::map<env::NodeId, Bytes> last_visits_;  // routing ids of nodes; guarded likewise
   std::atomic<bool> any_full_{false};
 
   std::mutex following_;  // held while links come and go; before mutex_

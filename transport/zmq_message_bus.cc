@@ -224,9 +224,12 @@ void ZmqMessageBus::RemovePeer(env::NodeId node) {
 }
 
 void ZmqMessageBus::SetPaused(bool is_paused) {
+  core_->sockets()->ForgetTwin();
   core_->switchboard()->SetPaused(is_paused);
   core_->sockets()->FollowPause();
 }
+
+env::NodeId ZmqMessageBus::TwinWitness() const { return core_->sockets()->twin_witness(); }
 
 void ZmqMessageBus::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
   core_->switchboard()->SetAllowed(std::move(allowed));

@@ -147,6 +147,9 @@ class ZmqMessageBus final : public env::MessageBus {
   std::set<env::NodeId> RefusingNodes() const;
   // A paused bus has no connections to other machines, and exchanges nothing with other nodes.
   void SetPaused(bool is_paused);
+  // The bus pauses by itself when an older process runs as the same node (twins.h). Returns the node
+  // that has found that out, or 0. SetPaused() resets it.
+  env::NodeId TwinWitness() const;
   // For connections made from now on; over those of keys that may not come any more nothing is
   // taken and nothing sent.
   void SetAllowed(std::map<PublicKey, env::NodeId> allowed);

@@ -111,6 +111,28 @@ Message To(env::NodeId to, uint64_t request_id, Bytes body = "body", Lane lane =
 
 // ---- delivery --------------------------------------------------------------
 
+TEST(ZmqMessageBusTest, YoungerTwinPausesAndARestartDoesNot) {
+  World world;
+  Node witness(&world, Listening(1));
+  uint64_t requests = 0;
+  const auto start = [&] {
+    const int64_t millis = world.env().clock->WallNanos() / 1'000'000;
+    EXPECT_TRUE(Eventually([&] { return world.env().clock->WallNanos() / 1'000'000 > millis; }));
+    auto node = std::make_unique<Node>(&world, Listening(2));
+    (*node)->SetPeer(1, witness.address());
+    EXPECT_TRUE((*node)->Send(To(1, ++requests)).ok());
+    EXPECT_TRUE(witness.WaitFor(requests).has_value());
+    return node;
+  };
+  start();
+  const auto original = start();
+  const auto copy = start();
+  ASSERT_TRUE(Eventually([&] { return (*copy)->TwinWitness() == 1; }));
+  ASSERT_TRUE((*original)->Send(To(1, ++requests)).ok());
+  EXPECT_TRUE(witness.WaitFor(requests).has_value());
+  EXPECT_EQ((*original)->TwinWitness(), 0U);
+}
+
 TEST(ZmqMessageBus, PairedBusesNeedNoAddressesAndMayEndSeparately) {
   World world;
   Node node(&world, Listening(1));
