@@ -14,7 +14,7 @@ constexpr char kCacheFooter[] = R"(Examples:
   kvfs cache --size all   # fetch everything, and be a full copy again
 
 A thin machine fetches content when it is read. At least one machine must
-stay full. Becoming thin or full needs more than half of the machines.
+stay full.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -28,6 +28,13 @@ towards the size of the cache. Only content that a full machine has
 confirmed is evicted.
 
 Exit codes: 0 success, 1 failure.)";
+
+constexpr char kMissingFooter[] =
+    R"(These files have a name, but no reachable machine has all of their content.
+Run it on a full machine. Paths are relative to the mount point. See
+doc/guides/lost-machines.md.
+
+Exit codes: 0 there are none, 1 failure, 2 there are some.)";
 
 constexpr char kLocalFooter[] = R"(Example:
   printf '%s\n' node_modules/ target/ '*.swp' > ~/kvfs/.kvfsignore
@@ -97,6 +104,12 @@ void ContentCommands::AddCache(CLI::App* app) {
     }
     return CacheCommand(cache_);
   };
+
+  CLI::App* const missing = app->add_subcommand("missing", "List the files without content");
+  missing->add_option("MOUNTPOINT", cache_.mountpoint,
+                      "Mount point of the filesystem (default: the only kvfs mount)");
+  missing->add_flag("--json", cache_.json, kJsonHelp);
+  actions_[missing->footer(kMissingFooter)] = [this] { return MissingCommand(cache_); };
 }
 
 void ContentCommands::AddOnPaths(CLI::App* command, admin::CacheRequest::Action action) {

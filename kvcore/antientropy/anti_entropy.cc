@@ -105,11 +105,14 @@ std::map<env::NodeId, std::vector<uint32_t>> AntiEntropy::Shared(Tree tree) cons
     // The new homes of one that moves fetch what they need.
     const bool moves =
         !std::ranges::is_permutation(electorate.sets.front(), electorate.sets.back());
-    if (!electorate.Includes(options_.self) || moves) {
+    const auto takes_part = [&](env::NodeId node) {
+      return tree == Tree::kKeys || !options_.is_thin || !options_.is_thin(node);
+    };
+    if (!electorate.Includes(options_.self) || moves || !takes_part(options_.self)) {
       continue;
     }
     for (const env::NodeId home : electorate.homes) {
-      if (home != options_.self) {
+      if (home != options_.self && takes_part(home)) {
         shared[home].push_back(partition);
       }
     }

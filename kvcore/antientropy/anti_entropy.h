@@ -37,6 +37,8 @@ struct AntiEntropyOptions {
   ExchangeOptions exchange;
   // Whether the journal is about to bring chunks, which a repair would fetch twice. May be empty.
   std::function<bool()> is_receiving;
+  // Whether a node is thin, although the layout may not say so yet. May be empty.
+  std::function<bool(env::NodeId)> is_thin;
   env::JobBoard* jobs = nullptr;  // may be null
 };
 

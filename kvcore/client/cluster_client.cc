@@ -122,6 +122,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
       ids_({.realm = options.realm,
             .inode_block = options.inode_block,
             .inode_gap = options.inode_gap,
+            .may_be_split = options.may_be_split,
             .timeout_micros = options.timeout_micros,
             .jobs = options.jobs},
            {.coordinator = &coordinator_,

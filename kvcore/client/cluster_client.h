@@ -72,6 +72,9 @@ struct ClusterClientOptions {
   // Up to this many numbers, drawn at random, are skipped before each block, so that a counter that
   // was restored from a backup does not repeat its blocks. 0 .. 2^32.
   uint64_t inode_gap = 0;
+  // Whether another part of the cluster may be advancing a counter of its own. A client with an
+  // InodeReserve then draws its inode numbers. May be empty.
+  std::function<bool()> may_be_split{};
   int64_t merge_micros = 5'000'000;  // what homes get to merge their branches of a pk
   GuardedPeersOptions peers;
   replication::CoordinatorOptions coordinator{.read_micros = 1'000'000};

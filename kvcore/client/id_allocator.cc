@@ -22,7 +22,8 @@ constexpr int64_t kUseReserveAfterMicros = 1'000'000;
 constexpr int64_t kReserveCheckMicros = 10'000'000;
 constexpr int64_t kBackgroundFetchMicros = 3'000'000;  // short, because Close waits for it
 constexpr uint64_t kEndOfNodes = uint64_t{1} << 32;
-constexpr uint64_t kEndOfInodes = uint64_t{1} << 52;
+// The counter has the lower half of the numbers. Blocks from the upper half are drawn by chance.
+constexpr uint64_t kEndOfInodes = uint64_t{1} << 51;
 
 // Returns nullopt if the item is malformed.
 std::optional<uint64_t> DecodeCounter(const Item& item) {
@@ -138,11 +139,21 @@ Task<Result<InodeBlock>> IdAllocator::FetchBlockOrUseReserve() {
     if (!reserved.ok() || reserved->size() > 0) {
       co_return reserved;
     }
+    co_return DrawBlock(kInodesFromReserve);
   }
   co_return co_await FetchBlock(options_.inode_block, options_.timeout_micros);
 }
 
+// Two such blocks overlap more rarely than those of a counter or reserve that was rolled back.
+InodeBlock IdAllocator::DrawBlock(uint64_t count) const {
+  const uint64_t first = kEndOfInodes + parts_.random->Next() % (kEndOfInodes - count);
+  return {first, first + count};
+}
+
 Task<Result<InodeBlock>> IdAllocator::FetchBlock(uint64_t count, int64_t timeout_micros) {
+  if (AvoidsCounter()) {
+    co_return DrawBlock(std::max(count, kInodesFromReserve));
+  }
   Counter counter = ClusterInodeCounter();
   if (const Realm& realm = options_.realm; !realm.is_everything()) {
     counter.key = ItemKey(PkOfHome(realm.pk_tag, realm.number), replication::kRealmInodesCk);
@@ -164,14 +175,14 @@ Task<void> IdAllocator::KeepReserveFilled() {
   while (running) {
     const auto left = parts_.reserve->Left();
     Status status = left.status();
-    if (left.ok() && *left < kReserveInodes / 2) {
+    if (left.ok() && *left < kReserveInodes / 2 && !AvoidsCounter()) {
       const auto block = co_await FetchBlock(kReserveInodes, kBackgroundFetchMicros);
       status = block.status();
       if (block.ok()) {
         status = co_await parts_.reserve->PutBy(*block);
       }
     }
-    job.Report(status, kReserveCheckMicros);
+    job.Report(env::IsUnanswered(status) ? Status::Ok() : status, kReserveCheckMicros);
     running = co_await job.AwaitTurn(parts_.scheduler, &closing_, kReserveCheckMicros);
   }
 }

@@ -4,7 +4,8 @@
 // out the same numbers.
 //
 // Inode numbers are taken in blocks, so most allocations send no message. The next block is fetched
-// in the background. A client with an InodeReserve falls back on it when no majority answers.
+// in the background. A client with an InodeReserve falls back on it when no majority answers,
+// and on a random block when that is empty.
 //
 // Borrows its parts. Thread-safe. Errors: kUnavailable or kOutcomeUnknown without a majority,
 // kNoSpace when a counter is exhausted, kCorruption when it is malformed.
@@ -12,6 +13,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <mutex>
 #include <optional>
 
@@ -36,6 +38,7 @@ class IdAllocator {
     Realm realm;
     uint64_t inode_block = 0;
     uint64_t inode_gap = 0;
+    std::function<bool()> may_be_split{};
     int64_t timeout_micros = 0;
     env::JobBoard* jobs = nullptr;  // may be null
   };
@@ -78,6 +81,10 @@ class IdAllocator {
   // Takes a block from the cluster or, if no majority answers soon, from the reserve.
   Task<Result<InodeBlock>> FetchBlockOrUseReserve();
   Task<Result<InodeBlock>> FetchBlock(uint64_t count, int64_t timeout_micros);
+  InodeBlock DrawBlock(uint64_t count) const;
+  bool AvoidsCounter() const {
+    return parts_.reserve != nullptr && options_.may_be_split && options_.may_be_split();
+  }
   Task<void> KeepReserveFilled();
 
   // Advances the counter by `count` and returns the first of the numbers taken.

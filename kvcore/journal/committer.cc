@@ -68,8 +68,8 @@ Task<client::CommitResult> Committer::SubmitLock(const client::Commit* commit, A
   const client::Write& write = txn.writes.front();
   const client::ItemKey key(txn.pk, write.ck);
   Journal* const journal = shared_.journal;
-  const Result<ExactItem> item =
-      journal->ReadTree([&] { return ExactItem::Read(journal->store(), *journal->tree(), key); });
+  const Result<ExactItem> item = journal->ReadTree(
+      [&] { return ExactItem::Read(*parts_.replicator->trunk(), *journal->tree(), key); });
   if (!item.ok()) {
     co_return FailedCommit(item.status());
   }

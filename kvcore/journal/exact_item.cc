@@ -4,17 +4,16 @@
 
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"
-#include "kvcore/model/store_items.h"
+#include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
 
-Result<ExactItem> ExactItem::Read(replication::LocalStore* store, const TreeStore& tree,
+Result<ExactItem> ExactItem::Read(const Trunk& trunk, const TreeStore& tree,
                                   const client::ItemKey& key) {
   constexpr uint32_t kMaxSides = 1000;
   ExactItem item;
   item.key_ = key;
-  KVFS_ASSIGN_OR_RETURN(item.trunk_,
-                        replication::StoreItems(store).Get({LocksPkOf(key.pk), key.ck}));
+  KVFS_ASSIGN_OR_RETURN(item.trunk_, trunk.LockItem(key));
   KVFS_ASSIGN_OR_RETURN(client::ScanPage page,
                         tree.Scan(key.pk, key.ck, replication::PrefixEnd(key.ck), kMaxSides));
   item.journal_ = std::move(page.items);

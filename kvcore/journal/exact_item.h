@@ -10,16 +10,13 @@
 #include <vector>
 
 #include "kvcore/journal/log/tree_store.h"
-#include "kvcore/model/cluster_items.h"
+#include "kvcore/journal/sync/trunk.h"
 
 namespace kvfs::journal {
 
-// Returns the key of the trunk that holds the locks of a key of the tree.
-inline Bytes LocksPkOf(ByteView pk) { return Bytes(replication::kLocksPk).append(pk); }
-
 class ExactItem {
  public:
-  static Result<ExactItem> Read(replication::LocalStore* store, const TreeStore& tree,
+  static Result<ExactItem> Read(const Trunk& trunk, const TreeStore& tree,
                                 const client::ItemKey& key);
 
   std::optional<client::Item> Shown() const;

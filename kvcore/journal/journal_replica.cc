@@ -97,7 +97,7 @@ Task<Result<std::vector<uint64_t>>> JournalReplica::HoldersOf(client::ItemKey ke
       Raise(&records, one.dot.epoch, one.dot.counter);
     }
   }
-  std::vector<uint64_t> holders = shared_.members->Get()->electorate.homes;
+  std::vector<uint64_t> holders = shared_.members->Get()->nodes;
   std::erase_if(holders, [&](env::NodeId node) {
     return node != shared_.self() &&
            !CoversAll(shared_.progress->OfPeer(node, Stage::kDurable), records);

@@ -28,6 +28,7 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
     Trunk::Session::Parts parts) {
   const Status enabled = co_await replicator->EnableCluster();
   KVFS_CO_RETURN_IF_ERROR(enabled);
+  co_await replicator->AwaitFirstTree();
   KVFS_CO_ASSIGN_OR_RETURN(auto trunk,
                            co_await Trunk::Session::Open(replicator->trunk(), options.cluster,
                                                          std::move(cluster_id), parts));
@@ -40,9 +41,7 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
   const std::function<bool()> is_warm = [&] { return shared.mode() != Mode::kCatchingUp; };
   (void)co_await shared.changed->Await(is_warm, options.warm_up_micros);
   // The first inode number takes round trips, or a second offline. No program should wait for it.
-  const Result<uint64_t> reserved = parts.reserve != nullptr ? parts.reserve->Left() : 0;
-  if (options.takes_inodes &&
-      ((reserved.ok() && *reserved > 0) || shared.progress->ReachesMajority())) {
+  if (options.takes_inodes && (parts.reserve != nullptr || shared.progress->ReachesMajority())) {
     (void)(co_await trunk->client()->AllocateInode()).ok();  // the first create tries again
   }
   co_return std::make_unique<LocalFirstClient>(options, replicator, std::move(trunk));
@@ -116,8 +115,7 @@ Result<std::optional<client::Item>> LocalFirstClient::GetLocked(const client::It
   if (!tree().rules()->IsExact(key.pk, key.ck)) {
     return tree().Get(key.pk, key.ck);
   }
-  KVFS_ASSIGN_OR_RETURN(const ExactItem item,
-                        ExactItem::Read(shared_.journal->store(), tree(), key));
+  KVFS_ASSIGN_OR_RETURN(const ExactItem item, ExactItem::Read(*replicator_->trunk(), tree(), key));
   return item.Shown();
 }
 
@@ -189,7 +187,7 @@ Task<Result<Bytes>> LocalFirstClient::ReadChunk(client::ChunkId id, uint64_t off
   if (was_unstashing) {
     co_return bytes;  // a later record has dropped it, which the caller finds when it reads again
   }
-  if (!is_remote() && !shared_.members->Get()->thin.empty()) {
+  if (!is_remote() && shared_.members->Get()->has_partial_copies()) {
     KVFS_CO_ASSIGN_OR_RETURN(const Bytes whole,
                              co_await replicator_->cache()->full_members()->Read(id));
     co_return whole.substr(std::min<uint64_t>(offset, whole.size()), size);
@@ -204,7 +202,8 @@ Task<Result<Bytes>> LocalFirstClient::ReadChunk(client::ChunkId id, uint64_t off
 }
 
 Task<Result<client::ChunkInfo>> LocalFirstClient::GetChunkInfo(client::ChunkId id) {
-  if (shared_.caches() && replica_.HasChunk(id)) {
+  const auto members = shared_.members->Get();
+  if ((shared_.caches() || members->IsListed(shared_.self())) && replica_.HasChunk(id)) {
     co_return replication::StoreItems(shared_.journal->store()).GetChunkInfo(id);
   }
   if (shared_.caches() && shared_.progress->ReachableMembers().size() < 2) {

@@ -1,6 +1,7 @@
 #include "kvcore/journal/replicator.h"
 
 #include "kvcore/model/cluster_items.h"
+#include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/job_messages.h"
 #include "kvcore/model/wire_compression.h"
 
@@ -57,7 +58,8 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
               .scheduler = parts_.scheduler,
               .jobs = parts_.jobs,
               .max_fetch_bytes = options.max_fetch_bytes,
-              .mode = [this] { return mode(); }},
+              .mode = [this] { return mode(); },
+              .fill = [this] { return fill(); }},
       tasks_(parts_.scheduler),
       syncer_(shared_, &tasks_),
       chunk_fetcher_(shared_, std::bind_front(&ThinCache::IsWanted, &cache_)),
@@ -156,13 +158,13 @@ Task<void> Replicator::TrackMajority() {
 
 Task<void> Replicator::KeepConnected() {
   const env::Job job(parts_.jobs, kSaveJob);
-  uint64_t layout = members_.Get()->electorate.version;
+  uint64_t layout = members_.Get()->voters.version;
   while (!shared_.is_closing()) {
     const auto members = members_.Get();
-    for (const env::NodeId member : members->electorate.homes) {
+    for (const env::NodeId member : members->nodes) {
       stream_.Connect(member);
     }
-    if (std::exchange(layout, members->electorate.version) != members->electorate.version) {
+    if (std::exchange(layout, members->voters.version) != members->voters.version) {
       changed_.Notify();
     }
     cache_.keeper()->StartIfNeeded(&tasks_);
@@ -174,9 +176,7 @@ Task<void> Replicator::KeepConnected() {
 }
 
 Task<void> Replicator::RunUpkeep() {
-  const std::function<bool()> can_catch_up = [this] {
-    return mode() == Mode::kCatchingUp && progress_.ReachesMajority();
-  };
+  const std::function<bool()> can_catch_up = [this] { return CanCatchUp(); };
   while (!shared_.is_closing()) {
     if (stash_.is_applying()) {
       const Status applied = co_await stash_.Apply({});
@@ -209,11 +209,54 @@ void Replicator::ReportCatchUp(Mode before, const Status& outcome) const {
   const env::Job job(parts_.jobs, kCatchUpJob);
   if (!outcome.ok()) {
     job.Report(outcome, kMaintainMicros / 4);
-  } else if (before == Mode::kCatchingUp && !progress_.ReachesMajority()) {
+  } else if (mode() == Mode::kCatchingUp && !CanCatchUp()) {
     job.Report(NoMajorityError(), kMaintainMicros);
   } else {
     job.ReportPass(before == Mode::kCatchingUp && mode() == Mode::kLocal, kMaintainMicros);
   }
+}
+
+bool Replicator::CanCatchUp() const {
+  return mode() == Mode::kCatchingUp &&
+         (progress_.ReachesMajority() ||
+          (members_.Get()->IsListed(parts_.self) && progress_.ReachableMembers().size() > 1));
+}
+
+// Each report of that member either precedes its news of this node, and then it has the reported
+// records now, or carries that news. So no member settles a record that this node's miss.
+Task<Result<bool>> Replicator::CatchUpWithMember() {
+  if (!members_.Get()->IsListed(parts_.self)) {
+    co_return false;
+  }
+  pb::FetchRequest probe;
+  probe.set_probe(true);
+  for (const env::NodeId node : progress_.ReachableMembers()) {
+    Bytes body = probe.SerializeAsString();
+    const Result<Bytes> answer =
+        co_await parts_.peers->Call(node, Method::kJournalProgress, std::move(body), kProbeMicros);
+    const auto reply = ParseMessage<pb::FetchReply>(answer);
+    if (!reply.ok() || reply->settings().empty()) {
+      continue;
+    }
+    has_source_ = true;
+    KVFS_CO_RETURN_IF_ERROR(replication::ClusterSettings(parts_.store).KeepCopy(reply->settings()));
+    const Status refreshed = co_await stream_.Refresh(node);
+    KVFS_CO_RETURN_IF_ERROR(refreshed);
+    const Frontier records = progress_.OfPeer(node, Stage::kDurable);
+    const auto has_all = [&] { return journal_.HasApplied(records) && HasBaseOf(node); };
+    const std::function<bool()> is_over = [&] { return has_all() || !progress_.IsReachable(node); };
+    (void)co_await changed_.Await(is_over, kCompleteMicros);
+    KVFS_CO_RETURN_IF_ERROR(has_all() ? Status::Ok() : CopyingError());
+    co_return true;
+  }
+  has_source_ = false;
+  co_return false;
+}
+
+Task<Status> Replicator::CatchUpWithMajority() {
+  const Status status = co_await trunk_.CatchUpSettings();
+  KVFS_CO_RETURN_IF_ERROR(status);
+  co_return co_await CatchUp(shared_.Now() + kCompleteMicros);
 }
 
 Task<Status> Replicator::UpdateCompleteness() {
@@ -222,20 +265,25 @@ Task<Status> Replicator::UpdateCompleteness() {
   if (now != Mode::kLocal && journal_.is_complete()) {
     co_return co_await journal_.SetComplete(false);
   }
-  // During a layout change the data is being moved here anyway.
-  if (now != Mode::kCatchingUp || members_.Get()->electorate.sets.size() > 1 ||
-      !progress_.ReachesMajority()) {
+  if (!CanCatchUp()) {
     co_return Status::Ok();
   }
   const Frontier floor = journal_.extent().floor;
-  Status status = co_await trunk_.CatchUpSettings();
-  KVFS_CO_RETURN_IF_ERROR(status);
-  status = co_await CatchUp(shared_.Now() + kCompleteMicros);
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_caught_up, co_await CatchUpWithMember());
+  Status status;
+  if (!is_caught_up) {
+    // During a layout change the data is being moved here anyway.
+    if (members_.Get()->voters.sets.size() > 1 || !progress_.ReachesMajority()) {
+      co_return Status::Ok();
+    }
+    status = co_await CatchUpWithMajority();
+  }
   if (status.ok() && !journal_.is_tree_current()) {
     status = Status::Busy("the journal lacks records that the copy of the tree holds");
   }
-  // The others free what they replace, so offline work must not build on chunks that are not here.
-  if (status.ok()) {
+  // The others free what they replace, so offline work must not build on chunks that are not here,
+  // unless the others know that it may.
+  if (status.ok() && !members_.Get()->has_partial_copies()) {
     const Result<bool> fetched = co_await keeper_.Process();
     status = fetched.status();
   }
@@ -290,6 +338,10 @@ Task<Result<bool>> Replicator::Probe(env::NodeId node) {
     co_return Status::Unavailable("the first local_first mount of a cluster needs all nodes, but " +
                                   name + " does not answer; start it and try again");
   }
+  if (!reply->settings().empty() && members_.Get()->IsListed(parts_.self)) {
+    // The first records need them.
+    KVFS_CO_RETURN_IF_ERROR(replication::ClusterSettings(parts_.store).KeepCopy(reply->settings()));
+  }
   co_return reply->is_enabled();
 }
 
@@ -304,7 +356,7 @@ Task<Status> Replicator::EnableCluster() {
         "replicas; run `kvfs-admin apply --replicas all --wait` first");
   }
   std::vector<Task<Result<bool>>> probes;
-  for (const env::NodeId node : members->electorate.homes) {
+  for (const env::NodeId node : members->nodes) {
     probes.push_back(Probe(node));
   }
   Status refusal;
@@ -342,6 +394,10 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   if (request.probe()) {
     pb::FetchReply reply;
     reply.set_is_enabled(is_enabled());
+    if (mode() == Mode::kLocal) {
+      KVFS_CO_ASSIGN_OR_RETURN(*reply.mutable_settings(),
+                               replication::ClusterSettings(parts_.store).Encoded());
+    }
     co_return reply.SerializeAsString();
   }
   if (request.has_tree() || request.has_base_page()) {
@@ -389,13 +445,29 @@ Task<Result<Bytes>> Replicator::ServePage(env::NodeId from, const pb::FetchReque
 
 bool Replicator::IsAbsent() const {
   const auto members = members_.Get();
-  return !members->stores_everything || !members->electorate.Includes(parts_.self);
+  return !members->stores_everything || !members->Includes(parts_.self);
 }
 
 void Replicator::OnLayoutChanged() {
   if (is_enabled() && IsAbsent()) {
     ++absences_;
   }
+}
+
+void Replicator::SetRoster(Roster roster) {
+  assert(!roster.removed.contains(parts_.self) && "a removed machine keeps working alone");
+  if (members_.SetRoster(std::move(roster))) {
+    OnLayoutChanged();
+    if (is_started_) {
+      OnProgress();
+    }
+  }
+}
+
+Fill Replicator::fill() const {
+  return mode() != Mode::kLocal || cache_.has_index() || !chunk_fetcher_.is_complete()
+             ? Fill::kFetching
+             : keeper_.fill();
 }
 
 Mode Replicator::mode() const {
@@ -435,10 +507,23 @@ bool Replicator::IsBehindPeers() const {
 
 // ---- For LocalFirstClient ----
 
+Task<void> Replicator::AwaitFirstTree() {
+  const std::function<bool()> is_over = [this] {
+    return mode() != Mode::kCatchingUp || !members_.Get()->IsListed(parts_.self) ||
+           progress_.ReachesMajority();
+  };
+  while (!is_over() && !shared_.is_closing()) {
+    (void)co_await changed_.Await(is_over, kConnectMicros);
+    if (!has_source_ || !CanCatchUp() || progress_.IsFull(parts_.self)) {
+      break;
+    }
+  }
+}
+
 Task<Status> Replicator::AwaitConversion() {
   // A sole member is about to invite another, which would copy the old items too.
   const std::function<bool()> is_over = [this] {
-    const bool is_sole = members_.Get()->electorate.homes == std::vector{parts_.self};
+    const bool is_sole = members_.Get()->nodes == std::vector{parts_.self};
     return (is_sole ? base_.is_erased() : !is_converting()) || !converter_.failure().ok();
   };
   (void)co_await changed_.Await(is_over, env::kUntilWoken);
@@ -523,7 +608,7 @@ Task<Status> Replicator::CatchUp(int64_t deadline) {
   const auto has_all_of = [&](env::NodeId node) {
     return held.contains(node) && journal_.HasApplied(held[node]) && HasBaseOf(node);
   };
-  const auto has_majority = [&] { return members_.Get()->electorate.HasMajority(has_all_of); };
+  const auto has_majority = [&] { return members_.Get()->voters.HasMajority(has_all_of); };
   // Any majority would do, but one of its members may have lost its disk. So this waits for every
   // member whose records arrive.
   const auto is_done = [&] {

@@ -90,10 +90,14 @@ class Replicator {
 
   // Call it after each change of the layouts in force, and before the next one.
   void OnLayoutChanged();
+  // Call it before Open(), and before handling a message whose sender knew of a change.
+  void SetRoster(Roster roster);
 
   bool is_enabled() const { return journal_.is_enabled(); }
   bool is_converting() const { return is_enabled() && !journal_.is_derived(); }
   Mode mode() const;
+  Fill fill() const;
+  uint64_t fetched_bytes() const { return chunk_fetcher_.fetched_bytes(); }
   Summary Summarize() const;
   // Whether this node has records that no majority is known to hold.
   bool HasUnmergedRecords() const;
@@ -110,6 +114,8 @@ class Replicator {
   RecordServer* server() { return &server_; }
   JobIndex* job_index() { return &job_index_; }
   ThinCache* cache() { return &cache_; }
+  // Waits while a new member is copying the tree and no majority could serve its mount.
+  Task<void> AwaitFirstTree();
   // Returns once the tree is derived, or with the reason why it cannot be.
   Task<Status> AwaitConversion();
   // Appends the commit to the journal, and makes it durable if it asks for that.
@@ -149,7 +155,12 @@ class Replicator {
   void OnProgress();
   // Catches up with the stash and a majority, fetches missing chunks and carries out drops.
   Task<void> RunUpkeep();
+  bool CanCatchUp() const;
   Task<Status> UpdateCompleteness();
+  // These two wait until this node has the settings, and all records that the others may settle
+  // without it. The first returns false if no reachable member is complete itself.
+  Task<Result<bool>> CatchUpWithMember();
+  Task<Status> CatchUpWithMajority();
   void ReportCatchUp(Mode before, const Status& outcome) const;
   // Holds a thin member's records back while its mount starts or stops. Pins and cached files
   // follow their paths by the changes that the mount is told.
@@ -174,7 +185,7 @@ class Replicator {
   Trunk trunk_{shared_, parts_.trunk};
   env::TaskSet tasks_;
   LogSyncer syncer_;
-  ThinCache cache_{shared_, options_.cache_bytes};
+  ThinCache cache_{shared_, options_.cache_bytes, [this] { return keeper_.AddJobsForAllFiles(); }};
   ChunkFetcher chunk_fetcher_;
   RecordStash stash_{shared_, &syncer_};
   RecordServer server_{shared_, &stash_};
@@ -198,6 +209,7 @@ class Replicator {
   // journal's completeness holds only while no absence follows the latest catching up.
   std::atomic<uint64_t> absences_{0};
   std::atomic<uint64_t> absences_at_catch_up_{0};
+  std::atomic<bool> has_source_{false};  // CatchUpWithMember() has last found a complete member
 
   std::atomic<uint64_t> own_session_{0};  // 0 while there is no listener
   std::atomic<int64_t> unheard_since_micros_{shared_.Now()};

@@ -11,10 +11,13 @@ using FeatureLevel = uint32_t;
 // The level of a new store that does not know yet whether its cluster is new too.
 inline constexpr FeatureLevel kUndecidedFeatureLevel = 0;
 inline constexpr FeatureLevel kBaseFeatureLevel = 1;    // kvfs 0.1 and 0.2, and standalone stores
-inline constexpr FeatureLevel kNewestFeatureLevel = 3;  // kvfs 0.4
+inline constexpr FeatureLevel kNewestFeatureLevel = 4;  // kvfs 0.5
 
 // This version works with no lower levels, so a node raises its cluster to them without consent.
 inline constexpr FeatureLevel kOldestClusterLevel = 2;
 inline constexpr FeatureLevel kDerivedTreeLevel = 3;  // of a cluster with a journal
+
+// From this level on, a cluster with a journal and keys can have members outside its layout.
+inline constexpr FeatureLevel kRosterLevel = 4;
 
 }  // namespace kvfs::replication

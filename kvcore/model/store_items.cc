@@ -11,7 +11,8 @@ namespace {
 
 constexpr uint32_t kMaxScanItems = 10'000;
 
-// Nothing where users are to see no item.
+}  // namespace
+
 Result<std::optional<Item>> DecodeItem(ByteView ck, ByteView stored) {
   KVFS_ASSIGN_OR_RETURN(versioning::VersionedValue value, versioning::Decode(stored));
   if (IsAbsent(value)) {
@@ -23,8 +24,6 @@ Result<std::optional<Item>> DecodeItem(ByteView ck, ByteView stored) {
   item.siblings = std::move(value.siblings);
   return std::optional<Item>(std::move(item));
 }
-
-}  // namespace
 
 const Bytes& Item::value() const { return versioning::Winner(siblings).value; }
 

@@ -8,6 +8,9 @@
 
 namespace kvfs::replication {
 
+// Returns nothing where users are to see no item.
+Result<std::optional<Item>> DecodeItem(ByteView ck, ByteView stored);
+
 class StoreItems final : public ItemSource {
  public:
   explicit StoreItems(LocalStore* store) : store_(store) {}

@@ -183,11 +183,37 @@ Task<Status> ClusterNode::RequireRecovery(ring::RingView view) {
       const Status marked =
           co_await replica_->store.RequireRecovery(partition, is_new, view.stage().version());
       KVFS_CO_RETURN_IF_ERROR(marked);
+    } else if (IsListed()) {  // it will vote again, and its old states could outrank the new ones
+      const Status discarded = co_await DiscardKeys(partition);
+      KVFS_CO_RETURN_IF_ERROR(discarded);
     }
   }
   std::vector<replication::StoreWrite> writes(1);
   writes[0].key = antientropy::MayLackChunksKey();
   co_return store_.Apply(std::move(writes), {}).status();  // durable when the layout is
+}
+
+Task<Status> ClusterNode::DiscardKeys(uint32_t partition) {
+  constexpr int64_t kListMicros = 30'000'000;
+  replication::pb::ListRequest request;
+  request.set_partition(partition);
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const replication::Listing listing,
+      co_await replication::ListAt(rpc_.get(), options_.self, std::move(request), kListMicros));
+  const std::function<bool()> always = [] { return true; };
+  for (const auto& [pk, state] : listing.states) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_gone, co_await replica_->transfer.Discard(pk, always));
+    if (!is_gone) {
+      co_return Status::Busy("a key of the former layout is still in use");
+    }
+  }
+  co_return Status::Ok();
+}
+
+bool ClusterNode::has_roster() const {
+  return access_ != nullptr && journal_->is_enabled() &&
+         features_->table().level >= replication::kRosterLevel &&
+         layouts()->newest().spec().datacentres.size() == 1;
 }
 
 Task<Status> ClusterNode::RecoverFromRollback(env::NodeId witness) {
@@ -260,6 +286,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   };
   layouts.before_force = [this](ring::RingView view) { return RequireRecovery(std::move(view)); };
   layouts.after_force = [this] { rebuilder_->Start(); };
+  layouts.is_listed = [this] { return IsListed(); };
   keeper_ = std::make_unique<LayoutKeeper>(options_.agreement, options_.self, *kept_, layouts);
   keeper_->SetMayLearn(!is_new_ || options_.layouts_are_told);
   rpc_->OnNewerLayout([this](env::NodeId from) { keeper_->Seen(from); });
@@ -398,6 +425,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   former_homes_->Start();
   if (access_ != nullptr) {
     access_->Start();
+    roster_keeper_->Start();
   }
   tasks_.Start(Tidy());
   scrubber_.Start();
@@ -409,6 +437,12 @@ Status ClusterNode::StartAccess() {
     return Status::Ok();
   }
   AccessKeeper::Parts parts;
+  parts.self = options_.self;
+  parts.roster_changed = [this](journal::Roster roster) {
+    if (journal_ != nullptr) {
+      journal_->SetRoster(std::move(roster));
+    }
+  };
   parts.store = &store_;
   parts.peers = rpc_.get();
   parts.clock = env_.clock;
@@ -420,6 +454,11 @@ Status ClusterNode::StartAccess() {
     for (const ring::Member& member : view->newest().members()) {  // also those that have stopped
       if (member.node != options_.self && std::ranges::count(others, member.node) == 0) {
         others.push_back(member.node);
+      }
+    }
+    for (const env::NodeId node : members()->nodes) {
+      if (node != options_.self && std::ranges::count(others, node) == 0) {
+        others.push_back(node);
       }
     }
     return others;
@@ -497,6 +536,9 @@ void ClusterNode::CreateJournal() {
     options.max_fetch_bytes = std::min<uint64_t>(options.max_fetch_bytes, rate / 4);  // no bursts
   }
   journal_ = std::make_unique<journal::Replicator>(options, std::move(parts));
+  if (access_ != nullptr) {
+    journal_->SetRoster(access_->roster());
+  }
   tree_server_ = std::make_unique<journal::TreeServer>(
       journal_.get(), std::bind_front(&OpenLocalFirstClient, this, nullptr));
 }
@@ -542,6 +584,7 @@ void ClusterNode::CreateAntiEntropy() {
       std::make_unique<replication::ChunkCopy>(chunk_repair_.get(), paced_.get(), &window_);
   antientropy::AntiEntropyOptions options = options_.anti_entropy;
   options.is_receiving = [this] { return journal_ != nullptr && journal_->IsBehindPeers(); };
+  options.is_thin = [this](env::NodeId node) { return members()->Caches(node); };
   options.jobs = &jobs_;
   options.self = options_.self;
   options.partition_bits = options_.partition_bits;
@@ -605,6 +648,7 @@ void ClusterNode::CreateRebalancing() {
   moving.clock = env_.clock;
   moving.scheduler = env_.scheduler;
   moving.is_alive = [this](env::NodeId node) { return IsAlive(node); };
+  moving.roster = [this] { return members()->roster; };
   moving.complete = [this](ring::LayoutId layout) { return keeper_->Complete(layout); };
   moving.newer = [this](env::NodeId node) { keeper_->Seen(node); };
   mover_ = std::make_unique<Mover>(mover, std::move(moving));
@@ -625,7 +669,18 @@ void ClusterNode::CreateRebalancing() {
     return !IsRemoved() || (branches.ok() && branches->empty()) ||
            former_homes_->HasContactedMembers();
   };
+  erasing.keeps_all = [this] { return IsListed(); };
   eraser_ = std::make_unique<Eraser>(eraser, erasing);
+  if (access_ != nullptr) {
+    roster_keeper_ = std::make_unique<RosterKeeper>(
+        RosterKeeper::Parts{.journal = journal_.get(),
+                            .access = access_.get(),
+                            .layouts = keeper_.get(),
+                            .placement = &*placement_,
+                            .scheduler = env_.scheduler,
+                            .jobs = &jobs_,
+                            .has_roster = [this] { return has_roster(); }});
+  }
 }
 
 replication::pb::TransfersReply ClusterNode::Transfers() const {
@@ -734,7 +789,9 @@ Task<void> ClusterNode::CloseGossip() {
 
 Task<void> ClusterNode::CloseAccess() {
   if (access_ != nullptr) {
+    Task<void> roster = roster_keeper_->Close();
     co_await access_->Close();
+    co_await roster;
   }
 }
 

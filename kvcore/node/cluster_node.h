@@ -35,6 +35,7 @@
 #include "kvcore/node/topology/layout_keeper.h"
 #include "kvcore/node/topology/mover.h"
 #include "kvcore/node/topology/rollback_detector.h"
+#include "kvcore/node/topology/roster_keeper.h"
 #include "kvcore/node/watch/watch_service.h"
 #include "kvcore/replication/chunks/chunk_hints.h"
 #include "kvcore/replication/chunks/chunk_home.h"
@@ -173,6 +174,11 @@ class ClusterNode {
   std::map<env::NodeId, std::string> NodeNames() const {
     return access_ == nullptr ? std::map<env::NodeId, std::string>() : access_->NodeNames();
   }
+  // Whether any one machine may add members, and change their storage. Once it is started.
+  bool has_roster() const;
+  std::shared_ptr<const journal::MemberSet> members() const {
+    return journal_->shared().members->Get();
+  }
   Gossip* gossip() { return gossip_.get(); }  // null without an address book
   FeatureKeeper* features() { return features_.get(); }
   LayoutKeeper* layout_keeper() { return keeper_.get(); }
@@ -190,6 +196,7 @@ class ClusterNode {
   Status MarkAsOutdated();
   // Lost nodes may have held the only majority of a write, so all replicas of `view` must compare.
   Task<Status> RequireRecovery(ring::RingView view);
+  Task<Status> DiscardKeys(uint32_t partition);
   // Has all partitions compared with the other replicas before they count again.
   Task<Status> RecoverFromRollback(env::NodeId witness);
   void StartRouter();
@@ -205,6 +212,7 @@ class ClusterNode {
   // It has some for their homes, and is asked for none, as it keeps no partition.
   bool HidesChunks() const;
   bool IsRemoved() const;  // or not yet added: it is in no layout in force
+  bool IsListed() const { return members()->IsListed(options_.self); }
   Status StartAccess();
   void CreateFeatures();
   Task<void> Tidy();
@@ -260,6 +268,7 @@ class ClusterNode {
   std::unique_ptr<Mover> mover_;
   std::unique_ptr<Eraser> eraser_;
   std::unique_ptr<FormerHomes> former_homes_;
+  std::unique_ptr<RosterKeeper> roster_keeper_;  // with access_
   env::StopFlag stopping_;
   env::TaskSet tasks_;
   std::unique_ptr<DropGuard> drop_guard_;  // once it is started

@@ -1,6 +1,7 @@
 #include "kvcore/node/local_first.h"
 
 #include "kvcore/node/cluster_node.h"
+#include "kvcore/ring/forced_layout.h"
 
 namespace kvfs::node {
 
@@ -10,6 +11,9 @@ Task<Result<std::unique_ptr<journal::LocalFirstClient>>> OpenLocalFirstClient(
   options.cluster.partition_bits = layouts->newest().spec().partition_bits;
   options.cluster.jobs = node->jobs();
   options.cluster.peers.detector.jobs = node->jobs();
+  options.cluster.may_be_split = [node] {
+    return ring::GenerationOf(node->layouts()->newest()) > 0;
+  };
   options.cluster.replicas = ring::kMaxReplicationFactor;
   if (const ring::Member* const member = layouts->newest().FindMember(node->self())) {
     options.cluster.coordinator.datacentre = member->datacentre;

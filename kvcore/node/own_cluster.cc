@@ -5,9 +5,11 @@
 #include <vector>
 
 #include "kvcore/model/cluster_items.h"
+#include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/node/store/layout_note.h"
+#include "kvcore/ring/forced_layout.h"
 
 namespace kvfs::node {
 namespace {
@@ -44,16 +46,18 @@ Task<client::ClusterUid> LearnClusterUid(ClusterNode* node, const env::StopFlag*
   client::ClusterUid uid = client::kUnknownCluster;
   bool goes_on = true;
   while (goes_on) {
-    if (IsWorthReading(node)) {
+    auto settings = replication::ClusterSettings(node->store()).GetCopy();
+    if (!(settings.ok() && settings->has_value()) && IsWorthReading(node)) {
       std::vector<Bytes> cks(1, kInfoCk);
       const auto items = co_await coordinator.Read(kClusterPk, std::move(cks),
                                                    env::Deadline(env.clock, kReadMicros));
-      if (items.ok() && items->front().has_value()) {
-        uid = client::ClusterUidOf(*items->front());
-        const auto remember = [uid](Identity* identity) { identity->cluster_uid = uid; };
-        (void)node->UpdateIdentity(remember).ok();  // else learnt at the next start
-        break;
-      }
+      settings = items.ok() ? items->front() : std::nullopt;
+    }
+    if (settings.ok() && settings->has_value()) {
+      uid = client::ClusterUidOf(**settings);
+      const auto remember = [uid](Identity* identity) { identity->cluster_uid = uid; };
+      (void)node->UpdateIdentity(remember).ok();  // else learnt at the next start
+      break;
     }
     goes_on = co_await env::SleepUnless(env.scheduler, kRetryMicros, stopping);
   }
@@ -62,7 +66,10 @@ Task<client::ClusterUid> LearnClusterUid(ClusterNode* node, const env::StopFlag*
 }
 
 bool IsForeignLayout(ClusterNode* node, uint64_t layout_number) {
-  if (!IsOnlyMemberBefore(node->layouts()->newest(), node->self(), layout_number)) {
+  // A node that has forced a layout of its own may meet one that has done the same.
+  const auto layouts = node->layouts();
+  if (!IsOnlyMemberBefore(layouts->newest(), node->self(), layout_number) ||
+      (ring::GenerationOf(layouts->newest()) > 0 && node->access() != nullptr)) {
     return false;
   }
   // The store has this node's vote before any peer hears of it; the layout in force may lag.

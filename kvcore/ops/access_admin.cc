@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/ops/removals.h"
+
 namespace kvfs::ops {
 namespace {
 
@@ -40,7 +42,20 @@ void Describe(const Grant& grant, admin::Key* key) {
   key->set_read_only(grant.is_read_only);
   key->set_realm(grant.realm.number);
   key->set_realm_numbers(grant.realm.first_of_home);
-  key->set_from_file(grant.stamp == 0);
+  key->set_from_file(grant.stamp <= 1);
+  key->set_is_listed(grant.storage != journal::Storage::kUnlisted);
+  key->set_added_by(grant.added_by);
+}
+
+Status CheckContentStays(node::ClusterNode* node, const Grant& machine) {
+  const auto members = node->members();
+  if (!node->has_roster() || !members->content.Includes(machine.node) ||
+      members->HasFullCopyBesides(machine.node)) {
+    return Status::Ok();
+  }
+  return Status::InvalidArgument(
+      "it is the last machine with all content; first run `kvfs cache --size all` on another, or "
+      "join one without --cache. If it is stolen or gone for good, add --force");
 }
 
 }  // namespace
@@ -59,8 +74,11 @@ Task<AdminResponse> AccessAdmin::Handle(AdminRequest request) {
       Describe(grant, out->add_keys());
     }
     for (const Grant& grant : access->Leaving()) {
-      Describe(grant, out->add_removed());
+      admin::Key* const key = out->add_removed();
+      Describe(grant, key);
+      key->set_is_suspended(!grant.is_removed);
     }
+    out->set_has_roster(node_->has_roster());
     out->set_removes_later(node_->journal()->is_enabled());
     co_return response;
   }
@@ -68,9 +86,15 @@ Task<AdminResponse> AccessAdmin::Handle(AdminRequest request) {
   if (!grant.ok()) {
     co_return ErrorResponse(grant.status());
   }
-  Task<Result<std::vector<env::NodeId>>> change =
-      asked.action() == admin::KeysRequest::ADD ? access->Add(*grant)
-                                                : access->Remove(grant->key, asked.is_leaving());
+  const bool adds = asked.action() == admin::KeysRequest::ADD;
+  if (!adds && asked.is_leaving() && !asked.force()) {
+    if (const Status stays = CheckContentStays(node_, *grant); !stays.ok()) {
+      co_return ErrorResponse(stays);
+    }
+  }
+  Task<Result<std::vector<env::NodeId>>> change = adds                 ? access->Add(*grant)
+                                                  : asked.is_leaving() ? RemoveMachine(node_, *grant)
+                                                                       : access->Remove(grant->key);
   const auto silent = co_await change;
   if (!silent.ok()) {
     co_return ErrorResponse(silent.status());

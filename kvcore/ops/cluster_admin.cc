@@ -39,7 +39,17 @@ std::vector<admin::NodeStatus> DescribeNamedNodes(node::ClusterNode* node,
     std::erase_if(lines, [&](const admin::NodeStatus& line) {
       return !line.in_layout() && !names.contains(line.node_id());
     });
+    const auto members = node->members();
+    for (const auto& [id, storage] : members->roster.listed) {
+      if (std::ranges::count(lines, id, &admin::NodeStatus::node_id) == 0) {  // nor has it gossiped
+        admin::NodeStatus& line = lines.emplace_back();
+        line.set_node_id(id);
+        line.set_state("down");
+        line.set_code("DJ");
+      }
+    }
     for (admin::NodeStatus& line : lines) {
+      line.set_is_listed(members->IsListed(line.node_id()));
       line.set_is_removed(removed.contains(line.node_id()));
       line.set_name(line.is_removed() ? removed.at(line.node_id()) : names[line.node_id()]);
     }
@@ -265,13 +275,11 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   if (auto note = UpgradeNote(status->cluster().features())) {
     *status->mutable_cluster()->add_warnings() = std::move(*note);
   }
-  for (const auto& [removed, name] : PendingRemovals(node_)) {
-    *status->mutable_cluster()->add_warnings() = PendingRemovalNote(removed, name);
-  }
+  AddRemovalNotes(node_, status->mutable_cluster());
   status->set_jobs_node(node_->self());
   if (node_->journal()->is_enabled()) {
     *status->mutable_journal() = DescribeJournal(node_);
-    AdviseForAbsentMachines(status->mutable_cluster());
+    AdviseForAbsentMachines(status->mutable_cluster(), node_->journal()->mode() == journal::Mode::kLocal);
   }
   for (admin::NodeStatus& line : lines) {
     *status->add_nodes() = std::move(line);

@@ -65,10 +65,11 @@ class Warnings {
 };
 
 void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* warnings) {
-  if (!line.in_layout() && line.state() != "up") {
+  const bool is_member = line.in_layout() || line.is_listed();
+  if (line.is_removed() || (!is_member && line.state() != "up")) {
     return;  // it was taken out, or had nothing yet: nobody misses it
   }
-  if (!line.in_layout()) {
+  if (!is_member) {
     warnings->Add("joining",
                   Name(line) +
                       (line.datacentre().empty() ? "" : " of datacentre " + line.datacentre()) +

@@ -8,6 +8,7 @@
 #include "kvcore/model/ping.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/ops/removals.h"
 
 namespace kvfs::ops {
 namespace {
@@ -23,7 +24,9 @@ constexpr int64_t kGuestGraceMillis = 300'000;
 constexpr int64_t kKeepExpiredMillis = int64_t{30} * 86'400'000;
 constexpr int64_t kInviterPingMicros = 2'000'000;
 constexpr size_t kIdDigits = 8;
-constexpr size_t kMaxNameStem = 58;  // leaves room for a suffix
+// Without a majority, a node id is drawn from these. The counter stays below them.
+constexpr env::NodeId kFirstDrawnNode = 100'000'000;
+constexpr env::NodeId kDrawnNodes = 900'000'000;
 
 Bytes InvitationPrefix() { return replication::NodeLocalKey("invitation/"); }
 // A copy of the store must not be enough to use the invitation.
@@ -59,12 +62,13 @@ Task<std::set<env::NodeId>> ReachableAmong(replication::Peers* peers, std::set<e
   co_return nodes;
 }
 
-std::string UnusedName(const std::string& wanted, const std::vector<Grant>& allowed) {
-  std::string name = wanted;
-  for (int number = 2; std::ranges::count(allowed, name, &Grant::name) > 0; ++number) {
-    name = wanted.substr(0, kMaxNameStem) + "-" + std::to_string(number);
+std::set<env::NodeId> VotersOf(node::ClusterNode* node) {
+  const auto layouts = node->layouts();
+  std::set<env::NodeId> voters;
+  for (const ring::Member& member : layouts->newest().members()) {
+    voters.insert(member.node);
   }
-  return name;
+  return voters;
 }
 
 Status CheckUsable(const IssuedInvitation& issued, const Bytes& key, int64_t now_millis) {
@@ -205,57 +209,82 @@ Task<Status> InvitationAdmin::AdmitGuests() {
   co_return Status::Ok();
 }
 
-Task<Result<Grant>> InvitationAdmin::Place(Grant grant) {
+Task<Result<env::NodeId>> InvitationAdmin::NewNodeId(bool has_majority) {
+  std::set<env::NodeId> taken = VotersOf(node_);
+  for (const std::vector<Grant>& grants :
+       {node_->access()->Allowed(), node_->access()->Leaving()}) {
+    for (const Grant& grant : grants) {
+      taken.insert(grant.node);
+    }
+  }
+  if (has_majority) {
+    const auto drawn = node_->has_roster() ? taken.lower_bound(kFirstDrawnNode) : taken.end();
+    const Result<uint64_t> counted =
+        co_await parts_.allocate_node(drawn == taken.begin() ? 0 : *std::prev(drawn));
+    if (counted.ok() || !node_->has_roster()) {
+      co_return counted;
+    }
+  }
+  env::NodeId node = 0;
+  while (node == 0 || taken.contains(node)) {
+    node = kFirstDrawnNode + node_->env().random->Next() % kDrawnNodes;
+  }
+  co_return node;
+}
+
+Task<Result<InvitationAdmin::Placed>> InvitationAdmin::Place(Grant grant) {
   const std::vector<Grant> allowed = node_->access()->Allowed();
-  const auto layouts = node_->layouts();
   const auto namesake = std::ranges::find_if(
       allowed, [&](const Grant& other) { return other.node != 0 && other.name == grant.name; });
   const env::NodeId former = namesake == allowed.end() ? 0 : namesake->node;
-  std::set<env::NodeId> nodes;
-  for (const ring::Member& member : layouts->newest().members()) {
-    nodes.insert(member.node);
-  }
-  const std::set<env::NodeId> members = nodes;
+  const std::set<env::NodeId> voters = VotersOf(node_);
+  std::set<env::NodeId> nodes = voters;
   if (former != 0) {
     nodes.insert(former);
   }
   const std::set<env::NodeId> reachable = co_await ReachableAmong(node_->peers(), nodes);
-  const auto votes = std::ranges::count_if(
-      members, [&](env::NodeId member) { return reachable.contains(member); });
-  const bool has_majority = static_cast<size_t>(votes) > members.size() / 2;
+  const auto votes =
+      std::ranges::count_if(voters, [&](env::NodeId voter) { return reachable.contains(voter); });
+  const bool has_majority = static_cast<size_t>(votes) > voters.size() / 2;
+  const bool has_roster = node_->has_roster();
+  Placed placed;
   // Two machines may share a default host name, and one may merely be asleep. So a member is taken
-  // for lost only where there is no other way to join.
-  if (former != 0 && !reachable.contains(former) && (!has_majority || !members.contains(former))) {
-    grant.node = former;
-    co_return grant;
+  // for lost only where the cluster has no majority without it.
+  if (former != 0 && !reachable.contains(former) &&
+      (!has_majority || !node_->members()->Includes(former))) {
+    placed.replaced = *namesake;
+  } else {
+    grant.name = node::UnusedName(grant.name, allowed);
   }
-  if (!has_majority) {
+  if (!has_roster) {
+    grant.storage = journal::Storage::kUnlisted;
+  }
+  if (placed.replaced.has_value() && !has_roster) {
+    grant.node = former;  // since only a majority could give another node its place
+  } else if (has_majority || has_roster) {
+    KVFS_CO_ASSIGN_OR_RETURN(grant.node, co_await NewNodeId(has_majority));
+  } else {
     co_return Status::Unavailable(
         "adding a machine needs more than half of the present ones, but only " +
-        std::to_string(votes) + " of " + std::to_string(members.size()) +
-        " are reachable; start the others, or remove a lost one with `kvfs-admin remove`");
+        std::to_string(votes) + " of " + std::to_string(voters.size()) +
+        " are reachable; start the others, or remove a lost one with `kvfs-admin remove`" +
+        (node_->features()->table().level < replication::kRosterLevel
+             ? ". After `kvfs-admin upgrade`, any one local-first machine can add another"
+             : ""));
   }
-  env::NodeId highest = *members.rbegin();
-  for (const Grant& other : allowed) {
-    highest = std::max(highest, other.node);
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(grant.node, co_await parts_.allocate_node(highest));
-  grant.name = UnusedName(grant.name, allowed);
-  co_return grant;
+  placed.grant = std::move(grant);
+  co_return placed;
 }
 
-Task<Status> InvitationAdmin::Allow(Grant grant) {
-  node::AccessKeeper* const access = node_->access();
-  const std::vector<Grant> allowed = access->Allowed();
-  const auto holder = std::ranges::find(allowed, grant.node, &Grant::node);
-  if (holder != allowed.end() && holder->key == grant.key) {
-    co_return Status::Ok();
-  }
-  if (holder != allowed.end()) {
-    const auto removed = co_await access->Remove(holder->key);
+Task<Status> InvitationAdmin::Allow(Placed placed) {
+  if (placed.replaced.has_value()) {
+    Task<Result<std::vector<env::NodeId>>> removing =
+        placed.replaced->node == placed.grant.node ? node_->access()->Remove(placed.replaced->key)
+                                                   : RemoveMachine(node_, *placed.replaced);
+    const auto removed = co_await removing;
     KVFS_CO_RETURN_IF_ERROR(removed.status());
   }
-  co_return (co_await access->Add(std::move(grant))).status();
+  co_return (co_await node_->access()->Add(std::move(placed.grant))).status();
 }
 
 Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
@@ -278,14 +307,16 @@ Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
     std::ranges::copy(request.public_key(), grant.key.begin());
     grant.role = node::Role::kNode;
     grant.name = request.name();
-    KVFS_CO_ASSIGN_OR_RETURN(grant, co_await Place(grant));
+    grant.storage = request.is_thin() ? journal::Storage::kThin : journal::Storage::kFilling;
+    KVFS_CO_ASSIGN_OR_RETURN(const Placed placed, co_await Place(grant));
     issued.set_used_by(request.public_key());
-    issued.set_name(grant.name);
-    issued.set_has_replaced(node_->layouts()->newest().FindMember(grant.node) != nullptr);
+    issued.set_name(placed.grant.name);
+    issued.set_has_replaced(placed.replaced.has_value() &&
+                            node_->members()->Includes(placed.replaced->node));
     issued.set_ended_millis(NowMillis());
     Status status = co_await Save(WritesOf(key, issued));
     KVFS_CO_RETURN_IF_ERROR(status);
-    status = co_await Allow(grant);
+    status = co_await Allow(placed);
     KVFS_CO_RETURN_IF_ERROR(status);
   }
   admin::RedeemResponse response;

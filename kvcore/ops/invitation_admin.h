@@ -46,9 +46,14 @@ class InvitationAdmin final : public AdminHandler {
  private:
   Task<Result<admin::Invitation>> Issue(uint32_t lifetime_seconds);
   Task<Result<admin::TokensResponse>> ListOrRevoke(admin::TokensRequest request);
+  struct Placed {
+    node::Grant grant;
+    std::optional<node::Grant> replaced;  // a lost machine of the same name
+  };
+  Task<Result<env::NodeId>> NewNodeId(bool has_majority);
   // Chooses the node id and name of the new machine. Changes no key.
-  Task<Result<node::Grant>> Place(node::Grant grant);
-  Task<Status> Allow(node::Grant grant);
+  Task<Result<Placed>> Place(node::Grant grant);
+  Task<Status> Allow(Placed placed);
   // These two require redeeming_. Save() makes the records durable, and calls AdmitGuests().
   Task<Status> Save(std::vector<replication::StoreWrite> writes);
   Task<Status> AdmitGuests();

@@ -45,6 +45,10 @@ std::vector<env::JobState> FailingJobs(const replication::JobMessages& jobs) {
 }
 
 const char* AdviceFor(const env::JobState& job) {
+  if (job.name == "content-check" && job.last_error.code() == Code::kCorruption) {
+    return "Start a machine that has them, restore them from a backup, or delete them; see "
+           "doc/guides/lost-machines.md.";
+  }
   switch (job.last_error.code()) {
     case Code::kNoSpace:
       return "Free space on the full disk, or raise its capacity; the job then continues.";

@@ -1,7 +1,6 @@
 #include "kvcore/ops/journal_status.h"
 
 #include "kvcore/ops/job_status.h"
-#include "kvcore/ops/removals.h"
 
 namespace kvfs::ops {
 
@@ -16,6 +15,17 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
   status.set_mode(summary.mode == Mode::kLocal    ? "local"
                   : summary.mode == Mode::kRemote ? "remote"
                                                   : "catching-up");
+  const auto members = node->members();
+  if (members->filling.contains(node->self())) {
+    const bool awaits_absent = journal.fill() == journal::Fill::kAwaitsAbsent;
+    status.set_filling(awaits_absent ? admin::JournalStatus::AWAITS_ABSENT
+                                     : admin::JournalStatus::FETCHING);
+    status.set_fetched_bytes(journal.fetched_bytes());
+    if (!awaits_absent) {
+      status.set_mode("catching-up");  // scripts take "local" for the end of the copy
+    }
+  }
+  status.set_has_majority(journal.shared().progress->ReachesMajority());
   status.set_is_paused(node->is_paused());
   status.set_unmerged_changes(summary.unmerged);
   if (const auto [done, total] = summary.conversion; total > 0) {
@@ -23,11 +33,7 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
   }
   *status.mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->ListStuck());
   auto names = node->NodeNames();
-  const auto removed = PendingRemovals(node);
   for (const journal::PeerLag& lag : summary.peers) {
-    if (removed.contains(lag.node)) {
-      continue;  // nothing waits for it to get changes
-    }
     admin::JournalPeer* const peer = status.add_peers();
     peer->set_node_id(lag.node);
     peer->set_name(names[lag.node]);
@@ -46,7 +52,13 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
   return status;
 }
 
-void AdviseForAbsentMachines(admin::ClusterStatus* cluster) {
+void AdviseForAbsentMachines(admin::ClusterStatus* cluster, bool has_tree) {
+  // A member that does not vote yet has all files, although it is no replica by the layout.
+  auto& warnings = *cluster->mutable_warnings();
+  const auto is_void = [has_tree](const admin::Warning& warning) {
+    return has_tree && warning.kind() == "out-of-reach";
+  };
+  warnings.erase(std::remove_if(warnings.begin(), warnings.end(), is_void), warnings.end());
   for (admin::Warning& warning : *cluster->mutable_warnings()) {
     if (warning.kind() == "no-majority") {
       warning.set_message("Half or more of the machines are off or unreachable.");

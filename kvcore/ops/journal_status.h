@@ -13,6 +13,6 @@ void AddJournalMetrics(const admin::JournalStatus& status, int64_t now_millis, M
 
 // Rewords the warnings for a cluster with local-first mounts, where a machine that is off is
 // normal.
-void AdviseForAbsentMachines(admin::ClusterStatus* cluster);
+void AdviseForAbsentMachines(admin::ClusterStatus* cluster, bool has_tree);
 
 }  // namespace kvfs::ops

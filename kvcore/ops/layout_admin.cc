@@ -112,6 +112,20 @@ Status CheckMayForce(bool is_abort, const ring::RingView& layouts,
                               "back, or stop the new nodes first");
 }
 
+// An operator's layout overrules the roster, which would otherwise add these machines again. A
+// machine that is not listed stays a member while a layout has it, so this alone changes nothing.
+Task<Status> UnlistDropped(node::ClusterNode* node, const ring::Layout* next) {
+  const auto members = node->members();
+  for (const auto& [id, storage] : members->roster.listed) {
+    const ring::Member* const member = next->FindMember(id);
+    if (members->voters.Includes(id) && (member == nullptr || member->weight == 0)) {
+      const Status unlisted = co_await node->access()->SetStorage(id, journal::Storage::kUnlisted);
+      KVFS_CO_RETURN_IF_ERROR(unlisted);
+    }
+  }
+  co_return Status::Ok();
+}
+
 }  // namespace
 
 void LayoutAdmin::RegisterWith(AdminService* service) {
@@ -163,7 +177,10 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
   AdminResponse response;
   response.mutable_apply()->set_layout_number(plan->next.id().number);
   auto next = std::make_shared<const ring::Layout>(std::move(plan->next));
-  Status decided;
+  Status decided = co_await UnlistDropped(node_, next.get());
+  if (!decided.ok()) {
+    co_return ErrorResponse(decided);
+  }
   if (!request.is_lost() || !IsSoleSurvivor(*layouts, *next, node_->self())) {
     decided = co_await node_->ProposeLayout(std::move(next));
   } else if (decided = CheckHasFullCopy(node_); decided.ok()) {
@@ -269,7 +286,10 @@ Task<AdminResponse> LayoutAdmin::Force(admin::ForceRequest request) {
   out->set_at_risk(loss.at_risk);
   if (request.confirmed_hash() != 0) {
     auto forced = std::make_shared<const ring::Layout>(std::move(*next));
-    const Status imposed = co_await node_->layout_keeper()->Impose(std::move(forced));
+    Status imposed = co_await UnlistDropped(node_, forced.get());
+    if (imposed.ok()) {
+      imposed = co_await node_->layout_keeper()->Impose(std::move(forced));
+    }
     if (!imposed.ok()) {
       co_return ErrorResponse(imposed);
     }
@@ -336,7 +356,7 @@ Task<AdminResponse> LayoutAdmin::Transfers() {
   const auto is_alive = [&](env::NodeId node) {
     return view == nullptr || node == node_->self() || view->IsAlive(node);
   };
-  out->set_moving(static_cast<uint32_t>(ring::StillMoving(*layouts, moved, is_alive).size()));
+  out->set_moving(static_cast<uint32_t>(ring::StillMoving(*layouts, moved, is_alive, node_->members()->roster.listed.empty()).size()));
   co_return response;
 }
 

@@ -1,40 +1,10 @@
 #include "kvcore/ops/removals.h"
 
-#include "kvcore/ops/admin_service.h"
-#include "kvcore/ops/layout_admin.h"
-#include "kvcore/ring/plan.h"
-
 namespace kvfs::ops {
 namespace {
 
-constexpr env::JobKind kRemovalJob{"removal", "take a removed machine out of the layout"};
-constexpr int64_t kLookMicros = 1'000'000;
-
-// Returns whether it has proposed a layout. Other members may do so too, and one of them wins.
-Task<Result<bool>> RemoveOne(node::ClusterNode* node) {
-  const std::map<env::NodeId, std::string> pending = PendingRemovals(node);
-  const auto layouts = node->layouts();
-  if (pending.empty() || layouts->stage().in_transition ||
-      !node->journal()->shared().progress->ReachesMajority()) {
-    co_return false;
-  }
-  // A proposal that finds no majority can be decided later, when the removal has been undone.
-  const std::set<env::NodeId> heard = co_await node->journal()->ExchangeProgress();
-  if (heard.size() <= layouts->newest().members().size() / 2 || PendingRemovals(node) != pending) {
-    co_return false;
-  }
-  AdminRequest request;
-  admin::ApplyRequest* const apply = request.mutable_apply();
-  apply->set_base_number(layouts->newest().id().number);
-  apply->set_base_hash(layouts->newest().id().hash);
-  admin::LayoutChange* const change = apply->add_changes();
-  change->set_kind(static_cast<uint32_t>(ring::Change::Kind::kLeave));
-  change->set_node(pending.begin()->first);
-  LayoutAdmin admin(node);
-  const AdminResponse response = co_await admin.Handle(std::move(request));
-  const Status applied = StatusOf(response);
-  KVFS_CO_RETURN_IF_ERROR(applied.code() == Code::kConflict ? Status::Ok() : applied);
-  co_return true;
+std::string NameOf(env::NodeId node, const std::string& name) {
+  return name.empty() ? "Node " + std::to_string(node) : name;
 }
 
 }  // namespace
@@ -52,28 +22,45 @@ std::map<env::NodeId, std::string> PendingRemovals(node::ClusterNode* node) {
   return pending;
 }
 
-admin::Warning PendingRemovalNote(env::NodeId node, const std::string& name) {
-  admin::Warning note;
-  note.set_kind("removing");
-  note.set_is_note(true);
-  note.set_message((name.empty() ? "Node " + std::to_string(node) : name) +
-                   " is locked out, but still counts towards majorities and holds back space.");
-  note.set_advice(
-      "That ends when more than half of the machines are on together. If too few are left for "
-      "that, run `kvfs-admin recover`.");
-  return note;
+void AddRemovalNotes(node::ClusterNode* node, admin::ClusterStatus* cluster) {
+  if (node->access() == nullptr) {
+    return;
+  }
+  const auto add = [cluster](const char* kind, const std::string& message,
+                             const std::string& advice) {
+    admin::Warning* const note = cluster->add_warnings();
+    note->set_kind(kind);
+    note->set_is_note(true);
+    note->set_message(message);
+    note->set_advice(advice);
+  };
+  const bool has_full = !node->members()->content.homes.empty();
+  for (const auto& [id, name] : PendingRemovals(node)) {
+    add("removing", NameOf(id, name) + " is locked out, but still counts towards majorities.",
+        has_full ? "That ends when enough of the other machines are on together. Only locks and "
+                   "strong directories need a majority."
+                 : "No machine with all content is left, so the thin ones do not sync. Invite one "
+                   "without --cache.");
+  }
+  for (const node::Grant& grant : node->access()->Suspended()) {
+    if (grant.node != 0) {
+      add("suspended",
+          NameOf(grant.node, grant.name) + " is locked out, because a removed machine invited it.",
+          "If it is yours, run `kvfs remove --undo " + std::to_string(grant.node) +
+              "`; otherwise `kvfs remove " + std::to_string(grant.node) + "`.");
+    }
+  }
 }
 
-Task<void> FollowRemovals(node::ClusterNode* node, const env::StopFlag* stopping) {
-  const env::Job job(node->jobs(), kRemovalJob);
-  while (true) {
-    const bool goes_on = co_await job.AwaitTurn(node->env().scheduler, stopping, kLookMicros);
-    if (!goes_on) {
-      co_return;
-    }
-    const Result<bool> has_worked = co_await RemoveOne(node);
-    job.ReportPass(has_worked, kLookMicros);
+Task<Result<std::vector<env::NodeId>>> RemoveMachine(node::ClusterNode* node, node::Grant key) {
+  const auto members = node->members();
+  // An undo must make it a member again after it has left the layout.
+  if (node->has_roster() && members->Includes(key.node) && !members->IsListed(key.node)) {
+    const Status listed = co_await node->access()->SetStorage(
+        key.node, members->Caches(key.node) ? journal::Storage::kThin : journal::Storage::kFull);
+    KVFS_CO_RETURN_IF_ERROR(listed);
   }
+  co_return co_await node->access()->Remove(key.key, /*is_leaving=*/true);
 }
 
 }  // namespace kvfs::ops

@@ -1,11 +1,10 @@
 // Removed machines. A removal takes effect when the key is revoked, which needs no majority. The
-// layout follows in the background (doc/design/joining.md).
+// layout follows in the background (doc/design/members.md).
 #pragma once
 
 #include <map>
 #include <string>
 
-#include "kvcore/env/stop_flag.h"
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/proto/admin.pb.h"
 
@@ -14,11 +13,10 @@ namespace kvfs::ops {
 // Returns the names of the removed machines that the layout still has.
 std::map<env::NodeId, std::string> PendingRemovals(node::ClusterNode* node);
 
-// Returns the note of `status` for one of these.
-admin::Warning PendingRemovalNote(env::NodeId node, const std::string& name);
+// Adds the notes of `status` about these, and about suspended machines.
+void AddRemovalNotes(node::ClusterNode* node, admin::ClusterStatus* cluster);
 
-// The background job that takes them out of the layout. Returns when `stopping` is set. The node
-// must be started, and outlive the job.
-Task<void> FollowRemovals(node::ClusterNode* node, const env::StopFlag* stopping);
+// Locks out the machine with this key. Returns the nodes that have not heard of it yet.
+Task<Result<std::vector<env::NodeId>>> RemoveMachine(node::ClusterNode* node, node::Grant key);
 
 }  // namespace kvfs::ops

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "kvcore/env/task_set.h"
+#include "kvcore/model/ping.h"
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/ring/plan.h"
 
@@ -12,6 +13,7 @@ namespace kvfs::ops {
 namespace {
 
 constexpr int64_t kAnswerMicros = 15'000'000;  // a proposal takes up to 10 s
+constexpr int64_t kPingMicros = 3'000'000;
 constexpr int64_t kPauseMicros = 500'000;
 
 Result<Bytes> RequestFor(const ring::Layout& layout, const ring::Member& self) {
@@ -57,6 +59,24 @@ Task<Status> Ask(node::ClusterNode* node, env::NodeId member, Bytes request) {
   co_return StatusOf(response);
 }
 
+Task<Status> SetThinInRoster(node::ClusterNode* node, bool is_thin) {
+  const auto members = node->members();
+  const env::NodeId self = node->self();
+  const bool was_thin = members->IsListed(self)
+                            ? members->roster.StorageOf(self) == journal::Storage::kThin
+                            : members->thin.contains(self);
+  if (is_thin == was_thin) {
+    co_return Status::Ok();
+  }
+  if (is_thin && !members->HasFullCopyBesides(self)) {
+    co_return Status::InvalidArgument(
+        "the last machine with all content cannot become thin; first run `kvfs cache --size all` "
+        "on another, or join one without --cache");
+  }
+  co_return co_await node->access()->SetStorage(
+      self, is_thin ? journal::Storage::kThin : journal::Storage::kFilling);
+}
+
 }  // namespace
 
 Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopFlag* stopping,
@@ -66,16 +86,29 @@ Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopF
     const auto layouts = node->layouts();
     const ring::Layout& newest = layouts->newest();
     const ring::Member* const member = newest.FindMember(self.node);
+    const std::vector<ring::Member>& members = newest.members();
+    const env::NodeId asked = members[turn % members.size()].node;
+    // Any reply tells an invited node that it is a member, and the voters then add it themselves.
+    Status status = co_await replication::Ping(node->peers(), asked, kPingMicros);
+    if (node->members()->IsListed(self.node) || (member != nullptr && node->has_roster())) {
+      status = node->HasTakenPart();
+      if (status.ok() && self.is_thin) {
+        status = co_await SetThin(node, /*is_thin=*/true);
+      }
+      if (!status.ok()) {
+        tell(status.message());
+      }
+      co_return;
+    }
     if (member != nullptr) {
       (void)node->HasTakenPart().ok();  // else found out after the next start
       if (member->is_thin || !self.is_thin) {
         co_return;
       }
     }
-    const std::vector<ring::Member>& members = newest.members();
-    const env::NodeId asked = members[turn % members.size()].node;
-    Status status = Status::Busy("another layout change is in progress");
-    if (!layouts->stage().in_transition) {
+    if (layouts->stage().in_transition) {
+      status = Status::Busy("another layout change is in progress");
+    } else if (!env::IsUnanswered(status)) {
       auto request = RequestFor(newest, self);
       status = request.status();
       if (request.ok()) {
@@ -97,6 +130,10 @@ Task<void> TakePart(node::ClusterNode* node, ring::Member self, const env::StopF
 }
 
 Task<Status> SetThin(node::ClusterNode* node, bool is_thin) {
+  if (const auto members = node->members();
+      members->IsListed(node->self()) || (node->has_roster() && members->Includes(node->self()))) {
+    co_return co_await SetThinInRoster(node, is_thin);
+  }
   const auto layouts = node->layouts();
   const ring::Member* const member = layouts->newest().FindMember(node->self());
   if (member == nullptr) {

@@ -68,6 +68,11 @@ Result<Layout> ForceLayout(const RingView& view, const std::set<NodeId>& lost) {
   if (!Validate(spec).ok()) {
     return Status::InvalidArgument("none of the remaining nodes stores data; restore a backup");
   }
+  return ForceSpec(view, std::move(spec), 0);
+}
+
+Layout ForceSpec(const RingView& view, LayoutSpec spec, uint64_t skipped_generations) {
+  std::ranges::sort(spec.members, {}, &Member::node);
   std::vector<uint16_t> replicas;
   Assigner assigner(view, spec);
   const size_t sites = spec.datacentres.size();
@@ -76,8 +81,9 @@ Result<Layout> ForceLayout(const RingView& view, const std::set<NodeId>& lost) {
       assigner.Append(partition, spec.datacentres[(partition + i) % sites], &replicas);
     }
   }
-  const uint64_t number = (GenerationOf(view.newest()) + 1) * kLayoutsPerGeneration;
-  return Layout(number, std::move(spec), std::move(replicas));
+  const uint64_t number =
+      (GenerationOf(view.newest()) + 1 + skipped_generations) * kLayoutsPerGeneration;
+  return {number, std::move(spec), std::move(replicas)};
 }
 
 LossEstimate EstimateLoss(const RingView& view, const std::set<NodeId>& lost,

@@ -21,6 +21,9 @@ inline uint64_t GenerationOf(const Layout& layout) {
 // the least loaded. Fails with kInvalidArgument if no survivor stores data.
 Result<Layout> ForceLayout(const RingView& view, const std::set<NodeId>& lost);
 
+// The same for any valid `spec`.
+Layout ForceSpec(const RingView& view, LayoutSpec spec, uint64_t skipped_generations);
+
 // Counts of partitions.
 struct LossEstimate {
   uint32_t gone = 0;     // all replicas are lost

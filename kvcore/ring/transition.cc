@@ -3,7 +3,7 @@
 namespace kvfs::ring {
 
 std::set<uint32_t> StillMoving(const RingView& view, const Moved& moved,
-                               const std::function<bool(NodeId)>& is_alive) {
+                               const std::function<bool(NodeId)>& is_alive, bool chunks_need_majority) {
   std::set<uint32_t> still;
   const Layout* const next = view.next();
   for (uint32_t partition = 0; next != nullptr && partition < next->partition_count();
@@ -24,7 +24,7 @@ std::set<uint32_t> StillMoving(const RingView& view, const Moved& moved,
       return have <= replicas.size() / 2;
     };
     if (are_waiting(next->PreferenceList(partition)) ||
-        (view.MovesChunks(partition) && are_waiting(next->ChunkReplicas(partition)))) {
+        (chunks_need_majority && view.MovesChunks(partition) && are_waiting(next->ChunkReplicas(partition)))) {
       still.insert(partition);
     }
   }

@@ -15,8 +15,9 @@ namespace kvfs::ring {
 using Moved = std::map<NodeId, std::set<uint32_t>>;
 
 // The partitions that move and are not yet with a majority of their new replicas, or not with one
-// that is there (`is_alive`): who is there is waited for, who is dead is not.
+// that is there (`is_alive`): who is there is waited for, who is dead is not. Replicas that fetch
+// their chunks through the journal need no majority for those.
 std::set<uint32_t> StillMoving(const RingView& view, const Moved& moved,
-                               const std::function<bool(NodeId)>& is_alive);
+                               const std::function<bool(NodeId)>& is_alive, bool chunks_need_majority = true);
 
 }  // namespace kvfs::ring

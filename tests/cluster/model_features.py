@@ -26,6 +26,8 @@ class Features:
     mapped_ids: bool
     restarts: bool  # machines restart while they are apart
     off: tuple[int, ...]  # these are off when the others first meet
+    joins_alone: bool  # the last machine joins while only its inviter is on
+    removes: bool  # the first machine removes the last while they are apart, and later undoes that
 
     @classmethod
     def draw(cls, seed: int) -> Features:
@@ -41,7 +43,8 @@ class Features:
         thin = some(2)
         return cls(count=count, thin=thin, pins=bool(thin) and chance(), ignore_list=chance(),
                    history=chance(0.75), paused=some(1), bwlimit=chance(), events=chance(0.75),
-                   mapped_ids=chance(), restarts=chance(), off=(2, 3) if count == 4 and chance() else ())
+                   mapped_ids=chance(), restarts=chance(), off=(2, 3) if count == 4 and chance() else (),
+                   joins_alone=count > 2 and seed % 2 == 1, removes=seed % 4 >= 2)
 
     def mount_options(self) -> list[str]:
         chosen = {"bwlimit=4M": self.bwlimit, "noevents": not self.events,
@@ -60,6 +63,18 @@ class FeaturedMachines(JoinedMachines):
         if features.ignore_list:
             self.path(1, ".kvfsignore").write_text(IGNORE_LIST)
         self.converge()
+
+    def join(self, machine: int, *words: str, inviter: int = 1) -> str:
+        others = self.all[1:-1] if self.features.joins_alone and machine == self.all[-1] else []
+        for other in others:
+            self.kvfs(other, "umount")
+        said = super().join(machine, *words, "--name", f"m{machine}", inviter=inviter)
+        for other in others:
+            self.mount(other)
+        return said
+
+    def remove_last(self, *words: str) -> None:
+        self.run(1, "kvfs", "remove", *words, f"m{self.all[-1]}", self.path(1))
 
     def kvfs(self, machine: int, command: str) -> None:
         self.run(machine, "kvfs", command, self.path(machine))

@@ -74,6 +74,25 @@ class Run:
             eventually(lambda: self.machines.check_status_when_alone(machine, has_written))
         self.machines.resume()
 
+    def meet_without_the_removed(self):
+        """The removed machine is connected to the others from before they hear of its removal."""
+        machines = self.machines
+        first, *others, removed = machines.all
+        machines.remove_last("--force")
+        secret = f"secret-{self.random.random()}"
+        machines.path(first, secret).write_text("written after the removal")
+        machines.network.reconnect([*others, removed])
+        machines.network.heal()
+        for machine in others:
+            eventually(machines.path(machine, secret).stat)
+
+        def check_refused():
+            assert "refused" in [problem["kind"] for problem in machines.status(removed)["problems"]]
+
+        eventually(check_refused)
+        assert secret not in os.listdir(machines.path(removed)), "the removed machine has a later record"
+        machines.remove_last("--undo")
+
     def meet_without_a_majority(self):
         on = [machine for machine in self.machines.all if machine not in self.features.off]
         for machine in self.features.off:
@@ -106,6 +125,8 @@ class Run:
         self.work_apart()
         if self.features.off:
             self.meet_without_a_majority()
+        elif self.features.removes:
+            self.meet_without_the_removed()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             meeting = pool.submit(self.meet)
             while concurrent.futures.wait([meeting], timeout=0.3).not_done:

@@ -55,7 +55,8 @@ class ConversionRun(test_apart_model.Run):
 
 
 def run_seed(test, seed):
-    features = dataclasses.replace(Features.draw(seed), pins=False, paused=(), restarts=True, off=())
+    features = dataclasses.replace(Features.draw(seed), pins=False, paused=(), restarts=True, off=(),
+                                   joins_alone=False, removes=False)
     with contextlib.closing(OldMachines(features)) as machines:
         run = ConversionRun(machines, seed, WORKLOADS)
         try:

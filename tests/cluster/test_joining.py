@@ -16,7 +16,7 @@ import private_machine
 from cluster_harness import binary, read, wait_for, write
 
 NOBODY = 65534
-NAMES = {1: "desktop", 2: "laptop", 3: "tablet"}
+NAMES = {1: "desktop", 2: "laptop", 3: "tablet", 4: "server"}
 
 
 def content(path):
@@ -77,8 +77,21 @@ class Household(unittest.TestCase):
     def admin(self, machine, *words, **options):
         return self.call(machine, "kvfs-admin", *words, "--data", self.data(machine), **options)
 
-    def invite(self, *words):
-        return self.kvfs(1, "invite", self.path(1), *words).stdout
+    def invite(self, *words, inviter=1):
+        return self.kvfs(inviter, "invite", self.path(inviter), *words).stdout
+
+    def status(self, machine):
+        return " ".join(self.kvfs(machine, "status", self.path(machine), code=None).stdout.split())
+
+    def voters(self, machine):
+        return sorted(name for name, node in self.nodes(machine).items() if node["in_layout"])
+
+    def remove(self, machine, *words, **options):
+        return self.kvfs(machine, "remove", *words, self.path(machine), **options)
+
+    def mount(self, *machines):
+        for machine in machines:
+            self.kvfs(machine, "mount", self.path(machine))
 
     def join(self, machine, token, *words, **options):
         return self.kvfs(machine, "join", token, self.path(machine), "--data", self.data(machine), *words,
@@ -109,7 +122,7 @@ class Joining(Household):
         self.assert_syncs(2, 1)
         self.assertIn("node 2 (laptop): up to date", self.kvfs(1, "sync", self.path(1)).stdout)
         self.assertRegex(self.admin(2, "status").stdout, r"1 +desktop +UN")
-        self.assertIn("feature level 3, ", self.admin(2, "status").stdout)
+        self.assertIn("feature level 4, ", self.admin(2, "status").stdout)
         keys = json.loads(self.admin(1, "keys", "list", "--json").stdout)["keys"]
         self.assertEqual([key["name"] for key in keys], ["desktop", "laptop"])
 
@@ -285,18 +298,12 @@ class LostMachines(Household):
         joined = self.join(2, self.invite())
         self.assertIn("replaces the unreachable laptop", joined.stderr)
         self.assertIn("works offline", joined.stdout)
-        self.assertEqual({name: node["node_id"] for name, node in self.nodes(1).items()},
-                         {"desktop": 1, "laptop": 2})
+        wait_for("its vote", lambda: [node["name"] for node in self.nodes(1).values()
+                                      if node["in_layout"] and node["is_member"]] == ["desktop", "laptop"])
         self.assert_syncs(2, 1)
         self.lose(1)
         self.assertEqual((read(self.path(2, "shared")), read(self.path(2, "meanwhile"))),
                          ("x" * 300_000, "y"))
-
-    def test_another_machine_is_refused_while_half_are_away(self):
-        self.lose(2)
-        shutil.rmtree(self.data(2))
-        refused = self.join(2, self.invite(), "--name", "other", code=1)
-        self.assertIn("only 1 of 2 are reachable", refused.stderr)
 
 
 class ThreeMachines(Household):
@@ -311,7 +318,7 @@ class ThreeMachines(Household):
         self.call(3, "kvfs-admin", "keygen", "--encryption", key)
         joined = self.join(3, self.invite(), "-o", f"encryption_key={key}")
         self.assertIn("joined as tablet-2 (node 4)", joined.stdout)
-        self.assertIn("kvfs-admin remove tablet", joined.stderr)
+        self.assertIn("kvfs remove tablet", joined.stderr)
         self.assertTrue(os.path.exists(os.path.join(self.data(3), "KEY")))
         self.admin(2, "remove", "tablet")
         wait_for("the removal", lambda: list(self.nodes(1)) == ["desktop", "laptop", "tablet-2"])

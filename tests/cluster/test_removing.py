@@ -11,7 +11,7 @@ from test_joining import content
 
 
 class Removing(test_joining.Household):
-    count = 3
+    count = 4  # the last one has not joined
 
     def setUp(self):
         super().setUp()
@@ -19,16 +19,6 @@ class Removing(test_joining.Household):
             self.join(machine, self.invite())
         for machine in (2, 3):
             self.assert_syncs(1, machine)
-
-    def status(self, machine):
-        return " ".join(self.kvfs(machine, "status", self.path(machine), code=None).stdout.split())
-
-    def members(self, machine):
-        nodes = json.loads(self.kvfs(machine, "machines", self.path(machine), "--json").stdout)["nodes"]
-        return [node["name"] for node in nodes if node["in_layout"]]
-
-    def remove(self, machine, *words, **options):
-        return self.kvfs(machine, "remove", *words, self.path(machine), **options)
 
     def test_machine_that_was_off_passes_nothing_on_to_the_stolen_one(self):
         self.lose(2)
@@ -46,7 +36,7 @@ class Removing(test_joining.Household):
         self.network.heal()
         wait_for("the file", lambda: content(self.path(2, "secret")) == "later", 60)
         wait_for("the refusal", lambda: "refused by desktop, laptop" in self.status(3), 60)
-        wait_for("the layout", lambda: self.members(1) == ["desktop", "laptop"], 60)
+        wait_for("the layout", lambda: self.voters(1) == ["desktop", "laptop"], 60)
         self.assertFalse(os.path.exists(self.path(3, "secret")))
         self.assertIn("up to date", self.kvfs(1, "sync", self.path(1)).stdout)
 
@@ -63,7 +53,7 @@ class Removing(test_joining.Household):
         self.assertNotIn("refused", self.status(3))
         self.kvfs(2, "mount", self.path(2))
         self.assert_syncs(3, 2, 60)
-        self.assertEqual(self.members(2), ["desktop", "laptop", "tablet"])
+        self.assertEqual(self.voters(2), ["desktop", "laptop", "tablet"])
 
     def test_removal_is_undone_after_the_others_have_moved_on(self):
         large = os.urandom(300_000).hex()
@@ -79,12 +69,45 @@ class Removing(test_joining.Household):
         write(self.path(3, "unsent"), large[::-1])
         with open(self.path(3, "edited"), "a") as file:
             file.write("more")
-        self.assertIn("kvfs-admin join 3", self.remove(1, "--undo", "tablet").stdout)
-        wait_for("the new layout", lambda: self.admin(1, "join", "3", code=None).returncode == 0, 60)
+        self.remove(1, "--undo", "tablet")
+        wait_for("its vote", lambda: "tablet" in self.voters(1), 60)
         expected = {"unsent": large[::-1], "edited": large + "more", "meanwhile": large, "deleted": None}
         for machine in (1, 2, 3):
             wait_for(f"the files on machine {machine}", lambda machine=machine: expected == {
                 name: content(self.path(machine, name)) for name in expected}, 90)
+
+    def test_machine_that_the_thief_has_invited_is_suspended(self):
+        self.network.partition([1], [2, 3, 4])
+        self.remove(1, "--force", "tablet")
+        write(self.path(1, "secret"), "later")
+        self.join(4, self.invite(inviter=3))
+        self.assert_syncs(4, 2)
+        self.network.heal()
+        wait_for("the file", lambda: content(self.path(2, "secret")) == "later", 60)
+        wait_for("the note", lambda: "server is locked out, because a removed machine" in self.status(1))
+        wait_for("the refusal", lambda: "refused by" in self.status(4), 60)
+        self.assertFalse(os.path.exists(self.path(4, "secret")))
+        self.remove(1, "server")
+        self.assertNotIn("because a removed machine", self.status(1))
+
+    def test_last_machine_gets_its_majority_back(self):
+        for machine in (2, 3):
+            self.lose(machine)
+            self.remove(1, test_joining.NAMES[machine])
+        wait_for("the layout", lambda: self.voters(1) == ["desktop"])
+        os.mkdir(self.path(1, "strong"))
+        os.setxattr(self.path(1, "strong"), "user.kvfs.consistency", b"strong")
+        write(self.path(1, "strong", "file"), "alone")
+
+    def test_recover_ends_removals_beside_a_strong_directory(self):
+        os.mkdir(self.path(1, "strong"))
+        os.setxattr(self.path(1, "strong"), "user.kvfs.consistency", b"strong")
+        for machine in (2, 3):
+            self.lose(machine)
+        for name in ("laptop", "tablet"):
+            self.assertIn("counts towards majorities", self.remove(1, name).stdout)
+        self.admin(1, "recover", "--yes")
+        write(self.path(1, "strong", "file"), "alone")
 
     def test_removed_machine_counts_until_a_majority_is_on(self):
         for machine in (2, 3):
@@ -96,7 +119,7 @@ class Removing(test_joining.Household):
         self.lose(1)
         for machine in (1, 2):
             self.kvfs(machine, "mount", self.path(machine))
-        wait_for("the layout", lambda: self.members(2) == ["desktop", "laptop"], 60)
+        wait_for("the layout", lambda: self.voters(2) == ["desktop", "laptop"], 60)
         wait_for("the note to go", lambda: "tablet" not in self.status(1))
         listed = json.loads(self.kvfs(2, "conflicts", self.path(2), "--json").stdout)
         self.assertEqual(listed["conflicts"], [])

@@ -97,7 +97,7 @@ class Upgrade(unittest.TestCase):
         return old_mount
 
     def assert_upgrade_locks_out(self, old_mount):
-        self.assertEqual(json.loads(self.cluster.admin(1, "upgrade", "--json"))["level"], 3)
+        self.assertEqual(json.loads(self.cluster.admin(1, "upgrade", "--json"))["level"], 4)
         self.assertRaises(OSError, os.mkdir, os.path.join(old_mount.path, "refused"))
         self.assertIn("refused a client", "".join(self.cluster.tail(node) for node in (1, 2, 3)))
         old_mount.kill()
@@ -107,7 +107,7 @@ class Upgrade(unittest.TestCase):
         self.cluster.old_nodes = {3, 4}
         self.assertRaisesRegex(AssertionError, "too old", self.cluster.join, 4)
         self.cluster.stop(3)
-        self.assertRaisesRegex(AssertionError, "format 5|feature level 3", self.cluster.start, 3)
+        self.assertRaisesRegex(AssertionError, "format 5|feature level [34]", self.cluster.start, 3)
         for node in (1, 2):
             self.cluster.stop(node)
 
@@ -210,7 +210,7 @@ class LocalFirstFrom03(OldHousehold):
         self.assertIn("no problems", self.admin(1, "fsck").stdout)
         self.assertNotIn("cannot sync", self.kvfs(1, "status", self.path(1)).stdout)
         self.lose(3)
-        self.assertRegex(self.start(3, self.old, code=1).stderr, "format 5|feature level 3")
+        self.assertRegex(self.start(3, self.old, code=1).stderr, "format 5|feature level [34]")
 
     def test_store_that_is_too_full_to_convert_stays_as_it_was(self):
         run(["mount", "-t", "tmpfs", "-o", "size=400M", "tmpfs", self.home(3)])

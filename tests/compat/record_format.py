@@ -10,6 +10,7 @@
     record_format.py BIN_DIRECTORY thin         the same, with a cache, a pin and machine-local files
     record_format.py BIN_DIRECTORY half_saved   the same, with files that were removed to be saved again
     record_format.py BIN_DIRECTORY derived      machines that joined by token, at feature level 3
+    record_format.py BIN_DIRECTORY roster       the same at level 4, one without a vote and one removed
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
@@ -146,11 +147,28 @@ def record_derived() -> None:
         save(fixtures.FORMAT_5, "derived", cluster.base, ["node1", "node2"], state)
 
 
+def record_roster() -> None:
+    with fixtures.machines(4, fixtures.JoinedMachines) as cluster:
+        first, second = cluster.set_up()
+        third, fourth = cluster.machine(3), cluster.machine(4)
+        harness.run("yes old | head -9999 > old", cwd=first.path)
+        cluster.kvfs(1, "sync", first.path)
+        second.stop()
+        for number, mount in ((3, third), (4, fourth)):
+            cluster.kvfs(number, "join", cluster.invite(), mount.path, "--data", mount.data)
+        fourth.stop()
+        cluster.kvfs(1, "remove", "machine4", first.path)
+        first.stop()
+        harness.run("yes unsent | head -9999 > unsent", cwd=third.path)
+        third.stop()
+        save(fixtures.FORMAT_5, "roster", cluster.base, ["node1", "node2", "node3"], {"tree": {}})
+
+
 def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
                  "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents,
                  "history": record_history, "thin": record_thin, "half_saved": record_half_saved,
-                 "derived": record_derived}
+                 "derived": record_derived, "roster": record_roster}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

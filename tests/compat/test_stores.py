@@ -213,7 +213,7 @@ class Stores(StoreChecks):
             self.assertIn("cannot sync with node 2 (machine2)", warnings()["outdated"]["message"])
             second = cluster.machine(2).start()
             wait_for("the news", lambda: "outdated" not in warnings(), 60)
-            self.assertIn("is at feature level 3", cluster.admin(2, "upgrade"))
+            self.assertIn("is at feature level 4", cluster.admin(2, "upgrade"))
             cluster.wait_until_all_count()
             self.check_merged(cluster, [first, second], state)
             first.start()
@@ -239,6 +239,18 @@ class JoinedStores(StoreChecks):
             self.assertEqual(cluster.admin(2, "config", "get", "bwlimit").strip(), "100 MiB")
             self.assertIn("kvfs_feature_level 3\n", cluster.admin(1, "metrics"))
             self.check_merged(cluster, mounts, state)
+
+    def test_machine_without_a_vote_and_a_removed_one(self):
+        with fixtures.machines(3, fixtures.JoinedMachines) as cluster:
+            fixtures.unpack(fixtures.FORMAT_5, "roster", cluster.base)
+            third = cluster.machine(3).start()
+            self.assertEqual(read(third.path + "/old"), "old\n" * 9999)
+            cluster.machine(1).start()
+            second = cluster.machine(2).start()
+            wait_for("the unsent file", lambda: os.path.exists(second.path + "/unsent"), 60)
+            self.assertEqual(read(second.path + "/unsent"), "unsent\n" * 9999)
+            self.assertNotIn("machine4", cluster.kvfs(2, "machines", second.path))
+            self.assertIn("is let in again", cluster.kvfs(2, "remove", "--undo", "machine4", second.path))
 
     def test_joined_machines_of_0_2(self):
         self.check_joined(os.path.join(fixtures.RELEASES, "0.2"))

@@ -24,7 +24,6 @@
 #include "kvcore/ops/cluster_admin.h"
 #include "kvcore/ops/invitation_admin.h"
 #include "kvcore/ops/layout_admin.h"
-#include "kvcore/ops/removals.h"
 #include "kvcore/ops/take_part.h"
 #include "tools/cluster/connection.h"
 #include "tools/cluster/security.h"
@@ -387,9 +386,6 @@ class NodeServiceImpl final : public NodeService {
     }
     compared_.emplace(node_->CompareLayouts(kCompareMicros));
     KVFS_RETURN_IF_ERROR(TakePart());
-    if (node_->access() != nullptr) {
-      following_removals_.emplace(ops::FollowRemovals(node_.get(), &stopping_));
-    }
     if (options_.has_admin_socket) {
       KVFS_ASSIGN_OR_RETURN(admin_server_, AdminServer::Start(options_.data, &admin_));
     }
@@ -480,10 +476,6 @@ class NodeServiceImpl final : public NodeService {
       BlockingWait(std::move(*taking_part_));
       taking_part_.reset();
     }
-    if (following_removals_.has_value()) {
-      BlockingWait(std::move(*following_removals_));
-      following_removals_.reset();
-    }
     if (learning_uid_.has_value()) {
       BlockingWait(std::move(*learning_uid_));
       learning_uid_.reset();
@@ -568,7 +560,7 @@ class NodeServiceImpl final : public NodeService {
 
   Status TakePart() {
     KVFS_ASSIGN_OR_RETURN(const bool wants, node_->WantsToTakePart());
-    const bool is_member = node_->layouts()->newest().FindMember(self_) != nullptr;
+    const bool is_member = node_->layouts()->newest().FindMember(self_) != nullptr || node_->members()->Includes(self_);
     if (wants || (is_member && options_.cache_bytes != 0)) {
       ring::Member self;
       self.is_thin = options_.cache_bytes != 0;
@@ -634,7 +626,6 @@ class NodeServiceImpl final : public NodeService {
   env::StopFlag stopping_;
   std::optional<Task<void>> learning_uid_;  // where the store did not know it
   std::optional<Task<void>> taking_part_;  // where it has to become a member
-  std::optional<Task<void>> following_removals_;
 };
 
 Status CheckPlace(const NodeServiceOptions& options) {

@@ -65,6 +65,13 @@ Task<Status> CacheAdmin::Serve(const Request* request, admin::CacheStatus* statu
       co_return co_await Evict(request, std::move(pins), status);
     case Request::RESIZE:
       co_return co_await Resize(request->limit_bytes());
+    case Request::MISSING: {
+      KVFS_CO_ASSIGN_OR_RETURN(fs::LossCheck::Listing lost,
+                               co_await parts_.files->losses()->List());
+      status->mutable_missing()->Assign(lost.paths.begin(), lost.paths.end());
+      status->set_has_more_missing(lost.has_more);
+      co_return Status::Ok();
+    }
     default:
       co_return Status::Ok();
   }
@@ -201,8 +208,12 @@ void CacheAdmin::Describe(admin::CacheStatus* status) const {
   const std::vector<env::NodeId>& full = members->content.sets.back();
   const bool will_be_full = std::ranges::count(full, self) > 0;
   status->set_is_thin(members->thin.contains(self) && !will_be_full);
-  status->set_is_filling(members->thin.contains(self) && will_be_full);
-  status->set_full_copies(std::min(members->content.sets.front().size(), full.size()));
+  status->set_is_filling(will_be_full && !members->HoldsAllContent(self));
+  const auto whole = [&](const std::vector<env::NodeId>& nodes) {
+    return std::ranges::count_if(
+        nodes, [&](env::NodeId node) { return !members->filling.contains(node); });
+  };
+  status->set_full_copies(std::min(whole(members->content.sets.front()), whole(full)));
   status->mutable_thin_nodes()->Assign(members->thin.begin(), members->thin.end());
   status->set_limit_bytes(status->is_thin() ? cache()->keeper()->limit_bytes() : 0);
   const fs::Prefetcher::Progress progress = parts_.files->prefetcher()->progress();

@@ -206,10 +206,9 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
     PrintError("kvfs join",
                "this machine replaces the unreachable " + self.name + ", whose key is revoked");
   } else if (self.name != name) {
-    PrintError("kvfs join",
-               "the name " + name +
-                   " is taken; if that machine is gone for good, run `kvfs-admin remove " + name +
-                   "`");
+    PrintError("kvfs join", "the name " + name +
+                                " is taken; if that machine is gone for good, run `kvfs remove " +
+                                name + "`");
   }
   if (!former->place.empty()) {
     if (rename(data_directory.c_str(), former->place.c_str()) != 0) {
@@ -259,21 +258,28 @@ bool AwaitCopy(const std::string& data_directory, uint64_t self) {
     if (!journal.ok() || !answer.ok()) {
       break;
     }
+    const admin::JournalStatus& state = journal->journal();
     for (const admin::NodeTransfers& node : answer->transfers().nodes()) {
       if (node.node_id() != self) {
         continue;
       }
-      if (journal->journal().mode() == "local" && !node.in_transition()) {
+      // With a majority, the machine gets its vote at once, and its content in bulk.
+      const bool awaits_vote =
+          state.has_majority() && (node.in_transition() || node.partitions() == 0);
+      if (state.mode() == "local" && !awaits_vote) {
         line.Clear();
-        return true;
+        return state.filling() == admin::JournalStatus::NOT_FILLING;
       }
-      const uint64_t done = node.moved() + node.moved_keys() + node.moved_chunks();
+      const uint64_t done =
+          node.moved() + node.moved_keys() + node.moved_chunks() + state.fetched_bytes();
       if (std::exchange(work, done) != done) {
         last_progress = steady_clock::now();
       }
       const std::chrono::duration<double> took = steady_clock::now() - began;
-      line.Show("copying: " + Plural(node.moved_files(), "file") + ", " +
-                ProgressText(node.moved(), node.wanted(), node.moved_bytes(), took.count()));
+      const uint64_t bytes = node.moved_bytes() + state.fetched_bytes();
+      line.Show("copying: " + (node.wanted() == 0 ? FormatSize(bytes)
+                                                  : ProgressText(node.moved(), node.wanted(), bytes,
+                                                                 took.count())));
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(200));
   }
@@ -283,10 +289,22 @@ bool AwaitCopy(const std::string& data_directory, uint64_t self) {
 
 // Waits for the first copy, and says what the machine holds.
 void FollowCopy(const std::string& data_directory, uint64_t self) {
-  const bool is_copied = AwaitCopy(data_directory, self) && AwaitRepair(data_directory);
+  ops::AdminRequest request;
+  request.mutable_keys();
+  const auto keys = Ask(data_directory, request);
+  const bool is_listed =
+      keys.ok() && std::ranges::any_of(keys->keys().keys(), [self](const auto& key) {
+        return key.node_id() == self && key.is_listed();
+      });
+  // The repair also ends a new store's bulk copies, which would later compete with the journal. A
+  // listed machine has its content anyway, also if the repair misses the machines that are off.
+  const bool is_copied =
+      AwaitCopy(data_directory, self) && (AwaitRepair(data_directory) || is_listed);
   const auto cache = AwaitPins(data_directory, is_copied ? 0 : 1);
   if (!is_copied) {
-    PrintLine("the copying goes on in the background; `kvfs-admin status` shows when it is done");
+    PrintLine(
+        "the copying goes on in the background, also from machines that are off now; `kvfs status` "
+        "shows when it is done");
   } else if (cache.ok() && cache->is_thin()) {
     PrintLine("this machine has all names, and caches up to " + FormatSize(cache->limit_bytes()) +
               "; `kvfs pin` keeps files for offline use");
@@ -295,6 +313,13 @@ void FollowCopy(const std::string& data_directory, uint64_t self) {
   }
   if (cache.ok() && !cache->thin_nodes().empty()) {
     PrintLine("the content has " + FullCopiesText(*cache));
+  }
+  request.mutable_journal();
+  if (const auto journal = Ask(data_directory, request);
+      journal.ok() && !journal->journal().has_majority()) {
+    PrintLine(
+        "until it has been on together with more than half of the others, do not write one "
+        "database on two machines at once: locks need that majority");
   }
 }
 

@@ -9,8 +9,9 @@ namespace kvfs::fs {
 namespace {
 
 constexpr env::JobKind kLossJob{"content-check", "find the content of all files"};
-constexpr size_t kMaxLostFiles = 1000;
+constexpr size_t kMaxLostFiles = 100'000;
 constexpr int64_t kMinLossPauseMicros = 200'000;
+constexpr int64_t kPausePerLostFileMicros = 1000;
 constexpr int64_t kRetryLossMicros = 30'000'000;
 
 }  // namespace
@@ -62,8 +63,9 @@ Task<void> LossCheck::Stop() {
 }
 
 bool LossCheck::NeedsWalk() const {
-  return !replica_->cache()->is_on() && lost_count_ < kMaxLostFiles &&
-         checked_ != replica_->cache()->keepers().digest;
+  const client::ContentCache::Keepers keepers = replica_->cache()->keepers();
+  return !replica_->cache()->is_on() && !keepers.is_fetching && lost_count_ < kMaxLostFiles &&
+         checked_ != keepers.digest;
 }
 
 void LossCheck::Schedule() {
@@ -112,8 +114,10 @@ Task<void> LossCheck::RunPass() {
   const int64_t now = env_.clock->MonotonicMicros();
   const std::lock_guard lock(mutex_);
   lost_count_ = lost_.size();
-  pause_micros_ = has_failed ? kRetryLossMicros
-                             : std::min(kRetryLossMicros, kPausePerPass * (rechecked - began));
+  // A pass that has waited for other machines has cost little, unless it has looked at many files.
+  const int64_t longest = std::max(kRetryLossMicros, kPausePerLostFileMicros * std::ssize(lost_));
+  pause_micros_ =
+      has_failed ? kRetryLossMicros : std::min(longest, kPausePerPass * (rechecked - began));
   if (!outcome.ok()) {
     suspects_.merge(suspects);
   }
@@ -194,7 +198,9 @@ Task<Status> LossCheck::Examine(const LoadedInode* file) {
     co_return Status::Ok();
   };
   const Status located = co_await VisitChunks(client_, file, 0, &locate_all, AbsentNodes::kRead);
-  if (located.code() != Code::kNotFound) {
+  const bool is_only_on_absent =
+      located.code() == Code::kUnavailable && !stop_ && replica_->cache()->keepers().awaits_absent;
+  if (located.code() != Code::kNotFound && !is_only_on_absent) {
     if (located.ok()) {
       lost_.erase(file->ref.ino);
     }
@@ -241,14 +247,35 @@ Task<Status> LossCheck::Save() {
   co_return co_await state_->Update(note);
 }
 
+Task<std::string> LossCheck::PathOf(InodeRef file) {
+  const auto inode = co_await LoadInode(client_, file);
+  if (!inode.ok() || !inode->record.has_sole_link()) {
+    co_return "inode " + std::to_string(file.ino);
+  }
+  const auto path = co_await PathOfDirectory(client_, inode->record.sole_link().parent());
+  co_return (path.ok() ? *path : "?") + "/" + inode->record.sole_link().name();
+}
+
+Task<Result<LossCheck::Listing>> LossCheck::List() {
+  if (replica_->cache()->keepers().is_fetching) {
+    co_return Status::Busy(
+        "this machine is still fetching content; run `kvfs status` to follow it");
+  }
+  co_await RunPass();
+  const auto guard = co_await running_.Lock();
+  Listing listing{.paths = {}, .has_more = lost_.size() == kMaxLostFiles};
+  for (const auto& [ino, loss] : lost_) {
+    const InodeRef file{ino, loss.home};
+    std::string path = co_await PathOf(file);
+    listing.paths.push_back(std::move(path));
+  }
+  std::ranges::sort(listing.paths);
+  co_return listing;
+}
+
 Task<Status> LossCheck::Describe() {
   const InodeRef first{lost_.begin()->first, lost_.begin()->second.home};
-  std::string example = "inode " + std::to_string(first.ino);
-  const auto file = co_await LoadInode(client_, first);
-  if (file.ok() && file->record.has_sole_link()) {
-    const auto path = co_await PathOfDirectory(client_, file->record.sole_link().parent());
-    example = (path.ok() ? *path : "?") + "/" + file->record.sole_link().name();
-  }
+  const std::string example = co_await PathOf(first);
   const size_t others = lost_.size() - 1;
   co_return Status::Corruption(
       std::string(replica_->isolation() == 0 ? "no machine" : "no reachable machine") +
@@ -256,7 +283,7 @@ Task<Status> LossCheck::Describe() {
       (others == 0 ? ""
                    : std::string(lost_.size() == kMaxLostFiles ? " and at least " : " and ") +
                          std::to_string(others) + (others == 1 ? " other file" : " other files")) +
-      "; restore such files from a backup, or delete them");
+      "; `kvfs missing` on that machine lists such files");
 }
 
 }  // namespace kvfs::fs

@@ -1,7 +1,7 @@
 // LossCheck: finds the files whose content no machine has, and reports them as a failing job for as
 // long as they exist. A full machine checks all files after it has copied the tree and whenever the
-// members change. A thin one checks those that it has failed to read. Borrows its arguments.
-// Thread-safe.
+// members change. A thin one checks those that it has failed to read. A new full machine also
+// reports what only absent machines have. Borrows its arguments. Thread-safe.
 #pragma once
 
 #include <map>
@@ -28,6 +28,14 @@ class LossCheck {
   void Resume();
   Task<void> Stop();
 
+  struct Listing {
+    std::vector<std::string> paths;  // sorted
+    bool has_more = false;
+  };
+  // Runs a pass, and returns its findings. Fails with kBusy while a new machine is fetching
+  // content.
+  Task<Result<Listing>> List();
+
  private:
   // The finding holds while none of these changes.
   struct Loss {
@@ -47,6 +55,7 @@ class LossCheck {
   // its content.
   Task<Status> Examine(const LoadedInode* file);
   Task<Status> Save();
+  Task<std::string> PathOf(InodeRef file);
   // Returns the error that describes lost_.
   Task<Status> Describe();
 

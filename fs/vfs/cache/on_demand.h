@@ -55,6 +55,7 @@ class OnDemand {
   // Evicts the content below `roots`, except what is pinned, unsent or being written. Returns its
   // bytes.
   Task<Result<uint64_t>> Evict(std::vector<InodeRef> roots);
+  LossCheck* losses() { return &losses_; }
   Prefetcher* prefetcher() { return &prefetcher_; }
 
  private:

@@ -39,6 +39,9 @@ class ContentCache {
   struct Keepers {
     uint64_t digest = 0;  // changes when a member comes, goes, or changes its role
     bool has_thin = false;
+    // Of a new full member: it is getting its content, or has all that the reachable members have.
+    bool is_fetching = false;
+    bool awaits_absent = false;
   };
   // What only the mount knows. Nothing is evicted without it.
   struct Policy {

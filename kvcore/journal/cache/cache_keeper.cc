@@ -100,6 +100,9 @@ Task<void> CacheKeeper::Run() {
 
 Task<Status> CacheKeeper::RunPass() {
   if (!shared_.caches()) {
+    // While the index exists, a restart adds the jobs again.
+    const Status added = co_await fill_();
+    KVFS_CO_RETURN_IF_ERROR(added);
     co_return co_await index_->Erase();
   }
   if (!index_->is_built()) {
@@ -145,9 +148,9 @@ Task<Status> CacheKeeper::Shrink(Level* level) {
 
 Bytes CacheKeeper::OnlyStore() const {
   const auto members = shared_.members->Get();
-  const env::NodeId node = members->content.homes.front();
-  const uint64_t store = shared_.progress->StoreIdOf(node);
-  return members->content.homes.size() == 1 && store != 0 ? EncodePair(node, store) : Bytes();
+  const std::vector<env::NodeId>& full = members->content.homes;
+  const uint64_t store = full.size() == 1 ? shared_.progress->StoreIdOf(full.front()) : 0;
+  return store != 0 ? EncodePair(full.front(), store) : Bytes();
 }
 
 // After the loss of the only full disk, the cache is all that is left of the content.

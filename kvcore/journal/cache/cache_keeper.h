@@ -11,9 +11,17 @@ namespace kvfs::journal {
 
 class CacheKeeper {
  public:
+  // Has the content of all files fetched in the background.
+  using Filler = std::function<Task<Status>()>;
+
   CacheKeeper(const Shared& shared, CacheIndex* index, const FullMembers* full, Evictor* evictor,
-              uint64_t limit_bytes)
-      : shared_(shared), index_(index), full_(full), evictor_(evictor), limit_bytes_(limit_bytes) {}
+              uint64_t limit_bytes, Filler fill)
+      : shared_(shared),
+        index_(index),
+        full_(full),
+        evictor_(evictor),
+        fill_(std::move(fill)),
+        limit_bytes_(limit_bytes) {}
 
   // Starts the job if this node is or was thin. It ends when the node is full again.
   void StartIfNeeded(env::TaskSet* tasks);
@@ -53,6 +61,7 @@ class CacheKeeper {
   CacheIndex* const index_;
   const FullMembers* const full_;
   Evictor* const evictor_;
+  const Filler fill_;
   std::atomic<uint64_t> limit_bytes_;
   std::atomic<bool> is_running_{false};
   std::atomic<bool> may_evict_{false};

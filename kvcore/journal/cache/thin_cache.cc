@@ -6,14 +6,14 @@
 
 namespace kvfs::journal {
 
-ThinCache::ThinCache(const Shared& shared, uint64_t limit_bytes)
+ThinCache::ThinCache(const Shared& shared, uint64_t limit_bytes, CacheKeeper::Filler fill)
     : shared_(shared),
       store_(shared.journal->store()),
       evictor_(shared, {.index = &index_,
                         .full = &full_,
                         .uses = &uses_,
                         .is_pinned = std::bind_front(&ThinCache::IsPinned, this)}),
-      keeper_(shared, &index_, &full_, &evictor_, limit_bytes) {}
+      keeper_(shared, &index_, &full_, &evictor_, limit_bytes, std::move(fill)) {}
 
 Status ThinCache::Load() {
   KVFS_RETURN_IF_ERROR(uses_.Load(store_));
@@ -141,10 +141,14 @@ Task<Result<ThinCache::Usage>> ThinCache::Measure() {
 ThinCache::Keepers ThinCache::keepers() const {
   const auto members = shared_.members->Get();
   Bytes roles;
-  for (const env::NodeId node : members->electorate.homes) {
+  for (const env::NodeId node : members->nodes) {
     roles += EncodePair(node, members->content.Includes(node) ? 1 : 0);
   }
-  return {.digest = SipHash24({}, roles), .has_thin = !members->thin.empty()};
+  const Fill fill = members->filling.contains(shared_.self()) ? shared_.fill() : Fill::kDone;
+  return {.digest = SipHash24({}, roles),
+          .has_thin = !members->thin.empty(),
+          .is_fetching = fill == Fill::kFetching,
+          .awaits_absent = fill == Fill::kAwaitsAbsent};
 }
 
 Result<uint64_t> ThinCache::CountChunksOf(File file) {

@@ -9,12 +9,14 @@ namespace kvfs::journal {
 
 class ThinCache final : public client::ContentCache {
  public:
-  ThinCache(const Shared& shared, uint64_t limit_bytes);
+  ThinCache(const Shared& shared, uint64_t limit_bytes, CacheKeeper::Filler fill);
 
   // Call it before any chunk changes.
   Status Load();
 
   CacheKeeper* keeper() { return &keeper_; }
+  // True from when the node has become thin until it has begun to fetch everything again.
+  bool has_index() const { return index_.is_built(); }
   FullMembers* full_members() { return &full_; }
   // As ChunkFetcher::Filter: pinned files, and new versions of what is cached.
   Task<bool> IsWanted(client::ChunkRef ref);

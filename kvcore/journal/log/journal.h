@@ -94,6 +94,7 @@ class Journal {
   const TreeStore* tree() const { return &tree_; }
   // Whether the key refuses all use without a majority.
   Result<bool> IsStrong(ByteView pk) const;
+  bool may_have_strong_keys() const { return may_have_strong_keys_; }
   // Keeps records from changing the tree. The holder must not wait.
   std::shared_lock<std::shared_mutex> LockTree() { return std::shared_lock(tree_mutex_); }
   // Calls `read` under that lock. Fails with kUnavailable unless the tree is current.
@@ -112,6 +113,7 @@ class Journal {
   Status AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order);
   // Changes with each new content job.
   uint64_t content_job_count() const { return content_job_count_; }
+  void NoteContentJobs() { ++content_job_count_; }
   // Has the queue of drops looked at again.
   void NoteDrops() { ++drop_count_; }
 

@@ -5,7 +5,7 @@
 #include "kvcore/base/coding.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record.h"
-#include "kvcore/model/cluster_items.h"
+#include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/realm.h"
 #include "kvcore/model/store_items.h"
@@ -126,9 +126,7 @@ class TreeStore::Reader final : public client::TreeReader {
     if (tree_->name_key_.has_value()) {
       return *tree_->name_key_;
     }
-    KVFS_ASSIGN_OR_RETURN(const auto item,
-                          replication::StoreItems(tree_->store_)
-                              .Get({replication::kClusterPk, replication::kInfoCk}));
+    KVFS_ASSIGN_OR_RETURN(const auto item, replication::ClusterSettings(tree_->store_).Get());
     replication::pb::ClusterInfo info;
     if (!item.has_value() || !info.ParseFromString(item->value())) {
       return Status::Unavailable("this node has not received the cluster's settings yet");

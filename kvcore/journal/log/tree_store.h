@@ -42,7 +42,7 @@ inline Bytes StrongKeyCk(ByteView pk) { return Bytes(1, replication::kFirstUserC
 
 class TreeStore {
  public:
-  // Without `name_key`, it is read from the cluster's item in the trunk.
+  // Without `name_key`, it is read from the cluster's settings.
   TreeStore(replication::LocalStore* store, const client::TreeRules* rules,
             std::optional<SipHashKey> name_key = std::nullopt)
       : store_(store), rules_(rules), name_key_(name_key) {}

@@ -164,6 +164,7 @@ Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::o
     put.set_data(std::move(*chunk.mutable_data()));
     put.set_has_data(true);
   }
+  fetched_bytes_ += put.data().size();
   const auto stored = co_await shared_.chunks->Put(std::move(put), record);
   co_return stored.status().code() == Code::kInvalidArgument
       ? Status::Corruption("the peer's chunk does not match its hash")
@@ -173,7 +174,10 @@ Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::o
 Task<Status> ChunkFetcher::FetchFromAny(pb::PendingDrop missing) {
   Status worst;
   const auto members = shared_.members->Get();
-  for (const env::NodeId member : members->electorate.homes) {
+  for (const env::NodeId member : members->nodes) {
+    if (member != shared_.self() && !shared_.progress->IsConnected(member)) {
+      continue;
+    }
     const Source source{.peer = member, .timeout_micros = kFetchMissingMicros};
     const Status fetched =
         co_await FetchOne(PutOf(missing.reference(), missing.stamp()), std::nullopt, source);
@@ -184,7 +188,7 @@ Task<Status> ChunkFetcher::FetchFromAny(pb::PendingDrop missing) {
       env::KeepWorst(&worst, fetched);
     }
   }
-  co_return worst;
+  co_return worst.ok() ? Status::NotFound("no reachable machine has the chunk") : worst;
 }
 
 Task<Result<bool>> ChunkFetcher::FetchMissing() {
@@ -210,12 +214,22 @@ Task<Result<bool>> ChunkFetcher::FetchMissing() {
   std::vector<Status> outcomes(missing.size());
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
     outcomes[i] = co_await FetchFromAny(missing[i].second);
-    if (!outcomes[i].ok()) {
-      co_return Status::Ok();  // the other chunks may be within reach
-    }
     std::vector<replication::StoreWrite> writes(
         1, replication::WriteOf(missing[i].first, std::nullopt));
-    co_return store->Apply(std::move(writes), {}).status();
+    if (outcomes[i].code() == Code::kNotFound) {  // its file's job waits for it, if it is named
+      const replication::ChunkRef file = RefOf(missing[i].second.reference());
+      writes.push_back(
+          ContentJobWrite(file.ino, {.home = file.home}, {shared_.journal->actor(), 0}));
+      outcomes[i] = Status::Ok();
+    } else if (!outcomes[i].ok()) {
+      co_return Status::Ok();  // the other chunks may be within reach
+    }
+    const bool has_job = writes.size() > 1;
+    KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
+    if (has_job) {
+      shared_.journal->NoteContentJobs();
+    }
+    co_return Status::Ok();
   };
   Status worst = co_await ForEachConcurrently(missing.size(), kConcurrentFetches, fetch);
   for (const Status& outcome : outcomes) {

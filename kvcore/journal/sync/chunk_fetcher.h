@@ -44,9 +44,13 @@ class ChunkFetcher {
   Task<Result<Outcome>> FetchFor(Received* received, int index, Source source);
 
   // Asks all reachable members for the chunks without which records were applied.
-  // Returns whether there were any, or why one is still missing.
+  // Returns whether there were any, or why one is still missing. One that none of them has is left
+  // to a content job.
   Task<Result<bool>> FetchMissing();
-  // Succeeds if the chunk is here now, or no member has it.
+  bool is_complete() const { return complete_at_ == shared_.journal->missing_count(); }
+  // Counts the chunks that this process has stored.
+  uint64_t fetched_bytes() const { return fetched_bytes_; }
+  // Fails with kNotFound if no reachable member has the chunk.
   Task<Status> FetchFromAny(pb::PendingDrop missing);
 
  private:
@@ -67,7 +71,9 @@ class ChunkFetcher {
 
   const Shared shared_;
   const Filter is_wanted_;
-  std::optional<uint64_t> complete_at_;  // Journal::missing_count() when nothing was missing
+  std::atomic<uint64_t> fetched_bytes_{0};
+  std::atomic<uint64_t> complete_at_{
+      UINT64_MAX};  // Journal::missing_count() when nothing was missing
 };
 
 }  // namespace kvfs::journal

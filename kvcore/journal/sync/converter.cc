@@ -20,7 +20,7 @@ std::string MebibytesOf(uint64_t bytes) { return std::to_string((bytes >> 20) + 
 bool Converter::IsAgreed() const {
   const auto members = shared_.members->Get();
   return shared_.is_member() && shared_.journal->has_tree() &&
-         std::ranges::all_of(members->electorate.homes, [this](env::NodeId node) {
+         std::ranges::all_of(members->nodes, [this](env::NodeId node) {
            return node == shared_.self() || shared_.base->IsSharedWith(node);
          });
 }

@@ -20,7 +20,7 @@ void DropQueue::UpdateMembers() {
   std::vector<env::NodeId> reachable;
   std::vector<env::NodeId> absent;
   const auto members = shared_.members->Get();
-  for (const env::NodeId member : members->electorate.homes) {
+  for (const env::NodeId member : members->nodes) {
     const bool is_stuck = member != shared_.self() && shared_.progress->IsFull(member);
     (shared_.progress->IsReachable(member) && !is_stuck ? reachable : absent).push_back(member);
   }
@@ -31,7 +31,7 @@ void DropQueue::UpdateMembers() {
     barrier_.reset();  // a member that has returned may have records that name the chunks
   }
   std::optional<Frontier> settled;
-  if (!members->thin.empty() && !absent_.empty() && !shared_.caches()) {
+  if (members->has_partial_copies() && !absent_.empty() && !shared_.caches()) {
     settled = Meet(shared_.progress->Own(Stage::kFloor), shared_.progress->Own(Stage::kDurable));
   }
   if (std::exchange(settled_, settled) != settled || shared_.awaits_bases()) {
@@ -59,19 +59,6 @@ Frontier DropQueue::SafeRecords() {
   return std::exchange(barrier_, std::move(now)).value_or(Barrier()).drops;
 }
 
-Status DropQueue::CheckMembers() const {
-  const auto is_reachable = [&](env::NodeId node) {
-    return std::ranges::count(reachable_, node) > 0;
-  };
-  if (!shared_.members->Get()->electorate.HasMajority(is_reachable)) {
-    return NoMajorityError();
-  }
-  if (shared_.awaits_bases()) {
-    return Status::Unavailable("not all machines have been in contact since feature level 3");
-  }
-  return Status::Ok();
-}
-
 Task<Result<bool>> DropQueue::Process() {
   const Status freed = co_await DropUnshared();
   KVFS_CO_RETURN_IF_ERROR(freed);
@@ -81,9 +68,12 @@ Task<Result<bool>> DropQueue::Process() {
     co_return false;
   }
   const Bytes prefix = TablePrefix(Table::kDrop);
-  if (const Status allowed = CheckMembers(); !allowed.ok()) {
+  if (shared_.awaits_bases()) {
     const auto entries = shared_.journal->store()->Scan(prefix, replication::PrefixEnd(prefix));
-    KVFS_CO_RETURN_IF_ERROR(entries->Valid() ? allowed : entries->status());
+    if (entries->Valid()) {
+      co_return Status::Unavailable("not all machines have been in contact since feature level 3");
+    }
+    KVFS_CO_RETURN_IF_ERROR(entries->status());
     idle_at_ = count;
     co_return false;
   }

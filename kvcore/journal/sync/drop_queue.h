@@ -16,7 +16,7 @@ class DropQueue {
       : shared_(shared), keeper_(keeper) {}
 
   // Goes through the queue once, and returns whether it dropped anything. Fails with kUnavailable
-  // while absent members hold up the whole queue.
+  // until all members have been in contact since the conversion.
   Task<Result<bool>> Process();
   // Whether the reference is waiting to be dropped. Thread-safe.
   Result<bool> Contains(const replication::ChunkId& id, const replication::ChunkRef& ref) const;
@@ -29,8 +29,6 @@ class DropQueue {
   };
 
   void UpdateMembers();
-  // Returns why the members that are absent now rule out all drops.
-  Status CheckMembers() const;
   // Returns the records whose drops no reachable member's record in transit is concurrent with.
   Frontier SafeRecords();
   // Carries out the drops that UnsharedChunks finds.
@@ -48,8 +46,8 @@ class DropQueue {
   // Journal::drop_count() when the queue last held only drops that wait for an absent member.
   std::optional<uint64_t> idle_at_;
   std::optional<Barrier> barrier_;
-  // In a cluster with thin members, any member may name chunks that it lacks. While one is absent,
-  // a full member then carries out only the drops of settled records.
+  // Once a member is thin or still filling, any member may name chunks that it lacks. While one is
+  // absent, a full member then carries out only the drops of settled records.
   std::optional<Frontier> settled_;
 };
 

@@ -104,8 +104,8 @@ void JournalStream::Connect(env::NodeId peer) {
 
 bool JournalStream::IsWanted(env::NodeId peer) const {
   const Progress& progress = *shared_.progress;
-  if (!shared_.members->Get()->electorate.Includes(peer)) {
-    return shared_.is_member() &&
+  if (const auto members = shared_.members->Get(); !members->Includes(peer)) {
+    return shared_.is_member() && !members->roster.removed.contains(peer) &&
            !shared_.journal->HasApplied(progress.OfPeer(peer, Stage::kDurable));
   }
   // A node that was removed stays in touch until a majority has its records.
@@ -363,7 +363,10 @@ Task<void> JournalStream::SkipRestOf(uint64_t ino) {
 }
 
 Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
-  if (reply->has_base() && shared_.is_member()) {  // a parked call that was given up has none
+  const bool needs_no_copy =
+      reply->keeps_settled() && !shared_.awaits_bases() && shared_.journal->has_tree();
+  // A parked call that was given up has no base.
+  if (reply->has_base() && shared_.is_member() && !needs_no_copy) {
     const Status met =
         co_await parts_.joiner->Meet(link->peer, reply->base(), reply->progress().order());
     KVFS_CO_RETURN_IF_ERROR(met);

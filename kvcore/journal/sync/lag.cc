@@ -55,7 +55,7 @@ std::vector<PeerLag> LagMeter::Measure() const {
   const Journal::Extent extent = shared_.journal->extent();
   const auto members = shared_.members->Get();
   std::vector<PeerLag> lags;
-  for (const env::NodeId node : members->electorate.homes) {
+  for (const env::NodeId node : members->nodes) {
     if (node == shared_.self()) {
       continue;
     }
@@ -115,7 +115,7 @@ Status LagMeter::Update() {
   std::vector<replication::StoreWrite> writes;
   Counts seen_by_node;
   bool has_news = false;
-  for (const env::NodeId node : members->electorate.homes) {
+  for (const env::NodeId node : members->nodes) {
     const Bytes key = NumberKey(Table::kPeer, node);
     const Counts durable = Ahead(shared_.progress->OfPeer(node, Stage::kDurable), extent.floor);
     KVFS_ASSIGN_OR_RETURN(const Counts saved, ReadFrontier(store, key));
@@ -144,7 +144,7 @@ Status LagMeter::Update() {
 Status LagMeter::Load() {
   replication::LocalStore* const store = shared_.journal->store();
   const auto members = shared_.members->Get();
-  for (const env::NodeId node : members->electorate.homes) {
+  for (const env::NodeId node : members->nodes) {
     KVFS_ASSIGN_OR_RETURN(Frontier saved, ReadFrontier(store, NumberKey(Table::kPeer, node)));
     shared_.progress->Remember(node, std::move(saved));
   }

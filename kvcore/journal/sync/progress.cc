@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "kvcore/model/messages.h"
+
 namespace kvfs::journal {
 namespace {
 
@@ -58,7 +60,7 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
   pb::ProgressReport report;
   pb::ProgressReport::Links* const links = report.mutable_links();
   const auto members = members_->Get();
-  for (const env::NodeId node : members->electorate.homes) {
+  for (const env::NodeId node : members->nodes) {
     if (node != self_ && node != peer && !IsConnected(node)) {
       links->add_unreachable(node);
     }
@@ -86,6 +88,15 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
     row->set_merged(CountOf(own_[kMergedStage], actor));
     row->set_pruned(row->durable());
     row->set_floor(CountOf(own_[kFloorStage], actor));
+  }
+  for (const auto& [node, records] : acknowledged_) {
+    if (acknowledged_in_ > report.base() && std::ranges::count(links->unreachable(), node) > 0) {
+      if (const Counts above = Ahead(records, own_[kFloorStage]); !above.empty()) {
+        pb::ProgressReport::Acknowledgement* const passed = report.add_acknowledgements();
+        passed->set_node(node);
+        replication::ToProto(above, passed->mutable_records());
+      }
+    }
   }
   return report;
 }
@@ -117,6 +128,9 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
         AdvanceLocked(Stage::kMerged, row.actor(), row.merged());
       }
       ShareBase(&known.stages);
+      for (const auto& passed : report.acknowledgements()) {
+        known.passed_on[passed.node()] = replication::FromProto(passed.records());
+      }
     }
   }
   if (has_changed) {
@@ -147,7 +161,28 @@ void Progress::Remember(env::NodeId peer, Frontier durable) {
   peers_[peer].stages[kDurableStage] = std::move(durable);
 }
 
+void Progress::PassOn(Acknowledgements acknowledged) {
+  std::unique_lock lock(mutex_);
+  const bool has_news = std::ranges::any_of(acknowledged, [this](const auto& member) {
+    const auto peer = peers_.find(member.first);
+    return (peer == peers_.end() || !peer->second.is_reachable) &&
+           !CoversAll(acknowledged_[member.first], member.second);
+  });
+  acknowledged_ = std::move(acknowledged);
+  if (has_news) {
+    acknowledged_in_ = ++version_;
+    lock.unlock();
+    on_change_();
+  }
+}
+
 // ---- Peers ----
+
+Acknowledgements Progress::PassedOnBy(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found == peers_.end() ? Acknowledgements() : found->second.passed_on;
+}
 
 Frontier Progress::OfPeer(env::NodeId peer, Stage stage) const {
   const std::lock_guard lock(mutex_);
@@ -162,7 +197,7 @@ void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
       return;
     }
     ++connectivity_;
-    ++version_;  // the other peers choose primaries by it
+    acknowledged_in_ = ++version_;  // the other peers also choose primaries by it
     contact_micros_ = clock_->MonotonicMicros();
   }
   on_change_();
@@ -217,7 +252,7 @@ bool Progress::IsAnyFull() const {
 }
 
 bool Progress::MajorityReceives() const {
-  return members_->Get()->electorate.HasMajority(
+  return members_->Get()->voters.HasMajority(
       [this](env::NodeId node) { return node == self_ || (IsReachable(node) && !IsFull(node)); });
 }
 
@@ -256,7 +291,7 @@ bool Progress::IsReachable(env::NodeId node) const {
 }
 
 std::vector<env::NodeId> Progress::ReachableMembers() const {
-  std::vector<env::NodeId> nodes = members_->Get()->electorate.homes;
+  std::vector<env::NodeId> nodes = members_->Get()->nodes;
   std::erase_if(nodes, [this](env::NodeId node) { return !IsReachable(node); });
   return nodes;
 }
@@ -265,7 +300,7 @@ bool Progress::ReachesMajority() const { return MajorityHolds({}); }
 
 bool Progress::ReachesAll() const {
   const auto members = members_->Get();
-  return std::ranges::all_of(members->electorate.homes,
+  return std::ranges::all_of(members->nodes,
                              [this](env::NodeId node) { return IsReachable(node); });
 }
 
@@ -328,7 +363,7 @@ bool Progress::Holds(env::NodeId node, const Frontier& records) const {
 }
 
 bool Progress::MajorityHolds(const Frontier& records) const {
-  return members_->Get()->electorate.HasMajority(
+  return members_->Get()->voters.HasMajority(
       [&](env::NodeId node) { return Holds(node, records); });
 }
 
@@ -344,7 +379,7 @@ Frontier Progress::HeldByMajority() const {
   Frontier held;
   for (const auto& [actor, own] : Ahead(own_[kDurableStage], own_[kMergedStage])) {
     uint64_t counter = own;
-    for (const std::vector<env::NodeId>& set : members->electorate.sets) {
+    for (const std::vector<env::NodeId>& set : members->voters.sets) {
       std::vector<uint64_t> counters;
       for (const env::NodeId node : set) {
         const Stages* const stages = StagesOf(node);

@@ -28,6 +28,9 @@ enum class Stage : uint8_t {
   kFloor,    // settled (see Settlement), and no longer sent
 };
 
+// By member: the records that it is known to have, as Settlement counts them.
+using Acknowledgements = std::map<env::NodeId, Frontier>;
+
 class Progress {
  public:
   // `on_change` is called after every change; it must not wait.
@@ -63,9 +66,13 @@ class Progress {
   uint64_t RequestsOf(env::NodeId peer) const;
   // Seeds OfPeer(peer, kDurable) with what an earlier process knew, until the peer reports.
   void Remember(env::NodeId peer, Frontier durable);
+  // Has the peers told what the unreachable members have acknowledged.
+  void PassOn(Acknowledgements acknowledged);
 
   // ---- Peers ----
 
+  // Returns what the peer has passed on. Read its durable records afterwards.
+  Acknowledgements PassedOnBy(env::NodeId peer) const;
   Frontier OfPeer(env::NodeId peer, Stage stage) const;
   void SetReachable(env::NodeId peer, bool is_reachable);
   // A peer is stalled while it answers but its records do not arrive.
@@ -127,6 +134,7 @@ class Progress {
     bool may_forward = false;
     env::NodeId forwarder = 0;
     Stages stages;
+    Acknowledgements passed_on;
   };
 
   // These require mutex_.
@@ -149,6 +157,8 @@ class Progress {
   uint64_t version_ = 1;
   std::map<uint64_t, uint64_t> changed_in_;  // actor -> version of its latest change
   std::map<uint64_t, uint64_t> changes_;     // the reverse
+  Acknowledgements acknowledged_;
+  uint64_t acknowledged_in_ = 0;  // version at which those of the unreachable members last changed
   uint64_t connectivity_ = 1;
   int64_t contact_micros_;  // of the start, the last report, or the last change of connectivity
   std::map<env::NodeId, Peer> peers_;

@@ -8,31 +8,44 @@ namespace {
 
 constexpr size_t kDeleteBatchRecords = 1024;
 constexpr int64_t kPrunePauseMicros = 200'000;  // so that one batch serves many reports
+constexpr int64_t kUndoMillis = int64_t{30} * 86'400'000;
 constexpr int64_t kRetryPruneMicros = 1'000'000;
 
 }  // namespace
 
-Counts Pruner::Deletable() {
+// After an undo, the removed machine then catches up like any that was away. A copy of the tree
+// would not do if it has removed this side too, and deleted records of its own.
+bool Pruner::KeepsForUndo() const {
+  const auto members = shared_.members->Get();
+  const int64_t since = shared_.clock->WallNanos() / 1'000'000 - kUndoMillis;
+  return std::ranges::any_of(members->roster.removed,
+                             [since](const auto& removal) { return removal.second > since; });
+}
+
+Counts Pruner::NewlySettled() {
   Frontier floor = shared_.progress->Own(Stage::kFloor);
-  if (!shared_.awaits_bases()) {
-    JoinInto(&floor, settlement_.Update());
+  const Counts settled = shared_.awaits_bases() ? Counts() : settlement_.Update();
+  // What an earlier process has left may be kept for an undo, until all members have settled more.
+  if (settled.empty() && !shared_.members->Get()->roster.listed.empty()) {
+    return {};
   }
-  return Ahead(Meet(floor, shared_.progress->Own(Stage::kDurable)), deleted_);
+  JoinInto(&floor, settled);
+  return Ahead(Meet(floor, shared_.progress->Own(Stage::kDurable)), pruned_);
 }
 
 Task<void> Pruner::Run() {
   const std::function<bool()> has_work = [this] {
-    return !Deletable().empty() || settlement_.has_unsaved();
+    return !NewlySettled().empty() || settlement_.has_unsaved();
   };
   while (!shared_.is_closing()) {
     (void)co_await shared_.changed->Await(has_work, env::kUntilWoken);
     (void)co_await shared_.Sleep(kPrunePauseMicros);
-    const Counts deletable = Deletable();
+    const Counts settled = NewlySettled();
     Status status = settlement_.Save();
-    const Status deleted = co_await DeleteRecords(deletable);
+    const Status deleted = co_await Prune(settled);
     env::KeepWorst(&status, deleted);
     const env::Job job(shared_.jobs, kPruneJob);
-    if (status.ok() && deletable.empty()) {
+    if (status.ok() && settled.empty()) {
       job.ReportIdle();
     } else {
       job.Report(status, kRetryPruneMicros);
@@ -57,15 +70,28 @@ Result<std::optional<uint64_t>> Pruner::FirstStoredActor(uint64_t lowest) const 
   return std::optional(actor);
 }
 
-Task<Status> Pruner::DeleteRecords(Counts upto) {
-  if (upto.empty()) {
+Task<Status> Pruner::Prune(Counts settled) {
+  if (settled.empty()) {
     co_return Status::Ok();
   }
   // The floor rises first, so that no peer is offered a record that is gone.
-  Status status = co_await shared_.journal->RaiseFloor(upto);
+  Status status = co_await shared_.journal->RaiseFloor(settled);
   KVFS_CO_RETURN_IF_ERROR(status);
   const Frontier floor = shared_.journal->extent().floor;
   shared_.progress->Advance(Stage::kFloor, floor);
+  Frontier pruned = pruned_;
+  JoinInto(&pruned, settled);
+  pruned.ShareBaseOf(floor);
+  if (!KeepsForUndo() && shared_.progress->AllReachableHold(pruned)) {
+    status = co_await DeleteRecords(Ahead(pruned, deleted_));
+    KVFS_CO_RETURN_IF_ERROR(status);
+    deleted_ = pruned;
+  }
+  pruned_ = std::move(pruned);
+  co_return Status::Ok();
+}
+
+Task<Status> Pruner::DeleteRecords(Counts upto) {
   replication::LocalStore* const store = shared_.journal->store();
   // After a start, `upto` has all actors that have ever written, and few of them have records.
   uint64_t next_stored = 0;
@@ -84,14 +110,12 @@ Task<Status> Pruner::DeleteRecords(Counts upto) {
       for (; records->Valid() && writes.size() < kDeleteBatchRecords; records->Next()) {
         writes.push_back(replication::WriteOf(Bytes(records->key()), std::nullopt));
       }
-      status = co_await replication::AdmitEvenIfFull(store, 32 * writes.size());
+      const Status status = co_await replication::AdmitEvenIfFull(store, 32 * writes.size());
       KVFS_CO_RETURN_IF_ERROR(status);
       KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
     }
     KVFS_CO_RETURN_IF_ERROR(records->status());
   }
-  JoinInto(&deleted_, upto);
-  deleted_.ShareBaseOf(floor);
   co_return Status::Ok();
 }
 

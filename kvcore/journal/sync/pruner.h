@@ -15,14 +15,19 @@ class Pruner {
   Task<void> Run();
 
  private:
-  Counts Deletable();
+  // Whether this node keeps the settled records for a removed machine.
+  bool KeepsForUndo() const;
+  // Returns the settled records that this process has not dealt with.
+  Counts NewlySettled();
+  Task<Status> Prune(Counts settled);
   Task<Status> DeleteRecords(Counts upto);
   // Returns the first actor from `lowest` on that has a stored record.
   Result<std::optional<uint64_t>> FirstStoredActor(uint64_t lowest) const;
 
   const Shared shared_;
   Settlement settlement_{shared_};
-  Frontier deleted_;
+  Frontier pruned_;
+  Frontier deleted_;  // the same, unless it KeepsForUndo()
 };
 
 }  // namespace kvfs::journal

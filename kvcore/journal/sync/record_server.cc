@@ -1,6 +1,7 @@
 #include "kvcore/journal/sync/record_server.h"
 
 #include <algorithm>
+#include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/journal/sync/jobs.h"
 #include "kvcore/model/messages.h"
@@ -68,6 +69,18 @@ RecordServer::Wanted RecordServer::FindWanted(env::NodeId from,
     wanted.needed.clear();
   }
   return wanted;
+}
+
+// It does for a machine whose removal was undone (Pruner).
+bool RecordServer::KeepsSettledFor(env::NodeId from, const pb::FetchRequest& request) const {
+  Frontier held = shared_.progress->OfPeer(from, Stage::kDurable);
+  JoinInto(&held, replication::FromProto(request.received()));
+  const Counts lacked = Ahead(shared_.progress->Own(Stage::kFloor), held);
+  return !lacked.empty() && std::ranges::all_of(lacked, [&](const auto& actor) {
+    const Result<bool> is_stored = shared_.journal->store()->Contains(
+        RecordKey({actor.first, CountOf(held, actor.first) + 1}));
+    return is_stored.ok() && *is_stored;
+  });
 }
 
 int64_t RecordServer::TakePause(env::NodeId from) {
@@ -141,7 +154,8 @@ Task<Result<pb::FetchReply>> RecordServer::Serve(env::NodeId from, pb::FetchRequ
   if (request.max_bytes() == 0) {
     shared_.changed->Notify();  // for a parked request
   }
-  if (shared_.progress->Take(from, request.progress())) {
+  const bool is_known = shared_.progress->Take(from, request.progress());
+  if (is_known) {
     shared_.progress->SetMayForward(from, request.may_forward());
     co_await Hold(from, &request, number);
     Wanted wanted = FindWanted(from, request);
@@ -151,6 +165,7 @@ Task<Result<pb::FetchReply>> RecordServer::Serve(env::NodeId from, pb::FetchRequ
     }
   }
   *reply.mutable_progress() = shared_.progress->ReportFor(from);
+  reply.set_keeps_settled(!is_known || KeepsSettledFor(from, request));
   co_return reply;
 }
 

@@ -33,6 +33,8 @@ class RecordServer {
   struct Wanted;
 
   Wanted FindWanted(env::NodeId from, const pb::FetchRequest& request) const;
+  // Whether this node stores the next ones of the settled records that the peer lacks.
+  bool KeepsSettledFor(env::NodeId from, const pb::FetchRequest& request) const;
   // Whether a peer that has `after` should get this node's own records from `forwarder`.
   bool LeavesTo(env::NodeId forwarder, const Frontier& after) const;
   // Returns how long the next reply waits, so that a program that syncs in a loop fills few

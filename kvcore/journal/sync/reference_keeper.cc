@@ -11,6 +11,7 @@ using Kept = client::TreeRules::Kept;
 constexpr size_t kContentJobsPerPage = 256;
 constexpr size_t kFilesAtOnce = 16;
 constexpr size_t kChunksAtOnce = 4;
+constexpr int64_t kAskMicros = 100'000;  // at most, for a file that no reachable member has
 
 // No trunk orders puts and drops here, so all puts have one stamp.
 constexpr replication::PkState kPutStamp{.epoch = {}, .seq = 1};
@@ -93,10 +94,11 @@ Task<Status> ReferenceKeeper::Refer(client::ChunkDrop chunk, bool fetches) {
   co_return (co_await shared_.chunks->Put(std::move(put))).status();
 }
 
-Task<Status> ReferenceKeeper::Adopt(const pb::ContentJob* job, bool fetches) {
+Task<Result<bool>> ReferenceKeeper::Adopt(const pb::ContentJob* job, Kept kept, bool fetches) {
   const client::ChunkRef file{.home = job->home(), .ino = job->ino()};
-  KVFS_CO_ASSIGN_OR_RETURN(Chunks tops, shared_.journal->tree()->TopChunks(file, Kept::kAll));
+  KVFS_CO_ASSIGN_OR_RETURN(Chunks tops, shared_.journal->tree()->TopChunks(file, kept));
   Status worst;
+  bool has_all = true;
   for (std::vector<Chunks> open{std::move(tops)}; !open.empty() && !shared_.is_closing();) {
     const Chunks chunks = std::move(open.back());
     open.pop_back();
@@ -107,7 +109,11 @@ Task<Status> ReferenceKeeper::Adopt(const pb::ContentJob* job, bool fetches) {
     };
     (void)(co_await ForEachConcurrently(chunks.size(), kChunksAtOnce, refer)).ok();
     for (size_t i = 0; i < chunks.size(); ++i) {
-      env::KeepWorst(&worst, outcomes[i]);
+      if (outcomes[i].code() == Code::kNotFound) {
+        has_all = false;
+      } else {
+        env::KeepWorst(&worst, outcomes[i]);
+      }
       Result<Chunks> below = chunks[i].ref.level > 0 ? ChunksBelow(chunks[i]) : Chunks();
       if (below.ok() && !below->empty()) {
         open.push_back(std::move(*below));
@@ -116,7 +122,17 @@ Task<Status> ReferenceKeeper::Adopt(const pb::ContentJob* job, bool fetches) {
       }
     }
   }
-  co_return shared_.is_closing() ? Status::Unavailable("the node is stopping") : worst;
+  KVFS_CO_RETURN_IF_ERROR(shared_.is_closing() ? Status::Unavailable("the node is stopping")
+                                               : worst);
+  co_return has_all;
+}
+
+Task<Result<bool>> ReferenceKeeper::AdoptAll(const pb::ContentJob* job, bool fetches) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_all, co_await Adopt(job, Kept::kAll, fetches));
+  if (has_all) {
+    co_return true;
+  }
+  co_return co_await Adopt(job, Kept::kUnlessDeleted, fetches);
 }
 
 // What a content still names is left out with all below it, so the cost follows the difference.
@@ -173,6 +189,9 @@ Task<Result<bool>> ReferenceKeeper::RunJobs(bool fetches) {
     {
       const auto rows = store->Scan(next, replication::PrefixEnd(prefix));
       for (; rows->Valid() && jobs.size() < kContentJobsPerPage; rows->Next()) {
+        if (waiting_.contains(Bytes(rows->key()))) {
+          continue;
+        }
         KVFS_CO_ASSIGN_OR_RETURN(pb::ContentJob job,
                                  ParseMessage<pb::ContentJob>(Bytes(rows->value())));
         jobs.emplace_back(rows->key(), std::move(job));
@@ -182,49 +201,112 @@ Task<Result<bool>> ReferenceKeeper::RunJobs(bool fetches) {
     }
     has_jobs |= !jobs.empty();
     std::vector<Status> outcomes(jobs.size());
+    std::vector<uint8_t> waits(jobs.size());
     const std::function<Task<Status>(size_t)> run = [&](size_t i) -> Task<Status> {
       auto& [key, job] = jobs[i];
       // All jobs of a file add the same references, and the first has done so.
       const bool is_repeated = !fetches && i > 0 && jobs[i - 1].second.ino() == job.ino();
       if (!is_repeated) {
-        outcomes[i] = co_await Adopt(&job, fetches);
+        const Result<bool> has_all = co_await AdoptAll(&job, fetches);
+        outcomes[i] = has_all.status();
+        waits[i] = has_all.ok() && !*has_all ? 1 : 0;
       }
       if (!outcomes[i].ok() || (!fetches && job.released().empty())) {
         co_return Status::Ok();
       }
       outcomes[i] = co_await Release(&job);
       job.clear_released();
+      const bool is_over = fetches && waits[i] == 0;
       std::vector<replication::StoreWrite> writes(
           1, replication::WriteOf(key,
-                                  fetches ? std::nullopt : std::optional(job.SerializeAsString())));
+                                  is_over ? std::nullopt : std::optional(job.SerializeAsString())));
       co_return outcomes[i].ok() ? store->Apply(std::move(writes), {}).status() : Status::Ok();
     };
     const Status ran = co_await ForEachConcurrently(jobs.size(), kFilesAtOnce, run);
     KVFS_CO_RETURN_IF_ERROR(ran);
-    for (const Status& outcome : outcomes) {
-      env::KeepWorst(&worst, outcome);
+    for (size_t i = 0; i < jobs.size(); ++i) {
+      env::KeepWorst(&worst, outcomes[i]);
+      if (waits[i] != 0 && outcomes[i].ok()) {
+        waiting_.insert(std::move(jobs[i].first));
+      }
     }
   }
   KVFS_CO_RETURN_IF_ERROR(worst);
   co_return has_jobs;
 }
 
+Task<Status> ReferenceKeeper::AddJobsForAllFiles() {
+  replication::LocalStore* const store = shared_.journal->store();
+  const Bytes prefix = TablePrefix(Table::kTreeRow);
+  const auto rows = store->Scan(prefix, replication::PrefixEnd(prefix));
+  const Dot fill{shared_.journal->actor(), 0};
+  while (rows->Valid()) {
+    std::vector<replication::StoreWrite> writes;
+    for (size_t i = 0; rows->Valid() && i < kContentJobsPerPage; ++i, rows->Next()) {
+      for (const client::ChunkRef& file : shared_.journal->tree()->rules()->FilesWithChunks(
+               rows->key().substr(prefix.size()), rows->value())) {
+        writes.push_back(ContentJobWrite(file.ino, {.home = file.home}, fill));
+      }
+    }
+    const Status admitted = co_await store->Admit(64 * writes.size());
+    KVFS_CO_RETURN_IF_ERROR(admitted);
+    KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
+    const bool goes_on = co_await shared_.Sleep(1);  // lets other tasks have the thread
+    KVFS_CO_RETURN_IF_ERROR(goes_on ? Status::Ok() : Status::Unavailable("the node is stopping"));
+  }
+  shared_.journal->NoteContentJobs();
+  co_return rows->status();
+}
+
+Fill ReferenceKeeper::fill() const {
+  return idle_at_ != shared_.journal->content_job_count() ? Fill::kFetching
+         : awaits_absent_                                 ? Fill::kAwaitsAbsent
+                                                          : Fill::kDone;
+}
+
+void ReferenceKeeper::ResumeWaiting() {
+  const uint64_t connectivity = shared_.progress->connectivity();
+  const bool has_moved = std::exchange(waiting_since_, connectivity) != connectivity;
+  const std::vector<env::NodeId> members = shared_.members->Get()->nodes;
+  const bool has_changed = std::exchange(waiting_among_, members) != members;
+  // The time covers a file that was replaced just when its chunks were asked for.
+  if (!waiting_.empty() && (has_moved || has_changed || shared_.Now() >= resume_micros_)) {
+    waiting_.clear();
+    shared_.journal->NoteContentJobs();
+  }
+}
+
 // The first pass needs no other machine, so a chunk that is out of reach holds up no drop.
 Task<Result<bool>> ReferenceKeeper::Process() {
+  constexpr int64_t kPausePerPass = 100;
+  constexpr int64_t kMinPauseMicros = 2'000'000;
+  ResumeWaiting();
   const uint64_t count = shared_.journal->content_job_count();
-  if (idle_at_ == count || !shared_.journal->has_tree()) {
-    co_return false;
-  }
-  if (adopted_at_ != count) {
-    const Result<bool> adopted = co_await RunJobs(/*fetches=*/false);
-    KVFS_CO_RETURN_IF_ERROR(adopted.status());
-    adopted_at_ = count;
+  bool has_worked = false;
+  if (idle_at_ != count && shared_.journal->has_tree()) {
+    if (adopted_at_ != count) {
+      const Result<bool> adopted = co_await RunJobs(/*fetches=*/false);
+      KVFS_CO_RETURN_IF_ERROR(adopted.status());
+      adopted_at_ = count;
+      shared_.journal->NoteDrops();
+    }
+    const bool had_waiting = !waiting_.empty();
+    const int64_t began = shared_.Now();
+    KVFS_CO_ASSIGN_OR_RETURN(has_worked, co_await RunJobs(/*fetches=*/true));
+    if (!had_waiting) {
+      // A first copy that has left a few files must not wait for a multiple of its whole time.
+      const int64_t took = std::min(shared_.Now() - began, kAskMicros * std::ssize(waiting_));
+      resume_micros_ = shared_.Now() + std::max(kMinPauseMicros, kPausePerPass * took);
+    }
+    awaits_absent_ = !waiting_.empty() && (!shared_.progress->ReachesAll() ||
+                                           waiting_since_ != shared_.progress->connectivity());
+    idle_at_ = count;
     shared_.journal->NoteDrops();
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool has_worked, co_await RunJobs(/*fetches=*/true));
-  idle_at_ = count;
-  shared_.journal->NoteDrops();
-  co_return has_worked;
+  if (awaits_absent_) {
+    co_return Status::Unavailable("the machines that have the rest of the content are unreachable");
+  }
+  co_return has_worked&& waiting_.empty();
 }
 
 }  // namespace kvfs::journal

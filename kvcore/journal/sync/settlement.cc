@@ -18,11 +18,31 @@ Bytes AcknowledgedKey(env::NodeId node) {
 
 Status Settlement::Load() {
   const auto members = shared_.members->Get();
-  for (const env::NodeId node : members->electorate.homes) {
+  for (const env::NodeId node : members->nodes) {
     KVFS_ASSIGN_OR_RETURN(members_[node].acknowledged,
                           ReadFrontier(shared_.journal->store(), AcknowledgedKey(node)));
   }
+  PassOn();
   return Status::Ok();
+}
+
+void Settlement::PassOn() const {
+  Acknowledgements all;
+  for (const auto& [node, member] : members_) {
+    if (node != shared_.self()) {
+      all[node] = member.acknowledged;
+    }
+  }
+  shared_.progress->PassOn(std::move(all));
+}
+
+void Settlement::Acknowledge(env::NodeId node, const Frontier& records) {
+  Member& member = members_[node];
+  for (const auto& [actor, counter] : Ahead(records, shared_.progress->Own(Stage::kFloor))) {
+    if (Raise(&member.acknowledged, actor, counter) && node != shared_.self()) {
+      member.is_saved = false;
+    }
+  }
 }
 
 // A node's own earlier records are durable when a received one is, so `held` is read last.
@@ -32,10 +52,11 @@ std::optional<Settlement::Report> Settlement::ReportOf(env::NodeId node) const {
     return Report{0, progress.Own(Stage::kDurable), {}, shared_.journal->extent().applied};
   }
   const uint64_t session = progress.ActorOf(node);
+  const Acknowledgements passed_on = progress.PassedOnBy(node);
   const Frontier floor = progress.OfPeer(node, Stage::kFloor);
   const Frontier durable = progress.OfPeer(node, Stage::kDurable);
   return session != 0 && session == progress.ActorOf(node)
-             ? std::optional(Report{session, durable, floor, durable})
+             ? std::optional(Report{session, durable, floor, durable, passed_on})
              : std::nullopt;
 }
 
@@ -44,21 +65,21 @@ void Settlement::TryAccept(env::NodeId node, Member* member) {
       !CoversAll(shared_.progress->Own(Stage::kDurable), member->awaited->held)) {
     return;
   }
-  const Frontier floor = shared_.progress->Own(Stage::kFloor);
-  for (const auto& [actor, counter] : Ahead(member->awaited->durable, floor)) {
-    if (Raise(&member->acknowledged, actor, counter) && node != shared_.self()) {
-      member->is_saved = false;
+  Acknowledge(node, member->awaited->durable);
+  for (const auto& [other, records] : member->awaited->passed_on) {
+    if (other != shared_.self()) {
+      Acknowledge(other, records);
     }
   }
-  JoinInto(&adopted_, Ahead(member->awaited->floor, floor));
+  JoinInto(&adopted_, Ahead(member->awaited->floor, shared_.progress->Own(Stage::kFloor)));
   member->awaited.reset();
 }
 
 Counts Settlement::Update() {
   const Frontier floor = shared_.progress->Own(Stage::kFloor);
-  const auto layout = shared_.members->Get();
-  std::vector<env::NodeId> nodes = layout->electorate.homes;
-  if (!layout->electorate.Includes(shared_.self())) {
+  const auto members = shared_.members->Get();
+  std::vector<env::NodeId> nodes = members->nodes;
+  if (!members->Includes(shared_.self())) {
     nodes.push_back(shared_.self());
   }
   Frontier settled = Ahead(shared_.progress->Own(Stage::kDurable), floor);
@@ -72,8 +93,15 @@ Counts Settlement::Update() {
       member.awaited = std::move(report);
       TryAccept(node, &member);
     }
+  }
+  for (const env::NodeId node : nodes) {
+    Member& member = members_[node];
     member.acknowledged = Ahead(member.acknowledged, floor);
     settled = Meet(settled, member.acknowledged);
+  }
+  // A report that has just arrived may have brought a new member, which its sender counts already.
+  if (shared_.members->Get()->nodes != members->nodes) {
+    return {};
   }
   adopted_ = Ahead(adopted_, floor);
   JoinInto(&settled, Meet(adopted_, members_[shared_.self()].acknowledged));
@@ -94,6 +122,7 @@ Status Settlement::Save() {
       member.is_saved = true;
     }
   }
+  PassOn();
   return Status::Ok();
 }
 

@@ -1,6 +1,7 @@
 // Settlement: finds the *settled* records. A record is settled once every member has it,
 // and this node has all that the member had by then. No change that is concurrent with it
-// can arrive any more. The members need never be on together, because their reports are stored.
+// can arrive any more. The members need never be on together, or even meet, because their reports
+// are stored and passed on.
 // One task uses it.
 #pragma once
 
@@ -27,6 +28,7 @@ class Settlement {
     Frontier durable;
     Frontier floor;
     Frontier held;
+    Acknowledgements passed_on{};
   };
   struct Member {
     std::optional<Report> awaited;
@@ -34,6 +36,8 @@ class Settlement {
     bool is_saved = true;
   };
 
+  void Acknowledge(env::NodeId node, const Frontier& records);
+  void PassOn() const;
   std::optional<Report> ReportOf(env::NodeId node) const;
   // Lets the awaited report count if this node has caught up with it.
   void TryAccept(env::NodeId node, Member* member);

@@ -22,6 +22,13 @@ enum class Mode : uint8_t {
   kLocal,
 };
 
+// How far a node is with fetching the chunks that its tree names.
+enum class Fill : uint8_t {
+  kFetching,
+  kAwaitsAbsent,  // the reachable members lack the rest
+  kDone,          // it has all that any member has
+};
+
 struct Shared {
   Journal* journal = nullptr;
   BaseStore* base = nullptr;
@@ -36,11 +43,12 @@ struct Shared {
   env::JobBoard* jobs = nullptr;
   uint32_t max_fetch_bytes = 0;  // as in ReplicatorOptions
   std::function<Mode()> mode;
+  std::function<Fill()> fill;
 
   env::NodeId self() const { return progress->self(); }
   int64_t Now() const { return clock->MonotonicMicros(); }
   bool is_closing() const { return changed->is_closed(); }
-  bool is_member() const { return members->Get()->electorate.Includes(self()); }
+  bool is_member() const { return members->Get()->Includes(self()); }
   // Whether members may still have changes from before the conversion that this node lacks.
   bool awaits_bases() const { return !base->is_retired(); }
   bool caches() const { return members->Get()->Caches(self()); }

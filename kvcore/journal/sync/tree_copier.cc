@@ -31,7 +31,7 @@ Task<Result<pb::TreePage>> TreeCopier::Serve(env::NodeId from, pb::TreeRequest r
   Snapshot snapshot{.copy = request.copy()};
   if (request.page() == 0) {
     // Two nodes that are both copying must not wait for each other's write lock.
-    if (!journal->is_tree_current() || stash_->is_applying()) {
+    if (!journal->is_tree_current() || stash_->is_applying() || is_asking_) {
       co_return Status::Unavailable("the peer is catching up itself");
     }
     {
@@ -147,12 +147,17 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
     request.set_copy(journal->actor() + ++copies_);
   }
   // The old tree stays until a peer has answered.
-  KVFS_CO_ASSIGN_OR_RETURN(pb::TreePage page, co_await AskFor(peer, request));
+  is_asking_ = true;
+  Result<pb::TreePage> first = co_await AskFor(peer, request);
+  is_asking_ = false;
+  KVFS_CO_ASSIGN_OR_RETURN(pb::TreePage page, std::move(first));
   const Frontier records = replication::FromProto(page.records());
   // This node's own records below its floor are deleted, so they could not be applied again.
   if (!CoversAll(records, floor) || !CoversAll(records, journal->extent().floor)) {
     co_return shared_.base->is_retired() || !CoversAll(records, floor)
-        ? Status::Unavailable("the peer's tree is behind this node's")
+        ? Status::Unavailable(
+              "the peer's tree is behind this node's. That lasts only if the two had removed each "
+              "other over 30 days ago; then copy the changes out of one, and let it join again")
         : Status::InvalidArgument(
               "this machine has unsent changes from before feature level 3, which the cluster "
               "reached without it; copy them out, and join again with an empty data directory");

@@ -43,7 +43,8 @@ class TreeCopier {
   const Shared shared_;
   LogSyncer* const syncer_;
   const RecordStash* const stash_;
-  std::mutex mutex_;  // guards the rest
+  std::atomic<bool> is_asking_{false};  // for a first page, under the write lock
+  std::mutex mutex_;                    // guards the rest
   std::map<env::NodeId, Snapshot> snapshots_;
   uint64_t copies_ = 0;
 };

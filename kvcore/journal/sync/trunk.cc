@@ -5,6 +5,7 @@
 
 #include "kvcore/journal/sync/majority.h"
 #include "kvcore/model/cluster_items.h"
+#include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
@@ -102,6 +103,27 @@ Task<Status> Trunk::AwaitState(Bytes pk, replication::PkState state, int64_t dea
   }
 }
 
+Result<bool> Trunk::HasExactRecords() const {
+  KVFS_ASSIGN_OR_RETURN(const auto latest,
+                        replication::StoreItems(shared_.journal->store())
+                            .Get({replication::kExactPk, replication::kExactCk}));
+  return latest.has_value() || shared_.journal->may_have_strong_keys();
+}
+
+Result<std::optional<client::Item>> Trunk::LockItem(const client::ItemKey& key) const {
+  if (has_replica()) {
+    return replication::StoreItems(shared_.journal->store()).Get({LocksPkOf(key.pk), key.ck});
+  }
+  const std::lock_guard lock(mutex_);
+  if (const auto items = copied_locks_.find(LocksPkOf(key.pk)); items != copied_locks_.end()) {
+    if (const auto item = std::ranges::find(items->second, key.ck, &client::Item::ck);
+        item != items->second.end()) {
+      return std::optional(*item);
+    }
+  }
+  return std::optional<client::Item>();
+}
+
 // ---- Converting ----
 
 Task<Result<OldKeys>> Trunk::ListOldKeys() {
@@ -141,17 +163,38 @@ Task<Result<std::unique_ptr<Trunk::Session>>> Trunk::Session::Open(Trunk* trunk,
   options.available = false;  // the journal takes the place of branches
   options.is_beside_journal = true;
   options.coordinator.attempt_micros = kAwaitPrimaryMicros;
-  if (shared.mode() == Mode::kLocal) {
-    KVFS_CO_ASSIGN_OR_RETURN(options.info_item,
-                             replication::StoreItems(shared.journal->store())
-                                 .Get({replication::kClusterPk, replication::kInfoCk}));
-  }
+  const replication::ClusterSettings settings(shared.journal->store());
+  KVFS_CO_ASSIGN_OR_RETURN(options.info_item,
+                           shared.mode() == Mode::kLocal ? settings.Get() : settings.GetCopy());
   KVFS_CO_ASSIGN_OR_RETURN(session->client_, co_await client::ClusterClient::Open(
                                                  options, std::move(cluster_id), parts));
   co_return std::move(session);
 }
 
+Task<Status> Trunk::Session::CopyLocks(Bytes pk) {
+  constexpr uint32_t kLocksPerPage = 1000;
+  const auto guard = co_await trunk_->copying_.Lock();
+  std::vector<client::Item> items;
+  for (bool has_more = true; has_more;) {
+    Bytes begin = items.empty() ? Bytes() : items.back().ck + '\0';
+    KVFS_CO_ASSIGN_OR_RETURN(client::ScanPage page,
+                             co_await client_->Scan(pk, std::move(begin), Bytes(), kLocksPerPage));
+    has_more = page.more && !page.items.empty();
+    std::ranges::move(page.items, std::back_inserter(items));
+  }
+  const std::lock_guard lock(trunk_->mutex_);
+  if (items.empty()) {
+    trunk_->copied_locks_.erase(pk);
+  } else {
+    trunk_->copied_locks_[pk] = std::move(items);
+  }
+  co_return Status::Ok();
+}
+
 Task<Status> Trunk::Session::CatchUp(Bytes pk) {
+  if (!trunk_->has_replica()) {
+    co_return co_await CopyLocks(std::move(pk));
+  }
   const int64_t deadline = Deadline();
   KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState state, co_await client_->StateOf(pk));
   co_return co_await trunk_->AwaitState(pk, state, deadline);
@@ -169,7 +212,9 @@ Task<client::CommitResult> Trunk::Session::Submit(client::Commit commit) {
     co_return result;
   }
   const Attempt show = [&] {
-    return result.status.ok() ? trunk_->AwaitState(pk, result.states[0], Deadline()) : CatchUp(pk);
+    return result.status.ok() && trunk_->has_replica()
+               ? trunk_->AwaitState(pk, result.states[0], Deadline())
+               : CatchUp(pk);
   };
   // A node that has become a member during the commit has not heard from the others yet.
   Task<Status> showing = was_local ? show() : WithMajority(&shared, Deadline(), show);

@@ -7,14 +7,20 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
+#include <mutex>
 
 #include "kvcore/client/cluster_client.h"
 #include "kvcore/journal/sync/shared.h"
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/replication/coordinator/coordinator.h"
 #include "kvcore/replication/replica/replica_store.h"
 
 namespace kvfs::journal {
+
+// Returns the key of the trunk that holds the locks of a key of the tree.
+inline Bytes LocksPkOf(ByteView pk) { return Bytes(replication::kLocksPk).append(pk); }
 
 class Trunk {
  public:
@@ -32,6 +38,12 @@ class Trunk {
   void SetListener(replication::ReplicaStore::Listener listener);
   // Waits until the local replica has the settings that a majority has decided.
   Task<Status> CatchUpSettings();
+  // Returns whether a strong directory or a quorum mount has ever committed, as far as is known
+  // here.
+  Result<bool> HasExactRecords() const;
+  // Returns a lock item as this node has last heard of it. `key` is the tree's. A member that does
+  // not vote has no replica, and keeps a copy of the locks that it has looked at.
+  Result<std::optional<client::Item>> LockItem(const client::ItemKey& key) const;
 
   // ---- Converting; the last three are as in old_key.h ----
 
@@ -44,8 +56,13 @@ class Trunk {
   // Waits until the local replica of the key has reached `state`, and has it repaired if it lags.
   Task<Status> AwaitState(Bytes pk, replication::PkState state, int64_t deadline);
 
+  bool has_replica() const { return shared_.members->Get()->HasTrunk(shared_.self()); }
+
   const Shared shared_;
   const Parts parts_;
+  env::AsyncMutex copying_{shared_.scheduler};  // so that no copy of locks replaces a later one
+  mutable std::mutex mutex_;                    // guards the next
+  std::map<Bytes, std::vector<client::Item>> copied_locks_;  // by key of the trunk; none is empty
 };
 
 // What one mount asks of the trunk. It must be closed before the node.
@@ -65,7 +82,7 @@ class Trunk::Session {
   // For the files, while this node has no tree.
   client::TreeClient* server() { return client_->tree(); }
 
-  // Waits until the local replica has all that a majority has decided about the key.
+  // Waits until LockItem() shows all that a majority has decided about the key.
   Task<Status> CatchUp(Bytes pk);
   // Has a majority decide a commit on one key. The local replica then shows it, or what it
   // conflicts with.
@@ -73,6 +90,7 @@ class Trunk::Session {
 
  private:
   int64_t Deadline() const { return trunk_->shared_.Now() + timeout_micros_; }
+  Task<Status> CopyLocks(Bytes pk);
 
   Trunk* trunk_ = nullptr;
   int64_t timeout_micros_ = 0;

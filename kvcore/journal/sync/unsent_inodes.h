@@ -47,7 +47,7 @@ class UnsentInodes {
     const auto members = shared_.members->Get();
     const uint64_t actor = shared_.journal->actor();
     sent_ = std::max(sent_, CountOf(shared_.progress->Own(Stage::kMerged), actor));
-    for (const env::NodeId node : members->electorate.homes) {
+    for (const env::NodeId node : members->nodes) {
       sent_ = std::max(sent_, CountOf(shared_.progress->OfPeer(node, Stage::kDurable), actor));
     }
     return sent_;

@@ -51,25 +51,30 @@ bool Changes(Method method) {
 
 }  // namespace
 
+Result<std::vector<Grant>> LoadGrants(replication::LocalStore* store) {
+  const Result<Bytes> note = store->Get(AccessNoteKey());
+  if (note.status().code() == Code::kNotFound) {
+    return std::vector<Grant>();
+  }
+  KVFS_RETURN_IF_ERROR(note.status());
+  auto kept = DecodeGrants(*note);
+  if (!kept.ok()) {
+    return Status::Corruption("malformed local record of the cluster's keys");
+  }
+  return std::move(kept->grants);
+}
+
 AccessKeeper::AccessKeeper(AccessOptions options, Parts parts)
     : options_(std::move(options)),
       parts_(std::move(parts)),
       changing_(parts_.scheduler),
-      list_(options_.own),
+      list_(options_.own, parts_.self),
       tasks_(parts_.scheduler) {}
 
 Result<std::unique_ptr<AccessKeeper>> AccessKeeper::Open(AccessOptions options, Parts parts) {
   std::unique_ptr<AccessKeeper> keeper(new AccessKeeper(std::move(options), std::move(parts)));
-  const Result<Bytes> note = keeper->parts_.store->Get(AccessNoteKey());
-  if (note.ok()) {
-    const auto kept = DecodeGrants(*note);
-    if (!kept.ok()) {
-      return Status::Corruption("malformed local record of the cluster's keys");
-    }
-    keeper->list_.Merge(kept->grants);
-  } else if (note.status().code() != Code::kNotFound) {
-    return note.status();
-  }
+  KVFS_ASSIGN_OR_RETURN(const std::vector<Grant> stored, LoadGrants(keeper->parts_.store));
+  keeper->list_.Merge(stored);
   keeper->Publish(keeper->list_);
   return keeper;
 }
@@ -89,6 +94,16 @@ std::vector<Grant> AccessKeeper::Allowed() const {
 std::vector<Grant> AccessKeeper::Leaving() const {
   const std::lock_guard lock(mutex_);
   return list_.Leaving();
+}
+
+std::vector<Grant> AccessKeeper::Suspended() const {
+  const std::lock_guard lock(mutex_);
+  return list_.Suspended();
+}
+
+journal::Roster AccessKeeper::roster() const {
+  const std::lock_guard lock(mutex_);
+  return roster_.roster;
 }
 
 AccessList AccessKeeper::list() const {
@@ -112,10 +127,10 @@ void AccessKeeper::Publish(const AccessList& list) {
   for (const Grant& grant : allowed) {
     clients->emplace(options_.client_number(grant.key), grant);
   }
-  Removals removals;
-  if (const std::vector<Grant> removed = list.RemovedNodes(); !removed.empty()) {
-    removals.encoded = EncodeGrants(0, removed);
-    removals.digest = SipHash24({}, removals.encoded) | 1;
+  RosterKeys roster{.encoded = {}, .roster = list.ToRoster()};
+  if (const std::vector<Grant> keys = list.RosterKeys(); !keys.empty()) {
+    roster.encoded = EncodeGrants(0, keys);
+    roster.digest = SipHash24({}, roster.encoded) | 1;
   }
   // First, so that the connections are closed when anybody is told that this node has the list.
   if (options_.changed) {
@@ -126,10 +141,13 @@ void AccessKeeper::Publish(const AccessList& list) {
     std::ranges::transform(list.Leaving(), std::back_inserter(keys), &Grant::key);
     options_.leaving_changed(keys);
   }
+  if (parts_.roster_changed) {
+    parts_.roster_changed(roster.roster);
+  }
   const std::lock_guard lock(mutex_);
   list_ = list;
   clients_ = std::move(clients);
-  removals_ = std::move(removals);
+  roster_ = std::move(roster);
 }
 
 Result<bool> AccessKeeper::Merge(const std::vector<Grant>& told, Effect effect) {
@@ -149,7 +167,7 @@ Result<bool> AccessKeeper::Merge(const std::vector<Grant>& told, Effect effect) 
   return true;
 }
 
-// The second step stores it again, because a removal may have come with a message meanwhile.
+// The second step stores it again, because a change may have come with a message meanwhile.
 Task<Status> AccessKeeper::Take(std::vector<Grant> told) {
   static constexpr std::array kSteps{Effect::kStored, Effect::kInForce};
   for (const Effect effect : kSteps) {
@@ -164,21 +182,25 @@ Task<Status> AccessKeeper::Take(std::vector<Grant> told) {
 
 void AccessKeeper::OnSend(env::NodeId to, pb::RpcHeader* header) {
   const std::lock_guard lock(mutex_);
-  if (IsClient(to) || removals_.digest == 0) {
+  if (IsClient(to) || roster_.digest == 0) {
     return;
   }
-  header->set_removals_digest(removals_.digest);
-  if (reported_[to] != std::pair(header->receiver_life(), removals_.digest)) {
-    header->set_removals(removals_.encoded);
+  header->set_roster_digest(roster_.digest);
+  if (reported_[to] != std::pair(header->receiver_life(), roster_.digest)) {
+    header->set_roster(roster_.encoded);
   }
 }
 
 bool AccessKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
-  if (IsClient(from) || header.removals_digest() == 0) {
+  // Such a message was on its way. Of two nodes that remove each other, the first one heard wins.
+  if (const std::lock_guard lock(mutex_); roster_.roster.removed.contains(from)) {
+    return false;
+  }
+  if (IsClient(from) || header.roster_digest() == 0) {
     return true;
   }
-  if (!header.removals().empty()) {
-    const Result<ToldGrants> told = DecodeGrants(header.removals());
+  if (!header.roster().empty()) {
+    const Result<ToldGrants> told = DecodeGrants(header.roster());
     const Result<bool> merged = told.ok() ? Merge(told->grants, Effect::kInForce) : told.status();
     if (!merged.ok()) {
       env::Job(parts_.jobs, kKeysJob).Report(merged.status(), options_.compare_micros);
@@ -187,19 +209,21 @@ bool AccessKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
     has_unsynced_ = has_unsynced_ || *merged;
   }
   const std::lock_guard lock(mutex_);
-  reported_[from] = {header.sender_life(), header.removals_digest()};
+  reported_[from] = {header.sender_life(), header.roster_digest()};
   return true;
+}
+
+Task<Status> AccessKeeper::ChangeHere(const std::function<Status(AccessList*)>& change) {
+  auto guard = co_await changing_.Lock();
+  AccessList next = list();
+  KVFS_CO_RETURN_IF_ERROR(change(&next));
+  co_return co_await Take(next.Shared());
 }
 
 Task<Result<std::vector<env::NodeId>>> AccessKeeper::Change(
     const std::function<Status(AccessList*)>& change) {
-  {
-    auto guard = co_await changing_.Lock();
-    AccessList next = list();
-    KVFS_CO_RETURN_IF_ERROR(change(&next));
-    Status taken = co_await Take(next.Shared());
-    KVFS_CO_RETURN_IF_ERROR(taken);
-  }
+  const Status changed = co_await ChangeHere(change);
+  KVFS_CO_RETURN_IF_ERROR(changed);
   std::vector<env::NodeId> others = parts_.others();
   std::erase_if(others, [names = NodeNames()](env::NodeId node) { return !names.contains(node); });
   std::vector<Task<Status>> told;  // all at once
@@ -219,6 +243,7 @@ Task<Result<std::vector<env::NodeId>>> AccessKeeper::Change(
 
 Task<Result<std::vector<env::NodeId>>> AccessKeeper::Add(Grant grant) {
   const int64_t now = parts_.clock->WallNanos() / kNanosPerMilli;
+  grant.added_by = parts_.self;
   auto silent =
       co_await Change([&grant, now](AccessList* list) { return list->Add(grant, now).status(); });
   co_return silent;
@@ -229,6 +254,13 @@ Task<Result<std::vector<env::NodeId>>> AccessKeeper::Remove(AccessKey key, bool 
   auto silent = co_await Change(
       [&](AccessList* list) { return list->Remove(key, now, is_leaving).status(); });
   co_return silent;
+}
+
+Task<Status> AccessKeeper::SetStorage(env::NodeId node, journal::Storage storage) {
+  const std::function<Status(AccessList*)> set = [node, storage](AccessList* list) {
+    return list->SetStorage(node, storage);
+  };
+  co_return co_await ChangeHere(set);
 }
 
 Task<void> AccessKeeper::SetGuests(std::vector<Grant> guests) {

@@ -2,8 +2,8 @@
 // shared part (access_list.h) on its disk, tells all others of a change at once, and compares with
 // one of them now and then, so that who was away learns of it too.
 //
-// The removal of a node's key travels faster: each message carries it until its receiver has it.
-// So no node gets data from one that has heard of a removal without having heard of it first.
+// The roster travels faster: each message carries it until its receiver has it. So no node gets
+// data from one that has heard of a removal or a new member without having heard of it first.
 //
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
@@ -45,14 +45,20 @@ struct AccessOptions {
   int64_t compare_micros = 5'000'000;  // with one other node
 };
 
+// Returns the shared part of the list, as a node has stored it.
+Result<std::vector<Grant>> LoadGrants(replication::LocalStore* store);
+
 class AccessKeeper final : public Rpc::Inspector {
  public:
   struct Parts {
+    env::NodeId self = 0;
     replication::LocalStore* store = nullptr;
     replication::Peers* peers = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
     std::function<std::vector<env::NodeId>()> others{};  // nodes that may be there
+    // Told of each change after the start, before it counts for any message. May be empty.
+    std::function<void(journal::Roster)> roster_changed{};
     env::JobBoard* jobs = nullptr;  // may be null
   };
   // kCorruption: the note in the store.
@@ -62,13 +68,18 @@ class AccessKeeper final : public Rpc::Inspector {
   Task<void> Close();
 
   std::vector<Grant> Allowed() const;  // without guests
-  std::vector<Grant> Leaving() const;  // as in AccessList
+  // These three are as in AccessList.
+  std::vector<Grant> Leaving() const;
+  std::vector<Grant> Suspended() const;
+  journal::Roster roster() const;
   // Has an entry for each node with a key; the name may be empty.
   std::map<env::NodeId, std::string> NodeNames() const;
   // Durable here, in force, and told to the others when it is done: those that did not answer, who
   // learn of it when they do.
   Task<Result<std::vector<env::NodeId>>> Add(Grant grant);
   Task<Result<std::vector<env::NodeId>>> Remove(AccessKey key, bool is_leaving = false);
+  // Durable here and in force when it is done. The next messages tell the others.
+  Task<Status> SetStorage(env::NodeId node, journal::Storage storage);
 
   // Puts these guests in force in place of the earlier ones. They are neither stored nor shared.
   Task<void> SetGuests(std::vector<Grant> guests);
@@ -85,13 +96,15 @@ class AccessKeeper final : public Rpc::Inspector {
 
  private:
   using Clients = std::map<env::NodeId, Grant>;
-  struct Removals {
+  struct RosterKeys {
     uint64_t digest = 0;  // 0: there are none
     Bytes encoded;
+    journal::Roster roster;
   };
 
   AccessKeeper(AccessOptions options, Parts parts);
   Task<Result<std::vector<env::NodeId>>> Change(const std::function<Status(AccessList*)>& change);
+  Task<Status> ChangeHere(const std::function<Status(AccessList*)>& change);
   AccessList list() const;
   // Stores what is new, and returns whether there was any. Nothing that is stored later outlasts it
   // in a power loss, because the store has one log.
@@ -109,14 +122,14 @@ class AccessKeeper final : public Rpc::Inspector {
   const Parts parts_;
   env::StopFlag closing_;
   mutable LogLimiter refusals_;
-  std::atomic<bool> has_unsynced_{false};  // removals that came with a message
+  std::atomic<bool> has_unsynced_{false};  // changes that came with a message
   env::AsyncMutex changing_;  // one change at a time, until it is durable
   std::mutex publishing_;     // held from reading the list until its successor is in force
   mutable std::mutex mutex_;  // guards the four below
   AccessList list_;
   std::shared_ptr<const Clients> clients_;
-  Removals removals_;
-  // By node: its incarnation, and the digest of the removals that this has reported.
+  RosterKeys roster_;
+  // By node: its incarnation, and the digest of the roster that this has reported.
   std::map<env::NodeId, std::pair<uint64_t, uint64_t>> reported_;
   size_t next_ = 0;  // whom to compare with
   env::TaskSet tasks_;

@@ -217,7 +217,7 @@ TEST_F(AccessKeeperTest, RemovalOfANodeComesWithEachMessageUntilItsReceiverHasIt
     header.set_receiver_life(receiver_life);
     keepers_[from]->OnSend(to, &header);
     EXPECT_TRUE(keepers_[to]->OnReceive(from, header));
-    return !header.removals().empty();
+    return !header.roster().empty();
   };
   EXPECT_FALSE(send(1, 2));
   away_ = {1, 2, 3};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <set>
 #include <tuple>
 
 #include "kvcore/base/hash.h"
@@ -16,9 +17,43 @@ constexpr uint64_t kMaxStamp = uint64_t{1} << 62;
 bool IsLater(const Grant& a, const Grant& b) {
   const auto order = [](const Grant& grant) {
     return std::tie(grant.stamp, grant.is_removed, grant.is_read_only, grant.role, grant.node,
-                    grant.name, grant.realm.number, grant.realm.first_of_home, grant.is_leaving);
+                    grant.name, grant.realm.number, grant.realm.first_of_home, grant.is_leaving, grant.added_by, grant.trusted_until);
   };
   return order(a) > order(b);
+}
+
+Grant Joined(const Grant& a, const Grant& b) {
+  Grant joined = IsLater(a, b) ? a : b;
+  std::tie(joined.storage_version, joined.storage) =
+      std::max(std::pair(a.storage_version, a.storage), std::pair(b.storage_version, b.storage));
+  return joined;
+}
+
+// Returns the key that was changed last for each node.
+std::map<env::NodeId, Grant> LatestKeys(const std::map<AccessKey, Grant>& grants) {
+  std::map<env::NodeId, Grant> latest;
+  for (const auto& [key, grant] : grants) {
+    if (grant.node != 0 && grant.stamp > latest[grant.node].stamp) {
+      latest[grant.node] = grant;
+    }
+  }
+  return latest;
+}
+
+// Machines that were apart may each have invited a "laptop".
+void MakeNamesUnique(std::vector<Grant>* grants) {
+  std::multimap<uint64_t, Grant*> by_age;
+  for (Grant& grant : *grants) {
+    if (grant.role == Role::kNode && !grant.name.empty()) {
+      by_age.emplace(grant.stamp, &grant);
+    }
+  }
+  std::set<std::string> names;
+  for (const auto& [stamp, grant] : by_age) {
+    if (!names.insert(grant->name).second && grant->storage != journal::Storage::kUnlisted) {
+      grant->name = UnusedName(grant->name, *grants);
+    }
+  }
 }
 
 Status CheckName(const std::string& name) {
@@ -32,7 +67,7 @@ Status CheckName(const std::string& name) {
 bool IsSound(const Grant& grant) {
   const bool is_node = grant.role == Role::kNode;
   return grant.role >= Role::kNode && grant.role <= Role::kAdmin && grant.node >> 63 == 0 &&
-         is_node == (grant.node != 0) &&
+         is_node == (grant.node != 0) && (is_node || grant.storage == journal::Storage::kUnlisted) &&
          (grant.role == Role::kClient ||
           (!grant.is_read_only && grant.realm == replication::Realm())) &&
          grant.realm.is_everything() == (grant.realm.first_of_home == 0) &&
@@ -51,7 +86,16 @@ bool IsMachineName(std::string_view name) {
          !std::ranges::all_of(name, is_digit);
 }
 
-AccessList::AccessList(const std::vector<Grant>& own) {
+std::string UnusedName(const std::string& wanted, const std::vector<Grant>& taken) {
+  constexpr size_t kMaxNameStem = 58;  // leaves room for a suffix
+  std::string name = wanted;
+  for (int number = 2; std::ranges::count(taken, name, &Grant::name) > 0; ++number) {
+    name = wanted.substr(0, kMaxNameStem) + "-" + std::to_string(number);
+  }
+  return name;
+}
+
+AccessList::AccessList(const std::vector<Grant>& own, env::NodeId self) : self_(self) {
   for (const Grant& grant : own) {
     own_[grant.key] = grant;
   }
@@ -68,8 +112,9 @@ bool AccessList::Merge(const std::vector<Grant>& told) {
   bool is_new = false;
   for (const Grant& grant : told) {
     const auto known = shared_.find(grant.key);
-    if (known == shared_.end() ? shared_.size() < kMaxGrants : IsLater(grant, known->second)) {
-      shared_[grant.key] = grant;
+    const Grant joined = known == shared_.end() ? grant : Joined(grant, known->second);
+    if (known == shared_.end() ? shared_.size() < kMaxGrants : joined != known->second) {
+      shared_[grant.key] = joined;
       is_new = true;
     }
   }
@@ -88,6 +133,15 @@ Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
   KVFS_RETURN_IF_ERROR(CheckName(grant.name));
   grant.is_removed = grant.is_leaving = false;
   grant.stamp = NextStamp(now_millis);
+  grant.trusted_until = 0;
+  if (const auto known = shared_.find(grant.key); known != shared_.end()) {
+    // A machine that is let in again keeps its content. The key may also change its use.
+    const bool is_same = known->second.node == grant.node;
+    grant.storage = is_same ? known->second.storage : journal::Storage::kUnlisted;
+    grant.storage_version = known->second.storage_version + (is_same ? 0 : 1);
+  } else if (grant.storage != journal::Storage::kUnlisted) {
+    grant.storage_version = 1;
+  }
   if (!IsSound(grant)) {
     return Status::InvalidArgument(
         "a key must belong to a node (with its id), a client or an admin; only a client key can be "
@@ -106,29 +160,54 @@ Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
       return Status::AlreadyExists("another key starts with the same 8 digits; generate a new key");
     }
   }
+  KVFS_RETURN_IF_ERROR(Put(grant));
+  return grant;
+}
+
+Status AccessList::Put(const Grant& grant) {
   if (!shared_.contains(grant.key) && shared_.size() >= kMaxGrants) {
     return Status::NoSpace("the cluster has reached its limit of " + std::to_string(kMaxGrants) +
                            " keys, which includes removed keys");
   }
   shared_[grant.key] = grant;
-  return grant;
+  return Status::Ok();
 }
 
 Result<Grant> AccessList::Remove(const AccessKey& key, int64_t now_millis, bool is_leaving) {
-  for (Grant& grant : Allowed()) {
-    if (grant.key == key) {
-      if (!shared_.contains(key) && shared_.size() >= kMaxGrants) {
-        return Status::NoSpace("the cluster has reached its limit of " +
-                               std::to_string(kMaxGrants) + " keys, which includes removed keys");
-      }
-      grant.is_removed = true;
-      grant.is_leaving = is_leaving && grant.role == Role::kNode;
-      grant.stamp = NextStamp(now_millis);
-      shared_[key] = grant;
-      return grant;
+  std::vector<Grant> grants = Suspended();
+  const bool is_trusted = std::ranges::count(grants, key, &Grant::key) == 0;
+  if (is_trusted) {
+    grants = Allowed();
+  }
+  const auto grant = std::ranges::find(grants, key, &Grant::key);
+  if (grant == grants.end()) {
+    return Status::NotFound("no such key is allowed");
+  }
+  grant->is_removed = true;
+  grant->is_leaving = (is_leaving || !is_trusted) && grant->role == Role::kNode;
+  // The machines that a suspended one has added stay suspended.
+  grant->trusted_until = is_trusted ? 0 : grant->stamp;
+  grant->stamp = NextStamp(now_millis);
+  for (const auto& [other_key, other] : shared_) {
+    if (grant->is_leaving && is_trusted && other.added_by == grant->node) {
+      grant->trusted_until = std::max(grant->trusted_until, other.stamp);
     }
   }
-  return Status::NotFound("no such key is allowed");
+  KVFS_RETURN_IF_ERROR(Put(*grant));
+  return *grant;
+}
+
+Status AccessList::SetStorage(env::NodeId node, journal::Storage storage) {
+  const std::vector<Grant> allowed = Allowed();
+  const auto found = std::ranges::find(allowed, node, &Grant::node);
+  if (found == allowed.end()) {
+    return Status::NotFound("node " + std::to_string(node) + " has no key");
+  }
+  Grant grant = shared_.contains(found->key) ? shared_.at(found->key) : *found;
+  grant.stamp = std::max<uint64_t>(grant.stamp, 1);  // a key from a file precedes all changes
+  grant.storage = storage;
+  ++grant.storage_version;
+  return Put(grant);
 }
 
 std::vector<Grant> AccessList::Allowed() const {
@@ -136,12 +215,16 @@ std::vector<Grant> AccessList::Allowed() const {
   for (const auto& [key, grant] : shared_) {
     all[key] = grant;
   }
+  for (const Grant& grant : Suspended()) {
+    all.erase(grant.key);
+  }
   std::vector<Grant> allowed;
   for (const auto& [key, grant] : all) {
     if (!grant.is_removed) {
       allowed.push_back(grant);
     }
   }
+  MakeNamesUnique(&allowed);
   return allowed;
 }
 
@@ -153,29 +236,76 @@ std::vector<Grant> AccessList::Shared() const {
   return grants;
 }
 
-std::vector<Grant> AccessList::RemovedNodes() const {
-  std::vector<Grant> removed = Shared();
-  std::erase_if(removed, [](const Grant& grant) { return !grant.is_removed || grant.node == 0; });
-  return removed;
+std::vector<Grant> AccessList::Suspended() const {
+  std::map<env::NodeId, uint64_t> trusted_until;  // of the nodes that are locked out
+  for (const auto& [node, grant] : LatestKeys(shared_)) {
+    if (grant.is_leaving && node != self_) {
+      trusted_until[node] = grant.trusted_until;
+    }
+  }
+  std::vector<Grant> suspended;
+  for (size_t known = 0; known != trusted_until.size();) {
+    known = trusted_until.size();
+    suspended.clear();
+    for (const auto& [key, grant] : shared_) {
+      const auto adder = trusted_until.find(grant.added_by);
+      const bool is_self = grant.node != 0 && grant.node == self_;
+      if (!grant.is_removed && !is_self && adder != trusted_until.end() && grant.stamp > adder->second) {
+        suspended.push_back(grant);
+        if (grant.node != 0) {
+          trusted_until.emplace(grant.node, grant.stamp);
+        }
+      }
+    }
+  }
+  return suspended;
 }
 
 std::vector<Grant> AccessList::Leaving() const {
-  std::map<env::NodeId, Grant> latest;
-  for (const Grant& grant : RemovedNodes()) {
-    if (grant.stamp > latest[grant.node].stamp) {
-      latest[grant.node] = grant;
-    }
+  std::map<env::NodeId, Grant> leaving = LatestKeys(shared_);
+  std::erase_if(leaving, [](const auto& entry) { return !entry.second.is_leaving; });
+  for (const Grant& grant : Suspended()) {
+    leaving[grant.node] = grant;
   }
+  leaving.erase(0);
   for (const Grant& grant : Allowed()) {
-    latest.erase(grant.node);
+    leaving.erase(grant.node);
   }
-  std::vector<Grant> leaving;
-  for (const auto& [node, grant] : latest) {
-    if (grant.is_leaving) {
-      leaving.push_back(grant);
+  std::vector<Grant> grants;
+  grants.reserve(leaving.size());
+  for (const auto& [node, grant] : leaving) {
+    grants.push_back(grant);
+  }
+  return grants;
+}
+
+std::vector<Grant> AccessList::RosterKeys() const {
+  std::set<env::NodeId> nodes;
+  for (const auto& [key, grant] : shared_) {
+    if (grant.node != 0 && (grant.is_removed || grant.storage_version > 0)) {
+      nodes.insert(grant.node);
     }
   }
-  return leaving;
+  std::vector<Grant> grants = Shared();
+  std::erase_if(grants, [&nodes](const Grant& grant) { return !nodes.contains(grant.node); });
+  return grants;
+}
+
+journal::Roster AccessList::ToRoster() const {
+  journal::Roster roster;
+  for (const Grant& grant : Allowed()) {
+    if (grant.storage != journal::Storage::kUnlisted) {
+      roster.listed[grant.node] = grant.storage;
+    }
+  }
+  for (const Grant& grant : Leaving()) {
+    if (grant.node != self_) {
+      roster.removed[grant.node] = static_cast<int64_t>(grant.stamp);
+    } else if (grant.storage != journal::Storage::kUnlisted) {
+      roster.listed[grant.node] = grant.storage;
+    }
+  }
+  return roster;
 }
 
 uint64_t AccessList::Digest() const {
@@ -200,6 +330,10 @@ Bytes EncodeGrants(uint64_t digest, const std::vector<Grant>& grants) {
     out->set_realm(grant.realm.number);
     out->set_realm_numbers(grant.realm.first_of_home);
     out->set_stamp(grant.stamp);
+    out->set_added_by(grant.added_by);
+    out->set_trusted_until(grant.trusted_until);
+    out->set_storage(static_cast<uint32_t>(grant.storage));
+    out->set_storage_version(grant.storage_version);
   }
   return access.SerializeAsString();
 }
@@ -216,7 +350,8 @@ Result<ToldGrants> DecodeGrants(ByteView bytes) {
   for (const auto& in : access.grants()) {
     Grant grant;
     if (in.key().size() != grant.key.size() || in.role() > static_cast<uint32_t>(Role::kAdmin) ||
-        in.stamp() == 0 || in.stamp() > kMaxStamp) {
+        in.stamp() == 0 || in.stamp() > kMaxStamp || in.storage_version() > kMaxStamp ||
+ in.storage() > static_cast<uint32_t>(journal::Storage::kFull)) {
       return bad;
     }
     std::copy(in.key().begin(), in.key().end(), grant.key.begin());
@@ -228,6 +363,10 @@ Result<ToldGrants> DecodeGrants(ByteView bytes) {
     grant.is_read_only = in.is_read_only();
     grant.realm = {.number = in.realm(), .first_of_home = in.realm_numbers()};
     grant.stamp = in.stamp();
+    grant.added_by = in.added_by();
+    grant.trusted_until = in.trusted_until();
+    grant.storage = static_cast<journal::Storage>(in.storage());
+    grant.storage_version = in.storage_version();
     if (!IsSound(grant)) {
       return bad;
     }

@@ -15,6 +15,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
 #include "kvcore/env/message_bus.h"
+#include "kvcore/journal/sync/roster.h"
 #include "kvcore/model/realm.h"
 
 namespace kvfs::node {
@@ -43,6 +44,13 @@ struct Grant {
   int64_t guest_until_millis = 0;  // since 1970; then a guest can no longer connect
   // Of the change, in milliseconds of some clock or later than all that were known; 0: of a file.
   uint64_t stamp = 0;
+  env::NodeId added_by = 0;
+  // With is_leaving: the latest stamp of the keys that the remover knew this node to have added.
+  // Later ones are *suspended*, since a thief may have added them.
+  uint64_t trusted_until = 0;
+  // Of a kNode. These two merge by themselves, so that a change of them never undoes a removal.
+  journal::Storage storage = journal::Storage::kUnlisted;
+  uint64_t storage_version = 0;
 
   bool operator==(const Grant&) const = default;
 };
@@ -51,13 +59,17 @@ struct Grant {
 // which would mean a node id.
 bool IsMachineName(std::string_view name);
 
+// Returns `wanted`, with a number after it if one of the keys has that name.
+std::string UnusedName(const std::string& wanted, const std::vector<Grant>& taken);
+
 class AccessList {
  public:
   static constexpr size_t kMaxGrants = 4096;  // shared, removed ones included
   static constexpr size_t kMaxNameBytes = 64;
 
   AccessList() = default;
-  explicit AccessList(const std::vector<Grant>& own);
+  // The node `self` never takes itself for locked out, so that it can go on working, and undo removals.
+  explicit AccessList(const std::vector<Grant>& own, env::NodeId self = 0);
 
   // Replaces the guests, which belong to the own part.
   void SetGuests(const std::vector<Grant>& guests);
@@ -66,21 +78,27 @@ class AccessList {
   // Changes of the shared part. kAlreadyExists: the key, or one of this node, is let in already;
   // kInvalidArgument: a name that is none; kNoSpace.
   Result<Grant> Add(Grant grant, int64_t now_millis);
-  // kNotFound: nobody with this key is let in.
+  // kNotFound: nobody with this key is let in or suspended.
   Result<Grant> Remove(const AccessKey& key, int64_t now_millis, bool is_leaving = false);
+  // kNotFound: the node has no key that is let in.
+  Status SetStorage(env::NodeId node, journal::Storage storage);
 
-  // Everybody who is let in, by key.
+  // Everybody who is let in, by key. Of listed machines with one name, the later get a suffix.
   std::vector<Grant> Allowed() const;
   std::vector<Grant> Shared() const;
-  // The removed keys of nodes.
-  std::vector<Grant> RemovedNodes() const;
-  // Of these, one for each removed machine that has not got a key again.
+  std::vector<Grant> Suspended() const;
+  // The last key of each removed or suspended machine that has not got a key again.
   std::vector<Grant> Leaving() const;
+  // The keys of listed and of removed nodes, from which the roster follows.
+  std::vector<Grant> RosterKeys() const;
+  journal::Roster ToRoster() const;
   uint64_t Digest() const;  // of the shared part
 
  private:
   uint64_t NextStamp(int64_t now_millis) const;
+  Status Put(const Grant& grant);
 
+  env::NodeId self_ = 0;
   std::map<AccessKey, Grant> own_;
   std::map<AccessKey, Grant> shared_;
 };

@@ -38,6 +38,62 @@ std::vector<uint8_t> Keys(const AccessList& list) {
 
 using Numbers = std::vector<uint8_t>;
 
+Grant Invited(uint8_t node, env::NodeId inviter, std::string name = {}) {
+  Grant grant = Node(node, node);
+  grant.name = std::move(name);
+  grant.added_by = inviter;
+  grant.storage = journal::Storage::kFilling;
+  return grant;
+}
+
+TEST(AccessListTest, LaterChangeOfStorageDoesNotUndoARemoval) {
+  AccessList owner({Node(1, 1), Node(2, 2)});
+  AccessList thief = owner;
+  ASSERT_TRUE(owner.Remove(Key(2), 1000, /*is_leaving=*/true).ok());
+  ASSERT_TRUE(thief.SetStorage(2, journal::Storage::kThin).ok());
+  EXPECT_TRUE(owner.Merge(thief.Shared()));
+  EXPECT_EQ(Keys(owner), Numbers{1});
+  ASSERT_TRUE(owner.Add(Node(2, 2), 2000).ok());
+  EXPECT_EQ(owner.ToRoster().StorageOf(2), journal::Storage::kThin);
+}
+
+TEST(AccessListTest, RemovalSuspendsWhatTheRemoverDidNotKnowOf) {
+  AccessList thief({Node(1, 1), Node(2, 2)});
+  ASSERT_TRUE(thief.Add(Invited(3, 2), 1000).ok());
+  AccessList owner = thief;
+  ASSERT_TRUE(owner.Remove(Key(2), 5000, /*is_leaving=*/true).ok());
+  Grant client = Client(6);
+  client.added_by = 4;
+  for (const Grant& grant : {Invited(4, 2), Invited(5, 4), client}) {
+    ASSERT_TRUE(thief.Add(grant, /*now_millis=*/1).ok());
+  }
+  owner.Merge(thief.Shared());
+  EXPECT_EQ(Keys(owner), (Numbers{1, 3}));
+  EXPECT_EQ(owner.ToRoster().removed.size(), 3U);
+
+  AccessList suspended({Node(1, 1), Node(2, 2)}, /*self=*/4);
+  suspended.Merge(owner.Shared());
+  EXPECT_EQ(Keys(suspended), (Numbers{1, 3, 4, 5, 6}));
+
+  AccessList confirmed = owner;
+  ASSERT_TRUE(confirmed.Remove(Key(4), 6000, /*is_leaving=*/true).ok());
+  EXPECT_EQ(Keys(confirmed), (Numbers{1, 3}));
+  ASSERT_TRUE(owner.Add(Invited(4, 1), 6000).ok());
+  EXPECT_EQ(Keys(owner), (Numbers{1, 3, 4, 5, 6}));
+}
+
+TEST(AccessListTest, LaterOfTwoNamesakesGetsASuffix) {
+  AccessList one({Node(1, 1), Node(2, 2)});
+  AccessList other = one;
+  ASSERT_TRUE(one.Add(Invited(3, 1, "laptop"), 2000).ok());
+  ASSERT_TRUE(other.Add(Invited(4, 2, "laptop"), 1000).ok());
+  one.Merge(other.Shared());
+  other.Merge(one.Shared());
+  EXPECT_EQ(one.Allowed(), other.Allowed());
+  EXPECT_EQ(one.Allowed()[2].name, "laptop-2");
+  EXPECT_EQ(one.Allowed()[3].name, "laptop");
+}
+
 TEST(AccessListTest, TheFileCountsWhereTheClusterSaysNothing) {
   AccessList list({Node(1, 1), Client(2)});
   EXPECT_EQ(Keys(list), (Numbers{1, 2}));

@@ -29,7 +29,7 @@ Task<void> Eraser::Close() {
 
 bool Eraser::IsForeign(uint32_t partition, uint64_t version) const {
   const auto view = parts_.placement->view();
-  return view->next() == nullptr && view->stage().version() == version &&
+  return view->next() == nullptr && view->stage().version() == version && !parts_.keeps_all() &&
          !MayHoldChunks(*view, options_.self, partition);
 }
 
@@ -54,7 +54,7 @@ Task<void> Eraser::Run() {
     }
     std::vector<uint32_t> foreign;
     for (uint32_t partition = 0; partition < view->current().partition_count(); ++partition) {
-      if (!MayHoldChunks(*view, options_.self, partition)) {
+      if (!MayHoldChunks(*view, options_.self, partition) && !parts_.keeps_all()) {
         foreign.push_back(partition);
       }
     }

@@ -36,6 +36,7 @@ class Eraser {
     replication::LocalStore* store = nullptr;
     env::Scheduler* scheduler = nullptr;
     std::function<bool()> may_start;  // asked before each pass
+    std::function<bool()> keeps_all;  // whatever the layout says
   };
   Eraser(const EraserOptions& options, const Parts& parts)
       : options_(options), parts_(parts), tasks_(parts.scheduler) {}

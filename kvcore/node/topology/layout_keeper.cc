@@ -234,7 +234,7 @@ Task<Status> LayoutKeeper::LearnFrom(env::NodeId node) {
   const bool is_member =
       own->current().FindMember(self_) != nullptr || own->newest().FindMember(self_) != nullptr;
   if (ring::GenerationOf(newest) > ring::GenerationOf(own->newest()) && is_member &&
-      newest.FindMember(self_) == nullptr) {
+      newest.FindMember(self_) == nullptr && !(parts_.is_listed && parts_.is_listed())) {
     is_expelled_ = true;
     co_return Status::InvalidArgument("this node was declared lost");
   }

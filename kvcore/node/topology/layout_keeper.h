@@ -35,6 +35,8 @@ class LayoutKeeper {
     // Awaited before a node passes a forced layout, with the view that it is about to take.
     std::function<Task<Status>(ring::RingView)> before_force{};
     std::function<void()> after_force{};
+    // Whether the node stays a member when a forced layout leaves it out.
+    std::function<bool()> is_listed{};
     env::JobBoard* jobs = nullptr;  // may be null
   };
   LayoutKeeper(const ring::LayoutAgreement::Options& options, env::NodeId self,

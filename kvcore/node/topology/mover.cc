@@ -180,7 +180,7 @@ Task<Status> Mover::AskOthers(std::shared_ptr<const ring::RingView> view) {
     moved[options_.self] = moved_;
   }
   // Who is believed to be there and does not answer is waited for.
-  const auto still = ring::StillMoving(*view, moved, parts_.is_alive);
+  const auto still = ring::StillMoving(*view, moved, parts_.is_alive, parts_.roster().listed.empty());
   if (still.empty() && !closing_) {
     co_return co_await parts_.complete(view->stage().id);
   }
@@ -192,7 +192,7 @@ Task<Status> Mover::Move(uint32_t partition) {
   Status moved = co_await MoveKeys(partition, electorate);
   const auto view = parts_.placement->view();
   if (moved.ok() && view->MovesChunks(partition) &&
-      view->newest().KeepsChunks(options_.self, partition)) {
+      view->newest().KeepsChunks(options_.self, partition) && !LeavesChunksToJournal(partition)) {
     moved = co_await MoveChunks(partition);
   }
   KVFS_CO_RETURN_IF_ERROR(moved);
@@ -304,6 +304,11 @@ Task<Result<Mover::Listed>> Mover::Recover(uint32_t partition, Bytes pk) {
     last = Status::Unavailable(reply.ok() ? reply->message() : reply.status().message());
   }
   co_return last;
+}
+
+bool Mover::LeavesChunksToJournal(uint32_t partition) const {
+  const replication::Electorate old(parts_.placement->ChunkElectorateOf(partition).sets.front());
+  return parts_.roster().listed.contains(options_.self) && !old.HasMajority(parts_.is_alive);
 }
 
 replication::Hears Mover::WhomToHear(uint32_t partition) {

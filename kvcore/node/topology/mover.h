@@ -20,6 +20,7 @@
 #include "kvcore/env/job_board.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
+#include "kvcore/journal/sync/roster.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/replication/chunks/chunk_copy.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
@@ -56,6 +57,8 @@ class Mover {
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
     std::function<bool(env::NodeId)> is_alive{};
+    // Its listed members get their chunks through the journal in any case.
+    std::function<journal::Roster()> roster{};
     // The transition to this layout is over; another node goes by newer layouts.
     std::function<Task<Status>(ring::LayoutId)> complete{};
     std::function<void(env::NodeId)> newer{};
@@ -86,6 +89,8 @@ class Mover {
   Task<Status> MoveKey(uint32_t partition, const replication::Electorate* electorate, Bytes pk,
                        const Listed* listed);
   Task<Status> MoveChunks(uint32_t partition);
+  // Whether the journal has to bring the chunks, because too few of their old replicas are on.
+  bool LeavesChunksToJournal(uint32_t partition) const;
   replication::Hears WhomToHear(uint32_t partition);
   // Has a primary decide the state of a key that no majority has listed.
   Task<Result<Listed>> Recover(uint32_t partition, Bytes pk);

@@ -30,7 +30,7 @@ TEST_F(LocalFirst, ContentThatNeverLeftIsFreedAtOnce) {
     Sleep(3 * kSecond);
   }
   EXPECT_EQ(CopiesOf('a') + CopiesOf('c'), 0U);
-  EXPECT_EQ(CopiesOf('s'), 3U) << "the others know it";
+  EXPECT_EQ(CopiesOf('s'), 2U) << "the others keep theirs until they hear of it";
   Heal();
   EXPECT_EQ(Read(kC, "f"), Chunks("b"));
   EXPECT_EQ(CountKeys(kC, journal::Table::kMissing), 0U);

@@ -3,6 +3,7 @@
 #include "fs/meta/model/keys.h"
 #include "fs/vfs/gc/reference_sweeper.h"
 #include "tests/sim/local_first/machines_test_support.h"
+#include "tests/sim/thin_members.h"
 
 namespace kvfs::sim {
 namespace {
@@ -11,9 +12,7 @@ namespace {
 class NeverTogether : public Household {
  protected:
   NeverTogether() {
-    for (size_t i = 0; i < kDocuments; ++i) {
-      Write(kA, "doc" + std::to_string(i), RandomBytes(kDocumentBytes));
-    }
+    WriteDocuments();
     Sleep(30 * kSecond);
     SwitchOff(kB);
     SwitchOff(kC);
@@ -29,36 +28,6 @@ class NeverTogether : public Household {
     Sleep(kHour / 12);
     SwitchOff(machine);
   }
-
-  // Edits a document, replaces another, and builds and cleans.
-  void Work(size_t machine, size_t day) {
-    ASSERT_EQ(Try(machine, &SimFiles::WriteAt, "doc" + std::to_string(day % kDocuments),
-                  uint64_t{1000}, RandomBytes(50'000)),
-              0);
-    Write(machine, "notes.tmp", RandomBytes(2000));
-    ASSERT_EQ(Try(machine, &SimFiles::Rename, std::string("notes.tmp"), std::string("notes")), 0);
-    MakeDirectory(machine, "build");
-    for (const char* const name : {"a.o", "b.o", "c.o"}) {
-      Write(machine, std::string("build/") + name, RandomBytes(3000));
-    }
-    Write(machine, "build/program", RandomBytes(kDocumentBytes));
-    Sleep(kSecond);
-    for (const std::string& name : Names(machine, "build")) {
-      Remove(machine, "build/" + name);
-    }
-    ASSERT_EQ(Try(machine, &SimFiles::RemoveDirectory, std::string("build")), 0);
-  }
-
-  uint64_t StoredBytes(size_t machine) {
-    uint64_t bytes = 0;
-    for (auto keys = nodes_.node(machine)->store()->Scan({}, {}); keys->Valid(); keys->Next()) {
-      bytes += keys->key().size() + keys->value().size();
-    }
-    return bytes;
-  }
-
-  static constexpr size_t kDocuments = 16;
-  static constexpr size_t kDocumentBytes = 300'000;
 };
 
 TEST_F(NeverTogether, DeletedFilesGoOnceEachHasVisited) {
@@ -97,6 +66,15 @@ TEST_F(NeverTogether, StatusSaysWhatAbsentMachinesHoldBack) {
   Sleep(10 * kSecond);
   EXPECT_LT(JournalOf(kA).Summarize().peers.at(0).held_bytes, kChunkBytes);
   Write(kA, "doc0", "shorter");
+  Sleep(60 * kSecond);
+  EXPECT_LT(JournalOf(kA).Summarize().peers.at(0).held_bytes, kChunkBytes);
+  Boot(kB);
+  Boot(kC);
+  Sleep(30 * kSecond);
+  MakeLastMembersThin(&nodes_, 1);  // it may need the only copy
+  SwitchOff(kB);
+  SwitchOff(kC);
+  Write(kA, "doc1", "shorter");
   Sleep(60 * kSecond);
   EXPECT_GE(JournalOf(kA).Summarize().peers.at(0).held_bytes, kDocumentBytes);
 }

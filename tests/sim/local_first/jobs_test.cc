@@ -40,12 +40,13 @@ TEST_F(StuckJobs, PeerThatAnswersButReceivesNothingIsReportedToTheWriter) {
   EXPECT_THAT(BoardOf(kA).StuckOn(kC + 1), IsEmpty());
 }
 
-TEST_F(StuckJobs, SpaceThatCannotBeFreedOfflineIsReported) {
+TEST_F(StuckJobs, FreeingSpaceIsNotBlockedOffline) {
   Write(kA, "file", Chunks("ab"));
   Isolate(kA);
   Write(kA, "file", Chunks("cd"));
   Sleep(30 * kSecond);
-  EXPECT_THAT(BoardOf(kA).ListStuck(), HasBlocked(journal::kDropJob));
+  EXPECT_THAT(BoardOf(kA).ListStuck(), ::testing::Not(HasBlocked(journal::kDropJob)));
+  EXPECT_FALSE(mounts_[kA].client->local_replica()->HasChunk(Sha256(Chunks("a"))));
   Heal();
   ExpectNoneStuck();
 }

@@ -45,18 +45,28 @@ class LocalFirst : public ::testing::Test {
   // Which mounts are started.
   enum class Mounts : uint8_t { kAll, kHousehold, kNone };
 
-  explicit LocalFirst(AdjustNode adjust = {}, Mounts started = Mounts::kAll)
-      : nodes_(11, 3, /*shuffle=*/true, /*gossip=*/started == Mounts::kHousehold, /*members=*/3, 1,
-               WithRules(std::move(adjust))) {
-    const NodeWorkloadParts parts{.cluster = &nodes_, .local_first_mounts = 3};
-    for (size_t number = 0; number <= kQuorum; ++number) {
+  struct Shape {
+    uint64_t seed;
+    size_t machines;
+    size_t voters;  // the first ones; the others are not mounted
+  };
+  static constexpr Shape kThreeMachines{.seed = 11, .machines = 3, .voters = 3};
+
+  explicit LocalFirst(AdjustNode adjust = {}, Mounts started = Mounts::kAll,
+                      Shape shape = kThreeMachines)
+      : nodes_(shape.seed, shape.machines, /*shuffle=*/true,
+               /*gossip=*/started == Mounts::kHousehold, shape.voters, 1,
+               WithRules(std::move(adjust)), SimNodes::kPartitionBits,
+               std::max<uint32_t>(3, shape.voters)) {
+    const NodeWorkloadParts parts{.cluster = &nodes_, .local_first_mounts = shape.machines};
+    for (size_t number = 0; number <= shape.machines; ++number) {
       mounts_.emplace_back(parts, number);
     }
-    for (size_t number = 0; number <= kQuorum; ++number) {
+    for (size_t number = 0; number <= shape.machines; ++number) {
       if (started == Mounts::kHousehold) {
         mounts_[number].sweep_micros = 7 * kDay;
       }
-      if (started == Mounts::kAll || (started == Mounts::kHousehold && number != kQuorum)) {
+      if (started == Mounts::kAll || (started == Mounts::kHousehold && number < shape.voters)) {
         Mount(number);
       }
     }
@@ -70,9 +80,12 @@ class LocalFirst : public ::testing::Test {
   }
 
   void Mount(size_t machine) { ASSERT_TRUE(nodes_.Run(mounts_[machine].Ready())); }
-  void Boot(size_t machine) {
+  void StartNode(size_t machine) {
     nodes_.Start(machine);
     ASSERT_TRUE(Within(kSecond, [&] { return nodes_.node(machine) != nullptr; }));
+  }
+  void Boot(size_t machine) {
+    StartNode(machine);
     Mount(machine);
   }
 
@@ -200,7 +213,8 @@ class LocalFirst : public ::testing::Test {
 // As `kvfs invite` and `kvfs join` set them up: with gossip and weekly sweeps, and no quorum mount.
 class Household : public LocalFirst {
  protected:
-  explicit Household(AdjustNode adjust = {}) : LocalFirst(std::move(adjust), Mounts::kHousehold) {}
+  explicit Household(AdjustNode adjust = {}, Shape shape = kThreeMachines)
+      : LocalFirst(std::move(adjust), Mounts::kHousehold, shape) {}
 
   void SwitchOff(size_t machine) {
     nodes_.Run(mounts_[machine].Stop());
@@ -229,6 +243,43 @@ class Household : public LocalFirst {
     work();
     return bus().sent_bytes() - before;
   }
+
+  // ---- A daily routine ----
+
+  void WriteDocuments() {
+    for (size_t i = 0; i < kDocuments; ++i) {
+      Write(kA, "doc" + std::to_string(i), RandomBytes(kDocumentBytes));
+    }
+  }
+  // Edits a document, replaces another, and builds and cleans.
+  void Work(size_t machine, size_t day) {
+    ASSERT_EQ(Try(machine, &SimFiles::WriteAt, "doc" + std::to_string(day % kDocuments),
+                  uint64_t{1000}, RandomBytes(50'000)),
+              0);
+    Write(machine, "notes.tmp", RandomBytes(2000));
+    ASSERT_EQ(Try(machine, &SimFiles::Rename, std::string("notes.tmp"), std::string("notes")), 0);
+    MakeDirectory(machine, "build");
+    for (const char* const name : {"a.o", "b.o", "c.o"}) {
+      Write(machine, std::string("build/") + name, RandomBytes(3000));
+    }
+    Write(machine, "build/program", RandomBytes(kDocumentBytes));
+    Sleep(kSecond);
+    for (const std::string& name : Names(machine, "build")) {
+      Remove(machine, "build/" + name);
+    }
+    ASSERT_EQ(Try(machine, &SimFiles::RemoveDirectory, std::string("build")), 0);
+  }
+
+  uint64_t StoredBytes(size_t machine) {
+    uint64_t bytes = 0;
+    for (auto keys = nodes_.node(machine)->store()->Scan({}, {}); keys->Valid(); keys->Next()) {
+      bytes += keys->key().size() + keys->value().size();
+    }
+    return bytes;
+  }
+
+  static constexpr size_t kDocuments = 16;
+  static constexpr size_t kDocumentBytes = 300'000;
 };
 
 }  // namespace kvfs::sim

@@ -60,6 +60,16 @@ class Thin : public Household {
   }
 };
 
+TEST_F(Thin, ServerThatIsAloneFreesOnlyWhatNeverLeft) {
+  Publish(kA, "f", "s");
+  GoOffline(kA);
+  for (const char* const letters : {"a", "b"}) {
+    Publish(kA, "f", letters);
+  }
+  EXPECT_FALSE(Has(kA, 'a'));
+  EXPECT_TRUE(Has(kA, 's')) << "a laptop may have renamed it";
+}
+
 TEST_F(Thin, FirstByteTakesOneRoundTripAndOfflineFailsAtOnce) {
   EXPECT_LT(TrafficOf([&] { Publish(kA, "file", "abcdefghijkl"); }), kChunkBytes);
   EXPECT_EQ(CopiesOf('a'), 1U);

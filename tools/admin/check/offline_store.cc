@@ -15,7 +15,9 @@
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/tree_store.h"
 #include "kvcore/model/cluster_items.h"
+#include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/node.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/replication/merge/branch_view.h"
@@ -205,8 +207,7 @@ OfflineStore::OfflineStore(node::OpenedStore opened, node::Identity identity, en
     : opened_(std::move(opened)), identity_(std::move(identity)), store_(opened_.db.get()) {
   client::StoreInfo info = identity_.ToStoreInfo();
   // A node that has joined takes the hash of names from the cluster, not from its identity.
-  const auto item =
-      replication::StoreItems(&store_).Get({replication::kClusterPk, replication::kInfoCk});
+  const auto item = replication::ClusterSettings(&store_).Get();
   replication::pb::ClusterInfo cluster;
   if (item.ok() && item->has_value() && cluster.ParseFromString((*item)->value())) {
     info.name_hash_key = {cluster.name_hash_k0(), cluster.name_hash_k1()};
@@ -220,7 +221,14 @@ OfflineStore::OfflineStore(node::OpenedStore opened, node::Identity identity, en
   }
 }
 
-bool OfflineStore::KeepsAll(bool (ring::Layout::*keeps)(ring::NodeId, uint32_t) const) const {
+bool OfflineStore::KeepsAll(bool (ring::Layout::*keeps)(ring::NodeId, uint32_t) const) {
+  const auto grants = node::LoadGrants(&store_);  // the check of the store reports damage
+  node::AccessList keys({}, identity_.node_id);
+  keys.Merge(grants.ok() ? *grants : std::vector<node::Grant>());
+  if (const journal::Storage storage = keys.ToRoster().StorageOf(identity_.node_id);
+      storage != journal::Storage::kUnlisted) {
+    return keeps == &ring::Layout::Keeps || storage == journal::Storage::kFull;
+  }
   if (!opened_.layouts.has_value()) {
     return !identity_.in_cluster;
   }

@@ -28,8 +28,8 @@ class OfflineStore {
   const node::Identity& identity() const { return identity_; }
 
   // Whether this machine is a replica of all names and attributes, and of all content.
-  bool KeepsAllKeys() const { return KeepsAll(&ring::Layout::Keeps); }
-  bool KeepsAllChunks() const { return KeepsAll(&ring::Layout::KeepsChunks); }
+  bool KeepsAllKeys() { return KeepsAll(&ring::Layout::Keeps); }
+  bool KeepsAllChunks() { return KeepsAll(&ring::Layout::KeepsChunks); }
 
   // Adds the partition keys that have items. Goes on past damage, and returns the first that it
   // met.
@@ -38,7 +38,7 @@ class OfflineStore {
  private:
   OfflineStore(node::OpenedStore opened, node::Identity identity, env::Env env);
 
-  bool KeepsAll(bool (ring::Layout::*keeps)(ring::NodeId, uint32_t) const) const;
+  bool KeepsAll(bool (ring::Layout::*keeps)(ring::NodeId, uint32_t) const);
 
   const node::OpenedStore opened_;
   const node::Identity identity_;

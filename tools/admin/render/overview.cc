@@ -85,6 +85,9 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
     machine.state = status.journal().mode() == "catching-up"
                         ? "this machine; still copying, so it needs the others"
                         : "this machine";
+    if (status.journal().filling() == admin::JournalStatus::AWAITS_ABSENT) {
+      machine.state = "this machine; the rest of the content is on machines that are off";
+    }
     if (status.journal().has_converted_percent()) {
       machine.state = "this machine; " + ConversionText(status.journal());
     }
@@ -159,8 +162,8 @@ void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
 bool NeedsUser(const admin::Warning& warning, bool is_local_first) {
   static const std::set<std::string> kPassing{"no-majority", "node-down", "silent", "rebuilding",
                                               "unmerged"};
-  static const std::set<std::string> kNotes{"upgrade", "upgrading", "not-told", "removing",
-                                            "refused"};
+  static const std::set<std::string> kNotes{"upgrade",  "upgrading", "not-told",
+                                            "removing", "suspended", "refused"};
   return warning.is_note() ? kNotes.contains(warning.kind())
                            : !is_local_first || !kPassing.contains(warning.kind());
 }
@@ -188,7 +191,7 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
     overview.has_more_conflicts = filesystem.unresolved_conflicts_is_more();
   }
   for (const admin::NodeStatus& node : status.nodes()) {
-    if (node.in_layout() || node.node_id() == status.jobs_node()) {
+    if (node.in_layout() || node.is_listed() || node.node_id() == status.jobs_node()) {
       AddMachine(status, node, now_millis, &overview);
     }
   }

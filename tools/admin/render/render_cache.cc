@@ -8,7 +8,7 @@ namespace kvfs::tools {
 
 std::string FullCopiesText(const admin::CacheStatus& cache) {
   return Plural(cache.full_copies(), "full copy", "full copies") +
-         (cache.full_copies() == 1 ? "; keep a backup, or join another machine without --cache"
+         (cache.full_copies() <= 1 ? "; keep a backup, or join another machine without --cache"
                                    : "");
 }
 

@@ -157,6 +157,7 @@ json NodeJson(const admin::NodeStatus& node) {
       {"partitions", node.partitions()},
       {"primaries", node.primaries()},
       {"in_layout", node.in_layout()},
+      {"is_member", node.is_listed() || (node.in_layout() && !node.is_removed())},
       {"incarnation", node.incarnation()},
       {"confirmers", std::vector<uint64_t>(node.confirmers().begin(), node.confirmers().end())},
       {"version", node.version()},

@@ -13,9 +13,9 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
     return std::ranges::find(commands, word) != commands.end();
   };
-  if (is_one_of({"cache",  "clone",    "disable",  "enable", "evict",  "history", "import",
-                 "invite", "local",    "machines", "mount",  "pause",  "pin",     "resume",
-                 "rewind", "snapshot", "sync",     "tokens", "umount", "unpin"})) {
+  if (is_one_of({"cache",  "clone",  "disable",  "enable",  "evict",  "history", "import",
+                 "invite", "local",  "machines", "missing", "mount",  "pause",   "pin",
+                 "resume", "rewind", "snapshot", "sync",    "tokens", "umount",  "unpin"})) {
     return "kvfs";
   }
   if (is_one_of(

@@ -32,12 +32,18 @@ struct ClusterState {
       return line.node_id() == node && line.answers();
     });
   }
-  // Whether the layout can lose that member now.
+  // Whether the layout is likely to lose that member now.
   bool CanVoteOut(uint64_t node) const {
-    const auto votes = std::ranges::count_if(layout.members(), [&](const ring::Member& member) {
-      return member.node != node && Answers(member.node);
-    });
-    return static_cast<size_t>(votes) > layout.members().size() / 2;
+    size_t votes = 0;
+    size_t survivors = 0;
+    for (const ring::Member& member : layout.members()) {
+      if (member.node != node &&
+          std::ranges::count(keys.removed(), member.node, &admin::Key::node_id) == 0) {
+        ++survivors;
+        votes += Answers(member.node) ? 1 : 0;
+      }
+    }
+    return votes > layout.members().size() / 2 || (keys.has_roster() && votes == survivors);
   }
   std::string LabelOf(uint64_t node) const {
     const auto key = std::ranges::find(keys.keys(), node, &admin::Key::node_id);
@@ -65,8 +71,8 @@ Result<ClusterState> AskForCluster(Asker* asker) {
 std::map<uint64_t, Removal> Candidates(const ClusterState& cluster, bool undo) {
   std::map<uint64_t, Removal> all;
   for (const admin::Key& key : cluster.keys.removed()) {
-    if (undo || cluster.layout.FindMember(key.node_id()) != nullptr) {
-      all[key.node_id()] = {.node = key.node_id(), .key = key, .is_removed = true};
+    if (undo || key.is_suspended() || cluster.layout.FindMember(key.node_id()) != nullptr) {
+      all[key.node_id()] = {.node = key.node_id(), .key = key, .is_removed = !key.is_suspended()};
     }
   }
   if (undo) {
@@ -121,7 +127,8 @@ Status CheckMayRemove(Asker* asker, const ClusterState& cluster, const Removal& 
                         "command on another machine" +
                         (lost.key.has_value() ? ". To lock it out at once, add --force" : ""));
   }
-  if (cluster.layout.FindMember(lost.node) == nullptr) {
+  if (cluster.layout.FindMember(lost.node) == nullptr ||
+      (cluster.keys.has_roster() && lost.key.has_value())) {
     return Status::Ok();
   }
   // The removals that wait count too, or the last of them could never be carried out.
@@ -138,13 +145,15 @@ Status CheckMayRemove(Asker* asker, const ClusterState& cluster, const Removal& 
 
 // Returns the machines that have not heard of the change.
 Result<std::vector<uint64_t>> ChangeKey(Asker* asker, admin::KeysRequest::Action action,
-                                        const admin::Key& key) {
+                                        const admin::Key& key, bool force = false) {
   ops::AdminRequest request;
   request.mutable_keys()->set_action(action);
   request.mutable_keys()->set_is_leaving(true);
+  request.mutable_keys()->set_force(force);
   *request.mutable_keys()->mutable_key() = key;
-  KVFS_ASSIGN_OR_RETURN(const auto response, asker->Ask(request));
-  std::vector<uint64_t> silent(response.keys().silent().begin(), response.keys().silent().end());
+  const auto response = asker->Ask(request);
+  KVFS_RETURN_IF_ERROR(response.status().Annotate(NodeLabel(key.node_id(), key.name())));
+  std::vector<uint64_t> silent(response->keys().silent().begin(), response->keys().silent().end());
   std::erase(silent, key.node_id());
   return silent;
 }
@@ -188,7 +197,14 @@ Result<int> Undo(Asker* asker, const ClusterState& cluster, const Removal& machi
     return kExitOk;
   }
   PrintLine(machine.label() + " is let in again, and sends its changes when it connects");
-  if (!is_member) {
+  KVFS_ASSIGN_OR_RETURN(const ClusterState now, AskForCluster(asker));
+  for (const admin::Key& key : cluster.keys.removed()) {
+    if (key.node_id() != machine.node &&
+        std::ranges::count(now.keys.keys(), key.node_id(), &admin::Key::node_id) > 0) {
+      PrintLine("So is " + now.LabelOf(key.node_id()) + ", which it has invited.");
+    }
+  }
+  if (!is_member && !machine.key->is_listed()) {
     PrintLine("When it is connected, make it a member again with `kvfs-admin join " +
               std::to_string(machine.node) + "`.");
   }
@@ -203,8 +219,13 @@ void PrintRemoval(const ClusterState& cluster, const Removal& lost,
     PrintLine(cluster.LabelOf(node) +
               " has not heard of this yet, and trusts it until it reaches a machine that has");
   }
+  for (const admin::Key& key : cluster.keys.keys()) {
+    if (key.added_by() == lost.node && key.node_id() != 0 && key.node_id() != lost.node) {
+      PrintLine("It has invited " + cluster.LabelOf(key.node_id()) + ", which stays.");
+    }
+  }
   if (waits) {
-    PrintLine("It counts towards majorities until more than half of the machines are on together.");
+    PrintLine("It counts towards majorities until enough of the other machines are on together.");
   }
   PrintLine("It still has every file and all history that it has received, so change any");
   PrintLine("passwords and keys among them.");
@@ -223,13 +244,14 @@ Result<int> RemoveCommand(const AdminFlags& flags, const RemoveFlags& remove) {
   const bool is_member = cluster.layout.FindMember(lost.node) != nullptr;
   // Otherwise the layout goes first, because its refusal must leave the key in place.
   const bool may_wait = is_member && lost.key.has_value() && cluster.keys.removes_later() &&
-                        cluster.layout.members().size() > 2;
+                        (cluster.keys.has_roster() || cluster.layout.members().size() > 2);
   if (is_member && !may_wait) {
     KVFS_RETURN_IF_ERROR(RemoveFromLayout(asker.get(), cluster.layout, lost.node));
   }
   std::vector<uint64_t> silent;
   if (lost.key.has_value() && !lost.is_removed) {
-    KVFS_ASSIGN_OR_RETURN(silent, ChangeKey(asker.get(), admin::KeysRequest::REMOVE, *lost.key));
+    KVFS_ASSIGN_OR_RETURN(
+        silent, ChangeKey(asker.get(), admin::KeysRequest::REMOVE, *lost.key, remove.force));
   }
   const bool waits =
       may_wait && !(cluster.CanVoteOut(lost.node) && AwaitLeave(asker.get(), lost.node));

@@ -75,6 +75,34 @@ Result<int> CacheCommand(const CacheFlags& flags) {
   return kExitOk;
 }
 
+Result<int> MissingCommand(const CacheFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const std::string data, LocateStore(flags.mountpoint));
+  KVFS_ASSIGN_OR_RETURN(const bool is_local_first, IsLocalFirst(data));
+  if (!is_local_first) {
+    return Status::InvalidArgument("the filesystem of " + data +
+                                   " is not local-first; `kvfs-admin fsck` checks its content");
+  }
+  KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus status, AskCache(data, CacheRequest::MISSING));
+  if (flags.json) {
+    PrintJson(
+        {{"paths", std::vector<std::string>(status.missing().begin(), status.missing().end())},
+         {"has_more", status.has_more_missing()}});
+  } else {
+    for (const std::string& path : status.missing()) {
+      PrintLine(Printable(path.starts_with('/') ? path.substr(1) : path));
+    }
+    if (status.has_more_missing()) {
+      PrintError("kvfs missing", "there are more; restore or delete these, and ask again");
+    }
+    if (status.is_thin()) {
+      PrintError(
+          "kvfs missing",
+          "a thin machine knows only the files that it has failed to read; run this on a full one");
+    }
+  }
+  return status.missing().empty() ? kExitOk : kExitProblems;
+}
+
 Result<int> CachePathsCommand(CacheRequest::Action action, const CacheFlags& flags) {
   CacheRequest request;
   std::string data;

@@ -19,6 +19,8 @@ struct CacheFlags {
 };
 
 Result<int> CacheCommand(const CacheFlags& flags);
+// `kvfs missing`.
+Result<int> MissingCommand(const CacheFlags& flags);
 // `action` is PIN, UNPIN or EVICT.
 Result<int> CachePathsCommand(admin::CacheRequest::Action action, const CacheFlags& flags);
 
