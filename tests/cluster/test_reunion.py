@@ -35,8 +35,12 @@ class BrokenMerge(test_partition.Sides):
 
         self.network.limit_rate(1, "100kbit")  # so that the next cut falls into the merge
         self.network.heal()
-        wait_for("some merged directories",
-                 lambda: sum("old" not in os.listdir(path(self.right, n)) for n in numbers) >= 10, 120)
+
+        def has_merged_some():
+            time.sleep(3)  # node 1 answers each listing too, which takes the link from the merge
+            return sum("old" not in os.listdir(path(self.right, n)) for n in numbers[::5]) >= 2
+
+        wait_for("some merged directories", has_merged_some, 120)
         self.network.partition([1], [2, 3])
         self.network.limit_rate(1, "1gbit")
         shown = [(number, name) for number in numbers for name in os.listdir(path(self.right, number))]
