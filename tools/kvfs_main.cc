@@ -243,10 +243,12 @@ Exit codes: 0 success, 1 failure; with --diff, also 1 if the file differs.)";
 constexpr char kRewindFooter[] = R"(Examples:
   kvfs rewind ~/kvfs/project --at '10 minutes ago' --dry-run
   kvfs rewind ~/kvfs/project --at '2026-03-01 14:00' --to ~/kvfs/old
+  kvfs rewind ~/kvfs/project --at 2h --as laptop --to ~/kvfs/theirs
 
-The command restores what was deleted or changed since that time, and removes
-what was created. All of that enters history, so it can be undone. After
-Ctrl-C, a second run continues.
+The command brings back the tree that this machine showed at that time: it
+restores what was deleted or changed since, and removes what was created. It
+prints the line that undoes it. It refuses to replace a database that is in
+use. After Ctrl-C, a second run continues.
 
 Exit codes: 0 success, 1 failure, 2 some files were not restored.)";
 
@@ -478,6 +480,12 @@ CLI::App* AddRewindCommand(CLI::App* app, HistoryFlags* flags) {
           "Leave PATH alone, and put the file, or what was in the directory, into this directory "
           "on the same mount")
       ->type_name("DIR");
+  command
+      ->add_option("--as", flags->machine,
+                   "Restore what another machine showed. That machine must be on")
+      ->type_name("MACHINE");
+  command->add_flag("--before-merge", flags->before_merge,
+                    "Go on from TIME to just before another machine's changes arrived");
   command->add_flag("--dry-run,-n", flags->dry_run, "Only show what would be done");
   command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
   return command->footer(kRewindFooter);

@@ -274,7 +274,7 @@ void OnWrite(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_
 
 Task<void> Flush(Request request, FuseServer* server, Ino ino, uint64_t handle,
                  uint64_t lock_owner) {
-  Errno error = co_await server->vfs().Flush(ino, handle);
+  Errno error = co_await server->vfs().Flush(ino, handle, request.who().pid);
   if (server->options().is_shared) {  // whoever closes a file has no fcntl locks on it any more
     co_await server->vfs().DropLocks(ino, lock_owner);
   }

@@ -109,6 +109,12 @@ class ClusterClient final : public Client {
   bool derives_tree() const override {
     return !options_.is_beside_journal && parts_.peers->derives_tree();
   }
+  bool has_tree_history() const override {
+    return parts_.peers->derives_tree() && feature_level() >= replication::kMomentsLevel;
+  }
+  Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) override {
+    return tree_.AskHistory(node, std::move(request));
+  }
   TreeClient* tree() { return &tree_; }
   Task<CommitResult> Submit(Commit commit) override;
   Task<Result<std::optional<Item>>> Get(ItemKey key) override;

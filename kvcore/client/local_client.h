@@ -64,6 +64,10 @@ class LocalClient final : public Client {
   uint32_t ReplicasOf(ByteView /*pk*/) const override { return 1; }
   void SetChangeListener(ChangeListener /*listener*/) override {}
   void KeepWatching(Bytes /*pk*/) override {}
+  bool has_tree_history() const override { return parts_.primary->history() != nullptr; }
+  Task<Result<Bytes>> AskHistory(uint64_t /*node*/, Bytes request) override {
+    return parts_.primary->history()->Serve(std::move(request));
+  }
   LocalReplica* local_replica() override { return nullptr; }
 
  private:

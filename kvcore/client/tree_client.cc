@@ -275,6 +275,16 @@ Task<Result<bool>> TreeClient::IsWhole() {
   co_return reply.ok() && reply->is_whole();
 }
 
+Task<Result<Bytes>> TreeClient::AskHistory(env::NodeId node, Bytes question) {
+  pb::TreeReadRequest request;
+  request.set_history(std::move(question));
+  const int64_t deadline = parts_.clock->MonotonicMicros() + options_.timeout_micros;
+  auto asking = node != 0 ? AskOne<pb::TreeReadReply>(node, Method::kTreeRead, &request, deadline)
+                          : Read(request, Level::kOne);
+  KVFS_CO_ASSIGN_OR_RETURN(pb::TreeReadReply reply, co_await asking);
+  co_return std::move(*reply.mutable_history());
+}
+
 // ---- Commits ----
 
 Task<Result<pb::TreeCommitReply>> TreeClient::Send(pb::TreeCommitRequest request,

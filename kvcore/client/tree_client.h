@@ -48,6 +48,7 @@ class TreeClient {
                               replication::Level level);
   Task<Result<std::vector<WorkItem>>> DueWork(int64_t now_millis, uint32_t limit);
   Task<Result<bool>> IsWhole();
+  Task<Result<Bytes>> AskHistory(env::NodeId node, Bytes question);
   Task<CommitResult> Submit(const Commit* commit);
   // Makes the log survive a power loss.
   Status Sync();

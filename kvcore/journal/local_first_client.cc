@@ -227,6 +227,12 @@ Task<Result<client::SpaceInfo>> LocalFirstClient::Space() {
   co_return client::SpaceInfo{space.total_bytes, space.available_bytes};
 }
 
+Task<Result<Bytes>> LocalFirstClient::AskHistory(uint64_t node, Bytes request) {
+  return node == 0 || node == shared_.self()
+             ? shared_.journal->history()->Serve(std::move(request))
+             : trunk_->server()->AskHistory(node, std::move(request));
+}
+
 // ---- Jobs ----
 
 Task<Result<std::vector<client::WorkItem>>> LocalFirstClient::DueWork(int64_t now_millis,

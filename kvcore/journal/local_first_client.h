@@ -62,6 +62,7 @@ class LocalFirstClient final : public client::ForwardingClient {
   Task<Result<client::SpaceInfo>> Space() override;
   void SetChangeListener(client::ChangeListener listener) override;
   void KeepWatching(Bytes /*pk*/) override {}  // the tree reports every change
+  Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) override;
   client::LocalReplica* local_replica() override { return &replica_; }
 
   // ---- For TreeServer; these use only this node's tree ----

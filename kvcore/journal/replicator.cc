@@ -36,13 +36,16 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       parts_(std::move(parts)),
       changed_(parts_.clock, parts_.scheduler),
       members_(parts_.placement, parts_.partition_bits),
+      history_(NewHistory()),
       journal_(RandomActor(parts_.random),
-               {.store = parts_.store,
+               {.self = parts_.self,
+                .store = parts_.store,
                 .chunks = parts_.chunks,
                 .hybrid_clock = parts_.hybrid_clock,
                 .clock = parts_.clock,
                 .scheduler = parts_.scheduler,
                 .rules = options_.rules.get(),
+                .history = history_.get(),
                 .on_items = std::bind_front(&Replicator::OnItems, this)}),
       progress_(
           parts_.self, journal_.actor(), &members_, [this] { OnProgress(); }, parts_.clock),
@@ -73,11 +76,29 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
   trunk_.SetListener(std::bind_front(&Replicator::OnTrunkChanged, this));
 }
 
+std::unique_ptr<replication::TreeHistory> Replicator::NewHistory() {
+  if (options_.rules == nullptr) {
+    return nullptr;
+  }
+  return options_.rules->NewHistory(
+      {.store = parts_.store,
+       .clock = parts_.clock,
+       .scheduler = parts_.scheduler,
+       .jobs = parts_.jobs,
+       .node = parts_.self,
+       .prefix_of = replication::TreePrefix,
+       .lock_chunk = [this](replication::ChunkId id) { return parts_.chunks->Lock(id); },
+       .max_content_bytes =
+           [this] { return shared_.caches() ? cache_.limit_bytes() / 2 : UINT64_MAX; },
+       .require_format = []() -> Task<Status> { co_return Status::Ok(); }});  // by the level
+}
+
 // ---- Life cycle ----
 
 Task<Status> Replicator::Open() {
   KVFS_CO_RETURN_IF_ERROR(journal_.Load());
   progress_.set_store_id(parts_.store_id);
+  KVFS_CO_RETURN_IF_ERROR(history_ != nullptr ? history_->Start() : Status::Ok());
   if (!is_enabled()) {
     co_return Status::Ok();
   }
@@ -123,6 +144,9 @@ Task<void> Replicator::Close() {
   closing_.Set();
   changed_.Close();
   co_await tasks_.Drain();
+  if (history_ != nullptr) {
+    co_await history_->Close();
+  }
   if (is_started_) {
     Status saved = lag_.Update();
     env::KeepWorst(&saved, cache_.SaveUses());
@@ -183,6 +207,9 @@ Task<void> Replicator::RunUpkeep() {
       env::Job(parts_.jobs, kUnstashJob).Report(applied, kMaintainMicros);
     } else {
       env::Job(parts_.jobs, kUnstashJob).ReportIdle();
+    }
+    if (progress_.IsFull(parts_.self)) {
+      history_->NoteFullDisk();
     }
     (void)co_await changed_.Await(can_catch_up, kMaintainMicros);
     const Mode before = mode();

@@ -141,6 +141,7 @@ class Replicator {
   void SetListener(uint64_t session, client::ChangeListener listener);
 
  private:
+  std::unique_ptr<replication::TreeHistory> NewHistory();
   // Whether the layouts in force leave this node out, or give it only a part of the keys.
   bool IsAbsent() const;
   bool HasBaseOf(env::NodeId node) const;
@@ -178,6 +179,7 @@ class Replicator {
   env::StopFlag closing_;
   Signal changed_;
   Members members_;
+  const std::unique_ptr<replication::TreeHistory> history_;  // null without rules
   Journal journal_;
   BaseStore base_{&journal_};
   Progress progress_;

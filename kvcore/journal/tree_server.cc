@@ -299,8 +299,29 @@ Task<Status> TreeServer::ListJobs(LocalFirstClient* client, const TreeReadReques
   co_return Status::Ok();
 }
 
+// It needs no majority, because the history is this node's own.
+Task<Result<Bytes>> TreeServer::AskHistory(const TreeReadRequest* request,
+                                           replication::Realm realm) {
+  if (!realm.is_everything()) {
+    co_return Status::ReadOnly("the client's key is restricted to a subtree, and history is not");
+  }
+  const Frontier seen = replication::FromProto(request->terms().seen());
+  const std::function<bool()> is_current = [&] {
+    return shared_.mode() == Mode::kLocal && shared_.journal->HasApplied(seen);
+  };
+  const bool can_serve = co_await shared_.changed->Await(is_current, kAwaitTreeMicros);
+  if (!can_serve) {
+    co_return Status::Unavailable("this replica lacks changes that the client has seen");
+  }
+  co_return co_await shared_.journal->history()->Serve(request->history());
+}
+
 Task<Result<TreeReadReply>> TreeServer::Read(TreeReadRequest request, replication::Realm realm) {
   TreeReadReply reply;
+  if (request.has_history()) {
+    KVFS_CO_ASSIGN_OR_RETURN(*reply.mutable_history(), co_await AskHistory(&request, realm));
+    co_return reply;
+  }
   TreeService* const served = reply.mutable_served();
   KVFS_CO_ASSIGN_OR_RETURN(LocalFirstClient* const client,
                            co_await Admit(&request.terms(), served));

@@ -46,6 +46,8 @@ class TreeServer {
                                                     replication::Realm realm);
   Task<Status> BringUpToDate(LocalFirstClient* client,
                              const replication::pb::TreeReadRequest* request, bool is_degraded);
+  Task<Result<Bytes>> AskHistory(const replication::pb::TreeReadRequest* request,
+                                 replication::Realm realm);
   Task<Status> ListJobs(LocalFirstClient* client,
                         const replication::pb::TreeReadRequest::Jobs* wanted,
                         replication::Realm realm, replication::pb::TreeReadReply* reply);

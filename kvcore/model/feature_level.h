@@ -19,5 +19,7 @@ inline constexpr FeatureLevel kDerivedTreeLevel = 3;  // of a cluster with a jou
 
 // From this level on, a cluster with a journal and keys can have members outside its layout.
 inline constexpr FeatureLevel kRosterLevel = 4;
+// From this level on, each member keeps its own history, and facts can be drafts.
+inline constexpr FeatureLevel kMomentsLevel = 4;
 
 }  // namespace kvfs::replication

@@ -152,6 +152,8 @@ Bytes ChunkRefKey(const ChunkId& id, const ChunkRef& ref) {
   return key;
 }
 
+Bytes ChunkHoldKey(const ChunkId& id) { return ChunkPrefix(id) + kChunkRefCk; }
+
 std::pair<Bytes, Bytes> ChunkRefRange(const ChunkId& id) {
   Bytes begin = ChunkPrefix(id);
   begin.push_back(kChunkRefCk);
@@ -251,6 +253,19 @@ Result<ParsedKey> ParseBranchKey(ParsedKey parsed, bool check_place) {
 
 }  // namespace
 
+std::pair<ByteView, ByteView> SplitItemKey(ByteView key) {
+  // A pk is too short for its length to take a second byte.
+  const size_t length_at = key.starts_with(kDataSpace) ? 3 : key.starts_with("\x03t") ? 2 : 0;
+  if (length_at == 0 || key.size() <= length_at) {
+    return {};
+  }
+  const size_t ck_at = length_at + 1 + static_cast<unsigned char>(key[length_at]);
+  if (key.size() <= ck_at) {
+    return {};
+  }
+  return {key.substr(length_at + 1, ck_at - length_at - 1), key.substr(ck_at)};
+}
+
 Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
   ParsedKey parsed;
   if (key.empty()) {
@@ -288,7 +303,7 @@ Result<ParsedKey> ParseKey(ByteView key, bool check_place) {
     if (parsed.ck.size() == 1 && parsed.ck[0] == kChunkDataCk) {
       parsed.kind = KeyKind::kChunkData;
     } else if (parsed.ck[0] == kChunkRefCk) {
-      parsed.kind = KeyKind::kChunkRef;
+      parsed.kind = parsed.ck.size() == 1 ? KeyKind::kChunkHold : KeyKind::kChunkRef;
     } else {
       return BadKey("unknown item of a chunk");
     }

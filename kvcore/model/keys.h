@@ -96,6 +96,8 @@ bool IsBranchOutcomeCk(ByteView ck);
 std::pair<OpId, uint64_t> DecodeBranchOutcomeCk(ByteView ck);
 
 Bytes NodeLocalKey(ByteView name);
+// The names of the notes of a TreeHistory begin with it.
+inline constexpr char kHistoryNotes[] = "~";
 // Where the tree is derived, this takes the place of PkPrefix().
 Bytes TreePrefix(ByteView pk);
 // Whether the key is one of the store's own, which stay in the trunk where the tree is derived.
@@ -105,6 +107,8 @@ ByteView OwnerOfLocks(ByteView pk);
 Bytes ChunkPrefix(const ChunkId& id);
 Bytes ChunkDataKey(const ChunkId& id);
 Bytes ChunkRefKey(const ChunkId& id, const ChunkRef& ref);
+// A reference of this node's history. It keeps the bytes, and no other node hears of it.
+Bytes ChunkHoldKey(const ChunkId& id);
 // The references of one chunk are the keys in [first, second).
 std::pair<Bytes, Bytes> ChunkRefRange(const ChunkId& id);
 Bytes WorkPrefix(uint16_t place);
@@ -140,7 +144,8 @@ enum class KeyKind : uint8_t {
   kBranchOutcome,  // ck, for DecodeBranchOutcomeCk
   kChunkData,      // pk = 'C' + hash
   kChunkRef,       // ck, for DecodeRefCk
-  kJournal,        // ck = the rest of the key
+  kChunkHold,
+  kJournal,  // ck = the rest of the key
 };
 
 struct ParsedKey {
@@ -151,6 +156,8 @@ struct ParsedKey {
 };
 // Checks the shape, and that a place is the one of its pk where `check_place` (a SHA-256 each).
 Result<ParsedKey> ParseKey(ByteView key, bool check_place);
+// Returns the pk and ck of a key that begins with PkPrefix() or TreePrefix(), else empty views.
+std::pair<ByteView, ByteView> SplitItemKey(ByteView key);
 Result<WorkKey> DecodeWorkCk(ByteView ck);
 Result<WorkKey> DecodePkWorkCk(ByteView ck);
 Result<ChunkRef> DecodeRefCk(ByteView ck);

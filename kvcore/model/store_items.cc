@@ -105,7 +105,7 @@ Result<ChunkInfo> StoreItems::GetChunkInfo(const ChunkId& id) {
   const auto [begin, end] = ChunkRefRange(id);
   const auto refs = store_->Scan(begin, end);
   for (; refs->Valid(); refs->Next()) {
-    ++info.references;
+    info.references += refs->key() != ChunkHoldKey(id) ? 1 : 0;
   }
   KVFS_RETURN_IF_ERROR(refs->status());
   return info;

@@ -171,6 +171,7 @@ struct Commit {
   // conflict with what the other side does.
   bool needs_majority = false;
   bool awaits_drops = false;  // over several nodes they are else done a moment later
+  int64_t age_micros = 0;     // for how long the mount has shown the change from its buffers
 };
 
 // OK: everything happened. kConflict: an assert did not hold, nothing happened; the two numbers

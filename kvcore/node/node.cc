@@ -129,7 +129,24 @@ Task<Status> Node::RequireFeatureLevel(replication::FeatureLevel level) {
   co_return co_await SaveIdentity(raised, &store_);
 }
 
+Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs) {
+  history_ = rules.NewHistory(
+      {.store = &store_,
+       .clock = env_.clock,
+       .scheduler = env_.scheduler,
+       .jobs = jobs,
+       .prefix_of = [](ByteView pk) { return replication::PkPrefix(pk); },
+       .lock_chunk = [this](replication::ChunkId id) { return primary_->LockChunk(id); },
+       .max_content_bytes = [] { return UINT64_MAX; },
+       .require_format = [this] { return RequireFeatureLevel(replication::kMomentsLevel); }});
+  primary_->SetHistory(history_.get());
+  return history_->Start();
+}
+
 Task<Status> Node::Close() {
+  if (history_ != nullptr) {
+    co_await history_->Close();
+  }
   KVFS_CO_RETURN_IF_ERROR(dots_->Close());
   KVFS_CO_RETURN_IF_ERROR(inodes_->Close());
   Status synced = co_await store_.Sync(store_.LastPosition());

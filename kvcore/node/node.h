@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 
+#include "kvcore/client/api/tree_rules.h"
 #include "kvcore/client/local_client.h"
 #include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"
@@ -53,8 +54,9 @@ class Node {
 
   // A copy of this moment in `directory` (must not exist), ready to be opened by another process.
   Task<Status> Checkpoint(std::string directory);
-  // Makes programs that do not know `level` refuse the store. Durable when it is done.
-  Task<Status> RequireFeatureLevel(replication::FeatureLevel level);
+  // Passes all later commits through a history. Call it before the first one, and Close() at the
+  // end. `jobs` is borrowed, and may be null.
+  Status StartHistory(const client::TreeRules& rules, env::JobBoard* jobs);
 
   // Before a clean end: gives unused numbers back and makes everything durable. No user may be
   // left.
@@ -64,6 +66,8 @@ class Node {
   Node(std::unique_ptr<engine::Db> db, env::Env env);
   // Reads or makes the identity and builds what stands on it.
   Task<Status> Start(const std::string& directory, bool read_only);
+  // Makes programs that do not know `level` refuse the store. Durable when it is done.
+  Task<Status> RequireFeatureLevel(replication::FeatureLevel level);
 
   const env::Env env_;
   std::unique_ptr<engine::Db> db_;
@@ -74,6 +78,7 @@ class Node {
   std::unique_ptr<replication::NumberSource> inodes_;
   std::unique_ptr<replication::Primary> primary_;
   std::unique_ptr<client::LocalClient> client_;
+  std::unique_ptr<replication::TreeHistory> history_;  // may be null
 };
 
 }  // namespace kvfs::node

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import json
 import os
 import random
 import shutil
@@ -205,7 +206,7 @@ class Rewound(Files):
         return features.history
 
     def work(self) -> None:
-        time.sleep(1)  # history leaves out what is younger
+        time.sleep(1)  # a pause, in which history takes a moment
         self.then, self.model = time.time(), harness.describe_tree(self.top(1), times=False)
         for _ in range(2 * self.STEPS):
             self.attempt(1, self.random.choice(CHANGES))
@@ -214,7 +215,9 @@ class Rewound(Files):
         pass
 
     def finish(self) -> None:
-        self.machines.shell(self.machines.all[-1], self.directory, f"kvfs rewind . --at @{self.then:.6f}")
+        first = json.loads(self.machines.shell(1, "", "kvfs machines . --json"))["nodes"][0]["name"]
+        self.machines.shell(self.machines.all[-1], self.directory,
+                            f"kvfs rewind . --at @{self.then:.6f} --as {first}")
 
     def check(self) -> None:
         tree = harness.describe_tree(self.top(1), times=False)

@@ -99,7 +99,7 @@ class Standalone(OnAMount, unittest.TestCase):
                          ["1\n", "22\n", "22\n3\n", "3\n"])
         self.assertIn("-1\n+4\n", self.shell(f"echo 4 > f; kvfs history f --diff --at {listed[0]}", code=1))
         self.assertIn("4 versions purged", self.shell("kvfs history --purge f"))
-        self.assertIn("did not exist", self.shell(f"kvfs rewind f --at {listed[0]}", code=1))
+        self.assertEqual(self.shell(f"kvfs rewind f --at {listed[0]} > /dev/null; cat f"), "4\n")
         self.assertEqual(json.loads(self.shell("kvfs status . --json"))["history"]["entries"], 1)
         self.assertIn("for 30 days", self.machines.run(1, "kvfs", "invite", self.top).stderr)
         self.assertEqual(self.shell(f"kvfs history g --print --at {listed[0]}"), "other\n")
@@ -114,15 +114,18 @@ class Standalone(OnAMount, unittest.TestCase):
             self.assertIn(reason, self.shell(f"kvfs {words}", code=1))
         self.assertEqual(self.shell("ls -A"), "f\n")
 
-    def test_repository_and_open_database_return_sound(self):
+    def test_repository_returns_sound_once_the_database_is_closed(self):
         self.shell("repository")
         with contextlib.closing(sqlite3.connect(self.top / "db", isolation_level=None)) as database:
             database.executescript("pragma journal_mode=wal; create table t(a); insert into t values(1); "
                                    "pragma wal_checkpoint")
             then = moment()
             database.executescript("insert into t values(zeroblob(99999)); delete from t where a = 1")
-            self.shell(f"commit later; git gc -q; kvfs snapshot . kept; kvfs rewind . --at {then}")
+            self.shell("commit later; git gc -q; kvfs snapshot . kept")
+            self.assertRegex(self.shell(f"kvfs rewind . --at {then}", code=1), "db.* is open on this machine")
+            self.shell("test -e later")
             database.execute("insert into t values(3)")
+        self.shell(f"kvfs rewind . --at {then}")
         self.assertEqual(self.shell("sqlite3 db 'pragma integrity_check; select a from t'; git fsck; "
                                     "git log --format=%s; ls .snapshots"), "ok\n1\nbase\nkept\n")
 

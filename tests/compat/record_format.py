@@ -11,9 +11,11 @@
     record_format.py BIN_DIRECTORY half_saved   the same, with files that were removed to be saved again
     record_format.py BIN_DIRECTORY derived      machines that joined by token, at feature level 3
     record_format.py BIN_DIRECTORY roster       the same at level 4, one without a vote and one removed
+    record_format.py BIN_DIRECTORY moments      two at level 4, with moments and an unfinished draft
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
+import contextlib
 import os
 import sys
 import time
@@ -164,11 +166,30 @@ def record_roster() -> None:
         save(fixtures.FORMAT_5, "roster", cluster.base, ["node1", "node2", "node3"], {"tree": {}})
 
 
+def record_moments() -> None:
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        left, right = cluster.set_up()
+        cluster.kvfs(1, "history", "--keep", "10y", left.path)
+        harness.run(["sh", "-ec", "mkdir d; seq 9999 > d/f; ln -s f d/l; setfattr -n user.a -v b d; "
+                     "echo old > draft; sleep 2"], cwd=left.path)
+        state = {"at": f"@{time.time():.6f}", "tree": fixtures.describe(os.path.join(left.path, "d"))}
+        harness.run(["sh", "-ec", "echo new > d/f; mv d e; rm -r e"], cwd=left.path)
+        cluster.kvfs(1, "sync", left.path)
+        draft = os.open(os.path.join(left.path, "draft"), os.O_WRONLY | os.O_TRUNC)
+        harness.run(["sh", "-ec", "echo later > later; sync later"], cwd=left.path)
+        wait_for("the later file", lambda: os.path.exists(os.path.join(right.path, "later")))
+        left.kill()
+        with contextlib.suppress(OSError):
+            os.close(draft)
+        right.stop()
+        save(fixtures.FORMAT_5, "moments", cluster.base, ["node1", "node2"], state)
+
+
 def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
                  "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents,
                  "history": record_history, "thin": record_thin, "half_saved": record_half_saved,
-                 "derived": record_derived, "roster": record_roster}
+                 "derived": record_derived, "roster": record_roster, "moments": record_moments}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

@@ -284,6 +284,16 @@ class JoinedStores(StoreChecks):
             cluster.kvfs(2, "rewind", tree, "--at", state["at"])
             self.assertEqual(fixtures.describe(tree), state["tree"])
 
+    def test_moments_and_a_draft_whose_writer_was_killed(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            state = fixtures.unpack(fixtures.FORMAT_5, "moments", cluster.base)
+            top = cluster.machine(2).start().path
+            cluster.kvfs(2, "rewind", top + "/d", "--at", state["at"])
+            self.assertEqual(fixtures.describe(top + "/d"), state["tree"])
+            self.assertEqual(read(top + "/draft"), "old\n")
+            cluster.machine(1).start()
+            wait_for("the end of the draft", lambda: read(top + "/draft") == "", 60)
+
     def test_thin_machine_with_local_files(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             fixtures.unpack(fixtures.FORMAT_5, "thin", cluster.base)

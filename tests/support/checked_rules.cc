@@ -12,6 +12,7 @@ class ReaderAfter final : public client::TreeReader {
   ReaderAfter(const client::TreeEffects& effects, client::TreeReader* before)
       : effects_(effects), before_(before) {}
 
+  uint64_t Self() const override { return before_->Self(); }
   Result<SipHashKey> NameKey() override { return before_->NameKey(); }
   Result<std::optional<Bytes>> GetRow(ByteView key) override {
     const auto changed = effects_.rows.find(Bytes(key));

@@ -1,9 +1,12 @@
 #include "tools/mount/history_admin.h"
 
+#include <strings.h>
 #include <algorithm>
 #include <array>
 #include <cctype>
 #include <cstring>
+#include <set>
+#include "tools/common/cli/printable.h"
 #include "tools/mount/filesystem_admin.h"
 
 namespace kvfs::tools {
@@ -11,7 +14,6 @@ namespace {
 
 using fs::history::RewindStep;
 
-constexpr replication::FeatureLevel kHistoryLevel = 2;
 constexpr size_t kMaxListedBytes = ops::kMaxAdminResponseBytes / 3;
 constexpr uint32_t kMaxListedVersions = 100'000;
 
@@ -38,9 +40,12 @@ std::string WhyNotRestored(fs::Errno error) {
   }
 }
 
-admin::HistoryItem ItemOf(const Bytes& path, const fs::history::Entry& entry) {
+using MachineNames = std::map<uint64_t, std::string>;
+
+admin::HistoryItem ItemOf(const fs::pb::MomentReply::Version& version, const MachineNames& names) {
+  const fs::history::Entry& entry = version.entry();
   admin::HistoryItem item;
-  item.set_path(path);
+  item.set_path(version.path());
   std::ranges::transform(fs::history::Entry::Cause_Name(entry.cause()),
                          std::back_inserter(*item.mutable_what()),
                          [](char c) { return static_cast<char>(std::tolower(c)); });
@@ -48,7 +53,10 @@ admin::HistoryItem ItemOf(const Bytes& path, const fs::history::Entry& entry) {
   item.set_size(entry.size());
   item.set_since(entry.since());
   item.set_until(entry.until());
-  item.set_machine(entry.machine());
+  const auto author = names.find(version.author());
+  item.set_machine(!entry.machine().empty() ? entry.machine()
+                   : author != names.end()  ? author->second
+                                            : "node " + std::to_string(version.author()));
   return item;
 }
 
@@ -66,6 +74,15 @@ admin::HistoryItem ItemOf(const RewindStep& step) {
     item.set_is_inexact(!step.version->is_exact);
   }
   return item;
+}
+
+Status InUse(const fs::history::FileInUse& file) {
+  const std::string user = !file.machine.has_value() ? "open on this machine"
+                           : file.machine->empty()   ? "locked on another machine"
+                                                     : "locked on " + Printable(*file.machine);
+  return Status::Busy(Printable(file.path.substr(1)) + " is " + user +
+                      ", and the rewind would replace what that program uses. Nothing was changed. "
+                      "Close the program, name a longer path, or use --to");
 }
 
 bool ChangesStore(const admin::HistoryRequest& request) {
@@ -105,27 +122,39 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
     const Status set = co_await SetPeriod(request->keep_micros());
     KVFS_CO_RETURN_IF_ERROR(set);
   }
-  const auto reach = co_await parts_.history->Reach();
+  KVFS_CO_ASSIGN_OR_RETURN(const fs::history::RewindRequest parsed, Parse(*request));
+  const auto reach = co_await parts_.history->Reach(parsed.node);
+  if (!reach.ok() && parsed.node != 0) {
+    co_return Status::Unavailable(Printable(request->machine()) +
+                                  " does not answer, and only it has the trees that it showed. It "
+                                  "keeps them; switch it on, and run the command again");
+  }
   if (!reach.ok()) {
     co_return FromErrno(reach.error()).Annotate("cannot read the history");
   }
   if (reach->has_value()) {
     response->mutable_status()->set_keep_micros((*reach)->keep_micros());
+    response->mutable_status()->set_uses_moments((*reach)->uses_moments());
     response->mutable_status()->set_since((*reach)->since());
   }
   if (response->status().keep_micros() == 0 || action == Request::KEEP) {
     co_return Status::Ok();
   }
+  if ((!request->machine().empty() || parsed.before_merge) && !(*reach)->uses_moments()) {
+    co_return Status::InvalidArgument(
+        "this cluster has one history for all machines. --as and --before-merge need local-first "
+        "machines and feature level 4; see `kvfs-admin upgrade --help`");
+  }
   // People type whole seconds.
-  if ((action == Request::READ || action == Request::REWIND) &&
+  if ((action == Request::READ || action == Request::REWIND) && !parsed.before_merge &&
       request->at() / fs::history::kSecond < response->status().since() / fs::history::kSecond) {
     response->set_is_out_of_reach(true);
     co_return Status::Ok();
   }
   if (action == Request::REWIND) {
-    co_return co_await Rewind(request, response);
+    co_return co_await Rewind(parsed, response);
   }
-  const fs::Errno done = co_await Query(request, response);
+  const fs::Errno done = co_await Query(request, &parsed, response);
   if (done == fs::Errno(ENOENT) && action != Request::READ) {
     co_return Status::NotFound("it neither exists nor has a history");
   }
@@ -139,25 +168,50 @@ Task<Status> HistoryAdmin::SetPeriod(int64_t keep_micros) {
   if (keep_micros < 0) {
     co_return Status::InvalidArgument("the period is negative");
   }
-  if (parts_.standalone != nullptr) {
-    const Status raised = co_await parts_.standalone->RequireFeatureLevel(kHistoryLevel);
-    KVFS_CO_RETURN_IF_ERROR(raised);
-  }
   const fs::Errno set = co_await parts_.history->SetPeriod(keep_micros);
   co_return set.ok() ? Status::Ok() : FromErrno(set).Annotate("cannot set the period");
 }
 
-Task<fs::Errno> HistoryAdmin::Query(const Request* request, Response* response) {
+Result<fs::history::RewindRequest> HistoryAdmin::Parse(const Request& request) const {
+  fs::history::RewindRequest parsed{
+      .path = request.path(),
+      .at = request.at(),
+      .before_merge = request.before_merge(),
+      .to = request.has_to() ? std::optional(request.to()) : std::nullopt,
+      .is_dry_run = request.is_dry_run(),
+      .reader = parts_.user};
+  if (request.machine().empty()) {
+    return parsed;
+  }
+  std::set<std::string> known;
+  for (const auto& [node, name] : parts_.machines()) {
+    if (strcasecmp(name.c_str(), request.machine().c_str()) == 0) {
+      parsed.node = node;
+      return parsed;
+    }
+    known.insert(name);
+  }
+  std::string list;
+  for (const std::string& name : known) {
+    list += (list.empty() ? "" : ", ") + Printable(name);
+  }
+  return Status::NotFound("--as: no machine is called " + Printable(request.machine()) +
+                          "; choose one of " + list);
+}
+
+Task<fs::Errno> HistoryAdmin::Query(const Request* request,
+                                    const fs::history::RewindRequest* parsed, Response* response) {
   fs::history::History* const history = parts_.history;
   if (request->action() == Request::LIST) {
     const uint32_t limit = std::min(request->limit(), kMaxListedVersions);
     KVFS_CO_ASSIGN_OR_RETURN(const auto listing,
                              co_await history->List(request->path(), parts_.user, limit));
     response->set_count(listing.count);
+    const MachineNames names = parts_.machines();
     size_t bytes = 0;
     for (auto one = listing.newest.rbegin();
          one != listing.newest.rend() && bytes < 2 * kMaxListedBytes; ++one) {
-      bytes += (*response->add_items() = ItemOf(one->first, one->second)).ByteSizeLong();
+      bytes += (*response->add_items() = ItemOf(*one, names)).ByteSizeLong();
     }
     std::reverse(response->mutable_items()->begin(), response->mutable_items()->end());
   } else if (request->action() == Request::PURGE) {
@@ -165,8 +219,7 @@ Task<fs::Errno> HistoryAdmin::Query(const Request* request, Response* response) 
                              co_await history->Purge(request->path(), parts_.user));
     response->set_count(count);
   } else if (request->action() == Request::READ) {
-    KVFS_CO_ASSIGN_OR_RETURN(auto piece, co_await history->Read(request->path(), parts_.user,
-                                                                request->at(), request->offset()));
+    KVFS_CO_ASSIGN_OR_RETURN(auto piece, co_await history->Read(parsed, request->offset()));
     response->set_data(std::move(piece.bytes));
     admin::HistoryItem* const version = response->add_items();
     version->set_since(piece.since);
@@ -199,18 +252,12 @@ void HistoryAdmin::Count(const RewindStep& step) {
   counts_.set_count(counts_.restored() + counts_.removed() + counts_.failed());
 }
 
-Task<Status> HistoryAdmin::Rewind(const Request* request, Response* response) {
+Task<Status> HistoryAdmin::Rewind(fs::history::RewindRequest rewind, Response* response) {
   if (is_rewinding_.exchange(true)) {
     co_return Status::Busy("another rewind is running on this mount; wait for it to end");
   }
   is_cancelled_ = false;
-  fs::history::RewindRequest rewind{
-      .path = request->path(),
-      .at = request->at(),
-      .to = request->has_to() ? std::optional(request->to()) : std::nullopt,
-      .is_dry_run = request->is_dry_run(),
-      .reader = parts_.user,
-      .is_cancelled = &is_cancelled_};
+  rewind.is_cancelled = &is_cancelled_;
   std::array<size_t, 2> listed_bytes{};  // ordinary steps must not crowd out the others
   rewind.report = [&](const RewindStep& step) {
     Count(step);
@@ -221,14 +268,18 @@ Task<Status> HistoryAdmin::Rewind(const Request* request, Response* response) {
       *response->add_items() = std::move(item);
     }
   };
-  int64_t began = 0;
-  const fs::Errno done = co_await parts_.history->Rewind(&rewind, &began);
+  fs::history::History::Rewound outcome;
+  const fs::Errno done = co_await parts_.history->Rewind(&rewind, &outcome);
   {
     const std::lock_guard lock(mutex_);
     response->MergeFrom(std::exchange(counts_, {}));
   }
   is_rewinding_ = false;
-  response->set_began(began);
+  KVFS_CO_RETURN_IF_ERROR(outcome.in_use.has_value() ? InUse(*outcome.in_use) : Status::Ok());
+  response->set_began(outcome.began);
+  response->set_undo_path(outcome.undo_path);
+  response->set_shown_since(outcome.shown_since);
+  response->set_shown_until(outcome.shown_until);
   response->set_stopped_by(done.ok() ? "" : WhyNotRestored(done));
   co_return done.ok() || response->count() > 0
       ? Status::Ok()

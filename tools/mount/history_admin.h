@@ -2,9 +2,10 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
+#include <map>
 #include <mutex>
 #include "fs/vfs/history/history.h"
-#include "kvcore/node/node.h"
 #include "kvcore/ops/admin_service.h"
 
 namespace kvfs::tools {
@@ -14,11 +15,12 @@ class HistoryAdmin final : public ops::AdminHandler {
   struct Parts {
     fs::history::History* history = nullptr;
     client::Client* client = nullptr;
-    node::Node* standalone = nullptr;  // null in a cluster
+    // Returns the names of the machines by node. This one is also node 0.
+    std::function<std::map<uint64_t, std::string>()> machines;
     fs::Credentials user;              // of the daemon, in stored ids
     bool is_read_only = false;
   };
-  explicit HistoryAdmin(const Parts& parts) : parts_(parts) {}
+  explicit HistoryAdmin(Parts parts) : parts_(std::move(parts)) {}
 
   Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
   // Ends the running rewind.
@@ -30,8 +32,11 @@ class HistoryAdmin final : public ops::AdminHandler {
 
   Task<Status> Serve(const Request* request, Response* response);
   Task<Status> SetPeriod(int64_t keep_micros);
-  Task<fs::Errno> Query(const Request* request, Response* response);
-  Task<Status> Rewind(const Request* request, Response* response);
+  // Returns what the request says of a path and a time.
+  Result<fs::history::RewindRequest> Parse(const Request& request) const;
+  Task<fs::Errno> Query(const Request* request, const fs::history::RewindRequest* parsed,
+                        Response* response);
+  Task<Status> Rewind(fs::history::RewindRequest rewind, Response* response);
   void Count(const fs::history::RewindStep& step);
 
   const Parts parts_;

@@ -19,6 +19,7 @@
 #include <utility>
 
 #include "fs/fuse/fuse_mount.h"
+#include "fs/meta/derive/filesystem_rules.h"
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/local/split_vfs.h"
 #include "kvcore/env/posix/blocking_wait.h"
@@ -33,8 +34,8 @@
 #include "tools/cluster/start_errors.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/size.h"
-#include "tools/common/cli/version.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/cli/version.h"
 #include "tools/common/log/log.h"
 #include "tools/common/log/trouble_log.h"
 #include "tools/common/os/mounts.h"
@@ -269,6 +270,7 @@ class MountServiceImpl final : public MountService {
             return BlockingWait(node::Node::Open(ToNodeOptions(places_, options_), env_.env(),
                                                  places_.data_directory));
           }));
+      KVFS_RETURN_IF_ERROR(node_->StartHistory(fs::FilesystemRules(), &own_jobs_));
       own_jobs_.scheduler()->AllowIdle();
       admin_.RegisterJobs(&own_jobs_);
     } else if (options_.local_first) {
@@ -366,6 +368,15 @@ class MountServiceImpl final : public MountService {
   }
 
  private:
+  std::map<uint64_t, std::string> MachineNames() {
+    std::map<uint64_t, std::string> names;
+    if (own_node_ != nullptr) {
+      names = own_node_->cluster_node()->NodeNames();
+    }
+    names[0] = MachineName(options_);
+    return names;
+  }
+
   client::Client* store_client() {
     if (local_first_ != nullptr) {
       return local_first_.get();
@@ -495,7 +506,7 @@ class MountServiceImpl final : public MountService {
     const HistoryAdmin::Parts history{
         .history = vfs_->history(),
         .client = store_client(),
-        .standalone = node_.get(),
+        .machines = [this] { return MachineNames(); },
         .user = {.uid = geteuid() == 0 ? 0 : options_.fuse.ids.user.ToStored(geteuid()),
                  .gid = options_.fuse.ids.group.ToStored(getegid())},
         .is_read_only = options_.read_only};

@@ -79,6 +79,12 @@ Result<CommitItems> SortWrites(const std::vector<client::Txn>& txns) {
     }
     const std::optional<Ino> home = keys::HomeOfPk(txn.pk);
     for (const auto& [ck, write] : last) {
+      const bool is_put = write->kind == client::Write::Kind::kPut;
+      if (txn.pk == writers::Pk()) {
+        if (auto writer = writers::Parse(ck, is_put ? ByteView(write->value) : ByteView())) {
+          items.writers.push_back(std::move(*writer));
+        }
+      }
       if (!IsDerivedItem(txn.pk, ck)) {
         continue;
       }
@@ -87,7 +93,7 @@ Result<CommitItems> SortWrites(const std::vector<client::Txn>& txns) {
           return Status::InvalidArgument(added.message());
         }
       } else if (txn.pk == keys::ConflictsPk({})) {
-        items.notes[write->ck] = write->kind == client::Write::Kind::kPut ? write->value : Bytes();
+        items.notes[write->ck] = is_put ? write->value : Bytes();
       }
     }
   }

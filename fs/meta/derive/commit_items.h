@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "fs/meta/derive/facts.h"
+#include "fs/meta/model/writers.h"
 
 namespace kvfs::fs::derive {
 
@@ -33,6 +34,7 @@ struct CommitItems {
   std::map<Ino, InodeWrites> inodes;
   std::vector<EntryWrite> entries;
   std::map<Bytes, Bytes> notes;  // by ck; empty if it is erased
+  std::vector<writers::Writer> writers;
 };
 
 // Leaves out plain items, and those that only repeat others, such as a file's links. Fails with

@@ -60,6 +60,8 @@ bool IsValidRegister(InodeRef ref, const pb::Fact& fact) {
     case pb::Fact::NOTE:
     case pb::Fact::SPARE:
     case pb::Fact::LINEAGE:
+    case pb::Fact::FORMER:
+    case pb::Fact::FINISHED:
       return fact.link() == 0 && !fact.key().empty();
     default:
       return fact.link() == 0 && fact.key().empty();
@@ -143,6 +145,20 @@ const pb::Fact* FindValue(const Facts& facts, Kind kind, const pb::Stamp& stamp)
 
 const pb::Fact* FindAnnotation(const Facts& facts, Kind kind, const pb::Fact& target) {
   return Latest(facts, kind, TargetKey(target));
+}
+
+uint64_t DraftWriterOf(const InodeFacts& file, const pb::Fact& content) {
+  const bool is_draft =
+      content.writer() != 0 && FindAnnotation(file.own, pb::Fact::FINISHED, content) == nullptr;
+  return is_draft ? content.writer() : 0;
+}
+
+bool IsFormerHere(const InodeFacts& file, const pb::Fact& content) {
+  const auto by_viewer = [&](const pb::Fact& fact) {
+    return fact.kind() == pb::Fact::FORMER && fact.writer() == file.viewer &&
+           fact.key() == TargetKey(content);
+  };
+  return std::ranges::any_of(file.own, by_viewer);
 }
 
 Facts* PartFor(const pb::Fact& fact, InodeFacts* inode) {

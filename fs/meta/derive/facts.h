@@ -21,6 +21,7 @@ struct InodeFacts {
   // The places of a file, by link. Of a file with many links, some may be left out, but never the
   // first.
   std::map<uint64_t, Facts> links;
+  uint64_t viewer = 0;  // the node that derives its tree from them
 
   bool is_directory() const { return ref.ino == ref.home; }
 };
@@ -51,6 +52,10 @@ std::vector<const pb::Fact*> ValuesOf(const Facts& facts, Kind kind, ByteView ke
 const pb::Fact* Latest(const Facts& facts, Kind kind, ByteView key = {});
 const pb::Fact* FindValue(const Facts& facts, Kind kind, const pb::Stamp& stamp);
 const pb::Fact* FindAnnotation(const Facts& facts, Kind kind, const pb::Fact& target);
+// Returns the node that has yet to finish the content, or 0.
+uint64_t DraftWriterOf(const InodeFacts& file, const pb::Fact& content);
+// Whether a draft of the viewer stands in the content's place.
+bool IsFormerHere(const InodeFacts& file, const pb::Fact& content);
 
 // Returns the part of `inode` that holds the register, which may be a new link.
 Facts* PartFor(const pb::Fact& fact, InodeFacts* inode);

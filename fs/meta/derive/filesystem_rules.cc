@@ -8,6 +8,7 @@
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/lineage.h"
+#include "fs/meta/moments/moment_store.h"
 
 namespace kvfs::fs {
 
@@ -47,6 +48,11 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   }
   deriver.Render();
   return workspace.Finish();
+}
+
+std::unique_ptr<replication::TreeHistory> FilesystemRules::NewHistory(
+    replication::TreeHistory::Host host) const {
+  return std::make_unique<moments::MomentStore>(std::move(host));
 }
 
 bool FilesystemRules::IsObsoleteItem(ByteView pk, ByteView ck) const {

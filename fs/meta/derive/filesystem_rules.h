@@ -14,6 +14,8 @@ class FilesystemRules : public client::TreeRules {
                                         client::TreeReader* tree) const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override;
+  std::unique_ptr<replication::TreeHistory> NewHistory(
+      replication::TreeHistory::Host host) const override;
   bool IsObsoleteItem(ByteView pk, ByteView ck) const override;
   bool IsObsoleteJob(const client::WorkKey& job) const override;
   Result<client::TreeEffects> Import(const std::vector<client::ItemKey>& changed,

@@ -95,8 +95,21 @@ class FileViewer {
     }
   }
 
+  // The writer of a draft shows that, and the other machines what it is to replace.
+  std::vector<const pb::Fact*> ContentsForViewer() const {
+    std::vector<const pb::Fact*> values = ValuesOf(file_.own, pb::Fact::CONTENT);
+    const auto is_withheld = [this](const pb::Fact* value) {
+      const uint64_t writer = DraftWriterOf(file_, *value);
+      return (writer != 0 && writer != file_.viewer) || IsFormerHere(file_, *value);
+    };
+    if (!std::ranges::all_of(values, is_withheld)) {
+      std::erase_if(values, is_withheld);
+    }
+    return values;
+  }
+
   void ReadContents(uint32_t mode) {
-    for (const pb::Fact* value : ValuesOf(file_.own, pb::Fact::CONTENT)) {
+    for (const pb::Fact* value : ContentsForViewer()) {
       Content& content = contents_.emplace_back();
       content.value = value;
       content.pin = FindAnnotation(file_.own, pb::Fact::PIN, *value);
@@ -187,6 +200,10 @@ class FileViewer {
     view_.self->stamp = winner->subject.stamp;
     if (ValuesOf(file_.own, pb::Fact::ATTRIBUTES).size() > 1) {
       JoinTime(view_.self->record.mutable_mtime(), winner->subject.record.mtime());
+    }
+    if (DraftWriterOf(file_, *winner->value) != 0) {  // its times wait with it
+      JoinTime(view_.self->record.mutable_mtime(), winner->subject.record.mtime());
+      JoinTime(view_.self->record.mutable_ctime(), winner->subject.record.mtime());
     }
   }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "fs/meta/derive/absorption.h"
+#include "fs/meta/derive/drafts.h"
 #include "fs/meta/derive/pins.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
@@ -24,6 +25,8 @@ struct Operation {
   std::vector<Edge> leaving;
   std::vector<Edge> arriving;
   std::optional<pb::Inode> before;  // as it was shown
+  std::optional<writers::Stage> stage;  // if this machine's writer enters another
+  bool is_draft = false;                // the content that it writes
 
   const pb::Inode* after() const {
     return writes != nullptr && writes->record.has_value() ? &*writes->record : nullptr;
@@ -83,6 +86,12 @@ class Translator {
       Node* const node = workspace_->Get(operation.ref);
       node->facts.is_directory() ? WriteDirectory(node, &operation) : WriteFile(node, &operation);
     }
+    for (const writers::Writer& writer : commit_.writers) {
+      Node* const file = workspace_->Get(writer.file);
+      if (writer.node == file->facts.viewer && writer.stage != writers::Stage::kDraft) {
+        FinishDraft(file, draft_);
+      }
+    }
     for (const auto& [ck, note] : commit_.notes) {
       if (!note.empty() || workspace_->Item(NoteItem(ck)).has_value()) {
         draft_->PutNote(ck, note);
@@ -118,6 +127,13 @@ class Translator {
     for (const auto& [ino, writes] : commit_.inodes) {
       operations_[ino].ref = writes.ref;
       operations_[ino].writes = &writes;
+    }
+    for (const writers::Writer& writer : commit_.writers) {
+      const auto operation = operations_.find(writer.file.ino);
+      if (operation != operations_.end() &&
+          writer.node == workspace_->Get(writer.file)->facts.viewer) {
+        operation->second.stage = writer.stage;
+      }
     }
     for (const auto& [ino, operation] : operations_) {
       if (operation.ref.ino != operation.ref.home) {
@@ -250,6 +266,9 @@ class Translator {
       }
     }
     if (after != nullptr) {
+      operation->is_draft = operation->writes->content.has_value() &&
+                            operation->before.has_value() &&
+                            WritesDraft(file, operation->stage, draft_);
       WriteContent(file, *operation);
       WriteAttributes(file, *operation);
     }
@@ -274,7 +293,7 @@ class Translator {
             (after != nullptr && after->owner_set_at() != operation.before->owner_set_at()));
   }
 
-  void PutContent(Node* file, const pb::Inode& record, Bytes bytes) {
+  void PutContent(Node* file, const pb::Inode& record, Bytes bytes, bool is_draft = false) {
     pb::Fact content = Register(pb::Fact::CONTENT);
     *content.mutable_record() = ContentPart(record);
     content.set_value(std::move(bytes));
@@ -282,6 +301,12 @@ class Translator {
     std::vector<VersionStamp> replaced = view.absorbed;
     if (view.self.has_value() && view.self->stamp != VersionStamp()) {
       replaced.push_back(view.self->stamp);
+    }
+    if (is_draft) {
+      content.set_writer(file->facts.viewer);
+      if (KeepAsFormer(file, draft_)) {
+        replaced.pop_back();
+      }
     }
     // A value of this record keeps its name when it is written again, and so its annotations.
     if (const pb::Fact* own = FindValue(file->facts.own, pb::Fact::CONTENT, draft_->stamp())) {
@@ -299,7 +324,8 @@ class Translator {
       const Bytes mark = ContentMark(after);
       const Bytes value = item.value_or(mark + shown.bytes);
       PutContent(file, after,
-                 HasInlineBytes(after) ? value.substr(std::min(mark.size(), value.size())) : "");
+                 HasInlineBytes(after) ? value.substr(std::min(mark.size(), value.size())) : "",
+                 operation.is_draft);
       intent_.written.insert(operation.ref.ino);
       if (after.nlink() == 0 && operation.before.has_value()) {
         draft_->Spare(file, FromProto(draft_->stamp()));
@@ -336,7 +362,12 @@ class Translator {
 
   void WriteAttributes(Node* file, const Operation& operation) {
     pb::Inode record = *operation.after();
-    if (operation.before.has_value() && HaveSameAttributes(*operation.before, record)) {
+    pb::Inode unchanged = operation.before.value_or(pb::Inode());
+    if (operation.is_draft) {  // the former content keeps its times
+      *unchanged.mutable_mtime() = record.mtime();
+      *unchanged.mutable_ctime() = record.ctime();
+    }
+    if (operation.before.has_value() && HaveSameAttributes(unchanged, record)) {
       return;
     }
     // What the record said only because of its seat does not become a fact.

@@ -73,6 +73,7 @@ Node* Workspace::Get(InodeRef ref) {
     return node;
   }
   node->facts.ref = ref;
+  node->facts.viewer = tree_->Self();
   pb::InodeRow row;
   if (!Read(RowKey(Row::kInode, {ref.ino}), &row)) {
     return node;

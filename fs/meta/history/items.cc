@@ -5,6 +5,7 @@
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
 #include "fs/meta/model/unions.h"
+#include "fs/meta/model/xattr_names.h"
 #include "kvcore/base/coding.h"
 
 namespace kvfs::fs::history {
@@ -29,6 +30,16 @@ Task<FsResult<Entries>> ReadEntries(client::Client* client, Ino directory, Bytes
 }
 
 }  // namespace
+
+bool MayRead(const Credentials& reader, const pb::Inode& record) {
+  if (reader.is_root() || reader.uid == record.uid()) {
+    return true;
+  }
+  const uint32_t needed = S_IROTH | (S_ISDIR(record.mode()) ? S_IXOTH : 0);
+  const auto grants = [&](int shift) { return (record.mode() >> shift & needed) == needed; };
+  return (record.xattr_bits() & kXattrAclAccess) == 0 && grants(3) &&
+         (reader.gid == record.gid() || grants(0));
+}
 
 int64_t MicrosOf(const pb::Time& time) {
   return std::clamp(time.seconds(), -kMaxTimeSeconds, kMaxTimeSeconds) * kSecond +
@@ -117,6 +128,7 @@ client::ItemKey SettingItem() {
 Bytes IndexPk() { return "H"; }
 Bytes BatchPrefix() { return AllEntriesPrefix() + 'b'; }
 Bytes HorizonKey() { return AllEntriesPrefix() + 'h'; }
+Bytes PurgeKey() { return AllEntriesPrefix() + 'p'; }
 
 Bytes BatchKey(int64_t first, Ino directory) {
   return WithNumber(WithNumber(BatchPrefix(), first), directory);

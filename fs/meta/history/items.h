@@ -16,6 +16,12 @@ using Xattrs = std::map<Bytes, Bytes>;
 inline constexpr int64_t kSecond = 1'000'000;
 inline constexpr int64_t kDay = 86'400 * kSecond;
 
+// Of the walks through a tree, which recurse.
+inline constexpr size_t kMaxDepth = 512;
+
+// Whether the mode certainly lets the user read the file, or list and enter the directory.
+bool MayRead(const Credentials& reader, const pb::Inode& record);
+
 inline int64_t WallMicros(env::Clock* clock) { return clock->WallNanos() / 1000; }
 int64_t MicrosOf(const pb::Time& time);
 // A conflict copy has the birth time of its original, but exists only since the losing write.
@@ -54,6 +60,8 @@ Bytes IndexPk();
 Bytes BatchPrefix();
 Bytes BatchKey(int64_t first, Ino directory);
 Bytes HorizonKey();
+// Each write of this item tells all nodes to erase a path from their moments.
+Bytes PurgeKey();
 client::Write PutBatch(const pb::HistoryBatch& batch);
 // Commits without preconditions, in pieces, and also on a full disk.
 Task<Errno> WriteIndex(client::Client* client, std::vector<client::Write> writes);

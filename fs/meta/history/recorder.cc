@@ -29,7 +29,9 @@ Task<FsResult<std::optional<pb::HistorySetting>>> Recorder::LoadSetting() {
   if (item->has_value() && !setting.emplace().ParseFromString((*item)->value())) {
     co_return Errno(EIO);
   }
-  is_on_ = setting.has_value() && setting->keep_micros() > 0;
+  const bool has_history = setting.has_value() && setting->keep_micros() > 0;
+  is_on_ = has_history && !setting->uses_moments();
+  uses_moments_ = has_history && setting->uses_moments();
   co_return setting;
 }
 
@@ -43,16 +45,13 @@ int64_t Recorder::Now() {
 bool Recorder::Admit(const Change& change, Entry* entry) {
   const bool is_of_name = !change.name.empty();
   const std::lock_guard lock(mutex_);
-  const std::optional<int64_t> thinned_until =
-      change.is_forced ? 0 : thinning_.Admit(is_of_name ? change.directory : entry->ino(), *entry);
-  if (thinned_until.has_value()) {
-    entry->set_thinned_until(*thinned_until);
+  if (change.is_forced || HasRested(*entry)) {
     if (is_of_name) {
-      thinning_.NoteRecorded(change.directory, *entry);
+      replacements_.NoteRecorded(change.directory, *entry);
     }
     return true;
   }
-  if (is_of_name && thinning_.EndsReplacement(change.directory, *entry)) {
+  if (is_of_name && replacements_.IsEndedBy(change.directory, *entry)) {
     entry->set_cause(Entry::NAMED);  // which keeps no version
     return true;
   }
@@ -95,8 +94,7 @@ Task<int64_t> Recorder::RecordName(Change change, ChangeSet* changes) {
   } else if (is_removed && record.nlink() == 1) {
     const client::LocalReplica* const replica = client_->local_replica();
     const bool makes_room = HasChunks(record) && replica != nullptr && replica->is_any_disk_full();
-    if (change.is_forced ||
-        (!makes_room && HasLasted(entry->born(), entry->until(), SpaceOf(record)))) {
+    if (change.is_forced || !makes_room) {
       entry->set_retained_bytes(SpaceOf(record));
       due = RetainedDueOf(*entry);
     }

@@ -19,7 +19,9 @@ class Recorder {
 
   // Reads the setting; nullopt if history was never on. It is off until then.
   Task<FsResult<std::optional<pb::HistorySetting>>> LoadSetting();
+  // Whether changes get entries, and whether history is on and consists of moments.
   bool is_on() const { return is_on_; }
+  bool uses_moments() const { return uses_moments_; }
   // Returns the wall clock, but never the same time twice.
   int64_t Now();
 
@@ -48,7 +50,7 @@ class Recorder {
     std::optional<TimeSpec> parent_mtime;
   };
 
-  // Thins the entry out. Returns whether it is to be written, perhaps with another cause.
+  // Returns whether the entry is to be written, perhaps with another cause.
   bool Admit(const Change& change, Entry* entry);
   // Counts the entry in its directory's open batch. Returns false if there is none.
   bool TryJoinBatch(Ino directory, Entry* entry);
@@ -59,9 +61,10 @@ class Recorder {
   env::Clock* const clock_;
   const std::string machine_;
   std::atomic<bool> is_on_{false};
+  std::atomic<bool> uses_moments_{false};
   std::mutex mutex_;  // guards the rest
   int64_t last_time_ = 0;
-  Thinning thinning_;
+  Replacements replacements_;
   std::map<Ino, Batch> open_;
   std::vector<client::Write> unwritten_;  // batches that are closed
 };

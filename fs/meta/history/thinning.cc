@@ -2,59 +2,72 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include "fs/meta/model/posix.h"
 #include "kvcore/base/hash.h"
 
 namespace kvfs::fs::history {
 namespace {
 
-constexpr size_t kBuckets = 65'536;
-constexpr int64_t kBurstMicros = 7 * kThinnedPeriod;  // eight small versions
-
-// A version costs a reference per chunk, so larger files get them less often.
-int64_t PeriodOf(uint64_t bytes) {
-  return kThinnedPeriod *
-         static_cast<int64_t>(std::min<uint64_t>(1 + (bytes >> 23), kDay / kThinnedPeriod));
-}
-
 uint64_t KeyOfName(Ino directory, const Entry& entry) {
   return SipHash24({directory, 0}, entry.name());
 }
 
+// Whether the two are entries of one name or inode, with one cause.
+bool AreAlike(const StoredEntry& a, const StoredEntry& b) {
+  constexpr size_t kTimeAndInode = 2 * sizeof(uint64_t);
+  return a.entry.cause() == b.entry.cause() && a.entry.name() == b.entry.name() &&
+         a.ck.substr(0, a.ck.size() - kTimeAndInode) == b.ck.substr(0, b.ck.size() - kTimeAndInode);
+}
+
 }  // namespace
 
-bool HasLasted(int64_t from, int64_t until, uint64_t bytes) {
+int64_t AllowedGap(int64_t age_micros) {
+  return age_micros < kHour ? 0 : age_micros < kDay ? kThinnedPeriod : kHour;
+}
+
+uint64_t LackingBytes(uint64_t total, uint64_t available, uint64_t needed) {
+  constexpr uint64_t kMaxSpareBytes = uint64_t{1} << 30;
+  const uint64_t wanted = needed + std::min(total / 20, kMaxSpareBytes);
+  return wanted - std::min(wanted, available);
+}
+
+bool HasRested(const Entry& entry) {
   // A time in the future is from a machine whose clock is ahead.
-  return std::abs(until - from) >=
-         kSecond * static_cast<int64_t>(std::clamp<uint64_t>(bytes >> 22, 1, 10));
+  if (!entry.name().empty()) {
+    return std::abs(entry.until() - entry.born()) >= kSecond;
+  }
+  return std::abs(entry.until() - entry.since()) >=
+         kSecond * static_cast<int64_t>(std::max<uint64_t>(entry.size() >> 26, 1));
 }
 
-std::optional<int64_t> Thinning::Admit(Ino subject, const Entry& entry) {
-  const int64_t now = entry.until();
-  if (!HasLasted(entry.born(), now, 0)) {
-    return std::nullopt;
+// The first and the last of a run stay. A directory's entries stay, since its files need them.
+Thinned ThinEntries(const Entries& entries, int64_t now) {
+  Thinned thinned;
+  size_t kept = 0;
+  for (size_t i = 1; i + 1 < entries.size(); ++i) {
+    const Entry& next = entries[i + 1].entry;
+    if (!AreAlike(entries[kept], entries[i]) || !AreAlike(entries[i], entries[i + 1]) ||
+        S_ISDIR(entries[i].entry.mode()) ||
+        next.until() - entries[kept].entry.until() >= AllowedGap(now - next.until())) {
+      kept = i;
+      continue;
+    }
+    if (thinned.extended.empty() || thinned.extended.back().ck != entries[kept].ck) {
+      thinned.extended.push_back(entries[kept]);
+    }
+    thinned.extended.back().entry.set_thinned_until(next.until());
+    thinned.erased.push_back(entries[i]);
   }
-  buckets_.resize(kBuckets);
-  const uint64_t key = SipHash24({subject, static_cast<uint64_t>(entry.cause())}, entry.name());
-  Bucket& bucket = buckets_[key % kBuckets];
-  const int64_t debt = bucket.key == key ? std::max<int64_t>(bucket.full_at - now, 0) : 0;
-  // A file that is written without a pause still gets one version in each period.
-  const bool is_overdue = debt == 0 && now - entry.born() >= kThinnedPeriod;
-  const bool is_fleeting = entry.name().empty() && !HasLasted(entry.since(), now, entry.size());
-  if (debt > kBurstMicros || (is_fleeting && !is_overdue)) {
-    return std::nullopt;
-  }
-  // A deletion leaves no later version to fall back on, so its size does not count.
-  bucket = {key, now + debt + PeriodOf(entry.cause() == Entry::DELETED ? 0 : entry.size())};
-  return bucket.full_at - kBurstMicros > now ? bucket.full_at - kBurstMicros : 0;
+  return thinned;
 }
 
-Thinning::Replacement& Thinning::SlotOf(uint64_t key) {
+Replacements::Replacement& Replacements::SlotOf(uint64_t key) {
   constexpr size_t kSlots = 16'384;
   replacements_.resize(kSlots);
   return replacements_[key % kSlots];
 }
 
-void Thinning::NoteRecorded(Ino directory, const Entry& entry) {
+void Replacements::NoteRecorded(Ino directory, const Entry& entry) {
   const uint64_t key = KeyOfName(directory, entry);
   Replacement& slot = SlotOf(key);
   if (entry.cause() == Entry::REPLACED) {
@@ -64,7 +77,7 @@ void Thinning::NoteRecorded(Ino directory, const Entry& entry) {
   }
 }
 
-bool Thinning::EndsReplacement(Ino directory, const Entry& entry) {
+bool Replacements::IsEndedBy(Ino directory, const Entry& entry) {
   const uint64_t key = KeyOfName(directory, entry);
   Replacement& slot = SlotOf(key);
   if (slot.key != key || (entry.cause() != Entry::DELETED && entry.cause() != Entry::RENAMED)) {

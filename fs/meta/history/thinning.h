@@ -1,36 +1,40 @@
-// Thinning: decides which changes history records, so that its size follows what people do and not
-// how often programs rewrite their files. Pure, and not thread-safe.
+// Decides what history keeps, so that its size follows what people do and not how often programs
+// rewrite their files. Pure, and not thread-safe.
 #pragma once
 
-#include <optional>
 #include <vector>
 #include "fs/meta/history/items.h"
 
 namespace kvfs::fs::history {
 
+inline constexpr int64_t kHour = 3600 * kSecond;
 inline constexpr int64_t kThinnedPeriod = 600 * kSecond;
 
-// Whether content has lasted long enough to be kept: a second for each 4 MiB, from 1 to 10 s.
-bool HasLasted(int64_t from, int64_t until, uint64_t bytes);
+// Returns how much earlier than the time asked for a rewind may go, when that time is so long ago.
+int64_t AllowedGap(int64_t age_micros);
+// Returns how much history has to give up so that `needed` bytes fit, and some room is left.
+uint64_t LackingBytes(uint64_t total, uint64_t available, uint64_t needed);
 
-class Thinning {
+// Whether a change gets an entry: what it replaces must have rested for a second. A clone costs a
+// reference for each chunk, so a version in place needs a second for each 64 MiB.
+bool HasRested(const Entry& entry);
+
+// What thinning does to the entries of one directory, which are in the order of their keys.
+struct Thinned {
+  Entries erased;
+  Entries extended;  // each now also stands for the erased ones that followed it
+};
+Thinned ThinEntries(const Entries& entries, int64_t now);
+
+// Remembers which names have REPLACED as their last entry. Such a name would seem to exist for
+// ever, so its removal needs an entry although the file has not rested.
+class Replacements {
  public:
-  // Returns nullopt if the entry is to be left out, and else its `thinned_until`. `subject` is the
-  // inode, or the directory of the entry's name.
-  std::optional<int64_t> Admit(Ino subject, const Entry& entry);
-
-  // Remembers which names have REPLACED as their last entry. Call it for each entry of a name.
+  // Call it for each entry of a name.
   void NoteRecorded(Ino directory, const Entry& entry);
-  // Whether a removal that is not admitted must still be marked. After a REPLACED entry the name
-  // would otherwise seem to exist for ever.
-  bool EndsReplacement(Ino directory, const Entry& entry);
+  bool IsEndedBy(Ino directory, const Entry& entry);
 
  private:
-  // A token bucket, which is full again at `full_at`. A collision only refills it.
-  struct Bucket {
-    uint64_t key = 0;
-    int64_t full_at = 0;
-  };
   // A collision forgets the replacement.
   struct Replacement {
     uint64_t key = 0;
@@ -39,7 +43,6 @@ class Thinning {
   };
   Replacement& SlotOf(uint64_t key);
 
-  std::vector<Bucket> buckets_;
   std::vector<Replacement> replacements_;
 };
 

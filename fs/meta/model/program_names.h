@@ -1,4 +1,5 @@
-// The names of other programs' files that kvfs treats specially: SQLite, LMDB and git. Pure.
+// The names of other programs' files that kvfs treats specially: SQLite, LMDB, git and office
+// programs. Pure.
 #pragma once
 
 #include <algorithm>
@@ -20,6 +21,7 @@ enum class FileRole : uint8_t {
   kGitRequired,    // every git directory has it
   kGitState,       // an entry of a git directory that git writes, and people do not edit
   kGitUnfinished,  // exists during an operation whose work is only in the index
+  kOfficeLock,     // says who has a document open
 };
 
 namespace git {
@@ -64,6 +66,8 @@ inline constexpr auto kProgramNames = std::to_array<ProgramName>({
     {"REVERT_HEAD", FileRole::kGitUnfinished},
     {"rebase-apply", FileRole::kGitUnfinished},
     {"rebase-merge", FileRole::kGitUnfinished},
+    {".~lock.*#", FileRole::kOfficeLock},  // LibreOffice
+    {"~$*", FileRole::kOfficeLock},        // Microsoft Office
 });
 
 // Returns the patterns of a role, as C strings.

@@ -5,6 +5,7 @@
 #include "fs/meta/model/item_pages.h"
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
+#include "fs/meta/model/writers.h"
 #include "fs/meta/namespace/paths.h"
 #include "kvcore/env/completion.h"
 
@@ -36,6 +37,19 @@ Task<FsResult<std::vector<EntryName>>> NamesOfFile(client::Client* client,
     }
   }
   co_return names;
+}
+
+// Whether the machine that wrote the file last still has it open. A database has no item for that.
+Task<FsResult<bool>> IsBeingWritten(client::Client* client, const LoadedInode* file) {
+  constexpr uint32_t kMaxWriters = 16;
+  const Bytes prefix = writers::Prefix(file->ref.ino);
+  ItemPages pages(client, writers::Pk(), prefix, keys::PrefixEnd(prefix), kMaxWriters);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto items, co_await pages.Next());
+  co_return file->record.has_family() ||
+      std::ranges::any_of(items, [file](const client::Item& item) {
+        const std::optional<writers::Writer> writer = writers::Parse(item.ck, item.value());
+        return writer.has_value() && writer->machine == file->record.writer();
+      });
 }
 
 }  // namespace
@@ -188,9 +202,10 @@ Task<Errno> FileEvents::RaiseChange(const FileEvent* event) {
     const Errno refreshed = co_await parts_.revalidate(file.ref);
     KVFS_CO_RETURN_IF_ERROR(refreshed);
   }
-  // An empty file has usually just been truncated, and its content follows.
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_open, co_await IsBeingWritten(parts_.client, &file));
+  // A quorum mount announces no writers. Its empty file has usually just been truncated.
   const Call call = event->kind == FileEvent::Kind::kAttributes ? Call::kTouch
-                    : file.record.size() > 0                    ? Call::kWriteAndClose
+                    : file.record.size() > 0 && !is_open        ? Call::kWriteAndClose
                                                                 : Call::kModify;
   // Opening a program for writing would make its execution fail with ETXTBSY.
   const bool may_open = (file.record.mode() & (S_IWUSR | S_IXUSR | S_IXGRP | S_IXOTH)) == S_IWUSR;

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "fs/meta/model/posix.h"
 #include "fs/meta/model/types.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/history/write_bursts.h"
@@ -23,6 +24,10 @@ struct OpenFile {
   InodeRef ref;
   FileHandle file = 0;  // of the FileManager
   int flags = 0;        // of open(2)
+  uint32_t opener = 0;  // its thread
+
+  bool is_for_writing() const { return (flags & O_ACCMODE) != O_RDONLY; }
+
   std::atomic<bool> has_read = false;
   std::atomic<bool> has_written = false;
   // The kernel's size of the file is too large, so its offsets say nothing about missing parts.

@@ -22,11 +22,14 @@ FileManagerOptions FileOptions(const VfsOptions& options) {
 LockOptions LockOptionsOf(const VfsOptions& options) {
   LockOptions locks = options.locks;
   locks.jobs = options.jobs;
+  locks.machine = options.files.machine.substr(0, kMaxWriterBytes);
   return locks;
 }
 
 constexpr env::JobKind kFileWorkJob{"file-work", "reclaim deleted files or resolve conflicts"};
 constexpr env::JobKind kHoldOrphansJob{"hold-orphans", "keep deleted files that are still open"};
+constexpr env::JobKind kAbandonedJob{"close-abandoned",
+                                     "finish the files that were open when the mount last ended"};
 constexpr env::JobKind kQuotaJob{"quota", "update the usage of quotas"};
 constexpr env::JobKind kTrashJob{"trash", "expire files in the trash"};
 
@@ -115,6 +118,7 @@ history::Parts VfsImpl::HistoryParts() {
           .files = files_.get(),
           .quotas = &quotas_,
           .is_shared = options_.is_shared,
+          .is_writable = options_.expires_history,
           .orphan_grace_micros = options_.orphan_grace_micros,
           .note_removed = [this](const Removed& removed) { NoteRemoved(removed); },
           .run_jobs_soon =
@@ -122,6 +126,8 @@ history::Parts VfsImpl::HistoryParts() {
                 env::Wake(options_.jobs);
                 worker_.Poke();
               },
+          .is_open = [this](Ino ino) { return open_set_.IsOpen(ino); },
+          .locked_on = [this](InodeRef ref) { return LockedOn(ref); },
           .forget_name = [this](Ino directory,
                                 Bytes name) { return ForgetName(directory, std::move(name)); },
           .forget_attributes = [this](Ino ino) { kernel_.ForgetAttributes(ino); }};
@@ -134,6 +140,8 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     co_return ready;
   }
   co_await history_.Reload();
+  const Errno closed = co_await files_->CloseAbandoned();
+  env::Job(options_.jobs, kAbandonedJob).Report(ToJobStatus(closed), 0);
   if (on_demand_ != nullptr) {
     const Status started = co_await on_demand_->Start();
     KVFS_CO_RETURN_IF_ERROR(ToErrno(started));

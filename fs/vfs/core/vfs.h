@@ -170,7 +170,8 @@ class Vfs {
   // Bytes taken: all of them, or an error.
   virtual Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data,
                                          WriteOptions options = {}) = 0;
-  virtual Task<Errno> Flush(Ino ino, uint64_t handle) = 0;
+  // `pid` is of the thread that closes a descriptor, or 0 for the one that has opened the file.
+  virtual Task<Errno> Flush(Ino ino, uint64_t handle, uint32_t pid = 0) = 0;
   virtual Task<Errno> Release(Ino ino, uint64_t handle) = 0;
   virtual Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) = 0;
   // Whether the handle has lost a lock or a conflict. Ask before SetAttr and CopyRange, which take

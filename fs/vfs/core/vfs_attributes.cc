@@ -86,7 +86,7 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
         co_return kept;
       }
     }
-    auto truncated = co_await files_->Truncate(*ref, request.size);
+    auto truncated = co_await files_->Truncate(*ref, request.size, !strong_.Has(ref->home));
     if (!truncated.ok()) {
       co_return truncated.error();
     }

@@ -48,7 +48,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
     open_set_.Unpin(*ino);
     co_return node.error();
   }
-  const OpenIntent intent{.flags = flags & ~O_TRUNC, .freshness = Freshness::kRecent};
+  const OpenIntent intent{.flags = flags & ~O_TRUNC, .freshness = Freshness::kRecent, .who = who};
   auto open = co_await OpenRef(node->ref, intent);
   open_set_.Unpin(*ino);
   const auto made = TellMade({dir.ino, std::move(name)}, *node, released_before);
@@ -127,6 +127,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
   auto file = std::make_shared<OpenFile>();
   file->ref = ref;
   file->flags = flags;
+  file->opener = intent.who.pid;
   if (locks_ != nullptr) {
     // An expired lock is discovered now, so that it does not make the new handle stale too.
     const Errno admitted = co_await fence_.Admit(ref.ino);
@@ -145,7 +146,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
     // An unlink may have come first; the guard keeps the next one away.
     const Errno usable = co_await open_checks_.Check(ref, intent);
     if (!usable.ok()) {
-      (void)co_await files_->Release(ref, file->file);
+      (void)co_await files_->Release(ref, file->file, false);
       ReclaimIfDue(ref.ino);
       co_return usable;
     }
@@ -162,7 +163,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
     }
     co_await history_.BeforeChange(ref, history::Entry::TRUNCATED);
     file->bursts.NoteEmpty();
-    auto truncated = co_await files_->Truncate(ref, 0);
+    auto truncated = co_await files_->Truncate(ref, 0, !strong_.Has(ref.home));
     if (!truncated.ok()) {
       (void)co_await files_->Release(ref, file->file);
       co_return truncated.error();
@@ -231,7 +232,7 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
   if (options.may_be_reordered) {
     co_await AwaitEarlierParts(file.get(), offset);
   }
-  if (recorder_.is_on() && !file->is_wal_index &&
+  if ((recorder_.is_on() || recorder_.uses_moments()) && !file->is_wal_index &&
       file->bursts.Begins(offset, size, env_.clock->MonotonicMicros())) {
     co_await history_.BeforeChange(file->ref, history::Entry::WRITTEN);
   }
@@ -280,7 +281,7 @@ Task<Errno> VfsImpl::WriteBackPages() {
   co_return Errno(failed_writebacks_ == failed_before ? 0 : writeback_error_.load());
 }
 
-Task<Errno> VfsImpl::Flush(Ino, uint64_t handle) {
+Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
   CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
@@ -289,7 +290,10 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle) {
   if (file->is_stale) {
     co_return Errno(file->has_written ? ESTALE : 0);
   }
-  const Errno done = co_await files_->Flush(file->ref, file->file);
+  // Only RELEASE is certain, but waiting for it would cost each file a second commit. A child that
+  // closes an inherited descriptor says nothing about its parent's.
+  const bool is_last = file->is_for_writing() && (pid == 0 || pid == file->opener);
+  const Errno done = co_await files_->Flush(file->ref, file->file, is_last);
   if (!done.ok()) {
     fence_.NoteUnpublished(file->ref.ino);
   }
@@ -308,7 +312,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   }
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
   kernel_.NoteClosed(file->ref.ino, is_stale);
-  const Errno done = co_await files_->Release(file->ref, file->file);
+  const Errno done = co_await files_->Release(file->ref, file->file, file->is_for_writing());
   ReclaimIfDue(file->ref.ino);
   co_return done;
 }
@@ -319,7 +323,6 @@ Task<Errno> VfsImpl::Fsync(Ino, uint64_t handle, bool) {
   if (file == nullptr) {
     co_return EBADF;
   }
-  file->bursts.NoteSync();
   const Errno done = co_await files_->Fsync(file->ref, file->file);
   co_return file->is_stale ? Errno(ESTALE) : done;
 }

@@ -80,7 +80,7 @@ class VfsImpl final : public Vfs {
                                   uint64_t size) override;
   Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data,
                                  WriteOptions options) override;
-  Task<Errno> Flush(Ino ino, uint64_t handle) override;
+  Task<Errno> Flush(Ino ino, uint64_t handle, uint32_t pid) override;
   Task<Errno> Release(Ino ino, uint64_t handle) override;
   Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) override;
   bool IsStale(uint64_t handle) override;
@@ -175,6 +175,8 @@ class VfsImpl final : public Vfs {
   // All that was locked through the handle.
   Task<void> DropLocksOf(InodeRef ref, uint64_t handle);
   Task<void> RenewLocks();
+  // As in history::Parts.
+  Task<FsResult<std::optional<Bytes>>> LockedOn(InodeRef ref);
   // Commits what was written under the file's locks. fsync or close reports an error.
   Task<void> PublishLocked(InodeRef ref, FileHandle handle);
 

@@ -135,7 +135,7 @@ Task<void> VfsImpl::DropLocksOf(InodeRef ref, uint64_t handle) {
 
 Task<void> VfsImpl::PublishLocked(InodeRef ref, FileHandle handle) {
   co_await fence_.PublishCompanions(ref.ino);
-  const Errno published = co_await files_->Publish(ref, handle);
+  const Errno published = co_await files_->FinishDraft(ref, handle);
   if (!published.ok()) {
     fence_.NoteUnpublished(ref.ino);
   }
@@ -149,6 +149,31 @@ bool VfsImpl::IsStale(uint64_t handle) {
 bool VfsImpl::IsFenced(uint64_t handle) {
   const auto file = handles_.Find(handle);
   return file != nullptr && file->is_stale;
+}
+
+Task<FsResult<std::optional<Bytes>>> VfsImpl::LockedOn(InodeRef ref) {
+  std::optional<Bytes> machine;
+  if (locks_ == nullptr) {
+    co_return machine;
+  }
+  // Most files have no item, and reading it asks no other machine.
+  const client::ItemKey key(keys::DirectoryPk(ref.home), keys::Lock(ref.ino));
+  const auto item = co_await client_->Get(key);
+  KVFS_CO_RETURN_IF_ERROR(ToErrno(item.status()));
+  if (!item->has_value()) {
+    co_return machine;
+  }
+  const Result<LockRecord> record = DecodeLocks(**item);
+  KVFS_CO_RETURN_IF_ERROR(ToErrno(record.status()));
+  for (const LockKind kind : {LockKind::kPosix, LockKind::kFlock}) {
+    const FileLock all{.owner = locks_->Owner(0, kind), .exclusive = true};
+    KVFS_CO_ASSIGN_OR_RETURN(const auto held, co_await locks_->Test(ref, all));
+    if (held.has_value() && held->owner.session != all.owner.session) {
+      const auto session = record->sessions.find(held->owner.session);
+      machine = session != record->sessions.end() ? session->second.machine : Bytes();
+    }
+  }
+  co_return machine;
 }
 
 Task<void> VfsImpl::RenewLocks() {

@@ -30,7 +30,7 @@ Task<Errno> VfsImpl::FlushTransaction(InodeRef wal, uint64_t handle, uint64_t en
   if (!is_commit) {
     co_return Errno(IsStale(handle) ? ESTALE : 0);  // the reads may have seen the winner
   }
-  co_return co_await Flush(wal.ino, handle);
+  co_return co_await Flush(wal.ino, handle, 0);
 }
 
 // The header may be outdated when the pending byte is locked. That lock refreshes it and keeps

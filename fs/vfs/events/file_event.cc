@@ -6,6 +6,7 @@
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
+#include "fs/meta/model/writers.h"
 
 namespace kvfs::fs {
 namespace {
@@ -83,6 +84,20 @@ void AddInodeEvents(const CommitItems& items, std::vector<FileEvent>* events) {
   }
 }
 
+// A close that has nothing left to write changes only its writer's item.
+void AddCloseEvents(const client::Change& change, std::vector<FileEvent>* events) {
+  for (size_t i = 0; i < change.values.size(); ++i) {
+    const std::optional<writers::Writer> writer = writers::Parse(change.cks[i], change.values[i]);
+    const auto is_its_write = [&](const FileEvent& event) {
+      return event.kind == FileEvent::Kind::kWrite && event.inode == writer->file;
+    };
+    if (writer.has_value() && writer->stage == writers::Stage::kClosed &&
+        std::ranges::none_of(*events, is_its_write)) {
+      events->push_back({.kind = FileEvent::Kind::kWrite, .inode = writer->file});
+    }
+  }
+}
+
 }  // namespace
 
 FileEvent DirectoryEvent(Ino directory) {
@@ -103,6 +118,11 @@ std::vector<FileEvent> EventsOf(const std::vector<client::Change>& commit) {
   }
   AddNameEvents(items, &events);
   AddInodeEvents(items, &events);
+  for (const client::Change& change : commit) {
+    if (change.pk == writers::Pk()) {
+      AddCloseEvents(change, &events);
+    }
+  }
   return events;
 }
 

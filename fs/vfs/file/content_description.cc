@@ -58,6 +58,17 @@ Task<bool> IsSharedMemoryPlan(DescribingParts parts, const ContentPlan* plan,
   co_return is_index ? sqlite::MayBeWalIndex(head) : lmdb::MayBeLockFile(head);
 }
 
+// Two locks of one document mean the same, so either can stand for both. The size keeps a person's
+// own file of such a name out.
+void DescribeOfficeLock(pb::Inode* record) {
+  constexpr uint64_t kMaxLockBytes = 512;
+  const Bytes& name = record->sole_link().name();
+  if (record->size() <= kMaxLockBytes && HasRole(name, FileRole::kOfficeLock)) {
+    record->mutable_edition()->set_digest(name);
+    record->mutable_edition()->set_time(record->mtime().set_at());
+  }
+}
+
 }  // namespace
 
 void DescribeAppend(uint64_t machine, const WriteBuffer& buffer, pb::Inode* record) {
@@ -81,6 +92,7 @@ Task<void> DescribeContent(DescribingParts parts, const FileState* state, const 
   record->set_digest(std::move(digest));
   const bool is_shared_memory = co_await IsSharedMemoryPlan(parts, plan, record);
   record->set_is_shared_memory(is_shared_memory);
+  DescribeOfficeLock(record);
 }
 
 }  // namespace kvfs::fs

@@ -16,8 +16,8 @@ constexpr uint64_t kCopyStepBytes = 1u << 20;
 }  // namespace
 
 // REQUIRES: ops held. What is buffered is published first.
-Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange change,
-                                           bool frees_space) {
+Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange change, bool frees_space,
+                                           bool begins_draft) {
   auto guard = co_await state->publishing.Lock();
   const uint64_t losses = state->losses;
   const Errno folded = co_await compactor_.FoldIfShared(state);
@@ -44,8 +44,14 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
   options.may_use_reserve = frees_space;
   options.of_writer = true;
   options.losses = losses;
+  options.begins_draft = begins_draft;
+  if (begins_draft && publisher_.announces_writers()) {
+    similar_.NoteOverwritten(state->inode.record);
+    ArmDraftTimer(options_.max_dirty_micros);
+  }
   std::function<void()> note = [this, state, drops_dirty, mtime = *options.mtime] {
     state->last_write = mtime;
+    state->changed_micros = env_.clock->MonotonicMicros();
     if (drops_dirty) {
       DropDirty(state);
     }
@@ -66,7 +72,7 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
   co_return changed;
 }
 
-Task<FsResult<Attr>> FileManagerImpl::Truncate(InodeRef ref, uint64_t size) {
+Task<FsResult<Attr>> FileManagerImpl::Truncate(InodeRef ref, uint64_t size, bool may_draft) {
   if (size > kMaxFileBytes) {
     co_return Errno(EFBIG);
   }
@@ -83,7 +89,7 @@ Task<FsResult<Attr>> FileManagerImpl::Truncate(InodeRef ref, uint64_t size) {
   }
   ContentChange change;
   change.set_size = size;
-  Errno changed = co_await ChangeContent(state, std::move(change), shrinks);
+  Errno changed = co_await ChangeContent(state, std::move(change), shrinks, may_draft && size == 0);
   if (!changed.ok()) {
     co_return changed == Errno(ENOENT) ? Errno(EIO) : changed;
   }

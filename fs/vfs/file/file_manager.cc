@@ -87,10 +87,19 @@ Task<FsResult<FileHandle>> FileManagerImpl::Open(InodeRef ref) {
   co_return handle;
 }
 
-Task<Errno> FileManagerImpl::Release(InodeRef ref, FileHandle handle) {
+Task<Errno> FileManagerImpl::Release(InodeRef ref, FileHandle handle, bool is_writer) {
   Pin pin = files_.Find(ref.ino);
   if (!pin) {
     co_return Errno(EBADF);
+  }
+  bool closes = false;
+  {
+    std::lock_guard lock(pin->mutex);
+    closes = (is_writer || pin->handles.size() == 1) && pin->stage != writers::Stage::kClosed;
+  }
+  Errno closed;
+  if (closes) {
+    closed = co_await PublishUpTo(pin.get(), writers::Stage::kClosed, false);
   }
   Pin handles_pin;
   std::lock_guard lock(pin->mutex);
@@ -103,7 +112,7 @@ Task<Errno> FileManagerImpl::Release(InodeRef ref, FileHandle handle) {
   pin->lost_handles.erase(handle);
   handles_pin = files_.Adopt(pin.get());
   open_handles_.fetch_sub(1, std::memory_order_relaxed);
-  co_return Errno();
+  co_return closed;
 }
 
 bool FileManagerImpl::IsOpen(Ino ino) const {

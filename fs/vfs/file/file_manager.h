@@ -75,7 +75,7 @@ class FileManager {
   // Counts a handle. Where O_TRUNC is set the kernel, or the caller, truncates.
   virtual Task<FsResult<FileHandle>> Open(InodeRef ref) = 0;
   // Drops the handle; the inode may be forgotten once clean.
-  virtual Task<Errno> Release(InodeRef ref, FileHandle handle) = 0;
+  virtual Task<Errno> Release(InodeRef ref, FileHandle handle, bool is_writer = true) = 0;
   virtual bool IsOpen(Ino ino) const = 0;
   // Whether the handle's version has lost a conflict (lost_version.h).
   virtual bool HasLost(Ino ino, FileHandle handle) const = 0;
@@ -88,11 +88,18 @@ class FileManager {
   virtual Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append,
                                          WriteSource source = {}) = 0;
   // close(2): what is buffered is published, in the kernel (survives the daemon). Cheap when clean.
-  virtual Task<Errno> Flush(InodeRef ref, FileHandle handle) = 0;
+  // `is_last`: the writer is unlikely to have another descriptor, so this commit can say so.
+  virtual Task<Errno> Flush(InodeRef ref, FileHandle handle, bool is_last = true) = 0;
   // fsync(2): published and durable.
   virtual Task<Errno> Fsync(InodeRef ref, FileHandle handle) = 0;
 
-  virtual Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size) = 0;
+  // With `may_draft`, other local-first machines keep the old content of an open file that is
+  // emptied, until its writer closes or syncs it, or pauses.
+  virtual Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size, bool may_draft = false) = 0;
+  // Publishes what is buffered, and lets other machines show it.
+  virtual Task<Errno> FinishDraft(InodeRef ref, FileHandle handle) = 0;
+  // Closes the files that this machine was writing when its last mount ended.
+  virtual Task<Errno> CloseAbandoned() = 0;
   // `mode`: FALLOC_FL_* of fallocate(2).
   virtual Task<Errno> Fallocate(InodeRef ref, int mode, uint64_t offset, uint64_t size) = 0;
   // SEEK_DATA or SEEK_HOLE. ENXIO past the end.
@@ -170,7 +177,7 @@ class FileManager {
   // From now on RunDueWork begins no line, also where it is under way. They stay in the index.
   virtual void InterruptWork() = 0;
 
-  // Publishes what is buffered now.
+  // Publishes what is buffered now, and finishes all drafts.
   virtual Task<Errno> PublishAll() = 0;
   // Publishes everything; with `sync` makes it durable. For umount and SIGTERM.
   virtual Task<Errno> Drain(bool sync) = 0;

@@ -21,16 +21,18 @@ class FileManagerImpl final : public FileManager {
   FileManagerImpl(const FileManagerOptions& options, client::Client* client, env::Env env);
 
   Task<FsResult<FileHandle>> Open(InodeRef ref) override;
-  Task<Errno> Release(InodeRef ref, FileHandle handle) override;
+  Task<Errno> Release(InodeRef ref, FileHandle handle, bool is_writer) override;
   bool IsOpen(Ino ino) const override;
   bool HasLost(Ino ino, FileHandle handle) const override;
   bool FinishOpen(Ino ino, FileHandle handle) override;
   Task<FsResult<ReadPieces>> Read(InodeRef ref, uint64_t offset, uint64_t size) override;
   Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append,
                                  WriteSource source) override;
-  Task<Errno> Flush(InodeRef ref, FileHandle handle) override;
+  Task<Errno> Flush(InodeRef ref, FileHandle handle, bool is_last) override;
   Task<Errno> Fsync(InodeRef ref, FileHandle handle) override;
-  Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size) override;
+  Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size, bool may_draft) override;
+  Task<Errno> FinishDraft(InodeRef ref, FileHandle handle) override;
+  Task<Errno> CloseAbandoned() override;
   Task<Errno> Fallocate(InodeRef ref, int mode, uint64_t offset, uint64_t size) override;
   Task<FsResult<uint64_t>> Seek(InodeRef ref, uint64_t offset, int whence) override;
   Task<FsResult<uint64_t>> CopyRange(InodeRef from, uint64_t from_offset, InodeRef to,
@@ -125,8 +127,17 @@ class FileManagerImpl final : public FileManager {
   Task<void> PublishAged();
   Errno TakeError(FileState* state, FileHandle handle, Errno direct);
 
+  // ---- telling other machines of writers (file_writers.cc)
+  // As PublishDirty(), and then the writer is at most at `stage`.
+  Task<Errno> PublishUpTo(FileState* state, writers::Stage stage, bool sync);
+  // The same for all files whose last write was before that time.
+  Task<Errno> RetreatAll(writers::Stage stage, int64_t changed_before);
+  void ArmDraftTimer(int64_t micros);
+  Task<void> FinishPausedDrafts();
+
   // ---- changing
-  Task<Errno> ChangeContent(FileState* state, ContentChange change, bool frees_space);
+  Task<Errno> ChangeContent(FileState* state, ContentChange change, bool frees_space,
+                            bool begins_draft = false);
   Task<Errno> EraseRange(FileState* state, uint64_t begin, uint64_t end);
   Task<Errno> ShareChunks(FileState* from, FileState* to, uint64_t from_chunk, uint64_t to_chunk,
                           uint64_t count, uint64_t to_end);
@@ -147,6 +158,7 @@ class FileManagerImpl final : public FileManager {
   QuotaMeter* quotas_ = nullptr;
   std::function<bool(Ino)> is_held_;
   FileTable files_;
+  std::atomic<bool> draft_timer_armed_{false};
   SpaceBudget space_;
   OrphanReclaimer orphans_;
   DueWork work_;

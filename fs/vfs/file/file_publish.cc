@@ -253,7 +253,7 @@ Errno FileManagerImpl::TakeError(FileState* state, FileHandle handle, Errno dire
   return direct;
 }
 
-Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle) {
+Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle, bool is_last) {
   Pin pin = files_.Find(ref.ino);
   if (!pin) {
     co_return Errno();
@@ -261,12 +261,16 @@ Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle) {
   bool is_dirty = false;
   {
     std::lock_guard lock(pin->mutex);
-    is_dirty = !pin->dirty.empty();
+    // A shell closes the file that it has just emptied, and writes through a duplicate.
+    is_last = is_last && (!pin->dirty.empty() || (pin->loaded && pin->content->size > 0));
+    is_dirty = !pin->dirty.empty() || (is_last && pin->stage != writers::Stage::kClosed);
   }
   Errno published;
   if (is_dirty) {
     FinishAppends(pin.get(), handle);
-    published = co_await PublishDirty(pin.get(), Extent::kAll, false);
+    auto publishing = is_last ? PublishUpTo(pin.get(), writers::Stage::kClosed, false)
+                              : PublishDirty(pin.get(), Extent::kAll, false);
+    published = co_await publishing;
   }
   co_return TakeError(pin.get(), handle, published);
 }
@@ -274,7 +278,7 @@ Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle) {
 Task<Errno> FileManagerImpl::Fsync(InodeRef ref, FileHandle handle) {
   Pin pin = files_.Acquire(ref);
   FinishAppends(pin.get(), handle);
-  const Errno published = co_await PublishDirty(pin.get(), Extent::kAll, true);
+  const Errno published = co_await PublishUpTo(pin.get(), writers::Stage::kOpen, true);
   co_return TakeError(pin.get(), handle, published);
 }
 
@@ -288,8 +292,17 @@ Task<Errno> FileManagerImpl::Publish(InodeRef ref, FileHandle handle) {
   co_return published;
 }
 
+Task<Errno> FileManagerImpl::FinishDraft(InodeRef ref, FileHandle handle) {
+  Pin pin = files_.Find(ref.ino);
+  if (!pin) {
+    co_return Errno();
+  }
+  FinishAppends(pin.get(), handle);
+  co_return co_await PublishUpTo(pin.get(), writers::Stage::kOpen, false);
+}
+
 Task<Errno> FileManagerImpl::PublishAll() {
-  Errno first;
+  Errno first = co_await RetreatAll(writers::Stage::kOpen, INT64_MAX);
   for (Pin& pin : files_.Dirty(INT64_MAX)) {
     const Errno published = co_await PublishDirty(pin.get(), Extent::kAll, false);
     if (first.ok()) {
@@ -302,7 +315,11 @@ Task<Errno> FileManagerImpl::PublishAll() {
 Task<Errno> FileManagerImpl::Drain(bool sync) {
   co_await background_.Drain();
   timer_armed_.store(false);
+  draft_timer_armed_.store(false);
   Errno first = co_await PublishAll();
+  if (first.ok()) {
+    first = co_await RetreatAll(writers::Stage::kClosed, INT64_MAX);
+  }
   if (sync) {
     const Status status = co_await client_->Sync();
     if (first.ok() && !status.ok()) {

@@ -25,6 +25,7 @@
 #include "fs/meta/model/lineage.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/write_buffer.h"
+#include "fs/vfs/file/writer_state.h"
 #include "kvcore/env/async_mutex.h"
 
 namespace kvfs::fs {
@@ -48,8 +49,10 @@ struct Generation {
   TimeSpec mtime;                          // of the last write
   std::vector<HeldAttributes> attributes;  // changed after it; then it is sealed
   int64_t since_micros = 0;
+  int64_t written_micros = 0;  // of the last write
   uint64_t number = 0;
   bool sealed = false;
+  std::optional<writers::Stage> ends_in;  // if it has been closed or synced since
   int64_t charged_bytes = 0;  // its share of FileTable::dirty_bytes
 
   // Only where the store is shared (appends.h). Bytes from this offset on were appended.
@@ -102,7 +105,11 @@ struct FileState {
   env::AsyncMutex ops;
   env::AsyncMutex publishing;
 
+  WriterState writer;  // guarded by `publishing`
+
   mutable std::mutex mutex;
+  writers::Stage stage = writers::Stage::kClosed;  // a copy of writer.stage()
+  int64_t changed_micros = 0;                      // when a program last wrote
   bool loaded = false;  // then `inode` and `content` are set
   bool gone = false;    // the inode has been reclaimed
   bool is_reclaimed = false;  // by another mount; a merge can still bring it back

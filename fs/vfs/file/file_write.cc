@@ -121,6 +121,7 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
       generation.unfinished_since_micros = now;
     }
     generation.mtime = mtime;
+    generation.written_micros = pin->changed_micros = now;
     if (lost == nullptr) {
       pin->last_write = mtime;
       pin->dirty_end = std::max(pin->dirty_end, offset + data.size());

@@ -336,6 +336,45 @@ void Publisher::StampContent(const PublishOptions& options, pb::Inode* record) c
   }
 }
 
+writers::Writer Publisher::WriterOf(const FileState& state, writers::Stage stage) const {
+  return {state.ref, client_->local_replica()->node_id(), stage,
+          machine_.substr(0, kMaxWriterBytes)};
+}
+
+writers::Stage Publisher::NextStage(FileState* state, const PublishOptions& options,
+                                    const pb::Inode& record) const {
+  using writers::Stage;
+  const std::lock_guard lock(state->mutex);
+  // A database flows as a family, and its readers wait for no close.
+  if (state->handles.empty() || record.has_family() || record.nlink() == 0) {
+    return Stage::kClosed;
+  }
+  if (!options.of_writer) {
+    return state->stage;
+  }
+  if (options.begins_draft && state->content->size > 0) {
+    return Stage::kDraft;
+  }
+  const Stage goes_on = std::max(state->stage, Stage::kOpen);
+  return options.generation != nullptr ? options.generation->ends_in.value_or(goes_on) : goes_on;
+}
+
+Task<Errno> Publisher::Retreat(FileState* state, writers::Stage stage) {
+  if (state->writer.stage() <= stage) {
+    co_return Errno();
+  }
+  client::Commit commit;
+  commit.may_use_reserve = true;
+  state->writer.Prepare(WriterOf(*state, stage), /*is_trim=*/false, &commit);
+  const auto result = co_await client_->Submit(std::move(commit));
+  if (result.status.ok()) {
+    state->writer.Confirm();
+    const std::lock_guard lock(state->mutex);
+    state->stage = stage;
+  }
+  co_return ToErrno(result.status);
+}
+
 // EAGAIN: the record has changed, and has been loaded: plan again.
 Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamily* family,
                               const PublishOptions* options,
@@ -404,6 +443,13 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
   commit.drops = plan->drops;
   commit.sync = options->sync;
   commit.may_use_reserve = options->may_use_reserve;
+  if (options->generation != nullptr) {
+    commit.age_micros = clock_->MonotonicMicros() - options->generation->written_micros;
+  }
+  if (announces_writers()) {
+    state->writer.Prepare(WriterOf(*state, NextStage(state, *options, inode.record)),
+                          /*is_trim=*/!options->of_writer, &commit);
+  }
   const bool is_synced = commit.sync;
   auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {
@@ -413,6 +459,8 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
       co_await ancestors_.Keep(&state->inode.record, state->inline_bytes, &inode, branch);
     }
     std::lock_guard lock(state->mutex);
+    state->writer.Confirm();
+    state->stage = state->writer.stage();
     Take(state, std::move(inode), plan);
     state->may_be_lost = has_several_disks && !is_synced && !result.degraded;
     (*published)();

@@ -24,6 +24,7 @@ struct PublishOptions {
   Generation* generation = nullptr;
   // For other changes: FileState::losses when they began. They fail with ESTALE after another.
   std::optional<uint64_t> losses;
+  bool begins_draft = false;
 };
 
 class Publisher {
@@ -60,8 +61,19 @@ class Publisher {
   // a chunk is.
   Task<Errno> Publish(FileState* state, const ContentChange* change, PublishOptions options,
                       std::function<void()> published);
+  // Whether other machines are told which files are being written.
+  bool announces_writers() const {
+    return client_->local_replica() != nullptr &&
+           client_->feature_level() >= replication::kMomentsLevel;
+  }
+  // Takes the file's writer back to `stage`, if it is beyond that. Requires state->publishing.
+  Task<Errno> Retreat(FileState* state, writers::Stage stage);
 
  private:
+  writers::Writer WriterOf(const FileState& state, writers::Stage stage) const;
+  // Returns the stage in which a commit leaves the writer. `record` is the one that it writes.
+  writers::Stage NextStage(FileState* state, const PublishOptions& options,
+                           const pb::Inode& record) const;
   // kRetry: it changed meanwhile.
   Task<Errno> TryReload(FileState* state, Freshness freshness);
   // Whether `read` is older than what the open file has been written on, and only so because

@@ -48,6 +48,15 @@ void SimilarFiles::NoteRemoved(InodeRef ref, uint64_t size) {
   }
 }
 
+void SimilarFiles::NoteOverwritten(const pb::Inode& record) {
+  constexpr size_t kMaxOverwritten = 64;
+  if (HasChunks(record)) {
+    const std::lock_guard lock(mutex_);
+    overwritten_.push_front(record);
+    overwritten_.resize(std::min(overwritten_.size(), kMaxOverwritten));
+  }
+}
+
 Task<std::vector<InodeRef>> SimilarFiles::Guess(InodeRef file) {
   std::vector<InodeRef> guesses;
   const auto add = [&](InodeRef ref) {
@@ -103,13 +112,13 @@ Task<std::vector<InodeRef>> SimilarFiles::Guess(InodeRef file) {
   co_return guesses;
 }
 
-Task<void> SimilarFiles::AddChunksOf(InodeRef file, uint64_t position,
+Task<void> SimilarFiles::AddChunksOf(const pb::Inode* record, uint64_t position,
                                      std::vector<client::ChunkDrop>* bases) const {
-  const auto inode = co_await LoadInode(client_, file);
-  if (!inode.ok() || !HasChunks(inode->record)) {
+  if (!HasChunks(*record)) {
     co_return;
   }
-  const auto content = ParseContent(inode->record, geometry_);
+  const InodeRef file{.ino = record->ino(), .home = record->home()};
+  const auto content = ParseContent(*record, geometry_);
   NodeSet nodes(geometry_.fan_out);
   const std::array<uint64_t, 3> positions{position, position - 1, position + 1};
   for (const uint64_t beside : positions) {
@@ -137,9 +146,18 @@ Task<std::vector<client::ChunkDrop>> SimilarFiles::FindBases(client::ChunkRef re
   // Otherwise a read would ask the machine that is waiting for this answer.
   if (client_->local_replica()->connectivity() != 0) {
     const InodeRef file{.ino = ref.ino, .home = ref.home};
+    pb::Inode former;
+    {
+      const std::lock_guard lock(mutex_);
+      const auto found = std::ranges::find(overwritten_, ref.ino, &pb::Inode::ino);
+      former = found != overwritten_.end() ? *found : former;
+    }
+    co_await AddChunksOf(&former, ref.position, &bases);
     const std::vector<InodeRef> guesses = co_await Guess(file);
     for (const InodeRef guess : guesses) {
-      co_await AddChunksOf(guess, ref.position, &bases);
+      if (const auto inode = co_await LoadInode(client_, guess); inode.ok()) {
+        co_await AddChunksOf(&inode->record, ref.position, &bases);
+      }
     }
   }
   co_return bases;

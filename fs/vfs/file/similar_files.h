@@ -24,6 +24,8 @@ class SimilarFiles {
   // the commit that removes its name and NoteRemoved().
   std::shared_ptr<const InodeRef> AnnounceRemoval(InodeRef ref);
   void NoteRemoved(InodeRef ref, uint64_t size);
+  // The file has become a draft, and other machines keep this version meanwhile.
+  void NoteOverwritten(const pb::Inode& record);
   // A LocalReplica::BaseFinder: returns their chunks at and beside the position.
   Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref);
 
@@ -34,7 +36,7 @@ class SimilarFiles {
   };
 
   Task<std::vector<InodeRef>> Guess(InodeRef file);
-  Task<void> AddChunksOf(InodeRef file, uint64_t position,
+  Task<void> AddChunksOf(const pb::Inode* record, uint64_t position,
                          std::vector<client::ChunkDrop>* bases) const;
 
   client::Client* const client_;
@@ -42,6 +44,7 @@ class SimilarFiles {
   FileTable* const open_;
   std::mutex mutex_;
   std::deque<Removed> removed_;                           // the latest first; guarded by mutex_
+  std::deque<pb::Inode> overwritten_;                     // the same
   std::vector<std::weak_ptr<const InodeRef>> announced_;  // guarded by mutex_
 };
 

@@ -17,7 +17,7 @@ class EntryWalk {
   EntryWalk(client::Client* client, Namespace* names, Credentials reader, Visitor visit)
       : client_(client),
         names_(names),
-        latest_(client, names, reader, INT64_MAX - 1),
+        latest_({.client = client, .names = names, .at = INT64_MAX - 1}, reader),
         visit_(std::move(visit)) {}
 
   // Fails with ENOENT if the path neither exists nor has entries. Leaves out what the reader

@@ -105,6 +105,25 @@ Task<Errno> RaiseHorizon(client::Client* client, int64_t time) {
   co_return co_await WriteIndex(client, std::move(writes));
 }
 
+// Takes erased entries out of the sizes of their batches.
+Task<Errno> Uncount(const Parts* parts, const Entries* entries) {
+  for (const StoredEntry& one : *entries) {
+    const client::ItemKey key{IndexPk(), BatchKey(one.entry.batch(), one.directory)};
+    const auto item = co_await parts->client->Get(key);
+    KVFS_CO_RETURN_IF_ERROR(ToErrno(item.status()));
+    pb::HistoryBatch batch;
+    // The batch stays even if it seems empty: after a crash it has counted too few entries.
+    if (item->has_value() && batch.ParseFromString((*item)->value())) {
+      batch.set_entries(batch.entries() - std::min<uint64_t>(batch.entries(), 1));
+      batch.set_bytes(batch.bytes() - std::min(batch.bytes(), BytesOf(one.entry)));
+      std::vector<client::Write> writes(1, PutBatch(batch));
+      const Errno written = co_await WriteIndex(parts->client, std::move(writes));
+      KVFS_CO_RETURN_IF_ERROR(written);
+    }
+  }
+  co_return Errno();
+}
+
 }  // namespace
 
 Task<FsResult<Usage>> MeasureUsage(client::Client* client) {
@@ -155,7 +174,7 @@ Task<Errno> Expire(const Parts* parts, int64_t until, uint64_t bytes, const env:
         due[batch.directory()].push_back(batch);
       }
     }
-    if (horizon > until) {  // first, so that no rewind takes a missing entry for a missing file
+    if (horizon > 0) {  // first, so that no rewind takes a missing entry for a missing file
       const Errno raised = co_await RaiseHorizon(parts->client, horizon);
       KVFS_CO_RETURN_IF_ERROR(raised);
     }
@@ -178,19 +197,38 @@ Task<Errno> Expire(const Parts* parts, int64_t until, uint64_t bytes, const env:
 Task<Errno> Purge(const Parts* parts, const Entries* entries) {
   const Errno erased = co_await Erase(parts, *entries, Urgency::kPurged);
   KVFS_CO_RETURN_IF_ERROR(erased);
-  for (const StoredEntry& one : *entries) {
-    const client::ItemKey key{IndexPk(), BatchKey(one.entry.batch(), one.directory)};
-    const auto item = co_await parts->client->Get(key);
-    KVFS_CO_RETURN_IF_ERROR(ToErrno(item.status()));
-    pb::HistoryBatch batch;
-    // The batch stays even if it seems empty: after a crash it has counted too few entries.
-    if (item->has_value() && batch.ParseFromString((*item)->value())) {
-      batch.set_entries(batch.entries() - std::min<uint64_t>(batch.entries(), 1));
-      batch.set_bytes(batch.bytes() - std::min(batch.bytes(), BytesOf(one.entry)));
-      std::vector<client::Write> writes(1, PutBatch(batch));
-      const Errno written = co_await WriteIndex(parts->client, std::move(writes));
-      KVFS_CO_RETURN_IF_ERROR(written);
+  co_return co_await Uncount(parts, entries);
+}
+
+Task<Errno> Thin(const Parts* parts, int64_t after, int64_t until, int64_t now,
+                 const env::StopFlag* stop) {
+  std::set<Ino> directories;
+  ItemPages pages(parts->client, IndexPk(), BatchKey(std::max<int64_t>(after, 0), 0),
+                  BatchKey(std::max<int64_t>(until, 0), 0), kBatchesPerPage);
+  while (pages.HasMore()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto batches, co_await NextBatches(&pages));
+    for (const pb::HistoryBatch& batch : batches) {
+      directories.insert(batch.directory());
     }
+  }
+  const PageVisitor thin = [&](const Entries* page) -> Task<Errno> {
+    const Thinned thinned = ThinEntries(*page, now);
+    if (thinned.erased.empty() || *stop) {
+      co_return *stop ? EINTR : 0;
+    }
+    ChangeSet changes;  // first, so that no rewind takes a missing entry for a missing file
+    for (const StoredEntry& one : thinned.extended) {
+      changes.Put(one.directory, one.ck, one.entry.SerializeAsString());
+    }
+    Errno done = co_await changes.Commit(parts->client);
+    KVFS_CO_RETURN_IF_ERROR(done);
+    done = co_await Erase(parts, thinned.erased, Urgency::kExpired);
+    KVFS_CO_RETURN_IF_ERROR(done);
+    co_return co_await Uncount(parts, &thinned.erased);
+  };
+  for (const Ino directory : directories) {
+    const Errno done = co_await VisitEntries(parts->client, directory, AllEntriesPrefix(), &thin);
+    KVFS_CO_RETURN_IF_ERROR(done);
   }
   co_return Errno();
 }

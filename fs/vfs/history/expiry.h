@@ -19,6 +19,9 @@ Task<FsResult<int64_t>> ReadHorizon(client::Client* client);
 
 // Erases the oldest batches: all that ended by `until`, and more until they sum to `bytes`.
 Task<Errno> Expire(const Parts* parts, int64_t until, uint64_t bytes, const env::StopFlag* stop);
+// Applies ThinEntries() to the directories with a batch that began in [after, until).
+Task<Errno> Thin(const Parts* parts, int64_t after, int64_t until, int64_t now,
+                 const env::StopFlag* stop);
 // Erases entries of one directory, and frees their files.
 Task<Errno> Purge(const Parts* parts, const Entries* entries);
 

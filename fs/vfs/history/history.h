@@ -2,9 +2,11 @@
 // root, and times are wall-clock microseconds. Owned by the Vfs. Thread-safe.
 #pragma once
 
+#include <memory>
 #include <vector>
+#include "fs/vfs/history/databases_in_use.h"
+#include "fs/vfs/history/moment_client.h"
 #include "fs/vfs/history/retention.h"
-#include "fs/vfs/history/rewinder.h"
 
 namespace kvfs::fs::history {
 
@@ -23,14 +25,14 @@ class History {
 
   // ---- For commands
   // Returns the period, and in `since` the earliest time that can be restored now. Returns nullopt
-  // if history was never on.
-  Task<FsResult<std::optional<pb::HistorySetting>>> Reach();
+  // if history was never on. `node` is as in RewindRequest.
+  Task<FsResult<std::optional<pb::HistorySetting>>> Reach(uint64_t node = 0);
   Task<FsResult<Usage>> Measure();
-  // The store must be at feature level 2. 0 turns history off.
+  // 0 turns history off.
   Task<Errno> SetPeriod(int64_t keep_micros);
 
   struct Listing {
-    std::vector<std::pair<Bytes, Entry>> newest;  // with their paths, the oldest first
+    std::vector<pb::MomentReply::Version> newest;  // the oldest first
     uint64_t count = 0;
   };
   Task<FsResult<Listing>> List(Bytes path, Credentials reader, size_t limit);
@@ -43,12 +45,39 @@ class History {
     bool is_exact = true;
   };
   // Fails like PastTree, with ENOENT, or with EINVAL if the path was no regular file.
-  Task<FsResult<Piece>> Read(Bytes path, Credentials reader, int64_t at, uint64_t offset);
-  // Fails like Rewinder::Run(). Sets `began` to the time to which a rewind undoes this one.
-  Task<Errno> Rewind(const RewindRequest* request, int64_t* began);
+  // It goes by the request's path, time, node and reader.
+  Task<FsResult<Piece>> Read(const RewindRequest* request, uint64_t offset);
+
+  struct Rewound {
+    int64_t began = 0;  // the time to which a rewind of `undo_path` undoes this one
+    Bytes undo_path{};
+    // When the machine showed the tree. Both are 0 if it was put together from entries.
+    int64_t shown_since = 0;
+    int64_t shown_until = 0;
+    std::optional<FileInUse> in_use{};
+  };
+  // Fails like Rewinder::Run(), or with ETXTBSY, having changed nothing, if a file is `in_use`.
+  Task<Errno> Rewind(const RewindRequest* request, Rewound* outcome);
 
  private:
+  // A Past with what it borrows.
+  struct OpenPast {
+    Past past{};
+    std::unique_ptr<MomentClient> client{};
+    std::unique_ptr<Namespace> names{};
+    pb::MomentReply chosen{};
+  };
+
   void Report(Errno outcome) const;
+  Task<Errno> WriteSetting(pb::HistorySetting setting);
+  // Makes the setting say how this store keeps history, once that has changed.
+  Task<Errno> FollowStore();
+  // Returns the earliest time that the entries can restore.
+  Task<FsResult<int64_t>> ReachOfEntries(const pb::HistorySetting* setting);
+  Task<Errno> ListEntries(Bytes path, Credentials reader, size_t limit, Listing* listing);
+  Task<FsResult<OpenPast>> Open(const RewindRequest* request, bool protects);
+  // Returns a time that names the present state from now on.
+  Task<FsResult<int64_t>> MarkPresent();
 
   const Parts parts_;
   Retention retention_;

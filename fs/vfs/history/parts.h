@@ -18,9 +18,13 @@ struct Parts {
   FileManager* files = nullptr;
   QuotaMeter* quotas = nullptr;
   bool is_shared = false;
+  bool is_writable = true;
   int64_t orphan_grace_micros = 0;
   std::function<void(const Removed&)> note_removed;
   std::function<void()> run_jobs_soon;
+  std::function<bool(Ino)> is_open;
+  // Returns the name of another machine on which a program has locked the file.
+  std::function<Task<FsResult<std::optional<Bytes>>>(InodeRef)> locked_on;
   // These two tell the kernel of a change that it has not asked for.
   std::function<Task<void>(Ino directory, Bytes name)> forget_name;
   std::function<void(Ino)> forget_attributes;

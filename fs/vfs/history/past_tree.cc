@@ -21,6 +21,25 @@ Task<FsResult<std::optional<LoadedInode>>> LoadIntact(client::Client* client, In
   co_return is_intact ? std::optional(std::move(*inode)) : std::nullopt;
 }
 
+Task<Errno> AddNamesOf(client::Client* client, Ino directory, bool only_directories,
+                       std::set<Bytes>* names) {
+  constexpr uint32_t kNamesPerPage = 1024;
+  ItemPages pages(client, keys::DirectoryPk(directory), keys::DentryPrefix(), keys::DentryEnd(),
+                  kNamesPerPage);
+  while (pages.HasMore()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto items, co_await pages.Next());
+    for (const client::Item& item : items) {
+      const auto parts = keys::ParseDentry(item.ck);
+      const Result<pb::Dentry> entry = DecodeDentry(item.value());
+      if (parts.has_value() &&
+          (!only_directories || (entry.ok() && entry->ino() == entry->home()))) {
+        names->emplace(parts->name);
+      }
+    }
+  }
+  co_return Errno();
+}
+
 }  // namespace
 
 std::vector<Bytes> SplitPath(ByteView path) {
@@ -36,18 +55,11 @@ std::vector<Bytes> SplitPath(ByteView path) {
 }
 
 Task<Errno> AddPresentNames(client::Client* client, Ino directory, std::set<Bytes>* names) {
-  constexpr uint32_t kNamesPerPage = 1024;
-  ItemPages pages(client, keys::DirectoryPk(directory), keys::DentryPrefix(), keys::DentryEnd(),
-                  kNamesPerPage);
-  while (pages.HasMore()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto items, co_await pages.Next());
-    for (const client::Item& item : items) {
-      if (const auto parts = keys::ParseDentry(item.ck)) {
-        names->emplace(parts->name);
-      }
-    }
-  }
-  co_return Errno();
+  return AddNamesOf(client, directory, /*only_directories=*/false, names);
+}
+
+Task<Errno> AddDirectoryNames(client::Client* client, Ino directory, std::set<Bytes>* names) {
+  return AddNamesOf(client, directory, /*only_directories=*/true, names);
 }
 
 Task<FsResult<std::optional<LoadedInode>>> FindPresent(client::Client* client, Namespace* names,
@@ -63,16 +75,6 @@ Task<FsResult<std::optional<LoadedInode>>> FindPresent(client::Client* client, N
   co_return std::optional<LoadedInode>();
 }
 
-bool PastTree::MayRead(const pb::Inode& record) const {
-  if (reader_.is_root() || reader_.uid == record.uid()) {
-    return true;
-  }
-  const uint32_t needed = S_IROTH | (S_ISDIR(record.mode()) ? S_IXOTH : 0);
-  const auto grants = [&](int shift) { return (record.mode() >> shift & needed) == needed; };
-  return (record.xattr_bits() & kXattrAclAccess) == 0 && grants(3) &&
-         (reader_.gid == record.gid() || grants(0));
-}
-
 Task<FsResult<PastFile>> PastTree::Load(InodeRef ref) {
   if (ref.ino == ref.home) {
     KVFS_CO_ASSIGN_OR_RETURN(ref.ino, co_await UnionOf(client_, ref.ino));
@@ -81,17 +83,18 @@ Task<FsResult<PastFile>> PastTree::Load(InodeRef ref) {
   KVFS_CO_ASSIGN_OR_RETURN(std::optional<LoadedInode> source, co_await LoadIntact(client_, ref));
   const auto since = source.has_value() ? std::optional(ChangedAt(source->record)) : std::nullopt;
   Entries versions;
-  if (!source.has_value() || MicrosOf(source->record.ctime()) > at_) {
+  const int64_t at = past_.at.value_or(INT64_MAX);
+  if (past_.at.has_value() && (!source.has_value() || MicrosOf(source->record.ctime()) > at)) {
     KVFS_CO_ASSIGN_OR_RETURN(versions, co_await EntriesOfInode(client_, ref));
   }
-  const std::optional<Choice> choice = ChooseVersion(versions, since, at_);
-  if (!choice.has_value()) {
+  const std::optional<Choice> choice = ChooseVersion(versions, since, at);
+  if (!choice.has_value() || (!source.has_value() && choice->entry == nullptr)) {
     co_return Errno(ENODATA);
   }
   const Entry* const version = choice->entry;
   PastFile file{.origin = ref,
                 .since = version != nullptr ? version->since() : since.value_or(0),
-                .is_exact = choice->is_exact};
+                .is_exact = choice->is_exact && past_.is_whole};
   if (version != nullptr && file.is_directory()) {
     file.source.ref = ref;
     file.source.record = version->directory();
@@ -119,13 +122,17 @@ Task<FsResult<std::optional<PastFile>>> PastTree::Find(const PastFile* directory
     co_return Errno(EACCES);
   }
   const Ino parent = directory->origin.ino;
-  KVFS_CO_ASSIGN_OR_RETURN(const Entries entries, co_await EntriesOfName(client_, parent, name));
+  Entries entries;
+  if (past_.at.has_value()) {
+    KVFS_CO_ASSIGN_OR_RETURN(entries, co_await EntriesOfName(client_, parent, name));
+  }
+  const int64_t at = past_.at.value_or(INT64_MAX - 1);
   std::optional<LoadedInode> present;
-  if (entries.empty() || entries.back().entry.until() <= at_) {
-    KVFS_CO_ASSIGN_OR_RETURN(present, co_await FindPresent(client_, names_, parent, name));
+  if (entries.empty() || entries.back().entry.until() <= at) {
+    KVFS_CO_ASSIGN_OR_RETURN(present, co_await FindPresent(client_, past_.names, parent, name));
   }
   const auto born = present.has_value() ? std::optional(BornAt(present->record)) : std::nullopt;
-  const std::optional<Choice> choice = ChooseName(entries, born, at_);
+  const std::optional<Choice> choice = ChooseName(entries, born, at);
   if (!choice.has_value()) {
     co_return std::optional<PastFile>();
   }
@@ -137,23 +144,38 @@ Task<FsResult<std::optional<PastFile>>> PastTree::Find(const PastFile* directory
     co_return Errno(EACCES);
   }
   file.is_exact &= choice->is_exact;
-  file.was_unlinked = choice->entry != nullptr && choice->entry->cause() != Entry::RENAMED;
+  file.may_rejoin = choice->entry != nullptr ? choice->entry->cause() != Entry::RENAMED
+                                             : file.source.record.nlink() > 1;
+  co_return std::optional(std::move(file));
+}
+
+Task<FsResult<std::optional<PastFile>>> PastTree::FindRenamed(Ino directory, Bytes name) {
+  const InodeRef parent{.ino = directory, .home = directory};
+  const auto present = co_await past_.present->Lookup(parent, std::move(name));
+  if (!present.ok()) {
+    KVFS_CO_RETURN_IF_ERROR(present.error() == Errno(ENOENT) ? Errno() : present.error());
+    co_return std::optional<PastFile>();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto then, co_await LoadIntact(client_, present->ref));
+  if (!then.has_value() || BornAt(then->record) > past_.at.value_or(INT64_MAX)) {
+    co_return std::optional<PastFile>();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(PastFile file, co_await Load(present->ref));
   co_return std::optional(std::move(file));
 }
 
 Task<FsResult<std::vector<PastFile>>> PastTree::Resolve(std::vector<Bytes> path) {
   std::vector<PastFile> chain(1);
-  KVFS_CO_ASSIGN_OR_RETURN(chain[0], co_await Load(names_->Root()));
+  KVFS_CO_ASSIGN_OR_RETURN(chain[0], co_await Load(past_.names->Root()));
   for (size_t i = 0; i < path.size() && chain.back().is_directory(); ++i) {
     KVFS_CO_ASSIGN_OR_RETURN(auto file, co_await Find(&chain.back(), path[i]));
+    if (past_.version.has_value() && i + 1 == path.size()) {
+      KVFS_CO_ASSIGN_OR_RETURN(file, co_await Load(*past_.version));
+    } else if (!file.has_value() && past_.present != nullptr) {
+      KVFS_CO_ASSIGN_OR_RETURN(file, co_await FindRenamed(chain.back().origin.ino, path[i]));
+    }
     if (!file.has_value()) {
-      KVFS_CO_ASSIGN_OR_RETURN(
-          const auto present,
-          co_await FindPresent(client_, names_, chain.back().origin.ino, path[i]));
-      if (!present.has_value() || BornAt(present->record) > at_) {
-        break;
-      }
-      KVFS_CO_ASSIGN_OR_RETURN(file, co_await Load(present->ref));
+      break;
     }
     chain.push_back(std::move(*file));
   }
@@ -165,13 +187,19 @@ Task<FsResult<TimeSpec>> PastTree::AddNames(const PastFile* directory, std::set<
     co_return Errno(EACCES);
   }
   pb::Time mtime = directory->source.record.mtime();
+  const Errno read = co_await AddPresentNames(client_, directory->origin.ino, names);
+  KVFS_CO_RETURN_IF_ERROR(read);
+  if (!past_.at.has_value()) {
+    co_return GetTime(mtime);
+  }
+  const int64_t at = *past_.at;
   int64_t first_change = INT64_MAX;
   const PageVisitor add = [&](const Entries* page) -> Task<Errno> {
     for (const auto& [parent, ck, entry] : *page) {
       if (CheckName(entry.name()).ok()) {
         names->insert(entry.name());
       }
-      if (entry.has_parent_mtime() && entry.batch() > at_ && entry.batch() < first_change) {
+      if (entry.has_parent_mtime() && entry.batch() > at && entry.batch() < first_change) {
         first_change = entry.batch();
         mtime = entry.parent_mtime();
       }
@@ -184,10 +212,8 @@ Task<FsResult<TimeSpec>> PastTree::AddNames(const PastFile* directory, std::set<
     const Errno visited = co_await VisitEntries(client_, member, AllEntriesPrefix(), &add);
     KVFS_CO_RETURN_IF_ERROR(visited);
   }
-  const Errno read = co_await AddPresentNames(client_, directory->origin.ino, names);
-  KVFS_CO_RETURN_IF_ERROR(read);
   // Creating a file leaves no entry, so the time before that is not known.
-  co_return MicrosOf(mtime) <= at_ ? GetTime(mtime) : TimeSpec{.seconds = at_ / kSecond};
+  co_return MicrosOf(mtime) <= at ? GetTime(mtime) : TimeSpec{.seconds = at / kSecond};
 }
 
 }  // namespace kvfs::fs::history

@@ -25,11 +25,12 @@ auto StampOf(const pb::Inode& record) {
 
 }  // namespace
 
-Restorer::Restorer(const Parts* parts, bool rejoins_links)
+Restorer::Restorer(const Parts* parts, client::Client* past, bool rejoins_links)
     : parts_(parts),
+      past_(past),
       rejoins_links_(rejoins_links),
-      cloner_({.is_shared = parts->is_shared, .requires_chunks = true}, parts->client, parts->env,
-              parts->files->contents()) {}
+      cloner_({.is_shared = parts->is_shared, .requires_chunks = true, .source = past},
+              parts->client, parts->env, parts->files->contents()) {}
 
 Task<FsResult<bool>> Restorer::Matches(const PastFile* past, const LoadedInode* present) {
   const pb::Inode& record = past->source.record;
@@ -41,7 +42,7 @@ Task<FsResult<bool>> Restorer::Matches(const PastFile* past, const LoadedInode* 
   if (past->is_directory()) {
     co_return xattrs == past->xattrs;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const Xattrs wanted, co_await ReadXattrs(parts_->client, &past->source));
+  KVFS_CO_ASSIGN_OR_RETURN(const Xattrs wanted, co_await ReadXattrs(past_, &past->source));
   if (xattrs == wanted && (present->ref != past->origin || present->record.nlink() > 1)) {
     copies_[past->origin.ino] = present->ref;
   }
@@ -64,8 +65,14 @@ Task<Errno> Restorer::Link(InodeRef file, InodeRef directory, Bytes name) {
 }
 
 Task<Errno> Restorer::Create(const PastFile* past, const LoadedInode* directory, Bytes name) {
-  if (rejoins_links_ && past->was_unlinked && past->source.record.nlink() > 0) {
-    copies_.emplace(past->origin.ino, past->source.ref);
+  if (rejoins_links_ && past->may_rejoin && !copies_.contains(past->origin.ino)) {
+    const auto other = co_await LoadInode(parts_->client, past->source.ref);
+    if (other.ok() && other->record.nlink() > 0) {
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_unchanged, co_await Matches(past, &*other));
+      if (is_unchanged) {
+        copies_.emplace(past->origin.ino, other->ref);
+      }
+    }
   }
   if (const auto copy = copies_.find(past->origin.ino); copy != copies_.end()) {
     const Errno linked = co_await Link(copy->second, directory->ref, name);
@@ -165,6 +172,21 @@ Task<FsResult<LoadedInode>> Restorer::MakeDirectory(const PastFile* past, InodeR
   parts_->quotas->Note(made.attr.project, ChargeOf(made.attr), 1);
   co_await parts_->forget_name(parent.ino, std::move(name));
   co_return co_await LoadInode(parts_->client, made.ref, Freshness::kRecent);
+}
+
+Task<Errno> Restorer::MoveDirectory(const LoadedInode* directory, InodeRef parent, Bytes name) {
+  const pb::Link& place = directory->record.sole_link();
+  const InodeRef from{.ino = place.parent(), .home = place.parent()};
+  const ExpectedEntries expected{.from = directory->ref.ino, .to = 0};
+  const auto moved = co_await parts_->names->Rename(from, place.name(), parent, name,
+                                                    RenameMode::kNoReplace, expected);
+  if (!moved.ok()) {
+    co_return moved.error();
+  }
+  parts_->forget_attributes(directory->ref.ino);
+  co_await parts_->forget_name(from.ino, place.name());
+  co_await parts_->forget_name(parent.ino, std::move(name));
+  co_return Errno();
 }
 
 Task<Errno> Restorer::SetAttributes(const PastFile* past, const LoadedInode* present, bool is_new) {

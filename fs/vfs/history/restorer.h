@@ -13,7 +13,7 @@ namespace kvfs::fs::history {
 class Restorer {
  public:
   // With `rejoins_links`, a hard link whose file is unchanged becomes a link to it again.
-  Restorer(const Parts* parts, bool rejoins_links);
+  Restorer(const Parts* parts, client::Client* past, bool rejoins_links);
 
   // Whether the present file is that version, with its attributes.
   Task<FsResult<bool>> Matches(const PastFile* past, const LoadedInode* present);
@@ -27,6 +27,8 @@ class Restorer {
   Task<Errno> Flush();
 
   Task<FsResult<LoadedInode>> MakeDirectory(const PastFile* past, InodeRef parent, Bytes name);
+  // Gives a directory its name back, so that it stays what programs, pins and local files know.
+  Task<Errno> MoveDirectory(const LoadedInode* directory, InodeRef parent, Bytes name);
   // Sets a directory's owner, mode and extended attributes.
   Task<Errno> SetAttributes(const PastFile* past, const LoadedInode* present, bool is_new);
   Task<Errno> SetMtime(InodeRef directory, TimeSpec mtime);
@@ -35,6 +37,7 @@ class Restorer {
   Task<Errno> Link(InodeRef file, InodeRef directory, Bytes name);
 
   const Parts* const parts_;
+  client::Client* const past_;
   const bool rejoins_links_;
   InodeCloner cloner_;
   std::unordered_map<Ino, InodeRef> copies_;  // by origin, for its other hard links

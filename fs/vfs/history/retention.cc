@@ -1,12 +1,12 @@
 #include "fs/vfs/history/retention.h"
 
 #include <algorithm>
+#include "fs/vfs/history/moment_client.h"
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs::history {
 namespace {
 
-constexpr uint64_t kMaxSpareBytes = uint64_t{1} << 30;
 constexpr uint64_t kFullPeerBytes = 64U << 20;  // a guess at what it lacks
 constexpr int64_t kSpacePollMicros = 50'000;
 
@@ -21,12 +21,33 @@ Task<FsResult<int64_t>> Retention::Run() {
   KVFS_CO_RETURN_IF_ERROR(flushed);
   KVFS_CO_ASSIGN_OR_RETURN(const int64_t until_space, co_await ExpireForSpace(0));
   KVFS_CO_ASSIGN_OR_RETURN(const int64_t until_old, co_await ExpireOld(setting->keep_micros()));
+  const Errno thinned = co_await ThinOld();
+  KVFS_CO_RETURN_IF_ERROR(thinned);
   co_return std::min(until_space, until_old);
+}
+
+// A clock that jumps ahead would erase everyone's entries. This one follows it at twice the speed.
+int64_t Retention::Now() const {
+  const int64_t elapsed = parts_->env.clock->MonotonicMicros() - started_at_;
+  return std::min(WallMicros(parts_->env.clock), started_at_wall_ + 2 * elapsed);
+}
+
+Task<Errno> Retention::ThinOld() {
+  const int64_t now = Now();
+  if (!parts_->recorder->is_on() || now - thinned_at_ < kThinnedPeriod) {
+    co_return Errno();
+  }
+  for (const int64_t age : {kHour, kDay}) {
+    const Errno thinned = co_await Thin(parts_, thinned_at_ - age, now - age, now, &stop_);
+    KVFS_CO_RETURN_IF_ERROR(thinned);
+  }
+  thinned_at_ = now;
+  co_return Errno();
 }
 
 Task<FsResult<int64_t>> Retention::ExpireOld(int64_t keep_micros) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto oldest, co_await OldestBatch(parts_->client));
-  const int64_t cutoff = WallMicros(parts_->env.clock) - keep_micros;
+  const int64_t cutoff = Now() - keep_micros;
   // The delay gathers batches, so that an idle mount seldom wakes for them.
   const int64_t left = oldest.has_value() ? *oldest + keep_micros / 32 - cutoff : env::kUntilWoken;
   if (left > 0) {
@@ -54,10 +75,9 @@ Task<FsResult<int64_t>> Retention::ExpireForSpace(uint64_t needed_bytes) {
   const auto space = co_await parts_->client->Space();
   KVFS_CO_RETURN_IF_ERROR(ToErrno(space.status()));
   const uint64_t available = space->available_bytes;
-  const uint64_t wanted = needed_bytes + std::min(space->total_bytes / 20, kMaxSpareBytes);
   const client::LocalReplica* const replica = parts_->client->local_replica();
   const uint64_t lacking =
-      std::max(wanted - std::min(wanted, available),
+      std::max(LackingBytes(space->total_bytes, available, needed_bytes),
                replica != nullptr && replica->is_any_disk_full() ? kFullPeerBytes : 0);
   if (lacking == 0) {
     rounds_ = 0;
@@ -85,7 +105,9 @@ Task<FsResult<int64_t>> Retention::ExpireForSpace(uint64_t needed_bytes) {
 }
 
 Task<Errno> Retention::MakeRoom(uint64_t more_bytes) {
-  for (bool has_waited = false; parts_->recorder->is_on() && !stop_; has_waited = true) {
+  const Recorder& recorder = *parts_->recorder;
+  for (bool has_waited = false; (recorder.is_on() || recorder.uses_moments()) && !stop_;
+       has_waited = true) {
     const uint64_t bytes = more_bytes + parts_->files->GetStats().dirty_bytes;
     const auto space = co_await parts_->client->Space();
     KVFS_CO_RETURN_IF_ERROR(ToErrno(space.status()));
@@ -95,7 +117,14 @@ Task<Errno> Retention::MakeRoom(uint64_t more_bytes) {
       break;
     }
     KVFS_CO_ASSIGN_OR_RETURN(const int64_t pending, co_await ExpireForSpace(bytes));
-    if (pending == env::kUntilWoken) {
+    bool is_freeing = pending != env::kUntilWoken;
+    if (!is_freeing && recorder.uses_moments()) {  // the entries are older, so they went first
+      pb::MomentRequest request;
+      request.set_make_room(bytes);
+      KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await AskMoments(parts_->client, 0, &request));
+      is_freeing = reply.is_freeing();
+    }
+    if (!is_freeing) {
       break;
     }
     co_await env::SleepFor(parts_->env.scheduler, kSpacePollMicros);

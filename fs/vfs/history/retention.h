@@ -25,8 +25,14 @@ class Retention {
   // Each returns the time until it should be called again.
   Task<FsResult<int64_t>> ExpireOld(int64_t keep_micros);
   Task<FsResult<int64_t>> ExpireForSpace(uint64_t needed_bytes);
+  // Thins the entries that have become an hour or a day old.
+  Task<Errno> ThinOld();
+  int64_t Now() const;
 
   const Parts* const parts_;
+  const int64_t started_at_ = parts_->env.clock->MonotonicMicros();
+  const int64_t started_at_wall_ = WallMicros(parts_->env.clock);
+  int64_t thinned_at_ = 0;  // only for Run()
   env::StopFlag stop_;
   std::optional<int64_t> overdue_since_;  // only for Run()
   env::AsyncMutex mutex_;                 // guards the rest

@@ -37,6 +37,14 @@ void Rewinder::Report(Kind kind, const Bytes& path, const PastFile* version) {
   request_.report({kind, path, version});
 }
 
+void Rewinder::Report(Kind kind, const Target& target, const Slot& slot) {
+  request_.report({.kind = kind,
+                   .path = target.path + "/" + slot.name,
+                   .version = kind == Kind::kRestored ? &*slot.past : nullptr,
+                   .displaced = slot.present.has_value() ? &*slot.present : nullptr,
+                   .directory = slot.present.has_value() ? target.inode->ref.ino : 0});
+}
+
 Errno Rewinder::Tolerate(Errno error, const Bytes& path) const {
   if (error.ok() || error == Errno(EINTR) || error == Errno(ETIMEDOUT) || error == Errno(ENOSPC) ||
       error == Errno(ECANCELED)) {
@@ -46,6 +54,15 @@ Errno Rewinder::Tolerate(Errno error, const Bytes& path) const {
   return {};
 }
 
+Task<FsResult<bool>> Rewinder::WasRemoved(Ino directory, Bytes name) {
+  if (source_.was_removed.has_value()) {
+    co_return *source_.was_removed;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Entries entries,
+                           co_await EntriesOfName(source_.client, directory, std::move(name)));
+  co_return !entries.empty() && entries[0].entry.until() <= request_.at;
+}
+
 Task<Errno> Rewinder::Run() {
   std::vector<Bytes> path = SplitPath(request_.path);
   KVFS_CO_ASSIGN_OR_RETURN(std::vector<PastFile> chain, co_await past_.Resolve(path));
@@ -53,13 +70,10 @@ Task<Errno> Rewinder::Run() {
   if (chain.size() > path.size()) {
     slot.past = chain.back();
   } else {
-    // Only a path that is known to have been deleted is removed, which undoes its restoration.
-    KVFS_CO_ASSIGN_OR_RETURN(
-        const Entries entries,
-        co_await EntriesOfName(parts_->client, chain.back().origin.ino, path[chain.size() - 1]));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool was_removed,
+                             co_await WasRemoved(chain.back().origin.ino, path[chain.size() - 1]));
     const auto present = co_await FindPath(parts_->names, request_.path);
-    if (request_.to.has_value() || !present.ok() || entries.empty() ||
-        entries[0].entry.until() > request_.at) {
+    if (request_.to.has_value() || !present.ok() || !was_removed) {
       co_return ENOENT;
     }
   }
@@ -81,7 +95,13 @@ Task<Errno> Rewinder::Run() {
   } else {
     KVFS_CO_ASSIGN_OR_RETURN(const Slot found, co_await ReadSlot(nullptr, &target, slot.name));
     slot.present = found.present;
-    std::set<Bytes> companions = CompanionsOf(slot.name);
+    std::set<Bytes> companions;  // without any, no content is read, which a thin machine may lack
+    for (const Bytes& name : CompanionsOf(slot.name)) {
+      const FsResult<Slot> beside = co_await ReadSlot(&chain.back(), &target, name);
+      if (!beside.ok() || beside->past.has_value() || beside->present.has_value()) {
+        companions.insert(name);
+      }
+    }
     done = co_await RewindFamily(&chain.back(), &target, slot, &companions);
   }
   const Errno flushed = co_await restorer_.Flush();
@@ -103,12 +123,68 @@ Task<FsResult<Rewinder::Target>> Rewinder::OpenPath(std::vector<Bytes> path,
     if (slot.present.has_value() ? !IsDirectory(slot.present) : !slot.past->is_directory()) {
       co_return Errno(ENOTDIR);
     }
+    if (!slot.present.has_value() && !target.is_new) {
+      changed_path_ = target.path + "/" + slot.name;
+    }
     KVFS_CO_ASSIGN_OR_RETURN(target, co_await Enter(&target, &slot));
   }
   if (target.inode.has_value() && target.inode->record.is_frozen()) {
     co_return Errno(EROFS);
   }
   co_return target;
+}
+
+Task<FsResult<bool>> Rewinder::IsBelow(const LoadedInode* directory, Ino ancestor) {
+  Ino parent = directory->record.sole_link().parent();
+  for (size_t depth = 0; parent != ancestor && parent > kRootIno && depth < kMaxDepth; ++depth) {
+    const InodeRef ref{.ino = parent, .home = parent};
+    KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode above, co_await LoadInode(parts_->client, ref));
+    if (above.record.sole_link().parent() == kRootIno &&
+        above.record.sole_link().name() == kTrashName) {
+      co_return false;
+    }
+    parent = above.record.sole_link().parent();
+  }
+  co_return parent == ancestor;
+}
+
+// It precedes all removals, which would take a moved directory apart. One that cannot move back,
+// as when its name is taken, is copied like any other.
+Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
+  std::set<Bytes> names;
+  const Errno listed = co_await AddDirectoryNames(source_.client, past->origin.ino, &names);
+  KVFS_CO_RETURN_IF_ERROR(listed);
+  ancestors_.push_back(past->origin.ino);
+  for (const Bytes& name : names) {
+    FsResult<Slot> slot = co_await ReadSlot(past, target, name);
+    if (!slot.ok() || !slot->past.has_value() || ancestors_.size() > kMaxDepth ||
+        slot->past->source.record.is_frozen()) {
+      continue;  // the walk that follows reports it
+    }
+    const auto moved = co_await LoadInode(parts_->client, slot->past->origin);
+    if (!slot->present.has_value() && moved.ok()) {
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_inside, co_await IsBelow(&*moved, top_));
+      Errno done = is_inside ? 0 : EXDEV;
+      const pb::Link& from = moved->record.sole_link();
+      if (done.ok() && request_.is_dry_run) {
+        pretended_[{from.parent(), from.name()}] = std::nullopt;
+        pretended_[{target->inode->ref.ino, name}] = *moved;
+      } else if (done.ok()) {
+        done = co_await restorer_.MoveDirectory(&*moved, target->inode->ref, name);
+      }
+      if (done.ok()) {
+        slot->present = *moved;
+        Report(Kind::kRestored, target->path + "/" + name, &*slot->past);
+      }
+    }
+    if (IsDirectory(slot->present)) {
+      const Target below{slot->present, target->path + "/" + name};
+      const Errno done = co_await MoveBack(&*slot->past, &below);
+      KVFS_CO_RETURN_IF_ERROR(done);
+    }
+  }
+  ancestors_.pop_back();
+  co_return Errno();
 }
 
 Task<FsResult<Rewinder::Target>> Rewinder::Enter(const Target* parent, const Slot* slot) {
@@ -146,12 +222,17 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
       (past != nullptr && std::ranges::count(ancestors_, origin) > 0)) {
     co_return ELOOP;
   }
+  const bool is_in_place = !target->is_new && !request_.to.has_value();
+  if (is_in_place && past != nullptr && ancestors_.empty() && !source_.at.has_value()) {
+    top_ = target->inode->ref.ino;
+    const Errno moved = co_await MoveBack(past, target);
+    KVFS_CO_RETURN_IF_ERROR(moved);
+  }
   std::set<Bytes> names;
   TimeSpec mtime;
   if (past != nullptr) {
     KVFS_CO_ASSIGN_OR_RETURN(mtime, co_await past_.AddNames(past, &names));
   }
-  const bool is_in_place = !target->is_new && !request_.to.has_value();
   Errno done;
   if (is_in_place && past != nullptr) {  // first, so that no file shows under wider permissions
     done = co_await RewindAttributes(past, target);
@@ -190,7 +271,10 @@ Task<FsResult<Rewinder::Slot>> Rewinder::ReadSlot(const PastFile* past, const Ta
   if (past != nullptr) {
     KVFS_CO_ASSIGN_OR_RETURN(slot.past, co_await past_.Find(past, name));
   }
-  if (!target->is_new) {
+  if (const auto pretended = pretended_.find({target->is_new ? 0 : target->inode->ref.ino, name});
+      pretended != pretended_.end()) {
+    slot.present = pretended->second;
+  } else if (!target->is_new) {
     KVFS_CO_ASSIGN_OR_RETURN(slot.present, co_await FindPresent(parts_->client, parts_->names,
                                                                 target->inode->ref.ino, name));
   }
@@ -270,7 +354,7 @@ Task<Errno> Rewinder::RewindSlot(const Target* target, Slot slot, bool is_forced
   }
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_unchanged, co_await IsUnchanged(&slot));
   if (is_unchanged && !is_forced) {
-    if (past->since > request_.at && past->source.ref == slot.present->ref) {
+    if (past->since > source_.at.value_or(INT64_MAX) && past->source.ref == slot.present->ref) {
       co_return ENODATA;
     }
     Report(Kind::kUnchanged, target->path + "/" + slot.name);
@@ -286,7 +370,7 @@ Task<Errno> Rewinder::RewindSlot(const Target* target, Slot slot, bool is_forced
     const Errno restored = co_await restoring;
     KVFS_CO_RETURN_IF_ERROR(restored);
   }
-  Report(Kind::kRestored, target->path + "/" + slot.name, past);
+  Report(Kind::kRestored, *target, slot);
   co_return Errno();
 }
 
@@ -304,7 +388,7 @@ Task<Errno> Rewinder::Remove(const Target* target, const Slot* slot) {
         co_await restorer_.Remove(target->inode->ref, slot->name, slot->present->ref);
     KVFS_CO_RETURN_IF_ERROR(removed);
   }
-  Report(Kind::kRemoved, below.path);
+  Report(Kind::kRemoved, *target, *slot);
   co_return Errno();
 }
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <atomic>
-#include "fs/meta/history/thinning.h"
+#include "fs/meta/history/items.h"
 
 namespace kvfs::fs::history {
 
@@ -13,22 +13,14 @@ class WriteBursts {
   bool Begins(uint64_t offset, uint64_t size, int64_t now_micros) {
     const bool continues = end_.exchange(offset + size) == offset;  // as a download does
     const bool has_paused = now_micros - written_at_.exchange(now_micros) >= kSecond;
-    const bool is_overdue = is_synced_.exchange(false) && now_micros - began_at_ >= kThinnedPeriod;
-    if (continues || !(has_paused || is_overdue)) {
-      return false;
-    }
-    began_at_ = now_micros;
-    return true;
+    return has_paused && !continues;
   }
   // The file was created or truncated when it was opened.
   void NoteEmpty() { end_ = 0; }
-  void NoteSync() { is_synced_ = true; }
 
  private:
   std::atomic<uint64_t> end_{UINT64_MAX};
   std::atomic<int64_t> written_at_{INT64_MIN / 2};
-  std::atomic<int64_t> began_at_{0};
-  std::atomic<bool> is_synced_{false};
 };
 
 }  // namespace kvfs::fs::history

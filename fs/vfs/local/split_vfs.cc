@@ -152,7 +152,9 @@ class SplitVfsImpl final : public SplitVfs {
                              IsLocalIno(file) ? WriteOptions() : options);
     });
   }
-  Task<Errno> Flush(Ino ino, uint64_t handle) override { return InStore(&Vfs::Flush, ino, handle); }
+  Task<Errno> Flush(Ino ino, uint64_t handle, uint32_t pid) override {
+    return InStore(&Vfs::Flush, ino, handle, pid);
+  }
   Task<Errno> Release(Ino ino, uint64_t handle) override {
     if (IsLocalIno(ino)) {
       locks_.Release(ino, handle);

@@ -16,6 +16,7 @@ Bytes EncodeLocks(const LockRecord& record) {
     one->set_lease_millis(state.lease_millis);
     one->set_keeps(state.keeps);
     one->set_idle_node(state.idle_node);
+    one->set_machine(state.machine);
   }
   for (const FileLock& lock : record.locks.locks()) {
     pb::HeldLock* const one = proto.add_locks();
@@ -42,7 +43,7 @@ Result<LockRecord> DecodeLocks(ByteView value) {
       return Status::Corruption("malformed file lock record: invalid lease");
     }
     record.sessions[one.session()] = {one.renewals(), one.lease_millis(), one.keeps(),
-                                      one.idle_node()};
+                                      one.idle_node(), one.machine()};
   }
   std::vector<FileLock> locks;
   for (const pb::HeldLock& one : proto.locks()) {
@@ -78,6 +79,7 @@ Result<LockRecord> DecodeLocks(const client::Item& item) {
       joined.renewals = std::max(joined.renewals, state.renewals);
       joined.lease_millis = std::max(joined.lease_millis, state.lease_millis);
       joined.keeps |= state.keeps;
+      joined.machine = state.machine;
     }
     all.locks.Add(one.locks);
     all.wanted |= one.wanted;

@@ -16,6 +16,7 @@ struct LockSession {
   // It need not say here which locks it has; the file is its own until it does.
   bool keeps = false;
   uint64_t idle_node = 0;  // of a mount that keeps the locks, holds none and has stopped renewing
+  Bytes machine{};
 
   bool operator==(const LockSession&) const = default;
 };

@@ -154,7 +154,8 @@ Task<Errno> LockStore::Write(LockedFile* file, LockList mine, Others others) {
   if (!mine.empty() || keep) {
     next.locks.Add(mine);
     next.sessions[session_] = {renewals_.fetch_add(1),
-                               static_cast<uint32_t>(options_.lease_micros / 1000), keep};
+                               static_cast<uint32_t>(options_.lease_micros / 1000), keep, 0,
+                               options_.machine};
   }
   if (next.locks.size() > options_.max_locks && next.locks.size() > file->record.locks.size()) {
     co_return Errno(ENOLCK);

@@ -23,6 +23,7 @@
 namespace kvfs::fs {
 
 struct LockOptions {
+  std::string machine{};  // the name under which other mounts report these locks
   // Locks of a mount that has died are free after this time. 3 s .. 1 h.
   int64_t lease_micros = 15'000'000;
   size_t max_locks = 1000;  // on one file, by all mounts; more: ENOLCK. 1 .. 10,000

@@ -124,7 +124,7 @@ Task<Errno> InodeCloner::ConfirmChunks() {
 Task<FsResult<InodeCloner::FileItems>> InodeCloner::ReadFile(InodeRef ref) {
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
     FileItems items;
-    auto inode = co_await LoadInode(client_, ref);
+    auto inode = co_await LoadInode(source_, ref);
     if (!inode.ok()) {
       co_return inode.error();
     }
@@ -136,7 +136,7 @@ Task<FsResult<InodeCloner::FileItems>> InodeCloner::ReadFile(InodeRef ref) {
     std::vector<client::ItemKey> wanted;
     wanted.push_back(keys::RecordItem(ref));
     wanted.emplace_back(keys::DirectoryPk(ref.home), keys::Inline(ref.ino));
-    auto found = co_await client_->GetMany(std::move(wanted));
+    auto found = co_await source_->GetMany(std::move(wanted));
     if (!found.ok()) {
       co_return ToErrno(found.error());
     }
@@ -163,7 +163,7 @@ Task<Errno> InodeCloner::ShareChunks(InodeRef source, InodeRef copy, FileItems* 
     co_return ENODATA;
   }
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
-    auto now = co_await LoadInode(client_, source);
+    auto now = co_await LoadInode(source_, source);
     if (!now.ok() || now->version == items->inode.version) {
       co_return now.ok() ? Errno() : now.error();
     }
@@ -196,7 +196,7 @@ Task<Errno> InodeCloner::CopyBlocks(InodeRef source, InodeRef copy, const pb::In
                                     ChangeSet* changes) {
   const uint64_t overlay = record->content().overlay();
   const Bytes prefix = keys::BlockPrefix(source.ino, overlay);
-  ItemPages pages(client_, keys::DirectoryPk(source.home), prefix, keys::PrefixEnd(prefix),
+  ItemPages pages(source_, keys::DirectoryPk(source.home), prefix, keys::PrefixEnd(prefix),
                   kBlocksPerCommit);
   while (pages.HasMore()) {
     const auto items = co_await pages.Next();
@@ -229,7 +229,7 @@ Task<Errno> InodeCloner::CopyXattrs(const LoadedInode* source, InodeRef copy, Ch
     co_return Errno();
   }
   const Bytes prefix = keys::XattrPrefix(source->ref.ino);
-  ItemPages pages(client_, keys::DirectoryPk(source->ref.home), prefix, keys::PrefixEnd(prefix),
+  ItemPages pages(source_, keys::DirectoryPk(source->ref.home), prefix, keys::PrefixEnd(prefix),
                   kXattrsPerPage);
   while (pages.HasMore()) {
     const auto items = co_await pages.Next();

@@ -16,6 +16,7 @@ class InodeCloner {
   struct Options {
     bool is_shared = false;
     bool requires_chunks = false;  // fail with ENODATA, in place of copying a damaged file
+    client::Client* source = nullptr;  // that has the originals, if it is another
   };
   struct FileItems {
     LoadedInode inode;
@@ -26,6 +27,7 @@ class InodeCloner {
       : is_shared_(options.is_shared),
         requires_chunks_(options.requires_chunks),
         client_(client),
+        source_(options.source != nullptr ? options.source : client),
         env_(env),
         contents_(contents) {}
 
@@ -58,6 +60,7 @@ class InodeCloner {
   const bool is_shared_;
   const bool requires_chunks_;
   client::Client* const client_;
+  client::Client* const source_;
   const env::Env env_;
   ContentKeeper* const contents_;
   // The copies that ConfirmChunks() has yet to check, each with its source as it was read.

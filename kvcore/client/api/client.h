@@ -99,6 +99,11 @@ class Client {
   // The pk counts as used, though nothing of it is asked for now.
   virtual void KeepWatching(Bytes pk) = 0;
 
+  // Whether the nodes that store the items can keep their earlier states (tree_history.h).
+  virtual bool has_tree_history() const = 0;
+  // Passes a request to the history of a node. Node 0 is the one whose items this client reads.
+  virtual Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) = 0;
+
   // Null unless the mount is local-first.
   virtual LocalReplica* local_replica() = 0;
 };

@@ -61,6 +61,10 @@ class ForwardingClient : public Client {
     base_->SetChangeListener(std::move(listener));
   }
   void KeepWatching(Bytes pk) override { base_->KeepWatching(std::move(pk)); }
+  bool has_tree_history() const override { return base_->has_tree_history(); }
+  Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) override {
+    return base_->AskHistory(node, std::move(request));
+  }
   LocalReplica* local_replica() override { return base_->local_replica(); }
 
  protected:

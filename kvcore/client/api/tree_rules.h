@@ -9,11 +9,13 @@
 
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "kvcore/client/api/types.h"
+#include "kvcore/model/tree_history.h"
 
 namespace kvfs::client {
 
@@ -25,6 +27,8 @@ class TreeReader {
 
   virtual ~TreeReader() = default;
 
+  // Returns the node whose tree this is, or 0 for a tree of no node in particular.
+  virtual uint64_t Self() const { return 0; }
   // As in StoreInfo. Fails with kUnavailable until the node has learnt it.
   virtual Result<SipHashKey> NameKey() = 0;
   virtual Result<std::optional<Bytes>> GetRow(ByteView key) = 0;
@@ -79,6 +83,10 @@ class TreeRules {
   // had. Fails with kCorruption if the facts are malformed.
   virtual Result<TreeEffects> Apply(ByteView facts, const RecordId& record,
                                     TreeReader* tree) const = 0;
+
+  // Returns the history of a node's items, whether they are derived or not.
+  virtual std::unique_ptr<replication::TreeHistory> NewHistory(
+      replication::TreeHistory::Host host) const = 0;
 
   // ---- Converting ----
   // Whether the item or job served only the trunk and its resolver.

@@ -129,6 +129,10 @@ Task<Result<uint64_t>> Evictor::EvictBatch(std::vector<CacheEntry> entries, Held
       continue;
     }
     parts_.uses->Set(file.ino, std::nullopt);  // first, so that the mount does not fetch it again
+    // History can do without it too: a full member has it, and keeps it for the same period.
+    std::vector<replication::StoreWrite> release(
+        1, replication::WriteOf(replication::ChunkHoldKey(entry.id), std::nullopt));
+    KVFS_CO_RETURN_IF_ERROR(shared_.journal->store()->Apply(std::move(release), {}).status());
     replication::pb::DropChunkRequest drop;
     drop.set_id(Bytes(AsBytes(entry.id)));
     *drop.add_refs() = replication::ToProto(entry.ref);

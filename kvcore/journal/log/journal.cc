@@ -62,6 +62,17 @@ void FillReference(const replication::ChunkId& id, const replication::ChunkRef& 
   *reference->mutable_ref() = replication::ToProto(ref);
 }
 
+void AddChunksOf(const pb::Record& record, replication::TreeChange* change) {
+  for (const pb::Reference& put : record.puts()) {
+    if (put.is_new()) {
+      change->new_chunks.push_back({IdOf(put), RefOf(put)});
+    }
+  }
+  for (const pb::Reference& drop : record.drops()) {
+    change->drops.push_back({IdOf(drop), RefOf(drop)});
+  }
+}
+
 bool ChangesNothing(const pb::Record& record) {
   return record.facts().empty() && record.keys().empty() && record.puts().empty() &&
          record.drops().empty();
@@ -75,7 +86,7 @@ Journal::Journal(uint64_t actor, const Parts& parts)
     : actor_(actor),
       parts_(parts),
       store_(parts.store),
-      tree_(parts.store, parts.rules),
+      tree_(parts.store, parts.rules, std::nullopt, parts.self),
       write_lock_(parts.scheduler) {}
 
 Status Journal::Load() {
@@ -199,9 +210,9 @@ Status Journal::AppendLocked(const replication::Commit& commit, const Author& au
   if (ChangesNothing(record)) {
     return Status::Ok();
   }
-  KVFS_RETURN_IF_ERROR(
-      Store(record, chunks, &plan,
-            {.will_sync = commit.sync, .may_use_reserve = commit.may_use_reserve}));
+  KVFS_RETURN_IF_ERROR(Store(record, chunks, &plan,
+                             {.will_sync = commit.sync, .may_use_reserve = commit.may_use_reserve},
+                             {.age_micros = commit.age_micros}));
   parts_.on_items(plan, author.session, author.session == 0 ? &commit : nullptr);
   return Status::Ok();
 }
@@ -226,6 +237,7 @@ pb::Record Journal::NewRecord(const Dot& dot) const {
   record.set_actor(dot.epoch);
   record.set_counter(dot.counter);
   record.set_is_for_tree(true);
+  record.set_node(parts_.history->is_on() ? parts_.self : 0);
   record.set_order(extent_.order + 1);
   record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos()));
   Counts deps = Ahead(extent_.applied, extent_.floor);
@@ -267,7 +279,7 @@ Status Journal::AddReferences(const replication::Commit& commit, pb::Record* rec
 }
 
 Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks, TreePlan* plan,
-                      const replication::ApplyOptions& options) {
+                      const replication::ApplyOptions& options, replication::TreeChange change) {
   Writes writes = std::move(plan->writes);
   const Dot dot = DotOf(record);
   assert(dot.counter == CountOf(extent_.applied, dot.epoch) + 1 && "records have no gaps");
@@ -281,8 +293,12 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   writes.push_back(WriteOf(RecordKey(dot), record.SerializeAsString()));
   writes.push_back(
       WriteOf(NumberKey(Table::kHead, dot.epoch), EncodePair(dot.counter, record.order())));
+  if (parts_.history->is_on()) {
+    change.author = record.node() == parts_.self ? 0 : record.node();
+    AddChunksOf(record, &change);
+  }
   const std::unique_lock tree_lock(tree_mutex_);
-  KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), options).status());
+  KVFS_RETURN_IF_ERROR(parts_.history->Apply(std::move(writes), options, change).status());
 
   NotePlan(*plan);
   drop_count_ += record.drops().empty() ? 0 : 1;
@@ -296,7 +312,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
 }
 
 Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missing,
-                                  const replication::Commit* own) {
+                                  const replication::Commit* own, bool follows_at_once) {
   // Deletions must arrive on a full disk too. The chunks were admitted when they were stored.
   const Status admitted = co_await replication::AdmitEvenIfFull(store_, 2 * record->ByteSizeLong());
   KVFS_CO_RETURN_IF_ERROR(admitted);
@@ -334,7 +350,7 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
     KVFS_CO_ASSIGN_OR_RETURN(plan, tree_.PlanRecord(*record));
   }
   std::ranges::move(writes, std::back_inserter(plan.writes));
-  KVFS_CO_RETURN_IF_ERROR(Store(*record, &chunks, &plan, {}));
+  KVFS_CO_RETURN_IF_ERROR(Store(*record, &chunks, &plan, {}, {.follows_at_once = follows_at_once}));
   is_tree_current_ = CoversAll(extent_.applied, copied_);
   missing_count_ += lacks_chunks ? 1 : 0;
   parts_.on_items(plan, record->session(), own);

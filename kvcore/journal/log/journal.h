@@ -31,12 +31,14 @@ Status CopyingError();
 class Journal {
  public:
   struct Parts {
+    uint64_t self = 0;
     replication::LocalStore* store = nullptr;
     replication::ChunkHome* chunks = nullptr;
     versioning::HybridClock* hybrid_clock = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
     const client::TreeRules* rules = nullptr;  // may be null while the journal is not enabled
+    replication::TreeHistory* history = nullptr;  // null if `rules` is
     // Told of the items that change. `own` is the commit of this node's mount that has changed
     // them, or null. It must not wait.
     std::function<void(const TreePlan&, uint64_t session, const replication::Commit* own)>
@@ -71,6 +73,7 @@ class Journal {
   uint64_t own_records() const;
   bool HasApplied(const Frontier& records) const;
   replication::LocalStore* store() const { return store_; }
+  replication::TreeHistory* history() const { return parts_.history; }
 
   // ---- Adding records ----
 
@@ -85,9 +88,9 @@ class Journal {
                                         pb::Record* record);
 
   // Adds another actor's record. Returns false if the journal has it already. Fails with kConflict
-  // if a record that precedes it is missing.
+  // if a record that precedes it is missing. `follows_at_once` is as in TreeChange.
   Task<Result<bool>> Apply(const pb::Record* record, MissingChunks missing,
-                           const replication::Commit* own = nullptr);
+                           const replication::Commit* own = nullptr, bool follows_at_once = false);
 
   // ---- The tree ----
 
@@ -167,9 +170,11 @@ class Journal {
                           bool has_effects = false);
   // Adds the commit's chunk references to `record`.
   Status AddReferences(const replication::Commit& commit, pb::Record* record, uint64_t* new_bytes);
-  // Applies the record, its chunks and the plan's writes in one batch.
+  // Applies the record, its chunks and the plan's writes in one batch. It adds to `change` what the
+  // record says.
   Status Store(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
-               TreePlan* plan, const replication::ApplyOptions& options);
+               TreePlan* plan, const replication::ApplyOptions& options,
+               replication::TreeChange change);
 
   const uint64_t actor_;
   const Parts parts_;

@@ -38,7 +38,7 @@ Status Journal::DiscardTree() {
                 replication::WriteOf(TablePrefix(Table::kState), kIncompleteState)};
   KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
   has_tree_ = is_tree_current_ = is_complete_ = false;
-  return Status::Ok();
+  return parts_.history->Reset();
 }
 
 Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order) {
@@ -54,6 +54,7 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
     KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
   }
   KVFS_RETURN_IF_ERROR(LoadStrongKeys());
+  KVFS_RETURN_IF_ERROR(parts_.history->Reset());
   const std::optional<Bytes> held =
       records.empty() ? std::nullopt : std::optional(replication::EncodeCounts(records.ToCounts()));
   KVFS_RETURN_IF_ERROR(
@@ -77,7 +78,10 @@ Result<TreePlan> Journal::PlanImport(const std::vector<client::ItemKey>& changed
 Status Journal::ApplyImport(TreePlan plan) {
   {
     const std::unique_lock lock(tree_mutex_);
-    KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
+    // The conversion itself only moves the items.
+    KVFS_RETURN_IF_ERROR((is_derived_ ? parts_.history->Apply(std::move(plan.writes), {}, {})
+                                      : store_->Apply(std::move(plan.writes), {}))
+                             .status());
     NotePlan(plan);
   }
   if (is_derived_) {
@@ -92,7 +96,7 @@ Status Journal::BeginDeriving(std::vector<replication::StoreWrite> writes) {
   writes.push_back(replication::WriteOf(TablePrefix(Table::kUnstashing), std::nullopt));
   KVFS_RETURN_IF_ERROR(RaiseFloorLocked(extent().applied, 0, std::move(writes)));
   is_derived_ = true;
-  return Status::Ok();
+  return parts_.history->Reload();
 }
 
 Status Journal::SkipOldRecords(const Frontier& records, uint64_t order) {

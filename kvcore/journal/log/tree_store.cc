@@ -122,6 +122,8 @@ class TreeStore::Reader final : public client::TreeReader {
  public:
   explicit Reader(const TreeStore* tree) : tree_(tree) {}
 
+  uint64_t Self() const override { return tree_->self_; }
+
   Result<SipHashKey> NameKey() override {
     if (tree_->name_key_.has_value()) {
       return *tree_->name_key_;

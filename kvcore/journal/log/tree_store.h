@@ -42,10 +42,10 @@ inline Bytes StrongKeyCk(ByteView pk) { return Bytes(1, replication::kFirstUserC
 
 class TreeStore {
  public:
-  // Without `name_key`, it is read from the cluster's settings.
+  // Without `name_key`, it is read from the cluster's settings. `self` is as in TreeReader.
   TreeStore(replication::LocalStore* store, const client::TreeRules* rules,
-            std::optional<SipHashKey> name_key = std::nullopt)
-      : store_(store), rules_(rules), name_key_(name_key) {}
+            std::optional<SipHashKey> name_key = std::nullopt, uint64_t self = 0)
+      : store_(store), rules_(rules), self_(self), name_key_(name_key) {}
 
   const client::TreeRules* rules() const { return rules_; }
   // As in TreeRules, for the file of a reference.
@@ -85,6 +85,7 @@ class TreeStore {
 
   replication::LocalStore* const store_;
   const client::TreeRules* const rules_;
+  const uint64_t self_;
   mutable std::optional<SipHashKey> name_key_;  // only plans use it, one at a time
 };
 

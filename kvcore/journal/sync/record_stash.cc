@@ -51,13 +51,15 @@ Task<Status> RecordStash::ApplyLocked(Frontier upto) {
   JoinInto(&upto, interrupted);
   KVFS_CO_RETURN_IF_ERROR(WriteEntry(store, key, replication::EncodeCounts(upto.ToCounts())));
   RecordCursor cursor(store, shared_.journal->extent().applied, upto);
-  while (!shared_.is_closing()) {
+  // Until the last record, the tree names chunks that are gone, and readers wait.
+  for (bool follows = false; !shared_.is_closing(); follows = true) {
     KVFS_CO_ASSIGN_OR_RETURN(const std::optional<pb::Record> record, cursor.Next());
     if (!record.has_value()) {
       co_return WriteEntry(store, key, std::nullopt);
     }
     const MissingChunks missing = shared_.caches() ? MissingChunks::kSkip : MissingChunks::kNote;
-    const Result<bool> is_new = co_await shared_.journal->Apply(&*record, missing);
+    const Result<bool> is_new =
+        co_await shared_.journal->Apply(&*record, missing, nullptr, follows);
     if (is_new.status().code() == Code::kConflict) {
       // Its author sends the record again. Only a peer that left one out can cause this.
       co_return WriteEntry(store, key, std::nullopt);

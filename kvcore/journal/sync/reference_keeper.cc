@@ -149,6 +149,7 @@ Task<Status> ReferenceKeeper::Release(const pb::ContentJob* job) {
     KVFS_CO_ASSIGN_OR_RETURN(const Chunks tops,
                              shared_.journal->tree()->TopChunks(file, Kept::kAll));
     std::vector<replication::StoreWrite> writes;
+    replication::TreeChange change;
     while (!open.empty() && writes.size() < kDropsPerBatch) {
       const client::ChunkDrop chunk = open.back();
       open.pop_back();
@@ -166,6 +167,7 @@ Task<Status> ReferenceKeeper::Release(const pb::ContentJob* job) {
       } else if (below.status().code() != Code::kNotFound) {
         co_return below.status();
       }
+      change.drops.push_back(chunk);
       pb::PendingDrop drop;
       *drop.mutable_reference() = ToReference(chunk);
       drop.set_actor(job->actor());
@@ -173,7 +175,8 @@ Task<Status> ReferenceKeeper::Release(const pb::ContentJob* job) {
       writes.push_back(replication::WriteOf(ReferenceKey(Table::kDrop, chunk.id, chunk.ref),
                                             drop.SerializeAsString()));
     }
-    KVFS_CO_RETURN_IF_ERROR(shared_.journal->store()->Apply(std::move(writes), {}).status());
+    KVFS_CO_RETURN_IF_ERROR(
+        shared_.journal->history()->Apply(std::move(writes), {}, change).status());
     shared_.journal->NoteDrops();
   }
   co_return Status::Ok();

@@ -20,7 +20,7 @@ FeatureKeeper::FeatureKeeper(FeatureOptions options, Parts parts)
       tasks_(parts_.scheduler) {}
 
 Status FeatureKeeper::Open(const Identity& identity) {
-  table_.level = kBaseFeatureLevel;
+  table_.level = identity.feature_level;  // of a store that was standalone
   if (identity.feature_table.has_value()) {
     KVFS_ASSIGN_OR_RETURN(table_, DecodeFeatureTable(*identity.feature_table));
   }

@@ -23,7 +23,7 @@ bool IsKnownNote(ByteView name) {
        "takes-part", "inode-reserve", "settings", "scrub", "former-homes", "access", "boot", "positions"});
   constexpr std::array kPrefixes =
       std::to_array<ByteView>({"promise", "unsynced", "chunk-hint", "merkle-", "layout", "staged",
- "branch-log", "invitation/"});
+                               "branch-log", "invitation/", replication::kHistoryNotes});
   return std::find(kNames.begin(), kNames.end(), name) != kNames.end() ||
          std::any_of(kPrefixes.begin(), kPrefixes.end(),
                      [&](ByteView prefix) { return name.starts_with(prefix); });
@@ -147,6 +147,9 @@ class Checker {
         if (!options_.skip_chunk_bytes) {
           CheckChunkBytes(key, replication::ChunkIdOfPk(parsed.pk));
         }
+        break;
+      case KeyKind::kChunkHold:
+        ++references_of_pk_;
         break;
       case KeyKind::kChunkRef: {
         ++report_.references;

@@ -114,7 +114,8 @@ Task<Result<Eraser::Left>> Eraser::Erase(uint32_t partition, uint64_t version) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto parsed, replication::ParseKey(key, false));
     const Bytes pk(parsed.pk);
     const Bytes prefix = replication::PkPrefix(parsed.place, pk);
-    if (parsed.kind == KeyKind::kChunkData || parsed.kind == KeyKind::kChunkRef) {
+    if (parsed.kind == KeyKind::kChunkData || parsed.kind == KeyKind::kChunkRef ||
+        parsed.kind == KeyKind::kChunkHold) {
       const replication::ChunkId id = replication::ChunkIdOfPk(pk);
       KVFS_CO_ASSIGN_OR_RETURN(const bool erased, co_await EraseChunk(id, is_foreign));
       left.chunks |= !erased;

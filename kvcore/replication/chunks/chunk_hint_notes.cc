@@ -82,6 +82,9 @@ Result<std::vector<pb::PutChunkRequest>> ChunkHome::PutsOf(const ChunkId& id) {
   const auto entries = store_->Scan(begin, end);
   for (; entries->Valid(); entries->Next()) {
     KVFS_ASSIGN_OR_RETURN(const ParsedKey key, ParseKey(entries->key(), false));
+    if (key.kind == KeyKind::kChunkHold) {
+      continue;
+    }
     KVFS_ASSIGN_OR_RETURN(const ChunkRef ref, DecodeRefCk(key.ck));
     KVFS_ASSIGN_OR_RETURN(const PkState stamp, StampOf(entries->value()));
     *puts[stamp].add_refs() = ToProto(ref);

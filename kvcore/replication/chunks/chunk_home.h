@@ -69,6 +69,7 @@ class ChunkHome {
   // For a caller that writes chunks in a batch of its own. PlanPut() requires the chunk's lock, and
   // fails like PlanChunk().
   Task<std::vector<env::AsyncMutex::Guard>> Lock(const std::vector<ChunkChange>* changes);
+  Task<env::AsyncMutex::Guard> Lock(ChunkId id) { co_return co_await StripeOf(id).Lock(); }
   Status PlanPut(const PkState& stamp, const versioning::Dot& dot, ChunkChange* change,
                  std::vector<StoreWrite>* writes);
   // As they lie here, checked by the store's checksums; whoever asked checks the hash. `size` 0:

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cassert>
 #include <functional>
+#include <span>
 #include <utility>
 
 #include "kvcore/model/chunk_plan.h"
@@ -49,6 +50,19 @@ Status Check(const Commit& commit) {
   return Status::Ok();
 }
 
+// Adds what the `planned` writes do to one chunk.
+void Describe(const ChunkChange& chunk, std::span<const StoreWrite> planned, TreeChange* change) {
+  const bool is_new = std::ranges::any_of(planned, [](const StoreWrite& write) {
+    return write.kind == StoreWrite::Kind::kPutLarge || write.kind == StoreWrite::Kind::kPutStaged;
+  });
+  for (size_t i = 0; is_new && i < chunk.puts.size(); ++i) {
+    change->new_chunks.push_back({chunk.id, chunk.puts[i]});
+  }
+  for (const ChunkRef& ref : chunk.drops) {
+    change->drops.push_back({chunk.id, ref});
+  }
+}
+
 }  // namespace
 
 Primary::Primary(const PrimaryOptions& options, LocalStore* store, NumberSource* dots,
@@ -70,6 +84,10 @@ Primary::Primary(const PrimaryOptions& options, LocalStore* store, NumberSource*
 
 uint32_t Primary::PartitionAt(uint16_t place) const {
   return PartitionOf(place, options_.partition_bits);
+}
+
+Task<env::AsyncMutex::Guard> Primary::LockChunk(ChunkId id) {
+  co_return co_await partitions_[PartitionAt(PlaceOf(id))]->mutex.Lock();
 }
 
 Primary::Stats Primary::GetStats() const {
@@ -179,7 +197,9 @@ Result<Position> Primary::Execute(const Commit& commit, const std::vector<uint16
       std::move(plan.writes.begin(), plan.writes.end(), std::back_inserter(writes));
     }
   }
+  TreeChange for_history{.age_micros = commit.age_micros};
   for (ChunkChange& change : *changes) {
+    const size_t planned = writes.size();
     ChunkContext context;
     if (!change.puts.empty()) {
       context.dot = {options_.storage_epoch, counter++};
@@ -187,14 +207,18 @@ Result<Position> Primary::Execute(const Commit& commit, const std::vector<uint16
     context.time = time;
     context.one_actor = options_.one_actor;
     KVFS_RETURN_IF_ERROR(PlanChunk(context, &items, &change, &writes));
+    if (history_ != nullptr && history_->is_on()) {
+      Describe(change, std::span(writes).subspan(planned), &for_history);
+    }
   }
   if (writes.empty()) {
     return store_->LastPosition();
   }
-  KVFS_ASSIGN_OR_RETURN(
-      const Position position,
-      store_->Apply(std::move(writes),
-                    {.will_sync = commit.sync, .may_use_reserve = commit.may_use_reserve}));
+  const ApplyOptions options{.will_sync = commit.sync, .may_use_reserve = commit.may_use_reserve};
+  KVFS_ASSIGN_OR_RETURN(const Position position,
+                        history_ != nullptr
+                            ? history_->Apply(std::move(writes), options, for_history)
+                            : store_->Apply(std::move(writes), options));
   for (size_t i = 0; i < commit.txns.size(); ++i) {
     Partition& partition = *partitions_[PartitionAt(places[i])];
     for (const auto& [work, value] : commit.txns[i].work_puts) {

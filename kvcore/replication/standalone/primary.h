@@ -20,6 +20,7 @@
 #include "kvcore/model/chunk_plan.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/number_source.h"
+#include "kvcore/model/tree_history.h"
 #include "kvcore/model/types.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
@@ -44,6 +45,12 @@ class Primary {
   Primary& operator=(const Primary&) = delete;
 
   Task<CommitResult> Submit(Commit commit);
+
+  // The history is borrowed. Set it before the first commit.
+  void SetHistory(TreeHistory* history) { history_ = history; }
+  TreeHistory* history() const { return history_; }
+  // Holds off the commits that put or drop the chunk.
+  Task<env::AsyncMutex::Guard> LockChunk(ChunkId id);
 
   struct Stats {
     uint64_t commits = 0;    // that happened
@@ -81,6 +88,7 @@ class Primary {
   versioning::HybridClock* const hybrid_clock_;
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
+  TreeHistory* history_ = nullptr;
   std::vector<std::unique_ptr<Partition>> partitions_;
   std::atomic<uint64_t> commits_{0};
   std::atomic<uint64_t> conflicts_{0};

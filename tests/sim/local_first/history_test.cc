@@ -1,48 +1,8 @@
 // History over hours, across partitions and on full disks.
-#include "fs/vfs/history/history.h"
-#include "tests/sim/local_first/machines_test_support.h"
+#include "tests/sim/local_first/history_test_support.h"
 
 namespace kvfs::sim {
 namespace {
-
-using fs::history::RewindStep;
-
-class WithHistory : public Household {
- protected:
-  WithHistory()
-      : Household(
-            [](node::ClusterNodeOptions* options) { options->engine.reserve_bytes = 32U << 20; }) {
-    EXPECT_TRUE(nodes_.Run(HistoryOf(kA).SetPeriod(kHour * 3)).ok());
-    Sleep(kSecond);
-  }
-
-  fs::history::History& HistoryOf(size_t machine) { return *mounts_[machine].vfs->history(); }
-  // Returns a time at which all that exists is old enough to be kept.
-  int64_t Mark() {
-    Sleep(12 * kSecond);
-    const int64_t now = fs::history::WallMicros(mounts_[kA].env.clock);
-    Sleep(3 * kSecond);
-    return now;
-  }
-  // Returns the paths that failed, or that came back from another time.
-  std::vector<Bytes> Rewind(size_t machine, const Bytes& path, int64_t at) {
-    std::vector<Bytes> notable;
-    const fs::history::RewindRequest request{
-        .path = path, .at = at, .report = [&](const RewindStep& step) {
-          if (!step.error.ok() || (step.version != nullptr && !step.version->is_exact)) {
-            notable.push_back((step.error.ok() ? "near " : "failed ") + step.path);
-          }
-        }};
-    EXPECT_EQ(nodes_.Run(HistoryOf(machine).Rewind(&request, &began_)).value(), 0);
-    return notable;
-  }
-  uint64_t CountVersions(const Bytes& path) {
-    const auto listing = nodes_.Run(HistoryOf(kA).List(path, {}, 1));
-    return listing.ok() ? listing->count : 0;
-  }
-
-  int64_t began_ = 0;
-};
 
 TEST_F(WithHistory, KeepsContentForThePeriodWithoutTrafficAndThenFreesIt) {
   Write(kA, "deleted", Chunks("a"));
@@ -66,7 +26,7 @@ TEST_F(WithHistory, FileThatTwoMachinesDeleteAndExpireApartGoes) {
   Remove(kB, "f");
   Heal();
   Sleep(kHour);
-  EXPECT_TRUE(nodes_.Run(HistoryOf(kC).Read("/f", {}, then, 0))->bytes == Chunks("a"));
+  EXPECT_TRUE(ReadPast(kC, "/f", then) == Chunks("a"));
   Isolate(kB);
   Sleep(3 * kHour);
   Heal();
@@ -117,26 +77,78 @@ TEST_F(WithHistory, FileThatNeverLeftItsMachineIsKeptToo) {
   EXPECT_TRUE(Read(kA, "f") == Chunks("abc"));
 }
 
-TEST_F(WithHistory, RapidRewritesAreThinnedOutButTheirEndsAreKept) {
-  Write(kA, "f", "first");
-  const int64_t first = Mark();
-  int64_t middle = 0;
-  for (int i = 0; i < 30; ++i) {
+TEST_F(WithHistory, EachSaveStaysForAnHourAndThenOneInTenMinutes) {
+  std::vector<int64_t> times;
+  for (int i = 0; i < 100; ++i) {
     Write(kA, "f", std::to_string(i));
     Write(kA, "lock", "brief");
     Remove(kA, "lock");
-    const int64_t now = Mark();
-    middle = i == 20 ? now : middle;
+    times.push_back(Mark());
   }
-  const int64_t last = Mark();
   Remove(kA, "f");
-  EXPECT_EQ(CountVersions("/"), 9U);
-  EXPECT_THAT(Rewind(kA, "/f", middle), ElementsAre("near /f"));
-  EXPECT_EQ(Read(kA, "f"), "6");
-  for (const auto& [at, content] : {std::pair(first, "first"), {last, "29"}}) {
-    EXPECT_THAT(Rewind(kA, "/f", at), IsEmpty());
-    EXPECT_EQ(Read(kA, "f"), content);
+  EXPECT_EQ(CountVersions("/"), 100U);
+  for (int i = 0; i < 100; ++i) {
+    EXPECT_EQ(ReadPast(kB, "/f", times[i]), std::to_string(i));
   }
+  Sleep(kHour + kHour / 2);
+  EXPECT_LE(CountVersions("/"), 6U);
+  for (int i = 40; i < 100; ++i) {  // there were 40 saves in ten minutes
+    const int found = std::stoi(ReadPast(kB, "/f", times[i]));
+    EXPECT_TRUE(found <= i && found >= i - 40) << i << " gave " << found;
+  }
+  EXPECT_EQ(ReadPast(kB, "/f", times.back()), "99");
+}
+
+TEST_F(WithHistory, LastVersionStaysForThePeriodHoweverLongItHadRested) {
+  Write(kA, "f", Chunks("a"));
+  Sleep(4 * kHour);
+  const int64_t then = Mark();
+  Write(kA, "f", "mistake");
+  Sleep(3 * kHour - kHour / 6);
+  EXPECT_TRUE(ReadPast(kB, "/f", then) == Chunks("a"));
+}
+
+TEST_F(WithHistory, DeletionCountsFromItsArrival) {
+  Write(kA, "f", Chunks("a"));
+  Mark();
+  Isolate(kB);
+  Remove(kB, "f");
+  Sleep(4 * kHour);
+  const int64_t then = Mark();
+  Heal();
+  Sleep(kHour);
+  ASSERT_THAT(Names(kA), IsEmpty());
+  EXPECT_THAT(Rewind(kA, "/", then), IsEmpty());
+  EXPECT_TRUE(Read(kA, "f") == Chunks("a"));
+}
+
+TEST_F(WithHistory, ClockThatJumpsAheadExpiresNothing) {
+  Write(kA, "f", Chunks("a"));
+  const int64_t then = Mark();
+  Remove(kA, "f");
+  nodes_.world().machine(kB).clock().JumpWall(30 * kDay * 1000);
+  Write(kB, "other", "x");
+  Sleep(kHour);
+  nodes_.world().machine(kB).clock().JumpWall(-30 * kDay * 1000);
+  for (const size_t machine : {kA, kB}) {
+    EXPECT_TRUE(ReadPast(machine, "/f", then) == Chunks("a")) << machine;
+  }
+}
+
+TEST_F(WithHistory, MomentsSurviveARestart) {
+  Write(kA, "f", Chunks("a"));
+  const int64_t first = Mark();
+  Write(kA, "f", Chunks("b"));
+  const int64_t second = Mark();
+  SwitchOff(kB);
+  Write(kA, "f", Chunks("c"));
+  const int64_t while_off = Mark();
+  Boot(kB);
+  Mark();
+  EXPECT_TRUE(Read(kB, "f") == Chunks("c"));
+  EXPECT_TRUE(ReadPast(kB, "/f", first) == Chunks("a"));
+  EXPECT_TRUE(ReadPast(kB, "/f", second) == Chunks("b"));
+  EXPECT_TRUE(ReadPast(kB, "/f", while_off) == Chunks("b"));
 }
 
 TEST_F(WithHistory, FileThatWasSavedAndRemovedAtOnceStaysAbsentLater) {
@@ -156,13 +168,14 @@ TEST_F(WithHistory, FileThatWasSavedAndRemovedAtOnceStaysAbsentLater) {
   EXPECT_EQ(Read(kB, "deleted") + Read(kB, "moved"), "oldold");
 }
 
-TEST_F(WithHistory, ReportsALargeFileThatLivedTooBriefly) {
+TEST_F(WithHistory, LargeFileThatLivedBrieflyReturns) {
   Write(kA, "f", Chunks(std::string(128, 'a')));
   Sleep(kSecond);
-  const int64_t then = fs::history::WallMicros(mounts_[kA].env.clock);
+  const int64_t then = WallOf(kA);
   Sleep(kSecond);
   Remove(kA, "f");
-  EXPECT_THAT(Rewind(kA, "/", then), ElementsAre("failed /f"));
+  EXPECT_THAT(Rewind(kA, "/", then), IsEmpty());
+  EXPECT_TRUE(Read(kA, "f") == Chunks(std::string(128, 'a')));
 }
 
 TEST_F(WithHistory, InterruptedRewindContinues) {
@@ -177,9 +190,9 @@ TEST_F(WithHistory, InterruptedRewindContinues) {
   const fs::history::RewindRequest request{
       .path = "/",
       .at = then,
-      .report = [&](const RewindStep& step) { is_cancelled = step.path == "/a"; },
+      .report = [&](const fs::history::RewindStep& step) { is_cancelled = step.path == "/a"; },
       .is_cancelled = &is_cancelled};
-  EXPECT_EQ(nodes_.Run(HistoryOf(kA).Rewind(&request, &began_)).value(), EINTR);
+  EXPECT_EQ(nodes_.Run(HistoryOf(kA).Rewind(&request, &rewound_)).value(), EINTR);
   EXPECT_THAT(Names(kA), ElementsAre("a"));
   const fs::Ino restored = Find(kA, "a");
   EXPECT_THAT(Rewind(kA, "/", then), IsEmpty());
@@ -201,7 +214,7 @@ TEST_F(WithHistory, DirectoryGetsItsMtimeBackAfterARefusedChange) {
   EXPECT_EQ(mtime(), before);
 }
 
-TEST_F(WithHistory, GivesWayToTheFullDiskOfAnotherMachine) {
+TEST_F(WithHistory, GivesWayOnlyOnTheMachineWhoseDiskIsFull) {
   Write(kA, "old", RandomBytes(12U << 20));
   const int64_t then = Mark();
   Remove(kA, "old");
@@ -214,7 +227,8 @@ TEST_F(WithHistory, GivesWayToTheFullDiskOfAnotherMachine) {
   Sleep(kHour / 12);
   Isolate(kB);
   EXPECT_TRUE(Read(kB, "video") == video);
-  EXPECT_GT(nodes_.Run(HistoryOf(kA).Reach())->value().since(), then);
+  EXPECT_GT(nodes_.Run(HistoryOf(kB).Reach())->value().since(), then);
+  EXPECT_LT(nodes_.Run(HistoryOf(kA).Reach())->value().since(), then);
 }
 
 }  // namespace

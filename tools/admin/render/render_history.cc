@@ -87,6 +87,16 @@ std::string RewindStepsText(const admin::HistoryResponse& rewind, const std::str
   return text + (omitted == 0 ? "" : "and " + std::to_string(omitted) + " more\n") + notable;
 }
 
+std::string ShownText(const admin::HistoryResponse& rewind, const admin::HistoryRequest& request) {
+  if (rewind.shown_since() == 0) {
+    return "As of " + FormatLocalTime(request.at());
+  }
+  const std::string since = FormatLocalTime(rewind.shown_since());
+  const std::string until = FormatLocalTime(rewind.shown_until());
+  return "As shown " + (request.machine().empty() ? "here" : "on " + Printable(request.machine())) +
+         (since == until ? " at " + since : " from " + since + " to " + until);
+}
+
 std::string RewindCountsText(const admin::HistoryResponse& rewind) {
   return std::to_string(rewind.restored()) + " restored, " + std::to_string(rewind.removed()) +
          " removed, " + std::to_string(rewind.unchanged()) + " unchanged" +
@@ -107,7 +117,13 @@ nlohmann::json RewindJson(const admin::HistoryResponse& rewind, const std::strin
     }
     steps.push_back(std::move(step));
   }
+  const auto time_or_null = [](int64_t time) {
+    return time != 0 ? nlohmann::json(FormatExactTime(time)) : nlohmann::json();
+  };
   return {{"steps", steps},
+          {"shown_since", time_or_null(rewind.shown_since())},
+          {"shown_until", time_or_null(rewind.shown_until())},
+          {"undo_path", mountpoint + rewind.undo_path()},
           {"restored", rewind.restored()},
           {"removed", rewind.removed()},
           {"unchanged", rewind.unchanged()},

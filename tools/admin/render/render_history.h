@@ -15,6 +15,8 @@ nlohmann::json HistoryJson(const admin::HistoryStatus& status);
 std::string VersionsText(const admin::HistoryResponse& listing, const std::string& mountpoint);
 nlohmann::json VersionsJson(const admin::HistoryResponse& listing, const std::string& mountpoint);
 std::string RewindStepsText(const admin::HistoryResponse& rewind, const std::string& mountpoint);
+// Says which tree a rewind has restored.
+std::string ShownText(const admin::HistoryResponse& rewind, const admin::HistoryRequest& request);
 std::string RewindCountsText(const admin::HistoryResponse& rewind);
 nlohmann::json RewindJson(const admin::HistoryResponse& rewind, const std::string& mountpoint);
 

@@ -4,9 +4,9 @@
 #include <map>
 #include <vector>
 
-#include "fs/meta/model/program_names.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/conflicts/databases.h"
+#include "tools/admin/conflicts/sides.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/connect/mount_queries.h"
@@ -47,18 +47,14 @@ Result<ConflictQuery> QueryAbout(const AdminFlags& flags, const std::string& pat
 // Prints one line for each git repository, and the other conflicts in full. `mountpoint` may be
 // empty if it is not known.
 void PrintGrouped(const admin::ConflictsResponse& all, const std::string& mountpoint) {
-  const std::string dot_git = "/" + std::string(fs::git::kDirectoryName);
   std::map<std::string, size_t> repositories;
   admin::ConflictsResponse others;
   for (const admin::Conflict& conflict : all.conflicts()) {
-    std::string top = conflict.repository();
-    if (top.empty()) {
+    if (conflict.repository().empty()) {
       *others.add_conflicts() = conflict;
       continue;
     }
-    if (top.ends_with(dot_git)) {
-      top.resize(top.size() - dot_git.size());
-    }
+    const std::string top = TopOfRepository(conflict.repository());
     ++repositories[top.empty() ? "/" : top];
   }
   for (const auto& [top, count] : repositories) {
@@ -69,6 +65,25 @@ void PrintGrouped(const admin::ConflictsResponse& all, const std::string& mountp
   if (repositories.empty() || !others.conflicts().empty()) {
     PrintText(ToText(others));
   }
+}
+
+// Says how to get each side whole, if the machines keep what they have shown.
+Status PrintSides(const admin::ConflictsResponse& all, const ConflictQuery& query) {
+  const std::vector<std::string> commands = SideCommands(all, query.mountpoint);
+  if (commands.empty() || query.mountpoint.empty()) {
+    return Status::Ok();
+  }
+  ops::AdminRequest request;
+  request.mutable_history()->set_action(admin::HistoryRequest::STATUS);
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(query.mounted, request));
+  const admin::HistoryStatus& history = response.history().status();
+  if (history.uses_moments() && history.keep_micros() > 0) {
+    PrintLine("If files belong together, get their directory whole, as one machine had it:");
+    for (const std::string& command : commands) {
+      PrintLine("  " + command);
+    }
+  }
+  return Status::Ok();
 }
 
 // Locks each database that has a conflict copy, and the copy.
@@ -103,6 +118,7 @@ Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& pat
     return Print(flags, response.conflicts());
   }
   PrintGrouped(response.conflicts(), query.mountpoint);
+  KVFS_RETURN_IF_ERROR(PrintSides(response.conflicts(), query));
   return kExitOk;
 }
 

@@ -28,6 +28,8 @@ Result<ops::AdminRequest> RequestFor(HistoryRequest::Action action, const Histor
   history->set_path(PathInMount(place.path));
   history->set_limit(flags.limit);
   history->set_is_dry_run(flags.dry_run);
+  history->set_machine(flags.machine);
+  history->set_before_merge(flags.before_merge);
   if (flags.at.has_value()) {
     const auto now = std::chrono::system_clock::now().time_since_epoch();
     const Result<int64_t> at = ParsePastTime(*flags.at, now / std::chrono::microseconds(1));
@@ -48,7 +50,8 @@ Result<admin::HistoryResponse> HistoryOf(Result<ops::AdminResponse> response,
   }
   if (response->history().is_out_of_reach()) {
     return Status::NotFound("history reaches back only to " + FormatLocalTime(status.since()) +
-                            "; choose that time or a later one");
+                            "; choose that time or a later one, or name a machine that has been "
+                            "there longer with `kvfs rewind --as`");
   }
   return std::move(*response->mutable_history());
 }
@@ -122,6 +125,11 @@ Status ListOrPurge(const HistoryFlags& flags, const MountedPath& place) {
   return Status::Ok();
 }
 
+// A daemon of 0.4 names no path.
+std::string UndoPath(const admin::HistoryResponse& answer, const MountedPath& place) {
+  return answer.undo_path().size() > 1 ? place.mountpoint + answer.undo_path() : place.path;
+}
+
 }  // namespace
 
 Result<int> HistoryCommand(const HistoryFlags& flags) {
@@ -160,11 +168,10 @@ Result<int> RewindCommand(const HistoryFlags& flags) {
     PrintJson(RewindJson(answer, place.mountpoint));
   } else {
     PrintText(RewindStepsText(answer, place.mountpoint));
-    PrintLine("As of " + FormatLocalTime(rewind.request.history().at()) + ": " +
-              RewindCountsText(answer) +
+    PrintLine(ShownText(answer, rewind.request.history()) + ": " + RewindCountsText(answer) +
               (flags.dry_run ? ". This was a dry run; nothing has changed." : "."));
     if (!flags.dry_run && !flags.to.has_value() && answer.restored() + answer.removed() > 0) {
-      PrintLine("To undo this: kvfs rewind " + ShellWord(place.path) + " --at " +
+      PrintLine("To undo this: kvfs rewind " + ShellWord(UndoPath(answer, place)) + " --at " +
                 FormatExactTime(answer.began()));
     }
   }

@@ -13,6 +13,8 @@ struct HistoryFlags {
   std::optional<std::string> at;
   std::optional<std::string> keep;
   std::optional<std::string> to;
+  std::string machine;
+  bool before_merge = false;
   uint32_t limit = 100;
   bool purge = false;
   bool print = false;

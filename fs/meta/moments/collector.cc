@@ -1,0 +1,254 @@
+#include "fs/meta/moments/collector.h"
+
+#include <algorithm>
+
+#include "fs/meta/history/thinning.h"
+#include "fs/meta/moments/schedule.h"
+#include "fs/meta/moments/sweep.h"
+#include "fs/meta/moments/version_walk.h"
+#include "kvcore/model/pk_items.h"
+
+namespace kvfs::fs::moments {
+namespace {
+
+using history::kSecond;
+
+constexpr int64_t kFreeingMicros = 5 * kSecond;
+constexpr uint64_t kSweepWriteBytes = 256U << 10;  // of one step, at most
+
+Status Stopping() { return Status::Unavailable("the node is stopping"); }
+
+// Returns the first row of a table.
+Result<std::optional<std::pair<Bytes, Bytes>>> FirstIn(replication::LocalStore* store, Table table,
+                                                       const Bytes& from) {
+  const auto rows = store->Scan(std::max(from, PrefixOf(table)), keys::PrefixEnd(PrefixOf(table)));
+  KVFS_RETURN_IF_ERROR(rows->status());
+  return rows->Valid() ? std::optional(std::pair(Bytes(rows->key()), Bytes(rows->value())))
+                       : std::nullopt;
+}
+
+// Returns the tag before which content must go so that half of `max_bytes` is left, or 0.
+int64_t FirstContent(const std::vector<pb::Moment>& moments, uint64_t max_bytes) {
+  uint64_t bytes = 0;
+  int64_t first = kPresent;
+  for (auto moment = moments.rbegin(); moment != moments.rend(); ++moment) {
+    bytes += moment->usage().content_bytes();
+    first = bytes <= max_bytes / 2 ? moment->tag() : first;
+  }
+  return bytes > max_bytes ? first : 0;
+}
+
+}  // namespace
+
+// ---- Scheduling ----
+
+void Collector::RunIn(int64_t micros) {
+  const int64_t due_at = host_->clock->MonotonicMicros() + micros;
+  {
+    const std::lock_guard lock(timer_mutex_);
+    if (is_closing_ || due_at >= due_at_) {
+      return;
+    }
+    due_at_ = due_at;
+  }
+  tasks_.PostAfter(micros, env::Priority::kFlush, [this, due_at] { return Run(due_at); });
+}
+
+void Collector::NoteGrowth() {
+  const int64_t now = log_->clock().Now();
+  if (now - checked_at_ < kSecond) {
+    RunIn(kBusyMicros);  // it may be the last of a burst
+    return;
+  }
+  checked_at_ = now;
+  const Result<uint64_t> lacking = LackingBytes(0);
+  const bool is_short =
+      !lacking.ok() || *lacking > 0 || log_->Usage().content_bytes() > host_->max_content_bytes();
+  RunIn(is_short ? 0
+                 : std::min(history::kThinnedPeriod, std::max(log_->keep_micros() / 32, kSecond)));
+}
+
+void Collector::NoteFullDisk() {
+  if (log_->is_on()) {
+    is_disk_full_ = true;
+    RunIn(0);
+  }
+}
+
+Task<void> Collector::Close() {
+  is_closing_ = true;
+  co_await tasks_.Drain();
+}
+
+Task<void> Collector::Run(int64_t due_at) {
+  {
+    const std::lock_guard lock(timer_mutex_);
+    if (due_at_ != due_at) {
+      co_return;  // an earlier pass has taken its place
+    }
+    due_at_ = INT64_MAX;
+  }
+  const auto guard = co_await mutex_.Lock();
+  const Result<int64_t> pause = co_await Pass();
+  if (!is_closing_) {
+    constexpr int64_t kRetryMicros = 60 * kSecond;
+    env::Job(host_->jobs, kMomentsJob).Report(pause.status(), kRetryMicros);
+    if (!pause.ok() || *pause != env::kUntilWoken) {
+      RunIn(pause.ok() ? *pause : kRetryMicros);
+    }
+  }
+}
+
+// An idle machine wakes as often as the gaps that its newest moment may have.
+int64_t Collector::TimeUntilNextPass() const {
+  const std::vector<pb::Moment> moments = log_->List();
+  if (moments.size() == 1 && log_->garbage_bytes() == 0) {
+    return env::kUntilWoken;
+  }
+  const int64_t gap = history::AllowedGap(log_->clock().Now() - moments.back().since());
+  return std::min(std::max(gap, history::kThinnedPeriod),
+                  std::max(log_->keep_micros() / 32, kSecond));
+}
+
+Task<Result<int64_t>> Collector::Pass() {
+  Status status = co_await RunPurges();
+  KVFS_CO_RETURN_IF_ERROR(status);
+  const int64_t now = log_->clock().Now();
+  KVFS_CO_RETURN_IF_ERROR(log_->Drop(Thin(log_->List(), now, log_->keep_micros())));
+  // A sweep reads all rows, so it waits until it can free a fair share of them.
+  const pb::MomentUsage usage = log_->Usage();
+  const uint64_t garbage = log_->garbage_bytes();
+  if ((garbage > 0 &&
+       (garbage >= usage.bytes() / 8 || now - swept_at_ >= log_->keep_micros() / 32)) ||
+      usage.content_bytes() > host_->max_content_bytes()) {
+    status = co_await RunSweep();
+    KVFS_CO_RETURN_IF_ERROR(status);
+  }
+  status = co_await ReleaseChunks();
+  KVFS_CO_RETURN_IF_ERROR(status);
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_freeing, co_await FreeSpace(0));
+  co_return is_freeing ? kFreeingMicros : TimeUntilNextPass();
+}
+
+// ---- Space ----
+
+Result<uint64_t> Collector::LackingBytes(uint64_t needed_bytes) const {
+  constexpr uint64_t kFullDiskBytes = 64U << 20;  // a guess at what the other machines send
+  KVFS_ASSIGN_OR_RETURN(const auto space, host_->store->GetSpace());
+  return std::max(history::LackingBytes(space.total_bytes, space.available_bytes, needed_bytes),
+                  is_disk_full_ ? kFullDiskBytes : 0);
+}
+
+Task<Result<bool>> Collector::FreeSpace(uint64_t needed_bytes) {
+  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t lacking, LackingBytes(needed_bytes));
+  is_disk_full_ = false;
+  const int64_t now = log_->clock().Now();
+  if (lacking == 0 || now < freeing_until_) {
+    rounds_ = lacking == 0 ? 0 : rounds_;
+    co_return lacking > 0;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto space, host_->store->GetSpace());
+  const uint64_t kept = log_->Usage().bytes() + log_->garbage_bytes();
+  if (kept == 0 || space.available_bytes + kept < needed_bytes) {
+    co_return false;
+  }
+  // Versions share content with the present, so a round may free little. The next one doubles.
+  const uint64_t wanted = lacking << std::min(rounds_++, 16);
+  std::vector<int64_t> oldest;
+  uint64_t bytes = 0;
+  for (const pb::Moment& moment : log_->List()) {
+    if (bytes < wanted && moment.tag() != kPresent) {
+      bytes += moment.usage().bytes();
+      oldest.push_back(moment.tag());
+    }
+  }
+  KVFS_CO_RETURN_IF_ERROR(log_->Drop(oldest));
+  Status status = co_await RunSweep();
+  KVFS_CO_RETURN_IF_ERROR(status);
+  status = co_await ReleaseChunks();
+  KVFS_CO_RETURN_IF_ERROR(status);
+  freeing_until_ = log_->clock().Now() + kFreeingMicros;
+  co_return true;
+}
+
+Task<Result<bool>> Collector::MakeRoom(uint64_t bytes) {
+  const auto guard = co_await mutex_.Lock();
+  co_return co_await FreeSpace(bytes);
+}
+
+// ---- Erasing ----
+
+Task<Result<env::AsyncMutex::Guard>> Collector::Settle() {
+  env::AsyncMutex::Guard guard = co_await mutex_.Lock();
+  Status status = co_await RunPurges();
+  if (status.ok() && log_->garbage_bytes() > 0) {
+    status = co_await RunSweep();
+    RunIn(0);  // for its chunks
+  }
+  KVFS_CO_RETURN_IF_ERROR(status);
+  co_return std::move(guard);
+}
+
+Task<Status> Collector::RunPurges() {
+  for (bool has_purged = false;; has_purged = true) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto order, FirstIn(host_->store, Table::kPurge, {}));
+    if (!order.has_value() && has_purged) {
+      log_->NoteErased();
+      co_return co_await RunSweep();  // which counts again
+    }
+    if (!order.has_value()) {
+      co_return Status::Ok();
+    }
+    ++sweep_;
+    if (pb::MomentPath path; path.ParseFromString(order->second)) {
+      KVFS_CO_RETURN_IF_ERROR(Purge(rows_, path));
+    }
+    Writes done(1, replication::WriteOf(order->first, std::nullopt));
+    KVFS_CO_RETURN_IF_ERROR(host_->store->Apply(std::move(done), {}).status());
+  }
+}
+
+Task<Status> Collector::RunSweep() {
+  ++sweep_;
+  const uint64_t garbage = log_->garbage_bytes();
+  // First, because a moment that the list lacks has a later tag.
+  const int64_t now = log_->clock().Now();
+  const std::vector<pb::Moment> moments = log_->List();
+  Sweep::Plan plan{
+      .tags = {}, .newer = now, .first_content = FirstContent(moments, host_->max_content_bytes())};
+  for (size_t i = 0; i + 1 < moments.size(); ++i) {
+    plan.tags.push_back(moments[i].tag());
+  }
+  Sweep sweep(rows_, std::move(plan));
+  for (bool has_more = true; has_more;) {
+    const Status admitted = co_await replication::AdmitEvenIfFull(host_->store, kSweepWriteBytes);
+    KVFS_CO_RETURN_IF_ERROR(is_closing_ ? Stopping() : admitted);
+    KVFS_CO_ASSIGN_OR_RETURN(has_more, sweep.Step());
+    co_await env::SleepFor(host_->scheduler, 1);  // lets other tasks have the thread
+  }
+  swept_at_ = now;
+  co_return log_->NoteSwept(moments, garbage, sweep.usage());
+}
+
+Task<Status> Collector::ReleaseChunks() {
+  constexpr size_t kChunksPerTurn = 256;
+  Bytes next;
+  for (size_t count = 1; !is_closing_; ++count) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto chunk, FirstIn(host_->store, Table::kRelease, next));
+    if (!chunk.has_value()) {
+      co_return Status::Ok();
+    }
+    next = chunk->first;
+    if (count % kChunksPerTurn == 0) {
+      const Status admitted = co_await replication::AdmitEvenIfFull(host_->store, kSweepWriteBytes);
+      KVFS_CO_RETURN_IF_ERROR(admitted);
+      co_await env::SleepFor(host_->scheduler, 1);
+    }
+    const client::ChunkId id = ChunkOfKey(next);
+    const auto guard = co_await host_->lock_chunk(id);
+    KVFS_CO_RETURN_IF_ERROR(log_->Release(id));
+  }
+  co_return Stopping();
+}
+
+}  // namespace kvfs::fs::moments

@@ -1,0 +1,63 @@
+// Collector: the background job of a node's history. It drops moments by age and for space, carries
+// out purges, and frees what no moment sees. Borrows its arguments. Thread-safe.
+#pragma once
+
+#include <atomic>
+#include <mutex>
+
+#include "fs/meta/moments/moment_log.h"
+#include "kvcore/env/task_set.h"
+
+namespace kvfs::fs::moments {
+
+class Collector {
+ public:
+  Collector(const Host* host, const Rows* rows, MomentLog* log)
+      : host_(host), rows_(rows), log_(log), mutex_(host->scheduler), tasks_(host->scheduler) {}
+
+  // Has the job run after that time at the latest.
+  void RunIn(int64_t micros);
+  // Says that history has grown, so that the disk may be short.
+  void NoteGrowth();
+  void NoteFullDisk();
+  // Returns when nothing runs.
+  Task<void> Close();
+
+  // Carries out the purges, and erases the rows that no moment sees. No moment goes while the guard
+  // lives.
+  Task<Result<env::AsyncMutex::Guard>> Settle();
+  // Gives up the oldest moments until so many bytes fit. Returns whether space is about to return.
+  Task<Result<bool>> MakeRoom(uint64_t bytes);
+  // Changes before rows are erased.
+  uint64_t sweep() const { return sweep_; }
+
+ private:
+  Task<void> Run(int64_t due_at);
+  // These require mutex_. The first returns the time until the next pass.
+  Task<Result<int64_t>> Pass();
+  Task<Result<bool>> FreeSpace(uint64_t needed_bytes);
+  Task<Status> RunPurges();
+  Task<Status> RunSweep();
+  Task<Status> ReleaseChunks();
+  Result<uint64_t> LackingBytes(uint64_t needed_bytes) const;
+  int64_t TimeUntilNextPass() const;
+
+  const Host* const host_;
+  const Rows* const rows_;
+  MomentLog* const log_;
+  std::atomic<bool> is_closing_{false};
+  std::atomic<bool> is_disk_full_{false};
+  std::atomic<int64_t> checked_at_{0};  // when NoteGrowth() last looked at the disk
+  std::atomic<uint64_t> sweep_{0};
+
+  env::AsyncMutex mutex_;  // guards the next three
+  int64_t swept_at_ = 0;
+  int64_t freeing_until_ = 0;  // the space of the last round may take so long to return
+  int rounds_ = 0;             // since space last sufficed
+
+  std::mutex timer_mutex_;
+  int64_t due_at_ = INT64_MAX;  // of the earliest pass that is posted
+  env::TaskSet tasks_;
+};
+
+}  // namespace kvfs::fs::moments

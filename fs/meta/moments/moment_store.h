@@ -1,0 +1,34 @@
+// MomentStore: the history of one node, as moments (doc/design/history.md). It answers the requests
+// of moments.proto. Thread-safe.
+#pragma once
+
+#include "fs/meta/moments/collector.h"
+
+namespace kvfs::fs::moments {
+
+class MomentStore final : public replication::TreeHistory {
+ public:
+  explicit MomentStore(Host host) : host_(std::move(host)) {}
+
+  Status Start() override;
+  Task<void> Close() override;
+  bool is_on() const override { return log_.is_on(); }
+  Result<replication::Position> Apply(Writes writes, const replication::ApplyOptions& options,
+                                      const replication::TreeChange& change) override;
+  Status Reload() override;
+  Status Reset() override;
+  void NoteFullDisk() override { collector_.NoteFullDisk(); }
+  Task<Result<Bytes>> Serve(Bytes request) override;
+
+ private:
+  Task<Status> Answer(const pb::MomentRequest* request, pb::MomentReply* reply);
+  void Describe(pb::MomentReply* reply) const;
+  Status Read(const pb::MomentRequest::Read& request, pb::MomentReply* reply) const;
+
+  const Host host_;
+  const Rows rows_{&host_};
+  MomentLog log_{&host_, &rows_};
+  Collector collector_{&host_, &rows_, &log_};
+};
+
+}  // namespace kvfs::fs::moments

@@ -1,0 +1,34 @@
+// WriterState: what a local-first mount has told the other machines about the programs that are
+// writing one file (doc/design/content.md). Pure.
+#pragma once
+
+#include <set>
+#include <tuple>
+
+#include "fs/meta/model/writers.h"
+
+namespace kvfs::fs {
+
+class WriterState {
+ public:
+  writers::Stage stage() const { return writer_.stage; }
+
+  // Adds to a commit what takes the writer to `next`. A draft withholds its first drops, because
+  // the other machines still show those chunks. The commit that finishes it has them. `is_trim`
+  // says that the commit goes on with a large truncation.
+  void Prepare(const writers::Writer& next, bool is_trim, client::Commit* commit);
+  // The latest prepared commit has happened.
+  void Confirm();
+
+ private:
+  using Reference = std::tuple<client::ChunkRef, client::ChunkId>;
+
+  writers::Writer writer_;
+  std::set<Reference> withheld_;
+  // Of the prepared commit.
+  writers::Writer next_;
+  std::vector<Reference> dropped_;
+  std::vector<Reference> put_;
+};
+
+}  // namespace kvfs::fs

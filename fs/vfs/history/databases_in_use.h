@@ -1,0 +1,19 @@
+// Finds out whether a rewind would take a file away from under a running database.
+#pragma once
+
+#include <optional>
+#include "fs/vfs/history/rewinder.h"
+
+namespace kvfs::fs::history {
+
+struct FileInUse {
+  Bytes path;
+  std::optional<Bytes> machine{};  // absent: this one; empty: another, of an earlier release
+};
+
+// Returns a database that is open here, or a file that is locked anywhere, if the rewind would
+// replace or remove it or a file that belongs to it. Changes nothing.
+Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, RewindRequest request,
+                                                       const Past* past);
+
+}  // namespace kvfs::fs::history

@@ -1,0 +1,76 @@
+"""Other machines see a file as its writer has finished it."""
+
+import os
+import subprocess
+import time
+import unittest
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from joined_machines import JoinedMachines, eventually
+
+
+class TwoMachines(unittest.TestCase):
+    def setUp(self):
+        self.machines = JoinedMachines(2)
+        self.addCleanup(self.machines.close)
+        self.here, self.there = (self.machines.path(machine, "f") for machine in (1, 2))
+
+    def assert_arrives(self, content):
+        eventually(lambda: self.assertTrue(self.there.read_bytes() == content))
+
+    def test_old_version_stays_if_the_link_drops_during_an_overwrite(self):
+        old, new = os.urandom(1 << 20), os.urandom(12 << 20)
+        self.here.write_bytes(old)
+        self.assert_arrives(old)
+        self.machines.network.limit_rate(1, "4mbit")
+        self.here.write_bytes(new)
+        for _ in range(20):
+            time.sleep(0.1)
+            self.assertTrue(self.there.read_bytes() == old)
+        self.machines.separate()
+        self.assertTrue(self.there.read_bytes() == old)
+        self.machines.network.limit_rate(1, "1gbit")
+        self.machines.converge()
+        self.assert_arrives(new)
+
+    def test_sync_and_a_pause_show_a_file_that_stays_open(self):
+        self.here.write_bytes(b"old")
+        self.assert_arrives(b"old")
+        with self.here.open("wb", buffering=0) as file:
+            file.write(b"synced")
+            self.machines.shell(1, "", "kvfs sync .")
+            self.assertEqual(self.there.read_bytes(), b"synced")
+            file.truncate(0)
+            os.pwrite(file.fileno(), b"paused", 0)
+            self.assert_arrives(b"paused")
+
+    def test_close_write_waits_for_the_close(self):
+        with subprocess.Popen(["inotifywait", "-m", "-e", "close_write", "--format=%f", self.there.parent],
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as watcher:
+            self.addCleanup(watcher.kill)
+            try:
+                self.assertIn("Watches established.\n", [watcher.stdout.readline() for _ in range(2)])
+                with self.here.open("wb", buffering=0) as file:
+                    file.write(b"part")
+                    os.fsync(file.fileno())
+                    self.assert_arrives(b"part")
+                    self.machines.path(1, "other").write_bytes(b"x")
+                    self.assertEqual(watcher.stdout.readline(), "other\n")
+                self.assertEqual(watcher.stdout.readline(), "f\n")
+            finally:
+                watcher.terminate()
+
+    def test_office_locks_leave_no_copy_but_documents_do(self):
+        with self.machines.apart():
+            for machine in self.machines.all:
+                self.machines.shell(machine, "", "echo $M | tee '.~lock.a.odt#' '~$b.docx'; "
+                                    "seq $M 999 > '~$large'")
+        self.assertEqual(len(self.machines.conflicts(1)), 1)
+        self.machines.shell(2, "", "rm '.~lock.a.odt#' '~$b.docx'")
+        self.machines.converge()
+        self.assertEqual([name[:7] for name in os.listdir(self.machines.path(1))], ["~$large"] * 2)
+
+
+if __name__ == "__main__":
+    harness.main()
