@@ -16,7 +16,7 @@ KVFS_TEST_PACKAGES=(
   ccache libgtest-dev libgmock-dev libsqlite3-dev
   python3 tar rsync git sqlite3 fio attr acl libacl1-dev e2fsprogs xfsprogs util-linux procps psmisc
   strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools nodejs
-  vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime
+  vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime borgbackup rocksdb-tools
 )
 # The engines that engine_bench compares with; it is built without them where they are missing.
 KVFS_BENCH_PACKAGES=(libleveldb-dev librocksdb-dev)

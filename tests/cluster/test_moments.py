@@ -76,6 +76,8 @@ class Model(unittest.TestCase):
         shown, words = [], {"base"}
 
         def look():
+            for machine in machines.all:
+                eventually(lambda: self.assertEqual(machines.shell(machine, "d", "ls -A"), "git\nlevel\nsqlite\n"))
             time.sleep(1.2)
             for machine in machines.all:
                 tree = harness.describe_tree(machines.path(machine, "d"), times=False)
@@ -103,18 +105,18 @@ class TwoMachines(unittest.TestCase):
         self.machines = JoinedMachines(2)
         self.addCleanup(self.machines.close)
 
-    def test_conflict_list_gives_each_side_of_a_database_whole(self):
-        self.machines.shell(1, "", LEVELDB + "leveldb db base")
+    def test_conflict_list_gives_each_side_of_a_directory_whole(self):
+        self.machines.shell(1, "", "mkdir d; cd d; echo 0 | tee index part0")
         with self.machines.apart():
             for machine in self.machines.all:
-                self.machines.shell(machine, "", LEVELDB + "leveldb db m$M; leveldb db")
+                self.machines.shell(machine, "d", "mv part0 part$M; echo $M > index; echo $M > more$M")
         commands = re.findall(r"kvfs rewind .*", self.machines.shell(1, "", "kvfs conflicts ."))
         self.assertEqual(len(commands), 2)
         sides = set()
         for command in commands:
             self.machines.shell(1, "", command)
-            sides.add(self.machines.shell(1, "", f"{LEVELDB} leveldb {command.partition('--to ')[2]}"))
-        self.assertEqual(sides, {"base m1\n", "base m2\n"})
+            sides.add(self.machines.shell(1, "", f"cd {command.partition('--to ')[2]}; echo * $(cat index)"))
+        self.assertEqual(sides, {"index more1 part1 1\n", "index more2 part2 2\n"})
 
     def test_rewind_refuses_a_database_that_another_machine_has_locked(self):
         self.machines.shell(1, "", "sqlite3 db 'create table t(a)'; echo 1 > f")

@@ -28,6 +28,8 @@ FORBIDDEN = [
     ("kvcore/antientropy", ("kvcore/engine/", "kvcore/membership/"), ()),
     ("fs", ("kvcore/",), ("kvcore/base/", "kvcore/env/", "kvcore/client/", "kvcore/node/")),
 ]
+# (who, what it may include all the same): moments run inside the node, in the batches of its store.
+PLUGGED_IN = [("fs/meta/moments/", "kvcore/model/")]
 # (who, what it must not include, the files that may): local-first machines and quorum replication
 # meet only at journal::Trunk, and in the readers of stores that are not converted yet.
 QUORUM_CODE = ("kvcore/client/cluster_client.h", "kvcore/replication/coordinator/",
@@ -155,6 +157,7 @@ def check_file(root, path, order, report):
         if target == "kvcore/env/sim" and not within(own, USES_SIM_ENV):
             say("the simulator is for tests")
         for who, what, but in FORBIDDEN:
+            but += tuple(more for folder, more in PLUGGED_IN if path.startswith(folder))
             # A unit test may build what the interface hides.
             if within(own, (who,)) and not within(name, (who,)) and not is_test:
                 if name.startswith(what) and not name.startswith(but or ("\0",)):

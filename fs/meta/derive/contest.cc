@@ -114,7 +114,7 @@ class Referee {
     auto [has_bytes, time] = RankOf(record(i));
     if (IsDirectory(i) || arena_.is_in_trash) {  // versions are numbered as they were deleted
       has_bytes = true;
-      time = IsDirectory(i) ? 0 : ~record(i).btime().set_at();
+      time = IsDirectory(i) ? record(i).unit().worked_at() : ~record(i).btime().set_at();
     }
     return std::tuple(!IsDirectory(i), bool{is_beside_[i]}, claim(i).leader() == 0,
                       !IsDirectory(i) && !claim(i).is_pinned(),
@@ -158,6 +158,10 @@ class Referee {
   }
 
   bool Unites(size_t to, size_t from) const {
+    if (record(to).has_unit() && record(from).has_unit() &&
+        record(to).unit().id() != record(from).unit().id()) {
+      return false;
+    }
     const uint32_t shared = union_rules::SharedBits(record(from), AccessAclOf(subject(from)),
                                                     record(to), AccessAclOf(subject(to)));
     return union_rules::AreAlike(record(from), record(to)) && !rivals_[from].has_quota &&

@@ -29,6 +29,10 @@ Bytes FillPattern(ByteView pattern, ByteView text) {
              : Bytes(pattern.substr(0, star)).append(text).append(pattern.substr(star + 1));
 }
 
+bool MatchesPattern(ByteView pattern, ByteView name) {
+  return MatchPattern(pattern, name).has_value();
+}
+
 bool HasRole(ByteView name, FileRole role) {
   return std::ranges::any_of(kProgramNames, [&](const ProgramName& known) {
     return known.role == role && MatchPattern(known.pattern, name).has_value();

@@ -86,6 +86,7 @@ constexpr auto PatternsOf() {
 // Returns the pattern with `text` in place of its `*`.
 Bytes FillPattern(ByteView pattern, ByteView text);
 
+bool MatchesPattern(ByteView pattern, ByteView name);
 bool HasRole(ByteView name, FileRole role);
 // Returns the name of the database to which a file of this name and role would belong.
 std::optional<Bytes> DatabaseOf(ByteView name, FileRole role);

@@ -21,7 +21,8 @@ std::vector<int64_t> Thin(std::span<const pb::Moment> moments, int64_t now, int6
     std::vector<const pb::Moment*> left;
     for (size_t i = 0; i < kept.size(); ++i) {
       const pb::Moment& one = *kept[i];
-      const bool is_spared = left.empty() || i + 1 == kept.size() || one.is_protected() ||
+      // New rows get the tag of the last one before the present.
+      const bool is_spared = left.empty() || i + 2 >= kept.size() || one.is_protected() ||
                              (spares_pauses && one.until() - one.since() >= kRestMicros);
       if (!is_spared && kept[i + 1]->since() - left.back()->until() <
                             history::AllowedGap(now - kept[i + 1]->since())) {
@@ -49,7 +50,7 @@ size_t ChooseMoment(std::span<const pb::Moment> moments, int64_t wall_at, int64_
     }
     // Not simply the last that began before: the clock may have been behind for a while.
     const int64_t since = WallSince(moments[i], now, wall_now);
-    if (since <= wall_at && since > best_since) {
+    if (since <= wall_at && since >= best_since) {
       best = i;
       best_since = since;
     }

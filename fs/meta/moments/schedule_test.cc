@@ -50,12 +50,12 @@ TEST(MomentSchedule, WeekOfACommitEachSecondIsBoundedAndHasNoGap) {
 
 TEST(MomentSchedule, ProtectedMomentOutlastsThinningButNotThePeriod) {
   std::vector<pb::Moment> moments;
-  for (int64_t at = 0; at < 4 * kSecond; at += kSecond) {
+  for (int64_t at = 0; at < 5 * kSecond; at += kSecond) {
     moments.push_back(MomentOf(at, at + kSecond));
   }
   moments[1].set_is_protected(true);
   EXPECT_EQ(Thin(moments, 2 * kHour, kDay), std::vector{moments[2].tag()});
-  EXPECT_EQ(Thin(moments, 2 * kDay, kDay).size(), 3U);
+  EXPECT_EQ(Thin(moments, 2 * kDay, kDay).size(), 4U);
 }
 
 TEST(MomentSchedule, PrintedMarkNamesItsMomentWhateverTheClockDid) {
@@ -64,6 +64,11 @@ TEST(MomentSchedule, PrintedMarkNamesItsMomentWhateverTheClockDid) {
   EXPECT_EQ(ChooseMoment(moments, kHour + 5, 2 * kHour, 2 * kHour), 1U);
   moments[0].set_wall_mark(kHour + 5);
   EXPECT_EQ(ChooseMoment(moments, kHour + 5, 2 * kHour, 2 * kHour), 0U);
+}
+
+TEST(MomentSchedule, OfStatesThatBeganTogetherTheLastCounts) {
+  const std::vector<pb::Moment> moments{MomentOf(kSecond, kSecond), MomentOf(kSecond, kHour)};
+  EXPECT_EQ(ChooseMoment(moments, 2 * kSecond, kHour, kHour), 1U);
 }
 
 TEST(MomentSchedule, MomentOfAClockThatWasAheadIsDatedByItsAge) {

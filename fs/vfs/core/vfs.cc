@@ -30,6 +30,7 @@ constexpr env::JobKind kFileWorkJob{"file-work", "reclaim deleted files or resol
 constexpr env::JobKind kHoldOrphansJob{"hold-orphans", "keep deleted files that are still open"};
 constexpr env::JobKind kAbandonedJob{"close-abandoned",
                                      "finish the files that were open when the mount last ended"};
+constexpr env::JobKind kUnitsJob{"units", "settle databases that another machine has opened"};
 constexpr env::JobKind kQuotaJob{"quota", "update the usage of quotas"};
 constexpr env::JobKind kTrashJob{"trash", "expire files in the trash"};
 
@@ -131,6 +132,16 @@ history::Parts VfsImpl::HistoryParts() {
           .forget_name = [this](Ino directory,
                                 Bytes name) { return ForgetName(directory, std::move(name)); },
           .forget_attributes = [this](Ino ino) { kernel_.ForgetAttributes(ino); }};
+}
+
+UnitKeeper::Parts VfsImpl::UnitParts() {
+  return {.client = RewindClient(),
+          .env = env_,
+          .names = &rewind_names_,
+          .files = files_.get(),
+          .machine = options_.files.machine.substr(0, kMaxWriterBytes),
+          .is_open = [this](Ino ino) { return open_set_.IsOpen(ino); },
+          .catch_up = [this](InodeRef ref) { return CatchUpWithLocks(ref); }};
 }
 
 Task<Errno> VfsImpl::Start(Credentials owner) {
@@ -260,6 +271,8 @@ Task<void> VfsImpl::RunWork() {
   }
   int64_t until_history = env::kUntilWoken;
   if (options_.expires_history) {
+    const Errno settled = co_await units_.Settle();
+    env::Job(options_.jobs, kUnitsJob).Report(ToJobStatus(settled), options_.work_interval_micros);
     until_history = co_await history_.RunUpkeep();
   }
   if (options_.is_shared && !env::IsIdle(options_.jobs)) {

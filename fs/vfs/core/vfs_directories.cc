@@ -89,7 +89,8 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
       DirEntry& entry = page->entries[i];
       entry.name = git_.ShownName(entry.name);
       // Counted first: once taken, a forget may come at any time.
-      if (!with_attrs || page->attrs[i].ino == 0 || !inodes_.Remember(entry.ref)) {
+      if (!with_attrs || page->attrs[i].ino == 0 || units_.OpenedAt({ref->ino, entry.name}) != 0 ||
+          !inodes_.Remember(entry.ref)) {
         if (!sink(entry, nullptr)) {
           co_return 0;
         }

@@ -16,6 +16,10 @@ Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t
   if (!dir.ok()) {
     co_return dir.error();
   }
+  if (units_.Concerns(name)) {
+    const Errno prepared = co_await units_.BeforeWriting(*dir, name);
+    KVFS_CO_RETURN_IF_ERROR(prepared);
+  }
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
     auto created = co_await TryCreate(*dir, name, mode, flags, who);
     if (created.ok() || created.error() != Errno(EEXIST) || (flags & O_EXCL) != 0) {
@@ -107,6 +111,15 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
   if (on_demand_ != nullptr) {
     const Errno allowed = co_await on_demand_->BeforeOpen(*ref, flags, who.pid);
     KVFS_CO_RETURN_IF_ERROR(allowed);
+  }
+  if ((flags & O_ACCMODE) != O_RDONLY && options_.is_shared) {
+    for (const EntryName& entry : kernel_.names().NamesOf(ino)) {
+      if (units_.Concerns(entry.name)) {
+        const InodeRef directory{.ino = entry.parent, .home = entry.parent};
+        const Errno prepared = co_await units_.BeforeWriting(directory, entry.name);
+        KVFS_CO_RETURN_IF_ERROR(prepared);
+      }
+    }
   }
   const OpenIntent intent{.flags = flags, .attempt = attempt, .is_by_inode = true, .who = who};
   auto open = co_await OpenRef(*ref, intent);
@@ -235,6 +248,11 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
   if ((recorder_.is_on() || recorder_.uses_moments()) && !file->is_wal_index &&
       file->bursts.Begins(offset, size, env_.clock->MonotonicMicros())) {
     co_await history_.BeforeChange(file->ref, history::Entry::WRITTEN);
+  }
+  if (file->begins_work) {
+    const Errno noted = co_await units_.NoteWork(file->ref.home);
+    KVFS_CO_RETURN_IF_ERROR(noted);
+    file->begins_work = false;
   }
   const bool append = options.append || (file->flags & O_APPEND) != 0;
   FsResult<uint64_t> end = Errno(ESTALE);

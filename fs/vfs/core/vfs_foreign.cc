@@ -26,7 +26,8 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   for (const auto& [directory, heir] : meaning.heirs) {
     inodes_.SetHeir(directory, heir);
   }
-  if (std::ranges::count(changes, keys::LinesToJoin(0).pk, &client::Change::pk) > 0) {
+  if (std::ranges::count(changes, keys::LinesToJoin(0).pk, &client::Change::pk) > 0 ||
+      std::ranges::count(changes, units::FormerPk(), &client::Change::pk) > 0) {
     worker_.Poke();
   }
   if (client_->local_replica() != nullptr) {

@@ -34,6 +34,7 @@
 #include "fs/vfs/tree/quota_recounter.h"
 #include "fs/vfs/tree/quotas.h"
 #include "fs/vfs/tree/trash.h"
+#include "fs/vfs/tree/unit_keeper.h"
 #include "fs/vfs/util/announcing_client.h"
 #include "fs/vfs/util/gated_client.h"
 #include "fs/vfs/util/periodic.h"
@@ -127,6 +128,7 @@ class VfsImpl final : public Vfs {
 
  private:
   history::Parts HistoryParts();
+  UnitKeeper::Parts UnitParts();
   // A shared mount learns of these commits as it does of another mount's.
   client::Client* RewindClient() { return options_.is_shared ? &announcing_ : client_; }
 
@@ -177,6 +179,8 @@ class VfsImpl final : public Vfs {
   Task<void> RenewLocks();
   // As in history::Parts.
   Task<FsResult<std::optional<Bytes>>> LockedOn(InodeRef ref);
+  // As in UnitKeeper::Parts.
+  Task<Errno> CatchUpWithLocks(InodeRef ref);
   // Commits what was written under the file's locks. fsync or close reports an error.
   Task<void> PublishLocked(InodeRef ref, FileHandle handle);
 
@@ -240,6 +244,7 @@ class VfsImpl final : public Vfs {
   ConflictWatch conflict_watch_;
   Trash trash_;
   history::History history_{HistoryParts()};
+  UnitKeeper units_{UnitParts()};
   std::unique_ptr<OnDemand> on_demand_;
   HandleTable handles_;
   AtimeQueue atimes_;

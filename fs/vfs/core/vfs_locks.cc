@@ -176,6 +176,18 @@ Task<FsResult<std::optional<Bytes>>> VfsImpl::LockedOn(InodeRef ref) {
   co_return machine;
 }
 
+Task<Errno> VfsImpl::CatchUpWithLocks(InodeRef ref) {
+  if (locks_ == nullptr) {
+    co_return Errno();
+  }
+  const FileLock all{.owner = locks_->Owner(0, LockKind::kPosix), .exclusive = true};
+  Errno done = co_await locks_->Set(ref, all, nullptr);
+  KVFS_CO_RETURN_IF_ERROR(done);
+  done = co_await locks_->CatchUp(ref.ino);
+  co_await locks_->Drop(ref, all.owner);
+  co_return done;
+}
+
 Task<void> VfsImpl::RenewLocks() {
   locks_->Renew();
   fence_.PruneAll();

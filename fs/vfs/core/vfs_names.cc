@@ -18,6 +18,12 @@ Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt at
   const Bytes stored = co_await git_.StoredName(*dir, name);
   auto node = co_await namespace_.Lookup(*dir, stored, freshness);
   const EntryName entry{dir->ino, std::move(name)};
+  if (const Ino unit = units_.OpenedAt(entry); unit != 0 && !(node.ok() && node->ref.ino == unit)) {
+    const std::optional<NodeInfo> in_use = co_await units_.InUseAt(entry);
+    if (in_use.has_value()) {
+      node = *in_use;
+    }
+  }
   if (options_.is_shared && (node.ok() || node.error() == Errno(ENOENT))) {
     co_await moves_.NoteLookup(entry, node.ok() ? node->ref.ino : 0);
   }
@@ -46,6 +52,10 @@ Task<FsResult<NodeReply>> VfsImpl::MakeDirectory(Ino parent, Bytes name, uint32_
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
+  }
+  if (units_.Concerns(name)) {
+    const Errno prepared = co_await units_.BeforeWriting(*dir, name);
+    KVFS_CO_RETURN_IF_ERROR(prepared);
   }
   const uint64_t released_before = files_->ReleasedCount();
   auto node = co_await namespace_.MakeDirectory(*dir, name, mode, who);
@@ -137,6 +147,7 @@ Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt
   if (!removed.ok()) {
     co_return removed.error();
   }
+  units_.Forget({dir->ino, name});
   kernel_.names().Remove({dir->ino, std::move(name)});
   NoteRemoved(*removed);
   co_return 0;
@@ -151,6 +162,12 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   auto to_dir = Ref(new_parent);
   if (!to_dir.ok()) {
     co_return to_dir.error();
+  }
+  for (const Bytes* const touched : {&name, &new_name}) {
+    if (parent == new_parent && units_.Concerns(*touched)) {
+      const Errno prepared = co_await units_.BeforeWriting(*to_dir, *touched);
+      KVFS_CO_RETURN_IF_ERROR(prepared);
+    }
   }
   if (trash_.is_on() && mode == RenameMode::kReplace) {
     const Errno kept = co_await KeepNamed(*to_dir, new_name);
@@ -171,6 +188,8 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   if (!outcome.ok()) {
     co_return outcome.error();
   }
+  units_.Forget({from_dir->ino, name});
+  units_.Forget({to_dir->ino, new_name});
   kernel_.names().Rename({from_dir->ino, std::move(name)}, {to_dir->ino, std::move(new_name)},
                          mode);
   if (outcome->replaced) {

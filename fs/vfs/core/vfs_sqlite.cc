@@ -66,6 +66,7 @@ void VfsImpl::NoteCompanion(Ino ino, uint64_t handle) {
   const auto file = handles_.Find(handle);
   for (const EntryName& entry : kernel_.names().NamesOf(ino)) {
     NoteLmdbData(entry, file->ref);
+    file->begins_work = file->begins_work || units::IsWorkName(entry.name);
     const auto name = sqlite::ParseCompanion(entry.name);
     if (!name.has_value()) {
       continue;

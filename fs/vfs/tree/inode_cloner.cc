@@ -46,6 +46,7 @@ LoadedInode InodeCloner::CopyRecord(const pb::Inode& source, InodeRef copy) cons
   record.clear_conflict();
   record.clear_content_conflicts();
   record.clear_copies();
+  record.clear_unit();
   SetTime(record.mutable_btime(), WallTime(env_.clock), client_->Now());
   return made;
 }

@@ -109,10 +109,11 @@ TEST_F(Drafts, SaveOfAnotherMachineMeanwhileIsKept) {
 
 TEST_F(Drafts, OutlivesADeletionThatHasNotSeenIt) {
   KeepWriting();
-  Remove(kB, "f");
-  Sleep(kSecond);
-  Add("end");
+  Sleep(3 * kSecond);
+  Isolate(kB);
   Close();
+  Remove(kB, "f");
+  Heal();
   ExpectEverywhere(30 * kSecond);
 }
 

@@ -30,7 +30,8 @@ class MomentModel : public WithHistory, public ::testing::WithParamInterface<uin
           tree[path] = "/";
           left.push_back(path);
         } else {
-          tree[path] = std::to_string(SipHash24({}, Read(machine, top + path)));
+          const Bytes content = Read(machine, top + path);
+          tree[path] = content.size() < 20 ? content : std::to_string(SipHash24({}, content));
         }
       }
     }
@@ -117,7 +118,7 @@ TEST_P(MomentModel, RewindsGiveShownTrees) {
   nodes_.world().machine(kB).clock().JumpWall(3 * kHour * 1000);
   nodes_.world().machine(kC).clock().JumpWall(200 * kSecond * 1000);
   MakeDirectory(kA, "d");
-  Sleep(kHour / 3);
+  Sleep(2 * kHour);
   for (int round = 0; round < 50; ++round) {
     Round();
   }

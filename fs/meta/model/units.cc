@@ -1,0 +1,44 @@
+#include "fs/meta/model/units.h"
+
+#include <algorithm>
+
+#include "fs/meta/model/program_names.h"
+#include "kvcore/base/coding.h"
+
+namespace kvfs::fs::units {
+
+const Kind* KindOfName(ByteView name) {
+  const auto* const kind = std::ranges::find_if(kKinds, [&](const Kind& one) {
+    return std::ranges::any_of(one.openers,
+                               [&](ByteView pattern) { return MatchesPattern(pattern, name); });
+  });
+  return kind != kKinds.end() ? kind : nullptr;
+}
+
+bool IsWorkName(ByteView name) {
+  return std::ranges::any_of(kKinds,
+                             [&](const Kind& kind) { return MatchesPattern(kind.work, name); });
+}
+
+Bytes FormerPk() { return "U"; }
+
+Bytes FormerPrefix(uint64_t owner) {
+  constexpr char kFormerTag = '\x53';
+  Bytes prefix(1, kFormerTag);
+  PutBigEndian64(&prefix, owner);
+  return prefix;
+}
+
+Bytes FormerKey(uint64_t owner, Ino directory) {
+  Bytes key = FormerPrefix(owner);
+  PutBigEndian64(&key, directory);
+  return key;
+}
+
+Ino DirectoryOfFormer(ByteView ck) {
+  ck.remove_prefix(std::min(ck.size(), FormerPrefix(0).size()));
+  uint64_t directory = 0;
+  return GetBigEndian64(&ck, &directory) ? directory : 0;
+}
+
+}  // namespace kvfs::fs::units

@@ -1,0 +1,42 @@
+// Units: the directories whose files are one database, and so must not be merged one by one
+// (doc/design/units.md). Pure.
+#pragma once
+
+#include <array>
+
+#include "fs/meta/model/types.h"
+
+namespace kvfs::fs::units {
+
+// The patterns are as in ProgramName. Unused places are empty.
+struct Kind {
+  std::array<ByteView, 3> markers;  // a directory with all of these entries is such a unit
+  std::array<ByteView, 3> openers;  // patterns; the program writes one as it opens or makes it
+  ByteView lock;                    // exists while the program runs
+  bool keeps_lock_file;             // and also afterwards, so the lock is that of fcntl(2)
+  ByteView work;                    // the pattern of a file that merely opening leaves empty
+};
+
+// LMDB needs no row, because its one file is whole on each side.
+inline constexpr auto kKinds = std::to_array<Kind>({
+    {{"CURRENT", "LOCK"}, {"LOG", "LOCK", "CURRENT"}, "LOCK", true, "*.log"},  // LevelDB, RocksDB
+    {{"tables.list"}, {"tables.list.lock"}, "tables.list.lock", false, "tables.list.lock"},  // git
+    {{"README", "config", "data"},
+     {"lock.exclusive*"},
+     "lock.exclusive",
+     false,
+     "index.*"},  // borg
+});
+
+// Returns the kind that has this name among its openers, or null.
+const Kind* KindOfName(ByteView name);
+bool IsWorkName(ByteView name);
+
+// The items with a pb::FormerUnit.
+Bytes FormerPk();
+Bytes FormerPrefix(uint64_t owner);
+Bytes FormerKey(uint64_t owner, Ino directory);
+// Returns 0 if the key is malformed.
+Ino DirectoryOfFormer(ByteView ck);
+
+}  // namespace kvfs::fs::units

@@ -1,0 +1,86 @@
+// UnitKeeper: lets only one machine's programs write in a database directory. Another machine
+// first puts a copy in its place, so each side's state stays whole (doc/design/units.md).
+// Borrows its parts. Thread-safe.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <mutex>
+
+#include "fs/meta/model/entry_name.h"
+#include "fs/meta/model/units.h"
+#include "fs/meta/namespace/namespace.h"
+#include "fs/vfs/file/file_manager.h"
+
+namespace kvfs::fs {
+
+class UnitKeeper {
+ public:
+  struct Parts {
+    client::Client* client = nullptr;  // it tells the kernel of its commits
+    env::Env env;
+    Namespace* names = nullptr;  // on that client
+    FileManager* files = nullptr;
+    std::string machine{};
+    std::function<bool(Ino)> is_open{};
+    // Waits for what was written under the file's locks. EAGAIN: it is still locked.
+    std::function<Task<Errno>(InodeRef)> catch_up{};
+  };
+
+  explicit UnitKeeper(Parts parts) : parts_(std::move(parts)), mutex_(parts_.env.scheduler) {}
+
+  // Whether BeforeWriting() has anything to do for this name.
+  bool Concerns(ByteView name) const { return units::KindOfName(name) != nullptr && is_on(); }
+  // Call it before a program creates, renames or opens such a name for writing. ESTALE: another
+  // directory has taken this one's place, so the path must be looked up again.
+  Task<Errno> BeforeWriting(InodeRef directory, Bytes name);
+  // Call it before the first write to a file of `directory` for which units::IsWorkName() holds.
+  Task<Errno> NoteWork(Ino directory);
+
+  // A running program finds its files by path, so its directory keeps its name on this machine.
+  // Returns the directory that a program has opened under this name last, or 0.
+  Ino OpenedAt(const EntryName& entry) const;
+  // Returns that directory if the program still runs, and else forgets it.
+  Task<std::optional<NodeInfo>> InUseAt(EntryName entry);
+  void Forget(const EntryName& entry);
+
+  // Deletes this machine's former units, or shows those that have changed as conflicts.
+  Task<Errno> Settle();
+
+ private:
+  struct Opened {
+    InodeRef directory;
+    const units::Kind* kind = nullptr;
+  };
+
+  bool is_on() const;
+  uint64_t self() const { return parts_.client->local_replica()->node_id(); }
+  Task<FsResult<std::optional<NodeInfo>>> Find(InodeRef directory, ByteView name);
+  // `coming` counts as present.
+  Task<FsResult<bool>> HasMarkers(InodeRef directory, const units::Kind* kind, Bytes coming);
+  Task<bool> IsInUse(InodeRef directory);
+  // Returns the subdirectories that are units themselves, and so no part of this one.
+  Task<FsResult<std::vector<DirEntry>>> InnerUnits(InodeRef directory);
+  // Leaves those whose name is taken.
+  Task<Errno> MoveInnerUnits(InodeRef from, InodeRef to);
+  // Of the unit's files. Two machines get the same if they show the same.
+  Task<FsResult<uint64_t>> DigestOf(InodeRef top);
+  Task<Errno> SetUnit(InodeRef directory, pb::Unit unit);
+  Task<Errno> WriteFormer(client::Write write);
+
+  // Does nothing while the owner's program runs, whose lock then keeps this one out.
+  Task<Errno> TakeOver(InodeRef directory, const units::Kind* kind);
+  // Makes the copy under the name `aside`, and gives it the name of `old`.
+  Task<Errno> PutCopyInPlace(const LoadedInode* old, Bytes aside);
+  Task<Errno> SettleFormer(InodeRef directory, const pb::FormerUnit* former);
+  Task<Errno> ShowBeside(const LoadedInode* own, const pb::FormerUnit* former);
+
+  const Parts parts_;
+  env::AsyncMutex mutex_;  // held while a unit changes
+  std::atomic<bool> has_opened_{false};
+  mutable std::mutex opened_mutex_;  // guards the rest
+  std::map<EntryName, Opened> opened_;
+};
+
+}  // namespace kvfs::fs

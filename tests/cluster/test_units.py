@@ -1,0 +1,207 @@
+"""A directory that is one database stays whole on each side, with the real programs."""
+
+import contextlib
+import os
+import subprocess
+import tempfile
+import unittest
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from joined_machines import JoinedMachines, eventually
+from test_moments import LEVELDB
+
+# Adds 200 rows for each line of its input, and then prints that line.
+RUNNING_LEVELDB = """
+import plyvel, sys
+database = plyvel.DB(sys.argv[1], write_buffer_size=65536)
+for line in sys.stdin:
+    for row in range(200):
+        database.put(f"{line.strip()}-{row}".encode(), str(row).encode() * 200)
+    print(line, end="", flush=True)
+"""
+
+
+class AnyUnit:
+    """A subclass defines the shell function `use DIRECTORY [WORD]`. That makes the database if need be,
+    adds the word, and prints all words."""
+
+    USE = ""
+    UNIT = "db"  # the directory that gets a conflict copy
+
+    def setUp(self):
+        self.machines = JoinedMachines(self.count())
+        self.addCleanup(self.machines.close)
+        self.use(1, "db", "base")
+
+    def count(self):
+        return 3 if "two_others" in self.id() else 2
+
+    def use(self, machine, *words):
+        return set(self.machines.shell(machine, "", f"{self.USE}\nuse {' '.join(words)}").split())
+
+    def use_copy(self, machine, path):
+        return self.use(machine, path)
+
+    def settle(self):
+        """Returns the conflict copies, once no former directory is left."""
+        def check():
+            self.machines.converge()
+            self.assertEqual(self.machines.shell(1, "", "find -name '.kvfs-*'"), "")
+
+        eventually(check)
+        self.machines.check_one_tree()
+        return self.machines.shell(1, "", "find -type d -name '*.conflict-*'").split()
+
+    def assert_sides(self, *sides):
+        (copy,) = self.settle()
+        # git's message of the last commit is a file like any other.
+        (conflict,) = (one for one in self.machines.conflicts(2) if "MSG" not in one["versions"][0]["path"])
+        self.assertEqual([one["path"] for one in conflict["versions"]], [f"/{self.UNIT}", copy[1:]])
+        self.assertEqual([self.use(1, "db"), self.use_copy(1, copy)], [{"base", *side} for side in sides])
+
+    def test_machines_take_turns_without_a_conflict(self):
+        words = {"base"}
+        for turn, machine in enumerate((2, 1, 1, 2)):
+            self.machines.converge()
+            words.add(f"w{turn}")
+            self.assertEqual(self.use(machine, "db", f"w{turn}"), words)
+        self.assertEqual(self.settle(), [])
+        eventually(lambda: self.machines.shell(1, "", "kvfs-admin fsck ."))
+
+    def test_both_sides_stay_whole(self):
+        with self.machines.apart():
+            self.use(1, "db", "one")
+            self.use(2, "db", "two")
+        self.assert_sides({"two"}, {"one"})
+
+
+class OpeningWrites(AnyUnit):
+    def test_machine_that_only_opened_it_loses(self):
+        with self.machines.apart():
+            self.use(1, "db", "work")
+            self.use(2, "db")
+            self.use(2, "db")
+        self.assert_sides({"work"}, set())
+
+
+class LevelDb(OpeningWrites, unittest.TestCase):
+    USE = LEVELDB + 'use() { leveldb "$@"; }'
+
+    @contextlib.contextmanager
+    def running(self, machine):
+        """Yields a function that has the running program add a word."""
+        command = ["/usr/bin/python3", "-c", RUNNING_LEVELDB, self.machines.path(machine, "db")]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
+            def add(word):
+                print(word, file=program.stdin, flush=True)
+                self.assertEqual(program.stdout.readline().strip(), word)
+                self.machines.shell(machine, "", "ls -l . > /dev/null; kvfs sync . || true")
+
+            yield add
+        self.assertEqual(program.returncode, 0)
+
+    def test_owner_that_only_opened_it_loses(self):
+        with self.machines.apart():
+            self.use(2, "db", "work")
+            self.use(1, "db")
+        self.assert_sides({"work"}, set())
+
+    def test_two_others_open_it_apart(self):
+        with self.machines.apart():
+            self.use(2, "db", "work")
+            self.use(3, "db")
+        self.assert_sides({"work"}, set())
+
+    def test_program_that_runs_through_the_merge_stays_on_its_side(self):
+        self.machines.converge()
+        self.machines.separate()
+        with self.running(1) as add:
+            add("before")
+            self.use(2, "db", "two")
+            self.settle_while_running()
+            for word in ("after", "later"):
+                add(word)
+        eventually(lambda: self.assertEqual(os.stat(self.machines.path(1, "db")).st_ino,
+                                            os.stat(self.machines.path(2, "db")).st_ino))
+        self.assert_sides({"two"}, {"before", "after", "later"})
+
+    def settle_while_running(self):
+        self.machines.converge()
+        eventually(lambda: self.assertEqual(len(self.machines.conflicts(2)), 1))
+
+    def test_connected_machine_is_locked_out(self):
+        with self.running(1) as add:
+            add("one")
+            self.assertIn("lock", self.machines.shell(2, "", f"{self.USE}\nuse db two", code=1))
+            add("more")
+        self.assertEqual(self.use(2, "db"), {"base", "one", "more"})
+        self.assertEqual(self.settle(), [])
+
+    def test_databases_that_were_made_apart_do_not_unite(self):
+        with self.machines.apart():
+            for machine in self.machines.all:
+                self.use(machine, "new", f"m{machine}")
+        (copy,) = self.settle()
+        self.assertEqual([self.use(1, "new"), self.use(1, copy)], [{"m2"}, {"m1"}])
+
+
+class RocksDb(OpeningWrites, unittest.TestCase):
+    USE = """use() {
+        ldb --db="$PWD/$1" $([ $2 ] && echo --create_if_missing put $2 x || echo compact) > /dev/null
+        ldb --db="$PWD/$1" scan | cut -d' ' -f1; }"""
+
+
+class Borg(OpeningWrites, unittest.TestCase):
+    USE = """use() {
+        export BORG_BASE_DIR=$(mktemp -d) BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=yes
+        [ -e $1 ] || borg init -e none $1
+        [ -z "$2" ] || echo $2 | borg create $1::$2 -
+        borg list --short $1; rm -r $BORG_BASE_DIR; } 2> /dev/null"""
+
+
+def has_reftables() -> bool:
+    with tempfile.TemporaryDirectory() as directory:
+        return harness.run(["git", "init", "--ref-format=reftable", directory], check=False).returncode == 0
+
+
+@unittest.skipUnless(has_reftables(), "needs git 2.45")
+class Reftables(AnyUnit, unittest.TestCase):
+    UNIT = "db/.git/reftable"
+    USE = """use() {
+        [ -e $1 ] || git init -q --ref-format=reftable $1
+        [ -z "$2" ] || git -C $1 commit -q --allow-empty -m $2
+        git -C $1 log --format=%s; }"""
+
+    def use_copy(self, machine, path):
+        self.machines.shell(machine, "", f"rm -r {self.UNIT}; mv {path} {self.UNIT}")
+        return self.use(machine, "db")
+
+
+class Chromium(unittest.TestCase):
+    def test_local_storage_outlives_a_start_on_an_offline_machine(self):
+        machines = JoinedMachines(2)
+        self.addCleanup(machines.close)
+        machines.path(1, "page.html").write_text(
+            "<script>if (location.hash) localStorage[location.hash] = 1;"
+            "document.write('[', Object.keys(localStorage).sort(), ']')</script>")
+
+        def browse(machine, word=""):
+            said = machines.shell(machine, "", "rm -f profile/Singleton*; chromium --headless --no-sandbox "
+                                  "--disable-gpu --disable-background-networking --user-data-dir=$PWD/profile "
+                                  f"--dump-dom 'file://{machines.path(1)}/page.html{word}' 2> /dev/null")
+            return said.rpartition("[")[2].partition("]")[0]
+
+        self.assertEqual(browse(1, "#base"), "#base")
+        with machines.apart():
+            self.assertEqual(browse(1, "#work"), "#base,#work")
+            for _ in range(2):
+                machines.shell(2, "", "rm -f profile/Singleton*; chromium --headless --no-sandbox --disable-gpu "
+                               "--disable-background-networking --user-data-dir=$PWD/profile --dump-dom about:blank")
+        eventually(lambda: self.assertEqual(machines.shell(1, "", "find -name '.kvfs-*'"), ""))
+        machines.converge()
+        self.assertEqual(browse(2), "#base,#work")
+
+
+if __name__ == "__main__":
+    harness.main()
