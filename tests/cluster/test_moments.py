@@ -130,6 +130,12 @@ class TwoMachines(unittest.TestCase):
         eventually(lambda: self.machines.shell(1, "", f"kvfs rewind . --at {then}"))
         self.assertEqual(self.machines.shell(1, "", "cat f; sqlite3 db 'select count(*) from t'"), "1\n0\n")
 
+    def test_lock_that_an_absent_machine_has_given_up_stops_no_rewind(self):
+        self.machines.shell(1, "", "echo 1 > f")
+        then = pause()
+        self.machines.shell(1, "", "echo 2 > f; flock f true; kvfs sync .; kvfs pause .")
+        self.assertEqual(self.machines.shell(2, "", f"kvfs rewind f --at {then} > /dev/null; cat f"), "1\n")
+
     def test_machine_that_is_off_is_named(self):
         then = pause()
         other = json.loads(self.machines.shell(1, "", "kvfs machines . --json"))["nodes"][1]["name"]

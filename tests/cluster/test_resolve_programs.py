@@ -11,6 +11,8 @@ import sqlite_files
 from joined_machines import eventually
 from shared_partition import SharedPartition, across_partition
 
+SIDES = r"If files belong together.*\n(  kvfs rewind .*\n){2}"
+
 
 class Git(SharedPartition):
     def assert_repaired(self, *subjects, where="."):
@@ -36,7 +38,7 @@ class Git(SharedPartition):
         yield
         self.assertNotIn("one", self.on(1, "git log --all --format=%s"))
         self.assertRegex(self.on(1, "kvfs-admin conflicts list ."),
-                         rf"\Agit repository: /{self.directory} .*--git {self.path(1)}`\)\n\Z")
+                         rf"\Agit repository: /{self.directory} .*--git {self.path(1)}`\)\n{SIDES}\Z")
         self.assertGreater(len(self.conflicts()), 1)
         self.assertEqual({one["repository"] for one in self.conflicts()}, {f"/{self.directory}/.git"})
         self.assert_repaired("one", "two")
@@ -101,7 +103,8 @@ class Git(SharedPartition):
         yield
         self.on_both("cd w$M; commit c$M; git push -q ../r.git main; git -C ../r.git gc -q")
         yield
-        self.assertRegex(self.on(1, "kvfs-admin conflicts list ."), r"\Agit repository: .*/r.git .*\n\Z")
+        self.assertRegex(self.on(1, "kvfs-admin conflicts list ."),
+                         rf"\Agit repository: .*/r.git .*\n{SIDES}\Z")
         self.assert_repaired("c1", "c2", where="r.git")
 
     @across_partition

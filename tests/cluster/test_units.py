@@ -9,7 +9,7 @@ import unittest
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 from joined_machines import JoinedMachines, eventually
-from test_moments import LEVELDB
+from test_moments import LEVELDB, pause
 
 # Adds 200 rows for each line of its input, and then prints that line.
 RUNNING_LEVELDB = """
@@ -59,6 +59,7 @@ class AnyUnit:
         (conflict,) = (one for one in self.machines.conflicts(2) if "MSG" not in one["versions"][0]["path"])
         self.assertEqual([one["path"] for one in conflict["versions"]], [f"/{self.UNIT}", copy[1:]])
         self.assertEqual([self.use(1, "db"), self.use_copy(1, copy)], [{"base", *side} for side in sides])
+        return copy
 
     def test_machines_take_turns_without_a_conflict(self):
         words = {"base"}
@@ -74,6 +75,15 @@ class AnyUnit:
             self.use(1, "db", "one")
             self.use(2, "db", "two")
         self.assert_sides({"two"}, {"one"})
+
+    def test_rewind_on_a_machine_that_is_apart_is_a_side_of_its_own(self):
+        self.machines.converge()
+        then = pause()
+        self.use(1, "db", "undone")
+        with self.machines.apart():
+            self.machines.shell(2, "", f"kvfs rewind {self.UNIT} --at {then}")
+            self.use(1, "db", "later")
+        self.assert_sides(set(), {"undone", "later"})
 
 
 class OpeningWrites(AnyUnit):
@@ -105,7 +115,27 @@ class LevelDb(OpeningWrites, unittest.TestCase):
         with self.machines.apart():
             self.use(2, "db", "work")
             self.use(1, "db")
-        self.assert_sides({"work"}, set())
+        copy = self.assert_sides({"work"}, set())
+        self.machines.converge()
+        self.use(2, copy)
+        self.settle()
+        self.assertEqual(len(self.machines.conflicts(1)), 1)
+        self.machines.shell(1, "", f"rm -r {copy}")
+        self.assertEqual(self.machines.conflicts(1), [])
+
+    def test_ignore_list_leaves_its_log_alone(self):
+        self.machines.shell(1, "", "echo '*.log' > .kvfsignore")
+        self.machines.converge()
+        self.use(1, "new", "one")
+        self.machines.converge()
+        self.assertEqual(self.use(2, "new"), {"one"})
+
+    def test_rewind_restores_no_former_directory(self):
+        with self.machines.apart():
+            self.use(2, "db", "two")
+            then = pause()
+        self.settle()
+        self.assertEqual(self.machines.shell(2, "", f"kvfs rewind . --at {then} > /dev/null; ls -A"), "db\n")
 
     def test_two_others_open_it_apart(self):
         with self.machines.apart():
@@ -186,21 +216,24 @@ class Chromium(unittest.TestCase):
             "<script>if (location.hash) localStorage[location.hash] = 1;"
             "document.write('[', Object.keys(localStorage).sort(), ']')</script>")
 
-        def browse(machine, word=""):
-            said = machines.shell(machine, "", "rm -f profile/Singleton*; chromium --headless --no-sandbox "
-                                  "--disable-gpu --disable-background-networking --user-data-dir=$PWD/profile "
-                                  f"--dump-dom 'file://{machines.path(1)}/page.html{word}' 2> /dev/null")
-            return said.rpartition("[")[2].partition("]")[0]
+        def browse(machine, address=f"file://{machines.path(1)}/page.html"):
+            return machines.shell(machine, "", "rm -f profile/Singleton*; chromium --headless --no-sandbox "
+                                  "--disable-gpu --disable-background-networking "
+                                  f"--user-data-dir=$PWD/profile --dump-dom '{address}' 2> /dev/null")
 
-        self.assertEqual(browse(1, "#base"), "#base")
+        def store(word):
+            """On any filesystem, a busy Chromium can end before it has written."""
+            browse(1, f"file://{machines.path(1)}/page.html#{word}")
+            self.assertIn(f"#{word}]", browse(1))
+
+        eventually(lambda: store("base"), 180)
         with machines.apart():
-            self.assertEqual(browse(1, "#work"), "#base,#work")
+            eventually(lambda: store("work"), 180)
             for _ in range(2):
-                machines.shell(2, "", "rm -f profile/Singleton*; chromium --headless --no-sandbox --disable-gpu "
-                               "--disable-background-networking --user-data-dir=$PWD/profile --dump-dom about:blank")
+                browse(2, "about:blank")
         eventually(lambda: self.assertEqual(machines.shell(1, "", "find -name '.kvfs-*'"), ""))
         machines.converge()
-        self.assertEqual(browse(2), "#base,#work")
+        self.assertIn("[#base,#work]", browse(2))
 
 
 if __name__ == "__main__":

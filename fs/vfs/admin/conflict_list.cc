@@ -159,6 +159,10 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     }
     one.path = *directory + "/" + version.place().name();
     auto found = co_await names->Lookup({.ino = parent, .home = parent}, version.place().name());
+    if (found.ok() && version.ino() == version.home() && S_ISDIR(found->attr.mode)) {
+      KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode unit, co_await LoadInode(client, found->ref));
+      one.ino = unit.record.has_unit() ? unit.ref.ino : one.ino;  // a copy may have taken its place
+    }
     one.is_there = found.ok() && found->ref.ino == one.ino;
     if (one.is_there && note.kind() == pb::ConflictNote::NAME) {  // what is noted is the name's
       one.size = found->attr.size;

@@ -26,6 +26,18 @@ void AddEdit(Ino home, ByteView ck, std::optional<ByteView> value, TreeEdits* ed
   }
 }
 
+Task<Result<bool>> IsDeleted(client::ContentCache* cache, client::ContentCache::File file) {
+  const Bytes ck = keys::Record({file.ino, file.home});
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const client::ScanPage page,
+      co_await cache->ScanLocal(keys::DirectoryPk(file.home), ck, ck + '\0', 1));
+  if (page.items.empty()) {
+    co_return true;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const pb::Inode record, DecodeInode(page.items.front().value()));
+  co_return record.nlink() == 0;
+}
+
 }  // namespace
 
 OnDemand::OnDemand(Parts parts)
@@ -43,7 +55,8 @@ OnDemand::OnDemand(Parts parts)
               .on_lost =
                   [this](client::ContentCache::File file) {
                     losses_.Check({file.ino, file.home});
-                  }},
+                  },
+              .is_deleted = std::bind_front(&IsDeleted, cache_)},
       tasks_(parts_.env.scheduler) {}
 
 Task<Status> OnDemand::Start() {

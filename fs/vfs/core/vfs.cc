@@ -129,6 +129,7 @@ history::Parts VfsImpl::HistoryParts() {
               },
           .is_open = [this](Ino ino) { return open_set_.IsOpen(ino); },
           .locked_on = [this](InodeRef ref) { return LockedOn(ref); },
+          .prepare_directory = [this](InodeRef ref) { return units_.BeforeRewinding(ref); },
           .forget_name = [this](Ino directory,
                                 Bytes name) { return ForgetName(directory, std::move(name)); },
           .forget_attributes = [this](Ino ino) { kernel_.ForgetAttributes(ino); }};

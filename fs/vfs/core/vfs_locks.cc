@@ -168,7 +168,8 @@ Task<FsResult<std::optional<Bytes>>> VfsImpl::LockedOn(InodeRef ref) {
   for (const LockKind kind : {LockKind::kPosix, LockKind::kFlock}) {
     const FileLock all{.owner = locks_->Owner(0, kind), .exclusive = true};
     KVFS_CO_ASSIGN_OR_RETURN(const auto held, co_await locks_->Test(ref, all));
-    if (held.has_value() && held->owner.session != all.owner.session) {
+    // A lock without a session stands for a machine that does not answer.
+    if (held.has_value() && held->owner.session != all.owner.session && held->owner.session != 0) {
       const auto session = record->sessions.find(held->owner.session);
       machine = session != record->sessions.end() ? session->second.machine : Bytes();
     }

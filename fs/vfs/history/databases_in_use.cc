@@ -46,10 +46,16 @@ Task<FsResult<bool>> IsSqliteDatabase(const Parts* parts, InodeRef ref) {
 }  // namespace
 
 Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, RewindRequest request,
-                                                       const Past* past) {
+                                                       const Past* past, std::set<Bytes>* changed) {
   Candidates candidates;
   request.is_dry_run = true;
-  request.report = [&candidates](const RewindStep& step) {
+  request.report = [&](const RewindStep& step) {
+    if (step.kind == RewindStep::Kind::kRestored || step.kind == RewindStep::Kind::kRemoved) {
+      Bytes above = step.path.substr(0, step.path.rfind('/'));
+      while (!above.empty() && changed->insert(above).second) {
+        above.resize(above.rfind('/'));
+      }
+    }
     if (step.displaced != nullptr && S_ISREG(step.displaced->record.mode())) {
       AddCandidates(step, &candidates);
     }

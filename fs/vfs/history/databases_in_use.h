@@ -13,7 +13,8 @@ struct FileInUse {
 
 // Returns a database that is open here, or a file that is locked anywhere, if the rewind would
 // replace or remove it or a file that belongs to it. Changes nothing.
+// Adds to `changed` the paths of the directories below which the rewind would change anything.
 Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, RewindRequest request,
-                                                       const Past* past);
+                                                       const Past* past, std::set<Bytes>* changed);
 
 }  // namespace kvfs::fs::history

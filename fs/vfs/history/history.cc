@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include "fs/meta/model/posix.h"
+#include "fs/meta/namespace/paths.h"
 #include "fs/vfs/history/entry_walk.h"
 #include "fs/vfs/history/versions.h"
 #include "kvcore/env/task_set.h"
@@ -313,10 +314,18 @@ Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
   KVFS_CO_ASSIGN_OR_RETURN(const OpenPast open, co_await Open(request, changes));
   outcome->shown_since = open.chosen.wall_since();
   outcome->shown_until = open.chosen.wall_until();
+  std::set<Bytes> changed;  // each directory comes before those in it
   if (!request->to.has_value()) {
     KVFS_CO_ASSIGN_OR_RETURN(outcome->in_use,
-                             co_await FindFileInUse(&parts_, *request, &open.past));
+                             co_await FindFileInUse(&parts_, *request, &open.past, &changed));
     KVFS_CO_RETURN_IF_ERROR(Errno(outcome->in_use.has_value() ? ETXTBSY : 0));
+  }
+  for (const Bytes& path : changed) {
+    const auto directory = co_await FindPath(parts_.names, path);
+    if (changes && directory.ok() && directory->ino == directory->home) {
+      const Errno prepared = co_await parts_.prepare_directory(*directory);
+      KVFS_CO_RETURN_IF_ERROR(prepared);
+    }
   }
   Rewinder rewinder(&parts_, request, &open.past);
   const Errno done = co_await rewinder.Run();

@@ -25,6 +25,8 @@ struct Parts {
   std::function<bool(Ino)> is_open;
   // Returns the name of another machine on which a program has locked the file.
   std::function<Task<FsResult<std::optional<Bytes>>>(InodeRef)> locked_on;
+  // As UnitKeeper::BeforeRewinding().
+  std::function<Task<Errno>(InodeRef)> prepare_directory;
   // These two tell the kernel of a change that it has not asked for.
   std::function<Task<void>(Ino directory, Bytes name)> forget_name;
   std::function<void(Ino)> forget_attributes;

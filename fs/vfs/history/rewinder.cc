@@ -16,6 +16,9 @@ bool IsDirectory(const std::optional<LoadedInode>& inode) {
   return inode.has_value() && S_ISDIR(inode->record.mode());
 }
 
+// Only its owner may delete such a directory, and nobody would delete a restored one.
+bool IsFormerUnit(const Bytes& name) { return name.starts_with(kFormerPrefix); }
+
 bool HasAllXattrs(const PastFile& directory) {
   size_t bytes = 0;
   for (const auto& [name, value] : directory.xattrs) {
@@ -154,6 +157,7 @@ Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
   std::set<Bytes> names;
   const Errno listed = co_await AddDirectoryNames(source_.client, past->origin.ino, &names);
   KVFS_CO_RETURN_IF_ERROR(listed);
+  std::erase_if(names, IsFormerUnit);
   ancestors_.push_back(past->origin.ino);
   for (const Bytes& name : names) {
     FsResult<Slot> slot = co_await ReadSlot(past, target, name);
@@ -240,6 +244,7 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
   if (is_in_place && done.ok()) {
     done = co_await AddPresentNames(parts_->client, target->inode->ref.ino, &names);
   }
+  std::erase_if(names, IsFormerUnit);
   if (origin == kRootIno) {
     names.erase(Bytes(kSnapshotsName));
     names.erase(Bytes(kTrashName));

@@ -43,13 +43,18 @@ bool Border::IsGitMarker(ByteView name) {
   return std::ranges::find(kGitDirectoryEntries, name) != kGitDirectoryEntries.end();
 }
 
-Task<FsResult<bool>> Border::IsInGitDirectory(EntryName entry) {
+Task<FsResult<bool>> Border::MustBeShared(EntryName entry) {
   KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
                            co_await PathOfDirectory(parts_.client, entry.parent));
   if ((path + "/").find(".git/") != std::string::npos) {
     co_return true;
   }
   InodeRef directory{entry.parent, entry.parent};
+  KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode parent,
+                           co_await LoadInode(parts_.client, directory, Freshness::kRecent));
+  if (parent.record.has_unit()) {
+    co_return true;  // LevelDB's latest rows are in a `*.log`
+  }
   for (auto above = std::ranges::count(path, '/');; --above) {
     bool has_all = true;
     for (size_t i = 0; has_all && i < kGitDirectoryEntries.size(); ++i) {
@@ -88,8 +93,8 @@ Task<FsResult<bool>> Border::Matches(EntryName entry, bool is_directory) {
     co_return false;
   }
   // As for git itself. Otherwise `logs/` or `*.lock` would tear a repository apart.
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_in_git, co_await IsInGitDirectory(entry));
-  co_return !is_in_git;
+  KVFS_CO_ASSIGN_OR_RETURN(const bool must_be_shared, co_await MustBeShared(entry));
+  co_return !must_be_shared;
 }
 
 Task<FsResult<Side>> Border::ExceptionOf(EntryName entry, Found found) {
@@ -113,8 +118,8 @@ Task<FsResult<Side>> Border::SideFor(EntryName entry, bool is_directory, Side ex
     side = is_listed ? Side::kLocal : Side::kShared;
   }
   if (side == Side::kLocal) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_in_git, co_await IsInGitDirectory(entry));
-    side = is_in_git ? Side::kShared : side;
+    KVFS_CO_ASSIGN_OR_RETURN(const bool must_be_shared, co_await MustBeShared(entry));
+    side = must_be_shared ? Side::kShared : side;
   }
   auto finding =
       side == Side::kLocal ? Find(entry.parent, entry.name) : FindLocal(entry.parent, entry.name);
@@ -136,7 +141,7 @@ Task<FsResult<std::vector<Side>>> Border::SidesFor(const std::vector<TreeEntry>*
   };
   Directory above;
   KVFS_CO_ASSIGN_OR_RETURN(above.path, co_await PathOfDirectory(parts_.client, to.parent));
-  KVFS_CO_ASSIGN_OR_RETURN(above.is_git, co_await IsInGitDirectory(to));
+  KVFS_CO_ASSIGN_OR_RETURN(above.is_git, co_await MustBeShared(to));
   const auto list = co_await parts_.list->Get();
   std::map<Ino, Directory> directories;
   for (const TreeEntry& entry : *tree) {

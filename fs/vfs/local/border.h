@@ -48,8 +48,8 @@ class Border {
                                              Side side);
   // Gives the next file of this name the side, or with kNone leaves the choice to the list.
   Task<Errno> KeepSide(EntryName entry, Side side);
-  // Whether the name, once it exists, lies in a git directory at any depth.
-  Task<FsResult<bool>> IsInGitDirectory(EntryName entry);
+  // Whether the name, once it exists, lies in a git directory at any depth, or in a unit.
+  Task<FsResult<bool>> MustBeShared(EntryName entry);
   // Whether the name is one of those by which a git directory is known.
   static bool IsGitMarker(ByteView name);
   // Returns the directory of the local store for new children of `parent`. For a shared one this

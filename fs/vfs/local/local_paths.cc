@@ -185,8 +185,8 @@ Task<FsResult<BorderMover::Crossing>> LocalPaths::Move(std::string path, Side ta
     KVFS_CO_RETURN_IF_ERROR(Errno(target == Side::kLocal ? EPERM : 0));
     co_return BorderMover::Crossing();
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_in_git, co_await border_->IsInGitDirectory(entry));
-  KVFS_CO_RETURN_IF_ERROR(Errno(is_in_git && target == Side::kLocal ? EPERM : 0));
+  KVFS_CO_ASSIGN_OR_RETURN(const bool must_be_shared, co_await border_->MustBeShared(entry));
+  KVFS_CO_RETURN_IF_ERROR(Errno(must_be_shared && target == Side::kLocal ? EPERM : 0));
   const auto crossing = co_await mover_->Cross(entry, target, is_dry_run);
   FollowSoon();  // shadows below it still have the path of the temporary copy
   co_return crossing;
@@ -201,7 +201,7 @@ Task<Errno> LocalPaths::ShareGitDirectory(EntryName made) {
   if (std::ranges::none_of(shadows_->shadows(), is_below)) {
     co_return Errno();
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_git, co_await border_->IsInGitDirectory(made));
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_git, co_await border_->MustBeShared(made));
   if (!is_git) {
     co_return Errno();
   }

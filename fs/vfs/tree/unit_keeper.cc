@@ -165,7 +165,7 @@ Task<Errno> UnitKeeper::BeforeWriting(InodeRef directory, Bytes name) {
     co_return Errno(is_in_use ? 0 : ESTALE);
   }
   if (record.has_unit() && record.unit().owner() != self()) {
-    co_return co_await TakeOver(directory, kind);
+    co_return co_await TakeOverUnlessLocked(directory, kind);
   }
   if (!record.has_unit()) {
     pb::Unit unit;
@@ -180,7 +180,7 @@ Task<Errno> UnitKeeper::BeforeWriting(InodeRef directory, Bytes name) {
   co_return Errno();
 }
 
-Task<Errno> UnitKeeper::TakeOver(InodeRef directory, const units::Kind* kind) {
+Task<Errno> UnitKeeper::TakeOverUnlessLocked(InodeRef directory, const units::Kind* kind) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto lock, co_await Find(directory, kind->lock));
   if (lock.has_value()) {
     const Errno caught_up = kind->keeps_lock_file ? co_await parts_.catch_up(lock->ref) : EAGAIN;
@@ -188,6 +188,26 @@ Task<Errno> UnitKeeper::TakeOver(InodeRef directory, const units::Kind* kind) {
       co_return caught_up == Errno(EAGAIN) ? Errno() : caught_up;
     }
   }
+  const FsResult<InodeRef> copy = co_await TakeOver(directory);
+  co_return copy.ok() ? Errno(ESTALE) : copy.error();
+}
+
+Task<Errno> UnitKeeper::BeforeRewinding(InodeRef directory) {
+  if (!is_on()) {
+    co_return Errno();
+  }
+  const auto guard = co_await mutex_.Lock();
+  KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode found, co_await LoadInode(parts_.client, directory));
+  if (!found.record.has_unit() || !CanBeUnit(found.record)) {
+    co_return Errno();
+  }
+  if (found.record.unit().owner() != self()) {
+    KVFS_CO_ASSIGN_OR_RETURN(directory, co_await TakeOver(directory));
+  }
+  co_return co_await MarkWorked(directory);
+}
+
+Task<FsResult<InodeRef>> UnitKeeper::TakeOver(InodeRef directory) {
   KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode old, co_await LoadInode(parts_.client, directory));
   KVFS_CO_RETURN_IF_ERROR(Errno(IsFormer(old.record) ? ESTALE : 0));
   pb::FormerUnit former;
@@ -198,17 +218,17 @@ Task<Errno> UnitKeeper::TakeOver(InodeRef directory, const units::Kind* kind) {
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t digest, co_await DigestOf(directory));
   former.set_digest(digest);
 
-  Errno done = co_await PutCopyInPlace(
-      &old, Bytes(kFormerPrefix) + std::to_string(parts_.env.random->Next()));
-  KVFS_CO_RETURN_IF_ERROR(done);
+  const Bytes aside = Bytes(kFormerPrefix) + std::to_string(parts_.env.random->Next());
+  KVFS_CO_ASSIGN_OR_RETURN(const InodeRef copy, co_await PutCopyInPlace(&old, aside));
   client::Write write{client::Write::Kind::kPut,
                       units::FormerKey(old.record.unit().owner(), directory.ino),
                       former.SerializeAsString()};
-  done = co_await WriteFormer(std::move(write));
-  co_return done.ok() ? Errno(ESTALE) : done;
+  const Errno told = co_await WriteFormer(std::move(write));
+  KVFS_CO_RETURN_IF_ERROR(told);
+  co_return copy;
 }
 
-Task<Errno> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Bytes aside) {
+Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Bytes aside) {
   const pb::Link& place = old->record.sole_link();
   const InodeRef parent = RefOfDirectory(place.parent());
   KVFS_CO_ASSIGN_OR_RETURN(const std::vector<DirEntry> inner, co_await InnerUnits(old->ref));
@@ -233,7 +253,7 @@ Task<Errno> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Bytes aside) {
   const auto exchanged = co_await parts_.names->Rename(parent, aside, parent, place.name(),
                                                        RenameMode::kExchange, expected);
   if (exchanged.ok()) {
-    co_return Errno();
+    co_return copy.ref;
   }
   done = co_await MoveInnerUnits(copy.ref, old->ref);
   if (done.ok()) {
@@ -246,7 +266,11 @@ Task<Errno> UnitKeeper::NoteWork(Ino directory) {
   if (!has_opened_) {
     co_return Errno();
   }
-  const auto found = co_await LoadInode(parts_.client, RefOfDirectory(directory));
+  co_return co_await MarkWorked(RefOfDirectory(directory));
+}
+
+Task<Errno> UnitKeeper::MarkWorked(InodeRef directory) {
+  const auto found = co_await LoadInode(parts_.client, directory);
   if (!found.ok()) {
     co_return found.error() == Errno(ENOENT) ? Errno() : found.error();
   }

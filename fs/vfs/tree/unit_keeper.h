@@ -38,6 +38,10 @@ class UnitKeeper {
   // Call it before the first write to a file of `directory` for which units::IsWorkName() holds.
   Task<Errno> NoteWork(Ino directory);
 
+  // Call it before a rewind changes anything in or below the directory. If that is another
+  // machine's unit, a copy takes its place.
+  Task<Errno> BeforeRewinding(InodeRef directory);
+
   // A running program finds its files by path, so its directory keeps its name on this machine.
   // Returns the directory that a program has opened under this name last, or 0.
   Ino OpenedAt(const EntryName& entry) const;
@@ -70,9 +74,11 @@ class UnitKeeper {
   Task<Errno> WriteFormer(client::Write write);
 
   // Does nothing while the owner's program runs, whose lock then keeps this one out.
-  Task<Errno> TakeOver(InodeRef directory, const units::Kind* kind);
-  // Makes the copy under the name `aside`, and gives it the name of `old`.
-  Task<Errno> PutCopyInPlace(const LoadedInode* old, Bytes aside);
+  Task<Errno> TakeOverUnlessLocked(InodeRef directory, const units::Kind* kind);
+  // These two return the copy.
+  Task<FsResult<InodeRef>> TakeOver(InodeRef directory);
+  Task<FsResult<InodeRef>> PutCopyInPlace(const LoadedInode* old, Bytes aside);
+  Task<Errno> MarkWorked(InodeRef directory);
   Task<Errno> SettleFormer(InodeRef directory, const pb::FormerUnit* former);
   Task<Errno> ShowBeside(const LoadedInode* own, const pb::FormerUnit* former);
 

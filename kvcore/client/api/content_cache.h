@@ -48,6 +48,7 @@ class ContentCache {
     std::function<Task<Result<bool>>(File)> is_pinned;  // may only use ScanLocal()
     std::function<void(const Commit&)> on_commit;       // of this machine; must not wait
     std::function<void(File)> on_lost;  // no member had a chunk of the file; must not wait
+    std::function<Task<Result<bool>>(File)> is_deleted;  // may only use ScanLocal()
   };
 
   virtual ~ContentCache() = default;

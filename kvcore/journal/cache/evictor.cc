@@ -175,6 +175,30 @@ Task<Result<uint64_t>> Evictor::Evict(const std::vector<File>* files, uint64_t b
   co_return evicted;
 }
 
+Result<std::set<Evictor::File>> Evictor::SharersOf(const std::vector<File>& files) const {
+  replication::LocalStore* const store = shared_.journal->store();
+  std::set<File> sharers;
+  for (const File& file : files) {
+    for (CacheIndex::Cursor cursor(store, file); cursor.HasMore();) {
+      KVFS_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
+      for (const CacheEntry& entry : entries) {
+        const auto references = store->Scan(replication::ChunkHoldKey(entry.id) + '\0',
+                                            replication::ChunkRefRange(entry.id).second);
+        constexpr int kMaxSharers = 16;  // a chunk that is everywhere must not cost its square
+        for (int i = 0; i < kMaxSharers && references->Valid(); ++i, references->Next()) {
+          KVFS_ASSIGN_OR_RETURN(const auto key, replication::ParseKey(references->key(), false));
+          KVFS_ASSIGN_OR_RETURN(const auto ref, replication::DecodeRefCk(key.ck));
+          if (ref.ino != file.ino) {
+            sharers.insert({ref.home, ref.ino});
+          }
+        }
+        KVFS_RETURN_IF_ERROR(references->status());
+      }
+    }
+  }
+  return sharers;
+}
+
 Task<Status> Evictor::HandBack() {
   for (CacheIndex::Cursor cursor(shared_.journal->store()); cursor.HasMore();) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto entries, cursor.Next());

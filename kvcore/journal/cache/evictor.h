@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <set>
 #include <vector>
 
 #include "kvcore/journal/cache/cache_index.h"
@@ -32,6 +33,8 @@ class Evictor {
   Task<Result<Survey>> TakeSurvey(uint64_t protected_bytes);
   // Evicts from these files, in order, until about `bytes` are gone. Returns how many are.
   Task<Result<uint64_t>> Evict(const std::vector<File>* files, uint64_t bytes, Held held);
+  // Returns the files that refer to any of the cached chunks of these.
+  Result<std::set<File>> SharersOf(const std::vector<File>& files) const;
   // Gives the full members all that they lack of the cache.
   Task<Status> HandBack();
 

@@ -179,7 +179,20 @@ Result<uint64_t> ThinCache::UnsentBytesOf(File file) {
 }
 
 Task<Result<uint64_t>> ThinCache::Evict(std::vector<File> files) {
-  co_return co_await evictor_.Evict(&files, UINT64_MAX, Evictor::Held::kGo);
+  KVFS_CO_ASSIGN_OR_RETURN(const std::set<File> sharers, evictor_.SharersOf(files));
+  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t bytes,
+                           co_await evictor_.Evict(&files, UINT64_MAX, Evictor::Held::kGo));
+  // A restored file shares its chunks with the deleted one, which is taken apart only later.
+  std::vector<File> deleted;
+  for (const File file : sharers) {
+    const auto guard = co_await asking_.Lock();
+    if (policy_ != nullptr) {
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_deleted, co_await policy_->is_deleted(file));
+      deleted.insert(deleted.end(), is_deleted ? 1 : 0, file);
+    }
+  }
+  const Result<uint64_t> more = co_await evictor_.Evict(&deleted, UINT64_MAX, Evictor::Held::kGo);
+  co_return more.ok() ? Result<uint64_t>(bytes) : more;
 }
 
 }  // namespace kvfs::journal

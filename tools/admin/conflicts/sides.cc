@@ -26,9 +26,9 @@ std::vector<std::string> SideCommands(const admin::ConflictsResponse& all,
       if (version.machine().empty() || version.path().empty()) {
         continue;
       }
-      const std::string directory = conflict.repository().empty()
-                                        ? version.path().substr(0, version.path().rfind('/'))
-                                        : TopOfRepository(conflict.repository());
+      const std::string directory = TopOfRepository(
+          conflict.repository().empty() ? version.path().substr(0, version.path().rfind('/'))
+                                        : conflict.repository());
       uint64_t& time = latest[{directory, version.machine()}];
       time = std::max(time, version.time());
     }

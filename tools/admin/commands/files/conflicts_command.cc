@@ -1,6 +1,7 @@
 #include "tools/admin/commands/files/conflicts_command.h"
 
 #include <cstdio>
+#include <filesystem>
 #include <map>
 #include <vector>
 
@@ -50,7 +51,10 @@ void PrintGrouped(const admin::ConflictsResponse& all, const std::string& mountp
   std::map<std::string, size_t> repositories;
   admin::ConflictsResponse others;
   for (const admin::Conflict& conflict : all.conflicts()) {
-    if (conflict.repository().empty()) {
+    // `resolve --git` cannot read reftables.
+    std::error_code unreadable;
+    if (conflict.repository().empty() ||
+        std::filesystem::exists(mountpoint + conflict.repository() + "/reftable", unreadable)) {
       *others.add_conflicts() = conflict;
       continue;
     }
