@@ -222,7 +222,7 @@ class Chromium(unittest.TestCase):
                                   f"--user-data-dir=$PWD/profile --dump-dom '{address}' 2> /dev/null")
 
         def store(word):
-            """On any filesystem, a busy Chromium can end before it has written."""
+            """On any filesystem, a busy Chromium can end before it has written or read."""
             browse(1, f"file://{machines.path(1)}/page.html#{word}")
             self.assertIn(f"#{word}]", browse(1))
 
@@ -233,7 +233,7 @@ class Chromium(unittest.TestCase):
                 browse(2, "about:blank")
         eventually(lambda: self.assertEqual(machines.shell(1, "", "find -name '.kvfs-*'"), ""))
         machines.converge()
-        self.assertIn("[#base,#work]", browse(2))
+        eventually(lambda: self.assertIn("[#base,#work]", browse(2)), 180)
 
 
 if __name__ == "__main__":

@@ -165,7 +165,7 @@ Task<Errno> UnitKeeper::BeforeWriting(InodeRef directory, Bytes name) {
     co_return Errno(is_in_use ? 0 : ESTALE);
   }
   if (record.has_unit() && record.unit().owner() != self()) {
-    co_return co_await TakeOverUnlessLocked(directory, kind);
+    co_return co_await TakeOverUnlessLocked(directory, kind, record.unit().owner());
   }
   if (!record.has_unit()) {
     pb::Unit unit;
@@ -180,9 +180,13 @@ Task<Errno> UnitKeeper::BeforeWriting(InodeRef directory, Bytes name) {
   co_return Errno();
 }
 
-Task<Errno> UnitKeeper::TakeOverUnlessLocked(InodeRef directory, const units::Kind* kind) {
+Task<Errno> UnitKeeper::TakeOverUnlessLocked(InodeRef directory, const units::Kind* kind,
+                                             uint64_t owner) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto lock, co_await Find(directory, kind->lock));
-  if (lock.has_value()) {
+  // Taking an absent owner's lock would bring nothing, and cost its program the lock at the merge.
+  const client::LocalReplica* const replica = parts_.client->local_replica();
+  const bool is_absent = replica->offline_micros() > 0 || replica->IsAbsent(owner);
+  if (lock.has_value() && !(is_absent && kind->keeps_lock_file)) {
     const Errno caught_up = kind->keeps_lock_file ? co_await parts_.catch_up(lock->ref) : EAGAIN;
     if (!caught_up.ok()) {
       co_return caught_up == Errno(EAGAIN) ? Errno() : caught_up;

@@ -74,7 +74,7 @@ class UnitKeeper {
   Task<Errno> WriteFormer(client::Write write);
 
   // Does nothing while the owner's program runs, whose lock then keeps this one out.
-  Task<Errno> TakeOverUnlessLocked(InodeRef directory, const units::Kind* kind);
+  Task<Errno> TakeOverUnlessLocked(InodeRef directory, const units::Kind* kind, uint64_t owner);
   // These two return the copy.
   Task<FsResult<InodeRef>> TakeOver(InodeRef directory);
   Task<FsResult<InodeRef>> PutCopyInPlace(const LoadedInode* old, Bytes aside);
