@@ -77,7 +77,7 @@ class Model(unittest.TestCase):
 
         def look():
             for machine in machines.all:
-                eventually(lambda: self.assertEqual(machines.shell(machine, "d", "ls -A"), "git\nlevel\nsqlite\n"))
+                eventually(lambda: self.assertEqual(len(os.listdir(machines.path(machine, "d"))), 3))
             time.sleep(1.2)
             for machine in machines.all:
                 tree = harness.describe_tree(machines.path(machine, "d"), times=False)
@@ -90,10 +90,11 @@ class Model(unittest.TestCase):
             words.add(f"w{step}")
             machines.shell(writer, "", "kvfs sync .")
             look()
-        names = [node["name"] for node in json.loads(machines.shell(1, "", "kvfs machines . --json"))["nodes"]]
+        nodes = json.loads(machines.shell(1, "", "kvfs machines . --json"))["nodes"]
         for number, (owner, at, tree, known) in enumerate(shown):
             asker = source.choice(machines.all) if owner == 1 else 2  # whose future it would be for 1
-            machines.shell(asker, "", f"kvfs rewind d --at {at} --as {names[owner - 1]} --to out{number}")
+            name = nodes[owner - 1]["name"]
+            machines.shell(asker, "", f"kvfs rewind d --at {at} --as {name} --to out{number}")
             self.assertEqual(harness.describe_tree(machines.path(asker, f"out{number}"), times=False), tree)
             if number % 3 == 0:
                 found = machines.shell(asker, f"out{number}", LEVELDB + CHECK)

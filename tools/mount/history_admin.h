@@ -17,7 +17,7 @@ class HistoryAdmin final : public ops::AdminHandler {
     client::Client* client = nullptr;
     // Returns the names of the machines by node. This one is also node 0.
     std::function<std::map<uint64_t, std::string>()> machines;
-    fs::Credentials user;              // of the daemon, in stored ids
+    fs::Credentials user;  // of the daemon, in stored ids
     bool is_read_only = false;
   };
   explicit HistoryAdmin(Parts parts) : parts_(std::move(parts)) {}

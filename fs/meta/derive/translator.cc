@@ -24,7 +24,7 @@ struct Operation {
   const InodeWrites* writes = nullptr;  // may be null
   std::vector<Edge> leaving;
   std::vector<Edge> arriving;
-  std::optional<pb::Inode> before;  // as it was shown
+  std::optional<pb::Inode> before;      // as it was shown
   std::optional<writers::Stage> stage;  // if this machine's writer enters another
   bool is_draft = false;                // the content that it writes
 

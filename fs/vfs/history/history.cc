@@ -200,7 +200,8 @@ Task<FsResult<History::Listing>> History::List(Bytes path, Credentials reader, s
     listing.count += reply.count();
     auto& newest = listing.newest;
     newest.insert(newest.end(), reply.versions().begin(), reply.versions().end());
-    newest.erase(newest.begin(), newest.end() - std::min<ptrdiff_t>(limit, std::ssize(newest)));
+    newest.erase(newest.begin(),
+                 newest.end() - static_cast<ptrdiff_t>(std::min(limit, newest.size())));
   }
   KVFS_CO_RETURN_IF_ERROR(listed);
   co_return listing;

@@ -68,7 +68,8 @@ Task<Result<pb::MomentReply>> MomentClient::Read(pb::MomentRequest::Read read) {
 }
 
 Task<Result<std::optional<client::Item>>> MomentClient::Get(client::ItemKey key) {
-  std::vector<client::ItemKey> keys(1, std::move(key));
+  std::vector<client::ItemKey> keys;
+  keys.push_back(std::move(key));
   KVFS_CO_ASSIGN_OR_RETURN(auto items, co_await GetMany(std::move(keys)));
   co_return std::move(items[0]);
 }

@@ -15,7 +15,7 @@ class InodeCloner {
  public:
   struct Options {
     bool is_shared = false;
-    bool requires_chunks = false;  // fail with ENODATA, in place of copying a damaged file
+    bool requires_chunks = false;      // fail with ENODATA, in place of copying a damaged file
     client::Client* source = nullptr;  // that has the originals, if it is another
   };
   struct FileItems {

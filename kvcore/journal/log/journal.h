@@ -37,7 +37,7 @@ class Journal {
     versioning::HybridClock* hybrid_clock = nullptr;
     env::Clock* clock = nullptr;
     env::Scheduler* scheduler = nullptr;
-    const client::TreeRules* rules = nullptr;  // may be null while the journal is not enabled
+    const client::TreeRules* rules = nullptr;     // may be null while the journal is not enabled
     replication::TreeHistory* history = nullptr;  // null if `rules` is
     // Told of the items that change. `own` is the commit of this node's mount that has changed
     // them, or null. It must not wait.
