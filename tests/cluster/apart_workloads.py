@@ -18,6 +18,7 @@ import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 import saving
 import sqlite_files
+from joined_machines import eventually
 from model_features import FeaturedMachines, Features
 from watched_tree import WatchedTree
 
@@ -216,8 +217,10 @@ class Rewound(Files):
 
     def finish(self) -> None:
         first = json.loads(self.machines.shell(1, "", "kvfs machines . --json"))["nodes"][0]["name"]
-        self.machines.shell(self.machines.all[-1], self.directory,
-                            f"kvfs rewind . --at @{self.then:.6f} --as {first}")
+        command = f"kvfs rewind . --at @{self.then:.6f} --as {first}"
+        eventually(lambda: self.machines.shell(self.machines.all[-1], self.directory,
+                                               f"{command} --dry-run"))  # until the first machine answers
+        self.machines.shell(self.machines.all[-1], self.directory, command)
 
     def check(self) -> None:
         tree = harness.describe_tree(self.top(1), times=False)

@@ -255,7 +255,7 @@ class OnDemand(unittest.TestCase):
         eventually(lambda: self.assertEqual(self.cache(SERVER)["full_copies"], 2))
         self.machines.remount(LAPTOP)
         eventually(lambda: self.server("kvfs pin work; kvfs cache . --size 32M"))
-        self.server("kvfs evict media/small")
+        eventually(lambda: self.server("kvfs evict media/small"))  # it needs the laptop, which has restarted
         eventually(lambda: self.assertEqual(self.cache(SERVER)["cached_bytes"], 9 * MIB))
         self.assertIn("evicted 9", self.server("kvfs evict ."))
         self.assertFalse(self.cache()["is_thin"])
