@@ -104,8 +104,8 @@ Task<void> OpenDirectory(Request request, FuseServer* server, Ino ino, fuse_file
     co_return;
   }
   file.fh = *handle;
-  file.cache_readdir = server->options().cache_readdir;
-  file.keep_cache = server->options().cache_readdir;
+  file.cache_readdir = server->options().keeps_listings();
+  file.keep_cache = server->options().keeps_listings();
   if (request.Open(file) != 0) {
     (void)co_await server->vfs().ReleaseDirectory(ino, *handle);
   }
@@ -113,7 +113,12 @@ Task<void> OpenDirectory(Request request, FuseServer* server, Ino ino, fuse_file
 
 void OnOpenDirectory(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
-  OpenDirectory(Request(req, &server->in_flight()), server, ino, *file).Detach();
+  Request request(req, &server->in_flight());
+  if (server->options().keeps_listings() && server->can_skip_opendir()) {
+    request.Error(ENOSYS);  // from now on, the kernel opens directories and caches their listings
+    return;
+  }
+  OpenDirectory(std::move(request), server, ino, *file).Detach();
 }
 
 Task<void> ReleaseDirectory(Request request, FuseServer* server, Ino ino, uint64_t handle) {

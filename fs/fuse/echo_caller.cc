@@ -68,8 +68,10 @@ void EchoCaller::Raise(Echo echo, std::function<void(Errno)> done) {
     constexpr int kMaxEchoAttempts = 4;
     const SuspendWatch::Mark mark = SuspendWatch::Begin();
     Errno outcome = EAGAIN;
-    for (int i = 0; i < kMaxEchoAttempts && (outcome == Errno(EAGAIN) || outcome == Errno(EEXIST));
-         ++i) {
+    const auto was_renewed = [&outcome] {
+      return outcome == Errno(EAGAIN) || outcome == Errno(EEXIST) || outcome == Errno(ENOENT);
+    };
+    for (int i = 0; i < kMaxEchoAttempts && was_renewed(); ++i) {
       outcome = Attempt(echo);
     }
     suspend_watch_.End(mark,

@@ -109,12 +109,25 @@ void OnEchoGetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   RealOps().getattr(req, ino, file);
 }
 
+// The kernel applies this reply even if an invalidation has overtaken it, so it has no time-out.
+Task<void> ShowAttributes(Request request, FuseServer* server, Ino ino) {
+  const FsResult<Attr> attr = co_await server->vfs().GetAttr(ino);
+  if (attr.ok()) {
+    request.Attr(ToStat(*attr, server->ids()), 0);
+  } else {
+    request.Error(attr.error());
+  }
+}
+
 void OnEchoSetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set,
                    fuse_file_info* file) {
-  if (ProvenRunOf(req) != nullptr) {
-    return OnEchoGetAttr(req, ino, nullptr);  // the reply has the same form
+  if (ProvenRunOf(req) == nullptr) {
+    RealOps().setattr(req, ino, attr, to_set, file);
+  } else if (IsPhantom(ino)) {
+    OnEchoGetAttr(req, ino, nullptr);  // the reply has the same form
+  } else {
+    ShowAttributes(EchoRequest(req), FuseServer::Of(req), ino).Detach();
   }
-  RealOps().setattr(req, ino, attr, to_set, file);
 }
 
 void OnEchoOpen(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {

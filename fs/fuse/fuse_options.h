@@ -24,13 +24,16 @@ struct FuseOptions {
   double entry_seconds = 86'400;
   double negative_seconds = 86'400;
   double attr_seconds = 86'400;
+  // The mount reports every change, so the kernel also keeps listings. The three time-outs above
+  // are cut short while Vfs::ReportsAllChanges() is false.
+  bool keeps_until_told = true;
   // Other mounts change the tree too; the kernel is told of that.
   bool is_shared = false;
   bool has_local_locks = false;  // the kernel keeps the locks although the filesystem is shared
   bool raises_events = false;    // other machines' changes raise inotify events
-  // Names and inodes that wait to be told to the kernel; of more it finds out by its time-outs. 1
-  // .. 1,000,000.
-  size_t max_notifications = 10'000;
+  // Names and inodes that wait to be told to the kernel. Only a mount with short time-outs may have
+  // a bound; on the others, what the kernel has cached bounds them.
+  size_t max_notifications = SIZE_MAX;
   // Lets the kernel hold written pages back (see doc/guides/mounting.md for what that costs).
   bool writeback = false;
   // Lets the kernel keep directory listings.
@@ -53,6 +56,8 @@ struct FuseOptions {
   uint32_t max_write_bytes = 1u << 20;
   // Read-ahead asked for, bytes; the kernel caps it at the device's read_ahead_kb.
   uint32_t max_readahead_bytes = 4u << 20;
+
+  bool keeps_listings() const { return keeps_until_told || cache_readdir; }
 };
 
 // Reading this extended attribute of anything in a mount names the data directory behind it.

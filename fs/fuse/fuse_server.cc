@@ -13,15 +13,14 @@ fuse_entry_param FuseServer::EntryOf(const Attr& attr, Ino parent) const {
   entry.ino = attr.ino;
   entry.attr = ToStat(attr, ids());
   entry.attr_timeout = AttrSeconds(attr);
-  entry.entry_timeout = IsLocalIno(parent)           ? kLocalSeconds
-                        : vfs_->MayKeepNames(parent) ? options_.entry_seconds
-                                                     : 0;
+  entry.entry_timeout =
+      vfs_->MayKeepNames(parent) ? Seconds(parent, options_.entry_seconds, kUnreportedSeconds) : 0;
   return entry;
 }
 
 fuse_entry_param FuseServer::NegativeEntry(Ino parent) const {
   fuse_entry_param entry{};
-  entry.entry_timeout = IsLocalIno(parent) ? kLocalSeconds : options_.negative_seconds;
+  entry.entry_timeout = Seconds(parent, options_.negative_seconds, 0);
   return entry;
 }
 
@@ -41,6 +40,7 @@ void OnInit(void* userdata, fuse_conn_info* conn) {
   // cannot be found by number alone; and dropping pages when a file's time changes, since nobody
   // else writes.
   conn->want = conn->capable & wanted;
+  server->can_skip_opendir() = (conn->capable & FUSE_CAP_NO_OPENDIR_SUPPORT) != 0;
   conn->max_write = options.max_write_bytes;
   conn->max_readahead = std::min(conn->max_readahead, options.max_readahead_bytes);
   conn->max_background = 64;

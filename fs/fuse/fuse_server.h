@@ -24,6 +24,8 @@ class InterruptMonitor;
 
 // No other mount changes machine-local files, so the kernel may keep what it knows of them.
 inline constexpr double kLocalSeconds = 86'400;
+// For names and attributes whose changes the mount may not hear of.
+inline constexpr double kUnreportedSeconds = 1;
 
 class FuseServer {
  public:
@@ -65,13 +67,23 @@ class FuseServer {
   // published, for it is not told of that. Of those it keeps it knows itself when a write makes
   // them old.
   double AttrSeconds(const Attr& attr) const {
-    return !attr.is_settled ? 0 : IsLocalIno(attr.ino) ? kLocalSeconds : options_.attr_seconds;
+    return attr.is_settled ? Seconds(attr.ino, options_.attr_seconds, kUnreportedSeconds) : 0;
   }
   // As a name in the directory `parent`.
   fuse_entry_param EntryOf(const Attr& attr, Ino parent) const;
   fuse_entry_param NegativeEntry(Ino parent) const;
 
+  // Whether the kernel opens directories by itself once OPENDIR is refused. Set by init.
+  std::atomic<bool>& can_skip_opendir() { return can_skip_opendir_; }
+
  private:
+  double Seconds(Ino ino, double configured, double unreported) const {
+    if (IsLocalIno(ino)) {
+      return kLocalSeconds;
+    }
+    return options_.keeps_until_told && !vfs_->ReportsAllChanges() ? unreported : configured;
+  }
+
   const FuseOptions options_;
   Vfs* const vfs_;
   fuse_session* session_ = nullptr;
@@ -83,6 +95,7 @@ class FuseServer {
   SuspendWatch suspend_watch_{options_.warn};
   std::atomic<uint32_t> init_flags_{0};
   std::atomic<bool> awaiting_init_{true};
+  std::atomic<bool> can_skip_opendir_{false};
 };
 
 // The operations, by what they work on. Each fills in its part of the table.

@@ -14,7 +14,7 @@ void ReplyEntry(Request request, FuseServer* server, Ino parent, const FsResult<
     return;
   }
   fuse_entry_param entry = server->EntryOf(node->attr, parent);
-  if (!may_cache) {
+  if (!may_cache || node->is_provisional) {
     entry.entry_timeout = 0;
   }
   if (request.Entry(entry) != 0) {

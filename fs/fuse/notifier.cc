@@ -5,6 +5,7 @@
 
 #include <cstring>
 #include <memory>
+#include <vector>
 
 #include "fs/fuse/grow_probe.h"
 #include "fs/fuse/libfuse.h"
@@ -42,6 +43,7 @@ Notifier::Notifier(fuse_session* session, const FuseOptions& options, std::strin
     : session_(session),
       max_queued_(options.max_notifications),
       is_shared_(options.is_shared),
+      keeps_listings_(options.keeps_listings()),
       mountpoint_(std::move(mountpoint)),
       warn_(options.warn),
       workers_(kMaxThreads) {}
@@ -51,7 +53,20 @@ void Notifier::Stop() {
   workers_.Stop();
 }
 
-void Notifier::ForgetName(Ino directory, Bytes name) { PostOnce({directory, std::move(name)}); }
+void Notifier::ForgetName(Ino directory, Bytes name) {
+  PostOnce({directory, std::move(name)});
+  if (keeps_listings_) {
+    PostOnce({directory, {}});
+  }
+}
+
+bool Notifier::AfterQueued(const std::function<void()>& done) {
+  const std::lock_guard lock(mutex_);
+  if (!unfinished_.empty()) {
+    waiters_.emplace(next_number_, done);
+  }
+  return !unfinished_.empty();
+}
 
 // Here and below, an error only means that the kernel has nothing cached.
 void Notifier::ForgetAttributes(Ino ino) {
@@ -117,9 +132,14 @@ void Notifier::ResolvePath(std::string path, Ino directory, std::function<void(b
 }
 
 void Notifier::PostOnce(Target target) {
-  if (const std::lock_guard lock(mutex_);
-      queued_.size() >= max_queued_ || !queued_.insert(target).second) {
-    return;
+  uint64_t number = 0;
+  {
+    const std::lock_guard lock(mutex_);
+    if (queued_.size() >= max_queued_ || !queued_.insert(target).second) {
+      return;
+    }
+    number = next_number_++;
+    unfinished_.insert(number);
   }
   const auto invalidate = [this, target] {
     {
@@ -128,7 +148,22 @@ void Notifier::PostOnce(Target target) {
     }
     Invalidate(target);
   };
-  Post(target.first, invalidate, [] {});
+  Post(target.first, invalidate, [this, number] { Finish(number); });
+}
+
+void Notifier::Finish(uint64_t number) {
+  std::vector<std::function<void()>> ready;
+  {
+    const std::lock_guard lock(mutex_);
+    unfinished_.erase(number);
+    const uint64_t oldest = unfinished_.empty() ? next_number_ : *unfinished_.begin();
+    while (!waiters_.empty() && waiters_.begin()->first <= oldest) {
+      ready.push_back(std::move(waiters_.extract(waiters_.begin()).mapped()));
+    }
+  }
+  for (const auto& done : ready) {
+    done();
+  }
 }
 
 void Notifier::Post(uint64_t key, std::function<void()> action, std::function<void()> done) {

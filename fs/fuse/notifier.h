@@ -9,6 +9,7 @@
 #pragma once
 
 #include <atomic>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <set>
@@ -35,6 +36,7 @@ class Notifier final : public KernelCache {
   bool VerifyGrowFile();
 
   void ForgetName(Ino directory, Bytes name) override;
+  bool AfterQueued(const std::function<void()>& done) override;
   void ForgetAttributes(Ino ino) override;
   void ForgetPages(Ino ino, std::function<void()> done) override;
   void GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) override;
@@ -50,17 +52,23 @@ class Notifier final : public KernelCache {
   // Queues `action` regardless of the bound, which the callers that wait for `done` provide.
   void Post(uint64_t key, std::function<void()> action, std::function<void()> done);
   void Invalidate(const Target& target);
+  void Finish(uint64_t number);
 
   fuse_session* const session_;
   const size_t max_queued_;
   const bool is_shared_;
+  const bool keeps_listings_;
   const std::string mountpoint_;
   std::mutex probe_mutex_;                        // guards the next two
   std::function<void(const std::string&)> warn_;  // empty once it has been called
   std::optional<bool> can_grow_files_;
   std::atomic<bool> stopping_{false};
-  std::mutex mutex_;  // guards queued_
+  std::mutex mutex_;  // guards the next four
   std::set<Target> queued_;
+  uint64_t next_number_ = 0;
+  std::set<uint64_t> unfinished_;  // the numbers of PostOnce's notifications
+  // Each waits for all numbers below its key.
+  std::multimap<uint64_t, std::function<void()>> waiters_;
   KeyedWorkers workers_;  // last, so that its threads end first
 };
 

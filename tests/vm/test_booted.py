@@ -11,6 +11,7 @@ from guest import PATIENCE_SECONDS, Guest, star_network
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "manual"))
 
 import test_start_pages as pages  # noqa: E402
+import racing_readers  # noqa: E402
 from harness import log  # noqa: E402
 from test_events import CHANGES  # noqa: E402
 
@@ -103,6 +104,15 @@ class Booted(unittest.TestCase):
             self.user(guest, f": > ~/events; (cd ~/a; {script})")
             for event in events:
                 self.eventually(guest, f"grep -xF '{event}' /home/alice/events")
+
+    def test_readers_race_a_remote_writer(self):
+        guest = self.start("desktop")
+        guest.write("/race.py", Path(racing_readers.__file__).read_text())
+        self.user(guest, "mkdir a; kvfs mount --data a.data a; kvfs invite a --listen 127.0.0.1:7101 | "
+                         "kvfs join - b --data b.data --name b --listen 127.0.0.1:7102; "
+                         "python3 /race.py write a 30 & python3 /race.py read b 30; wait $!")
+        self.user(guest, "sleep 3; find b; find b; kvfs-admin metrics --data b.data | grep -Fx "
+                         "'kvfs_fuse_operation_seconds_count{operation=\"opendir\"} 1'")
 
     def test_one_machine_is_enabled_and_disabled(self):
         guest = self.start("desktop")

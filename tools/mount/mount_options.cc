@@ -279,21 +279,29 @@ Status ParseWord(std::string_view word, MountOptions* options) {
   return Status::Ok();
 }
 
-// Sets the cache time-outs of a cluster mount that were not given explicitly. At a strict read
-// level the kernel must cache nothing, because a cached answer may be stale.
+// Sets the cache time-outs that were not given explicitly. A listing has no time-out, so any
+// explicit one turns the kernel's cache of listings off. At a strict read level the kernel must
+// cache nothing, because a cached answer may be stale.
 void SetDefaultTimeouts(MountOptions* options) {
-  if (!options->is_shared()) {
-    return;
-  }
-  const auto set_default = [options](std::string_view name, double seconds, double* timeout) {
-    if (!options->explicit_names.contains(name)) {
-      *timeout = seconds;
+  constexpr size_t kMaxQuorumNotifications = 10'000;
+  const auto is_explicit = [options](std::string_view name) {
+    return options->explicit_names.contains(name);
+  };
+  fs::FuseOptions& fuse = options->fuse;
+  const bool is_quorum = options->is_shared() && !options->local_first;
+  fuse.max_notifications = is_quorum ? kMaxQuorumNotifications : SIZE_MAX;
+  fuse.keeps_until_told = !is_quorum && !is_explicit("entry_timeout") &&
+                          !is_explicit("attr_timeout") && !is_explicit("negative_timeout");
+  const bool is_long = fuse.keeps_until_told || !options->is_shared();
+  const auto set_default = [&](std::string_view name, double brief, double fs::FuseOptions::*field) {
+    if (!is_explicit(name)) {
+      fuse.*field = is_long ? fs::FuseOptions().*field : brief;
     }
   };
   const bool is_strict = options->levels.read.has_value() && !IsWeak(*options->levels.read);
-  set_default("entry_timeout", is_strict ? 0 : 1, &options->fuse.entry_seconds);
-  set_default("attr_timeout", is_strict ? 0 : 1, &options->fuse.attr_seconds);
-  set_default("negative_timeout", 0, &options->fuse.negative_seconds);
+  set_default("entry_timeout", is_strict ? 0 : 1, &fs::FuseOptions::entry_seconds);
+  set_default("attr_timeout", is_strict ? 0 : 1, &fs::FuseOptions::attr_seconds);
+  set_default("negative_timeout", 0, &fs::FuseOptions::negative_seconds);
 }
 
 void Share(MountOptions* options) {

@@ -70,25 +70,58 @@ Task<void> DirectoryMoves::CheckQueuedParents() {
   }
 }
 
-// Reads only the entries: a lookup would also read, and so subscribe to, each subdirectory.
+// Reads only the entry: a lookup would also read, and so subscribe to, a subdirectory.
+Task<Result<Ino>> DirectoryMoves::StoredAt(EntryName entry) {
+  const uint64_t hash = keys::NameHash(parts_.client->info().name_hash_key, entry.name);
+  std::vector<client::ItemKey> wanted;
+  wanted.emplace_back(keys::DirectoryPk(entry.parent), keys::Dentry(hash, entry.name));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto items, co_await parts_.client->GetRecent(std::move(wanted)));
+  const std::optional<client::Item>& item = items.front();
+  const auto stored = DecodeDentry(item.has_value() ? item->value() : Bytes());
+  co_return stored.ok() ? stored->ino() : 0;
+}
+
 Task<void> DirectoryMoves::CheckSubdirectories(Ino parent) {
-  const std::map<Bytes, Ino> cached = parts_.kernel->names().SubdirectoriesOf(parent);
+  const KernelNames& names = parts_.kernel->names();
+  const bool is_local_first = parts_.client->local_replica() != nullptr;
+  const std::map<Bytes, Ino> cached =
+      is_local_first ? names.NamesIn(parent) : names.SubdirectoriesOf(parent);
   for (auto next = cached.begin(); next != cached.end() && parts_.kernel->is_attached(); ++next) {
-    const auto& [name, directory] = *next;
-    std::vector<client::ItemKey> wanted;
-    wanted.emplace_back(
-        keys::DirectoryPk(parent),
-        keys::Dentry(keys::NameHash(parts_.client->info().name_hash_key, name), name));
-    const auto items = co_await parts_.client->GetRecent(std::move(wanted));
-    if (!items.ok()) {
+    const EntryName entry{parent, next->first};
+    const Result<Ino> stored = co_await StoredAt(entry);
+    if (!stored.ok() && !is_local_first) {
       co_return;  // everything counts as changed when the nodes answer again
     }
-    const std::optional<client::Item>& item = items->front();
-    const auto entry = DecodeDentry(item.has_value() ? item->value() : Bytes());
-    if (!entry.ok() || entry->ino() != directory) {
-      co_await FollowMove(directory);
-      parts_.kernel->ForgetNameSoon(parent, name);
+    if (!stored.ok() || *stored != next->second) {
+      if (const auto ref = parts_.inodes->Find(next->second); ref && ref->ino == ref->home) {
+        co_await FollowMove(ref->ino);
+      }
+      parts_.kernel->ForgetNameSoon(parent, entry.name);
     }
+  }
+}
+
+Task<void> DirectoryMoves::CheckEntry(EntryName entry) {
+  const Result<Ino> stored = co_await StoredAt(entry);
+  if (!stored.ok() || *stored != parts_.kernel->names().InodeAt(entry)) {
+    OnEntryChanged(entry);
+  }
+}
+
+void DirectoryMoves::ExpireEntriesSoon(Ino parent) {
+  parts_.tasks->Post(env::Priority::kForeground, [this, parent] { return ExpireEntries(parent); });
+}
+
+Task<void> DirectoryMoves::ExpireEntries(Ino parent) {
+  for (const auto& [name, ino] : parts_.kernel->names().NamesIn(parent)) {
+    parts_.kernel->ForgetNameSoon(parent, name);
+    parts_.kernel->ForgetAttributes(ino);
+  }
+  // Before Linux 6.2, expiring an entry detaches its directory.
+  const std::map<Bytes, Ino> subdirectories = parts_.kernel->names().SubdirectoriesOf(parent);
+  co_await parts_.kernel->AwaitNames();
+  for (const auto& [name, directory] : subdirectories) {
+    co_await FollowMove(directory);
   }
 }
 

@@ -29,14 +29,22 @@ class DirectoryMoves {
   explicit DirectoryMoves(Parts parts) : parts_(std::move(parts)) {}
 
   void OnEntryChanged(const EntryName& entry);
+  // Calls OnEntryChanged() if the kernel was told something other than the store has.
+  Task<void> CheckEntry(EntryName entry);
+  // Makes the kernel ask again for all names in `parent`, and for their attributes.
+  void ExpireEntriesSoon(Ino parent);
   // For changes whose entries are not known: checks all subdirectories that the kernel has cached
-  // in these parents, one parent at a time, in the background.
+  // in these parents, one parent at a time, in the background. A local-first mount checks the other
+  // names too, since they do not expire.
   void CheckSubdirectoriesSoon(const std::vector<Ino>& parents);
   // Call it before the kernel is told that `entry` leads to `found`; 0 if it does not exist.
   Task<void> NoteLookup(EntryName entry, Ino found);
 
  private:
   Task<void> CheckDirectoryEntry(EntryName entry, Ino directory);
+  // Returns the inode that the entry leads to in the store, or 0.
+  Task<Result<Ino>> StoredAt(EntryName entry);
+  Task<void> ExpireEntries(Ino parent);
   Task<void> CheckQueuedParents();
   Task<void> CheckSubdirectories(Ino parent);
   // Moves the directory to its current path in the kernel's cache, if it still has one. If that

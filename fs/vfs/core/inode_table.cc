@@ -82,6 +82,17 @@ std::optional<Attr> InodeTable::FindGone(Ino ino) const {
   return it->second;
 }
 
+std::vector<InodeRef> InodeTable::All() const {
+  std::vector<InodeRef> all{root_};
+  for (const Shard& shard : shards_) {
+    const std::lock_guard lock(shard.mutex);
+    for (const auto& [ino, entry] : shard.entries) {
+      all.push_back({.ino = ino, .home = entry.home});
+    }
+  }
+  return all;
+}
+
 uint64_t InodeTable::size() const {
   uint64_t total = 0;
   for (const Shard& shard : shards_) {

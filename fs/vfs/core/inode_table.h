@@ -11,6 +11,7 @@
 #include <mutex>
 #include <optional>
 #include <unordered_map>
+#include <vector>
 
 #include "fs/meta/model/types.h"
 
@@ -37,6 +38,8 @@ class InodeTable {
   std::optional<Attr> FindGone(Ino ino) const;
 
   uint64_t size() const;
+  // Includes the root.
+  std::vector<InodeRef> All() const;
 
  private:
   struct Entry {

@@ -1,6 +1,6 @@
 // KernelCache: what the kernel remembers of a mount, as seen by who knows that it is old. fs/fuse
 // implements it. Thread-safe. No call waits. Those that the kernel can block are carried out some
-// time later, or not at all if there is too much: the kernel's time-outs are what counts.
+// time later. A quorum mount drops them if there are too many, and relies on its short time-outs.
 #pragma once
 
 #include <functional>
@@ -14,7 +14,11 @@ class KernelCache {
  public:
   virtual ~KernelCache() = default;
 
+  // And the directory's listing, if the kernel keeps listings.
   virtual void ForgetName(Ino directory, Bytes name) = 0;
+  // Calls `done` as ForgetPages does, once the earlier calls of ForgetName, and of ForgetPages
+  // without a callback, have taken effect. Returns false instead if they all have already.
+  virtual bool AfterQueued(const std::function<void()>& /*done*/) { return false; }
   // Takes effect before it returns.
   virtual void ForgetAttributes(Ino ino) = 0;
   // And the attributes. `done` (may be empty) is called by some thread once the kernel has none of

@@ -1,12 +1,34 @@
 #include "fs/vfs/core/kernel_names.h"
 
+#include <algorithm>
+#include <ranges>
+#include <span>
 #include <utility>
 
 namespace kvfs::fs {
+namespace {
+
+template <typename Table>
+auto RangeOfParent(Table* table, Ino parent) {
+  return std::ranges::subrange(table->lower_bound({parent, {}}),
+                               table->lower_bound({parent + 1, {}}));
+}
+
+}  // namespace
 
 void KernelNames::Add(const EntryName& entry, InodeRef target) {
   const std::lock_guard lock(mutex_);
   AddLocked(entry, target);
+}
+
+std::set<EntryName> KernelNames::AddAbsent(const EntryName& entry) {
+  const std::lock_guard lock(mutex_);
+  RemoveLocked(entry);
+  absent_.insert(entry);
+  if (absent_.size() < kAbsentNames) {
+    return {};
+  }
+  return std::exchange(older_absent_, std::exchange(absent_, {}));
 }
 
 void KernelNames::Remove(const EntryName& entry) {
@@ -29,6 +51,10 @@ void KernelNames::Rename(const EntryName& from, const EntryName& to, RenameMode 
 void KernelNames::Forget(Ino ino) {
   const std::lock_guard lock(mutex_);
   ForgetMoveLocked(ino);
+  for (std::set<EntryName>* const absent : {&absent_, &older_absent_}) {
+    const auto children = RangeOfParent(absent, ino);
+    absent->erase(children.begin(), children.end());
+  }
   if (auto names = by_inode_.extract(ino)) {
     for (const Entries::iterator& name : names.mapped()) {
       EraseLocked(name);
@@ -40,8 +66,29 @@ std::vector<EntryName> KernelNames::NamesOf(Ino ino) const {
   const std::lock_guard lock(mutex_);
   std::vector<EntryName> names;
   if (const auto found = by_inode_.find(ino); found != by_inode_.end()) {
-    for (const Entries::iterator& name : found->second) {
+    const std::span all(found->second);
+    for (const Entries::iterator& name : all.last(std::min(all.size(), kMaxNamesPerInode))) {
       names.push_back(name->first);
+    }
+  }
+  return names;
+}
+
+bool KernelNames::Contains(const EntryName& entry) const {
+  const std::lock_guard lock(mutex_);
+  return entries_.contains(entry) || absent_.contains(entry) || older_absent_.contains(entry) ||
+         moved_away_.contains(entry);
+}
+
+std::map<Bytes, Ino> KernelNames::NamesIn(Ino parent) const {
+  const std::lock_guard lock(mutex_);
+  std::map<Bytes, Ino> names;
+  for (const auto& [entry, target] : RangeOfParent(&entries_, parent)) {
+    names.emplace(entry.name, target.ino);
+  }
+  for (const std::set<EntryName>* const absent : {&absent_, &older_absent_}) {
+    for (const EntryName& entry : RangeOfParent(absent, parent)) {
+      names.emplace(entry.name, 0);
     }
   }
   return names;
@@ -110,14 +157,11 @@ void KernelNames::AddLocked(const EntryName& entry, InodeRef target) {
   RemoveLocked(entry);
   auto& names = by_inode_[target.ino];
   // The kernel keeps one entry per directory, and moves it when it finds another name.
-  const size_t limit = target.ino == target.home ? 1 : kMaxNamesPerInode;
-  if (names.size() >= limit) {
-    if (target.ino == target.home) {
-      const EntryName& previous = names.front()->first;
-      ForgetMoveLocked(target.ino);
-      previous_entries_.erase(std::exchange(moved_away_[previous], target.ino));
-      previous_entries_.emplace(target.ino, previous);
-    }
+  if (target.ino == target.home && !names.empty()) {
+    const EntryName& previous = names.front()->first;
+    ForgetMoveLocked(target.ino);
+    previous_entries_.erase(std::exchange(moved_away_[previous], target.ino));
+    previous_entries_.emplace(target.ino, previous);
     EraseLocked(names.front());
     names.erase(names.begin());
   }
@@ -128,6 +172,8 @@ void KernelNames::AddLocked(const EntryName& entry, InodeRef target) {
 }
 
 std::optional<InodeRef> KernelNames::RemoveLocked(const EntryName& entry) {
+  absent_.erase(entry);
+  older_absent_.erase(entry);
   const auto found = entries_.find(entry);
   if (found == entries_.end()) {
     return std::nullopt;

@@ -8,6 +8,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <unordered_map>
 #include <vector>
 
@@ -20,6 +21,9 @@ class KernelNames {
  public:
   // Records that the kernel was told that `entry` leads to `target`.
   void Add(const EntryName& entry, InodeRef target);
+  // Records that the kernel was told that `entry` does not exist. The kernel drops such entries
+  // without notice, so the table drops the oldest, and returns them for the caller to invalidate.
+  std::set<EntryName> AddAbsent(const EntryName& entry);
   void Remove(const EntryName& entry);
   // Mirrors a rename that the kernel has applied to its own cache.
   void Rename(const EntryName& from, const EntryName& to, RenameMode mode);
@@ -28,6 +32,10 @@ class KernelNames {
 
   // Returns the most recently added names of the inode, at most kMaxNamesPerInode.
   std::vector<EntryName> NamesOf(Ino ino) const;
+  // Whether the kernel may have cached the entry, or its absence.
+  bool Contains(const EntryName& entry) const;
+  // Returns all such names in `parent`, each with its inode or 0.
+  std::map<Bytes, Ino> NamesIn(Ino parent) const;
   // Returns the inode that the entry leads to, or 0.
   Ino InodeAt(const EntryName& entry) const;
   // Returns the inode that the entry leads to, if that is a directory.
@@ -48,6 +56,8 @@ class KernelNames {
 
   // Bounds the work of one open of a file with many hard links.
   static constexpr size_t kMaxNamesPerInode = 4;
+  // At least so many absent names are kept, and at most twice as many.
+  static constexpr size_t kAbsentNames = 32'768;
 
  private:
   using Entries = std::map<EntryName, InodeRef>;
@@ -64,6 +74,8 @@ class KernelNames {
   std::unordered_map<Ino, std::vector<Entries::iterator>> by_inode_;
   // The elements of entries_ that lead to directories, by parent. No inner map is empty.
   std::map<Ino, std::map<Bytes, Ino>> subdirectories_;
+  std::set<EntryName> absent_;
+  std::set<EntryName> older_absent_;  // disjoint from absent_ and entries_
   std::map<EntryName, Ino> detached_;
   // The previous entry of directories that a lookup has moved. Each map is the other's inverse.
   std::map<EntryName, Ino> moved_away_;

@@ -7,6 +7,12 @@
 #include "kvcore/env/completion.h"
 
 namespace kvfs::fs {
+namespace {
+
+// An invalidation that takes longer is stuck behind a slow call in its directory.
+constexpr int64_t kMaxNameWaitMicros = 50'000;
+
+}  // namespace
 
 void KernelView::Attach(KernelCache* kernel) {
   std::lock_guard lock(kernel_mutex_);
@@ -20,9 +26,21 @@ bool KernelView::is_attached() {
 
 // ---- What the kernel was told ----
 
-void KernelView::NoteEntry(const EntryName& entry, InodeRef target) {
-  if (parts_.is_shared) {
-    names_.Add(entry, target);
+bool KernelView::NoteEntry(const EntryName& entry, InodeRef target) {
+  if (!parts_.is_shared) {
+    return parts_.inodes->Remember(target);
+  }
+  const std::lock_guard lock(lookups_mutex_);
+  if (!parts_.inodes->Remember(target)) {
+    return false;
+  }
+  names_.Add(entry, target);
+  return true;
+}
+
+void KernelView::NoteAbsent(const EntryName& entry) {
+  for (const EntryName& oldest : names_.AddAbsent(entry)) {
+    ForgetNameSoon(oldest.parent, oldest.name);
   }
 }
 
@@ -44,11 +62,17 @@ void KernelView::NoteClosed(Ino ino, bool is_stale) {
   }
 }
 
-void KernelView::NoteEvicted(Ino ino) {
-  if (parts_.is_shared) {
-    names_.Forget(ino);
-    attributes_.Forget(ino);
+bool KernelView::NoteForgotten(Ino ino, uint64_t count) {
+  if (!parts_.is_shared) {
+    return parts_.inodes->Forget(ino, count);
   }
+  const std::lock_guard lock(lookups_mutex_);
+  if (!parts_.inodes->Forget(ino, count)) {
+    return false;
+  }
+  names_.Forget(ino);
+  attributes_.Forget(ino);
+  return true;
 }
 
 // The kernel has put the bytes into its pages before asking, and Linux 7.3 goes on showing them.
@@ -91,7 +115,42 @@ bool KernelView::ForgetNameSoon(Ino directory, const Bytes& name) {
     return false;
   }
   kernel_->ForgetName(parts_.inodes->ToKernel(directory), name);
+  names_due_micros_ = parts_.clock->MonotonicMicros() + kMaxNameWaitMicros;
   return true;
+}
+
+void KernelView::ForgetListingSoon(Ino directory) {
+  if (parts_.inodes->Find(directory)) {
+    ForgetPages(directory, {});
+    names_due_micros_ = parts_.clock->MonotonicMicros() + kMaxNameWaitMicros;
+  }
+}
+
+bool KernelView::AfterQueued(const std::function<void()>& done) {
+  const std::lock_guard lock(kernel_mutex_);
+  return kernel_ != nullptr && kernel_->AfterQueued(done);
+}
+
+Task<void> KernelView::AwaitNames() {
+  const env::Completion<bool> dropped(parts_.scheduler);
+  if (AfterQueued([dropped] { dropped.Set(true); })) {
+    (void)co_await dropped.Get();
+  }
+}
+
+Task<void> KernelView::AwaitNamesBriefly() {
+  const int64_t now = parts_.clock->MonotonicMicros();
+  const int64_t due = names_due_micros_;
+  if (due <= now) {
+    co_return;
+  }
+  const env::Completion<bool> dropped(parts_.scheduler);
+  if (AfterQueued([dropped] { dropped.Set(true); })) {
+    const auto timer = parts_.scheduler->PostAfter(due - now, env::Priority::kForeground,
+                                                   [dropped] { dropped.Set(false); });
+    (void)co_await dropped.Get();
+    parts_.scheduler->Cancel(timer);
+  }
 }
 
 Task<void> KernelView::DropPages(Ino ino) {
@@ -135,21 +194,28 @@ Task<void> KernelView::Follow(InodeRef ref) {
     }
     // What is remembered here comes first, so that the kernel does not get it once more.
     const auto is_remembered = co_await parts_.files->Refresh(ref);
-    if (!is_remembered.ok() || !*is_remembered) {
+    const bool is_refreshed = is_remembered.ok() && *is_remembered;
+    if (!is_refreshed) {
       ForgetAttributes(ref.ino);
     }
-    co_await Update(ref);
+    const bool is_updated = co_await Update(ref);
+    if (is_refreshed && !is_updated) {  // it was closed in between
+      ForgetAttributes(ref.ino);
+    }
   }
 }
 
 // The kernel discards attributes, and the end of file found by a read, if an invalidation overlaps
 // the request. So a change is announced exactly once, by whichever sees it first: an open, a lock
 // or the change notice.
-Task<void> KernelView::Update(InodeRef ref) {
-  const FileManager::KernelUpdate update = [this, ref](Attr current, bool has_old_pages) {
+Task<bool> KernelView::Update(InodeRef ref) {
+  bool is_announced = false;
+  const FileManager::KernelUpdate update = [&](Attr current, bool has_old_pages) {
+    is_announced = true;
     return Announce(ref, current, has_old_pages);
   };
   co_await parts_.files->UpdateKernel(ref.ino, &update);
+  co_return is_announced;
 }
 
 Task<void> KernelView::Announce(InodeRef ref, Attr current, bool has_old_pages) {
@@ -207,7 +273,7 @@ Task<Errno> KernelView::Revalidate(InodeRef ref) {
   if (!refreshed.ok()) {
     co_return refreshed.error();
   }
-  co_await Update(ref);
+  (void)co_await Update(ref);
   co_return Errno();
 }
 

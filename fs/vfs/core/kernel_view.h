@@ -18,6 +18,7 @@
 #include "fs/vfs/core/kernel_cache.h"
 #include "fs/vfs/core/kernel_names.h"
 #include "fs/vfs/file/file_manager.h"
+#include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
@@ -27,8 +28,9 @@ class KernelView {
   struct Parts {
     client::Client* client = nullptr;
     FileManager* files = nullptr;
-    const InodeTable* inodes = nullptr;
+    InodeTable* inodes = nullptr;
     env::Scheduler* scheduler = nullptr;
+    env::Clock* clock = nullptr;
     env::TaskSet* tasks = nullptr;
     bool is_shared = false;
   };
@@ -40,13 +42,16 @@ class KernelView {
 
   // ---- What the kernel was told ----
 
-  void NoteEntry(const EntryName& entry, InodeRef target);
+  // Counts a lookup of `target`. Returns false as InodeTable::Remember() does.
+  bool NoteEntry(const EntryName& entry, InodeRef target);
+  void NoteAbsent(const EntryName& entry);
   // These three are as in KernelAttributes.
   void NoteSent(const Attr& attr);
   void NoteChanged(const Attr& attr) { attributes_.Changed(attr); }
   void NoteExtended(Ino ino, uint64_t end);
   void NoteClosed(Ino ino, bool is_stale);
-  void NoteEvicted(Ino ino);
+  // Takes lookups back. Returns whether they were the last.
+  bool NoteForgotten(Ino ino, uint64_t count);
   void NoteRefusedWrite(Ino ino);
 
   KernelNames& names() { return names_; }
@@ -61,12 +66,20 @@ class KernelView {
   // Returns false if the kernel does not know the directory.
   bool ForgetNameSoon(Ino directory, const Bytes& name);
   Task<void> ForgetName(Ino directory, Bytes name);
+  // And the directory's attributes.
+  void ForgetListingSoon(Ino directory);
   void ForgetAttributes(Ino ino);
+  // Waits until the kernel has dropped the names and listings that have been invalidated so far.
+  // That takes their directories' locks, so the caller must not hold one.
+  Task<void> AwaitNames();
+  // The same, but only until 50 ms after the last of them, so it is safe in any handler.
+  Task<void> AwaitNamesBriefly();
   Task<void> DropPages(Ino ino);
   // See KernelCache::ResolvePath.
   Task<bool> ResolvePath(std::string path, Ino directory);
   // Brings the kernel's pages and attributes of a file up to what this mount knows of it.
-  Task<void> Update(InodeRef ref);
+  // Returns false if it knows nothing.
+  Task<bool> Update(InodeRef ref);
   // Makes later reads, also those from the kernel's pages, no older than this call.
   Task<Errno> Revalidate(InodeRef ref);
   // Revalidates a file in the background. Files do not wait for each other.
@@ -76,13 +89,17 @@ class KernelView {
   static constexpr size_t kMaxKeptPages = 100'000;  // inodes; 4 MB
 
   void ForgetPages(Ino ino, std::function<void()> done);
+  bool AfterQueued(const std::function<void()>& done);
   Task<void> Follow(InodeRef ref);
   Task<void> Announce(InodeRef ref, Attr current, bool has_old_pages);
   // Raises the cached size on a kernel where KernelCache::GrowFile does not work.
   Task<void> StatThroughKernel(InodeRef ref);
 
   const Parts parts_;
+  // Held while lookups are counted, so that an eviction cannot erase the name of a later lookup.
+  std::mutex lookups_mutex_;
   KernelNames names_;
+  std::atomic<int64_t> names_due_micros_{INT64_MIN};  // when AwaitNamesBriefly() gives up
   KernelAttributes attributes_;
   KeptPages pages_{kMaxKeptPages};
   std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have

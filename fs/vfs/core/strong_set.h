@@ -14,16 +14,17 @@ namespace kvfs::fs {
 
 class StrongSet {
  public:
-  // What the store says of an inode.
-  void Note(const Attr& attr) {
+  // What the store says of an inode. Returns whether that adds it.
+  bool Note(const Attr& attr) {
     if (!S_ISDIR(attr.mode) || attr.is_strong == Has(attr.ino)) {
-      return;
+      return false;
     }
     if (attr.is_strong) {
       Add(attr.ino);
     } else {
       Remove(attr.ino);
     }
+    return attr.is_strong;
   }
   bool Has(Ino directory) const {
     if (!any_.load(std::memory_order_relaxed)) {

@@ -102,6 +102,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
   files_->SetConflictHandler(handler);
   rewind_names_.SetQuotaMeter(&quotas_);
   rewind_names_.SetConflictHandler(handler);
+  files_->SetCopyListener([this](Ino ino) { kernel_.ForgetAttributes(ino); });
   files_->SetRoomMaker([this](uint64_t bytes) { return history_.MakeRoom(bytes); });
   // The kernel keeps a file that another mount has unlinked until it needs the memory.
   files_->SetHeld([this](Ino ino) {
@@ -375,28 +376,37 @@ FsResult<InodeRef> VfsImpl::Ref(Ino ino) {
   return ref->ino == ref->home ? inodes_.HeirOf(*ref) : *ref;
 }
 
-FsResult<NodeReply> VfsImpl::Tell(const EntryName& entry, const NodeInfo& node,
-                                  uint64_t released_before) {
-  if (!inodes_.Remember(node.ref)) {
+FsResult<NodeReply> VfsImpl::Tell(const EntryName& entry, const NodeInfo& node, ReadMark mark) {
+  if (!kernel_.NoteEntry(entry, node.ref)) {
     return Errno(EIO);
   }
-  kernel_.NoteEntry(entry, node.ref);
+  late_replies_.NoteReply(entry, mark.changes);
+  late_replies_.NoteReply(node.ref.ino, mark.changes);
   NodeReply reply{.attr = node.attr};
-  OverlayBuffered(&reply.attr, released_before);
+  OverlayBuffered(&reply.attr, mark);
   return reply;
 }
 
-FsResult<NodeReply> VfsImpl::TellMade(const EntryName& entry, const NodeInfo& node,
-                                      uint64_t released_before) {
-  quotas_.Note(node.attr.project, ChargeOf(node.attr), 1);
-  return Tell(entry, node, released_before);
+Attr VfsImpl::TellChanged(Attr attr, ReadMark mark) {
+  late_replies_.NoteReply(attr.ino, mark.changes);
+  OverlayBuffered(&attr, mark);
+  if (options_.is_shared) {
+    kernel_.NoteChanged(attr);
+  }
+  return attr;
 }
 
-void VfsImpl::OverlayBuffered(Attr* attr, uint64_t released_before, bool for_kernel) const {
-  if (options_.is_shared) {
-    strong_.Note(*attr);
+FsResult<NodeReply> VfsImpl::TellMade(const EntryName& entry, const NodeInfo& node, ReadMark mark) {
+  quotas_.Note(node.attr.project, ChargeOf(node.attr), 1);
+  return Tell(entry, node, mark);
+}
+
+void VfsImpl::OverlayBuffered(Attr* attr, ReadMark mark, bool for_kernel) {
+  if (options_.is_shared && strong_.Note(*attr) && client_->local_replica() != nullptr &&
+      !kernel_.names().NamesIn(attr->ino).empty()) {
+    moves_.ExpireEntriesSoon(attr->ino);  // they were given for a day, before it became strong
   }
-  files_->Overlay(attr, released_before);
+  files_->Overlay(attr, mark.released);
   atimes_.Overlay(attr);
   const auto ref = inodes_.Find(attr->ino);
   if (ref.has_value() && strong_.Has(ref->home)) {
@@ -408,9 +418,8 @@ void VfsImpl::OverlayBuffered(Attr* attr, uint64_t released_before, bool for_ker
 }
 
 void VfsImpl::Forget(Ino ino, uint64_t count) {
-  if (inodes_.Forget(ino, count)) {
+  if (kernel_.NoteForgotten(ino, count)) {
     strong_.Remove(ino);
-    kernel_.NoteEvicted(ino);
     ReclaimIfDue(ino);
   }
 }

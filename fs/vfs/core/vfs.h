@@ -67,6 +67,7 @@ struct VfsOptions {
 
 struct NodeReply {
   Attr attr;  // attr.ino is the node
+  bool is_provisional = false;  // the name may lead elsewhere without notice
 };
 
 struct OpenReply {
@@ -132,6 +133,8 @@ class Vfs {
   virtual void Forget(Ino ino, uint64_t count) = 0;
   // Whether the kernel may keep names that it was told of the directory, and that there are none.
   virtual bool MayKeepNames(Ino directory) const = 0;
+  // Whether every change that the kernel has not made is reported to the KernelCache just now.
+  virtual bool ReportsAllChanges() const = 0;
   virtual Task<FsResult<Attr>> GetAttr(Ino ino) = 0;
   // The same for the daemon's own use: the result is not passed on to the kernel.
   virtual Task<FsResult<Attr>> PeekAttr(Ino ino) = 0;
@@ -200,6 +203,7 @@ class Vfs {
 
   virtual Task<FsResult<uint64_t>> OpenDirectory(Ino ino) = 0;
   // From just after `cookie` (0: from the start, with "." and ".." first) until the sink is full.
+  // The handle is 0 where the kernel opens directories by itself.
   virtual Task<Errno> ReadDirectory(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs,
                                     DirSink sink) = 0;
   virtual Task<Errno> ReleaseDirectory(Ino ino, uint64_t handle) = 0;

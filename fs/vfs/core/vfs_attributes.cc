@@ -40,10 +40,15 @@ Task<FsResult<Attr>> VfsImpl::ReadAttr(Ino ino, bool for_kernel) {
   if (!ref.ok()) {
     co_return ref.error();
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
   auto attr = co_await namespace_.GetAttr(*ref, Freshness::kRecent);
   if (attr.ok()) {
-    OverlayBuffered(&*attr, released_before, for_kernel);
+    OverlayBuffered(&*attr, mark, for_kernel);
+    if (for_kernel && S_ISDIR(attr->mode) && !MayKeepNames(ino)) {
+      // The kernel asks this before it opens the directory and reads its cached listing.
+      attr->is_settled = false;
+      co_await kernel_.AwaitNamesBriefly();
+    }
     co_return attr;
   }
   if (attr.error() != Errno(ENOENT)) {
@@ -71,7 +76,7 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
              (ref->ino != ref->home && (request.set_mtime || request.mtime_now))) {
     co_await history_.BeforeChange(*ref, history::Entry::ATTRIBUTES);
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
   if (request.set_size) {
     if (ref->ino == ref->home) {
       co_return Errno(EISDIR);
@@ -91,7 +96,8 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
       co_return truncated.error();
     }
     if (!ChangesMoreThanSize(request)) {
-      OverlayBuffered(&*truncated, released_before);
+      late_replies_.NoteReply(ref->ino, mark.changes);
+      OverlayBuffered(&*truncated, mark);
       co_return truncated;
     }
   }
@@ -100,11 +106,7 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
       if (request.set_atime || request.atime_now) {
         atimes_.Drop(ino);
       }
-      OverlayBuffered(&*held, released_before);
-      if (options_.is_shared) {
-        kernel_.NoteChanged(*held);
-      }
-      co_return *held;
+      co_return TellChanged(*held, mark);
     }
   }
   const bool sets_times =
@@ -123,11 +125,7 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
   if (request.set_atime || request.atime_now) {
     atimes_.Drop(ref->ino);
   }
-  OverlayBuffered(&*attr, released_before);
-  if (options_.is_shared) {
-    kernel_.NoteChanged(*attr);
-  }
-  co_return attr;
+  co_return TellChanged(*attr, mark);
 }
 
 Task<FsResult<Bytes>> VfsImpl::ReadLink(Ino ino) {

@@ -53,6 +53,14 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
     co_return ENOTDIR;
   }
   constexpr uint32_t kDirectoryType = S_IFDIR >> 12;
+  const ReadMark first_mark = BeginRead();
+  // Also after a failure: the entries that came before it are delivered.
+  const std::shared_ptr<void> noting(nullptr, [&](void* /*none*/) {
+    late_replies_.NoteReply(ref->ino, first_mark.changes);
+    if (client_->local_replica() != nullptr && !(ReportsAllChanges() && MayKeepNames(ino))) {
+      late_replies_.Repeat(ino);  // a listing has no time-out
+    }
+  });
   if (cookie == 0) {
     atimes_.Add(*ref);
     const DirEntry self{.name = ".", .ref = *ref, .type = kDirectoryType, .cookie = kDotCookie};
@@ -74,7 +82,7 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
   }
   cookie = std::max(cookie, kDotDotCookie);
   for (uint32_t limit = kFirstPage;; limit = std::min(limit * 2, kMaxPage)) {
-    const uint64_t released_before = files_->ReleasedCount();
+    const ReadMark mark = BeginRead();
     auto page =
         co_await namespace_.ReadDirectory(*ref, cookie, limit, with_attrs, Freshness::kRecent);
     if (!page.ok()) {
@@ -88,16 +96,18 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
     for (size_t i = 0; i < page->entries.size(); ++i) {
       DirEntry& entry = page->entries[i];
       entry.name = git_.ShownName(entry.name);
+      const EntryName name{ref->ino, entry.name};
       // Counted first: once taken, a forget may come at any time.
-      if (!with_attrs || page->attrs[i].ino == 0 || units_.OpenedAt({ref->ino, entry.name}) != 0 ||
-          !inodes_.Remember(entry.ref)) {
+      if (!with_attrs || page->attrs[i].ino == 0 || units_.OpenedAt(name) != 0 ||
+          !kernel_.NoteEntry(name, entry.ref)) {
         if (!sink(entry, nullptr)) {
           co_return 0;
         }
         continue;
       }
-      kernel_.NoteEntry({ref->ino, entry.name}, entry.ref);
-      OverlayBuffered(&page->attrs[i], released_before);
+      late_replies_.NoteReply(name, mark.changes);
+      late_replies_.NoteReply(entry.ref.ino, mark.changes);
+      OverlayBuffered(&page->attrs[i], mark);
       if (!sink(entry, &page->attrs[i])) {
         Forget(entry.ref.ino, 1);
         co_return 0;

@@ -20,6 +20,7 @@ Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t
     const Errno prepared = co_await units_.BeforeWriting(*dir, name);
     KVFS_CO_RETURN_IF_ERROR(prepared);
   }
+  const auto in_union = GuardUnion(parent, *dir, name);
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
     auto created = co_await TryCreate(*dir, name, mode, flags, who);
     if (created.ok() || created.error() != Errno(EEXIST) || (flags & O_EXCL) != 0) {
@@ -43,7 +44,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
   if (!ino.ok()) {
     co_return ino.error();
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
   // From before its name appears until it is open nobody's unlink deletes it.
   open_set_.Pin(*ino);
   auto node =
@@ -55,7 +56,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
   const OpenIntent intent{.flags = flags & ~O_TRUNC, .freshness = Freshness::kRecent, .who = who};
   auto open = co_await OpenRef(node->ref, intent);
   open_set_.Unpin(*ino);
-  const auto made = TellMade({dir.ino, std::move(name)}, *node, released_before);
+  const auto made = TellMade({dir.ino, std::move(name)}, *node, mark);
   if (!open.ok()) {
     if (made.ok()) {
       Forget(node->ref.ino, 1);
@@ -72,7 +73,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
 }
 
 Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent) {
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
   const Bytes stored = co_await git_.StoredName(dir, name);
   auto node = co_await namespace_.Lookup(dir, stored);
   if (!node.ok()) {
@@ -94,7 +95,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, O
       node->attr = *attr;
     }
   }
-  const auto told = Tell({dir.ino, std::move(name)}, *node, released_before);
+  const auto told = Tell({dir.ino, std::move(name)}, *node, mark);
   if (!told.ok()) {
     (void)co_await Release(node->ref.ino, open->handle);
     co_return told.error();
@@ -128,6 +129,9 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
   }
   if (open.ok()) {
     NoteCompanion(ino, open->handle);
+    if (on_demand_ != nullptr) {  // a program that reads a ref must then find the objects
+      co_await kernel_.AwaitNamesBriefly();
+    }
   }
   co_return open;
 }
@@ -186,7 +190,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
     }
   } else if (options_.is_shared && intent.is_by_inode && !keep_pages) {
     // The reply carries no attributes. After O_TRUNC the kernel resets its caches itself.
-    co_await kernel_.Update(ref);
+    (void)co_await kernel_.Update(ref);
   }
   const bool has_one_version = !options_.is_shared || files_->FinishOpen(ref.ino, file->file);
   OpenReply reply{.handle = handles_.Add(std::move(file)), .keep_cache = keep_pages};

@@ -22,6 +22,7 @@
 #include "fs/vfs/core/handle_table.h"
 #include "fs/vfs/core/inode_table.h"
 #include "fs/vfs/core/kernel_view.h"
+#include "fs/vfs/core/late_replies.h"
 #include "fs/vfs/core/linkable_files.h"
 #include "fs/vfs/core/lock_fence.h"
 #include "fs/vfs/core/open_checks.h"
@@ -53,7 +54,11 @@ class VfsImpl final : public Vfs {
   void Forget(Ino ino, uint64_t count) override;
   bool MayKeepNames(Ino directory) const override {
     const auto ref = inodes_.Find(directory);
-    return !strong_.Has(ref ? ref->ino : directory);
+    return ref ? !strong_.Has(ref->ino) && inodes_.HeirOf(*ref) == *ref : !strong_.Has(directory);
+  }
+  bool ReportsAllChanges() const override {
+    const client::LocalReplica* const replica = client_->local_replica();
+    return replica != nullptr ? replica->has_tree() : !options_.is_shared;
   }
   Task<FsResult<Attr>> GetAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/true); }
   Task<FsResult<Attr>> PeekAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/false); }
@@ -127,6 +132,13 @@ class VfsImpl final : public Vfs {
   Stats GetStats() const override;
 
  private:
+  // Taken before a request reads the store, to tell whether its reply may be outdated.
+  struct ReadMark {
+    uint64_t released = 0;  // as in FileManager::Overlay
+    uint64_t changes = 0;   // as in LateReplies
+  };
+  ReadMark BeginRead() const { return {files_->ReleasedCount(), late_replies_.Mark()}; }
+
   history::Parts HistoryParts();
   UnitKeeper::Parts UnitParts();
   // A shared mount learns of these commits as it does of another mount's.
@@ -135,15 +147,15 @@ class VfsImpl final : public Vfs {
   // Where the inode lies; ESTALE if the kernel was never told of it.
   FsResult<InodeRef> Ref(Ino ino);
   // The answer that hands an inode to the kernel: counts a lookup.
-  // `released_before` as in FileManager::Overlay.
   // EIO: the kernel knows another inode by its number.
-  FsResult<NodeReply> Tell(const EntryName& entry, const NodeInfo& node, uint64_t released_before);
+  FsResult<NodeReply> Tell(const EntryName& entry, const NodeInfo& node, ReadMark mark);
   // What is buffered or queued here, over attributes from the store.
-  void OverlayBuffered(Attr* attr, uint64_t released_before, bool for_kernel = true) const;
+  void OverlayBuffered(Attr* attr, ReadMark mark, bool for_kernel = true);
+  // The same for the reply to SETATTR.
+  Attr TellChanged(Attr attr, ReadMark mark);
   Task<FsResult<Attr>> ReadAttr(Ino ino, bool for_kernel);
   // The answer that hands a new inode to the kernel.
-  FsResult<NodeReply> TellMade(const EntryName& entry, const NodeInfo& node,
-                               uint64_t released_before);
+  FsResult<NodeReply> TellMade(const EntryName& entry, const NodeInfo& node, ReadMark mark);
   // What the kernel believes the entry to lead to, if it may still be told to look again.
   ExpectedInode CachedInode(const EntryName& entry, PathAttempt attempt);
   // After a name, perhaps the last, was taken from an inode.
@@ -172,7 +184,17 @@ class VfsImpl final : public Vfs {
 
   // ---- what other mounts do (vfs_foreign.cc)
   FileEvents::Parts EventParts();
+  LateReplies::Parts LateReplyParts();
   void OnChanges(const std::vector<client::Change>& changes);
+  // These two invalidate what the changes name. `echoed` is as FileEvents::Note() returns it.
+  void InvalidateNames(const ForeignChanges& changes, const std::set<EntryName>& echoed);
+  void InvalidateInodes(const ForeignChanges& changes);
+  // For changes that name only a directory, or nothing.
+  void InvalidateUnnamed(const ForeignChanges& changes);
+  void InvalidateInode(Ino ino);
+  // The kernel applies a change in a union's hidden member `parent` only to that member. Returns a
+  // guard that invalidates the name in the union `dir`; null for any other directory.
+  std::shared_ptr<void> GuardUnion(Ino parent, InodeRef dir, const Bytes& name);
 
   // All that was locked through the handle.
   Task<void> DropLocksOf(InodeRef ref, uint64_t handle);
@@ -255,7 +277,9 @@ class VfsImpl final : public Vfs {
   Periodic orphan_holder_;
   ScheduledSweep sweep_;
   mutable KernelView kernel_{
-      {client_, files_.get(), &inodes_, env_.scheduler, &background_, options_.is_shared}};
+      {client_, files_.get(), &inodes_, env_.scheduler, env_.clock, &background_,
+       options_.is_shared}};
+  LateReplies late_replies_{LateReplyParts()};
   DirectoryMoves moves_{
       {client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_, options_.locks.warn}};
   SuperJournals super_journals_{&options_, client_, &namespace_, files_.get()};

@@ -62,6 +62,9 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
     if (outcome.ok()) {
       outcome = co_await kernel_.Revalidate(file->ref);
     }
+    if (outcome.ok() && client_->local_replica() != nullptr) {
+      co_await kernel_.AwaitNames();  // the last holder may have left a journal
+    }
   }
   // SQLite would retry a failed lock on its WAL index. It reports the read or write that follows.
   if (outcome.ok() && !file->is_wal_index) {

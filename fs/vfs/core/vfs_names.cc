@@ -12,25 +12,33 @@ Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt at
   if (!dir.ok()) {
     co_return dir.error();
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
   const Freshness freshness =
       attempt == PathAttempt::kRepeated ? Freshness::kNow : Freshness::kRecent;
   const Bytes stored = co_await git_.StoredName(*dir, name);
   auto node = co_await namespace_.Lookup(*dir, stored, freshness);
   const EntryName entry{dir->ino, std::move(name)};
+  bool is_provisional = false;
   if (const Ino unit = units_.OpenedAt(entry); unit != 0 && !(node.ok() && node->ref.ino == unit)) {
     const std::optional<NodeInfo> in_use = co_await units_.InUseAt(entry);
     if (in_use.has_value()) {
       node = *in_use;
+      is_provisional = true;
     }
   }
   if (options_.is_shared && (node.ok() || node.error() == Errno(ENOENT))) {
     co_await moves_.NoteLookup(entry, node.ok() ? node->ref.ino : 0);
   }
   if (!node.ok()) {
+    if (node.error() == Errno(ENOENT) && client_->local_replica() != nullptr) {
+      kernel_.NoteAbsent(entry);
+      late_replies_.NoteReply(entry, mark.changes);
+    }
     co_return node.error();
   }
-  co_return Tell(entry, *node, released_before);
+  KVFS_CO_ASSIGN_OR_RETURN(NodeReply reply, Tell(entry, *node, mark));
+  reply.is_provisional = is_provisional;
+  co_return reply;
 }
 
 Task<FsResult<NodeReply>> VfsImpl::MakeNode(Ino parent, Bytes name, uint32_t mode, uint64_t rdev,
@@ -39,12 +47,13 @@ Task<FsResult<NodeReply>> VfsImpl::MakeNode(Ino parent, Bytes name, uint32_t mod
   if (!dir.ok()) {
     co_return dir.error();
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
+  const auto in_union = GuardUnion(parent, *dir, name);
   auto node = co_await namespace_.MakeNode(*dir, name, mode, rdev, who);
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
+  co_return TellMade({dir->ino, std::move(name)}, *node, mark);
 }
 
 Task<FsResult<NodeReply>> VfsImpl::MakeDirectory(Ino parent, Bytes name, uint32_t mode,
@@ -57,12 +66,13 @@ Task<FsResult<NodeReply>> VfsImpl::MakeDirectory(Ino parent, Bytes name, uint32_
     const Errno prepared = co_await units_.BeforeWriting(*dir, name);
     KVFS_CO_RETURN_IF_ERROR(prepared);
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
+  const auto in_union = GuardUnion(parent, *dir, name);
   auto node = co_await namespace_.MakeDirectory(*dir, name, mode, who);
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
+  co_return TellMade({dir->ino, std::move(name)}, *node, mark);
 }
 
 Task<FsResult<NodeReply>> VfsImpl::MakeSymlink(Ino parent, Bytes name, Bytes target,
@@ -71,12 +81,13 @@ Task<FsResult<NodeReply>> VfsImpl::MakeSymlink(Ino parent, Bytes name, Bytes tar
   if (!dir.ok()) {
     co_return dir.error();
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
+  const auto in_union = GuardUnion(parent, *dir, name);
   auto node = co_await namespace_.MakeSymlink(*dir, name, std::move(target), who);
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return TellMade({dir->ino, std::move(name)}, *node, released_before);
+  co_return TellMade({dir->ino, std::move(name)}, *node, mark);
 }
 
 Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name) {
@@ -88,16 +99,17 @@ Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name)
   if (!dir.ok()) {
     co_return dir.error();
   }
+  const auto in_union = GuardUnion(new_parent, *dir, new_name);
   if (linkable_.Contains(ref->ino)) {
     auto named = co_await LinkUnnamed(*ref, *dir, std::move(new_name));
     co_return named;
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
   auto node = co_await namespace_.Link(*ref, *dir, new_name);
   if (!node.ok()) {
     co_return node.error();
   }
-  co_return Tell({dir->ino, std::move(new_name)}, *node, released_before);
+  co_return Tell({dir->ino, std::move(new_name)}, *node, mark);
 }
 
 ExpectedInode VfsImpl::CachedInode(const EntryName& entry, PathAttempt attempt) {
@@ -128,6 +140,7 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
   const ExpectedInode expected = CachedInode({dir->ino, name}, attempt);
   const Bytes stored = co_await git_.StoredName(*dir, name);
   const auto announcement = AnnounceRemoval({dir->ino, name});
+  const auto in_union = GuardUnion(parent, *dir, name);
   auto removed = co_await namespace_.Unlink(*dir, stored, expected);
   if (!removed.ok()) {
     co_return removed.error();
@@ -143,6 +156,7 @@ Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt
     co_return dir.error();
   }
   const ExpectedInode expected = CachedInode({dir->ino, name}, attempt);
+  const auto in_union = GuardUnion(parent, *dir, name);
   auto removed = co_await namespace_.RemoveDirectory(*dir, name, expected);
   if (!removed.ok()) {
     co_return removed.error();
@@ -181,6 +195,9 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   const Bytes to = co_await git_.StoredName(*to_dir, new_name);
   const bool updates_index = co_await git_.IsUpdate(*to_dir, name, new_name);
   const auto announcement = AnnounceRemoval({to_dir->ino, new_name});
+  const auto from_union = GuardUnion(parent, *from_dir, name);
+  const auto to_union = GuardUnion(new_parent, *to_dir, new_name);
+  const ReadMark mark = BeginRead();
   auto renaming = updates_index && parent == new_parent && mode == RenameMode::kReplace
                       ? git_.Replace(*to_dir, from)
                       : namespace_.Rename(*from_dir, from, *to_dir, to, mode, expected);
@@ -188,15 +205,21 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   if (!outcome.ok()) {
     co_return outcome.error();
   }
-  units_.Forget({from_dir->ino, name});
-  units_.Forget({to_dir->ino, new_name});
-  kernel_.names().Rename({from_dir->ino, std::move(name)}, {to_dir->ino, std::move(new_name)},
-                         mode);
+  const EntryName old_entry{from_dir->ino, std::move(name)};
+  const EntryName new_entry{to_dir->ino, std::move(new_name)};
+  kernel_.names().Rename(old_entry, new_entry, mode);
+  for (const EntryName* const entry : {&old_entry, &new_entry}) {
+    units_.Forget(*entry);
+    late_replies_.NoteReply(*entry, mark.changes);
+  }
   if (outcome->replaced) {
     NoteRemoved(*outcome->replaced);
   }
   if (outcome->moved.ino == outcome->moved.home) {
     trash_.ForgetPlaces();
+    if (parent != new_parent) {
+      kernel_.ForgetListingSoon(outcome->moved.ino);  // it includes ".."
+    }
   }
   co_return 0;
 }

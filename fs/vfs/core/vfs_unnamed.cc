@@ -33,7 +33,7 @@ Task<FsResult<CreateReply>> VfsImpl::CreateUnnamed(Ino parent, uint32_t mode, in
   if (is_linkable) {
     linkable_.Add(ref);
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
   auto attr = co_await namespace_.MakeUnnamed(ref, mode, who, is_linkable);
   if (!attr.ok()) {
     Forget(ref.ino, 1);
@@ -45,7 +45,7 @@ Task<FsResult<CreateReply>> VfsImpl::CreateUnnamed(Ino parent, uint32_t mode, in
     Forget(ref.ino, 1);
     co_return open.error();
   }
-  OverlayBuffered(&*attr, released_before);
+  OverlayBuffered(&*attr, mark);
   co_return CreateReply{.attr = *attr, .open = *open};
 }
 
@@ -55,14 +55,14 @@ Task<FsResult<NodeReply>> VfsImpl::LinkUnnamed(InodeRef ref, InodeRef dir, Bytes
   if (!committed.ok()) {
     co_return committed;
   }
-  const uint64_t released_before = files_->ReleasedCount();
+  const ReadMark mark = BeginRead();
   const auto node = co_await namespace_.Link(ref, dir, name, /*may_be_unnamed=*/true);
   if (!node.ok()) {
     co_return node.error();
   }
   linkable_.Remove(ref.ino);
   open_set_.RemoveOrphan(ref.ino);
-  co_return TellMade({dir.ino, std::move(name)}, *node, released_before);
+  co_return TellMade({dir.ino, std::move(name)}, *node, mark);
 }
 
 Task<void> VfsImpl::AbandonUnnamed(bool is_stopping) {

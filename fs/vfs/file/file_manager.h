@@ -165,6 +165,8 @@ class FileManager {
   virtual void SetQuotaMeter(QuotaMeter* quotas) = 0;
   // Borrowed; to be set before the first call.
   virtual void SetWriteFence(WriteFence* fence) = 0;
+  // `listener` is told each conflict copy that the handles of a lost version have written to.
+  virtual void SetCopyListener(std::function<void(Ino)> listener) = 0;
   // Drops the buffered writes of a file that the fence refuses, unless they go to a conflict copy.
   // Returns whether any were dropped.
   virtual Task<bool> DiscardWrites(InodeRef ref) = 0;

@@ -71,6 +71,9 @@ class FileManagerImpl final : public FileManager {
     publisher_.SetQuotaMeter(quotas);
   }
   void SetWriteFence(WriteFence* fence) override { publisher_.SetWriteFence(fence); }
+  void SetCopyListener(std::function<void(Ino)> listener) override {
+    publisher_.SetCopyListener(std::move(listener));
+  }
   Task<bool> DiscardWrites(InodeRef ref) override;
   ContentKeeper* contents() override { return &keeper_; }
   Task<FsResult<bool>> RunDueWork(OtherJobs others) override {

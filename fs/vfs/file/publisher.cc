@@ -210,6 +210,9 @@ Task<Errno> Publisher::PublishTo(FileState* state, FileState* owner, const Conte
         published();
       };
       const Errno done = co_await PublishTo(copy, owner, change, options, under_both);
+      if (on_copy_) {
+        on_copy_(copy->ref.ino);
+      }
       co_return done;
     }
     Snapshot base;

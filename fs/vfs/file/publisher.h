@@ -49,6 +49,7 @@ class Publisher {
   void SetConflictHandler(ConflictHandler* handler) { conflicts_ = handler; }
   void SetQuotaMeter(QuotaMeter* quotas) { quotas_ = quotas; }
   void SetWriteFence(WriteFence* fence) { fence_ = fence; }
+  void SetCopyListener(std::function<void(Ino)> listener) { on_copy_ = std::move(listener); }
 
   // Reads the record, if that has not been done. ESTALE: there is none.
   Task<Errno> Load(FileState* state);
@@ -107,6 +108,7 @@ class Publisher {
   ConflictHandler* conflicts_ = nullptr;
   QuotaMeter* quotas_ = nullptr;
   WriteFence* fence_ = nullptr;
+  std::function<void(Ino)> on_copy_;
 };
 
 }  // namespace kvfs::fs

@@ -172,7 +172,10 @@ void BorderMover::Unseal(const Plan* plan, bool is_removed) {
       kernel_->With([&](KernelCache* kernel) { kernel->ForgetName(entry.parent, entry.name); });
     }
   }
-  kernel_->With([&](KernelCache* kernel) { kernel->ForgetName(plan->to.parent, plan->to.name); });
+  kernel_->With([&](KernelCache* kernel) {
+    kernel->ForgetName(plan->to.parent, plan->temporary);
+    kernel->ForgetName(plan->to.parent, plan->to.name);
+  });
 }
 
 Task<Errno> BorderMover::Carry(Plan* plan) {

@@ -62,8 +62,11 @@ Task<Errno> LocalPaths::MoveEntries(Ino shadow, Ino to_directory) {
     const Errno moved =
         co_await local->Rename(shadow, entry.name, to, entry.name, RenameMode::kNoReplace);
     KVFS_CO_RETURN_IF_ERROR(moved == Errno(EEXIST) ? Errno() : moved);
+    kernel_->With([&](KernelCache* kernel) { kernel->ForgetName(to_directory, entry.name); });
   }
-  co_return co_await shadows_->Refresh(to_directory);
+  const Errno refreshed = co_await shadows_->Refresh(to_directory);
+  kernel_->With([&](KernelCache* kernel) { kernel->ForgetAttributes(to_directory); });
+  co_return refreshed;
 }
 
 Task<FsResult<bool>> LocalPaths::FollowOne(Ino directory, const ShadowStore::Shadow* shadow) {
@@ -151,9 +154,10 @@ Task<Errno> LocalPaths::Visit(Entry* entry, bool removes) {
 
 Task<Errno> LocalPaths::Remove(Entry* entry) {
   const Errno removed = co_await Visit(entry, /*removes=*/true);
-  co_await border_->parts().shared->ForgetName(entry->directory, entry->name);
-  const auto guard = co_await shadows_->Lock();
+  auto guard = co_await shadows_->Lock();
   const Errno refreshed = co_await shadows_->Refresh(entry->directory);
+  guard.Release();
+  co_await border_->parts().shared->ForgetName(entry->directory, entry->name);
   co_return removed.ok() ? refreshed : removed;
 }
 

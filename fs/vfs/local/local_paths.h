@@ -31,10 +31,11 @@ class LocalPaths {
     std::string reason;
   };
 
-  LocalPaths(Border* border, BorderMover* mover, env::Env env, env::JobBoard* jobs,
-             IgnoreFile::Warn warn)
+  LocalPaths(Border* border, BorderMover* mover, KernelRelay* kernel, env::Env env,
+             env::JobBoard* jobs, IgnoreFile::Warn warn)
       : border_(border),
         mover_(mover),
+        kernel_(kernel),
         shadows_(border->parts().shadows),
         env_(env),
         jobs_(jobs),
@@ -80,6 +81,7 @@ class LocalPaths {
 
   Border* const border_;
   BorderMover* const mover_;
+  KernelRelay* const kernel_;
   ShadowStore* const shadows_;
   const env::Env env_;
   env::JobBoard* const jobs_;

@@ -2,10 +2,6 @@
 // Thread-safe.
 #pragma once
 
-#include <map>
-#include <memory>
-#include <mutex>
-
 #include "fs/vfs/local/shadow_store.h"
 
 namespace kvfs::fs {
@@ -17,18 +13,14 @@ class MixedListings {
   // As Vfs::ReadDirectory, with the numbers of the respective store.
   Task<Errno> ReadLocal(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs, DirSink sink);
   Task<Errno> ReadShared(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs, DirSink sink);
-  void ReleaseShared(uint64_t handle);
 
  private:
   struct LocalNames;
-  // Returns them as they were when the handle last read from the start.
-  Task<FsResult<std::shared_ptr<const LocalNames>>> NamesOf(Ino ino, uint64_t handle,
-                                                            bool is_start);
+  // Returns the next local entries of a shared directory.
+  Task<FsResult<LocalNames>> NamesAfter(Ino ino, uint64_t cookie);
 
   Vfs* const shared_;
   const ShadowStore* const shadows_;
-  std::mutex mutex_;  // guards the next
-  std::map<uint64_t, std::shared_ptr<const LocalNames>> open_;
 };
 
 }  // namespace kvfs::fs

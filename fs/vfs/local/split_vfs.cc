@@ -31,7 +31,7 @@ class SplitVfsImpl final : public SplitVfs {
         border_({shared_.get(), client, &names_, &list_, &shadows_, &kept_}),
         moved_(this, env, &kernel_),
         mover_(this, &border_, &moved_, env, &kernel_),
-        paths_(&border_, &mover_, env, options.shared.jobs, options.warn),
+        paths_(&border_, &mover_, &kernel_, env, options.shared.jobs, options.warn),
         locks_(env.scheduler) {}
 
   LocalPaths* local_paths() override { return &paths_; }
@@ -111,6 +111,7 @@ class SplitVfsImpl final : public SplitVfs {
   bool MayKeepNames(Ino ino) const override {
     return IsLocalIno(ino) || shared_->MayKeepNames(ino);
   }
+  bool ReportsAllChanges() const override { return shared_->ReportsAllChanges(); }
   uint64_t DirtyBytes(Ino ino) const override { return Of(ino)->DirtyBytes(InoInStore(ino)); }
   bool IsOpen(Ino ino) const override { return Of(ino)->IsOpen(InoInStore(ino)); }
   Task<FsResult<Attr>> PeekAttr(Ino ino) override {
@@ -221,9 +222,6 @@ class SplitVfsImpl final : public SplitVfs {
                : listings_.ReadShared(Stored(ino), handle, cookie, with_attrs, std::move(sink));
   }
   Task<Errno> ReleaseDirectory(Ino ino, uint64_t handle) override {
-    if (!IsLocalIno(ino)) {
-      listings_.ReleaseShared(handle);
-    }
     return Of(ino)->ReleaseDirectory(InoInStore(ino), handle);
   }
   Task<Errno> FsyncDirectory(Ino ino) override;
@@ -335,6 +333,7 @@ class SplitVfsImpl final : public SplitVfs {
     ShowStored(is_local, &node->attr);
     if (const Ino copy = ShowOriginal(&node->attr); copy != 0) {
       Forget(copy, 1);
+      node->is_provisional = true;
     }
   }
   void Show(bool is_local, CreateReply* created) const {

@@ -200,6 +200,7 @@ Task<Errno> Trash::Expire() {
     }
     is_short = is_short && hour < first_kept;  // one of those that are not due, then look again
     removed = co_await RemoveTree(names_, top->ref, hour);
+    on_name_(top->ref.ino, hour);
     if (!removed.ok()) {
       break;  // another mount may be at it
     }

@@ -60,6 +60,8 @@ class LocalReplica {
 
   virtual ContentCache* cache() = 0;
   virtual uint64_t node_id() const = 0;
+  // False while the mount works through another member, and so hears of no changes.
+  virtual bool has_tree() const = 0;
   // Changes whenever a machine comes or goes. It is 0 while this one does not have all data.
   virtual uint64_t connectivity() const = 0;
   // Whether a majority is reachable and the node is not.
