@@ -73,7 +73,7 @@ constexpr char kMountFooter[] = R"(Mount options (-o), separated by commas:
   entry_timeout=S, attr_timeout=S, negative_timeout=S
                         Seconds for which the kernel caches names,
                         attributes and missing names (default: 86400;
-                        in a cluster 1, 1 and 0)
+                        on a quorum mount 1, 1 and 0)
   fsname=NAME           Source shown by df and mount (default: the data
                         directory)
   [no]suid, [no]dev, [no]exec, [a]sync, dirsync, noatime, context=C,
@@ -83,7 +83,8 @@ constexpr char kMountFooter[] = R"(Mount options (-o), separated by commas:
 Mount options for standalone mounts only:
   writeback             Let the kernel buffer written pages; see
                         doc/guides/mounting.md for the risks
-  cache_readdir         Let the kernel cache directory listings
+  cache_readdir         Let the kernel cache directory listings although a
+                        time-out is given
 
 Mount options for quorum and local-first mounts:
   retry=S               Keep trying to mount for S seconds while the nodes do

@@ -82,6 +82,10 @@ void Notifier::ForgetPages(Ino ino, std::function<void()> done) {
   Post(ino, drop_pages, std::move(done));
 }
 
+bool Notifier::Prune(std::span<const Ino> inodes) {
+  return PruneInodes(fuse_session_fd(session_), inodes).ok();
+}
+
 bool Notifier::VerifyGrowFile() {
   const std::lock_guard lock(probe_mutex_);
   if (can_grow_files_.has_value()) {

@@ -39,6 +39,7 @@ class Notifier final : public KernelCache {
   bool AfterQueued(const std::function<void()>& done) override;
   void ForgetAttributes(Ino ino) override;
   void ForgetPages(Ino ino, std::function<void()> done) override;
+  bool Prune(std::span<const Ino> inodes) override;
   void GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) override;
   void StatFile(std::string path, std::function<void()> done) override;
   void ResolvePath(std::string path, Ino directory, std::function<void(bool)> done) override;

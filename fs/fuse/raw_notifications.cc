@@ -10,7 +10,7 @@ namespace kvfs::fs {
 namespace {
 
 template <typename Body>
-Errno Notify(int device, fuse_notify_code code, Body body, const char* data, size_t size) {
+Errno Notify(int device, int32_t code, Body body, const char* data, size_t size) {
   fuse_out_header header{.len = static_cast<uint32_t>(sizeof(header) + sizeof(body) + size),
                          .error = code,
                          .unique = 0};
@@ -26,6 +26,16 @@ Errno ExpireEntry(int device, Ino directory, const Bytes& name) {
   const fuse_notify_inval_entry_out entry{directory, static_cast<uint32_t>(name.size()),
                                           kExpireOnly};
   return Notify(device, FUSE_NOTIFY_INVAL_ENTRY, entry, name.c_str(), name.size() + 1);
+}
+
+Errno PruneInodes(int device, std::span<const Ino> inodes) {
+  constexpr int32_t kPrune = 9;  // FUSE_NOTIFY_PRUNE, which older headers lack
+  struct Count {
+    uint32_t count = 0;
+    std::array<uint32_t, 3> unused{};
+  };
+  return Notify(device, kPrune, Count{.count = static_cast<uint32_t>(inodes.size())},
+                reinterpret_cast<const char*>(inodes.data()), inodes.size_bytes());
 }
 
 Errno StoreByte(int device, Ino ino, uint64_t offset, const char* byte) {

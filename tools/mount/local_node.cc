@@ -15,6 +15,7 @@ Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
       co_return error;
     }
     node_ = std::move(*opened);
+    db_ = node_->db();
   }
   co_return node_ == nullptr ? nullptr : node_->client();
 }

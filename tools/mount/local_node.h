@@ -1,6 +1,7 @@
 // LocalNode: the standalone node that stores a mount's machine-local files. One caller at a time.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 
@@ -16,12 +17,15 @@ class LocalNode {
   // As fs::ShadowStore::Opener.
   Task<Result<client::Client*>> Open(bool may_create);
   Task<Status> Close();
+  // Null until the store is open. Any thread may call it.
+  engine::Db* db() const { return db_; }
 
  private:
   const node::NodeOptions options_;
   const env::Env env_;
   const std::string directory_;
   std::unique_ptr<node::Node> node_;
+  std::atomic<engine::Db*> db_{nullptr};
 };
 
 }  // namespace kvfs::tools

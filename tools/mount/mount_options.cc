@@ -482,7 +482,8 @@ MemoryPlan DivideMemory(uint64_t total) {
   return MemoryPlan{.store = 3 * eighth,
                     .write_buffer = std::min<uint64_t>(eighth, uint64_t{16} << 30),
                     .chunk_cache = 2 * eighth,
-                    .item_cache = eighth / 2};
+                    .item_cache = eighth / 2,
+                    .inodes = total / 2048};  // at about 300 bytes each
 }
 
 Result<uint64_t> ParseCacheSize(std::string_view text) {

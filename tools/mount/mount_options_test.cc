@@ -111,6 +111,16 @@ TEST(MountOptions, OnlyTheLastReadLevelSetsTheDefaultTimeouts) {
   EXPECT_THAT(ClusterTimeouts({"read_level=one,read_level=quorum"}), ElementsAre(0, 0, 0));
 }
 
+TEST(MountOptions, LocalFirstCachesUntilToldUnlessATimeoutIsGiven) {
+  EXPECT_THAT(ClusterTimeouts({"local_first"}), ElementsAre(86'400, 86'400, 86'400));
+  EXPECT_THAT(ClusterTimeouts({"local_first,attr_timeout=5"}), ElementsAre(1, 5, 0));
+  EXPECT_THAT(ClusterTimeouts({"attr_timeout=5,local_first"}), ElementsAre(1, 5, 0));
+  EXPECT_TRUE(Parsed("listen=127.0.0.1:7101,local_first").fuse.keeps_listings());
+  EXPECT_FALSE(Parsed("listen=127.0.0.1:7101").fuse.keeps_listings());
+  EXPECT_FALSE(Parsed("negative_timeout=0").fuse.keeps_listings());
+  EXPECT_TRUE(Parsed("negative_timeout=0,cache_readdir").fuse.keeps_listings());
+}
+
 TEST(MountOptions, LocalFirstNeedsAReplicaAndNoLevels) {
   const auto refusal = [](const std::string& list) {
     return CheckMountOptions(Parsed(list)).message();

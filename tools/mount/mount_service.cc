@@ -57,6 +57,7 @@
 #include "tools/mount/own_node.h"
 #include "tools/mount/page_flush.h"
 #include "tools/mount/pause.h"
+#include "tools/mount/rest_watch.h"
 #include "tools/mount/run_record.h"
 #include "tools/mount/settings.h"
 #include "tools/mount/status_parts.h"
@@ -329,6 +330,7 @@ class MountServiceImpl final : public MountService {
     TroubleLog trouble;  // a node has its own
     while (poll(sources.data(), sources.size(),
                 env::IsIdle(jobs()) ? kIdleLookMillis : kLookMillis) <= 0) {
+      LimitMemory();
       if (own_node_ == nullptr) {
         trouble.Look(Health());
         continue;
@@ -375,6 +377,29 @@ class MountServiceImpl final : public MountService {
     }
     names[0] = MachineName(options_);
     return names;
+  }
+
+  void LimitMemory() {
+    vfs_->LimitInodes(DivideMemory(options_.memory_bytes).inodes);
+    if (cluster_ != nullptr) {
+      return;  // its caches save round trips, not only processor time
+    }
+    std::vector<engine::Db*> stores{node_ != nullptr ? node_->db()
+                                                     : own_node_->cluster_node()->db()};
+    if (local_node_.has_value() && local_node_->db() != nullptr) {
+      stores.push_back(local_node_->db());
+    }
+    uint64_t work = vfs_->GetStats().operations;
+    for (const engine::Db* const store : stores) {
+      work += store->LastPosition();
+    }
+    if (rest_.IsDue(env_.env().clock->MonotonicMicros(), work)) {
+      vfs_->ReleaseMemory();
+      for (engine::Db* const store : stores) {
+        store->ReleaseMemory();
+      }
+      ReleaseFreePages();
+    }
   }
 
   client::Client* store_client() {
@@ -696,6 +721,7 @@ class MountServiceImpl final : public MountService {
   env::JobBoard own_jobs_;  // unless the process runs a node, which has one
   ops::JobStatus job_status_{&own_jobs_};
   SlowLog slow_log_;
+  RestWatch rest_;
   std::unique_ptr<node::Node> node_;       // one of the two
   std::unique_ptr<NodeService> own_node_;  // of the cluster, where this machine is one
   std::unique_ptr<ClusterStore> cluster_;  // a cluster mount has one of these two

@@ -93,6 +93,18 @@ std::vector<InodeRef> InodeTable::All() const {
   return all;
 }
 
+std::vector<Ino> InodeTable::Sample(size_t count, size_t turn) const {
+  std::vector<Ino> some;
+  for (size_t i = 0; i < kShards; ++i) {
+    const Shard& shard = shards_[(turn + i) % kShards];
+    const std::lock_guard lock(shard.mutex);
+    for (auto at = shard.entries.begin(); at != shard.entries.end() && some.size() < count; ++at) {
+      some.push_back(at->first);
+    }
+  }
+  return some;
+}
+
 uint64_t InodeTable::size() const {
   uint64_t total = 0;
   for (const Shard& shard : shards_) {

@@ -40,6 +40,8 @@ class InodeTable {
   uint64_t size() const;
   // Includes the root.
   std::vector<InodeRef> All() const;
+  // Returns up to `count` inodes other than the root. Successive turns begin with different ones.
+  std::vector<Ino> Sample(size_t count, size_t turn) const;
 
  private:
   struct Entry {

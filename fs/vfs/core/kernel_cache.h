@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <span>
 #include <string>
 
 #include "fs/meta/model/types.h"
@@ -24,6 +25,8 @@ class KernelCache {
   // And the attributes. `done` (may be empty) is called by some thread once the kernel has none of
   // the old pages, or is not served any more; never inside this call.
   virtual void ForgetPages(Ino ino, std::function<void()> done) = 0;
+  // Makes the kernel evict those of the inodes that nothing uses. Returns false if it cannot.
+  virtual bool Prune(std::span<const Ino> /*inodes*/) { return false; }
   // Raises the kernel's cached size of the file to `size` (> 0), which mmap, sendfile and
   // copy_file_range use even when the attributes are invalid. Calls `done` as ForgetPages does,
   // with false if this kernel needs StatFile instead.

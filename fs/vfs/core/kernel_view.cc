@@ -1,5 +1,6 @@
 #include "fs/vfs/core/kernel_view.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "fs/meta/model/inode_store.h"
@@ -174,6 +175,23 @@ Task<bool> KernelView::ResolvePath(std::string path, Ino directory) {
     resolved.Set(true);
   }
   co_return co_await resolved.Get();
+}
+
+bool KernelView::Prune(std::span<const Ino> inodes) {
+  const std::lock_guard lock(kernel_mutex_);
+  return kernel_ != nullptr && kernel_->Prune(inodes);
+}
+
+void KernelView::LimitInodes(uint64_t limit) {
+  constexpr size_t kBatchInodes = 512;  // other invalidations wait for one batch
+  const uint64_t remembered = parts_.inodes->size();
+  if (remembered <= limit || !Prune({})) {
+    return;
+  }
+  const std::vector<Ino> excess = parts_.inodes->Sample(remembered - limit, prunings_++);
+  for (size_t first = 0; first < excess.size(); first += kBatchInodes) {
+    Prune(std::span(excess).subspan(first, std::min(kBatchInodes, excess.size() - first)));
+  }
 }
 
 void KernelView::FollowSoon(InodeRef ref) {

@@ -82,6 +82,8 @@ class KernelView {
   Task<bool> Update(InodeRef ref);
   // Makes later reads, also those from the kernel's pages, no older than this call.
   Task<Errno> Revalidate(InodeRef ref);
+  // As in Vfs.
+  void LimitInodes(uint64_t limit);
   // Revalidates a file in the background. Files do not wait for each other.
   void FollowSoon(InodeRef ref);
 
@@ -90,6 +92,7 @@ class KernelView {
 
   void ForgetPages(Ino ino, std::function<void()> done);
   bool AfterQueued(const std::function<void()>& done);
+  bool Prune(std::span<const Ino> inodes);
   Task<void> Follow(InodeRef ref);
   Task<void> Announce(InodeRef ref, Attr current, bool has_old_pages);
   // Raises the cached size on a kernel where KernelCache::GrowFile does not work.
@@ -102,6 +105,7 @@ class KernelView {
   std::atomic<int64_t> names_due_micros_{INT64_MIN};  // when AwaitNamesBriefly() gives up
   KernelAttributes attributes_;
   KeptPages pages_{kMaxKeptPages};
+  std::atomic<size_t> prunings_{0};
   std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have
   std::mutex kernel_mutex_;                  // held during each call of kernel_
   KernelCache* kernel_ = nullptr;

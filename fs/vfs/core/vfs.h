@@ -239,6 +239,11 @@ class Vfs {
   virtual uint64_t DirtyBytes(Ino ino) const = 0;
   virtual bool IsOpen(Ino ino) const = 0;
 
+  // Empties the cache of chunks.
+  virtual void ReleaseMemory() = 0;
+  // Asks the kernel to forget as many unused inodes as it remembers beyond `limit`.
+  virtual void LimitInodes(uint64_t limit) = 0;
+
   struct Stats {
     FileManager::Stats files;
     uint64_t remembered_inodes = 0;

@@ -129,6 +129,8 @@ class VfsImpl final : public Vfs {
   Task<Errno> RunWorkNow() override;
   uint64_t DirtyBytes(Ino ino) const override;
   bool IsOpen(Ino ino) const override { return open_set_.IsOpen(ino); }
+  void ReleaseMemory() override { files_->DropCachedChunks(); }
+  void LimitInodes(uint64_t limit) override { kernel_.LimitInodes(limit); }
   Stats GetStats() const override;
 
  private:

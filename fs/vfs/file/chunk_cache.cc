@@ -53,6 +53,16 @@ void ChunkCache::Erase(const ChunkId& id) {
   }
 }
 
+void ChunkCache::Clear() {
+  for (Shard& shard : shards_) {
+    std::list<Slot> evicted;  // freed after the lock
+    const std::lock_guard lock(shard.mutex);
+    evicted.swap(shard.recency);
+    shard.slots.clear();
+    shard.bytes = 0;
+  }
+}
+
 uint64_t ChunkCache::bytes() const {
   uint64_t sum = 0;
   for (const Shard& shard : shards_) {

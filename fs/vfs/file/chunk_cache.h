@@ -31,6 +31,7 @@ class ChunkCache {
   void Insert(const ChunkId& id, uint32_t part, Entry bytes);
   // Evicts the whole chunk, if it is cached.
   void Erase(const ChunkId& id);
+  void Clear();
 
   uint64_t bytes() const;
   uint64_t hits() const { return hits_.load(std::memory_order_relaxed); }

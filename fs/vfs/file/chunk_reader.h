@@ -55,6 +55,7 @@ class ChunkReader {
     cache_.Insert(id, ChunkCache::kWhole, std::move(bytes));
   }
   void Evict(const ChunkId& id) { cache_.Erase(id); }
+  void EvictAll() { cache_.Clear(); }
 
   const Geometry& geometry() const { return geometry_; }
   const ChunkCache& cache() const { return cache_; }

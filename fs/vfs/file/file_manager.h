@@ -189,6 +189,7 @@ class FileManager {
     uint64_t cache_hits = 0, cache_misses = 0;
   };
   virtual Stats GetStats() const = 0;
+  virtual void DropCachedChunks() = 0;
   // Of one inode: bytes buffered and not yet published.
   virtual uint64_t DirtyBytes(Ino ino) const = 0;
 };

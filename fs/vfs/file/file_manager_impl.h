@@ -83,6 +83,7 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> PublishAll() override;
   Task<Errno> Drain(bool sync) override;
   Stats GetStats() const override;
+  void DropCachedChunks() override { chunks_.EvictAll(); }
   uint64_t DirtyBytes(Ino ino) const override;
 
  private:

@@ -2,7 +2,9 @@
 // date. Thread-safe.
 #pragma once
 
+#include <algorithm>
 #include <mutex>
+#include <vector>
 
 #include "fs/vfs/core/kernel_cache.h"
 #include "fs/vfs/local/local_numbers.h"
@@ -36,6 +38,13 @@ class KernelRelay final : public KernelCache {
         done) {
       done();
     }
+  }
+  bool Prune(std::span<const Ino> inodes) override {
+    std::vector<Ino> shown(inodes.size());
+    std::ranges::transform(inodes, shown.begin(), ShownLocalIno);
+    bool is_pruned = false;
+    With([&](KernelCache* kernel) { is_pruned = kernel->Prune(shown); });
+    return is_pruned;
   }
   // Only the changes of other mounts need these three, and a local store has none.
   void GrowFile(Ino /*ino*/, uint64_t /*size*/, std::function<void(bool)> done) override {

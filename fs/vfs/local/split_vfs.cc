@@ -274,6 +274,18 @@ class SplitVfsImpl final : public SplitVfs {
   history::History* history() override { return shared_->history(); }
   OnDemand* on_demand() override { return shared_->on_demand(); }
   Task<Errno> RunWorkNow() override { return shared_->RunWorkNow(); }
+  void ReleaseMemory() override {
+    shared_->ReleaseMemory();
+    if (Vfs* const local = shadows_.vfs()) {
+      local->ReleaseMemory();
+    }
+  }
+  void LimitInodes(uint64_t limit) override {
+    shared_->LimitInodes(limit);
+    if (Vfs* const local = shadows_.vfs()) {
+      local->LimitInodes(limit);
+    }
+  }
   Stats GetStats() const override { return shared_->GetStats(); }
 
  private:

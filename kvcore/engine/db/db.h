@@ -145,6 +145,8 @@ class Db {
   // The same in parts: the files from number `first_file` on, until some of `budget_bytes` together
   // have been read. What the files say of each other is checked with file 0.
   virtual Task<Result<VerifiedFiles>> VerifyFiles(uint64_t first_file, uint64_t budget_bytes) = 0;
+  // Empties the caches, and starts to flush a large memtable, whose memory a later call frees.
+  virtual void ReleaseMemory() = 0;
   virtual Stats GetStats() const = 0;
   // What may be written at all (the capacity, or the disk's size), and how much of it still may.
   virtual Result<env::SpaceInfo> GetSpace() const = 0;

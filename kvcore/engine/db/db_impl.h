@@ -83,6 +83,7 @@ class DbImpl final : public Db {
   Task<Status> Checkpoint(const std::string& directory) override;
   Task<Status> CompactAll() override;
   Task<Result<VerifiedFiles>> VerifyFiles(uint64_t first_file, uint64_t budget_bytes) override;
+  void ReleaseMemory() override;
   Stats GetStats() const override;
   Result<env::SpaceInfo> GetSpace() const override;
 

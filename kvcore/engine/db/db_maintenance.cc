@@ -58,6 +58,26 @@ uint64_t DbImpl::MemtableBytes() const {
   return bytes;
 }
 
+void DbImpl::ReleaseMemory() {
+  // Flushing each small one would cost a table, and its compactions, for every save.
+  constexpr uint64_t kWorthFlushingBytes = 4u << 20;
+  block_cache_.Clear();
+  arena_pool_->Clear();
+  bool is_large = false;
+  {
+    const std::lock_guard write_lock(write_mutex_);
+    const std::lock_guard lock(mutex_);
+    is_large = active_->memtable->ApproximateBytes() >= kWorthFlushingBytes;
+  }
+  if (!is_large || options_.read_only || !BackgroundError().ok()) {
+    return;
+  }
+  const Status flushed = FlushMemtable();
+  if (!flushed.ok() && flushed.code() != Code::kNoSpace) {
+    (void)SetBackgroundError(flushed);
+  }
+}
+
 Stats DbImpl::GetStats() const {
   Stats stats;
   const CacheStats cache = block_cache_.GetStats();

@@ -9,10 +9,14 @@ constexpr std::align_val_t kAlignment{ArenaPool::kBlockBytes};
 
 }  // namespace
 
-ArenaPool::~ArenaPool() {
+ArenaPool::~ArenaPool() { Clear(); }
+
+void ArenaPool::Clear() {
+  const std::lock_guard lock(mutex_);
   for (char* block : blocks_) {
     ::operator delete(block, kAlignment);
   }
+  blocks_.clear();
 }
 
 char* ArenaPool::Take() {

@@ -27,6 +27,8 @@ class ArenaPool {
 
   char* Take();
   void Give(char* block);
+  // Frees the blocks that it keeps.
+  void Clear();
   // Of the blocks it keeps.
   uint64_t MemoryBytes() const;
 

@@ -57,6 +57,8 @@ class ClockCache {
   void Erase(const CacheKey& key);
   // Everything of one file that is not pinned. Walks the whole cache.
   void EraseFile(uint64_t file);
+  // Evicts all that is not pinned.
+  void Clear();
 
   CacheStats GetStats() const;
   uint64_t capacity() const { return capacity_; }
@@ -232,6 +234,15 @@ void ClockCache<V>::Erase(const CacheKey& key) {
   Dropped dropped;
   const std::lock_guard lock(shard.mutex);
   shard.EraseIf([&](const CacheKey& held) { return held == key; }, &dropped);
+}
+
+template <typename V>
+void ClockCache<V>::Clear() {
+  for (size_t i = 0; i < shard_count_; ++i) {
+    Dropped dropped;
+    const std::lock_guard lock(shards_[i].mutex);
+    shards_[i].ShrinkTo(0, &dropped);
+  }
 }
 
 template <typename V>

@@ -1,0 +1,57 @@
+"""A joined machine keeps no more in memory than its present work needs."""
+
+import os
+import unittest
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from joined_machines import JoinedMachines, eventually
+
+MIB = 1 << 20
+
+
+class Joined(unittest.TestCase):
+    def start(self, *options):
+        self.machines = JoinedMachines(2, options=options)
+        self.addCleanup(self.machines.close)
+
+    def metric(self, machine, name):
+        metrics = self.machines.run(machine, "kvfs-admin", "metrics", "--data", self.machines.data(machine))
+        return next(float(line.split()[1]) for line in metrics.stdout.splitlines() if line.split()[0] == name)
+
+    def test_memory_returns_at_rest(self):
+        self.start()
+        files = {str(number): os.urandom(30_000) for number in range(3000)}
+        for name, content in files.items():
+            self.machines.path(1, name).write_bytes(content)
+        self.machines.converge()
+
+        def resident_mib(machine):
+            return self.metric(machine, "process_resident_memory_bytes") / MIB
+
+        def check_files():
+            self.assertTrue(all(self.machines.path(2, name).read_bytes() == files[name] for name in files))
+
+        check_files()
+        self.assertGreater(resident_mib(2), 100)
+        eventually(lambda: self.assertLess(max(map(resident_mib, self.machines.all)), 60), seconds=120)
+        self.machines.remount(2)
+        check_files()
+
+    @unittest.skipIf([int(part) for part in os.uname().release.split(".")[:2]] < [6, 18],
+                     "the kernel cannot be asked to evict inodes")
+    def test_the_kernel_remembers_no_more_inodes_than_the_memory_allows(self):
+        self.start("-o", "memory=64M")
+        limit, top = 64 * MIB // 2048, self.machines.path(2)
+        self.machines.shell(2, "", "mkdir inside; echo kept > open")
+        with open(top / "open") as file:
+            for number in range(limit + 3000):
+                os.mknod(top / "inside" / str(number))
+            eventually(lambda: self.assertLessEqual(self.metric(2, "kvfs_mount_remembered_inodes"), limit))
+            self.assertEqual(os.readlink(f"/proc/self/fd/{file.fileno()}"), str(top / "open"))
+            self.assertEqual(file.read(), "kept\n")
+        self.assertEqual(sum(entry.stat().st_size == 0 for entry in os.scandir(top / "inside")), limit + 3000)
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,28 @@
+// RestWatch: decides when a mount gives the memory of its caches back. Not thread-safe.
+#pragma once
+
+#include <cstdint>
+
+namespace kvfs::tools {
+
+class RestWatch {
+ public:
+  static constexpr int64_t kPeriodMicros = 20'000'000;
+  // A file manager that polls, or a log line now and then, does not end a rest.
+  static constexpr uint64_t kMaxRestingWork = 200;
+  // A release starts a flush and its compactions, whose memory only a later one can free.
+  static constexpr int kReleases = 3;
+
+  // Returns whether to release memory now. `work` counts requests and writes since the start.
+  bool IsDue(int64_t now_micros, uint64_t work);
+
+ private:
+  int64_t period_end_micros_ = 0;
+  uint64_t work_before_ = 0;  // when the period began
+  int releases_left_ = 0;
+};
+
+// Returns the allocator's free pages to the system.
+void ReleaseFreePages();
+
+}  // namespace kvfs::tools
