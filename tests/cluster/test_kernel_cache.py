@@ -182,6 +182,11 @@ class RemoteChanges(OnMachines):
         local, shared = [f"{n}.o" for n in range(1, 1001)], [f"{n}.c" for n in range(1, 301)]
         self.assertCountEqual(os.listdir(self.machines.path(1, "d")), local + shared)
         eventually(lambda: self.assertCountEqual(os.listdir(self.machines.path(2, "d")), shared))
+        self.machines.shell(1, "", "rm .kvfsignore")
+        self.machines.converge()
+        self.machines.shell(2, "d", "touch $(seq -f %g.o 500 1500)")  # the first half are hidden on machine 1
+        names = shared + [f"{n}.o" for n in range(1, 1501)]
+        eventually(lambda: self.assertCountEqual(os.listdir(self.machines.path(1, "d")), names))
 
 
 if __name__ == "__main__":

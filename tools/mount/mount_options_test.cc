@@ -115,8 +115,11 @@ TEST(MountOptions, LocalFirstCachesUntilToldUnlessATimeoutIsGiven) {
   EXPECT_THAT(ClusterTimeouts({"local_first"}), ElementsAre(86'400, 86'400, 86'400));
   EXPECT_THAT(ClusterTimeouts({"local_first,attr_timeout=5"}), ElementsAre(1, 5, 0));
   EXPECT_THAT(ClusterTimeouts({"attr_timeout=5,local_first"}), ElementsAre(1, 5, 0));
-  EXPECT_TRUE(Parsed("listen=127.0.0.1:7101,local_first").fuse.keeps_listings());
-  EXPECT_FALSE(Parsed("listen=127.0.0.1:7101").fuse.keeps_listings());
+  for (const bool is_local_first : {true, false}) {
+    MountOptions options = Parsed(is_local_first ? "local_first" : "");
+    UseOwnNode("127.0.0.1:7101", &options);
+    EXPECT_EQ(options.fuse.keeps_listings(), is_local_first);
+  }
   EXPECT_FALSE(Parsed("negative_timeout=0").fuse.keeps_listings());
   EXPECT_TRUE(Parsed("negative_timeout=0,cache_readdir").fuse.keeps_listings());
 }

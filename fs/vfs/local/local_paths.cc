@@ -58,15 +58,16 @@ Task<Errno> LocalPaths::MoveEntries(Ino shadow, Ino to_directory) {
   Vfs* const local = shadows_->vfs();
   KVFS_CO_ASSIGN_OR_RETURN(const Ino to, co_await border_->PrepareParent(to_directory));
   KVFS_CO_ASSIGN_OR_RETURN(const auto entries, co_await ListEntries(local, shadow));
-  for (const DirEntry& entry : entries) {
-    const Errno moved =
-        co_await local->Rename(shadow, entry.name, to, entry.name, RenameMode::kNoReplace);
-    KVFS_CO_RETURN_IF_ERROR(moved == Errno(EEXIST) ? Errno() : moved);
-    kernel_->With([&](KernelCache* kernel) { kernel->ForgetName(to_directory, entry.name); });
+  Errno done;
+  for (auto entry = entries.begin(); entry != entries.end() && done.ok(); ++entry) {
+    done = co_await local->Rename(shadow, entry->name, to, entry->name, RenameMode::kNoReplace);
+    done = done == Errno(EEXIST) ? Errno() : done;
   }
   const Errno refreshed = co_await shadows_->Refresh(to_directory);
-  kernel_->With([&](KernelCache* kernel) { kernel->ForgetAttributes(to_directory); });
-  co_return refreshed;
+  for (const DirEntry& entry : entries) {
+    kernel_->With([&](KernelCache* kernel) { kernel->ForgetName(to_directory, entry.name); });
+  }
+  co_return done.ok() ? refreshed : done;
 }
 
 Task<FsResult<bool>> LocalPaths::FollowOne(Ino directory, const ShadowStore::Shadow* shadow) {

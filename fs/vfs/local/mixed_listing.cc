@@ -10,7 +10,7 @@ namespace kvfs::fs {
 struct MixedListings::LocalNames {
   std::vector<DirEntry> entries;  // by cookie
   std::set<Bytes> names;
-  uint64_t end = UINT64_MAX;  // all entries up to this cookie are included
+  uint64_t version = 0;  // of the ShadowStore, before they were read
 };
 
 Task<Errno> MixedListings::ReadLocal(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs,
@@ -24,49 +24,44 @@ Task<Errno> MixedListings::ReadLocal(Ino ino, uint64_t handle, uint64_t cookie, 
   co_return co_await shadows_->vfs()->ReadDirectory(ino, handle, cookie, with_attrs, renumber);
 }
 
-Task<FsResult<MixedListings::LocalNames>> MixedListings::NamesAfter(Ino ino, uint64_t cookie) {
-  constexpr size_t kPageEntries = 128;  // about as many as one reply takes
-  constexpr uint64_t kAfterDots = 2;
-  LocalNames local;
+Task<FsResult<std::shared_ptr<const MixedListings::LocalNames>>> MixedListings::NamesOf(Ino ino) {
+  constexpr size_t kMaxDirectories = 16;
+  const auto local = std::make_shared<LocalNames>();
+  local->version = shadows_->version();
   const Ino shadow = shadows_->Find(ino);
   if (shadow == 0) {
-    co_return local;
+    co_return std::shared_ptr<const LocalNames>(local);
   }
-  const DirSink take = [&](const DirEntry& entry, const Attr* /*attr*/) {
-    // Names with one hash carry the cookie before theirs, except for the last, and stay together.
-    const size_t count = local.entries.size();
-    if (count >= kPageEntries && local.entries[count - 1].cookie != entry.cookie &&
-        local.entries[count - 1].cookie != local.entries[count - 2].cookie) {
-      local.end = local.entries.back().cookie;
-      return false;
-    }
-    local.entries.push_back(entry);
-    local.entries.back().ref.ino = ShownLocalIno(entry.ref.ino);
-    local.names.insert(entry.name);
-    return true;
-  };
-  const Errno read = co_await shadows_->vfs()->ReadDirectory(
-      shadow, 0, std::max(cookie, kAfterDots), /*with_attrs=*/false, take);
-  KVFS_CO_RETURN_IF_ERROR(read);
-  co_return local;
+  if (const std::lock_guard lock(mutex_);
+      recent_.contains(ino) && recent_[ino]->version == local->version) {
+    co_return recent_[ino];
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(local->entries, co_await ListEntries(shadows_->vfs(), shadow));
+  for (DirEntry& entry : local->entries) {
+    entry.ref.ino = ShownLocalIno(entry.ref.ino);
+    local->names.insert(entry.name);
+  }
+  const std::lock_guard lock(mutex_);
+  if (recent_.size() >= kMaxDirectories) {
+    recent_.clear();
+  }
+  co_return recent_[ino] = local;
 }
 
-// Both stores order their entries by cookie, so the merged listing can resume at any of them. It
-// may end before the sink is full; the kernel then asks for more.
+// Both stores order their entries by cookie, so the merged listing can resume at any of them.
 Task<Errno> MixedListings::ReadShared(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs,
                                       DirSink sink) {
-  KVFS_CO_ASSIGN_OR_RETURN(const LocalNames local, co_await NamesAfter(ino, cookie));
-  auto next = local.entries.begin();
+  KVFS_CO_ASSIGN_OR_RETURN(const auto local, co_await NamesOf(ino));
+  auto next = std::ranges::upper_bound(local->entries, cookie, {}, &DirEntry::cookie);
   bool has_room = true;
   const auto add_local = [&](uint64_t last_cookie) {
-    for (; has_room && next != local.entries.end() && next->cookie <= last_cookie; ++next) {
+    for (; has_room && next != local->entries.end() && next->cookie <= last_cookie; ++next) {
       has_room = sink(*next, nullptr);
     }
   };
   const DirSink merge = [&](const DirEntry& entry, const Attr* stored) {
     add_local(entry.cookie);
-    has_room = has_room && entry.cookie <= local.end;
-    if (has_room && !local.names.contains(entry.name)) {
+    if (has_room && !local->names.contains(entry.name)) {
       Attr attr = stored != nullptr ? *stored : Attr();
       shadows_->Overlay(&attr);
       has_room = sink(entry, stored != nullptr ? &attr : nullptr);

@@ -2,6 +2,10 @@
 // Thread-safe.
 #pragma once
 
+#include <map>
+#include <memory>
+#include <mutex>
+
 #include "fs/vfs/local/shadow_store.h"
 
 namespace kvfs::fs {
@@ -16,11 +20,14 @@ class MixedListings {
 
  private:
   struct LocalNames;
-  // Returns the next local entries of a shared directory.
-  Task<FsResult<LocalNames>> NamesAfter(Ino ino, uint64_t cookie);
+  // A listing takes many calls, which need not have a handle in common. So the names of the latest
+  // directories are kept until the local store changes.
+  Task<FsResult<std::shared_ptr<const LocalNames>>> NamesOf(Ino ino);
 
   Vfs* const shared_;
   const ShadowStore* const shadows_;
+  std::mutex mutex_;  // guards the next
+  std::map<Ino, std::shared_ptr<const LocalNames>> recent_;
 };
 
 }  // namespace kvfs::fs

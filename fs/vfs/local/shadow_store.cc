@@ -126,6 +126,7 @@ Task<FsResult<Ino>> ShadowStore::Prepare(const Attr* directory, std::string path
 }
 
 Task<Errno> ShadowStore::Refresh(Ino directory) {
+  ++version_;
   if (const Ino shadow = Find(directory); shadow != 0) {
     KVFS_CO_ASSIGN_OR_RETURN(const Attr attr, co_await vfs_->PeekAttr(shadow));
     const std::lock_guard lock(mutex_);

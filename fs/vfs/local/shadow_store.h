@@ -41,6 +41,8 @@ class ShadowStore {
   // Returns the shadow's inode, or 0.
   Ino Find(Ino directory) const;
   std::map<Ino, Shadow> shadows() const;
+  // Changes with each call of Refresh().
+  uint64_t version() const { return version_; }
   // Returns the shared directory of a shadow, or 0.
   Ino DirectoryOf(Ino shadow) const;
   // Adds what the local children mean for a shared directory's link count and times.
@@ -65,6 +67,7 @@ class ShadowStore {
   env::AsyncMutex changing_;
   std::unique_ptr<Vfs> vfs_;
   std::atomic<Vfs*> started_{nullptr};
+  std::atomic<uint64_t> version_{0};
 
   mutable std::mutex mutex_;        // guards the rest
   std::map<Ino, Shadow> shadows_;   // by shared directory; each counts one lookup
