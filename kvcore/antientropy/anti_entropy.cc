@@ -29,37 +29,29 @@ std::vector<uint16_t> PlacesOf(const Differences& differences) {
 
 Bytes MayLackChunksKey() { return replication::NodeLocalKey("new-store"); }
 
-Task<void> AntiEntropy::Close() {
-  closing_.Set();
-  co_await tasks_.Drain();
+env::BackgroundJob::Spec AntiEntropy::JobSpec() {
+  return {.kind = {"anti-entropy", "repair replicas"},
+          .pass = [this] { return RunPass(); },
+          .pause_micros = options_.first_micros,
+          .idle_micros = [this] { return has_healed_ ? env::BackOff(options_.jobs) : options_.idle_micros; }};
 }
 
-Task<void> AntiEntropy::Run() {
-  const env::Job job(options_.jobs, {"anti-entropy", "repair replicas"});
-  int64_t pause = options_.first_micros;
-  bool has_healed = false;
-  while (true) {
-    const int64_t idle_micros = has_healed ? env::BackOff(options_.jobs) : options_.idle_micros;
-    const bool goes_on = co_await job.AwaitTurn(parts_.scheduler, &closing_, pause, idle_micros);
-    if (!goes_on) {
-      co_return;
-    }
-    const replication::Electorate before = parts_.placement->ElectorateOf(0);
-    Round round = co_await CompareNow();
-    // Else partitions were left out.
-    const bool was_of_all =
-        before.sets.size() == 1 && before.version == parts_.placement->Version();
-    pause = round.IsCalm() ? options_.interval_micros : options_.again_micros;
-    const auto may_lack = parts_.store->Contains(MayLackChunksKey());
-    if (round.IsCalm() && was_of_all && !closing_ && may_lack.ok() && *may_lack) {
-      std::vector<replication::StoreWrite> writes(1);
-      writes[0].kind = replication::StoreWrite::Kind::kDelete;
-      writes[0].key = MayLackChunksKey();
-      env::KeepWorst(&round.error, parts_.store->Apply(std::move(writes), {}).status());
-    }
-    job.Report(round.error, pause);
-    has_healed = round.healed > 0;
+Task<env::PassResult> AntiEntropy::RunPass() {
+  const replication::Electorate before = parts_.placement->ElectorateOf(0);
+  Round round = co_await CompareNow();
+  // Else partitions were left out.
+  const bool was_of_all =
+      before.sets.size() == 1 && before.version == parts_.placement->Version();
+  job_.set_pause(round.IsCalm() ? options_.interval_micros : options_.again_micros);
+  const auto may_lack = parts_.store->Contains(MayLackChunksKey());
+  if (round.IsCalm() && was_of_all && !job_.is_stopping() && may_lack.ok() && *may_lack) {
+    std::vector<replication::StoreWrite> writes(1);
+    writes[0].kind = replication::StoreWrite::Kind::kDelete;
+    writes[0].key = MayLackChunksKey();
+    env::KeepWorst(&round.error, parts_.store->Apply(std::move(writes), {}).status());
   }
+  has_healed_ = round.healed > 0;
+  co_return env::CheckedUnless(round.error);
 }
 
 Task<AntiEntropy::Round> AntiEntropy::CompareNow() {
@@ -75,7 +67,7 @@ void AntiEntropy::CountRound(const Round& round) {
   counts_.healed += round.healed;
   counts_.failed += round.failed;
   counts_.unheard += round.unheard;
-  if (round.IsCalm() && !closing_) {
+  if (round.IsCalm() && !job_.is_stopping()) {
     ++counts_.calm_rounds;
     counts_.last_calm_micros = parts_.clock->MonotonicMicros();
   }
@@ -137,7 +129,7 @@ Task<AntiEntropy::Round> AntiEntropy::RunRound() {
     if (!chunks.ok() && !env::IsUnanswered(chunks)) {
       env::KeepWorst(&round.error, chunks.Annotate("comparing with node " + std::to_string(peer)));
     }
-    if (closing_) {
+    if (job_.is_stopping()) {
       break;
     }
   }
@@ -163,7 +155,7 @@ Task<void> AntiEntropy::CopyInBulk(const std::set<replication::ChunkId>* chunks,
     const std::lock_guard lock(counting);
     round->healed += copied;
     NoteProgress(step, done += copied, chunks->size(), *round);
-    co_return closing_ || parts_.placement->Version() != version
+    co_return job_.is_stopping() || parts_.placement->Version() != version
         ? Status::Unavailable("the copy was interrupted")
         : Status::Ok();
   };
@@ -191,7 +183,7 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
     co_return Status::Ok();
   }
   const bool goes_on =
-      co_await env::SleepUnless(parts_.scheduler, options_.settle_micros, &closing_);
+      co_await job_.Sleep(options_.settle_micros);
   if (!goes_on) {
     co_return Status::Unavailable("the node is stopping");
   }
@@ -204,19 +196,19 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
       co_return Status::Ok();  // the next round follows soon
     }
   }
-  for (int64_t waited = 0; waited < kAwaitJournalMicros && tree == Tree::kChunks && !closing_ &&
+  for (int64_t waited = 0; waited < kAwaitJournalMicros && tree == Tree::kChunks && !job_.is_stopping() &&
                            options_.is_receiving && options_.is_receiving();
        waited += kJournalPollMicros) {
-    (void)co_await env::SleepUnless(parts_.scheduler, kJournalPollMicros, &closing_);
+    (void)co_await job_.Sleep(kJournalPollMicros);
   }
   size_t tried = 0;
   const auto may_try = [&] {
     NoteProgress(step, tried, first.keys.size() + first.chunks.size(), *round);
-    return !closing_ && ++tried <= options_.most_heals;
+    return !job_.is_stopping() && ++tried <= options_.most_heals;
   };
   // Each repair takes round trips, and meanwhile a lagging replica receives the rest by itself. So
   // the second comparison of a batch comes just before its repairs.
-  for (auto at = places.begin(); at != places.end() && !closing_ && tried <= options_.most_heals;) {
+  for (auto at = places.begin(); at != places.end() && !job_.is_stopping() && tried <= options_.most_heals;) {
     const auto end = at + std::min(kPlacesPerBatch, places.end() - at);
     std::vector<uint16_t> batch(std::exchange(at, end), end);
     KVFS_CO_ASSIGN_OR_RETURN(const Differences again,

@@ -12,10 +12,8 @@
 
 #include "kvcore/antientropy/exchange.h"
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
 #include "kvcore/replication/chunks/chunk_copy.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
 #include "kvcore/replication/coordinator/coordinator.h"
@@ -61,11 +59,11 @@ class AntiEntropy {
     env::Scheduler* scheduler = nullptr;
   };
   AntiEntropy(const AntiEntropyOptions& options, const Parts& parts)
-      : options_(options), parts_(parts), comparing_(parts.scheduler), tasks_(parts.scheduler) {}
+      : options_(options), parts_(parts), comparing_(parts.scheduler) {}
 
-  void Start() { tasks_.Start(Run()); }
+  void Start() { job_.Start(); }
   // Returns when nothing runs.
-  Task<void> Close();
+  Task<void> Close() { return job_.Stop(); }
 
   // Since the start.
   struct Counts {
@@ -105,7 +103,8 @@ class AntiEntropy {
     size_t of = 1;
   };
 
-  Task<void> Run();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> RunPass();
   void CountRound(const Round& round);
   Task<Round> RunRound();
   std::map<env::NodeId, std::vector<uint32_t>> Shared(Tree tree) const;
@@ -119,12 +118,12 @@ class AntiEntropy {
 
   const AntiEntropyOptions options_;
   const Parts parts_;
-  env::StopFlag closing_;
   env::AsyncMutex comparing_;  // one round at a time
   mutable std::mutex mutex_;   // guards the two below
   Counts counts_;
   Progress progress_;
-  env::TaskSet tasks_;
+  bool has_healed_ = false;  // in the latest pass; only the job uses it
+  env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::antientropy

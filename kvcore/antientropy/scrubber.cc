@@ -25,29 +25,30 @@ Bytes PositionKey() { return replication::NodeLocalKey("scrub"); }
 
 }  // namespace
 
-Task<void> Scrubber::Close() {
-  closing_.Set();
-  co_await tasks_.Drain();
+void Scrubber::Start() {
+  LoadPosition();
+  job_.Start();
 }
 
-Task<void> Scrubber::Run() {
-  LoadPosition();
-  int64_t pause_micros = kIdleMicros;
-  while (co_await env::SleepUnless(parts_.scheduler, pause_micros, &closing_)) {
-    pause_micros = kIdleMicros;
-    if (IsDue()) {
-      pause_micros = 1 + static_cast<int64_t>(Step() * 1'000'000 / options_.bytes_per_second);
-    } else {
-      env::Job(parts_.jobs, kScrubJob).ReportIdle();
-    }
-    co_await MendReported();
-    if (!IsDue()) {
-      const std::optional<int64_t> age = AgeSeconds();
-      const int64_t left = age ? (options_.interval_seconds - *age) * 1'000'000 : env::kUntilWoken;
-      const env::Job job(parts_.jobs, kScrubJob);
-      (void)co_await job.AwaitEvent(parts_.scheduler, &closing_, left);
-    }
-  }
+env::BackgroundJob::Spec Scrubber::JobSpec() {
+  return {.kind = kScrubJob,
+          .pass = [this] { return RunPass(); },
+          .pause_micros = kIdleMicros,
+          .idle_micros = [this]() -> int64_t {
+            if (IsDue()) {
+              return 0;
+            }
+            const std::optional<int64_t> age = AgeSeconds();
+            return age ? (options_.interval_seconds - *age) * 1'000'000 : env::kUntilWoken;
+          }};
+}
+
+Task<env::PassResult> Scrubber::RunPass() {
+  const bool is_due = IsDue();
+  job_.set_pause(is_due ? 1 + static_cast<int64_t>(Step() * 1'000'000 / options_.bytes_per_second)
+                        : kIdleMicros);
+  co_await MendReported();
+  co_return is_due ? env::PassEnd::kUnreported : env::PassEnd::kNoWork;
 }
 
 void Scrubber::LoadPosition() {
@@ -145,7 +146,7 @@ Task<void> Scrubber::MendReported() {
     const std::lock_guard lock(mutex_);
     std::swap(reported, reported_);
   }
-  for (auto id = reported.begin(); id != reported.end() && !closing_; ++id) {
+  for (auto id = reported.begin(); id != reported.end() && !job_.is_stopping(); ++id) {
     (void)(co_await Mend(*id)).ok();  // else when it is read again
   }
 }

@@ -12,10 +12,8 @@
 #include <string>
 #include <utility>
 
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/types.h"
 
@@ -48,11 +46,11 @@ class Scrubber {
   };
 
   Scrubber(ScrubberOptions options, Parts parts)
-      : options_(std::move(options)), parts_(std::move(parts)), tasks_(parts_.scheduler) {}
+      : options_(std::move(options)), parts_(std::move(parts)) {}
 
-  void Start() { tasks_.Start(Run()); }
+  void Start();
   // Returns when nothing runs.
-  Task<void> Close();
+  Task<void> Close() { return job_.Stop(); }
 
   // A read has found the chunk damaged or missing: it is mended within seconds.
   void Report(const replication::ChunkId& id);
@@ -67,7 +65,8 @@ class Scrubber {
   }
 
  private:
-  Task<void> Run();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> RunPass();
   Task<void> MendReported();
   void LoadPosition();
   void SavePosition();
@@ -90,8 +89,7 @@ class Scrubber {
   mutable std::mutex mutex_;  // guards the next two
   std::set<replication::ChunkId> reported_;
   Counts counts_;
-  env::StopFlag closing_;
-  env::TaskSet tasks_;
+  env::BackgroundJob job_{parts_.scheduler, parts_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::antientropy

@@ -41,13 +41,13 @@ IdAllocator::IdAllocator(const Options& options, const Parts& parts)
 
 void IdAllocator::Start() {
   if (parts_.reserve != nullptr) {
-    tasks_.Start(KeepReserveFilled());
+    job_.Start();
   }
 }
 
 Task<void> IdAllocator::Close() {
-  closing_.Set();
-  return tasks_.Drain();
+  co_await job_.Stop();
+  co_await tasks_.Drain();
 }
 
 Task<Result<uint64_t>> IdAllocator::AllocateInode() {
@@ -169,22 +169,24 @@ Task<Result<InodeBlock>> IdAllocator::FetchBlock(uint64_t count, int64_t timeout
   co_return InodeBlock{start, start + count};
 }
 
-Task<void> IdAllocator::KeepReserveFilled() {
-  const env::Job job(options_.jobs, {"inode-reserve", "reserve inode numbers for offline work"});
-  bool running = true;
-  while (running) {
-    const auto left = parts_.reserve->Left();
-    Status status = left.status();
-    if (left.ok() && *left < kReserveInodes / 2 && !AvoidsCounter()) {
-      const auto block = co_await FetchBlock(kReserveInodes, kBackgroundFetchMicros);
-      status = block.status();
-      if (block.ok()) {
-        status = co_await parts_.reserve->PutBy(*block);
-      }
+env::BackgroundJob::Spec IdAllocator::JobSpec() {
+  return {.kind = {"inode-reserve", "reserve inode numbers for offline work"},
+          .pass = [this] { return FillReserve(); },
+          .pause_micros = kReserveCheckMicros,
+          .begin = env::BackgroundJob::Begin::kAtOnce};
+}
+
+Task<env::PassResult> IdAllocator::FillReserve() {
+  const auto left = parts_.reserve->Left();
+  Status status = left.status();
+  if (left.ok() && *left < kReserveInodes / 2 && !AvoidsCounter()) {
+    const auto block = co_await FetchBlock(kReserveInodes, kBackgroundFetchMicros);
+    status = block.status();
+    if (block.ok()) {
+      status = co_await parts_.reserve->PutBy(*block);
     }
-    job.Report(env::IsUnanswered(status) ? Status::Ok() : status, kReserveCheckMicros);
-    running = co_await job.AwaitTurn(parts_.scheduler, &closing_, kReserveCheckMicros);
   }
+  co_return env::CheckedUnless(env::IsUnanswered(status) ? Status::Ok() : status);
 }
 
 // ---- counters --------------------------------------------------------------

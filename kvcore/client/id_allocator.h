@@ -22,10 +22,9 @@
 #include "kvcore/client/inode_reserve.h"
 #include "kvcore/client/session/op_tracker.h"
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
-#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/coordinator/coordinator.h"
 
@@ -85,7 +84,8 @@ class IdAllocator {
   bool AvoidsCounter() const {
     return parts_.reserve != nullptr && options_.may_be_split && options_.may_be_split();
   }
-  Task<void> KeepReserveFilled();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> FillReserve();
 
   // Advances the counter by `count` and returns the first of the numbers taken.
   Task<Result<uint64_t>> FetchAdd(Counter counter, uint64_t count, int64_t timeout_micros);
@@ -101,8 +101,8 @@ class IdAllocator {
   InodeBlock current_;
   InodeBlock spare_;  // fetched when half of current_ is used
   std::atomic<bool> prefetching_{false};
-  env::StopFlag closing_;
   env::TaskSet tasks_;
+  env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::client

@@ -160,22 +160,6 @@ int64_t Job::Patience() const {
   return board_ == nullptr ? kUntilWoken : board_->PatienceOf(kind_, peer_);
 }
 
-Task<bool> Job::AwaitEvent(Scheduler* scheduler, const StopFlag* stop, int64_t idle_micros) const {
-  if (!IsIdle(board_)) {
-    co_return !*stop;
-  }
-  const Completion<bool> woken(scheduler);
-  const JobScheduler::Subscription subscription(board_->scheduler(), woken);
-  const int64_t micros = IsIdle(board_) ? std::min(idle_micros, Patience()) : 0;
-  co_return co_await SleepUnless(scheduler, micros, stop, woken);
-}
-
-Task<bool> Job::AwaitTurn(Scheduler* scheduler, const StopFlag* stop, int64_t interval_micros,
-                          int64_t idle_micros) const {
-  (void)co_await SleepUnless(scheduler, interval_micros, stop);
-  co_return co_await AwaitEvent(scheduler, stop, idle_micros);
-}
-
 void Wake(JobBoard* board) {
   if (board != nullptr) {
     board->scheduler()->Wake();

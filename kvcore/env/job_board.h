@@ -102,8 +102,7 @@ void Wake(JobBoard* board);
 bool IsIdle(JobBoard* board);
 int64_t BackOff(JobBoard* board);
 
-// The handle through which a job reports each attempt and waits for the next. The board may be
-// null.
+// The handle through which a job reports each attempt. The board may be null.
 class Job {
  public:
   Job(JobBoard* board, const JobKind& kind, NodeId peer = 0)
@@ -118,13 +117,6 @@ class Job {
 
   // Returns how long an idle process may leave the job alone: a failed attempt is repeated.
   int64_t Patience() const;
-  // Waits while the process is idle, for at most `idle_micros` and Patience(). Returns false if
-  // `stop` is set.
-  Task<bool> AwaitEvent(Scheduler* scheduler, const StopFlag* stop,
-                        int64_t idle_micros = kUntilWoken) const;
-  // Waits for `interval_micros`, and then as AwaitEvent().
-  Task<bool> AwaitTurn(Scheduler* scheduler, const StopFlag* stop, int64_t interval_micros,
-                       int64_t idle_micros = kUntilWoken) const;
 
  private:
   JobBoard* board_;

@@ -21,6 +21,8 @@ using replication::Method;
 using replication::NodeLocalKey;
 using replication::NumberSource;
 
+constexpr int64_t kTidyLookMicros = 1'000'000;
+
 Bytes TakesPartKey() { return NodeLocalKey("takes-part"); }
 
 }  // namespace
@@ -54,8 +56,7 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
                  .clock = env.clock,
                  .scheduler = env.scheduler,
                  .mend = [this](replication::ChunkId id) { return chunk_repair_->MendChunk(id); },
-                 .jobs = &jobs_}),
-      tasks_(env.scheduler) {}
+                 .jobs = &jobs_}) {}
 
 Task<Result<std::unique_ptr<ClusterNode>>> ClusterNode::Open(ClusterNodeOptions options,
                                                              env::Env env, std::string directory) {
@@ -262,7 +263,6 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     KVFS_CO_ASSIGN_OR_RETURN(gossip_,
                              Gossip::Open(std::move(gossip), env, &store_, options_.addresses));
   }
-  const uint64_t storage_epoch = identity_.storage_epochs.back();
   rpc_ = std::make_unique<Rpc>(env_, options_.self, life, options_.features.program.max_level);
   rpc_->AddInspector(&rollbacks_);
   CreateFeatures();
@@ -270,6 +270,37 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     rpc_.reset();  // Stop() takes it as the sign that all the parts below exist
     co_return guarded;
   }
+  CreateLayoutKeeper();
+  CreateWatches();
+  CreateReplica();
+  CreateChunkHome();
+  CreateBranches();
+  CreateServices();
+  CreateJournal();
+  // Taking the life has synced what the previous process left.
+  Status opened = co_await journal_->Open();
+  // Only now, so that an earlier release can still open a store that cannot be converted.
+  opened = opened.ok() ? features_->Open(identity_) : opened;
+  if (opened.ok() && journal_->is_enabled()) {
+    opened = features_->Require(replication::kDerivedTreeLevel);
+    rpc_->NoteDerivedTree();
+  }
+  if (!opened.ok()) {
+    rpc_.reset();
+    co_return opened;
+  }
+  if (gossip_ != nullptr) {
+    gossip_->Start();  // says where the others are reached
+  }
+  CreateAntiEntropy();
+  CreateRebalancing();
+  CreateRebuilder();
+  StartRouter();  // requests arrive from here on, so all that serves them must exist
+  StartJobs();
+  co_return Status::Ok();
+}
+
+void ClusterNode::CreateLayoutKeeper() {
   LayoutKeeper::Parts layouts;
   layouts.store = &store_;
   layouts.rpc = rpc_.get();
@@ -290,6 +321,9 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   keeper_ = std::make_unique<LayoutKeeper>(options_.agreement, options_.self, *kept_, layouts);
   keeper_->SetMayLearn(!is_new_ || options_.layouts_are_told);
   rpc_->OnNewerLayout([this](env::NodeId from) { keeper_->Seen(from); });
+}
+
+void ClusterNode::CreateWatches() {
   watch_ = std::make_unique<WatchService>(options_.watch, options_.partition_bits, rpc_.get(), env_,
                                           [this](const Bytes& pk, const replication::Realm& realm) {
                                             replication::StoreItems items(&store_);
@@ -308,6 +342,9 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
                                                            env_.clock, env_.scheduler);
   paced_ = std::make_unique<BandwidthLimit>(options_.background_bytes_per_second, majority_.get(),
                                             env_, &stopping_);
+}
+
+void ClusterNode::CreateReplica() {
   former_homes_ = std::make_unique<FormerHomes>(
       options_.former_homes, FormerHomes::Parts{.placement = &*placement_,
                                                 .peers = rpc_.get(),
@@ -326,7 +363,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   primary.jobs = &jobs_;
   primary.self = options_.self;
   primary.partition_bits = options_.partition_bits;
-  primary.storage_epoch = storage_epoch;
+  primary.storage_epoch = identity_.storage_epochs.back();
   primary.pusher = options_.pusher;
   primary.max_hints = options_.chunks.max_hints;
   primary.branch_slice_bytes = options_.home.branch_slice_bytes;
@@ -344,15 +381,14 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   parts.hybrid_clock = &hybrid_clock_;
   parts.clock = env_.clock;
   parts.scheduler = env_.scheduler;
-  const auto changed = [watch = watch_.get()](const Bytes& pk, const std::vector<Bytes>& cks,
-                                              uint64_t session) {
-    watch->Changed(Bytes(replication::OwnerOfLocks(pk)), cks, session);
-  };
-  parts.changed = changed;
+  parts.changed = std::bind_front(&ClusterNode::ReportChange, this);
   primary_ = std::make_unique<replication::ReplicatedPrimary>(primary, parts);
+}
+
+void ClusterNode::CreateChunkHome() {
   replication::ChunkHomeOptions chunks = options_.chunks;
   chunks.on_damage = [this](const replication::ChunkId& id) { scrubber_.Report(id); };
-  chunks_ = std::make_unique<replication::ChunkHome>(storage_epoch, &store_, dots_.get(),
+  chunks_ = std::make_unique<replication::ChunkHome>(identity_.storage_epochs.back(), &store_, dots_.get(),
                                                      env_.scheduler, chunks);
   replication::ChunkHintsOptions hints;
   hints.jobs = &jobs_;
@@ -360,6 +396,9 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   hints.partition_bits = options_.partition_bits;
   chunk_hints_ = std::make_unique<replication::ChunkHints>(hints, &*placement_, paced_.get(),
                                                            chunks_.get(), env_.scheduler);
+}
+
+void ClusterNode::CreateBranches() {
   replication::BranchesOptions branches = options_.branches;
   branches.jobs = &jobs_;
   branches.self = options_.self;
@@ -372,12 +411,15 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   branch_parts.hybrid_clock = &hybrid_clock_;
   branch_parts.clock = env_.clock;
   branch_parts.scheduler = env_.scheduler;
-  branch_parts.changed = changed;
+  branch_parts.changed = std::bind_front(&ClusterNode::ReportChange, this);
   branch_parts.hides_chunks = [this] {
     // The members may have stopped waiting for a removed node, and dropped what it builds on.
     return HidesChunks() || (IsRemoved() && !eraser_->HasHandedOverChunks());
   };
   branches_ = std::make_unique<replication::Branches>(branches, branch_parts);
+}
+
+void ClusterNode::CreateServices() {
   service_ = std::make_unique<replication::Service>(replica_.get(), primary_.get(), branches_.get(),
                                                     majority_.get());
   storage_ = std::make_unique<replication::StorageService>(options_.partition_bits, chunks_.get(),
@@ -387,24 +429,9 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   coordinator_ = std::make_unique<replication::Coordinator>(coordinator, hub_placement(),
                                                             rpc_.get(), env_.clock, env_.scheduler);
   drop_guard_ = std::make_unique<DropGuard>(coordinator_.get(), env_.clock);
-  CreateJournal();
-  // Taking the life has synced what the previous process left.
-  Status opened = co_await journal_->Open();
-  // Only now, so that an earlier release can still open a store that cannot be converted.
-  opened = opened.ok() ? features_->Open(identity_) : opened;
-  if (opened.ok() && journal_->is_enabled()) {
-    opened = features_->Require(replication::kDerivedTreeLevel);
-    rpc_->NoteDerivedTree();
-  }
-  if (!opened.ok()) {
-    rpc_.reset();
-    co_return opened;
-  }
-  if (gossip_ != nullptr) {
-    gossip_->Start();  // says where the others are reached
-  }
-  CreateAntiEntropy();
-  CreateRebalancing();
+}
+
+void ClusterNode::CreateRebuilder() {
   replication::RebuilderOptions rebuild;
   rebuild.jobs = &jobs_;
   rebuild.window = &window_;
@@ -412,7 +439,9 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   rebuilder_ = std::make_unique<replication::Rebuilder>(rebuild, &*placement_, &replica_->store,
                                                         &replica_->transfer, rpc_.get(),
                                                         env_.random, env_.scheduler);
-  StartRouter();  // requests arrive from here on, so all that serves them must exist
+}
+
+void ClusterNode::StartJobs() {
   anti_entropy_->Start();
   keeper_->Start();
   mover_->Start();
@@ -427,9 +456,12 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     access_->Start();
     roster_keeper_->Start();
   }
-  tasks_.Start(Tidy());
+  tidy_.Start();
   scrubber_.Start();
-  co_return Status::Ok();
+}
+
+void ClusterNode::ReportChange(const Bytes& pk, const std::vector<Bytes>& cks, uint64_t session) {
+  watch_->Changed(Bytes(replication::OwnerOfLocks(pk)), cks, session);
 }
 
 Status ClusterNode::StartAccess() {
@@ -694,24 +726,29 @@ replication::pb::TransfersReply ClusterNode::Transfers() const {
   return progress;
 }
 
-Task<void> ClusterNode::Tidy() {
-  const env::Job job(&jobs_, {"tidy", "sync idle partitions"});
-  const int64_t step = std::min<int64_t>(options_.tidy_micros, 1'000'000);
-  while (co_await job.AwaitEvent(env_.scheduler, &stopping_)) {
-    for (int64_t left = options_.tidy_micros; left > 0 && !env::IsIdle(&jobs_); left -= step) {
-      const bool goes_on = co_await env::SleepUnless(env_.scheduler, step, &stopping_);
-      if (!goes_on) {
-        co_return;
-      }
-    }
-    Status worst = co_await replica_->Tidy();
-    if (env::IsIdle(&jobs_)) {  // the first pass has only noted the latest writes
-      const Status synced = co_await replica_->store.SyncIdlePartitions();
-      env::KeepWorst(&worst, synced);
-    }
-    env::KeepWorst(&worst, rollbacks_.Save());
-    job.Report(worst, options_.tidy_micros);
+// The job looks at least every second, so that it also tidies when the node has become idle.
+env::BackgroundJob::Spec ClusterNode::TidySpec() {
+  return {.kind = {"tidy", "sync idle partitions"},
+          .pass = [this] { return Tidy(); },
+          .pause_micros = std::min(options_.tidy_micros, kTidyLookMicros),
+          .idle_micros = [this] { return is_tidy_ ? env::kUntilWoken : 0; }};
+}
+
+Task<env::PassResult> ClusterNode::Tidy() {
+  is_tidy_ = false;
+  untidy_micros_ += kTidyLookMicros;
+  if (untidy_micros_ < options_.tidy_micros && !env::IsIdle(&jobs_)) {
+    co_return env::PassEnd::kUnreported;
   }
+  untidy_micros_ = 0;
+  Status worst = co_await replica_->Tidy();
+  is_tidy_ = env::IsIdle(&jobs_);
+  if (is_tidy_) {  // the first pass has only noted the latest writes
+    const Status synced = co_await replica_->store.SyncIdlePartitions();
+    env::KeepWorst(&worst, synced);
+  }
+  env::KeepWorst(&worst, rollbacks_.Save());
+  co_return env::CheckedUnless(worst);
 }
 
 // An answer may be lost while the other one's bus finds this node again.
@@ -797,6 +834,7 @@ Task<void> ClusterNode::CloseAccess() {
 
 Task<void> ClusterNode::Stop() {
   stopping_.Set();
+  tidy_.Interrupt();
   router_.Close();
   if (bus_ != nullptr) {
     bus_->Close();
@@ -839,7 +877,7 @@ Task<void> ClusterNode::Stop() {
     co_await features;
   }
   co_await gossip;
-  co_await tasks_.Drain();
+  co_await tidy_.Stop();
 }
 
 Task<Status> ClusterNode::Close() {

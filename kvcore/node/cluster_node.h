@@ -15,9 +15,8 @@
 #include "kvcore/antientropy/service.h"
 #include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/engine/db/db.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/env.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
 #include "kvcore/journal/replicator.h"
 #include "kvcore/model/number_source.h"
 #include "kvcore/node/access/access_keeper.h"
@@ -215,7 +214,17 @@ class ClusterNode {
   bool IsListed() const { return members()->IsListed(options_.self); }
   Status StartAccess();
   void CreateFeatures();
-  Task<void> Tidy();
+  void CreateLayoutKeeper();
+  void CreateWatches();
+  void CreateReplica();
+  void CreateChunkHome();
+  void CreateBranches();
+  void CreateServices();
+  void CreateRebuilder();
+  void StartJobs();
+  void ReportChange(const Bytes& pk, const std::vector<Bytes>& cks, uint64_t session);
+  env::BackgroundJob::Spec TidySpec();
+  Task<env::PassResult> Tidy();
   Task<void> CloseGossip();
   Task<void> CloseAccess();
   Task<Result<Bytes>> AskForMembers(env::NodeId node, int64_t micros);
@@ -270,7 +279,9 @@ class ClusterNode {
   std::unique_ptr<FormerHomes> former_homes_;
   std::unique_ptr<RosterKeeper> roster_keeper_;  // with access_
   env::StopFlag stopping_;
-  env::TaskSet tasks_;
+  int64_t untidy_micros_ = 0;  // only tidy_ uses this and the next
+  bool is_tidy_ = false;       // the latest pass found the node idle
+  env::BackgroundJob tidy_{env_.scheduler, &jobs_, TidySpec()};
   std::unique_ptr<DropGuard> drop_guard_;  // once it is started
 };
 

@@ -23,7 +23,11 @@ LossCheck::LossCheck(client::Client* client, env::Env env, env::JobBoard* jobs, 
       jobs_(jobs),
       state_(state),
       running_(env.scheduler),
-      tasks_(env.scheduler) {}
+      job_(env.scheduler, jobs,
+           {.kind = kLossJob,
+            .pass = [this] { return RunPass(); },
+            .pause_micros = kRetryLossMicros,
+            .begin = env::BackgroundJob::Begin::kOnRequest}) {}
 
 void LossCheck::Start() {
   const pb::Pins stored = state_->Get();
@@ -57,11 +61,6 @@ void LossCheck::Resume() {
   Schedule();
 }
 
-Task<void> LossCheck::Stop() {
-  stop_.Set();
-  co_await tasks_.Drain();
-}
-
 bool LossCheck::NeedsWalk() const {
   const client::ContentCache::Keepers keepers = replica_->cache()->keepers();
   return !replica_->cache()->is_on() && !keepers.is_fetching && lost_count_ < kMaxLostFiles &&
@@ -70,19 +69,17 @@ bool LossCheck::NeedsWalk() const {
 
 void LossCheck::Schedule() {
   const uint64_t connectivity = replica_->connectivity();
-  if (is_scheduled_ || stop_ || connectivity == 0 ||
+  if (connectivity == 0 ||
       (connectivity == stuck_at_ && lost_count_ == 0 &&
        env_.clock->MonotonicMicros() < retry_micros_)) {
     return;
   }
   if (has_failed_ || lost_count_ > 0 || !suspects_.empty() || NeedsWalk()) {
-    is_scheduled_ = true;
-    tasks_.PostAfter(std::max(pause_micros_, kMinLossPauseMicros), env::Priority::kForeground,
-                     [this] { return RunPass(); });
+    job_.RunIn(std::max(pause_micros_, kMinLossPauseMicros));
   }
 }
 
-Task<void> LossCheck::RunPass() {
+Task<env::PassResult> LossCheck::RunPass() {
   constexpr int64_t kPausePerPass = 20;
   const auto guard = co_await running_.Lock();
   const int64_t began = env_.clock->MonotonicMicros();
@@ -91,7 +88,6 @@ Task<void> LossCheck::RunPass() {
   bool may_walk = false;
   {
     const std::lock_guard lock(mutex_);
-    is_scheduled_ = false;
     suspects.swap(suspects_);
     may_walk = connectivity != 0 && (connectivity != stuck_at_ || began >= retry_micros_);
   }
@@ -128,6 +124,7 @@ Task<void> LossCheck::RunPass() {
     stuck_at_ = connectivity;
     retry_micros_ = now + kRetryLossMicros + kPausePerPass * (now - began);
   }
+  co_return env::PassEnd::kUnreported;  // reported above, since List() calls this too
 }
 
 Task<Status> LossCheck::Recheck(std::map<Ino, Ino> suspects) {
@@ -135,7 +132,7 @@ Task<Status> LossCheck::Recheck(std::map<Ino, Ino> suspects) {
     suspects.emplace(ino, loss.home);
   }
   Status worst;
-  for (auto at = suspects.begin(); at != suspects.end() && !stop_; ++at) {
+  for (auto at = suspects.begin(); at != suspects.end() && !job_.is_stopping(); ++at) {
     const InodeRef ref{at->first, at->second};
     const auto file = co_await LoadInode(client_, ref);
     if (file.ok() && file->record.nlink() > 0) {
@@ -168,7 +165,7 @@ Task<Status> LossCheck::Walk() {
     co_return lost_.size() < kMaxLostFiles ? Status::Ok() : Status::Busy("the list is full");
   };
   std::vector<InodeRef> roots(1, RootOf(client_));
-  const Status walked = co_await VisitFiles(client_, std::move(roots), &examine_all, &stop_);
+  const Status walked = co_await VisitFiles(client_, std::move(roots), &examine_all, job_.stop());
   if (!walked.ok()) {
     const std::lock_guard lock(mutex_);
     checked_ = 0;
@@ -186,7 +183,7 @@ Task<Status> LossCheck::Examine(const LoadedInode* file) {
   }
   const ChunkVisitor locate_all = [&](const std::vector<FileChunk>* chunks) -> Task<Status> {
     for (const FileChunk& chunk : *chunks) {
-      if (stop_) {
+      if (job_.is_stopping()) {
         co_return Status::Unavailable("the mount is stopping");
       }
       if (!replica_->HasChunk(chunk.id)) {
@@ -199,7 +196,7 @@ Task<Status> LossCheck::Examine(const LoadedInode* file) {
   };
   const Status located = co_await VisitChunks(client_, file, 0, &locate_all, AbsentNodes::kRead);
   const bool is_only_on_absent =
-      located.code() == Code::kUnavailable && !stop_ && replica_->cache()->keepers().awaits_absent;
+      located.code() == Code::kUnavailable && !job_.is_stopping() && replica_->cache()->keepers().awaits_absent;
   if (located.code() != Code::kNotFound && !is_only_on_absent) {
     if (located.ok()) {
       lost_.erase(file->ref.ino);
@@ -261,7 +258,7 @@ Task<Result<LossCheck::Listing>> LossCheck::List() {
     co_return Status::Busy(
         "this machine is still fetching content; run `kvfs status` to follow it");
   }
-  co_await RunPass();
+  (void)(co_await RunPass()).ok();
   const auto guard = co_await running_.Lock();
   Listing listing{.paths = {}, .has_more = lost_.size() == kMaxLostFiles};
   for (const auto& [ino, loss] : lost_) {

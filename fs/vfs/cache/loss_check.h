@@ -10,8 +10,7 @@
 
 #include "fs/vfs/cache/content_walk.h"
 #include "fs/vfs/cache/pin_set.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/task_set.h"
+#include "kvcore/env/background_job.h"
 
 namespace kvfs::fs {
 
@@ -26,7 +25,7 @@ class LossCheck {
   void CheckAll();
   // Schedules a pass if one is due. Call it now and then while the process is active.
   void Resume();
-  Task<void> Stop();
+  Task<void> Stop() { return job_.Stop(); }
 
   struct Listing {
     std::vector<std::string> paths;  // sorted
@@ -48,7 +47,7 @@ class LossCheck {
   // These two require mutex_.
   bool NeedsWalk() const;
   void Schedule();
-  Task<void> RunPass();
+  Task<env::PassResult> RunPass();
   Task<Status> Recheck(std::map<Ino, Ino> suspects);
   Task<Status> Walk();
   // Adds the file to lost_, or removes it. Fails with kUnavailable if an absent machine may have
@@ -64,16 +63,14 @@ class LossCheck {
   const env::Env env_;
   env::JobBoard* const jobs_;
   PinSet* const state_;
-  env::StopFlag stop_;
   env::AsyncMutex running_;
-  env::TaskSet tasks_;
+  env::BackgroundJob job_;
   std::map<Ino, Loss> lost_;  // guarded by running_
 
   mutable std::mutex mutex_;     // guards the rest
   std::map<Ino, Ino> suspects_;  // -> birth directory
   uint64_t checked_ = 0;         // the keepers' digest at the latest complete walk, or 0
   size_t lost_count_ = 0;
-  bool is_scheduled_ = false;
   bool has_failed_ = false;   // the latest pass, for another reason than an absent machine
   int64_t pause_micros_ = 0;  // before the next pass
   uint64_t stuck_at_ = 0;     // the connectivity at which the latest pass missed a machine

@@ -57,7 +57,11 @@ OnDemand::OnDemand(Parts parts)
                     losses_.Check({file.ino, file.home});
                   },
               .is_deleted = std::bind_front(&IsDeleted, cache_)},
-      tasks_(parts_.env.scheduler) {}
+      job_(parts_.env.scheduler, parts_.jobs,
+           {.kind = kSaveUsesJob,
+            .pass = [this] { return Save(); },
+            .pause_micros = kSaveUsesMicros,
+            .begin = env::BackgroundJob::Begin::kOnRequest}) {}
 
 Task<Status> OnDemand::Start() {
   KVFS_CO_RETURN_IF_ERROR(pins_.Load());
@@ -75,12 +79,13 @@ Task<Status> OnDemand::Start() {
 }
 
 Task<void> OnDemand::Stop() {
-  stop_.Set();
+  job_.Interrupt();
   co_await cache_->SetPolicy(nullptr);
   co_await prefetcher_.Stop();
   co_await losses_.Stop();
-  co_await tasks_.Drain();
-  co_await Save();
+  co_await job_.Stop();
+  const env::PassResult saved = co_await Save();
+  env::Job(parts_.jobs, kSaveUsesJob).Report(saved.status(), 0);
 }
 
 void OnDemand::RunUpkeep() {
@@ -103,18 +108,13 @@ void OnDemand::CheckKeptFiles() {
   }
 }
 
-void OnDemand::SaveSoon() {
-  if (!stop_ && !is_save_scheduled_.exchange(true)) {
-    tasks_.PostAfter(kSaveUsesMicros, env::Priority::kForeground, [this] { return Save(); });
-  }
-}
+void OnDemand::SaveSoon() { job_.RunIn(kSaveUsesMicros); }
 
-Task<void> OnDemand::Save() {
-  is_save_scheduled_ = false;
+Task<env::PassResult> OnDemand::Save() {
   Status saved = co_await pins_.Save();
   env::KeepWorst(&saved, cache_->SaveUses());
   has_save_failed_ = !saved.ok();
-  env::Job(parts_.jobs, kSaveUsesJob).Report(saved, kSaveUsesMicros);
+  co_return env::CheckedUnless(saved);
 }
 
 Task<Errno> OnDemand::BeforeOpen(InodeRef ref, int flags, int32_t pid) {
@@ -241,7 +241,7 @@ Task<Result<OnDemand::Presence>> OnDemand::PresenceOf(std::vector<InodeRef> root
   if (roots.size() == 1) {
     KVFS_CO_ASSIGN_OR_RETURN(presence.is_pinned, co_await pins_.Covers(roots[0]));
   }
-  const Status counted = co_await VisitFiles(parts_.client, std::move(roots), &count, &stop_);
+  const Status counted = co_await VisitFiles(parts_.client, std::move(roots), &count, job_.stop());
   KVFS_CO_RETURN_IF_ERROR(counted);
   co_return presence;
 }
@@ -299,7 +299,7 @@ Task<Result<uint64_t>> OnDemand::Evict(std::vector<InodeRef> roots) {
     }
     co_return Status::Ok();
   };
-  const Status visited = co_await VisitFiles(parts_.client, std::move(roots), &evict, &stop_);
+  const Status visited = co_await VisitFiles(parts_.client, std::move(roots), &evict, job_.stop());
   SaveSoon();
   KVFS_CO_RETURN_IF_ERROR(visited);
   co_return evicted;

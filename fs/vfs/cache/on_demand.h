@@ -7,6 +7,7 @@
 
 #include "fs/vfs/cache/loss_check.h"
 #include "fs/vfs/cache/prefetcher.h"
+#include "kvcore/env/background_job.h"
 
 namespace kvfs::fs {
 
@@ -64,7 +65,7 @@ class OnDemand {
   void CheckKeptFiles();
   // Saves the pins and the uses after a moment, so that a burst of changes costs one write.
   void SaveSoon();
-  Task<void> Save();
+  Task<env::PassResult> Save();
 
   const Parts parts_;
   client::ContentCache* const cache_;
@@ -74,10 +75,8 @@ class OnDemand {
   LossCheck losses_;
   std::function<bool(int32_t)> is_barred_;
   const client::ContentCache::Policy policy_;
-  env::StopFlag stop_;
-  std::atomic<bool> is_save_scheduled_{false};
   std::atomic<bool> has_save_failed_{false};
-  env::TaskSet tasks_;
+  env::BackgroundJob job_;  // saves the pins and uses
 };
 
 }  // namespace kvfs::fs

@@ -20,12 +20,14 @@ Prefetcher::Prefetcher(client::Client* client, env::Env env, env::JobBoard* jobs
     : client_(client),
       replica_(client->local_replica()),
       env_(env),
-      jobs_(jobs),
       pins_(pins),
       uses_(uses),
       window_(env.clock, env.scheduler),
-      running_(env.scheduler),
-      tasks_(env.scheduler) {}
+      job_(env.scheduler, jobs,
+           {.kind = kPrefetchJob,
+            .pass = [this] { return RunPass(); },
+            .pause_micros = kRetryPrefetchMicros,
+            .begin = env::BackgroundJob::Begin::kOnRequest}) {}
 
 void Prefetcher::Add(Work work) {
   constexpr size_t kMaxQueued = 262'144;
@@ -43,7 +45,7 @@ void Prefetcher::Add(Work work) {
 void Prefetcher::Schedule() {
   const bool has_work = work_.has_pins || work_.has_pin_names || work_.has_all_trees ||
                         !work_.inodes.empty() || !work_.homes.empty();
-  if (is_scheduled_ || begun_ > progress_.passes || !has_work || stop_) {
+  if (begun_ > progress_.passes || !has_work) {
     return;
   }
   const uint64_t connectivity = replica_->connectivity();
@@ -51,9 +53,7 @@ void Prefetcher::Schedule() {
       connectivity != connectivity_ ? 0 : next_micros_ - env_.clock->MonotonicMicros();
   // After a failure no timer runs, so that an offline machine rests.
   if (connectivity != 0 && (progress_.outcome.ok() || pause <= 0)) {
-    is_scheduled_ = true;
-    tasks_.PostAfter(std::max(pause, kGatherChangesMicros), env::Priority::kForeground,
-                     [this] { return RunPass(); });
+    job_.RunIn(std::max(pause, kGatherChangesMicros));
   }
 }
 
@@ -80,7 +80,7 @@ void Prefetcher::Resume() {
 uint64_t Prefetcher::Hurry() {
   const std::lock_guard lock(mutex_);
   work_.awaits_incoming = true;
-  tasks_.Post(env::Priority::kForeground, [this] { return RunPass(); });
+  job_.RunNow();
   return begun_ + 1;
 }
 
@@ -89,35 +89,29 @@ Prefetcher::Progress Prefetcher::progress() const {
   return progress_;
 }
 
-Task<void> Prefetcher::Stop() {
-  stop_.Set();
-  co_await tasks_.Drain();
-}
-
-Task<void> Prefetcher::RunPass() {
+Task<env::PassResult> Prefetcher::RunPass() {
   // Passes that find nothing to fetch take at most this share of the time.
   constexpr int64_t kPausePerPass = 20;
-  const auto guard = co_await running_.Lock();
   const int64_t began = env_.clock->MonotonicMicros();
   Work work;
   {
     const std::lock_guard lock(mutex_);
     std::swap(work, work_);
     ++begun_;
-    is_scheduled_ = has_fetched_ = false;
+    has_fetched_ = false;
     connectivity_ = replica_->connectivity();
   }
   Status outcome;
   if (replica_->cache()->is_on()) {
     outcome = co_await Do(&work);
   }
-  env::Job(jobs_, kPrefetchJob).Report(outcome, kRetryPrefetchMicros);
   const int64_t now = env_.clock->MonotonicMicros();
   const std::lock_guard lock(mutex_);
   progress_ = {begun_, outcome, outcome.ok() ? 0 : progress_.missing_bytes};
   next_micros_ = now + (has_fetched_ ? 0 : kPausePerPass * (now - began)) +
                  (outcome.ok() ? 0 : kRetryPrefetchMicros);
   Add(outcome.ok() ? Work() : std::move(work));
+  co_return env::CheckedUnless(outcome);
 }
 
 std::vector<InodeRef> Prefetcher::Roots() const {
@@ -155,7 +149,7 @@ Task<Status> Prefetcher::Do(Work* work) {
   work->has_pins |= work->awaits_incoming;
   for (bool has_arrived = !work->awaits_incoming ||
                           (pins_->empty() && replica_->cache()->KeptFiles().empty());
-       !has_arrived && !stop_ && !replica_->is_any_disk_full();) {
+       !has_arrived && !job_.is_stopping() && !replica_->is_any_disk_full();) {
     has_arrived = co_await replica_->AwaitIncoming(5 * kGatherChangesMicros);
   }
   if (work->awaits_incoming) {  // the files that those changes have named
@@ -210,7 +204,7 @@ Task<Status> Prefetcher::CountMissing(std::vector<InodeRef> roots) {
     co_await env::SleepFor(env_.scheduler, 1);  // lets other tasks have the thread
     co_return Status::Ok();
   };
-  const Status counted = co_await VisitFiles(client_, std::move(roots), &count, &stop_);
+  const Status counted = co_await VisitFiles(client_, std::move(roots), &count, job_.stop());
   const std::lock_guard lock(mutex_);
   progress_.missing_bytes = missing;
   co_return counted;
@@ -229,7 +223,7 @@ Task<Status> Prefetcher::FetchBelow(std::vector<InodeRef> roots, bool is_pinned)
     co_await env::SleepFor(env_.scheduler, 1);
     co_return co_await env::ForEachConcurrently(files->size(), kConcurrentPrefetches, fetch);
   };
-  const Status visited = co_await VisitFiles(client_, std::move(roots), &fetch_all, &stop_);
+  const Status visited = co_await VisitFiles(client_, std::move(roots), &fetch_all, job_.stop());
   env::KeepWorst(&worst, visited);
   co_return worst;
 }
@@ -273,7 +267,7 @@ Task<Status> Prefetcher::FetchFile(const LoadedInode* file, bool is_pinned) {
 
 Task<Status> Prefetcher::FetchChunk(const FileChunk* chunk, bool is_pinned) {
   const std::function<Task<Status>()> keep = [&]() -> Task<Status> {
-    if (stop_) {
+    if (job_.is_stopping()) {
       co_return Status::Unavailable("the mount is stopping");
     }
     KVFS_CO_ASSIGN_OR_RETURN(const uint64_t bytes,

@@ -9,9 +9,8 @@
 #include "fs/vfs/cache/content_walk.h"
 #include "fs/vfs/cache/file_uses.h"
 #include "fs/vfs/cache/pin_set.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/env.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/task_set.h"
 #include "kvcore/env/transfer_window.h"
 
 namespace kvfs::fs {
@@ -38,7 +37,7 @@ class Prefetcher {
   // will be when it has ended.
   uint64_t Hurry();
   Progress progress() const;
-  Task<void> Stop();
+  Task<void> Stop() { return job_.Stop(); }
 
   // Returns what the pins name at present.
   std::vector<InodeRef> Roots() const;
@@ -56,7 +55,7 @@ class Prefetcher {
   // These two require mutex_.
   void Add(Work work);
   void Schedule();
-  Task<void> RunPass();
+  Task<env::PassResult> RunPass();
   Task<Status> Do(Work* work);
   Task<Status> ListBornIn(Ino directory, std::vector<InodeRef>* files);
   Task<Status> CountMissing(std::vector<InodeRef> roots);
@@ -68,21 +67,17 @@ class Prefetcher {
   client::Client* const client_;
   client::LocalReplica* const replica_;
   const env::Env env_;
-  env::JobBoard* const jobs_;
   PinSet* const pins_;
   FileUses* const uses_;
-  env::StopFlag stop_;
   env::TransferWindow window_;
-  env::AsyncMutex running_;
-  env::TaskSet tasks_;
-  uint64_t pin_repairs_ = 0;  // that passes have seen; guarded by running_
+  env::BackgroundJob job_;
+  uint64_t pin_repairs_ = 0;  // that passes have seen; only the job uses it
 
   mutable std::mutex mutex_;  // guards the rest
   Work work_{.has_pins = true};
   Progress progress_;
   uint64_t begun_ = 0;        // passes
   bool has_fetched_ = false;  // in the latest
-  bool is_scheduled_ = false;
   int64_t next_micros_ = 0;    // before which no pass is scheduled
   uint64_t connectivity_ = 0;  // when the latest pass began
 };

@@ -67,7 +67,6 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       trash_(options.trash_micros, options.is_shared, client_, env, &namespace_, files_->contents(),
              [this](Ino directory, const Bytes& name) { kernel_.ForgetNameSoon(directory, name); }),
       atimes_(options.keeps_atime && client->local_replica() == nullptr, env.clock, client),
-      worker_(env.scheduler, options.work_interval_micros, [this] { return RunWork(); }),
       locks_(options.is_shared && options.shares_locks
                  ? std::make_unique<LockManager>(LockOptionsOf(options), client, env)
                  : nullptr),
@@ -78,9 +77,6 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
               .scheduler = env.scheduler,
               .drop_pages = [this](Ino ino) { return kernel_.DropPages(ino); },
               .warn = options.locks.warn}),
-      lock_renewer_(env.scheduler, options.locks.lease_micros / 6, [this] { return RenewLocks(); }),
-      orphan_holder_(env.scheduler, options.orphan_grace_micros / kHoldsPerGrace,
-                     [this] { return HoldOrphans(); }),
       sweep_(options.sweep_micros, client_, env, options.jobs),
       background_(env.scheduler) {
   if (locks_ != nullptr) {
@@ -126,7 +122,7 @@ history::Parts VfsImpl::HistoryParts() {
           .run_jobs_soon =
               [this] {
                 env::Wake(options_.jobs);
-                worker_.Poke();
+                worker_.RunNow();
               },
           .is_open = [this](Ino ino) { return open_set_.IsOpen(ino); },
           .locked_on = [this](InodeRef ref) { return LockedOn(ref); },
@@ -215,10 +211,17 @@ Task<Errno> VfsImpl::Stop() {
   co_return drained;
 }
 
-Task<void> VfsImpl::HoldOrphans() {
+env::BackgroundJob::Spec VfsImpl::OrphanSpec() {
+  return {.kind = kHoldOrphansJob,
+          .pass = [this] { return HoldOrphans(); },
+          .pause_micros = options_.orphan_grace_micros / kHoldsPerGrace,
+          .idle_micros = env::BackgroundJob::NeverRests,  // an open file is no event
+          .priority = env::Priority::kBackground};
+}
+
+Task<env::PassResult> VfsImpl::HoldOrphans() {
   const Errno held = co_await files_->HoldOrphans(options_.orphan_grace_micros);
-  env::Job(options_.jobs, kHoldOrphansJob)
-      .Report(ToJobStatus(held), options_.orphan_grace_micros / kHoldsPerGrace);
+  co_return env::CheckedUnless(ToJobStatus(held));
 }
 
 Task<void> VfsImpl::FlushQuotas() {
@@ -249,9 +252,17 @@ Task<FsResult<bool>> VfsImpl::RunOtherJobs(std::vector<client::WorkItem> jobs, b
   co_return co_await recounter_.Run(&jobs);
 }
 
-Task<void> VfsImpl::RunWork() {
+env::BackgroundJob::Spec VfsImpl::WorkSpec() {
+  return {.kind = kFileWorkJob,
+          .pass = [this] { return RunWork(); },
+          .pause_micros = options_.work_interval_micros,
+          .idle_micros = [this] { return std::min(until_history_micros_, TimeUntilWork(work_began_millis_)); },
+          .priority = env::Priority::kBackground};
+}
+
+Task<env::PassResult> VfsImpl::RunWork() {
   constexpr int kMaxRounds = 64;  // then others get their turn
-  const int64_t began_millis = env_.clock->WallNanos() / 1'000'000;
+  work_began_millis_ = env_.clock->WallNanos() / 1'000'000;
   if (on_demand_ != nullptr) {
     on_demand_->RunUpkeep();
   }
@@ -271,11 +282,10 @@ Task<void> VfsImpl::RunWork() {
     const Errno expired = co_await trash_.Expire();
     env::Job(options_.jobs, kTrashJob).Report(ToJobStatus(expired), Trash::kExpiryPauseMicros);
   }
-  int64_t until_history = env::kUntilWoken;
   if (options_.expires_history) {
     const Errno settled = co_await units_.Settle();
     env::Job(options_.jobs, kUnitsJob).Report(ToJobStatus(settled), options_.work_interval_micros);
-    until_history = co_await history_.RunUpkeep();
+    until_history_micros_ = co_await history_.RunUpkeep();
   }
   if (options_.is_shared && !env::IsIdle(options_.jobs)) {
     co_await conflict_watch_.Poll();
@@ -284,10 +294,7 @@ Task<void> VfsImpl::RunWork() {
       client_->KeepWatching(keys::DirectoryPk(ref.home));
     }
   }
-  if (env::IsIdle(options_.jobs)) {
-    const env::Job job(options_.jobs, kFileWorkJob);
-    (void)co_await worker_.AwaitEvent(job, std::min(until_history, TimeUntilWork(began_millis)));
-  }
+  co_return env::PassEnd::kUnreported;  // each part has a line of its own on the board
 }
 
 int64_t VfsImpl::TimeUntilWork(int64_t began_millis) {
@@ -429,7 +436,7 @@ void VfsImpl::ReclaimIfDue(Ino ino) {
   if (open_set_.TakeOrphan(ino)) {
     env::Wake(options_.jobs);
     if (!options_.is_shared) {
-      worker_.Poke();
+      worker_.RunNow();
     }
   }
 }

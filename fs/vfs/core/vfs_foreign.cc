@@ -40,7 +40,7 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   }
   if (std::ranges::count(changes, keys::LinesToJoin(0).pk, &client::Change::pk) > 0 ||
       std::ranges::count(changes, units::FormerPk(), &client::Change::pk) > 0) {
-    worker_.Poke();
+    worker_.RunNow();
   }
   if (client_->local_replica() != nullptr) {
     on_demand_->OnChanges(changes);

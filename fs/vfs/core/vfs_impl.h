@@ -38,7 +38,7 @@
 #include "fs/vfs/tree/unit_keeper.h"
 #include "fs/vfs/util/announcing_client.h"
 #include "fs/vfs/util/gated_client.h"
-#include "fs/vfs/util/periodic.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
@@ -200,7 +200,8 @@ class VfsImpl final : public Vfs {
 
   // All that was locked through the handle.
   Task<void> DropLocksOf(InodeRef ref, uint64_t handle);
-  Task<void> RenewLocks();
+  env::BackgroundJob::Spec RenewalSpec();
+  Task<env::PassResult> RenewLocks();
   // As in history::Parts.
   Task<FsResult<std::optional<Bytes>>> LockedOn(InodeRef ref);
   // As in UnitKeeper::Parts.
@@ -234,14 +235,16 @@ class VfsImpl final : public Vfs {
   // Numbers for new files are had from a majority only: some are, before the network breaks.
   Task<void> TakeNumbers();
   // The periodic job: the work index, and access times.
-  Task<void> RunWork();
+  env::BackgroundJob::Spec WorkSpec();
+  Task<env::PassResult> RunWork();
   // As FileManager::RunDueWork(), for all kinds of job. `is_forced` is as for JobRunner::Run().
   Task<FsResult<bool>> RunDueWork(bool is_forced);
   // Returns how long an idle mount can do without RunWork(), which last began at `began_millis`.
   int64_t TimeUntilWork(int64_t began_millis);
   void CountOperation();
   Task<FsResult<bool>> RunOtherJobs(std::vector<client::WorkItem> jobs, bool is_forced);
-  Task<void> HoldOrphans();
+  env::BackgroundJob::Spec OrphanSpec();
+  Task<env::PassResult> HoldOrphans();
   Task<void> FlushQuotas();
   Task<void> WriteAtimes();
 
@@ -272,11 +275,14 @@ class VfsImpl final : public Vfs {
   std::unique_ptr<OnDemand> on_demand_;
   HandleTable handles_;
   AtimeQueue atimes_;
-  Periodic worker_;
+  // Of the latest pass of worker_, which alone uses them.
+  int64_t work_began_millis_ = 0;
+  int64_t until_history_micros_ = env::kUntilWoken;
+  env::BackgroundJob worker_{env_.scheduler, options_.jobs, WorkSpec()};
   const std::unique_ptr<LockManager> locks_;  // null unless it is shared
   LockFence fence_;
-  Periodic lock_renewer_;
-  Periodic orphan_holder_;
+  env::BackgroundJob lock_renewer_{env_.scheduler, options_.jobs, RenewalSpec()};
+  env::BackgroundJob orphan_holder_{env_.scheduler, options_.jobs, OrphanSpec()};
   ScheduledSweep sweep_;
   mutable KernelView kernel_{
       {client_, files_.get(), &inodes_, env_.scheduler, env_.clock, &background_,

@@ -192,15 +192,19 @@ Task<Errno> VfsImpl::CatchUpWithLocks(InodeRef ref) {
   co_return done;
 }
 
-Task<void> VfsImpl::RenewLocks() {
+env::BackgroundJob::Spec VfsImpl::RenewalSpec() {
+  return {.kind = kRenewLocksJob,
+          .pass = [this] { return RenewLocks(); },
+          .pause_micros = options_.locks.lease_micros / 6,
+          .idle_micros = [this] { return locks_->is_unused() ? env::kUntilWoken : 0; },
+          .priority = env::Priority::kBackground};
+}
+
+Task<env::PassResult> VfsImpl::RenewLocks() {
   locks_->Renew();
   fence_.PruneAll();
   co_await locks_->NoteArrivals();
-  if (locks_->is_unused()) {
-    const env::Job job(options_.jobs, kRenewLocksJob);
-    (void)co_await lock_renewer_.AwaitEvent(job);
-    locks_->Renew();  // the wait was no suspend
-  }
+  co_return env::PassEnd::kUnreported;  // each renewal reports when it has ended
 }
 
 void VfsImpl::EndLockWaits() {

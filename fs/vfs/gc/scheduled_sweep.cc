@@ -18,26 +18,25 @@ ScheduledSweep::ScheduledSweep(int64_t interval_micros, client::Client* client, 
                                env::JobBoard* jobs)
     : step_micros_(interval_micros >> client->info().partition_bits),
       look_micros_(std::clamp(step_micros_, kLeastLookMicros, kMostLookMicros)),
-      job_(jobs, {"sweep", "collect unused content"}),
       client_(client),
       clock_(env.clock),
       sweeper_(client, env),
-      looker_(env.scheduler, look_micros_, [this] { return Look(); }) {}
+      // An idle mount makes no garbage. It catches up when it is next used.
+      job_(env.scheduler, jobs,
+           {.kind = {"sweep", "collect unused content"},
+            .pass = [this] { return Look(); },
+            .pause_micros = look_micros_,
+            .priority = env::Priority::kBackground}) {}
 
 Task<void> ScheduledSweep::Stop() {
   sweeper_.Interrupt();
-  return looker_.Stop();
+  return job_.Stop();
 }
 
-Task<void> ScheduledSweep::Look() {
-  // An idle mount makes no garbage. It catches up when it is next used.
-  const bool goes_on = co_await looker_.AwaitEvent(job_);
-  if (!goes_on) {
-    co_return;
-  }
+Task<env::PassResult> ScheduledSweep::Look() {
   const Result<bool> swept = co_await SweepNext();
   // A client with a read-only key leaves the sweep to the others.
-  job_.ReportPass(swept.status().code() == Code::kReadOnly ? false : swept, look_micros_);
+  co_return env::WorkedIf(swept.status().code() == Code::kReadOnly ? false : swept);
 }
 
 Task<Result<bool>> ScheduledSweep::SweepNext() {

@@ -8,9 +8,8 @@
 #include <optional>
 
 #include "fs/vfs/gc/reference_sweeper.h"
-#include "fs/vfs/util/periodic.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/env.h"
-#include "kvcore/env/job_board.h"
 
 namespace kvfs::fs {
 
@@ -20,11 +19,11 @@ class ScheduledSweep {
   ScheduledSweep(int64_t interval_micros, client::Client* client, env::Env env,
                  env::JobBoard* jobs = nullptr);
 
-  void Start() { looker_.Start(); }
+  void Start() { job_.Start(); }
   Task<void> Stop();
 
  private:
-  Task<void> Look();
+  Task<env::PassResult> Look();
   // Returns whether it was this mount's turn.
   Task<Result<bool>> SweepNext();
   struct Partitions {
@@ -36,11 +35,10 @@ class ScheduledSweep {
 
   const int64_t step_micros_;  // from one partition to the next
   const int64_t look_micros_;
-  const env::Job job_;
   client::Client* const client_;
   env::Clock* const clock_;
   ReferenceSweeper sweeper_;
-  Periodic looker_;
+  env::BackgroundJob job_;
 };
 
 }  // namespace kvfs::fs

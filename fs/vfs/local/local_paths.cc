@@ -26,26 +26,22 @@ std::string PathAfterUniting(const std::string& path) {
 
 void LocalPaths::FollowSoon() {
   constexpr int64_t kMinPauseMicros = 50'000;
-  if (shadows_->vfs() != nullptr && !stop_ && !is_scheduled_.exchange(true)) {
-    tasks_.PostAfter(kMinPauseMicros + pause_micros_, env::Priority::kForeground,
-                     [this] { return FollowInBackground(); });
+  if (shadows_->vfs() != nullptr) {
+    job_.RunIn(kMinPauseMicros + pause_micros_);
   }
 }
 
-Task<void> LocalPaths::FollowInBackground() {
+Task<env::PassResult> LocalPaths::FollowInBackground() {
   constexpr int64_t kPausePerPass = 50;
-  is_scheduled_ = false;
   const int64_t began = env_.clock->MonotonicMicros();
   const Errno followed = co_await Follow();
   pause_micros_ =
       std::min<int64_t>(kPausePerPass * (env_.clock->MonotonicMicros() - began), 10'000'000);
-  env::Job(jobs_, {"local-paths", "move local files with their directories"})
-      .Report(ToJobStatus(followed), pause_micros_);
+  co_return env::CheckedUnless(ToJobStatus(followed));
 }
 
 Task<void> LocalPaths::Stop() {
-  stop_.Set();
-  co_await tasks_.Drain();
+  co_await job_.Stop();
   co_await shared_matches_.Stop();
 }
 
@@ -145,8 +141,8 @@ Task<Errno> LocalPaths::Visit(Entry* entry, bool removes) {
       ++entry->files;
       entry->bytes += one->node->size;
     }
-    if (stop_ || !removes) {
-      co_return stop_ ? EINTR : 0;
+    if (job_.is_stopping() || !removes) {
+      co_return job_.is_stopping() ? EINTR : 0;
     }
     co_return co_await RemoveEntry(local, one);
   };

@@ -9,8 +9,7 @@
 
 #include "fs/vfs/local/border_move.h"
 #include "fs/vfs/local/shared_matches.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
+#include "kvcore/env/background_job.h"
 
 namespace kvfs::fs {
 
@@ -38,9 +37,11 @@ class LocalPaths {
         kernel_(kernel),
         shadows_(border->parts().shadows),
         env_(env),
-        jobs_(jobs),
         warn_(std::move(warn)),
-        tasks_(env.scheduler),
+        job_(env.scheduler, jobs,
+             {.kind = {"local-paths", "move local files with their directories"},
+              .pass = [this] { return FollowInBackground(); },
+              .begin = env::BackgroundJob::Begin::kOnRequest}),
         shared_matches_(border, env) {}
 
   // Brings the shadows in line with the shared directories that have moved, gone or returned.
@@ -50,7 +51,7 @@ class LocalPaths {
   bool Awaits(const Bytes& name) const;
   // Ends the running walks. Stop() follows.
   void Interrupt() {
-    stop_.Set();
+    job_.Interrupt();
     mover_->Interrupt();
   }
   Task<void> Stop();
@@ -72,7 +73,7 @@ class LocalPaths {
   Task<void> ShareIfGitDirectory(EntryName made);
 
  private:
-  Task<void> FollowInBackground();
+  Task<env::PassResult> FollowInBackground();
   // Returns whether the shadow is stranded. Both require the store's lock.
   Task<FsResult<bool>> FollowOne(Ino directory, const ShadowStore::Shadow* shadow);
   Task<Errno> MoveEntries(Ino shadow, Ino to_directory);
@@ -84,12 +85,9 @@ class LocalPaths {
   KernelRelay* const kernel_;
   ShadowStore* const shadows_;
   const env::Env env_;
-  env::JobBoard* const jobs_;
   const IgnoreFile::Warn warn_;
-  env::StopFlag stop_;
-  env::TaskSet tasks_;
+  env::BackgroundJob job_;
   SharedMatches shared_matches_;
-  std::atomic<bool> is_scheduled_{false};
   std::atomic<int64_t> pause_micros_{0};
 
   mutable std::mutex mutex_;       // changing the next requires it and the store's lock

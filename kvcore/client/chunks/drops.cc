@@ -98,7 +98,7 @@ Task<void> Drops::Do(DropJob job) {
 
 Task<void> Drops::TrySoon() {
   while (true) {
-    (void)co_await env::SleepUnless(scheduler_, options_.gather_micros, &closing_);
+    (void)co_await job_.Sleep(options_.gather_micros);
     Jobs jobs;
     {
       std::lock_guard lock(mutex_);
@@ -119,50 +119,42 @@ Task<void> Drops::TrySoon() {
 void Drops::Later(DropJob job) {
   {
     std::lock_guard lock(mutex_);
-    if (closing_ || waiting_drops_ + job.drops.size() > options_.max_waiting) {
+    if (job_.is_stopping() || waiting_drops_ + job.drops.size() > options_.max_waiting) {
       return;
     }
     waiting_drops_ += job.drops.size();
     waiting_.push_back(std::move(job));
-    if (std::exchange(runs_, true)) {
-      return;
-    }
   }
-  tasks_.Start(Again());
+  job_.Start();
 }
 
-Task<void> Drops::Again() {
-  while (true) {
-    const env::Job retry(options_.jobs, {"drop", "free replaced content on the replicas"});
-    (void)co_await retry.AwaitTurn(scheduler_, &closing_, options_.again_micros);
-    Jobs jobs;
-    bool is_last = false;
-    {
-      std::lock_guard lock(mutex_);
-      if (waiting_.empty()) {
-        runs_ = false;
-        co_return;
-      }
-      is_last = static_cast<bool>(closing_);
-      jobs.swap(waiting_);
-      waiting_drops_ = 0;
-    }
-    const size_t waiting = jobs.size();
-    Jobs left = co_await Try(std::move(jobs), 0);
-    retry.Report(left.size() < waiting
-                     ? Status::Ok()
-                     : Status::Unavailable("a replica is unreachable or has unmerged writes"),
-                 options_.again_micros);
-    for (DropJob& job : left) {
-      if (!is_last) {
-        Later(std::move(job));
-      }
-    }
+env::BackgroundJob::Spec Drops::JobSpec() {
+  return {.kind = {"drop", "free replaced content on the replicas"},
+          .pass = [this] { return Again(); },
+          .pause_micros = options_.again_micros};
+}
+
+Task<env::PassResult> Drops::Again() {
+  Jobs jobs;
+  {
+    std::lock_guard lock(mutex_);
+    jobs.swap(waiting_);
+    waiting_drops_ = 0;
   }
+  const size_t waiting = jobs.size();
+  Jobs left = co_await Try(std::move(jobs), 0);
+  for (DropJob& job : left) {
+    Later(std::move(job));
+  }
+  if (!left.empty() && left.size() == waiting) {
+    co_return Status::Unavailable("a replica is unreachable or has unmerged writes");
+  }
+  co_return env::PassEnd::kFinished;  // unless Later() has started the job again
 }
 
 Task<void> Drops::Close() {
-  closing_.Set();
+  co_await job_.Stop();
+  (void)(co_await Again()).ok();  // the sweep frees what stays
   co_await tasks_.Drain();
 }
 

@@ -16,8 +16,7 @@
 #include <vector>
 
 #include "kvcore/client/chunks/chunk_client.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/epoch.h"
 #include "kvcore/model/peers.h"
@@ -74,7 +73,8 @@ class Drops {
   Task<Jobs> Try(Jobs jobs, int64_t patience_micros);
   Task<void> TrySoon();
   void Later(DropJob job);
-  Task<void> Again();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> Again();
 
   const DropsOptions options_;
   const replication::Placement* const placement_;
@@ -82,15 +82,14 @@ class Drops {
   ChunkClient* const chunks_;
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
-  env::StopFlag closing_;
-  std::mutex mutex_;  // guards the next six
+  std::mutex mutex_;  // guards the next five
   Jobs new_;          // not tried yet
   size_t new_drops_ = 0;
   bool runs_soon_ = false;
   Jobs waiting_;
   size_t waiting_drops_ = 0;
-  bool runs_ = false;
   env::TaskSet tasks_;
+  env::BackgroundJob job_{scheduler_, options_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::client

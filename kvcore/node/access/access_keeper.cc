@@ -68,8 +68,7 @@ AccessKeeper::AccessKeeper(AccessOptions options, Parts parts)
     : options_(std::move(options)),
       parts_(std::move(parts)),
       changing_(parts_.scheduler),
-      list_(options_.own, parts_.self),
-      tasks_(parts_.scheduler) {}
+      list_(options_.own, parts_.self) {}
 
 Result<std::unique_ptr<AccessKeeper>> AccessKeeper::Open(AccessOptions options, Parts parts) {
   std::unique_ptr<AccessKeeper> keeper(new AccessKeeper(std::move(options), std::move(parts)));
@@ -77,11 +76,6 @@ Result<std::unique_ptr<AccessKeeper>> AccessKeeper::Open(AccessOptions options, 
   keeper->list_.Merge(stored);
   keeper->Publish(keeper->list_);
   return keeper;
-}
-
-Task<void> AccessKeeper::Close() {
-  closing_.Set();
-  co_await tasks_.Drain();
 }
 
 std::vector<Grant> AccessKeeper::Allowed() const {
@@ -294,29 +288,24 @@ Task<Status> AccessKeeper::Exchange(env::NodeId with) {
   co_return co_await Take(told.grants);
 }
 
-Task<void> AccessKeeper::Compare() {
-  const env::Job job(parts_.jobs, kKeysJob);
-  while (true) {
-    const bool goes_on =
-        co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.compare_micros);
-    if (!goes_on) {
-      co_return;
-    }
-    const std::vector<env::NodeId> others = parts_.others();
-    Status exchanged;
-    // The node may be idle again before the turn of the one member that is on.
-    for (size_t left = others.size(); left > 0 && !closing_; --left) {
-      exchanged = co_await Exchange(others[next_++ % others.size()]);
-      if (!env::IsUnanswered(exchanged)) {
-        break;
-      }
-    }
-    if (others.empty() || env::IsUnanswered(exchanged)) {
-      job.ReportIdle();
-    } else {
-      job.Report(exchanged, options_.compare_micros);
+env::BackgroundJob::Spec AccessKeeper::JobSpec() {
+  return {.kind = kKeysJob, .pass = [this] { return Compare(); }, .pause_micros = options_.compare_micros};
+}
+
+Task<env::PassResult> AccessKeeper::Compare() {
+  const std::vector<env::NodeId> others = parts_.others();
+  Status exchanged;
+  // The node may be idle again before the turn of the one member that is on.
+  for (size_t left = others.size(); left > 0 && !job_.is_stopping(); --left) {
+    exchanged = co_await Exchange(others[next_++ % others.size()]);
+    if (!env::IsUnanswered(exchanged)) {
+      break;
     }
   }
+  if (others.empty() || env::IsUnanswered(exchanged)) {
+    co_return env::PassEnd::kNoWork;
+  }
+  co_return env::CheckedUnless(exchanged);
 }
 
 Status AccessKeeper::Refuse(const Grant& grant, Status refusal) const {

@@ -19,10 +19,8 @@
 #include "kvcore/base/log_limiter.h"
 #include "kvcore/base/status.h"
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/env.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/node/access/access_list.h"
@@ -64,8 +62,8 @@ class AccessKeeper final : public Rpc::Inspector {
   // kCorruption: the note in the store.
   static Result<std::unique_ptr<AccessKeeper>> Open(AccessOptions options, Parts parts);
 
-  void Start() { tasks_.Start(Compare()); }
-  Task<void> Close();
+  void Start() { job_.Start(); }
+  Task<void> Close() { return job_.Stop(); }
 
   std::vector<Grant> Allowed() const;  // without guests
   // These three are as in AccessList.
@@ -114,13 +112,13 @@ class AccessKeeper final : public Rpc::Inspector {
   Task<Status> Take(std::vector<Grant> told);
   void Publish(const AccessList& list);
   Task<Status> Exchange(env::NodeId with);
-  Task<void> Compare();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> Compare();
   // Logs that a request made with this key is refused, and returns `refusal`.
   Status Refuse(const Grant& grant, Status refusal) const;
 
   const AccessOptions options_;
   const Parts parts_;
-  env::StopFlag closing_;
   mutable LogLimiter refusals_;
   std::atomic<bool> has_unsynced_{false};  // changes that came with a message
   env::AsyncMutex changing_;  // one change at a time, until it is durable
@@ -132,7 +130,7 @@ class AccessKeeper final : public Rpc::Inspector {
   // By node: its incarnation, and the digest of the roster that this has reported.
   std::map<env::NodeId, std::pair<uint64_t, uint64_t>> reported_;
   size_t next_ = 0;  // whom to compare with
-  env::TaskSet tasks_;
+  env::BackgroundJob job_{parts_.scheduler, parts_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::node

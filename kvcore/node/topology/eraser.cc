@@ -22,66 +22,59 @@ bool MayHoldChunks(const ring::RingView& view, env::NodeId node, uint32_t partit
 
 }  // namespace
 
-Task<void> Eraser::Close() {
-  closing_.Set();
-  co_await tasks_.Drain();
-}
-
 bool Eraser::IsForeign(uint32_t partition, uint64_t version) const {
   const auto view = parts_.placement->view();
   return view->next() == nullptr && view->stage().version() == version && !parts_.keeps_all() &&
          !MayHoldChunks(*view, options_.self, partition);
 }
 
-Task<void> Eraser::Run() {
-  const env::Job job(options_.jobs, {"erase", "erase partitions that have moved away"});
-  uint64_t clean_version = 0;  // nothing was left by these layouts
-  for (size_t look = 1;; ++look) {
-    const int64_t idle_micros = parts_.placement->Version() == clean_version
-                                    ? env::kUntilWoken
-                                    : env::BackOff(options_.jobs);
-    const bool goes_on =
-        co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.look_micros, idle_micros);
-    if (!goes_on) {
-      co_return;
-    }
-    const auto view = parts_.placement->view();
-    const uint64_t version = view->stage().version();
-    // What was under way when the layouts changed may have come after that.
-    const bool is_clean = version == clean_version && look % kCleanLooks != 0;
-    if (view->next() != nullptr || is_clean || !parts_.may_start()) {
-      continue;
-    }
-    std::vector<uint32_t> foreign;
-    for (uint32_t partition = 0; partition < view->current().partition_count(); ++partition) {
-      if (!MayHoldChunks(*view, options_.self, partition) && !parts_.keeps_all()) {
-        foreign.push_back(partition);
-      }
-    }
-    const auto say = [&](size_t left) {
-      if (version != clean_version) {
-        left_ = static_cast<uint32_t>(left);
-      }
-    };
-    say(foreign.size());
-    size_t gone = 0;
-    bool has_chunks = false;
-    Status worst;
-    for (const uint32_t partition : foreign) {
-      const auto left = co_await Erase(partition, version);
-      gone += left.ok() && !left->keys && !left->chunks ? 1 : 0;
-      env::KeepWorst(&worst, left.status());
-      has_chunks |= !left.ok() || left->chunks;
-      say(foreign.size() - gone);
-    }
-    job.Report(worst, options_.look_micros);
-    if (!has_chunks) {
-      chunkless_version_ = version;
-    }
-    if (gone == foreign.size()) {
-      clean_version = version;
+env::BackgroundJob::Spec Eraser::JobSpec() {
+  return {.kind = {"erase", "erase partitions that have moved away"},
+          .pass = [this] { return Look(); },
+          .pause_micros = options_.look_micros,
+          .idle_micros = [this] {
+            return parts_.placement->Version() == clean_version_ ? env::kUntilWoken : env::BackOff(options_.jobs);
+          }};
+}
+
+Task<env::PassResult> Eraser::Look() {
+  ++looks_;
+  const auto view = parts_.placement->view();
+  const uint64_t version = view->stage().version();
+  // What was under way when the layouts changed may have come after that.
+  const bool is_clean = version == clean_version_ && looks_ % kCleanLooks != 0;
+  if (view->next() != nullptr || is_clean || !parts_.may_start()) {
+    co_return env::PassEnd::kUnreported;
+  }
+  std::vector<uint32_t> foreign;
+  for (uint32_t partition = 0; partition < view->current().partition_count(); ++partition) {
+    if (!MayHoldChunks(*view, options_.self, partition) && !parts_.keeps_all()) {
+      foreign.push_back(partition);
     }
   }
+  const auto say = [&](size_t left) {
+    if (version != clean_version_) {
+      left_ = static_cast<uint32_t>(left);
+    }
+  };
+  say(foreign.size());
+  size_t gone = 0;
+  bool has_chunks = false;
+  Status worst;
+  for (const uint32_t partition : foreign) {
+    const auto left = co_await Erase(partition, version);
+    gone += left.ok() && !left->keys && !left->chunks ? 1 : 0;
+    env::KeepWorst(&worst, left.status());
+    has_chunks |= !left.ok() || left->chunks;
+    say(foreign.size() - gone);
+  }
+  if (!has_chunks) {
+    chunkless_version_ = version;
+  }
+  if (gone == foreign.size()) {
+    clean_version_ = version;
+  }
+  co_return env::CheckedUnless(worst);
 }
 
 Task<Result<bool>> Eraser::EraseChunk(replication::ChunkId id, std::function<bool()> is_foreign) {
@@ -101,7 +94,7 @@ Task<Result<Eraser::Left>> Eraser::Erase(uint32_t partition, uint64_t version) {
   };
   const bool keeps_keys = parts_.placement->view()->current().Keeps(options_.self, partition);
   Left left;
-  for (size_t count = 1; !closing_ && is_foreign(); ++count) {
+  for (size_t count = 1; !job_.is_stopping() && is_foreign(); ++count) {
     Bytes key;
     {
       const auto entries = parts_.store->Scan(at, end);
@@ -127,7 +120,7 @@ Task<Result<Eraser::Left>> Eraser::Erase(uint32_t partition, uint64_t version) {
     }
     at = replication::PrefixEnd(prefix);
     if (count % options_.at_once == 0) {
-      (void)co_await env::SleepUnless(parts_.scheduler, options_.pause_micros, &closing_);
+      (void)co_await job_.Sleep(options_.pause_micros);
     }
   }
   co_return Left{.keys = true, .chunks = true};

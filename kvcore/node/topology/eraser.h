@@ -9,9 +9,7 @@
 #include <functional>
 
 #include "kvcore/client/placement/ring_placement.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/replication/chunks/chunk_repair.h"
 #include "kvcore/replication/replica/state_transfer.h"
 
@@ -39,9 +37,9 @@ class Eraser {
     std::function<bool()> keeps_all;  // whatever the layout says
   };
   Eraser(const EraserOptions& options, const Parts& parts)
-      : options_(options), parts_(parts), tasks_(parts.scheduler) {}
+      : options_(options), parts_(parts) {}
 
-  void Start() { tasks_.Start(Run()); }
+  void Start() { job_.Start(); }
   // Partitions of which something is left, when it looked last.
   uint32_t left() const { return left_; }
   // Whether all chunks that this node no longer keeps have been handed over and erased.
@@ -49,10 +47,11 @@ class Eraser {
     return chunkless_version_ == parts_.placement->view()->stage().version();
   }
   // Returns when nothing runs.
-  Task<void> Close();
+  Task<void> Close() { return job_.Stop(); }
 
  private:
-  Task<void> Run();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> Look();
   // Whether one layout is in force, the one of this version, and puts the chunks elsewhere.
   bool IsForeign(uint32_t partition, uint64_t version) const;
   struct Left {
@@ -65,10 +64,11 @@ class Eraser {
 
   const EraserOptions options_;
   const Parts parts_;
-  env::StopFlag closing_;
   std::atomic<uint32_t> left_{0};
   std::atomic<uint64_t> chunkless_version_{0};  // of the layouts by which no chunk was left
-  env::TaskSet tasks_;
+  uint64_t clean_version_ = 0;  // nothing was left by these layouts
+  size_t looks_ = 0;
+  env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::node

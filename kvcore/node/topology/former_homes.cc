@@ -23,16 +23,11 @@ bool IsForced(uint64_t number) { return number % ring::kLayoutsPerGeneration == 
 }  // namespace
 
 FormerHomes::FormerHomes(const FormerHomesOptions& options, Parts parts)
-    : options_(options), parts_(std::move(parts)), tasks_(parts_.scheduler) {
+    : options_(options), parts_(std::move(parts)) {
   if (const auto note = parts_.store->Get(NoteKey());
       note.ok() && note->size() == sizeof(uint64_t)) {
     all_since_ = DecodeFixed64(note->data());
   }
-}
-
-Task<void> FormerHomes::Close() {
-  closing_.Set();
-  co_await tasks_.Drain();
 }
 
 std::vector<env::NodeId> FormerHomes::Unheard(const ring::RingView& layouts) const {
@@ -103,56 +98,62 @@ Task<void> FormerHomes::Ask(env::NodeId node, uint64_t layout) {
   }
 }
 
-Task<void> FormerHomes::Run() {
-  const env::Job job(parts_.jobs, {"former-replicas", "ask former replicas for their writes"});
+void FormerHomes::Start() {
   // A forced layout may be replaced between two looks, or before the first.
-  uint64_t number = parts_.placement->view()->current().id().number;
-  int64_t changed_micros = parts_.clock->MonotonicMicros();
-  std::vector<env::NodeId> known = IsForced(number) ? parts_.others() : std::vector<env::NodeId>();
-  while (true) {
-    const int64_t idle_micros =
-        outsiders_given_up_ < number ? options_.outsiders_micros : env::kUntilWoken;
-    const bool goes_on =
-        co_await job.AwaitTurn(parts_.scheduler, &closing_, kLookMicros, idle_micros);
-    if (!goes_on) {
-      co_return;
-    }
-    const auto layouts = parts_.placement->view();
-    const int64_t now = parts_.clock->MonotonicMicros();
-    if (number != layouts->current().id().number) {
-      const uint64_t before = std::exchange(number, layouts->current().id().number);
-      if (number / ring::kLayoutsPerGeneration != before / ring::kLayoutsPerGeneration) {
-        known = parts_.others();
-      }
-      changed_micros = now;
-    }
-    {
-      std::lock_guard lock(mutex_);
-      lost_.insert(known.begin(), known.end());
-      known.clear();
-      std::erase_if(lost_, [&](env::NodeId node) {
-        return layouts->current().FindMember(node) != nullptr ||
-               layouts->newest().FindMember(node) != nullptr;
-      });
-    }
-    if (now - changed_micros >= options_.outsiders_micros) {
-      outsiders_given_up_ = number;
-    }
-    std::vector<Task<void>> asked;
-    for (const env::NodeId node : Unheard(*layouts)) {
-      asked.push_back(Ask(node, number));
-    }
-    for (Task<void>& one : asked) {
-      co_await one;
-    }
-    if (all_since_ < number && Unheard(*layouts).empty()) {
-      all_since_ = number;
-      std::vector<replication::StoreWrite> note(1);
-      note[0].key = NoteKey();
-      PutFixed64(&note[0].value, all_since_);
-      (void)parts_.store->Apply(std::move(note), {}).ok();
-    }
+  number_ = parts_.placement->view()->current().id().number;
+  changed_micros_ = parts_.clock->MonotonicMicros();
+  if (IsForced(number_)) {
+    known_ = parts_.others();
   }
+  job_.Start();
+}
+
+env::BackgroundJob::Spec FormerHomes::JobSpec() {
+  return {.kind = {"former-replicas", "ask former replicas for their writes"},
+          .pass = [this] { return Look(); },
+          .pause_micros = kLookMicros,
+          .idle_micros = [this] {
+            return outsiders_given_up_ < number_ ? options_.outsiders_micros : env::kUntilWoken;
+          }};
+}
+
+Task<env::PassResult> FormerHomes::Look() {
+  const auto layouts = parts_.placement->view();
+  const int64_t now = parts_.clock->MonotonicMicros();
+  if (number_ != layouts->current().id().number) {
+    const uint64_t before = std::exchange(number_, layouts->current().id().number);
+    if (number_ / ring::kLayoutsPerGeneration != before / ring::kLayoutsPerGeneration) {
+      known_ = parts_.others();
+    }
+    changed_micros_ = now;
+  }
+  {
+    std::lock_guard lock(mutex_);
+    lost_.insert(known_.begin(), known_.end());
+    known_.clear();
+    std::erase_if(lost_, [&](env::NodeId node) {
+      return layouts->current().FindMember(node) != nullptr ||
+             layouts->newest().FindMember(node) != nullptr;
+    });
+  }
+  if (now - changed_micros_ >= options_.outsiders_micros) {
+    outsiders_given_up_ = number_;
+  }
+  std::vector<Task<void>> asked;
+  for (const env::NodeId node : Unheard(*layouts)) {
+    asked.push_back(Ask(node, number_));
+  }
+  for (Task<void>& one : asked) {
+    co_await one;
+  }
+  if (all_since_ < number_ && Unheard(*layouts).empty()) {
+    all_since_ = number_;
+    std::vector<replication::StoreWrite> note(1);
+    note[0].key = NoteKey();
+    PutFixed64(&note[0].value, all_since_);
+    (void)parts_.store->Apply(std::move(note), {}).ok();
+  }
+  co_return env::PassEnd::kUnreported;
 }
 
 }  // namespace kvfs::node

@@ -14,10 +14,8 @@
 #include <vector>
 
 #include "kvcore/client/placement/ring_placement.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/peers.h"
 
@@ -42,7 +40,7 @@ class FormerHomes {
   };
   FormerHomes(const FormerHomesOptions& options, Parts parts);
 
-  void Start() { tasks_.Start(Run()); }
+  void Start();
   // Whether a node that is no home of the partition has yet to say so.
   bool MayHoldBranch(uint32_t partition) const;
   // Records that `node` has sent this node a kTransfers request or reply. A removed node that
@@ -52,16 +50,16 @@ class FormerHomes {
   // been waited for as long as an outsider is.
   bool HasContactedMembers() const;
   // Returns when nothing runs.
-  Task<void> Close();
+  Task<void> Close() { return job_.Stop(); }
 
  private:
-  Task<void> Run();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> Look();
   Task<void> Ask(env::NodeId node, uint64_t layout);
   std::vector<env::NodeId> Unheard(const ring::RingView& layouts) const;
 
   const FormerHomesOptions options_;
   const Parts parts_;
-  env::StopFlag closing_;
   // Numbers of layouts: there is no branch by an earlier one, at any node, and at each.
   std::atomic<uint64_t> all_since_{1};
   std::atomic<uint64_t> outsiders_given_up_{0};  // the layout for which their time is over
@@ -70,7 +68,11 @@ class FormerHomes {
   std::map<env::NodeId, uint64_t> answered_in_;    // the layout of the last answered request
   std::map<env::NodeId, int64_t> contact_micros_;  // see NoteContact()
   std::set<env::NodeId> lost_;  // outsiders of a forced layout; later changes do not wait for them
-  env::TaskSet tasks_;
+  // Only the job uses these three.
+  uint64_t number_ = 0;  // of the layout at the latest look
+  int64_t changed_micros_ = 0;
+  std::vector<env::NodeId> known_;  // at a forced layout; they enter lost_ at the next look
+  env::BackgroundJob job_{parts_.scheduler, parts_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::node

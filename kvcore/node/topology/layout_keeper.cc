@@ -31,25 +31,24 @@ LayoutKeeper::LayoutKeeper(const ring::LayoutAgreement::Options& options, env::N
 }
 
 Task<void> LayoutKeeper::Close() {
-  closing_.Set();
+  job_.Interrupt();
   {
     auto guard = co_await mutex_.Lock();
     EndProposal(Closing());
   }
+  co_await job_.Stop();
   co_await tasks_.Drain();
 }
 
-Task<void> LayoutKeeper::Tick() {
-  const env::Job job(parts_.jobs, kLayoutJob);
-  while (true) {
-    const bool goes_on = co_await job.AwaitTurn(parts_.scheduler, &closing_, tick_micros_);
-    if (!goes_on) {
-      co_return;
-    }
-    auto guard = co_await mutex_.Lock();
-    Output out = agreement_.Tick(parts_.clock->MonotonicMicros());
-    (void)(co_await CarryOut(std::move(out))).ok();  // the next round is another attempt
-  }
+env::BackgroundJob::Spec LayoutKeeper::JobSpec() {
+  return {.kind = kLayoutJob, .pass = [this] { return Tick(); }, .pause_micros = tick_micros_};
+}
+
+Task<env::PassResult> LayoutKeeper::Tick() {
+  auto guard = co_await mutex_.Lock();
+  Output out = agreement_.Tick(parts_.clock->MonotonicMicros());
+  (void)(co_await CarryOut(std::move(out))).ok();  // the next round is another attempt
+  co_return env::PassEnd::kUnreported;
 }
 
 // Before the requests of this node say so: what it counts by the new layouts may then have been
@@ -117,7 +116,7 @@ Task<Status> LayoutKeeper::Propose(std::shared_ptr<const ring::Layout> next) {
   const env::Completion<Status> done(parts_.scheduler);
   {
     auto guard = co_await mutex_.Lock();
-    if (closing_) {
+    if (job_.is_stopping()) {
       co_return Closing();
     }
     KVFS_CO_ASSIGN_OR_RETURN(Output out,
@@ -131,7 +130,7 @@ Task<Status> LayoutKeeper::Propose(std::shared_ptr<const ring::Layout> next) {
 
 Task<Status> LayoutKeeper::Impose(std::shared_ptr<const ring::Layout> next) {
   auto guard = co_await mutex_.Lock();
-  if (closing_ || next->id().number <= agreement_.decided().id().number) {
+  if (job_.is_stopping() || next->id().number <= agreement_.decided().id().number) {
     co_return Status::Conflict("the layout has changed meanwhile; run the command again");
   }
   co_return co_await Adopt(self_, ring::RingView(std::move(next)));
@@ -169,7 +168,7 @@ Task<Status> LayoutKeeper::Adopt(env::NodeId from, ring::RingView view) {
 }
 
 void LayoutKeeper::Take(env::NodeId from, Bytes body) {
-  if (!closing_) {
+  if (!job_.is_stopping()) {
     tasks_.Start(TakeNow(from, std::move(body)));
   }
 }
@@ -191,7 +190,7 @@ Task<void> LayoutKeeper::TakeNow(env::NodeId from, Bytes body) {
 
 void LayoutKeeper::Seen(env::NodeId from) {
   const bool may_learn = may_learn_ || parts_.rpc->HasMetSame();
-  if (!closing_ && may_learn && !following_.exchange(true)) {
+  if (!job_.is_stopping() && may_learn && !following_.exchange(true)) {
     tasks_.Start(Follow(from));
   }
 }
@@ -202,7 +201,7 @@ Task<void> LayoutKeeper::Follow(env::NodeId from) {
   // It may have been a client that knows more; then some other node does too.
   const std::vector<env::NodeId> others = parts_.placement->view()->Keepers();
   for (const env::NodeId other : others) {
-    if (closing_ || parts_.placement->Version() != before) {
+    if (job_.is_stopping() || parts_.placement->Version() != before) {
       break;
     }
     if (other != self_) {
@@ -219,7 +218,7 @@ Task<Status> LayoutKeeper::LearnFrom(env::NodeId node) {
   auto guard = co_await mutex_.Lock();
   const auto own = parts_.placement->view();
   const ring::Layout& newest = told.view.newest();
-  if (closing_ || told.view.stage().version() <= own->stage().version()) {
+  if (job_.is_stopping() || told.view.stage().version() <= own->stage().version()) {
     co_return Status::Ok();
   }
   if (newest.partition_count() != own->newest().partition_count()) {

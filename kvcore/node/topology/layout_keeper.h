@@ -13,9 +13,8 @@
 #include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/client/placement/told_layouts.h"
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/node/rpc/rpc.h"
 #include "kvcore/node/store/layout_note.h"
@@ -42,7 +41,7 @@ class LayoutKeeper {
   LayoutKeeper(const ring::LayoutAgreement::Options& options, env::NodeId self,
                const KeptLayouts& kept, Parts parts);
 
-  void Start() { tasks_.Start(Tick()); }
+  void Start() { job_.Start(); }
   // Has `next` decided, the layout behind the newest. kConflict: another one was; kBusy: the last
   // change is not complete; kUnavailable: no majority of the members answers, and it may be decided
   // later; kInvalidArgument.
@@ -73,7 +72,8 @@ class LayoutKeeper {
  private:
   using Output = ring::LayoutAgreement::Output;
 
-  Task<void> Tick();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> Tick();
   Task<void> TakeNow(env::NodeId from, Bytes body);
   Task<void> Follow(env::NodeId from);
   // REQUIRES: mutex_ held.
@@ -88,15 +88,15 @@ class LayoutKeeper {
   const env::NodeId self_;
   const Parts parts_;
   const int64_t tick_micros_;
-  env::StopFlag closing_;
   std::atomic<bool> following_{false};
   std::atomic<bool> may_learn_{true};
   std::atomic<bool> is_expelled_{false};
-  env::AsyncMutex mutex_;  // held until an output is carried out; guards the rest but tasks_
+  env::AsyncMutex mutex_;  // held until an output is carried out; guards the rest but tasks_ and job_
   ring::LayoutAgreement agreement_;
   ring::AgreementState durable_;
   std::optional<env::Completion<Status>> proposal_;
   env::TaskSet tasks_;
+  env::BackgroundJob job_{parts_.scheduler, parts_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::node

@@ -27,11 +27,6 @@ constexpr env::JobKind kMoveJob{"move", "move partitions"};
 
 }  // namespace
 
-Task<void> Mover::Close() {
-  closing_.Set();
-  co_await tasks_.Drain();
-}
-
 replication::pb::TransfersReply Mover::Progress() const {
   const ring::LayoutStage stage = parts_.placement->view()->stage();
   replication::pb::TransfersReply reply;
@@ -52,29 +47,28 @@ replication::pb::TransfersReply Mover::Progress() const {
   return reply;
 }
 
-Task<void> Mover::Run() {
-  const env::Job job(options_.jobs, kMoveJob);
-  for (size_t look = 1;; ++look) {
-    const int64_t idle_micros = parts_.placement->view()->next() == nullptr
-                                    ? env::kUntilWoken
-                                    : env::BackOff(options_.jobs);
-    const bool goes_on =
-        co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.look_micros, idle_micros);
-    if (!goes_on) {
-      co_return;
-    }
-    auto view = parts_.placement->view();
-    if (view->next() != nullptr) {
-      co_await Look(std::move(view));
-      continue;
-    }
-    job.ReportIdle();
-    if (look % kCalmLooks == 0) {
-      const std::vector<env::NodeId> keepers = view->Keepers();
-      const env::NodeId one = keepers[look / kCalmLooks % keepers.size()];
-      co_await AskForNews(one);
-    }
+env::BackgroundJob::Spec Mover::JobSpec() {
+  return {.kind = kMoveJob,
+          .pass = [this] { return RunPass(); },
+          .pause_micros = options_.look_micros,
+          .idle_micros = [this] {
+            return parts_.placement->view()->next() == nullptr ? env::kUntilWoken : env::BackOff(options_.jobs);
+          }};
+}
+
+Task<env::PassResult> Mover::RunPass() {
+  ++looks_;
+  auto view = parts_.placement->view();
+  if (view->next() != nullptr) {
+    co_await Look(std::move(view));
+    co_return env::PassEnd::kUnreported;
   }
+  if (looks_ % kCalmLooks == 0) {
+    const std::vector<env::NodeId> keepers = view->Keepers();
+    const env::NodeId one = keepers[looks_ / kCalmLooks % keepers.size()];
+    co_await AskForNews(one);
+  }
+  co_return env::PassEnd::kNoWork;
 }
 
 // Whoever keeps nothing is asked for little, and might never hear of a change.
@@ -125,7 +119,7 @@ Task<Status> Mover::MoveMine(std::shared_ptr<const ring::RingView> view) {
   const std::function<Task<Status>(size_t)> move = [&](size_t i) -> Task<Status> {
     const Status moved = co_await Move(left[i]);
     std::lock_guard lock(mutex_);
-    if (closing_ || parts_.placement->Version() != view->stage().version()) {
+    if (job_.is_stopping() || parts_.placement->Version() != view->stage().version()) {
       co_return Changed();
     }
     if (moved.ok()) {
@@ -181,7 +175,7 @@ Task<Status> Mover::AskOthers(std::shared_ptr<const ring::RingView> view) {
   }
   // Who is believed to be there and does not answer is waited for.
   const auto still = ring::StillMoving(*view, moved, parts_.is_alive, parts_.roster().listed.empty());
-  if (still.empty() && !closing_) {
+  if (still.empty() && !job_.is_stopping()) {
     co_return co_await parts_.complete(view->stage().id);
   }
   co_return Status::Ok();
@@ -262,7 +256,7 @@ Task<Status> Mover::MoveKey(uint32_t partition, const replication::Electorate* e
     co_return Status::Ok();
   }
   const std::function<Task<Status>()> fetch = [&]() -> Task<Status> {
-    if (closing_ || parts_.placement->Version() != electorate->version) {
+    if (job_.is_stopping() || parts_.placement->Version() != electorate->version) {
       co_return Changed();
     }
     // Every later primary builds on a state that a majority of the old replicas holds.
@@ -270,7 +264,7 @@ Task<Status> Mover::MoveKey(uint32_t partition, const replication::Electorate* e
     if (listed->holders.size() <= electorate->sets.front().size() / 2) {
       KVFS_CO_ASSIGN_OR_RETURN(decided, co_await Recover(partition, pk));
     }
-    while (parts_.replica->transfer.IsBusy(pk) && !closing_) {  // the primary has started a copy
+    while (parts_.replica->transfer.IsBusy(pk) && !job_.is_stopping()) {  // the primary has started a copy
       co_await env::SleepFor(parts_.scheduler, options_.look_micros);
     }
     KVFS_CO_ASSIGN_OR_RETURN(const auto epoch, co_await parts_.replica->store.Promised(partition));
@@ -338,7 +332,7 @@ Task<Status> Mover::MoveChunks(uint32_t partition) {
     }
     co_await Pace(bytes);
     have_stayed = have_stayed && are_alive();
-    co_return closing_ || parts_.placement->Version() != version ? Changed() : Status::Ok();
+    co_return job_.is_stopping() || parts_.placement->Version() != version ? Changed() : Status::Ok();
   };
   const Status copied = co_await parts_.chunks->Run(std::move(order));
   KVFS_CO_RETURN_IF_ERROR(copied);
@@ -379,7 +373,7 @@ Task<void> Mover::Pace(uint64_t bytes) {
   }
   constexpr int64_t kWorthWaiting = 2'000;
   if (wait >= kWorthWaiting) {
-    (void)co_await env::SleepUnless(parts_.scheduler, wait, &closing_);
+    (void)co_await job_.Sleep(wait);
   }
 }
 

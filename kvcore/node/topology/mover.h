@@ -16,10 +16,8 @@
 #include <vector>
 
 #include "kvcore/client/placement/ring_placement.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
 #include "kvcore/journal/sync/roster.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/replication/chunks/chunk_copy.h"
@@ -64,15 +62,16 @@ class Mover {
     std::function<void(env::NodeId)> newer{};
   };
   Mover(const MoverOptions& options, Parts parts)
-      : options_(options), parts_(std::move(parts)), tasks_(parts_.scheduler) {}
+      : options_(options), parts_(std::move(parts)) {}
 
-  void Start() { tasks_.Start(Run()); }
+  void Start() { job_.Start(); }
   replication::pb::TransfersReply Progress() const;
   // Returns when nothing runs.
-  Task<void> Close();
+  Task<void> Close() { return job_.Stop(); }
 
  private:
-  Task<void> Run();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> RunPass();
   // One look: fetches what is missing, asks the others, and ends the transition if it is over.
   Task<void> Look(std::shared_ptr<const ring::RingView> view);
   Task<Status> MoveMine(std::shared_ptr<const ring::RingView> view);
@@ -101,8 +100,7 @@ class Mover {
 
   const MoverOptions options_;
   const Parts parts_;
-  env::StopFlag closing_;
-  mutable std::mutex mutex_;  // guards the rest but tasks_
+  mutable std::mutex mutex_;  // guards the rest but job_
   uint64_t version_ = 0;      // of the layouts that the rest is about
   std::set<uint32_t> wanted_;
   std::set<uint32_t> moved_;
@@ -113,7 +111,8 @@ class Mover {
   uint64_t bytes_ = 0;
   std::string trouble_;
   int64_t free_at_micros_ = 0;  // when what was fetched so far is paid for
-  env::TaskSet tasks_;
+  size_t looks_ = 0;  // only the job uses it
+  env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::node

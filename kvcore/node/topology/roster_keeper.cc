@@ -8,26 +8,19 @@ constexpr int64_t kRosterLookMicros = 200'000;
 
 }  // namespace
 
-Task<void> RosterKeeper::Close() {
-  closing_.Set();
-  co_await tasks_.Drain();
+env::BackgroundJob::Spec RosterKeeper::JobSpec() {
+  return {.kind = kRosterJob, .pass = [this] { return Look(); }, .pause_micros = kRosterLookMicros};
 }
 
-Task<void> RosterKeeper::Run() {
-  const env::Job job(parts_.jobs, kRosterJob);
-  while (true) {
-    const bool goes_on = co_await job.AwaitTurn(parts_.scheduler, &closing_, kRosterLookMicros);
-    if (!goes_on) {
-      co_return;
-    }
-    if (parts_.journal->is_enabled()) {
-      Result<bool> has_worked = co_await AnnounceFullCopy();
-      if (has_worked.ok() && !*has_worked) {
-        has_worked = co_await MoveVoters();
-      }
-      job.ReportPass(has_worked, kRosterLookMicros);
-    }
+Task<env::PassResult> RosterKeeper::Look() {
+  if (!parts_.journal->is_enabled()) {
+    co_return env::PassEnd::kUnreported;
   }
+  Result<bool> has_worked = co_await AnnounceFullCopy();
+  if (has_worked.ok() && !*has_worked) {
+    has_worked = co_await MoveVoters();
+  }
+  co_return env::WorkedIf(has_worked);
 }
 
 Task<Result<bool>> RosterKeeper::AnnounceFullCopy() {

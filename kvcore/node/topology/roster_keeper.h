@@ -6,6 +6,7 @@
 
 #include <functional>
 
+#include "kvcore/env/background_job.h"
 #include "kvcore/journal/replicator.h"
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/topology/layout_keeper.h"
@@ -24,22 +25,22 @@ class RosterKeeper {
     env::JobBoard* jobs = nullptr;
     std::function<bool()> has_roster;  // as ClusterNode::has_roster()
   };
-  explicit RosterKeeper(Parts parts) : parts_(std::move(parts)), tasks_(parts_.scheduler) {}
+  explicit RosterKeeper(Parts parts) : parts_(std::move(parts)) {}
 
-  void Start() { tasks_.Start(Run()); }
+  void Start() { job_.Start(); }
   // Returns when nothing runs.
-  Task<void> Close();
+  Task<void> Close() { return job_.Stop(); }
 
  private:
-  Task<void> Run();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> Look();
   // These two return whether they have changed anything.
   Task<Result<bool>> AnnounceFullCopy();
   Task<Result<bool>> MoveVoters();
   Result<std::optional<VoterStep>> Plan(std::set<env::NodeId> reachable) const;
 
   const Parts parts_;
-  env::StopFlag closing_;
-  env::TaskSet tasks_;
+  env::BackgroundJob job_{parts_.scheduler, parts_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::node

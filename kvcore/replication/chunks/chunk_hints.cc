@@ -11,30 +11,19 @@ namespace {
 constexpr size_t kAtOnce = 64;
 }
 
-Task<void> ChunkHints::Close() {
-  closing_.Set();
-  co_await tasks_.Drain();
+env::BackgroundJob::Spec ChunkHints::JobSpec() {
+  return {.kind = {"chunk-handoff", "hand content over to its replicas"},
+          .pass = [this] { return HandOver(); },
+          .pause_micros = options_.every_micros};
 }
 
-Task<void> ChunkHints::Run() {
-  const env::Job job(options_.jobs, {"chunk-handoff", "hand content over to its replicas"});
-  while (true) {
-    const bool goes_on = co_await job.AwaitTurn(scheduler_, &closing_, options_.every_micros);
-    if (!goes_on) {
-      co_return;
-    }
-    const Result<bool> handed = co_await HandOver();
-    job.ReportPass(handed, options_.every_micros);
-  }
-}
-
-Task<Result<bool>> ChunkHints::HandOver() {
+Task<env::PassResult> ChunkHints::HandOver() {
   ChunkId after{};
   std::set<env::NodeId> away;
   std::set<env::NodeId> asked;
   uint64_t latest = 0;
   Status worst;
-  while (!closing_) {
+  while (!job_.is_stopping()) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto hints, home_->Hints(after, kAtOnce));
     if (hints.empty()) {
       break;
@@ -55,7 +44,7 @@ Task<Result<bool>> ChunkHints::HandOver() {
     }
   }
   KVFS_CO_RETURN_IF_ERROR(worst);
-  co_return !asked.empty();
+  co_return env::WorkedIf(!asked.empty());
 }
 
 Task<bool> ChunkHints::Give(ChunkHome::Hint hint, std::set<env::NodeId>* away,

@@ -8,9 +8,7 @@
 #include <map>
 #include <set>
 
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
-#include "kvcore/env/task_set.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/replication/chunks/chunk_home.h"
 #include "kvcore/replication/quorum/placement.h"
@@ -33,17 +31,16 @@ class ChunkHints {
         placement_(placement),
         peers_(peers),
         home_(home),
-        scheduler_(scheduler),
-        tasks_(scheduler) {}
+        scheduler_(scheduler) {}
 
-  void Start() { tasks_.Start(Run()); }
+  void Start() { job_.Start(); }
   // Returns when nothing runs.
-  Task<void> Close();
+  Task<void> Close() { return job_.Stop(); }
 
  private:
-  Task<void> Run();
+  env::BackgroundJob::Spec JobSpec();
   // One walk over all of them. Returns whether any was handed over.
-  Task<Result<bool>> HandOver();
+  Task<env::PassResult> HandOver();
   // True: every home has it. Who does not take it is `away` for the rest of the walk.
   Task<bool> Give(ChunkHome::Hint hint, std::set<env::NodeId>* away, std::set<env::NodeId>* asked,
                   Status* worst);
@@ -53,11 +50,10 @@ class ChunkHints {
   Peers* const peers_;
   ChunkHome* const home_;
   env::Scheduler* const scheduler_;
-  env::StopFlag closing_;
   // Of the walks alone: up to which number a home has been given its hints, so that it is not sent
   // them again and again while another home is away.
   std::map<env::NodeId, uint64_t> given_;
-  env::TaskSet tasks_;
+  env::BackgroundJob job_{scheduler_, options_.jobs, JobSpec()};
 };
 
 // Sends what ChunkHome::PutsOf has made, of which the first has the bytes. OK: all are stored.

@@ -52,7 +52,7 @@ std::vector<env::NodeId> Branches::OthersOf(uint32_t partition) const {
 }
 
 Task<void> Branches::Close() {
-  closing_.Set();
+  co_await job_.Stop();
   co_await tasks_.Drain();
 }
 
@@ -220,7 +220,7 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
     const env::NodeId home = homes[next++];
     Result<pb::MergeReply> reply = Status::Unavailable("the node is stopping");
     int64_t asked = 0;
-    for (bool has_more = true; has_more && !closing_;) {
+    for (bool has_more = true; has_more && !job_.is_stopping();) {
       // Before each call: the reply to the last may have brought the layout that removes this node.
       if (parts_.hides_chunks && parts_.hides_chunks()) {
         co_return Status::Unavailable("this node must hand its chunks to their replicas first");
@@ -247,7 +247,7 @@ Task<Result<std::pair<env::NodeId, PkState>>> Branches::MergeAtPrimary(Bytes pk)
 
 Task<Status> Branches::MergeNow(Bytes pk, MergeWait wait) {
   KVFS_CO_ASSIGN_OR_RETURN(const bool holds, parts_.store->Contains(pk));
-  if (!holds || closing_ || parts_.watch->KnowsOfNone(PartitionAt(pk))) {
+  if (!holds || job_.is_stopping() || parts_.watch->KnowsOfNone(PartitionAt(pk))) {
     ForgetTransfer(pk);
     co_return co_await TryMerge(std::move(pk));  // which answers at once
   }
@@ -317,31 +317,20 @@ Task<Status> Branches::TryMerge(Bytes pk) {
   co_return Status::Unavailable("the writes accepted without a quorum are not fully merged yet");
 }
 
-Task<void> Branches::MergeAll() {
-  const env::Job job(options_.jobs, {"branch-merge", "merge writes accepted without a quorum"});
+env::BackgroundJob::Spec Branches::JobSpec() {
+  return {.kind = {"branch-merge", "merge writes accepted without a quorum"},
+          .pass = [this] { return MergeAll(); },
+          .pause_micros = options_.merge_every_micros};
+}
+
+Task<env::PassResult> Branches::MergeAll() {
   Bytes after;
-  Status worst;  // of this round
-  while (true) {
-    if (after.empty()) {
-      const bool goes_on =
-          co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.merge_every_micros);
-      if (!goes_on) {
-        co_return;
-      }
-    }
+  Status worst;
+  while (!job_.is_stopping()) {
     const auto pks = parts_.store->List(after, kPksAtOnce);
-    if (!pks.ok() || pks->empty() || closing_) {
-      env::KeepWorst(&worst, pks.status());
-      if (worst.ok() && after.empty()) {
-        job.ReportIdle();
-      } else {
-        job.Report(std::exchange(worst, {}), options_.merge_every_micros);
-      }
-      after.clear();
-      if (closing_) {
-        co_return;
-      }
-      continue;
+    env::KeepWorst(&worst, pks.status());
+    if (!pks.ok() || pks->empty()) {
+      break;
     }
     after = pks->back();
     for (size_t next = 0; next < pks->size();) {
@@ -356,6 +345,8 @@ Task<void> Branches::MergeAll() {
       }
     }
   }
+  KVFS_CO_RETURN_IF_ERROR(worst);
+  co_return after.empty() ? env::PassEnd::kNoWork : env::PassEnd::kChecked;
 }
 
 }  // namespace kvfs::replication

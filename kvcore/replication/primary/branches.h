@@ -12,11 +12,10 @@
 #include <mutex>
 #include <vector>
 
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/completion.h"
-#include "kvcore/env/job_board.h"
 #include "kvcore/env/random.h"
-#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/merge/merge_wait.h"
 #include "kvcore/replication/quorum/majority_watch.h"
@@ -56,7 +55,7 @@ class Branches {
   Branches(const BranchesOptions& options, const Parts& parts);
 
   // From now on branches are merged as soon as that is possible.
-  void Start() { tasks_.Start(MergeAll()); }
+  void Start() { job_.Start(); }
   // Returns when nothing runs.
   Task<void> Close();
 
@@ -87,7 +86,8 @@ class Branches {
   Task<Status> TryMerge(Bytes pk);
   Task<void> MergeForWaiters(Bytes pk);
   void ReportSlice(const Bytes& pk);
-  Task<void> MergeAll();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> MergeAll();
 
   const BranchesOptions options_;
   const Parts parts_;
@@ -100,8 +100,8 @@ class Branches {
   // The monotonic time until which a transfer counts as progress. Only a merged slice or a new
   // network partition extends it, so that a merge that keeps failing lets calls time out.
   std::map<Bytes, int64_t> transfers_due_;
-  env::StopFlag closing_;
   env::TaskSet tasks_;
+  env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::replication

@@ -118,8 +118,9 @@ ReplicatedPrimary::ReplicatedPrimary(const ReplicatedPrimaryOptions& options, co
 ReplicatedPrimary::~ReplicatedPrimary() = default;
 
 Task<void> ReplicatedPrimary::Close() {
-  closing_.Set();
+  job_.Interrupt();
   co_await pusher_.Close();
+  co_await job_.Stop();
   co_await tasks_.Drain();
 }
 
@@ -168,7 +169,7 @@ Task<Result<Epoch>> ReplicatedPrimary::EnsureReign(uint32_t partition) {
     }
   }
   if (pause > 0) {
-    (void)co_await env::SleepUnless(parts_.scheduler, pause, &closing_);
+    (void)co_await job_.Sleep(pause);
     KVFS_CO_ASSIGN_OR_RETURN(promised, co_await parts_.replica->store.Promised(partition));
   }
   Epoch epoch;
@@ -233,7 +234,7 @@ Task<Result<ReplicatedPrimary::Hold>> ReplicatedPrimary::LockSettled(Bytes pk) {
   }
   hold.guard = co_await hold.key->mutex.Lock();
   hold.key->waiting.fetch_sub(1);
-  if (closing_) {
+  if (job_.is_stopping()) {
     co_return Closing();
   }
   if (!Reigns(hold.reign)) {
@@ -562,40 +563,38 @@ Task<pb::ReadReply> ReplicatedPrimary::Read(pb::ReadRequest request, Realm realm
   co_return reply;
 }
 
-Task<void> ReplicatedPrimary::RepairLagging() {
-  const env::Job job(options_.jobs, {"key-handoff", "send missed writes to replicas"});
+env::BackgroundJob::Spec ReplicatedPrimary::JobSpec() {
+  return {.kind = {"key-handoff", "send missed writes to replicas"},
+          .pass = [this] { return RepairLagging(); },
+          .pause_micros = options_.hints_every_micros};
+}
+
+Task<env::PassResult> ReplicatedPrimary::RepairLagging() {
   constexpr size_t kAtOnce = 64;
-  while (true) {
-    const bool goes_on =
-        co_await job.AwaitTurn(parts_.scheduler, &closing_, options_.hints_every_micros);
-    if (!goes_on) {
-      co_return;
-    }
-    Result<bool> has_worked = false;
-    for (const auto& [home, count] : lagging_.Counts()) {
-      const Status answer = co_await Ping(parts_.peers, home, options_.pusher.call_timeout_micros);
-      for (const Bytes& pk : answer.ok() ? lagging_.Take(home, kAtOnce) : std::vector<Bytes>()) {
-        pb::RepairRequest repair;
-        repair.set_pk(pk);
-        // Even if it was deposed unawares: its successor may be the very replica that lags.
-        repair.set_as_primary(HasReign(PartitionAt(pk)));
-        (void)co_await Repair(std::move(repair));
-        if (HasReign(PartitionAt(pk))) {
-          continue;
-        }
-        const bool is_done = co_await HandOver(home, pk);
-        if (!is_done) {
-          lagging_.Missed(home, pk);
-        }
+  Result<bool> has_worked = false;
+  for (const auto& [home, count] : lagging_.Counts()) {
+    const Status answer = co_await Ping(parts_.peers, home, options_.pusher.call_timeout_micros);
+    for (const Bytes& pk : answer.ok() ? lagging_.Take(home, kAtOnce) : std::vector<Bytes>()) {
+      pb::RepairRequest repair;
+      repair.set_pk(pk);
+      // Even if it was deposed unawares: its successor may be the very replica that lags.
+      repair.set_as_primary(HasReign(PartitionAt(pk)));
+      (void)co_await Repair(std::move(repair));
+      if (HasReign(PartitionAt(pk))) {
+        continue;
       }
-      if (answer.ok() && count > 0 && lagging_.Counts()[home] >= count) {
-        has_worked = Status::Unavailable("node " + std::to_string(home) + " is not catching up");
-      } else if (answer.ok() && has_worked.ok()) {
-        has_worked = true;
+      const bool is_done = co_await HandOver(home, pk);
+      if (!is_done) {
+        lagging_.Missed(home, pk);
       }
     }
-    job.ReportPass(has_worked, options_.hints_every_micros);
+    if (answer.ok() && count > 0 && lagging_.Counts()[home] >= count) {
+      has_worked = Status::Unavailable("node " + std::to_string(home) + " is not catching up");
+    } else if (answer.ok() && has_worked.ok()) {
+      has_worked = true;
+    }
   }
+  co_return env::WorkedIf(has_worked);
 }
 
 Task<bool> ReplicatedPrimary::HandOver(env::NodeId home, Bytes pk) {

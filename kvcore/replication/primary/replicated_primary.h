@@ -15,9 +15,8 @@
 #include <vector>
 
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/env/job_board.h"
-#include "kvcore/env/stop_flag.h"
 #include "kvcore/model/number_source.h"
 #include "kvcore/model/outcome.h"
 #include "kvcore/model/transaction.h"
@@ -79,7 +78,7 @@ class ReplicatedPrimary {
   Task<pb::RepairReply> Repair(pb::RepairRequest request);
 
   // From now on homes that missed something are brought up to date when they answer again.
-  void Start() { tasks_.Start(RepairLagging()); }
+  void Start() { job_.Start(); }
   // Of how many keys which homes have missed something.
   std::map<env::NodeId, size_t> Hints() const { return lagging_.Counts(); }
 
@@ -103,7 +102,8 @@ class ReplicatedPrimary {
     env::AsyncMutex::Guard guard;
   };
 
-  Task<void> RepairLagging();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> RepairLagging();
   // Of a pk that somebody else reigns over. True: the home has what it had missed; else the others
   // were told.
   Task<bool> HandOver(env::NodeId home, Bytes pk);
@@ -145,8 +145,8 @@ class ReplicatedPrimary {
   FullHomes full_homes_;
   Pusher pusher_;
   std::vector<std::unique_ptr<Partition>> partitions_;
-  env::StopFlag closing_;
   env::TaskSet tasks_;
+  env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::replication

@@ -123,51 +123,48 @@ Rebuilder::Rebuilder(const RebuilderOptions& options, const Placement* placement
       peers_(peers),
       random_(random),
       scheduler_(scheduler),
-      running_(scheduler),
       tasks_(scheduler) {}
 
 Task<void> Rebuilder::Close() {
-  closing_.Set();
+  co_await job_.Stop();
   co_await tasks_.Drain();
 }
 
-Task<void> Rebuilder::Run() {
-  const auto guard = co_await running_.Lock();
-  const env::Job job(options_.jobs, {"recover", "recover partitions from other replicas"});
+env::BackgroundJob::Spec Rebuilder::JobSpec() {
+  return {.kind = {"recover", "recover partitions from other replicas"},
+          .pass = [this] { return RebuildAll(); },
+          .pause_micros = options_.retry_micros,
+          .begin = env::BackgroundJob::Begin::kAtOnce};
+}
+
+Task<env::PassResult> Rebuilder::RebuildAll() {
   done_ = false;
-  while (!closing_) {
-    Status worst = co_await transfer_->FinishInterrupted();
-    const auto suspects = store_->RecoveringPartitions();
-    env::KeepWorst(&worst, suspects.status());
-    if (suspects.ok()) {
-      for (const uint32_t partition : *suspects) {
-        standings_.try_emplace(partition);
+  Status worst = co_await transfer_->FinishInterrupted();
+  const auto suspects = store_->RecoveringPartitions();
+  env::KeepWorst(&worst, suspects.status());
+  if (suspects.ok()) {
+    for (const uint32_t partition : *suspects) {
+      standings_.try_emplace(partition);
+    }
+    for (size_t at = 0; at < suspects->size() && !job_.is_stopping();) {
+      std::vector<Task<Status>> attempts;
+      for (; at < suspects->size() && attempts.size() < options_.at_once; ++at) {
+        attempts.push_back(Rebuild((*suspects)[at]));
       }
-      for (size_t at = 0; at < suspects->size() && !closing_;) {
-        std::vector<Task<Status>> attempts;
-        for (; at < suspects->size() && attempts.size() < options_.at_once; ++at) {
-          attempts.push_back(Rebuild((*suspects)[at]));
-        }
-        for (Task<Status>& attempt : attempts) {
-          const Status rebuilt = co_await attempt;
-          env::KeepWorst(&worst, rebuilt);
-        }
+      for (Task<Status>& attempt : attempts) {
+        const Status rebuilt = co_await attempt;
+        env::KeepWorst(&worst, rebuilt);
       }
     }
-    if (closing_) {
-      co_return;
-    }
-    job.Report(worst, options_.retry_micros);
-    if (worst.ok()) {
-      done_ = true;
-      co_return;
-    }
-    // Not all at the same time: each attempt may stop a primary.
-    const int64_t pause =
-        options_.retry_micros / 2 +
-        static_cast<int64_t>(random_->Next() % static_cast<uint64_t>(options_.retry_micros));
-    (void)co_await job.AwaitTurn(scheduler_, &closing_, pause);
   }
+  if (worst.ok()) {
+    done_ = !job_.is_stopping();
+    co_return env::PassEnd::kFinished;
+  }
+  // Not all at the same time: each attempt may stop a primary.
+  job_.set_pause(options_.retry_micros / 2 +
+      static_cast<int64_t>(random_->Next() % static_cast<uint64_t>(options_.retry_micros)));
+  co_return worst;
 }
 
 Task<void> Rebuilder::AskOne(env::NodeId home, pb::ListRequest request,
@@ -207,7 +204,7 @@ Task<Status> Rebuilder::TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, E
                                     Takeover plan) {
   for (int attempt = 1;; ++attempt) {
     Status taken = co_await transfer_->Pull(pk, promised, plan.source, plan.from, plan.to);
-    if (taken.ok() || attempt == kAttemptsAtPk || closing_) {
+    if (taken.ok() || attempt == kAttemptsAtPk || job_.is_stopping()) {
       co_return taken;
     }
     pb::ListRequest request = WholePartition(partition, epoch);

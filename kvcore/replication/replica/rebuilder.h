@@ -11,7 +11,7 @@
 #include <optional>
 #include <vector>
 
-#include "kvcore/env/job_board.h"
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/random.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/env/transfer_window.h"
@@ -65,7 +65,7 @@ class Rebuilder {
             StateTransfer* transfer, Peers* peers, env::Random* random, env::Scheduler* scheduler);
 
   // Goes on until nothing is suspect any more. To be called again when more has become so.
-  void Start() { tasks_.Start(Run()); }
+  void Start() { job_.Start(); }
   bool IsDone() const { return done_; }
   // Returns when nothing runs.
   Task<void> Close();
@@ -73,7 +73,8 @@ class Rebuilder {
  private:
   struct Gathering;
 
-  Task<void> Run();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> RebuildAll();
   // OK: the partition is not suspect any more.
   Task<Status> Rebuild(uint32_t partition);
   // `plan` was made a moment ago, and is made anew where the pk has changed meanwhile.
@@ -94,16 +95,15 @@ class Rebuilder {
   Peers* const peers_;
   env::Random* const random_;
   env::Scheduler* const scheduler_;
-  env::AsyncMutex running_;  // held by Run
   // Kept from one attempt at a partition to the next: a new epoch stops whoever reigns.
   struct Standing {
     std::optional<Epoch> epoch;
     uint64_t outranked = 0;  // the number that the next epoch must be above
   };
-  std::map<uint32_t, Standing> standings_;  // added to by Run alone; each used by one attempt
-  env::StopFlag closing_;
+  std::map<uint32_t, Standing> standings_;  // added to by the job alone; each used by one attempt
   std::atomic<bool> done_{false};
   env::TaskSet tasks_;
+  env::BackgroundJob job_{scheduler_, options_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::replication
