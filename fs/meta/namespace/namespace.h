@@ -23,6 +23,7 @@
 #include "fs/meta/namespace/ancestor_keeper.h"
 #include "fs/meta/namespace/directory_numbers.h"
 #include "fs/meta/namespace/hidden_names.h"
+#include "fs/meta/namespace/inode_xattrs.h"
 #include "fs/meta/namespace/vacated_names.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/api/client.h"
@@ -187,12 +188,7 @@ class Namespace {
   Task<FsResult<DirPage>> ReadDirectory(InodeRef dir, uint64_t cookie, uint32_t limit,
                                         bool with_attrs, Freshness freshness = Freshness::kNow);
 
-  // Names and values as the kernel passes them. `create`/`replace` as in setxattr(2).
-  Task<Errno> SetXattr(InodeRef ref, Bytes name, Bytes value, bool create, bool replace,
-                       bool kill_sgid);
-  Task<FsResult<Bytes>> GetXattr(InodeRef ref, Bytes name);  // ENODATA
-  Task<FsResult<std::vector<Bytes>>> ListXattrs(InodeRef ref);
-  Task<Errno> RemoveXattr(InodeRef ref, Bytes name);
+  InodeXattrs* xattrs() { return &xattrs_; }
 
  private:
   // An entry as it was read.
@@ -213,11 +209,7 @@ class Namespace {
     uint64_t rdev = 0;
     Bytes inline_content;
   };
-  // One moment, as the two clocks say.
-  struct Moment {
-    TimeSpec now;
-    client::HybridTime set_at = 0;
-  };
+  using Moment = ChangeTime;
   // A name that goes, with what it leads to; the changes take the entry away.
   struct Removal {
     FoundEntry entry;
@@ -324,19 +316,8 @@ class Namespace {
   // EINVAL if `inner` is `outer` or lies below it. REQUIRES: the move lock.
   Task<Errno> CheckNotBelow(InodeRef inner, InodeRef outer);
 
-  Task<Errno> TrySetXattr(InodeRef ref, Bytes name, Bytes value, bool create, bool replace,
-                          bool kill_sgid);
-  Task<Errno> TrySetAcl(LoadedInode* inode, XattrBit bit, Bytes value, bool kill_sgid);
-  Task<Errno> TryRemoveXattr(InodeRef ref, Bytes name);
-  Task<FsResult<std::vector<Bytes>>> XattrNames(Ino home, Ino ino, Bytes prefix, size_t limit);
-  // Whether the inode has an xattr of this kind beside `name`.
-  Task<FsResult<bool>> HasOtherXattr(const LoadedInode* inode, XattrBit bit, Bytes name);
-  // Of `user.kvfs.*`.
-  Task<FsResult<Bytes>> GetOwnXattr(InodeRef ref, Bytes name);
-  // ETIMEDOUT: not every home of the directory can be told.
-  Task<Errno> SetConsistency(InodeRef ref, bool strong);
-  Task<Errno> TrySetConsistency(InodeRef ref, bool strong);
-  Task<FsResult<std::optional<Bytes>>> ReadXattr(const LoadedInode* inode, Bytes name);
+  // Loads the inodes of a page, and leaves out the entries that no longer lead to them.
+  Task<FsResult<DirPage>> AddAttributes(InodeRef dir, DirPage page, Freshness freshness);
   // After chmod: the access ACL says what the mode says.
   Task<Errno> ChmodAcl(const LoadedInode* inode, ChangeSet* changes);
 
@@ -350,6 +331,7 @@ class Namespace {
   // of other mounts are found out at the commit (TryReplace).
   env::AsyncMutex move_lock_;
   VacatedNames vacated_;
+  InodeXattrs xattrs_{client_, std::bind_front(&Namespace::Load, this), [this] { return Now(); }};
   AncestorKeeper ancestors_{client_, env_.clock};
   const HiddenNames hidden_{client_, env_.clock, options_.is_shared};
   DirectoryNumbers directory_numbers_{client_,

@@ -69,7 +69,7 @@ Task<Errno> Namespace::ChmodAcl(const LoadedInode* inode, ChangeSet* changes) {
   if ((inode->record.xattr_bits() & kXattrAclAccess) == 0) {
     co_return 0;
   }
-  auto value = co_await ReadXattr(inode, Bytes(kAclAccessName));
+  auto value = co_await xattrs_.ReadXattr(inode, Bytes(kAclAccessName));
   if (!value.ok()) {
     co_return value.error();
   }

@@ -49,19 +49,19 @@ class NamespaceAttrTest : public ::testing::Test {
   int Set(const std::string& path, Bytes name, Bytes value, bool create = false,
           bool replace = false, bool kill_sgid = false) {
     return tree
-        .Await(tree.names().SetXattr(Ref(path), std::move(name), std::move(value), create, replace,
+        .Await(tree.names().xattrs()->SetXattr(Ref(path), std::move(name), std::move(value), create, replace,
                                      kill_sgid))
         .value();
   }
   Bytes Get(const std::string& path, Bytes name) {
-    auto value = tree.Await(tree.names().GetXattr(Ref(path), std::move(name)));
+    auto value = tree.Await(tree.names().xattrs()->GetXattr(Ref(path), std::move(name)));
     return value.ok() ? *value : "E" + std::to_string(value.error().value());
   }
   int Remove(const std::string& path, Bytes name) {
-    return tree.Await(tree.names().RemoveXattr(Ref(path), std::move(name))).value();
+    return tree.Await(tree.names().xattrs()->RemoveXattr(Ref(path), std::move(name))).value();
   }
   std::vector<Bytes> List(const std::string& path) {
-    return *tree.Await(tree.names().ListXattrs(Ref(path)));
+    return *tree.Await(tree.names().xattrs()->ListXattrs(Ref(path)));
   }
 
   TestTree tree;

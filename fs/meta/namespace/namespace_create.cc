@@ -189,7 +189,7 @@ Task<Errno> Namespace::Inherit(const LoadedInode* parent, Credentials who, Loade
     co_return 0;
   }
 
-  auto value = co_await ReadXattr(parent, Bytes(kAclDefaultName));
+  auto value = co_await xattrs_.ReadXattr(parent, Bytes(kAclDefaultName));
   if (!value.ok()) {
     co_return value.error();
   }

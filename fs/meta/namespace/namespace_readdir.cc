@@ -80,7 +80,10 @@ Task<FsResult<DirPage>> Namespace::ReadDirectory(InodeRef dir, uint64_t cookie, 
   if (!with_attrs) {
     co_return page;
   }
+  co_return co_await AddAttributes(dir, std::move(page), freshness);
+}
 
+Task<FsResult<DirPage>> Namespace::AddAttributes(InodeRef dir, DirPage page, Freshness freshness) {
   std::vector<InodeRef> refs;
   refs.reserve(page.entries.size());
   for (const DirEntry& entry : page.entries) {

@@ -291,7 +291,7 @@ Task<Errno> Namespace::EraseXattrs(const LoadedInode* inode, ChangeSet* changes)
   if (inode->record.xattr_bits() == 0) {
     co_return 0;
   }
-  auto names = co_await XattrNames(inode->ref.home, inode->ref.ino, {}, SIZE_MAX);
+  auto names = co_await xattrs_.XattrNames(inode->ref.home, inode->ref.ino, {}, SIZE_MAX);
   if (!names.ok()) {
     co_return names.error();
   }

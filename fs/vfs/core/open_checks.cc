@@ -81,7 +81,7 @@ Task<Errno> OpenChecks::CheckAccess(const LoadedInode* file, Attr attr, OpenInte
   }
   std::optional<PosixAcl> acl = PosixAcl();
   if ((file->record.xattr_bits() & kXattrAclAccess) != 0 && who.uid != attr.uid) {
-    const auto stored = co_await parts_.names->GetXattr(file->ref, Bytes(kAclAccessName));
+    const auto stored = co_await parts_.names->xattrs()->GetXattr(file->ref, Bytes(kAclAccessName));
     if (stored.ok()) {
       acl = PosixAcl::Parse(*stored);
     } else if (stored.error() != Errno(ENODATA)) {

@@ -155,7 +155,7 @@ Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool 
     }
   }
   const bool is_consistency = name == kConsistencyName;
-  const Errno done = co_await namespace_.SetXattr(*ref, std::move(name), std::move(value),
+  const Errno done = co_await namespace_.xattrs()->SetXattr(*ref, std::move(name), std::move(value),
                                                   (flags & XATTR_CREATE) != 0,
                                                   (flags & XATTR_REPLACE) != 0, kill_sgid);
   if (done.ok() && sets_shared_mode) {
@@ -179,7 +179,7 @@ Task<FsResult<Bytes>> VfsImpl::GetXattr(Ino ino, Bytes name) {
     KVFS_CO_RETURN_IF_ERROR(ToErrno(words.status()));
     co_return *words;
   }
-  auto value = co_await namespace_.GetXattr(*ref, std::move(name));
+  auto value = co_await namespace_.xattrs()->GetXattr(*ref, std::move(name));
   if (!value.ok() && value.error() == Errno(ENOENT) && inodes_.FindGone(ino)) {
     co_return Errno(ENODATA);  // asked for the ACL when somebody looks into a removed directory
   }
@@ -191,7 +191,7 @@ Task<FsResult<std::vector<Bytes>>> VfsImpl::ListXattrs(Ino ino) {
   if (!ref.ok()) {
     co_return ref.error();
   }
-  auto names = co_await namespace_.ListXattrs(*ref);
+  auto names = co_await namespace_.xattrs()->ListXattrs(*ref);
   if (!names.ok() && names.error() == Errno(ENOENT) && inodes_.FindGone(ino)) {
     co_return std::vector<Bytes>{};
   }
@@ -204,7 +204,7 @@ Task<Errno> VfsImpl::RemoveXattr(Ino ino, Bytes name) {
     co_return ref.error();
   }
   co_await history_.BeforeChange(*ref, history::Entry::ATTRIBUTES);
-  const Errno done = co_await namespace_.RemoveXattr(*ref, std::move(name));
+  const Errno done = co_await namespace_.xattrs()->RemoveXattr(*ref, std::move(name));
   co_return done;
 }
 

@@ -68,7 +68,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
     co_return made.error();
   }
   handles_.Find(open->handle)->bursts.NoteEmpty();
-  NoteCompanion(node->ref.ino, open->handle);
+  databases_.NoteCompanion(node->ref.ino, open->handle);
   co_return CreateReply{.attr = made->attr, .open = *open};
 }
 
@@ -100,7 +100,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, O
     (void)co_await Release(node->ref.ino, open->handle);
     co_return told.error();
   }
-  NoteCompanion(node->ref.ino, open->handle);
+  databases_.NoteCompanion(node->ref.ino, open->handle);
   co_return CreateReply{.attr = told->attr, .open = *open, .has_existed = true};
 }
 
@@ -128,7 +128,7 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
     co_return Errno(ESTALE);  // the kernel looks its name up again
   }
   if (open.ok()) {
-    NoteCompanion(ino, open->handle);
+    databases_.NoteCompanion(ino, open->handle);
     if (on_demand_ != nullptr) {  // a program that reads a ref must then find the objects
       co_await kernel_.AwaitNamesBriefly();
     }
@@ -397,6 +397,16 @@ Task<FsResult<uint64_t>> VfsImpl::CopyRange(Ino from, uint64_t from_offset, Ino 
     kernel_.NoteExtended(to_ref->ino, to_offset + *copied);
   }
   co_return copied;
+}
+
+// SQLite need not sync a transaction. One that is only buffered would be dropped if its version
+// lost.
+Task<Errno> VfsImpl::FlushTransaction(InodeRef wal, uint64_t handle, uint64_t end) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_commit, co_await databases_.EndsTransaction(wal, end));
+  if (!is_commit) {
+    co_return Errno(IsStale(handle) ? ESTALE : 0);  // the reads may have seen the winner
+  }
+  co_return co_await Flush(wal.ino, handle, 0);
 }
 
 }  // namespace kvfs::fs

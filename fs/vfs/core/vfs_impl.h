@@ -14,6 +14,7 @@
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/cache/on_demand.h"
 #include "fs/vfs/core/atime_queue.h"
+#include "fs/vfs/core/database_access.h"
 #include "fs/vfs/core/derived_conflicts.h"
 #include "fs/vfs/core/directory_moves.h"
 #include "fs/vfs/core/file_events.h"
@@ -21,6 +22,7 @@
 #include "fs/vfs/core/git_index.h"
 #include "fs/vfs/core/handle_table.h"
 #include "fs/vfs/core/inode_table.h"
+#include "fs/vfs/core/invalidator.h"
 #include "fs/vfs/core/kernel_view.h"
 #include "fs/vfs/core/late_replies.h"
 #include "fs/vfs/core/linkable_files.h"
@@ -188,12 +190,6 @@ class VfsImpl final : public Vfs {
   FileEvents::Parts EventParts();
   LateReplies::Parts LateReplyParts();
   void OnChanges(const std::vector<client::Change>& changes);
-  // These two invalidate what the changes name. `echoed` is as FileEvents::Note() returns it.
-  void InvalidateNames(const ForeignChanges& changes, const std::set<EntryName>& echoed);
-  void InvalidateInodes(const ForeignChanges& changes);
-  // For changes that name only a directory, or nothing.
-  void InvalidateUnnamed(const ForeignChanges& changes);
-  void InvalidateInode(Ino ino);
   // The kernel applies a change in a union's hidden member `parent` only to that member. Returns a
   // guard that invalidates the name in the union `dir`; null for any other directory.
   std::shared_ptr<void> GuardUnion(Ino parent, InodeRef dir, const Bytes& name);
@@ -209,24 +205,8 @@ class VfsImpl final : public Vfs {
   // Commits what was written under the file's locks. fsync or close reports an error.
   Task<void> PublishLocked(InodeRef ref, FileHandle handle);
 
-  // ---- SQLite databases (vfs_sqlite.cc)
-  // Takes a lock for which sqlite_locks::BeginsAccess holds. Errors as in LockManager::Set.
-  Task<Errno> LockDatabase(InodeRef database, FileLock wanted);
-  Task<FsResult<bool>> MayUseWal(InodeRef database);
   // Commits a WAL if the write that ends at `end` has completed a transaction.
   Task<Errno> FlushTransaction(InodeRef wal, uint64_t handle, uint64_t end);
-  // Puts a file that was just opened under the locks of the database that it belongs to, if any.
-  void NoteCompanion(Ino ino, uint64_t handle);
-
-  // ---- LMDB databases (vfs_lmdb.cc)
-  // Returns the entry of the data file if `wanted` is the lock with which LMDB opens a database.
-  std::optional<EntryName> LmdbDataOf(Ino ino, const FileLock& wanted);
-  // Takes that lock. Errors as in LockManager::Set, but EAGAIN also with `wait`.
-  Task<Errno> LockLmdb(OpenFile* file, Bytes data_name, FileLock wanted,
-                       std::shared_ptr<LockWait> wait);
-  // These two put a data file under the locks of its lock file: after a lock, and after an open.
-  Task<Errno> WatchLmdbData(Ino lock_file, EntryName entry);
-  void NoteLmdbData(const EntryName& entry, InodeRef ref);
 
   // Makes the kernel send the pages that programs have changed, as through mmap. Fails if one of
   // them is refused. Not for the handler of a request.
@@ -294,11 +274,14 @@ class VfsImpl final : public Vfs {
   OpenChecks open_checks_{{client_, &namespace_, &conflicts_, files_.get(), &open_set_, &git_,
                            &super_journals_, &kernel_, env_.clock, options_.is_shared,
                            options_.open_freshness}};
+  DatabaseAccess databases_{{locks_.get(), &fence_, files_.get(), &handles_, &inodes_, &open_set_,
+                             &kernel_, options_.locks.warn}};
+  Invalidator invalidator_{{client_->local_replica() != nullptr, &kernel_, &late_replies_, &moves_,
+                            &inodes_, files_.get(), &git_}};
   env::TaskSet background_;
   FileEvents events_{EventParts()};
   std::atomic<uint64_t> next_directory_handle_{1};
   mutable std::atomic<uint64_t> operations_{0};
-  std::atomic<Ino> last_refused_lmdb_{0};  // programs retry; one line in the log is enough
   std::atomic<uint64_t> failed_writebacks_{0};
   std::atomic<int> writeback_error_{0};  // of the latest of these
 };

@@ -48,10 +48,11 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
   const LockList before = locks_->HeldBy(ino, owner);
   const bool is_database =
       wait == nullptr && !file->is_stale && sqlite_locks::BeginsAccess(wanted, before);
-  const std::optional<EntryName> lmdb_data = LmdbDataOf(ino, wanted);
-  Task<Errno> setting = is_database ? LockDatabase(file->ref, wanted)
-                        : lmdb_data ? LockLmdb(file.get(), lmdb_data->name, wanted, std::move(wait))
-                                    : locks_->Set(file->ref, wanted, std::move(wait));
+  const std::optional<EntryName> lmdb_data = databases_.LmdbDataOf(ino, wanted);
+  Task<Errno> setting =
+      is_database ? databases_.LockSqlite(file->ref, wanted)
+      : lmdb_data ? databases_.LockLmdb(file.get(), lmdb_data->name, wanted, std::move(wait))
+                  : locks_->Set(file->ref, wanted, std::move(wait));
   Errno outcome = co_await setting;
   if (!outcome.ok()) {
     co_return outcome;
@@ -78,7 +79,7 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
     }
   }
   if (outcome.ok() && lmdb_data.has_value() && before.empty()) {
-    outcome = co_await WatchLmdbData(ino, *lmdb_data);
+    outcome = co_await databases_.WatchLmdbData(ino, *lmdb_data);
   }
   if (outcome.ok() && request.confirm && !request.confirm()) {
     outcome = EINTR;

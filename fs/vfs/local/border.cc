@@ -185,7 +185,7 @@ Task<FsResult<Ino>> Border::PrepareParent(Ino parent) {
     co_return Errno(EROFS);
   }
   KVFS_CO_ASSIGN_OR_RETURN(const std::string path, co_await PathOfDirectory(parts_.client, parent));
-  const auto acl = co_await parts_.names->GetXattr(directory, Bytes(kAclDefaultName));
+  const auto acl = co_await parts_.names->xattrs()->GetXattr(directory, Bytes(kAclDefaultName));
   KVFS_CO_RETURN_IF_ERROR(acl.ok() || acl.error() == Errno(ENODATA) ? Errno() : acl.error());
   const Bytes inherited = acl.ok() ? *acl : Bytes();
   co_return co_await parts_.shadows->Prepare(&attr, path, inherited);

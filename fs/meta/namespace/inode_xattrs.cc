@@ -1,4 +1,4 @@
-// Namespace: extended attributes and ACLs.
+#include "fs/meta/namespace/inode_xattrs.h"
 
 #include <utility>
 
@@ -8,7 +8,6 @@
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
 #include "fs/meta/model/posix_acl.h"
-#include "fs/meta/namespace/namespace.h"
 
 namespace kvfs::fs {
 namespace {
@@ -22,7 +21,7 @@ uint32_t ListedBytes(ByteView name) { return static_cast<uint32_t>(name.size() +
 
 }  // namespace
 
-Task<FsResult<std::optional<Bytes>>> Namespace::ReadXattr(const LoadedInode* inode, Bytes name) {
+Task<FsResult<std::optional<Bytes>>> InodeXattrs::ReadXattr(const LoadedInode* inode, Bytes name) {
   // The cache is never older than the record, which changes with each of its attributes.
   std::vector<client::ItemKey> wanted;
   wanted.push_back({keys::DirectoryPk(inode->ref.home), keys::Xattr(inode->ref.ino, name)});
@@ -37,7 +36,7 @@ Task<FsResult<std::optional<Bytes>>> Namespace::ReadXattr(const LoadedInode* ino
   co_return value;
 }
 
-Task<FsResult<Bytes>> Namespace::GetXattr(InodeRef ref, Bytes name) {
+Task<FsResult<Bytes>> InodeXattrs::GetXattr(InodeRef ref, Bytes name) {
   if (IsReservedXattr(name)) {
     auto told = co_await GetOwnXattr(ref, std::move(name));
     co_return told;
@@ -46,7 +45,7 @@ Task<FsResult<Bytes>> Namespace::GetXattr(InodeRef ref, Bytes name) {
   if (!bit.ok()) {
     co_return bit.error();
   }
-  auto inode = co_await Load(ref, Freshness::kRecent);
+  auto inode = co_await load_(ref, Freshness::kRecent);
   if (!inode.ok()) {
     co_return inode.error();
   }
@@ -63,12 +62,12 @@ Task<FsResult<Bytes>> Namespace::GetXattr(InodeRef ref, Bytes name) {
   co_return std::move(**value);
 }
 
-Task<FsResult<Bytes>> Namespace::GetOwnXattr(InodeRef ref, Bytes name) {
+Task<FsResult<Bytes>> InodeXattrs::GetOwnXattr(InodeRef ref, Bytes name) {
   if (name != kConflictName && name != kConsistencyName && name != kReplicasName &&
       name != kChunksName && name != kHoldersName) {
     co_return Errno(ENODATA);
   }
-  auto inode = co_await Load(ref);
+  auto inode = co_await load_(ref, Freshness::kNow);
   if (!inode.ok()) {
     co_return inode.error();
   }
@@ -108,7 +107,7 @@ Task<FsResult<Bytes>> Namespace::GetOwnXattr(InodeRef ref, Bytes name) {
   co_return DescribeOrigin(inode->record.conflict());
 }
 
-Task<Errno> Namespace::SetConsistency(InodeRef ref, bool strong) {
+Task<Errno> InodeXattrs::SetConsistency(InodeRef ref, bool strong) {
   // A home that does not know that the directory is strong would go on without a majority. So all
   // have to be there before anything is changed, and to hold it afterwards.
   const Bytes pk = keys::DirectoryPk(ref.home);
@@ -129,13 +128,13 @@ Task<Errno> Namespace::SetConsistency(InodeRef ref, bool strong) {
   co_return 0;
 }
 
-Task<Errno> Namespace::TrySetConsistency(InodeRef ref, bool strong) {
-  auto inode = co_await Load(ref);
+Task<Errno> InodeXattrs::TrySetConsistency(InodeRef ref, bool strong) {
+  auto inode = co_await load_(ref, Freshness::kNow);
   if (!inode.ok()) {
     co_return inode.error();
   }
   pb::Inode& record = inode->record;
-  const Moment moment = Now();
+  const ChangeTime moment = now_();
   MakeStrong(&record, strong);
   SetTime(record.mutable_ctime(), moment.now, moment.set_at);
   ChangeSet changes;
@@ -145,8 +144,8 @@ Task<Errno> Namespace::TrySetConsistency(InodeRef ref, bool strong) {
   co_return done;
 }
 
-Task<FsResult<std::vector<Bytes>>> Namespace::XattrNames(Ino home, Ino ino, Bytes prefix,
-                                                         size_t limit) {
+Task<FsResult<std::vector<Bytes>>> InodeXattrs::XattrNames(Ino home, Ino ino, Bytes prefix,
+                                                           size_t limit) {
   constexpr uint32_t kPageItems = 256;
   std::vector<Bytes> names;
   const Bytes begin = keys::Xattr(ino, prefix);
@@ -167,8 +166,8 @@ Task<FsResult<std::vector<Bytes>>> Namespace::XattrNames(Ino home, Ino ino, Byte
   co_return names;
 }
 
-Task<FsResult<std::vector<Bytes>>> Namespace::ListXattrs(InodeRef ref) {
-  auto inode = co_await Load(ref, Freshness::kRecent);
+Task<FsResult<std::vector<Bytes>>> InodeXattrs::ListXattrs(InodeRef ref) {
+  auto inode = co_await load_(ref, Freshness::kRecent);
   if (!inode.ok()) {
     co_return inode.error();
   }
@@ -179,7 +178,8 @@ Task<FsResult<std::vector<Bytes>>> Namespace::ListXattrs(InodeRef ref) {
   co_return names;
 }
 
-Task<FsResult<bool>> Namespace::HasOtherXattr(const LoadedInode* inode, XattrBit bit, Bytes name) {
+Task<FsResult<bool>> InodeXattrs::HasOtherXattr(const LoadedInode* inode, XattrBit bit,
+                                                Bytes name) {
   const ByteView prefix = XattrPrefixOf(bit);
   if (prefix.empty()) {
     co_return false;
@@ -198,8 +198,8 @@ Task<FsResult<bool>> Namespace::HasOtherXattr(const LoadedInode* inode, XattrBit
   co_return false;
 }
 
-Task<Errno> Namespace::SetXattr(InodeRef ref, Bytes name, Bytes value, bool create, bool replace,
-                                bool kill_sgid) {
+Task<Errno> InodeXattrs::SetXattr(InodeRef ref, Bytes name, Bytes value, bool create, bool replace,
+                                  bool kill_sgid) {
   if (name == kConsistencyName && ref.ino == ref.home) {
     if (value != kStrongText && value != kAvailableText) {
       co_return EINVAL;
@@ -221,13 +221,13 @@ Task<Errno> Namespace::SetXattr(InodeRef ref, Bytes name, Bytes value, bool crea
   co_return done;
 }
 
-Task<Errno> Namespace::TrySetXattr(InodeRef ref, Bytes name, Bytes value, bool create, bool replace,
-                                   bool kill_sgid) {
+Task<Errno> InodeXattrs::TrySetXattr(InodeRef ref, Bytes name, Bytes value, bool create,
+                                     bool replace, bool kill_sgid) {
   auto bit = ClassifyXattr(name);
   if (!bit.ok()) {
     co_return bit.error();
   }
-  auto inode = co_await Load(ref);
+  auto inode = co_await load_(ref, Freshness::kNow);
   if (!inode.ok()) {
     co_return inode.error();
   }
@@ -260,7 +260,7 @@ Task<Errno> Namespace::TrySetXattr(InodeRef ref, Bytes name, Bytes value, bool c
     record.set_xattr_name_bytes(record.xattr_name_bytes() + ListedBytes(name));
     record.set_xattr_bits(record.xattr_bits() | *bit);
   }
-  const Moment moment = Now();
+  const ChangeTime moment = now_();
   if (*bit == kXattrCapability) {
     record.set_owner_set_at(moment.set_at);
   }
@@ -272,7 +272,7 @@ Task<Errno> Namespace::TrySetXattr(InodeRef ref, Bytes name, Bytes value, bool c
   co_return done;
 }
 
-Task<Errno> Namespace::TrySetAcl(LoadedInode* inode, XattrBit bit, Bytes value, bool kill_sgid) {
+Task<Errno> InodeXattrs::TrySetAcl(LoadedInode* inode, XattrBit bit, Bytes value, bool kill_sgid) {
   pb::Inode& record = inode->record;
   if (S_ISLNK(record.mode())) {
     co_return EOPNOTSUPP;
@@ -295,7 +295,7 @@ Task<Errno> Namespace::TrySetAcl(LoadedInode* inode, XattrBit bit, Bytes value, 
     record.set_mode(mode);
   }
   const ByteView name = bit == kXattrAclDefault ? kAclDefaultName : kAclAccessName;
-  const Moment moment = Now();
+  const ChangeTime moment = now_();
   ChangeSet changes;
   const bool has = (record.xattr_bits() & bit) != 0;
   if (keep) {
@@ -316,7 +316,7 @@ Task<Errno> Namespace::TrySetAcl(LoadedInode* inode, XattrBit bit, Bytes value, 
   co_return done;
 }
 
-Task<Errno> Namespace::RemoveXattr(InodeRef ref, Bytes name) {
+Task<Errno> InodeXattrs::RemoveXattr(InodeRef ref, Bytes name) {
   if (name == kConsistencyName && ref.ino == ref.home) {
     const Errno done = co_await SetConsistency(ref, false);
     co_return done;
@@ -328,12 +328,12 @@ Task<Errno> Namespace::RemoveXattr(InodeRef ref, Bytes name) {
   co_return done;
 }
 
-Task<Errno> Namespace::TryRemoveXattr(InodeRef ref, Bytes name) {
+Task<Errno> InodeXattrs::TryRemoveXattr(InodeRef ref, Bytes name) {
   auto bit = ClassifyXattr(name);
   if (!bit.ok()) {
     co_return bit.error();
   }
-  auto inode = co_await Load(ref);
+  auto inode = co_await load_(ref, Freshness::kNow);
   if (!inode.ok()) {
     co_return inode.error();
   }
@@ -356,7 +356,7 @@ Task<Errno> Namespace::TryRemoveXattr(InodeRef ref, Bytes name) {
     record.set_xattr_bits(record.xattr_bits() & ~uint32_t{*bit});
   }
   record.set_xattr_name_bytes(record.xattr_name_bytes() - ListedBytes(name));
-  const Moment moment = Now();
+  const ChangeTime moment = now_();
   SetTime(record.mutable_ctime(), moment.now, moment.set_at);
   ChangeSet changes;
   changes.AllowReserve();
