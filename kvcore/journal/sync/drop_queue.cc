@@ -39,24 +39,18 @@ void DropQueue::UpdateMembers() {
   }
 }
 
-Frontier DropQueue::SafeRecords() {
+DropView DropQueue::TakeView() const {
   const Progress& progress = *shared_.progress;
-  // A node's own earlier records are durable when a received one is, so `durable` is read last.
-  Barrier now{.drops = progress.Own(Stage::kDurable), .earlier = shared_.journal->extent().applied};
+  DropView view{.durable = progress.Own(Stage::kDurable),
+                .applied = shared_.journal->extent().applied,
+                .settled = settled_.value_or(Frontier()),
+                .awaits_absent = settled_.has_value()};
   for (const env::NodeId member : reachable_) {
     if (member != shared_.self()) {
-      now.drops = Meet(now.drops, progress.OfPeer(member, Stage::kDurable));
-      JoinInto(&now.earlier, progress.OfPeer(member, Stage::kDurable));
+      view.peers.push_back(progress.OfPeer(member, Stage::kDurable));
     }
   }
-  if (CoversAll(now.drops, now.earlier)) {
-    barrier_.reset();
-    return now.drops;
-  }
-  if (barrier_.has_value() && !CoversAll(now.drops, barrier_->earlier)) {
-    return {};
-  }
-  return std::exchange(barrier_, std::move(now)).value_or(Barrier()).drops;
+  return view;
 }
 
 Task<Result<bool>> DropQueue::Process() {
@@ -77,7 +71,7 @@ Task<Result<bool>> DropQueue::Process() {
     idle_at_ = count;
     co_return false;
   }
-  const Frontier safe = settled_.has_value() ? *settled_ : SafeRecords();
+  const Frontier safe = DroppableRecords(TakeView(), &barrier_);
   if (safe.empty()) {
     co_return false;
   }

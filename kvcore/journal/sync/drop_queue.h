@@ -5,6 +5,7 @@
 
 #include <optional>
 
+#include "kvcore/journal/sync/drop_rule.h"
 #include "kvcore/journal/sync/reference_keeper.h"
 #include "kvcore/journal/sync/unshared_chunks.h"
 
@@ -22,15 +23,8 @@ class DropQueue {
   Result<bool> Contains(const replication::ChunkId& id, const replication::ChunkRef& ref) const;
 
  private:
-  // A snapshot to wait for, since a busy cluster always has records in transit.
-  struct Barrier {
-    Frontier drops;    // records that all reachable members had
-    Frontier earlier;  // all that they had then; no later record can name what `drops` dropped
-  };
-
   void UpdateMembers();
-  // Returns the records whose drops no reachable member's record in transit is concurrent with.
-  Frontier SafeRecords();
+  DropView TakeView() const;
   // Carries out the drops that UnsharedChunks finds.
   Task<Status> DropUnshared();
   // Carries out the entry, and erases it, unless a record other than `record` has changed it.
@@ -45,9 +39,8 @@ class DropQueue {
   std::vector<env::NodeId> absent_;
   // Journal::drop_count() when the queue last held only drops that wait for an absent member.
   std::optional<uint64_t> idle_at_;
-  std::optional<Barrier> barrier_;
-  // Once a member is thin or still filling, any member may name chunks that it lacks. While one is
-  // absent, a full member then carries out only the drops of settled records.
+  std::optional<DropBarrier> barrier_;
+  // While DropView::awaits_absent holds, only settlement can make more drops due.
   std::optional<Frontier> settled_;
 };
 
