@@ -125,14 +125,6 @@ LayoutAgreement::Output LayoutAgreement::Step(NodeId from, const AgreementMessag
   return out;
 }
 
-LayoutAgreement::Output LayoutAgreement::LayoutSeen(NodeId from, uint64_t seen) {
-  Output out;
-  if (seen >= number()) {
-    out.messages.push_back({from, Make(Kind::kAsk, {})});
-  }
-  return out;
-}
-
 LayoutAgreement::Output LayoutAgreement::Tick(int64_t now_micros) {
   Output out;
   if (!proposal_) {

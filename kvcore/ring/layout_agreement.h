@@ -101,8 +101,6 @@ class LayoutAgreement {
   // proposal is under way, or the last change is not complete.
   Result<Output> Propose(std::shared_ptr<const Layout> next, int64_t now_micros);
   Output Step(NodeId from, const AgreementMessage& message);
-  // Some message said that its sender knows this layout number.
-  Output LayoutSeen(NodeId from, uint64_t number);
   // At least every round_micros while a proposal is under way.
   Output Tick(int64_t now_micros);
 

@@ -222,7 +222,7 @@ TEST(LayoutAgreement, WhoMissedItAsks) {
   cluster.Propose(101, 1, 0);
   cluster.DeliverAllBut([](NodeId, NodeId to) { return to == 100; });
   EXPECT_EQ(cluster.At(100).decided().id().number, 1u);
-  cluster.Carry(100, cluster.At(100).LayoutSeen(102, 2));
+  cluster.Carry(100, cluster.At(100).Step(102, {.number = 3}));
   cluster.DeliverAll();
   EXPECT_EQ(cluster.At(100).decided().id().number, 2u);
   // And who proposes for a number long decided is told.

@@ -156,11 +156,4 @@ void LogWriter::MarkSynced(uint64_t offset) {
   }
 }
 
-Status PrewriteLog(env::FileSystem* files, const std::string& path, uint64_t bytes) {
-  KVFS_ASSIGN_OR_RETURN(auto file, files->OpenWritable(path, env::FileSystem::Create::kTruncate));
-  KVFS_RETURN_IF_ERROR(WriteZeros(file.get(), 0, bytes));
-  KVFS_RETURN_IF_ERROR(SyncFile(file.get()));
-  return file->Close();
-}
-
 }  // namespace kvfs::engine

@@ -79,8 +79,4 @@ class LogWriter {
   Bytes buffer_;  // begins with the fragments of the record being written
 };
 
-// Makes a spare log: `bytes` of written zeros, synced, so that later writes within it change no
-// metadata. The directory is not synced.
-Status PrewriteLog(env::FileSystem* files, const std::string& path, uint64_t bytes);
-
 }  // namespace kvfs::engine

@@ -155,22 +155,6 @@ Status AddToBranch(const Bytes& ck, ByteView value, Branch* branch) {
   return Status::Ok();
 }
 
-Result<Branch> ReadBranch(LocalStore* store, ByteView pk) {
-  Branch branch;
-  const Bytes prefix = BranchPrefix(pk);
-  const auto entries = store->Scan(prefix, PrefixEnd(prefix));
-  for (; entries->Valid(); entries->Next()) {
-    const Bytes ck(entries->key().substr(prefix.size()));
-    if (ck == ByteView(&kStateCk, 1)) {
-      KVFS_ASSIGN_OR_RETURN(branch.held, DecodeCounts(entries->value()));
-    } else {
-      KVFS_RETURN_IF_ERROR(AddToBranch(ck, entries->value(), &branch));
-    }
-  }
-  KVFS_RETURN_IF_ERROR(entries->status());
-  return branch;
-}
-
 StoreWrite BranchWrite(ByteView pk, ByteView ck, Bytes value) {
   StoreWrite write;
   write.key = BranchPrefix(pk) + Bytes(ck);

@@ -12,6 +12,22 @@
 namespace kvfs::replication {
 namespace {
 
+Result<Branch> ReadBranch(LocalStore* store, ByteView pk) {
+  Branch branch;
+  const Bytes prefix = BranchPrefix(pk);
+  const auto entries = store->Scan(prefix, PrefixEnd(prefix));
+  for (; entries->Valid(); entries->Next()) {
+    const Bytes ck(entries->key().substr(prefix.size()));
+    if (ck == ByteView(&kStateCk, 1)) {
+      KVFS_ASSIGN_OR_RETURN(branch.held, DecodeCounts(entries->value()));
+    } else {
+      KVFS_RETURN_IF_ERROR(AddToBranch(ck, entries->value(), &branch));
+    }
+  }
+  KVFS_RETURN_IF_ERROR(entries->status());
+  return branch;
+}
+
 using versioning::Dot;
 
 constexpr Epoch kReign{1, 1};
