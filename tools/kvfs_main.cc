@@ -23,6 +23,7 @@
 #include "tools/mount/invite_command.h"
 #include "tools/mount/join_command.h"
 #include "tools/mount/mount_command.h"
+#include "tools/mount/mount_option_table.h"
 #include "tools/mount/mount_options.h"
 #include "tools/mount/option_words.h"
 #include "tools/mount/pause.h"
@@ -48,75 +49,7 @@ constexpr char kFooter[] = R"(Examples:
 Run `kvfs COMMAND --help` for the options of a command. For checks, backups
 and cluster administration, use kvfs-admin.)";
 
-constexpr char kMountFooter[] = R"(Mount options (-o), separated by commas:
-  data=DIR, capacity=SIZE, memory=SIZE, encryption_key=FILE,
-  encryption_key_command=COMMAND, cluster=NAME, key=FILE, allow=FILE,
-  listen=HOST:PORT, advertise=HOST:PORT, join=HOST:PORT (repeatable),
-  node_id=N, staged,
-  insecure              Same as the options above
-  ro, rw                Mount read-only or read-write (default: rw)
-  nonempty              Allow a mount point that is not empty
-  allow_other           Allow access by other users (always on for root)
-  idmap=UID:GID/UID:GID Store this machine's user and group (first) under
-                        other ids; `kvfs join` sets it (default: none)
-  trash=DAYS            Keep deleted and overwritten files in .trash
-                        for this long (default: 0, off)
-  http=HOST:PORT        Serve metrics and a status page on this
-                        loopback address (default: off)
-  log_format=FORMAT     Log as text or json (default: text)
-  slow_log_millis=N     Log operations slower than N milliseconds
-                        (default: 1000; 0 is off)
-  threads=N             Threads that read FUSE requests (default: 4)
-  poll_micros=N         Poll N microseconds for the next request before
-                        sleeping (default: 100); 0 saves CPU time but
-                        slows small operations
-  entry_timeout=S, attr_timeout=S, negative_timeout=S
-                        Seconds for which the kernel caches names,
-                        attributes and missing names (default: 86400;
-                        on a quorum mount 1, 1 and 0)
-  fsname=NAME           Source shown by df and mount (default: the data
-                        directory)
-  [no]suid, [no]dev, [no]exec, [a]sync, dirsync, noatime, context=C,
-  fscontext=C, defcontext=C, rootcontext=C
-                        See mount(8)
-
-Mount options for standalone mounts only:
-  writeback             Let the kernel buffer written pages; see
-                        doc/guides/mounting.md for the risks
-  cache_readdir         Let the kernel cache directory listings although a
-                        time-out is given
-
-Mount options for quorum and local-first mounts:
-  retry=S               Keep trying to mount for S seconds while the nodes do
-                        not answer; not with --foreground (default: 0)
-  nocto                 Open files for reading without asking the nodes; they
-                        may be up to two seconds old (default: cto)
-  read_level=LEVEL, write_level=LEVEL
-                        Consistency level: one, local-quorum, quorum,
-                        each-quorum or all (default: quorum)
-  datacentre=NAME       Datacentre of this machine
-  lock_lease=S          Seconds for which locks outlive a killed mount
-                        (default: 15)
-  bwlimit=SIZE          With --listen: bytes per second of background transfer,
-                        in each direction (default: unlimited)
-  gc=DAYS               Period of the search for unused chunks, which
-                        the mounts share (default: 7; 0 opts out)
-
-Mount options with --listen only:
-  local_first           Work on this machine's replica, online or not,
-                        and send changes in the background; see
-                        doc/guides/local-first.md
-  cache=SIZE            With local_first: keep only this much content; see
-                        `kvfs cache --help` (default: all)
-  nofetch=NAME:...      With cache: programs that may not fetch content
-                        (default: common thumbnailers and indexers)
-  fsync=disk|majority   With local_first: what fsync waits for
-                        (default: disk)
-  locks=cluster|local   With local_first: whether file locks exclude
-                        other machines too (default: cluster)
-  noevents              With local_first: raise no inotify events for other
-                        machines' changes (default: events)
-
+constexpr char kMountFooter[] = R"(
 Examples:
   kvfs mount ~/kvfs
   kvfs mount -o trash=7 --capacity 100G --data /srv/kvfs /mnt/files
@@ -265,28 +198,15 @@ the other as a conflict copy.
 Exit codes: 0 success, also with conflicts; 1 failure; 2 some files were
 left out.)";
 
-int Fail(const char* command, const Status& status) {
-  PrintError(std::string("kvfs ") + command, status.message());
-  return kExitFailed;
+Result<int> ExitCodeOf(const Status& status) {
+  KVFS_RETURN_IF_ERROR(status);
+  return kExitOk;
 }
 
 struct MountFlags {
   std::string mountpoint;
   std::string peers;
-  std::string listen;
-  std::string advertise;
-  std::string join;
-  std::string node_id;
-  bool staged = false;
-  bool insecure = false;
-  std::string cluster;
-  std::string key;
-  std::string allow;
-  std::string encryption_key;
-  std::string encryption_key_command;
-  std::string data;
-  std::string capacity;
-  std::string memory;
+  FlagValues words;  // the flags that stand for options of -o
   std::vector<std::string> lists;
   MountMode mode;
 };
@@ -302,45 +222,57 @@ Status ParseFlags(const MountFlags& flags, MountOptions* options) {
   for (const std::string& list : flags.lists) {
     KVFS_RETURN_IF_ERROR(ParseMountOptions(list, options));
   }
-  if (!flags.join.empty()) {  // the flag replaces the option
+  if (flags.words.at("join").is_given()) {  // the flag replaces the option
     options->join.clear();
     std::erase_if(options->words, [](const auto& word) { return OptionName(word) == "join"; });
   }
-  for (const auto& [name, value] : std::initializer_list<std::pair<std::string, std::string>>{
-           {"listen", flags.listen},
-           {"advertise", flags.advertise},
-           {"join", flags.join},
-           {"node_id", flags.node_id},
-           {"cluster", flags.cluster},
-           {"key", flags.key},
-           {"allow", flags.allow},
-           {"data", flags.data},
-           {"encryption_key", flags.encryption_key},
-           {"encryption_key_command", flags.encryption_key_command},
-           {"capacity", flags.capacity},
-           {"memory", flags.memory}}) {
-    const Status parsed = ParseMountOption(value.empty() ? "" : name + "=" + value, options);
-    if (!parsed.ok()) {
-      std::string flag = "--" + name;
-      std::ranges::replace(flag, '_', '-');
-      return parsed.Annotate(flag);
+  for (const OptionGroup& group : MountFlagTable(options)) {
+    for (const OptionRow& row : group.rows) {
+      const std::string name(row.name);
+      if (const FlagValue& flag = flags.words.at(name); flag.is_given()) {
+        const std::string word = flag.is_on ? name : name + "=" + flag.text;
+        KVFS_RETURN_IF_ERROR(ParseMountOption(word, options).Annotate(FlagOf(row)));
+      }
     }
   }
-  KVFS_RETURN_IF_ERROR(ParseMountOption(flags.staged ? "staged" : "", options));
-  KVFS_RETURN_IF_ERROR(ParseMountOption(flags.insecure ? "insecure" : "", options));
   if (!options->listen.empty()) {
     UseOwnNode(options->listen, options);
   }
   return Status::Ok();
 }
 
-int RunMount(const MountFlags& flags) {
+Result<int> RunMount(const MountFlags& flags) {
   MountOptions options;
-  Status status = ParseFlags(flags, &options);
-  if (status.ok()) {
-    status = Mount(flags.mountpoint, options, flags.mode);
+  KVFS_RETURN_IF_ERROR(ParseFlags(flags, &options));
+  return ExitCodeOf(Mount(flags.mountpoint, options, flags.mode));
+}
+
+CLI::App* AddMountCommand(CLI::App* app, MountFlags* flags) {
+  CLI::App* mount = app->add_subcommand("mount", "Mount a filesystem, creating it on first use");
+  mount->add_option("MOUNTPOINT", flags->mountpoint, "Empty directory to mount on")->required();
+  mount->add_option("-o", flags->lists, "Mount options; see below")
+      ->allow_extra_args(false)
+      ->type_name("OPTION,...");
+  mount->add_flag("--foreground,-f", flags->mode.foreground,
+                  "Stay in the foreground, log to standard error, and unmount on Ctrl-C");
+  mount->add_flag("--replace", flags->mode.replace,
+                  "If this filesystem is mounted there already, unmount it first");
+  MountOptions unused;
+  for (const OptionGroup& group : MountFlagTable(&unused)) {
+    AddFlags(group, mount, &flags->words);
   }
-  return status.ok() ? kExitOk : Fail("mount", status);
+  mount
+      ->add_option("--peers", flags->peers,
+                   "Mount a cluster as a client, through any of these nodes; the data directory "
+                   "then holds only the log and runtime files")
+      ->type_name("HOST:PORT,...")
+      ->group("Cluster options");
+  return mount->footer(MountWordsHelp() + kMountFooter);
+}
+
+CLI::App* AddOnMountpoint(CLI::App* command, const char* footer, std::string* mountpoint) {
+  command->add_option("MOUNTPOINT", *mountpoint, "Mount point of the filesystem")->required();
+  return command->footer(footer);
 }
 
 void AddMachineOptions(CLI::App* command, std::string* name, std::string* listen,
@@ -492,24 +424,61 @@ CLI::App* AddRewindCommand(CLI::App* app, HistoryFlags* flags) {
   return command->footer(kRewindFooter);
 }
 
-int RunInvite(const InviteFlags& flags) {
-  const Result<std::string> token = Invite(flags);
-  if (!token.ok()) {
-    return Fail("invite", token.status());
-  }
-  PrintLine(*token);
+CLI::App* AddSyncCommand(CLI::App* app, SyncFlags* flags) {
+  CLI::App* sync =
+      app->add_subcommand("sync", "Wait until other machines have a local_first mount's changes");
+  sync->add_option("MOUNTPOINT", flags->mountpoint, kAnyPathHelp);
+  sync->add_option("--timeout", flags->timeout_seconds,
+                   "Give up after this many seconds (default: no limit)")
+      ->check(CLI::Range(0.001, 1e9).description(""))
+      ->type_name("SECONDS");
+  sync->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  return sync->footer(kSyncFooter);
+}
+
+struct CloneFlags {
+  std::string from;
+  std::string to;
+  bool json = false;
+};
+
+CLI::App* AddCloneCommand(CLI::App* app, CloneFlags* flags) {
+  CLI::App* clone =
+      app->add_subcommand("clone", "Copy a file or tree without duplicating its content");
+  clone->add_option("SRC", flags->from, "File or directory on a kvfs mount")->required();
+  clone->add_option("DST", flags->to, "Path of the copy, or an existing directory to put it in")
+      ->required();
+  clone->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  return clone->footer(kCloneFooter);
+}
+
+CLI::App* AddSnapshotCommand(CLI::App* app, SnapshotFlags* flags) {
+  CLI::App* snapshot = app->add_subcommand("snapshot", "Create, list or remove read-only snapshots");
+  snapshot->add_option("PATH", flags->path, "Mount point, or a directory below it")
+      ->required();
+  snapshot->add_option("NAME", flags->name,
+                       "Snapshot name (default: the current time in UTC)");
+  snapshot->add_flag("--list", flags->list, "List the snapshots of the filesystem");
+  snapshot->add_flag("--remove", flags->remove, "Remove the snapshot NAME")
+      ->excludes("--list");
+  snapshot->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  return snapshot->footer(kSnapshotFooter);
+}
+
+Result<int> RunInvite(const InviteFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const std::string token, Invite(flags));
+  PrintLine(token);
   return kExitOk;
 }
 
-int RunJoin(JoinFlags flags) {
+Result<int> RunJoin(JoinFlags flags) {
   if (flags.mountpoint.empty() && (flags.token == "-" || flags.token.starts_with("kvfs1_"))) {
-    return Fail("join", Status::InvalidArgument("no mount point; run `kvfs join TOKEN ~/kvfs`"));
+    return Status::InvalidArgument("no mount point; run `kvfs join TOKEN ~/kvfs`");
   }
   if (flags.mountpoint.empty()) {
     flags.mountpoint = std::exchange(flags.token, "-");
   }
-  const Status status = Join(flags);
-  return status.ok() ? kExitOk : Fail("join", status);
+  return ExitCodeOf(Join(flags));
 }
 
 int Main(int argc, char** argv) {
@@ -518,140 +487,56 @@ int Main(int argc, char** argv) {
   app.require_subcommand(1);
   app.set_version_flag("--version", "kvfs " + std::string(kVersion));
 
-  MountFlags mount_flags;
-  CLI::App* mount = app.add_subcommand("mount", "Mount a filesystem, creating it on first use");
-  mount->add_option("MOUNTPOINT", mount_flags.mountpoint, "Empty directory to mount on")
-      ->required();
-  mount->add_option("-o", mount_flags.lists, "Mount options; see below")
-      ->allow_extra_args(false)
-      ->type_name("OPTION,...");
-  mount->add_flag("--foreground,-f", mount_flags.mode.foreground,
-                  "Stay in the foreground, log to standard error, and unmount on Ctrl-C");
-  mount->add_flag("--replace", mount_flags.mode.replace,
-                  "If this filesystem is mounted there already, unmount it first");
-  mount
-      ->add_option("--memory", mount_flags.memory,
-                   "Memory limit for caches and buffers (default: 512M)")
-      ->type_name("SIZE");
-  const auto add = [mount](const char* group, const char* name, std::string& value,
-                           const char* type, const char* about) {
-    mount->add_option(name, value, about)->type_name(type)->group(group);
-  };
-  constexpr char kStore[] = "Storage options";
-  add(kStore, "--data", mount_flags.data, "DIR",
-      "Data directory (default: /var/lib/kvfs for root, otherwise $XDG_DATA_HOME/kvfs or "
-      "~/.local/share/kvfs)");
-  add(kStore, "--capacity", mount_flags.capacity, "SIZE",
-      "Size limit of the data directory, shown by df (default: the size of the disk)");
-  add(kStore, "--encryption-key", mount_flags.encryption_key, "FILE",
-      "Encrypt the data directory with this key, from `kvfs-admin keygen --encryption` (default: "
-      "no encryption)");
-  add(kStore, "--encryption-key-command", mount_flags.encryption_key_command, "COMMAND",
-      "Read the encryption key from the output of COMMAND");
-  constexpr char kCluster[] = "Cluster options";
-  add(kCluster, "--peers", mount_flags.peers, "HOST:PORT,...",
-      "Mount a cluster as a client, through any of these nodes; the data directory then holds only "
-      "the log and runtime files");
-  add(kCluster, "--listen", mount_flags.listen, "HOST:PORT",
-      "Also run a cluster node, listening at this address, or at all with [::]:PORT; existing data "
-      "is kept");
-  add(kCluster, "--advertise", mount_flags.advertise, "HOST:PORT",
-      "Address that other machines connect to (default: that of --listen, or for a wildcard this "
-      "machine's current one)");
-  add(kCluster, "--join", mount_flags.join, "HOST:PORT,...",
-      "With --listen, on the first mount: join the cluster of these nodes (default: create a "
-      "cluster)");
-  add(kCluster, "--node-id", mount_flags.node_id, "N",
-      "With --join, after losing a disk: the previous node id of this machine (default: a new id)");
-  mount
-      ->add_flag("--staged", mount_flags.staged,
-                 "With --join: store no data until `kvfs-admin join` adds this node")
-      ->group(kCluster);
-  mount
-      ->add_flag(
-          "--insecure", mount_flags.insecure,
-          "With --listen: accept other machines without authentication; for trusted networks only")
-      ->group(kCluster);
-  add(kCluster, "--cluster", mount_flags.cluster, "NAME", "Cluster name (default: kvfs)");
-  add(kCluster, "--key", mount_flags.key, "FILE",
-      "Key pair of this machine, from `kvfs-admin keygen`; write each peer as NODE=HOST:PORT");
-  add(kCluster, "--allow", mount_flags.allow, "FILE", "File that lists the cluster's public keys");
-  mount->footer(kMountFooter);
-
-  std::string mountpoint;
+  // In the order of the help.
+  CommandActions actions;
+  MountFlags mount;
+  actions[AddMountCommand(&app, &mount)] = [&] { return RunMount(mount); };
+  std::string path;
   UmountOptions umount_options;
   CLI::App* umount = app.add_subcommand("umount", "Flush all data and unmount a filesystem");
-  umount->add_option("MOUNTPOINT", mountpoint, "Mount point of the filesystem")->required();
-  umount->add_flag("--force", umount_options.force,
-                   "Unmount even if the filesystem is in use or not responding");
-  umount->footer(kUmountFooter);
-
+  AddOnMountpoint(umount, kUmountFooter, &path)
+      ->add_flag("--force", umount_options.force,
+                 "Unmount even if the filesystem is in use or not responding");
+  actions[umount] = [&] { return ExitCodeOf(Umount(path, umount_options)); };
   CLI::App* enable = app.add_subcommand("enable", "Keep a mount after logout and reboot");
+  actions[AddOnMountpoint(enable, kEnableFooter, &path)] = [&] { return ExitCodeOf(Enable(path)); };
   CLI::App* disable = app.add_subcommand("disable", "Stop mounting a filesystem at boot");
-  for (CLI::App* command : {enable, disable}) {
-    command->add_option("MOUNTPOINT", mountpoint, "Mount point of the filesystem")->required();
-  }
-  enable->footer(kEnableFooter);
-  disable->footer(kDisableFooter);
+  AddOnMountpoint(disable, kDisableFooter, &path);
+  actions[disable] = [&] { return ExitCodeOf(Disable(path)); };
 
-  InviteFlags invite_flags;
-  CLI::App* invite = AddInviteCommand(&app, &invite_flags);
-  JoinFlags join_flags;
-  CLI::App* join = AddJoinCommand(&app, &join_flags);
-  TokensFlags tokens_flags;
-  CLI::App* tokens = AddTokensCommand(&app, &tokens_flags);
+  InviteFlags invite;
+  actions[AddInviteCommand(&app, &invite)] = [&] { return RunInvite(invite); };
+  JoinFlags join;
+  actions[AddJoinCommand(&app, &join)] = [&] { return RunJoin(join); };
+  TokensFlags tokens;
+  actions[AddTokensCommand(&app, &tokens)] = [&] { return ExitCodeOf(TokensCommand(tokens)); };
   MachineCommands machine_commands(&app);
-  AdminFlags status_flags;
+  AdminFlags status;
   bool watch = false;
-  CLI::App* status_command = AddStatusCommand(&app, &status_flags, &watch);
-  std::string paused_mountpoint;
-  CLI::App* pause = AddPauseCommand(&app, "pause", "Stop all traffic with the other machines",
-                                    &paused_mountpoint);
-  CLI::App* resume =
-      AddPauseCommand(&app, "resume", "Sync again after `pause`", &paused_mountpoint);
+  actions[AddStatusCommand(&app, &status, &watch)] = [&] {
+    return StatusCommand(status, watch, StatusView::kOverview);
+  };
+  actions[AddPauseCommand(&app, "pause", "Stop all traffic with the other machines", &path)] = [&] {
+    return ExitCodeOf(PauseCommand(path, true));
+  };
+  actions[AddPauseCommand(&app, "resume", "Sync again after `pause`", &path)] = [&] {
+    return ExitCodeOf(PauseCommand(path, false));
+  };
 
-  HistoryFlags history_flags;
-  CLI::App* history = AddHistoryCommand(&app, &history_flags);
-  CLI::App* rewind = AddRewindCommand(&app, &history_flags);
-
+  HistoryFlags history;
+  actions[AddHistoryCommand(&app, &history)] = [&] { return HistoryCommand(history); };
+  actions[AddRewindCommand(&app, &history)] = [&] { return RewindCommand(history); };
   ContentCommands content_commands(&app);
-
-  ImportFlags import_flags;
-  CLI::App* import_command = AddImportCommand(&app, &import_flags);
-
-  SyncFlags sync_flags;
-  CLI::App* sync =
-      app.add_subcommand("sync", "Wait until other machines have a local_first mount's changes");
-  sync->add_option("MOUNTPOINT", sync_flags.mountpoint, kAnyPathHelp);
-  sync->add_option("--timeout", sync_flags.timeout_seconds,
-                   "Give up after this many seconds (default: no limit)")
-      ->check(CLI::Range(0.001, 1e9).description(""))
-      ->type_name("SECONDS");
-  sync->add_flag("--json", sync_flags.json, "Print JSON (see doc/reference/json.md)");
-  sync->footer(kSyncFooter);
-
-  std::string clone_from;
-  std::string clone_to;
-  bool json = false;
-  CLI::App* clone =
-      app.add_subcommand("clone", "Copy a file or tree without duplicating its content");
-  clone->add_option("SRC", clone_from, "File or directory on a kvfs mount")->required();
-  clone->add_option("DST", clone_to, "Path of the copy, or an existing directory to put it in")
-      ->required();
-  clone->add_flag("--json", json, "Print JSON (see doc/reference/json.md)");
-  clone->footer(kCloneFooter);
-
-  SnapshotFlags snapshot_flags;
-  CLI::App* snapshot = app.add_subcommand("snapshot", "Create, list or remove read-only snapshots");
-  snapshot->add_option("PATH", snapshot_flags.path, "Mount point, or a directory below it")
-      ->required();
-  snapshot->add_option("NAME", snapshot_flags.name,
-                       "Snapshot name (default: the current time in UTC)");
-  snapshot->add_flag("--list", snapshot_flags.list, "List the snapshots of the filesystem");
-  snapshot->add_flag("--remove", snapshot_flags.remove, "Remove the snapshot NAME")
-      ->excludes("--list");
-  snapshot->add_flag("--json", snapshot_flags.json, "Print JSON (see doc/reference/json.md)");
-  snapshot->footer(kSnapshotFooter);
+  ImportFlags importing;
+  actions[AddImportCommand(&app, &importing)] = [&] { return ImportCommand(importing); };
+  SyncFlags sync;
+  actions[AddSyncCommand(&app, &sync)] = [&] { return SyncCommand(sync); };
+  CloneFlags clone;
+  actions[AddCloneCommand(&app, &clone)] = [&] {
+    return CloneCommand(clone.from, clone.to, clone.json);
+  };
+  SnapshotFlags snapshot;
+  actions[AddSnapshotCommand(&app, &snapshot)] = [&] { return SnapshotCommand(snapshot); };
 
   // ParseCommandLine handles these two.
   app.add_subcommand("version", "Print the version");
@@ -670,61 +555,7 @@ int Main(int argc, char** argv) {
   if (const auto code = machine_commands.Run()) {
     return *code;
   }
-  if (app.got_subcommand(umount)) {
-    const Status status = Umount(mountpoint, umount_options);
-    return status.ok() ? kExitOk : Fail("umount", status);
-  }
-  if (app.got_subcommand(enable)) {
-    const Status status = Enable(mountpoint);
-    return status.ok() ? kExitOk : Fail("enable", status);
-  }
-  if (app.got_subcommand(disable)) {
-    const Status status = Disable(mountpoint);
-    return status.ok() ? kExitOk : Fail("disable", status);
-  }
-  if (app.got_subcommand(invite)) {
-    return RunInvite(invite_flags);
-  }
-  if (app.got_subcommand(join)) {
-    return RunJoin(join_flags);
-  }
-  if (app.got_subcommand(tokens)) {
-    const Status status = TokensCommand(tokens_flags);
-    return status.ok() ? kExitOk : Fail("tokens", status);
-  }
-  if (const bool is_pause = app.got_subcommand(pause); is_pause || app.got_subcommand(resume)) {
-    const Status status = PauseCommand(paused_mountpoint, is_pause);
-    return status.ok() ? kExitOk : Fail(is_pause ? "pause" : "resume", status);
-  }
-  if (app.got_subcommand(status_command)) {
-    const Result<int> done = StatusCommand(status_flags, watch, StatusView::kOverview);
-    return done.ok() ? *done : Fail("status", done.error());
-  }
-  if (app.got_subcommand(history)) {
-    const Result<int> done = HistoryCommand(history_flags);
-    return done.ok() ? *done : Fail("history", done.error());
-  }
-  if (app.got_subcommand(rewind)) {
-    const Result<int> done = RewindCommand(history_flags);
-    return done.ok() ? *done : Fail("rewind", done.error());
-  }
-  if (app.got_subcommand(import_command)) {
-    const Result<int> done = ImportCommand(import_flags);
-    return done.ok() ? *done : Fail("import", done.error());
-  }
-  if (app.got_subcommand(sync)) {
-    const Result<int> done = SyncCommand(sync_flags);
-    return done.ok() ? *done : Fail("sync", done.error());
-  }
-  if (app.got_subcommand(clone)) {
-    const Result<int> done = CloneCommand(clone_from, clone_to, json);
-    return done.ok() ? *done : Fail("clone", done.error());
-  }
-  if (app.got_subcommand(snapshot)) {
-    const Result<int> done = SnapshotCommand(snapshot_flags);
-    return done.ok() ? *done : Fail("snapshot", done.error());
-  }
-  return app.got_subcommand(mount) ? RunMount(mount_flags) : kExitOk;
+  return RunGivenCommand(actions).value_or(kExitOk);
 }
 
 }  // namespace

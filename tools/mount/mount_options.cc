@@ -2,11 +2,10 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
 #include "tools/common/cli/size.h"
 #include "tools/common/os/text_input.h"
-#include "tools/common/server/http_server.h"
+#include "tools/mount/mount_option_table.h"
 #include "tools/mount/option_words.h"
 
 namespace kvfs::tools {
@@ -17,14 +16,9 @@ constexpr uint64_t kMaxMemory = uint64_t{1} << 40;
 constexpr uint64_t kMinCapacity = 256u << 20;
 constexpr uint64_t kMinBandwidth = 64U << 10;
 
-// Understood by mount(2) through libfuse.
-constexpr std::array kKernelFlags = std::to_array<std::string_view>(
-    {"suid", "nosuid", "dev", "nodev", "exec", "noexec", "sync", "async", "dirsync"});
 // libfuse knows none of these, so only root's mounts get them. The first three change nothing.
 constexpr std::array kRootFlags =
     std::to_array<std::string_view>({"nodiratime", "strictatime", "lazytime", "nosymfollow"});
-constexpr std::array kKernelValues =
-    std::to_array<std::string_view>({"context", "fscontext", "defcontext", "rootcontext"});
 // What fstab, mount(8) and systemd say to each other, and names of what happens anyway.
 constexpr std::array kIgnored = std::to_array<std::string_view>(
     {"defaults",   "auto",          "noauto",     "nofail",    "user",     "nouser",
@@ -35,248 +29,6 @@ constexpr std::array kIgnored = std::to_array<std::string_view>(
 template <size_t N>
 bool OneOf(const std::array<std::string_view, N>& words, std::string_view word) {
   return std::find(words.begin(), words.end(), word) != words.end();
-}
-
-Status WithoutMeaning(std::string_view word) {
-  return Status::NotFound("unknown mount option '" + std::string(word) +
-                          "'; see `kvfs mount --help`");
-}
-
-Status ParseCount(std::string_view word, std::string_view value, const char* what, uint32_t least,
-                  uint32_t most, uint32_t* count) {
-  const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), *count);
-  if (error != std::errc() || end != value.data() + value.size() || *count < least ||
-      *count > most) {
-    return Status::InvalidArgument("'" + std::string(word) + "': " + what + " must be between " +
-                                   std::to_string(least) + " and " + std::to_string(most));
-  }
-  return Status::Ok();
-}
-
-Status ParseSeconds(std::string_view word, std::string_view value, double* seconds) {
-  double parsed = 0;
-  const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), parsed);
-  if (error != std::errc() || end != value.data() + value.size() ||
-      !(parsed >= 0 && parsed <= 1e9)) {
-    return Status::InvalidArgument("'" + std::string(word) +
-                                   "': expected a number of seconds, such as 5 or 0.5");
-  }
-  *seconds = parsed;
-  return Status::Ok();
-}
-
-Status ParseDays(std::string_view word, std::string_view value, int64_t* micros) {
-  constexpr double kMostDays = 3650;
-  double days = 0;
-  if (!ParseSeconds(word, value, &days).ok() || days > kMostDays) {  // a number, too
-    return Status::InvalidArgument("'" + std::string(word) +
-                                   "': the value must be between 0 and 3650 days");
-  }
-  *micros = static_cast<int64_t>(days * 86'400e6);
-  return Status::Ok();
-}
-
-Status ParseChoice(std::string_view word, std::string_view value, const std::string& off,
-                   const std::string& on, bool* is_on) {
-  if (value != off && value != on) {
-    return Status::InvalidArgument("'" + std::string(word) + "': expected " + off + " or " + on);
-  }
-  *is_on = value == on;
-  return Status::Ok();
-}
-
-// CheckHttpAddress would advise --insecure, which a mount does not apply to HTTP.
-Status CheckHttpOption(std::string_view word, const std::string& address) {
-  KVFS_RETURN_IF_ERROR(CheckHttpAddress(address, /*insecure=*/true));
-  if (!CheckHttpAddress(address, /*insecure=*/false).ok()) {
-    return Status::InvalidArgument(
-        "'" + std::string(word) +
-        "': a mount serves HTTP only on a loopback address, because requests are not "
-        "authenticated; use http=127.0.0.1:PORT, and an SSH tunnel for remote access");
-  }
-  return Status::Ok();
-}
-
-Status ParseValue(std::string_view word, std::string_view key, std::string_view value,
-                  MountOptions* options) {
-  if (key == "data") {
-    options->data = value;
-    return value.empty() ? Status::InvalidArgument("data= needs a directory") : Status::Ok();
-  }
-  if (key == "cache") {
-    KVFS_ASSIGN_OR_RETURN(options->cache_bytes, ParseCacheSize(value));
-    return Status::Ok();
-  }
-  if (key == "nofetch") {
-    KVFS_ASSIGN_OR_RETURN(options->nofetch, ParseNofetch(value));
-    return Status::Ok();
-  }
-  if (key == "capacity" || key == "memory" || key == "bwlimit") {
-    Result<uint64_t> size = ParseSize(value);
-    if (!size.ok()) {
-      return size.error().Annotate("option " + std::string(key));
-    }
-    (key == "capacity" ? options->capacity_bytes
-     : key == "memory" ? options->memory_bytes
-                       : options->bandwidth_limit) = *size;
-    return Status::Ok();
-  }
-  if (key == "encryption_key" || key == "encryption_key_command") {
-    (key == "encryption_key" ? options->encryption.file : options->encryption.command) = value;
-    return value.empty() ? Status::InvalidArgument("'" + std::string(word) + "' needs a value")
-                         : Status::Ok();
-  }
-  if (key == "cluster" || key == "key" || key == "allow") {
-    (key == "cluster" ? options->cluster
-     : key == "key"   ? options->key_file
-                      : options->allow_file) = value;
-    return value.empty() ? Status::InvalidArgument("'" + std::string(word) + "' needs a value")
-                         : Status::Ok();
-  }
-  if (key == "listen" || key == "advertise") {
-    (key == "listen" ? options->listen : options->advertise) = value;
-    return CheckAddress(value);
-  }
-  if (key == "join") {  // once for each, as a comma ends the word
-    KVFS_ASSIGN_OR_RETURN(const std::vector<NodeAddress> one, ParsePeers(value));
-    options->join.insert(options->join.end(), one.begin(), one.end());
-    return Status::Ok();
-  }
-  if (key == "node_id") {
-    uint32_t number = 0;
-    KVFS_RETURN_IF_ERROR(ParseCount(word, value, "the node id", 1, UINT32_MAX, &number));
-    options->node_id = number;
-    return Status::Ok();
-  }
-  if (key == "http") {
-    options->http = value;
-    return CheckHttpOption(word, options->http);
-  }
-  if (key == "idmap") {
-    const std::optional<fs::IdMap> ids = fs::ParseIdMap(value);
-    options->fuse.ids = ids.value_or(options->fuse.ids);
-    return ids.has_value() ? Status::Ok()
-                           : Status::InvalidArgument(
-                                 "'" + std::string(word) +
-                                 "': expected none, or the local and then the stored ids as "
-                                 "UID:GID/UID:GID, such as 1001:1001/1000:1000");
-  }
-  if (key == "fsname") {
-    options->fuse.source = value;
-    return Status::Ok();
-  }
-  if (key == "entry_timeout") {
-    return ParseSeconds(word, value, &options->fuse.entry_seconds);
-  }
-  if (key == "negative_timeout") {
-    return ParseSeconds(word, value, &options->fuse.negative_seconds);
-  }
-  if (key == "attr_timeout") {
-    return ParseSeconds(word, value, &options->fuse.attr_seconds);
-  }
-  if (key == "retry") {
-    return ParseSeconds(word, value, &options->retry_seconds);
-  }
-  if (key == "lock_lease") {
-    double seconds = 0;
-    KVFS_RETURN_IF_ERROR(ParseSeconds(word, value, &seconds));
-    if (seconds < 3 || seconds > 3600) {
-      return Status::InvalidArgument("'" + std::string(word) +
-                                     "': the lease must be between 3 and 3600 seconds");
-    }
-    options->lock_lease_micros = static_cast<int64_t>(seconds * 1e6);
-    return Status::Ok();
-  }
-  if (key == "fsync") {
-    return ParseChoice(word, value, "disk", "majority", &options->sync_majority);
-  }
-  if (key == "locks") {
-    return ParseChoice(word, value, "cluster", "local", &options->fuse.has_local_locks);
-  }
-  if (key == "read_level") {
-    KVFS_ASSIGN_OR_RETURN(options->levels.read, replication::ParseLevel(value));
-    return Status::Ok();
-  }
-  if (key == "write_level") {
-    KVFS_ASSIGN_OR_RETURN(options->levels.write, replication::ParseLevel(value));
-    return Status::Ok();
-  }
-  if (key == "datacentre") {
-    options->levels.datacentre = value;
-    return value.empty() ? Status::InvalidArgument("datacentre= needs a name") : Status::Ok();
-  }
-  if (key == "trash") {
-    return ParseDays(word, value, &options->trash_micros);
-  }
-  if (key == "gc") {
-    return ParseDays(word, value, &options->gc_micros);
-  }
-  if (key == "log_format") {
-    KVFS_ASSIGN_OR_RETURN(options->log_format, ParseLogFormat(value));
-    return Status::Ok();
-  }
-  if (key == "slow_log_millis") {
-    KVFS_ASSIGN_OR_RETURN(options->slow_log_millis, ParseSlowMillis(value));
-    return Status::Ok();
-  }
-  if (key == "threads") {
-    return ParseCount(word, value, "the number of threads", 1, 256, &options->fuse.threads);
-  }
-  if (key == "poll_micros") {
-    return ParseCount(word, value, "the number of microseconds", 0, 1000,
-                      &options->fuse.poll_micros);
-  }
-  if (OneOf(kKernelValues, key)) {
-    options->kernel.emplace_back(word);
-    return Status::Ok();
-  }
-  return WithoutMeaning(word);
-}
-
-// Fails with kNotFound for an unknown option.
-Status ParseWord(std::string_view word, MountOptions* options) {
-  if (const size_t equals = word.find('='); equals != std::string_view::npos) {
-    options->explicit_names.emplace(word.substr(0, equals));
-    return ParseValue(word, word.substr(0, equals), word.substr(equals + 1), options);
-  }
-  if (word == "ro") {
-    options->read_only = true;
-  } else if (word == "rw") {
-    options->read_only = false;
-  } else if (word == "noatime") {
-    options->no_atime = true;
-    options->kernel.emplace_back(word);
-  } else if (word == "atime" || word == "relatime") {
-    options->no_atime = false;
-    std::erase(options->kernel, "noatime");
-  } else if (word == "nonempty") {
-    options->nonempty = true;
-  } else if (word == "allow_other") {
-    options->allow_other = true;
-  } else if (word == "default_permissions") {
-    options->default_permissions = true;
-  } else if (word == "local_first") {
-    options->local_first = true;
-  } else if (word == "staged") {
-    options->staged = true;
-  } else if (word == "insecure") {
-    options->insecure = true;
-  } else if (word == "writeback") {
-    options->fuse.writeback = true;
-  } else if (word == "cache_readdir") {
-    options->fuse.cache_readdir = true;
-  } else if (word == "cto" || word == "nocto") {
-    options->is_close_to_open = word == "cto";
-  } else if (word == "events" || word == "noevents") {
-    options->wants_events = word == "events";
-  } else if (word == "sloppy") {
-    options->is_sloppy = true;
-  } else if (OneOf(kKernelFlags, word) || OneOf(kRootFlags, word)) {
-    options->kernel.emplace_back(word);
-  } else {
-    return WithoutMeaning(word);
-  }
-  return Status::Ok();
 }
 
 // Sets the cache time-outs that were not given explicitly. A listing has no time-out, so any
@@ -326,7 +78,7 @@ Status ParseMountOption(std::string_view word, MountOptions* options) {
       word.starts_with("comment=")) {
     return Status::Ok();
   }
-  const Status parsed = ParseWord(word, options);
+  const Status parsed = SetMountOption(word, options);
   if (parsed.code() == Code::kNotFound) {
     return options->is_sloppy ? Status::Ok() : Status::InvalidArgument(parsed.message());
   }

@@ -1,18 +1,14 @@
 #include "tools/mount/remembered_options.h"
 
 #include <algorithm>
-#include <array>
 #include <iterator>
 
 #include "tools/common/os/text_input.h"
+#include "tools/mount/mount_option_table.h"
 #include "tools/mount/option_words.h"
 
 namespace kvfs::tools {
 namespace {
-
-constexpr std::array kNeverRemembered = std::to_array<std::string_view>(
-    {"data", "key", "allow", "encryption_key", "encryption_key_command", "insecure", "node_id",
-     "staged", "sloppy", "writeback", "cache_readdir"});
 
 Status ParseRememberedLine(std::string_view line, MountOptions* saved) {
   KVFS_ASSIGN_OR_RETURN(const std::string word, ParseOptionLine(line));
@@ -41,7 +37,7 @@ Result<std::vector<std::string>> ParseRememberedWords(std::string_view text) {
 }  // namespace
 
 bool IsRememberable(std::string_view word) {
-  return std::ranges::count(kNeverRemembered, OptionName(word)) == 0 &&
+  return IsRememberedOption(OptionName(word)) &&
          word.find_first_of("\r\n") == std::string_view::npos;
 }
 

@@ -31,15 +31,6 @@ std::string Wrapped(const std::string& text, size_t indent) {
   return out + "\n";
 }
 
-std::string Line(const std::string& name, const std::string& about) {
-  const std::string begin = "  " + name;
-  const bool fits = begin.size() + 2 <= kNameColumns;
-  return begin +
-         (fits ? std::string(kNameColumns - begin.size(), ' ')
-               : "\n" + std::string(kNameColumns, ' ')) +
-         Wrapped(about, kNameColumns);
-}
-
 std::string NameOf(const CLI::Option& option) {
   if (option.get_positional()) {
     return option.get_name(true, false);
@@ -74,7 +65,7 @@ std::string Options(const CLI::App& app) {
   std::string out;
   const auto is_positional = [](const CLI::Option* option) { return option->get_positional(); };
   for (const CLI::Option* option : app.get_options(is_positional)) {
-    out += Line(NameOf(*option), option->get_description());
+    out += HelpLine(NameOf(*option), option->get_description());
   }
   out = out.empty() ? "" : "\n" + out;
   // An option that must be one of several stands in an app without a name.
@@ -83,7 +74,7 @@ std::string Options(const CLI::App& app) {
       out += "\nExactly one of:\n";
       const auto is_own = [&](const CLI::Option* option) { return option != part->get_help_ptr(); };
       for (const CLI::Option* option : part->get_options(is_own)) {
-        out += Line(NameOf(*option), option->get_description());
+        out += HelpLine(NameOf(*option), option->get_description());
       }
     }
   }
@@ -91,7 +82,7 @@ std::string Options(const CLI::App& app) {
     std::string lines;
     for (const CLI::Option* option : app.get_options()) {
       if (option->get_group() == group && !option->get_positional()) {
-        lines += Line(NameOf(*option), option->get_description());
+        lines += HelpLine(NameOf(*option), option->get_description());
       }
     }
     out += group.empty() || lines.empty() ? "" : "\n" + group + ":\n" + lines;
@@ -123,7 +114,7 @@ std::string Commands(const CLI::App& app) {
     out += "\n" + (group == "Subcommands" ? "Commands" : group) + ":\n";
     for (const CLI::App* command : app.get_subcommands(nullptr)) {
       if (!command->get_name().empty() && command->get_group() == group) {
-        out += Line(command->get_name(), Summary(*command));
+        out += HelpLine(command->get_name(), Summary(*command));
       }
     }
   }
@@ -131,6 +122,16 @@ std::string Commands(const CLI::App& app) {
 }
 
 }  // namespace
+
+std::string HelpLine(const std::string& name, const std::string& about) {
+  std::string begin = "  " + Wrapped(name, 2);
+  begin.pop_back();
+  const bool fits = begin.size() + 2 <= kNameColumns;
+  return begin +
+         (fits ? std::string(kNameColumns - begin.size(), ' ')
+               : "\n" + std::string(kNameColumns, ' ')) +
+         Wrapped(about, kNameColumns);
+}
 
 std::string HelpFormatter::make_help(const CLI::App* app, std::string name,
                                      CLI::AppFormatMode /*mode*/) const {

@@ -13,6 +13,9 @@ class HelpFormatter final : public CLI::FormatterBase {
                         CLI::AppFormatMode mode) const override;
 };
 
+// Returns the entry of one option or command.
+std::string HelpLine(const std::string& name, const std::string& about);
+
 // What stands for the value of an option: "HOST:PORT", or VALUE. Empty: it takes none.
 std::string ValueName(const CLI::Option& option);
 
