@@ -453,14 +453,12 @@ CLI::App* AddCloneCommand(CLI::App* app, CloneFlags* flags) {
 }
 
 CLI::App* AddSnapshotCommand(CLI::App* app, SnapshotFlags* flags) {
-  CLI::App* snapshot = app->add_subcommand("snapshot", "Create, list or remove read-only snapshots");
-  snapshot->add_option("PATH", flags->path, "Mount point, or a directory below it")
-      ->required();
-  snapshot->add_option("NAME", flags->name,
-                       "Snapshot name (default: the current time in UTC)");
+  CLI::App* snapshot =
+      app->add_subcommand("snapshot", "Create, list or remove read-only snapshots");
+  snapshot->add_option("PATH", flags->path, "Mount point, or a directory below it")->required();
+  snapshot->add_option("NAME", flags->name, "Snapshot name (default: the current time in UTC)");
   snapshot->add_flag("--list", flags->list, "List the snapshots of the filesystem");
-  snapshot->add_flag("--remove", flags->remove, "Remove the snapshot NAME")
-      ->excludes("--list");
+  snapshot->add_flag("--remove", flags->remove, "Remove the snapshot NAME")->excludes("--list");
   snapshot->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
   return snapshot->footer(kSnapshotFooter);
 }

@@ -69,7 +69,8 @@ TEST_P(FsckDuplicateTest, TwoFilesKeepTheirContentNamesAndAttributes) {
   ASSERT_TRUE(fs_.Await(fs_->Link(shared, kRootIno, "link")).ok());
   Namespace names({}, fs_.store().client(), fs_.store().env(), nullptr);
   const Ino b = fs_.Walk("/b");
-  ASSERT_TRUE(fs_.Await(names.xattrs()->SetXattr({shared, b}, "user.a", "1", false, false, false)).ok());
+  ASSERT_TRUE(
+      fs_.Await(names.xattrs()->SetXattr({shared, b}, "user.a", "1", false, false, false)).ok());
   const auto references = [&] {
     const Bytes chunk = large.substr(0, fs_.store().client()->info().chunk_bytes);
     return fs_.Await(fs_.store().client()->GetChunkInfo(Sha256(chunk)))->references;

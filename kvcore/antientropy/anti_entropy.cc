@@ -33,15 +33,15 @@ env::BackgroundJob::Spec AntiEntropy::JobSpec() {
   return {.kind = {"anti-entropy", "repair replicas"},
           .pass = [this] { return RunPass(); },
           .pause_micros = options_.first_micros,
-          .idle_micros = [this] { return has_healed_ ? env::BackOff(options_.jobs) : options_.idle_micros; }};
+          .idle_micros =
+              [this] { return has_healed_ ? env::BackOff(options_.jobs) : options_.idle_micros; }};
 }
 
 Task<env::PassResult> AntiEntropy::RunPass() {
   const replication::Electorate before = parts_.placement->ElectorateOf(0);
   Round round = co_await CompareNow();
   // Else partitions were left out.
-  const bool was_of_all =
-      before.sets.size() == 1 && before.version == parts_.placement->Version();
+  const bool was_of_all = before.sets.size() == 1 && before.version == parts_.placement->Version();
   job_.set_pause(round.IsCalm() ? options_.interval_micros : options_.again_micros);
   const auto may_lack = parts_.store->Contains(MayLackChunksKey());
   if (round.IsCalm() && was_of_all && !job_.is_stopping() && may_lack.ok() && *may_lack) {
@@ -182,8 +182,7 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
   if (places.empty()) {
     co_return Status::Ok();
   }
-  const bool goes_on =
-      co_await job_.Sleep(options_.settle_micros);
+  const bool goes_on = co_await job_.Sleep(options_.settle_micros);
   if (!goes_on) {
     co_return Status::Unavailable("the node is stopping");
   }
@@ -196,8 +195,8 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
       co_return Status::Ok();  // the next round follows soon
     }
   }
-  for (int64_t waited = 0; waited < kAwaitJournalMicros && tree == Tree::kChunks && !job_.is_stopping() &&
-                           options_.is_receiving && options_.is_receiving();
+  for (int64_t waited = 0; waited < kAwaitJournalMicros && tree == Tree::kChunks &&
+                           !job_.is_stopping() && options_.is_receiving && options_.is_receiving();
        waited += kJournalPollMicros) {
     (void)co_await job_.Sleep(kJournalPollMicros);
   }
@@ -208,7 +207,8 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
   };
   // Each repair takes round trips, and meanwhile a lagging replica receives the rest by itself. So
   // the second comparison of a batch comes just before its repairs.
-  for (auto at = places.begin(); at != places.end() && !job_.is_stopping() && tried <= options_.most_heals;) {
+  for (auto at = places.begin();
+       at != places.end() && !job_.is_stopping() && tried <= options_.most_heals;) {
     const auto end = at + std::min(kPlacesPerBatch, places.end() - at);
     std::vector<uint16_t> batch(std::exchange(at, end), end);
     KVFS_CO_ASSIGN_OR_RETURN(const Differences again,

@@ -388,8 +388,8 @@ void ClusterNode::CreateReplica() {
 void ClusterNode::CreateChunkHome() {
   replication::ChunkHomeOptions chunks = options_.chunks;
   chunks.on_damage = [this](const replication::ChunkId& id) { scrubber_.Report(id); };
-  chunks_ = std::make_unique<replication::ChunkHome>(identity_.storage_epochs.back(), &store_, dots_.get(),
-                                                     env_.scheduler, chunks);
+  chunks_ = std::make_unique<replication::ChunkHome>(identity_.storage_epochs.back(), &store_,
+                                                     dots_.get(), env_.scheduler, chunks);
   replication::ChunkHintsOptions hints;
   hints.jobs = &jobs_;
   hints.self = options_.self;

@@ -118,72 +118,126 @@ OptionRow ForKernel(MountOptions* o, std::string_view name, std::string_view val
 }
 
 OptionGroup GeneralWords(MountOptions* o) {
-  return {"Options for every mount", {
-    {"ro", "", SetSwitch(&o->read_only), ""},
-    {"rw", "", SetSwitch(&o->read_only, false), "Mount read-only or read-write (default: rw)"},
-    {"nonempty", "", SetSwitch(&o->nonempty), "Allow a mount point that is not empty"},
-    {"allow_other", "", SetSwitch(&o->allow_other), "Allow access by other users (always on for root)"},
-    {"idmap", "UID:GID/UID:GID", SetParsed(&o->fuse.ids, ParseIds), "Store this machine's user and group (first) under other ids; `kvfs join` sets it (default: none)"},
-    {"trash", "DAYS", SetParsed(&o->trash_micros, ParseDays), "Keep deleted and overwritten files in .trash for this long (default: 0, off)"},
-    {"http", "HOST:PORT", SetParsed(&o->http, ParseHttpAddress), "Serve metrics and a status page on this loopback address (default: off)"},
-    {"log_format", "FORMAT", SetParsed(&o->log_format, ParseLogFormat), "Log as text or json (default: text)"},
-    {"slow_log_millis", "N", SetParsed(&o->slow_log_millis, ParseSlowMillis), "Log operations slower than N milliseconds (default: 1000; 0 is off)"},
-    {"threads", "N", SetCount(&o->fuse.threads, 1, 256), "Threads that read FUSE requests (default: 4)"},
-    {"poll_micros", "N", SetCount(&o->fuse.poll_micros, 0, 1000), "Poll N microseconds for the next request before sleeping (default: 100); 0 saves CPU time but slows small operations"},
-    {"entry_timeout", "S", SetParsed(&o->fuse.entry_seconds, ParseSeconds), ""},
-    {"attr_timeout", "S", SetParsed(&o->fuse.attr_seconds, ParseSeconds), ""},
-    {"negative_timeout", "S", SetParsed(&o->fuse.negative_seconds, ParseSeconds), "Seconds for which the kernel caches names, attributes and missing names (default: 86400; on a quorum mount 1, 1 and 0)"},
-    {"fsname", "NAME", SetParsed(&o->fuse.source, ParseAnyText), "Source shown by df and mount (default: the data directory)"},
-    ForKernel(o, "suid"), ForKernel(o, "nosuid"), ForKernel(o, "dev"), ForKernel(o, "nodev"),
-    ForKernel(o, "exec"), ForKernel(o, "noexec"), ForKernel(o, "sync"), ForKernel(o, "async"),
-    ForKernel(o, "dirsync"), ForKernel(o, "nodiratime"), ForKernel(o, "strictatime"),
-    ForKernel(o, "lazytime"), ForKernel(o, "nosymfollow"), ForKernel(o, "context", "C"),
-    ForKernel(o, "fscontext", "C"), ForKernel(o, "defcontext", "C"), ForKernel(o, "rootcontext", "C"),
-    {"noatime", "", SetNoAtime(o, true), ""},
-    {"atime", "", SetNoAtime(o, false), ""},
-    {"relatime", "", SetNoAtime(o, false), ""},
-    {"default_permissions", "", SetSwitch(&o->default_permissions), ""},
-    {"sloppy", "", SetSwitch(&o->is_sloppy), "See mount(8)", kNotRemembered},
-  }};
+  return {"Options for every mount",
+          {
+              {"ro", "", SetSwitch(&o->read_only), ""},
+              {"rw", "", SetSwitch(&o->read_only, false),
+               "Mount read-only or read-write (default: rw)"},
+              {"nonempty", "", SetSwitch(&o->nonempty), "Allow a mount point that is not empty"},
+              {"allow_other", "", SetSwitch(&o->allow_other),
+               "Allow access by other users (always on for root)"},
+              {"idmap", "UID:GID/UID:GID", SetParsed(&o->fuse.ids, ParseIds),
+               "Store this machine's user and group (first) under other ids; `kvfs join` sets it "
+               "(default: none)"},
+              {"trash", "DAYS", SetParsed(&o->trash_micros, ParseDays),
+               "Keep deleted and overwritten files in .trash for this long (default: 0, off)"},
+              {"http", "HOST:PORT", SetParsed(&o->http, ParseHttpAddress),
+               "Serve metrics and a status page on this loopback address (default: off)"},
+              {"log_format", "FORMAT", SetParsed(&o->log_format, ParseLogFormat),
+               "Log as text or json (default: text)"},
+              {"slow_log_millis", "N", SetParsed(&o->slow_log_millis, ParseSlowMillis),
+               "Log operations slower than N milliseconds (default: 1000; 0 is off)"},
+              {"threads", "N", SetCount(&o->fuse.threads, 1, 256),
+               "Threads that read FUSE requests (default: 4)"},
+              {"poll_micros", "N", SetCount(&o->fuse.poll_micros, 0, 1000),
+               "Poll N microseconds for the next request before sleeping (default: 100); 0 saves "
+               "CPU time but slows small operations"},
+              {"entry_timeout", "S", SetParsed(&o->fuse.entry_seconds, ParseSeconds), ""},
+              {"attr_timeout", "S", SetParsed(&o->fuse.attr_seconds, ParseSeconds), ""},
+              {"negative_timeout", "S", SetParsed(&o->fuse.negative_seconds, ParseSeconds),
+               "Seconds for which the kernel caches names, attributes and missing names (default: "
+               "86400; on a quorum mount 1, 1 and 0)"},
+              {"fsname", "NAME", SetParsed(&o->fuse.source, ParseAnyText),
+               "Source shown by df and mount (default: the data directory)"},
+              ForKernel(o, "suid"),
+              ForKernel(o, "nosuid"),
+              ForKernel(o, "dev"),
+              ForKernel(o, "nodev"),
+              ForKernel(o, "exec"),
+              ForKernel(o, "noexec"),
+              ForKernel(o, "sync"),
+              ForKernel(o, "async"),
+              ForKernel(o, "dirsync"),
+              ForKernel(o, "nodiratime"),
+              ForKernel(o, "strictatime"),
+              ForKernel(o, "lazytime"),
+              ForKernel(o, "nosymfollow"),
+              ForKernel(o, "context", "C"),
+              ForKernel(o, "fscontext", "C"),
+              ForKernel(o, "defcontext", "C"),
+              ForKernel(o, "rootcontext", "C"),
+              {"noatime", "", SetNoAtime(o, true), ""},
+              {"atime", "", SetNoAtime(o, false), ""},
+              {"relatime", "", SetNoAtime(o, false), ""},
+              {"default_permissions", "", SetSwitch(&o->default_permissions), ""},
+              {"sloppy", "", SetSwitch(&o->is_sloppy), "See mount(8)", kNotRemembered},
+          }};
 }
 
 OptionGroup StandaloneWords(MountOptions* o) {
-  return {"Options for standalone mounts", {
-    {"writeback", "", SetSwitch(&o->fuse.writeback), "Let the kernel buffer written pages; see doc/guides/mounting.md for the risks", kNotRemembered},
-    {"cache_readdir", "", SetSwitch(&o->fuse.cache_readdir), "Let the kernel cache directory listings although a time-out is given", kNotRemembered},
-  }};
+  return {
+      "Options for standalone mounts",
+      {
+          {"writeback", "", SetSwitch(&o->fuse.writeback),
+           "Let the kernel buffer written pages; see doc/guides/mounting.md for the risks",
+           kNotRemembered},
+          {"cache_readdir", "", SetSwitch(&o->fuse.cache_readdir),
+           "Let the kernel cache directory listings although a time-out is given", kNotRemembered},
+      }};
 }
 
 OptionGroup ClusterWords(MountOptions* o) {
-  return {"Options for quorum and local-first mounts", {
-    {"retry", "S", SetParsed(&o->retry_seconds, ParseSeconds), "Keep trying to mount for S seconds while the nodes do not answer; not with --foreground (default: 0)"},
-    {"cto", "", SetSwitch(&o->is_close_to_open), ""},
-    {"nocto", "", SetSwitch(&o->is_close_to_open, false), "With nocto, open files for reading without asking the nodes; they may be up to two seconds old (default: cto)"},
-    {"read_level", "LEVEL", SetParsed(&o->levels.read, replication::ParseLevel), ""},
-    {"write_level", "LEVEL", SetParsed(&o->levels.write, replication::ParseLevel), "Consistency level: one, local-quorum, quorum, each-quorum or all (default: quorum)"},
-    {"datacentre", "NAME", SetText(&o->levels.datacentre), "Datacentre of this machine"},
-    {"lock_lease", "S", SetParsed(&o->lock_lease_micros, ParseLease), "Seconds for which locks outlive a killed mount (default: 15)"},
-    {"bwlimit", "SIZE", SetParsed(&o->bandwidth_limit, ParseSize), "With --listen: bytes per second of background transfer, in each direction (default: unlimited)"},
-    {"gc", "DAYS", SetParsed(&o->gc_micros, ParseDays), "Period of the search for unused chunks, which the mounts share (default: 7; 0 opts out)"},
-  }};
+  return {
+      "Options for quorum and local-first mounts",
+      {
+          {"retry", "S", SetParsed(&o->retry_seconds, ParseSeconds),
+           "Keep trying to mount for S seconds while the nodes do not answer; not with "
+           "--foreground (default: 0)"},
+          {"cto", "", SetSwitch(&o->is_close_to_open), ""},
+          {"nocto", "", SetSwitch(&o->is_close_to_open, false),
+           "With nocto, open files for reading without asking the nodes; they may be up to two "
+           "seconds old (default: cto)"},
+          {"read_level", "LEVEL", SetParsed(&o->levels.read, replication::ParseLevel), ""},
+          {"write_level", "LEVEL", SetParsed(&o->levels.write, replication::ParseLevel),
+           "Consistency level: one, local-quorum, quorum, each-quorum or all (default: quorum)"},
+          {"datacentre", "NAME", SetText(&o->levels.datacentre), "Datacentre of this machine"},
+          {"lock_lease", "S", SetParsed(&o->lock_lease_micros, ParseLease),
+           "Seconds for which locks outlive a killed mount (default: 15)"},
+          {"bwlimit", "SIZE", SetParsed(&o->bandwidth_limit, ParseSize),
+           "With --listen: bytes per second of background transfer, in each direction (default: "
+           "unlimited)"},
+          {"gc", "DAYS", SetParsed(&o->gc_micros, ParseDays),
+           "Period of the search for unused chunks, which the mounts share (default: 7; 0 opts "
+           "out)"},
+      }};
 }
 
 OptionGroup LocalFirstWords(MountOptions* o) {
-  return {"Options for local-first mounts", {
-    {"local_first", "", SetSwitch(&o->local_first), "With --listen: work on this machine's replica, online or not, and send changes in the background; see doc/guides/local-first.md"},
-    {"cache", "SIZE", SetParsed(&o->cache_bytes, ParseCacheSize), "Keep only this much content; see `kvfs cache --help` (default: all)"},
-    {"nofetch", "NAME:...", SetParsed(&o->nofetch, ParseNofetch), "With cache: programs that may not fetch content (default: common thumbnailers and indexers)"},
-    {"fsync", "disk|majority", SetChoice(&o->sync_majority, "disk", "majority"), "What fsync waits for (default: disk)"},
-    {"locks", "cluster|local", SetChoice(&o->fuse.has_local_locks, "cluster", "local"), "Whether file locks exclude other machines too (default: cluster)"},
-    {"events", "", SetSwitch(&o->wants_events), ""},
-    {"noevents", "", SetSwitch(&o->wants_events, false), "Whether other machines' changes raise inotify events (default: events)"},
-  }};
+  return {"Options for local-first mounts",
+          {
+              {"local_first", "", SetSwitch(&o->local_first),
+               "With --listen: work on this machine's replica, online or not, and send changes in "
+               "the background; see doc/guides/local-first.md"},
+              {"cache", "SIZE", SetParsed(&o->cache_bytes, ParseCacheSize),
+               "Keep only this much content; see `kvfs cache --help` (default: all)"},
+              {"nofetch", "NAME:...", SetParsed(&o->nofetch, ParseNofetch),
+               "With cache: programs that may not fetch content (default: common thumbnailers and "
+               "indexers)"},
+              {"fsync", "disk|majority", SetChoice(&o->sync_majority, "disk", "majority"),
+               "What fsync waits for (default: disk)"},
+              {"locks", "cluster|local", SetChoice(&o->fuse.has_local_locks, "cluster", "local"),
+               "Whether file locks exclude other machines too (default: cluster)"},
+              {"events", "", SetSwitch(&o->wants_events), ""},
+              {"noevents", "", SetSwitch(&o->wants_events, false),
+               "Whether other machines' changes raise inotify events (default: events)"},
+          }};
 }
 
 std::optional<OptionRow> FindMountOption(std::string_view name, MountOptions* options) {
   for (const OptionTable& table : {MountFlagTable(options), MountWordTable(options)}) {
     for (const OptionGroup& group : table) {
-      if (const auto row = std::ranges::find(group.rows, name, &OptionRow::name); row != group.rows.end()) {
+      if (const auto row = std::ranges::find(group.rows, name, &OptionRow::name);
+          row != group.rows.end()) {
         return *row;
       }
     }
@@ -196,29 +250,57 @@ std::optional<OptionRow> FindMountOption(std::string_view name, MountOptions* op
 OptionTable MountFlagTable(MountOptions* options) {
   MountOptions* const o = options;
   return {
-    {"Storage options", {
-      {"data", "DIR", SetText(&o->data), "Data directory (default: /var/lib/kvfs for root, otherwise $XDG_DATA_HOME/kvfs or ~/.local/share/kvfs)", kNotRemembered},
-      {"capacity", "SIZE", SetParsed(&o->capacity_bytes, ParseSize), "Size limit of the data directory, shown by df (default: the size of the disk)"},
-      {"memory", "SIZE", SetParsed(&o->memory_bytes, ParseSize), "Memory limit for caches and buffers (default: 512M)"},
-      {"encryption_key", "FILE", SetText(&o->encryption.file), "Encrypt the data directory with this key, from `kvfs-admin keygen --encryption` (default: no encryption)", kNotRemembered},
-      {"encryption_key_command", "COMMAND", SetText(&o->encryption.command), "Read the encryption key from the output of COMMAND", kNotRemembered},
-    }},
-    {"Cluster options", {
-      {"listen", "HOST:PORT", SetParsed(&o->listen, ParseOwnAddress), "Also run a cluster node, listening at this address, or at all with [::]:PORT; existing data is kept"},
-      {"advertise", "HOST:PORT", SetParsed(&o->advertise, ParseOwnAddress), "Address that other machines connect to (default: that of --listen, or for a wildcard this machine's current one)"},
-      {"join", "HOST:PORT,...", AddSeeds(&o->join), "With --listen, on the first mount: join the cluster of these nodes (default: create a cluster)"},
-      {"node_id", "N", SetCount(&o->node_id, 1, UINT32_MAX), "With --join, after losing a disk: the previous node id of this machine (default: a new id)", kNotRemembered},
-      {"staged", "", SetSwitch(&o->staged), "With --join: store no data until `kvfs-admin join` adds this node", kNotRemembered},
-      {"insecure", "", SetSwitch(&o->insecure), "With --listen: accept other machines without authentication; for trusted networks only", kNotRemembered},
-      {"cluster", "NAME", SetText(&o->cluster), "Cluster name (default: kvfs)"},
-      {"key", "FILE", SetText(&o->key_file), "Key pair of this machine, from `kvfs-admin keygen`; write each peer as NODE=HOST:PORT", kNotRemembered},
-      {"allow", "FILE", SetText(&o->allow_file), "File that lists the cluster's public keys", kNotRemembered},
-    }},
+      {"Storage options",
+       {
+           {"data", "DIR", SetText(&o->data),
+            "Data directory (default: /var/lib/kvfs for root, otherwise $XDG_DATA_HOME/kvfs or "
+            "~/.local/share/kvfs)",
+            kNotRemembered},
+           {"capacity", "SIZE", SetParsed(&o->capacity_bytes, ParseSize),
+            "Size limit of the data directory, shown by df (default: the size of the disk)"},
+           {"memory", "SIZE", SetParsed(&o->memory_bytes, ParseSize),
+            "Memory limit for caches and buffers (default: 512M)"},
+           {"encryption_key", "FILE", SetText(&o->encryption.file),
+            "Encrypt the data directory with this key, from `kvfs-admin keygen --encryption` "
+            "(default: no encryption)",
+            kNotRemembered},
+           {"encryption_key_command", "COMMAND", SetText(&o->encryption.command),
+            "Read the encryption key from the output of COMMAND", kNotRemembered},
+       }},
+      {"Cluster options",
+       {
+           {"listen", "HOST:PORT", SetParsed(&o->listen, ParseOwnAddress),
+            "Also run a cluster node, listening at this address, or at all with [::]:PORT; "
+            "existing data is kept"},
+           {"advertise", "HOST:PORT", SetParsed(&o->advertise, ParseOwnAddress),
+            "Address that other machines connect to (default: that of --listen, or for a wildcard "
+            "this machine's current one)"},
+           {"join", "HOST:PORT,...", AddSeeds(&o->join),
+            "With --listen, on the first mount: join the cluster of these nodes (default: create a "
+            "cluster)"},
+           {"node_id", "N", SetCount(&o->node_id, 1, UINT32_MAX),
+            "With --join, after losing a disk: the previous node id of this machine (default: a "
+            "new id)",
+            kNotRemembered},
+           {"staged", "", SetSwitch(&o->staged),
+            "With --join: store no data until `kvfs-admin join` adds this node", kNotRemembered},
+           {"insecure", "", SetSwitch(&o->insecure),
+            "With --listen: accept other machines without authentication; for trusted networks "
+            "only",
+            kNotRemembered},
+           {"cluster", "NAME", SetText(&o->cluster), "Cluster name (default: kvfs)"},
+           {"key", "FILE", SetText(&o->key_file),
+            "Key pair of this machine, from `kvfs-admin keygen`; write each peer as NODE=HOST:PORT",
+            kNotRemembered},
+           {"allow", "FILE", SetText(&o->allow_file), "File that lists the cluster's public keys",
+            kNotRemembered},
+       }},
   };
 }
 
 OptionTable MountWordTable(MountOptions* options) {
-  return {GeneralWords(options), StandaloneWords(options), ClusterWords(options), LocalFirstWords(options)};
+  return {GeneralWords(options), StandaloneWords(options), ClusterWords(options),
+          LocalFirstWords(options)};
 }
 
 Status SetMountOption(std::string_view word, MountOptions* options) {
@@ -226,12 +308,14 @@ Status SetMountOption(std::string_view word, MountOptions* options) {
   const bool has_value = name.size() < word.size();
   const std::optional<OptionRow> row = FindMountOption(name, options);
   if (!row.has_value() || row->value_name.empty() == has_value) {
-    return Status::NotFound("unknown mount option '" + std::string(word) + "'; see `kvfs mount --help`");
+    return Status::NotFound("unknown mount option '" + std::string(word) +
+                            "'; see `kvfs mount --help`");
   }
   if (has_value) {
     options->explicit_names.emplace(name);
   }
-  return row->set(has_value ? word.substr(name.size() + 1) : "").Annotate("'" + std::string(word) + "'");
+  return row->set(has_value ? word.substr(name.size() + 1) : "")
+      .Annotate("'" + std::string(word) + "'");
 }
 
 bool IsRememberedOption(std::string_view name) {

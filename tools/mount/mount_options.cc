@@ -45,7 +45,8 @@ void SetDefaultTimeouts(MountOptions* options) {
   fuse.keeps_until_told = !is_quorum && !is_explicit("entry_timeout") &&
                           !is_explicit("attr_timeout") && !is_explicit("negative_timeout");
   const bool is_long = fuse.keeps_until_told || !options->is_shared();
-  const auto set_default = [&](std::string_view name, double brief, double fs::FuseOptions::*field) {
+  const auto set_default = [&](std::string_view name, double brief,
+                               double fs::FuseOptions::*field) {
     if (!is_explicit(name)) {
       fuse.*field = is_long ? fs::FuseOptions().*field : brief;
     }

@@ -101,7 +101,7 @@ struct MemoryPlan {
   uint64_t write_buffer = 0;
   uint64_t chunk_cache = 0;
   uint64_t item_cache = 0;  // of a cluster mount
-  uint64_t inodes = 0;  // a count: those that the kernel may remember
+  uint64_t inodes = 0;      // a count: those that the kernel may remember
 };
 MemoryPlan DivideMemory(uint64_t total);
 

@@ -49,8 +49,8 @@ class NamespaceAttrTest : public ::testing::Test {
   int Set(const std::string& path, Bytes name, Bytes value, bool create = false,
           bool replace = false, bool kill_sgid = false) {
     return tree
-        .Await(tree.names().xattrs()->SetXattr(Ref(path), std::move(name), std::move(value), create, replace,
-                                     kill_sgid))
+        .Await(tree.names().xattrs()->SetXattr(Ref(path), std::move(name), std::move(value), create,
+                                               replace, kill_sgid))
         .value();
   }
   Bytes Get(const std::string& path, Bytes name) {

@@ -126,7 +126,8 @@ TEST_F(NamespaceTest, AFileLeavesNothingBehind) {
   ASSERT_EQ(Error(tree.File("/d/f")), 0);
   ASSERT_EQ(Error(tree.Symlink("target", "/d/s")), 0);
   const InodeRef file = tree.Find("/d/f")->ref;
-  ASSERT_TRUE(tree.Await(tree.names().xattrs()->SetXattr(file, "user.a", "1", false, false, false)).ok());
+  ASSERT_TRUE(
+      tree.Await(tree.names().xattrs()->SetXattr(file, "user.a", "1", false, false, false)).ok());
   ASSERT_EQ(Error(tree.Link("/d/f", "/g")), 0);
   ASSERT_EQ(Error(tree.Unlink("/g")), 0);
   auto removed = tree.Unlink("/d/f");

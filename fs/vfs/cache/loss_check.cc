@@ -69,9 +69,8 @@ bool LossCheck::NeedsWalk() const {
 
 void LossCheck::Schedule() {
   const uint64_t connectivity = replica_->connectivity();
-  if (connectivity == 0 ||
-      (connectivity == stuck_at_ && lost_count_ == 0 &&
-       env_.clock->MonotonicMicros() < retry_micros_)) {
+  if (connectivity == 0 || (connectivity == stuck_at_ && lost_count_ == 0 &&
+                            env_.clock->MonotonicMicros() < retry_micros_)) {
     return;
   }
   if (has_failed_ || lost_count_ > 0 || !suspects_.empty() || NeedsWalk()) {
@@ -195,8 +194,8 @@ Task<Status> LossCheck::Examine(const LoadedInode* file) {
     co_return Status::Ok();
   };
   const Status located = co_await VisitChunks(client_, file, 0, &locate_all, AbsentNodes::kRead);
-  const bool is_only_on_absent =
-      located.code() == Code::kUnavailable && !job_.is_stopping() && replica_->cache()->keepers().awaits_absent;
+  const bool is_only_on_absent = located.code() == Code::kUnavailable && !job_.is_stopping() &&
+                                 replica_->cache()->keepers().awaits_absent;
   if (located.code() != Code::kNotFound && !is_only_on_absent) {
     if (located.ok()) {
       lost_.erase(file->ref.ino);

@@ -76,8 +76,8 @@ class Prefetcher {
   mutable std::mutex mutex_;  // guards the rest
   Work work_{.has_pins = true};
   Progress progress_;
-  uint64_t begun_ = 0;        // passes
-  bool has_fetched_ = false;  // in the latest
+  uint64_t begun_ = 0;         // passes
+  bool has_fetched_ = false;   // in the latest
   int64_t next_micros_ = 0;    // before which no pass is scheduled
   uint64_t connectivity_ = 0;  // when the latest pass began
 };

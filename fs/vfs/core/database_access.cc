@@ -35,7 +35,8 @@ Task<Errno> DatabaseAccess::LockSqlite(InodeRef database, FileLock wanted) {
   // Without other users the journal mode makes no difference, which saves reading the header.
   const bool seems_unused = !has_stale_handles && !parts_.locks->WasLockedElsewhere(database.ino);
   if (seems_unused) {
-    const Errno set = co_await parts_.locks->Set(database, wanted, nullptr, sqlite_locks::kSharedRange);
+    const Errno set =
+        co_await parts_.locks->Set(database, wanted, nullptr, sqlite_locks::kSharedRange);
     if (set != Errno(EAGAIN)) {
       co_return set;
     }
@@ -92,7 +93,7 @@ std::optional<EntryName> DatabaseAccess::LmdbDataOf(Ino ino, const FileLock& wan
 // The read lock must not wait for another mount either: the process would then trust the mutexes
 // and the transaction number which that mount has left in the file.
 Task<Errno> DatabaseAccess::LockLmdb(OpenFile* file, Bytes data_name, FileLock wanted,
-                              std::shared_ptr<LockWait> wait) {
+                                     std::shared_ptr<LockWait> wait) {
   const Ino ino = file->ref.ino;
   if (wanted.exclusive) {
     file->lacks_lmdb_write_lock = true;
@@ -105,7 +106,7 @@ Task<Errno> DatabaseAccess::LockLmdb(OpenFile* file, Bytes data_name, FileLock w
   }
   if (parts_.warn && last_refused_lmdb_.exchange(ino) != ino) {
     parts_.warn("refused to open the LMDB database " + data_name +
-                        ", which another machine is using; close it there and try again");
+                ", which another machine is using; close it there and try again");
   }
   co_return Errno(EAGAIN);
 }

@@ -5,7 +5,8 @@
 
 namespace kvfs::fs {
 
-void Invalidator::InvalidateNames(const ForeignChanges& changes, const std::set<EntryName>& echoed) {
+void Invalidator::InvalidateNames(const ForeignChanges& changes,
+                                  const std::set<EntryName>& echoed) {
   std::map<Ino, bool> must_repeat;  // by directory
   for (const auto& [directory, name] : changes.names) {
     const auto [repeats, is_new] = must_repeat.try_emplace(directory);
@@ -13,7 +14,8 @@ void Invalidator::InvalidateNames(const ForeignChanges& changes, const std::set<
       repeats->second = parts_.late_replies->NoteChange(directory);
     }
     const EntryName entry{directory, Bytes(parts_.git->ShownName(name))};
-    if (echoed.contains(entry) || (parts_.keeps_until_told && !parts_.kernel->names().Contains(entry))) {
+    if (echoed.contains(entry) ||
+        (parts_.keeps_until_told && !parts_.kernel->names().Contains(entry))) {
       continue;
     }
     parts_.moves->OnEntryChanged(entry);
@@ -77,7 +79,8 @@ void Invalidator::InvalidateUnnamed(const ForeignChanges& changes) {
       }
     }
   } else if (changes.everything) {
-    parents = parts_.kernel->names().Parents();  // for files that are not open, the time-outs must do
+    parents =
+        parts_.kernel->names().Parents();  // for files that are not open, the time-outs must do
   }
   parts_.moves->CheckSubdirectoriesSoon(parents);
   for (const InodeRef& ref : parts_.files->Remembered()) {

@@ -256,7 +256,8 @@ env::BackgroundJob::Spec VfsImpl::WorkSpec() {
   return {.kind = kFileWorkJob,
           .pass = [this] { return RunWork(); },
           .pause_micros = options_.work_interval_micros,
-          .idle_micros = [this] { return std::min(until_history_micros_, TimeUntilWork(work_began_millis_)); },
+          .idle_micros =
+              [this] { return std::min(until_history_micros_, TimeUntilWork(work_began_millis_)); },
           .priority = env::Priority::kBackground};
 }
 

@@ -155,9 +155,9 @@ Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool 
     }
   }
   const bool is_consistency = name == kConsistencyName;
-  const Errno done = co_await namespace_.xattrs()->SetXattr(*ref, std::move(name), std::move(value),
-                                                  (flags & XATTR_CREATE) != 0,
-                                                  (flags & XATTR_REPLACE) != 0, kill_sgid);
+  const Errno done = co_await namespace_.xattrs()->SetXattr(
+      *ref, std::move(name), std::move(value), (flags & XATTR_CREATE) != 0,
+      (flags & XATTR_REPLACE) != 0, kill_sgid);
   if (done.ok() && sets_shared_mode) {
     if (const auto attr = co_await PeekAttr(ino); attr.ok()) {
       kernel_.NoteChanged(*attr);

@@ -264,9 +264,8 @@ class VfsImpl final : public Vfs {
   env::BackgroundJob lock_renewer_{env_.scheduler, options_.jobs, RenewalSpec()};
   env::BackgroundJob orphan_holder_{env_.scheduler, options_.jobs, OrphanSpec()};
   ScheduledSweep sweep_;
-  mutable KernelView kernel_{
-      {client_, files_.get(), &inodes_, env_.scheduler, env_.clock, &background_,
-       options_.is_shared}};
+  mutable KernelView kernel_{{client_, files_.get(), &inodes_, env_.scheduler, env_.clock,
+                              &background_, options_.is_shared}};
   LateReplies late_replies_{LateReplyParts()};
   DirectoryMoves moves_{
       {client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_, options_.locks.warn}};

@@ -197,13 +197,14 @@ Task<Errno> Restorer::SetAttributes(const PastFile* past, const LoadedInode* pre
   KVFS_CO_ASSIGN_OR_RETURN(const Xattrs xattrs, co_await ReadXattrs(parts_->client, present));
   for (const auto& xattr : xattrs) {
     if (!past->xattrs.contains(xattr.first)) {
-      const Errno removed = co_await parts_->names->xattrs()->RemoveXattr(present->ref, xattr.first);
+      const Errno removed =
+          co_await parts_->names->xattrs()->RemoveXattr(present->ref, xattr.first);
       KVFS_CO_RETURN_IF_ERROR(removed);
     }
   }
   for (const auto& xattr : past->xattrs) {
-    const Errno set = co_await parts_->names->xattrs()->SetXattr(present->ref, xattr.first, xattr.second,
-                                                       false, false, false);
+    const Errno set = co_await parts_->names->xattrs()->SetXattr(present->ref, xattr.first,
+                                                                 xattr.second, false, false, false);
     KVFS_CO_RETURN_IF_ERROR(set);
   }
   SetAttrRequest request;

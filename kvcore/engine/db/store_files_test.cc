@@ -71,7 +71,8 @@ class StoreFilesTest : public ::testing::Test {
 TEST_F(StoreFilesTest, ASpareLogIsWrittenOverAndRecycled) {
   constexpr uint64_t kBytes = 3u << 20;
   const std::string first = Path(FileKind::kLog, 1);
-  ASSERT_TRUE(OpenForWriting(FileKind::kLog, 1, Create::kTruncate)->WriteAt(0, Bytes(kBytes, 0)).ok());
+  ASSERT_TRUE(
+      OpenForWriting(FileKind::kLog, 1, Create::kTruncate)->WriteAt(0, Bytes(kBytes, 0)).ok());
   EXPECT_EQ(*files_.FileSize(first), kBytes);
   auto summary = ScanLog(&files_, first, 1);
   ASSERT_TRUE(summary.ok());

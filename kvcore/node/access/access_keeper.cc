@@ -289,7 +289,9 @@ Task<Status> AccessKeeper::Exchange(env::NodeId with) {
 }
 
 env::BackgroundJob::Spec AccessKeeper::JobSpec() {
-  return {.kind = kKeysJob, .pass = [this] { return Compare(); }, .pause_micros = options_.compare_micros};
+  return {.kind = kKeysJob,
+          .pass = [this] { return Compare(); },
+          .pause_micros = options_.compare_micros};
 }
 
 Task<env::PassResult> AccessKeeper::Compare() {

@@ -32,9 +32,11 @@ env::BackgroundJob::Spec Eraser::JobSpec() {
   return {.kind = {"erase", "erase partitions that have moved away"},
           .pass = [this] { return Look(); },
           .pause_micros = options_.look_micros,
-          .idle_micros = [this] {
-            return parts_.placement->Version() == clean_version_ ? env::kUntilWoken : env::BackOff(options_.jobs);
-          }};
+          .idle_micros =
+              [this] {
+                return parts_.placement->Version() == clean_version_ ? env::kUntilWoken
+                                                                     : env::BackOff(options_.jobs);
+              }};
 }
 
 Task<env::PassResult> Eraser::Look() {

@@ -36,8 +36,7 @@ class Eraser {
     std::function<bool()> may_start;  // asked before each pass
     std::function<bool()> keeps_all;  // whatever the layout says
   };
-  Eraser(const EraserOptions& options, const Parts& parts)
-      : options_(options), parts_(parts) {}
+  Eraser(const EraserOptions& options, const Parts& parts) : options_(options), parts_(parts) {}
 
   void Start() { job_.Start(); }
   // Partitions of which something is left, when it looked last.
@@ -66,7 +65,7 @@ class Eraser {
   const Parts parts_;
   std::atomic<uint32_t> left_{0};
   std::atomic<uint64_t> chunkless_version_{0};  // of the layouts by which no chunk was left
-  uint64_t clean_version_ = 0;  // nothing was left by these layouts
+  uint64_t clean_version_ = 0;                  // nothing was left by these layouts
   size_t looks_ = 0;
   env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };

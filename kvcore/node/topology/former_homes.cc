@@ -112,9 +112,10 @@ env::BackgroundJob::Spec FormerHomes::JobSpec() {
   return {.kind = {"former-replicas", "ask former replicas for their writes"},
           .pass = [this] { return Look(); },
           .pause_micros = kLookMicros,
-          .idle_micros = [this] {
-            return outsiders_given_up_ < number_ ? options_.outsiders_micros : env::kUntilWoken;
-          }};
+          .idle_micros =
+              [this] {
+                return outsiders_given_up_ < number_ ? options_.outsiders_micros : env::kUntilWoken;
+              }};
 }
 
 Task<env::PassResult> FormerHomes::Look() {

@@ -91,7 +91,8 @@ class LayoutKeeper {
   std::atomic<bool> following_{false};
   std::atomic<bool> may_learn_{true};
   std::atomic<bool> is_expelled_{false};
-  env::AsyncMutex mutex_;  // held until an output is carried out; guards the rest but tasks_ and job_
+  env::AsyncMutex
+      mutex_;  // held until an output is carried out; guards the rest but tasks_ and job_
   ring::LayoutAgreement agreement_;
   ring::AgreementState durable_;
   std::optional<env::Completion<Status>> proposal_;

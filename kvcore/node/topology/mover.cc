@@ -51,9 +51,11 @@ env::BackgroundJob::Spec Mover::JobSpec() {
   return {.kind = kMoveJob,
           .pass = [this] { return RunPass(); },
           .pause_micros = options_.look_micros,
-          .idle_micros = [this] {
-            return parts_.placement->view()->next() == nullptr ? env::kUntilWoken : env::BackOff(options_.jobs);
-          }};
+          .idle_micros =
+              [this] {
+                return parts_.placement->view()->next() == nullptr ? env::kUntilWoken
+                                                                   : env::BackOff(options_.jobs);
+              }};
 }
 
 Task<env::PassResult> Mover::RunPass() {
@@ -264,7 +266,8 @@ Task<Status> Mover::MoveKey(uint32_t partition, const replication::Electorate* e
     if (listed->holders.size() <= electorate->sets.front().size() / 2) {
       KVFS_CO_ASSIGN_OR_RETURN(decided, co_await Recover(partition, pk));
     }
-    while (parts_.replica->transfer.IsBusy(pk) && !job_.is_stopping()) {  // the primary has started a copy
+    while (parts_.replica->transfer.IsBusy(pk) &&
+           !job_.is_stopping()) {  // the primary has started a copy
       co_await env::SleepFor(parts_.scheduler, options_.look_micros);
     }
     KVFS_CO_ASSIGN_OR_RETURN(const auto epoch, co_await parts_.replica->store.Promised(partition));
@@ -332,7 +335,8 @@ Task<Status> Mover::MoveChunks(uint32_t partition) {
     }
     co_await Pace(bytes);
     have_stayed = have_stayed && are_alive();
-    co_return job_.is_stopping() || parts_.placement->Version() != version ? Changed() : Status::Ok();
+    co_return job_.is_stopping() || parts_.placement->Version() != version ? Changed()
+                                                                           : Status::Ok();
   };
   const Status copied = co_await parts_.chunks->Run(std::move(order));
   KVFS_CO_RETURN_IF_ERROR(copied);

@@ -61,8 +61,7 @@ class Mover {
     std::function<Task<Status>(ring::LayoutId)> complete{};
     std::function<void(env::NodeId)> newer{};
   };
-  Mover(const MoverOptions& options, Parts parts)
-      : options_(options), parts_(std::move(parts)) {}
+  Mover(const MoverOptions& options, Parts parts) : options_(options), parts_(std::move(parts)) {}
 
   void Start() { job_.Start(); }
   replication::pb::TransfersReply Progress() const;
@@ -111,7 +110,7 @@ class Mover {
   uint64_t bytes_ = 0;
   std::string trouble_;
   int64_t free_at_micros_ = 0;  // when what was fetched so far is paid for
-  size_t looks_ = 0;  // only the job uses it
+  size_t looks_ = 0;            // only the job uses it
   env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };
 

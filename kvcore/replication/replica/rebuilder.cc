@@ -162,7 +162,8 @@ Task<env::PassResult> Rebuilder::RebuildAll() {
     co_return env::PassEnd::kFinished;
   }
   // Not all at the same time: each attempt may stop a primary.
-  job_.set_pause(options_.retry_micros / 2 +
+  job_.set_pause(
+      options_.retry_micros / 2 +
       static_cast<int64_t>(random_->Next() % static_cast<uint64_t>(options_.retry_micros)));
   co_return worst;
 }

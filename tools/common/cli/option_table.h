@@ -20,7 +20,7 @@ struct OptionRow {
   std::string_view name;
   std::string_view value_name;  // such as HOST:PORT; empty for a switch
   OptionSetter set;
-  std::string_view help;  // if empty, the row shares the help of the next one
+  std::string_view help;      // if empty, the row shares the help of the next one
   bool is_remembered = true;  // may stand in mount.conf
 };
 
