@@ -16,14 +16,14 @@
 #include <cstring>
 #include <utility>
 
-#include "fs/fuse/apparmor.h"
-#include "fs/fuse/dispatch.h"
-#include "fs/fuse/fuse_server.h"
-#include "fs/fuse/init_reply.h"
-#include "fs/fuse/interrupt_monitor.h"
-#include "fs/fuse/kill_flags.h"
-#include "fs/fuse/libfuse.h"
-#include "fs/fuse/steady_clock.h"
+#include "fs/fuse/caller/apparmor.h"
+#include "fs/fuse/kernel/init_reply.h"
+#include "fs/fuse/kernel/kill_flags.h"
+#include "fs/fuse/kernel/libfuse.h"
+#include "fs/fuse/kernel/steady_clock.h"
+#include "fs/fuse/requests/dispatch.h"
+#include "fs/fuse/requests/fuse_server.h"
+#include "fs/fuse/requests/interrupt_monitor.h"
 #include "kvcore/env/request_scope.h"
 
 namespace kvfs::fs {

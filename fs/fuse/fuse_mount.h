@@ -13,13 +13,13 @@
 #include <thread>
 #include <vector>
 
-#include "fs/fuse/echo_caller.h"
-#include "fs/fuse/fuse_options.h"
-#include "fs/fuse/kernel_mount.h"
-#include "fs/fuse/notifier.h"
-#include "fs/fuse/operation_meters.h"
-#include "fs/fuse/request_lengths.h"
-#include "fs/fuse/request_loop.h"
+#include "fs/fuse/kernel/fuse_options.h"
+#include "fs/fuse/kernel/kernel_mount.h"
+#include "fs/fuse/kernel/operation_meters.h"
+#include "fs/fuse/kernel/request_lengths.h"
+#include "fs/fuse/kernel/request_loop.h"
+#include "fs/fuse/notify/echo_caller.h"
+#include "fs/fuse/notify/notifier.h"
 #include "fs/vfs/core/vfs.h"
 #include "kvcore/base/status.h"
 

@@ -3,7 +3,7 @@
 // borrowed by the admin service; borrows the node and the Vfs.
 #pragma once
 
-#include "fs/fuse/id_map.h"
+#include "fs/fuse/caller/id_map.h"
 #include "fs/meta/fsck/fsck.h"
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/gc/reference_sweeper.h"

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "fs/fuse/fuse_options.h"
+#include "fs/fuse/kernel/fuse_options.h"
 #include "kvcore/base/status.h"
 #include "tools/cluster/cluster_levels.h"
 #include "tools/common/cli/members.h"

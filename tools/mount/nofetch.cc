@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "fs/fuse/proc_file.h"
+#include "fs/fuse/caller/proc_file.h"
 
 namespace kvfs::tools {
 namespace {

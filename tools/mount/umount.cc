@@ -14,8 +14,8 @@
 #include <optional>
 #include <thread>
 
-#include "fs/fuse/fuse_options.h"
-#include "fs/fuse/mount_api.h"
+#include "fs/fuse/kernel/fuse_options.h"
+#include "fs/fuse/kernel/mount_api.h"
 #include "tools/admin/commands/files/sync_command.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/mounts.h"

@@ -20,7 +20,7 @@
 namespace kvfs::tools {
 namespace {
 
-// As fs/fuse/fuse_options.h has it; kvfs-admin does not link FUSE.
+// As fs/fuse/kernel/fuse_options.h has it; kvfs-admin does not link FUSE.
 constexpr char kDataXattr[] = "user.kvfs.data";
 constexpr size_t kMaxPath = 4096;
 
