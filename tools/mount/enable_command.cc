@@ -12,11 +12,11 @@
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
-#include "tools/mount/daemon_options.h"
 #include "tools/mount/locked_home.h"
 #include "tools/mount/mount_unit.h"
-#include "tools/mount/option_words.h"
-#include "tools/mount/run_record.h"
+#include "tools/mount/options/daemon_options.h"
+#include "tools/mount/options/option_words.h"
+#include "tools/mount/options/run_record.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {

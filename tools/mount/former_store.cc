@@ -10,8 +10,8 @@
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 #include "tools/import/import_command.h"
-#include "tools/mount/option_words.h"
-#include "tools/mount/settings.h"
+#include "tools/mount/options/option_words.h"
+#include "tools/mount/options/settings.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {

@@ -9,11 +9,11 @@
 #include "tools/cluster/token.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/time_input.h"
-#include "tools/mount/daemon_options.h"
 #include "tools/mount/enable_command.h"
-#include "tools/mount/option_words.h"
-#include "tools/mount/run_record.h"
-#include "tools/mount/settings.h"
+#include "tools/mount/options/daemon_options.h"
+#include "tools/mount/options/option_words.h"
+#include "tools/mount/options/run_record.h"
+#include "tools/mount/options/settings.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {

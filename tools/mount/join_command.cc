@@ -27,10 +27,10 @@
 #include "tools/kvfsd/unused_store.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/former_store.h"
-#include "tools/mount/mount_checks.h"
-#include "tools/mount/option_words.h"
-#include "tools/mount/remembered_options.h"
-#include "tools/mount/settings.h"
+#include "tools/mount/options/mount_checks.h"
+#include "tools/mount/options/option_words.h"
+#include "tools/mount/options/remembered_options.h"
+#include "tools/mount/options/settings.h"
 
 namespace kvfs::tools {
 namespace {

@@ -21,8 +21,8 @@
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
-#include "tools/mount/mount_checks.h"
-#include "tools/mount/run_record.h"
+#include "tools/mount/options/mount_checks.h"
+#include "tools/mount/options/run_record.h"
 
 namespace kvfs::tools {
 namespace {

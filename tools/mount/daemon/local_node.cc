@@ -1,0 +1,31 @@
+#include "tools/mount/daemon/local_node.h"
+
+#include <spdlog/spdlog.h>
+
+namespace kvfs::tools {
+
+Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool exists, env_.files->Exists(directory_));
+  if (node_ == nullptr && (exists || may_create)) {
+    auto opened = co_await node::Node::Open(options_, env_, directory_);
+    if (!opened.ok()) {
+      const Status error =
+          opened.status().Annotate("cannot open the machine-local files in " + directory_);
+      spdlog::error("{}", error.message());
+      co_return error;
+    }
+    node_ = std::move(*opened);
+    db_ = node_->db();
+  }
+  co_return node_ == nullptr ? nullptr : node_->client();
+}
+
+Task<Status> LocalNode::Close() {
+  Status closed;
+  if (node_ != nullptr) {
+    closed = co_await node_->Close();
+  }
+  co_return closed;
+}
+
+}  // namespace kvfs::tools

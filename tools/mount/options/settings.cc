@@ -1,0 +1,209 @@
+#include "tools/mount/options/settings.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "kvcore/env/posix/posix_env.h"
+#include "tools/common/os/durable_files.h"
+#include "tools/common/os/paths.h"
+#include "tools/mount/options/remembered_options.h"
+
+namespace kvfs::tools {
+namespace {
+
+using env::posix::UniqueFd;
+
+constexpr char kOptionsFile[] = "/mount.conf";
+constexpr char kKeyFile[] = "/machine.key";
+constexpr char kAllowFile[] = "/machine.allow";
+constexpr int kFirstPort = 7101;
+constexpr int kPortsToTry = 100;
+
+Status TryListening(const std::string& address) {
+  env::posix::PosixEnv env(1);
+  transport::BusOptions trial;
+  trial.self = 1;
+  trial.listen = address;
+  trial.keys = std::make_shared<const transport::KeyPair>(transport::NewKeyPair());
+  return transport::ZmqMessageBus::Open(std::move(trial), env.env()).status();
+}
+
+std::string OptionsText(const Settings& settings) {
+  std::vector<std::string> words{"local_first", "cluster=" + settings.cluster,
+                                 "listen=" + settings.listen};
+  if (!settings.advertise.empty()) {
+    words.push_back("advertise=" + settings.advertise);
+  }
+  for (const NodeAddress& seed : settings.join) {
+    words.push_back("join=" + std::to_string(seed.node) + "=" + seed.address);
+  }
+  words.insert(words.end(), settings.options.begin(), settings.options.end());
+  return FormatRememberedOptions(words);
+}
+
+Status WriteSettingsFiles(const std::string& directory, const Settings& settings) {
+  std::string allow;
+  for (const node::Grant& grant : settings.nodes) {
+    allow += std::to_string(grant.node) + " " + KeyText(grant.key) +
+             (node::IsMachineName(grant.name) ? " " + grant.name : "") + "\n";
+  }
+  KVFS_RETURN_IF_ERROR(WriteKeyFile(directory + kKeyFile, settings.keys));
+  KVFS_RETURN_IF_ERROR(WriteSecretFile(directory + kAllowFile, allow));
+  // Last and atomically, because its presence says that the settings are whole.
+  return ReplaceFile(directory + kOptionsFile, OptionsText(settings), 0600);
+}
+
+// The link lies beside the directories of mounts with --peers.
+Result<std::string> DataLinkOf(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(const std::string standard, DefaultDataDirectory(geteuid()));
+  return standard + "-mounts/" + EscapedPath(mountpoint) + ".data";
+}
+
+// The lock is on the directory, which the engine leaves alone.
+UniqueFd OpenForLock(const std::string& data_directory) {
+  return UniqueFd(open(data_directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+}
+
+}  // namespace
+
+Result<std::string> ChooseListenAddress(const std::string& wanted) {
+  if (!wanted.empty()) {
+    KVFS_RETURN_IF_ERROR(CheckAddress(wanted));
+    KVFS_RETURN_IF_ERROR(TryListening(wanted));
+    return wanted;
+  }
+  Status status;
+  for (int port = kFirstPort; port < kFirstPort + kPortsToTry; ++port) {
+    const std::string address = "[::]:" + std::to_string(port);
+    status = TryListening(address);
+    if (status.code() != Code::kBusy) {
+      KVFS_RETURN_IF_ERROR(status);
+      return address;
+    }
+  }
+  return Status(status.code(), status.message() + "; choose a port with --listen [::]:PORT");
+}
+
+Result<std::string> ChooseMachineName(const std::string& wanted) {
+  const std::string host = transport::HostName();
+  const std::string name = wanted.empty() ? host.substr(0, host.find('.')) : wanted;
+  if (node::IsMachineName(name)) {
+    return name;
+  }
+  if (wanted.empty()) {
+    return std::string("machine");
+  }
+  return Status::InvalidArgument("'" + name +
+                                 "' is not a valid machine name; use 1 to 64 letters, digits, '.', "
+                                 "'-' or '_', and not only digits");
+}
+
+std::string MachineName(const MountOptions& options) {
+  const Result<Security> security = LoadSecurity(options.key_file, options.allow_file);
+  if (security.ok() && security->keys != nullptr) {
+    for (const node::Grant& grant : security->allowed) {
+      if (grant.key == security->keys->public_key && !grant.name.empty()) {
+        return grant.name;
+      }
+    }
+  }
+  return *ChooseMachineName("");
+}
+
+Status SaveSettings(const std::string& data_directory, const Settings& settings) {
+  RemoveSettings(data_directory);
+  Status written = WriteSettingsFiles(data_directory, settings);
+  if (!written.ok()) {
+    RemoveSettings(data_directory);
+  }
+  return written;
+}
+
+void RemoveSettings(const std::string& data_directory) {
+  for (const char* const name :
+       {kOptionsFile, "/mount.conf.tmp", "/paused", kKeyFile, kAllowFile}) {
+    unlink((data_directory + name).c_str());
+  }
+}
+
+Status ChangeSetting(const std::string& data_directory, std::string_view name,
+                     std::string_view value) {
+  const std::string path = data_directory + kOptionsFile;
+  if (access(path.c_str(), F_OK) != 0) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path));
+  KVFS_ASSIGN_OR_RETURN(const std::string changed, WithOption(text, name, value));
+  return ReplaceFile(path, changed, 0600);
+}
+
+Status ApplySettings(const std::string& data_directory, MountOptions* options) {
+  const std::string path = data_directory + kOptionsFile;
+  if (!options->peers.empty() || access(path.c_str(), F_OK) != 0) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path));
+  if (const Status added = AddRememberedOptions(text, options); !added.ok()) {
+    return added.Annotate(path);
+  }
+  const auto fill = [](auto* option, const auto& value) {
+    if (option->empty()) {
+      *option = value;
+    }
+  };
+  fill(&options->key_file, data_directory + kKeyFile);
+  fill(&options->allow_file, data_directory + kAllowFile);
+  return Status::Ok();
+}
+
+Result<UniqueFd> RequestRemount(const std::string& data_directory) {
+  UniqueFd lock = OpenForLock(data_directory);
+  if (lock.get() < 0 || flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
+    return errno == EWOULDBLOCK
+               ? Status::Busy("another `kvfs invite` is running for " + data_directory)
+               : ErrnoStatus("cannot lock " + data_directory, errno);
+  }
+  return lock;
+}
+
+bool IsRemountRequested(const std::string& data_directory) {
+  return access((data_directory + kOptionsFile).c_str(), F_OK) == 0 &&
+         RequestRemount(data_directory).status().code() == Code::kBusy;
+}
+
+Status RememberDataDirectory(const std::string& mountpoint, const std::string& data_directory) {
+  KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
+  KVFS_ASSIGN_OR_RETURN(std::string standard, DefaultDataDirectory(geteuid()));
+  KVFS_ASSIGN_OR_RETURN(standard, ResolvedPath(standard));
+  if (data_directory == standard) {
+    return RemoveFile(link);
+  }
+  KVFS_RETURN_IF_ERROR(MakeDirectories(link.substr(0, link.rfind('/'))));
+  return ReplaceSymlink(link, data_directory);
+}
+
+Result<std::string> RecallDataDirectory(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
+  std::error_code error;
+  const std::string remembered = std::filesystem::read_symlink(link, error);
+  if (error == std::errc::no_such_file_or_directory || error == std::errc::not_a_directory ||
+      error == std::errc::filename_too_long) {
+    return DefaultDataDirectory(geteuid());
+  }
+  if (error) {
+    return Status::IoError("cannot read the link " + link + ", which names the data directory of " +
+                           mountpoint + ": " + error.message() + "; pass --data DIR");
+  }
+  if (access((remembered + "/FORMAT").c_str(), F_OK) != 0) {
+    return Status::NotFound(mountpoint + " belongs to the data directory " + remembered +
+                            ", which is missing or empty; attach its disk, pass --data DIR, or "
+                            "delete " +
+                            link);
+  }
+  return remembered;
+}
+
+}  // namespace kvfs::tools

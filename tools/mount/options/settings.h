@@ -1,0 +1,53 @@
+// What `kvfs invite` and `kvfs join` remember, so that a plain `kvfs mount` is enough afterwards:
+// the machine's keys and mount options in its data directory, and that directory for the mount
+// point (doc/reference/options.md).
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "kvcore/base/status.h"
+#include "kvcore/env/posix/unique_fd.h"
+#include "tools/cluster/security.h"
+#include "tools/mount/options/mount_options.h"
+
+namespace kvfs::tools {
+
+struct Settings {
+  transport::KeyPair keys;
+  std::vector<node::Grant> nodes;  // this machine included
+  std::string cluster;
+  std::string listen;
+  std::string advertise;  // may be empty
+  std::vector<NodeAddress> join;
+  std::vector<std::string> options;  // further ones; saved if IsRememberable
+};
+
+// Returns `wanted` if it is not empty, and else the first free port from 7101 on, at all addresses.
+// Fails if a node could not listen there now.
+Result<std::string> ChooseListenAddress(const std::string& wanted);
+// Returns `wanted` if it is not empty, and else the host name. Fails if it is not a valid name.
+Result<std::string> ChooseMachineName(const std::string& wanted);
+// Returns the name that the allow-list gives to the mount's key, and else the host name.
+std::string MachineName(const MountOptions& options);
+
+// Durably replaces the settings of a data directory.
+Status SaveSettings(const std::string& data_directory, const Settings& settings);
+void RemoveSettings(const std::string& data_directory);
+// Replaces the option `name` in the settings, if the directory has any. An empty value removes it.
+Status ChangeSetting(const std::string& data_directory, std::string_view name,
+                     std::string_view value);
+// Adds the directory's settings, if it has any, to the options that the user has not given.
+Status ApplySettings(const std::string& data_directory, MountOptions* options);
+
+// While the returned lock is held, a standalone daemon that is unmounted mounts again with the
+// settings. Fails with kBusy if another process holds it.
+Result<env::posix::UniqueFd> RequestRemount(const std::string& data_directory);
+bool IsRemountRequested(const std::string& data_directory);
+
+// Durably makes `data_directory` the default for the mount point.
+Status RememberDataDirectory(const std::string& mountpoint, const std::string& data_directory);
+// Returns the default data directory for a mount point. Fails if a remembered one is missing.
+Result<std::string> RecallDataDirectory(const std::string& mountpoint);
+
+}  // namespace kvfs::tools
