@@ -7,7 +7,7 @@
 #include <map>
 
 #include "kvcore/journal/exact_log.h"
-#include "kvcore/journal/sync/unsent_inodes.h"
+#include "kvcore/journal/state/unsent_inodes.h"
 
 namespace kvfs::journal {
 

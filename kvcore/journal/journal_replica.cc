@@ -1,7 +1,7 @@
 #include "kvcore/journal/journal_replica.h"
 
 #include "kvcore/journal/exact_item.h"
-#include "kvcore/journal/sync/majority.h"
+#include "kvcore/journal/state/majority.h"
 
 namespace kvfs::journal {
 

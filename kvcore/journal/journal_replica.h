@@ -4,7 +4,7 @@
 
 #include "kvcore/client/api/local_replica.h"
 #include "kvcore/journal/replicator.h"
-#include "kvcore/journal/sync/unsent_inodes.h"
+#include "kvcore/journal/state/unsent_inodes.h"
 
 namespace kvfs::journal {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "kvcore/journal/exact_item.h"
-#include "kvcore/journal/sync/majority.h"
+#include "kvcore/journal/state/majority.h"
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {

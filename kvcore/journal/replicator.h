@@ -12,14 +12,14 @@
 #include "kvcore/client/api/client.h"
 #include "kvcore/env/random.h"
 #include "kvcore/journal/cache/thin_cache.h"
+#include "kvcore/journal/content/drop_queue.h"
+#include "kvcore/journal/state/job_index.h"
+#include "kvcore/journal/state/lag.h"
+#include "kvcore/journal/state/throttle.h"
 #include "kvcore/journal/sync/converter.h"
-#include "kvcore/journal/sync/drop_queue.h"
-#include "kvcore/journal/sync/job_index.h"
 #include "kvcore/journal/sync/journal_stream.h"
-#include "kvcore/journal/sync/lag.h"
 #include "kvcore/journal/sync/pruner.h"
 #include "kvcore/journal/sync/record_server.h"
-#include "kvcore/journal/sync/throttle.h"
 #include "kvcore/journal/sync/trunk.h"
 
 namespace kvfs::journal {

@@ -7,7 +7,7 @@
 
 #include "kvcore/client/api/content_cache.h"
 #include "kvcore/journal/log/keys.h"
-#include "kvcore/journal/sync/shared.h"
+#include "kvcore/journal/state/shared.h"
 
 namespace kvfs::journal {
 

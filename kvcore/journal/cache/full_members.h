@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "kvcore/journal/sync/shared.h"
+#include "kvcore/journal/state/shared.h"
 
 namespace kvfs::journal {
 

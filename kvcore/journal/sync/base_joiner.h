@@ -6,8 +6,8 @@
 #include <mutex>
 
 #include "kvcore/journal/convert/base_store.h"
-#include "kvcore/journal/sync/log_syncer.h"
-#include "kvcore/journal/sync/shared.h"
+#include "kvcore/journal/state/log_syncer.h"
+#include "kvcore/journal/state/shared.h"
 #include "kvcore/journal/sync/tree_copier.h"
 
 namespace kvfs::journal {

@@ -4,7 +4,7 @@
 
 #include "kvcore/journal/convert/base_item.h"
 #include "kvcore/journal/log/keys.h"
-#include "kvcore/journal/sync/jobs.h"
+#include "kvcore/journal/state/jobs.h"
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {

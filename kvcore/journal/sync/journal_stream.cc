@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "kvcore/journal/content/reply_packing.h"
+#include "kvcore/journal/state/space_balance.h"
 #include "kvcore/journal/sync/record_server.h"
-#include "kvcore/journal/sync/reply_packing.h"
-#include "kvcore/journal/sync/space_balance.h"
 #include "kvcore/model/job_messages.h"
 #include "kvcore/model/keys.h"
 

@@ -9,11 +9,11 @@
 #include <mutex>
 #include <set>
 
+#include "kvcore/journal/content/chunk_fetcher.h"
+#include "kvcore/journal/state/log_syncer.h"
+#include "kvcore/journal/state/space_balance.h"
 #include "kvcore/journal/sync/base_joiner.h"
-#include "kvcore/journal/sync/chunk_fetcher.h"
-#include "kvcore/journal/sync/log_syncer.h"
 #include "kvcore/journal/sync/record_stash.h"
-#include "kvcore/journal/sync/space_balance.h"
 
 namespace kvfs::journal {
 

@@ -1,7 +1,7 @@
 // Pruner: deletes the records that are settled. One task uses it.
 #pragma once
 
-#include "kvcore/journal/sync/settlement.h"
+#include "kvcore/journal/state/settlement.h"
 
 namespace kvfs::journal {
 

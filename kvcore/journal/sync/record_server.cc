@@ -3,7 +3,7 @@
 #include <algorithm>
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record_cursor.h"
-#include "kvcore/journal/sync/jobs.h"
+#include "kvcore/journal/state/jobs.h"
 #include "kvcore/model/messages.h"
 
 namespace kvfs::journal {

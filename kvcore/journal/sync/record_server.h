@@ -6,9 +6,9 @@
 #include <mutex>
 
 #include "kvcore/env/async_mutex.h"
+#include "kvcore/journal/state/shared.h"
 #include "kvcore/journal/sync/record_stash.h"
 #include "kvcore/journal/sync/reply_builder.h"
-#include "kvcore/journal/sync/shared.h"
 
 namespace kvfs::journal {
 

@@ -7,8 +7,8 @@
 
 #include <atomic>
 
-#include "kvcore/journal/sync/log_syncer.h"
-#include "kvcore/journal/sync/shared.h"
+#include "kvcore/journal/state/log_syncer.h"
+#include "kvcore/journal/state/shared.h"
 
 namespace kvfs::journal {
 

@@ -1,10 +1,10 @@
 #include "kvcore/journal/sync/reply_builder.h"
 
 #include <algorithm>
+#include "kvcore/journal/content/chunk_delta.h"
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record_cursor.h"
-#include "kvcore/journal/sync/chunk_delta.h"
 #include "kvcore/model/messages.h"
 
 namespace kvfs::journal {

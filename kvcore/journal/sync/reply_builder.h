@@ -6,8 +6,8 @@
 #include <set>
 #include <vector>
 #include "kvcore/client/api/local_replica.h"
-#include "kvcore/journal/sync/reply_packing.h"
-#include "kvcore/journal/sync/shared.h"
+#include "kvcore/journal/content/reply_packing.h"
+#include "kvcore/journal/state/shared.h"
 
 namespace kvfs::journal {
 

@@ -9,7 +9,7 @@
 #include <memory>
 #include <mutex>
 
-#include "kvcore/journal/sync/log_syncer.h"
+#include "kvcore/journal/state/log_syncer.h"
 #include "kvcore/journal/sync/record_stash.h"
 
 namespace kvfs::journal {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cassert>
 
-#include "kvcore/journal/sync/majority.h"
+#include "kvcore/journal/state/majority.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/store_items.h"

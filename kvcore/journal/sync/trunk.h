@@ -12,7 +12,7 @@
 #include <mutex>
 
 #include "kvcore/client/cluster_client.h"
-#include "kvcore/journal/sync/shared.h"
+#include "kvcore/journal/state/shared.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/replication/coordinator/coordinator.h"
 #include "kvcore/replication/replica/replica_store.h"

@@ -15,7 +15,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
 #include "kvcore/env/message_bus.h"
-#include "kvcore/journal/sync/roster.h"
+#include "kvcore/journal/state/roster.h"
 #include "kvcore/model/realm.h"
 
 namespace kvfs::node {

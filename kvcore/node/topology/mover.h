@@ -18,7 +18,7 @@
 #include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
-#include "kvcore/journal/sync/roster.h"
+#include "kvcore/journal/state/roster.h"
 #include "kvcore/proto/storage.pb.h"
 #include "kvcore/replication/chunks/chunk_copy.h"
 #include "kvcore/replication/chunks/chunk_repair.h"

@@ -4,7 +4,7 @@
 #include <optional>
 #include <set>
 
-#include "kvcore/journal/sync/members.h"
+#include "kvcore/journal/state/members.h"
 #include "kvcore/ring/ring_view.h"
 
 namespace kvfs::node {

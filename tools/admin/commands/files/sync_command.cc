@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "kvcore/base/plural.h"
-#include "kvcore/journal/sync/jobs.h"
+#include "kvcore/journal/state/jobs.h"
 #include "kvcore/ops/job_status.h"
 #include "tools/admin/commands/files/cache_commands.h"
 #include "tools/admin/connect/ask.h"

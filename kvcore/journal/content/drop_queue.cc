@@ -1,0 +1,152 @@
+#include "kvcore/journal/content/drop_queue.h"
+
+#include <algorithm>
+
+#include "kvcore/journal/log/entry_check.h"
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/pk_items.h"
+#include "kvcore/model/store_items.h"
+
+namespace kvfs::journal {
+namespace {
+
+constexpr size_t kDropPageEntries = 4096;
+// The contents decide, also about a reference that a quorum mount has stamped.
+constexpr replication::PkState kLatestStamp{.epoch = {.number = UINT64_MAX}};
+
+}  // namespace
+
+void DropQueue::UpdateMembers() {
+  std::vector<env::NodeId> reachable;
+  std::vector<env::NodeId> absent;
+  const auto members = shared_.members->Get();
+  for (const env::NodeId member : members->nodes) {
+    const bool is_stuck = member != shared_.self() && shared_.progress->IsFull(member);
+    (shared_.progress->IsReachable(member) && !is_stuck ? reachable : absent).push_back(member);
+  }
+  if (reachable != reachable_ || absent != absent_) {
+    reachable_ = std::move(reachable);
+    absent_ = std::move(absent);
+    idle_at_.reset();
+    barrier_.reset();  // a member that has returned may have records that name the chunks
+  }
+  std::optional<Frontier> settled;
+  if (members->has_partial_copies() && !absent_.empty() && !shared_.caches()) {
+    settled = Meet(shared_.progress->Own(Stage::kFloor), shared_.progress->Own(Stage::kDurable));
+  }
+  if (std::exchange(settled_, settled) != settled || shared_.awaits_bases()) {
+    idle_at_.reset();
+  }
+}
+
+DropView DropQueue::TakeView() const {
+  const Progress& progress = *shared_.progress;
+  DropView view{.durable = progress.Own(Stage::kDurable),
+                .applied = shared_.journal->extent().applied,
+                .settled = settled_.value_or(Frontier()),
+                .awaits_absent = settled_.has_value()};
+  for (const env::NodeId member : reachable_) {
+    if (member != shared_.self()) {
+      view.peers.push_back(progress.OfPeer(member, Stage::kDurable));
+    }
+  }
+  return view;
+}
+
+Task<Result<bool>> DropQueue::Process() {
+  const Status freed = co_await DropUnshared();
+  KVFS_CO_RETURN_IF_ERROR(freed);
+  const uint64_t count = shared_.journal->drop_count();
+  UpdateMembers();
+  if (idle_at_ == count) {
+    co_return false;
+  }
+  const Bytes prefix = TablePrefix(Table::kDrop);
+  if (shared_.awaits_bases()) {
+    const auto entries = shared_.journal->store()->Scan(prefix, replication::PrefixEnd(prefix));
+    if (entries->Valid()) {
+      co_return Status::Unavailable("not all machines have been in contact since feature level 3");
+    }
+    KVFS_CO_RETURN_IF_ERROR(entries->status());
+    idle_at_ = count;
+    co_return false;
+  }
+  const Frontier safe = DroppableRecords(TakeView(), &barrier_);
+  if (safe.empty()) {
+    co_return false;
+  }
+  bool has_dropped = false;
+  bool is_idle = true;
+  for (Bytes next = prefix; !next.empty() && !shared_.is_closing();) {
+    std::vector<std::pair<Bytes, Dot>> due;
+    {
+      const auto entries = shared_.journal->store()->Scan(next, replication::PrefixEnd(prefix));
+      for (size_t i = 0; i < kDropPageEntries && entries->Valid(); ++i, entries->Next()) {
+        KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(entries->value()));
+        if (CountOf(safe, drop.actor()) >= drop.counter()) {
+          due.emplace_back(entries->key(), Dot{drop.actor(), drop.counter()});
+        } else {
+          is_idle = is_idle && settled_.has_value();
+        }
+      }
+      KVFS_CO_RETURN_IF_ERROR(entries->status());
+      next = entries->Valid() ? Bytes(entries->key()) : Bytes();
+    }
+    for (auto& [key, record] : due) {
+      const auto guard = co_await shared_.journal->LockWrites();
+      const Status dropped = co_await DropLocked(std::move(key), record);
+      KVFS_CO_RETURN_IF_ERROR(dropped);
+      has_dropped = true;
+    }
+  }
+  if (is_idle) {
+    idle_at_ = count;
+  }
+  co_return has_dropped;
+}
+
+Result<bool> DropQueue::Contains(const replication::ChunkId& id,
+                                 const replication::ChunkRef& ref) const {
+  return shared_.journal->store()->Contains(ReferenceKey(Table::kDrop, id, ref));
+}
+
+Task<Status> DropQueue::DropUnshared() {
+  for (bool has_more = true; has_more && !shared_.is_closing();) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto drops, unshared_.Next());
+    has_more = !drops.empty();
+    for (const UnsharedChunks::Drop& found : drops) {
+      const auto guard = co_await shared_.journal->LockWrites();
+      if (unshared_.IsStillAlone()) {
+        const Status dropped = co_await DropLocked(found.key, found.record);
+        KVFS_CO_RETURN_IF_ERROR(dropped);
+      }
+    }
+  }
+  co_return Status::Ok();
+}
+
+Task<Status> DropQueue::DropLocked(Bytes key, Dot record) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto stored,
+                           replication::StoreItems(shared_.journal->store()).Read(key));
+  if (!stored.has_value()) {
+    co_return Status::Ok();  // a later record has put the reference again
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(*stored));
+  KVFS_CO_ASSIGN_OR_RETURN(const ReferenceKeeper::Need need, keeper_->NeedOf(drop));
+  if (Dot{drop.actor(), drop.counter()} != record || need == ReferenceKeeper::Need::kUnknown) {
+    co_return Status::Ok();
+  }
+  if (need == ReferenceKeeper::Need::kNone) {
+    replication::pb::DropChunkRequest request;
+    request.set_id(drop.reference().id());
+    *request.add_refs() = drop.reference().ref();
+    *request.mutable_stamp() = replication::ToProto(kLatestStamp);
+    const Status dropped = co_await shared_.chunks->Drop(std::move(request));
+    KVFS_CO_RETURN_IF_ERROR(dropped);
+  }
+  std::vector<replication::StoreWrite> writes(1,
+                                              replication::WriteOf(std::move(key), std::nullopt));
+  co_return shared_.journal->store()->Apply(std::move(writes), {}).status();
+}
+
+}  // namespace kvfs::journal

@@ -1,0 +1,47 @@
+// DropQueue: carries out the chunk drops of journal records on this node, once no reachable machine
+// can still build on the dropped content. An absent machine has its own copies, and supplies them
+// if it brings that content back. Each node does this for itself. One task uses it.
+#pragma once
+
+#include <optional>
+
+#include "kvcore/journal/content/drop_rule.h"
+#include "kvcore/journal/content/reference_keeper.h"
+#include "kvcore/journal/content/unshared_chunks.h"
+
+namespace kvfs::journal {
+
+class DropQueue {
+ public:
+  DropQueue(const Shared& shared, const ReferenceKeeper* keeper)
+      : shared_(shared), keeper_(keeper) {}
+
+  // Goes through the queue once, and returns whether it dropped anything. Fails with kUnavailable
+  // until all members have been in contact since the conversion.
+  Task<Result<bool>> Process();
+  // Whether the reference is waiting to be dropped. Thread-safe.
+  Result<bool> Contains(const replication::ChunkId& id, const replication::ChunkRef& ref) const;
+
+ private:
+  void UpdateMembers();
+  DropView TakeView() const;
+  // Carries out the drops that UnsharedChunks finds.
+  Task<Status> DropUnshared();
+  // Carries out the entry, and erases it, unless a record other than `record` has changed it.
+  // Requires the journal's write lock.
+  Task<Status> DropLocked(Bytes key, Dot record);
+
+  const Shared shared_;
+  const ReferenceKeeper* const keeper_;
+  UnsharedChunks unshared_{shared_};
+  // The members for which the next two hold.
+  std::vector<env::NodeId> reachable_;
+  std::vector<env::NodeId> absent_;
+  // Journal::drop_count() when the queue last held only drops that wait for an absent member.
+  std::optional<uint64_t> idle_at_;
+  std::optional<DropBarrier> barrier_;
+  // While DropView::awaits_absent holds, only settlement can make more drops due.
+  std::optional<Frontier> settled_;
+};
+
+}  // namespace kvfs::journal

@@ -1,0 +1,44 @@
+#include "kvcore/journal/state/log_syncer.h"
+
+namespace kvfs::journal {
+namespace {
+
+constexpr int64_t kFirstGatherMicros = 4'000;
+constexpr int64_t kBusyGatherMicros = 25'000;  // while a program keeps writing
+constexpr int64_t kOfflineGatherMicros = 1'000'000;
+
+}  // namespace
+
+Task<Status> LogSyncer::SyncNow() {
+  const Journal::Extent extent = shared_.journal->extent();
+  replication::LocalStore* const store = shared_.journal->store();
+  const Status synced = co_await store->Sync(store->LastPosition());
+  if (synced.ok()) {
+    shared_.progress->Advance(Stage::kDurable, extent.applied, extent.order);
+  }
+  co_return synced;
+}
+
+void LogSyncer::SyncSoon() {
+  if (requests_++ == 0) {
+    tasks_->PostAfter(kFirstGatherMicros, env::Priority::kForeground, [this] { return Run(); });
+  }
+}
+
+Task<void> LogSyncer::Run() {
+  const std::function<bool()> has_peer = [this] {
+    return shared_.progress->ReachableMembers().size() > 1;
+  };
+  while (!shared_.is_closing()) {
+    (void)co_await shared_.changed->Await(has_peer, kOfflineGatherMicros);
+    const uint64_t served = requests_;
+    const Status synced = co_await SyncNow();
+    env::Job(shared_.jobs, kSyncJob).Report(synced, kOfflineGatherMicros);
+    if (synced.ok() && (requests_ -= served) == 0) {
+      co_return;
+    }
+    (void)co_await shared_.Sleep(synced.ok() ? kBusyGatherMicros : kOfflineGatherMicros);
+  }
+}
+
+}  // namespace kvfs::journal

@@ -1,0 +1,129 @@
+#include "kvcore/journal/state/settlement.h"
+
+#include <algorithm>
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record_cursor.h"
+#include "kvcore/model/pk_items.h"
+#include "kvcore/model/store_items.h"
+
+namespace kvfs::journal {
+namespace {
+
+// No node has an id with the top bit.
+Bytes AcknowledgedKey(env::NodeId node) {
+  return NumberKey(Table::kPeer, node | uint64_t{1} << 63);
+}
+
+}  // namespace
+
+Status Settlement::Load() {
+  const auto members = shared_.members->Get();
+  for (const env::NodeId node : members->nodes) {
+    KVFS_ASSIGN_OR_RETURN(members_[node].acknowledged,
+                          ReadFrontier(shared_.journal->store(), AcknowledgedKey(node)));
+  }
+  PassOn();
+  return Status::Ok();
+}
+
+void Settlement::PassOn() const {
+  Acknowledgements all;
+  for (const auto& [node, member] : members_) {
+    if (node != shared_.self()) {
+      all[node] = member.acknowledged;
+    }
+  }
+  shared_.progress->PassOn(std::move(all));
+}
+
+void Settlement::Acknowledge(env::NodeId node, const Frontier& records) {
+  Member& member = members_[node];
+  for (const auto& [actor, counter] : Ahead(records, shared_.progress->Own(Stage::kFloor))) {
+    if (Raise(&member.acknowledged, actor, counter) && node != shared_.self()) {
+      member.is_saved = false;
+    }
+  }
+}
+
+// A node's own earlier records are durable when a received one is, so `held` is read last.
+std::optional<Settlement::Report> Settlement::ReportOf(env::NodeId node) const {
+  const Progress& progress = *shared_.progress;
+  if (node == shared_.self()) {
+    return Report{0, progress.Own(Stage::kDurable), {}, shared_.journal->extent().applied};
+  }
+  const uint64_t session = progress.ActorOf(node);
+  const Acknowledgements passed_on = progress.PassedOnBy(node);
+  const Frontier floor = progress.OfPeer(node, Stage::kFloor);
+  const Frontier durable = progress.OfPeer(node, Stage::kDurable);
+  return session != 0 && session == progress.ActorOf(node)
+             ? std::optional(Report{session, durable, floor, durable, passed_on})
+             : std::nullopt;
+}
+
+void Settlement::TryAccept(env::NodeId node, Member* member) {
+  if (!member->awaited.has_value() ||
+      !CoversAll(shared_.progress->Own(Stage::kDurable), member->awaited->held)) {
+    return;
+  }
+  Acknowledge(node, member->awaited->durable);
+  for (const auto& [other, records] : member->awaited->passed_on) {
+    if (other != shared_.self()) {
+      Acknowledge(other, records);
+    }
+  }
+  JoinInto(&adopted_, Ahead(member->awaited->floor, shared_.progress->Own(Stage::kFloor)));
+  member->awaited.reset();
+}
+
+Counts Settlement::Update() {
+  const Frontier floor = shared_.progress->Own(Stage::kFloor);
+  const auto members = shared_.members->Get();
+  std::vector<env::NodeId> nodes = members->nodes;
+  if (!members->Includes(shared_.self())) {
+    nodes.push_back(shared_.self());
+  }
+  Frontier settled = Ahead(shared_.progress->Own(Stage::kDurable), floor);
+  for (const env::NodeId node : nodes) {
+    Member& member = members_[node];
+    TryAccept(node, &member);
+    std::optional<Report> report = ReportOf(node);
+    // A member that has restarted may have lost the records of its earlier report.
+    if (report.has_value() &&
+        (!member.awaited.has_value() || member.awaited->session != report->session)) {
+      member.awaited = std::move(report);
+      TryAccept(node, &member);
+    }
+  }
+  for (const env::NodeId node : nodes) {
+    Member& member = members_[node];
+    member.acknowledged = Ahead(member.acknowledged, floor);
+    settled = Meet(settled, member.acknowledged);
+  }
+  // A report that has just arrived may have brought a new member, which its sender counts already.
+  if (shared_.members->Get()->nodes != members->nodes) {
+    return {};
+  }
+  adopted_ = Ahead(adopted_, floor);
+  JoinInto(&settled, Meet(adopted_, members_[shared_.self()].acknowledged));
+  return settled.ToCounts();
+}
+
+bool Settlement::has_unsaved() const {
+  return std::ranges::any_of(members_, [](const auto& member) { return !member.second.is_saved; });
+}
+
+Status Settlement::Save() {
+  for (auto& [node, member] : members_) {
+    if (!member.is_saved) {
+      std::vector<replication::StoreWrite> writes(
+          1, replication::WriteOf(AcknowledgedKey(node),
+                                  replication::EncodeCounts(member.acknowledged.ToCounts())));
+      KVFS_RETURN_IF_ERROR(shared_.journal->store()->Apply(std::move(writes), {}).status());
+      member.is_saved = true;
+    }
+  }
+  PassOn();
+  return Status::Ok();
+}
+
+}  // namespace kvfs::journal

@@ -1,0 +1,91 @@
+#include "kvcore/journal/state/space_balance.h"
+
+#include <algorithm>
+#include "kvcore/journal/log/entry_check.h"
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/store_items.h"
+
+namespace kvfs::journal {
+namespace {
+
+constexpr uint64_t kTypicalChunkBytes = 128U << 10;
+constexpr uint64_t kWorthRetryingBytes = 16U << 20;
+constexpr uint64_t kSampledDrops = 1024;
+
+uint64_t FreedByDrop(const replication::ChunkInfo& chunk) {
+  return chunk.references == 1 ? chunk.stored_bytes : 0;
+}
+
+std::unique_ptr<replication::StoreIterator> ScanTable(replication::LocalStore* store, Table table) {
+  return store->Scan(TablePrefix(table), replication::PrefixEnd(TablePrefix(table)));
+}
+
+}  // namespace
+
+Result<uint64_t> QueuedDropBytes(replication::LocalStore* store) {
+  uint64_t count = 0;
+  uint64_t sampled_bytes = 0;
+  const auto drops = ScanTable(store, Table::kDrop);
+  for (; drops->Valid(); drops->Next()) {
+    if (++count <= kSampledDrops) {
+      KVFS_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(drops->value()));
+      KVFS_ASSIGN_OR_RETURN(const auto chunk,
+                            replication::StoreItems(store).GetChunkInfo(IdOf(drop.reference())));
+      sampled_bytes += FreedByDrop(chunk);
+    }
+  }
+  KVFS_RETURN_IF_ERROR(drops->status());
+  return count <= kSampledDrops ? sampled_bytes : sampled_bytes / kSampledDrops * count;
+}
+
+Status SpaceBalance::Add(const pb::Record& record) {
+  if (!Raise(&records_, record.actor(), record.counter())) {
+    return Status::Ok();
+  }
+  const auto new_chunks = std::ranges::count_if(record.puts(), &pb::Reference::is_new);
+  const uint64_t average = record.bytes() / std::max<uint64_t>(new_chunks, 1);
+  for (const pb::Reference& put : record.puts()) {
+    KVFS_ASSIGN_OR_RETURN(const bool is_here,
+                          store_->Contains(replication::ChunkDataKey(IdOf(put))));
+    if (!is_here) {
+      Lacking& file = lacking_[put.ref().ino()];
+      ++file.chunks;
+      file.bytes += put.is_new() ? average : kTypicalChunkBytes;
+    }
+  }
+  for (const pb::Reference& drop : record.drops()) {
+    KVFS_ASSIGN_OR_RETURN(const auto chunk,
+                          replication::StoreItems(store_).GetChunkInfo(IdOf(drop)));
+    KVFS_ASSIGN_OR_RETURN(const bool is_queued,
+                          store_->Contains(ReferenceKey(Table::kDrop, IdOf(drop), RefOf(drop))));
+    freed_bytes_ += is_queued ? 0 : FreedByDrop(chunk);
+    if (const auto file = lacking_.find(drop.ref().ino());
+        !chunk.present && file != lacking_.end()) {
+      file->second.bytes -= file->second.bytes / file->second.chunks;
+      if (--file->second.chunks == 0) {
+        lacking_.erase(file);
+      }
+    }
+  }
+  return Status::Ok();
+}
+
+Result<SpaceBalance::Verdict> SpaceBalance::Judge() const {
+  uint64_t needed = 0;
+  for (const auto& [ino, file] : lacking_) {
+    needed += file.bytes;
+  }
+  const auto missing = ScanTable(store_, Table::kMissing);
+  for (; missing->Valid(); missing->Next()) {
+    needed += kTypicalChunkBytes;
+  }
+  KVFS_RETURN_IF_ERROR(missing->status());
+  KVFS_ASSIGN_OR_RETURN(const auto space, store_->GetSpace());
+  KVFS_ASSIGN_OR_RETURN(const uint64_t queued, QueuedDropBytes(store_));
+  if (space.available_bytes >= kWorthRetryingBytes) {
+    return Verdict::kHasRoom;
+  }
+  return needed <= space.available_bytes + freed_bytes_ + queued ? Verdict::kFits : Verdict::kFull;
+}
+
+}  // namespace kvfs::journal
