@@ -32,7 +32,7 @@ class OnDemand {
 
   Task<Status> Start();
   // Ends the running walks. Stop() follows.
-  void Interrupt() { stop_.Set(); }
+  void Interrupt() { job_.Interrupt(); }
   Task<void> Stop();
   void OnChanges(const std::vector<client::Change>& changes);
   // Precedes an open, and counts it as a use. Fails with EACCES if the file is not all here and the

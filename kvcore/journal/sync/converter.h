@@ -11,6 +11,7 @@
 #include <string>
 
 #include "kvcore/journal/convert/base_store.h"
+#include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/state/log_syncer.h"
 #include "kvcore/journal/sync/trunk.h"
 
