@@ -51,6 +51,9 @@ struct JournalStream::Link {
   env::NodeId peer = 0;
   bool has_failed = true;
   bool has_lost_probe = false;  // the last probe timed out, although the peer was calling
+  // Since the last reply. Only a fetch that does not wait shows whether the link is that slow, or
+  // a reply was lost.
+  bool has_timed_out = false;
   bool omits_chunks = false;
   std::atomic<uint32_t> max_bytes{1U << 20};
   std::atomic<int64_t> transfer_micros{kMinTransferMicros};  // time-out
@@ -73,7 +76,9 @@ struct JournalStream::Link {
 
   void Adapt(const Result<pb::FetchReply>& reply, bool has_waited, int64_t took_micros) {
     const bool is_full = reply.ok() && (reply->more() || reply->ByteSizeLong() >= max_bytes);
+    has_timed_out = has_timed_out && !reply.ok();
     if (!reply.ok() && took_micros >= transfer_micros) {
+      has_timed_out = true;
       transfer_micros = std::min(2 * transfer_micros, kMaxTransferMicros);
     } else if (reply.ok() && !has_waited && took_micros < kTargetTransferMicros) {
       transfer_micros = kMinTransferMicros;
@@ -189,7 +194,7 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   // After a failure, a request without records tells a slow link from a dead one.
   const bool is_probe = link->has_failed;
   JoinInto(&received, link->stashed);
-  const bool may_wait = !is_probe && received.empty();
+  const bool may_wait = !is_probe && !link->has_timed_out && received.empty();
   if (link->balance.has_value()) {
     JoinInto(&received, link->balance->records());
   }

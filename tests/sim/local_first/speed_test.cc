@@ -36,6 +36,19 @@ TEST_F(LocalFirst, SavedFileShowsElsewhereWithinOneRoundTrip) {
   EXPECT_TRUE(Within(100 * kMilli, [&] { return Read(kC, "f") == Chunks("a"); }));
 }
 
+// Each outage is too short for the failure detector, and loses one reply of the stream.
+TEST_F(LocalFirst, BriefOutagesDoNotAddUp) {
+  SetRoundTrip(20 * kMilli);
+  for (const char* name : {"1", "2", "3", "4", "5", "6"}) {
+    Sleep(kSecond);
+    Isolate(kA);
+    Write(kA, name, "x");
+    Sleep(300 * kMilli);
+    bus().MendAll();
+    EXPECT_TRUE(Within(6 * kSecond, [&] { return Read(kB, name) == "x"; })) << name;
+  }
+}
+
 TEST_F(LocalFirst, RenameAfterFsyncTravelsWithTheFile) {
   SetRoundTrip(100 * kMilli);
   Isolate(kC);  // so that it measures the link again
