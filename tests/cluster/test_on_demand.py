@@ -302,6 +302,18 @@ class OnDemand(unittest.TestCase):
         eventually(lambda: self.assertEqual(self.lost_content(), []))
 
 
+class BecomingThin(unittest.TestCase):
+    def test_evict_covers_the_content_of_the_former_full_copy(self):
+        machines = JoinedMachines(2)
+        self.addCleanup(machines.close)
+        machines.shell(SERVER, "", NOISE + FILES)
+        machines.converge()
+        printed = machines.shell(LAPTOP, "", "kvfs cache --size 1G . && kvfs evict media")
+        self.assertIn("Cache: 15", printed)
+        for path, cached in (("media/a", b"none"), ("work/a", b"all")):
+            self.assertEqual(os.getxattr(machines.path(LAPTOP, path), "user.kvfs.cached"), cached)
+
+
 class Servers(unittest.TestCase):
     def test_mount_keeps_working_while_its_node_becomes_a_member(self):
         cluster = cluster_harness.Cluster(2)

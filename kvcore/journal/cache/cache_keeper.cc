@@ -74,6 +74,14 @@ Task<void> CacheKeeper::AwaitRoom() {
   }
 }
 
+Task<Status> CacheKeeper::AwaitIndex() {
+  constexpr int64_t kMaxWaitMicros = 20'000'000;
+  const std::function<bool()> is_ready = [this] { return index_->is_built() || !shared_.caches(); };
+  const bool has_index = co_await shared_.changed->Await(is_ready, kMaxWaitMicros);
+  co_return has_index ? Status::Ok()
+                      : Status::Busy("this machine is still listing its content; try again later");
+}
+
 Task<void> CacheKeeper::Run() {
   // Unless a program waits, surveys take at most a hundredth of the time.
   constexpr int64_t kPausePerSurvey = 100;
@@ -108,6 +116,7 @@ Task<Status> CacheKeeper::RunPass() {
   if (!index_->is_built()) {
     const Status built = co_await index_->Build();
     KVFS_CO_RETURN_IF_ERROR(built);
+    shared_.changed->Notify();
   }
   if (!CanEvict()) {
     co_return Status::Ok();

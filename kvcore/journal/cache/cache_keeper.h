@@ -33,6 +33,8 @@ class CacheKeeper {
   void Reconsider();
   // Follows an addition. Waits while the cache is too far above its limit and eviction can help.
   Task<void> AwaitRoom();
+  // Waits until the index lists all content. A node that has just become thin must build it first.
+  Task<Status> AwaitIndex();
   // Whether the cache is above its limit and the latest eviction has failed.
   bool is_stuck() const;
 

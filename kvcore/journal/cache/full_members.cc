@@ -10,6 +10,8 @@ namespace {
 
 // The failure detector ends a call to a lost member much sooner.
 constexpr int64_t kContentCallMicros = 30'000'000;
+// A member is busy while it and this node differ in their layouts, or at its bandwidth limit.
+constexpr int64_t kRetryCallMicros = 50'000;
 
 }  // namespace
 
@@ -54,7 +56,6 @@ Status FullMembers::LackedBy(size_t members) const {
 }
 
 Task<Result<Bytes>> FullMembers::ReadAt(env::NodeId node, replication::ChunkId id, uint32_t size) {
-  constexpr int64_t kRetryReadMicros = 50'000;
   replication::pb::ReadChunkRequest request;
   request.set_id(Bytes(AsBytes(id)));
   request.set_size(size);
@@ -67,7 +68,7 @@ Task<Result<Bytes>> FullMembers::ReadAt(env::NodeId node, replication::ChunkId i
       break;
     }
     env::Wake(shared_.jobs);  // an idle stream has not noticed the loss
-    const bool goes_on = co_await shared_.Sleep(kRetryReadMicros);
+    const bool goes_on = co_await shared_.Sleep(kRetryCallMicros);
     if (!goes_on || !shared_.progress->IsReachable(node) || shared_.Now() >= deadline) {
       break;
     }
@@ -160,7 +161,12 @@ Task<Status> FullMembers::Confirm(const Puts* puts) {
   size_t lacking = 0;
   Status worst;
   for (size_t i = 0; i < nodes.size() && confirmed < 2; ++i) {
-    const Status outcome = co_await ConfirmAt(nodes[i], puts);
+    Status outcome = co_await ConfirmAt(nodes[i], puts);
+    for (const int64_t deadline = shared_.Now() + kContentCallMicros;
+         outcome.code() == Code::kBusy && shared_.Now() < deadline && !shared_.is_closing();) {
+      (void)co_await shared_.Sleep(kRetryCallMicros);
+      outcome = co_await ConfirmAt(nodes[i], puts);
+    }
     confirmed += outcome.ok() ? 1 : 0;
     if (outcome.code() == Code::kNotFound) {
       ++lacking;

@@ -134,6 +134,7 @@ Task<Result<uint64_t>> ThinCache::Keep(client::ChunkId id, client::ChunkRef ref)
 }
 
 Task<Result<ThinCache::Usage>> ThinCache::Measure() {
+  (void)(co_await keeper_.AwaitIndex()).ok();  // else the figures grow while it is built
   KVFS_CO_ASSIGN_OR_RETURN(const Evictor::Survey survey, co_await evictor_.TakeSurvey(0));
   co_return survey.usage;
 }
@@ -179,6 +180,8 @@ Result<uint64_t> ThinCache::UnsentBytesOf(File file) {
 }
 
 Task<Result<uint64_t>> ThinCache::Evict(std::vector<File> files) {
+  const Status indexed = co_await keeper_.AwaitIndex();
+  KVFS_CO_RETURN_IF_ERROR(indexed);
   KVFS_CO_ASSIGN_OR_RETURN(const std::set<File> sharers, evictor_.SharersOf(files));
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t bytes,
                            co_await evictor_.Evict(&files, UINT64_MAX, Evictor::Held::kGo));
