@@ -87,7 +87,7 @@ TEST_P(FsckDuplicateTest, TwoFilesKeepTheirContentNamesAndAttributes) {
   EXPECT_TRUE(Read("/b/second") == large);
   EXPECT_EQ(references(), before);
   Namespace after({}, fs_.store().client(), fs_.store().env(), nullptr);
-  EXPECT_EQ(*fs_.Await(after.GetXattr({second, b}, "user.a")), "1");
+  EXPECT_EQ(*fs_.Await(after.xattrs()->GetXattr({second, b}, "user.a")), "1");
 }
 
 TEST_P(FsckDuplicateTest, FileWithTheNumberOfADirectory) {

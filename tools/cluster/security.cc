@@ -10,6 +10,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/hash.h"
+#include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/secrets.h"
 #include "tools/common/os/text_input.h"
@@ -21,18 +22,6 @@ constexpr char kPublic[] = "public";
 constexpr char kSecret[] = "secret";
 constexpr char kClient[] = "client";
 constexpr char kAdmin[] = "admin";
-
-Result<std::string> ReadAll(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  if (!file) {
-    return ErrnoStatus("cannot read " + path, errno);
-  }
-  std::string content{std::istreambuf_iterator<char>(file), {}};
-  if (file.bad()) {
-    return ErrnoStatus("cannot read " + path, errno);
-  }
-  return content;
-}
 
 // Parses the key on the line that begins with `label`.
 bool ParseLabelledKey(const std::vector<TextLine>& lines, std::string_view label,
@@ -150,7 +139,7 @@ Result<Security> LoadSecurity(const std::string& key_file, const std::string& al
     return Status::InvalidArgument("--key and --allow must be given together");
   }
   KVFS_ASSIGN_OR_RETURN(const transport::KeyPair keys, LoadKeyFile(key_file));
-  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadAll(ExpandHome(allow_file)));
+  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(ExpandHome(allow_file)));
   Result<Security> security = ParseAllowList(text);
   if (!security.ok()) {
     return security.error().Annotate(allow_file);

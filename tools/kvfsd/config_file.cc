@@ -3,11 +3,11 @@
 #include <toml++/toml.h>
 #include <algorithm>
 #include <cerrno>
-#include <fstream>
 #include <iterator>
 #include <optional>
 
 #include "tools/common/cli/nearest.h"
+#include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -145,14 +145,7 @@ Result<Config> ParseConfig(std::string_view text, const std::string& name,
 }
 
 Result<Config> LoadConfig(const std::string& path, const std::vector<std::string>& known) {
-  std::ifstream file(path, std::ios::binary);
-  if (!file) {
-    return ErrnoStatus("cannot read " + path, errno);
-  }
-  const std::string text{std::istreambuf_iterator<char>(file), {}};
-  if (file.bad()) {
-    return ErrnoStatus("cannot read " + path, errno);
-  }
+  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path));
   if (text.size() > kMaxConfigBytes) {
     return Status::InvalidArgument(path + " is too large for a configuration file (limit: 1 MiB)");
   }

@@ -73,6 +73,10 @@ TEST(ConfigFile, AValueThatIsWrongIsFoundToo) {
   EXPECT_EQ(located("nothing of the kind"), "nothing of the kind");
 }
 
+TEST(ConfigFile, DirectoryIsAnError) {
+  EXPECT_NE(LoadConfig("/", kKnown).status().message().find("directory"), std::string::npos);
+}
+
 TEST(ConfigFile, AFileThatIsNotThere) {
   const auto config = LoadConfig("/nowhere/node.toml", kKnown);
   ASSERT_FALSE(config.ok());

@@ -3,6 +3,7 @@
 #include <charconv>
 #include <optional>
 
+#include "tools/common/cli/nearest.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/server/http_server.h"
 #include "tools/mount/options/option_words.h"
@@ -44,7 +45,7 @@ Result<int64_t> ParseDays(std::string_view value) {
   if (const std::optional<double> days = NumberIn(value, 0.0, 3650.0)) {
     return static_cast<int64_t>(*days * 86'400e6);
   }
-  return Status::InvalidArgument("the value must be between 0 and 3650 days");
+  return Status::InvalidArgument("expected a number without a unit, from 0 to 3650 days");
 }
 
 Result<int64_t> ParseLease(std::string_view value) {
@@ -199,7 +200,8 @@ OptionGroup ClusterWords(MountOptions* o) {
            "seconds old (default: cto)"},
           {"read_level", "LEVEL", SetParsed(&o->levels.read, replication::ParseLevel), ""},
           {"write_level", "LEVEL", SetParsed(&o->levels.write, replication::ParseLevel),
-           "Consistency level: one, local-quorum, quorum, each-quorum or all (default: quorum)"},
+           "Consistency level of a quorum mount: one, local-quorum, quorum, each-quorum or all "
+           "(default: quorum)"},
           {"datacentre", "NAME", SetText(&o->levels.datacentre), "Datacentre of this machine"},
           {"lock_lease", "S", SetParsed(&o->lock_lease_micros, ParseLease),
            "Seconds for which locks outlive a killed mount (default: 15)"},
@@ -233,16 +235,35 @@ OptionGroup LocalFirstWords(MountOptions* o) {
           }};
 }
 
-std::optional<OptionRow> FindMountOption(std::string_view name, MountOptions* options) {
+std::vector<OptionRow> AllMountOptions(MountOptions* options) {
+  std::vector<OptionRow> rows;
   for (const OptionTable& table : {MountFlagTable(options), MountWordTable(options)}) {
     for (const OptionGroup& group : table) {
-      if (const auto row = std::ranges::find(group.rows, name, &OptionRow::name);
-          row != group.rows.end()) {
-        return *row;
-      }
+      rows.insert(rows.end(), group.rows.begin(), group.rows.end());
     }
   }
-  return std::nullopt;
+  return rows;
+}
+
+std::optional<OptionRow> FindMountOption(std::string_view name, MountOptions* options) {
+  const std::vector<OptionRow> rows = AllMountOptions(options);
+  const auto row = std::ranges::find(rows, name, &OptionRow::name);
+  return row == rows.end() ? std::nullopt : std::optional(*row);
+}
+
+// Returns what to do about a word that is no option. `row` has its name, if any does.
+std::string AdviceFor(std::string_view name, const std::optional<OptionRow>& row) {
+  if (row.has_value()) {
+    return "write it as " + std::string(name) + (row->value_name.empty() ? "" : "=") +
+           std::string(row->value_name);
+  }
+  MountOptions unused;
+  std::vector<std::string> known;
+  for (const OptionRow& one : AllMountOptions(&unused)) {
+    known.emplace_back(one.name);
+  }
+  const std::string nearest = NearestIfNear(name, known);
+  return nearest.empty() ? "see `kvfs mount --help`" : "did you mean " + nearest + "?";
 }
 
 }  // namespace
@@ -308,8 +329,8 @@ Status SetMountOption(std::string_view word, MountOptions* options) {
   const bool has_value = name.size() < word.size();
   const std::optional<OptionRow> row = FindMountOption(name, options);
   if (!row.has_value() || row->value_name.empty() == has_value) {
-    return Status::NotFound("unknown mount option '" + std::string(word) +
-                            "'; see `kvfs mount --help`");
+    return Status::NotFound("unknown mount option '" + std::string(word) + "'; " +
+                            AdviceFor(name, row));
   }
   if (has_value) {
     options->explicit_names.emplace(name);

@@ -190,6 +190,8 @@ TEST(MountOptions, IgnoresWhatFstabSaysToOthers) {
 
 TEST(MountOptions, NamesTheWordItDoesNotKnow) {
   EXPECT_THAT(Refusal("ro,frobnicate"), HasSubstr("'frobnicate'"));
+  EXPECT_THAT(Refusal("entry_timeout"), HasSubstr("write it as entry_timeout=S"));
+  EXPECT_THAT(Refusal("entry-timeout=1"), HasSubstr("did you mean entry_timeout?"));
   EXPECT_THAT(Refusal("speed=9"), HasSubstr("'speed=9'"));
   EXPECT_THAT(Refusal("capacity=lots"), HasSubstr("lots"));
   EXPECT_EQ(Parsed("poll_micros=0").fuse.poll_micros, 0u);
