@@ -348,9 +348,9 @@ bool IsRememberedOption(std::string_view name) {
 std::string MountWordsHelp() {
   MountOptions unused;
   std::string help =
-      "-o takes the options below, separated by commas. It also takes the storage and\n"
-      "cluster options except --peers, as in data=DIR or node_id=N; repeat join= for\n"
-      "each node.\n";
+      "Pass the options below to -o, separated by commas. It also takes the storage\n"
+      "and cluster options except --peers, as in data=DIR or node_id=N; repeat join=\n"
+      "for each node.\n";
   for (const OptionGroup& group : MountWordTable(&unused)) {
     help += "\n" + HelpOfWords(group);
   }
