@@ -238,6 +238,17 @@ Status ClusterNode::KeyDamage() const {
   return failure.code() == Code::kCorruption ? failure : engine_store_.key_damage();
 }
 
+void ClusterNode::SetPaused(bool is_paused) {
+  is_paused_ = is_paused;
+  if (is_paused && rpc_ != nullptr) {
+    // Their replies are lost. After a short pause, the calls would run into their time-outs later,
+    // and a peer that is there would count as gone.
+    for (const env::NodeId node : members()->nodes) {
+      rpc_->GiveUp(node);
+    }
+  }
+}
+
 Result<bool> ClusterNode::WantsToTakePart() { return store_.Contains(TakesPartKey()); }
 
 Status ClusterNode::HasTakenPart() {

@@ -133,7 +133,7 @@ class ClusterNode {
   env::JobBoard* jobs() { return &jobs_; }
   // Whether the user has cut the bus off from the other nodes, for `status`.
   bool is_paused() const { return is_paused_; }
-  void set_paused(bool is_paused) { is_paused_ = is_paused; }
+  void SetPaused(bool is_paused);
   const env::Env& env() const { return env_; }
   const client::RingPlacement* placement() const { return &*placement_; }
   // Returns the same replicas in the order in which they should become primary. Call after Start().

@@ -406,7 +406,7 @@ class NodeServiceImpl final : public NodeService {
   transport::ZmqMessageBus* bus() override { return bus_.get(); }
   void SetPaused(bool is_paused) override {
     bus_->SetPaused(is_paused);
-    node_->set_paused(is_paused);
+    node_->SetPaused(is_paused);
   }
 
   Status Run() override {
