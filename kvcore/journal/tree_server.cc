@@ -231,14 +231,20 @@ Task<Result<LocalFirstClient*>> TreeServer::Admit(const TreeTerms* terms, TreeSe
   co_return client;
 }
 
-void TreeServer::TellSeen(const TreeTerms& terms, TreeService* served) const {
+Task<Status> TreeServer::TellSeen(const TreeTerms* terms, TreeService* served) {
   const Journal::Extent extent = shared_.journal->extent();
   replication::ToProto(Ahead(extent.applied, extent.floor), served->mutable_seen());
-  for (const replication::pb::BranchCount& seen : terms.seen()) {
+  for (const replication::pb::BranchCount& seen : terms->seen()) {
     if (Has(extent.floor, {seen.actor(), seen.count()})) {
       *served->add_settled() = seen;
     }
   }
+  // The client will refuse every member that lacks these records, and no majority holds them. If a
+  // power loss took them from this node, none could serve it again.
+  if (served->is_degraded() && !CoversAll(shared_.progress->Own(Stage::kDurable), extent.applied)) {
+    co_return co_await replicator_->Sync();
+  }
+  co_return Status::Ok();
 }
 
 // ---- Reads ----
@@ -358,7 +364,8 @@ Task<Result<TreeReadReply>> TreeServer::Read(TreeReadRequest request, replicatio
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_whole, co_await client->IsWhole(Bytes()));
     reply.set_is_whole(is_whole);
   }
-  TellSeen(request.terms(), served);
+  status = co_await TellSeen(&request.terms(), served);
+  KVFS_CO_RETURN_IF_ERROR(status);
   // What one client has read must not depend on this node's disk alone, or the next would miss it.
   if (!served->is_degraded()) {
     status = co_await replicator_->Publish(Deadline());
@@ -412,7 +419,8 @@ Task<Result<TreeCommitReply>> TreeServer::Commit(TreeCommitRequest request,
   }
   KVFS_CO_RETURN_IF_ERROR(result.status.code() == Code::kConflict ? Status::Ok() : result.status);
   AddOutcomes(result, txns, &reply);
-  TellSeen(request.terms(), served);
+  const Status told = co_await TellSeen(&request.terms(), served);
+  KVFS_CO_RETURN_IF_ERROR(told.ok() ? told : Status(Code::kOutcomeUnknown, told.message()));
   if (result.status.ok()) {
     const Status held = co_await AwaitLevel(&request.terms());
     KVFS_CO_RETURN_IF_ERROR(held.ok() ? held : Status(Code::kOutcomeUnknown, held.message()));

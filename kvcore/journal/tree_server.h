@@ -39,8 +39,8 @@ class TreeServer {
   // Whether the members that a wide level asks for are reachable and have `records`.
   bool MeetsLevel(const replication::pb::TreeTerms& terms, const Frontier& records) const;
   Task<Status> AwaitLevel(const replication::pb::TreeTerms* terms);
-  void TellSeen(const replication::pb::TreeTerms& terms,
-                replication::pb::TreeService* served) const;
+  Task<Status> TellSeen(const replication::pb::TreeTerms* terms,
+                        replication::pb::TreeService* served);
 
   Task<Result<replication::pb::TreeReadReply>> Read(replication::pb::TreeReadRequest request,
                                                     replication::Realm realm);

@@ -98,6 +98,11 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
       return services_.access->Handle(std::move(body));
     }
   }
+  // With a derived tree only the journal frees chunks. A drop from before the conversion knows
+  // nothing of the branches that have become facts since.
+  if (method == Method::kDropChunk && services_.peers->derives_tree()) {
+    return Ready(Bytes());
+  }
   if (method == Method::kDropChunk && !realm.is_everything()) {
     return DropChunk(std::move(body), realm);
   }

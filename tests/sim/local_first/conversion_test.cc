@@ -287,6 +287,34 @@ TEST_F(Conversion, OpenFilesLocksAndStrongDirectoriesCarryOver) {
   EXPECT_EQ(Try(kC, &SimFiles::Write, "strong/f.txt", "offline"), ETIMEDOUT);
 }
 
+// Such a drop has waited for a branch, which is a fact now and may still name the chunk.
+TEST_F(Conversion, LateDropOfAQuorumClientFreesNothing) {
+  Write(kQuorum, "f.txt", Chunks("a"));
+  Sleep(5 * kSecond);
+  const client::ChunkRef ref{fs::kRootIno, Find(kQuorum, "f.txt"), 0, 0};
+  Enable();
+  AwaitCleanUp();
+  replication::pb::DropChunkRequest drop;
+  drop.set_id(Bytes(AsBytes(Sha256(Chunks("a")))));
+  *drop.add_refs() = replication::ToProto(ref);
+  *drop.mutable_stamp() = replication::ToProto(replication::PkState{.epoch = {.number = 1000}});
+  replication::Peers* const peers = JournalOf(kA).shared().peers;
+  const auto method = replication::Method::kDropChunk;
+  EXPECT_TRUE(nodes_.Run(peers->Call(kB + 1, method, drop.SerializeAsString(), kSecond)).ok());
+  EXPECT_EQ(CopiesOf('a'), 3U);
+}
+
+TEST_F(Conversion, QuorumMountSurvivesThePowerLossOfItsOnlyMember) {
+  Enable();
+  AwaitCleanUp();
+  SeparateA();
+  Write(kBesideA, "f.txt", "x");
+  nodes_.CutPower(kA);
+  nodes_.Start(kA);
+  Heal();
+  EXPECT_EQ(Read(kBesideA, "f.txt"), "x");
+}
+
 TEST_F(Conversion, QuorumMountWorksThroughIt) {
   Write(kQuorum, "f.txt", "before");
   Enable();
