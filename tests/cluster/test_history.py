@@ -114,6 +114,13 @@ class Standalone(OnAMount, unittest.TestCase):
             self.assertIn(reason, self.shell(f"kvfs {words}", code=1))
         self.assertEqual(self.shell("ls -A"), "f\n")
 
+    def test_reading_a_file_ends_no_pause(self):
+        for name in "abc":
+            self.shell(f"echo 1 > {name}; cat {name}; ls")
+            then = moment()
+            self.shell(f"echo 2 >> {name}; kvfs rewind {name} --at {then}")
+            self.assertEqual(self.shell(f"cat {name}"), "1\n")
+
     def test_repository_returns_sound_once_the_database_is_closed(self):
         self.shell("repository")
         with contextlib.closing(sqlite3.connect(self.top / "db", isolation_level=None)) as database:

@@ -62,6 +62,10 @@ class ChangeSet {
   void AllowReserve() { commit_.may_use_reserve = true; }
   // It is not worth a conflict: ETIMEDOUT at once where no majority answers.
   void NeedMajority() { commit_.needs_majority = true; }
+  // Commit() returns when the change is on the disk.
+  void MakeDurable() { commit_.sync = true; }
+  // Programs have seen the change already, so it ends no pause of the history.
+  void MarkAsShown() { commit_.age_micros = INT64_MAX / 2; }
   // Also what lies in a snapshot; else the commit answers EROFS.
   void AllowFrozen() { may_change_frozen_ = true; }
 

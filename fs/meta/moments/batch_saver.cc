@@ -124,10 +124,10 @@ Result<bool> BatchSaver::IsVisible(Item* item) {
   return after != item->before;
 }
 
-Result<bool> BatchSaver::Examine(bool may_take_moment) {
+Result<bool> BatchSaver::Examine(bool is_exact) {
   bool is_visible = false;
   for (auto& [subject, item] : items_) {
-    item.is_visible = !may_take_moment && changed_->contains(subject);
+    item.is_visible = !is_exact && changed_->contains(subject);
     if (!item.is_visible) {
       KVFS_ASSIGN_OR_RETURN(item.is_visible, IsVisible(&item));
     }

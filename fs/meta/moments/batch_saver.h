@@ -25,9 +25,9 @@ class BatchSaver {
 
   // Whether the batch replaces a value that no moment has seen although it has rested.
   bool ReplacesRestedValue() const;
-  // Returns whether the batch changes what programs see. `may_take_moment` says that the caller
-  // then does that and clears `changed`, before Save().
-  Result<bool> Examine(bool may_take_moment);
+  // Returns whether the batch changes what programs see. Unless `is_exact`, an item in `changed`
+  // counts without being read. The caller may take a moment before Save() only if `is_exact`.
+  Result<bool> Examine(bool is_exact);
   // Saves for the moment with that tag, and those before it.
   Status Save(int64_t tag);
   // Completes the batch, which must be the constructor's. Returns what the rows add.

@@ -150,7 +150,9 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
   BatchSaver saver(rows_, &changed_, &change, &writes, at, wall_at);
   const bool is_due = is_current_ || !knows_changes_ || changed_.size() >= kMaxChangedItems ||
                       (!change.follows_at_once && IsDue(at, merges, saver));
-  KVFS_ASSIGN_OR_RETURN(const bool is_visible, saver.Examine(is_due));
+  // Within a burst, a guess saves reads. After one, it would let a background job end the pause.
+  const bool is_in_burst = at - state_.present().since() < kBurstMicros;
+  KVFS_ASSIGN_OR_RETURN(const bool is_visible, saver.Examine(is_due || !is_in_burst));
   if (is_visible) {
     if (is_due) {
       Take(at).set_precedes_merge(merges);

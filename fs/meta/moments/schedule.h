@@ -13,6 +13,8 @@ namespace kvfs::fs::moments {
 inline constexpr int64_t kRestMicros = history::kSecond;
 // Without that, the tree gets one so often.
 inline constexpr int64_t kBusyMicros = 10 * history::kSecond;
+// Changes that follow each other so closely are one burst.
+inline constexpr int64_t kBurstMicros = kRestMicros / 100;
 
 // In these, `moments` are in order, and the last one stands for the present.
 

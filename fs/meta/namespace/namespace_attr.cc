@@ -113,6 +113,7 @@ Task<Errno> Namespace::TryTouchAtime(InodeRef ref, ReadTime when) {
   changes.Update(*inode);
   changes
       .NeedMajority();  // else a file removed on the other side would be back for having been read
+  changes.MarkAsShown();
   const Errno done = co_await changes.Commit(client_);
   co_return done;
 }
