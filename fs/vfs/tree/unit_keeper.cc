@@ -132,6 +132,10 @@ Task<Errno> UnitKeeper::SetUnit(InodeRef directory, pb::Unit unit) {
     *self.record.mutable_unit() = unit;
     ChangeSet changes;
     changes.Update(self);
+    // Only durable records are announced, and the former owner decides on what is announced.
+    if (unit.has_worked()) {
+      changes.MakeDurable();
+    }
     co_return co_await changes.Commit(parts_.client);
   };
   co_return co_await RetryOnConflict(attempt);
