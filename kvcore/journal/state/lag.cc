@@ -45,10 +45,26 @@ Bytes SeenKey() { return NumberKey(Table::kPeer, 0); }
 
 }  // namespace
 
+// Every member has what is settled, unless that was settled while the member was removed.
 Frontier LagMeter::HeldBy(env::NodeId node, const Frontier& floor) const {
   Frontier durable = shared_.progress->OfPeer(node, Stage::kDurable);
-  JoinInto(&durable, floor);
+  const bool has_reported =
+      shared_.progress->IsReachable(node) && shared_.progress->ActorOf(node) != 0;
+  const std::lock_guard lock(removed_mutex_);
+  if (!has_reported && !were_removed_.contains(node)) {
+    JoinInto(&durable, floor);
+  }
   return durable;
+}
+
+void LagMeter::FollowRemovals(const Frontier& floor) {
+  const auto members = shared_.members->Get();
+  const std::lock_guard lock(removed_mutex_);
+  std::erase_if(were_removed_,
+                [&](env::NodeId node) { return shared_.progress->Holds(node, floor); });
+  for (const auto& [node, millis] : members->roster.removed) {
+    were_removed_.insert(node);
+  }
 }
 
 std::vector<PeerLag> LagMeter::Measure() const {
@@ -112,6 +128,7 @@ Status LagMeter::Update() {
   replication::LocalStore* const store = shared_.journal->store();
   const Journal::Extent extent = shared_.journal->extent();
   const auto members = shared_.members->Get();
+  FollowRemovals(extent.floor);
   std::vector<replication::StoreWrite> writes;
   Counts seen_by_node;
   bool has_news = false;
@@ -148,6 +165,7 @@ Status LagMeter::Load() {
     KVFS_ASSIGN_OR_RETURN(Frontier saved, ReadFrontier(store, NumberKey(Table::kPeer, node)));
     shared_.progress->Remember(node, std::move(saved));
   }
+  FollowRemovals(shared_.journal->extent().floor);
   KVFS_ASSIGN_OR_RETURN(const auto seen_by_node, ReadFrontier(store, SeenKey()));
   const std::lock_guard lock(mutex_);
   for (const auto& [node, millis] : seen_by_node) {

@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 #include <mutex>
+#include <set>
 #include <vector>
 
 #include "kvcore/journal/state/shared.h"
@@ -51,11 +52,14 @@ class LagMeter {
   };
 
   Frontier HeldBy(env::NodeId node, const Frontier& floor) const;
+  void FollowRemovals(const Frontier& floor);
   void AddSample(env::NodeId node, const Journal::Extent& extent, Peer* peer) const;
 
   const Shared shared_;
   mutable std::mutex mutex_;  // guards the next
   std::map<env::NodeId, Peer> peers_;
+  mutable std::mutex removed_mutex_;    // guards the next; taken after mutex_
+  std::set<env::NodeId> were_removed_;  // and have not caught up since
 };
 
 }  // namespace kvfs::journal

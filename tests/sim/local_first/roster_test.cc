@@ -304,6 +304,20 @@ TEST_F(FiveMachines, ThatHaveRemovedEachOtherMeetAgain) {
   EXPECT_EQ(CountKeys(kA, journal::Table::kRecord) + CountKeys(kB, journal::Table::kRecord), 0U);
 }
 
+TEST_F(FiveMachines, MachineThatIsLetInAgainCountsAsBehind) {
+  RunOnly({kA});
+  LockOut(kA, kB);
+  ASSERT_TRUE(VotersBecome(kA, {kA}));
+  Write(kA, "f", Chunks("a"));
+  Sleep(60 * kSecond);
+  LetIn(kA, kB);
+  const auto lacked = [this] { return JournalOf(kA).Summarize().peers.at(0).behind.changes; };
+  EXPECT_GT(lacked(), 0U);
+  RunOnly({kA, kB});
+  EXPECT_TRUE(Within(60 * kSecond, [&] { return lacked() == 0; }));
+  EXPECT_EQ(Read(kB, "f"), Chunks("a"));
+}
+
 // A had the only full copy, and is dead. B has cached one of the two files.
 class DeadServer : public FiveMachines {
  protected:
