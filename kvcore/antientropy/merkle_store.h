@@ -46,6 +46,7 @@ class MerkleStore final : public replication::LocalStore {
     return store_->Scan(begin, end);
   }
   Result<Space> GetSpace() override { return store_->GetSpace(); }
+  Task<void> Reclaim(uint64_t bytes) override { return store_->Reclaim(bytes); }
 
  private:
   struct Partition;

@@ -48,6 +48,7 @@ class LocalClient final : public Client {
     return replication::NextDue(parts_.store, info_.partition_bits, after_millis);
   }
   Task<Result<SpaceInfo>> Space() override;
+  Task<void> Reclaim(uint64_t bytes) override { return parts_.store->Reclaim(bytes); }
   HybridTime Now() override;
 
   // A standalone store has one replica, which is always current, and no other writer.

@@ -60,6 +60,7 @@ class LocalFirstClient final : public client::ForwardingClient {
   Result<int64_t> NextWorkDue(int64_t after_millis) override;
   Task<Result<bool>> IsWhole(Bytes pk) override;
   Task<Result<client::SpaceInfo>> Space() override;
+  Task<void> Reclaim(uint64_t bytes) override { return shared_.journal->store()->Reclaim(bytes); }
   void SetChangeListener(client::ChangeListener listener) override;
   void KeepWatching(Bytes /*pk*/) override {}  // the tree reports every change
   Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) override;

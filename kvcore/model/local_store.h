@@ -78,6 +78,8 @@ class LocalStore {
     uint64_t available_bytes = 0;
   };
   virtual Result<Space> GetSpace() = 0;
+  // Hurries the release of deleted values, and waits for it until `bytes` are available.
+  virtual Task<void> Reclaim(uint64_t /*bytes*/) { co_return; }
 };
 
 }  // namespace kvfs::replication

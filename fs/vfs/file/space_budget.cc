@@ -15,6 +15,10 @@ Task<Errno> SpaceBudget::Take(uint64_t bytes) {
   // Early enough for the calls that need space without asking here, such as a create.
   constexpr int64_t kSpareBytes = 4 << 20;
   const auto needed = static_cast<uint64_t>(buffered_->load() + wanted + kSpareBytes);
+  if (space.ok() && space->available_bytes < needed) {  // garbage goes before history does
+    co_await client_->Reclaim(needed);
+    space = co_await client_->Space();
+  }
   if (space.ok() && space->available_bytes < needed && make_room_) {
     co_await make_room_(wanted + kSpareBytes);
     space = co_await client_->Space();

@@ -16,7 +16,12 @@ class Disk final : public client::ForwardingClient {
     ++questions;
     co_return client::SpaceInfo{.total_bytes = 1000 * kMiB, .available_bytes = available};
   }
+  Task<void> Reclaim(uint64_t /*bytes*/) override {
+    available += std::exchange(garbage, 0);
+    co_return;
+  }
 
+  uint64_t garbage = 0;
   uint64_t available = 1000 * kMiB;
   int questions = 0;
 };
@@ -33,6 +38,15 @@ TEST(SpaceBudget, WhatItTakesFitsThoughADiskFillsInNoTime) {
   }
   EXPECT_LT(disk.available, 2 * kMiB);
   EXPECT_LT(disk.questions, 20);
+}
+
+TEST(SpaceBudget, WaitsForGarbageBeforeItRefuses) {
+  testing::LocalFsStore store;
+  Disk disk(store.client());
+  disk.garbage = std::exchange(disk.available, 0);
+  const std::atomic<int64_t> buffered{0};
+  SpaceBudget budget(&disk, store.env().clock, &buffered);
+  EXPECT_TRUE(store.Await(budget.Take(kMiB)).ok());
 }
 
 }  // namespace

@@ -88,6 +88,8 @@ class Client {
   virtual Task<Result<bool>> IsWhole(Bytes pk) = 0;
 
   virtual Task<Result<SpaceInfo>> Space() = 0;
+  // As LocalStore::Reclaim(), if the client writes to a store in this process.
+  virtual Task<void> Reclaim(uint64_t /*bytes*/) { co_return; }
 
   // The present hybrid logical time.
   virtual HybridTime Now() = 0;

@@ -56,6 +56,7 @@ class ForwardingClient : public Client {
   }
   Task<Result<bool>> IsWhole(Bytes pk) override { return base_->IsWhole(std::move(pk)); }
   Task<Result<SpaceInfo>> Space() override { return base_->Space(); }
+  Task<void> Reclaim(uint64_t bytes) override { return base_->Reclaim(bytes); }
   HybridTime Now() override { return base_->Now(); }
   void SetChangeListener(ChangeListener listener) override {
     base_->SetChangeListener(std::move(listener));

@@ -150,6 +150,8 @@ class Db {
   virtual Stats GetStats() const = 0;
   // What may be written at all (the capacity, or the disk's size), and how much of it still may.
   virtual Result<env::SpaceInfo> GetSpace() const = 0;
+  // Gives back the space of deleted values now, and waits for that until `bytes` are available.
+  virtual Task<void> Reclaim(uint64_t bytes) = 0;
 };
 
 }  // namespace kvfs::engine

@@ -86,6 +86,7 @@ class DbImpl final : public Db {
   void ReleaseMemory() override;
   Stats GetStats() const override;
   Result<env::SpaceInfo> GetSpace() const override;
+  Task<void> Reclaim(uint64_t bytes) override;
 
  private:
   class SnapshotImpl;
@@ -206,7 +207,8 @@ class DbImpl final : public Db {
   // After a write was refused for want of space: collects garbage that would otherwise wait.
   void ScavengeSoon();
   void Scavenge();
-  void ArmBackgroundSync();  // [write_mutex_]
+  uint64_t BlobGarbageBytes() const;  // requires mutex_
+  void ArmBackgroundSync();           // [write_mutex_]
 
   const Options options_;
   const env::Env env_;
@@ -263,7 +265,7 @@ class DbImpl final : public Db {
   std::mutex write_mutex_;
   Bytes log_header_;  // [write_mutex_]
   std::atomic<uint64_t> last_sequence_{0};
-  bool is_sync_armed_ = false;                // guarded by write_mutex_
+  bool is_sync_armed_ = false;  // guarded by write_mutex_
   // Guarded by mutex_.
   bool has_deleted_ = true;  // since the last Scavenge()
   int64_t scavenges_until_ = 0;

@@ -290,6 +290,24 @@ TEST_F(DbSpaceTest, MemoryStaysBoundedWhileFlushesFindNoSpace) {
   }
 }
 
+TEST_F(DbSpaceTest, ReclaimFreesDeletedValuesBeforeAnyTimerWould) {
+  options_.capacity_bytes = 24 * kMiB;
+  options_.memtable_bytes = kMiB;
+  options_.blob_file_bytes = kMiB;
+  Open();
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_TRUE(PutChunk(Key(i), 64 << 10).ok());
+    machine_.scheduler->RunUntilIdle();
+  }
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_TRUE(Delete(Key(i)).ok());
+  }
+  const uint64_t wanted = db_->GetSpace()->available_bytes + 8 * kMiB;
+  db_->Reclaim(wanted).Detach();
+  machine_.scheduler->RunFor(500'000);
+  EXPECT_GE(db_->GetSpace()->available_bytes, wanted);
+}
+
 TEST_F(DbSpaceTest, TheCapacityHolds) {
   options_.reserve_bytes = 64 * kMiB;
   options_.capacity_bytes = 24 * kMiB;

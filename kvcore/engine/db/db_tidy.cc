@@ -92,6 +92,43 @@ void DbImpl::ScavengeSoon() {
   }
 }
 
+Task<void> DbImpl::Reclaim(uint64_t bytes) {
+  constexpr int64_t kPollMicros = 10'000;
+  const int64_t deadline = env_.clock->MonotonicMicros() + 2 * kScavengeMicros;
+  for (bool is_freeing = !options_.read_only; is_freeing;) {
+    const Result<env::SpaceInfo> space = GetSpace();
+    const int64_t now = env_.clock->MonotonicMicros();
+    if (!space.ok() || space->available_bytes >= bytes || now >= deadline) {
+      break;
+    }
+    std::unique_lock lock(mutex_);
+    // A scavenge costs a flush, so it is only for deletions that can close the gap.
+    const uint64_t garbage = HiddenBytes() + BlobGarbageBytes();
+    const bool can_help = space->available_bytes + garbage + deleter_.WaitingBytes() >= bytes;
+    const bool scavenges = can_help && std::exchange(has_deleted_, false);
+    scavenges_until_ = scavenges ? now + kScavengeMicros : scavenges_until_;
+    is_freeing = can_help && background_error_.ok() && !retry_armed_ &&
+                 (scavenges || Busy() || deleter_.WaitingBytes() > 0);
+    lock.unlock();
+    if (scavenges) {
+      Scavenge();
+    }
+    if (is_freeing) {
+      deleter_.Hurry();
+      co_await Delay(env_.scheduler, kPollMicros);
+      space_.AskDiskAgain();
+    }
+  }
+}
+
+uint64_t DbImpl::BlobGarbageBytes() const {
+  uint64_t bytes = 0;
+  for (const auto& [logical, state] : versions_.blobs()) {
+    bytes += state.meta.Finished() ? state.GarbageBytes() : 0;
+  }
+  return bytes;
+}
+
 void DbImpl::Scavenge() {
   blobs_.CloseCurrent();  // only a finished file is rewritten
   const Status flushed = FlushMemtable();

@@ -47,6 +47,11 @@ bool SpaceGuard::TakeCredit(uint64_t bytes) {
          credit_.fetch_sub(cost, std::memory_order_relaxed) >= cost;
 }
 
+void SpaceGuard::AskDiskAgain() {
+  const std::lock_guard lock(mutex_);
+  known_ = false;
+}
+
 Result<env::SpaceInfo> SpaceGuard::Disk() {
   const std::lock_guard lock(mutex_);
   const int64_t now = env_.clock->MonotonicMicros();
@@ -84,8 +89,7 @@ Status SpaceGuard::Check(uint64_t bytes, bool may_use_reserve, uint64_t own, uin
     const uint64_t wanted = options_.reserve_bytes + promised + bytes;
     if (disk.available_bytes < wanted) {
       DropCredit();
-      const std::lock_guard lock(mutex_);
-      known_ = false;  // ask again next time: space may have come back
+      AskDiskAgain();  // space may have come back by the next time
       return Status::NoSpace("the disk that holds " + directory_ +
                              " is full (only the reserved space is left)");
     }

@@ -37,6 +37,8 @@ class SpaceGuard {
 
   // Total and still writable bytes, the reserve taken off.
   Result<env::SpaceInfo> Space(uint64_t own, uint64_t promised);
+  // Forgets the disk's last answer, which otherwise holds for a second.
+  void AskDiskAgain();
 
  private:
   Result<env::SpaceInfo> Disk();  // as last asked, less what was written since

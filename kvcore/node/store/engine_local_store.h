@@ -31,6 +31,7 @@ class EngineLocalStore final : public replication::LocalStore {
   Result<ValueSize> SizeOf(ByteView key) override;
   std::unique_ptr<replication::StoreIterator> Scan(ByteView begin, ByteView end) override;
   Result<Space> GetSpace() override;
+  Task<void> Reclaim(uint64_t bytes) override { return db_->Reclaim(bytes); }
 
   // Returns the first damage that a read has met in the engine's tables. Damaged large values do
   // not count.
