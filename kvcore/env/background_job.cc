@@ -68,11 +68,15 @@ void BackgroundJob::RunNow() {
   } else if (alarm_.has_value()) {
     alarm_->Set(true);
   }
+  if (spec_.signal != nullptr) {
+    spec_.signal->Notify();
+  }
 }
 
 void BackgroundJob::RunIn(int64_t micros) {
   const std::lock_guard lock(mutex_);
-  if (!stop_ && !std::exchange(has_timer_, true)) {
+  if (!stop_ && micros < timer_micros_) {
+    timer_micros_ = micros;
     tasks_.PostAfter(micros, Priority::kForeground,
                      [this, passes = passes_] { return OnTimer(passes); });
   }
@@ -96,8 +100,8 @@ Task<void> BackgroundJob::Stop() {
 }
 
 Task<void> BackgroundJob::Loop() {
-  while (true) {
-    co_await AwaitTurn();
+  for (bool has_failed = false;;) {
+    co_await AwaitTurn(has_failed);
     if (!stop_) {
       const ResumeAt own_priority{scheduler_, spec_.priority};
       co_await own_priority;
@@ -106,6 +110,7 @@ Task<void> BackgroundJob::Loop() {
       co_return;
     }
     const PassResult end = co_await spec_.pass();
+    has_failed = !end.ok();
     if (!stop_) {  // the errors of an interrupted pass say nothing
       Report(end);
     }
@@ -116,13 +121,27 @@ Task<void> BackgroundJob::Loop() {
   }
 }
 
-Task<void> BackgroundJob::AwaitTurn() {
-  if (const std::lock_guard lock(mutex_); is_urgent_) {
+Task<void> BackgroundJob::AwaitCondition(const std::function<bool()>* holds, int64_t micros) {
+  assert(spec_.signal != nullptr);
+  const std::function<bool()> is_over = [this, holds] { return is_urgent_ || (*holds)(); };
+  (void)co_await spec_.signal->Await(is_over, micros);
+}
+
+Task<void> BackgroundJob::AwaitTurn(bool has_failed) {
+  if (is_urgent_) {
     co_return;
   }
-  const Completion<bool> ends_pause = NewAlarm();
-  const bool goes_on = co_await SleepUnless(scheduler_, pause_micros_, &stop_, ends_pause);
-  if (!goes_on || !IsIdle(board_)) {
+  if (spec_.ends_pause && !has_failed) {
+    co_await AwaitCondition(&spec_.ends_pause, pause_micros_);
+  } else {
+    const Completion<bool> ends_pause = NewAlarm();
+    (void)co_await SleepUnless(scheduler_, pause_micros_, &stop_, ends_pause);
+  }
+  if (spec_.is_due && !has_failed) {
+    co_await AwaitCondition(&spec_.is_due, kUntilWoken);
+    co_return;
+  }
+  if (stop_ || !IsIdle(board_)) {
     co_return;
   }
   const int64_t limit = spec_.idle_micros ? spec_.idle_micros() : kUntilWoken;
@@ -145,10 +164,11 @@ Completion<bool> BackgroundJob::NewAlarm() {
 bool BackgroundJob::BeginPass() {
   const std::lock_guard lock(mutex_);
   assert(is_looping_);
-  is_requested_ = is_urgent_ = has_timer_ = false;
+  is_requested_ = is_urgent_ = false;
+  timer_micros_ = INT64_MAX;
   alarm_.reset();
   ++passes_;
-  return !stop_;
+  return !stop_ && (spec_.signal == nullptr || !spec_.signal->is_closed());
 }
 
 void BackgroundJob::Report(const PassResult& end) const {

@@ -12,6 +12,7 @@
 #include <optional>
 
 #include "kvcore/env/job_board.h"
+#include "kvcore/env/signal.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 
@@ -47,6 +48,11 @@ class BackgroundJob {
     std::function<int64_t()> idle_micros;
     Begin begin = Begin::kAfterPause;
     Priority priority = Priority::kForeground;
+    // For a job that waits for conditions. They are evaluated whenever `signal` is notified, and
+    // the owner closes it before Stop(). After a failed pass, the back-off takes their place.
+    Signal* signal = nullptr;
+    std::function<bool()> ends_pause{};  // may be empty
+    std::function<bool()> is_due{};      // if set, each pass waits for it after the pause
   };
   // For Spec::idle_micros: the job runs at its full rate in an idle process too.
   static int64_t NeverRests() { return 0; }
@@ -58,7 +64,7 @@ class BackgroundJob {
   void Start();
   // Begins a pass soon, or right after the running one. Does nothing before Start().
   void RunNow();
-  // Does that in `micros`, unless such a request is pending or another pass begins first.
+  // Does that in `micros`, unless another pass begins first.
   void RunIn(int64_t micros);
   void set_pause(int64_t micros) { pause_micros_ = micros; }
 
@@ -73,7 +79,9 @@ class BackgroundJob {
 
  private:
   Task<void> Loop();
-  Task<void> AwaitTurn();
+  Task<void> AwaitTurn(bool has_failed);
+  // Waits for the condition or for RunNow(), at most `micros`.
+  Task<void> AwaitCondition(const std::function<bool()>* holds, int64_t micros);
   // Returns what ends the next wait early.
   Completion<bool> NewAlarm();
   // Returns false if the job is stopping.
@@ -94,10 +102,10 @@ class BackgroundJob {
   std::mutex mutex_;  // guards the rest, and the setting of stop_
   bool is_started_;
   bool is_looping_ = false;
-  bool is_requested_ = false;  // a pass that has not begun
-  bool is_urgent_ = false;     // that pass needs no pause
-  bool has_timer_ = false;     // of RunIn()
-  uint64_t passes_ = 0;        // that have begun
+  bool is_requested_ = false;           // a pass that has not begun
+  std::atomic<bool> is_urgent_{false};  // that pass needs no pause
+  int64_t timer_micros_ = INT64_MAX;    // the shortest delay that RunIn() has been given for it
+  uint64_t passes_ = 0;                 // that have begun
   std::optional<Completion<bool>> alarm_;
 };
 

@@ -40,6 +40,7 @@ class BackgroundJobTest : public ::testing::Test {
 
   testing::StepEnv steps_;
   JobBoard board_{&steps_, {}};
+  Signal signal_{&steps_, &steps_};
   std::optional<BackgroundJob> job_;
   int64_t pass_micros_ = 0;
   PassResult end_ = PassEnd::kChecked;
@@ -108,14 +109,42 @@ TEST_F(BackgroundJobTest, AnyLaterPassServesADelayedRequest) {
   Make(BackgroundJob::Begin::kOnRequest);
   job_->RunIn(100);
   job_->RunIn(10);
-  EXPECT_EQ(PassesIn(99), 0);
+  job_->RunIn(50);
+  EXPECT_EQ(PassesIn(9), 0);
   EXPECT_EQ(PassesIn(1), 1);
+  EXPECT_EQ(PassesIn(kPause), 0);
   job_->RunIn(100);
   job_->RunNow();
   EXPECT_EQ(PassesIn(0), 1);
   job_->RunIn(10);
   EXPECT_EQ(PassesIn(10), 1);
   EXPECT_EQ(PassesIn(kPause), 0);
+}
+
+TEST_F(BackgroundJobTest, WaitsForItsConditions) {
+  bool is_due = false;
+  bool is_urgent = false;
+  job_.emplace(&steps_, &board_,
+               BackgroundJob::Spec{.kind = {"test", "test"},
+                                   .pass = [this] { return Pass(); },
+                                   .pause_micros = kPause,
+                                   .signal = &signal_,
+                                   .ends_pause = [&] { return std::exchange(is_urgent, false); },
+                                   .is_due = [&] { return is_due; }});
+  job_->Start();
+  EXPECT_EQ(PassesIn(100 * kPause), 0);
+  is_due = true;
+  signal_.Notify();
+  EXPECT_EQ(PassesIn(kPause / 2), 1);
+  is_urgent = true;
+  signal_.Notify();
+  EXPECT_EQ(PassesIn(0), 1);
+  is_due = false;
+  EXPECT_EQ(PassesIn(100 * kPause), 0);
+  job_->RunNow();
+  EXPECT_EQ(PassesIn(0), 1);
+  signal_.Close();
+  EXPECT_EQ(PassesIn(100 * kPause), 0);
 }
 
 TEST_F(BackgroundJobTest, StartDuringTheLastPassIsNotLost) {

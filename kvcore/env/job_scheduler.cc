@@ -1,6 +1,7 @@
 #include "kvcore/env/job_scheduler.h"
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 namespace kvfs::env {
@@ -14,6 +15,12 @@ JobScheduler::Subscription::Subscription(JobScheduler* jobs, Completion<bool> wo
 JobScheduler::Subscription::~Subscription() {
   const std::lock_guard lock(jobs_->mutex_);
   std::erase(jobs_->subscribers_, woken_);
+}
+
+void JobScheduler::set_signal(Signal* signal) {
+  const std::lock_guard lock(mutex_);
+  assert((signal == nullptr || signal_ == nullptr) && "a second signal would silence the first");
+  signal_ = signal;
 }
 
 void JobScheduler::AllowIdle() {
@@ -34,6 +41,9 @@ void JobScheduler::Wake() {
   if (clock_->MonotonicMicros() > before) {
     for (const Completion<bool>& woken : subscribers_) {
       woken.Set(true);
+    }
+    if (signal_ != nullptr) {
+      signal_->Notify();
     }
   }
 }

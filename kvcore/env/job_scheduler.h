@@ -9,8 +9,10 @@
 #include <cstdint>
 #include <mutex>
 #include <vector>
+
 #include "kvcore/env/clock.h"
 #include "kvcore/env/completion.h"
+#include "kvcore/env/signal.h"
 
 namespace kvfs::env {
 
@@ -37,6 +39,8 @@ class JobScheduler {
 
   explicit JobScheduler(Clock* clock) : clock_(clock) {}
 
+  // Has `signal` notified at each change from idle to active. Null ends that.
+  void set_signal(Signal* signal);
   // A process stays active until this is called, as one that is not told of all events must.
   void AllowIdle();
   // Reports an event. Polling is none, or two nodes would keep each other active. It is cheap, and
@@ -54,6 +58,7 @@ class JobScheduler {
   std::atomic<int64_t> active_until_{INT64_MAX};  // changes only under mutex_
   std::mutex mutex_;
   std::vector<Completion<bool>> subscribers_;
+  Signal* signal_ = nullptr;
 };
 
 }  // namespace kvfs::env

@@ -1,5 +1,7 @@
 #include "kvcore/journal/replicator.h"
 
+#include <array>
+
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/job_messages.h"
@@ -10,7 +12,6 @@ namespace {
 
 using replication::Method;
 
-constexpr int64_t kMaintainMicros = 1'000'000;
 constexpr int64_t kProbeMicros = 3'000'000;
 constexpr int64_t kConnectMicros = 15'000'000;  // with handshakes at a round trip of 1 s
 constexpr int64_t kCompleteMicros = 30'000'000;
@@ -124,7 +125,7 @@ void Replicator::Start() {
   if (!is_enabled() || shared_.is_closing() || is_started_.exchange(true)) {
     return;
   }
-  tasks_.Post(env::Priority::kForeground, [this] { return ForwardWakeUps(); });
+  parts_.jobs->scheduler()->set_signal(&changed_);
   if (!is_converting()) {
     StartSync();
   }
@@ -133,21 +134,30 @@ void Replicator::Start() {
 
 void Replicator::StartSync() {
   parts_.jobs->scheduler()->AllowIdle();
-  tasks_.Post(env::Priority::kForeground, [this] { return KeepConnected(); });
+  connector_.Start();
   tasks_.Post(env::Priority::kForeground, [this] { return TrackMajority(); });
-  tasks_.Post(env::Priority::kForeground, [this] { return pruner_.Run(); });
-  tasks_.Post(env::Priority::kForeground, [this] { return RunUpkeep(); });
+  pruner_.job()->Start();
+  upkeep_.Start();
+  if (stash_.is_applying()) {  // the journal cannot be read until that is finished
+    upkeep_.RunNow();
+  }
   OnProgress();
 }
 
 Task<void> Replicator::Close() {
   closing_.Set();
   changed_.Close();
+  // In this order, since the connector starts the cache's job and the streams.
+  const std::array jobs{&connector_, cache_.keeper()->job(), pruner_.job(), &upkeep_};
+  for (env::BackgroundJob* const job : jobs) {
+    co_await job->Stop();
+  }
   co_await tasks_.Drain();
   if (history_ != nullptr) {
     co_await history_->Close();
   }
   if (is_started_) {
+    parts_.jobs->scheduler()->set_signal(nullptr);
     Status saved = lag_.Update();
     env::KeepWorst(&saved, cache_.SaveUses());
     env::Job(parts_.jobs, kSaveJob).Report(saved, 0);
@@ -161,15 +171,6 @@ void Replicator::OnProgress() {
 
 uint64_t Replicator::NewActor() const { return RandomActor(parts_.random); }
 
-Task<void> Replicator::ForwardWakeUps() {
-  while (!closing_) {
-    const env::Completion<bool> woken(parts_.scheduler);
-    const env::JobScheduler::Subscription subscription(parts_.jobs->scheduler(), woken);
-    changed_.Notify();
-    (void)co_await env::SleepUnless(parts_.scheduler, env::kUntilWoken, &closing_, woken);
-  }
-}
-
 Task<void> Replicator::TrackMajority() {
   const std::function<bool()> has_news = [this] {
     return !CoversAll(progress_.Own(Stage::kMerged), progress_.HeldByMajority());
@@ -180,56 +181,67 @@ Task<void> Replicator::TrackMajority() {
   }
 }
 
-Task<void> Replicator::KeepConnected() {
-  const env::Job job(parts_.jobs, kSaveJob);
-  uint64_t layout = members_.Get()->voters.version;
-  while (!shared_.is_closing()) {
-    const auto members = members_.Get();
-    for (const env::NodeId member : members->nodes) {
-      stream_.Connect(member);
-    }
-    if (std::exchange(layout, members->voters.version) != members->voters.version) {
-      changed_.Notify();
-    }
-    cache_.keeper()->StartIfNeeded(&tasks_);
-    copier_.ForgetOldSnapshots();
-    (void)co_await shared_.Sleep(kMaintainMicros);
-    job.Report(lag_.Update(), kMaintainMicros);
-    co_await shared_.AwaitEvent(job.Patience());
-  }
+env::BackgroundJob::Spec Replicator::ConnectorSpec() {
+  return {.kind = kSaveJob,
+          .pass = [this] { return KeepConnected(); },
+          .pause_micros = kMaintainMicros,
+          .begin = env::BackgroundJob::Begin::kAtOnce};
 }
 
-Task<void> Replicator::RunUpkeep() {
-  const std::function<bool()> can_catch_up = [this] { return CanCatchUp(); };
-  while (!shared_.is_closing()) {
-    if (stash_.is_applying()) {
-      const Status applied = co_await stash_.Apply({});
-      env::Job(parts_.jobs, kUnstashJob).Report(applied, kMaintainMicros);
-    } else {
-      env::Job(parts_.jobs, kUnstashJob).ReportIdle();
-    }
-    if (progress_.IsFull(parts_.self)) {
-      history_->NoteFullDisk();
-    }
-    (void)co_await changed_.Await(can_catch_up, kMaintainMicros);
-    const Mode before = mode();
-    const Status updated = co_await UpdateCompleteness();
-    ReportCatchUp(before, updated);
-    const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
-    env::Job(parts_.jobs, kFetchJob).ReportPass(fetched, kMaintainMicros);
-    const Result<bool> kept = co_await keeper_.Process();
-    env::Job(parts_.jobs, kKeepJob).ReportPass(kept, kMaintainMicros);
-    const Result<bool> dropped = co_await drops_.Process();
-    env::Job(parts_.jobs, kDropJob).ReportPass(dropped, kMaintainMicros);
-    if (!updated.ok() || can_catch_up()) {
-      (void)co_await shared_.Sleep(kMaintainMicros / 4);
-    }
-    int64_t patience = can_catch_up() ? env::BackOff(parts_.jobs) : env::kUntilWoken;
-    for (const env::JobKind& kind : {kUnstashJob, kCatchUpJob, kFetchJob, kKeepJob, kDropJob}) {
-      patience = std::min(patience, env::Job(parts_.jobs, kind).Patience());
-    }
-    co_await shared_.AwaitEvent(patience);
+Task<env::PassResult> Replicator::KeepConnected() {
+  const auto members = members_.Get();
+  for (const env::NodeId member : members->nodes) {
+    stream_.Connect(member);
   }
+  if (std::exchange(connected_layout_, members->voters.version) != members->voters.version) {
+    changed_.Notify();
+  }
+  cache_.keeper()->StartIfNeeded();
+  copier_.ForgetOldSnapshots();
+  co_return env::CheckedUnless(lag_.Update());
+}
+
+env::BackgroundJob::Spec Replicator::UpkeepSpec() {
+  const auto patience = [this] {
+    int64_t micros = CanCatchUp() ? env::BackOff(parts_.jobs) : env::kUntilWoken;
+    for (const env::JobKind& kind : {kUnstashJob, kFetchJob, kKeepJob, kDropJob}) {
+      micros = std::min(micros, env::Job(parts_.jobs, kind).Patience());
+    }
+    return micros;
+  };
+  return {.kind = kCatchUpJob,
+          .pass = [this] { return RunUpkeep(); },
+          .pause_micros = kMaintainMicros,
+          .idle_micros = patience,
+          .signal = &changed_,
+          .ends_pause = [this] { return CanCatchUp(); }};
+}
+
+// One job, because the order matters: a chunk is fetched before it is kept, and kept before the
+// drops are carried out.
+Task<env::PassResult> Replicator::RunUpkeep() {
+  if (stash_.is_applying()) {
+    const Status applied = co_await stash_.Apply({});
+    env::Job(parts_.jobs, kUnstashJob).Report(applied, kMaintainMicros);
+  } else {
+    env::Job(parts_.jobs, kUnstashJob).ReportIdle();
+  }
+  if (progress_.IsFull(parts_.self)) {
+    history_->NoteFullDisk();
+  }
+  const Mode before = mode();
+  const Status updated = co_await UpdateCompleteness();
+  ReportCatchUp(before, updated);
+  const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
+  env::Job(parts_.jobs, kFetchJob).ReportPass(fetched, kMaintainMicros);
+  const Result<bool> kept = co_await keeper_.Process();
+  env::Job(parts_.jobs, kKeepJob).ReportPass(kept, kMaintainMicros);
+  const Result<bool> dropped = co_await drops_.Process();
+  env::Job(parts_.jobs, kDropJob).ReportPass(dropped, kMaintainMicros);
+  if (CanCatchUp()) {  // the next pass would begin without a pause
+    (void)co_await shared_.Sleep(kMaintainMicros / 4);
+  }
+  co_return env::PassEnd::kUnreported;  // each step has a line of its own on the board
 }
 
 void Replicator::ReportCatchUp(Mode before, const Status& outcome) const {

@@ -150,12 +150,12 @@ class Replicator {
   Task<Result<bool>> Probe(env::NodeId node);
   // Starts the jobs that need the tree.
   void StartSync();
-  Task<void> KeepConnected();
-  // Tells the jobs that wait for `changed_` when the node stops being idle.
-  Task<void> ForwardWakeUps();
+  env::BackgroundJob::Spec ConnectorSpec();
+  Task<env::PassResult> KeepConnected();
   void OnProgress();
   // Catches up with the stash and a majority, fetches missing chunks and carries out drops.
-  Task<void> RunUpkeep();
+  Task<env::PassResult> RunUpkeep();
+  env::BackgroundJob::Spec UpkeepSpec();
   bool CanCatchUp() const;
   Task<Status> UpdateCompleteness();
   // These two wait until this node has the settings, and all records that the others may settle
@@ -177,7 +177,7 @@ class Replicator {
   const ReplicatorOptions options_;
   const Parts parts_;
   env::StopFlag closing_;
-  Signal changed_;
+  env::Signal changed_;
   Members members_;
   const std::unique_ptr<replication::TreeHistory> history_;  // null without rules
   Journal journal_;
@@ -205,6 +205,9 @@ class Replicator {
   Throttle throttle_;
   LagMeter lag_{shared_};
   JobIndex job_index_{shared_};
+  uint64_t connected_layout_ = 0;  // the version that KeepConnected() has last seen
+  env::BackgroundJob connector_{parts_.scheduler, parts_.jobs, ConnectorSpec()};
+  env::BackgroundJob upkeep_{parts_.scheduler, parts_.jobs, UpkeepSpec()};
 
   std::atomic<bool> is_started_{false};
   // Counts the layouts in which this node was absent. Its replica falls behind then, so the

@@ -14,6 +14,7 @@ namespace {
 using history::kSecond;
 
 constexpr int64_t kFreeingMicros = 5 * kSecond;
+constexpr int64_t kRetryPassMicros = 60 * kSecond;
 constexpr uint64_t kSweepWriteBytes = 256U << 10;  // of one step, at most
 
 Status Stopping() { return Status::Unavailable("the node is stopping"); }
@@ -42,18 +43,6 @@ int64_t FirstContent(const std::vector<pb::Moment>& moments, uint64_t max_bytes)
 
 // ---- Scheduling ----
 
-void Collector::RunIn(int64_t micros) {
-  const int64_t due_at = host_->clock->MonotonicMicros() + micros;
-  {
-    const std::lock_guard lock(timer_mutex_);
-    if (is_closing_ || due_at >= due_at_) {
-      return;
-    }
-    due_at_ = due_at;
-  }
-  tasks_.PostAfter(micros, env::Priority::kFlush, [this, due_at] { return Run(due_at); });
-}
-
 void Collector::NoteGrowth() {
   const int64_t now = log_->clock().Now();
   if (now - checked_at_ < kSecond) {
@@ -75,28 +64,21 @@ void Collector::NoteFullDisk() {
   }
 }
 
-Task<void> Collector::Close() {
-  is_closing_ = true;
-  co_await tasks_.Drain();
+env::BackgroundJob::Spec Collector::JobSpec() {
+  return {.kind = kMomentsJob,
+          .pass = [this] { return Run(); },
+          .pause_micros = kRetryPassMicros,
+          .begin = env::BackgroundJob::Begin::kOnRequest,
+          .priority = env::Priority::kFlush};
 }
 
-Task<void> Collector::Run(int64_t due_at) {
-  {
-    const std::lock_guard lock(timer_mutex_);
-    if (due_at_ != due_at) {
-      co_return;  // an earlier pass has taken its place
-    }
-    due_at_ = INT64_MAX;
-  }
+Task<env::PassResult> Collector::Run() {
   const auto guard = co_await mutex_.Lock();
   const Result<int64_t> pause = co_await Pass();
-  if (!is_closing_) {
-    constexpr int64_t kRetryMicros = 60 * kSecond;
-    env::Job(host_->jobs, kMomentsJob).Report(pause.status(), kRetryMicros);
-    if (!pause.ok() || *pause != env::kUntilWoken) {
-      RunIn(pause.ok() ? *pause : kRetryMicros);
-    }
+  if (!pause.ok() || *pause != env::kUntilWoken) {
+    RunIn(pause.ok() ? *pause : kRetryPassMicros);
   }
+  co_return env::CheckedUnless(pause.status());
 }
 
 // An idle machine wakes as often as the gaps that its newest moment may have.
@@ -222,7 +204,7 @@ Task<Status> Collector::RunSweep() {
   Sweep sweep(rows_, std::move(plan));
   for (bool has_more = true; has_more;) {
     const Status admitted = co_await replication::AdmitEvenIfFull(host_->store, kSweepWriteBytes);
-    KVFS_CO_RETURN_IF_ERROR(is_closing_ ? Stopping() : admitted);
+    KVFS_CO_RETURN_IF_ERROR(job_.is_stopping() ? Stopping() : admitted);
     KVFS_CO_ASSIGN_OR_RETURN(has_more, sweep.Step());
     co_await env::SleepFor(host_->scheduler, 1);  // lets other tasks have the thread
   }
@@ -233,7 +215,7 @@ Task<Status> Collector::RunSweep() {
 Task<Status> Collector::ReleaseChunks() {
   constexpr size_t kChunksPerTurn = 256;
   Bytes next;
-  for (size_t count = 1; !is_closing_; ++count) {
+  for (size_t count = 1; !job_.is_stopping(); ++count) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto chunk, FirstIn(host_->store, Table::kRelease, next));
     if (!chunk.has_value()) {
       co_return Status::Ok();

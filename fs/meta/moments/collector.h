@@ -3,25 +3,24 @@
 #pragma once
 
 #include <atomic>
-#include <mutex>
 
 #include "fs/meta/moments/moment_log.h"
-#include "kvcore/env/task_set.h"
+#include "kvcore/env/background_job.h"
 
 namespace kvfs::fs::moments {
 
 class Collector {
  public:
   Collector(const Host* host, const Rows* rows, MomentLog* log)
-      : host_(host), rows_(rows), log_(log), mutex_(host->scheduler), tasks_(host->scheduler) {}
+      : host_(host), rows_(rows), log_(log), mutex_(host->scheduler) {}
 
   // Has the job run after that time at the latest.
-  void RunIn(int64_t micros);
+  void RunIn(int64_t micros) { job_.RunIn(micros); }
   // Says that history has grown, so that the disk may be short.
   void NoteGrowth();
   void NoteFullDisk();
   // Returns when nothing runs.
-  Task<void> Close();
+  Task<void> Close() { return job_.Stop(); }
 
   // Carries out the purges, and erases the rows that no moment sees. No moment goes while the guard
   // lives.
@@ -32,7 +31,8 @@ class Collector {
   uint64_t sweep() const { return sweep_; }
 
  private:
-  Task<void> Run(int64_t due_at);
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> Run();
   // These require mutex_. The first returns the time until the next pass.
   Task<Result<int64_t>> Pass();
   Task<Result<bool>> FreeSpace(uint64_t needed_bytes);
@@ -45,7 +45,6 @@ class Collector {
   const Host* const host_;
   const Rows* const rows_;
   MomentLog* const log_;
-  std::atomic<bool> is_closing_{false};
   std::atomic<bool> is_disk_full_{false};
   std::atomic<int64_t> checked_at_{0};  // when NoteGrowth() last looked at the disk
   std::atomic<uint64_t> sweep_{0};
@@ -55,9 +54,7 @@ class Collector {
   int64_t freeing_until_ = 0;  // the space of the last round may take so long to return
   int rounds_ = 0;             // since space last sufficed
 
-  std::mutex timer_mutex_;
-  int64_t due_at_ = INT64_MAX;  // of the earliest pass that is posted
-  env::TaskSet tasks_;
+  env::BackgroundJob job_{host_->scheduler, host_->jobs, JobSpec()};
 };
 
 }  // namespace kvfs::fs::moments

@@ -7,14 +7,13 @@ namespace {
 
 // A pass frees this share of the limit, and the cache may outrun it by as much.
 constexpr uint64_t kCacheStepShare = 8;
-constexpr int64_t kRetryEvictMicros = 1'000'000;
 
 }  // namespace
 
-void CacheKeeper::StartIfNeeded(env::TaskSet* tasks) {
+void CacheKeeper::StartIfNeeded() {
   if ((shared_.caches() || index_->is_built()) && !is_running_.exchange(true)) {
     is_outdated_ = true;
-    tasks->Post(env::Priority::kForeground, [this] { return Run(); });
+    job_.Start();
   }
 }
 
@@ -82,31 +81,33 @@ Task<Status> CacheKeeper::AwaitIndex() {
                       : Status::Busy("this machine is still listing its content; try again later");
 }
 
-Task<void> CacheKeeper::Run() {
+env::BackgroundJob::Spec CacheKeeper::JobSpec() {
+  return {.kind = kEvictJob,
+          .pass = [this] { return RunPass(); },
+          .begin = env::BackgroundJob::Begin::kAtOnce,
+          .signal = shared_.changed,
+          .ends_pause = [this] { return IsUrgent(); },
+          .is_due = [this] { return IsDue(); }};
+}
+
+Task<env::PassResult> CacheKeeper::RunPass() {
   // Unless a program waits, surveys take at most a hundredth of the time.
   constexpr int64_t kPausePerSurvey = 100;
   constexpr int64_t kMinPauseMicros = 200'000;
-  const env::Job job(shared_.jobs, kEvictJob);
-  const std::function<bool()> is_due = [this] { return IsDue(); };
-  const std::function<bool()> is_urgent = [this] { return IsUrgent(); };
-  while (!shared_.is_closing() && (shared_.caches() || index_->is_built())) {
-    const Status passed = co_await RunPass();
-    shared_.changed->Notify();
-    job.Report(passed, kRetryEvictMicros);
-    if (passed.ok()) {
-      (void)co_await shared_.changed->Await(
-          is_urgent, std::max(kMinPauseMicros, kPausePerSurvey * survey_micros_));
-      (void)co_await shared_.changed->Await(is_due, env::kUntilWoken);
-    } else {
-      is_outdated_ = true;
-      (void)co_await shared_.Sleep(kRetryEvictMicros + survey_micros_);
-      co_await shared_.AwaitEvent(job.Patience());
-    }
+  const Status passed = co_await Keep();
+  shared_.changed->Notify();
+  if (!passed.ok()) {
+    is_outdated_ = true;
+    job_.set_pause(kRetryJobMicros + survey_micros_);
+    co_return passed;
   }
-  is_running_ = false;
+  job_.set_pause(std::max(kMinPauseMicros, kPausePerSurvey * survey_micros_));
+  const bool is_needed = shared_.caches() || index_->is_built();
+  is_running_ = is_needed;
+  co_return is_needed ? env::PassEnd::kChecked : env::PassEnd::kFinished;
 }
 
-Task<Status> CacheKeeper::RunPass() {
+Task<Status> CacheKeeper::Keep() {
   if (!shared_.caches()) {
     // While the index exists, a restart adds the jobs again.
     const Status added = co_await fill_();

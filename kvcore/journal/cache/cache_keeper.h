@@ -24,7 +24,8 @@ class CacheKeeper {
         limit_bytes_(limit_bytes) {}
 
   // Starts the job if this node is or was thin. It ends when the node is full again.
-  void StartIfNeeded(env::TaskSet* tasks);
+  void StartIfNeeded();
+  env::BackgroundJob* job() { return &job_; }
 
   uint64_t limit_bytes() const { return limit_bytes_; }
   void SetLimit(uint64_t bytes);
@@ -54,8 +55,9 @@ class CacheKeeper {
   bool IsDue() const;
   // Returns the identity of the only full member's store, or nothing.
   Bytes OnlyStore() const;
-  Task<void> Run();
-  Task<Status> RunPass();
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> RunPass();
+  Task<Status> Keep();
   Task<Status> HandBackToNewStore();
   Task<Status> Shrink(Level* level);
 
@@ -68,12 +70,13 @@ class CacheKeeper {
   std::atomic<bool> is_running_{false};
   std::atomic<bool> may_evict_{false};
   std::atomic<bool> is_outdated_{true};
-  // Only Run() uses these two.
+  // Only the job uses these two.
   Bytes known_store_;
   int64_t survey_micros_ = 0;
 
-  mutable std::mutex mutex_;  // guards level_, which only Run() changes
+  mutable std::mutex mutex_;  // guards level_, which only the job changes
   Level level_;
+  env::BackgroundJob job_{shared_.scheduler, shared_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::journal

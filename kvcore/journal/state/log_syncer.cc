@@ -1,13 +1,6 @@
 #include "kvcore/journal/state/log_syncer.h"
 
 namespace kvfs::journal {
-namespace {
-
-constexpr int64_t kFirstGatherMicros = 4'000;
-constexpr int64_t kBusyGatherMicros = 25'000;  // while a program keeps writing
-constexpr int64_t kOfflineGatherMicros = 1'000'000;
-
-}  // namespace
 
 Task<Status> LogSyncer::SyncNow() {
   const Journal::Extent extent = shared_.journal->extent();

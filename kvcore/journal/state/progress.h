@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "kvcore/journal/log/frontier.h"
-#include "kvcore/journal/log/signal.h"
 #include "kvcore/journal/state/link_table.h"
 #include "kvcore/journal/state/members.h"
 #include "kvcore/proto/journal.pb.h"

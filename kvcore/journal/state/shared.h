@@ -5,12 +5,14 @@
 #include <functional>
 #include <vector>
 
+#include "kvcore/env/background_job.h"
 #include "kvcore/env/concurrently.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/journal/convert/base_store.h"
 #include "kvcore/journal/log/journal.h"
 #include "kvcore/journal/state/jobs.h"
 #include "kvcore/journal/state/progress.h"
+#include "kvcore/journal/state/timing.h"
 #include "kvcore/model/peers.h"
 
 namespace kvfs::journal {
@@ -34,7 +36,7 @@ struct Shared {
   BaseStore* base = nullptr;
   Progress* progress = nullptr;
   const Members* members = nullptr;
-  Signal* changed = nullptr;  // of `progress`; closed when the node stops
+  env::Signal* changed = nullptr;  // of `progress`, and at the end of idleness; closed at the stop
   replication::ChunkHome* chunks = nullptr;
   replication::Peers* peers = nullptr;            // fails at once for unreachable nodes
   replication::Peers* unwatched_peers = nullptr;  // sends no pings while a call is open

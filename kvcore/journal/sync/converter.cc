@@ -11,7 +11,6 @@ namespace kvfs::journal {
 namespace {
 
 constexpr size_t kConvertedItemsPerBatch = 4096;
-constexpr int64_t kRetryConvertMicros = 1'000'000;
 
 std::string MebibytesOf(uint64_t bytes) { return std::to_string((bytes >> 20) + 1) + " MiB"; }
 
@@ -56,7 +55,7 @@ Task<bool> Converter::Insist(const env::JobKind* kind, Task<Status> (Converter::
   const env::Job job(shared_.jobs, *kind);
   while (!shared_.is_closing()) {
     const Status status = co_await (this->*step)();
-    job.Report(status, kRetryConvertMicros);
+    job.Report(status, kRetryJobMicros);
     const bool has_failed = !status.ok() && status.code() != Code::kUnavailable;
     {
       const std::lock_guard lock(mutex_);
@@ -66,7 +65,7 @@ Task<bool> Converter::Insist(const env::JobKind* kind, Task<Status> (Converter::
     if (status.ok()) {
       co_return true;
     }
-    (void)co_await shared_.Sleep(has_failed ? kRetryConvertMicros : kRetryConvertMicros / 20);
+    (void)co_await shared_.Sleep(has_failed ? kRetryJobMicros : kRetryJobMicros / 20);
     co_await shared_.AwaitEvent(job.Patience());
   }
   co_return false;

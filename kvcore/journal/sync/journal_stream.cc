@@ -12,19 +12,8 @@ namespace kvfs::journal {
 namespace {
 
 constexpr uint32_t kMinFetchBytes = 128U << 10;
-constexpr uint32_t kFetchWaitMillis = 2'000;
-constexpr int64_t kMinTransferMicros = 3'000'000;
-constexpr int64_t kMaxTransferMicros = 60'000'000;
-// Replies are sized to take about this long, so that they do not delay other traffic for longer.
-constexpr int64_t kTargetTransferMicros = 700'000;
-constexpr int64_t kProbeCallMicros = 2'000'000;
-constexpr int64_t kRetryApplyMicros = 1'000'000;
-constexpr int64_t kReconnectMicros = 100'000;
-// A peer that returns calls this node, so this only covers a lost event.
-constexpr int64_t kIdleProbeMicros = 3'600'000'000;
-// The reply to a parked request is small, because it is given up this long after its recall.
+// The reply to a parked request is small, because it is given up soon after its recall.
 constexpr uint32_t kParkedFetchBytes = 512U << 10;
-constexpr int64_t kRecallMicros = 1'000'000;
 
 // Whether the store has nearly all chunks that are new in the reply's records, as when two machines
 // have imported the same files. Returns nullopt if there are none.
@@ -290,7 +279,7 @@ Task<void> JournalStream::Run(env::NodeId peer) {
         ahead.reset();
       }
       const bool is_down = !shared_.progress->IsConnected(peer);
-      const int64_t pause = reply.ok() ? kRetryApplyMicros
+      const int64_t pause = reply.ok() ? kRetryJobMicros
                             : is_down  ? kReconnectMicros
                                        : kReconnectMicros / 10;
       if (is_down && env::IsUnanswered(status)) {

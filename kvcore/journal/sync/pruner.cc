@@ -7,9 +7,7 @@ namespace kvfs::journal {
 namespace {
 
 constexpr size_t kDeleteBatchRecords = 1024;
-constexpr int64_t kPrunePauseMicros = 200'000;  // so that one batch serves many reports
 constexpr int64_t kUndoMillis = int64_t{30} * 86'400'000;
-constexpr int64_t kRetryPruneMicros = 1'000'000;
 
 }  // namespace
 
@@ -33,28 +31,22 @@ Counts Pruner::NewlySettled() {
   return Ahead(Meet(floor, shared_.progress->Own(Stage::kDurable)), pruned_);
 }
 
-Task<void> Pruner::Run() {
-  const std::function<bool()> has_work = [this] {
-    return !NewlySettled().empty() || settlement_.has_unsaved();
-  };
-  while (!shared_.is_closing()) {
-    (void)co_await shared_.changed->Await(has_work, env::kUntilWoken);
-    (void)co_await shared_.Sleep(kPrunePauseMicros);
-    const Counts settled = NewlySettled();
-    Status status = settlement_.Save();
-    const Status deleted = co_await Prune(settled);
-    env::KeepWorst(&status, deleted);
-    const env::Job job(shared_.jobs, kPruneJob);
-    if (status.ok() && settled.empty()) {
-      job.ReportIdle();
-    } else {
-      job.Report(status, kRetryPruneMicros);
-    }
-    if (!status.ok()) {
-      (void)co_await shared_.Sleep(kRetryPruneMicros);
-      co_await shared_.AwaitEvent(job.Patience());
-    }
-  }
+env::BackgroundJob::Spec Pruner::JobSpec() {
+  return {.kind = kPruneJob,
+          .pass = [this] { return RunPass(); },
+          .signal = shared_.changed,
+          .is_due = [this] { return !NewlySettled().empty() || settlement_.has_unsaved(); }};
+}
+
+Task<env::PassResult> Pruner::RunPass() {
+  (void)co_await shared_.Sleep(kReportDelayMicros);  // so that one batch serves many reports
+  const Counts settled = NewlySettled();
+  Status status = settlement_.Save();
+  const Status deleted = co_await Prune(settled);
+  env::KeepWorst(&status, deleted);
+  job_.set_pause(status.ok() ? 0 : kRetryJobMicros);
+  KVFS_CO_RETURN_IF_ERROR(status);
+  co_return settled.empty() ? env::PassEnd::kNoWork : env::PassEnd::kChecked;
 }
 
 Result<std::optional<uint64_t>> Pruner::FirstStoredActor(uint64_t lowest) const {

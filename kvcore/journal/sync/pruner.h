@@ -11,10 +11,11 @@ class Pruner {
 
   Status Load() { return settlement_.Load(); }
 
-  // The background job. Returns when the node stops.
-  Task<void> Run();
+  env::BackgroundJob* job() { return &job_; }
 
  private:
+  env::BackgroundJob::Spec JobSpec();
+  Task<env::PassResult> RunPass();
   // Whether this node keeps the settled records for a removed machine.
   bool KeepsForUndo() const;
   // Returns the settled records that this process has not dealt with.
@@ -28,6 +29,7 @@ class Pruner {
   Settlement settlement_{shared_};
   Frontier pruned_;
   Frontier deleted_;  // the same, unless it KeepsForUndo()
+  env::BackgroundJob job_{shared_.scheduler, shared_.jobs, JobSpec()};
 };
 
 }  // namespace kvfs::journal

@@ -9,8 +9,6 @@
 namespace kvfs::journal {
 namespace {
 
-// Progress alone is not urgent, so its changes are gathered.
-constexpr int64_t kReportDelayMicros = 200'000;
 // A smaller backlog goes to each peer directly, which is quicker.
 constexpr uint64_t kMinForwardedBytes = 256U << 10;
 constexpr uint64_t kMaxForwarderLagBytes = 16U << 20;

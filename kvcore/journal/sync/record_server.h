@@ -12,10 +12,7 @@
 
 namespace kvfs::journal {
 
-inline constexpr uint32_t kMaxGatherMicros = 12'000;
 inline constexpr uint32_t kMaxFetchBytes = 8U << 20;
-// The wait of a *parked* request, which an idle node leaves at its peer. Its next request ends it.
-inline constexpr uint32_t kParkMillis = 3'600'000;
 
 class RecordServer {
  public:

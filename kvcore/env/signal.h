@@ -11,11 +11,11 @@
 #include "kvcore/env/completion.h"
 #include "kvcore/env/stop_flag.h"
 
-namespace kvfs::journal {
+namespace kvfs::env {
 
 class Signal {
  public:
-  Signal(env::Clock* clock, env::Scheduler* scheduler) : clock_(clock), scheduler_(scheduler) {}
+  Signal(Clock* clock, Scheduler* scheduler) : clock_(clock), scheduler_(scheduler) {}
 
   // Makes all waiters evaluate their conditions again. Call it after the change.
   void Notify();
@@ -27,14 +27,14 @@ class Signal {
   // result of `holds`.
   Task<bool> Await(std::function<bool()> holds, int64_t timeout_micros);
   // Waits without being woken by notifications. Returns false if the signal is closed.
-  Task<bool> Sleep(int64_t micros) { return env::SleepUnless(scheduler_, micros, &closed_); }
+  Task<bool> Sleep(int64_t micros) { return SleepUnless(scheduler_, micros, &closed_); }
 
  private:
-  env::Clock* const clock_;
-  env::Scheduler* const scheduler_;
-  env::StopFlag closed_;
+  Clock* const clock_;
+  Scheduler* const scheduler_;
+  StopFlag closed_;
   std::mutex mutex_;  // guards waiters_
-  std::vector<env::Completion<bool>> waiters_;
+  std::vector<Completion<bool>> waiters_;
 };
 
-}  // namespace kvfs::journal
+}  // namespace kvfs::env

@@ -1,9 +1,9 @@
-#include "kvcore/journal/log/signal.h"
+#include "kvcore/env/signal.h"
 
-namespace kvfs::journal {
+namespace kvfs::env {
 
 void Signal::Notify() {
-  std::vector<env::Completion<bool>> waiters;
+  std::vector<Completion<bool>> waiters;
   {
     const std::lock_guard lock(mutex_);
     waiters.swap(waiters_);
@@ -25,7 +25,7 @@ Task<bool> Signal::Await(std::function<bool()> holds, int64_t timeout_micros) {
   }
   while (true) {
     // Registered before the condition is evaluated, so that no notification is missed.
-    const env::Completion<bool> woken(scheduler_);
+    const Completion<bool> woken(scheduler_);
     {
       const std::lock_guard lock(mutex_);
       waiters_.push_back(woken);
@@ -35,7 +35,7 @@ Task<bool> Signal::Await(std::function<bool()> holds, int64_t timeout_micros) {
     const bool is_over = result || left <= 0 || is_closed();
     if (!is_over) {
       const auto timer =
-          scheduler_->PostAfter(left, env::Priority::kForeground, [woken] { woken.Set(false); });
+          scheduler_->PostAfter(left, Priority::kForeground, [woken] { woken.Set(false); });
       (void)co_await woken.Get();
       scheduler_->Cancel(timer);
     }
@@ -49,4 +49,4 @@ Task<bool> Signal::Await(std::function<bool()> holds, int64_t timeout_micros) {
   }
 }
 
-}  // namespace kvfs::journal
+}  // namespace kvfs::env
