@@ -399,7 +399,8 @@ TEST_F(ConflictRules, MoveIntoAnUnresolvedCycleFailsAtOnce) {
   late().Rename("/b", "/a/x/b");
   const auto side = Fork().Merge();
   ReadCounter counter(&side->vfs.cluster());
-  Namespace names({.is_shared = true}, &counter, side->vfs.store().env(), nullptr);
+  Namespace names({.policy = PolicyOf(MountKind::kQuorum)}, &counter, side->vfs.store().env(),
+                  nullptr);
   const Ino inside = base().vfs.Walk("/a");
   const auto moved = side->vfs.Await(names.Rename(
       names.Root(), "c", {.ino = inside, .home = inside}, "c", RenameMode::kNoReplace));

@@ -194,7 +194,7 @@ TEST_F(ConflictTest, AnEditWinsOverADelete) {
 // goes.
 TEST_F(ConflictTest, AReadDoesNotWinOverADelete) {
   testing::LocalFsStore& store = b().vfs.store();
-  Namespace names({.is_shared = true}, store.client(), store.env(), nullptr);
+  Namespace names({.policy = PolicyOf(MountKind::kQuorum)}, store.client(), store.env(), nullptr);
   for (const char* path : {"/d/f", "/d/big"}) {
     const InodeRef file{.ino = b().vfs.Walk(path), .home = b().vfs.Walk("/d")};
     ASSERT_TRUE(b().vfs.Await(names.TouchAtime(file)).ok());
@@ -451,7 +451,7 @@ TEST_F(ConflictTest, AVersionMayComeWhileOthersAreResolved) {
   testing::LocalFsStore& store = merged->vfs.store();
   ConflictResolver resolver(store.client(), store.env(), nullptr);
   const InodeRef root{.ino = kRootIno, .home = kRootIno};
-  Namespace names({.is_shared = true}, store.client(), store.env(), nullptr);
+  Namespace names({.policy = PolicyOf(MountKind::kQuorum)}, store.client(), store.env(), nullptr);
   const auto directory = store.Await(names.Lookup(root, "d"));
   ASSERT_TRUE(directory.ok());
   TooEarly for_directory(&resolver);

@@ -296,8 +296,8 @@ TEST_F(Outcomes, SnapshotsStayApartAndClonesUnite) {
     const InodeRef source = DirectoryRef(side->vfs().Walk("/d"));
     for (const bool is_snapshot : {true, false}) {
       CloneProgress progress;
-      TreeCloner cloner({.is_snapshot = is_snapshot, .is_shared = true}, side->client(),
-                        side->vfs().store().env(), nullptr, &progress);
+      TreeCloner cloner({.is_snapshot = is_snapshot, .policy = PolicyOf(true, side->client())},
+                        side->client(), side->vfs().store().env(), nullptr, &progress);
       ASSERT_TRUE(
           side->vfs()
               .Await(cloner.Clone(source, DirectoryRef(kRootIno), is_snapshot ? "snap" : "clone"))

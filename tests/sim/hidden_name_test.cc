@@ -138,7 +138,8 @@ TEST_F(HiddenName, CanBeTheTargetOfAClone) {
   MergeOnly(top_);
   EXPECT_EQ(WriteFile(kNear, top_, "source", "near"), 0);
   CloneProgress progress;
-  TreeCloner cloner({.is_shared = true}, client_, Env(), /*contents=*/nullptr, &progress);
+  TreeCloner cloner({.policy = PolicyOf(MountKind::kQuorum)}, client_, Env(), /*contents=*/nullptr,
+                    &progress);
   const InodeRef source{.ino = Walk(kNear, "/top/source"), .home = top_};
   EXPECT_EQ(nodes_.Run(cloner.Clone(source, {.ino = top_, .home = top_}, "it")).value(), 0);
   ExpectAfterHealing({"/top/source=near", "/top/it~=near", "/top/it/far=far"});

@@ -29,7 +29,7 @@ Executor::Executor(client::Client* client, env::Env env, ContentKeeper* contents
     : client_(client),
       loader_(client, env.clock, contents, /*is_awaited=*/!permit),
       names_({.orphan_grace_micros = kGraceMillis * 1000,
-              .is_shared = true,
+              .policy = PolicyOf(true, client),
               .unites_directories = true},
              client, env, nullptr),
       permit_(std::move(permit)) {}

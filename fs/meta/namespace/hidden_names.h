@@ -4,6 +4,7 @@
 #pragma once
 
 #include "fs/meta/model/change_set.h"
+#include "fs/meta/model/mount_policy.h"
 #include "kvcore/env/clock.h"
 
 namespace kvfs::fs {
@@ -14,8 +15,8 @@ bool IsOutdatedName(const LoadedInode& inode, InodeRef dir, ByteView name, bool 
 // Borrows the client and the clock. Thread-safe.
 class HiddenNames {
  public:
-  HiddenNames(client::Client* client, env::Clock* clock, bool is_shared)
-      : client_(client), clock_(clock), is_shared_(is_shared) {}
+  HiddenNames(client::Client* client, env::Clock* clock, MountPolicy policy)
+      : client_(client), clock_(clock), policy_(policy) {}
 
   // Returns false if a read fails.
   Task<bool> IsHidden(InodeRef dir, Bytes name, pb::Dentry dentry, Freshness freshness) const;
@@ -30,11 +31,11 @@ class HiddenNames {
 
  private:
   // A local-first mount applies each commit to all of its directories at once.
-  bool CanOccur() const { return is_shared_ && client_->local_replica() == nullptr; }
+  bool CanOccur() const { return policy_.uses_remote_store; }
 
   client::Client* const client_;
   env::Clock* const clock_;
-  const bool is_shared_;
+  const MountPolicy policy_;
 };
 
 }  // namespace kvfs::fs

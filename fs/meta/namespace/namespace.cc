@@ -121,7 +121,7 @@ Task<FsResult<LoadedInode>> Namespace::Load(InodeRef ref, Freshness freshness) {
 Task<FsResult<LoadedInode>> Namespace::LoadNamed(InodeRef dir, InodeRef ref, Freshness freshness) {
   auto inode = co_await Load(ref, freshness);
   // An inode that knows the directory is where it should be, and of a lone mount all are.
-  if (!options_.is_shared || !inode.ok() ||
+  if (!options_.policy.has_restricted_subtrees || !inode.ok() ||
       (inode->record.has_sole_link() && inode->record.sole_link().parent() == dir.ino)) {
     co_return inode;
   }
@@ -172,11 +172,11 @@ Task<FsResult<NodeInfo>> Namespace::TryLookup(InodeRef dir, Bytes name, Freshnes
   }
   const InodeRef ref = entry->ref();
   auto inode = co_await LoadNamed(dir, ref, freshness);
-  if (inode.ok() && options_.is_shared &&
+  if (inode.ok() && options_.policy.prepares_merges &&
       IsOutdatedName(*inode, dir, name, entry->dentry.is_provisional())) {
     inode = Errno(ENOENT);
   }
-  if (inode.ok() && options_.is_shared && entry->is_directory()) {
+  if (inode.ok() && options_.policy.prepares_merges && entry->is_directory()) {
     const bool is_second_name = co_await IsReachableElsewhere(client_, &*inode, dir.ino, name);
     if (is_second_name && freshness == Freshness::kRecent) {
       co_return kRetry;
@@ -208,7 +208,7 @@ Task<Errno> Namespace::ExplainDanglingEntry(InodeRef dir, Bytes name, const Foun
     co_return !again.ok() ? again.error() : again->version == entry->version ? Errno() : kRetry;
   };
   Errno changed = co_await check_unchanged();
-  if (!changed.ok() || !options_.is_shared) {
+  if (!changed.ok() || !options_.policy.has_other_writers) {
     co_return changed.ok() ? Errno(EIO) : changed;
   }
   // The inode's directory may be merged or copied later than the name. This call hastens that.

@@ -17,6 +17,7 @@
 #include "fs/meta/history/recorder.h"
 #include "fs/meta/model/change_set.h"
 #include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/model/quota_meter.h"
 #include "fs/meta/model/types.h"
 #include "fs/meta/model/xattr_names.h"
@@ -61,11 +62,7 @@ class OpenFiles {
 struct NamespaceOptions {
   // An orphan's content is kept at least this long for those who have it open elsewhere.
   int64_t orphan_grace_micros = 0;
-  // With other mounts, which may lock files, and may write while parted from this one: so nothing
-  // that one of them may still change goes at once: a file stays as an orphan, and a removed
-  // directory leaves a grave, its record, from which it comes back if somebody has put a file into
-  // it meanwhile.
-  bool is_shared = false;
+  MountPolicy policy{};
   // Of who removes snapshots: unlinks and removes directories there too.
   bool may_remove_frozen = false;
   // For the conflict resolver: renames also move snapshots, and cross the borders of quotas.
@@ -333,9 +330,8 @@ class Namespace {
   VacatedNames vacated_;
   InodeXattrs xattrs_{client_, std::bind_front(&Namespace::Load, this), [this] { return Now(); }};
   AncestorKeeper ancestors_{client_, env_.clock};
-  const HiddenNames hidden_{client_, env_.clock, options_.is_shared};
-  DirectoryNumbers directory_numbers_{client_,
-                                      options_.is_shared && client_->local_replica() == nullptr};
+  const HiddenNames hidden_{client_, env_.clock, options_.policy};
+  DirectoryNumbers directory_numbers_{client_, options_.policy.uses_remote_store};
 };
 
 }  // namespace kvfs::fs

@@ -114,7 +114,7 @@ Task<FsResult<NodeInfo>> Namespace::TryMake(InodeRef dir, Bytes name, NewInode w
   ChangeSet changes;
   changes.AssertPresent(dir.ino, keys::Alive(), ENOENT);
   changes.AssertAbsent(dir.ino, DentryKey(name), EEXIST);
-  if (options_.is_shared) {  // else nobody is limited to anything
+  if (options_.policy.has_restricted_subtrees) {  // else nobody is limited to anything
     changes.AssertRealm(dir.ino, realm);
   }
   const Errno inherited = co_await Inherit(&*parent, who, &child, &changes);
@@ -270,7 +270,7 @@ Task<FsResult<NodeInfo>> Namespace::TryLink(InodeRef ref, InodeRef new_dir, Byte
   ChangeSet changes;
   changes.AssertPresent(new_dir.ino, keys::Alive(), ENOENT);
   changes.AssertAbsent(new_dir.ino, DentryKey(new_name), EEXIST);
-  if (options_.is_shared) {
+  if (options_.policy.has_restricted_subtrees) {
     changes.AssertRealm(new_dir.ino, record.realm());
   }
 

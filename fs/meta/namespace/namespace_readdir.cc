@@ -93,7 +93,7 @@ Task<FsResult<DirPage>> Namespace::AddAttributes(InodeRef dir, DirPage page, Fre
   const auto is_missing = [&](size_t i) {
     const DirEntry& entry = page.entries[i];
     return !(*inodes)[i].has_value() ||
-           (options_.is_shared &&
+           (options_.policy.prepares_merges &&
             IsOutdatedName(*(*inodes)[i], dir, entry.name, entry.is_provisional));
   };
   bool is_any_missing = false;
@@ -110,7 +110,7 @@ Task<FsResult<DirPage>> Namespace::AddAttributes(InodeRef dir, DirPage page, Fre
   std::vector<DirEntry> kept;
   for (size_t i = 0; i < page.entries.size(); ++i) {
     if (const auto& inode = (*inodes)[i]; !is_missing(i)) {  // else it went since the scan
-      if (options_.is_shared && inode->ref.ino == inode->ref.home) {
+      if (options_.policy.prepares_merges && inode->ref.ino == inode->ref.home) {
         const bool is_second_name =
             co_await IsReachableElsewhere(client_, &*inode, dir.ino, page.entries[i].name);
         if (is_second_name) {
@@ -118,8 +118,9 @@ Task<FsResult<DirPage>> Namespace::AddAttributes(InodeRef dir, DirPage page, Fre
         }
       }
       // Of what may lie across a border only a lookup tells (LoadNamed).
-      const bool is_sure = !options_.is_shared || (inode->record.has_sole_link() &&
-                                                   inode->record.sole_link().parent() == dir.ino);
+      const bool is_sure =
+          !options_.policy.has_restricted_subtrees ||
+          (inode->record.has_sole_link() && inode->record.sole_link().parent() == dir.ino);
       kept.push_back(std::move(page.entries[i]));
       page.attrs.push_back(is_sure ? AttrOf(inode->record) : Attr());
     }

@@ -79,8 +79,8 @@ Task<FsResult<Removed>> Namespace::TryUnlink(InodeRef dir, Bytes name, ExpectedI
     KVFS_CO_RETURN_IF_ERROR(stamped);
   }
   const pb::Link link = removal->entry.LinkIn(dir, name);
-  auto removed = co_await DropLink(&removal->inode, link, false,
-                                   removal->moment, &guard, &removal->changes);
+  auto removed =
+      co_await DropLink(&removal->inode, link, false, removal->moment, &guard, &removal->changes);
   if (!removed.ok()) {
     co_return removed.error();
   }
@@ -113,14 +113,14 @@ Task<Errno> Namespace::StampFamily(pb::Inode* file, bool is_leaving, ChangeSet* 
 }
 
 void Namespace::NoteVacated(InodeRef dir, ByteView name, const pb::Inode& file) {
-  if (options_.is_shared && S_ISREG(file.mode())) {
+  if (options_.policy.prepares_merges && S_ISREG(file.mode())) {
     vacated_.Add(dir.ino, name, file, WallTime(env_.clock).seconds);
   }
 }
 
 std::optional<pb::Inode> Namespace::Succeed(InodeRef dir, ByteView name, const pb::Inode* replaced,
                                             pb::Inode* file) {
-  if (!options_.is_shared || !S_ISREG(file->mode())) {
+  if (!options_.policy.prepares_merges || !S_ISREG(file->mode())) {
     return std::nullopt;
   }
   std::optional<pb::Inode> predecessor =
@@ -154,7 +154,7 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bo
   pb::Inode& record = file->record;
   if (record.nlink() == 0) {
     // An entry to an inode without links. Another mount may have removed it since it was read.
-    co_return options_.is_shared ? kRetry : Errno(EIO);
+    co_return options_.policy.has_other_writers ? kRetry : Errno(EIO);
   }
   const auto cause = is_replaced ? history::Entry::REPLACED : history::Entry::DELETED;
   const int64_t retained_due = co_await Record(cause, link.parent(), link.name(), file, changes);
@@ -168,7 +168,7 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bo
   } else {
     changes->Erase(file->ref.home, keys::Link(file->ref.ino, link.link_id()));
   }
-  if (options_.is_shared) {
+  if (options_.policy.prepares_merges) {
     *record.mutable_last_link() = std::move(link);
   }
 
@@ -178,7 +178,7 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bo
     changes->Update(*file);
     co_return removed;
   }
-  bool is_wanted = options_.is_shared;
+  bool is_wanted = options_.policy.has_other_writers;
   if (open_files_ != nullptr) {
     *guard = co_await open_files_->HoldOpens(file->ref.ino);
     is_wanted = is_wanted || open_files_->IsOpen(file->ref.ino) ||
@@ -269,7 +269,7 @@ Task<FsResult<Removed>> Namespace::DropDirectory(LoadedInode* directory, Moment 
   if (directory->record.project() == ino) {
     changes->Erase(ino, keys::Quota());
   }
-  if (options_.is_shared) {  // its xattrs stay with the grave
+  if (options_.policy.prepares_merges) {  // its xattrs stay with the grave
     pb::Inode tombstone = directory->record;
     tombstone.set_orphan_due_millis(DueMillis(moment.now, options_.orphan_grace_micros));
     changes->Put(ino, keys::Grave(), EncodeInode(tombstone));
@@ -313,7 +313,8 @@ Task<Errno> Namespace::CountSubdirectories(InodeRef dir, int64_t delta, ChangeSe
   const int64_t count = static_cast<int64_t>(parent->record.subdirectories()) + delta;
   if (count < 0) {
     // Another mount may have removed the subdirectory since its entry was read.
-    co_return freshness == Freshness::kRecent || options_.is_shared ? kRetry : Errno(EIO);
+    co_return freshness == Freshness::kRecent || options_.policy.has_other_writers ? kRetry
+                                                                                   : Errno(EIO);
   }
   if (count + 2 > int64_t{kMaxLinks}) {
     co_return EMLINK;

@@ -208,7 +208,7 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
     changes.TouchDirectory(from_ino, moment.now, moment.set_at);
     AssertBorders(from->inode, to->dir, &changes);
   }
-  if (options_.is_shared) {
+  if (options_.policy.prepares_merges) {
     NoteOtherPlace(from->inode, from_ino, from->name, moment.now, &changes);
   }
   (void)co_await Record(history::Entry::RENAMED, from_ino, from->name, &from->inode, &changes);
@@ -217,11 +217,11 @@ Task<FsResult<RenameOutcome>> Namespace::TryReplace(RenameSide* from, RenameSide
   const std::optional<pb::Inode> predecessor =
       Succeed(to->dir, to->name, to_exists ? &to->inode.record : nullptr, &from->inode.record);
   pb::Inode& record = from->inode.record;
-  if (options_.is_shared && from->name.starts_with(kImportPrefix)) {
+  if (options_.policy.prepares_merges && from->name.starts_with(kImportPrefix)) {
     RankByMtime(moment.set_at, &record);
   }
   // As when a database and its WAL are copied here under temporary names.
-  if (options_.is_shared && S_ISREG(record.mode()) && record.has_sole_link() &&
+  if (options_.policy.prepares_merges && S_ISREG(record.mode()) && record.has_sole_link() &&
       sqlite::ParseCompanion(to->name).has_value() && !to_exists) {
     *record.mutable_sole_link() = from->entry.LinkIn(to->dir, to->name);
     const Errno stamped = co_await StampFamily(&record, /*is_leaving=*/false, &changes);
@@ -288,7 +288,7 @@ Task<FsResult<RenameOutcome>> Namespace::TryExchange(RenameSide* from, RenameSid
     AssertBorders(from->inode, to->dir, &changes);
     AssertBorders(to->inode, from->dir, &changes);
   }
-  if (options_.is_shared) {
+  if (options_.policy.prepares_merges) {
     NoteOtherPlace(from->inode, from->dir.ino, from->name, moment.now, &changes);
     NoteOtherPlace(to->inode, to->dir.ino, to->name, moment.now, &changes);
   }
@@ -322,7 +322,7 @@ Task<FsResult<RenameOutcome>> Namespace::TryExchange(RenameSide* from, RenameSid
 }
 
 void Namespace::AssertBorders(const LoadedInode& inode, InodeRef dir, ChangeSet* changes) const {
-  if (options_.is_shared) {  // else nobody is limited to anything
+  if (options_.policy.has_restricted_subtrees) {  // else nobody is limited to anything
     changes->AssertRealm(dir.ino, RealmAround(inode));
   }
 }
@@ -333,14 +333,14 @@ void Namespace::MoveLink(LoadedInode* inode, const FoundEntry& entry, InodeRef d
   if (options_.unites_directories) {  // a user's concurrent rename wins, as in Draft::Move
     link.set_named_at(inode->record.sole_link().named_at());
     link.set_yields(!entry.is_directory());
-  } else if (options_.is_shared) {
+  } else if (options_.policy.prepares_merges) {
     // The previous rename may be from a machine whose clock is ahead.
     link.set_named_at(std::max(moment.set_at, inode->record.sole_link().named_at() + 1));
   }
   if (!link.yields()) {
     SetTime(inode->record.mutable_ctime(), moment.now, moment.set_at);
   }
-  if (options_.is_shared && !client_->derives_tree() && entry.is_directory() &&
+  if (options_.policy.prepares_merges && !client_->derives_tree() && entry.is_directory() &&
       inode->record.sole_link().parent() != dir.ino) {
     changes->PutWork(inode->ref.ino,
                      keys::Work(keys::WorkKind::kMoved, inode->ref,

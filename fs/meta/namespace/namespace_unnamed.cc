@@ -20,9 +20,9 @@ int64_t WallMillisAfter(env::Clock* clock, int64_t micros) {
 
 Task<FsResult<Attr>> Namespace::MakeUnnamed(InodeRef ref, uint32_t mode, Credentials who,
                                             bool is_linkable) {
-  const int64_t due_millis =
-      WallMillisAfter(env_.clock, is_linkable && options_.is_shared ? kLinkableGraceMicros
-                                                                    : options_.orphan_grace_micros);
+  const int64_t due_millis = WallMillisAfter(
+      env_.clock, is_linkable && options_.policy.has_other_writers ? kLinkableGraceMicros
+                                                                   : options_.orphan_grace_micros);
   auto made = co_await RetryOnConflict([&] { return TryMakeUnnamed(ref, mode, who, due_millis); });
   co_return made;
 }
@@ -47,7 +47,7 @@ Task<FsResult<Attr>> Namespace::TryMakeUnnamed(InodeRef ref, uint32_t mode, Cred
 
   ChangeSet changes;
   changes.AssertPresent(dir.ino, keys::Alive(), ENOENT);
-  if (options_.is_shared) {
+  if (options_.policy.has_restricted_subtrees) {
     changes.AssertRealm(dir.ino, file.record.realm());
   }
   const Errno inherited = co_await Inherit(&*parent, who, &file, &changes);
@@ -64,7 +64,7 @@ Task<FsResult<Attr>> Namespace::TryMakeUnnamed(InodeRef ref, uint32_t mode, Cred
 }
 
 Task<Errno> Namespace::AbandonUnnamed(InodeRef ref) {
-  if (!options_.is_shared) {
+  if (!options_.policy.has_other_writers) {
     co_return Errno();
   }
   const Errno done = co_await RetryOnConflict([&] { return TryAbandonUnnamed(ref); });

@@ -125,7 +125,7 @@ Task<Errno> RemoveCopy(client::Client* client, env::Env env, Vfs* mount, Bytes p
   if (!setting.ok()) {
     co_return setting.error();
   }
-  Namespace names({.is_shared = true, .history = &recorder}, client, env, nullptr);
+  Namespace names({.policy = PolicyOf(true, client), .history = &recorder}, client, env, nullptr);
   const size_t slash = path.rfind('/');
   const Bytes name = path.substr(slash + 1);
   const auto directory = co_await FindPath(&names, path.substr(0, slash));

@@ -66,11 +66,11 @@ TreeCopies::TreeCopies(client::Client* client, env::Env env, Vfs* vfs, const Vfs
     : client_(client),
       env_(env),
       vfs_(vfs),
-      is_shared_(options.is_shared),
+      policy_(PolicyOf(options.is_shared, client)),
       chunks_(client, env, GeometryOf(client), kNodeCacheBytes),
       contents_(client, &chunks_),
       names_({.orphan_grace_micros = options.orphan_grace_micros,
-              .is_shared = options.is_shared,
+              .policy = policy_,
               .may_remove_frozen = true},
              client, env, nullptr),
       copying_(env.scheduler) {}
@@ -96,7 +96,7 @@ Task<FsResult<CopyOutcome>> TreeCopies::Copy(InodeRef source, InodeRef directory
   }
   CloneOptions options;
   options.is_snapshot = is_snapshot;
-  options.is_shared = is_shared_;
+  options.policy = policy_;
   if (snapshots.ok()) {
     options.left_out.push_back(snapshots->ino);
   }
@@ -131,7 +131,7 @@ Task<Errno> TreeCopies::CopyMoment(CloneOptions options, InodeRef source, InodeR
   constexpr int kMaxAttempts = 3;
   for (int attempt = 1;; ++attempt) {
     FsResult<uint64_t> before = uint64_t{0};
-    if (is_shared_) {
+    if (policy_.has_other_writers) {
       before = co_await SumTree(client_, source, options.left_out);
       if (!before.ok()) {
         co_return before.error();
@@ -143,7 +143,7 @@ Task<Errno> TreeCopies::CopyMoment(CloneOptions options, InodeRef source, InodeR
       const uint64_t inodes = progress->files + progress->directories;
       vfs_->quotas()->Note(cloner.project(), cloner.charge(), static_cast<int64_t>(inodes));
     }
-    if (!done.ok() || !is_shared_) {
+    if (!done.ok() || !policy_.has_other_writers) {
       co_return done;
     }
     const auto after = co_await SumTree(client_, source, options.left_out);

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/file/chunk_reader.h"
 #include "fs/vfs/file/conflict_content.h"
@@ -64,7 +65,7 @@ class TreeCopies {
   client::Client* const client_;
   const env::Env env_;
   Vfs* const vfs_;
-  const bool is_shared_;
+  const MountPolicy policy_;
   ChunkReader chunks_;
   ConflictContent contents_;
   Namespace names_;

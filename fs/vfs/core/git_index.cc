@@ -18,15 +18,15 @@ Bytes OwnLockName(const client::LocalReplica* replica) {
 
 }  // namespace
 
-GitIndex::GitIndex(bool is_shared, client::Client* client, Namespace* names, FileManager* files)
-    : is_shared_(is_shared),
+GitIndex::GitIndex(MountPolicy policy, client::Client* client, Namespace* names, FileManager* files)
+    : policy_(policy),
       client_(client),
       names_(names),
       files_(files),
       own_lock_(OwnLockName(client->local_replica())) {}
 
 Task<bool> GitIndex::IsRepository(InodeRef dir) {
-  if (!is_shared_) {
+  if (!policy_.prepares_merges) {
     co_return false;
   }
   const Bytes name(git::kHeadName);

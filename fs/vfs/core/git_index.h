@@ -9,6 +9,7 @@
 
 #include <map>
 #include <mutex>
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/file/file_manager.h"
 
@@ -16,7 +17,7 @@ namespace kvfs::fs {
 
 class GitIndex {
  public:
-  GitIndex(bool is_shared, client::Client* client, Namespace* names, FileManager* files);
+  GitIndex(MountPolicy policy, client::Client* client, Namespace* names, FileManager* files);
 
   // These two translate between the names that programs use and those in the store.
   Task<Bytes> StoredName(InodeRef dir, Bytes name);
@@ -45,7 +46,7 @@ class GitIndex {
   Task<FsResult<Index>> Load(InodeRef dir, Bytes name, Freshness freshness);
   Task<FsResult<RenameOutcome>> TryReplace(InodeRef dir, Bytes stored_lock, Freshness freshness);
 
-  const bool is_shared_;
+  const MountPolicy policy_;
   client::Client* const client_;
   Namespace* const names_;
   FileManager* const files_;

@@ -28,7 +28,7 @@ bool KernelView::is_attached() {
 // ---- What the kernel was told ----
 
 bool KernelView::NoteEntry(const EntryName& entry, InodeRef target) {
-  if (!parts_.is_shared) {
+  if (!parts_.policy.has_other_writers) {
     return parts_.inodes->Remember(target);
   }
   const std::lock_guard lock(lookups_mutex_);
@@ -46,25 +46,25 @@ void KernelView::NoteAbsent(const EntryName& entry) {
 }
 
 void KernelView::NoteSent(const Attr& attr) {
-  if (parts_.is_shared) {
+  if (parts_.policy.has_other_writers) {
     attributes_.Sent(attr);
   }
 }
 
 void KernelView::NoteExtended(Ino ino, uint64_t end) {
-  if (parts_.is_shared) {
+  if (parts_.policy.has_other_writers) {
     attributes_.Extended(ino, end);
   }
 }
 
 void KernelView::NoteClosed(Ino ino, bool is_stale) {
-  if (parts_.is_shared) {
+  if (parts_.policy.has_other_writers) {
     pages_.Closed(ino, is_stale ? std::nullopt : parts_.files->ContentMark(ino));
   }
 }
 
 bool KernelView::NoteForgotten(Ino ino, uint64_t count) {
-  if (!parts_.is_shared) {
+  if (!parts_.policy.has_other_writers) {
     return parts_.inodes->Forget(ino, count);
   }
   const std::lock_guard lock(lookups_mutex_);
@@ -85,7 +85,7 @@ void KernelView::NoteRefusedWrite(Ino ino) {
 
 bool KernelView::MayKeepPages(Ino ino) const {
   return refused_writes_ == 0 &&
-         (!parts_.is_shared || pages_.AreOf(ino, parts_.files->ContentMark(ino)));
+         (!parts_.policy.has_other_writers || pages_.AreOf(ino, parts_.files->ContentMark(ino)));
 }
 
 // ---- Invalidation ----

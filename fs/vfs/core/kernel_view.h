@@ -12,6 +12,7 @@
 #include <mutex>
 #include <string>
 
+#include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/core/inode_table.h"
 #include "fs/vfs/core/kept_pages.h"
 #include "fs/vfs/core/kernel_attributes.h"
@@ -32,7 +33,7 @@ class KernelView {
     env::Scheduler* scheduler = nullptr;
     env::Clock* clock = nullptr;
     env::TaskSet* tasks = nullptr;
-    bool is_shared = false;
+    MountPolicy policy{};
   };
   explicit KernelView(const Parts& parts) : parts_(parts) {}
 

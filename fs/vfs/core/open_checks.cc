@@ -8,7 +8,7 @@ namespace kvfs::fs {
 
 Task<Errno> OpenChecks::Check(InodeRef ref, OpenIntent intent) {
   Freshness freshness = intent.freshness;
-  if (parts_.is_shared && freshness == Freshness::kNow) {
+  if (parts_.policy.has_other_writers && freshness == Freshness::kNow) {
     // Whatever others have closed before is seen from here on. The attributes are known then.
     const bool only_reads = (intent.flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
     if (only_reads && !parts_.kernel->HasPages(ref.ino)) {
@@ -33,7 +33,7 @@ Task<Errno> OpenChecks::Check(InodeRef ref, OpenIntent intent) {
       ((intent.flags & O_ACCMODE) != O_RDONLY || (intent.flags & O_TRUNC) != 0)) {
     co_return EROFS;
   }
-  if (!parts_.is_shared) {
+  if (!parts_.policy.has_other_writers) {
     co_return Errno();
   }
   if ((intent.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR) {

@@ -5,6 +5,7 @@
 // Owned by the Vfs; borrows its parts. Thread-safe.
 #pragma once
 
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/core/git_index.h"
 #include "fs/vfs/core/kernel_view.h"
@@ -35,7 +36,7 @@ class OpenChecks {
     SuperJournals* super_journals = nullptr;
     KernelView* kernel = nullptr;
     env::Clock* clock = nullptr;
-    bool is_shared = false;
+    MountPolicy policy{};
     Freshness read_freshness = Freshness::kNow;  // for opens that only read
   };
   explicit OpenChecks(const Parts& parts) : parts_(parts) {}

@@ -13,9 +13,9 @@
 namespace kvfs::fs {
 namespace {
 
-FileManagerOptions FileOptions(const VfsOptions& options) {
+FileManagerOptions FileOptions(const VfsOptions& options, MountPolicy policy) {
   FileManagerOptions files = options.files;
-  files.is_shared = options.is_shared;
+  files.policy = policy;
   return files;
 }
 
@@ -42,21 +42,22 @@ std::unique_ptr<Vfs> Vfs::Create(const VfsOptions& options, client::Client* clie
 
 VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env)
     : options_(options),
+      policy_(PolicyOf(options.is_shared, client)),
       gate_(client, env.scheduler),
       client_(&gate_),
       announcing_(&gate_, [this](const auto& changes) { OnChanges(changes); }),
       majority_(&announcing_),
       env_(env),
-      files_(FileManager::Create(FileOptions(options), client_, env)),
+      files_(FileManager::Create(FileOptions(options, policy_), client_, env)),
       inodes_(RootOf(client)),
       open_set_(env.scheduler, files_.get(), &inodes_),
       quotas_(&announcing_, env.clock),
       namespace_({.orphan_grace_micros = options.orphan_grace_micros,
-                  .is_shared = options.is_shared,
+                  .policy = policy_,
                   .history = &recorder_},
                  client_, env, &open_set_),
       rewind_names_({.orphan_grace_micros = options.orphan_grace_micros,
-                     .is_shared = options.is_shared,
+                     .policy = policy_,
                      .history = &recorder_,
                      .keeps_every_removal = true},
                     RewindClient(), env, &open_set_),
@@ -64,10 +65,10 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
       conflict_jobs_(&majority_, env, files_->contents()),
       conflict_watch_(client->local_replica() != nullptr ? client_ : &majority_,
                       options.report_conflict),
-      trash_(options.trash_micros, options.is_shared, client_, env, &namespace_, files_->contents(),
+      trash_(options.trash_micros, policy_, client_, env, &namespace_, files_->contents(),
              [this](Ino directory, const Bytes& name) { kernel_.ForgetNameSoon(directory, name); }),
       atimes_(options.keeps_atime && client->local_replica() == nullptr, env.clock, client),
-      locks_(options.is_shared && options.shares_locks
+      locks_(policy_.has_other_writers && options.shares_locks
                  ? std::make_unique<LockManager>(LockOptionsOf(options), client, env)
                  : nullptr),
       fence_({.locks = locks_.get(),
@@ -103,7 +104,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
   // The kernel keeps a file that another mount has unlinked until it needs the memory.
   files_->SetHeld([this](Ino ino) {
     return open_set_.IsOpen(ino) ||
-           (open_set_.IsKnown(ino) && (!options_.is_shared || open_set_.HasOrphan(ino)));
+           (open_set_.IsKnown(ino) && (!policy_.has_other_writers || open_set_.HasOrphan(ino)));
   });
 }
 
@@ -115,7 +116,7 @@ history::Parts VfsImpl::HistoryParts() {
           .names = &rewind_names_,
           .files = files_.get(),
           .quotas = &quotas_,
-          .is_shared = options_.is_shared,
+          .policy = policy_,
           .is_writable = options_.expires_history,
           .orphan_grace_micros = options_.orphan_grace_micros,
           .note_removed = [this](const Removed& removed) { NoteRemoved(removed); },
@@ -155,7 +156,7 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     const Status started = co_await on_demand_->Start();
     KVFS_CO_RETURN_IF_ERROR(ToErrno(started));
   }
-  if (options_.is_shared) {
+  if (policy_.has_other_writers) {
     client_->SetChangeListener(
         [this](const std::vector<client::Change>& changes) { OnChanges(changes); });
     if (locks_ != nullptr) {
@@ -181,7 +182,7 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
 Task<void> VfsImpl::TakeNumbers() { (void)(co_await namespace_.AllocateInode()).ok(); }
 
 Task<Errno> VfsImpl::Stop() {
-  if (options_.is_shared) {
+  if (policy_.has_other_writers) {
     client_->SetChangeListener({});
   }
   if (client::LocalReplica* const replica = client_->local_replica()) {
@@ -288,7 +289,7 @@ Task<env::PassResult> VfsImpl::RunWork() {
     env::Job(options_.jobs, kUnitsJob).Report(ToJobStatus(settled), options_.work_interval_micros);
     until_history_micros_ = co_await history_.RunUpkeep();
   }
-  if (options_.is_shared && !env::IsIdle(options_.jobs)) {
+  if (policy_.has_other_writers && !env::IsIdle(options_.jobs)) {
     co_await conflict_watch_.Poll();
     // The kernel has pages of what is open, and reads them without asking.
     for (const InodeRef& ref : files_->Remembered()) {
@@ -347,7 +348,7 @@ Task<void> VfsImpl::WriteAtimes() {
   bool is_reachable = true;
   for (size_t first = 0; first < touches.size() && is_reachable; first += kAtOnce) {
     const auto batch = std::span(touches).subspan(first, std::min(kAtOnce, touches.size() - first));
-    if (options_.is_shared) {  // one read per directory fills the cache for all
+    if (policy_.has_other_writers) {  // one read per directory fills the cache for all
       std::vector<InodeRef> refs;
       std::ranges::transform(batch, std::back_inserter(refs), &AtimeQueue::Touch::ref);
       const auto loaded = co_await LoadInodes(client_, std::move(refs), Freshness::kRecent);
@@ -370,7 +371,8 @@ Task<void> VfsImpl::WriteAtimes() {
 
 void VfsImpl::CountOperation() {
   operations_.fetch_add(1, std::memory_order_relaxed);
-  if (!options_.is_shared) {  // a node reports its commits itself, and reads must cause no traffic
+  if (!policy_.has_other_writers) {  // a node reports its commits itself, and reads must cause no
+                                     // traffic
     env::Wake(options_.jobs);
   }
 }
@@ -398,7 +400,7 @@ FsResult<NodeReply> VfsImpl::Tell(const EntryName& entry, const NodeInfo& node, 
 Attr VfsImpl::TellChanged(Attr attr, ReadMark mark) {
   late_replies_.NoteReply(attr.ino, mark.changes);
   OverlayBuffered(&attr, mark);
-  if (options_.is_shared) {
+  if (policy_.has_other_writers) {
     kernel_.NoteChanged(attr);
   }
   return attr;
@@ -410,7 +412,7 @@ FsResult<NodeReply> VfsImpl::TellMade(const EntryName& entry, const NodeInfo& no
 }
 
 void VfsImpl::OverlayBuffered(Attr* attr, ReadMark mark, bool for_kernel) {
-  if (options_.is_shared && strong_.Note(*attr) && client_->local_replica() != nullptr &&
+  if (policy_.has_other_writers && strong_.Note(*attr) && client_->local_replica() != nullptr &&
       !kernel_.names().NamesIn(attr->ino).empty()) {
     moves_.ExpireEntriesSoon(attr->ino);  // they were given for a day, before it became strong
   }
@@ -436,7 +438,7 @@ void VfsImpl::ReclaimIfDue(Ino ino) {
   // Its line in the work index is due, unless other mounts may have the file open for a while.
   if (open_set_.TakeOrphan(ino)) {
     env::Wake(options_.jobs);
-    if (!options_.is_shared) {
+    if (!policy_.has_other_writers) {
       worker_.RunNow();
     }
   }

@@ -40,15 +40,13 @@ struct VfsOptions {
   int64_t orphan_grace_micros = 0;
   // How often the work index is looked at, microseconds; 10 ms .. 1 h.
   int64_t work_interval_micros = 1'000'000;
-  // Others write to the store too: what is remembered of a file is looked at again when it is
-  // opened, and the kernel keeps no pages across opens. They may do so while parted from this
-  // mount, and both sides are to be kept: see NamespaceOptions and FileManagerOptions.
+  // Other mounts use the store too. With the client, this decides the MountPolicy.
   bool is_shared = false;
   // If set, is called with a line for the log about each new conflict.
   std::function<void(const std::string&)> report_conflict;
   // If set, is told what other mounts have changed. It must not wait.
   std::function<void(const ForeignChanges&)> on_changes;
-  std::string mountpoint;  // absolute; where it is shared
+  std::string mountpoint;    // absolute; where it is shared
   LockOptions locks;         // where it is shared
   bool shares_locks = true;  // false: locks are left to the kernel, and bind only this machine
   // Where it is shared: in how long the mounts together sweep all references once. 0: this one
@@ -66,7 +64,7 @@ struct VfsOptions {
 };
 
 struct NodeReply {
-  Attr attr;  // attr.ino is the node
+  Attr attr;                    // attr.ino is the node
   bool is_provisional = false;  // the name may lead elsewhere without notice
 };
 

@@ -111,7 +111,7 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
   }
   const bool sets_times =
       request.set_atime || request.set_mtime || request.atime_now || request.mtime_now;
-  if ((sets_times || options_.is_shared) && ref->ino != ref->home) {
+  if ((sets_times || policy_.has_other_writers) && ref->ino != ref->home) {
     // What is buffered came before: its time, or attributes held with it, must not end up on top.
     const Errno published = co_await files_->Publish(*ref);
     if (!published.ok()) {
@@ -146,7 +146,7 @@ Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool 
     co_return ref.error();
   }
   co_await history_.BeforeChange(*ref, history::Entry::ATTRIBUTES);
-  const bool sets_shared_mode = options_.is_shared && name == kAclAccessName;
+  const bool sets_shared_mode = policy_.has_other_writers && name == kAclAccessName;
   if (sets_shared_mode) {
     // It sets the mode, and so may attributes that are held with what is buffered.
     const Errno published = co_await files_->Publish(*ref);

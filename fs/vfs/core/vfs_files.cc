@@ -89,7 +89,7 @@ Task<FsResult<CreateReply>> VfsImpl::TryOpenExisting(InodeRef dir, Bytes name, O
   if (!open.ok()) {
     co_return open.error();
   }
-  if ((intent.flags & O_TRUNC) != 0 || options_.is_shared) {  // as it is now that it is open
+  if ((intent.flags & O_TRUNC) != 0 || policy_.has_other_writers) {  // as it is now that it is open
     auto attr = co_await namespace_.GetAttr(node->ref, Freshness::kRecent);
     if (attr.ok()) {
       node->attr = *attr;
@@ -113,7 +113,7 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
     const Errno allowed = co_await on_demand_->BeforeOpen(*ref, flags, who.pid);
     KVFS_CO_RETURN_IF_ERROR(allowed);
   }
-  if ((flags & O_ACCMODE) != O_RDONLY && options_.is_shared) {
+  if ((flags & O_ACCMODE) != O_RDONLY && policy_.prepares_merges) {
     for (const EntryName& entry : kernel_.names().NamesOf(ino)) {
       if (units_.Concerns(entry.name)) {
         const InodeRef directory{.ino = entry.parent, .home = entry.parent};
@@ -188,11 +188,12 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
     if (intent.is_by_inode) {
       kernel_.NoteSent(*truncated);  // the kernel sets the size to 0 without being told
     }
-  } else if (options_.is_shared && intent.is_by_inode && !keep_pages) {
+  } else if (policy_.has_other_writers && intent.is_by_inode && !keep_pages) {
     // The reply carries no attributes. After O_TRUNC the kernel resets its caches itself.
     (void)co_await kernel_.Update(ref);
   }
-  const bool has_one_version = !options_.is_shared || files_->FinishOpen(ref.ino, file->file);
+  const bool has_one_version =
+      !policy_.has_other_writers || files_->FinishOpen(ref.ino, file->file);
   OpenReply reply{.handle = handles_.Add(std::move(file)), .keep_cache = keep_pages};
   reply.bypass_cache = !has_one_version || (locks_ != nullptr && fence_.HasStaleHandles(ref.ino));
   co_return reply;

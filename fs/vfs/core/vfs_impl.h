@@ -60,7 +60,7 @@ class VfsImpl final : public Vfs {
   }
   bool ReportsAllChanges() const override {
     const client::LocalReplica* const replica = client_->local_replica();
-    return replica != nullptr ? replica->has_tree() : !options_.is_shared;
+    return replica != nullptr ? replica->has_tree() : !policy_.has_other_writers;
   }
   Task<FsResult<Attr>> GetAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/true); }
   Task<FsResult<Attr>> PeekAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/false); }
@@ -82,8 +82,7 @@ class VfsImpl final : public Vfs {
                                          Credentials who, PathAttempt attempt) override;
   Task<FsResult<CreateReply>> CreateUnnamed(Ino parent, uint32_t mode, int flags,
                                             Credentials who) override;
-  Task<FsResult<OpenReply>> Open(Ino ino, int flags, PathAttempt attempt,
-                                 Credentials who) override;
+  Task<FsResult<OpenReply>> Open(Ino ino, int flags, PathAttempt attempt, Credentials who) override;
   Task<FsResult<ReadPieces>> Read(Ino ino, uint64_t handle, uint64_t offset,
                                   uint64_t size) override;
   Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data,
@@ -146,7 +145,7 @@ class VfsImpl final : public Vfs {
   history::Parts HistoryParts();
   UnitKeeper::Parts UnitParts();
   // A shared mount learns of these commits as it does of another mount's.
-  client::Client* RewindClient() { return options_.is_shared ? &announcing_ : client_; }
+  client::Client* RewindClient() { return policy_.has_other_writers ? &announcing_ : client_; }
 
   // Where the inode lies; ESTALE if the kernel was never told of it.
   FsResult<InodeRef> Ref(Ino ino);
@@ -229,6 +228,7 @@ class VfsImpl final : public Vfs {
   Task<void> WriteAtimes();
 
   const VfsOptions options_;
+  const MountPolicy policy_;
   GatedClient gate_;
   client::Client* const client_;  // the gate
   AnnouncingClient announcing_;
@@ -245,7 +245,7 @@ class VfsImpl final : public Vfs {
   Namespace rewind_names_;
   ConflictResolver conflicts_;  // that somebody comes upon
   DerivedConflicts derived_conflicts_{&announcing_, files_->contents(), &conflicts_};
-  GitIndex git_{options_.is_shared, client_, &namespace_, files_.get()};
+  GitIndex git_{policy_, client_, &namespace_, files_.get()};
   QuotaRecounter recounter_{&majority_, &quotas_, env_.clock};
   JobRunner conflict_jobs_;
   ConflictWatch conflict_watch_;
@@ -264,14 +264,14 @@ class VfsImpl final : public Vfs {
   env::BackgroundJob lock_renewer_{env_.scheduler, options_.jobs, RenewalSpec()};
   env::BackgroundJob orphan_holder_{env_.scheduler, options_.jobs, OrphanSpec()};
   ScheduledSweep sweep_;
-  mutable KernelView kernel_{{client_, files_.get(), &inodes_, env_.scheduler, env_.clock,
-                              &background_, options_.is_shared}};
+  mutable KernelView kernel_{
+      {client_, files_.get(), &inodes_, env_.scheduler, env_.clock, &background_, policy_}};
   LateReplies late_replies_{LateReplyParts()};
-  DirectoryMoves moves_{
-      {client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_, options_.locks.warn}};
+  DirectoryMoves moves_{{client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_,
+                         options_.locks.warn}};
   SuperJournals super_journals_{&options_, client_, &namespace_, files_.get()};
   OpenChecks open_checks_{{client_, &namespace_, &conflicts_, files_.get(), &open_set_, &git_,
-                           &super_journals_, &kernel_, env_.clock, options_.is_shared,
+                           &super_journals_, &kernel_, env_.clock, policy_,
                            options_.open_freshness}};
   DatabaseAccess databases_{{locks_.get(), &fence_, files_.get(), &handles_, &inodes_, &open_set_,
                              &kernel_, options_.locks.warn}};

@@ -26,7 +26,7 @@ Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt at
       is_provisional = true;
     }
   }
-  if (options_.is_shared && (node.ok() || node.error() == Errno(ENOENT))) {
+  if (policy_.has_other_writers && (node.ok() || node.error() == Errno(ENOENT))) {
     co_await moves_.NoteLookup(entry, node.ok() ? node->ref.ino : 0);
   }
   if (!node.ok()) {
@@ -113,7 +113,7 @@ Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name)
 }
 
 ExpectedInode VfsImpl::CachedInode(const EntryName& entry, PathAttempt attempt) {
-  if (!options_.is_shared || attempt != PathAttempt::kFirst || !kernel_.is_attached()) {
+  if (!policy_.has_other_writers || attempt != PathAttempt::kFirst || !kernel_.is_attached()) {
     return std::nullopt;
   }
   return kernel_.names().InodeAt(entry);

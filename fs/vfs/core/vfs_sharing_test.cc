@@ -182,7 +182,7 @@ TEST_F(LeftOverlayTest, FoldedInPartIsNoVersion) {
   Cut();
   const std::set written = {Edit(kFar, content, 0)};
   DyingClient dying(client_);
-  const auto files = FileManager::Create({.is_shared = true}, &dying, Env());
+  const auto files = FileManager::Create({.policy = PolicyOf(MountKind::kQuorum)}, &dying, Env());
   EXPECT_FALSE(nodes_.Run(files->Truncate(file_, 1)).ok());
   Heal();
   EXPECT_TRUE(Versions() == written);

@@ -112,7 +112,7 @@ Task<FsResult<bool>> DueWork::RunFileJob(const client::WorkItem* job, Pass* pass
 // Another mount may change a file that it does not know to be deleted.
 Task<bool> DueWork::IsInSync(Ino directory, Pass* pass) const {
   constexpr int kMaxOutOfSync = 3;  // each may cost a time-out
-  if (!parts_.is_shared) {
+  if (!parts_.policy.prepares_merges) {
     co_return true;
   }
   if (const auto known = pass->is_in_sync.find(directory); known != pass->is_in_sync.end()) {

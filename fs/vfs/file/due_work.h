@@ -7,6 +7,7 @@
 #include <map>
 #include <mutex>
 #include <vector>
+#include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/file/orphan_reclaimer.h"
 
@@ -21,7 +22,7 @@ class DueWork {
     std::function<bool(Ino)> is_held;  // see FileManager::SetHeld()
     std::function<bool(Ino)> is_dirty;
     std::function<Task<Errno>(InodeRef, client::WorkKey)> compact;
-    bool is_shared = false;
+    MountPolicy policy{};
   };
 
   explicit DueWork(Parts parts)

@@ -30,12 +30,12 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
       env_(env),
       generation_bytes_(std::min(kMaxGenerationBytes, options.write_buffer_bytes / 4)),
       chunks_(client, env, GeometryOf(client->info()), options.chunk_cache_bytes),
-      reader_(client, &chunks_, !options.is_shared || client->local_replica() != nullptr),
+      reader_(client, &chunks_, !options.policy.uses_remote_store),
       planner_(client, env.random, env.scheduler, &chunks_, &reader_, options.fold_blocks,
                options.unfolded_bytes),
       keeper_(client, &chunks_, &planner_),
       publisher_(client, env.clock, env.scheduler, &planner_, &chunks_, &keeper_, &files_,
-                 options.fold_after_micros, options.is_shared, options.machine),
+                 options.fold_after_micros, options.policy, options.machine),
       files_(env.scheduler),
       space_(client, env.clock, &files_.dirty_bytes),
       orphans_({.client = client,
@@ -45,14 +45,14 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
                 .publisher = &publisher_,
                 .contents = &keeper_,
                 .discard_writes = [this](FileState* state) { DiscardDirty(state); },
-                .is_shared = options.is_shared}),
+                .policy = options.policy}),
       work_({.client = client,
              .clock = env.clock,
              .orphans = &orphans_,
              .is_held = [this](Ino ino) { return IsHeld(ino); },
              .is_dirty = [this](Ino ino) { return DirtyBytes(ino) > 0; },
              .compact = std::bind_front(&OverlayCompactor::FoldIdle, &compactor_),
-             .is_shared = options.is_shared}),
+             .policy = options.policy}),
       background_(env.scheduler) {}
 
 TimeSpec FileManagerImpl::Now() const {
@@ -125,7 +125,7 @@ bool FileManagerImpl::IsOpen(Ino ino) const {
 }
 
 bool FileManagerImpl::HasLost(Ino ino, FileHandle handle) const {
-  const Pin pin = options_.is_shared ? files_.Find(ino) : Pin();
+  const Pin pin = options_.policy.has_other_writers ? files_.Find(ino) : Pin();
   if (!pin) {
     return false;
   }
@@ -236,7 +236,7 @@ uint64_t FileManagerImpl::SizeOf(Ino ino) const {
 
 Task<std::optional<Attr>> FileManagerImpl::HoldAttributes(InodeRef ref, SetAttrRequest request) {
   Pin pin = files_.Find(ref.ino);
-  if (!pin || !options_.is_shared) {
+  if (!pin || !options_.policy.has_other_writers) {
     co_return std::nullopt;
   }
   auto ops = co_await pin->ops.Lock();

@@ -16,6 +16,7 @@
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/model/inode_store.h"
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/model/quota_meter.h"
 #include "fs/meta/model/types.h"
 #include "fs/vfs/file/write_fence.h"
@@ -48,10 +49,7 @@ struct FileManagerOptions {
   // Overlays of files that have not been written for so long fold too; 1 s .. 1 day.
   int64_t fold_after_micros = 600'000'000;
   uint32_t patch_bytes = 32u << 10;  // of one file at the most; 0 (none) .. 256 KiB
-  // With other mounts, which may lock files, and may write while parted from this one
-  // (NamespaceOptions::is_shared). So each publish marks the content (conflict.h: ContentMark), and
-  // small writes go into a patch, not into overlay blocks: those of two sides would mix.
-  bool is_shared = false;
+  MountPolicy policy{};
   std::string machine;  // this machine's name, which a shared store records with each content
 };
 

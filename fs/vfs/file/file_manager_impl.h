@@ -170,7 +170,7 @@ class FileManagerImpl final : public FileManager {
   OrphanHolder holder_{
       {client_, env_.clock, &files_, &publisher_, [this](Ino ino) { return IsOpen(ino); }}};
   OverlayCompactor compactor_{{client_, env_.clock, &files_, &publisher_, chunks_.geometry(),
-                               options_.fold_after_micros, options_.is_shared}};
+                               options_.fold_after_micros, options_.policy}};
   std::atomic<FileHandle> next_handle_{1};
   std::atomic<uint64_t> open_handles_{0};
   std::atomic<bool> timer_armed_{false};

@@ -27,7 +27,8 @@ class FileModel : public ::testing::TestWithParam<uint64_t> {
     options.read_ahead_chunks = static_cast<uint32_t>(seed % 4);
     options.fold_blocks = static_cast<uint32_t>(1 + seed % 8);
     options.unfolded_bytes = seed % 3 == 0 ? 0 : (seed % 5) << 14;
-    options.is_shared = seed % 18 >= 12;  // with patches
+    // A shared mount writes patches.
+    options.policy = PolicyOf(seed % 18 >= 12 ? MountKind::kQuorum : MountKind::kStandalone);
     options.patch_bytes = seed % 4 == 0 ? 2000 : options.patch_bytes;
     return options;
   }

@@ -61,8 +61,8 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
   ContentChange change;
   change.data = &generation->buffer;
   change.data_extends = true;
-  change.may_leave_blocks = !options_.is_shared;
-  change.patch_bytes = options_.is_shared ? options_.patch_bytes : 0;
+  change.may_leave_blocks = !options_.policy.prepares_merges;
+  change.patch_bytes = options_.policy.prepares_merges ? options_.patch_bytes : 0;
   PublishOptions options;
   options.mtime = generation->mtime;
   options.attributes = generation->attributes;
@@ -93,7 +93,7 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
       if (published == Errno(ESTALE)) {
         DiscardDirty(state);
         // Who has it open holds it (OrphanHolder): it may as well have gone with the nodes' power.
-        published = options_.is_shared ? published : Errno();
+        published = options_.policy.has_other_writers ? published : Errno();
         // Refuses further writes, unless only an expired lock has stopped these.
         const Errno reloaded = co_await publisher_.Reload(state);
         const std::lock_guard lock(state->mutex);
@@ -207,7 +207,7 @@ Task<void> FileManagerImpl::PublishSealed(Pin pin) {
   // A later fsync could not tell whether other machines have lost this commit with their power.
   auto guard = co_await pin->publishing.Lock();
   bool synced = false;
-  const bool sync = options_.is_shared && client_->local_replica() == nullptr;
+  const bool sync = options_.policy.uses_remote_store;
   const Errno published = co_await PublishDirtyLocked(pin.get(), Extent::kSealed, sync, &synced);
   (void)published;  // noted in the state for its handles
 }

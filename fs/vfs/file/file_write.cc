@@ -97,7 +97,7 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
     } else if (append && offset != pin->EffectiveSize()) {
       offset = pin->EffectiveSize();
       // The kernel has put the bytes into its pages at the offset that it proposed.
-      pin->foreign_changes += options_.is_shared ? 1 : 0;
+      pin->foreign_changes += options_.policy.has_other_writers ? 1 : 0;
     }
     if (!pin->dirty.empty() && !FitsGeneration(*pin->dirty.back(), offset, data.size(), append)) {
       pin->dirty.back()->sealed = true;
@@ -115,7 +115,7 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
     const int64_t added = static_cast<int64_t>(generation.buffer.memory_bytes()) - before;
     generation.charged_bytes += added;
     files_.dirty_bytes.fetch_add(added, std::memory_order_relaxed);
-    if (append && options_.is_shared) {
+    if (append && options_.policy.has_other_writers) {
       generation.appended_from = generation.appended_from.value_or(offset);
       generation.unfinished_by = source.may_continue ? source.handle : 0;
       generation.unfinished_since_micros = now;
@@ -129,8 +129,7 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
     // A generation may outgrow its size, within a bound, to keep an appended write in one commit.
     uint64_t limit = generation_bytes_ * (generation.unfinished_by != 0 ? 2 : 1);
     // The link to a majority is idle between two commits, so a backlog goes in few large ones.
-    if (options_.is_shared && client_->local_replica() == nullptr && pin->dirty.size() > 1 &&
-        !append) {
+    if (options_.policy.uses_remote_store && pin->dirty.size() > 1 && !append) {
       limit = options_.write_buffer_bytes / 2;
     }
     if (generation.buffer.memory_bytes() >= limit ||
@@ -187,7 +186,8 @@ Task<Errno> FileManagerImpl::MakeRoom(uint64_t bytes) {
       if (files_.dirty_bytes.load(std::memory_order_relaxed) + wanted <= bound) {
         co_return Errno();  // the commit that held the lock has made room
       }
-      const Errno published = co_await PublishOldestLocked(state, /*sync=*/options_.is_shared);
+      const Errno published =
+          co_await PublishOldestLocked(state, /*sync=*/options_.policy.has_other_writers);
       if (!published.ok()) {
         last = published;
         break;

@@ -45,8 +45,8 @@ Task<FsResult<bool>> OrphanReclaimer::TryReclaim(InodeRef ref) {
       co_return Errno(EBUSY);
     }
     const pb::Inode& record = state->inode.record;
-    const bool is_put_off =
-        parts_.is_shared && record.orphan_due_millis() > parts_.clock->WallNanos() / kNanosPerMilli;
+    const bool is_put_off = parts_.policy.has_other_writers &&
+                            record.orphan_due_millis() > parts_.clock->WallNanos() / kNanosPerMilli;
     if (record.nlink() != 0 || is_put_off || IsRetained(record)) {
       co_return false;
     }
@@ -76,7 +76,7 @@ Task<FsResult<bool>> OrphanReclaimer::DeleteOrphan(FileState* state) {
       // After ReleaseChunks the tree is gone. Garbage collection takes any reference that is left.
       if (planned.ok()) {
         plan = std::move(*planned);
-      } else if (planned.error() != Errno(ENOENT) || !parts_.is_shared) {
+      } else if (planned.error() != Errno(ENOENT) || !parts_.policy.has_other_writers) {
         co_return planned.error();
       }
     }
@@ -132,7 +132,7 @@ Task<FsResult<bool>> OrphanReclaimer::EraseItems(LoadedInode inode,
       // Inline content, or the mark of what was in chunks.
       txn.writes.push_back(
           {.kind = client::Write::Kind::kErase, .ck = keys::Inline(ref.ino), .value = {}});
-      if (parts_.is_shared) {  // of a mount that has died
+      if (parts_.policy.has_other_writers) {  // of a mount that has died
         txn.writes.push_back(
             {.kind = client::Write::Kind::kErase, .ck = keys::Lock(ref.ino), .value = {}});
       }

@@ -6,6 +6,7 @@
 #include <map>
 #include <mutex>
 #include <vector>
+#include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/file/conflict_content.h"
 #include "fs/vfs/file/content_planner.h"
 #include "fs/vfs/file/file_table.h"
@@ -23,7 +24,7 @@ class OrphanReclaimer {
     Publisher* publisher = nullptr;
     ConflictContent* contents = nullptr;
     std::function<void(FileState*)> discard_writes;
-    bool is_shared = false;
+    MountPolicy policy{};
   };
 
   explicit OrphanReclaimer(Parts parts) : parts_(std::move(parts)), client_(parts_.client) {}

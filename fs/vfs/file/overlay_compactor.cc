@@ -48,7 +48,7 @@ Task<Errno> OverlayCompactor::FoldIdle(InodeRef ref, client::WorkKey key) {
 }
 
 Task<Errno> OverlayCompactor::FoldIfShared(FileState* state) {
-  if (!parts_.is_shared) {
+  if (!parts_.policy.prepares_merges) {
     co_return Errno();
   }
   const Errno folded = co_await FoldAll(state);

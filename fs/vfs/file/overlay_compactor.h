@@ -2,6 +2,7 @@
 // Owned by the FileManager; borrows its parts. Thread-safe.
 #pragma once
 
+#include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/file/file_table.h"
 #include "fs/vfs/file/publisher.h"
 
@@ -16,7 +17,7 @@ class OverlayCompactor {
     Publisher* publisher = nullptr;
     Geometry geometry;
     int64_t fold_after_micros = 0;
-    bool is_shared = false;
+    MountPolicy policy{};
   };
   explicit OverlayCompactor(const Parts& parts) : parts_(parts) {}
 

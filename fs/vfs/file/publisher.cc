@@ -67,7 +67,7 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
   wanted.push_back(keys::RecordItem(state->ref));
   wanted.push_back({keys::DirectoryPk(state->ref.home), keys::Inline(state->ref.ino)});
   std::optional<std::vector<std::optional<client::Item>>> both;
-  if (is_shared_ && freshness == Freshness::kNow && client_->local_replica() == nullptr) {
+  if (policy_.uses_remote_store && freshness == Freshness::kNow) {
     // It costs a round trip, so what a small file holds comes along; the record is known then.
     auto items = co_await client_->GetMany(wanted);
     if (!items.ok()) {
@@ -246,7 +246,7 @@ Task<Errno> Publisher::PublishTo(FileState* state, FileState* owner, const Conte
     }
     const ContentChange nothing;
     auto plan = co_await planner_->Plan(state, base, change != nullptr ? change : &nothing);
-    if (!plan.ok() && plan.error() == Errno(ENOENT) && is_shared_) {
+    if (!plan.ok() && plan.error() == Errno(ENOENT) && policy_.has_other_writers) {
       // Another mount may have replaced the content, and dropped its chunks.
       const Errno reloaded = co_await Reload(state);
       if (!reloaded.ok()) {
@@ -259,9 +259,10 @@ Task<Errno> Publisher::PublishTo(FileState* state, FileState* owner, const Conte
     if (!plan.ok()) {
       co_return plan.error();
     }
-    DatabaseFamily family({client_, conflicts_, contents_,
-                           attempt == 0 ? Freshness::kRecent : Freshness::kNow});
-    const Errno loaded = is_shared_ ? co_await LoadFamily(state, change, &family) : Errno();
+    DatabaseFamily family(
+        {client_, conflicts_, contents_, attempt == 0 ? Freshness::kRecent : Freshness::kNow});
+    const Errno loaded =
+        policy_.prepares_merges ? co_await LoadFamily(state, change, &family) : Errno();
     if (loaded == kRetry) {
       continue;
     }
@@ -301,7 +302,8 @@ Task<FsResult<FileState*>> Publisher::CopyFor(FileState* state, LostVersion* los
 Task<Errno> Publisher::LoadFamily(FileState* state, const ContentChange* change,
                                   DatabaseFamily* family) {
   Bytes head;
-  if (change != nullptr && change->data != nullptr && change->data->Covers(0, sqlite::kMagicBytes)) {
+  if (change != nullptr && change->data != nullptr &&
+      change->data->Covers(0, sqlite::kMagicBytes)) {
     change->data->ForEach(0, sqlite::kMagicBytes, [&](uint64_t, ByteView run) { head += run; });
   }
   const Errno loaded = co_await family->Load(&state->inode.record, head);
@@ -321,7 +323,7 @@ void Publisher::StampContent(const PublishOptions& options, pb::Inode* record) c
     record->clear_edition();
     const uint64_t appended =
         options.generation != nullptr ? PurelyAppended(*options.generation, record->size()) : 0;
-    if (appended > 0 && is_shared_) {
+    if (appended > 0 && policy_.prepares_merges) {
       const client::LocalReplica* const replica = client_->local_replica();
       const uint64_t machine = replica != nullptr ? replica->node_id() : session;
       if (client_->derives_tree()) {
@@ -333,7 +335,7 @@ void Publisher::StampContent(const PublishOptions& options, pb::Inode* record) c
       record->clear_appends();
     }
   }
-  if (is_shared_) {
+  if (policy_.prepares_merges) {
     AddRevision(static_cast<uint32_t>(session), record);
     record->set_writer(machine_.substr(0, kMaxWriterBytes));
   }
@@ -387,8 +389,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
     std::lock_guard lock(state->mutex);
     inode = state->inode;
   }
-  client::LocalReplica* const replica = client_->local_replica();  // which has only one disk
-  const bool has_several_disks = is_shared_ && replica == nullptr;
+  client::LocalReplica* const replica = client_->local_replica();
   StampContent(*options, &inode.record);
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
   if (client_->derives_tree()) {
@@ -427,7 +428,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
   txn.pk = keys::DirectoryPk(state->ref.home);
   txn.asserts.push_back(AssertRecord(inode));
   txn.writes = std::move(plan->writes);
-  if (is_shared_ && (plan->content.chunked || plan->content.size == 0)) {
+  if (policy_.prepares_merges && (plan->content.chunked || plan->content.size == 0)) {
     txn.writes.push_back({.kind = client::Write::Kind::kPut,
                           .ck = keys::Inline(state->ref.ino),
                           .value = ContentMark(inode.record) +
@@ -465,7 +466,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
     state->writer.Confirm();
     state->stage = state->writer.stage();
     Take(state, std::move(inode), plan);
-    state->may_be_lost = has_several_disks && !is_synced && !result.degraded;
+    state->may_be_lost = policy_.uses_remote_store && !is_synced && !result.degraded;
     (*published)();
     co_return Errno();
   }

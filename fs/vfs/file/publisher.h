@@ -6,6 +6,7 @@
 #include <functional>
 
 #include "fs/meta/model/attributes.h"
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/namespace/ancestor_keeper.h"
 #include "fs/meta/namespace/database_family.h"
 #include "fs/meta/namespace/namespace.h"
@@ -29,11 +30,11 @@ struct PublishOptions {
 
 class Publisher {
  public:
-  // An overlay is folded when it has lain idle for `fold_after_micros`. `is_shared` and `machine`
+  // An overlay is folded when it has lain idle for `fold_after_micros`. `policy` and `machine`
   // as in FileManagerOptions.
   Publisher(client::Client* client, env::Clock* clock, env::Scheduler* scheduler,
             ContentPlanner* planner, ChunkReader* chunks, ContentKeeper* contents, FileTable* files,
-            int64_t fold_after_micros, bool is_shared, std::string machine)
+            int64_t fold_after_micros, MountPolicy policy, std::string machine)
       : client_(client),
         clock_(clock),
         scheduler_(scheduler),
@@ -42,7 +43,7 @@ class Publisher {
         contents_(contents),
         files_(files),
         fold_after_micros_(fold_after_micros),
-        is_shared_(is_shared),
+        policy_(policy),
         machine_(std::move(machine)),
         ancestors_(client, clock) {}
 
@@ -102,7 +103,7 @@ class Publisher {
   ContentKeeper* const contents_;
   FileTable* const files_;
   const int64_t fold_after_micros_;
-  const bool is_shared_;
+  const MountPolicy policy_;
   const std::string machine_;
   AncestorKeeper ancestors_;
   ConflictHandler* conflicts_ = nullptr;

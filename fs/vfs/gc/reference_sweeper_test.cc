@@ -127,7 +127,7 @@ TEST_F(ReferenceSweeperTest, APublishUnderWayPutsItsChunksAgain) {
   Fill(kNear, "file", "");
   const InodeRef file{.ino = Walk(kNear, "/file"), .home = kRootIno};
   InterruptedClient client(nodes_.AnotherClient(), Env().scheduler);
-  const auto files = FileManager::Create({.is_shared = true}, &client, Env());
+  const auto files = FileManager::Create({.policy = PolicyOf(MountKind::kQuorum)}, &client, Env());
   ASSERT_TRUE(nodes_.Run(files->Write(file, 0, Chunks("a"), false)).ok());
   Task<Errno> publishing = files->Drain(false);
   nodes_.world().scheduler().RunUntil([&] { return client.is_waiting; });

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include "fs/meta/history/recorder.h"
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/file/file_manager.h"
 #include "kvcore/env/job_board.h"
@@ -17,7 +18,7 @@ struct Parts {
   Namespace* names = nullptr;  // keeps every removal
   FileManager* files = nullptr;
   QuotaMeter* quotas = nullptr;
-  bool is_shared = false;
+  MountPolicy policy{};
   bool is_writable = true;
   int64_t orphan_grace_micros = 0;
   std::function<void(const Removed&)> note_removed;

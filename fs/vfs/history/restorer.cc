@@ -29,8 +29,8 @@ Restorer::Restorer(const Parts* parts, client::Client* past, bool rejoins_links)
     : parts_(parts),
       past_(past),
       rejoins_links_(rejoins_links),
-      cloner_({.is_shared = parts->is_shared, .requires_chunks = true, .source = past},
-              parts->client, parts->env, parts->files->contents()) {}
+      cloner_({.policy = parts->policy, .requires_chunks = true, .source = past}, parts->client,
+              parts->env, parts->files->contents()) {}
 
 Task<FsResult<bool>> Restorer::Matches(const PastFile* past, const LoadedInode* present) {
   const pb::Inode& record = past->source.record;
@@ -100,7 +100,7 @@ Task<Errno> Restorer::Create(const PastFile* past, const LoadedInode* directory,
   copy.record.set_realm(directory->record.realm());
   // So that git and backup programs notice it, and it ranks as new in a conflict.
   *copy.record.mutable_ctime() = copy.record.btime();
-  if (parts_->is_shared) {
+  if (parts_->policy.prepares_merges) {
     copy.record.mutable_edition()->set_time(copy.record.btime().set_at());
   }
   pending_.changes.AssertAbsent(parent, cloner_.EntryKey(name), EEXIST);

@@ -98,7 +98,7 @@ Task<FsResult<int64_t>> Retention::ExpireForSpace(uint64_t needed_bytes) {
   }
   // Versions share content, so a round may free far less than its size. The next one doubles.
   const Errno expired = co_await Expire(parts_, 0, lacking << std::min(rounds_++, 16), &stop_);
-  const int64_t patience = (parts_->is_shared ? 20 : 5) * kSecond;
+  const int64_t patience = (parts_->policy.has_other_writers ? 20 : 5) * kSecond;
   freeing_until_ = parts_->env.clock->MonotonicMicros() + patience;
   KVFS_CO_RETURN_IF_ERROR(expired);
   co_return patience;

@@ -23,7 +23,7 @@ Task<Errno> KeepVersion(const Parts* parts, InodeRef ref, Entry::Cause cause, bo
   }
   const Errno published = co_await parts->files->Publish(ref);
   KVFS_CO_RETURN_IF_ERROR(published);
-  InodeCloner cloner({.is_shared = parts->is_shared}, parts->client, parts->env,
+  InodeCloner cloner({.policy = parts->policy}, parts->client, parts->env,
                      parts->files->contents());
   KVFS_CO_ASSIGN_OR_RETURN(auto items, co_await cloner.ReadFile(ref));
   entry->set_since(ChangedAt(items.inode.record));

@@ -86,7 +86,7 @@ Task<FsResult<LoadedInode>> InodeCloner::CopyFile(FileItems items, Ino home, Cha
   if (items.inline_content) {
     *change_bytes += items.inline_content->size();
     changes->Put(home, keys::Inline(*ino), ContentMark(copy.record) + *items.inline_content);
-  } else if (is_shared_ && S_ISREG(copy.record.mode())) {
+  } else if (policy_.prepares_merges && S_ISREG(copy.record.mode())) {
     changes->Put(home, keys::Inline(*ino), ContentMark(copy.record));
   }
   const Errno with_xattrs = co_await CopyXattrs(&items.inode, ref, changes, change_bytes);
@@ -101,7 +101,7 @@ Task<FsResult<LoadedInode>> InodeCloner::CopyFile(FileItems items, Ino home, Cha
 // Until a copy has its record, only the source's references keep a sweep away from its own.
 Task<Errno> InodeCloner::ConfirmChunks() {
   const auto copies = std::exchange(unconfirmed_, {});
-  if (copies.empty() || !is_shared_) {
+  if (copies.empty() || !policy_.has_other_writers) {
     co_return Errno();
   }
   std::vector<InodeRef> refs;

@@ -7,6 +7,7 @@
 #include <vector>
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/model/change_set.h"
+#include "fs/meta/model/mount_policy.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::fs {
@@ -14,7 +15,7 @@ namespace kvfs::fs {
 class InodeCloner {
  public:
   struct Options {
-    bool is_shared = false;
+    MountPolicy policy{};
     bool requires_chunks = false;      // fail with ENODATA, in place of copying a damaged file
     client::Client* source = nullptr;  // that has the originals, if it is another
   };
@@ -24,7 +25,7 @@ class InodeCloner {
   };
 
   InodeCloner(Options options, client::Client* client, env::Env env, ContentKeeper* contents)
-      : is_shared_(options.is_shared),
+      : policy_(options.policy),
         requires_chunks_(options.requires_chunks),
         client_(client),
         source_(options.source != nullptr ? options.source : client),
@@ -57,7 +58,7 @@ class InodeCloner {
                 ChangeSet* changes) const;
   uint64_t NewLinkId() const;
 
-  const bool is_shared_;
+  const MountPolicy policy_;
   const bool requires_chunks_;
   client::Client* const client_;
   client::Client* const source_;

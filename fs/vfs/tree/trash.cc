@@ -141,7 +141,7 @@ Task<Errno> Trash::Keep(InodeRef file, bool is_deleted) {
   CloneProgress progress;
   for (int number = 1; number <= kMostOfOneName; ++number) {
     const Bytes suffix = VersionSuffix(name, number);
-    TreeCloner cloner({.is_shared = is_shared_}, client_, env_, contents_, &progress);
+    TreeCloner cloner({.policy = policy_}, client_, env_, contents_, &progress);
     const Bytes kept_as = name.substr(0, kMaxNameBytes - suffix.size()) + suffix;
     const Errno cloned = co_await cloner.Clone(file, **place, kept_as);
     if (cloned.ok()) {

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/model/own_names.h"
 #include "fs/meta/namespace/namespace.h"
 #include "kvcore/base/task.h"
@@ -29,10 +30,10 @@ class Trash {
   using NameListener = std::function<void(Ino directory, const Bytes& name)>;
 
   // `keep_micros`: how long, up to an hour more. 0: nothing is kept.
-  Trash(int64_t keep_micros, bool is_shared, client::Client* client, env::Env env, Namespace* names,
-        ContentKeeper* contents, NameListener on_name)
+  Trash(int64_t keep_micros, MountPolicy policy, client::Client* client, env::Env env,
+        Namespace* names, ContentKeeper* contents, NameListener on_name)
       : keep_micros_(keep_micros),
-        is_shared_(is_shared),
+        policy_(policy),
         client_(client),
         env_(env),
         names_(names),
@@ -62,7 +63,7 @@ class Trash {
   Task<FsResult<InodeRef>> MakePath(Bytes path);
 
   const int64_t keep_micros_;
-  const bool is_shared_;
+  const MountPolicy policy_;
   client::Client* const client_;
   const env::Env env_;
   Namespace* const names_;

@@ -21,9 +21,9 @@ TreeCloner::TreeCloner(const CloneOptions& options, client::Client* client, env:
     : options_(options),
       client_(client),
       env_(env),
-      inodes_({.is_shared = options.is_shared}, client, env, contents),
+      inodes_({.policy = options.policy}, client, env, contents),
       progress_(progress),
-      names_({.is_shared = options.is_shared, .may_remove_frozen = true}, client, env, nullptr) {}
+      names_({.policy = options.policy, .may_remove_frozen = true}, client, env, nullptr) {}
 
 bool TreeCloner::IsLeftOut(Ino directory) const {
   return std::find(options_.left_out.begin(), options_.left_out.end(), directory) !=
@@ -64,7 +64,7 @@ Task<Errno> TreeCloner::Clone(InodeRef source, InodeRef directory, Bytes name) {
     const Errno cloned = co_await CloneTree(std::move(*top), directory, std::move(name));
     co_return cloned;
   }
-  const HiddenNames hidden(client_, env_.clock, options_.is_shared);
+  const HiddenNames hidden(client_, env_.clock, options_.policy);
   const Errno freed = co_await hidden.SetAside(directory, name, /*refusal=*/Errno());
   KVFS_CO_RETURN_IF_ERROR(freed == kRetry ? Errno() : freed);
   const TimeSpec now = WallTime(env_.clock);

@@ -15,6 +15,7 @@
 
 #include "fs/meta/conflict/conflict_resolver.h"
 #include "fs/meta/model/change_set.h"
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/tree/inode_cloner.h"
 #include "kvcore/base/task.h"
@@ -33,8 +34,8 @@ struct CloneProgress {
 };
 
 struct CloneOptions {
-  bool is_snapshot = false;   // nothing of the copy can be changed
-  bool is_shared = false;     // as in NamespaceOptions
+  bool is_snapshot = false;  // nothing of the copy can be changed
+  MountPolicy policy{};
   std::vector<Ino> left_out;  // directories that are not copied
 };
 

@@ -240,7 +240,7 @@ Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Byte
   const pb::Link& place = old->record.sole_link();
   const InodeRef parent = RefOfDirectory(place.parent());
   KVFS_CO_ASSIGN_OR_RETURN(const std::vector<DirEntry> inner, co_await InnerUnits(old->ref));
-  CloneOptions options{.is_shared = true, .left_out = {}};
+  CloneOptions options{.policy = PolicyOf(true, parts_.client), .left_out = {}};
   for (const DirEntry& entry : inner) {
     options.left_out.push_back(entry.ref.ino);
   }
