@@ -6,6 +6,7 @@
 #include "kvcore/ops/job_status.h"
 #include "tools/admin/render/render.h"
 #include "tools/common/cli/printable.h"
+#include "tools/common/cli/time_input.h"
 
 namespace kvfs::tools {
 namespace {
@@ -66,12 +67,6 @@ std::string StuckJobsText(const admin::JournalStatus& journal) {
   return StuckJobSection(lines);
 }
 
-std::string LocalTimeText(int64_t millis) {
-  const time_t seconds = millis / 1000;
-  tm local{};
-  std::array<char, 32> text{};
-  localtime_r(&seconds, &local);
-  return {text.data(), strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S", &local)};
-}
+std::string LocalTimeText(int64_t millis) { return FormatLocalTime(millis * 1000); }
 
 }  // namespace kvfs::tools

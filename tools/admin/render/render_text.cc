@@ -12,6 +12,7 @@
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
+#include "tools/common/cli/time_input.h"
 
 namespace kvfs::tools {
 namespace {
@@ -92,12 +93,7 @@ std::string ConflictCountText(const admin::FilesystemStatus& filesystem) {
          (filesystem.unresolved_conflicts() == 0 ? "" : "; see `kvfs-admin conflicts list`");
 }
 
-std::string UtcTime(std::time_t seconds) {
-  std::tm utc{};
-  gmtime_r(&seconds, &utc);
-  char text[48];
-  return {text, std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", &utc)};
-}
+std::string UtcTime(std::time_t seconds) { return FormatUtc("%F %T UTC", seconds * 1'000'000); }
 
 }  // namespace
 

@@ -220,11 +220,15 @@ std::string FormatLocalTime(int64_t time) {
   return FormatFields(is_ambiguous ? "%F %T %z" : "%F %T", fields);
 }
 
-std::string FormatExactTime(int64_t time) {
+std::string FormatUtc(const char* format, int64_t time) {
   const std::time_t seconds = time / kSecondMicros;
   std::tm fields{};
   gmtime_r(&seconds, &fields);
-  return FormatFields("%FT%T.", fields) + std::to_string(1000 + time / 1000 % 1000).substr(1) + "Z";
+  return FormatFields(format, fields);
+}
+
+std::string FormatExactTime(int64_t time) {
+  return FormatUtc("%FT%T.", time) + std::to_string(1000 + time / 1000 % 1000).substr(1) + "Z";
 }
 
 std::string FormatPeriod(int64_t period) {

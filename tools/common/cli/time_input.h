@@ -17,6 +17,8 @@ Result<int64_t> ParsePeriod(std::string_view text);
 
 // "2026-03-01 14:00:05", in local time, with its zone only where it would be ambiguous.
 std::string FormatLocalTime(int64_t time);
+// As strftime(3) does.
+std::string FormatUtc(const char* format, int64_t time);
 // "2026-03-01T13:00:05.250Z".
 std::string FormatExactTime(int64_t time);
 // "7 days", in the largest unit that divides it.

@@ -12,6 +12,7 @@
 
 #include "kvcore/env/request_scope.h"
 #include "tools/common/cli/printable.h"
+#include "tools/common/cli/time_input.h"
 
 namespace kvfs::tools {
 namespace {
@@ -49,14 +50,9 @@ class RequestFlag final : public spdlog::custom_flag_formatter {
 std::string UtcTime(spdlog::log_clock::time_point time) {
   const auto micros =
       std::chrono::duration_cast<std::chrono::microseconds>(time.time_since_epoch()).count();
-  const auto seconds = static_cast<std::time_t>(micros / 1'000'000);
-  std::tm utc{};
-  gmtime_r(&seconds, &utc);
-  std::array<char, 32> date{};
-  std::strftime(date.data(), date.size(), "%Y-%m-%dT%H:%M:%S", &utc);
   std::array<char, 16> fraction{};
   std::snprintf(fraction.data(), fraction.size(), ".%06dZ", static_cast<int>(micros % 1'000'000));
-  return std::string(date.data()) + fraction.data();
+  return FormatUtc("%FT%T", micros) + fraction.data();
 }
 
 class JsonFormatter final : public spdlog::formatter {

@@ -16,6 +16,7 @@
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/cli/time_input.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -92,14 +93,7 @@ Result<int> ListSnapshots(const std::string& data, bool is_json) {
 
 }  // namespace
 
-std::string TimeName(int64_t seconds) {
-  const std::time_t time = seconds;
-  std::tm utc{};
-  gmtime_r(&time, &utc);
-  std::array<char, 32> text;
-  const size_t size = std::strftime(text.data(), text.size(), "%Y%m%dT%H%M%SZ", &utc);
-  return {text.data(), size};
-}
+std::string TimeName(int64_t seconds) { return FormatUtc("%Y%m%dT%H%M%SZ", seconds * 1'000'000); }
 
 Result<int> CloneCommand(const std::string& from, const std::string& to, bool json) {
   KVFS_ASSIGN_OR_RETURN(const std::string source, CanonicalPath(from));
