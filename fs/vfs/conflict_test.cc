@@ -197,7 +197,8 @@ TEST_F(ConflictTest, AReadDoesNotWinOverADelete) {
   Namespace names({.policy = PolicyOf(MountKind::kQuorum)}, store.client(), store.env(), nullptr);
   for (const char* path : {"/d/f", "/d/big"}) {
     const InodeRef file{.ino = b().vfs.Walk(path), .home = b().vfs.Walk("/d")};
-    ASSERT_TRUE(b().vfs.Await(names.TouchAtime(file)).ok());
+    const ReadTime now{.wall = WallTime(store.env().clock), .hybrid = store.client()->Now()};
+    ASSERT_TRUE(b().vfs.Await(names.TouchAtimeAt(file, now)).ok());
     ASSERT_EQ(a().Unlink(path), 0);
   }
   const auto tree = Resolved();

@@ -146,9 +146,8 @@ class Namespace {
   Task<FsResult<Attr>> GetAttr(InodeRef ref, Freshness freshness = Freshness::kNow);
   // Everything but the size.
   Task<FsResult<Attr>> SetAttr(InodeRef ref, SetAttrRequest request, Credentials who);
-  // Moves atime to now where relatime says so (older than mtime or ctime, or than a day).
-  Task<Errno> TouchAtime(InodeRef ref);
-  // The same for a read at `when`, a while ago. Keeps the atime of a later utimens or read.
+  // Moves atime to that of a read where relatime says so (older than mtime or ctime, or than a
+  // day). Keeps the atime of a later utimens or read.
   Task<Errno> TouchAtimeAt(InodeRef ref, ReadTime when);
 
   // Regular files, FIFOs, sockets, devices. `mode` with type bits. EEXIST, ENOENT (dir removed),

@@ -85,12 +85,6 @@ Task<Errno> Namespace::ChmodAcl(const LoadedInode* inode, ChangeSet* changes) {
   co_return 0;
 }
 
-Task<Errno> Namespace::TouchAtime(InodeRef ref) {
-  const ReadTime now{.wall = WallTime(env_.clock), .hybrid = client_->Now()};
-  const Errno done = co_await TouchAtimeAt(ref, now);
-  co_return done;
-}
-
 Task<Errno> Namespace::TouchAtimeAt(InodeRef ref, ReadTime when) {
   const Errno done = co_await RetryOnConflict([&] { return TryTouchAtime(ref, when); });
   co_return done;

@@ -147,16 +147,21 @@ TEST_F(NamespaceAttrTest, AtimeIsRelative) {
   ASSERT_TRUE(tree.File("/f").ok());
   const InodeRef file = Ref("/f");
   Wait();
+  const auto touch = [&] {
+    const ReadTime now{.wall = WallTime(tree.store().env().clock),
+                       .hybrid = tree.store().client()->Now()};
+    return tree.Await(tree.names().TouchAtimeAt(file, now));
+  };
   const Attr before = tree.Stat("/f");
-  ASSERT_TRUE(tree.Await(tree.names().TouchAtime(file)).ok());
+  ASSERT_TRUE(touch().ok());
   const Attr first = tree.Stat("/f");
   EXPECT_GT(first.atime, before.atime);  // it was not newer than mtime
   EXPECT_EQ(first.ctime, before.ctime);
   Wait();
-  ASSERT_TRUE(tree.Await(tree.names().TouchAtime(file)).ok());
+  ASSERT_TRUE(touch().ok());
   EXPECT_EQ(tree.Stat("/f").atime, first.atime);
   tree.store().steps().Advance(int64_t{25} * 3600 * 1'000'000);
-  ASSERT_TRUE(tree.Await(tree.names().TouchAtime(file)).ok());
+  ASSERT_TRUE(touch().ok());
   EXPECT_GT(tree.Stat("/f").atime, first.atime);
 }
 
