@@ -541,7 +541,8 @@ int Main(int argc, char** argv) {
   app.add_subcommand("help", "Print this help, or that of a command");
   app.footer(kFooter);  // last: commands that are added later have it too
 
-  if (DescribeItself(app, {1, kVersion, "kvfs-admin(8), kvfsd(8), mount(8)"}, argc, argv)) {
+  if (DescribeItself(app, {1, kVersion, "kvfs-admin(8), kvfsd(8), mount(8)", MountWords()}, argc,
+                     argv)) {
     return kExitOk;
   }
   if (const auto code = ParseCommandLine(&app, argc, argv)) {

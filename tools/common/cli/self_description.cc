@@ -145,6 +145,14 @@ std::string Described(const std::string& name, const std::string& about) {
   return " '" + name + ":" + quoted + "'";
 }
 
+std::string WordList(const std::vector<std::string>& words) {
+  std::string list;
+  for (const std::string& word : words) {
+    list += " " + word;
+  }
+  return list;
+}
+
 }  // namespace
 
 // Hyphenation is off (.nh), because it would split option names and paths.
@@ -177,7 +185,7 @@ std::string ManualPage(const CLI::App& app, const ManualFacts& facts) {
   return out + ".SH SEE ALSO\n" + Escaped(facts.see_also) + "\n";
 }
 
-std::string BashCompletion(const CLI::App& app) {
+std::string BashCompletion(const CLI::App& app, const std::vector<std::string>& option_words) {
   const std::string name = FunctionName(app);
   std::string out = "# bash completion for " + app.get_name() + "\n" + name +
                     "() {\n  local cur=${COMP_WORDS[COMP_CWORD]} at='' i known=''\n"
@@ -196,15 +204,23 @@ std::string BashCompletion(const CLI::App& app) {
     }
     out += "' ;;\n";
   });
+  out += "  esac\n";
+  if (!option_words.empty()) {
+    out +=
+        "  if [[ ${COMP_WORDS[COMP_CWORD-1]} == -o ]]; then\n"
+        "    compopt -o nospace 2>/dev/null\n"
+        "    COMPREPLY=($(compgen -P \"${cur%\"${cur##*,}\"}\" -W '" +
+        WordList(option_words) + "' -- \"${cur##*,}\"))\n    return\n  fi\n";
+  }
   return out +
-         "  esac\n  COMPREPLY=($(compgen -W \"$known\" -- \"$cur\"))\n"
+         "  COMPREPLY=($(compgen -W \"$known\" -- \"$cur\"))\n"
          "  # Complete file names if the word is empty and only options could follow.\n"
          "  [[ -n $cur || ${known%% *} != -* ]] || COMPREPLY=()\n}\n"
          "complete -o default -F " +
          name + " " + app.get_name() + "\n";
 }
 
-std::string ZshCompletion(const CLI::App& app) {
+std::string ZshCompletion(const CLI::App& app, const std::vector<std::string>& option_words) {
   std::string out = "#compdef " + app.get_name() +
                     "\nlocal at='' word\nlocal -a commands options\n"
                     "for word in ${words[2,CURRENT-1]}; do\n  case \"$at $word\" in\n" +
@@ -222,8 +238,12 @@ std::string ZshCompletion(const CLI::App& app) {
     }
     out += " ) ;;\n";
   });
+  out += "esac\n";
+  if (!option_words.empty()) {
+    out += "if [[ $words[CURRENT-1] == -o ]]; then\n  compset -P '*,'\n  compadd -S '' --" +
+           WordList(option_words) + "\n  return\nfi\n";
+  }
   return out +
-         "esac\n"
          "if [[ $PREFIX == -* ]]; then\n  _describe -o option options\n"
          "elif (( $#commands )); then\n  _describe command commands\n"
          "else\n  _files\nfi\n";
@@ -236,8 +256,8 @@ bool DescribeItself(const CLI::App& app, const ManualFacts& facts, int argc,
   }
   const std::string_view form = argv[2];
   const std::string text = form == "man"    ? ManualPage(app, facts)
-                           : form == "bash" ? BashCompletion(app)
-                           : form == "zsh"  ? ZshCompletion(app)
+                           : form == "bash" ? BashCompletion(app, facts.option_words)
+                           : form == "zsh"  ? ZshCompletion(app, facts.option_words)
                                             : "";
   std::fputs(text.c_str(), stdout);
   return !text.empty();

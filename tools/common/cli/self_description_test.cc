@@ -1,4 +1,5 @@
 #include "tools/common/cli/self_description.h"
+#include "tools/common/os/process.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -49,6 +50,15 @@ TEST_F(Described, Completion) {
   EXPECT_THAT(zsh, HasSubstr("#compdef my-prog"));
   EXPECT_THAT(zsh, HasSubstr("'get:Print an item'"));
   EXPECT_THAT(zsh, HasSubstr(R"('--force:Even if it'\''s not there')"));
+}
+
+TEST_F(Described, BashCompletesTheLastWordOfAnOptionList) {
+  const Outcome outcome = RunCommand(
+      {"bash", "-c",
+       BashCompletion(app_, {"ro", "cache=", "capacity="}) +
+           "COMP_WORDS=(my-prog -o ro,cac); COMP_CWORD=2; _my_prog; echo \"${COMPREPLY[*]}\""});
+  EXPECT_THAT(outcome.output, ::testing::StartsWith("ro,cache="));
+  EXPECT_THAT(outcome.output, ::testing::Not(HasSubstr("capacity")));
 }
 
 TEST_F(Described, OnlyWhenAsked) {

@@ -345,6 +345,19 @@ bool IsRememberedOption(std::string_view name) {
   return !row.has_value() || row->is_remembered;
 }
 
+std::vector<std::string> MountWords() {
+  MountOptions unused;
+  std::vector<std::string> words;
+  for (const OptionTable& table : {MountFlagTable(&unused), MountWordTable(&unused)}) {
+    for (const OptionGroup& group : table) {
+      for (const OptionRow& row : group.rows) {
+        words.push_back(std::string(row.name) + (row.value_name.empty() ? "" : "="));
+      }
+    }
+  }
+  return words;
+}
+
 std::string MountWordsHelp() {
   MountOptions unused;
   std::string help =

@@ -18,5 +18,7 @@ Status SetMountOption(std::string_view word, MountOptions* options);
 bool IsRememberedOption(std::string_view name);
 // Returns the part of `kvfs mount --help` that lists the words.
 std::string MountWordsHelp();
+// Returns all words, with "=" after those that take a value.
+std::vector<std::string> MountWords();
 
 }  // namespace kvfs::tools
