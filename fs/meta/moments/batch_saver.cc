@@ -1,6 +1,7 @@
 #include "fs/meta/moments/batch_saver.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "fs/meta/model/posix.h"
 #include "fs/meta/moments/schedule.h"
@@ -153,6 +154,7 @@ void BatchSaver::Put(Bytes key, const std::optional<pb::SavedItem>& saved) {
 }
 
 Result<Cause::Cause> BatchSaver::CauseOf(const Item& item) {
+  assert(item.is_read && "Examine() reads each item that gets its first row");
   if (item.subject.is_record()) {
     const Owner& owner = owners_.at(item.subject.owner);
     return CauseBetween(*owner.before, owner.after);
@@ -172,6 +174,7 @@ Result<Cause::Cause> BatchSaver::CauseOf(const Item& item) {
 }
 
 Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t tag) {
+  assert(tag != kPresent && "a row belongs to a moment that was taken");
   const auto [changed, is_first] = changed_->try_emplace(subject);
   changed->second.at = at_;
   if (item.subject.is_record() && !changed->second.was_absent) {

@@ -133,6 +133,7 @@ pb::Moment& MomentLog::Take(int64_t at) {
     changed_ = ChangedItems();
     is_current_ = knows_changes_ = true;
   }
+  assert(!moments_.empty() && "the present can be current only as the latest moment");
   pb::Moment& latest = moments_.rbegin()->second;
   latest.set_until(at);
   unsaved_.insert(latest.tag());

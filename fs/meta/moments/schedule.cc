@@ -42,6 +42,7 @@ int64_t WallSince(const pb::Moment& moment, int64_t now, int64_t wall_now) {
 
 size_t ChooseMoment(std::span<const pb::Moment> moments, int64_t wall_at, int64_t now,
                     int64_t wall_now) {
+  assert(!moments.empty() && "the present is always listed");
   size_t best = 0;
   int64_t best_since = INT64_MIN;
   for (size_t i = 0; i < moments.size(); ++i) {
@@ -59,6 +60,7 @@ size_t ChooseMoment(std::span<const pb::Moment> moments, int64_t wall_at, int64_
 }
 
 size_t BeforeMerge(std::span<const pb::Moment> moments, size_t from) {
+  assert(from < moments.size());
   size_t found = from;
   for (size_t i = 0; i < moments.size(); ++i) {
     if (moments[i].precedes_merge()) {

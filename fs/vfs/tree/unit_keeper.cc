@@ -1,6 +1,7 @@
 #include "fs/vfs/tree/unit_keeper.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "fs/meta/model/conflict.h"
 #include "fs/meta/model/item_pages.h"
@@ -154,6 +155,7 @@ Task<Errno> UnitKeeper::WriteFormer(client::Write write) {
 
 Task<Errno> UnitKeeper::BeforeWriting(InodeRef directory, Bytes name) {
   const units::Kind* const kind = units::KindOfName(name);
+  assert(kind != nullptr && "callers ask Concerns() first");
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_unit, co_await HasMarkers(directory, kind, name));
   if (!is_unit) {
     co_return Errno();
@@ -388,6 +390,7 @@ Task<Errno> UnitKeeper::SettleFormer(InodeRef directory, const pb::FormerUnit* f
 }
 
 Task<Errno> UnitKeeper::ShowBeside(const LoadedInode* own, const pb::FormerUnit* former) {
+  assert(IsFormer(own->record) && "the clone has the real name");
   const pb::Link& aside = own->record.sole_link();
   const InodeRef parent = RefOfDirectory(aside.parent());
   const VersionStamp stamp{.time = parts_.client->Now(), .dot = {self(), own->ref.ino}};

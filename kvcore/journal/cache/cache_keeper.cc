@@ -1,5 +1,7 @@
 #include "kvcore/journal/cache/cache_keeper.h"
 
+#include <cassert>
+
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
@@ -135,6 +137,7 @@ Task<Status> CacheKeeper::Keep() {
 }
 
 Task<Status> CacheKeeper::Shrink(Level* level) {
+  assert(index_->is_built() && "a survey of a partial index would call the cache small");
   const uint64_t limit = limit_bytes_;
   // What a pass leaves has room for a step of new files beside the protected ones.
   const uint64_t protected_bytes = limit - 2 * (limit / kCacheStepShare);

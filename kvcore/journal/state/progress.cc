@@ -1,6 +1,7 @@
 #include "kvcore/journal/state/progress.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "kvcore/model/messages.h"
 
@@ -380,6 +381,7 @@ Frontier Progress::HeldByMajority() const {
   for (const auto& [actor, own] : Ahead(own_[kDurableStage], own_[kMergedStage])) {
     uint64_t counter = own;
     for (const std::vector<env::NodeId>& set : members->voters.sets) {
+      assert(!set.empty() && "the median below needs a voter");
       std::vector<uint64_t> counters;
       for (const env::NodeId node : set) {
         const Stages* const stages = StagesOf(node);
