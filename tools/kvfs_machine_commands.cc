@@ -2,6 +2,8 @@
 
 #include "tools/admin/commands/cluster/cluster_commands.h"
 #include "tools/admin/commands/files/conflicts_command.h"
+#include "tools/common/cli/exit_code.h"
+#include "tools/mount/daemon/tunnel.h"
 #include "tools/remove_options.h"
 
 namespace kvfs::tools {
@@ -15,6 +17,17 @@ constexpr char kRemoveFooter[] = R"(Examples:
 
 Any one machine can remove another. Nothing that is written on a machine which
 has heard of the removal reaches the removed one. It keeps what it has.)";
+
+constexpr char kTunnelFooter[] = R"(Examples:
+  kvfs tunnel me@vps.example.org
+  kvfs tunnel off
+
+Machines that cannot connect to each other meet at the server. Run the command
+on each of them. The server needs only an account with TCP forwarding, and
+cannot read the data. ssh must log in without a question, so with a key that
+has no passphrase. The tunnel is remembered, and a nearer path is preferred.
+
+Exit codes: 0 success, 1 failure.)";
 
 constexpr char kConflictsFooter[] = "To compare and resolve them, see `kvfs-admin conflicts`.";
 
@@ -34,7 +47,17 @@ MachineCommands::MachineCommands(CLI::App* app) {
       ->add_option("PATH", path_, "Only those at and below it (default: the only kvfs mount)");
   actions_[conflicts] = [this] { return ListConflictsCommand(flags_, path_); };
 
-  for (CLI::App* const command : {machines, remove}) {
+  CLI::App* const tunnel =
+      app->add_subcommand("tunnel", "Meet the other machines at an SSH server");
+  tunnel->footer(kTunnelFooter)
+      ->add_option("SERVER", server_, "USER@HOST, USER@HOST:PORT, or off")
+      ->required();
+  actions_[tunnel] = [this]() -> Result<int> {
+    KVFS_RETURN_IF_ERROR(TunnelCommand(server_, flags_.store));
+    return kExitOk;
+  };
+
+  for (CLI::App* const command : {machines, remove, tunnel}) {
     command->add_option("MOUNTPOINT", flags_.store, kPathHelp);
   }
   for (CLI::App* const command : {machines, remove, conflicts}) {

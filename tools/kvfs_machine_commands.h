@@ -21,6 +21,7 @@ class MachineCommands {
   AdminFlags flags_;
   RemoveFlags remove_;
   std::string path_;
+  std::string server_;
   CommandActions actions_;
 };
 

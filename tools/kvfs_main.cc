@@ -348,6 +348,9 @@ CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags) {
           "keep everything)")
       ->type_name("SIZE");
   AddMachineOptions(join, &flags->name, &flags->listen, &flags->advertise);
+  join->add_option("--tunnel", flags->tunnel,
+                   "Reach the others through this SSH server, as `kvfs tunnel` does")
+      ->type_name("USER@HOST");
   join->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
       ->allow_extra_args(false)
       ->type_name("OPTION,...");

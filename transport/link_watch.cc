@@ -40,6 +40,13 @@ void LinkWatch::OnHeard(bool is_new_connection) {
   ResetSilence();
 }
 
+void LinkWatch::OnMoved() {
+  has_sent_ = true;  // a link that rests would give the address up
+  was_connected_ = false;
+  dialling_ticks_ = 0;
+  failed_dials_ = SIZE_MAX / 2;
+}
+
 bool LinkWatch::is_silent() const {
   return silent_ticks_ >= kSilentTicks && sending_ticks_ >= kUnansweredSends;
 }

@@ -32,6 +32,8 @@ class LinkWatch {
   void OnSent() { has_sent_ = true; }
   // Notes a message that came directly from the peer.
   void OnHeard(bool is_new_connection);
+  // Notes a dial to an address that is known to answer. It gets the full time.
+  void OnMoved();
   Action Tick(bool is_connected, size_t address_count);
 
   // Whether the peer has long answered nothing that was sent to it.

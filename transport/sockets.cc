@@ -106,6 +106,9 @@ Sockets::Sockets(const BusOptions& options, Switchboard* switchboard, std::share
       listener_(&options_, &resolver_) {}
 
 Sockets::~Sockets() {
+  if (finder_ != nullptr) {
+    finder_->Stop();
+  }
   resolver_.Close();
   if (guard_ != nullptr) {
     const std::lock_guard lock(router_->mutex);
@@ -154,6 +157,10 @@ Status Sockets::Start() {
       return Status::IoError("cannot set up authentication");
     }
     KVFS_RETURN_IF_ERROR(Listen());
+  }
+  if (options_.paths.is_on && options_.keys != nullptr && router_ != nullptr) {
+    finder_ = std::make_unique<PathFinder>(FinderParts());
+    KVFS_RETURN_IF_ERROR(finder_->Start());
   }
   for (int i = 0; i < options_.threads; ++i) {
     threads_.emplace_back([this] { Loop(); });
@@ -205,7 +212,10 @@ zmq::socket_t Sockets::NewDealer(const Switchboard::Connection& connection,
   dealer.set(zmq::sockopt::rcvhwm, 0);
   dealer.set(zmq::sockopt::immediate, 1);
   if (connection.dialling == Dialling::kFull) {
-    dealer.set(zmq::sockopt::reconnect_ivl, options_.reconnect_millis);
+    // A tunnel's near end accepts also while its far end is gone, so libzmq would not back off.
+    dealer.set(zmq::sockopt::reconnect_ivl, HostOf(endpoint) == kTunnelHost
+                                                ? options_.most_reconnect_millis
+                                                : options_.reconnect_millis);
     dealer.set(zmq::sockopt::reconnect_ivl_max, options_.most_reconnect_millis);
   } else {
     dealer.set(zmq::sockopt::reconnect_ivl, connection.dialling == Dialling::kProbe
@@ -536,6 +546,9 @@ bool Sockets::HasNews(Line* line) const {
     if (options_.on_link_change) {
       options_.on_link_change();  // see IsConnected()
     }
+    if (finder_ != nullptr) {
+      finder_->Wake();
+    }
   }
   return (events & ZMQ_POLLIN) != 0 || (line->blocked && has_room);
 }
@@ -580,6 +593,12 @@ void Sockets::Deliver(env::Message message, Inbox::Where where) {
       return;
     }
     message = std::move(*inner);
+  }
+  if (message.type == kAddressesType) {
+    if (finder_ != nullptr && IsNode(message.from)) {
+      finder_->TakeMessage(message.from, message.header);
+    }
+    return;
   }
   switchboard_->Count(inbox_->Deliver(std::move(message), where) ? &BusStats::received
                                                                  : &BusStats::overload);
@@ -735,9 +754,8 @@ ConnectionGuard::Parts Sockets::GuardParts() {
     switchboard_->Count(&BusStats::unauthorized);
     if (verdict.reason != ConnectionTable::Reason::kTooOld && MayWarnAbout("closed")) {
       options_.warn("closed a connection from " + verdict.address + ", which has " +
-                    (verdict.reason == ConnectionTable::Reason::kTooMuch
-                         ? "sent too much"
-                         : "opened too many") +
+                    (verdict.reason == ConnectionTable::Reason::kTooMuch ? "sent too much"
+                                                                         : "opened too many") +
                     " without an allowed key; if this goes on, block the address in the firewall");
     }
   };

@@ -25,6 +25,7 @@
 #include "transport/connection_guard.h"
 #include "transport/inbox.h"
 #include "transport/listener.h"
+#include "transport/path_finder.h"
 #include "transport/refusal_monitor.h"
 #include "transport/relay.h"
 #include "transport/switchboard.h"
@@ -57,6 +58,9 @@ class Sockets {
   env::NodeId twin_witness() const { return twin_witness_; }
   void ForgetTwin() { twin_witness_ = 0; }
   const Listener& listener() const { return listener_; }
+  // Returns the links to nodes, or none while the bus is paused.
+  std::vector<LinkState> Links();
+  PathFinder* path_finder() { return finder_.get(); }  // null unless PathOptions::is_on
 
  private:
   struct Line {
@@ -75,7 +79,7 @@ class Sockets {
   };
   struct Link {
     uint64_t generation = 0;
-    std::string endpoint;  // the numeric address that it connects to; empty while none is known
+    std::string endpoint;     // the numeric address that it connects to; empty while none is known
     bool is_resting = false;  // then it lacks some lines
     std::array<std::shared_ptr<Line>, env::kLaneCount> lines;
   };
@@ -115,7 +119,8 @@ class Sockets {
   bool MaySpeakOn(const Line& dealer, env::NodeId sender) const;
   env::Message ToMessage(const FrameHeader& header, const std::vector<ByteView>& parts) const;
   void RefuseVersion(const Bytes& routing_id);
-  // Sends on one connection to the ROUTER, if that exists and has room. Requires the ROUTER's mutex.
+  // Sends on one connection to the ROUTER, if that exists and has room. Requires the ROUTER's
+  // mutex.
   void TellVisitor(const Bytes& routing_id, Outgoing message);
   bool MayWarnAbout(const Bytes& subject);
   ConnectionGuard::Parts GuardParts();
@@ -133,6 +138,7 @@ class Sockets {
   // Ticks the watches of the link's lanes. Returns whether one of them asks for a redial.
   bool TickLanes(const LinkKey& key, bool is_connected);
   std::map<LinkKey, std::string> DialledEndpoints();
+  PathFinder::Parts FinderParts();
   // Redials the links whose names have new addresses.
   void DialResolved();
   void Tick();
@@ -177,6 +183,7 @@ class Sockets {
   std::shared_ptr<Line> zap_;               // null unless it listens
   std::unique_ptr<ConnectionGuard> guard_;  // likewise
   std::shared_ptr<Line> router_;            // null for a client
+  std::unique_ptr<PathFinder> finder_;
   // Nodes whose answers found no room; a ROUTER does not say when there is some. Guarded by its
   // mutex.
   std::set<LinkKey> full_visitors_;

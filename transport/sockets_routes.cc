@@ -171,6 +171,9 @@ void Sockets::Tick() {
     }
   }
   Follow();
+  if (finder_ != nullptr) {
+    finder_->Wake();
+  }
   if (!is_resting) {
     ResumeTicks();
   } else if (const std::lock_guard lock(ticking_);
@@ -185,6 +188,58 @@ void Sockets::Tick() {
     listener_.Retry(router_->socket);
     LeaveInput(router_);
   }
+}
+
+// ---- Other paths ----
+
+std::vector<LinkState> Sockets::Links() {
+  std::vector<LinkState> links;
+  for (const auto& [key, endpoint] : DialledEndpoints()) {
+    const auto connection = switchboard_->ConnectionOf(key);
+    if (key.node == 0 || !connection.has_value() || switchboard_->is_paused()) {
+      continue;
+    }
+    const std::shared_ptr<Line> line = LineOf(key, env::Lane::kControl);
+    links.push_back(
+        {.node = key.node,
+         .key = connection->address.public_key,
+         .dialled = EndpointsOf(connection->address),
+         .endpoint = IsConnected(key) ? endpoint : "",
+         .is_visiting = switchboard_->RoutingId(key.node).has_value(),
+         .is_relayed = switchboard_->RelayOf(key.node) != 0,
+         .connection = (connection->generation << 32U) + (line ? line->outages->load() : 0)});
+  }
+  return links;
+}
+
+PathFinder::Parts Sockets::FinderParts() {
+  const auto probe = [this](const std::string& endpoint, const PublicKey& key) {
+    zmq::socket_t socket = NewSocket(zmq::socket_type::dealer, endpoint);
+    socket.set(zmq::sockopt::immediate, 1);
+    socket.set(zmq::sockopt::reconnect_ivl, -1);
+    socket.set(zmq::sockopt::curve_serverkey, zmq::buffer(key));
+    socket.connect("tcp://" + endpoint);
+    return socket;
+  };
+  const auto move = [this](env::NodeId node, const std::string& endpoint) {
+    switchboard_->Prefer(node, endpoint);
+    Follow();
+    ResumeTicks();
+  };
+  const auto tell = [this](env::NodeId node, Bytes body) {
+    Outgoing out;
+    out.body = std::move(body);
+    out.header = EncodeHeader(OwnHeader(env::Lane::kControl, kAddressesType), out.body, {});
+    out.expires_micros = clock_->MonotonicMicros() + options_.send_micros;
+    SendOwn(node, env::Lane::kControl, std::move(out));
+  };
+  return {.options = &options_,
+          .clock = clock_,
+          .port = PortOf(listener_.address()),
+          .links = [this] { return Links(); },
+          .probe = probe,
+          .move = move,
+          .tell = tell};
 }
 
 // ---- Relaying ----

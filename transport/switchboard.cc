@@ -17,7 +17,8 @@ Status PausedError() { return Status::Unavailable("sync is paused; run `kvfs res
 bool IsDialledBefore(ByteView a, ByteView b) {
   constexpr size_t kGenerationAt = 4 + 2 * sizeof(uint64_t);
   constexpr size_t kIdBytes = kGenerationAt + sizeof(uint64_t) + 1;
-  return a.size() == kIdBytes && b.size() == kIdBytes && b.starts_with(a.substr(0, kGenerationAt)) &&
+  return a.size() == kIdBytes && b.size() == kIdBytes &&
+         b.starts_with(a.substr(0, kGenerationAt)) &&
          DecodeFixed64(a.data() + kGenerationAt) < DecodeFixed64(b.data() + kGenerationAt);
 }
 
@@ -62,7 +63,12 @@ void Switchboard::SetPeer(env::NodeId node, PeerAddress address) {
   }
   if (link.address && link.address->public_key != address.public_key) {
     link.routing_id.clear();  // that connection belongs to the old key
+  } else if (link.address && !link.preferred.empty() && link.preferred != link.address->address) {
+    link.attempt = link.good_attempt = 0;
+    link.address = std::move(address);
+    return;  // the path in use does not depend on the address that has changed
   }
+  link.preferred.clear();
   link.attempt = link.good_attempt = 0;
   visitors_ -= !is_new && !link.address ? 1 : 0;
   link.address = std::move(address);
@@ -246,7 +252,13 @@ std::optional<Switchboard::Connection> Switchboard::ConnectionOf(const LinkKey& 
   if (at == links_.end() || !at->second.address) {
     return std::nullopt;
   }
-  return Connection{*at->second.address, at->second.generation, at->second.attempt,
+  PeerAddress address = *at->second.address;
+  const bool has_preferred = !at->second.preferred.empty();
+  if (has_preferred) {
+    address.alternatives.push_back(std::exchange(address.address, at->second.preferred));
+  }
+  return Connection{std::move(address), at->second.generation,
+                    has_preferred ? 0 : at->second.attempt,
                     is_paused_ ? Dialling::kOff : at->second.dialling};
 }
 
@@ -356,6 +368,7 @@ void Switchboard::Dial(const LinkKey& key, Link* link, Dialling dialling) {
 }
 
 void Switchboard::Rest(const LinkKey& key, Link* link, int64_t now_micros) {
+  link->preferred.clear();
   if (link->dialling == Dialling::kFull) {
     link->resting_since = now_micros;
     link->attempt = link->good_attempt;
@@ -393,7 +406,9 @@ bool Switchboard::Tick(const LinkKey& key, bool is_connected, size_t address_cou
     link.routing_id.clear();
   }
   if (action != LinkWatch::Action::kNone) {
-    link.attempt += action == LinkWatch::Action::kTryNext ? 1 : 0;
+    if (action == LinkWatch::Action::kTryNext && std::exchange(link.preferred, {}).empty()) {
+      ++link.attempt;
+    }
     Dial(key, &link, Dialling::kFull);
   }
   return false;
@@ -404,6 +419,16 @@ void Switchboard::Redial(const LinkKey& key) {
   if (const auto at = links_.find(key); at != links_.end()) {
     at->second.generation = next_generation_++;
     changed_.insert(key);
+  }
+}
+
+void Switchboard::Prefer(env::NodeId node, std::string endpoint) {
+  const std::lock_guard lock(mutex_);
+  const auto at = links_.find({.node = node, .address = {}});
+  if (at != links_.end() && at->second.address) {
+    at->second.preferred = std::move(endpoint);
+    at->second.watch.OnMoved();
+    Dial(at->first, &at->second, Dialling::kFull);
   }
 }
 

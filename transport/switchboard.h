@@ -85,6 +85,8 @@ class Switchboard {
   bool Tick(const LinkKey& key, bool is_connected, size_t address_count, int64_t now_micros);
   static constexpr int kRestingTickSeconds = 60;
   void Redial(const LinkKey& key);
+  // Moves the link to an address at which the node has just answered, for as long as that works.
+  void Prefer(env::NodeId node, std::string endpoint);
   void NoteRelay(env::NodeId relay, const std::vector<env::NodeId>& nodes);
   // Notes a forwarded message, so that it can be answered before gossip has introduced its sender.
   void HeardThrough(env::NodeId relay, env::NodeId node);
@@ -109,6 +111,7 @@ class Switchboard {
  private:
   struct Link {
     std::optional<PeerAddress> address;
+    std::string preferred;  // if not empty, the link dials only this
     uint64_t generation = 0;
     uint64_t last_visit = 0;
     size_t attempt = 0;
@@ -150,7 +153,7 @@ class Switchboard {
   std::map<PublicKey, env::NodeId> allowed_;
   std::map<Bytes, PublicKey> revoked_;  // by user id
   std::set<Bytes, std::less<>> removed_;
-  std::map<Bytes, Guest> guests_;       // likewise
+  std::map<Bytes, Guest> guests_;  // likewise
   std::atomic<bool> any_revoked_{false};
   std::atomic<bool> is_paused_{false};
   uint64_t next_generation_ = 1;

@@ -223,10 +223,25 @@ void ZmqMessageBus::RemovePeer(env::NodeId node) {
   core_->sockets()->Follow();
 }
 
+void ZmqMessageBus::NoteNetworkChange() {
+  if (PathFinder* const finder = core_->sockets()->path_finder()) {
+    finder->NoteNetworkChange();
+  }
+}
+
+void ZmqMessageBus::SetTunnels(AddressesByNode tunnels) {
+  if (PathFinder* const finder = core_->sockets()->path_finder()) {
+    finder->SetTunnels(std::move(tunnels));
+  }
+}
+
+std::vector<LinkState> ZmqMessageBus::Links() const { return core_->sockets()->Links(); }
+
 void ZmqMessageBus::SetPaused(bool is_paused) {
   core_->sockets()->ForgetTwin();
   core_->switchboard()->SetPaused(is_paused);
   core_->sockets()->FollowPause();
+  NoteNetworkChange();
 }
 
 env::NodeId ZmqMessageBus::TwinWitness() const { return core_->sockets()->twin_witness(); }

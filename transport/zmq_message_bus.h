@@ -20,11 +20,10 @@
 #include "kvcore/env/env.h"
 #include "transport/address.h"
 #include "transport/frame.h"
+#include "transport/paths.h"
 #include "transport/resolver.h"
 
 namespace kvfs::transport {
-
-using PublicKey = std::array<uint8_t, 32>;  // of CURVE
 
 struct KeyPair {
   PublicKey public_key{};
@@ -46,11 +45,22 @@ inline constexpr size_t kGuestAllowanceBytes = 4u << 20;
 inline constexpr size_t kGuestMessageBytes = 1u << 10;
 
 struct PeerAddress {
-  std::string address;     // "host:port", an IPv6 host in brackets
-  PublicKey public_key{};  // of its key pair; unused without keys
+  std::string address;                      // "host:port", an IPv6 host in brackets
+  PublicKey public_key{};                   // of its key pair; unused without keys
   std::vector<std::string> alternatives{};  // tried in turn while `address` does not answer
 
   bool operator==(const PeerAddress&) const = default;
+};
+
+using AddressesByNode = std::map<env::NodeId, std::vector<std::string>>;
+
+// The search for other paths than a peer's given addresses (doc/design/paths.md). It needs keys.
+struct PathOptions {
+  bool is_on = false;
+  bool uses_beacons = true;
+  // What the peers have told an earlier process, and the call that saves their news.
+  AddressesByNode known{};
+  std::function<void(const AddressesByNode&)> on_known{};
 };
 
 struct BusOptions {
@@ -76,6 +86,7 @@ struct BusOptions {
   std::function<bool()> is_idle;
   // Called when a connection to a node is made or lost. As for `warn`.
   std::function<void()> on_link_change;
+  PathOptions paths;
 
   // Of one frame, and of a whole message. 64 KiB .. 1 GiB.
   size_t max_message_bytes = 16u << 20;
@@ -141,14 +152,19 @@ class ZmqMessageBus final : public env::MessageBus {
   // Where a node is reached; replaces what was known.
   void SetPeer(env::NodeId node, PeerAddress address);
   void RemovePeer(env::NodeId node);
+  // Says that this machine has slept or has other addresses.
+  void NoteNetworkChange();
+  // Sets the near ends of the tunnels through which each node may be reachable.
+  void SetTunnels(AddressesByNode tunnels);
+  std::vector<LinkState> Links() const;
   // These keys are told that they are refused; other unknown keys just get no answer.
   void SetRemoved(const std::vector<PublicKey>& keys);
   // Returns the nodes that have told this one so in their latest handshake.
   std::set<env::NodeId> RefusingNodes() const;
   // A paused bus has no connections to other machines, and exchanges nothing with other nodes.
   void SetPaused(bool is_paused);
-  // The bus pauses by itself when an older process runs as the same node (twins.h). Returns the node
-  // that has found that out, or 0. SetPaused() resets it.
+  // The bus pauses by itself when an older process runs as the same node (twins.h). Returns the
+  // node that has found that out, or 0. SetPaused() resets it.
   env::NodeId TwinWitness() const;
   // For connections made from now on; over those of keys that may not come any more nothing is
   // taken and nothing sent.

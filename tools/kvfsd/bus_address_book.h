@@ -78,7 +78,6 @@ class BusAddressBook final : public node::AddressBook {
     return bus_->SendTo({.address = address, .public_key = *key}, std::move(message));
   }
 
- private:
   static std::map<env::NodeId, transport::PublicKey> KeysOfNodes(
       const std::vector<node::Grant>& allowed) {
     std::map<env::NodeId, transport::PublicKey> keys;
@@ -90,12 +89,14 @@ class BusAddressBook final : public node::AddressBook {
     return keys;
   }
 
+ private:
   // One whose key is not known, or was taken back, is not spoken to.
   void Reach(env::NodeId node, const std::string& address) {
     if (const auto key = KeyOf(node)) {
       transport::PeerAddress peer{.address = address, .public_key = *key};
       for (const auto& [seed, its_node] : seeds_) {  // it may know itself by an address behind NAT
-        if (its_node == node && seed != address) {
+        if (its_node == node && seed != address &&
+            transport::HostOf(seed) != transport::kTunnelHost) {
           peer.alternatives.push_back(seed);
         }
       }

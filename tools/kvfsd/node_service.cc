@@ -41,6 +41,7 @@
 #include "tools/kvfsd/bus_metrics.h"
 #include "tools/kvfsd/damaged_store.h"
 #include "tools/kvfsd/machine_watch.h"
+#include "tools/kvfsd/path_keeper.h"
 #include "tools/kvfsd/refusal_status.h"
 #include "tools/kvfsd/request_log.h"
 #include "tools/kvfsd/start_plan.h"
@@ -274,6 +275,10 @@ class NodeServiceImpl final : public NodeService {
       KVFS_RETURN_IF_ERROR(CheckCanStart(security));
     }
     const bool has_started_before = !MayChangeStore(options_, opened);
+    if (options_.finds_paths && security.keys != nullptr) {  // a first start needs the tunnel
+      paths_.emplace(options_.data, options_.tunnel, options_.is_paused)
+          .SetKeys(security.keys->public_key, security.nodes);
+    }
     KVFS_ASSIGN_OR_RETURN(StartPlan plan, PlanStart(options_, security, env_.env(), &opened));
     self_ = plan.self.node;
     KVFS_RETURN_IF_ERROR(CheckKey(options_, security, self_));
@@ -296,8 +301,11 @@ class NodeServiceImpl final : public NodeService {
     node.access.client_number = [](const node::AccessKey& key) {
       return transport::ClientNumber(key, 0);
     };
-    node.access.changed = [this](const std::vector<node::Grant>& allowed) {
+    node.access.changed = [this, keys = security.keys](const std::vector<node::Grant>& allowed) {
       addresses_.SetAllowed(allowed);
+      if (paths_.has_value()) {
+        paths_->SetKeys(keys->public_key, BusAddressBook::KeysOfNodes(allowed));
+      }
     };
     node.access.leaving_changed = [this](const std::vector<node::AccessKey>& keys) {
       bus_->SetRemoved(keys);
@@ -354,7 +362,13 @@ class NodeServiceImpl final : public NodeService {
     bus.allowed = BusAddressBook::ForBus(security.allowed);
     bus.is_idle = [jobs = node_->jobs()] { return env::IsIdle(jobs); };
     bus.on_link_change = [jobs = node_->jobs()] { env::Wake(jobs); };
+    if (paths_.has_value()) {
+      bus.paths = paths_->BusOptions(options_.uses_beacons);
+    }
     KVFS_ASSIGN_OR_RETURN(bus_, Listen(std::move(bus), security));
+    if (paths_.has_value()) {
+      paths_->SetBus(bus_.get());
+    }
     SetPaused(options_.is_paused);
     node::ClusterGuardOptions guard;
     guard.uid = node_->identity().cluster_uid;
@@ -407,6 +421,15 @@ class NodeServiceImpl final : public NodeService {
   void SetPaused(bool is_paused) override {
     bus_->SetPaused(is_paused);
     node_->SetPaused(is_paused);
+    if (paths_.has_value()) {
+      paths_->SetPaused(is_paused);
+    }
+  }
+  Status SetTunnel(const std::string& destination) override {
+    return paths_.has_value()
+               ? paths_->SetTunnel(destination)
+               : Status::InvalidArgument(
+                     "this mount has no keys, so everybody on the SSH server could read its files");
   }
 
   Status Run() override {
@@ -442,6 +465,9 @@ class NodeServiceImpl final : public NodeService {
     service->RegisterJobs(node_->jobs());
     cluster_admin_->RegisterWith(service);
     service->RegisterStatus(&*refusal_status_);
+    if (paths_.has_value()) {
+      service->RegisterStatus(&*paths_);
+    }
     layout_admin_->RegisterWith(service);
     access_admin_->RegisterWith(service);
     invitation_admin_->RegisterWith(service);
@@ -472,6 +498,9 @@ class NodeServiceImpl final : public NodeService {
     admin_server_.reset();
     stopping_.Set();
     Status status = BlockingWait(node_->Close());
+    if (paths_.has_value()) {
+      paths_->Stop();
+    }
     if (taking_part_.has_value()) {  // nothing answers any more
       BlockingWait(std::move(*taking_part_));
       taking_part_.reset();
@@ -545,6 +574,10 @@ class NodeServiceImpl final : public NodeService {
       return;
     }
     env::Wake(node_->jobs());
+    bus_->NoteNetworkChange();
+    if (std::exchange(has_seen_network_, true) && paths_.has_value()) {
+      paths_->NoteNetworkChange();
+    }
     if (options_.members.empty()) {
       node_->gossip()->Move(AdvertisedAddress(options_));
     }
@@ -560,7 +593,8 @@ class NodeServiceImpl final : public NodeService {
 
   Status TakePart() {
     KVFS_ASSIGN_OR_RETURN(const bool wants, node_->WantsToTakePart());
-    const bool is_member = node_->layouts()->newest().FindMember(self_) != nullptr || node_->members()->Includes(self_);
+    const bool is_member = node_->layouts()->newest().FindMember(self_) != nullptr ||
+                           node_->members()->Includes(self_);
     if (wants || (is_member && options_.cache_bytes != 0)) {
       ring::Member self;
       self.is_thin = options_.cache_bytes != 0;
@@ -601,12 +635,14 @@ class NodeServiceImpl final : public NodeService {
   uint64_t self_ = 0;
   bool stopped_ = false;
   MachineWatch machine_;
+  bool has_seen_network_ = false;
   TroubleLog trouble_;
   const ServiceNotifier notifier_ = ServiceNotifier::FromEnvironment();
   env::posix::PosixEnv env_;
   SlowLog own_slow_log_;
   SlowLog* const slow_log_;
   BusAddressBook addresses_;
+  std::optional<PathKeeper> paths_;
   std::unique_ptr<node::ClusterGuard> guard_;  // between node_ and bus_; outlives both
   std::unique_ptr<node::ClusterNode> node_;
   std::optional<client::InodeReserve> inodes_;
@@ -625,7 +661,7 @@ class NodeServiceImpl final : public NodeService {
   std::optional<Task<Status>> compared_;
   env::StopFlag stopping_;
   std::optional<Task<void>> learning_uid_;  // where the store did not know it
-  std::optional<Task<void>> taking_part_;  // where it has to become a member
+  std::optional<Task<void>> taking_part_;   // where it has to become a member
 };
 
 Status CheckPlace(const NodeServiceOptions& options) {

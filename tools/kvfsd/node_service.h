@@ -67,13 +67,17 @@ struct NodeServiceOptions {
   uint64_t cache_bytes = 0;      // if not 0, the node is to be a thin member
   bool insecure = false;
   bool is_paused = false;  // see ZmqMessageBus::SetPaused()
+  // Of a person's machine with keys: see PathKeeper.
+  bool finds_paths = false;
+  bool uses_beacons = true;
+  std::string tunnel;
   std::string http;  // HOST:PORT for metrics, probes and the web page; empty: nowhere
   // Where it joins: it is made a member, so that it keeps its share. False: somebody does that.
   bool takes_part = true;
-  std::optional<admin::Owner> owner;  // of the mount in this process, for invitations
-  LogFormat log_format = LogFormat::kText;            // of the process, to be shown
+  std::optional<admin::Owner> owner;        // of the mount in this process, for invitations
+  LogFormat log_format = LogFormat::kText;  // of the process, to be shown
   int64_t slow_log_millis = SlowLog::kDefaultMillis;  // slower requests are logged; 0: none
-  SlowLog* slow_log = nullptr;   // that of the process it is a part of; null: its own
+  SlowLog* slow_log = nullptr;  // that of the process it is a part of; null: its own
   // Gets the progress of a conversion, besides the log. May be empty.
   std::function<void(const std::string&)> show_progress;
   bool may_rebuild = true;       // Run ends with kCorruption if a damaged store can be rebuilt
@@ -110,6 +114,8 @@ class NodeService {
   virtual const std::string& local_address() const = 0;
   virtual transport::ZmqMessageBus* bus() = 0;
   virtual void SetPaused(bool is_paused) = 0;
+  // As in PathKeeper.
+  virtual Status SetTunnel(const std::string& destination) = 0;
   // Serves until SIGTERM or SIGINT comes, then ends what runs and makes everything durable.
   virtual Status Run() = 0;
 

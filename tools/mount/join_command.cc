@@ -24,7 +24,9 @@
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
+#include "tools/kvfsd/ssh_forwarder.h"
 #include "tools/kvfsd/unused_store.h"
+#include "tools/mount/daemon/tunnel.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/options/mount_checks.h"
@@ -126,7 +128,8 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
     }
     return Status::Unavailable("the inviting machine does not answer at " + addresses +
                                "; check that it is mounted and that its firewall admits the port. "
-                               "If only this machine is reachable, invite from here instead. "
+                               "If only this machine is reachable, invite from here instead; if "
+                               "neither is, see `kvfs tunnel --help`. "
                                "The machine also ignores a token that was already used, has "
                                "expired or was revoked; `kvfs tokens` there lists the valid ones");
   }
@@ -157,6 +160,32 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
         (status.ok() ? "the inviting machine's reply is malformed" : status.message()) +
         "; run `kvfs invite` there for a new token");
   }
+  return response;
+}
+
+// As Redeem(), also through the tunnel if there is one.
+Result<admin::RedeemResponse> RedeemThrough(const std::string& tunnel,
+                                            const admin::Invitation& invitation,
+                                            const std::string& name, bool is_thin,
+                                            Settings* settings, env::Env env) {
+  if (tunnel.empty()) {
+    return Redeem(invitation, name, is_thin, settings, env);
+  }
+  transport::PublicKey key{};
+  std::ranges::copy(invitation.public_key(), key.begin());
+  SshForwarder forwarder(
+      tunnel, [key](size_t /*attempt*/) { return DialOptions(key); }, [] {});
+  if (const Status up = forwarder.AwaitUp(); !up.ok()) {
+    return Status::Unavailable(up.message() + TunnelAdvice(tunnel));
+  }
+  for (const std::string& endpoint : TunnelEndpoints(key)) {
+    settings->join.push_back({.node = invitation.node_id(), .address = endpoint});
+  }
+  auto response = Redeem(invitation, name, is_thin, settings, env);
+  // The first start needs the one that has answered. Later the node tries them all by itself.
+  std::erase_if(settings->join, [first = settings->join.front().address](const NodeAddress& seed) {
+    return seed.address != first && transport::HostOf(seed.address) == transport::kTunnelHost;
+  });
   return response;
 }
 
@@ -192,7 +221,8 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
   }
   KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(options.listen));
   KVFS_ASSIGN_OR_RETURN(const auto response,
-                        Redeem(invitation, name, options.cache_bytes != 0, &settings, env.env()));
+                        RedeemThrough(options.tunnel, invitation, name, options.cache_bytes != 0,
+                                      &settings, env.env()));
   node::Grant self;
   for (const admin::Key& key : response.nodes()) {
     node::Grant& grant = settings.nodes.emplace_back();
@@ -330,6 +360,9 @@ Status Join(const JoinFlags& flags) {
   MountOptions options;
   for (const std::string& list : flags.option_lists) {
     KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options));
+  }
+  if (!flags.tunnel.empty()) {
+    KVFS_RETURN_IF_ERROR(ParseMountOption("tunnel=" + flags.tunnel, &options));
   }
   if (flags.cache.has_value()) {
     KVFS_RETURN_IF_ERROR(ParseMountOption("cache=" + *flags.cache, &options));

@@ -17,6 +17,7 @@ struct JoinFlags {
   std::string name;
   std::string listen;
   std::string advertise;
+  std::string tunnel;
   std::optional<std::string> cache;
   std::vector<std::string> option_lists;  // as for `kvfs mount -o`
 };

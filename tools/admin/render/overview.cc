@@ -54,6 +54,12 @@ std::string StateOfPeer(const admin::JournalPeer& peer, int64_t now_millis) {
   return text.empty() ? "up to date" : text;
 }
 
+std::string PathText(const admin::JournalPeer& peer) {
+  const std::string& address = peer.path_address();
+  return peer.path().empty() ? ""
+                             : "  [" + peer.path() + (address.empty() ? "" : " " + address) + "]";
+}
+
 admin::Warning* AddProblem(const char* kind, const std::string& message, const std::string& advice,
                            Overview* overview) {
   admin::Warning& problem = overview->problems.emplace_back();
@@ -162,8 +168,8 @@ void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
 bool NeedsUser(const admin::Warning& warning, bool is_local_first) {
   static const std::set<std::string> kPassing{"no-majority", "node-down", "silent", "rebuilding",
                                               "unmerged"};
-  static const std::set<std::string> kNotes{"upgrade",  "upgrading", "not-told",
-                                            "removing", "suspended", "refused"};
+  static const std::set<std::string> kNotes{"upgrade",   "upgrading", "not-told", "removing",
+                                            "suspended", "refused",   "tunnel"};
   return warning.is_note() ? kNotes.contains(warning.kind())
                            : !is_local_first || !kPassing.contains(warning.kind());
 }
@@ -255,8 +261,8 @@ std::string ToText(const Overview& overview) {
   }
   for (const Overview::Machine& machine : overview.machines) {
     const std::string& name = machine.peer.name();
-    text +=
-        "  " + Printable(name) + std::string(width + 2 - name.size(), ' ') + machine.state + "\n";
+    text += "  " + Printable(name) + std::string(width + 2 - name.size(), ' ') + machine.state +
+            Printable(PathText(machine.peer)) + "\n";
   }
   text += overview.cache.has_value() ? CacheText(*overview.cache) : "";
   if (overview.history.has_value()) {
@@ -289,6 +295,8 @@ nlohmann::json ToJson(const Overview& overview) {
     json one = PeerJson(machine.peer);
     one["is_self"] = machine.is_self;
     one["state"] = machine.state;
+    one["path"] = machine.peer.path();
+    one["path_address"] = machine.peer.path_address();
     out["machines"].push_back(std::move(one));
   }
   for (const admin::Warning& problem : overview.problems) {

@@ -57,6 +57,7 @@
 #include "tools/mount/daemon/pause.h"
 #include "tools/mount/daemon/rest_watch.h"
 #include "tools/mount/daemon/status_parts.h"
+#include "tools/mount/daemon/tunnel.h"
 #include "tools/mount/options/daemon_options.h"
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/run_record.h"
@@ -210,6 +211,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
     shown.emplace_back("fsync", options.sync_majority ? "majority" : "disk");
     shown.emplace_back("locks", options.fuse.has_local_locks ? "local" : "cluster");
     shown.emplace_back("nofetch", FormatNofetch(options.nofetch));
+    shown.emplace_back("beacon", options.uses_beacons ? "on" : "off");
   }
   shown.emplace_back("cluster", options.cluster);
   shown.emplace_back("key", options.key_file);
@@ -520,6 +522,8 @@ class MountServiceImpl final : public MountService {
       admin_.Register(ops::AdminCommand::kLocal, &local_admin_.emplace(local_paths_));
       admin_.Register(ops::AdminCommand::kPause,
                       &pause_admin_.emplace(own_node_.get(), places_.data_directory));
+      admin_.Register(ops::AdminCommand::kTunnel,
+                      &tunnel_admin_.emplace(own_node_.get(), places_.data_directory));
     }
     filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),
                               store_admin_.has_value() ? &*store_admin_ : nullptr,
@@ -736,6 +740,7 @@ class MountServiceImpl final : public MountService {
   std::optional<FilesystemAdmin> filesystem_admin_;
   std::optional<JournalAdmin> journal_admin_;
   std::optional<PauseAdmin> pause_admin_;
+  std::optional<TunnelAdmin> tunnel_admin_;
   std::optional<CacheAdmin> cache_admin_;
   std::optional<LocalAdmin> local_admin_;
   std::optional<CopyAdmin> copy_admin_;

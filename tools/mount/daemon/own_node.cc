@@ -31,6 +31,9 @@ NodeServiceOptions OwnNodeOptions(const MountPlaces& places, const MountOptions&
   node.capacity_bytes = options.capacity_bytes;
   node.bandwidth_limit = options.bandwidth_limit;
   node.cache_bytes = options.cache_bytes;
+  node.finds_paths = options.local_first;
+  node.uses_beacons = options.uses_beacons;
+  node.tunnel = options.tunnel;
   node.insecure = options.insecure;
   node.has_admin_socket = false;  // the mount's is there
   const fs::Credentials owner = StoredOwner(options);

@@ -6,6 +6,7 @@
 #include "tools/common/cli/nearest.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/server/http_server.h"
+#include "tools/kvfsd/ssh_forwarder.h"
 #include "tools/mount/options/option_words.h"
 
 namespace kvfs::tools {
@@ -229,6 +230,10 @@ OptionGroup LocalFirstWords(MountOptions* o) {
                "What fsync waits for (default: disk)"},
               {"locks", "cluster|local", SetChoice(&o->fuse.has_local_locks, "cluster", "local"),
                "Whether file locks exclude other machines too (default: cluster)"},
+              {"tunnel", "USER@HOST", SetParsed(&o->tunnel, ParseTunnel),
+               "Meet the other machines at this SSH server; see `kvfs tunnel --help`"},
+              {"beacon", "on|off", SetChoice(&o->uses_beacons, "off", "on"),
+               "Whether to find the other machines by broadcasts (default: on)"},
               {"events", "", SetSwitch(&o->wants_events), ""},
               {"noevents", "", SetSwitch(&o->wants_events, false),
                "Whether other machines' changes raise inotify events (default: events)"},

@@ -35,14 +35,14 @@ struct MountOptions {
   KeySource encryption;            // of the data directory; none: it is not encrypted
   std::shared_ptr<const SecretKey> encryption_key;  // read from there before the daemon is started
   uint64_t capacity_bytes = 0;                      // 0: the disk's
-  uint64_t bandwidth_limit = 0;  // of background transfers, in bytes per second; 0: none
-  uint64_t cache_bytes = 0;      // if not 0, this machine is to be thin
-  uint64_t memory_bytes = 512u << 20;               // 64 MiB .. 1 TiB
+  uint64_t bandwidth_limit = 0;        // of background transfers, in bytes per second; 0: none
+  uint64_t cache_bytes = 0;            // if not 0, this machine is to be thin
+  uint64_t memory_bytes = 512u << 20;  // 64 MiB .. 1 TiB
   double retry_seconds = 0;  // for which the mount is tried again while nodes do not answer
   bool read_only = false;
   bool is_sloppy = false;  // unknown options that follow are ignored
   bool nonempty = false;
-  ClusterLevels levels;                    // of a mount of a cluster
+  ClusterLevels levels;  // of a mount of a cluster
   bool wants_events = true;
   bool is_close_to_open = true;            // false: opens for reading may use the cache
   bool local_first = false;                // with listen: commits do not wait for other machines
@@ -60,7 +60,9 @@ struct MountOptions {
   std::vector<std::string> kernel;  // passed on to mount(2) as they are
   // Patterns for the programs that may not fetch content on a thin machine.
   std::vector<std::string> nofetch = DefaultNofetch();
-  fs::FuseOptions fuse;             // source, data_directory and mount_options are filled in later
+  bool uses_beacons = true;
+  std::string tunnel;    // an SSH server; may be empty
+  fs::FuseOptions fuse;  // source, data_directory and mount_options are filled in later
   // Names of the NAME=VALUE options that were given, to tell them from defaults.
   std::set<std::string, std::less<>> explicit_names;
   // The options that were given and have a meaning, in order (option_words.h). Flags that have a

@@ -124,7 +124,7 @@ Status SaveSettings(const std::string& data_directory, const Settings& settings)
 
 void RemoveSettings(const std::string& data_directory) {
   for (const char* const name :
-       {kOptionsFile, "/mount.conf.tmp", "/paused", kKeyFile, kAllowFile}) {
+       {kOptionsFile, "/mount.conf.tmp", "/paused", "/addresses", kKeyFile, kAllowFile}) {
     unlink((data_directory + name).c_str());
   }
 }
