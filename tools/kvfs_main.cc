@@ -21,6 +21,8 @@
 #include "tools/kvfs_machine_commands.h"
 #include "tools/mount/daemon/pause.h"
 #include "tools/mount/enable_command.h"
+#include "tools/mount/folder/adopt_command.h"
+#include "tools/mount/folder/leave_command.h"
 #include "tools/mount/invite_command.h"
 #include "tools/mount/join_command.h"
 #include "tools/mount/mount_command.h"
@@ -38,6 +40,7 @@ constexpr char kAnyPathHelp[] =
 
 constexpr char kFooter[] = R"(Examples:
   kvfs mount ~/kvfs                           # standalone filesystem
+  kvfs adopt ~/Documents                      # the same, from a folder
   kvfs mount --peers 10.0.0.1:7101 /mnt/team  # filesystem of a cluster
   kvfs invite ~/kvfs                          # prints a token, and then
   kvfs join TOKEN ~/kvfs                      # on another machine
@@ -108,6 +111,27 @@ connections, and shows progress until this machine has its copy. Ctrl-C ends
 only the waiting. Afterwards `kvfs mount MOUNTPOINT` is enough: options given
 with -o are remembered, except the encryption key. `kvfs enable` mounts the
 filesystem at boot.
+
+Exit codes: 0 success, 1 failure.)";
+
+constexpr char kAdoptFooter[] = R"(Examples:
+  kvfs adopt ~/Documents
+  kvfs join TOKEN ~/Documents --adopt   # on the next machine
+
+The command imports the folder into a new store, verifies the copy, renames
+the folder to FOLDER.before-kvfs, and mounts in its place. Until then the
+folder is only read. After an interruption, run the command again.
+A .stignore becomes .kvfsignore. `kvfs leave` is the way back.
+
+Exit codes: 0 success, 1 failure.)";
+
+constexpr char kLeaveFooter[] = R"(Example:
+  kvfs leave ~/Documents
+
+The command sends this machine's changes, copies all files out of the mount,
+removes the machine from the others' lists, and puts the files in the mount's
+place. The other machines keep theirs. The store is kept until you delete it.
+After an interruption, run the command again.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -334,12 +358,13 @@ CLI::App* AddInviteCommand(CLI::App* app, InviteFlags* flags) {
   return invite;
 }
 
-CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags) {
+CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags, bool* adopts) {
   CLI::App* join = app->add_subcommand("join", "Join another machine's filesystem with its token");
   join->add_option("TOKEN", flags->token,
                    "Output of `kvfs invite`; - or none reads it from standard input")
       ->required();
   join->add_option("MOUNTPOINT", flags->mountpoint, "Empty directory; created if missing");
+  join->add_flag("--adopt", *adopts, "MOUNTPOINT has files; merge them in, as `kvfs adopt` does");
   join->add_option("--data", flags->data, "Data directory (default: as for `kvfs mount`)")
       ->type_name("DIR");
   join->add_option_function<std::string>(
@@ -356,6 +381,24 @@ CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags) {
       ->type_name("OPTION,...");
   join->footer(kJoinFooter);
   return join;
+}
+
+CLI::App* AddAdoptCommand(CLI::App* app, JoinFlags* flags) {
+  CLI::App* adopt = app->add_subcommand("adopt", "Turn an existing folder into a mount");
+  adopt->add_option("FOLDER", flags->mountpoint, "Directory with your files")->required();
+  adopt->add_option("--data", flags->data, "Data directory (default: a new one for this folder)")
+      ->type_name("DIR");
+  adopt->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
+      ->allow_extra_args(false)
+      ->type_name("OPTION,...");
+  return adopt->footer(kAdoptFooter);
+}
+
+CLI::App* AddLeaveCommand(CLI::App* app, LeaveFlags* flags) {
+  CLI::App* leave = app->add_subcommand("leave", "Stop using kvfs here, and keep plain files");
+  leave->add_flag("--force", flags->force,
+                  "Leave even if no other machine has all changes and content");
+  return AddOnMountpoint(leave, kLeaveFooter, &flags->mountpoint);
 }
 
 CLI::App* AddImportCommand(CLI::App* app, ImportFlags* flags) {
@@ -472,14 +515,17 @@ Result<int> RunInvite(const InviteFlags& flags) {
   return kExitOk;
 }
 
-Result<int> RunJoin(JoinFlags flags) {
+Result<int> RunJoin(JoinFlags flags, bool adopts) {
   if (flags.mountpoint.empty() && (flags.token == "-" || flags.token.starts_with("kvfs1_"))) {
     return Status::InvalidArgument("no mount point; run `kvfs join TOKEN ~/kvfs`");
   }
   if (flags.mountpoint.empty()) {
     flags.mountpoint = std::exchange(flags.token, "-");
   }
-  return ExitCodeOf(Join(flags));
+  if (adopts && flags.token.empty()) {  // which would mean a filesystem of its own
+    return Status::InvalidArgument("the token is empty; run `kvfs invite` on the other machine");
+  }
+  return ExitCodeOf(adopts ? Adopt(flags) : Join(flags));
 }
 
 int Main(int argc, char** argv) {
@@ -508,7 +554,11 @@ int Main(int argc, char** argv) {
   InviteFlags invite;
   actions[AddInviteCommand(&app, &invite)] = [&] { return RunInvite(invite); };
   JoinFlags join;
-  actions[AddJoinCommand(&app, &join)] = [&] { return RunJoin(join); };
+  bool adopts = false;
+  actions[AddJoinCommand(&app, &join, &adopts)] = [&] { return RunJoin(join, adopts); };
+  actions[AddAdoptCommand(&app, &join)] = [&] { return ExitCodeOf(Adopt(join)); };
+  LeaveFlags leave;
+  actions[AddLeaveCommand(&app, &leave)] = [&] { return ExitCodeOf(Leave(leave)); };
   TokensFlags tokens;
   actions[AddTokensCommand(&app, &tokens)] = [&] { return ExitCodeOf(TokensCommand(tokens)); };
   MachineCommands machine_commands(&app);

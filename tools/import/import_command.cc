@@ -41,6 +41,39 @@ std::string MachineId(const std::string& data_directory) {
   return std::to_string(std::hash<std::string>()(machine + host.data() + data_directory));
 }
 
+void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTotals& totals) {
+  std::vector<std::string> conflicts;
+  conflicts.reserve(totals.conflicts.size());
+  for (const std::string& path : totals.conflicts) {
+    conflicts.push_back(job.destination + path);
+  }
+  if (totals.incomplete > 0) {
+    PrintError("kvfs import", "no permission to keep the owner or all attributes of " +
+                                  Plural(totals.incomplete, "file") + "; only root can");
+  }
+  if (flags.json) {
+    PrintJson({{"dry_run", flags.dry_run},
+               {"copied", totals.copied},
+               {"bytes", totals.bytes},
+               {"unchanged", totals.unchanged},
+               {"failed", totals.failed},
+               {"conflicts", conflicts}});
+    return;
+  }
+  for (const std::string& path : conflicts) {
+    PrintLine("differs: " + path);
+  }
+  PrintLine((flags.dry_run ? "would import " : "imported ") + Plural(totals.copied, "file") + " (" +
+            FormatSize(totals.bytes) + "); " + std::to_string(totals.unchanged) + " already there" +
+            (totals.failed == 0 ? "" : "; " + std::to_string(totals.failed) + " left out"));
+  if (!conflicts.empty() && !flags.dry_run) {
+    PrintLine("kept both versions of " + Plural(conflicts.size(), "file") +
+              "; see `kvfs-admin conflicts list`");
+  }
+}
+
+}  // namespace
+
 Result<ImportJob> PlanImport(const ImportFlags& flags) {
   ImportJob job{.is_dry_run = flags.dry_run};
   KVFS_ASSIGN_OR_RETURN(job.source, ResolvedPath(flags.source));
@@ -86,57 +119,32 @@ Result<ImportJob> PlanImport(const ImportFlags& flags) {
   return job;
 }
 
-void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTotals& totals) {
-  std::vector<std::string> conflicts;
-  conflicts.reserve(totals.conflicts.size());
-  for (const std::string& path : totals.conflicts) {
-    conflicts.push_back(job.destination + path);
-  }
-  if (totals.incomplete > 0) {
-    PrintError("kvfs import", "no permission to keep the owner or all attributes of " +
-                                  Plural(totals.incomplete, "file") + "; only root can");
-  }
-  if (flags.json) {
-    PrintJson({{"dry_run", flags.dry_run},
-               {"copied", totals.copied},
-               {"bytes", totals.bytes},
-               {"unchanged", totals.unchanged},
-               {"failed", totals.failed},
-               {"conflicts", conflicts}});
-    return;
-  }
-  for (const std::string& path : conflicts) {
-    PrintLine("differs: " + path);
-  }
-  PrintLine((flags.dry_run ? "would import " : "imported ") + Plural(totals.copied, "file") + " (" +
-            FormatSize(totals.bytes) + "); " + std::to_string(totals.unchanged) + " already there" +
-            (totals.failed == 0 ? "" : "; " + std::to_string(totals.failed) + " left out"));
-  if (!conflicts.empty() && !flags.dry_run) {
-    PrintLine("kept both versions of " + Plural(conflicts.size(), "file") +
-              "; see `kvfs-admin conflicts list`");
-  }
-}
-
-}  // namespace
-
-Result<int> ImportCommand(const ImportFlags& flags) {
-  KVFS_ASSIGN_OR_RETURN(ImportJob job, PlanImport(flags));
+Status ImportWithProgress(ImportJob job, const std::string& label, uint64_t expected_bytes,
+                          ImportTotals* totals) {
   const Interrupts interrupts;
   ProgressLine line;
   const auto began = steady_clock::now();
   auto shown = began;
-  job.progress = [&](const ImportTotals& totals, uint64_t bytes_read) {
+  job.progress = [&](const ImportTotals& so_far, uint64_t bytes_read) {
     if (const auto now = steady_clock::now(); now - shown >= kProgressInterval) {
       shown = now;
       const std::chrono::duration<double> took = now - began;
-      line.Show(Plural(totals.copied + totals.unchanged, "file") + ", " + FormatSize(bytes_read) +
-                ", " + ProgressText(0, 0, bytes_read, took.count()));
+      line.Show(label + Plural(so_far.copied + so_far.unchanged, "file") + ", " +
+                FormatSize(bytes_read) + ", " +
+                ProgressText(std::min(bytes_read, expected_bytes), expected_bytes, bytes_read,
+                             took.count()));
     }
     return !interrupts.Came();
   };
-  ImportTotals totals;
-  const Status status = ImportTree(job, &totals);
+  Status status = ImportTree(job, totals);
   line.Clear();
+  return status;
+}
+
+Result<int> ImportCommand(const ImportFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const ImportJob job, PlanImport(flags));
+  ImportTotals totals;
+  const Status status = ImportWithProgress(job, "", 0, &totals);
   if (status.ok() || totals.copied > 0) {
     PrintTotals(flags, job, totals);
   }

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "kvcore/base/status.h"
+#include "tools/import/tree_import.h"
 
 namespace kvfs::tools {
 
@@ -13,6 +14,12 @@ struct ImportFlags {
   bool dry_run = false;
   bool json = false;
 };
+
+// Checks the two directories, and returns the job without its `progress`.
+Result<ImportJob> PlanImport(const ImportFlags& flags);
+// Runs a job until Ctrl-C, with a line of progress. `expected_bytes` is 0 if it is not known.
+Status ImportWithProgress(ImportJob job, const std::string& label, uint64_t expected_bytes,
+                          ImportTotals* totals);
 
 // Returns kExitOk, also if there were conflicts, or kExitProblems if entries were left out.
 Result<int> ImportCommand(const ImportFlags& flags);

@@ -19,22 +19,6 @@
 namespace kvfs::tools {
 namespace {
 
-Result<Settings> FounderSettings(const InviteFlags& flags) {
-  Settings settings;
-  settings.keys = transport::NewKeyPair();
-  settings.cluster = kDefaultCluster;
-  node::Grant& self = settings.nodes.emplace_back();
-  self.key = settings.keys.public_key;
-  self.node = 1;
-  KVFS_ASSIGN_OR_RETURN(self.name, ChooseMachineName(flags.name));
-  KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(flags.listen));
-  if (!flags.advertise.empty()) {
-    KVFS_RETURN_IF_ERROR(CheckAdvertisedAddress(flags.advertise));
-  }
-  settings.advertise = flags.advertise;
-  return settings;
-}
-
 // Waits until the daemon serves a mount again, and returns its options. The conversion of a large
 // store takes its time, so only the daemon's end is a failure.
 Result<DaemonOptions> AwaitRemount(const std::string& data_directory, const RunRecord& daemon) {
@@ -54,22 +38,6 @@ Result<DaemonOptions> AwaitRemount(const std::string& data_directory, const RunR
       data_directory + " " + daemon.mountpoint + "`, and then repeat this command");
 }
 
-// Sync carries a mistake to every machine. Returns a line that says what is kept.
-Result<std::string> TurnHistoryOn(const std::string& data_directory) {
-  constexpr int64_t kDefaultKeepMicros = int64_t{7} * 86'400'000'000;
-  ops::AdminRequest request;
-  admin::HistoryRequest* const history = request.mutable_history();
-  KVFS_ASSIGN_OR_RETURN(ops::AdminResponse response, Ask(data_directory, request));
-  if (!response.history().has_status()) {
-    history->set_action(admin::HistoryRequest::KEEP);
-    history->set_keep_micros(kDefaultKeepMicros);
-    KVFS_ASSIGN_OR_RETURN(response, Ask(data_directory, request));
-  }
-  const int64_t period = response.history().status().keep_micros();
-  return period == 0 ? "history stays off"
-                     : "history is on: `kvfs rewind` undoes changes for " + FormatPeriod(period);
-}
-
 Status StartListening(const InviteFlags& flags, const std::string& data_directory) {
   KVFS_ASSIGN_OR_RETURN(const auto lock, RequestRemount(data_directory));
   const std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
@@ -77,7 +45,7 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
   if (!daemon.has_value() || options.contains("cluster")) {
     return Status::Busy("the mount of " + data_directory + " is changing; try again");
   }
-  KVFS_ASSIGN_OR_RETURN(Settings settings, FounderSettings(flags));
+  KVFS_ASSIGN_OR_RETURN(Settings settings, FounderSettings(flags, data_directory));
   settings.options = SplitOptionList(options[kGivenOptions]);
   KVFS_RETURN_IF_ERROR(SaveSettings(data_directory, settings));
   if (const Status detached = Detach(daemon->mountpoint); !detached.ok()) {
@@ -106,6 +74,38 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
 }
 
 }  // namespace
+
+Result<Settings> FounderSettings(const InviteFlags& flags, const std::string& data_directory) {
+  Settings settings;
+  settings.keys = transport::NewKeyPair();
+  settings.cluster = kDefaultCluster;
+  node::Grant& self = settings.nodes.emplace_back();
+  self.key = settings.keys.public_key;
+  self.node = 1;
+  KVFS_ASSIGN_OR_RETURN(self.name, ChooseMachineName(flags.name));
+  KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(flags.listen, data_directory));
+  if (!flags.advertise.empty()) {
+    KVFS_RETURN_IF_ERROR(CheckAdvertisedAddress(flags.advertise));
+  }
+  settings.advertise = flags.advertise;
+  return settings;
+}
+
+// Sync carries a mistake to every machine.
+Result<std::string> TurnHistoryOn(const std::string& data_directory) {
+  constexpr int64_t kDefaultKeepMicros = int64_t{7} * 86'400'000'000;
+  ops::AdminRequest request;
+  admin::HistoryRequest* const history = request.mutable_history();
+  KVFS_ASSIGN_OR_RETURN(ops::AdminResponse response, Ask(data_directory, request));
+  if (!response.history().has_status()) {
+    history->set_action(admin::HistoryRequest::KEEP);
+    history->set_keep_micros(kDefaultKeepMicros);
+    KVFS_ASSIGN_OR_RETURN(response, Ask(data_directory, request));
+  }
+  const int64_t period = response.history().status().keep_micros();
+  return period == 0 ? "history stays off"
+                     : "history is on: `kvfs rewind` undoes changes for " + FormatPeriod(period);
+}
 
 Result<std::string> Invite(const InviteFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const std::string data_directory, LocateStore(flags.mountpoint));

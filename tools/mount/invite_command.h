@@ -5,6 +5,7 @@
 #include <string>
 
 #include "kvcore/base/status.h"
+#include "tools/mount/options/settings.h"
 
 namespace kvfs::tools {
 
@@ -16,6 +17,11 @@ struct InviteFlags {
   std::string listen;
   std::string advertise;
 };
+
+// Returns the settings with which a standalone store becomes the first machine of a cluster.
+Result<Settings> FounderSettings(const InviteFlags& flags, const std::string& data_directory);
+// Sets the default period unless one was set. Returns a line that says what is kept.
+Result<std::string> TurnHistoryOn(const std::string& data_directory);
 
 // Returns the token. A standalone mount is first remounted as the first machine of a cluster.
 Result<std::string> Invite(const InviteFlags& flags);

@@ -219,7 +219,7 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
   } else {
     KVFS_RETURN_IF_ERROR(CheckCanMakeDirectory(data_directory));
   }
-  KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(options.listen));
+  KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(options.listen, data_directory));
   KVFS_ASSIGN_OR_RETURN(const auto response,
                         RedeemThrough(options.tunnel, invitation, name, options.cache_bytes != 0,
                                       &settings, env.env()));
@@ -319,17 +319,7 @@ bool AwaitCopy(const std::string& data_directory, uint64_t self) {
 
 // Waits for the first copy, and says what the machine holds.
 void FollowCopy(const std::string& data_directory, uint64_t self) {
-  ops::AdminRequest request;
-  request.mutable_keys();
-  const auto keys = Ask(data_directory, request);
-  const bool is_listed =
-      keys.ok() && std::ranges::any_of(keys->keys().keys(), [self](const auto& key) {
-        return key.node_id() == self && key.is_listed();
-      });
-  // The repair also ends a new store's bulk copies, which would later compete with the journal. A
-  // listed machine has its content anyway, also if the repair misses the machines that are off.
-  const bool is_copied =
-      AwaitCopy(data_directory, self) && (AwaitRepair(data_directory) || is_listed);
+  const bool is_copied = AwaitFirstCopy(data_directory, self);
   const auto cache = AwaitPins(data_directory, is_copied ? 0 : 1);
   if (!is_copied) {
     PrintLine(
@@ -344,6 +334,7 @@ void FollowCopy(const std::string& data_directory, uint64_t self) {
   if (cache.ok() && !cache->thin_nodes().empty()) {
     PrintLine("the content has " + FullCopiesText(*cache));
   }
+  ops::AdminRequest request;
   request.mutable_journal();
   if (const auto journal = Ask(data_directory, request);
       journal.ok() && !journal->journal().has_majority()) {
@@ -354,6 +345,19 @@ void FollowCopy(const std::string& data_directory, uint64_t self) {
 }
 
 }  // namespace
+
+bool AwaitFirstCopy(const std::string& data_directory, uint64_t self) {
+  ops::AdminRequest request;
+  request.mutable_keys();
+  const auto keys = Ask(data_directory, request);
+  const bool is_listed =
+      keys.ok() && std::ranges::any_of(keys->keys().keys(), [self](const auto& key) {
+        return key.node_id() == self && key.is_listed();
+      });
+  // The repair also ends a new store's bulk copies, which would later compete with the journal. A
+  // listed machine has its content anyway, also if the repair misses the machines that are off.
+  return AwaitCopy(data_directory, self) && (AwaitRepair(data_directory) || is_listed);
+}
 
 Status Join(const JoinFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const admin::Invitation invitation, ReadInvitation(flags.token));
@@ -369,7 +373,8 @@ Status Join(const JoinFlags& flags) {
   }
   options.data = flags.data.empty() ? options.data : flags.data;
   if (options.data.empty()) {  // not a remembered one, which may have been lost
-    KVFS_ASSIGN_OR_RETURN(options.data, DefaultDataDirectory(geteuid()));
+    KVFS_ASSIGN_OR_RETURN(const std::string path, CanonicalPath(flags.mountpoint));
+    KVFS_ASSIGN_OR_RETURN(options.data, FreeDataDirectory(path));
   }
   const std::string listen = flags.listen.empty() ? options.listen : flags.listen;
   UseOwnNode("[::]:1", &options);  // so that the other options are checked as for such a mount
@@ -394,6 +399,10 @@ Status Join(const JoinFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const node::Grant self,
                         Enrol(flags, invitation, places.data_directory, options, &former));
   mountpoint.Keep();
+  if (flags.only_enrols) {
+    PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + ")");
+    return Status::Ok();
+  }
   if (const Status kept = RememberDataDirectory(places.mountpoint, places.data_directory);
       !kept.ok()) {
     PrintError("kvfs join", kept.message() + "; pass --data to later mounts");

@@ -20,7 +20,11 @@ struct JoinFlags {
   std::string tunnel;
   std::optional<std::string> cache;
   std::vector<std::string> option_lists;  // as for `kvfs mount -o`
+  bool only_enrols = false;               // the caller mounts
 };
+
+// Waits for the first copy of the node `self`. Returns false if that has stalled.
+bool AwaitFirstCopy(const std::string& data_directory, uint64_t self);
 
 // Returns when the machine has its copy, or when the copying has stalled; it then goes on in the
 // background. Whatever can be checked on this machine is checked before the token is used up.

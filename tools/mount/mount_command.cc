@@ -200,6 +200,13 @@ Status Mount(const std::string& mountpoint, const MountOptions& options, MountMo
   // Here, where a command may ask the user; a daemon that is started again has the key from us.
   KVFS_ASSIGN_OR_RETURN(settled.encryption_key, LoadEncryptionKey(options.encryption));
   KVFS_RETURN_IF_ERROR(MakeDirectories(places.data_directory));
+  if (const auto own = OwnDataDirectory(places.mountpoint);
+      options.data.empty() && own.ok() && *own == places.data_directory &&
+      access((*own + "/FORMAT").c_str(), F_OK) != 0) {
+    KVFS_RETURN_IF_ERROR(RememberDataDirectory(places.mountpoint, *own));
+    PrintError("kvfs mount",
+               "the default store is mounted elsewhere, so this is a new filesystem in " + *own);
+  }
   if (mode.replace) {
     KVFS_RETURN_IF_ERROR(Umount(places.mountpoint, {.is_remount = true}));
     settled.nonempty = true;  // whatever lies there was hidden before

@@ -4,6 +4,8 @@
 
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
+#include "fs/vfs/cache/content_walk.h"
+#include "kvcore/base/hash.h"
 #include "kvcore/client/api/local_replica.h"
 
 namespace kvfs::fs {
@@ -276,6 +278,29 @@ Task<Status> OnDemand::Unpin(std::vector<pb::Pin> pins) {
   const Status saved = co_await pins_.Update(remove);
   prefetcher_.Hurry();  // it may be failing for what is no longer wanted
   co_return saved;
+}
+
+Task<Status> OnDemand::Seed(InodeRef ref, std::function<Bytes(uint64_t, uint32_t)> read) {
+  const FsResult<LoadedInode> file = co_await LoadInode(parts_.client, ref);
+  if (!file.ok() || !S_ISREG(file->record.mode()) || !cache_->is_on()) {
+    co_return Status::Ok();  // what is left out is fetched later
+  }
+  const uint32_t chunk_bytes = parts_.client->info().chunk_bytes;
+  const ChunkVisitor seed = [&](const std::vector<FileChunk>* chunks) -> Task<Status> {
+    for (const FileChunk& chunk : *chunks) {
+      KVFS_CO_RETURN_IF_ERROR(job_.is_stopping() ? Status::Unavailable("the mount is stopping")
+                                                 : Status::Ok());
+      Bytes bytes =
+          chunk.ref.level == 0 ? read(chunk.ref.position * chunk_bytes, chunk_bytes) : Bytes();
+      bytes.resize(bytes.find_last_not_of('\0') + 1);  // a chunk ends with its last other byte
+      if (!bytes.empty() && Sha256(bytes) == chunk.id) {
+        const Status stored = co_await cache_->Store(chunk.id, chunk.ref, std::move(bytes));
+        KVFS_CO_RETURN_IF_ERROR(stored);
+      }
+    }
+    co_return Status::Ok();
+  };
+  co_return co_await VisitChunks(parts_.client, &*file, 0, &seed, AbsentNodes::kRead);
 }
 
 Task<Result<uint64_t>> OnDemand::Evict(std::vector<InodeRef> roots) {

@@ -56,6 +56,9 @@ class OnDemand {
   // Evicts the content below `roots`, except what is pinned, unsent or being written. Returns its
   // bytes.
   Task<Result<uint64_t>> Evict(std::vector<InodeRef> roots);
+  // Caches the chunks of a file that another copy of it has too, so that they need no transfer.
+  // `read` returns a range of that copy, or less.
+  Task<Status> Seed(InodeRef ref, std::function<Bytes(uint64_t offset, uint32_t size)> read);
   LossCheck* losses() { return &losses_; }
   Prefetcher* prefetcher() { return &prefetcher_; }
 

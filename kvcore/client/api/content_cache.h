@@ -72,6 +72,8 @@ class ContentCache {
   // Makes sure that the chunk is on the disk for this reference. Returns the bytes that it had to
   // fetch. Fails like Fetch(), or with kNoSpace.
   virtual Task<Result<uint64_t>> Keep(ChunkId id, ChunkRef ref) = 0;
+  // Caches a chunk whose bytes the caller has from elsewhere, and has checked.
+  virtual Task<Status> Store(ChunkId id, ChunkRef ref, Bytes bytes) = 0;
   // Protects a chunk on which a buffered write builds, until a few hundred others have followed.
   virtual void Hold(const ChunkId& id) = 0;
 

@@ -36,6 +36,7 @@ class ThinCache final : public client::ContentCache {
   Task<Status> SavePins(Bytes pins) override;
   Task<Result<Bytes>> Fetch(client::ChunkId id, client::ChunkRef ref) override;
   Task<Result<uint64_t>> Keep(client::ChunkId id, client::ChunkRef ref) override;
+  Task<Status> Store(client::ChunkId id, client::ChunkRef ref, Bytes bytes) override;
   void Hold(const client::ChunkId& id) override { uses_.Hold(id); }
   std::optional<Use> UseOf(uint64_t ino) const override { return uses_.Find(ino); }
   void SetUse(uint64_t ino, std::optional<Use> use) override { uses_.Set(ino, use); }
@@ -53,7 +54,6 @@ class ThinCache final : public client::ContentCache {
   Task<Result<bool>> IsPinned(File file);
   // As FullMembers::Read(), and tells the mount of a chunk that is lost.
   Task<Result<Bytes>> Download(client::ChunkId id, client::ChunkRef ref);
-  Task<Status> Store(client::ChunkId id, client::ChunkRef ref, Bytes bytes);
 
   const Shared shared_;
   replication::LocalStore* const store_;

@@ -1,6 +1,9 @@
 #include "tools/mount/admin/cache_admin.h"
 
+#include <fcntl.h>
+
 #include "fs/meta/namespace/paths.h"
+#include "kvcore/env/posix/unique_fd.h"
 #include "kvcore/ops/take_part.h"
 #include "tools/common/cli/size.h"
 #include "tools/mount/admin/filesystem_admin.h"
@@ -48,6 +51,9 @@ Task<ops::AdminResponse> CacheAdmin::Handle(ops::AdminRequest request) {
 }
 
 Task<Status> CacheAdmin::Serve(const Request* request, admin::CacheStatus* status) {
+  if (request->action() == Request::SEED) {
+    co_return co_await Seed(request);
+  }
   KVFS_CO_ASSIGN_OR_RETURN(Pins pins, co_await Resolve(request));
   switch (request->action()) {
     case Request::STATUS:
@@ -75,6 +81,26 @@ Task<Status> CacheAdmin::Serve(const Request* request, admin::CacheStatus* statu
     default:
       co_return Status::Ok();
   }
+}
+
+Task<Status> CacheAdmin::Seed(const Request* request) {
+  fs::Namespace names({}, parts_.client, parts_.node->env(), nullptr);
+  for (const Bytes& path : request->paths()) {
+    const auto found = co_await fs::FindPath(&names, path);
+    const env::posix::UniqueFd copy(
+        open((request->source() + path).c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+    const std::function<Bytes(uint64_t, uint32_t)> read = [&copy](uint64_t offset, uint32_t size) {
+      Bytes bytes(size, '\0');
+      bytes.resize(
+          std::max<ssize_t>(pread(copy.get(), bytes.data(), size, static_cast<off_t>(offset)), 0));
+      return bytes;
+    };
+    if (found.ok() && copy.valid()) {
+      const Status seeded = co_await parts_.files->Seed(*found, read);
+      KVFS_CO_RETURN_IF_ERROR(seeded.Annotate(path));
+    }
+  }
+  co_return Status::Ok();
 }
 
 Task<Result<CacheAdmin::Pins>> CacheAdmin::Resolve(const Request* request) {

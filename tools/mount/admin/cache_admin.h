@@ -29,6 +29,7 @@ class CacheAdmin final : public ops::AdminHandler {
   using Pins = std::vector<fs::pb::Pin>;
 
   Task<Status> Serve(const Request* request, admin::CacheStatus* status);
+  Task<Status> Seed(const Request* request);
   // Returns a pin for each path; its inode is 0 if only the directory exists.
   Task<Result<Pins>> Resolve(const Request* request);
   Task<Status> Pin(Pins pins, admin::CacheStatus* status);

@@ -97,9 +97,11 @@ Status CheckMountpoint(const std::string& mountpoint, bool may_be_nonempty) {
       return Status::IoError("cannot read the mount point " + mountpoint + ": " + error.message());
     }
     if (entries != std::filesystem::directory_iterator()) {
-      return Status::InvalidArgument("the mount point " + mountpoint +
-                                     " is not empty, and the mount would hide its files; choose "
-                                     "another directory, or pass -o nonempty");
+      return Status::InvalidArgument(
+          "the mount point " + mountpoint +
+          " is not empty, and the mount would hide its files. To bring them into kvfs, use `kvfs "
+          "adopt` or `kvfs join --adopt`; otherwise choose "
+          "another directory, or pass -o nonempty");
     }
   }
   return Status::Ok();

@@ -8,6 +8,7 @@
 
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/common/os/durable_files.h"
+#include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/options/remembered_options.h"
 
@@ -67,17 +68,44 @@ UniqueFd OpenForLock(const std::string& data_directory) {
   return UniqueFd(open(data_directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
 }
 
+constexpr char kOwnStoresSuffix[] = "-stores";
+
+// Returns the remembered options of the user's stores other than `except`, in one text.
+std::string OtherSettings(const std::string& except) {
+  const Result<std::string> standard = DefaultDataDirectory(geteuid());
+  if (!standard.ok()) {
+    return "";
+  }
+  std::vector<std::string> stores{*standard};
+  std::error_code error;
+  for (std::filesystem::directory_iterator store(*standard + kOwnStoresSuffix, error), end;
+       !error && store != end; store.increment(error)) {
+    stores.push_back(store->path());
+  }
+  std::string all;
+  for (const std::string& store : stores) {
+    const Result<std::string> text = ReadWholeFile(store + kOptionsFile);
+    all += text.ok() && !std::filesystem::equivalent(store, except, error) ? *text : "";
+  }
+  return all;
+}
+
 }  // namespace
 
-Result<std::string> ChooseListenAddress(const std::string& wanted) {
+Result<std::string> ChooseListenAddress(const std::string& wanted,
+                                        const std::string& data_directory) {
   if (!wanted.empty()) {
     KVFS_RETURN_IF_ERROR(CheckAddress(wanted));
     KVFS_RETURN_IF_ERROR(TryListening(wanted));
     return wanted;
   }
-  Status status;
+  const std::string others = OtherSettings(data_directory);
+  Status status = Status::Busy("the usual ports belong to other folders");
   for (int port = kFirstPort; port < kFirstPort + kPortsToTry; ++port) {
     const std::string address = "[::]:" + std::to_string(port);
+    if (others.find("listen=" + address) != std::string::npos) {
+      continue;
+    }
     status = TryListening(address);
     if (status.code() != Code::kBusy) {
       KVFS_RETURN_IF_ERROR(status);
@@ -185,13 +213,31 @@ Status RememberDataDirectory(const std::string& mountpoint, const std::string& d
   return ReplaceSymlink(link, data_directory);
 }
 
+Status ForgetDataDirectory(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
+  return RemoveFile(link);
+}
+
+Result<std::string> OwnDataDirectory(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(const std::string standard, DefaultDataDirectory(geteuid()));
+  return ResolvedPath(standard + kOwnStoresSuffix + "/" + EscapedPath(mountpoint));
+}
+
+Result<std::string> FreeDataDirectory(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(std::string standard, DefaultDataDirectory(geteuid()));
+  const Result<std::string> resolved = ResolvedPath(standard);
+  const auto mount = MountOfData(ReadMounts(), resolved.ok() ? *resolved : standard);
+  return mount.has_value() && mount->mountpoint != mountpoint ? OwnDataDirectory(mountpoint)
+                                                              : standard;
+}
+
 Result<std::string> RecallDataDirectory(const std::string& mountpoint) {
   KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
   std::error_code error;
   const std::string remembered = std::filesystem::read_symlink(link, error);
   if (error == std::errc::no_such_file_or_directory || error == std::errc::not_a_directory ||
       error == std::errc::filename_too_long) {
-    return DefaultDataDirectory(geteuid());
+    return FreeDataDirectory(mountpoint);
   }
   if (error) {
     return Status::IoError("cannot read the link " + link + ", which names the data directory of " +

@@ -24,8 +24,10 @@ struct Settings {
 };
 
 // Returns `wanted` if it is not empty, and else the first free port from 7101 on, at all addresses.
-// Fails if a node could not listen there now.
-Result<std::string> ChooseListenAddress(const std::string& wanted);
+// It skips the ports of the user's other folders, mounted or not. Fails if a node could not listen
+// there now.
+Result<std::string> ChooseListenAddress(const std::string& wanted,
+                                        const std::string& data_directory = "");
 // Returns `wanted` if it is not empty, and else the host name. Fails if it is not a valid name.
 Result<std::string> ChooseMachineName(const std::string& wanted);
 // Returns the name that the allow-list gives to the mount's key, and else the host name.
@@ -47,7 +49,13 @@ bool IsRemountRequested(const std::string& data_directory);
 
 // Durably makes `data_directory` the default for the mount point.
 Status RememberDataDirectory(const std::string& mountpoint, const std::string& data_directory);
-// Returns the default data directory for a mount point. Fails if a remembered one is missing.
+Status ForgetDataDirectory(const std::string& mountpoint);
+// Returns the data directory that is reserved for the mount point.
+Result<std::string> OwnDataDirectory(const std::string& mountpoint);
+// Returns the user's default data directory, or the reserved one if that is mounted elsewhere.
+Result<std::string> FreeDataDirectory(const std::string& mountpoint);
+// Returns the remembered data directory of a mount point, or else the free one. Fails if a
+// remembered one is missing.
 Result<std::string> RecallDataDirectory(const std::string& mountpoint);
 
 }  // namespace kvfs::tools

@@ -169,6 +169,11 @@ Result<int> SyncCommand(const SyncFlags& flags) {
   return is_everywhere && has_pins ? kExitOk : kExitProblems;
 }
 
+Result<admin::JournalStatus> SendChanges(const std::string& data_directory) {
+  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome, AwaitPeers(data_directory, 0, kReconnectTime));
+  return outcome.journal;
+}
+
 std::string DescribeUnsentChanges(const std::string& data_directory) {
   if (const auto is_local_first = IsLocalFirst(data_directory);
       !is_local_first.ok() || !*is_local_first) {

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "kvcore/base/status.h"
+#include "kvcore/proto/admin.pb.h"
 
 namespace kvfs::tools {
 
@@ -15,6 +16,9 @@ struct SyncFlags {
 
 // Returns kExitOk if every machine has the changes, and kExitProblems if one lacks some.
 Result<int> SyncCommand(const SyncFlags& flags);
+
+// Waits as that command does, and returns what the other machines then lack.
+Result<admin::JournalStatus> SendChanges(const std::string& data_directory);
 
 // For `kvfs umount`: gives the reachable machines a few seconds, and returns a message about the
 // changes that other machines still lack. It is empty if there are none, and for other mounts.

@@ -1,0 +1,315 @@
+#include "tools/mount/folder/adopt_command.h"
+
+#include <sys/stat.h>
+
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <sstream>
+
+#include "fs/vfs/local/ignore_list.h"
+#include "kvcore/base/plural.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/common/os/durable_files.h"
+#include "tools/common/os/mounts.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
+#include "tools/import/import_command.h"
+#include "tools/mount/enable_command.h"
+#include "tools/mount/folder/folder_swap.h"
+#include "tools/mount/folder/stignore.h"
+#include "tools/mount/former_store.h"
+#include "tools/mount/invite_command.h"
+#include "tools/mount/options/option_words.h"
+#include "tools/mount/options/remembered_options.h"
+#include "tools/mount/umount.h"
+
+namespace kvfs::tools {
+namespace {
+
+// A joining machine is thin at first, so that it fetches only what the folder lacks.
+constexpr char kUnboundedCache[] = "1000T";
+
+bool IsEmptyOrAbsent(const std::string& directory) {
+  std::error_code error;
+  return !PathExists(directory) || std::filesystem::is_empty(directory, error);
+}
+
+// Returns the folder's own ignore list, followed by the translation of Syncthing's.
+Result<std::string> IgnoreListOf(const std::string& folder) {
+  const ReadInFolder read = [&folder](const std::string& path) {
+    return ReadWholeFile(folder + "/" + path);
+  };
+  std::string list;
+  if (const std::string own(fs::kIgnoreFileName); PathExists(folder + "/" + own)) {
+    KVFS_ASSIGN_OR_RETURN(list, read(own));
+    list += list.ends_with('\n') ? "" : "\n";
+  }
+  if (PathExists(folder + "/.stignore")) {
+    KVFS_ASSIGN_OR_RETURN(const std::vector<std::string> lines, TranslateStignore(read));
+    for (const std::string& line : lines) {
+      list += line + "\n";
+    }
+  }
+  return list;
+}
+
+// Appends the lines that the mount's list lacks.
+Status MergeIgnoreList(const std::string& list, const std::string& mountpoint) {
+  const std::string path = mountpoint + "/" + std::string(fs::kIgnoreFileName);
+  KVFS_ASSIGN_OR_RETURN(const std::string old,
+                        PathExists(path) ? ReadWholeFile(path) : std::string());
+  std::string added;
+  std::istringstream lines(list);
+  for (std::string line; std::getline(lines, line);) {
+    added += ("\n" + old + "\n").find("\n" + line + "\n") == std::string::npos ? line + "\n" : "";
+  }
+  if (added.empty()) {
+    return Status::Ok();
+  }
+  std::ofstream file(path, std::ios::app);
+  file << (old.empty() || old.ends_with('\n') ? "" : "\n") << added;
+  file.close();
+  return file.fail() ? ErrnoStatus("cannot write " + path, errno) : Status::Ok();
+}
+
+class Adoption {
+ public:
+  explicit Adoption(const JoinFlags& flags) : flags_(flags) {}
+
+  Status Run() {
+    KVFS_RETURN_IF_ERROR(Locate());
+    KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder_));
+    const bool is_moved = PathExists(aside_) && IsEmptyOrAbsent(folder_) && HasStore();
+    if (!is_moved) {
+      KVFS_RETURN_IF_ERROR(Check());
+      KVFS_RETURN_IF_ERROR(Prepare());
+      KVFS_RETURN_IF_ERROR(MoveFolder(folder_, aside_));
+    }
+    if (!PathExists(folder_)) {
+      KVFS_RETURN_IF_ERROR(MoveFolder(staging_.mountpoint, folder_));
+    }
+    KVFS_RETURN_IF_ERROR(RememberDataDirectory(folder_, staging_.data_directory));
+    if (const Status mounted = RunMountCommand({folder_, staging_.data_directory}, words_);
+        !mounted.ok()) {
+      return Status::IoError(mounted.message() + "\nYour files are in " + aside_ +
+                             " and in kvfs. Fix the cause, and run the command again.");
+    }
+    PrintLine(folder_ + " is now a kvfs mount; a shell that is in it needs `cd` again");
+    PrintLine("the original is in " + aside_ + "; delete it when you no longer need it");
+    PrintLine(EnableAdvice(folder_));
+    return Status::Ok();
+  }
+
+ private:
+  bool joins() const { return !flags_.token.empty(); }
+  bool HasStore() const { return PathExists(staging_.data_directory + "/FORMAT"); }
+  bool HasSettings() const { return PathExists(staging_.data_directory + "/mount.conf"); }
+
+  Status Locate() {
+    for (const std::string& list : flags_.option_lists) {
+      KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options_));
+    }
+    if (flags_.cache.has_value()) {
+      KVFS_ASSIGN_OR_RETURN(options_.cache_bytes, ParseCacheSize(*flags_.cache));
+    }
+    words_ = options_.words;
+    std::erase_if(words_, [this](const std::string& word) {
+      return OptionName(word) == "data" || (joins() && IsRememberable(word));
+    });
+    KVFS_ASSIGN_OR_RETURN(folder_, ResolvedPath(flags_.mountpoint));
+    if (const auto mount = MountOf(ReadMounts(), folder_); mount.has_value() && mount->is_kvfs()) {
+      return Status::AlreadyExists(folder_ + " is on a kvfs mount already");
+    }
+    aside_ = folder_ + ".before-kvfs";
+    staging_.mountpoint = HiddenBeside(folder_, "adopt");
+    const std::string data = flags_.data.empty() ? options_.data : flags_.data;
+    KVFS_ASSIGN_OR_RETURN(staging_.data_directory,
+                          data.empty() ? OwnDataDirectory(folder_) : ResolvedPath(data));
+    return CheckApart({folder_, staging_.data_directory});
+  }
+
+  Status CheckUnused() const {
+    for (const Holder& holder : FindHolders(folder_, SIZE_MAX)) {
+      if (!holder.is_working_directory) {
+        return Status::Busy(holder.command + " (pid " + std::to_string(holder.pid) +
+                            ") is using the " + holder.what + " in " + folder_ +
+                            ", and would go on with the original; stop it first");
+      }
+    }
+    return Status::Ok();
+  }
+
+  Status Check() {
+    if (std::error_code error; !std::filesystem::is_directory(folder_, error)) {
+      return Status::NotFound(folder_ + " is not a directory");
+    }
+    for (const MountEntry& mount : ReadMounts()) {
+      if (IsWithin(mount.mountpoint, folder_)) {
+        return Status::InvalidArgument("another filesystem is mounted at " + mount.mountpoint +
+                                       "; unmount it, or copy the files with `kvfs import`");
+      }
+    }
+    if (PathExists(aside_)) {
+      return Status::AlreadyExists("the original is to be kept as " + aside_ +
+                                   ", which exists; rename that first");
+    }
+    const bool goes_on = PathExists(staging_.mountpoint) && HasStore();
+    if (!goes_on && !IsEmptyOrAbsent(staging_.data_directory)) {
+      return Status::AlreadyExists("the data directory " + staging_.data_directory +
+                                   " is not empty; pass --data with a new one");
+    }
+    KVFS_RETURN_IF_ERROR(CheckUnused());
+    KVFS_ASSIGN_OR_RETURN(ignore_list_, IgnoreListOf(folder_));
+    const Result<uint64_t> bytes = CheckRoomFor(folder_, staging_.data_directory);
+    if (!bytes.ok() && !(goes_on && bytes.status().code() == Code::kNoSpace)) {  // a part is there
+      return bytes.status();
+    }
+    bytes_ = bytes.ok() ? *bytes : 0;
+    return Status::Ok();
+  }
+
+  // Fills and verifies the store, and leaves it unmounted.
+  Status Prepare() {
+    KVFS_RETURN_IF_ERROR(MakeDirectories(staging_.mountpoint));
+    Status status = Fill();
+    if (IsMounted(staging_.mountpoint)) {
+      const Status unmounted = Umount(staging_.mountpoint, {.is_remount = true});
+      status = status.ok() ? unmounted : status;
+    }
+    status = status.ok() ? CheckUnused() : status;
+    if (status.ok()) {
+      return status;
+    }
+    if (!HasStore()) {
+      rmdir(staging_.mountpoint.c_str());
+      return status;
+    }
+    return {status.code(),
+            status.message() + "\n" + folder_ + " is unchanged. Run the command again to go on."};
+  }
+
+  Status Remount() const {
+    if (IsMounted(staging_.mountpoint)) {
+      KVFS_RETURN_IF_ERROR(Umount(staging_.mountpoint, {.force = true, .is_remount = true}));
+    }
+    return RunMountCommand(staging_, words_);
+  }
+
+  Status Fill() {
+    KVFS_RETURN_IF_ERROR(joins() ? Enter() : Found());
+    if (!ignore_list_.empty()) {
+      KVFS_RETURN_IF_ERROR(MergeIgnoreList(ignore_list_, staging_.mountpoint));
+      KVFS_RETURN_IF_ERROR(Remount());  // so that the list holds for the first file
+      PrintLine("what .kvfsignore matches stays on this machine; `kvfs local list` shows it");
+    }
+    KVFS_ASSIGN_OR_RETURN(ImportJob job,
+                          PlanImport({.source = folder_, .destination = staging_.mountpoint}));
+    job.excluded = {"/.stignore", "/.stfolder", "/.stversions",
+                    "/" + std::string(fs::kIgnoreFileName)};
+    // A new mount reads from the store, and not from the kernel's cache.
+    KVFS_ASSIGN_OR_RETURN(const ImportTotals totals,
+                          CopyAndVerify(job, bytes_, [this] { return Remount(); }));
+    PrintLine("imported and verified " + Plural(totals.copied, "file") + " (" +
+              FormatSize(totals.bytes) + "); " + std::to_string(totals.unchanged) +
+              " already there");
+    if (!totals.conflicts.empty()) {
+      PrintLine("kept both versions of " + Plural(totals.conflicts.size(), "file") +
+                "; see `kvfs conflicts`");
+    }
+    if (totals.incomplete > 0) {
+      PrintLine("only root could have kept the owner or all attributes of " +
+                Plural(totals.incomplete, "file"));
+    }
+    return joins() ? SetCache() : Status::Ok();
+  }
+
+  // Only a local-first mount obeys an ignore list, and what is imported before stays shared.
+  Status Found() const {
+    KVFS_RETURN_IF_ERROR(Remount());
+    if (ignore_list_.empty()) {
+      return Status::Ok();
+    }
+    if (!HasSettings()) {
+      KVFS_ASSIGN_OR_RETURN(Settings settings, FounderSettings({}, staging_.data_directory));
+      settings.options = words_;
+      KVFS_RETURN_IF_ERROR(SaveSettings(staging_.data_directory, settings));
+      KVFS_RETURN_IF_ERROR(Remount());
+    }
+    KVFS_ASSIGN_OR_RETURN(const std::string history, TurnHistoryOn(staging_.data_directory));
+    PrintLine("the folder has an ignore list, so the mount is local-first from the start; " +
+              history);
+    return Status::Ok();
+  }
+
+  Status Enter() const {
+    if (!HasSettings()) {
+      JoinFlags join = flags_;
+      join.mountpoint = staging_.mountpoint;
+      join.data = staging_.data_directory;
+      join.cache = kUnboundedCache;
+      join.only_enrols = true;
+      KVFS_RETURN_IF_ERROR(Join(join));
+    }
+    KVFS_RETURN_IF_ERROR(Remount());
+    ops::AdminRequest request;
+    request.mutable_report();
+    KVFS_ASSIGN_OR_RETURN(const auto own, Ask(staging_.data_directory, request));
+    if (!AwaitFirstCopy(staging_.data_directory, own.report().node().node_id())) {
+      return Status::Unavailable(
+          "the names of the other machines' files do not arrive; check that one with all content "
+          "is on");
+    }
+    return SeedCache();
+  }
+
+  Status SeedCache() const {
+    constexpr uint64_t kBatchBytes = 64U << 20;
+    ops::AdminRequest request;
+    request.mutable_cache()->set_action(admin::CacheRequest::SEED);
+    request.mutable_cache()->set_source(folder_);
+    ProgressLine line;
+    uint64_t done = 0;
+    uint64_t sent = 0;
+    const auto send = [&] {
+      line.Show("comparing: " + FormatSize(std::exchange(sent, done)) + " of " +
+                FormatSize(bytes_));
+      Status status = Ask(staging_.data_directory, request).status();
+      request.mutable_cache()->clear_paths();
+      return status;
+    };
+    KVFS_RETURN_IF_ERROR(ForEachFile(folder_, [&](const std::string& path, uint64_t size) {
+      request.mutable_cache()->add_paths(path);
+      done += size;
+      const bool is_full =
+          done - sent >= kBatchBytes || request.ByteSizeLong() > ops::kMaxAdminRequestBytes / 4;
+      return is_full ? send() : Status::Ok();
+    }));
+    return send();
+  }
+
+  Status SetCache() const {
+    ops::AdminRequest request;
+    request.mutable_cache()->set_action(admin::CacheRequest::RESIZE);
+    request.mutable_cache()->set_limit_bytes(options_.cache_bytes);
+    const Status set = Ask(staging_.data_directory, request).status();
+    return set.code() == Code::kNoSpace ? set.Annotate("pass --cache SIZE") : set;
+  }
+
+  const JoinFlags& flags_;
+  MountOptions options_;
+  std::vector<std::string> words_;  // that each mount needs
+  std::string folder_;
+  std::string aside_;
+  MountPlaces staging_;
+  std::string ignore_list_;
+  uint64_t bytes_ = 0;
+};
+
+}  // namespace
+
+Status Adopt(const JoinFlags& flags) { return Adoption(flags).Run(); }
+
+}  // namespace kvfs::tools

@@ -1,0 +1,32 @@
+// What `kvfs adopt` and `kvfs leave` share. Each prepares the new state beside the folder, verifies
+// it, and only then puts it in the folder's place (doc/design/joining.md).
+#pragma once
+
+#include <string>
+
+#include "kvcore/base/status.h"
+#include "kvcore/env/posix/unique_fd.h"
+#include "tools/import/tree_import.h"
+
+namespace kvfs::tools {
+
+bool PathExists(const std::string& path);
+// Returns the hidden path beside `folder` that has this purpose.
+std::string HiddenBeside(const std::string& folder, const std::string& purpose);
+// Renames durably, and never replaces anything.
+Status MoveFolder(const std::string& from, const std::string& to);
+// Keeps other commands of this kind out of the folder's parent while the result lives.
+Result<env::posix::UniqueFd> LockBeside(const std::string& folder);
+
+// Calls `visit` for each regular file, with its path below the folder and its size.
+Status ForEachFile(const std::string& folder,
+                   const std::function<Status(const std::string& path, uint64_t size)>& visit);
+// Returns the bytes in the folder's files. Fails with kNoSpace if they would not fit at `target`.
+Result<uint64_t> CheckRoomFor(const std::string& folder, const std::string& target);
+
+// Runs the job, calls `settle`, and runs it again until a run finds everything equal. Fails if an
+// entry is left out. Returns the totals of the first run.
+Result<ImportTotals> CopyAndVerify(const ImportJob& job, uint64_t bytes,
+                                   const std::function<Status()>& settle);
+
+}  // namespace kvfs::tools
