@@ -2,6 +2,7 @@
 
 #include "tools/admin/commands/cluster/cluster_commands.h"
 #include "tools/admin/commands/files/conflicts_command.h"
+#include "tools/admin/commands/monitoring/events_command.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/mount/daemon/tunnel.h"
 #include "tools/remove_options.h"
@@ -28,6 +29,16 @@ cannot read the data. ssh must log in without a question, so with a key that
 has no passphrase. The tunnel is remembered, and a nearer path is preferred.
 
 Exit codes: 0 success, 1 failure.)";
+
+constexpr char kEventsFooter[] =
+    R"(The command prints a line for each open conflict, problem and machine that is
+online, and then one for each change. It runs until it is interrupted or the
+filesystem is unmounted, and costs nothing while the mount is idle.)";
+
+constexpr char kUiFooter[] =
+    R"(The page shows machines, transfers, conflicts, recent changes and pins. The
+command prints its address, and serves it until Ctrl-C. Only your user on this
+machine can open it.)";
 
 constexpr char kConflictsFooter[] = "To compare and resolve them, see `kvfs-admin conflicts`.";
 
@@ -57,10 +68,18 @@ MachineCommands::MachineCommands(CLI::App* app) {
     return kExitOk;
   };
 
-  for (CLI::App* const command : {machines, remove, tunnel}) {
+  CLI::App* const events = app->add_subcommand("events", "Follow conflicts, problems and machines");
+  actions_[events->footer(kEventsFooter)] = [this] { return EventsCommand(flags_); };
+
+  CLI::App* const ui = app->add_subcommand("ui", "Show the mount in a web browser");
+  ui->add_option("--port", ui_.port, "Port on 127.0.0.1 (default: a free one)")->type_name("PORT");
+  ui->add_flag("--no-browser", ui_.only_serves, "Do not start a browser");
+  actions_[ui->footer(kUiFooter)] = [this] { return UiCommand(flags_, ui_); };
+
+  for (CLI::App* const command : {machines, remove, tunnel, events, ui}) {
     command->add_option("MOUNTPOINT", flags_.store, kPathHelp);
   }
-  for (CLI::App* const command : {machines, remove, conflicts}) {
+  for (CLI::App* const command : {machines, remove, conflicts, events}) {
     command->add_flag("--json", flags_.json, "Print JSON (see doc/reference/json.md)");
   }
 }

@@ -5,6 +5,7 @@
 
 #include "tools/admin/commands/cluster/remove_command.h"
 #include "tools/command_actions.h"
+#include "tools/observe/ui_command.h"
 
 namespace kvfs::tools {
 
@@ -22,6 +23,7 @@ class MachineCommands {
   RemoveFlags remove_;
   std::string path_;
   std::string server_;
+  UiFlags ui_;
   CommandActions actions_;
 };
 

@@ -335,8 +335,12 @@ CLI::App* AddTokensCommand(CLI::App* app, TokensFlags* flags) {
 }
 
 CLI::App* AddPauseCommand(CLI::App* app, const char* name, const char* summary,
-                          std::string* mountpoint) {
+                          std::string* mountpoint, std::string* reason) {
   CLI::App* command = app->add_subcommand(name, summary);
+  command
+      ->add_option("--reason", *reason,
+                   "For programs: leave alone a pause that has another reason, or none")
+      ->type_name("WORD");
   command->add_option("MOUNTPOINT", *mountpoint, kAnyPathHelp);
   return command->footer(kPauseFooter);
 }
@@ -564,14 +568,14 @@ int Main(int argc, char** argv) {
   MachineCommands machine_commands(&app);
   AdminFlags status;
   bool watch = false;
+  std::string reason;
   actions[AddStatusCommand(&app, &status, &watch)] = [&] {
     return StatusCommand(status, watch, StatusView::kOverview);
   };
-  actions[AddPauseCommand(&app, "pause", "Stop all traffic with the other machines", &path)] = [&] {
-    return ExitCodeOf(PauseCommand(path, true));
-  };
-  actions[AddPauseCommand(&app, "resume", "Sync again after `pause`", &path)] = [&] {
-    return ExitCodeOf(PauseCommand(path, false));
+  actions[AddPauseCommand(&app, "pause", "Stop all traffic with the other machines", &path,
+                          &reason)] = [&] { return ExitCodeOf(PauseCommand(path, true, reason)); };
+  actions[AddPauseCommand(&app, "resume", "Sync again after `pause`", &path, &reason)] = [&] {
+    return ExitCodeOf(PauseCommand(path, false, reason));
   };
 
   HistoryFlags history;

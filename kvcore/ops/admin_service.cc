@@ -62,7 +62,7 @@ Task<Bytes> AdminService::Serve(Bytes request) {
 
 Task<AdminResponse> AdminService::Dispatch(AdminRequest request) {
   const AdminCommand command = request.command_case();
-  if (command != AdminCommand::kMetrics) {
+  if (command != AdminCommand::kMetrics && !request.is_passive()) {
     env::Wake(jobs_);
   }
   if (command == AdminCommand::kStatus) {

@@ -60,7 +60,7 @@ class AdminService {
   // Asked in the order of registration.
   void RegisterStatus(StatusContributor* contributor);
   void RegisterMetrics(MetricSource* source);
-  // Makes every request except that for metrics an event for these jobs.
+  // Makes every request except passive ones and that for metrics an event for these jobs.
   void RegisterJobs(env::JobBoard* jobs) { jobs_ = jobs; }
 
   // Whether there is a handler.

@@ -22,16 +22,7 @@ using std::chrono::steady_clock;
 constexpr std::chrono::milliseconds kFresh{1'000};
 constexpr char kJson[] = "application/json";
 
-ops::AdminResponse Ask(ops::AdminService* service, ops::AdminRequest request) {
-  return env::posix::BlockingWait(service->Dispatch(std::move(request)));
-}
-
-Overview MountOverview(ops::AdminService* service, admin::StatusResponse status) {
-  const auto ask = [service](const ops::AdminRequest& request) -> Result<ops::AdminResponse> {
-    ops::AdminResponse response = Ask(service, request);
-    KVFS_RETURN_IF_ERROR(ops::StatusOf(response));
-    return response;
-  };
+Overview MountOverview(const AskDaemon& ask, admin::StatusResponse status) {
   // The page must not wait for other machines.
   if (status.filesystem().is_local_first() && status.journal().mode() == "local") {
     AddStoredFacts(ask, status.mutable_filesystem());
@@ -83,43 +74,66 @@ HttpServer::Page ProbePage(Probe probe) {
 
 }  // namespace
 
-HttpServer::Pages ObservationPages(ops::AdminService* service, Probe health, Probe ready) {
+HttpAnswer HtmlAnswer(const char* page) {
+  return {.type = "text/html; charset=utf-8", .body = page};
+}
+
+HttpServer::Page JsonPage(std::function<Result<nlohmann::json>()> make) {
+  return Caching([make = std::move(make)] {
+    const Result<nlohmann::json> value = make();
+    return value.ok() ? Json(*value) : Refusal(value.status());
+  });
+}
+
+HttpServer::Pages ClusterPages(const AskDaemon& ask, bool has_ring, bool has_conflicts) {
   HttpServer::Pages pages;
-  pages["/"] = [] { return HttpAnswer{.type = "text/html; charset=utf-8", .body = kWebPage}; };
-  pages["/healthz"] = ProbePage(std::move(health));
-  pages["/readyz"] = ProbePage(std::move(ready));
-  pages["/metrics"] = Caching([service] {
+  pages["/"] = [] { return HtmlAnswer(kWebPage); };
+  pages["/metrics"] = Caching([ask] {
     ops::AdminRequest request;
     request.mutable_metrics();
-    return HttpAnswer{.type = "text/plain; version=0.0.4; charset=utf-8",
-                      .body = ops::PrometheusText(Ask(service, request).metrics())};
+    const auto response = ask(request);
+    return response.ok() ? HttpAnswer{.type = "text/plain; version=0.0.4; charset=utf-8",
+                                      .body = ops::PrometheusText(response->metrics())}
+                         : Refusal(response.status());
   });
-  pages["/status.json"] = Caching([service] {
+  pages["/status.json"] = JsonPage([ask]() -> Result<nlohmann::json> {
     ops::AdminRequest request;
     request.mutable_status();
-    const auto response = Ask(service, request);
-    const Status status = ops::StatusOf(response);
+    KVFS_ASSIGN_OR_RETURN(const auto response, ask(request));
     nlohmann::json out = ToJson(response.status());
     if (response.status().has_filesystem()) {
-      out["overview"] = ToJson(MountOverview(service, response.status()));
+      out["overview"] = ToJson(MountOverview(ask, response.status()));
     }
-    return status.ok() ? Json(out) : Refusal(status);
+    return out;
   });
-  if (service->Serves(ops::AdminCommand::kRing)) {
-    pages["/ring.json"] = Caching([service] {
+  if (has_ring) {
+    pages["/ring.json"] = JsonPage([ask]() -> Result<nlohmann::json> {
       ops::AdminRequest request;
       request.mutable_ring();
-      const auto layout = ring::DecodeLayout(Ask(service, request).ring().layout());
-      return layout.ok() ? Json(LayoutJson(*layout)) : Refusal(layout.status());
+      KVFS_ASSIGN_OR_RETURN(const auto response, ask(request));
+      KVFS_ASSIGN_OR_RETURN(const auto layout, ring::DecodeLayout(response.ring().layout()));
+      return LayoutJson(layout);
     });
   }
-  if (service->Serves(ops::AdminCommand::kConflicts)) {
-    pages["/conflicts.json"] = Caching([service] {
-      const auto response = Ask(service, OpenConflictsRequest(""));
-      const Status status = ops::StatusOf(response);
-      return status.ok() ? Json(ToJson(response.conflicts())) : Refusal(status);
+  if (has_conflicts) {
+    pages["/conflicts.json"] = JsonPage([ask]() -> Result<nlohmann::json> {
+      KVFS_ASSIGN_OR_RETURN(const auto response, ask(OpenConflictsRequest("")));
+      return ToJson(response.conflicts());
     });
   }
+  return pages;
+}
+
+HttpServer::Pages ObservationPages(ops::AdminService* service, Probe health, Probe ready) {
+  const auto ask = [service](const ops::AdminRequest& request) -> Result<ops::AdminResponse> {
+    ops::AdminResponse response = env::posix::BlockingWait(service->Dispatch(request));
+    KVFS_RETURN_IF_ERROR(ops::StatusOf(response));
+    return response;
+  };
+  HttpServer::Pages pages = ClusterPages(ask, service->Serves(ops::AdminCommand::kRing),
+                                         service->Serves(ops::AdminCommand::kConflicts));
+  pages["/healthz"] = ProbePage(std::move(health));
+  pages["/readyz"] = ProbePage(std::move(ready));
   return pages;
 }
 

@@ -3,11 +3,19 @@
 #pragma once
 
 #include <functional>
+#include <nlohmann/json.hpp>
 
 #include "kvcore/ops/admin_service.h"
+#include "tools/admin/connect/mount_queries.h"
 #include "tools/common/server/http_server.h"
 
 namespace kvfs::tools {
+
+HttpAnswer HtmlAnswer(const char* page);
+// Returns a page that calls `make` at most once a second.
+HttpServer::Page JsonPage(std::function<Result<nlohmann::json>()> make);
+// Returns the page with the ring, and what that loads.
+HttpServer::Pages ClusterPages(const AskDaemon& ask, bool has_ring, bool has_conflicts);
 
 // Called by several threads at once. Not OK: why not.
 using Probe = std::function<Status()>;

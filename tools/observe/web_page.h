@@ -4,5 +4,7 @@
 namespace kvfs::tools {
 
 extern const char kWebPage[];
+// The page of `kvfs ui`: home_page.html.
+extern const char kHomePage[];
 
 }  // namespace kvfs::tools

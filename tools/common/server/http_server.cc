@@ -5,11 +5,15 @@
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/time.h>
+#include <unistd.h>
 
 #include <array>
 #include <cerrno>
 #include <charconv>
 #include <chrono>
+#include <fstream>
+#include <iterator>
+#include <sstream>
 #include <utility>
 
 #include "tools/common/os/paths.h"
@@ -127,6 +131,31 @@ void DrainBriefly(int fd) {
   }
 }
 
+// TCP has no SO_PEERCRED, but the kernel lists the owner of the connection's other end.
+bool IsFromOwnUser(int fd) {
+  const auto name_of = [fd](auto ask) {
+    sockaddr_in address{};
+    socklen_t size = sizeof(address);
+    ask(fd, reinterpret_cast<sockaddr*>(&address), &size);
+    std::array<char, 16> text{};
+    std::snprintf(text.data(), text.size(), "%08X:%04X", address.sin_addr.s_addr,
+                  ntohs(address.sin_port));
+    return std::string(text.data());
+  };
+  const std::string peer = name_of(getpeername);
+  const std::string own = name_of(getsockname);
+  std::ifstream table("/proc/self/net/tcp");
+  for (std::string line; std::getline(table, line);) {
+    std::istringstream in(line);
+    const std::vector<std::string> columns{std::istream_iterator<std::string>(in), {}};
+    // The local and remote address, the owner, and the inode, which a closed socket lacks.
+    if (columns.size() > 9 && columns[1] == peer && columns[2] == own && columns[9] != "0") {
+      return columns[7] == std::to_string(geteuid());
+    }
+  }
+  return false;
+}
+
 bool LimitSending(int fd) {
   const timeval patience{.tv_sec = kSendSeconds, .tv_usec = 0};
   setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));
@@ -147,22 +176,27 @@ Status CheckHttpAddress(const std::string& address, bool insecure) {
 }
 
 Result<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string& address, bool insecure,
-                                                      Pages pages) {
+                                                      Pages pages, bool is_private) {
   KVFS_RETURN_IF_ERROR(CheckHttpAddress(address, insecure));
   KVFS_ASSIGN_OR_RETURN(const HostAndPort at, Divide(address));
   KVFS_ASSIGN_OR_RETURN(Socket listener, Listen(at));
   std::string bound = address.substr(0, address.rfind(':') + 1) + std::to_string(PortOf(listener));
   return std::unique_ptr<HttpServer>(new HttpServer(std::move(bound), IsLoopbackHost(at.host),
-                                                    std::move(listener), std::move(pages)));
+                                                    std::move(listener), std::move(pages),
+                                                    is_private));
 }
 
-HttpServer::HttpServer(std::string address, bool is_loopback, Socket listener, Pages pages)
+HttpServer::HttpServer(std::string address, bool is_loopback, Socket listener, Pages pages,
+                       bool is_private)
     : address_(std::move(address)),
       is_loopback_(is_loopback),
       pages_(std::move(pages)),
-      connections_(std::move(listener), {.max_connections = kMaxHttpConnections,
-                                         .admit = LimitSending,
-                                         .serve = [this](int fd) { Serve(fd); }}) {}
+      connections_(
+          std::move(listener),
+          {.max_connections = kMaxHttpConnections,
+           .admit = [is_private](
+                        int fd) { return (!is_private || IsFromOwnUser(fd)) && LimitSending(fd); },
+           .serve = [this](int fd) { Serve(fd); }}) {}
 
 HttpAnswer HttpServer::Answer(const std::string& head, bool* is_head) const {
   HttpRequest request;

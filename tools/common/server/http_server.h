@@ -23,13 +23,14 @@ class HttpServer {
 
   // `address`: HOST:PORT; port 0: one that is free. kInvalidArgument: an address that other
   // machines can reach, and not `insecure`: nothing is authenticated here.
+  // `is_private`: only processes of this user are answered. That needs the host 127.0.0.1.
   static Result<std::unique_ptr<HttpServer>> Start(const std::string& address, bool insecure,
-                                                   Pages pages);
+                                                   Pages pages, bool is_private = false);
   // With the port that it listens on.
   const std::string& address() const { return address_; }
 
  private:
-  HttpServer(std::string address, bool is_loopback, Socket listener, Pages pages);
+  HttpServer(std::string address, bool is_loopback, Socket listener, Pages pages, bool is_private);
   void Serve(int fd) const;
   HttpAnswer Answer(const std::string& head, bool* is_head) const;
 

@@ -43,6 +43,7 @@
 #include "tools/common/os/process.h"
 #include "tools/common/server/admin_server.h"
 #include "tools/kvfsd/machine_watch.h"
+#include "tools/mount/admin/activity_admin.h"
 #include "tools/mount/admin/cache_admin.h"
 #include "tools/mount/admin/copy_admin.h"
 #include "tools/mount/admin/filesystem_admin.h"
@@ -525,6 +526,8 @@ class MountServiceImpl final : public MountService {
       admin_.Register(ops::AdminCommand::kTunnel,
                       &tunnel_admin_.emplace(own_node_.get(), places_.data_directory));
     }
+    admin_.Register(ops::AdminCommand::kActivity,
+                    &activity_admin_.emplace(env_.env().scheduler, jobs()));
     filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),
                               store_admin_.has_value() ? &*store_admin_ : nullptr,
                               options_.fuse.ids);
@@ -656,6 +659,9 @@ class MountServiceImpl final : public MountService {
       history_admin_->Cancel();
       copy_admin_->Cancel();  // the next waits for all that is being answered
     }
+    if (activity_admin_.has_value()) {
+      activity_admin_->Interrupt();
+    }
     admin_server_.reset();
     if (mount_ != nullptr) {
       Status stopped = mount_->Stop(kDrainMicros, [this] { ExitIfWaitIsFutile(); });
@@ -741,6 +747,7 @@ class MountServiceImpl final : public MountService {
   std::optional<JournalAdmin> journal_admin_;
   std::optional<PauseAdmin> pause_admin_;
   std::optional<TunnelAdmin> tunnel_admin_;
+  std::optional<ActivityAdmin> activity_admin_;
   std::optional<CacheAdmin> cache_admin_;
   std::optional<LocalAdmin> local_admin_;
   std::optional<CopyAdmin> copy_admin_;

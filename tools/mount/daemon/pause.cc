@@ -22,7 +22,7 @@ bool IsPaused(const std::string& data_directory) {
   return access(MarkerIn(data_directory).c_str(), F_OK) == 0;
 }
 
-Status PauseAdmin::SetPaused(bool is_paused) {
+Status PauseAdmin::SetPaused(bool is_paused, const std::string& reason) {
   if (is_paused && node_->cluster_node()->journal()->mode() != journal::Mode::kLocal) {
     return Status::InvalidArgument(
         "this machine does not have all files yet, so its mount needs the others; wait until `kvfs "
@@ -30,14 +30,19 @@ Status PauseAdmin::SetPaused(bool is_paused) {
   }
   const std::lock_guard lock(mutex_);
   const std::string marker = MarkerIn(data_directory_);
-  KVFS_RETURN_IF_ERROR(is_paused ? ReplaceFile(marker, "", 0600) : RemoveFile(marker));
+  if (const Result<std::string> present = ReadWholeFile(marker);
+      !reason.empty() && present.ok() && *present != reason) {
+    return Status::Ok();  // the pause is somebody else's
+  }
+  KVFS_RETURN_IF_ERROR(is_paused ? ReplaceFile(marker, reason, 0600) : RemoveFile(marker));
   node_->SetPaused(is_paused);
   spdlog::info(is_paused ? "sync is paused" : "sync has resumed");
   return Status::Ok();
 }
 
 Task<ops::AdminResponse> PauseAdmin::Handle(ops::AdminRequest request) {
-  if (const Status set = SetPaused(request.pause().is_paused()); !set.ok()) {
+  if (const Status set = SetPaused(request.pause().is_paused(), request.pause().reason());
+      !set.ok()) {
     co_return ops::ErrorResponse(set);
   }
   ops::AdminResponse response;
@@ -45,7 +50,7 @@ Task<ops::AdminResponse> PauseAdmin::Handle(ops::AdminRequest request) {
   co_return response;
 }
 
-Status PauseCommand(const std::string& mountpoint, bool is_paused) {
+Status PauseCommand(const std::string& mountpoint, bool is_paused, const std::string& reason) {
   KVFS_ASSIGN_OR_RETURN(const std::string data_directory, LocateStore(mountpoint));
   KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(data_directory));
   if (options["local_first"] != "true") {
@@ -57,9 +62,11 @@ Status PauseCommand(const std::string& mountpoint, bool is_paused) {
   }
   ops::AdminRequest request;
   request.mutable_pause()->set_is_paused(is_paused);
-  KVFS_RETURN_IF_ERROR(Ask(data_directory, request).status());
-  PrintLine(is_paused ? "Sync is paused until `kvfs resume`. The files stay usable."
-                      : "Sync has resumed.");
+  request.mutable_pause()->set_reason(reason);
+  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
+  PrintLine(response.journal().is_paused()
+                ? "Sync is paused until `kvfs resume`. The files stay usable."
+                : "Sync has resumed.");
   return Status::Ok();
 }
 

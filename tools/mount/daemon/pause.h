@@ -20,14 +20,14 @@ class PauseAdmin final : public ops::AdminHandler {
   Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
 
  private:
-  Status SetPaused(bool is_paused);
+  Status SetPaused(bool is_paused, const std::string& reason);
 
   NodeService* const node_;
   const std::string data_directory_;
   std::mutex mutex_;  // keeps the file and the node in step
 };
 
-// An empty `mountpoint` means the only kvfs mount.
-Status PauseCommand(const std::string& mountpoint, bool is_paused);
+// An empty `mountpoint` means the only kvfs mount. `reason` is as in PauseRequest.
+Status PauseCommand(const std::string& mountpoint, bool is_paused, const std::string& reason);
 
 }  // namespace kvfs::tools

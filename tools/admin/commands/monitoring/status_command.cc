@@ -138,6 +138,12 @@ int ShowStatus(const AdminFlags& flags, StatusView view, const admin::StatusResp
 
 }  // namespace
 
+Result<Overview> AskForOverview(const AdminFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const auto source, StatusSource::Open(flags));
+  KVFS_ASSIGN_OR_RETURN(const admin::StatusResponse status, source->Ask());
+  return OverviewOf(status);
+}
+
 Result<int> StatusCommand(const AdminFlags& flags, bool watch, StatusView view) {
   constexpr char kClearScreen[] = "\033[H\033[2J";
   constexpr auto kPause = std::chrono::seconds(2);

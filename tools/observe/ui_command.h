@@ -1,0 +1,20 @@
+// `kvfs ui`: serves a mount's page to its user, and opens it in a browser. The command is the
+// server, so that the daemon's own routes, which anybody on the machine can read, gain nothing.
+#pragma once
+
+#include <cstdint>
+
+#include "kvcore/base/status.h"
+#include "tools/admin/connect/admin_flags.h"
+
+namespace kvfs::tools {
+
+struct UiFlags {
+  uint16_t port = 0;  // 0: a free one
+  bool only_serves = false;
+};
+
+// Returns after SIGINT or SIGTERM.
+Result<int> UiCommand(AdminFlags flags, const UiFlags& ui);
+
+}  // namespace kvfs::tools
