@@ -224,8 +224,9 @@ std::map<PathFinder::Target, const LinkState*> PathFinder::ChooseTargets(
     const std::vector<LinkState>& links) {
   std::map<Target, const LinkState*> targets;
   for (const LinkState& link : links) {
-    for (const auto* const candidates :
-         {&peers_[link.node].heard, &told_[link.node], &tunnels_[link.node], &link.dialled}) {
+    const std::array<const std::vector<std::string>*, 4> sources{
+        &peers_[link.node].heard, &told_[link.node], &tunnels_[link.node], &link.dialled};
+    for (const auto* const candidates : sources) {
       for (const std::string& address : *candidates) {
         // Two machines can have the same private address.
         if (std::ranges::count(own_addresses_, address) == 0 &&

@@ -1,4 +1,4 @@
-// The table of doc/guides/conflicts.md, row by row, and the remarks below it.
+// The table of doc/guides/conflicts.md, row by row, and the special cases in guarantees.md.
 #include "fs/meta/model/own_names.h"
 #include "fs/meta/model/xattr_names.h"
 #include "fs/vfs/tree/quotas.h"

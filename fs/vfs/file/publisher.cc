@@ -389,7 +389,6 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
     std::lock_guard lock(state->mutex);
     inode = state->inode;
   }
-  client::LocalReplica* const replica = client_->local_replica();
   StampContent(*options, &inode.record);
   StoreContent(plan->content, chunks_->geometry(), &inode.record);
   if (client_->derives_tree()) {
