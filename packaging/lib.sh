@@ -17,6 +17,7 @@ KVFS_TEST_PACKAGES=(
   python3 tar rsync git sqlite3 fio attr acl libacl1-dev e2fsprogs xfsprogs util-linux procps psmisc
   strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools nodejs
   vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime borgbackup rocksdb-tools
+  openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock
 )
 # The engines that engine_bench compares with; it is built without them where they are missing.
 KVFS_BENCH_PACKAGES=(libleveldb-dev librocksdb-dev)
@@ -49,18 +50,43 @@ need_packages() {
     "${missing[@]}" >/dev/null || die "could not install: ${missing[*]}"
 }
 
-# Unpacks promtool into build/tools. Installing its package would start a Prometheus server.
-need_promtool() {
+# need_tool PACKAGE PATH: unpacks one program into build/tools. Installing the package would start a
+# server.
+need_tool() {
   local tools=$KVFS_ROOT/build/tools
-  [ ! -x "$tools/promtool" ] || return 0
+  [ ! -x "$tools/${2##*/}" ] || return 0
   mkdir -p "$tools"
   (
     cd "$tools" || exit
-    apt-get download -qq prometheus 2>/dev/null ||
-      { as_root apt-get update -q >/dev/null && apt-get download -qq prometheus; } || exit
-    dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x --strip-components=3 ./usr/bin/promtool &&
-      rm prometheus_*.deb
-  ) || die "could not unpack promtool from the package prometheus into $tools"
+    apt-get download -qq "$1" 2>/dev/null ||
+      { as_root apt-get update -q >/dev/null && apt-get download -qq "$1"; } || exit
+    dpkg-deb --fsys-tarfile "$1"_*.deb | tar -x --strip-components=3 ".$2" && rm "$1"_*.deb
+  ) || die "could not unpack $2 from the package $1 into $tools"
+}
+
+# unpack_arm64 DIRECTORY PACKAGE...: unpacks these and their dependencies, unless DIRECTORY exists.
+# It uses the machine's apt sources, but lists of its own, so the machine's architectures stay.
+unpack_arm64() {
+  local work=$1.apt package
+  [ ! -d "$1" ] || return 0
+  say "fetching libraries for arm64"
+  rm -rf "$work"
+  mkdir -p "$work/lists/partial" "$work/archives/partial"
+  touch "$work/status"
+  local apt=(apt-get -qq -o APT::Architecture=arm64 -o APT::Architectures=arm64 -o Dir::State="$work"
+    -o Dir::State::status="$work/status" -o Dir::Cache="$work" -o Debug::NoLocking=1)
+  { "${apt[@]}" update && "${apt[@]}" install --download-only --no-install-recommends "${@:2}"; } >/dev/null ||
+    die "could not download for arm64: ${*:2}"
+  for package in "$work"/archives/*.deb; do dpkg -x "$package" "$work/root"; done
+  # An absolute link would lead to this machine's own files.
+  find "$work/root" -lname '/*' -exec sh -c 'ln -sfnr "$0$(readlink "$1")" "$1"' "$work/root" {} \;
+  mv "$work/root" "$1" # last, so that an interrupted run starts over
+  rm -rf "$work"
+}
+
+# Prints the name of this version's tarball for a kind of machine, without its suffix.
+tarball_name() {
+  echo "kvfs-$(sed -n 's/^project(kvfs VERSION \([0-9.]*\).*/\1/p' "$KVFS_ROOT/CMakeLists.txt")-linux-$1"
 }
 
 # Configures a preset and builds it, or only the targets named after it.

@@ -28,7 +28,7 @@ add_test(other_stage false)
 """
 # In the eyes of the script, each run of ctest takes 250 s.
 STAND_INS = """
-need_packages() { :; }; need_promtool() { :; }; build_preset() { :; }
+need_packages() { :; }; need_tool() { :; }; build_preset() { :; }
 ctest() { echo "pass with seed ${KVFS_FIRST_SEED:-}."; SECONDS=$((SECONDS + 250)); command ctest "$@"; }
 """
 

@@ -5,6 +5,7 @@
 
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -23,6 +24,7 @@ class Quickstart(unittest.TestCase):
         for name in ("disk", "root", "test/build"):
             os.makedirs(f"{directory}/{name}")
         shutil.copytree(HERE, f"{directory}/test/packaging")
+        self.sources = f"{directory}/test"
         os.symlink(self.build, f"{directory}/test/build/install")
         with open(f"{directory}/test/packaging/lib.sh", "a") as file:
             file.write("build_preset() { :; }\nneed_packages() { :; }\n")
@@ -57,6 +59,18 @@ class Quickstart(unittest.TestCase):
         self.shell(f"{QUICKSTART} --down; test ! -e {path}; test -e /var/lib/kvfs/FORMAT")
         self.assertEqual(self.shell("find /usr/local/{bin,lib/systemd,share} /usr/sbin /etc/systemd "
                                     "-name '*kvfs*'"), "")
+
+    def test_tarball_beside_the_sources_is_used_in_place_of_a_build(self):
+        shutil.copy(f"{HERE}/../CMakeLists.txt", self.sources)
+        os.unlink(f"{self.sources}/build/install")
+        subprocess.run([f"{HERE}/release", "--only-tarball", "--from", self.build, self.sources], check=True)
+        self.shell(f"{QUICKSTART} /srv/files && echo kept > /srv/files/file; man -w kvfs")
+        self.shell("kvfs enable /srv/files; systemctl restart kvfs@srv-files; test -x /sbin/mount.kvfs")
+        self.assertEqual(self.shell("cat /srv/files/file"), "kept\n")
+        self.shell(f"{QUICKSTART} --down; test -e /etc/kvfs/kvfsd.toml")
+        self.assertEqual(self.shell("find /usr/local/{bin,lib*,share} /usr/sbin -name '*kvfs*'"), "")
+        self.assertIn("does not match", self.shell(f"cd {os.path.dirname(QUICKSTART)}/..; "
+                                                   f"echo >> kvfs-*.tar.gz; ! {QUICKSTART} /srv/files"))
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <spawn.h>
+#include <sys/auxv.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -101,8 +102,8 @@ std::vector<Holder> FindHolders(const std::string& mountpoint, size_t limit) {
     if (auto what = HeldBy(entry.path(), mountpoint)) {
       std::string command = ReadAll(entry.path() / "comm");
       command.erase(std::find(command.begin(), command.end(), '\n'), command.end());
-      holders.push_back({pid, command, std::move(*what),
-                         IsWithin(LinkText(entry.path() / "cwd"), mountpoint)});
+      holders.push_back(
+          {pid, command, std::move(*what), IsWithin(LinkText(entry.path() / "cwd"), mountpoint)});
     }
   }
   return holders;
@@ -164,7 +165,13 @@ Result<std::string> RunChecked(const std::vector<std::string>& argv) {
                              : argv[0] + " exited with " + std::to_string(outcome.exit_code));
 }
 
-std::string OwnProgram() { return LinkText("/proc/self/exe"); }
+std::string OwnProgram() {
+  const stdfs::path running = LinkText("/proc/self/exe");
+  // In the tarball, that is the loader which a script in bin starts (packaging/release).
+  const stdfs::path directory = running.parent_path();
+  const bool is_loader = directory.filename() == "libexec" && getauxval(AT_BASE) == 0;
+  return is_loader ? directory.parent_path() / "bin" / running.filename() : running;
+}
 
 std::string ShellWord(const std::string& text) {
   if (!text.empty() && text.find_first_of(" \t\n!\"#$&'()*;<>?[\\]`{|}~") == std::string::npos) {
