@@ -1,7 +1,4 @@
-# What is installed, in which package: kvfs (mounts), kvfsd (nodes), kvfs-admin. The packages:
-#
-#   cmake --preset install && cmake --build build/install
-#   cpack --config build/install/CPackConfig.cmake -B DIRECTORY
+# What is installed, in which package: kvfs (mounts), kvfsd (nodes), kvfs-admin. `release` builds them.
 include(GNUInstallDirs)
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 install(SCRIPT install.cmake ALL_COMPONENTS)
@@ -23,6 +20,8 @@ foreach(helper mount.kvfs mount.fuse.kvfs)
 endforeach()
 install(CODE "kvfs_install_unit(\"${here}/systemd/kvfs@.service\" system)" COMPONENT mount)
 install(CODE "kvfs_install_unit(\"${here}/systemd/user/kvfs@.service\" user)" COMPONENT mount)
+install(PROGRAMS kvfs-notify DESTINATION bin COMPONENT mount)
+install(CODE "kvfs_install_unit(\"${here}/systemd/user/kvfs-notify.service\" user)" COMPONENT mount)
 install(CODE "kvfs_install_unit(\"${here}/systemd/kvfs-flush@.service\" system)" COMPONENT mount)
 install(PROGRAMS systemd/kvfs-fstab-generator DESTINATION lib/systemd/system-generators COMPONENT mount)
 install(CODE "file(INSTALL DESTINATION \${kvfs_etc}/mounts TYPE DIRECTORY FILES \"\")" COMPONENT mount)
@@ -89,7 +88,7 @@ set(CPACK_COMPONENT_MOUNT_DESCRIPTION
 A filesystem that is mounted with FUSE and used with ordinary tools, on one machine
 or on a cluster of nodes, writable on both sides of a broken network.")
 set(CPACK_DEBIAN_MOUNT_PACKAGE_DEPENDS "fuse3")
-set(CPACK_DEBIAN_MOUNT_PACKAGE_SUGGESTS "kvfs-admin")
+set(CPACK_DEBIAN_MOUNT_PACKAGE_SUGGESTS "kvfs-admin, openssh-client, python3-gi, xdg-utils")
 set(CPACK_DEBIAN_MOUNT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/mount/prerm)
 configure_file(debian/kvfs.prerm mount/prerm COPYONLY)
 
@@ -131,4 +130,8 @@ set_tests_properties(packaging.check PROPERTIES LABELS packaging TIMEOUT 300)
 add_test(NAME packaging.quickstart COMMAND ${Python3_EXECUTABLE} -B ${here}/test_quickstart.py ${CMAKE_BINARY_DIR})
 set_tests_properties(packaging.quickstart PROPERTIES
   LABELS packaging TIMEOUT 600 COST 20 PROCESSORS 2 SKIP_RETURN_CODE 77)
+add_test(NAME packaging.release COMMAND ${Python3_EXECUTABLE} -B ${here}/test_release.py)
+set_tests_properties(packaging.release PROPERTIES
+  LABELS packaging TIMEOUT 600 COST 30 PROCESSORS 2 SKIP_RETURN_CODE 77
+  ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 add_subdirectory(linters)
