@@ -1,4 +1,4 @@
-"""Runs the commands of the pages in doc/start on real mounts, and checks the output they show.
+"""Runs the commands of the tutorials on real mounts, and checks the output they show.
 
 A page's `console` blocks are run in order, as root:
 
@@ -194,12 +194,19 @@ class StartPages(unittest.TestCase):
     def test_several_machines(self) -> None:
         self.follow("doc/start/several-machines.md", MACHINES)
 
-    def test_readme_transcript_is_an_excerpt_of_several_machines(self) -> None:
-        page = iter(steps_of("doc/start/several-machines.md"))
+    def test_your_folder(self) -> None:
+        self.follow("doc/start/your-folder.md", MACHINES[:2])
+
+    def test_other_devices(self) -> None:
+        self.follow("doc/guides/other-devices.md", MACHINES[:2])
+
+    def test_readme_transcript_is_an_excerpt_of_your_folder(self) -> None:
+        page = iter(steps_of("doc/start/your-folder.md"))
         excerpt = steps_of("README.md")
         self.assertTrue(excerpt, "README.md has no transcript")
         for step in excerpt:
-            self.assertTrue(any(dataclasses.replace(other, where=step.where) == step for other in page),
+            self.assertTrue(any((other.machine, other.command) == (step.machine, step.command)
+                                and matches(step.output, "\n".join(other.output)) for other in page),
                             f"{step.where}: this step is not on the page, or not in this order")
 
 
