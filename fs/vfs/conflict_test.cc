@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "fs/meta/conflict/conflict_resolver.h"
+#include "fs/meta/model/names.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/admin/conflict_list.h"
 #include "fs/vfs/conflict_test_support.h"

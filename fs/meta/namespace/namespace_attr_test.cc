@@ -1,6 +1,7 @@
 // Attributes and extended attributes of the namespace.
 #include <gtest/gtest.h>
 
+#include "fs/meta/model/names.h"
 #include "fs/meta/model/posix_acl.h"
 #include "fs/meta/namespace/namespace.h"
 #include "kvcore/base/coding.h"
