@@ -4,6 +4,7 @@
 
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record_plan.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
 
@@ -83,7 +84,9 @@ Task<Result<bool>> DropQueue::Process() {
       const auto entries = shared_.journal->store()->Scan(next, replication::PrefixEnd(prefix));
       for (size_t i = 0; i < kDropPageEntries && entries->Valid(); ++i, entries->Next()) {
         KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(entries->value()));
-        if (CountOf(safe, drop.actor()) >= drop.counter()) {
+        if (std::ranges::all_of(RecordsOf(drop), [&safe](const auto& one) {
+              return CountOf(safe, one.first) >= one.second;
+            })) {
           due.emplace_back(entries->key(), Dot{drop.actor(), drop.counter()});
         } else {
           is_idle = is_idle && settled_.has_value();

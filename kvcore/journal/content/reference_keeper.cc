@@ -1,6 +1,7 @@
 #include "kvcore/journal/content/reference_keeper.h"
 
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record_plan.h"
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
@@ -172,8 +173,7 @@ Task<Status> ReferenceKeeper::Release(const pb::ContentJob* job) {
       *drop.mutable_reference() = ToReference(chunk);
       drop.set_actor(job->actor());
       drop.set_counter(job->counter());
-      writes.push_back(replication::WriteOf(ReferenceKey(Table::kDrop, chunk.id, chunk.ref),
-                                            drop.SerializeAsString()));
+      KVFS_CO_RETURN_IF_ERROR(QueueDrop(std::move(drop), shared_.journal->store(), &writes));
     }
     KVFS_CO_RETURN_IF_ERROR(
         shared_.journal->history()->Apply(std::move(writes), {}, change).status());

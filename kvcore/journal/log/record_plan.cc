@@ -2,12 +2,38 @@
 
 #include <set>
 
+#include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
+#include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
 
 using replication::WriteOf;
+
+Counts RecordsOf(const pb::PendingDrop& drop) {
+  Counts records = replication::FromProto(drop.earlier());
+  records[drop.actor()] = std::max(records[drop.actor()], drop.counter());
+  return records;
+}
+
+Status QueueDrop(pb::PendingDrop drop, replication::LocalStore* store,
+                 std::vector<replication::StoreWrite>* writes) {
+  Bytes key = ReferenceKey(Table::kDrop, IdOf(drop.reference()), RefOf(drop.reference()));
+  KVFS_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(store).Read(key));
+  // A damaged entry is replaced.
+  if (const auto queued = stored.has_value() ? ParseDrop(*stored) : Status::NotFound("no entry");
+      queued.ok()) {
+    Counts earlier = RecordsOf(*queued);
+    std::erase_if(earlier, [&drop](const auto& one) {
+      return one.first == drop.actor() && one.second <= drop.counter();
+    });
+    replication::ToProto(earlier, drop.mutable_earlier());
+  }
+  writes->push_back(WriteOf(std::move(key), drop.SerializeAsString()));
+  return Status::Ok();
+}
 
 Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
                  std::vector<replication::StoreWrite>* writes) {
@@ -31,8 +57,7 @@ Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
     if (record.has_drop_guard()) {
       *drop.mutable_guard() = record.drop_guard();
     }
-    writes->push_back(WriteOf(ReferenceKey(Table::kDrop, IdOf(reference), RefOf(reference)),
-                              drop.SerializeAsString()));
+    KVFS_RETURN_IF_ERROR(QueueDrop(std::move(drop), store, writes));
   }
   return Status::Ok();
 }

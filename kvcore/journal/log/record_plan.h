@@ -4,11 +4,19 @@
 
 #include <vector>
 
+#include "kvcore/journal/log/frontier.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/model/chunk_plan.h"
 #include "kvcore/model/local_store.h"
 
 namespace kvfs::journal {
+
+// Returns the records that a drop has to wait for. A member that lacks any of them may still show a
+// version with the chunk.
+Counts RecordsOf(const pb::PendingDrop& drop);
+// Adds the write that queues a drop. It takes over the records of one that it replaces.
+Status QueueDrop(pb::PendingDrop drop, replication::LocalStore* store,
+                 std::vector<replication::StoreWrite>* writes);
 
 // Appends the writes that queue the record's drops. A put cancels the queued drop of the same
 // reference, because the chunk is in use again; a drop ends the search for a missing chunk.
