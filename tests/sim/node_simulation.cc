@@ -25,7 +25,7 @@ constexpr int kLooks = 20;  // a minute apart
 // What SimNodes gives an engine for its cache and two memtables, and a large batch in each of
 // these.
 constexpr uint64_t kEngineBytes = 2u << 20;
-constexpr uint64_t kFewHints = 3;  // in every fourth seed
+constexpr uint64_t kFewHints = 3;           // in every fourth seed
 constexpr uint64_t kTinySliceBytes = 1024;  // in every third seed
 
 env::sim::FaultPlan DrawPlan(const NodeSimulationOptions& options, const SimNodes& cluster,
@@ -241,7 +241,8 @@ std::string NodeSimulation::Quiet() {
   for (int look = 0; look < kLooks; ++look) {
     wrong.clear();
     cluster_.Run(Look(&wrong));
-    if (wrong.empty()) {
+    if (wrong.empty() && !WhatIsLeft().empty()) {
+      cluster_.world().RunFor(kSecond);  // a look can write a record, whose reports are gathered
       wrong = WhatIsLeft();
     }
     if (wrong.empty()) {
