@@ -97,6 +97,8 @@ class Adopt(Folders):
         expected = self.kill_while_copying(1, "adopt", ".My files.kvfs-adopt")
         harness.kill_all(str(self.base))
         self.assertEqual(self.describe(1), expected)
+        self.shell(1, "echo new > holes; rm fifo")  # both are copied before `many`
+        expected = self.describe(1)
         self.kvfs(1, "adopt")
         self.assertEqual(self.describe(1), expected)
         self.shell(1, "rm -r many")
@@ -122,13 +124,28 @@ class Adopt(Folders):
     def test_what_syncthing_has_ignored_stays_here(self):
         self.shell(1, r"""mkdir .stfolder build; echo secret > a.KEY; echo x > build/x; echo kept > public.key
                           printf '!public.key\r\n(?i)*.key\r\n#include more\r\n' > .stignore; echo /build > more""")
-        self.shell(2, "echo own > own.tmp; echo '*.{tmp,bak}' > .stignore")
+        self.shell(1, "echo theirs > shared.bak")
+        self.shell(2, "echo own | tee own.tmp shared.bak; echo '*.{tmp,bak}' > .stignore")
         self.kvfs(1, "adopt")
-        self.join()
+        self.assertRegex(self.join(), "not imported.*/shared.bak")
+        self.assertEqual(self.shell(2, "cat shared.*"), "theirs\n")
         eventually(lambda: self.assertIn("*.tmp", (self.folders[1] / ".kvfsignore").read_text()))
         first, second = (set(os.listdir(self.folders[machine])) for machine in (1, 2))
         self.assertEqual((first - second, second - first), ({"a.KEY", "build"}, {"own.tmp"}))
         self.assertEqual(first & {"public.key", ".stfolder", ".stignore"}, {"public.key"})
+        self.shell(2, "echo stranded > sub/empty/x.tmp")
+        self.shell(1, "rmdir sub/empty; kvfs sync .")
+        eventually(lambda: self.assertIn("stranded", self.kvfs(2, "local", "list")))
+        self.assertIn("exist nowhere else", self.kvfs(2, "leave", code=1))
+
+    def test_what_is_written_to_the_bare_mount_point_is_set_aside(self):
+        self.kvfs(1, "adopt")
+        self.kill_while_copying(1, "leave", ".My files.kvfs-plain")
+        self.folders[1].mkdir()
+        self.shell(1, "echo stray > log")
+        self.assertIn("written-meanwhile", self.kvfs(1, "leave"))
+        self.assertEqual(Path(f"{self.folders[1]}.written-meanwhile/log").read_text(), "stray\n")
+        self.assertEqual(self.shell(1, "cat sub/small"), "small\n")
 
     def test_further_folders_get_their_own_stores_and_ports(self):
         self.kvfs(1, "adopt")
@@ -177,7 +194,7 @@ class Join(Folders):
         eventually(lambda: self.kvfs(2, "evict"))
         self.kvfs(2, "pause")
         self.shell(2, "echo last > last")
-        self.assertIn("connect one", self.kvfs(2, "leave", code=1))
+        self.assertIn("kvfs resume", self.kvfs(2, "leave", code=1))
         self.assertIn("is mounted as before", self.kvfs(2, "leave", "--force", code=1))
         self.kvfs(2, "resume")
         eventually(lambda: self.kvfs(2, "sync"))
@@ -185,6 +202,15 @@ class Join(Folders):
         self.assertEqual(self.describe(2), self.describe(1))
         self.assertEqual(self.shell(1, "cat last"), "last\n")
         eventually(lambda: self.assertNotIn("second", self.names(1)))
+
+    def test_machine_leaves_while_the_other_keeps_writing(self):
+        self.join()
+        eventually(lambda: self.assertEqual(self.cache(2)["full_copies"], 2))
+        writer = self.start(1, "sh", "-c", 'while :; do date >> "$0"; sleep 0.02; done', self.folders[1] / "log")
+        self.addCleanup(lambda: (writer.kill(), writer.communicate()))
+        eventually((self.folders[2] / "log").stat)
+        self.assertIn("second has left", self.kvfs(2, "leave"))
+        self.assertTrue((self.folders[1] / "log").read_text().startswith((self.folders[2] / "log").read_text()))
 
     def test_inviter_leaves_and_the_other_goes_on(self):
         self.join()

@@ -196,6 +196,12 @@ class Tunnel(TwoOfThree):
                 self.ip(machine, command)
         self.exchange()
 
+    def test_machine_leaves_although_the_tunnel_is_slow_to_return(self):
+        wrapper = self.server.bin / "ssh"
+        wrapper.write_text(wrapper.read_text().replace("exec ", "sleep 7; exec "))
+        self.exchange()
+        self.assertIn("has left", self.machines.run(2, "kvfs", "leave", self.machines.path(2)).stdout)
+
     def test_gives_way_to_the_lan(self):
         self.exchange()
         self.add_cable("172.20.0")

@@ -158,6 +158,7 @@ class Importer {
     if (const int error = Stat(&source); error != 0) {
       return error;
     }
+    importing_ = path;
     std::string name;
     if (const int error = Retrying(target, [&] { return Place(source, target, &name); });
         error != 0) {
@@ -225,7 +226,13 @@ class Importer {
   int Create(const DirectoryEntry& source, Target* target, bool is_taken, std::string* name) {
     const int directory = target->fd.get();
     AllowWriting(directory);
+    const auto announce = [&] {
+      if (job_.on_create) {
+        job_.on_create(importing_, target->path + "/" + *name, source.attr);
+      }
+    };
     if (S_ISDIR(source.attr.st_mode) && !is_taken) {
+      announce();
       return CopyContent(source, directory, *name, counter_);
     }
     // A merge may still be moving an earlier temporary file, so each gets a name of its own.
@@ -239,6 +246,9 @@ class Importer {
       } else {
         error = copy.status().code() == Code::kNotFound ? ENOENT : EIO;
       }
+    }
+    if (error == 0) {
+      announce();
     }
     if (error == 0 &&
         renameat2(directory, temporary_.c_str(), directory, name->c_str(), RENAME_NOREPLACE) != 0) {
@@ -299,7 +309,8 @@ class Importer {
   const ImportJob& job_;
   ImportTotals* const totals_;
   const std::string temporary_prefix_;
-  std::string temporary_;  // of the entry that is being created
+  std::string importing_;  // the path of the entry that is being created
+  std::string temporary_;  // its name meanwhile
   uint64_t staged_ = 0;
   const ByteCounter counter_ = [this](uint64_t bytes) { return Count(bytes); };
   Target* root_ = nullptr;

@@ -1,6 +1,8 @@
 // Copies a directory tree into a kvfs mount, and merges it with what is there.
 #pragma once
 
+#include <sys/stat.h>
+
 #include <cstdint>
 #include <functional>
 #include <set>
@@ -32,6 +34,9 @@ struct ImportJob {
   // `rival`.
   std::function<Result<std::string>(const std::string& path, const std::string& rival)>
       record_conflict;
+  // If set, it is called before an entry appears at `placed`, below the destination.
+  std::function<void(const std::string& path, const std::string& placed, const struct stat& attr)>
+      on_create{};
   // Is called often, with the bytes read so far. Returns false to stop the import.
   std::function<bool(const ImportTotals& totals, uint64_t bytes_read)> progress;
   std::function<void(const std::string& message)> report_failure;

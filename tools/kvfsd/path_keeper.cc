@@ -147,7 +147,8 @@ Task<Status> PathKeeper::Contribute(admin::StatusResponse* status) {
     admin::Warning* const warning = status->mutable_cluster()->add_warnings();
     warning->set_kind("tunnel");
     warning->set_is_note(true);  // a laptop is often offline
-    warning->set_message("No tunnel: " + failure.message());
+    warning->set_message("No tunnel: " + failure.message() +
+                         (failure.message().ends_with('.') ? "" : "."));
     warning->set_advice("It is tried again each minute; `kvfs tunnel off` ends that.");
   }
   co_return Status::Ok();

@@ -5,16 +5,55 @@
 #include <sys/stat.h>
 
 #include <filesystem>
+#include <fstream>
+#include <thread>
 
 #include "kvcore/base/plural.h"
+#include "tools/admin/connect/ask.h"
 #include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/import/import_command.h"
 
 namespace kvfs::tools {
 
+namespace {
+
 namespace stdfs = std::filesystem;
+
+// Returns what changes with the entry and is the same for its copy, or "" if there is none.
+std::string StampOf(const struct stat& attr) {
+  return S_ISDIR(attr.st_mode)
+             ? "directory"
+             : std::to_string(attr.st_size) + " " + std::to_string(attr.st_mtim.tv_sec) + " " +
+                   std::to_string(attr.st_mtim.tv_nsec);
+}
+
+std::string StampAt(const std::string& path) {
+  struct stat attr {};
+  return lstat(path.c_str(), &attr) == 0 ? StampOf(attr) : "";
+}
+
+// The log has three fields for each entry, each ended by a zero byte.
+void TakeBackOutdated(const ImportJob& job, const std::string& log) {
+  std::ifstream in(log);
+  std::vector<std::string> outdated;
+  for (std::string path, placed, stamp; std::getline(in, path, '\0') &&
+                                        std::getline(in, placed, '\0') &&
+                                        std::getline(in, stamp, '\0');) {
+    // A copy that another machine has changed is no longer ours to remove.
+    if (StampAt(job.source + path) != stamp && StampAt(job.destination + placed) == stamp) {
+      outdated.push_back(job.destination + placed);
+    }
+  }
+  for (; !outdated.empty(); outdated.pop_back()) {
+    std::error_code error;
+    stdfs::remove(outdated.back(), error);  // what stays is kept beside the new version
+  }
+}
+
+}  // namespace
 
 bool PathExists(const std::string& path) {
   struct stat attr {};
@@ -85,11 +124,20 @@ Result<uint64_t> CheckRoomFor(const std::string& folder, const std::string& targ
   return bytes;
 }
 
-Result<ImportTotals> CopyAndVerify(const ImportJob& job, uint64_t bytes,
+Result<ImportTotals> CopyAndVerify(ImportJob job, const std::string& log, uint64_t bytes,
                                    const std::function<Status()>& settle) {
   constexpr int kRuns = 3;
+  std::ofstream made(log, std::ios::app);
+  job.on_create = [&made](const std::string& path, const std::string& placed,
+                          const struct stat& attr) {
+    made << path << '\0' << placed << '\0' << StampOf(attr) << '\0' << std::flush;
+  };
   ImportTotals first;
   for (int run = 0; run < kRuns; ++run) {
+    if (!made.good()) {
+      return ErrnoStatus("cannot write " + log, errno);
+    }
+    TakeBackOutdated(job, log);
     ImportTotals totals;
     KVFS_RETURN_IF_ERROR(
         ImportWithProgress(job, run == 0 ? "copying: " : "verifying: ", bytes, &totals));
@@ -104,6 +152,40 @@ Result<ImportTotals> CopyAndVerify(const ImportJob& job, uint64_t bytes,
     KVFS_RETURN_IF_ERROR(settle());
   }
   return Status::Busy("the files keep changing; stop the programs that write them");
+}
+
+Status ClearPlace(const std::string& folder) {
+  if (rmdir(folder.c_str()) == 0 || errno == ENOENT) {
+    return Status::Ok();
+  }
+  std::string aside = folder + ".written-meanwhile";
+  while (PathExists(aside)) {
+    aside += "+";
+  }
+  KVFS_RETURN_IF_ERROR(MoveFolder(folder, aside));
+  PrintLine("a program wrote to " + folder + " while nothing was mounted there; that is now in " +
+            aside);
+  return Status::Ok();
+}
+
+void AwaitFullMachine(const std::string& data_directory) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(40);  // of a tunnel
+  ops::AdminRequest journal;
+  journal.mutable_journal();
+  ops::AdminRequest cache;
+  cache.mutable_cache()->set_action(admin::CacheRequest::PROGRESS);
+  while (std::chrono::steady_clock::now() < deadline) {
+    const auto peers = Ask(data_directory, journal);
+    const auto roles = Ask(data_directory, cache);
+    if (!peers.ok() || !roles.ok() || peers->journal().is_paused() ||
+        std::ranges::any_of(peers->journal().peers(), [&roles](const admin::JournalPeer& peer) {
+          return peer.is_reachable() &&
+                 std::ranges::count(roles->cache().thin_nodes(), peer.node_id()) == 0;
+        })) {
+      return;
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  }
 }
 
 }  // namespace kvfs::tools

@@ -25,8 +25,15 @@ Status ForEachFile(const std::string& folder,
 Result<uint64_t> CheckRoomFor(const std::string& folder, const std::string& target);
 
 // Runs the job, calls `settle`, and runs it again until a run finds everything equal. Fails if an
-// entry is left out. Returns the totals of the first run.
-Result<ImportTotals> CopyAndVerify(const ImportJob& job, uint64_t bytes,
+// entry is left out. Returns the totals of the first run. The file `log` lists what the runs have
+// made, so that a later one takes back what has since changed or gone in the source.
+Result<ImportTotals> CopyAndVerify(ImportJob job, const std::string& log, uint64_t bytes,
                                    const std::function<Status()>& settle);
+
+// Removes `folder`, which was a bare mount point. What a program has put there is moved aside.
+Status ClearPlace(const std::string& folder);
+
+// Waits until a mount that has just started reaches a machine with all content, or gives up.
+void AwaitFullMachine(const std::string& data_directory);
 
 }  // namespace kvfs::tools

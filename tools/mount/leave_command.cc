@@ -1,4 +1,4 @@
-#include "tools/mount/folder/leave_command.h"
+#include "tools/mount/leave_command.h"
 
 #include <fcntl.h>
 
@@ -11,6 +11,7 @@
 #include "tools/admin/connect/locate.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/folder/folder_swap.h"
@@ -40,13 +41,40 @@ Result<std::optional<admin::Key>> OwnKeyAmongOthers(const std::string& data_dire
   return key != keys.end() && nodes > 1 ? std::optional(*key) : std::nullopt;
 }
 
-// Sends this machine's changes. Fails unless a machine with all content then has them.
-Status HandOver(const std::string& data_directory) {
-  KVFS_ASSIGN_OR_RETURN(const admin::JournalStatus journal, SendChanges(data_directory));
+Result<admin::CacheStatus> AskForRoles(const std::string& data_directory) {
   ops::AdminRequest request;
   request.mutable_cache()->set_action(admin::CacheRequest::PROGRESS);
   KVFS_ASSIGN_OR_RETURN(const auto answer, Ask(data_directory, request));
-  const admin::CacheStatus& cache = answer.cache();
+  return answer.cache();
+}
+
+// Leaves a pause of the user's alone.
+Status PauseForCopy(const std::string& data_directory, bool is_paused) {
+  ops::AdminRequest request;
+  request.mutable_pause()->set_is_paused(is_paused);
+  request.mutable_pause()->set_reason("leave");
+  return Ask(data_directory, request).status();
+}
+
+// The mount does not show them, so the copy would lack them.
+Status CheckNothingStranded(const std::string& data_directory) {
+  ops::AdminRequest request;
+  request.mutable_local();
+  const auto answer = Ask(data_directory, request);  // only a local-first mount has any
+  return answer.ok() && answer->local().stranded() > 0
+             ? Status::InvalidArgument(
+                   "removed directories still have machine-local files, which exist nowhere else; "
+                   "see `kvfs local list`, or add --force")
+             : Status::Ok();
+}
+
+// Sends this machine's changes. Fails unless a machine with all content then has them.
+Status HandOver(const std::string& data_directory) {
+  KVFS_ASSIGN_OR_RETURN(const admin::JournalStatus journal, SendChanges(data_directory));
+  KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AskForRoles(data_directory));
+  if (journal.is_paused()) {
+    return Status::Unavailable("sync is paused; run `kvfs resume`, or add --force");
+  }
   if (cache.full_copies() <= (cache.is_thin() || cache.is_filling() ? 0U : 1U)) {
     return Status::InvalidArgument(
         "no other machine has all content; run `kvfs cache --size all` on one and wait for it, or "
@@ -57,14 +85,14 @@ Status HandOver(const std::string& data_directory) {
         return peer.is_reachable() && peer.behind_changes() == 0 &&
                std::ranges::count(cache.thin_nodes(), peer.node_id()) == 0;
       });
-  return has_heir && !journal.is_paused() ? Status::Ok()
-                                          : Status::Unavailable(
-                                                "no machine with all content has confirmed this "
-                                                "one's changes; connect one, or add --force");
+  return has_heir ? Status::Ok()
+                  : Status::Unavailable(
+                        "no machine with all content has confirmed this "
+                        "one's changes; connect one, or add --force");
 }
 
-Status CopyOut(const std::string& mountpoint, const std::string& copy, uint64_t bytes) {
-  ImportJob job{.source = mountpoint, .destination = copy, .machine_id = "leave"};
+Status CopyOut(const MountPlaces& hidden, const std::string& copy, uint64_t bytes) {
+  ImportJob job{.source = hidden.mountpoint, .destination = copy, .machine_id = "leave"};
   job.excluded = {"/" + Bytes(fs::kSnapshotsName), "/" + Bytes(fs::kTrashName)};
   // Another machine has changed the file since it was copied.
   job.record_conflict = [&copy](const std::string& path,
@@ -78,18 +106,31 @@ Status CopyOut(const std::string& mountpoint, const std::string& copy, uint64_t 
     const env::posix::UniqueFd directory(open(copy.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     return syncfs(directory.get()) == 0 ? Status::Ok() : ErrnoStatus("cannot sync " + copy, errno);
   };
-  KVFS_ASSIGN_OR_RETURN(const ImportTotals totals, CopyAndVerify(job, bytes, sync));
+  KVFS_ASSIGN_OR_RETURN(const ImportTotals totals,
+                        CopyAndVerify(job, hidden.data_directory + "/leave.log", bytes, sync));
   PrintLine("copied and verified " + Plural(totals.copied + totals.unchanged, "file"));
   return Status::Ok();
 }
 
 // Needs the filesystem at a place where no program can change it.
-Status CopyAndResign(const MountPlaces& hidden, const std::string& copy, uint64_t bytes,
-                     bool force) {
+Status CopyAndResign(const MountPlaces& hidden, const std::string& copy, uint64_t bytes, bool force,
+                     bool was_connected) {
   KVFS_ASSIGN_OR_RETURN(const auto key, OwnKeyAmongOthers(hidden.data_directory));
-  KVFS_RETURN_IF_ERROR(CopyOut(hidden.mountpoint, copy, bytes));
   if (!key.has_value()) {
-    return Status::Ok();
+    return CopyOut(hidden, copy, bytes);
+  }
+  // The others may keep writing. A machine that needs none of their content shuts that out.
+  KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AskForRoles(hidden.data_directory));
+  const bool is_paused =
+      !cache.is_thin() && !cache.is_filling() && PauseForCopy(hidden.data_directory, true).ok();
+  if (was_connected && !is_paused) {
+    AwaitFullMachine(hidden.data_directory);
+  }
+  const Status copied = CopyOut(hidden, copy, bytes);
+  KVFS_RETURN_IF_ERROR(PauseForCopy(hidden.data_directory, false));
+  KVFS_RETURN_IF_ERROR(copied);
+  if (was_connected) {
+    AwaitFullMachine(hidden.data_directory);
   }
   const Status handed = HandOver(hidden.data_directory);
   KVFS_RETURN_IF_ERROR(force ? Status::Ok() : handed);
@@ -114,10 +155,7 @@ Status PutInPlace(const std::string& folder, const std::string& copy,
                                                disabled.code() != Code::kUnavailable) {
     PrintError("kvfs leave", disabled.message() + "; run `kvfs disable " + folder + "`");
   }
-  if (PathExists(folder) && rmdir(folder.c_str()) != 0) {
-    return ErrnoStatus("your files are in " + copy + ", because " + folder + " cannot be removed",
-                       errno);
-  }
+  KVFS_RETURN_IF_ERROR(ClearPlace(folder).Annotate("your files are in " + copy));
   KVFS_RETURN_IF_ERROR(MoveFolder(copy, folder));
   KVFS_RETURN_IF_ERROR(ForgetDataDirectory(folder));
   const std::string left = data_directory + ".left";
@@ -141,6 +179,7 @@ Status Leave(const LeaveFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder));
   std::vector<std::string> words;
   uint64_t bytes = 0;
+  bool was_connected = true;
   if (IsMounted(folder)) {
     KVFS_ASSIGN_OR_RETURN(hidden.data_directory, LocateStore(folder));
     KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(hidden.data_directory));
@@ -151,8 +190,12 @@ Status Leave(const LeaveFlags& flags) {
                                      "-a`, and see `kvfs-admin leave --help`");
     }
     KVFS_ASSIGN_OR_RETURN(const auto key, OwnKeyAmongOthers(hidden.data_directory));
-    KVFS_RETURN_IF_ERROR(key.has_value() && !flags.force ? HandOver(hidden.data_directory)
-                                                         : Status::Ok());
+    const Status handed = key.has_value() ? HandOver(hidden.data_directory) : Status::Ok();
+    was_connected = handed.ok();
+    if (!flags.force) {
+      KVFS_RETURN_IF_ERROR(handed);
+      KVFS_RETURN_IF_ERROR(CheckNothingStranded(hidden.data_directory));
+    }
     KVFS_ASSIGN_OR_RETURN(bytes, CheckRoomFor(folder, copy));
     words = SplitOptionList(options[kGivenOptions]);
     KVFS_RETURN_IF_ERROR(RememberDataDirectory(folder, hidden.data_directory));
@@ -166,8 +209,12 @@ Status Leave(const LeaveFlags& flags) {
                                                      ? LocateStore(hidden.mountpoint)
                                                      : RecallDataDirectory(folder));
   }
-  Status status = IsMounted(hidden.mountpoint) ? Status::Ok() : RunMountCommand(hidden, words);
-  status = status.ok() ? CopyAndResign(hidden, copy, bytes, flags.force) : status;
+  // Without the mount point, a program that writes by path gets an error, and not a bare directory.
+  Status status = ClearPlace(folder);
+  if (status.ok() && !IsMounted(hidden.mountpoint)) {
+    status = RunMountCommand(hidden, words);
+  }
+  status = status.ok() ? CopyAndResign(hidden, copy, bytes, flags.force, was_connected) : status;
   if (IsMounted(hidden.mountpoint)) {
     KVFS_RETURN_IF_ERROR(Umount(hidden.mountpoint, {.force = true, .is_remount = true}));
   }
@@ -176,10 +223,13 @@ Status Leave(const LeaveFlags& flags) {
   } else {
     std::error_code error;
     std::filesystem::remove_all(copy, error);  // the next run uses what stays
-    const Status again = RunMountCommand({folder, hidden.data_directory}, words);
-    status = {status.code(),
-              status.message() + "\n" +
-                  (again.ok() ? folder + " is mounted as before." : again.message())};
+    Status again = ClearPlace(folder);
+    again = again.ok() ? MakeDirectories(folder) : again;
+    again = again.ok() ? RunMountCommand({folder, hidden.data_directory}, words) : again;
+    status = {status.code(), status.message() + "\n" +
+                                 (again.ok() ? folder + " is mounted as before."
+                                             : "Your files are in the store. Empty " + folder +
+                                                   ", and run `kvfs mount` on it.")};
   }
   rmdir(hidden.mountpoint.c_str());
   return status;

@@ -1,4 +1,4 @@
-#include "tools/mount/folder/adopt_command.h"
+#include "tools/mount/adopt_command.h"
 
 #include <sys/stat.h>
 
@@ -82,21 +82,24 @@ class Adoption {
   Status Run() {
     KVFS_RETURN_IF_ERROR(Locate());
     KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder_));
-    const bool is_moved = PathExists(aside_) && IsEmptyOrAbsent(folder_) && HasStore();
+    const bool is_moved = PathExists(aside_) && PathExists(Verified());
     if (!is_moved) {
       KVFS_RETURN_IF_ERROR(Check());
       KVFS_RETURN_IF_ERROR(Prepare());
+      KVFS_RETURN_IF_ERROR(ReplaceFile(Verified(), "", 0600));
       KVFS_RETURN_IF_ERROR(MoveFolder(folder_, aside_));
     }
-    if (!PathExists(folder_)) {
-      KVFS_RETURN_IF_ERROR(MoveFolder(staging_.mountpoint, folder_));
-    }
+    KVFS_RETURN_IF_ERROR(ClearPlace(folder_));
+    KVFS_RETURN_IF_ERROR(MakeDirectories(folder_));
+    rmdir(staging_.mountpoint.c_str());
     KVFS_RETURN_IF_ERROR(RememberDataDirectory(folder_, staging_.data_directory));
     if (const Status mounted = RunMountCommand({folder_, staging_.data_directory}, words_);
         !mounted.ok()) {
       return Status::IoError(mounted.message() + "\nYour files are in " + aside_ +
                              " and in kvfs. Fix the cause, and run the command again.");
     }
+    KVFS_RETURN_IF_ERROR(RemoveFile(Log()));
+    KVFS_RETURN_IF_ERROR(RemoveFile(Verified()));
     PrintLine(folder_ + " is now a kvfs mount; a shell that is in it needs `cd` again");
     PrintLine("the original is in " + aside_ + "; delete it when you no longer need it");
     PrintLine(EnableAdvice(folder_));
@@ -105,6 +108,9 @@ class Adoption {
 
  private:
   bool joins() const { return !flags_.token.empty(); }
+  std::string Log() const { return staging_.data_directory + "/adopt.log"; }
+  // This file exists from the end of the copying until the folder is mounted.
+  std::string Verified() const { return staging_.data_directory + "/adopt.verified"; }
   bool HasStore() const { return PathExists(staging_.data_directory + "/FORMAT"); }
   bool HasSettings() const { return PathExists(staging_.data_directory + "/mount.conf"); }
 
@@ -195,7 +201,11 @@ class Adoption {
     if (IsMounted(staging_.mountpoint)) {
       KVFS_RETURN_IF_ERROR(Umount(staging_.mountpoint, {.force = true, .is_remount = true}));
     }
-    return RunMountCommand(staging_, words_);
+    KVFS_RETURN_IF_ERROR(RunMountCommand(staging_, words_));
+    if (joins()) {
+      AwaitFullMachine(staging_.data_directory);
+    }
+    return Status::Ok();
   }
 
   Status Fill() {
@@ -209,9 +219,10 @@ class Adoption {
                           PlanImport({.source = folder_, .destination = staging_.mountpoint}));
     job.excluded = {"/.stignore", "/.stfolder", "/.stversions",
                     "/" + std::string(fs::kIgnoreFileName)};
+    KVFS_RETURN_IF_ERROR(ExcludeIgnoredButShared(&job));
     // A new mount reads from the store, and not from the kernel's cache.
     KVFS_ASSIGN_OR_RETURN(const ImportTotals totals,
-                          CopyAndVerify(job, bytes_, [this] { return Remount(); }));
+                          CopyAndVerify(job, Log(), bytes_, [this] { return Remount(); }));
     PrintLine("imported and verified " + Plural(totals.copied, "file") + " (" +
               FormatSize(totals.bytes) + "); " + std::to_string(totals.unchanged) +
               " already there");
@@ -224,6 +235,36 @@ class Adoption {
                 Plural(totals.incomplete, "file"));
     }
     return joins() ? SetCache() : Status::Ok();
+  }
+
+  // A name that the other machines share stays shared, so its ignored namesake would reach them.
+  Status ExcludeIgnoredButShared(ImportJob* job) const {
+    const fs::IgnoreList list = fs::ParseIgnoreList(ignore_list_);
+    std::error_code error;
+    for (std::filesystem::recursive_directory_iterator entry(folder_, error), end;
+         joins() && !list.patterns.empty() && !error && entry != end; entry.increment(error)) {
+      const std::string path = entry->path().string().substr(folder_.size());
+      std::error_code unknown;
+      const bool is_there = PathExists(staging_.mountpoint + path);
+      const bool is_ignored =
+          list.Match(path, is_directory(entry->symlink_status(unknown))) != nullptr;
+      if (is_ignored || !is_there) {
+        entry.disable_recursion_pending();
+      }
+      if (!is_ignored || !is_there || job->excluded.contains(path)) {
+        continue;
+      }
+      ops::AdminRequest request;
+      request.mutable_local()->set_action(admin::LocalRequest::LIST);
+      request.mutable_local()->set_path(path);
+      KVFS_ASSIGN_OR_RETURN(const auto local, Ask(staging_.data_directory, request));
+      if (std::ranges::count(local.local().entries(), path, &admin::LocalEntry::path) == 0) {
+        job->excluded.insert(path);
+        PrintLine("not imported, because it is ignored here but shared by the others: " + aside_ +
+                  path);
+      }
+    }
+    return error ? ErrnoStatus("cannot list " + folder_, error.value()) : Status::Ok();
   }
 
   // Only a local-first mount obeys an ignore list, and what is imported before stays shared.
