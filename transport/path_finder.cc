@@ -167,6 +167,7 @@ void PathFinder::TakeInput(const std::vector<LinkState>& links) {
   for (auto& [node, news] : input.news) {
     if (news.wants_reply) {
       Tell(node, /*wants_reply=*/false);
+      Hurry();  // what has made the peer dial again may have broken our link too
     }
     if (told_[node] != news.addresses) {
       told_[node] = std::move(news.addresses);

@@ -58,7 +58,10 @@ bool IsBetter(const std::string& candidate, const LinkState& link, const std::ve
   const PathKind kind = KindOfEndpoint(candidate, lans);
   if (!link.endpoint.empty()) {
     const PathKind present = KindOfEndpoint(link.endpoint, lans);
-    return candidate != link.endpoint && (kind < present || (is_doubtful && kind == present));
+    // A tunnel's near end keeps a dead connection open. A peer listens on one slot at a time, so
+    // an answer on another proves that this has happened.
+    const bool may_be_dead = is_doubtful || present == PathKind::kTunnel;
+    return candidate != link.endpoint && (kind < present || (may_be_dead && kind == present));
   }
   // A visitor looks for its own best path, and is probably behind NAT.
   return std::ranges::count(link.dialled, candidate) == 0 &&

@@ -43,7 +43,7 @@ struct LinkState {
 PathKind KindOfLink(const LinkState& link, const std::vector<Lan>& lans);
 
 // Returns whether the link should move to `candidate` if the peer answers there. A working link
-// moves only to a nearer path. One that `is_doubtful` also moves to an equal one.
+// moves only to a nearer path. One that `is_doubtful`, or in a tunnel, also moves to an equal one.
 bool IsBetter(const std::string& candidate, const LinkState& link, const std::vector<Lan>& lans,
               bool is_doubtful);
 

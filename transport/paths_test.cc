@@ -29,6 +29,11 @@ TEST(Paths, DoubtfulLinkMovesToAnEqualPathButNotFarther) {
   EXPECT_FALSE(Moves(kFar, {.endpoint = kNear}, true));
 }
 
+TEST(Paths, LinkInATunnelMovesToAnotherSlotThatAnswers) {
+  EXPECT_TRUE(Moves("127.0.0.2:23456", {.endpoint = kThrough}));
+  EXPECT_FALSE(Moves(kThrough, {.endpoint = kThrough}));
+}
+
 TEST(Paths, LinkThatIsDownTriesWhatItDoesNotDialItself) {
   EXPECT_TRUE(Moves(kThrough, {.dialled = {kFar}}));
   EXPECT_FALSE(Moves(kFar, {.dialled = {kFar}}));

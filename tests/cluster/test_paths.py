@@ -177,24 +177,35 @@ class Tunnel(TwoOfThree):
                                  code=code)
         return done.stdout + done.stderr
 
+    def change_address(self, machine):
+        """As after a suspend: the server hears nothing, and keeps the old connections with their ports."""
+        for command in ("address flush dev eth0", f"address add 192.168.1.{10 + machine}/24 dev eth0",
+                        "route add default via 192.168.1.1"):
+            self.ip(machine, command)
+
     def count_ssh(self):
         return len(harness.run(["pgrep", "-f", f"{self.server.bin.parent}/ssh_config"], check=False).stdout.split())
 
     def test_survives_restarts_and_a_lost_connection(self):
         self.exchange()
-        self.assertIn(f"tunnel {self.destination}", (self.path(1), self.path(2)))
+        eventually(lambda: self.assertIn(f"tunnel {self.destination}", (self.path(1), self.path(2))))
         for machine in (1, 2):
             harness.Mount(base=str(self.machines.path(machine).parent)).kill()
         eventually(lambda: self.assertEqual(self.count_ssh(), 0))
         for machine in (1, 2):
             self.machines.mount(machine)
         self.exchange()
-        # As after a suspend: the server hears nothing, and keeps the old connections with their ports.
         for machine in (1, 2):
-            for command in ("address flush dev eth0", f"address add 192.168.1.{10 + machine}/24 dev eth0",
-                            "route add default via 192.168.1.1"):
-                self.ip(machine, command)
+            self.change_address(machine)
         self.exchange()
+
+    def test_machine_that_has_stayed_follows_the_other_to_its_next_port(self):
+        self.exchange()
+        for machine in (2, 1):
+            self.change_address(machine)
+            self.machines.path(machine, f"moved-{machine}").touch()
+            eventually(self.machines.path(3 - machine, f"moved-{machine}").stat, 90)
+            self.exchange()
 
     def test_machine_leaves_although_the_tunnel_is_slow_to_return(self):
         wrapper = self.server.bin / "ssh"

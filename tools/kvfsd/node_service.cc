@@ -276,6 +276,8 @@ class NodeServiceImpl final : public NodeService {
     }
     const bool has_started_before = !MayChangeStore(options_, opened);
     if (options_.finds_paths && security.keys != nullptr) {  // a first start needs the tunnel
+      // Before ssh connects, so that no later change of address goes unnoticed.
+      machine_.Observe(env_.env().clock->MonotonicMicros(), transport::OwnAddresses("0"));
       paths_.emplace(options_.data, options_.tunnel, options_.is_paused)
           .SetKeys(security.keys->public_key, security.nodes);
     }
@@ -575,7 +577,7 @@ class NodeServiceImpl final : public NodeService {
     }
     env::Wake(node_->jobs());
     bus_->NoteNetworkChange();
-    if (std::exchange(has_seen_network_, true) && paths_.has_value()) {
+    if (paths_.has_value()) {
       paths_->NoteNetworkChange();
     }
     if (options_.members.empty()) {
@@ -635,7 +637,6 @@ class NodeServiceImpl final : public NodeService {
   uint64_t self_ = 0;
   bool stopped_ = false;
   MachineWatch machine_;
-  bool has_seen_network_ = false;
   TroubleLog trouble_;
   const ServiceNotifier notifier_ = ServiceNotifier::FromEnvironment();
   env::posix::PosixEnv env_;
