@@ -70,7 +70,9 @@ std::optional<std::string> HeldBy(const stdfs::path& process, const std::string&
 }  // namespace
 
 uint64_t StartTicks(pid_t pid) {
-  const std::string text = ReadAll("/proc/" + std::to_string(pid) + "/stat");
+  // The main thread's file, because qemu-user makes up the process's own.
+  const std::string number = std::to_string(pid);
+  const std::string text = ReadAll("/proc/" + number + "/task/" + number + "/stat");
   const size_t name_end = text.rfind(')');  // the name may hold anything
   if (name_end == std::string::npos) {
     return 0;
