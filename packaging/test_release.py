@@ -59,7 +59,8 @@ class Release(unittest.TestCase):
         harness.run(["mount", *(["--bind", given] if given else ["-t", "tmpfs", "-o", "mode=755", "root"]),
                      root])
         self.addCleanup(harness.run, ["umount", "--lazy", root])
-        self.addCleanup(harness.run, ["fuser", "--kill", "--ismountpoint", "--mount", root / "home"], check=False)
+        self.addCleanup(harness.run, ["fuser", "--kill", "--ismountpoint", "--mount", root / "home"],
+                        check=False)
         if not given:
             copy_programs(root, "sh", "readlink", "fusermount3")
             (root / "bin/fusermount3").chmod(0o4755)

@@ -123,7 +123,8 @@ class Adopt(Folders):
 
     def test_what_syncthing_has_ignored_stays_here(self):
         self.shell(1, r"""mkdir .stfolder build; echo secret > a.KEY; echo x > build/x; echo kept > public.key
-                          printf '!public.key\r\n(?i)*.key\r\n#include more\r\n' > .stignore; echo /build > more""")
+                          printf '!public.key\r\n(?i)*.key\r\n#include more\r\n' > .stignore
+                          echo /build > more""")
         self.shell(1, "echo theirs > shared.bak")
         self.shell(2, "echo own | tee own.tmp shared.bak; echo '*.{tmp,bak}' > .stignore")
         self.kvfs(1, "adopt")
@@ -179,7 +180,8 @@ class Join(Folders):
         self.shell(1, "head -c 300K /dev/urandom > only1; echo one > differs")
         self.shell(2, "echo 2 > only2; echo two > differs")
         self.assertIn("kept both versions of 1 file", self.join())
-        eventually(lambda: self.assertEqual([self.cache(machine)["full_copies"] for machine in (1, 2)], [2, 2]))
+        eventually(lambda: self.assertEqual([self.cache(machine)["full_copies"] for machine in (1, 2)],
+                                            [2, 2]))
         self.kvfs(2, "sync")
         self.assertLess(self.network.received(1) + self.network.received(2), 3 * MIB)  # of 13
         (conflict,) = json.loads(self.kvfs(1, "conflicts", "--json"))["conflicts"]
@@ -206,11 +208,13 @@ class Join(Folders):
     def test_machine_leaves_while_the_other_keeps_writing(self):
         self.join()
         eventually(lambda: self.assertEqual(self.cache(2)["full_copies"], 2))
-        writer = self.start(1, "sh", "-c", 'while :; do date >> "$0"; sleep 0.02; done', self.folders[1] / "log")
+        writer = self.start(1, "sh", "-c", 'while :; do date >> "$0"; sleep 0.02; done',
+                            self.folders[1] / "log")
         self.addCleanup(lambda: (writer.kill(), writer.communicate()))
         eventually((self.folders[2] / "log").stat)
         self.assertIn("second has left", self.kvfs(2, "leave"))
-        self.assertTrue((self.folders[1] / "log").read_text().startswith((self.folders[2] / "log").read_text()))
+        self.assertTrue((self.folders[1] / "log").read_text().startswith(
+            (self.folders[2] / "log").read_text()))
 
     def test_inviter_leaves_and_the_other_goes_on(self):
         self.join()

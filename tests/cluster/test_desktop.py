@@ -96,7 +96,8 @@ class Desktop(unittest.TestCase):
 
     def await_paused(self, *expected):
         eventually(lambda: self.assertEqual(
-            tuple((self.machines.data(machine) / "paused").exists() for machine in self.machines.all), expected))
+            tuple((self.machines.data(machine) / "paused").exists() for machine in self.machines.all),
+            expected))
 
     def test_notifier_shows_conflicts_and_pauses_on_a_metered_connection(self):
         _, address = self.start("bus", "dbus-daemon", "--session", "--print-address",
@@ -125,7 +126,8 @@ class Desktop(unittest.TestCase):
 
     def test_page_shows_names_as_text_and_only_to_its_user(self):
         self.make_conflicts(MARKUP)
-        self.machines.shell(2, "", "mkdir work; kvfs pin work; echo first > notes; sleep 2.5; echo oops > notes")
+        self.machines.shell(2, "",
+                            "mkdir work; kvfs pin work; echo first > notes; sleep 2.5; echo oops > notes")
         self.machines.converge()
         # The browser and the page get a network of their own.
         with open(self.machines.network.on(2)[1].removeprefix("--net=")) as namespace:

@@ -48,7 +48,8 @@ class TwoOfThree(unittest.TestCase):
         self.machines.run(machine, "ip", *command.split())
 
     def path(self, machine):
-        status = self.machines.run(machine, "kvfs", "status", "--json", self.machines.path(machine), code=None)
+        status = self.machines.run(machine, "kvfs", "status", "--json", self.machines.path(machine),
+                                   code=None)
         (other,) = (one for one in json.loads(status.stdout)["machines"] if not one["is_self"])
         return f"{other['path']} {other['path_address']}".strip()
 
@@ -130,7 +131,8 @@ class OneNetwork(TwoOfThree):
         self.machines.converge()
         self.await_path(2, f"lan {self.network.address(1)}:7101")
         self.machines.run(3, "nft", "add rule ip cut in tcp dport 7101 counter")
-        self.machines.run(3, sys.executable, "-c", REPLAY, self.network.address(255), *beacons, "00", "ff" * 99)
+        self.machines.run(3, sys.executable, "-c", REPLAY, self.network.address(255), *beacons,
+                          "00", "ff" * 99)
         self.exchange()
         self.assertEqual(self.path(2), f"lan {self.network.address(1)}:7101")
         self.assertIn("packets 0 ", self.machines.run(3, "nft", "list ruleset").stdout)
@@ -184,7 +186,8 @@ class Tunnel(TwoOfThree):
             self.ip(machine, command)
 
     def count_ssh(self):
-        return len(harness.run(["pgrep", "-f", f"{self.server.bin.parent}/ssh_config"], check=False).stdout.split())
+        return len(harness.run(["pgrep", "-f", f"{self.server.bin.parent}/ssh_config"],
+                               check=False).stdout.split())
 
     def test_survives_restarts_and_a_lost_connection(self):
         self.exchange()

@@ -25,7 +25,8 @@ class Sftp(unittest.TestCase):
         # The path to a chroot must belong to root alone, as that of this private directory does.
         self.top = Path("/var/lib/sftp/kvfs")
         self.top.mkdir(parents=True)
-        harness.run([harness.binary("kvfs"), "mount", "--data", self.base / "data", "-o", "allow_other", self.top])
+        harness.run([harness.binary("kvfs"), "mount", "--data", self.base / "data", "-o", "allow_other",
+                     self.top])
         self.addCleanup(harness.run, [harness.binary("kvfs"), "umount", "--force", self.top])
         (self.base / "photo").write_bytes(b"\xff\xd8" * 500_000)
 
@@ -43,7 +44,8 @@ class Sftp(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         for copy in (self.top / "b", self.base / "back"):
             self.assertEqual(copy.read_bytes(), (self.base / "photo").read_bytes())
-        self.assertNotIn("42", self.run_client("ssh", user, "-T", "echo $((6 * 7))", stdin=subprocess.DEVNULL).stdout)
+        self.assertNotIn("42", self.run_client("ssh", user, "-T", "echo $((6 * 7))",
+                                               stdin=subprocess.DEVNULL).stdout)
 
     def test_key_without_a_shell(self):
         self.start_server()
