@@ -25,7 +25,8 @@ class TwoMachines(unittest.TestCase):
         eventually(lambda: self.assertRegex(self.kvfs("status"), pattern), 30)
 
     def test_machine_that_is_off_is_no_problem(self):
-        self.assert_status(r": local-first, .* used, .* free\n.* this machine\n.* up to date\nHistory: .*\n$")
+        connected = r"up to date  \[lan [\d.]+:7101\]\n"
+        self.assert_status(rf": local-first, .* used, .* free\n.* this machine\n.* {connected}History: .*\n$")
         with self.machines.apart():
             for machine in (1, 2):
                 self.machines.path(machine, "f").write_text(f"by {machine}")
@@ -37,7 +38,7 @@ class TwoMachines(unittest.TestCase):
                                r"History: .*\n$")
             details = self.machines.run(1, "kvfs-admin", "status", self.machines.path(1), code=2).stdout
             self.assertNotIn("kvfs-admin recover", details)
-        self.assert_status(r"up to date\nHistory: .*\n1 conflict;")
+        self.assert_status(rf"{connected}History: .*\n1 conflict;")
         watched = self.machines.shell(1, "", f"kvfs status --watch {self.machines.path(1)} | head -n 6")
         self.assertEqual(watched.count("local-first"), 2)
 
