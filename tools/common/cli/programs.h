@@ -8,24 +8,24 @@
 namespace kvfs::tools {
 
 // Returns the program that has the top-level command `word`, or an empty view. Both have
-// `conflicts`, `join`, `remove` and `status`, so neither asks about those.
+// `conflicts`, `join`, `leave`, `remove` and `status`, so neither asks about those.
 inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
     return std::ranges::find(commands, word) != commands.end();
   };
-  if (is_one_of({"cache",  "clone",  "disable",  "enable",  "evict",  "history", "import",
-                 "invite", "local",  "machines", "missing", "mount",  "pause",   "pin",
-                 "resume", "rewind", "snapshot", "sync",    "tokens", "umount",  "unpin"})) {
+  if (is_one_of({"adopt",   "cache",  "clone",  "disable", "enable",   "events",  "evict",
+                 "history", "import", "invite", "local",   "machines", "missing", "mount",
+                 "pause",   "pin",    "resume", "rewind",  "snapshot", "sync",    "tokens",
+                 "tunnel",  "ui",     "umount", "unpin"})) {
     return "kvfs";
   }
   if (is_one_of(
-          {"abort",   "apply",          "backup",        "backups", "bench",      "checkpoint",
-           "config",  "engine",         "explain",       "export",  "fsck",       "gc",
-           "hints",   "keygen",         "keys",          "kv",      "leave",      "log-level",
-           "members", "metrics",        "plan",          "profile", "quota",      "recover",
-           "repair",  "replace",        "restore",       "ring",    "rotate-key", "salvage",
-           "scrub",   "support-bundle", "top",           "trace",   "transfers",  "trash",
-           "upgrade", "verify",         "wait-converged"})) {
+          {"abort",   "apply",   "backup",         "backups", "bench",   "checkpoint", "config",
+           "engine",  "explain", "export",         "fsck",    "gc",      "hints",      "keygen",
+           "keys",    "kv",      "log-level",      "members", "metrics", "plan",       "profile",
+           "quota",   "recover", "repair",         "replace", "restore", "ring",       "rotate-key",
+           "salvage", "scrub",   "support-bundle", "top",     "trace",   "transfers",  "trash",
+           "upgrade", "verify",  "wait-converged"})) {
     return "kvfs-admin";
   }
   return {};
