@@ -28,7 +28,10 @@ class Quickstart(unittest.TestCase):
         os.symlink(self.build, f"{directory}/test/build/install")
         with open(f"{directory}/test/packaging/lib.sh", "a") as file:
             file.write("build_preset() { :; }\nneed_packages() { :; }\n")
-        self.machine = Machine(directory, "systemd")
+
+    def start_machine(self):
+        """It gets a copy of the sources as they are now."""
+        self.machine = Machine(os.path.dirname(self.sources), "systemd")
         self.addCleanup(self.machine.end)
         if not self.machine.is_up("systemd"):
             self.skipTest("no systemd in a namespace here")
@@ -43,6 +46,7 @@ class Quickstart(unittest.TestCase):
         return done.stdout
 
     def test_installs_what_the_manual_uses_and_removes_it_again(self):
+        self.start_machine()
         path = "'/srv/my files'"
         unit = f'"$(systemd-escape --path --template=kvfs@.service {path})"'
         self.shell(f"{QUICKSTART} {path} && echo kept > {path}/file")
@@ -64,7 +68,9 @@ class Quickstart(unittest.TestCase):
         shutil.copy(f"{HERE}/../CMakeLists.txt", self.sources)
         os.unlink(f"{self.sources}/build/install")
         subprocess.run([f"{HERE}/release", "--only-tarball", "--from", self.build, self.sources], check=True)
+        self.start_machine()
         self.shell(f"{QUICKSTART} /srv/files && echo kept > /srv/files/file; man -w kvfs")
+        self.shell("test -x /usr/local/libexec/kvfs")
         self.shell("kvfs enable /srv/files; systemctl restart kvfs@srv-files; test -x /sbin/mount.kvfs")
         self.assertEqual(self.shell("cat /srv/files/file"), "kept\n")
         self.shell(f"{QUICKSTART} --down; test -e /etc/kvfs/kvfsd.toml")
