@@ -150,6 +150,12 @@ void PathFinder::TakeInput(const std::vector<LinkState>& links) {
           return std::ranges::count(own_addresses_, address) == 0;
         })) {
       doubtful_until_micros_ = Now() + kDoubtMicros;
+      // A connection from the lost address is dead, which the peer's new ones would hide.
+      for (const LinkState& link : links) {
+        if (!link.endpoint.empty()) {
+          parts_.move(link.node, link.endpoint);
+        }
+      }
     }
     probes_.clear();
     Hurry();
