@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(kvfs VERSION 0.5.0 LANGUAGES CXX)
+project(kvfs VERSION 0.6.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -9,10 +9,15 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
 # The defaults are for people who install kvfs; the presets other than "install" are for developers.
 option(BUILD_TESTING "Build the tests (needs GoogleTest and Python)" OFF)
-option(KVFS_WERROR "Treat compiler warnings as errors" OFF)
+# Only the compiler that kvfs is developed with is known to give no warning.
+set(is_reference_compiler OFF)
+if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION} ${CMAKE_SYSTEM_PROCESSOR}"
+   MATCHES "^GNU 12\\.2\\.0 x86_64$")
+  set(is_reference_compiler ON)
+endif()
+option(KVFS_WERROR "Treat compiler warnings as errors" ${is_reference_compiler})
 option(CMAKE_UNITY_BUILD "Compile the sources of each folder together, which is faster" ON)
 option(KVFS_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
-option(KVFS_BENCH "Build tests/bench with the tests" ON)
 set(KVFS_SANITIZE "" CACHE STRING "Value for -fsanitize=, empty for none")
 
 if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CXX_FLAGS)
@@ -23,7 +28,8 @@ find_program(CCACHE ccache)
 if(CCACHE)
   # Relative paths let checkouts share the cache.
   set(CMAKE_CXX_COMPILER_LAUNCHER
-      env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
+      env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1
+      CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
 endif()
 
 find_package(PkgConfig REQUIRED)

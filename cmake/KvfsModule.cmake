@@ -1,14 +1,19 @@
 # The build rules shared by every folder.
 #
-# kvfs_module(NAME [FOLDERS folder...] [DEPS target...] [TEST_DEPS target...] [TEST_TIMEOUT seconds])
+# kvfs_module(NAME [COLD] [HOT_TESTS] [FOLDERS folder...] [DEPS target...] [TEST_DEPS target...]
+#             [TEST_TIMEOUT seconds])
 #   The folder's library: every *.cc but *_test.cc, and every *.proto, of the folder
 #   and of the sub-folders named. FOLDERS are in dependency order, lowest first; the
 #   layer test reads it. A folder without sources becomes an interface library.
 #   *_test.cc become one GoogleTest binary NAME_test, labelled "unit".
 #   In a unity build the files of a folder are one translation unit, so names in
 #   unnamed namespaces must differ within a folder.
-# kvfs_test(NAME LABEL label [TIMEOUT seconds] SOURCES file... DEPS target...)
+#   COLD: no filesystem call passes through the code, so it is optimised less.
+#   HOT_TESTS: the tests include models, which need the optimiser.
+# kvfs_test(NAME [HOT] LABEL label [TIMEOUT seconds] SOURCES file... DEPS target...)
 #   A GoogleTest binary that crosses folders.
+# kvfs_compile_as(TARGET product|cold|test|hot_test)
+#   Gives any other target the optimisation and the precompiled headers of that kind of code.
 
 add_library(kvfs_flags INTERFACE)
 target_compile_options(kvfs_flags INTERFACE
@@ -34,13 +39,14 @@ if(KVFS_FUZZ)
   target_compile_options(kvfs_flags INTERFACE -fno-sanitize=function)
 endif()
 
-# The macros of GoogleTest compile slowly at -O2, and gain nothing by it.
-if(CMAKE_CXX_FLAGS MATCHES "-O[23]")
-  set(KVFS_TEST_OPTIMIZATION -O1)
-endif()
+include(${CMAKE_CURRENT_LIST_DIR}/KvfsCodeKinds.cmake)
 
 function(kvfs_module name)
-  cmake_parse_arguments(ARG "" "TEST_TIMEOUT" "FOLDERS;DEPS;TEST_DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "COLD;HOT_TESTS" "TEST_TIMEOUT" "FOLDERS;DEPS;TEST_DEPS" ${ARGN})
+  set(kind product)
+  if(ARG_COLD)
+    set(kind cold)
+  endif()
   set(sources "")
   set(protos "")
   set(tests "")
@@ -63,6 +69,7 @@ function(kvfs_module name)
     add_library(${name} STATIC ${sources})
     set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
     target_link_libraries(${name} PUBLIC kvfs_flags ${ARG_DEPS})
+    kvfs_compile_as(${name} ${kind})
   else()
     add_library(${name} INTERFACE)
     target_link_libraries(${name} INTERFACE kvfs_flags ${ARG_DEPS})
@@ -77,6 +84,9 @@ function(kvfs_module name)
         COMMAND protobuf::protoc -I ${PROJECT_SOURCE_DIR} --cpp_out=${PROJECT_BINARY_DIR} ${proto}
         DEPENDS ${proto} VERBATIM)
       list(APPEND generated ${stem}.pb.cc ${stem}.pb.h)
+      if(ARG_COLD OR relative STREQUAL "kvcore/proto/admin.proto")
+        set_source_files_properties(${stem}.pb.cc PROPERTIES COMPILE_OPTIONS "${KVFS_OPTIMIZE_cold}")
+      endif()
     endforeach()
     add_library(${name}_pb OBJECT ${generated})
     set_target_properties(${name}_pb PROPERTIES CXX_CLANG_TIDY "")
@@ -91,19 +101,27 @@ function(kvfs_module name)
     add_dependencies(${name} ${name}_pb)
   endif()
   if(tests AND BUILD_TESTING)
-    kvfs_test(${name}_test LABEL unit TIMEOUT "${ARG_TEST_TIMEOUT}"
+    set(hot "")
+    if(ARG_HOT_TESTS)
+      set(hot HOT)
+    endif()
+    kvfs_test(${name}_test ${hot} LABEL unit TIMEOUT "${ARG_TEST_TIMEOUT}"
       SOURCES ${tests} DEPS ${name} ${ARG_TEST_DEPS})
   endif()
 endfunction()
 
 function(kvfs_test name)
-  cmake_parse_arguments(ARG "" "LABEL;TIMEOUT" "SOURCES;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "HOT" "LABEL;TIMEOUT" "SOURCES;DEPS" ${ARGN})
   if(NOT ARG_TIMEOUT)
     set(ARG_TIMEOUT 600) # the long versions of random tests take minutes on a busy machine
   endif()
   add_executable(${name} ${ARG_SOURCES})
   set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
-  target_compile_options(${name} PRIVATE ${KVFS_TEST_OPTIMIZATION})
+  if(ARG_HOT)
+    kvfs_compile_as(${name} hot_test)
+  else()
+    kvfs_compile_as(${name} test)
+  endif()
   target_link_libraries(${name} PRIVATE kvfs_flags ${ARG_DEPS} GTest::gmock GTest::gtest_main)
   set(environment "")
   if(KVFS_SANITIZE STREQUAL "thread")

@@ -3,9 +3,9 @@
 
 KVFS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
-# To build and mount.
+# To build and mount. A build that finds ccache only later would compile everything again.
 KVFS_BUILD_PACKAGES=(
-  g++ cmake ninja-build pkg-config
+  g++ cmake ninja-build pkg-config ccache
   protobuf-compiler libprotobuf-dev libfuse3-dev fuse3 libsnappy-dev libssl-dev libxxhash-dev
   libzstd-dev
   libcli11-dev libspdlog-dev libfmt-dev nlohmann-json3-dev libzmq3-dev cppzmq-dev
@@ -13,11 +13,15 @@ KVFS_BUILD_PACKAGES=(
 )
 # To build the tests, and the programs that they drive a mount with.
 KVFS_TEST_PACKAGES=(
-  ccache libgtest-dev libgmock-dev libsqlite3-dev
+  libgtest-dev libgmock-dev libsqlite3-dev
   python3 tar rsync git sqlite3 fio attr acl libacl1-dev e2fsprogs xfsprogs util-linux procps psmisc
   strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools nodejs
   vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime borgbackup rocksdb-tools
   openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock
+)
+KVFS_LINT_PACKAGES=(
+  libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev
+  python3 clang-format clang-tidy flake8 mypy shellcheck
 )
 # The engines that engine_bench compares with; it is built without them where they are missing.
 KVFS_BENCH_PACKAGES=(libleveldb-dev librocksdb-dev)
@@ -98,6 +102,6 @@ build_preset() {
   (cd "$KVFS_ROOT" && cmake --preset "$preset" >"$KVFS_ROOT/.configure.log" 2>&1) ||
     { cat "$KVFS_ROOT/.configure.log" >&2; die "configuring preset $preset failed"; }
   rm -f "$KVFS_ROOT/.configure.log"
-  cmake --build "$KVFS_ROOT/build/$preset" -j"$(nproc)" "${targets[@]}" ||
+  (cd "$KVFS_ROOT" && cmake --build --preset "$preset" -j"$(nproc)" "${targets[@]}") ||
     die "building preset $preset failed"
 }

@@ -25,7 +25,7 @@ class Quickstart(unittest.TestCase):
             os.makedirs(f"{directory}/{name}")
         shutil.copytree(HERE, f"{directory}/test/packaging")
         self.sources = f"{directory}/test"
-        os.symlink(self.build, f"{directory}/test/build/install")
+        os.symlink(self.build, f"{directory}/test/build/release")
         with open(f"{directory}/test/packaging/lib.sh", "a") as file:
             file.write("build_preset() { :; }\nneed_packages() { :; }\n")
 
@@ -66,7 +66,7 @@ class Quickstart(unittest.TestCase):
 
     def test_tarball_beside_the_sources_is_used_in_place_of_a_build(self):
         shutil.copy(f"{HERE}/../CMakeLists.txt", self.sources)
-        os.unlink(f"{self.sources}/build/install")
+        os.unlink(f"{self.sources}/build/release")
         subprocess.run([f"{HERE}/release", "--only-tarball", "--from", self.build, self.sources], check=True)
         self.start_machine()
         self.shell(f"{QUICKSTART} /srv/files && echo kept > /srv/files/file; man -w kvfs")

@@ -5,10 +5,7 @@ add_test(NAME layers COMMAND Python3::Interpreter ${check_layers} ${PROJECT_SOUR
 add_test(NAME layers_self_test COMMAND Python3::Interpreter ${check_layers} --self-test)
 set_tests_properties(layers layers_self_test PROPERTIES LABELS unit TIMEOUT 60)
 
-set(folders support derive sim crash fuzz fuse cluster compat manual)
-if(KVFS_BENCH)
-  list(APPEND folders bench)
-endif()
+set(folders support derive sim crash fuzz fuse cluster compat manual bench)
 foreach(folder IN LISTS folders)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})

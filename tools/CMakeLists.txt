@@ -13,6 +13,9 @@ add_executable(kvfs-admin kvfs_admin_main.cc)
 target_link_libraries(kvfs-admin PRIVATE kvfs_tools_admin CLI11::CLI11)
 add_executable(kvfsd kvfsd_main.cc)
 target_link_libraries(kvfsd PRIVATE kvfs_tools_kvfsd CLI11::CLI11)
+foreach(program kvfs kvfs-admin kvfsd)
+  kvfs_compile_as(${program} cold)
+endforeach()
 
 # The daemons allocate some hundred small objects for an operation, and buffers of 128 KiB that one
 # thread makes and another frees; glibc is slow at both. The sanitizers bring an allocator of their own.

@@ -1,1 +1,1 @@
-kvfs_module(kvfs_ops DEPS kvfs_node kvfs_proto TEST_DEPS kvfs_env_sim kvfs_testing)
+kvfs_module(kvfs_ops COLD DEPS kvfs_node kvfs_proto TEST_DEPS kvfs_env_sim kvfs_testing)

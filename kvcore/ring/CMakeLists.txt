@@ -1,1 +1,1 @@
-kvfs_module(kvfs_ring DEPS kvfs_env)
+kvfs_module(kvfs_ring HOT_TESTS DEPS kvfs_env)

@@ -42,6 +42,5 @@ kvfs_fuse_test(syscalls   PROCESSORS 1 COST 15 TIMEOUT 300)
 kvfs_fuse_test(trees      PROCESSORS 2 COST 8  TIMEOUT 600)
 # Skipped without KVFS_LONG=1. It measures rates, so nothing runs beside it.
 kvfs_fuse_test(million    PROCESSORS 2 COST 1  TIMEOUT 3600 RUN_SERIAL ON)
-if(KVFS_BENCH)
-  kvfs_fuse_test(bench    PROCESSORS 2 COST 8  TIMEOUT 300)
-endif()
+# Skipped unless the target kvfs_benchmarks was built.
+kvfs_fuse_test(bench      PROCESSORS 2 COST 8  TIMEOUT 300)

@@ -12,7 +12,7 @@ class SelfBuild(harness.MountedTest):
         run(["rsync", "-a", "--exclude=/build*", "--exclude=/.git", "--exclude=/.cache",
              harness.SOURCE + "/", source])
         # Quick to compile rather than quick to run.
-        run(["cmake", "--preset", "dev", "-DCMAKE_CXX_FLAGS=-O0", "-DKVFS_BENCH=OFF",
+        run(["cmake", "--preset", "dev", "-DCMAKE_CXX_FLAGS=-O0",
              f"-DCMAKE_UNITY_BUILD={'OFF' if harness.LONG else 'ON'}"], cwd=source)
         targets = ["kvfs_base_test"]
         if harness.LONG:

@@ -4,20 +4,21 @@ add_library(kvfs_sim STATIC history.cc sim_cluster.cc simulation.cc workload.cc 
   sim_files.cc repositories.cc thin_members.cc)
 target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_sim kvfs_tools_common
   kvfs_whole_tree)
+kvfs_compile_as(kvfs_sim cold)
 kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc DEPS kvfs_sim)
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
 set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_first)
 set_source_files_properties(local_first/derived_test.cc PROPERTIES UNITY_GROUP derived)
 # With KVFS_LONG=1 one test simulates a year, which takes 7 minutes on an idle machine.
-kvfs_test(kvfs_sim_local_first_test LABEL sim TIMEOUT 1800 SOURCES ${local_first_tests} DEPS kvfs_sim)
-kvfs_test(kvfs_sim_offline_test LABEL sim SOURCES offline_test.cc DEPS kvfs_sim)
-kvfs_test(kvfs_sim_apart_test LABEL sim SOURCES apart_trees_test.cc DEPS kvfs_sim)
+kvfs_test(kvfs_sim_local_first_test HOT LABEL sim TIMEOUT 1800 SOURCES ${local_first_tests} DEPS kvfs_sim)
+kvfs_test(kvfs_sim_offline_test HOT LABEL sim SOURCES offline_test.cc DEPS kvfs_sim)
+kvfs_test(kvfs_sim_apart_test HOT LABEL sim SOURCES apart_trees_test.cc DEPS kvfs_sim)
 set(servers_tests broken_merge_test.cc colliding_commits_test.cc detection_time_test.cc
   ended_intent_test.cc hidden_name_test.cc interrupted_commit_test.cc interrupted_move_test.cc
   merge_duel_test.cc scale_test.cc slow_link_test.cc removed_directory_test.cc unreachable_version_test.cc)
 set_source_files_properties(${servers_tests} PROPERTIES UNITY_GROUP servers)
-kvfs_test(kvfs_sim_servers_test LABEL sim SOURCES ${servers_tests} DEPS kvfs_fs_vfs kvfs_node kvfs_env_sim)
-kvfs_test(kvfs_sim_test LABEL sim TIMEOUT 900 SOURCES sim_test.cc DEPS kvfs_sim)
+kvfs_test(kvfs_sim_servers_test HOT LABEL sim SOURCES ${servers_tests} DEPS kvfs_fs_vfs kvfs_node kvfs_env_sim)
+kvfs_test(kvfs_sim_test HOT LABEL sim TIMEOUT 900 SOURCES sim_test.cc DEPS kvfs_sim)
 
 # Of whole nodes also long runs: 10,000 operations and more under one plan of faults.
 if(NOT KVFS_SANITIZE)

@@ -1,1 +1,1 @@
-kvfs_module(kvfs_tools_backup DEPS kvfs_tools_common kvfs_env_posix)
+kvfs_module(kvfs_tools_backup COLD DEPS kvfs_tools_common kvfs_env_posix)

@@ -1,1 +1,1 @@
-kvfs_module(kvfs_tools_cluster DEPS kvfs_tools_common kvfs_client kvfs_node kvfs_fs_meta kvfs_transport kvfs_env_posix TEST_DEPS kvfs_testing)
+kvfs_module(kvfs_tools_cluster COLD DEPS kvfs_tools_common kvfs_client kvfs_node kvfs_fs_meta kvfs_transport kvfs_env_posix TEST_DEPS kvfs_testing)

@@ -1,4 +1,4 @@
-kvfs_module(kvfs_tools_observe DEPS kvfs_tools_common kvfs_tools_admin kvfs_ops kvfs_env_posix nlohmann_json::nlohmann_json TEST_DEPS kvfs_testing)
+kvfs_module(kvfs_tools_observe COLD DEPS kvfs_tools_common kvfs_tools_admin kvfs_ops kvfs_env_posix nlohmann_json::nlohmann_json TEST_DEPS kvfs_testing)
 # The web page lies in the program.
 file(READ ${CMAKE_CURRENT_SOURCE_DIR}/web_page.html KVFS_WEB_PAGE)
 file(READ ${CMAKE_CURRENT_SOURCE_DIR}/home_page.html KVFS_HOME_PAGE)
