@@ -73,6 +73,11 @@ class Folders(unittest.TestCase):
         process.communicate()
         return expected
 
+    def kill_daemon_of(self, hidden):
+        """Returns when the kernel has also stopped answering from its cache."""
+        harness.kill_all(str(self.base))
+        eventually(lambda: self.assertRaises(OSError, os.stat, self.folders[1].parent / hidden))
+
 
 class Adopt(Folders):
     def test_folder_becomes_a_mount_and_plain_files_again(self):
@@ -95,7 +100,7 @@ class Adopt(Folders):
 
     def test_each_goes_on_after_a_kill(self):
         expected = self.kill_while_copying(1, "adopt", ".My files.kvfs-adopt")
-        harness.kill_all(str(self.base))
+        self.kill_daemon_of(".My files.kvfs-adopt")
         self.assertEqual(self.describe(1), expected)
         self.shell(1, "echo new > holes; rm fifo")  # both are copied before `many`
         expected = self.describe(1)
@@ -103,6 +108,7 @@ class Adopt(Folders):
         self.assertEqual(self.describe(1), expected)
         self.shell(1, "rm -r many")
         self.kill_while_copying(1, "leave", ".My files.kvfs-plain")
+        self.kill_daemon_of(".My files.kvfs-leave")
         self.kvfs(1, "leave")
         self.assertEqual(self.describe(1), expected)
         self.assertEqual(self.beside(1), ["My files", "My files.before-kvfs"])

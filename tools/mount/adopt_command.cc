@@ -82,6 +82,7 @@ class Adoption {
   Status Run() {
     KVFS_RETURN_IF_ERROR(Locate());
     KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder_));
+    KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(staging_.mountpoint));  // of a run that was killed
     const bool is_moved = PathExists(aside_) && PathExists(Verified());
     if (!is_moved) {
       KVFS_RETURN_IF_ERROR(Check());

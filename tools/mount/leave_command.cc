@@ -177,6 +177,7 @@ Status Leave(const LeaveFlags& flags) {
                             " is not the mount point of a kvfs filesystem; mount it first");
   }
   KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder));
+  KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(hidden.mountpoint));  // of a run that was killed
   std::vector<std::string> words;
   uint64_t bytes = 0;
   bool was_connected = true;
