@@ -319,12 +319,6 @@ class Commands {
       sub->add_option("NODES", plan_.replace, "Pairs of node ids, each as OLD=NEW")->required();
       return apply(sub);
     });
-    Add(app, "upgrade", "Raise the cluster to the newest feature level", [this](CLI::App* sub) {
-      sub->footer(
-          "The level rises once every member has run this version; they need not\nbe on together. "
-          "Nodes and clients of older versions are then refused.\nAn upgrade cannot be undone.");
-      return Run([this] { return UpgradeCommand(flags_); });
-    });
     Add(app, "abort", "Abort a membership change whose new nodes are lost",
         [this](CLI::App*) -> Run { return [this] { return AbortCommand(flags_); }; });
     Add(app, "recover", "Make the reachable nodes the cluster, after a disaster",

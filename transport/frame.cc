@@ -57,6 +57,11 @@ Bytes EncodeHeader(FrameHeader header, ByteView body, const std::vector<Bytes>& 
   return out;
 }
 
+uint16_t VersionOfHeader(ByteView header) {
+  assert(header.size() >= 6);
+  return DecodeFixed<uint16_t>(header.data() + 4);
+}
+
 Result<FrameHeader, FrameError> DecodeHeader(const std::vector<ByteView>& parts,
                                              const ClusterId& cluster) {
   // The magic and the version stand at the same place in every version.

@@ -7,11 +7,11 @@
 #include <vector>
 
 #include "kvcore/base/bytes.h"
+#include "kvcore/base/protocol.h"
 #include "kvcore/env/message_bus.h"
 
 namespace kvfs::transport {
 
-inline constexpr uint16_t kProtocolVersion = 2;
 inline constexpr size_t kHeaderBytes = 68;
 inline constexpr size_t kMaxDataFrames = 256;
 
@@ -49,6 +49,9 @@ Bytes EncodeHeader(FrameHeader header, ByteView body, const std::vector<Bytes>& 
 // All parts of a message as one, and back; kMalformed.
 Bytes Pack(const std::vector<ByteView>& parts);
 Result<std::vector<ByteView>, FrameError> Unpack(ByteView packed);
+
+// Returns the protocol version of a header that DecodeHeader() has refused with kVersion.
+uint16_t VersionOfHeader(ByteView header);
 
 // `parts`: header, body, data frames.
 Result<FrameHeader, FrameError> DecodeHeader(const std::vector<ByteView>& parts,

@@ -670,6 +670,7 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
         if (line->is_router) {
           RefuseVersion(routing_id);
         }
+        NoteOtherVersion(*line, routing_id, &parts.front(), VersionOfHeader(views.front()));
         return drop(&BusStats::other_version);
     }
   }
@@ -701,6 +702,7 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
   } else {
     return drop(&BusStats::impostors);
   }
+  other_versions_.Forget(header->sender);
   return ToMessage(*header, views);
 }
 
@@ -791,17 +793,33 @@ void Sockets::WarnOfDroppedMessage(zmq::message_t* part, const std::string& prob
   }
 }
 
-// Says in the own version that the other's is not understood; whoever speaks both may use it.
 void Sockets::TellVisitor(const Bytes& routing_id, Outgoing message) {
   (void)SendParts(router_->socket, &routing_id, &message, Packed::kYes);
 }
 
+// The header of the answer tells the peer this program's version.
 void Sockets::RefuseVersion(const Bytes& routing_id) {
   Outgoing answer;
-  answer.body = "this node speaks protocol version " + std::to_string(kProtocolVersion);
-  answer.header =
-      EncodeHeader(OwnHeader(env::Lane::kControl, env::kVersionRefused), answer.body, {});
-  (void)SendParts(router_->socket, &routing_id, &answer, Packed::kNo);  // as every version has it
+  answer.header = EncodeHeader(OwnHeader(env::Lane::kControl, env::kVersionRefused), "", {});
+  TellVisitor(routing_id, std::move(answer));
+}
+
+// Nothing in such a frame can be read, so the connection has to say who sent it.
+void Sockets::NoteOtherVersion(const Line& line, const Bytes& routing_id, zmq::message_t* part,
+                               uint16_t version) {
+  const env::NodeId node = line.is_router ? SenderOfRoutingId(routing_id) : line.key.node;
+  if (line.is_router) {
+    const bool is_authentic = options_.keys == nullptr || MaySpeakFor(SenderUserId(part), node);
+    // Only known nodes, so that strangers cannot make the table grow.
+    if (!is_authentic || !IsNode(node) || !switchboard_->ConnectionOf({node, {}}).has_value()) {
+      return;
+    }
+  }
+  if (other_versions_.Note(node, version) && node != 0 && options_.warn) {
+    options_.warn("node " + std::to_string(node) + " runs " +
+                  (version < kProtocolVersion ? "an older" : "a newer") +
+                  " kvfs, and is refused until both have the same version");
+  }
 }
 
 }  // namespace kvfs::transport

@@ -25,6 +25,7 @@
 #include "transport/connection_guard.h"
 #include "transport/inbox.h"
 #include "transport/listener.h"
+#include "transport/other_versions.h"
 #include "transport/path_finder.h"
 #include "transport/refusal_monitor.h"
 #include "transport/relay.h"
@@ -55,6 +56,7 @@ class Sockets {
   void Send(const LinkKey& key, env::Lane lane);
   // As in ZmqMessageBus.
   std::set<env::NodeId> RefusingNodes();
+  const OtherVersions& other_versions() const { return other_versions_; }
   env::NodeId twin_witness() const { return twin_witness_; }
   void ForgetTwin() { twin_witness_ = 0; }
   const Listener& listener() const { return listener_; }
@@ -119,6 +121,9 @@ class Sockets {
   bool MaySpeakOn(const Line& dealer, env::NodeId sender) const;
   env::Message ToMessage(const FrameHeader& header, const std::vector<ByteView>& parts) const;
   void RefuseVersion(const Bytes& routing_id);
+  // Records which peer has sent a frame of another version over `line`.
+  void NoteOtherVersion(const Line& line, const Bytes& routing_id, zmq::message_t* part,
+                        uint16_t version);
   // Sends on one connection to the ROUTER, if that exists and has room. Requires the ROUTER's
   // mutex.
   void TellVisitor(const Bytes& routing_id, Outgoing message);
@@ -180,6 +185,7 @@ class Sockets {
   Resolver resolver_;
   Listener listener_;  // guarded by the ROUTER's mutex
   LogLimiter refusals_;
+  OtherVersions other_versions_;
   std::shared_ptr<Line> zap_;               // null unless it listens
   std::unique_ptr<ConnectionGuard> guard_;  // likewise
   std::shared_ptr<Line> router_;            // null for a client

@@ -37,6 +37,11 @@ Bytes MakeRoutingId(env::NodeId self, uint64_t session, uint64_t generation, env
   return id;
 }
 
+env::NodeId SenderOfRoutingId(ByteView routing_id) {
+  const bool is_ours = routing_id.starts_with("kvfs") && routing_id.size() >= 4 + sizeof(uint64_t);
+  return is_ours ? DecodeFixed64(routing_id.data() + 4) : 0;
+}
+
 Bytes OnLane(Bytes routing_id, env::Lane lane) {
   // Other ids may be guessed, and their neighbours belong to other peers.
   if (routing_id.starts_with("kvfs")) {

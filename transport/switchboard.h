@@ -33,6 +33,8 @@ Bytes UserIdOf(const PublicKey& key, env::NodeId node);
 
 // The routing id of a DEALER ends in its lane, after a part that the DEALERs of one link share.
 Bytes MakeRoutingId(env::NodeId self, uint64_t session, uint64_t generation, env::Lane lane);
+// Returns the `self` of such an id, or 0.
+env::NodeId SenderOfRoutingId(ByteView routing_id);
 // Returns the id of the link's DEALER for `lane`.
 Bytes OnLane(Bytes routing_id, env::Lane lane);
 

@@ -259,6 +259,10 @@ std::set<env::NodeId> ZmqMessageBus::RefusingNodes() const {
   return core_->sockets()->RefusingNodes();
 }
 
+std::map<env::NodeId, uint16_t> ZmqMessageBus::NodesOfOtherVersions() const {
+  return core_->sockets()->other_versions().Get();
+}
+
 void ZmqMessageBus::AdmitGuests(const std::map<PublicKey, int64_t>& until_millis) {
   core_->switchboard()->AdmitGuests(until_millis);
 }

@@ -161,6 +161,9 @@ class ZmqMessageBus final : public env::MessageBus {
   void SetRemoved(const std::vector<PublicKey>& keys);
   // Returns the nodes that have told this one so in their latest handshake.
   std::set<env::NodeId> RefusingNodes() const;
+  // Returns the protocol versions of the nodes that were last heard with another one. Node 0 stands
+  // for the peers of SendTo().
+  std::map<env::NodeId, uint16_t> NodesOfOtherVersions() const;
   // A paused bus has no connections to other machines, and exchanges nothing with other nodes.
   void SetPaused(bool is_paused);
   // The bus pauses by itself when an older process runs as the same node (twins.h). Returns the

@@ -514,12 +514,38 @@ TEST(ZmqMessageBus, AnotherVersionIsToldSo) {
   header.version = kProtocolVersion + 1;
   stranger.Say({EncodeHeader(header, "", {}) + "more of it", "", "and so on"});
   const auto answer = stranger.Hear();
-  ASSERT_EQ(answer.size(), 2u);
-  const auto decoded = DecodeHeader({answer[0], answer[1]}, kCluster);
+  ASSERT_EQ(answer.size(), 1u);
+  const auto decoded = DecodeHeader(Unpack(answer[0]).value(), kCluster);
   ASSERT_TRUE(decoded.ok());
   EXPECT_EQ(decoded->type, env::kVersionRefused);
-  EXPECT_EQ(answer[1], "this node speaks protocol version " + std::to_string(kProtocolVersion));
   EXPECT_TRUE(Eventually([&] { return a->GetStats().other_version == 1; }));
+  EXPECT_TRUE(a->NodesOfOtherVersions().empty()) << "a stranger is not recorded";
+}
+
+TEST(ZmqMessageBus, KnowsAPeersOtherVersionUntilItIsUpgraded) {
+  World world;
+  Node a(&world, Listening(1));
+  zmq::context_t context;
+  zmq::socket_t old(context, zmq::socket_type::router);
+  old.set(zmq::sockopt::linger, 0);
+  old.set(zmq::sockopt::rcvtimeo, 20'000);
+  old.bind("tcp://127.0.0.1:0");
+  a->SetPeer(2, {old.get(zmq::sockopt::last_endpoint).substr(sizeof("tcp://") - 1), {}});
+  ASSERT_TRUE(a->Send(To(2, 1)).ok());
+  zmq::message_t asker;
+  ASSERT_TRUE(old.recv(asker).has_value());
+  const auto answer = [&](uint16_t version) {
+    const Bytes header =
+        EncodeHeader({.version = version, .cluster = kCluster, .sender = 2}, "", {});
+    old.send(zmq::buffer(asker.to_string_view()), zmq::send_flags::sndmore);
+    old.send(zmq::message_t(Pack({header, ""})), zmq::send_flags::none);
+  };
+  answer(kProtocolVersion - 1);
+  const std::map<env::NodeId, uint16_t> expected{{2, kProtocolVersion - 1}};
+  EXPECT_TRUE(Eventually([&] { return a->NodesOfOtherVersions() == expected; }));
+  EXPECT_EQ(a.Count(), 0u);
+  answer(kProtocolVersion);
+  EXPECT_TRUE(Eventually([&] { return a->NodesOfOtherVersions().empty(); }));
 }
 
 TEST(ZmqMessageBus, RefusesToSendWhatNobodyWouldTake) {

@@ -1,4 +1,4 @@
-// The rules of feature level 2 that depend on what a file holds, and those for kvfs's own data.
+// The rules that depend on what a file holds, and those for kvfs's own data.
 #include <gtest/gtest.h>
 #include "fs/meta/model/git_format_test_support.h"
 #include "fs/vfs/admin/conflict_list.h"

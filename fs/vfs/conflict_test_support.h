@@ -29,7 +29,6 @@ class ConflictSide {
                const testing::TestVfs::Wrap& wrap = {})
       : vfs(StoreOptions(number, std::move(contents), options),
             SharedOptions(options, wrap ? "machine " + std::to_string(number) : ""), wrap) {
-    vfs.cluster().level = replication::kNewestFeatureLevel;
     vfs.cluster().replicas = 3;
     vfs.Advance(static_cast<int64_t>(1'000'000 * number));  // no two clocks are the same
   }

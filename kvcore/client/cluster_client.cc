@@ -143,11 +143,6 @@ Task<Result<std::unique_ptr<ClusterClient>>> ClusterClient::Open(ClusterClientOp
   std::unique_ptr<ClusterClient> client(
       new ClusterClient(options, std::move(cluster_id), std::move(parts)));
   Status loaded = co_await client->LoadInfo();
-  if (loaded.ok() && client->feature_level() < replication::kOldestClusterLevel) {
-    loaded = Status::InvalidArgument(
-        "the cluster is at feature level 1, which this version cannot use; upgrade its nodes "
-        "first");
-  }
   if (loaded.ok()) {
     // The key is drawn when a cluster is made, so it tells clusters of one name apart.
     loaded = client->keys_.Start(static_cast<uint32_t>(client->info_.name_hash_key.k0));

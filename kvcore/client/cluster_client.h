@@ -104,14 +104,11 @@ class ClusterClient final : public Client {
                                                            Bytes cluster_id, Parts parts);
 
   const StoreInfo& info() const override { return info_; }
-  replication::FeatureLevel feature_level() const override { return parts_.peers->feature_level(); }
   // A client beside a journal leaves it to its owner when to use tree().
   bool derives_tree() const override {
     return !options_.is_beside_journal && parts_.peers->derives_tree();
   }
-  bool has_tree_history() const override {
-    return parts_.peers->derives_tree() && feature_level() >= replication::kMomentsLevel;
-  }
+  bool has_tree_history() const override { return parts_.peers->derives_tree(); }
   Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) override {
     return tree_.AskHistory(node, std::move(request));
   }

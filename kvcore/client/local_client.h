@@ -32,9 +32,6 @@ class LocalClient final : public Client {
 
   const StoreInfo& info() const override { return info_; }
   bool derives_tree() const override { return false; }
-  replication::FeatureLevel feature_level() const override {
-    return replication::kBaseFeatureLevel;
-  }
   Task<CommitResult> Submit(Commit commit) override;
   Task<Result<std::optional<Item>>> Get(ItemKey key) override;
   Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override;

@@ -22,8 +22,8 @@ enum class Lane : uint8_t {
 };
 inline constexpr int kLaneCount = 3;
 
-// The only type that a bus sends by itself: the addressee does not speak our protocol version;
-// `header` says which, for people. Other types belong to those above.
+// The only type that a bus sends by itself: the addressee does not speak our protocol version.
+// Other types belong to those above.
 inline constexpr uint16_t kVersionRefused = 1;
 
 struct Message {

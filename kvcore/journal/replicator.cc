@@ -90,35 +90,44 @@ std::unique_ptr<replication::TreeHistory> Replicator::NewHistory() {
        .prefix_of = replication::TreePrefix,
        .lock_chunk = [this](replication::ChunkId id) { return parts_.chunks->Lock(id); },
        .max_content_bytes =
-           [this] { return shared_.caches() ? cache_.limit_bytes() / 2 : UINT64_MAX; },
-       .require_format = []() -> Task<Status> { co_return Status::Ok(); }});  // by the level
+           [this] { return shared_.caches() ? cache_.limit_bytes() / 2 : UINT64_MAX; }});
 }
 
 // ---- Life cycle ----
 
-Task<Status> Replicator::Open() {
+Task<Status> Replicator::Load() {
   KVFS_CO_RETURN_IF_ERROR(journal_.Load());
-  progress_.set_store_id(parts_.store_id);
-  KVFS_CO_RETURN_IF_ERROR(history_ != nullptr ? history_->Start() : Status::Ok());
   if (!is_enabled()) {
     co_return Status::Ok();
   }
   KVFS_CO_RETURN_IF_ERROR(CheckRules(options_));
-  if (is_converting()) {
-    const Status fits = co_await converter_.CheckSpace();
-    KVFS_CO_RETURN_IF_ERROR(fits);
+  if (!is_converting()) {
+    co_return Status::Ok();
+  }
+  co_return co_await converter_.CheckSpace();
+}
+
+Status Replicator::Open() {
+  progress_.set_store_id(parts_.store_id);
+  if (history_ != nullptr) {
+    KVFS_RETURN_IF_ERROR(history_->Start());
+  }
+  if (!is_enabled()) {
+    return Status::Ok();
   }
   OnLayoutChanged();  // the previous process may have ended before it marked the journal incomplete
-  KVFS_CO_RETURN_IF_ERROR(base_.Load());
-  KVFS_CO_RETURN_IF_ERROR(cache_.Load());
-  KVFS_CO_RETURN_IF_ERROR(pruner_.Load());
+  KVFS_RETURN_IF_ERROR(base_.Load());
+  KVFS_RETURN_IF_ERROR(cache_.Load());
+  KVFS_RETURN_IF_ERROR(pruner_.Load());
   // The conversion discards the stash, since its records are of the earlier kind.
-  KVFS_CO_RETURN_IF_ERROR(is_converting() ? Status::Ok() : stash_.Load());
+  if (!is_converting()) {
+    KVFS_RETURN_IF_ERROR(stash_.Load());
+  }
   const Journal::Extent extent = journal_.extent();
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
   progress_.Advance(Stage::kMerged, extent.floor);
   progress_.Advance(Stage::kFloor, extent.floor);
-  co_return lag_.Load();
+  return lag_.Load();
 }
 
 void Replicator::Start() {
@@ -340,7 +349,6 @@ Task<Status> Replicator::UpdateCompleteness() {
 Task<Status> Replicator::Enable() {
   if (!is_enabled()) {
     KVFS_CO_RETURN_IF_ERROR(CheckRules(options_));
-    KVFS_CO_RETURN_IF_ERROR(parts_.raise_level());
     const Status enabled = co_await journal_.Enable();
     KVFS_CO_RETURN_IF_ERROR(enabled);
     Start();
@@ -366,11 +374,8 @@ Task<Result<bool>> Replicator::Probe(env::NodeId node) {
     (void)co_await shared_.Sleep(kMaintainMicros / 20);
   }
   const std::string name = "node " + std::to_string(node);
-  if (answer.status().code() == Code::kInvalidArgument ||
-      (answer.ok() && parts_.level_known_by(node) < replication::kDerivedTreeLevel)) {
-    co_return Status::InvalidArgument("local_first needs kvfs 0.4 or later on " + name +
-                                      (answer.ok() ? "" : " (" + answer.status().message() + ")") +
-                                      "; upgrade all nodes first");
+  if (answer.status().code() == Code::kInvalidArgument) {
+    co_return answer.status().Annotate(name + " refuses local_first");
   }
   const auto reply = ParseMessage<pb::FetchReply>(answer);
   if (!reply.ok()) {
@@ -454,9 +459,8 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   KVFS_CO_RETURN_IF_ERROR(enabled);
   const std::function<bool()> is_ready = [this] { return !is_converting(); };
   (void)co_await changed_.Await(is_ready, kMaintainMicros);
-  // A node of 0.4 converts when it hears of the level, which this reply tells it.
-  if (is_converting() || !request.has_base()) {
-    co_return Status::Unavailable("only one of the two has converted to feature level 3 so far");
+  if (is_converting()) {
+    co_return Status::Unavailable("this node is still converting its store");
   }
   KVFS_CO_RETURN_IF_ERROR(joiner_.Note(from, request.base()));
   KVFS_CO_ASSIGN_OR_RETURN(auto reply, co_await server_.Serve(from, std::move(request)));
@@ -468,7 +472,7 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
 Task<Result<Bytes>> Replicator::ServePage(env::NodeId from, const pb::FetchRequest* request) {
   constexpr size_t kBasePageBytes = 512U << 10;
   if (!journal_.is_derived()) {
-    co_return Status::Unavailable("this node has not converted to feature level 3 yet");
+    co_return Status::Unavailable("this node is still converting its store");
   }
   if (request->has_tree()) {
     KVFS_CO_ASSIGN_OR_RETURN(const pb::TreePage page,

@@ -54,11 +54,6 @@ class Replicator {
     env::Scheduler* scheduler = nullptr;
     env::Random* random = nullptr;
     env::JobBoard* jobs = nullptr;
-    // Makes the store and the cluster refuse releases that derive no tree. Called before the
-    // journal's first write.
-    std::function<Status()> raise_level;
-    // Returns the newest level that a node's program knows, as of its last message.
-    std::function<replication::FeatureLevel(env::NodeId)> level_known_by;
     // Told of the items that a record of the client `session`, or 0, changes.
     std::function<void(const TreePlan&, uint64_t session)> on_items;
   };
@@ -75,14 +70,16 @@ class Replicator {
   // Loads the journal. Call it before the node serves requests, and after syncing the store.
   // Fails with kNoSpace, and changes nothing, if the store has to be converted and that would not
   // fit.
-  Task<Status> Open();
+  Task<Status> Load();
+  // Loads the other parts, from a store of the present format. Follows Load().
+  Status Open();
   // Starts the background jobs if the journal is enabled.
   void Start();
   // Returns when nothing runs.
   Task<void> Close();
 
-  // Enables the journal on all members. Fails with kInvalidArgument if the layout or an old release
-  // rules it out, and with kUnavailable if a member does not answer.
+  // Enables the journal on all members. Fails with kInvalidArgument if the layout rules it out, and
+  // with kUnavailable if a member does not answer.
   Task<Status> EnableCluster();
 
   static bool Serves(replication::Method method);

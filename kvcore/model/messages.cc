@@ -23,10 +23,6 @@ constexpr int kMostRelayed = 32;
 constexpr uint32_t kMakeStrong = 1;
 constexpr uint32_t kMakeAvailable = 2;
 
-// Nodes of 8a5aa48 send no reason and know a strong refusal by this text alone, so the text is part
-// of protocol 2 and must not be reworded.
-constexpr const char* kStrongRefusalText = "strong: nothing is done here without a majority";
-
 template <typename Reply>
 void WriteError(const Status& status, Reply* reply) {
   reply->set_code(static_cast<uint32_t>(status.code()));
@@ -37,14 +33,7 @@ void WriteError(const Status& status, Reply* reply) {
 
 template <typename Reply>
 Status ReadError(const Reply& reply) {
-  const Reason legacy =
-      reply.message() == kStrongRefusalText ? Reason::kStrongRefusal : Reason::kNone;
-  // The fixed text is for the wire only; users get one that explains itself.
-  return {static_cast<Code>(reply.code()),
-          legacy == Reason::kNone ? reply.message()
-                                  : "the directory is strong and cannot be used without a quorum; "
-                                    "bring the other nodes back",
-          reply.has_reason() ? ReasonFromWire(reply.reason()) : legacy};
+  return {static_cast<Code>(reply.code()), reply.message(), ReasonFromWire(reply.reason())};
 }
 
 Status Bad(const char* what) {
@@ -407,7 +396,11 @@ Txn TxnOf(const pb::SubmitRequest& request) {
   return txn;
 }
 
-Status StrongRefusal() { return {Code::kUnavailable, kStrongRefusalText, Reason::kStrongRefusal}; }
+Status StrongRefusal() {
+  return {Code::kUnavailable,
+          "the directory is strong and cannot be used without a quorum; bring the other nodes back",
+          Reason::kStrongRefusal};
+}
 bool IsStrongRefusal(const Status& status) { return status.reason() == Reason::kStrongRefusal; }
 
 void SetError(const Status& status, pb::SubmitReply* reply) {

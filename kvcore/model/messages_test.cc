@@ -105,16 +105,12 @@ TEST(Messages, ReasonOfAnErrorDoesNotDependOnItsText) {
   EXPECT_EQ(ErrorOf(reply).reason(), Reason::kNone);
 }
 
-TEST(Messages, StrongRefusalIsCompatibleWithFirstRelease) {
-  pb::ReadReply released;
-  released.set_code(static_cast<uint32_t>(Code::kUnavailable));
-  released.set_message("strong: nothing is done here without a majority");
-  EXPECT_TRUE(IsStrongRefusal(ErrorOf(released)));
-  EXPECT_TRUE(ErrorOf(released).message().starts_with("the directory is strong"));
-  pb::ReadReply ours;
-  SetError(StrongRefusal(), &ours);
-  EXPECT_EQ(ours.code(), released.code());
-  EXPECT_EQ(ours.message(), released.message());
+TEST(Messages, StrongRefusalIsKnownByItsReason) {
+  pb::ReadReply reply;
+  SetError(StrongRefusal(), &reply);
+  EXPECT_TRUE(IsStrongRefusal(ErrorOf(reply)));
+  reply.clear_reason();
+  EXPECT_FALSE(IsStrongRefusal(ErrorOf(reply)));
 }
 
 }  // namespace

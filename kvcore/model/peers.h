@@ -9,7 +9,6 @@
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
 #include "kvcore/env/message_bus.h"
-#include "kvcore/model/feature_level.h"
 
 namespace kvfs::replication {
 
@@ -35,7 +34,6 @@ enum class Method : uint8_t {
   kTransfers = 19,  // how far a node is with a change of the layout
   kAccess = 20,     // whose keys are let in
   kRedeem = 21,     // an invitation, by a guest
-  kFeatures = 22,   // versions and feature levels
   kList = 32,
   kRepair = 33,
   kBranchPush = 34,
@@ -49,7 +47,6 @@ enum class Method : uint8_t {
   kSums = 40,          // of what places hold; kvcore/antientropy
   kPlaces = 41,        // what places hold
   kJournalFetch = 42,  // kvcore/journal
-  // 43 merged journal records into the trunk, up to 0.4.
   kJournalProgress = 44,  // as kJournalFetch, but without records and so on the request lane
   kJournalChunk = 45,     // a chunk of a record, as a delta if possible
   kTreeRead = 46,         // of a client, where the tree is derived
@@ -76,8 +73,6 @@ class Peers {
   // Returns the round trip to the node without queueing, or 0 if no call has taken long enough to
   // measure it.
   virtual int64_t RoundTripTo(env::NodeId /*node*/) { return 0; }
-  // Returns the highest feature level that the cluster is known to have.
-  virtual FeatureLevel feature_level() const { return kOldestClusterLevel; }
   // Whether any node is known to derive its tree. That never ends.
   virtual bool derives_tree() const { return false; }
 };

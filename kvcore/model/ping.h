@@ -1,7 +1,7 @@
 // The ping: the one request that only asks whether a node answers (doc/formats/wire.md).
 //
-// On the wire it is an administration request with an empty body. Every release of protocol 2
-// answers that at once, ahead of the sender's queued requests; older ones answer with a refusal.
+// On the wire it is an administration request with an empty body. A node answers that at once,
+// ahead of the sender's queued requests.
 #pragma once
 
 #include <cstdint>

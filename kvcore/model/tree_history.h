@@ -37,8 +37,6 @@ class TreeHistory {
     std::function<Task<env::AsyncMutex::Guard>(ChunkId)> lock_chunk{};
     // Returns how much content history may keep here.
     std::function<uint64_t()> max_content_bytes{};
-    // Makes programs that would change the items behind its back refuse the store.
-    std::function<Task<Status>()> require_format{};
   };
 
   virtual ~TreeHistory() = default;

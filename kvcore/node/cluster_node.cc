@@ -107,6 +107,7 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
       if (identity_.directory_identity != directory_identity) {
         KVFS_CO_RETURN_IF_ERROR(MarkAsOutdated());  // durable when the identity is
       }
+      KVFS_CO_RETURN_IF_ERROR(MigrateStore(&identity_, &store_));
       RenewStorageEpoch(&identity_, env_.random, std::move(directory_identity));
       Status saved = co_await SaveIdentity(identity_, &store_);
       KVFS_CO_RETURN_IF_ERROR(saved);
@@ -117,7 +118,6 @@ Task<Status> ClusterNode::Identify(const std::string& directory) {
     identity_ = NewIdentity(env_.random, std::move(directory_identity));
     identity_.cluster_id = options_.cluster_id;
     identity_.in_cluster = true;
-    identity_.feature_table.emplace();
     identity_.node_id = options_.self;
     identity_.partition_bits = options_.partition_bits;
     if (options_.layouts == nullptr) {
@@ -213,7 +213,6 @@ Task<Status> ClusterNode::DiscardKeys(uint32_t partition) {
 
 bool ClusterNode::has_roster() const {
   return access_ != nullptr && journal_->is_enabled() &&
-         features_->table().level >= replication::kRosterLevel &&
          layouts()->newest().spec().datacentres.size() == 1;
 }
 
@@ -274,9 +273,8 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     KVFS_CO_ASSIGN_OR_RETURN(gossip_,
                              Gossip::Open(std::move(gossip), env, &store_, options_.addresses));
   }
-  rpc_ = std::make_unique<Rpc>(env_, options_.self, life, options_.features.program.max_level);
+  rpc_ = std::make_unique<Rpc>(env_, options_.self, life);
   rpc_->AddInspector(&rollbacks_);
-  CreateFeatures();
   if (Status guarded = StartAccess(); !guarded.ok()) {
     rpc_.reset();  // Stop() takes it as the sign that all the parts below exist
     co_return guarded;
@@ -288,14 +286,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   CreateBranches();
   CreateServices();
   CreateJournal();
-  // Taking the life has synced what the previous process left.
-  Status opened = co_await journal_->Open();
-  // Only now, so that an earlier release can still open a store that cannot be converted.
-  opened = opened.ok() ? features_->Open(identity_) : opened;
-  if (opened.ok() && journal_->is_enabled()) {
-    opened = features_->Require(replication::kDerivedTreeLevel);
-    rpc_->NoteDerivedTree();
-  }
+  const Status opened = co_await OpenJournal();
   if (!opened.ok()) {
     rpc_.reset();
     co_return opened;
@@ -311,6 +302,19 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   co_return Status::Ok();
 }
 
+Task<Status> ClusterNode::OpenJournal() {
+  // Taking the life has synced what the previous process left.
+  const Status loaded = co_await journal_->Load();
+  KVFS_CO_RETURN_IF_ERROR(loaded);
+  // Only now, so that an earlier release can still open a store that is too full to be converted.
+  KVFS_CO_RETURN_IF_ERROR(MigrateStore(&identity_, &store_));
+  KVFS_CO_RETURN_IF_ERROR(journal_->Open());
+  if (journal_->is_enabled()) {
+    rpc_->NoteDerivedTree();
+  }
+  co_return Status::Ok();
+}
+
 void ClusterNode::CreateLayoutKeeper() {
   LayoutKeeper::Parts layouts;
   layouts.store = &store_;
@@ -320,7 +324,6 @@ void ClusterNode::CreateLayoutKeeper() {
   layouts.scheduler = env_.scheduler;
   layouts.jobs = &jobs_;
   layouts.changed = [this](const ring::LayoutStage& stage) {
-    features_->OnLayoutChanged();
     journal_->OnLayoutChanged();
     if (options_.on_layout) {
       options_.on_layout(stage);
@@ -511,20 +514,6 @@ Status ClusterNode::StartAccess() {
   return Status::Ok();
 }
 
-void ClusterNode::CreateFeatures() {
-  features_ = std::make_unique<FeatureKeeper>(
-      options_.features,
-      FeatureKeeper::Parts{.self = options_.self,
-                           .rpc = rpc_.get(),
-                           .placement = &*placement_,
-                           .store = &store_,
-                           .clock = env_.clock,
-                           .scheduler = env_.scheduler,
-                           .jobs = &jobs_,
-                           .update_identity = std::bind_front(&ClusterNode::UpdateIdentity, this)});
-  rpc_->AddInspector(features_.get());
-}
-
 void ClusterNode::StartRouter() {
   router_.Connect({.replication = service_.get(),
                    .storage = storage_.get(),
@@ -534,7 +523,6 @@ void ClusterNode::StartRouter() {
                    .watch = watch_.get(),
                    .layouts = keeper_.get(),
                    .access = access_.get(),
-                   .features = features_.get(),
                    .drop_guard = drop_guard_.get(),
                    .bandwidth = paced_.get(),
                    .peers = rpc_.get(),
@@ -568,11 +556,6 @@ void ClusterNode::CreateJournal() {
   parts.scheduler = env_.scheduler;
   parts.random = env_.random;
   parts.jobs = &jobs_;
-  parts.raise_level = [this] {
-    KVFS_RETURN_IF_ERROR(UpdateIdentity([](Identity* identity) { identity->has_journal = true; }));
-    return features_->Require(replication::kDerivedTreeLevel);
-  };
-  parts.level_known_by = [this](env::NodeId node) { return features_->LevelKnownBy(node); };
   parts.on_items = std::bind_front(&ClusterNode::TellWatchers, this);
   journal::ReplicatorOptions options = options_.journal;
   if (const uint64_t rate = options_.background_bytes_per_second; rate != 0) {
@@ -867,7 +850,6 @@ Task<void> ClusterNode::Stop() {
     Task<void> eraser = eraser_->Close();
     Task<void> former_homes = former_homes_->Close();
     Task<void> access = CloseAccess();
-    Task<void> features = features_->Close();
     Task<void> journal = journal_->Close();
     co_await rpc_->Close();
     co_await tree_server_->Close();
@@ -885,7 +867,6 @@ Task<void> ClusterNode::Stop() {
     co_await eraser;
     co_await former_homes;
     co_await access;
-    co_await features;
   }
   co_await gossip;
   co_await tidy_.Stop();

@@ -21,7 +21,6 @@
 #include "kvcore/model/number_source.h"
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/access/drop_guard.h"
-#include "kvcore/node/features/feature_keeper.h"
 #include "kvcore/node/request_router.h"
 #include "kvcore/node/rpc/bus_fork.h"
 #include "kvcore/node/rpc/rpc.h"
@@ -86,7 +85,7 @@ struct ClusterNodeOptions {
   AddressBook* addresses = nullptr;              // outlives the node
   antientropy::AntiEntropyOptions anti_entropy;  // self and partition_bits are the node's
   antientropy::ScrubberOptions scrubber;
-  FeatureOptions features;
+  std::string version;   // of this program, for reports
   AccessOptions access;  // whose keys are let in
   ClientLimits clients;  // what each client may have of the node
   uint64_t background_bytes_per_second = 0;  // see BandwidthLimit; 0: no limit
@@ -179,7 +178,7 @@ class ClusterNode {
     return journal_->shared().members->Get();
   }
   Gossip* gossip() { return gossip_.get(); }  // null without an address book
-  FeatureKeeper* features() { return features_.get(); }
+  const std::string& version() const { return options_.version; }
   LayoutKeeper* layout_keeper() { return keeper_.get(); }
   // What this node believes of the others; null without gossip. Once it is started.
   std::shared_ptr<const membership::View> view() const {
@@ -200,6 +199,7 @@ class ClusterNode {
   Task<Status> RecoverFromRollback(env::NodeId witness);
   void StartRouter();
   void CreateJournal();
+  Task<Status> OpenJournal();
   // See journal::Converter.
   Task<void> CloseTrunk();
   void TellWatchers(const journal::TreePlan& plan, uint64_t session);
@@ -213,7 +213,6 @@ class ClusterNode {
   bool IsRemoved() const;  // or not yet added: it is in no layout in force
   bool IsListed() const { return members()->IsListed(options_.self); }
   Status StartAccess();
-  void CreateFeatures();
   void CreateLayoutKeeper();
   void CreateWatches();
   void CreateReplica();
@@ -252,7 +251,6 @@ class ClusterNode {
   std::unique_ptr<Gossip> gossip_;
   std::unique_ptr<Rpc> rpc_;
   std::unique_ptr<AccessKeeper> access_;
-  std::unique_ptr<FeatureKeeper> features_;
   std::unique_ptr<LayoutKeeper> keeper_;
   std::unique_ptr<WatchService> watch_;
   std::unique_ptr<replication::MajorityWatch> majority_;  // over rpc_: who calls peers calls this

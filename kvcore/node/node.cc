@@ -75,6 +75,9 @@ Task<Status> Node::Start(const std::string& directory, bool read_only) {
                                         std::to_string(identity_.node_id) +
                                         " of a cluster; mount it with --listen HOST:PORT");
     }
+    if (!read_only) {
+      KVFS_CO_RETURN_IF_ERROR(MigrateStore(&identity_, &store_));
+    }
     if (identity_.directory_identity != directory_identity && !read_only) {
       // A copy: whatever it was taken from may go on beside it, and two stores must never mint the
       // same dot.
@@ -123,12 +126,6 @@ Task<Status> Node::Checkpoint(std::string directory) {
   co_return copied;
 }
 
-Task<Status> Node::RequireFeatureLevel(replication::FeatureLevel level) {
-  Identity raised = identity_;
-  raised.feature_level = std::max(raised.feature_level, level);
-  co_return co_await SaveIdentity(raised, &store_);
-}
-
 Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs) {
   history_ = rules.NewHistory(
       {.store = &store_,
@@ -137,8 +134,7 @@ Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs) {
        .jobs = jobs,
        .prefix_of = [](ByteView pk) { return replication::PkPrefix(pk); },
        .lock_chunk = [this](replication::ChunkId id) { return primary_->LockChunk(id); },
-       .max_content_bytes = [] { return UINT64_MAX; },
-       .require_format = [this] { return RequireFeatureLevel(replication::kMomentsLevel); }});
+       .max_content_bytes = [] { return UINT64_MAX; }});
   primary_->SetHistory(history_.get());
   return history_->Start();
 }

@@ -66,8 +66,6 @@ class Node {
   Node(std::unique_ptr<engine::Db> db, env::Env env);
   // Reads or makes the identity and builds what stands on it.
   Task<Status> Start(const std::string& directory, bool read_only);
-  // Makes programs that do not know `level` refuse the store. Durable when it is done.
-  Task<Status> RequireFeatureLevel(replication::FeatureLevel level);
 
   const env::Env env_;
   std::unique_ptr<engine::Db> db_;

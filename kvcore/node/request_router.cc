@@ -130,9 +130,6 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
   if (method == Method::kMembers) {
     return Ready(Members(realm));
   }
-  if (method == Method::kFeatures) {
-    return services_.features->Handle(std::move(body));
-  }
   if (method == Method::kTransfers) {
     return Ready(services_.transfers(from).SerializeAsString());
   }

@@ -16,7 +16,6 @@
 #include "kvcore/membership/view.h"
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/access/drop_guard.h"
-#include "kvcore/node/features/feature_keeper.h"
 #include "kvcore/node/rpc/bandwidth_limit.h"
 #include "kvcore/node/rpc/client_gate.h"
 #include "kvcore/node/rpc/request_meters.h"
@@ -49,7 +48,6 @@ class RequestRouter {
     WatchService* watch = nullptr;
     LayoutKeeper* layouts = nullptr;
     AccessKeeper* access = nullptr;  // Null if the cluster has no keys: everything is allowed.
-    FeatureKeeper* features = nullptr;
     DropGuard* drop_guard = nullptr;
     BandwidthLimit* bandwidth = nullptr;
     replication::Peers* peers = nullptr;  // For relayed requests.

@@ -304,7 +304,7 @@ class SimNodes {
     options.cluster_id = Bytes(16, 'c');
     options.self = number + 1;
     options.partition_bits = placement_.layout().spec().partition_bits;
-    options.features.program.version = "1.0";
+    options.version = "1.0";
     options.pk_tag = kPkTag;
     options.home.page_bytes = 2000;
     options.home.boot_id = "boot" + std::to_string(losses_of_power_[number]);

@@ -80,7 +80,7 @@ Task<AdminResponse> AdminService::Dispatch(AdminRequest request) {
   if (handler == handlers_.end()) {
     co_return ErrorResponse(Status::InvalidArgument(
         command == AdminCommand::COMMAND_NOT_SET
-            ? "the daemon does not know this command; it may be an older version"
+            ? "the daemon does not know this command"
             : "this kind of daemon does not support the command"));
   }
   AdminResponse response = co_await handler->second->Handle(std::move(request));

@@ -9,7 +9,6 @@
 #include "kvcore/ops/admin_call.h"
 #include "kvcore/ops/cluster_picture.h"
 #include "kvcore/ops/compare_homes.h"
-#include "kvcore/ops/feature_status.h"
 #include "kvcore/ops/journal_status.h"
 #include "kvcore/ops/node_metrics.h"
 #include "kvcore/ops/removals.h"
@@ -54,12 +53,6 @@ std::vector<admin::NodeStatus> DescribeNamedNodes(node::ClusterNode* node,
       line.set_name(line.is_removed() ? removed.at(line.node_id()) : names[line.node_id()]);
     }
   }
-  const node::FeatureTable features = node->features()->table();
-  for (admin::NodeStatus& line : lines) {
-    if (const auto known = features.nodes.find(line.node_id()); known != features.nodes.end()) {
-      line.set_version(known->second.program.version);
-    }
-  }
   return lines;
 }
 
@@ -79,7 +72,7 @@ void ClusterAdmin::RegisterWith(AdminService* service) {
         AdminCommand::kReport, AdminCommand::kEngineStats, AdminCommand::kRelay,
         AdminCommand::kCompareHomes, AdminCommand::kHints, AdminCommand::kVerify,
         AdminCommand::kCheck, AdminCommand::kTrace, AdminCommand::kRepair, AdminCommand::kCompact,
-        AdminCommand::kJournal, AdminCommand::kUpgrade}) {
+        AdminCommand::kJournal}) {
     service->Register(command, this);
   }
   service->RegisterStatus(this);
@@ -92,7 +85,11 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
   AdminResponse response;
   switch (request.command_case()) {
     case AdminCommand::kMembers: {
-      for (auto& line : DescribeNamedNodes(node_, *node_->view())) {
+      std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *node_->view());
+      if (request.members().wants_reports()) {
+        co_await AddReports(&lines);
+      }
+      for (auto& line : lines) {
         *response.mutable_members()->add_nodes() = std::move(line);
       }
       break;
@@ -145,14 +142,6 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
     case AdminCommand::kJournal:
       *response.mutable_journal() = DescribeJournal(node_);
       break;
-    case AdminCommand::kUpgrade: {
-      const Status begun = co_await node_->features()->Upgrade();
-      if (!begun.ok()) {
-        co_return ErrorResponse(begun);
-      }
-      *response.mutable_upgrade() = DescribeFeatures(node_);
-      break;
-    }
     case AdminCommand::kTrace:
       response = Trace(request.trace());
       break;
@@ -216,7 +205,7 @@ Result<admin::NodeStatus> ClusterAdmin::Report() {
   report.set_unmerged_keys(static_cast<uint32_t>(branched.size()));
   report.set_unmerged_is_more(branched.size() == kMostUnmerged);
   report.set_node_id(node_->self());
-  report.set_version(node_->features()->program().version);
+  report.set_version(node_->version());
   report.set_uptime_millis(
       static_cast<uint64_t>((node_->env().clock->MonotonicMicros() - started_micros_) / 1000));
   report.set_capacity_bytes(space.total_bytes);
@@ -249,13 +238,12 @@ Task<Result<Bytes>> ClusterAdmin::AskForReport(env::NodeId node) {
   co_return answer;
 }
 
-Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
+Task<void> ClusterAdmin::AddReports(std::vector<admin::NodeStatus>* lines) {
   const auto view = node_->view();
-  std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *view);
   // All at once. Those that are believed to be away are not asked: they would be waited for.
   std::vector<admin::NodeStatus*> asked;
   std::vector<Task<Result<Bytes>>> answers;
-  for (admin::NodeStatus& line : lines) {
+  for (admin::NodeStatus& line : *lines) {
     if (view->IsAlive(line.node_id())) {
       asked.push_back(&line);
       answers.push_back(AskForReport(line.node_id()));
@@ -269,12 +257,13 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
       AddReport(response.report().node(), asked[i]);
     }
   }
+}
+
+Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
+  std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *node_->view());
+  co_await AddReports(&lines);
   *status->mutable_cluster() = Summarise(node_->layouts()->newest(), lines);
   status->mutable_cluster()->set_node_id(node_->self());
-  *status->mutable_cluster()->mutable_features() = DescribeFeatures(node_);
-  if (auto note = UpgradeNote(status->cluster().features())) {
-    *status->mutable_cluster()->add_warnings() = std::move(*note);
-  }
   AddRemovalNotes(node_, status->mutable_cluster());
   status->set_jobs_node(node_->self());
   if (node_->journal()->is_enabled()) {
@@ -340,8 +329,6 @@ void ClusterAdmin::AddMetrics(MetricList* list) {
   AddEngineMetrics(engine, list);
   AddSpaceMetrics(node_->db()->GetSpace(), list);
   AddNodeMetrics(node_, list);
-  list->Gauge("kvfs_feature_level", "Feature level of the cluster.",
-              node_->features()->table().level);
 }
 
 Task<AdminResponse> ClusterAdmin::Relay(admin::RelayRequest request) {

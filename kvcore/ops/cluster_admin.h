@@ -40,6 +40,7 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
  private:
   Result<admin::NodeStatus> Report();
   Task<Result<Bytes>> AskForReport(env::NodeId node);
+  Task<void> AddReports(std::vector<admin::NodeStatus>* lines);
   Task<AdminResponse> ExplainKey(Bytes pk);
   Task<AdminResponse> Relay(admin::RelayRequest request);
   AdminResponse Trace(const admin::TraceRequest& request);

@@ -212,9 +212,7 @@ std::vector<NodeStatus> DescribeNodes(const ring::Layout& layout, const membersh
 
 void AddReport(const NodeStatus& report, NodeStatus* line) {
   line->set_answers(true);
-  if (line->version().empty()) {  // the feature table knows better: 0.2 calls itself 0.1.0
-    line->set_version(report.version());
-  }
+  line->set_version(report.version());
   line->set_uptime_millis(report.uptime_millis());
   line->set_capacity_bytes(report.capacity_bytes());
   line->set_available_bytes(report.available_bytes());

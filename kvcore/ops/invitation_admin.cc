@@ -1,7 +1,6 @@
 #include "kvcore/ops/invitation_admin.h"
 
 #include <algorithm>
-#include <map>
 
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
@@ -82,11 +81,8 @@ Status CheckUsable(const IssuedInvitation& issued, const Bytes& key, int64_t now
 }
 
 int64_t GuestUntilMillis(const IssuedInvitation& issued) {
-  if (issued.ended_millis() != 0) {
-    return issued.ended_millis() + kGuestGraceMillis;
-  }
-  // Releases before 0.4 did not record when a token was used.
-  return issued.used_by().empty() ? issued.expires_millis() + kGuestGraceMillis : 0;
+  const bool has_ended = issued.ended_millis() != 0;
+  return (has_ended ? issued.ended_millis() : issued.expires_millis()) + kGuestGraceMillis;
 }
 
 std::vector<replication::StoreWrite> WritesOf(Bytes key, const IssuedInvitation& issued) {
@@ -164,7 +160,6 @@ Task<Result<admin::Invitation>> InvitationAdmin::Issue(uint32_t lifetime_seconds
   KVFS_CO_RETURN_IF_ERROR(EraseOldInvitations(node_->store(), NowMillis()));
   IssuedInvitation issued;
   issued.set_expires_millis(NowMillis() + int64_t{lifetime_seconds} * 1000);
-  issued.set_has_own_key(true);
   const Status saved = co_await Save(WritesOf(key, issued));
   KVFS_CO_RETURN_IF_ERROR(saved);
   co_return invitation;
@@ -187,23 +182,18 @@ Task<Status> InvitationAdmin::AdmitGuests() {
   if (node_->access() == nullptr) {
     co_return Status::Ok();
   }
-  std::map<Bytes, int64_t> until_millis;  // by the seed of the key
+  std::vector<Grant> guests;
   {
     const Bytes prefix = InvitationPrefix();
     const auto rows = node_->store()->Scan(prefix, replication::PrefixEnd(prefix));
     for (IssuedInvitation issued; rows->Valid(); rows->Next()) {
       if (issued.ParseFromString(Bytes(rows->value()))) {
-        int64_t& until = until_millis[issued.has_own_key() ? Bytes(rows->key()) : Bytes()];
-        until = std::max(until, GuestUntilMillis(issued));
+        guests.push_back({.key = parts_.guest_key(rows->key()),
+                          .is_guest = true,
+                          .guest_until_millis = GuestUntilMillis(issued)});
       }
     }
     KVFS_CO_RETURN_IF_ERROR(rows->status());
-  }
-  std::vector<Grant> guests;
-  guests.reserve(until_millis.size());
-  for (const auto& [seed, until] : until_millis) {
-    guests.push_back(
-        {.key = parts_.guest_key(seed), .is_guest = true, .guest_until_millis = until});
   }
   co_await node_->access()->SetGuests(std::move(guests));
   co_return Status::Ok();
@@ -267,10 +257,7 @@ Task<Result<InvitationAdmin::Placed>> InvitationAdmin::Place(Grant grant) {
     co_return Status::Unavailable(
         "adding a machine needs more than half of the present ones, but only " +
         std::to_string(votes) + " of " + std::to_string(voters.size()) +
-        " are reachable; start the others, or remove a lost one with `kvfs-admin remove`" +
-        (node_->features()->table().level < replication::kRosterLevel
-             ? ". After `kvfs-admin upgrade`, any one local-first machine can add another"
-             : ""));
+        " are reachable; start the others, or remove a lost one with `kvfs-admin remove`");
   }
   placed.grant = std::move(grant);
   co_return placed;

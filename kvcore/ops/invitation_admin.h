@@ -21,7 +21,7 @@ class InvitationAdmin final : public AdminHandler {
   struct Parts {
     node::ClusterNode* node = nullptr;
     // Returns an invitation with the keys and addresses that lead to this node. Its guest key
-    // depends on `seed`; the empty seed gives the key of all tokens from before 0.4.
+    // depends on `seed`.
     std::function<admin::Invitation(ByteView seed)> describe_node;
     // Returns the public half of that guest key.
     std::function<node::AccessKey(ByteView seed)> guest_key;

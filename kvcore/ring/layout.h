@@ -67,7 +67,7 @@ struct LayoutSpec {
 // kInvalidArgument: a bound is broken, a name or node appears twice, a datacentre is unknown, or
 // nobody may keep a partition.
 Status Validate(const LayoutSpec& spec);
-// Whether chunks have other replicas than keys, which needs feature level 2.
+// Whether chunks have other replicas than keys.
 bool PlacesChunksApart(const LayoutSpec& spec);
 
 class Layout {

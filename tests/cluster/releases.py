@@ -18,7 +18,7 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
 # As in doc/operations/upgrading.md.
-COMMITS = {"0.1": "8a5aa48", "0.2": "c530179", "0.3": "b97be1e", "0.4": "04a81e07"}
+COMMITS = {"0.1": "8a5aa48", "0.2": "c530179", "0.3": "b97be1e", "0.4": "04a81e07", "0.5": "7bb5ec22"}
 PREVIOUS = list(COMMITS)[-1]
 PROGRAMS = ("kvfs", "kvfsd", "kvfs-admin")
 

@@ -291,29 +291,18 @@ class PreviousRelease(MachinesTest):
         self.start_previous(1)
         self.start_previous(2, *self.join(1))
         self.fill()
-        uids = set()
         for machine in (1, 2):
             self.mount(machine).stop()
+        for machine in (1, 2):
             self.machines.start(machine)
+        uids = set()
+        for machine in (1, 2):
             self.wait_for_log(machine, "cluster with uid ")
             uids.add(read(self.mount(machine).log).split("cluster with uid ")[1][:16])
             write(self.path(machine, f"from{machine}"), "x")
             self.machines.admin(1, "wait-converged", "--timeout", "60")
         self.assertEqual(len(uids), 1)
         self.assert_tree_is_whole(1, "from1", "from2")
-
-    def test_new_cluster_keeps_out_nodes_that_send_no_uid(self):
-        self.machines.start(1)
-        self.start_previous(2, *self.join(1))
-        self.fill()
-        self.lose_disk(1)
-        self.machines.start(1)
-        write(self.path(1, "stray"), "in a cluster of its own")
-        wait_for("the refusal", lambda: os.listdir(self.path(2)) and
-                 REFUSAL in read(self.mount(1).log), 60)
-        write(self.path(2, "meanwhile"), "on 2")
-        self.assert_tree_is_whole(2, "meanwhile")
-        self.assertEqual(os.listdir(self.path(1)), ["stray"])
 
 
 if __name__ == "__main__":

@@ -122,7 +122,6 @@ class Joining(Household):
         self.assert_syncs(2, 1)
         self.assertIn("node 2 (laptop): up to date", self.kvfs(1, "sync", self.path(1)).stdout)
         self.assertRegex(self.admin(2, "status").stdout, r"1 +desktop +UN")
-        self.assertIn("feature level 4, ", self.admin(2, "status").stdout)
         keys = json.loads(self.admin(1, "keys", "list", "--json").stdout)["keys"]
         self.assertEqual([key["name"] for key in keys], ["desktop", "laptop"])
 

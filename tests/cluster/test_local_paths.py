@@ -166,10 +166,7 @@ class LocalPaths(unittest.TestCase):
                 (top / path).rmdir() if path in directories else (top / path).unlink()
 
         (top / ".kvfsignore").write_text("out/\n/dist\nTrack #1.wav\n")
-        said = " ".join(self.on(1, "kvfs status ..").split())
-        self.assertIn("kvfs 0.3 skipped them: line 2 (/dist)", said)
-        self.assertRegex(said, r"line 3 \(Track #1.wav\) .* read it as \(Track\)")
-        self.assertNotIn("line 1", said)
+        self.assertNotIn("line", self.on(1, "kvfs status .."))
         lines = ["(?d).DS_Store", "(?i)thumbs.db", "*.{o,a}", "#include more"]
         (top / ".kvfsignore").write_text("\n".join(lines))
         said = " ".join(self.on(1, "kvfs status ..", code=2).split())

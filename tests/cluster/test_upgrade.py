@@ -1,10 +1,8 @@
-"""Nodes of an earlier release are replaced by today's, one after the other, and one goes back, while mounts
-of both versions work. Where a release is too old for that, nothing is lost.
+"""Today's programs replace those of an earlier release. The two refuse each other, and nothing is lost.
 
 A test is skipped unless KVFS_RELEASES has the programs of its release; releases.py builds them."""
 
 import glob
-import json
 import os
 import shutil
 import unittest
@@ -15,118 +13,46 @@ import harness
 import test_joining
 from cluster_harness import Cluster, read, run, wait_for, write
 from releases import programs_of
-from test_trouble import Worker
 
 
-def own_version():
-    return run([harness.binary("kvfs"), "--version"]).stdout.split()[1]
-
-
-class Upgrade(unittest.TestCase):
+class Servers(unittest.TestCase):
     def test_from_0_1(self):
-        self.all_nodes_at_once("0.1")
-
-    def test_from_0_2(self):
-        self.all_nodes_at_once("0.2")
+        self.upgrade_from("0.1")
 
     def test_from_0_3(self):
-        self.assert_upgrade_locks_out(self.one_node_after_the_other("0.3"))
+        self.upgrade_from("0.3")
 
-    def test_from_0_4(self):
-        self.one_node_after_the_other("0.4").stop()
+    def test_from_0_5(self):
+        self.upgrade_from("0.5")
 
-    def start_old_cluster(self, version):
-        """Returns a mount of that version."""
-        self.version = version
-        self.cluster = Cluster(3)
-        self.addCleanup(harness.tear_down, self.cluster.base)
-        self.cluster.previous = programs_of(version)
-        self.cluster.old_nodes = {1, 2, 3}
-        self.cluster.start_all()
-        with mock.patch.object(harness, "BIN", self.cluster.previous):
-            return self.cluster.mount("old")
-
-    def all_nodes_at_once(self, version):
-        old_mount = self.start_old_cluster(version)
-        write(os.path.join(old_mount.path, "file"), version)
-        old_mount.stop()
+    def upgrade_from(self, version):
+        old = programs_of(version)
+        cluster = Cluster(3)
+        self.addCleanup(cluster.close)
+        cluster.previous, cluster.old_nodes = old, {1, 2, 3}
+        cluster.start_all()
+        with mock.patch.object(harness, "BIN", old):
+            mount = cluster.mount("old")
+        write(os.path.join(mount.path, "file"), version)
+        mount.stop()
+        self.assertRaisesRegex(AssertionError, "runs an older kvfs", cluster.mount, "too-early")
         for node in (1, 2, 3):
-            self.cluster.stop(node)
-        self.cluster.old_nodes = set()
-        self.cluster.start_all()
-        new_mount = self.cluster.mount("new")
-        self.assertEqual(read(os.path.join(new_mount.path, "file")), version)
-        new_mount.stop()
-        with mock.patch.object(harness, "BIN", self.cluster.previous):
-            self.assertRaisesRegex(AssertionError, "too old", old_mount.start)
+            cluster.stop(node)
 
-    def one_node_after_the_other(self, version):
-        """Returns the old mount, which still runs."""
-        old_mount = self.start_old_cluster(version)
-        new_mount = self.cluster.mount("new")
-        workers = [Worker(os.path.join(old_mount.path, "old")),
-                   Worker(os.path.join(new_mount.path, "new"))]
-        for worker in workers:
-            self.addCleanup(worker.stop.set)
-            os.mkdir(worker.directory)
-            worker.start()
-        for node in (1, 2, 3):
-            self.exchange(node, workers)
-        self.exchange(3, workers)  # whoever regrets it may go back
-        self.exchange(3, workers)
-        for worker in workers:
-            worker.stop.set()
-        for worker, other in zip(workers, (new_mount, old_mount)):
-            worker.join(60)
-            self.assertIsNone(worker.failure)
-            self.assertGreater(len(worker.took), 300)
-            number = 0
-            for folder, _, names in os.walk(worker.directory):
-                for name in names:
-                    with open(os.path.join(folder, name)) as file:
-                        self.assertEqual(file.read(), os.path.join(folder, name))
-                    number += 1
-            # The mount of the other version reads the same.
-            harness.compare_trees(self, worker.directory,
-                                  os.path.join(other.path, os.path.basename(worker.directory)),
-                                  times=False)
-            harness.log(f"{number} files written while nodes were exchanged; longest operation "
-                        f"{max(took for _, took in worker.took):.1f} s")
-        new_mount.stop()
-        self.cluster.admin(1, "wait-converged")
-        return old_mount
+        cluster.old_nodes = {3}  # as if the operator had forgotten it
+        cluster.start_all()
+        wait_for("the warning", lambda: "Upgrade node 3" in cluster.admin(1, "status", check=False), 60)
+        cluster.stop(3)
+        cluster.old_nodes = set()
+        cluster.start(3).wait_until_all_count()
+        self.assertNotIn("Upgrade", cluster.admin(1, "status", check=False))
+        mount = cluster.mount("new")
+        self.assertEqual(read(os.path.join(mount.path, "file")), version)
+        mount.stop()
 
-    def assert_upgrade_locks_out(self, old_mount):
-        self.assertEqual(json.loads(self.cluster.admin(1, "upgrade", "--json"))["level"], 4)
-        self.assertRaises(OSError, os.mkdir, os.path.join(old_mount.path, "refused"))
-        self.assertIn("refused a client", "".join(self.cluster.tail(node) for node in (1, 2, 3)))
-        old_mount.kill()
-        with mock.patch.object(harness, "BIN", self.cluster.previous):
-            self.assertRaisesRegex(AssertionError, "too old", old_mount.start)
-            self.assertIn("too old", self.cluster.admin(2, "status", check=False))
-        self.cluster.old_nodes = {3, 4}
-        self.assertRaisesRegex(AssertionError, "too old", self.cluster.join, 4)
-        self.cluster.stop(3)
-        self.assertRaisesRegex(AssertionError, "format 5|feature level [34]", self.cluster.start, 3)
-        for node in (1, 2):
-            self.cluster.stop(node)
-
-    def exchange(self, node, workers):
-        self.cluster.stop(node)
-        self.cluster.old_nodes ^= {node}
-        self.cluster.start(node)
-        # As the recipe says: the next one when all replicas are reachable again.
-        wait_for("the cluster to be whole", lambda: "all replicas of all partitions are reachable"
-                 in run([harness.binary("kvfs-admin"), "status", "--peer", self.cluster.addresses[1],
-                         "--cluster", self.cluster.name], check=False).stdout, 60)
-        versions = [f"{self.version}.0" if one in self.cluster.old_nodes else own_version()
-                    for one in (1, 2, 3)]
-        wait_for(f"the versions {versions}", lambda: versions == [
-            one["version"] for one in json.loads(self.cluster.admin(1, "members", "--json"))["nodes"]])
-        for worker in workers:
-            done = len(worker.took)
-            wait_for("work to go on", lambda: len(worker.took) > done + 100 or worker.failure, 30)
-            self.assertIsNone(worker.failure)
+        cluster.stop(3)
+        cluster.old_nodes = {3}
+        self.assertRaisesRegex(AssertionError, "format 6", cluster.start, 3)
 
 
 class OldHousehold(test_joining.Household):
@@ -153,64 +79,63 @@ class OldHousehold(test_joining.Household):
             harness.compare_trees(self, self.path(1), self.path(machine), times=False)
 
 
-class LocalFirstFrom04(OldHousehold):
-    version = "0.4"
+class LocalFirstFrom05(OldHousehold):
+    version = "0.5"
 
-    def test_one_machine_after_the_other_while_the_rest_write(self):
-        self.programs[3] = harness.BIN
-        self.join(3, self.invite())
-        for step, (machine, programs) in enumerate(((1, harness.BIN), (1, self.old), (2, harness.BIN),
-                                                    (1, harness.BIN))):
-            workers = [Worker(self.path(other, f"{step}-{other}")) for other in {1, 2, 3} - {machine}]
-            for worker in workers:
-                self.addCleanup(worker.stop.set)
-                os.mkdir(worker.directory)
-                worker.start()
-            self.lose(machine)
-            self.start(machine, programs)
-            for worker in workers:
-                worker.stop.set()
-                worker.join(60)
-                self.assertIsNone(worker.failure)
-            self.assert_one_tree()
-            self.assertIn("no problems", self.admin(machine, "fsck").stdout)
-
-
-class LocalFirstFrom03(OldHousehold):
-    version = "0.3"
-
-    def test_each_machine_converts_alone_and_names_those_that_are_too_old(self):
+    def test_each_machine_is_upgraded_alone_while_the_others_have_unsent_work(self):
         self.join(3, self.invite())
         write(self.path(1, "both"), "old")
         self.assert_one_tree()
-        self.lose(2)
-        write(self.path(1, "unsent"), "before the conversion")
-        self.lose(1)
+        self.network.partition([1], [2], [3])
+        for machine in (1, 2):
+            write(self.path(machine, f"unsent-{machine}"), "before the upgrade" * 9999)
+        self.programs[1] = harness.BIN
+        self.assertIn("still runs an older kvfs", self.kvfs(1, "status", self.path(1), code=1).stderr)
+        self.lose(1)  # today's command ends the old daemon
         self.start(1, harness.BIN)
-        self.start(2, self.old)
+        self.network.heal()
         for machine in (1, 2):
             write(self.path(machine, "both"), f"by {machine}")
             write(self.path(machine, f"only-{machine}"), "apart")
-        self.assert_syncs(2, 3)
-        status = " ".join(self.kvfs(1, "status", self.path(1), code=None).stdout.split())
-        self.assertRegex(status, r"cannot sync with node 2 \(laptop\).*node 3 \(tablet\)")
-        self.assertEqual(os.listdir(self.path(1)).count("only-2"), 0)
+        self.assert_syncs(2, 3, 60)
+        for name in ("laptop", "tablet"):
+            wait_for(f"the warning about {name}", lambda: f"Upgrade {name} to kvfs" in self.status(1), 60)
+        self.kvfs(1, "status", self.path(1), code=2)
+        self.kvfs(1, "sync", self.path(1), "--timeout=1", code=2)
+        self.assertEqual({"only-2", "unsent-2"} & set(os.listdir(self.path(1))), set())
 
         self.lose(2)
         self.start(2, harness.BIN)
-        self.assert_syncs(2, 1)
-        self.assertNotIn("cannot sync with node 2", self.kvfs(1, "status", self.path(1), code=None).stdout)
+        self.assert_syncs(2, 1, 60)
+        self.assertNotIn("Upgrade laptop", self.status(1))
         write(self.path(3, "only-3"), "apart")
         self.lose(3)
         self.start(3, harness.BIN)
         self.assert_one_tree()
         self.assertEqual(sorted(map(read, glob.glob(self.path(3, "both*")))), ["by 1", "by 2"])
-        self.assertEqual(read(self.path(3, "unsent")), "before the conversion")
+        self.assertEqual([read(self.path(3, f"unsent-{machine}")) for machine in (1, 2)],
+                         ["before the upgrade" * 9999] * 2)
         self.assertEqual([read(self.path(1, f"only-{machine}")) for machine in (1, 2, 3)], ["apart"] * 3)
         self.assertIn("no problems", self.admin(1, "fsck").stdout)
         self.assertNotIn("cannot sync", self.kvfs(1, "status", self.path(1)).stdout)
         self.lose(3)
-        self.assertRegex(self.start(3, self.old, code=1).stderr, "format 5|feature level [34]")
+        self.assertIn("format 6", self.start(3, self.old, code=1).stderr)
+
+    def test_token_stays_valid_until_the_inviter_is_upgraded(self):
+        token = self.invite()
+        self.programs[3] = harness.BIN
+        self.assertIn("runs an older kvfs", self.join(3, token, code=1).stderr)
+        self.lose(1)
+        self.start(1, harness.BIN)
+        self.lose(2)
+        self.start(2, harness.BIN)
+        self.join(3, token)
+        self.assert_syncs(3, 1, 60)
+
+
+class LocalFirstFrom03(LocalFirstFrom05):
+    version = "0.3"
+    test_token_stays_valid_until_the_inviter_is_upgraded = None  # its tokens share one key, and have ended
 
     def test_store_that_is_too_full_to_convert_stays_as_it_was(self):
         run(["mount", "-t", "tmpfs", "-o", "size=400M", "tmpfs", self.home(3)])

@@ -1,7 +1,5 @@
 // Layouts, the messages by which the next one is agreed on ('m'), and what a node keeps of that
 // ('s'). The first byte says what the rest is. Whatever decodes encodes to the same bytes.
-// 'f' is a table of feature levels.
-#include "kvcore/node/features/feature_table.h"
 #include "kvcore/ring/layout_agreement.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
@@ -16,18 +14,6 @@ void RoundTrip(const Decoded& decoded, ByteView input) {
     return;
   }
   FUZZ_CHECK(Encode(*decoded) == input);
-}
-
-// A node must be able to load what it has merged from a peer.
-void FuzzFeatureTable(ByteView input) {
-  const auto received = node::DecodeFeatureTable(Bytes(input));
-  if (received.ok()) {
-    node::FeatureTable table;
-    table.Merge(*received);
-    table.Advance(1, {}, {1, 2});
-    const auto loaded = node::DecodeFeatureTable(node::EncodeFeatureTable(table));
-    FUZZ_CHECK(loaded.ok() && *loaded == table);
-  }
 }
 
 }  // namespace
@@ -46,9 +32,6 @@ void FuzzRing(const uint8_t* data, size_t size) {
       break;
     case 's':
       RoundTrip(ring::DecodeAgreementState(input), input);
-      break;
-    case 'f':
-      FuzzFeatureTable(input);
       break;
     default:
       break;

@@ -22,11 +22,9 @@ class ClusterFacts final : public client::ForwardingClient {
  public:
   using ForwardingClient::ForwardingClient;
 
-  replication::FeatureLevel feature_level() const override { return level; }
   uint32_t ReplicasOf(ByteView) const override { return replicas; }
   Task<Result<bool>> IsWhole(Bytes pk) override { co_return !unmerged.contains(pk); }
 
-  replication::FeatureLevel level = replication::kBaseFeatureLevel;
   uint32_t replicas = 1;
   std::set<Bytes> unmerged;
 };
@@ -138,11 +136,9 @@ class TestVfs {
 
  private:
   void Start() {
-    const auto level = cluster_.has_value() ? cluster_->level : replication::kBaseFeatureLevel;
     const uint32_t replicas = cluster_.has_value() ? cluster_->replicas : 1;
     cluster_.emplace(wrap_ ? wrap_(store_.client()) : store_.client());
     cluster_->replicas = replicas;
-    cluster_->level = level;
     vfs_ = fs::Vfs::Create(options_, &*cluster_, store_.env());
     [[maybe_unused]] const fs::Errno started = Await(vfs_->Start(who));
     assert(started.ok());

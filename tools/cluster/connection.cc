@@ -83,7 +83,6 @@ class ClusterConnectionImpl final : public ClusterConnection {
       SetPeer(node, address);
     }
     rpc_ = std::make_unique<node::Rpc>(env_, self, 1);
-    rpc_->RequireFeatureLevel(options_.required_level);
     rpc_->OnNewerLayout(options_.newer);
     rpc_->Start(
         [](env::NodeId, Method, Bytes) -> Task<Result<Bytes>> {
@@ -145,12 +144,12 @@ class ClusterConnectionImpl final : public ClusterConnection {
     });
     const auto deadline = steady_clock::now() + milliseconds(options_.find_millis);
     bool any = false;
-    while (!any && guard_->refused() == 0 && steady_clock::now() < deadline) {
+    while (!any && guard_->refused() == 0 && bus_->NodesOfOtherVersions().empty() &&
+           steady_clock::now() < deadline) {
       for (size_t i = 0; i < peers.size(); ++i) {
         node::pb::RpcHeader header;
         header.set_number(i + 1);
         header.set_sender_life(1);
-        header.set_max_feature_level(replication::kNewestFeatureLevel);
         header.set_method(static_cast<uint32_t>(Method::kMembers));
         env::Message message;
         message.from = self;
@@ -173,6 +172,9 @@ class ClusterConnectionImpl final : public ClusterConnection {
     if (found_.empty() && guard_->refused() > 0) {
       return Status::Conflict("the node at " + Addresses(peers) +
                               " belongs to a different cluster with the same name");
+    }
+    if (const auto versions = bus_->NodesOfOtherVersions(); found_.empty() && !versions.empty()) {
+      return NodeRunsOtherVersion(Addresses(peers), versions.begin()->second);
     }
     if (found_.empty()) {
       return NoNodeAnswers(options_.cluster, Addresses(peers), options_.security.keys != nullptr);

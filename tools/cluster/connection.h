@@ -30,8 +30,6 @@ struct ConnectionOptions {
   int64_t find_millis = 30'000;  // how long to wait for the first that answers
   // Where it is known, nodes of other clusters with the same name are refused.
   client::ClusterUid cluster_uid = client::kUnknownCluster;
-  // Nodes whose program does not know this level carry out no request.
-  replication::FeatureLevel required_level = replication::kOldestClusterLevel;
   // The bus of a node in this process, which is then reached without sockets. May be null.
   transport::ZmqMessageBus* local_bus = nullptr;
 };

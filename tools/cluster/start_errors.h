@@ -15,4 +15,7 @@ Status NoNodeAnswers(const std::string& cluster, const std::string& addresses, b
 // unchanged. The code and the original message are kept.
 Status WithQuorumAdvice(const Status& error);
 
+// Returns the error for nodes that speak another protocol version.
+Status NodeRunsOtherVersion(const std::string& addresses, uint16_t version);
+
 }  // namespace kvfs::tools

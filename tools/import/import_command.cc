@@ -110,9 +110,6 @@ Result<ImportJob> PlanImport(const ImportFlags& flags) {
     request.mutable_conflicts()->set_path(inside + path);
     request.mutable_conflicts()->set_rival(rival);
     KVFS_ASSIGN_OR_RETURN(const auto response, Ask(data, request));
-    if (response.conflicts().rival_name().empty()) {
-      return Status::Unavailable("the mount runs an older kvfs");
-    }
     return response.conflicts().rival_name();
   };
   job.report_failure = [](const std::string& message) { PrintError("kvfs import", message); };

@@ -110,8 +110,7 @@ Status CheckOthersAreIntact(const ring::RingView& layouts, env::NodeId self,
     replication::pb::MembersReply reply;
     if (!answer.ok() || !reply.ParseFromString(*answer) || !reply.is_intact()) {
       return Status::Unavailable(fmt::format(
-          "node {} is {}", other,
-          answer.ok() ? "recovering, damaged or of an earlier release" : "unreachable"));
+          "node {} is {}", other, answer.ok() ? "recovering or damaged" : "unreachable"));
     }
   }
   return Status::Ok();

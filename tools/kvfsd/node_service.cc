@@ -45,6 +45,7 @@
 #include "tools/kvfsd/refusal_status.h"
 #include "tools/kvfsd/request_log.h"
 #include "tools/kvfsd/start_plan.h"
+#include "tools/kvfsd/version_status.h"
 #include "tools/observe/pages.h"
 #include "tools/observe/process_admin.h"
 #include "transport/zmq_message_bus.h"
@@ -319,8 +320,7 @@ class NodeServiceImpl final : public NodeService {
         show(line);
       }
     };
-    node.features.program.version = kVersion;
-    node.features.log = [](const std::string& line) { spdlog::info("{}", line); };
+    node.version = kVersion;
     node.log_job = LogJob;
     node.on_layout = LogLayout;
     node.on_rollback = LogRollback;
@@ -387,6 +387,7 @@ class NodeServiceImpl final : public NodeService {
     layout_admin_.emplace(node_.get());
     access_admin_.emplace(node_.get());
     refusal_status_.emplace(bus_.get());
+    version_status_.emplace(bus_.get());
     AcceptInvitations(security);
     RegisterWith(&admin_);
     process_admin_.RegisterWith(&admin_);
@@ -467,6 +468,7 @@ class NodeServiceImpl final : public NodeService {
     service->RegisterJobs(node_->jobs());
     cluster_admin_->RegisterWith(service);
     service->RegisterStatus(&*refusal_status_);
+    service->RegisterStatus(&*version_status_);
     if (paths_.has_value()) {
       service->RegisterStatus(&*paths_);
     }
@@ -650,6 +652,7 @@ class NodeServiceImpl final : public NodeService {
   std::unique_ptr<transport::ZmqMessageBus> bus_;
   std::optional<BusMetrics> bus_metrics_;
   std::optional<RefusalStatus> refusal_status_;
+  std::optional<VersionStatus> version_status_;
   ops::AdminService admin_;
   std::optional<ops::ClusterAdmin> cluster_admin_;
   std::optional<ops::LayoutAdmin> layout_admin_;

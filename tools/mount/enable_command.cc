@@ -79,10 +79,6 @@ Result<MountRecipe> RecipeOf(const std::string& mountpoint) {
                                    " was mounted by another user; run the command as that user");
   }
   KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(recipe.data_directory));
-  if (!options.contains(kGivenOptions)) {
-    return Status::InvalidArgument("an older release of kvfs serves " + mountpoint +
-                                   "; unmount it and mount it again first");
-  }
   recipe.peers = options["peers"];
   recipe.words = SplitOptionList(options[kGivenOptions]);
   return recipe;

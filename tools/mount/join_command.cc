@@ -114,7 +114,6 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
                                      bool is_thin, Settings* settings, env::Env env) {
   ConnectionOptions guest;
   guest.cluster = invitation.cluster();
-  guest.required_level = replication::kDerivedTreeLevel;
   guest.find_millis = kFindInviterMillis;
   guest.peers = settings->join;
   guest.security.keys =

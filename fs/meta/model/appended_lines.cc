@@ -109,7 +109,8 @@ void Describe(uint32_t writer, ByteView text, pb::Appends* appends) {
 
 std::optional<JoinPlan> PlanJoin(const pb::Inode& own, const pb::Inode& other) {
   constexpr uint64_t kMaxJoinedBytes = 8U << 20;
-  // What was appended below feature level 3 has no runs. Only its bytes tell whether it is text.
+  // What was appended before the tree was derived has no runs. Only its bytes tell whether it is
+  // text.
   const auto is_text = [](const pb::Appends& one) {
     return (one.ends_line() || one.runs().empty()) && !one.has_binary();
   };

@@ -3,7 +3,7 @@
 // answer on every machine, in whatever order they are brought, so readers and those
 // who write the answer down agree without talking.
 //
-// The winner is the version with the greatest RankOf, or below feature level 2 the greatest (hybrid
+// The winner is the version with the greatest RankOf, or in what 0.2 has stored the greatest (hybrid
 // time of its commit, dot); never the one with the latest mtime.
 #pragma once
 

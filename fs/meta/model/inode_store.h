@@ -17,7 +17,6 @@
 namespace kvfs::fs {
 
 // An encoded record is never larger; a change that would make it so is EIO, not a bigger record.
-// Without the fields of feature level 2, a record fits the limit of older programs.
 inline constexpr size_t kMaxRecordBytes = 2048;
 inline constexpr size_t kMaxBaseRecordBytes = 1024;
 // A longer machine name is cut, so that the largest record fits.

@@ -81,9 +81,6 @@ Status MomentStore::Read(const pb::MomentRequest::Read& request, pb::MomentReply
 
 Task<Status> MomentStore::Answer(const pb::MomentRequest* request, pb::MomentReply* reply) {
   using Request = pb::MomentRequest;
-  if (request->request_case() == Request::kPrepare) {
-    co_return co_await host_.require_format();
-  }
   if (request->has_read()) {
     co_return Read(request->read(), reply);
   }

@@ -107,7 +107,7 @@ KeepReason JudgeCopy(const FileGroup& copy, const std::optional<FileGroup>& file
     return KeepReason::kEdited;
   }
   if (file->attr.size == 0 && copy.attr.size > 0 && file->written_at <= resolved_at) {
-    return KeepReason::kOnlyVersion;  // an empty file wins only below feature level 2
+    return KeepReason::kOnlyVersion;  // an empty file won only in 0.2 and before
   }
   return copy.content_time > file->content_time ? KeepReason::kNewer : KeepReason::kNone;
 }

@@ -42,8 +42,8 @@ Task<Result<SweptPage>> ReferenceSweeper::Sweep(client::ReferenceCursor cursor) 
   co_return swept;
 }
 
-// Such a file shares its chunks with a source that exists. Only a shared mount checks that this has
-// held until its commit, so in a standalone store they all stay.
+// Such a file shares its chunks with a source that exists. A shared mount checks that this has held
+// until its commit.
 Task<void> ReferenceSweeper::LeaveOutUnfinished(References* references) {
   std::set<ChunkId> doubtful;
   for (const client::ListedReference& listed : *references) {
@@ -63,8 +63,7 @@ Task<void> ReferenceSweeper::LeaveOutUnfinished(References* references) {
       lookups[ref.ino] = inode.ok() ? Errno() : inode.error();
     }
     // The record of a stamped reference may just not have arrived here yet.
-    if (lookups[listed.ref.ino] != Errno(ENOENT) || listed.is_stamped ||
-        client_->feature_level() == replication::kBaseFeatureLevel) {
+    if (lookups[listed.ref.ino] != Errno(ENOENT) || listed.is_stamped) {
       in_use.insert(listed.id);
     }
   }

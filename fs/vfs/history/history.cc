@@ -58,7 +58,7 @@ Task<void> History::MakeRoom(uint64_t bytes) {
 
 Task<int64_t> History::RunUpkeep() {
   if (parts_.recorder->is_on() && parts_.client->has_tree_history()) {
-    co_await Reload();  // the feature level has risen
+    co_await Reload();  // the cluster has got a journal
   }
   const FsResult<int64_t> pause = co_await retention_.Run();
   Report(pause.ok() ? Errno() : pause.error());
@@ -73,12 +73,6 @@ Task<void> History::Flush() {
 // ---- The setting ----
 
 Task<Errno> History::WriteSetting(pb::HistorySetting setting) {
-  if (setting.uses_moments() && parts_.client->has_tree_history()) {
-    pb::MomentRequest request;
-    request.set_prepare(true);
-    const auto prepared = co_await AskMoments(parts_.client, 0, &request);
-    KVFS_CO_RETURN_IF_ERROR(prepared.ok() ? Errno() : prepared.error());
-  }
   ChangeSet changes;
   changes.AllowReserve();
   changes.Put(kRootIno, SettingItem().ck, setting.SerializeAsString());

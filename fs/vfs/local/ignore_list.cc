@@ -2,34 +2,15 @@
 
 #include <fnmatch.h>
 #include <algorithm>
-#include <array>
 
 namespace kvfs::fs {
 namespace {
 
 constexpr ByteView kAnyNames = "**";
 constexpr ByteView kByteOrderMark = "\xef\xbb\xbf";
-// Space, tab, no-break space, zero-width space and byte order mark.
-constexpr std::array<ByteView, 5> kIgnoredBlanks{" ", "\t", "\xc2\xa0", "\xe2\x80\x8b",
-                                                 kByteOrderMark};
 
 bool EndsInEscape(ByteView text) {
   return (text.size() - (text.find_last_not_of('\\') + 1)) % 2 == 1;
-}
-
-// Returns what release 0.3 took for the pattern of a line.
-ByteView FormerPatternOf(ByteView line) {
-  line = line.substr(0, std::min(line.find(" #"), line.find("\t#")));
-  for (size_t before = 0; before != line.size();) {
-    before = line.size();
-    for (const ByteView blank : kIgnoredBlanks) {
-      line.remove_prefix(line.starts_with(blank) ? blank.size() : 0);
-      if (line.ends_with(blank) && !EndsInEscape(line.substr(0, line.size() - blank.size()))) {
-        line.remove_suffix(blank.size());
-      }
-    }
-  }
-  return line.starts_with('#') ? ByteView() : line;
 }
 
 ByteView PatternOf(ByteView line) {
@@ -115,12 +96,7 @@ void AddIgnoreLine(size_t number, ByteView line, IgnoreList* list) {
     list->errors.push_back(quoted + " has Syncthing's syntax, but is read as git does: " + advice);
   }
   if (line.find('\r') != ByteView::npos) {
-    list->errors.push_back(quoted + " has a carriage return, which ended a line in kvfs 0.3; " +
-                           "end lines with LF or CRLF");
-  } else if (const ByteView former = FormerPatternOf(line); former != text) {
-    list->notes.push_back(
-        quoted + " includes its blanks and any #, as in git; kvfs 0.3 " +
-        (former.empty() ? "skipped it" : "read it as (" + std::string(former) + ")"));
+    list->errors.push_back(quoted + " has a carriage return inside; end lines with LF or CRLF");
   }
   if (text.empty()) {
     return;
@@ -135,23 +111,6 @@ void AddIgnoreLine(size_t number, ByteView line, IgnoreList* list) {
     list->errors.push_back(quoted + " is not used: " + reason);
   } else {
     list->patterns.push_back(std::move(pattern));
-  }
-}
-
-// One note for all of them, because a list that comes from a .gitignore has many.
-void NotePatternsWithPaths(IgnoreList* list) {
-  constexpr size_t kMaxNamed = 10;
-  std::string lines;
-  size_t count = 0;
-  for (const IgnorePattern& pattern : list->patterns) {
-    const bool is_name = pattern.globs[0] == kAnyNames && pattern.globs.size() == 2;
-    if (!is_name && ++count <= kMaxNamed) {
-      lines += (lines.empty() ? "" : ", ") + QuoteIgnoreLine(pattern.line, pattern.text);
-    }
-  }
-  if (count > 0) {
-    lines += count > kMaxNamed ? " and " + std::to_string(count - kMaxNamed) + " more" : "";
-    list->notes.push_back("patterns with a path apply, but kvfs 0.3 skipped them: " + lines);
   }
 }
 
@@ -224,7 +183,6 @@ IgnoreList ParseIgnoreList(ByteView text) {
     line.remove_suffix(line.ends_with('\r') ? 1 : 0);
     AddIgnoreLine(number, line, &list);
   }
-  NotePatternsWithPaths(&list);
   return list;
 }
 

@@ -26,7 +26,6 @@ struct IgnorePattern {
 struct IgnoreList {
   std::vector<IgnorePattern> patterns;
   std::vector<std::string> errors;  // about lines that cannot do what their author meant
-  std::vector<std::string> notes;   // about lines that release 0.3 read differently
 
   // Returns the pattern that makes a new name at `path` local, or null. The last one that matches
   // decides. The directories above the name do not count, since each has its side already.

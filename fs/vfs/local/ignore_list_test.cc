@@ -39,16 +39,11 @@ TEST(IgnoreList, ReadsFilesAsPeopleSaveThem) {
   for (const ByteView text :
        {"out/", "\xef\xbb\xbfout/\r\nx\r\n", "# it/is {a,b}\n\n**/out/  \n"}) {
     EXPECT_TRUE(IsIgnored(text, "out", true)) << text;
-    EXPECT_THAT(ParseIgnoreList(text).notes, ::testing::IsEmpty()) << text;
+    EXPECT_THAT(ParseIgnoreList(text).errors, ::testing::IsEmpty()) << text;
   }
 }
 
-TEST(IgnoreList, NotesWhatAnEarlierReleaseReadDifferently) {
-  for (const char* line : {"/build", "web/out", "a/**/b", "out/*", "!src/x", "\t out/",
-                           "out/ # built", "out\xc2\xa0", "  # comment"}) {
-    EXPECT_THAT(ParseIgnoreList(std::string("good\n") + line).notes,
-                ::testing::Contains(::testing::HasSubstr("line 2 (")));
-  }
+TEST(IgnoreList, ReportsLinesThatEndInACarriageReturnAlone) {
   EXPECT_THAT(ParseIgnoreList("x\rout/\r").errors.at(0), ::testing::HasSubstr("carriage return"));
 }
 

@@ -68,7 +68,6 @@ bool LockTable::IsPresumed(const LockedFile& file) const {
   return file.lease.IsPresumed(env.clock->MonotonicMicros(), PresenceNow());
 }
 
-// A mount of feature level 1 may revoke kept locks without asking.
 bool LockTable::MayRest(const LockedFile& file) const {
   const bool is_worth_it =
       !file.mine.empty() || (!file.lease.is_resting() && files.size() <= kMaxRestingFiles);

@@ -40,10 +40,7 @@ void AddSide(Ino ino, const EntryName& place, const std::string& machine, pb::Co
 
 }  // namespace
 
-bool UnitKeeper::is_on() const {
-  return parts_.client->local_replica() != nullptr &&
-         parts_.client->feature_level() >= replication::kMomentsLevel;
-}
+bool UnitKeeper::is_on() const { return parts_.client->local_replica() != nullptr; }
 
 // ---- Reading and writing ----
 

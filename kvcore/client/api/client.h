@@ -20,7 +20,6 @@
 #include "kvcore/base/task.h"
 #include "kvcore/client/api/local_replica.h"
 #include "kvcore/client/api/types.h"
-#include "kvcore/model/feature_level.h"
 
 namespace kvfs::client {
 
@@ -32,8 +31,6 @@ class Client {
   virtual ~Client() = default;
 
   virtual const StoreInfo& info() const = 0;
-  // Says which kinds of data all programs of the cluster understand. It may lag, but never falls.
-  virtual replication::FeatureLevel feature_level() const = 0;
   // Whether the items are derived from facts, so that no mount resolves a conflict (tree_rules.h).
   virtual bool derives_tree() const = 0;
 

@@ -30,7 +30,6 @@ class ForwardingClient : public Client {
   Task<Result<ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
     return base_->ScanRecent(std::move(pk), std::move(begin), std::move(end), limit);
   }
-  replication::FeatureLevel feature_level() const override { return base_->feature_level(); }
   bool derives_tree() const override { return base_->derives_tree(); }
   std::optional<Item> Peek(const ItemKey& key) override { return base_->Peek(key); }
   Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) override {

@@ -8,8 +8,6 @@ namespace {
 
 constexpr size_t kMaxBatchBytes = 2U << 20;
 constexpr size_t kMaxBatchRequests = 256;
-// A node that has ignored a batch may be upgraded, so it is tried again after this time.
-constexpr int64_t kSinglyMicros = 60'000'000;
 
 // Writes the encoding of pb::Batch directly, which saves a copy of each chunk.
 Bytes JoinRequests(const std::vector<std::shared_ptr<const Bytes>>& bodies, size_t bytes) {
@@ -53,7 +51,7 @@ std::optional<ChunkBatcher::Reply> ChunkBatcher::Hold(Destination to,
   const bool can_batch =
       to.second == replication::Method::kPutChunk || to.second == replication::Method::kDropChunk;
   const std::lock_guard lock(mutex_);
-  if (!can_batch || corks_ == 0 || clock_->MonotonicMicros() < singly_until_micros_[to]) {
+  if (!can_batch || corks_ == 0) {
     return std::nullopt;
   }
   std::vector<Batch>& batches = held_[to];
@@ -85,11 +83,8 @@ Task<void> ChunkBatcher::Send(Destination to, Batch batch) {
   const Result<Bytes> answer =
       co_await peers_->Call(to.first, to.second, std::move(body), batch.timeout_micros);
   replication::pb::Batch others;
-  if (answer.ok() && batch.replies.size() > 1 &&
-      (!others.ParseFromString(*answer) || others.more().empty())) {
+  if (answer.ok() && batch.replies.size() > 1 && !others.ParseFromString(*answer)) {
     others.Clear();
-    const std::lock_guard lock(mutex_);
-    singly_until_micros_[to] = clock_->MonotonicMicros() + kSinglyMicros;
   }
   for (size_t i = 0; i < batch.replies.size(); ++i) {
     std::optional<Result<Bytes>> reply;

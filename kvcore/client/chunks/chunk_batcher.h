@@ -12,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/peers.h"
 
@@ -32,9 +31,8 @@ class ChunkBatcher {
     ChunkBatcher* const batcher_;
   };
 
-  ChunkBatcher(replication::Peers* peers, env::Clock* clock, env::Scheduler* scheduler,
-               env::TaskSet* tasks)
-      : peers_(peers), clock_(clock), scheduler_(scheduler), tasks_(tasks) {}
+  ChunkBatcher(replication::Peers* peers, env::Scheduler* scheduler, env::TaskSet* tasks)
+      : peers_(peers), scheduler_(scheduler), tasks_(tasks) {}
 
   // As Peers::Call. Methods other than kPutChunk and kDropChunk are never held back.
   Task<Result<Bytes>> Call(env::NodeId node, replication::Method method,
@@ -57,13 +55,11 @@ class ChunkBatcher {
   Task<void> Send(Destination to, Batch batch);
 
   replication::Peers* const peers_;
-  env::Clock* const clock_;
   env::Scheduler* const scheduler_;
   env::TaskSet* const tasks_;
   std::mutex mutex_;  // guards the rest
   int corks_ = 0;
   std::map<Destination, std::vector<Batch>> held_;  // empty while corks_ is 0
-  std::map<Destination, int64_t> singly_until_micros_;
 };
 
 }  // namespace kvfs::client

@@ -51,7 +51,7 @@ class ChunkBatcherTest : public ::testing::Test, public replication::Peers {
   std::vector<Bytes> messages_;
   env::sim::SimWorld world_{{.seed = 1, .machines = 1, .shuffle = false}};
   env::TaskSet tasks_{&world_.scheduler()};
-  ChunkBatcher batcher_{this, world_.machine(0).env().clock, &world_.scheduler(), &tasks_};
+  ChunkBatcher batcher_{this, &world_.scheduler(), &tasks_};
 };
 
 TEST_F(ChunkBatcherTest, EachRequestOfAMessageGetsItsOwnReply) {
@@ -66,16 +66,6 @@ TEST_F(ChunkBatcherTest, RequestsThatTheNodeLeftOutAreSentSingly) {
   max_more_ = 1;
   EXPECT_EQ(PutAll("abxc"), "++-+");
   EXPECT_EQ(messages_, (std::vector<Bytes>{"abxc", "x", "c"}));
-}
-
-TEST_F(ChunkBatcherTest, NodeOfAnEarlierReleaseGetsNoBatchesForAMinute) {
-  max_more_ = 0;
-  EXPECT_EQ(PutAll("ab"), "++");
-  EXPECT_EQ(PutAll("cd"), "++");
-  max_more_ = 100;
-  world_.RunFor(60'000'000);
-  EXPECT_EQ(PutAll("ef"), "++");
-  EXPECT_EQ(messages_, (std::vector<Bytes>{"ab", "b", "c", "d", "ef"}));
 }
 
 }  // namespace

@@ -59,7 +59,7 @@ class ChunkClient {
         relay_(peers),
         window_(options.min_window_bytes, options.max_window_bytes),
         tasks_(scheduler),
-        batcher_(peers, clock, scheduler, &tasks_) {}
+        batcher_(peers, scheduler, &tasks_) {}
 
   struct Stored {
     bool degraded = false;  // some by fewer than a majority

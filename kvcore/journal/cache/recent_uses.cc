@@ -40,6 +40,13 @@ UseRank RecentUses::RankOf(const Use& use) {
           use.last_millis};
 }
 
+replication::StoreWrite RecentUses::RowOf(uint64_t ino, const std::optional<Use>& use) {
+  Bytes key = CacheStateKey(CacheState::kUse);
+  PutBigEndian64(&key, ino);
+  return replication::WriteOf(std::move(key),
+                              use.has_value() ? std::optional(EncodeUse(*use)) : std::nullopt);
+}
+
 Status RecentUses::Load(replication::LocalStore* store) {
   const Bytes prefix = CacheStateKey(CacheState::kUse);
   const auto rows = store->Scan(prefix, replication::PrefixEnd(prefix));
@@ -47,13 +54,6 @@ Status RecentUses::Load(replication::LocalStore* store) {
   for (; rows->Valid(); rows->Next()) {
     KVFS_ASSIGN_OR_RETURN(const uint64_t ino, LastNumberOf(rows->key()));
     KVFS_ASSIGN_OR_RETURN(uses_[ino], DecodeUse(rows->value()));
-  }
-  KVFS_ASSIGN_OR_RETURN(const Counts times, ReadFrontier(store, CacheStateKey(CacheState::kUses)));
-  for (const auto& [ino, time] : times) {
-    const auto millis = static_cast<int64_t>(time);
-    uses_.emplace(ino, Use{.first_millis = millis, .last_millis = millis});
-    unsaved_.insert(ino);
-    has_old_table_ = true;
   }
   return rows->status();
 }
@@ -67,19 +67,10 @@ Status RecentUses::Save(replication::LocalStore* store) {
   }
   std::vector<replication::StoreWrite> writes;
   for (const uint64_t ino : changed) {
-    Bytes key = CacheStateKey(CacheState::kUse);
-    PutBigEndian64(&key, ino);
-    const std::optional<Use> use = Find(ino);
-    writes.push_back(replication::WriteOf(
-        std::move(key), use.has_value() ? std::optional(EncodeUse(*use)) : std::nullopt));
-  }
-  if (has_old_table_) {
-    writes.push_back(replication::WriteOf(CacheStateKey(CacheState::kUses), std::nullopt));
+    writes.push_back(RowOf(ino, Find(ino)));
   }
   const Status saved = writes.empty() ? Status::Ok() : store->Apply(std::move(writes), {}).status();
-  if (saved.ok()) {
-    has_old_table_ = false;
-  } else {
+  if (!saved.ok()) {
     const std::lock_guard lock(mutex_);
     unsaved_.merge(changed);
   }

@@ -28,6 +28,8 @@ class RecentUses {
   using Use = client::ContentCache::Use;
 
   static UseRank RankOf(const Use& use);
+  // Returns the write that stores or erases an entry.
+  static replication::StoreWrite RowOf(uint64_t ino, const std::optional<Use>& use);
 
   Status Load(replication::LocalStore* store);
   // Writes the entries that have changed.
@@ -43,7 +45,6 @@ class RecentUses {
 
  private:
   std::mutex saving_;
-  bool has_old_table_ = false;  // guarded by saving_
 
   mutable std::mutex mutex_;               // guards the rest
   std::map<uint64_t, Use> uses_;           // by inode

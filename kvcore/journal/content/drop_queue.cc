@@ -66,7 +66,7 @@ Task<Result<bool>> DropQueue::Process() {
   if (shared_.awaits_bases()) {
     const auto entries = shared_.journal->store()->Scan(prefix, replication::PrefixEnd(prefix));
     if (entries->Valid()) {
-      co_return Status::Unavailable("not all machines have been in contact since feature level 3");
+      co_return Status::Unavailable("not all machines have been in contact since the conversion");
     }
     KVFS_CO_RETURN_IF_ERROR(entries->status());
     idle_at_ = count;

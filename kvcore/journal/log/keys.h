@@ -48,7 +48,7 @@ enum class CacheState : char {
   kIndexed = 'i',  // exists once kCached lists all references
   kPins = 'p',     // the mount's
   kStore = 's',    // node and store id of the only full member
-  kUses = 'u',     // from 0.3: inode -> time of its last use
+  kUses = 'u',     // only for kvcore/node/migrate: inode -> time of its last use
 };
 
 Bytes TablePrefix(Table table);

@@ -16,7 +16,7 @@ inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster'
 inline constexpr env::JobKind kFetchJob{"journal-fetch", "fetch missing content"};
 inline constexpr env::JobKind kKeepJob{"journal-keep", "fetch the content of merged files"};
 inline constexpr env::JobKind kConvertJob{"journal-convert",
-                                          "convert the store to feature level 3"};
+                                          "convert the store for local-first sync"};
 inline constexpr env::JobKind kRetireJob{"journal-retire", "delete what the conversion has left"};
 inline constexpr env::JobKind kDropJob{"journal-drop", "free replaced content"};
 inline constexpr env::JobKind kEvictJob{"cache-evict", "keep the cache within its size"};

@@ -87,7 +87,6 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
     row->set_actor(actor);
     row->set_durable(CountOf(own_[kDurableStage], actor));
     row->set_merged(CountOf(own_[kMergedStage], actor));
-    row->set_pruned(row->durable());
     row->set_floor(CountOf(own_[kFloorStage], actor));
   }
   for (const auto& [node, records] : acknowledged_) {

@@ -82,9 +82,8 @@ Task<Status> Converter::CheckSpace() {
   KVFS_CO_ASSIGN_OR_RETURN(const auto space, shared_.journal->store()->GetSpace());
   const uint64_t needed = 3 * keys.bytes;
   if (space.available_bytes < needed) {
-    co_return Status::NoSpace("converting the store to feature level 3 needs " +
-                              MebibytesOf(needed) + " for a while, and " +
-                              MebibytesOf(space.available_bytes) +
+    co_return Status::NoSpace("converting the store needs " + MebibytesOf(needed) +
+                              " for a while, and " + MebibytesOf(space.available_bytes) +
                               " are free at most; free some space on the disk");
   }
   has_space_ = true;
@@ -108,7 +107,7 @@ Task<Status> Converter::Convert() {
     shared_.progress->Advance(Stage::kMerged, old_records);
     shared_.progress->Advance(Stage::kFloor, old_records);
     if (!keys.pks.empty()) {
-      Log("converted the store to feature level 3");
+      Log("converted the store");
     }
   }
   total_ = 0;
@@ -137,8 +136,8 @@ Task<Status> Converter::ConvertKeys(const OldKeys* keys) {
     }
     if (shared_.Now() >= next_log) {
       next_log = shared_.Now() + kLogMicros;
-      Log("converting the store to feature level 3: " + std::to_string(done_) + " of " +
-          std::to_string(total_) + " directories");
+      Log("converting the store: " + std::to_string(done_) + " of " + std::to_string(total_) +
+          " directories");
     }
     ++done_;
   }

@@ -195,7 +195,6 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
                             ? std::min(link->max_bytes.load(), shared_.max_fetch_bytes)
                             : 0);
   request.set_omits_chunks(link->omits_chunks || is_full);
-  request.set_accepts_packed(true);
   request.set_history(link->history.digest());
   if (!link->stashed.empty()) {
     replication::ToProto(link->horizon.ToCounts(), request.mutable_horizon());

@@ -159,7 +159,7 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
               "the peer's tree is behind this node's. That lasts only if the two had removed each "
               "other over 30 days ago; then copy the changes out of one, and let it join again")
         : Status::InvalidArgument(
-              "this machine has unsent changes from before feature level 3, which the cluster "
+              "this machine has unsent changes from before its conversion, which the cluster "
               "reached without it; copy them out, and join again with an empty data directory");
   }
   KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree());

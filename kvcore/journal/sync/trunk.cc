@@ -43,7 +43,6 @@ class OnlinePeers final : public replication::Peers {
     }
   }
   int64_t RoundTripTo(env::NodeId node) override { return base_->RoundTripTo(node); }
-  replication::FeatureLevel feature_level() const override { return base_->feature_level(); }
   bool derives_tree() const override { return base_->derives_tree(); }
 
  private:

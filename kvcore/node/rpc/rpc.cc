@@ -54,24 +54,18 @@ bool IsWorthCompressing(Rpc::Method method, const Bytes& body) {
   return (is_listing && body.size() >= 512) || (method == kApply && body.size() >= (8u << 10));
 }
 constexpr size_t kMaxBodyBytes = 32u << 20;
-// A client, whose number has the top bit set, could exceed its limit of bytes in flight that way.
-bool MayCompress(env::NodeId sender) { return sender >> 63 == 0; }
-
-Status TooOld(env::NodeId node, replication::FeatureLevel level) {
-  return Status::InvalidArgument("the version of kvfs on node " + std::to_string(node) +
-                                 " is too old for feature level " + std::to_string(level) +
-                                 "; upgrade it");
-}
+bool IsClientNumber(env::NodeId sender) { return sender >> 63 != 0; }
+// A client could exceed its limit of bytes in flight that way.
+bool MayCompress(env::NodeId sender) { return !IsClientNumber(sender); }
 
 Status Stopping() { return {Code::kOutcomeUnknown, "the node is stopping"}; }
 
 }  // namespace
 
-Rpc::Rpc(env::Env env, env::NodeId self, uint64_t life, replication::FeatureLevel max_level)
+Rpc::Rpc(env::Env env, env::NodeId self, uint64_t life)
     : env_(env),
       self_(self),
       life_(life),
-      max_level_(max_level),
       numbers_(SipHash24({self, life}, "requests")),
       calls_ended_(env.scheduler),
       tasks_(env.scheduler) {}
@@ -103,23 +97,7 @@ Status Rpc::CheckLayout(env::NodeId from, const pb::RpcHeader& header) const {
                                  "replicas; use the same settings on every node");
 }
 
-replication::FeatureLevel Rpc::feature_level() const {
-  const replication::FeatureLevel reported = reported_level_;
-  return reported != replication::kUndecidedFeatureLevel ? reported : required_level_.load();
-}
-
-Status Rpc::CheckFeatureLevel(const pb::RpcHeader& header) const {
-  const replication::FeatureLevel required = required_level_;
-  if (std::max(header.max_feature_level(), replication::kBaseFeatureLevel) >= required) {
-    return Status::Ok();
-  }
-  return Status::InvalidArgument("this version of kvfs is too old for a cluster at feature level " +
-                                 std::to_string(required) + "; install the cluster's version");
-}
-
 void Rpc::Stamp(env::NodeId to, pb::RpcHeader* header) const {
-  header->set_max_feature_level(max_level_);
-  header->set_accepts_compressed(true);
   header->set_derives_tree(derives_tree_);
   for (Inspector* const inspector : inspectors_) {
     inspector->OnSend(to, header);
@@ -279,7 +257,6 @@ void Rpc::GiveUp(env::NodeId to) {
 Status Rpc::Tell(env::NodeId to, Method method, Bytes body) {
   pb::RpcHeader header;
   header.set_is_notice(true);
-  header.set_max_feature_level(max_level_);
   header.set_sender_life(life_);
   header.set_method(static_cast<uint32_t>(method));
   env::Message message;
@@ -333,7 +310,7 @@ void Rpc::Receive(env::Message message) {
     message.data[0] = std::move(*plain);
   }
   if (header.is_notice()) {
-    if (notices_ && CheckFeatureLevel(header).ok()) {
+    if (notices_) {
       notices_(message.from, static_cast<Method>(header.method()), std::move(message.data[0]));
     }
     return;
@@ -348,6 +325,11 @@ void Rpc::Receive(env::Message message) {
     std::lock_guard lock(mutex_);
     is_newer = !closing_ && IsNewer(header);
     has_met_same_ = has_met_same_ || (layout_.id.hash != 0 && StageOf(header) == layout_);
+    // A node with another layout may have founded another cluster of the same name.
+    if (header.derives_tree() && !IsClientNumber(message.from) && layout_.id.hash != 0 &&
+        header.layout_hash() == layout_.id.hash) {
+      derives_tree_ = true;
+    }
   }
   if (is_newer) {
     newer_(message.from);
@@ -356,16 +338,14 @@ void Rpc::Receive(env::Message message) {
     ReceiveReply(message.from, header, std::move(message.data[0]));
     return;
   }
-  Status refused = CheckFeatureLevel(header);
+  Status refused;
   uint64_t latest_life = 0;
   {
     std::lock_guard lock(mutex_);
     if (closing_) {
       return;
     }
-    if (refused.ok()) {
-      refused = CheckLayout(message.from, header);
-    }
+    refused = CheckLayout(message.from, header);
     latest_life = once_.LatestLife(message.from);
     if (header.receiver_life() == life_ && header.sender_life() >= latest_life &&
         !once_.IsFirst(message.from, header.sender_life(), header.number())) {
@@ -381,7 +361,7 @@ void Rpc::Receive(env::Message message) {
   if (header.sender_life() < latest_life) {
     pb::RpcHeader reply;
     reply.set_outlived_by(latest_life);
-    // For nodes of a release that does not know the field.
+    // For a caller that cannot take a later incarnation.
     reply.set_code(static_cast<uint32_t>(Code::kUnavailable));
     reply.set_message("a newer process with this node id is known");
     Reply(message.from, header, std::move(reply), {});
@@ -412,22 +392,8 @@ void Rpc::ReceiveReply(env::NodeId from, const pb::RpcHeader& header, Bytes body
   const uint64_t known = life;
   const auto found = pending_.find(header.number());
   const bool is_awaited = found != pending_.end() && found->second.to == from;
-  if (!CheckFeatureLevel(header).ok()) {
-    // The peer's incarnation stays unknown, so it carries out no request from this process.
-    life = 0;
-    if (is_awaited) {
-      env_.scheduler->Cancel(found->second.timer);
-      found->second.done.SetNext(found->second.life == 0 ? TooOld(from, required_level_)
-                                                         : StartedAnew(from));
-    }
-    return;
-  }
-  // Only clients get no digest. A node first checks that the sender is of its own cluster.
   if (inspectors_.empty() && is_awaited && header.derives_tree()) {  // this is a client
     derives_tree_ = true;
-  }
-  if (header.feature_digest() == 0 && is_awaited && header.code() == 0 && !header.wrong_life()) {
-    reported_level_ = std::max(reported_level_.load(), header.feature_level());
   }
   // Of an answer to what was just asked: also where it is lower.
   life = is_awaited && header.wrong_life() ? header.sender_life()

@@ -17,7 +17,6 @@
 #include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
-#include "kvcore/model/feature_level.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/node/rpc/once.h"
 #include "kvcore/node/rpc/round_trips.h"
@@ -36,8 +35,7 @@ class Rpc final : public replication::Peers {
   // `life` is greater than every earlier one of this node, and durably so; at least 1. Where that
   // cannot be, as the store is new and the clock behind, a peer says so, and a greater one is
   // taken.
-  Rpc(env::Env env, env::NodeId self, uint64_t life,
-      replication::FeatureLevel max_level = replication::kNewestFeatureLevel);
+  Rpc(env::Env env, env::NodeId self, uint64_t life);
   ~Rpc() override;
 
   // By which layouts this node chooses whom it asks; set when they count for that already. From now
@@ -59,9 +57,6 @@ class Rpc final : public replication::Peers {
   };
   // Before Start and the first call. The inspector outlives this object's Close().
   void AddInspector(Inspector* inspector) { inspectors_.push_back(inspector); }
-  // From now on, calls from and to programs that do not know `level` fail with kInvalidArgument.
-  // An inspector may call this.
-  void RequireFeatureLevel(replication::FeatureLevel level) { required_level_ = level; }
   // Whether anybody has been heard who goes by the layouts of this node.
   bool HasMetSame();
   // Requests are taken from now on; what is told one way is dropped where there is no `notices`.
@@ -73,7 +68,6 @@ class Rpc final : public replication::Peers {
   void GiveUp(env::NodeId to) override;
   int64_t RoundTripTo(env::NodeId node) override;
   int64_t LongestRoundTrip();
-  replication::FeatureLevel feature_level() const override;
   bool derives_tree() const override { return derives_tree_; }
   // From then on each message says so.
   void NoteDerivedTree() { derives_tree_ = true; }
@@ -107,9 +101,7 @@ class Rpc final : public replication::Peers {
   void Reply(env::NodeId to, const pb::RpcHeader& request, pb::RpcHeader reply, Bytes body);
   // Whether a request may be carried out here. REQUIRES: mutex_ held.
   Status CheckLayout(env::NodeId from, const pb::RpcHeader& header) const;
-  // Whether the sender's program knows the required level.
-  Status CheckFeatureLevel(const pb::RpcHeader& header) const;
-  // Adds this program's feature level, and the fields of the inspectors.
+  // Adds what all requests and replies say, and the fields of the inspectors.
   void Stamp(env::NodeId to, pb::RpcHeader* header) const;
   // The own layouts, as a message says them. REQUIRES: mutex_ held.
   void SayLayout(pb::RpcHeader* header) const;
@@ -125,9 +117,6 @@ class Rpc final : public replication::Peers {
   const env::Env env_;
   const env::NodeId self_;
   std::atomic<uint64_t> life_;
-  const replication::FeatureLevel max_level_;
-  std::atomic<replication::FeatureLevel> required_level_{replication::kOldestClusterLevel};
-  std::atomic<replication::FeatureLevel> reported_level_{0};  // in the replies to a client
   std::atomic<bool> derives_tree_{false};
   std::vector<Inspector*> inspectors_;  // set before anything is received
   const uint64_t numbers_;          // env::RequestNumber's source

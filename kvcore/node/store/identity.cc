@@ -1,18 +1,17 @@
 #include "kvcore/node/store/identity.h"
 
-#include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"
+#include "kvcore/node/migrate/migrations.h"
 #include "kvcore/proto/node.pb.h"
 
 namespace kvfs::node {
 namespace {
 
-constexpr uint32_t kFormat = 3;
-constexpr uint32_t kFormatWithJournal = 4;
-constexpr uint32_t kFormatWithFeatureLevel = 5;
+constexpr uint32_t kOldestStoreFormat = 3;
 constexpr size_t kClusterIdBytes = 16;
 // Numbers from 2^52 up are the filesystem's own (conflict copies).
 constexpr uint32_t kMaxInodeGrant = (1u << 20) - 1;
@@ -55,18 +54,14 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
   if (!record.ParseFromString(stored)) {
     return Status::Corruption("malformed node identity");
   }
-  if (record.format() < kFormat || record.format() > kFormatWithFeatureLevel) {
+  if (record.format() < kOldestStoreFormat || record.format() > kStoreFormat) {
     return Status::InvalidArgument(
-        "the store has items of format " + std::to_string(record.format()) +
-        ", but this version of kvfs reads formats " + std::to_string(kFormat) + " to " +
-        std::to_string(kFormatWithFeatureLevel));
-  }
-  if (record.feature_level() > replication::kNewestFeatureLevel) {
-    return Status::InvalidArgument("the store is at feature level " +
-                                   std::to_string(record.feature_level()) +
-                                   ", which this version of kvfs does not know; install a newer one");
+        "the store has format " + std::to_string(record.format()) +
+        ", but this version of kvfs reads formats " + std::to_string(kOldestStoreFormat) + " to " +
+        std::to_string(kStoreFormat) + "; install the version that last opened it");
   }
   Identity identity;
+  identity.format = record.format();
   identity.cluster_id = record.cluster_id();
   identity.name_hash_key = {record.name_hash_k0(), record.name_hash_k1()};
   identity.chunk_bytes = record.chunk_bytes();
@@ -76,11 +71,6 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
   identity.storage_epochs.assign(record.storage_epochs().begin(), record.storage_epochs().end());
   identity.directory_identity = record.directory_identity();
   identity.in_cluster = record.in_cluster();
-  identity.has_journal = record.format() == kFormatWithJournal || record.has_journal();
-  identity.feature_level = std::max(record.feature_level(), replication::kBaseFeatureLevel);
-  if (record.has_feature_table()) {
-    identity.feature_table = record.feature_table();
-  }
   identity.cluster_uid = record.cluster_uid();
   if (identity.cluster_id.size() != kClusterIdBytes || identity.chunk_bytes < 4096 ||
       identity.chunk_bytes > 64u << 20 || identity.partition_bits > 16 || identity.node_id == 0 ||
@@ -93,15 +83,8 @@ Result<Identity> LoadIdentity(replication::LocalStore* store) {
 
 replication::StoreWrite IdentityWrite(const Identity& identity) {
   pb::Identity record;
-  record.set_format(identity.has_journal ? kFormatWithJournal : kFormat);
-  if (identity.feature_level > replication::kBaseFeatureLevel) {
-    record.set_format(kFormatWithFeatureLevel);
-    record.set_feature_level(identity.feature_level);
-    record.set_has_journal(identity.has_journal);
-  }
-  if (identity.feature_table.has_value()) {
-    record.set_feature_table(*identity.feature_table);
-  }
+  assert(identity.format == kStoreFormat && "MigrateStore() comes before any other change");
+  record.set_format(identity.format);
   record.set_cluster_id(identity.cluster_id);
   record.set_name_hash_k0(identity.name_hash_key.k0);
   record.set_name_hash_k1(identity.name_hash_key.k1);
@@ -119,6 +102,17 @@ replication::StoreWrite IdentityWrite(const Identity& identity) {
   write.key = IdentityKey();
   write.value = record.SerializeAsString();
   return write;
+}
+
+Status MigrateStore(Identity* identity, replication::LocalStore* store) {
+  if (identity->format == kStoreFormat) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(std::vector<replication::StoreWrite> writes,
+                        PlanMigration(identity->format, store));
+  identity->format = kStoreFormat;
+  writes.push_back(IdentityWrite(*identity));
+  return store->Apply(std::move(writes), {}).status();
 }
 
 Task<Status> SaveIdentity(const Identity& identity, replication::LocalStore* store) {

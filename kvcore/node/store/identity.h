@@ -10,12 +10,15 @@
 #include "kvcore/base/task.h"
 #include "kvcore/client/api/types.h"
 #include "kvcore/env/random.h"
-#include "kvcore/model/feature_level.h"
 #include "kvcore/model/local_store.h"
 
 namespace kvfs::node {
 
+// The format of the stores that this version writes. Earlier releases refuse it.
+inline constexpr uint32_t kStoreFormat = 6;
+
 struct Identity {
+  uint32_t format = kStoreFormat;  // lower until MigrateStore() has run
   Bytes cluster_id;  // 16 bytes
   SipHashKey name_hash_key;
   uint32_t chunk_bytes = 128u << 10;
@@ -24,11 +27,6 @@ struct Identity {
   uint32_t inode_grant = 1;
   std::vector<uint64_t> storage_epochs;  // the present one last; never empty
   bool in_cluster = false;
-  bool has_journal = false;  // then the store has format 4, which older releases refuse
-  // The level that a program must know to open the store. Above the base level it has format 5.
-  replication::FeatureLevel feature_level = replication::kBaseFeatureLevel;
-  // An encoded FeatureTable: empty on a new node, absent on one that kvfs 0.1 or 0.2 has created.
-  std::optional<Bytes> feature_table;
   uint64_t cluster_uid = 0;  // client::ClusterUid; 0 until the node has learnt it
   Bytes directory_identity;  // tells the directory from a copy of it; what it is made of is the
                              // caller's choice
@@ -41,6 +39,10 @@ Identity NewIdentity(env::Random* random, Bytes directory_identity);
 
 // kNotFound: a new store. kCorruption; kInvalidArgument: of a newer version of kvfs.
 Result<Identity> LoadIdentity(replication::LocalStore* store);
+// Brings the store and `identity` to kStoreFormat, unless they have it. It takes one batch, which
+// is durable before any later one.
+Status MigrateStore(Identity* identity, replication::LocalStore* store);
+// REQUIRES: the identity has kStoreFormat.
 replication::StoreWrite IdentityWrite(const Identity& identity);
 // Durable when it is done.
 Task<Status> SaveIdentity(const Identity& identity, replication::LocalStore* store);

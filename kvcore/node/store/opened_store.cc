@@ -136,6 +136,7 @@ Status RenewClusterUid(const env::Env& env, Identity* identity, LocalStore* stor
 
 Task<Status> SecedeStore(ring::Layout alone, env::Env env, OpenedStore* opened) {
   EngineLocalStore store(opened->db.get());
+  KVFS_CO_RETURN_IF_ERROR(MigrateStore(&*opened->identity, &store));
   // The new uid first: with the new layout alone, the node could pass for a survivor.
   KVFS_CO_RETURN_IF_ERROR(RenewClusterUid(env, &*opened->identity, &store));
   const ring::AgreementState state{.decided =
@@ -188,6 +189,7 @@ Task<Status> FoundCluster(Bytes cluster_id, WorkOwner owner, env::Env env, Opene
   // rolled back and has begun a cluster before.
   RenewStorageEpoch(&identity, env.random, identity.directory_identity);
   EngineLocalStore store(opened->db.get());
+  KVFS_CO_RETURN_IF_ERROR(MigrateStore(&identity, &store));
   KVFS_CO_RETURN_IF_ERROR(GiveLinesToOwners(identity.partition_bits, owner, &store));
   KVFS_CO_ASSIGN_OR_RETURN(
       const auto dots, replication::NumberSource::Open({.key = NodeLocalKey("dots"), .block = 1},
@@ -203,7 +205,6 @@ Task<Status> FoundCluster(Bytes cluster_id, WorkOwner owner, env::Env env, Opene
   }
   identity.cluster_id = std::move(cluster_id);
   identity.in_cluster = true;
-  identity.feature_table.emplace();
   writes.push_back(IdentityWrite(identity));
   KVFS_CO_ASSIGN_OR_RETURN(const auto position,
                            store.Apply(std::move(writes), {.will_sync = true}));

@@ -95,7 +95,6 @@ Task<pb::SubmitReply> Branches::Submit(pb::SubmitRequest request, Realm realm) {
   }
   pb::SubmitReply reply;
   reply.set_degraded(true);
-  reply.set_knows_replay(true);
   if (!taken.ok()) {
     SetError(taken.status(), &reply);
     co_return reply;

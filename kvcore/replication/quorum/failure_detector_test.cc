@@ -34,7 +34,7 @@ class DelayedPeer final : public Peers {
     }
     if (is_ping) {
       last_ping_micros = delay;
-      co_return Status::InvalidArgument("refused, as by an older release");
+      co_return Status::InvalidArgument("refused");
     }
     co_return Bytes("answer");
   }

@@ -82,14 +82,6 @@ TEST_F(LocalFirst, WipedMachineCopiesTheTree) {
   EXPECT_EQ(Read(kC, "d/f"), Chunks("a"));
 }
 
-TEST_F(LocalFirst, StoreWithJournalHasItsOwnFormat) {
-  for (const size_t machine : {kA, kB, kC}) {
-    EXPECT_TRUE(node::LoadIdentity(nodes_.node(machine)->store())->has_journal);
-  }
-  SimNodes plain(3);
-  EXPECT_FALSE(node::LoadIdentity(plain.node(0)->store())->has_journal);
-}
-
 // ---- Enabling ----
 
 SimNodes NodesWithRules(size_t count, const AdjustNode& adjust = {}) {
@@ -112,16 +104,6 @@ TEST(LocalFirstCluster, AsksAgainIfTheFirstRequestFails) {
   nodes.world().RunFor(2 * kSecond);
   nodes.world().bus().MendAll();
   EXPECT_TRUE(nodes.Run(std::move(enabling)).ok());
-}
-
-TEST(LocalFirstCluster, IsRefusedWhileANodeKnowsNoDerivedTree) {
-  SimNodes nodes = NodesWithRules(3, [](node::ClusterNodeOptions* options) {
-    options->features.program.max_level = options->self == 3 ? 2 : 3;
-  });
-  EXPECT_THAT(EnableOn(&nodes).message(), HasSubstr("0.4 or later on node 3"));
-  nodes.world().RunFor(5 * kSecond);
-  EXPECT_FALSE(nodes.node(0)->journal()->is_enabled());
-  EXPECT_EQ(nodes.node(0)->features()->table().level, 2);
 }
 
 TEST(LocalFirstCluster, NeedsAllNodesOnce) {

@@ -34,12 +34,7 @@ Status DiscardFile(const StampedFile& file) {
   ops::AdminRequest request;
   request.mutable_conflicts()->set_path(PathInMount(file.path));
   *request.mutable_conflicts()->mutable_discard() = file.stamp;
-  KVFS_ASSIGN_OR_RETURN(const auto response, Ask(data, request));
-  // An older daemon only lists the file's conflicts.
-  if (!response.conflicts().discarded() && unlink(file.path.c_str()) != 0) {
-    return ErrnoStatus("cannot remove " + file.path, errno);
-  }
-  return Status::Ok();
+  return Ask(data, request).status();
 }
 
 }  // namespace kvfs::tools

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/base/protocol.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/ops/admin_call.h"
@@ -77,15 +78,20 @@ Result<ops::AdminResponse> Ask(const std::string& data_directory,
     return socket.error().code() == Code::kNotFound ? NoDaemonError(data_directory)
                                                     : socket.error();
   }
-  KVFS_RETURN_IF_ERROR(SendFrame(socket->fd(), request.SerializeAsString()));
-  Result<Bytes> answer = ReceiveFrame(socket->fd(), ops::kMaxAdminResponseBytes);
+  KVFS_RETURN_IF_ERROR(SendFrame(socket->fd(), WrapAdminMessage(request.SerializeAsString())));
+  const Result<Bytes> answer =
+      ReceiveFrame(socket->fd(), ops::kMaxAdminResponseBytes + kAdminFrameOverhead);
   if (!answer.ok()) {
     return Status::IoError("the daemon for " + data_directory +
                            " did not reply (it accepts only root and the user that it runs as): " +
                            answer.error().message());
   }
+  const AdminMessage message = UnwrapAdminMessage(*answer);
+  if (message.protocol != kProtocolVersion) {
+    return OtherVersionError(data_directory, message.protocol);
+  }
   ops::AdminResponse response;
-  if (!response.ParseFromString(*answer)) {
+  if (!response.ParseFromString(message.body)) {
     return Status::IoError("the daemon for " + data_directory + " sent a malformed reply");
   }
   KVFS_RETURN_IF_ERROR(ops::StatusOf(response));

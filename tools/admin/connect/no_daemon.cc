@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <vector>
 
+#include "kvcore/base/protocol.h"
 #include "tools/common/log/crash_log.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -61,6 +62,18 @@ Status NoDaemonError(const std::string& directory) {
   return Status::NotFound(directory + (access(directory.c_str(), F_OK) == 0
                                            ? " is neither on a kvfs mount nor a data directory"
                                            : " does not exist"));
+}
+
+Status OtherVersionError(const std::string& directory, uint32_t version) {
+  const auto mount = MountOfData(ReadMounts(), directory);
+  const std::string daemon = "the daemon of " + (mount.has_value() ? mount->mountpoint : directory);
+  if (version > kProtocolVersion) {
+    return Status::Conflict(daemon + " runs a newer kvfs than this command; use that version");
+  }
+  return Status::Conflict(daemon + " still runs an older kvfs; " +
+                          (mount.has_value() ? "run `kvfs umount " + ShellWord(mount->mountpoint) +
+                                                   "` and mount it again"
+                                             : "restart it"));
 }
 
 }  // namespace kvfs::tools

@@ -18,4 +18,7 @@ std::string DeadMountText(const MountEntry& mount);
 // data directory, a mount point that is not mounted, or neither.
 Status NoDaemonError(const std::string& directory);
 
+// Returns the error for a daemon that speaks another protocol version.
+Status OtherVersionError(const std::string& directory, uint32_t version);
+
 }  // namespace kvfs::tools

@@ -120,11 +120,6 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
 }
 
 void AddIgnoreListNotes(const admin::LocalStatus& local, Overview* overview) {
-  for (const std::string& note : local.list_notes()) {
-    AddProblem("ignore-list-changed", ".kvfsignore: " + note + ".",
-               "Check that this is what you mean.", overview)
-        ->set_is_note(true);
-  }
   std::string paths;
   for (const std::string& path : local.shared_matches()) {
     paths += (paths.empty() ? "" : ", ") + overview->mountpoint + path;
@@ -168,8 +163,8 @@ void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
 bool NeedsUser(const admin::Warning& warning, bool is_local_first) {
   static const std::set<std::string> kPassing{"no-majority", "node-down", "silent", "rebuilding",
                                               "unmerged"};
-  static const std::set<std::string> kNotes{"upgrade",   "upgrading", "not-told", "removing",
-                                            "suspended", "refused",   "tunnel"};
+  static const std::set<std::string> kNotes{"not-told", "removing", "suspended", "refused",
+                                            "tunnel"};
   return warning.is_note() ? kNotes.contains(warning.kind())
                            : !is_local_first || !kPassing.contains(warning.kind());
 }

@@ -43,9 +43,6 @@ std::string ToText(const admin::ConflictsResponse& conflicts);
 // Returns "node 2 (laptop)", or "node 2" if the name is empty.
 std::string NodeLabel(uint64_t node, const std::string& name);
 
-nlohmann::json ToJson(const admin::FeatureStatus& features);
-std::string ToText(const admin::FeatureStatus& features);
-
 // In lines that fit: the first begins with `first`, the later ones with two blanks.
 std::string Wrapped(const std::string& first, const std::string& text);
 

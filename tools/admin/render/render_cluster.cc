@@ -198,7 +198,6 @@ json ClusterJson(const admin::ClusterStatus& cluster) {
           {"replicas", cluster.replicas()},
           {"without_majority", cluster.without_majority()},
           {"not_whole", cluster.not_whole()},
-          {"features", cluster.has_features() ? ToJson(cluster.features()) : json()},
           {"warnings", warnings}};
 }
 
@@ -229,12 +228,10 @@ std::string ClusterText(const admin::StatusResponse& status) {
   if (cluster.partitions() == 0) {  // nobody has answered
     return WarningsText(cluster);
   }
-  const uint32_t level = cluster.features().level();
   std::string out =
       "layout " + Count(cluster.layout_number()) + " (" + Hash(cluster.layout_hash()) + "), " +
       Plural(cluster.partitions(), "partition") + ", " + Plural(cluster.replicas(), "replica") +
-      " of each\n" + (level == 0 ? "" : "feature level " + Count(level) + ", ") +
-      "as seen by node " + Count(cluster.node_id()) + ":\n\n";
+      " of each\nas seen by node " + Count(cluster.node_id()) + ":\n\n";
   std::vector<std::vector<std::string>> rows;
   for (const auto& node : status.nodes()) {
     const bool answers = node.answers();

@@ -19,13 +19,13 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
                  "tunnel",  "ui",     "umount", "unpin"})) {
     return "kvfs";
   }
-  if (is_one_of(
-          {"abort",   "apply",   "backup",         "backups", "bench",   "checkpoint", "config",
-           "engine",  "explain", "export",         "fsck",    "gc",      "hints",      "keygen",
-           "keys",    "kv",      "log-level",      "members", "metrics", "plan",       "profile",
-           "quota",   "recover", "repair",         "replace", "restore", "ring",       "rotate-key",
-           "salvage", "scrub",   "support-bundle", "top",     "trace",   "transfers",  "trash",
-           "upgrade", "verify",  "wait-converged"})) {
+  if (is_one_of({"abort",          "apply",   "backup",  "backups",    "bench",     "checkpoint",
+                 "config",         "engine",  "explain", "export",     "fsck",      "gc",
+                 "hints",          "keygen",  "keys",    "kv",         "log-level", "members",
+                 "metrics",        "plan",    "profile", "quota",      "recover",   "repair",
+                 "replace",        "restore", "ring",    "rotate-key", "salvage",   "scrub",
+                 "support-bundle", "top",     "trace",   "transfers",  "trash",     "verify",
+                 "wait-converged"})) {
     return "kvfs-admin";
   }
   return {};

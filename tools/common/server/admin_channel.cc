@@ -11,6 +11,8 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/base/protocol.h"
+#include "kvcore/proto/admin.pb.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -132,6 +134,29 @@ Result<Bytes> ReceiveFrame(int fd, size_t limit) {
     }
   }
   return bytes;
+}
+
+Bytes WrapAdminMessage(Bytes body) {
+  admin::AdminFrame frame;
+  frame.set_protocol(kProtocolVersion);
+  frame.set_body(std::move(body));
+  return frame.SerializeAsString();
+}
+
+AdminMessage UnwrapAdminMessage(const Bytes& frame) {
+  admin::AdminFrame parsed;
+  if (!parsed.ParseFromString(frame)) {
+    return {};
+  }
+  return {.protocol = parsed.protocol(), .body = std::move(*parsed.mutable_body())};
+}
+
+Bytes RefuseAdminMessage() {
+  admin::AdminFrame frame;
+  frame.set_protocol(kProtocolVersion);
+  frame.set_code(static_cast<uint32_t>(Code::kConflict));
+  frame.set_message("the daemon runs another version of kvfs; use the commands of that version");
+  return frame.SerializeAsString();
 }
 
 }  // namespace kvfs::tools

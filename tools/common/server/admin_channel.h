@@ -37,4 +37,18 @@ Status SendFrame(int fd, ByteView bytes);
 // kNotFound if the peer closed before a frame began; kInvalidArgument above `limit` bytes.
 Result<Bytes> ReceiveFrame(int fd, size_t limit);
 
+// What an AdminFrame adds to its body, at most.
+inline constexpr size_t kAdminFrameOverhead = 16;
+
+// Puts an encoded request or response into an AdminFrame of this program's protocol version.
+Bytes WrapAdminMessage(Bytes body);
+struct AdminMessage {
+  uint32_t protocol = 0;  // of the sender; 0 if it names none
+  Bytes body;
+};
+// Takes any bytes.
+AdminMessage UnwrapAdminMessage(const Bytes& frame);
+// Returns the daemon's answer to a command of another protocol version.
+Bytes RefuseAdminMessage();
+
 }  // namespace kvfs::tools

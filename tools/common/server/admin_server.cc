@@ -6,6 +6,7 @@
 
 #include <utility>
 
+#include "kvcore/base/protocol.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/request_number.h"
 #include "kvcore/env/request_scope.h"
@@ -49,12 +50,16 @@ AdminServer::~AdminServer() { RemoveSocket(directory_); }
 
 void AdminServer::Serve(int fd) {
   for (;;) {
-    Result<Bytes> request = ReceiveFrame(fd, ops::kMaxAdminRequestBytes);
+    Result<Bytes> request = ReceiveFrame(fd, ops::kMaxAdminRequestBytes + kAdminFrameOverhead);
     if (!request.ok()) {
       return;
     }
     const env::RequestScope scope(env::RequestNumber(random_.Next(), random_.Next()));
-    const Bytes answer = env::posix::BlockingWait(service_->Serve(std::move(*request)));
+    AdminMessage message = UnwrapAdminMessage(*request);
+    const Bytes answer =
+        message.protocol == kProtocolVersion
+            ? WrapAdminMessage(env::posix::BlockingWait(service_->Serve(std::move(message.body))))
+            : RefuseAdminMessage();
     if (!SendFrame(fd, answer).ok()) {
       return;
     }

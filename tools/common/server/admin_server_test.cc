@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/base/protocol.h"
 
 namespace kvfs::tools {
 namespace {
@@ -47,13 +48,32 @@ TEST_F(AdminServerTest, AnswersSeveralRequestsOfSeveralClients) {
     for (const char* path : {"/a", "/b"}) {
       ops::AdminRequest request;
       request.mutable_explain()->set_path(path);
-      ASSERT_TRUE(SendFrame(socket->fd(), request.SerializeAsString()).ok());
+      ASSERT_TRUE(SendFrame(socket->fd(), WrapAdminMessage(request.SerializeAsString())).ok());
       auto answer = ReceiveFrame(socket->fd(), ops::kMaxAdminResponseBytes);
       ASSERT_TRUE(answer.ok()) << answer.error().ToString();
       ops::AdminResponse response;
-      ASSERT_TRUE(response.ParseFromString(*answer));
+      ASSERT_TRUE(response.ParseFromString(UnwrapAdminMessage(*answer).body));
       EXPECT_EQ(response.explain().path(), path);
     }
+  }
+}
+
+TEST_F(AdminServerTest, CarriesOutNoRequestOfAnotherProtocolVersion) {
+  auto server = AdminServer::Start(directory_, &service_);
+  ASSERT_TRUE(server.ok());
+  auto socket = ConnectInDirectory(directory_);
+  ASSERT_TRUE(socket.ok());
+  ops::AdminRequest request;
+  request.mutable_explain()->set_path("/a");
+  admin::AdminFrame later;
+  later.set_protocol(kProtocolVersion + 1);
+  later.set_body(request.SerializeAsString());
+  for (const Bytes& frame : {request.SerializeAsString(), later.SerializeAsString()}) {
+    ASSERT_TRUE(SendFrame(socket->fd(), frame).ok());
+    ops::AdminResponse response;
+    ASSERT_TRUE(response.ParseFromString(ReceiveFrame(socket->fd(), 1000).value()));
+    EXPECT_EQ(ops::StatusOf(response).code(), Code::kConflict);
+    EXPECT_FALSE(response.has_explain());
   }
 }
 
@@ -64,7 +84,7 @@ TEST_F(AdminServerTest, AnOversizedFrameEndsTheConnection) {
   ASSERT_TRUE(socket.ok());
   // Its length alone: the server hangs up on it, at times before the bytes behind it could be sent.
   Bytes head;
-  PutFixed32(&head, ops::kMaxAdminRequestBytes + 1);
+  PutFixed32(&head, ops::kMaxAdminRequestBytes + kAdminFrameOverhead + 1);
   ASSERT_EQ(send(socket->fd(), head.data(), head.size(), MSG_NOSIGNAL), ssize_t(head.size()));
   EXPECT_FALSE(ReceiveFrame(socket->fd(), ops::kMaxAdminResponseBytes).ok());
 }

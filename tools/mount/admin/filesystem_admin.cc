@@ -180,7 +180,6 @@ Task<AdminResponse> DiscardCopy(client::Client* client, env::Env env, fs::Vfs* v
     co_return ops::ErrorResponse(RemovalError(removed, request.path()));
   }
   AdminResponse response;
-  response.mutable_conflicts()->set_discarded(true);
   co_return response;
 }
 

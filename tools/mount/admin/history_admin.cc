@@ -143,7 +143,7 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
   if ((!request->machine().empty() || parsed.before_merge) && !(*reach)->uses_moments()) {
     co_return Status::InvalidArgument(
         "this cluster has one history for all machines. --as and --before-merge need local-first "
-        "machines and feature level 4; see `kvfs-admin upgrade --help`");
+        "machines");
   }
   // People type whole seconds.
   if ((action == Request::READ || action == Request::REWIND) && !parsed.before_merge &&

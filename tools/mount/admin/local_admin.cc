@@ -63,9 +63,6 @@ Task<void> LocalAdmin::DescribeList(const admin::LocalRequest* request,
   for (size_t i = 0; i < std::min(list->errors.size(), kMaxListedLines); ++i) {
     status->add_list_errors(list->errors[i]);
   }
-  for (size_t i = 0; i < std::min(list->notes.size(), kMaxListedLines); ++i) {
-    status->add_list_notes(list->notes[i]);
-  }
   if (request->action() == admin::LocalRequest::CLEAN || request->only_stranded()) {
     co_return;
   }

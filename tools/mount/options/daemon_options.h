@@ -10,7 +10,7 @@ namespace kvfs::tools {
 
 using DaemonOptions = std::map<std::string, std::string>;
 
-// Key of the options from the command line, as a list for -o. Daemons of 0.2 do not report it.
+// Key of the options from the command line, as a list for -o.
 inline constexpr char kGivenOptions[] = "options";
 
 // Asks the daemon that serves the data directory. Fails if none does.

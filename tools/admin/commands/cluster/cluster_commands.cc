@@ -32,16 +32,9 @@ int PrintDone(const AdminFlags& flags, const char* what) {
 
 Result<int> MembersCommand(const AdminFlags& flags) {
   ops::AdminRequest request;
-  request.mutable_members();
+  request.mutable_members()->set_wants_reports(true);
   KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
   return Print(flags, response.members());
-}
-
-Result<int> UpgradeCommand(const AdminFlags& flags) {
-  ops::AdminRequest request;
-  request.mutable_upgrade();
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
-  return Print(flags, response.upgrade());
 }
 
 Result<int> RingCommand(const AdminFlags& flags, bool svg) {

@@ -13,8 +13,6 @@
 namespace kvfs::tools {
 
 Result<int> MembersCommand(const AdminFlags& flags);
-// Starts raising the feature level. Succeeds also if that still waits for some members.
-Result<int> UpgradeCommand(const AdminFlags& flags);
 // `svg`: as a drawing, on standard output.
 Result<int> RingCommand(const AdminFlags& flags, bool svg);
 // Where a partition key lies, and how far each of its homes has come.

@@ -192,7 +192,7 @@ Result<Staged> Stage(Asker* asker, const PlanFlags& flags) {
     }
   }
   KVFS_ASSIGN_OR_RETURN(std::vector<Change> changes, ChangesOf(flags, cluster));
-  request.mutable_journal();  // nodes of older releases refuse this
+  request.mutable_journal();
   if (const auto journal = asker->Ask(request);
       journal.ok() && !journal->journal().mode().empty()) {
     const size_t asked = changes.size();

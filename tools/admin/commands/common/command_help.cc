@@ -45,8 +45,6 @@ constexpr CommandHelp kHelp[] = {
     {"leave", kMembers, Asks::kCluster, "leave 2 --wait                # then stop node 2"},
     {"remove", kMembers, Asks::kCluster, "remove laptop                 # also one of only two"},
     {"replace", kMembers, Asks::kCluster, "replace 3=5 --wait            # node 3 may be dead"},
-    {"upgrade", kMembers, Asks::kCluster,
-     "upgrade                       # after installing a new version"},
     {"abort", kMembers, Asks::kCluster, "abort"},
     {"recover", kMembers, Asks::kCluster, "recover --dry-run\nrecover"},
     {"salvage", kMembers, Asks::kNobody, "salvage /srv/kvfs"},

@@ -129,14 +129,11 @@ Result<int> CachePathsCommand(CacheRequest::Action action, const CacheFlags& fla
 }
 
 Result<std::optional<std::set<uint64_t>>> ThinMembersIfThin(const std::string& data_directory) {
-  const Result<admin::CacheStatus> status = AskCache(data_directory, CacheRequest::PROGRESS);
+  KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus status,
+                        AskCache(data_directory, CacheRequest::PROGRESS));
   std::optional<std::set<uint64_t>> thin;
-  if (status.status().code() == Code::kInvalidArgument) {
-    return thin;  // an older daemon has no cache
-  }
-  KVFS_RETURN_IF_ERROR(status.status());
-  if (status->is_thin()) {
-    thin.emplace(status->thin_nodes().begin(), status->thin_nodes().end());
+  if (status.is_thin()) {
+    thin.emplace(status.thin_nodes().begin(), status.thin_nodes().end());
   }
   return thin;
 }
@@ -145,9 +142,6 @@ Result<admin::CacheStatus> AwaitPins(const std::string& data_directory, double t
   using std::chrono::steady_clock;
   const auto began = steady_clock::now();
   const Result<admin::CacheStatus> first = AskCache(data_directory, CacheRequest::FETCH);
-  if (first.status().code() == Code::kInvalidArgument) {
-    return admin::CacheStatus();  // an older daemon has no pins
-  }
   KVFS_RETURN_IF_ERROR(first.status());
   admin::CacheStatus status = *first;
   ProgressLine line;

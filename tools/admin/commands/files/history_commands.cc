@@ -125,7 +125,7 @@ Status ListOrPurge(const HistoryFlags& flags, const MountedPath& place) {
   return Status::Ok();
 }
 
-// A daemon of 0.4 names no path.
+// The root's own path would add a slash.
 std::string UndoPath(const admin::HistoryResponse& answer, const MountedPath& place) {
   return answer.undo_path().size() > 1 ? place.mountpoint + answer.undo_path() : place.path;
 }

@@ -60,8 +60,6 @@ nlohmann::json LocalJson(const admin::LocalStatus& local, const std::string& mou
   return {{"entries", entries},
           {"shared_matches", matches},
           {"has_more_shared_matches", local.has_more_shared_matches() || local.is_searching()},
-          {"list_notes",
-           std::vector<std::string>(local.list_notes().begin(), local.list_notes().end())},
           {"count", local.count()},
           {"list_errors",
            std::vector<std::string>(local.list_errors().begin(), local.list_errors().end())}};
@@ -105,9 +103,6 @@ Result<int> LocalMoveCommand(const LocalFlags& flags, bool takes) {
       AskLocal(place, takes ? admin::LocalRequest::TAKE : admin::LocalRequest::SHARE, flags);
   if (!local.ok()) {
     return local.error().Annotate(what);
-  }
-  if (!local->has_move()) {
-    return Status::InvalidArgument(what + ": the mount runs an older kvfs; mount it again");
   }
   const admin::LocalMove& move = local->move();
   if (flags.json) {
@@ -153,9 +148,6 @@ Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
   if (local.has_more_shared_matches() || local.is_searching()) {
     PrintLine(local.is_searching() ? "The search for shared paths that .kvfsignore matches goes on."
                                    : "There are more such paths.");
-  }
-  for (const std::string& note : local.list_notes()) {
-    PrintError("kvfs local", "note: .kvfsignore: " + note);
   }
   for (const std::string& error : local.list_errors()) {
     PrintError("kvfs local", ".kvfsignore: " + error);
