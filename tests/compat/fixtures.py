@@ -23,6 +23,7 @@ RELEASES = os.path.join(HERE, "releases")
 FORMAT_3 = os.path.join(HERE, "formats", "3")
 FORMAT_4 = os.path.join(HERE, "formats", "4")
 FORMAT_5 = os.path.join(HERE, "formats", "5")
+FORMAT_6 = os.path.join(HERE, "formats", "6")
 LARGE_BRANCH_FILES = 1200  # of 4 KiB; a branch has a log from 4 MiB on
 CLUSTER_NAME = "compat"
 ENCRYPTION_KEY = "0123456789abcdef" * 4  # protects nothing but the fixture

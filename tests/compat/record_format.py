@@ -4,14 +4,15 @@
     record_format.py BIN_DIRECTORY journals     local-first machines with unmerged journals
     record_format.py BIN_DIRECTORY branch_log   a machine with a branch that is merged in slices
     record_format.py BIN_DIRECTORY positions    nodes that have witnessed each other's restarts
-    record_format.py BIN_DIRECTORY features     machines that joined by token, at feature level 2
+    record_format.py BIN_DIRECTORY features     machines that joined by token, as 0.3 stores them
     record_format.py BIN_DIRECTORY contents     the same, with an unmerged database, index, log and cycle
     record_format.py BIN_DIRECTORY history      the same, with an overwritten and deleted tree in history
     record_format.py BIN_DIRECTORY thin         the same, with a cache, a pin and machine-local files
     record_format.py BIN_DIRECTORY half_saved   the same, with files that were removed to be saved again
-    record_format.py BIN_DIRECTORY derived      machines that joined by token, at feature level 3
-    record_format.py BIN_DIRECTORY roster       the same at level 4, one without a vote and one removed
-    record_format.py BIN_DIRECTORY moments      two at level 4, with moments and an unfinished draft
+    record_format.py BIN_DIRECTORY derived      machines that joined by token, with a derived tree
+    record_format.py BIN_DIRECTORY roster       the same, one without a vote and one removed
+    record_format.py BIN_DIRECTORY moments      two with moments and an unfinished draft
+    record_format.py BIN_DIRECTORY standalone   a standalone store of format 6
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
@@ -23,7 +24,7 @@ import time
 import fixtures
 import harness
 from harness import wait_for
-from record_release import diverge, journal_of, put, record_joined, save, wait_until_apart
+from record_release import diverge, journal_of, put, record_joined, record_standalone, save, wait_until_apart
 
 
 def record_journals():
@@ -189,7 +190,8 @@ def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
                  "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents,
                  "history": record_history, "thin": record_thin, "half_saved": record_half_saved,
-                 "derived": record_derived, "roster": record_roster, "moments": record_moments}
+                 "derived": record_derived, "roster": record_roster, "moments": record_moments,
+                 "standalone": lambda: record_standalone(fixtures.FORMAT_6, "standalone", is_encrypted=False)}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)
     harness.BIN = os.path.abspath(sys.argv[1])

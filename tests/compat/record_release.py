@@ -3,8 +3,8 @@
 
     record_release.py BIN_DIRECTORY NAME
 
-Needs root. A release is recorded once, with its own programs; never record it again to make a test
-pass."""
+Then delete interface.txt and breaks.txt of the release before it. Needs root. A release is recorded once,
+with its own programs; never record it again to make a test pass."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from typing import Any, Callable
 import fixtures
 import harness
 import interface
+import sharded
 from cluster_harness import Cluster
 from fixtures import admin_json, describe
 from harness import Mount, binary, run, wait_for
@@ -196,6 +197,22 @@ def record_cluster(release: str) -> None:
         save(release, "cluster", cluster.base, ["node1", "node2", "node3"], state)
 
 
+def record_sharded(release: str) -> None:
+    """Records six nodes with three replicas, which have unmerged branches and open intents."""
+    with fixtures.machines(sharded.NODES) as cluster:
+        cluster.start_all().wait_until_all_count()
+        left = cluster.mount("left", options=("-o", "trash=7"))
+        populate(left.path)
+        state = state_of(left, "patch")
+        left.stop()  # its trash may lie on the other half
+        state |= sharded.work_apart(cluster, cluster.mount("left"),
+                                    cluster.mount("right", machine=sharded.RIGHT[0]))
+        for node in cluster.addresses:
+            cluster.stop(node)
+        save(release, "sharded", cluster.base, [f"node{node}" for node in cluster.addresses], state)
+    assert sharded.count_open_intents(release) > 0, "the kill has left no intent; record the release again"
+
+
 def record_machines(release: str) -> None:
     """Records two `kvfs mount --listen`, the first once standalone; both have unmerged work."""
     with fixtures.machines(2) as cluster:
@@ -249,6 +266,7 @@ def main() -> None:
     record_standalone(release, "encrypted", is_encrypted=True)
     record_backup(release)
     record_cluster(release)
+    record_sharded(release)
     record_machines(release)
     record_joined(release)
     with open(os.path.join(release, "interface.txt"), "w") as file:

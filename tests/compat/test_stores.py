@@ -8,6 +8,7 @@ import unittest
 
 import fixtures
 import harness
+import sharded
 from cluster_harness import read, write
 from fixtures import admin_json, describe
 from harness import Mount, binary, run, wait_for
@@ -200,32 +201,51 @@ class Stores(StoreChecks):
             cluster.wait_until_all_count()
             self.check_merged(cluster, mounts, state)
 
-    def test_machine_that_converts_first_names_the_other(self):
+    def test_six_nodes_with_unmerged_branches_and_open_intents(self):
+        with fixtures.machines(sharded.NODES) as cluster:
+            state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.5"), "sharded", cluster.base)
+            cluster.start_all().wait_until_all_count()
+            mount = cluster.mount()
+            cluster.admin(1, "wait-converged", "--timeout", "120")
+            self.assert_tree(mount.path, state["tree"], without=("shards",))
+            for name in map(str, range(sharded.DIRECTORIES)):
+                directory = f"{mount.path}/shards/{name}"
+                if name not in state["in_conflict"]:
+                    self.assertEqual(read(directory + "/file"), "old\n")
+                    continue
+                (copy,) = wait_for("the conflict copy", lambda: glob.glob(directory + "/file.conflict-*"), 60)
+                self.assertEqual({read(directory + "/file"), read(copy)}, {"left\n", "right\n"})
+                for side in ("left", "right"):
+                    self.assertEqual(read(f"{directory}/{side}"), side * 9999)
+            for pair in state["moves"]:
+                (moved,) = [path for name in pair for path in glob.glob(f"{mount.path}/shards/{name}/moving*")]
+                self.assertEqual(read(moved), pair[0])
+                for name in pair:  # an intent that stays would block this
+                    write(f"{mount.path}/shards/{name}/later", "")
+            self.assert_features_work(mount, state)
+            self.assert_sound(mount)
+            mount.stop()
+
+    def test_machine_converts_while_the_other_is_off(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.2"), "joined", cluster.base)
-
-            def warnings():
-                status = json.loads(cluster.admin(1, "status", "--json", check=False))
-                return {one["kind"]: one for one in status["cluster"]["warnings"]}
-
             first = cluster.machine(1).start()
             self.assert_tree(os.path.join(first.path, "apart/left"), state["left"])
-            self.assertIn("cannot sync with node 2 (machine2)", warnings()["outdated"]["message"])
             second = cluster.machine(2).start()
-            wait_for("the news", lambda: "outdated" not in warnings(), 60)
-            self.assertIn("is at feature level 4", cluster.admin(2, "upgrade"))
             cluster.wait_until_all_count()
-            self.check_merged(cluster, [first, second], state)
-            first.start()
             version = cluster.kvfs(1, "--version").split()[1]
             self.assertRegex(cluster.admin(1, "members"), f"machine2 .* {version} ")
+            self.check_merged(cluster, [first, second], state)
 
-    def test_joined_machines_at_feature_level_3(self):
+    def test_joined_machines_with_a_derived_tree(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(fixtures.FORMAT_5, "derived", cluster.base)
             mounts = [cluster.machine(number).start("-o", "trash=0") for number in (1, 2)]
             cluster.wait_until_all_count()
             self.check_merged(cluster, mounts, state)
+
+    def test_store_of_format_6(self):
+        self.check_standalone(fixtures.FORMAT_6, "standalone", is_encrypted=False)
 
 
 class JoinedStores(StoreChecks):
@@ -237,7 +257,6 @@ class JoinedStores(StoreChecks):
             self.assertIn("has expired", cluster.kvfs(3, "join", state["token"], cluster.machine(3).path,
                                                       "--data", cluster.data(3), check=False))
             self.assertEqual(cluster.admin(2, "config", "get", "bwlimit").strip(), "100 MiB")
-            self.assertIn("kvfs_feature_level 3\n", cluster.admin(1, "metrics"))
             self.check_merged(cluster, mounts, state)
 
     def test_machine_without_a_vote_and_a_removed_one(self):
@@ -261,10 +280,13 @@ class JoinedStores(StoreChecks):
     def test_joined_machines_of_0_4(self):
         self.check_joined(os.path.join(fixtures.RELEASES, "0.4"))
 
-    def test_joined_machines_at_feature_level_2(self):
+    def test_joined_machines_of_0_5(self):
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.5"))
+
+    def test_joined_machines_of_format_5(self):
         self.check_joined(fixtures.FORMAT_5)
 
-    def test_database_index_log_and_cycle_of_feature_level_2(self):
+    def test_database_index_log_and_cycle_of_0_3(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             fixtures.unpack(fixtures.FORMAT_5, "contents", cluster.base)
             mounts = [cluster.machine(number).start() for number in (1, 2)]
@@ -277,7 +299,7 @@ class JoinedStores(StoreChecks):
             self.assertEqual(harness.run(["sh", "-ec", script], cwd=mounts[0].path).stdout.split(),
                              ["0", "1", "2", "base", "work", ".git/index", "y/x", "2", "1"])
 
-    def test_history_of_feature_level_2(self):
+    def test_history_of_0_3(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             state = fixtures.unpack(fixtures.FORMAT_5, "history", cluster.base)
             tree = os.path.join(cluster.machine(2).start().path, "d")
