@@ -149,6 +149,8 @@ Task<Status> ReferenceKeeper::Release(const pb::ContentJob* job) {
     const auto guard = co_await shared_.journal->LockWrites();
     KVFS_CO_ASSIGN_OR_RETURN(const Chunks tops,
                              shared_.journal->tree()->TopChunks(file, Kept::kAll));
+    const Journal::Extent extent = shared_.journal->extent();
+    const Counts unsettled = Ahead(extent.applied, extent.floor);
     std::vector<replication::StoreWrite> writes;
     replication::TreeChange change;
     while (!open.empty() && writes.size() < kDropsPerBatch) {
@@ -173,7 +175,7 @@ Task<Status> ReferenceKeeper::Release(const pb::ContentJob* job) {
       *drop.mutable_reference() = ToReference(chunk);
       drop.set_actor(job->actor());
       drop.set_counter(job->counter());
-      KVFS_CO_RETURN_IF_ERROR(QueueDrop(std::move(drop), shared_.journal->store(), &writes));
+      writes.push_back(QueueDrop(std::move(drop), unsettled));
     }
     KVFS_CO_RETURN_IF_ERROR(
         shared_.journal->history()->Apply(std::move(writes), {}, change).status());

@@ -289,7 +289,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
     KVFS_RETURN_IF_ERROR(
         parts_.chunks->PlanPut(replication::FromProto(record.put_stamp()), dot, &chunk, &writes));
   }
-  KVFS_RETURN_IF_ERROR(PlanDrops(record, store_, &writes));
+  KVFS_RETURN_IF_ERROR(PlanDrops(record, extent_.applied, extent_.floor, store_, &writes));
   writes.push_back(WriteOf(RecordKey(dot), record.SerializeAsString()));
   writes.push_back(
       WriteOf(NumberKey(Table::kHead, dot.epoch), EncodePair(dot.counter, record.order())));

@@ -2,11 +2,9 @@
 
 #include <set>
 
-#include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
-#include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
 
@@ -18,25 +16,14 @@ Counts RecordsOf(const pb::PendingDrop& drop) {
   return records;
 }
 
-Status QueueDrop(pb::PendingDrop drop, replication::LocalStore* store,
-                 std::vector<replication::StoreWrite>* writes) {
-  Bytes key = ReferenceKey(Table::kDrop, IdOf(drop.reference()), RefOf(drop.reference()));
-  KVFS_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(store).Read(key));
-  // A damaged entry is replaced.
-  if (const auto queued = stored.has_value() ? ParseDrop(*stored) : Status::NotFound("no entry");
-      queued.ok()) {
-    Counts earlier = RecordsOf(*queued);
-    std::erase_if(earlier, [&drop](const auto& one) {
-      return one.first == drop.actor() && one.second <= drop.counter();
-    });
-    replication::ToProto(earlier, drop.mutable_earlier());
-  }
-  writes->push_back(WriteOf(std::move(key), drop.SerializeAsString()));
-  return Status::Ok();
+replication::StoreWrite QueueDrop(pb::PendingDrop drop, const Counts& earlier) {
+  replication::ToProto(earlier, drop.mutable_earlier());
+  return WriteOf(ReferenceKey(Table::kDrop, IdOf(drop.reference()), RefOf(drop.reference())),
+                 drop.SerializeAsString());
 }
 
-Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
-                 std::vector<replication::StoreWrite>* writes) {
+Status PlanDrops(const pb::Record& record, const Frontier& applied, const Frontier& floor,
+                 replication::LocalStore* store, std::vector<replication::StoreWrite>* writes) {
   const auto cancel = [&](Table table, const pb::Reference& reference) -> Status {
     Bytes key = ReferenceKey(table, IdOf(reference), RefOf(reference));
     KVFS_ASSIGN_OR_RETURN(const bool is_queued, store->Contains(key));
@@ -48,6 +35,12 @@ Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
   for (const pb::Reference& put : record.puts()) {
     KVFS_RETURN_IF_ERROR(cancel(Table::kDrop, put));
   }
+  if (record.drops().empty()) {
+    return Status::Ok();
+  }
+  // A member that has the record also has its dependencies, and its actor's earlier records.
+  Counts concurrent = Ahead(Ahead(applied, floor), replication::FromProto(record.deps()));
+  concurrent.erase(record.actor());
   for (const pb::Reference& reference : record.drops()) {
     KVFS_RETURN_IF_ERROR(cancel(Table::kMissing, reference));
     pb::PendingDrop drop;
@@ -57,7 +50,7 @@ Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
     if (record.has_drop_guard()) {
       *drop.mutable_guard() = record.drop_guard();
     }
-    KVFS_RETURN_IF_ERROR(QueueDrop(std::move(drop), store, writes));
+    writes->push_back(QueueDrop(std::move(drop), concurrent));
   }
   return Status::Ok();
 }

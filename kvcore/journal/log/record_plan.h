@@ -14,14 +14,17 @@ namespace kvfs::journal {
 // Returns the records that a drop has to wait for. A member that lacks any of them may still show a
 // version with the chunk.
 Counts RecordsOf(const pb::PendingDrop& drop);
-// Adds the write that queues a drop. It takes over the records of one that it replaces.
-Status QueueDrop(pb::PendingDrop drop, replication::LocalStore* store,
-                 std::vector<replication::StoreWrite>* writes);
+// Returns the write that queues a drop. `earlier` must have all unsettled records that this node
+// has applied, except those that the drop's record depends on. Any of them may have replaced
+// another version with the chunk, and the queue does not tell which: a put erases the entry, and
+// ReferenceKeeper makes none while some content names the chunk.
+replication::StoreWrite QueueDrop(pb::PendingDrop drop, const Counts& earlier);
 
 // Appends the writes that queue the record's drops. A put cancels the queued drop of the same
 // reference, because the chunk is in use again; a drop ends the search for a missing chunk.
-Status PlanDrops(const pb::Record& record, replication::LocalStore* store,
-                 std::vector<replication::StoreWrite>* writes);
+// `applied` and `floor` are the journal's, before the record.
+Status PlanDrops(const pb::Record& record, const Frontier& applied, const Frontier& floor,
+                 replication::LocalStore* store, std::vector<replication::StoreWrite>* writes);
 
 // Marks the drops of a commit that only checks a deleted file's version. They are carried out
 // although the facts still hold that content, unless the file has come back.

@@ -3,27 +3,32 @@
 #include <gtest/gtest.h>
 
 #include "kvcore/journal/log/entry_check.h"
+#include "kvcore/model/messages.h"
 #include "tests/support/memory_local_store.h"
 
 namespace kvfs::journal {
 namespace {
 
-TEST(QueueDrop, WaitsForEachActorThatHasDroppedTheReference) {
+// Returns the records that a drop of record 5 of actor 1 waits for.
+Counts AwaitedByDrop(const Counts& deps, const Frontier& applied, const Frontier& floor) {
+  pb::Record record;
+  record.set_actor(1);
+  record.set_counter(5);
+  replication::ToProto(deps, record.mutable_deps());
+  *record.add_drops() = ToReference({.id = {1}, .ref = {.home = 1, .ino = 2}});
   testing::MemoryLocalStore store;
-  const auto queue = [&store](uint64_t actor, uint64_t counter) {
-    pb::PendingDrop drop;
-    *drop.mutable_reference() = ToReference({.id = {1}, .ref = {.home = 1, .ino = 2}});
-    drop.set_actor(actor);
-    drop.set_counter(counter);
-    std::vector<replication::StoreWrite> writes;
-    EXPECT_TRUE(QueueDrop(drop, &store, &writes).ok());
-    EXPECT_TRUE(store.Apply(writes, {}).ok());
-    return RecordsOf(*ParseDrop(writes.at(0).value));
-  };
-  EXPECT_EQ(queue(7, 30), (Counts{{7, 30}}));
-  EXPECT_EQ(queue(8, 51), (Counts{{7, 30}, {8, 51}}));
-  EXPECT_EQ(queue(7, 31), (Counts{{7, 31}, {8, 51}}));
-  EXPECT_EQ(queue(7, 29), (Counts{{7, 31}, {8, 51}}));
+  std::vector<replication::StoreWrite> writes;
+  EXPECT_TRUE(PlanDrops(record, applied, floor, &store, &writes).ok());
+  return RecordsOf(*ParseDrop(writes.at(0).value));
+}
+
+TEST(PlanDrops, DropWaitsForConcurrentRecordsThatWereAppliedBeforeIt) {
+  EXPECT_EQ(AwaitedByDrop({{7, 29}}, {{1, 4}, {7, 30}, {8, 51}}, {}),
+            (Counts{{1, 5}, {7, 30}, {8, 51}}));
+}
+
+TEST(PlanDrops, DropListsNeitherDependenciesNorSettledRecords) {
+  EXPECT_EQ(AwaitedByDrop({{7, 30}}, {{1, 4}, {7, 30}, {8, 51}}, {{8, 51}}), (Counts{{1, 5}}));
 }
 
 }  // namespace

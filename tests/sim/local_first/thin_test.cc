@@ -305,5 +305,39 @@ TEST_F(OneThin, EvictsWhileAFullMemberIsOffAndCarriesNamesToIt) {
   EXPECT_TRUE(Within(60 * kSecond, [&] { return Has(kB, 'a') && Has(kB, 'b'); }));
 }
 
+// A and B each write chunk x and replace it. C misses A's replacement, and goes on using x.
+TEST_F(OneThin, ChunkThatWasDroppedPutAndDroppedAgainWaitsForTheFirstDrop) {
+  const auto overwrite = [&](size_t machine, uint64_t position, std::string_view letter) {
+    ASSERT_EQ(Try(machine, &SimFiles::WriteAt, "f", position * kChunkBytes, Chunks(letter)), 0);
+    Sleep(5 * kSecond);
+  };
+  const auto leave_out = [&](size_t machine) {
+    Isolate(machine);
+    Sleep(kHour / 12);
+  };
+  const auto swap_for = [&](size_t machine) {
+    bus().MendAll();
+    leave_out(machine);
+  };
+  Publish(kA, "f", "oa");
+  leave_out(kB);
+  overwrite(kB, 0, "x");
+  overwrite(kB, 0, "z");
+  overwrite(kA, 0, "x");
+  swap_for(kA);
+  overwrite(kA, 0, "q");
+  swap_for(kC);
+  overwrite(kC, 1, "c");
+  EXPECT_TRUE(Has(kA, 'x'));
+
+  Heal();
+  Sleep(kHour / 12);
+  std::set<Bytes> contents;
+  for (const std::string& name : Names(kA)) {
+    contents.insert(Read(kA, name));
+  }
+  EXPECT_TRUE(contents.contains(Chunks("xc")));
+}
+
 }  // namespace
 }  // namespace kvfs::sim
