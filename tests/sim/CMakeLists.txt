@@ -5,7 +5,7 @@ add_library(kvfs_sim STATIC history.cc sim_cluster.cc simulation.cc workload.cc 
 target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_sim kvfs_tools_common
   kvfs_whole_tree)
 kvfs_compile_as(kvfs_sim cold)
-kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc DEPS kvfs_sim)
+kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc simulation_test.cc DEPS kvfs_sim)
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
 set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_first)
 set_source_files_properties(local_first/derived_test.cc PROPERTIES UNITY_GROUP derived)

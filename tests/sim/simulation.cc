@@ -47,6 +47,16 @@ std::string StateOf(const std::map<Bytes, Bytes>& contents) {
          ", " + std::to_string(state.seq) + ")";
 }
 
+bool HaveOneState(SimCluster* cluster, const std::string& pk) {
+  const std::string first = StateOf(cluster->Contents(0, pk));
+  for (int node = 1; node < cluster->nodes(); ++node) {
+    if (StateOf(cluster->Contents(node, pk)) != first) {
+      return false;
+    }
+  }
+  return true;
+}
+
 }  // namespace
 
 Simulation::Simulation(const SimulationOptions& options, const MakeWorkload& make)
@@ -121,6 +131,8 @@ std::string Simulation::Quiet() {
     return wrong;
   }
   for (const std::string& pk : workload_->Pks()) {
+    // A request that its client has given up on may still run, and the primary applies it first.
+    (void)scheduler.RunUntil([&] { return HaveOneState(&cluster_, pk); }, kMinute);
     const auto first = cluster_.Contents(0, pk);
     for (int node = 1; node < cluster_.nodes(); ++node) {
       const auto other = cluster_.Contents(node, pk);
