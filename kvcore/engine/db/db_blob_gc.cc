@@ -78,7 +78,7 @@ Result<bool> DbImpl::PickBlobWork() {
                       options_.blob_garbage_ratio * kTotalGarbageShare * static_cast<double>(total);
     // On a full disk any gain counts, if the reserve has room for the rewrite.
     const bool scavenges =
-        victim != 0 && env_.clock->MonotonicMicros() < scavenges_until_ &&
+        victim != 0 && (reclaims_ > 0 || env_.clock->MonotonicMicros() < scavenges_until_) &&
         versions_.blobs().at(victim).live_bytes <= options_.reserve_bytes / 4 * 3;
     // When everything is to be collected, compactions first: they make more of it.
     const double least = (compact_all_ > 0 || scavenges) && compactions_.empty()

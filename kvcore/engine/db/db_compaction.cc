@@ -49,7 +49,7 @@ bool DbImpl::StartCompaction() {
       under_way.push_back(job->compaction());
     }
     needs.deletes_wait = tidy_put_off_ && !tidying_;
-    needs.shed_hidden = shed_hidden_ || HidesMuch(version->HiddenBytes());
+    needs.shed_hidden = shed_hidden_ || reclaims_ > 0 || HidesMuch(version->HiddenBytes());
     needs.everything = compact_all_ > 0;
     needs.oldest_visible = snapshots_.empty() ? kMaxSequence : *snapshots_.begin();
   }

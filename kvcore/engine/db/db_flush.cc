@@ -157,6 +157,7 @@ void DbImpl::RetireLog(const std::shared_ptr<MemLog>& memlog) {
   if (spare_logs_.size() < kSpareLogs && size <= 2 * options_.memtable_bytes) {
     spare_logs_.emplace_back(number, size);
   } else {
+    versions_.obsolete_files()->Count({FileKind::kLog, number}, size);
     versions_.obsolete_files()->Add({FileKind::kLog, number});
   }
 }

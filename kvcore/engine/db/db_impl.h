@@ -207,8 +207,8 @@ class DbImpl final : public Db {
   // After a write was refused for want of space: collects garbage that would otherwise wait.
   void ScavengeSoon();
   void Scavenge();
-  uint64_t BlobGarbageBytes() const;  // requires mutex_
-  void ArmBackgroundSync();           // [write_mutex_]
+  uint64_t GarbageBytes() const;  // [mutex_] what collecting may free, at most
+  void ArmBackgroundSync();       // [write_mutex_]
 
   const Options options_;
   const env::Env env_;
@@ -269,6 +269,8 @@ class DbImpl final : public Db {
   // Guarded by mutex_.
   bool has_deleted_ = true;  // since the last Scavenge()
   int64_t scavenges_until_ = 0;
+  int pending_scavenges_ = 0;  // calls of Scavenge() that are decided on and have not ended
+  int reclaims_ = 0;           // callers of Reclaim() that wait for garbage
   std::atomic<bool> failed_{false};           // background_error_ is set
   std::atomic<bool> directory_dirty_{false};  // a log's name may not be durable yet
   std::atomic<uint64_t> user_bytes_{0};

@@ -255,7 +255,7 @@ Status DbImpl::RemoveLeftovers(bool is_recovered) {
       spare_logs_.clear();
     }
   }
-  versions_.obsolete_files()->Take();
+  versions_.obsolete_files()->Discard();
   for (const std::string& name : names) {
     const auto file = ParseFileName(name);
     if (!file) {

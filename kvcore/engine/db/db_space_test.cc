@@ -308,6 +308,54 @@ TEST_F(DbSpaceTest, ReclaimFreesDeletedValuesBeforeAnyTimerWould) {
   EXPECT_GE(db_->GetSpace()->available_bytes, wanted);
 }
 
+// A caller that has seen room must not find it gone while the engine only frees space.
+TEST_F(DbSpaceTest, ObsoleteFilesTakeSpaceUntilTheyAreDeleted) {
+  options_.capacity_bytes = 24 * kMiB;
+  options_.reserve_bytes = 0;
+  options_.blob_file_bytes = 4 * kMiB;
+  Open();
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_TRUE(PutChunk(Key(i), 64 << 10).ok());
+    machine_.scheduler->RunUntilIdle();
+  }
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_TRUE(Delete(Key(i)).ok());
+  }
+  uint64_t most = 0;
+  const auto is_freed = [&] {
+    most = std::max(most, db_->GetSpace()->available_bytes + machine_.files->UsedBytes());
+    return machine_.files->UsedBytes() < 4 * kMiB;
+  };
+  ASSERT_TRUE(machine_.scheduler->RunUntil(is_freed));
+  EXPECT_LT(most, options_.capacity_bytes + kMiB);
+
+  Open();  // replays the edits that made them obsolete
+  machine_.scheduler->RunFor(90'000'000);
+  EXPECT_EQ(db_->GetStats().waiting_deletion_bytes, 0U);
+}
+
+TEST_F(DbSpaceTest, ReclaimWaitsForTheScavengeThatARefusalHasPosted) {
+  options_.capacity_bytes = 24 * kMiB;
+  options_.blob_file_bytes = kMiB;
+  Open();
+  int chunks = 0;
+  while (PutChunk(Key(chunks), 64 << 10).ok()) {
+    ++chunks;
+    machine_.scheduler->RunUntilIdle();
+  }
+  machine_.scheduler->RunFor(90'000'000);
+  for (int i = 0; i < chunks; ++i) {
+    WriteBatch batch;
+    batch.DeleteBlob(Key(i), *db_->GetBlobPointer(Key(i)));
+    batch.AllowReserve();
+    ASSERT_TRUE(db_->Write(batch).ok());
+  }
+  ASSERT_EQ(db_->PutBlob(RandomValue(&machine_, 8 * kMiB)).status().code(), Code::kNoSpace);
+  const Task<void> reclaimed = db_->Reclaim(8 * kMiB);
+  ASSERT_TRUE(machine_.scheduler->RunUntil([&] { return reclaimed.IsDone(); }));
+  EXPECT_GE(db_->GetSpace()->available_bytes, 8 * kMiB);
+}
+
 TEST_F(DbSpaceTest, TheCapacityHolds) {
   options_.reserve_bytes = 64 * kMiB;
   options_.capacity_bytes = 24 * kMiB;

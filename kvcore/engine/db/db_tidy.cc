@@ -88,45 +88,93 @@ void DbImpl::ScavengeSoon() {
   if (has_deleted_ && now >= scavenges_until_) {
     has_deleted_ = false;
     scavenges_until_ = now + kScavengeMicros;
+    ++pending_scavenges_;
     tasks_.Post(env::Priority::kBackground, [this] { Scavenge(); });
   }
 }
 
+// Callers give up history, or refuse a write, if space is short after this. So it ends only with
+// room that the work under way cannot take back, or when a whole round of work has freed nothing.
 Task<void> DbImpl::Reclaim(uint64_t bytes) {
   constexpr int64_t kPollMicros = 10'000;
-  const int64_t deadline = env_.clock->MonotonicMicros() + 2 * kScavengeMicros;
-  for (bool is_freeing = !options_.read_only; is_freeing;) {
+  // For a disk that hangs, or a reader that does not let go of obsolete files.
+  constexpr int64_t kStuckMicros = 60'000'000;
+  bool has_begun = false;
+  uint64_t least_garbage = UINT64_MAX;
+  uint64_t garbage_before_round = UINT64_MAX;
+  int64_t progress_at = 0;
+  while (!options_.read_only) {
+    // Before the space, so that what is freed in between counts twice instead of not at all.
+    std::unique_lock lock(mutex_);
+    const uint64_t garbage = GarbageBytes();
+    // While the disk has no room for the work itself, only deleting files can help.
+    const bool can_work = background_error_.ok() && !retry_armed_;
+    const bool is_busy = can_work && (Busy() || pending_scavenges_ > 0);
+    const bool is_working = is_busy || deleter_.WaitingBytes() > 0;
+    lock.unlock();
     const Result<env::SpaceInfo> space = GetSpace();
-    const int64_t now = env_.clock->MonotonicMicros();
-    if (!space.ok() || space->available_bytes >= bytes || now >= deadline) {
+    if (!space.ok()) {
       break;
     }
-    std::unique_lock lock(mutex_);
-    // A scavenge costs a flush, so it is only for deletions that can close the gap.
-    const uint64_t garbage = HiddenBytes() + BlobGarbageBytes();
-    const bool can_help = space->available_bytes + garbage + deleter_.WaitingBytes() >= bytes;
-    const bool scavenges = can_help && std::exchange(has_deleted_, false);
-    scavenges_until_ = scavenges ? now + kScavengeMicros : scavenges_until_;
-    is_freeing = can_help && background_error_.ok() && !retry_armed_ &&
-                 (scavenges || Busy() || deleter_.WaitingBytes() > 0);
+    const int64_t now = env_.clock->MonotonicMicros();
+    if (garbage < least_garbage) {
+      least_garbage = garbage;
+      progress_at = now;
+    }
+    // A rewrite takes the space of its output before it gives back that of its input.
+    const uint64_t headroom = is_busy ? options_.blob_file_bytes : 0;
+    const bool has_room = space->available_bytes >= bytes + headroom;
+    // A scavenge costs a flush, so it is only for garbage that can close the gap.
+    const bool can_help = space->available_bytes + garbage >= bytes;
+    const bool is_exhausted = !is_working && (!can_work || garbage >= garbage_before_round);
+    if (has_room || !can_help || is_exhausted || now - progress_at >= kStuckMicros) {
+      break;
+    }
+    lock.lock();
+    bool scavenges = false;
+    if (!has_begun && space->available_bytes < bytes) {
+      has_begun = true;
+      ++reclaims_;
+      scavenges = std::exchange(has_deleted_, false);
+      pending_scavenges_ += scavenges ? 1 : 0;
+    }
+    // The last round may have passed over garbage that nobody was waiting for.
+    if (!is_working && !scavenges) {
+      garbage_before_round = garbage;
+      work_wanted_ = true;
+      Schedule();
+    }
     lock.unlock();
     if (scavenges) {
       Scavenge();
     }
-    if (is_freeing) {
-      deleter_.Hurry();
-      co_await Delay(env_.scheduler, kPollMicros);
-      space_.AskDiskAgain();
-    }
+    deleter_.Hurry();
+    co_await Delay(env_.scheduler, kPollMicros);
+    space_.AskDiskAgain();
+  }
+  if (has_begun) {
+    const std::lock_guard lock(mutex_);
+    --reclaims_;
   }
 }
 
-uint64_t DbImpl::BlobGarbageBytes() const {
-  uint64_t bytes = 0;
+uint64_t DbImpl::GarbageBytes() const {
+  uint64_t stored = blobs_.GrowingBytes();
   for (const auto& [logical, state] : versions_.blobs()) {
-    bytes += state.meta.Finished() ? state.GarbageBytes() : 0;
+    stored += state.meta.record_bytes;
   }
-  return bytes;
+  // A delete does not say how large a value it hides in the tables.
+  uint64_t deletes = active_->deletes.load(std::memory_order_relaxed);
+  for (const auto& memlog : immutable_) {
+    deletes += memlog->deletes.load(std::memory_order_relaxed);
+  }
+  for (const TableList& level : versions_.current()->levels) {
+    for (const auto& table : level) {
+      deletes += table->meta.deletes;
+    }
+  }
+  return stored - std::min(stored, NeededBlobBytes()) + HiddenBytes() +
+         deletes * options_.blob_threshold_bytes + deleter_.WaitingBytes();
 }
 
 void DbImpl::Scavenge() {
@@ -136,6 +184,7 @@ void DbImpl::Scavenge() {
     (void)SetBackgroundError(flushed);
   }
   const std::lock_guard lock(mutex_);
+  --pending_scavenges_;
   shed_hidden_ = true;
   work_wanted_ = true;
   Schedule();

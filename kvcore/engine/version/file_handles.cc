@@ -26,9 +26,29 @@ std::vector<FileName> ObsoleteFiles::Take() {
   return std::exchange(files_, {});
 }
 
+void ObsoleteFiles::Discard() {
+  for (const FileName& file : Take()) {
+    Uncount(file);
+  }
+}
+
 bool ObsoleteFiles::Empty() const {
   const std::lock_guard lock(mutex_);
   return files_.empty();
+}
+
+void ObsoleteFiles::Count(FileName file, uint64_t bytes) {
+  const std::lock_guard lock(mutex_);
+  if (sizes_.try_emplace({file.kind, file.number}, bytes).second) {
+    bytes_.fetch_add(bytes, std::memory_order_relaxed);
+  }
+}
+
+void ObsoleteFiles::Uncount(FileName file) {
+  const std::lock_guard lock(mutex_);
+  if (const auto counted = sizes_.extract({file.kind, file.number})) {
+    bytes_.fetch_sub(counted.mapped(), std::memory_order_relaxed);
+  }
 }
 
 TableFile::~TableFile() {

@@ -6,8 +6,10 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
+#include <utility>
 #include <vector>
 
 #include "kvcore/base/status.h"
@@ -25,11 +27,21 @@ class ObsoleteFiles {
   void SetListener(std::function<void()> on_add);
   void Add(FileName file);
   std::vector<FileName> Take();
+  // Forgets the added files and their sizes, for a caller that finds them in the directory itself.
+  void Discard();
   bool Empty() const;
+
+  // Counts a file's size in bytes() until Uncount(), unless it is counted already. Call it as the
+  // file leaves the store's other accounts, or its space looks free while it is still on the disk.
+  void Count(FileName file, uint64_t bytes);
+  void Uncount(FileName file);
+  uint64_t bytes() const { return bytes_.load(std::memory_order_relaxed); }
 
  private:
   mutable std::mutex mutex_;
   std::vector<FileName> files_;
+  std::map<std::pair<FileKind, uint64_t>, uint64_t> sizes_;
+  std::atomic<uint64_t> bytes_{0};  // the sum of sizes_
   std::function<void()> on_add_;
 };
 

@@ -78,7 +78,7 @@ Status VersionSet::RecoverFrom(uint64_t number) {
     return Status::Corruption(path + " at 0: holds no edit");
   }
   // What the edits removed was removed, or is a leftover: the directory's listing tells.
-  obsolete_files_->Take();
+  obsolete_files_->Discard();
   return Status::Ok();
 }
 

@@ -59,7 +59,7 @@ bool ObsoleteDeleter::Next(Doomed* next) {
   for (const FileName& file : files_->Take()) {
     const auto size = env_.files->FileSize(FilePath(directory_, file.kind, file.number));
     waiting_.push_back({file, size.ok() ? *size : 0});
-    waiting_bytes_.fetch_add(waiting_.back().bytes, std::memory_order_relaxed);
+    files_->Count(file, waiting_.back().bytes);
   }
   if (waiting_.empty()) {
     hurry_.store(false);
@@ -82,7 +82,7 @@ bool ObsoleteDeleter::Next(Doomed* next) {
 void ObsoleteDeleter::Delete(const Doomed& doomed) {
   forget_(doomed.file);
   (void)env_.files->Unlink(FilePath(directory_, doomed.file.kind, doomed.file.number));
-  waiting_bytes_.fetch_sub(doomed.bytes, std::memory_order_relaxed);
+  files_->Uncount(doomed.file);
 }
 
 }  // namespace kvfs::engine

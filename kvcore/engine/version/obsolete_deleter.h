@@ -32,8 +32,8 @@ class ObsoleteDeleter {
   // No tasks any more. Everything that waits is deleted at once.
   void Finish();
 
-  // Size of the files that wait.
-  uint64_t WaitingBytes() const { return waiting_bytes_.load(std::memory_order_relaxed); }
+  // Size of the files that wait, for their deletion or for their last reader.
+  uint64_t WaitingBytes() const { return files_->bytes(); }
 
  private:
   struct Doomed {
@@ -50,7 +50,6 @@ class ObsoleteDeleter {
   const std::shared_ptr<ObsoleteFiles> files_;
   TaskGroup* const tasks_;
   const std::function<void(const FileName&)> forget_;
-  std::atomic<uint64_t> waiting_bytes_{0};
   std::atomic<bool> hurry_{false};
   std::mutex mutex_;            // guards what follows; not held while deleting
   std::deque<Doomed> waiting_;  // oldest first

@@ -142,6 +142,7 @@ void VersionSet::Install(const VersionEdit& edit, std::shared_ptr<const Version>
     for (const auto& table : current_->levels[static_cast<size_t>(deleted.level)]) {
       if (!moved && table->meta.number == deleted.number) {
         table->MarkObsolete();
+        obsolete_files_->Count({FileKind::kTable, deleted.number}, table->meta.file_bytes);
       }
     }
   }
@@ -149,6 +150,8 @@ void VersionSet::Install(const VersionEdit& edit, std::shared_ptr<const Version>
     const auto before = current_->blobs->find(meta.logical);
     if (before != current_->blobs->end() && before->second->physical() != meta.physical) {
       before->second->MarkObsolete();
+      obsolete_files_->Count({FileKind::kBlob, before->second->physical()},
+                             blobs_[meta.logical].meta.file_bytes);
     }
     BlobState& state = blobs_[meta.logical];
     blob_bytes_ += meta.file_bytes;
@@ -169,6 +172,8 @@ void VersionSet::Install(const VersionEdit& edit, std::shared_ptr<const Version>
   for (const uint64_t logical : edit.removed_blob_files) {
     if (const auto it = current_->blobs->find(logical); it != current_->blobs->end()) {
       it->second->MarkObsolete();
+      obsolete_files_->Count({FileKind::kBlob, it->second->physical()},
+                             blobs_[logical].meta.file_bytes);
     }
     blob_bytes_ -= blobs_[logical].meta.file_bytes;
     blobs_.erase(logical);
