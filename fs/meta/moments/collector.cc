@@ -122,17 +122,33 @@ Result<uint64_t> Collector::LackingBytes(uint64_t needed_bytes) const {
 }
 
 Task<Result<bool>> Collector::FreeSpace(uint64_t needed_bytes) {
-  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t lacking, LackingBytes(needed_bytes));
+  const bool is_disk_full = is_disk_full_;
+  KVFS_CO_ASSIGN_OR_RETURN(uint64_t lacking, LackingBytes(needed_bytes));
   is_disk_full_ = false;
-  const int64_t now = log_->clock().Now();
-  if (lacking == 0 || now < freeing_until_) {
+  // The pause is only for the job. A writer waits for the space itself.
+  if (lacking == 0 || (needed_bytes == 0 && log_->clock().Now() < freeing_until_)) {
     rounds_ = lacking == 0 ? 0 : rounds_;
     co_return lacking > 0;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const auto space, host_->store->GetSpace());
+  Status status = co_await ReleaseChunks();  // of a sweep that Settle() has run
+  KVFS_CO_RETURN_IF_ERROR(status);
   const uint64_t kept = log_->Usage().bytes() + log_->garbage_bytes();
-  if (kept == 0 || space.available_bytes + kept < needed_bytes) {
+  if (kept == 0) {
     co_return false;
+  }
+  // Garbage and history may suffice only together.
+  co_await host_->store->Reclaim(needed_bytes - std::min(needed_bytes, kept));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto space, host_->store->GetSpace());
+  if (space.available_bytes + kept < needed_bytes) {
+    co_return false;
+  }
+  if (!is_disk_full) {  // garbage goes first, however long the engine takes over the last round's
+    co_await host_->store->Reclaim(history::LackingBytes(space.total_bytes, 0, needed_bytes));
+    KVFS_CO_ASSIGN_OR_RETURN(lacking, LackingBytes(needed_bytes));
+    if (lacking == 0) {
+      rounds_ = 0;
+      co_return true;
+    }
   }
   // Versions share content with the present, so a round may free little. The next one doubles.
   const uint64_t wanted = lacking << std::min(rounds_++, 16);
@@ -145,10 +161,13 @@ Task<Result<bool>> Collector::FreeSpace(uint64_t needed_bytes) {
     }
   }
   KVFS_CO_RETURN_IF_ERROR(log_->Drop(oldest));
-  Status status = co_await RunSweep();
+  status = co_await RunSweep();
   KVFS_CO_RETURN_IF_ERROR(status);
   status = co_await ReleaseChunks();
   KVFS_CO_RETURN_IF_ERROR(status);
+  if (needed_bytes > 0) {  // a writer on another machine cannot wait for this engine
+    co_await host_->store->Reclaim(needed_bytes);
+  }
   freeing_until_ = log_->clock().Now() + kFreeingMicros;
   co_return true;
 }

@@ -25,7 +25,8 @@ class Collector {
   // Carries out the purges, and erases the rows that no moment sees. No moment goes while the guard
   // lives.
   Task<Result<env::AsyncMutex::Guard>> Settle();
-  // Gives up the oldest moments until so many bytes fit. Returns whether space is about to return.
+  // Frees garbage or one round of the oldest moments, so that so many bytes fit. Returns false if
+  // they fit amply, or if the history cannot help; else the caller looks at the space again.
   Task<Result<bool>> MakeRoom(uint64_t bytes);
   // Changes before rows are erased.
   uint64_t sweep() const { return sweep_; }
@@ -51,7 +52,7 @@ class Collector {
 
   env::AsyncMutex mutex_;  // guards the next three
   int64_t swept_at_ = 0;
-  int64_t freeing_until_ = 0;  // the space of the last round may take so long to return
+  int64_t freeing_until_ = 0;  // the job gives up no more moments before then
   int rounds_ = 0;             // since space last sufficed
 
   env::BackgroundJob job_{host_->scheduler, host_->jobs, JobSpec()};

@@ -43,7 +43,8 @@ std::unique_ptr<Vfs> Vfs::Create(const VfsOptions& options, client::Client* clie
 VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env)
     : options_(options),
       policy_(PolicyOf(options.is_shared, client)),
-      gate_(client, env.scheduler),
+      room_making_(client, /*has_local_store=*/!policy_.uses_remote_store),
+      gate_(&room_making_, env.scheduler),
       client_(&gate_),
       announcing_(&gate_, [this](const auto& changes) { OnChanges(changes); }),
       majority_(&announcing_),

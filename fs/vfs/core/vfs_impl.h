@@ -34,6 +34,7 @@
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/gc/scheduled_sweep.h"
 #include "fs/vfs/history/history.h"
+#include "fs/vfs/history/room_making_client.h"
 #include "fs/vfs/tree/quota_recounter.h"
 #include "fs/vfs/tree/quotas.h"
 #include "fs/vfs/tree/trash.h"
@@ -229,6 +230,7 @@ class VfsImpl final : public Vfs {
 
   const VfsOptions options_;
   const MountPolicy policy_;
+  history::RoomMakingClient room_making_;
   GatedClient gate_;
   client::Client* const client_;  // the gate
   AnnouncingClient announcing_;

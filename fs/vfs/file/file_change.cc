@@ -117,7 +117,10 @@ Task<Errno> FileManagerImpl::Fallocate(InodeRef ref, int mode, uint64_t offset, 
   }
   FileState* state = pin->get();
   if (!punches && !zeroes) {
-    const Errno fits = co_await space_.Take(size);
+    Errno fits = co_await space_.Take(size);
+    if (fits == Errno(ENOSPC)) {
+      fits = co_await TakeFromOrphans(size);
+    }
     if (!fits.ok()) {
       co_return fits;
     }

@@ -154,8 +154,9 @@ class FileManager {
   // Orphans for which `is_held` says true are left alone by RunDueWork, as are open ones: somebody
   // may yet open them. To be set before the first call.
   virtual void SetHeld(std::function<bool(Ino)> is_held) = 0;
-  // Sets the function that a writer awaits when so many more bytes would not fit. The same applies.
-  virtual void SetRoomMaker(std::function<Task<void>(uint64_t)> make_room) = 0;
+  // Sets the function that a writer awaits when so many more bytes would not fit. It returns true
+  // once they did fit, and false if it can free no more. To be set before the first call.
+  virtual void SetRoomMaker(std::function<Task<bool>(uint64_t)> make_room) = 0;
   // Resolves what is met with several siblings. Borrowed; to be set before the first call.
   virtual void SetConflictHandler(ConflictHandler* handler) = 0;
   // Asked before files that count for a quota take more, and told of what they have taken.

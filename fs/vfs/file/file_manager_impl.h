@@ -60,7 +60,7 @@ class FileManagerImpl final : public FileManager {
     return holder_.HoldOrphans(grace_micros);
   }
   void SetHeld(std::function<bool(Ino)> is_held) override { is_held_ = std::move(is_held); }
-  void SetRoomMaker(std::function<Task<void>(uint64_t)> make_room) override {
+  void SetRoomMaker(std::function<Task<bool>(uint64_t)> make_room) override {
     space_.SetRoomMaker(std::move(make_room));
   }
   void SetConflictHandler(ConflictHandler* handler) override {
@@ -105,6 +105,8 @@ class FileManagerImpl final : public FileManager {
   // ---- writing
   // Publishes old buffers until `bytes` more fit into the bound.
   Task<Errno> MakeRoom(uint64_t bytes);
+  // Frees deleted files until SpaceBudget::Take() succeeds. The caller must hold no file's lock.
+  Task<Errno> TakeFromOrphans(uint64_t bytes);
   // REQUIRES: ops held. Puts the bytes into the newest generation. Returns their offset.
   uint64_t Buffer(const Pin& pin, uint64_t offset, ByteView data, bool append = false,
                   WriteSource source = {});

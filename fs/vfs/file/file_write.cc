@@ -23,7 +23,10 @@ Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, B
   if (!pin.ok()) {
     co_return pin.error();
   }
-  const Errno fits = co_await space_.Take(data.size());
+  Errno fits = co_await space_.Take(data.size());
+  if (fits == Errno(ENOSPC)) {
+    fits = co_await TakeFromOrphans(data.size());
+  }
   if (!fits.ok()) {
     co_return fits;
   }
@@ -158,6 +161,18 @@ Task<bool> FileManagerImpl::DiscardWrites(InodeRef ref) {
   const Errno saved = co_await PublishDirtyLocked(pin.get(), Extent::kAll, false, &synced);
   DiscardDirty(pin.get());
   co_return !saved.ok();
+}
+
+Task<Errno> FileManagerImpl::TakeFromOrphans(uint64_t bytes) {
+  Errno fits(ENOSPC);
+  // With other writers a deleted file waits for its grace period, and for other machines.
+  bool has_more = !options_.policy.has_other_writers;
+  while (has_more && fits == Errno(ENOSPC)) {
+    const FsResult<bool> more = co_await work_.Run({});
+    has_more = more.ok() && *more;
+    fits = co_await space_.Take(bytes);
+  }
+  co_return fits;
 }
 
 Task<Errno> FileManagerImpl::MakeRoom(uint64_t bytes) {

@@ -49,5 +49,19 @@ TEST(SpaceBudget, WaitsForGarbageBeforeItRefuses) {
   EXPECT_TRUE(store.Await(budget.Take(kMiB)).ok());
 }
 
+TEST(SpaceBudget, AsksAgainIfOthersTakeTheRoomThatWasMade) {
+  testing::LocalFsStore store;
+  Disk disk(store.client());
+  disk.available = 0;
+  const std::atomic<int64_t> buffered{0};
+  SpaceBudget budget(&disk, store.env().clock, &buffered);
+  int rounds = 0;
+  budget.SetRoomMaker([&](uint64_t bytes) -> Task<bool> {
+    disk.available = ++rounds < 5 ? 0 : bytes;
+    co_return true;
+  });
+  EXPECT_TRUE(store.Await(budget.Take(kMiB)).ok());
+}
+
 }  // namespace
 }  // namespace kvfs::fs

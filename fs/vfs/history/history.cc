@@ -49,11 +49,12 @@ Task<void> History::BeforeChange(InodeRef ref, Entry::Cause cause) {
   env::Job(parts_.jobs, kVersionJob).Report(ToJobStatus(is_moot ? Errno() : kept), 0);
 }
 
-Task<void> History::MakeRoom(uint64_t bytes) {
+Task<bool> History::MakeRoom(uint64_t bytes) {
   const Errno made = co_await retention_.MakeRoom(bytes);
-  if (!made.ok()) {
+  if (!made.ok() && made != Errno(ENOSPC)) {
     Report(made);
   }
+  co_return made.ok();
 }
 
 Task<int64_t> History::RunUpkeep() {

@@ -17,7 +17,8 @@ class History {
   // ---- For the mount. These report their errors as a job's, because they must fail no call.
   Task<void> Reload();
   Task<void> BeforeChange(InodeRef ref, Entry::Cause cause);
-  Task<void> MakeRoom(uint64_t bytes);
+  // Returns whether the buffered writes and `bytes` fit, as Retention::MakeRoom().
+  Task<bool> MakeRoom(uint64_t bytes);
   // Returns how long an idle mount can do without it.
   Task<int64_t> RunUpkeep();
   void Interrupt() { retention_.Interrupt(); }

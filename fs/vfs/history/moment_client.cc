@@ -41,6 +41,13 @@ Task<FsResult<pb::MomentReply>> AskMoments(client::Client* client, uint64_t node
   co_return std::move(*reply);
 }
 
+Task<FsResult<bool>> DropMoments(client::Client* client, uint64_t bytes) {
+  pb::MomentRequest request;
+  request.set_make_room(bytes);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await AskMoments(client, 0, &request));
+  co_return reply.is_freeing();
+}
+
 pb::MomentPath MomentPathOf(const client::Client& client, ByteView path,
                             const Credentials& reader) {
   pb::MomentPath message;

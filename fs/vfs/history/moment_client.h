@@ -11,6 +11,8 @@ namespace kvfs::fs::history {
 // As Client::AskHistory().
 Task<FsResult<pb::MomentReply>> AskMoments(client::Client* client, uint64_t node,
                                            const pb::MomentRequest* request);
+// As Collector::MakeRoom(), on the node whose items the client reads.
+Task<FsResult<bool>> DropMoments(client::Client* client, uint64_t bytes);
 pb::MomentPath MomentPathOf(const client::Client& client, ByteView path, const Credentials& reader);
 
 class MomentClient final : public client::ForwardingClient {

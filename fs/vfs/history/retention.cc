@@ -106,30 +106,33 @@ Task<FsResult<int64_t>> Retention::ExpireForSpace(uint64_t needed_bytes) {
 
 Task<Errno> Retention::MakeRoom(uint64_t more_bytes) {
   const Recorder& recorder = *parts_->recorder;
+  const auto needed = [&] { return more_bytes + parts_->files->GetStats().dirty_bytes; };
+  bool is_freeing = true;
   for (bool has_waited = false; (recorder.is_on() || recorder.uses_moments()) && !stop_;
        has_waited = true) {
-    const uint64_t bytes = more_bytes + parts_->files->GetStats().dirty_bytes;
+    // Also when no history is left: the background job may just have turned it into garbage.
+    co_await parts_->client->Reclaim(needed());
     const auto space = co_await parts_->client->Space();
     KVFS_CO_RETURN_IF_ERROR(ToErrno(space.status()));
+    const uint64_t bytes = needed();
     if (space->available_bytes >= bytes) {
       const auto guard = co_await mutex_.Lock();
       rounds_ = has_waited ? std::min(rounds_, 1) : rounds_;
-      break;
-    }
-    KVFS_CO_ASSIGN_OR_RETURN(const int64_t pending, co_await ExpireForSpace(bytes));
-    bool is_freeing = pending != env::kUntilWoken;
-    if (!is_freeing && recorder.uses_moments()) {  // the entries are older, so they went first
-      pb::MomentRequest request;
-      request.set_make_room(bytes);
-      KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await AskMoments(parts_->client, 0, &request));
-      is_freeing = reply.is_freeing();
+      co_return Errno();
     }
     if (!is_freeing) {
       break;
     }
-    co_await env::SleepFor(parts_->env.scheduler, kSpacePollMicros);
+    KVFS_CO_ASSIGN_OR_RETURN(const int64_t pending, co_await ExpireForSpace(bytes));
+    is_freeing = pending != env::kUntilWoken;
+    if (!is_freeing && recorder.uses_moments()) {  // the entries are older, so they went first
+      KVFS_CO_ASSIGN_OR_RETURN(is_freeing, co_await DropMoments(parts_->client, bytes));
+    }
+    if (is_freeing) {
+      co_await env::SleepFor(parts_->env.scheduler, kSpacePollMicros);
+    }
   }
-  co_return Errno();
+  co_return ENOSPC;
 }
 
 }  // namespace kvfs::fs::history

@@ -15,8 +15,8 @@ class Retention {
 
   // The background job. Returns how long an idle mount can do without it.
   Task<FsResult<int64_t>> Run();
-  // Gives up history until the buffered writes and `more_bytes` fit, and waits for that. Returns at
-  // once if it cannot help.
+  // Gives up history until the buffered writes and `more_bytes` fit, and waits for that. Fails with
+  // ENOSPC if neither history nor garbage can make that room.
   Task<Errno> MakeRoom(uint64_t more_bytes);
   // Ends both soon, and for good.
   void Interrupt() { stop_.Set(); }
