@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include <chrono>
 #include <cstring>
 #include <memory>
 #include <vector>
@@ -11,30 +12,61 @@
 #include "fs/fuse/notify/grow_probe.h"
 #include "fs/fuse/notify/own_mount.h"
 #include "fs/fuse/notify/raw_notifications.h"
+#include "fs/vfs/core/late_replies.h"
 
 namespace kvfs::fs {
 namespace {
 
 constexpr size_t kMaxThreads = 64;
+constexpr uint64_t kNotAnInode = uint64_t{1} << 63;
 
-uint64_t KeyOfPath(const std::string& path) {
-  constexpr uint64_t kNotAnInode = uint64_t{1} << 63;
-  return kNotAnInode | std::hash<std::string>()(path);
+uint64_t KeyOfPath(const std::string& path) { return kNotAnInode | std::hash<std::string>()(path); }
+
+struct Sizes {
+  uint64_t told = 0;
+  uint64_t cached = 0;  // differs if the reply has overlapped an invalidation or a change
+};
+
+// Makes the kernel ask for the attributes. Returns nullopt on an error.
+std::optional<Sizes> AskSize(int fd) {
+  struct statx told {};
+  struct statx cached {};
+  if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &told) != 0 ||
+      statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &cached) != 0) {
+    return std::nullopt;
+  }
+  return Sizes{.told = told.stx_size, .cached = cached.stx_size};
 }
 
-// Makes the kernel ask for the attributes until it has cached the size that it was told. It
-// discards a reply that overlaps an invalidation or a write.
+// Asks until the kernel has cached at least the size that it was told.
 void FetchSize(int fd) {
   constexpr int kMaxAttempts = 16;
   for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
-    struct statx told {};
-    struct statx cached {};
-    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &told) != 0 ||
-        statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &cached) != 0 ||
-        cached.stx_size >= told.stx_size) {
+    const std::optional<Sizes> sizes = AskSize(fd);
+    if (!sizes.has_value() || sizes->cached >= sizes->told) {
       return;
     }
   }
+}
+
+// Asks until the kernel has cached at most the size that it was told, and returns whether it has.
+// A count would not do as the bound: a truncating thread must first get a processor.
+bool LowerSize(int fd) {
+  const auto deadline =
+      std::chrono::steady_clock::now() + std::chrono::microseconds(kMaxReplyMicros);
+  while (std::chrono::steady_clock::now() < deadline) {
+    const std::optional<Sizes> sizes = AskSize(fd);
+    if (!sizes.has_value() || sizes->cached <= sizes->told) {
+      return sizes.has_value();
+    }
+  }
+  return false;
+}
+
+bool IsInode(int fd, Ino ino) {
+  struct statx found {};
+  return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &found) == 0 &&
+         found.stx_ino == ino;
 }
 
 }  // namespace
@@ -121,6 +153,20 @@ void Notifier::GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) 
 void Notifier::StatFile(std::string path, std::function<void()> done) {
   const auto fetch = [this, path] { (void)WithOwnFile(mountpoint_, path, O_PATH, FetchSize); };
   Post(KeyOfPath(path), fetch, std::move(done));
+}
+
+bool Notifier::VerifySize(Ino ino, const std::vector<std::string>& paths,
+                          const std::function<void(bool)>& done) {
+  const auto is_verified = std::make_shared<bool>(false);
+  const auto fetch = [this, ino, paths, is_verified] {
+    for (auto path = paths.begin(); path != paths.end() && !*is_verified; ++path) {
+      (void)WithOwnFile(mountpoint_, *path, O_PATH,
+                        [&](int fd) { *is_verified = IsInode(fd, ino) && LowerSize(fd); });
+    }
+  };
+  // A key of its own, because the file's other notifications may wait for the caller's read.
+  Post(kNotAnInode | size_checks_++, fetch, [is_verified, done] { done(*is_verified); });
+  return true;
 }
 
 void Notifier::ResolvePath(std::string path, Ino directory, std::function<void(bool)> done) {

@@ -15,6 +15,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "fs/fuse/kernel/fuse_options.h"
 #include "fs/fuse/notify/keyed_workers.h"
@@ -42,6 +43,8 @@ class Notifier final : public KernelCache {
   bool Prune(std::span<const Ino> inodes) override;
   void GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) override;
   void StatFile(std::string path, std::function<void()> done) override;
+  bool VerifySize(Ino ino, const std::vector<std::string>& paths,
+                  const std::function<void(bool)>& done) override;
   void ResolvePath(std::string path, Ino directory, std::function<void(bool)> done) override;
 
  private:
@@ -64,6 +67,7 @@ class Notifier final : public KernelCache {
   std::function<void(const std::string&)> warn_;  // empty once it has been called
   std::optional<bool> can_grow_files_;
   std::atomic<bool> stopping_{false};
+  std::atomic<uint64_t> size_checks_{0};
   std::mutex mutex_;  // guards the next four
   std::set<Target> queued_;
   uint64_t next_number_ = 0;

@@ -37,12 +37,34 @@ void KernelAttributes::Sent(const Attr& attr) {
   }
   known.all = digests.all;
   known.min_size = std::min(known.min_size, attr.size);
+  known.max_size = std::max(known.max_size, attr.size);
 }
 
 void KernelAttributes::Extended(Ino ino, uint64_t size) {
   const std::lock_guard lock(mutex_);
   if (const auto known = sent_.find(ino); known != sent_.end()) {
     known->second.min_size = std::max(known->second.min_size, size);
+    known->second.max_size = std::max(known->second.max_size, size);
+  }
+}
+
+void KernelAttributes::RaiseMaxSize(Ino ino, uint64_t size) {
+  const std::lock_guard lock(mutex_);
+  if (const auto known = sent_.find(ino); known != sent_.end()) {
+    known->second.max_size = std::max(known->second.max_size, size);
+  }
+}
+
+uint64_t KernelAttributes::MaxSize(Ino ino) const {
+  const std::lock_guard lock(mutex_);
+  const auto known = sent_.find(ino);
+  return known == sent_.end() ? 0 : known->second.max_size;
+}
+
+void KernelAttributes::SetMaxSize(Ino ino, uint64_t size) {
+  const std::lock_guard lock(mutex_);
+  if (const auto known = sent_.find(ino); known != sent_.end()) {
+    known->second.max_size = size;
   }
 }
 

@@ -21,6 +21,13 @@ class KernelAttributes {
   void Extended(Ino ino, uint64_t size);
   void Forget(Ino ino);
 
+  // Returns a size that the kernel's does not exceed, or 0 if none is recorded.
+  uint64_t MaxSize(Ino ino) const;
+  // Records that the kernel may have this size, if the inode is recorded.
+  void RaiseMaxSize(Ino ino, uint64_t size);
+  // Records that the kernel is known to have dropped any larger size.
+  void SetMaxSize(Ino ino, uint64_t size);
+
   // Records that the kernel itself has changed the attributes, so that it cannot miss the result.
   void Changed(const Attr& attr);
 
@@ -44,6 +51,7 @@ class KernelAttributes {
     uint64_t checked_access = 0;
     uint64_t all = 0;
     uint64_t min_size = 0;  // the kernel's size is at least this
+    uint64_t max_size = 0;  // and at most this; a reply cannot lower it, as it may be discarded
     // Different attributes were sent since the last invalidation. The kernel discards a reply that
     // overlaps another update, so it may hold any of them.
     bool is_ambiguous = false;

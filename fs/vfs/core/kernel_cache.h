@@ -6,6 +6,7 @@
 #include <functional>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "fs/meta/model/types.h"
 
@@ -33,6 +34,13 @@ class KernelCache {
   virtual void GrowFile(Ino ino, uint64_t size, std::function<void(bool)> done) = 0;
   // Makes the kernel ask for the attributes of the file at `path`; otherwise like ResolvePath.
   virtual void StatFile(std::string path, std::function<void()> done) = 0;
+  // Makes the kernel ask for the attributes of the file, at the first of `paths` that leads to it.
+  // Calls `done` as ForgetPages does, with true once the cached size is no larger than the answer.
+  // Waits for no other notification. Returns false instead if it cannot try.
+  virtual bool VerifySize(Ino /*ino*/, const std::vector<std::string>& /*paths*/,
+                          const std::function<void(bool)>& /*done*/) {
+    return false;
+  }
   // Makes the kernel resolve a directory's path ("/a/b", from the root of the mount), which moves
   // the directory there in its cache. Calls `done` as ForgetPages does, with false if the path led
   // the kernel elsewhere or nowhere, so that a later attempt may succeed. EACCES gives true.

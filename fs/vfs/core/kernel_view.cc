@@ -5,7 +5,7 @@
 
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/namespace/paths.h"
-#include "kvcore/env/completion.h"
+#include "fs/vfs/core/late_replies.h"
 
 namespace kvfs::fs {
 namespace {
@@ -46,6 +46,7 @@ void KernelView::NoteAbsent(const EntryName& entry) {
 }
 
 void KernelView::NoteSent(const Attr& attr) {
+  size_checks_.NoteSent(attr.ino, attr.size);
   if (parts_.policy.has_other_writers) {
     attributes_.Sent(attr);
   }
@@ -53,8 +54,28 @@ void KernelView::NoteSent(const Attr& attr) {
 
 void KernelView::NoteExtended(Ino ino, uint64_t end) {
   if (parts_.policy.has_other_writers) {
+    size_checks_.NoteRaised(ino, end);
     attributes_.Extended(ino, end);
+  } else {
+    attributes_.Forget(ino);  // the kernel sends no write until it has finished a truncation
   }
+}
+
+void KernelView::NoteEmptied(const Attr& attr) {
+  NoteSent(attr);
+  attributes_.SetMaxSize(attr.ino, 0);
+}
+
+void KernelView::NoteTruncating(const Attr& before) {
+  if (!parts_.policy.has_other_writers) {  // otherwise every size is recorded already
+    size_checks_.NoteRaised(before.ino, before.size);
+    attributes_.Sent(before);
+  }
+}
+
+void KernelView::NotePossibleSize(Ino ino, uint64_t size) {
+  size_checks_.NoteRaised(ino, size);
+  attributes_.RaiseMaxSize(ino, size);
 }
 
 void KernelView::NoteClosed(Ino ino, bool is_stale) {
@@ -65,7 +86,11 @@ void KernelView::NoteClosed(Ino ino, bool is_stale) {
 
 bool KernelView::NoteForgotten(Ino ino, uint64_t count) {
   if (!parts_.policy.has_other_writers) {
-    return parts_.inodes->Forget(ino, count);
+    const bool is_last = parts_.inodes->Forget(ino, count);
+    if (is_last) {
+      attributes_.Forget(ino);
+    }
+    return is_last;
   }
   const std::lock_guard lock(lookups_mutex_);
   if (!parts_.inodes->Forget(ino, count)) {
@@ -246,6 +271,8 @@ Task<void> KernelView::Announce(InodeRef ref, Attr current, bool has_old_pages) 
   if ((!has_old_pages && !staleness.may_be_shorter) || current.size == 0 || !is_attached()) {
     co_return;
   }
+  // Before and after, since a check that ends in between does not know of the store.
+  NotePossibleSize(ref.ino, current.size);
   const env::Completion<bool> grown(parts_.scheduler);
   if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
     kernel_->GrowFile(ref.ino, current.size, [grown](bool is_grown) { grown.Set(is_grown); });
@@ -253,6 +280,7 @@ Task<void> KernelView::Announce(InodeRef ref, Attr current, bool has_old_pages) 
     grown.Set(false);
   }
   const bool is_grown = co_await grown.Get();
+  NotePossibleSize(ref.ino, current.size);
   if (!is_grown && is_attached()) {
     co_await StatThroughKernel(ref);
   }
@@ -261,28 +289,65 @@ Task<void> KernelView::Announce(InodeRef ref, Attr current, bool has_old_pages) 
   }
 }
 
-Task<void> KernelView::StatThroughKernel(InodeRef ref) {
+Task<std::vector<std::string>> KernelView::PreparePaths(InodeRef ref) {
   std::vector<EntryName> names = names_.NamesOf(ref.ino);
   // Another mount may have renamed the file. Its record does not list hard links.
   const auto file = co_await LoadInode(parts_.client, ref, Freshness::kRecent);
   if (file.ok() && file->record.has_sole_link()) {
     names.assign(1, {file->record.sole_link().parent(), file->record.sole_link().name()});
   }
+  std::vector<std::string> paths;
   for (const EntryName& entry : names) {
     const auto directory = co_await PathOfDirectory(parts_.client, entry.parent);
     if (!directory.ok() || directory->starts_with('?')) {
-      continue;  // the attributes are invalid, so read and fstat still find the size
+      continue;
     }
-    if (names_.InodeAt(entry) != ref.ino) {
+    if (parts_.policy.has_other_writers && names_.InodeAt(entry) != ref.ino) {
       co_await ForgetName(entry.parent, entry.name);
     }
+    paths.push_back(*directory + "/" + entry.name);
+  }
+  co_return paths;
+}
+
+// Without a path, the attributes are still invalid, so read and fstat find the size.
+Task<void> KernelView::StatThroughKernel(InodeRef ref) {
+  const std::vector<std::string> paths = co_await PreparePaths(ref);
+  for (const std::string& path : paths) {
     const env::Completion<bool> asked(parts_.scheduler);
     if (std::lock_guard lock(kernel_mutex_); kernel_ != nullptr) {
-      kernel_->StatFile(*directory + "/" + entry.name, [asked] { asked.Set(true); });
+      kernel_->StatFile(path, [asked] { asked.Set(true); });
     } else {
       asked.Set(false);
     }
     (void)co_await asked.Get();
+  }
+}
+
+Task<bool> KernelView::VerifySize(InodeRef ref) {
+  if (!is_attached()) {
+    co_return false;
+  }
+  const env::Completion<bool> verified(parts_.scheduler);
+  const auto check = size_checks_.Begin(ref.ino, [this, ref, verified] {
+    parts_.tasks->Post(env::Priority::kForeground,
+                       [this, ref, verified] { return TryVerifySize(ref, verified); });
+  });
+  // A lookup on the path can wait for a call that waits for the caller's read.
+  const auto timer = parts_.scheduler->PostAfter(kMaxReplyMicros, env::Priority::kForeground,
+                                                 [verified] { verified.Set(false); });
+  const bool is_verified = co_await verified.Get();
+  parts_.scheduler->Cancel(timer);
+  size_checks_.End(check, is_verified);
+  co_return is_verified;
+}
+
+Task<void> KernelView::TryVerifySize(InodeRef ref, env::Completion<bool> verified) {
+  const std::vector<std::string> paths = co_await PreparePaths(ref);
+  const auto done = [verified](bool is_verified) { verified.Set(is_verified); };
+  const std::lock_guard lock(kernel_mutex_);
+  if (kernel_ == nullptr || !kernel_->VerifySize(ref.ino, paths, done)) {
+    verified.Set(false);
   }
 }
 

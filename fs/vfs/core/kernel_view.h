@@ -1,7 +1,7 @@
 // KernelView: the one owner of what the kernel caches of a mount: names, attributes and pages. It
 // records what replies have put there, and invalidates what has changed since
-// (doc/design/coherence.md). A standalone mount records nothing, since no other mount changes its
-// files.
+// (doc/design/coherence.md). A standalone mount records only the sizes of files that it truncates,
+// since no other mount changes its files.
 //
 // Owned by the Vfs; borrows its parts. Thread-safe.
 #pragma once
@@ -11,6 +11,7 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/core/inode_table.h"
@@ -18,7 +19,9 @@
 #include "fs/vfs/core/kernel_attributes.h"
 #include "fs/vfs/core/kernel_cache.h"
 #include "fs/vfs/core/kernel_names.h"
+#include "fs/vfs/core/size_checks.h"
 #include "fs/vfs/file/file_manager.h"
+#include "kvcore/env/completion.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/task_set.h"
 
@@ -50,6 +53,11 @@ class KernelView {
   void NoteSent(const Attr& attr);
   void NoteChanged(const Attr& attr) { attributes_.Changed(attr); }
   void NoteExtended(Ino ino, uint64_t end);
+  // Records an open with O_TRUNC, after which the kernel sets the size to 0 without being told.
+  void NoteEmptied(const Attr& attr);
+  // Records a truncation that is about to begin. The kernel keeps the size of `before` until its
+  // thread has taken the reply, and ignores the end of file that a read finds meanwhile.
+  void NoteTruncating(const Attr& before);
   void NoteClosed(Ino ino, bool is_stale);
   // Takes lookups back. Returns whether they were the last.
   bool NoteForgotten(Ino ino, uint64_t count);
@@ -60,6 +68,8 @@ class KernelView {
   // Whether the pages that the kernel has of a file that is being opened are of its present
   // content.
   bool MayKeepPages(Ino ino) const;
+  // Whether the kernel's size of the file may be larger than `size`.
+  bool MayBeLonger(Ino ino, uint64_t size) const { return attributes_.MaxSize(ino) > size; }
   bool TakeOtherAccess(const Attr& current) { return attributes_.TakeOtherAccess(current); }
 
   // ---- Invalidation ----
@@ -83,6 +93,9 @@ class KernelView {
   Task<bool> Update(InodeRef ref);
   // Makes later reads, also those from the kernel's pages, no older than this call.
   Task<Errno> Revalidate(InodeRef ref);
+  // Makes the kernel take the file's present size. Returns false if that could not be verified.
+  // The wait is bounded, so it is safe in the handler of a read.
+  Task<bool> VerifySize(InodeRef ref);
   // As in Vfs.
   void LimitInodes(uint64_t limit);
   // Revalidates a file in the background. Files do not wait for each other.
@@ -91,6 +104,8 @@ class KernelView {
  private:
   static constexpr size_t kMaxKeptPages = 100'000;  // inodes; 4 MB
 
+  // Records that the kernel may have this size of a file, although no reply says so.
+  void NotePossibleSize(Ino ino, uint64_t size);
   void ForgetPages(Ino ino, std::function<void()> done);
   bool AfterQueued(const std::function<void()>& done);
   bool Prune(std::span<const Ino> inodes);
@@ -98,6 +113,9 @@ class KernelView {
   Task<void> Announce(InodeRef ref, Attr current, bool has_old_pages);
   // Raises the cached size on a kernel where KernelCache::GrowFile does not work.
   Task<void> StatThroughKernel(InodeRef ref);
+  Task<void> TryVerifySize(InodeRef ref, env::Completion<bool> verified);
+  // Returns the known paths of a file, and invalidates their names where they lead elsewhere.
+  Task<std::vector<std::string>> PreparePaths(InodeRef ref);
 
   const Parts parts_;
   // Held while lookups are counted, so that an eviction cannot erase the name of a later lookup.
@@ -105,6 +123,7 @@ class KernelView {
   KernelNames names_;
   std::atomic<int64_t> names_due_micros_{INT64_MIN};  // when AwaitNamesBriefly() gives up
   KernelAttributes attributes_;
+  SizeChecks size_checks_{&attributes_};
   KeptPages pages_{kMaxKeptPages};
   std::atomic<size_t> prunings_{0};
   std::atomic<uint64_t> refused_writes_{0};  // whose bytes the kernel may still have

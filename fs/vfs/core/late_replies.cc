@@ -3,8 +3,6 @@
 namespace kvfs::fs {
 namespace {
 
-// The longest that a woken thread is assumed to wait for a processor.
-constexpr int64_t kMaxReplyMicros = 1'000'000;
 // The first two rounds end within the 50 ms in which another machine's change should show.
 constexpr std::array<int64_t, 3> kRoundPausesMicros = {10'000, 25'000, kMaxReplyMicros};
 

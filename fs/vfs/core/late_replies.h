@@ -20,6 +20,9 @@
 
 namespace kvfs::fs {
 
+// The longest that a woken thread is assumed to wait for a processor.
+inline constexpr int64_t kMaxReplyMicros = 1'000'000;
+
 class LateReplies {
  public:
   struct Parts {

@@ -91,6 +91,12 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
         co_return kept;
       }
     }
+    if (before.ok()) {
+      files_->Overlay(&*before, mark.released);
+      if (request.size < before->size) {
+        kernel_.NoteTruncating(*before);
+      }
+    }
     auto truncated = co_await files_->Truncate(*ref, request.size, !strong_.Has(ref->home));
     if (!truncated.ok()) {
       co_return truncated.error();

@@ -186,7 +186,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
       co_return truncated.error();
     }
     if (intent.is_by_inode) {
-      kernel_.NoteSent(*truncated);  // the kernel sets the size to 0 without being told
+      kernel_.NoteEmptied(*truncated);
     }
   } else if (policy_.has_other_writers && intent.is_by_inode && !keep_pages) {
     // The reply carries no attributes. After O_TRUNC the kernel resets its caches itself.
@@ -199,13 +199,35 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
   co_return reply;
 }
 
+// The kernel fills up a short reply with zeros, and lowers its size to hide them. It skips that if
+// an invalidation or a truncation overlaps the request, so its size must be right beforehand.
+Task<FsResult<ReadPieces>> VfsImpl::ReadForKernel(InodeRef ref, uint64_t offset, uint64_t size) {
+  constexpr int kMaxChecks = 8;  // each further one means that the file was truncated again
+  for (int checks_left = kMaxChecks;;) {
+    auto pieces = co_await files_->Read(ref, offset, size);
+    if (!pieces.ok() || checks_left == 0) {
+      co_return pieces;
+    }
+    uint64_t length = 0;
+    for (const ReadPiece& piece : *pieces) {
+      length += piece.size;
+    }
+    if (length == size || !kernel_.MayBeLonger(ref.ino, offset + length)) {
+      co_return pieces;
+    }
+    // The file may grow meanwhile, so it is read again even if the check fails.
+    const bool is_verified = co_await kernel_.VerifySize(ref);
+    checks_left = is_verified ? checks_left - 1 : 0;
+  }
+}
+
 Task<FsResult<ReadPieces>> VfsImpl::Read(Ino, uint64_t handle, uint64_t offset, uint64_t size) {
   CountOperation();
   auto file = handles_.Find(handle);
   if (file == nullptr) {
     co_return Errno(EBADF);
   }
-  auto pieces = co_await files_->Read(file->ref, offset, size);
+  auto pieces = co_await ReadForKernel(file->ref, offset, size);
   if (locks_ != nullptr && (pieces.ok() || file->is_stale)) {
     // Afterwards, since the read itself may have come upon the next holder's version.
     const Errno usable = co_await fence_.Check(file.get());

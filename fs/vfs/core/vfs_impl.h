@@ -177,6 +177,8 @@ class VfsImpl final : public Vfs {
   Task<FsResult<CreateReply>> TryCreate(InodeRef dir, Bytes name, uint32_t mode, int flags,
                                         Credentials who);
   Task<FsResult<CreateReply>> TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent);
+  // Reads a file, and holds back a short result until the kernel's size ends there too.
+  Task<FsResult<ReadPieces>> ReadForKernel(InodeRef ref, uint64_t offset, uint64_t size);
   // Waits briefly until the parts of a parallel append that precede `offset` have arrived.
   Task<void> AwaitEarlierParts(OpenFile* file, uint64_t offset);
 
