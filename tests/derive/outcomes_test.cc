@@ -110,7 +110,7 @@ TEST_F(Outcomes, LaterPermissionsWinWithoutPrivileges) {
   ASSERT_EQ(late().SetXattr("/f", Bytes(kCapabilityName), capability), 0);
   ExpectFiles({{"/f", "base"}});
   for (int round = 0; round < 2; ++round) {
-    EXPECT_EQ(Stat("/f").mode, S_IFREG | 0755U);
+    EXPECT_EQ(Stat("/f").mode, S_IFREG | 0700U);
     EXPECT_FALSE(
         early().vfs().Await(early().vfs()->GetXattr(Stat("/f").ino, Bytes(kCapabilityName))).ok());
     early()->Link("/f", "/g");  // replaces the siblings
@@ -166,6 +166,23 @@ TEST_F(Outcomes, DirectoriesOfOneNameBecomeOne) {
   EXPECT_EQ(Stat("/d").nlink, 3U);
   early()->Chmod("/d", 0777);
   EXPECT_EQ(Stat("/d").mode, S_IFDIR | 0777U);
+}
+
+TEST_F(Outcomes, GroupAndOthersGetOnlyWhatEachSideThatChangedTheModeGave) {
+  for (const char* path : {"/both", "/one"}) {
+    base()->Write(path, "base");
+    base()->Chmod(path, 0640);
+  }
+  early()->Chmod("/both", 0604);
+  late()->Chmod("/both", 0754);
+  early()->Chmod("/one", 0644);
+  late()->Write("/one", "late");
+  Meet();
+  EXPECT_EQ(Stat("/both").mode, S_IFREG | 0704U);
+  EXPECT_EQ(Stat("/one").mode, S_IFREG | 0644U);
+  early()->Chmod("/both", 0755);
+  Meet();
+  EXPECT_EQ(Stat("/both").mode, S_IFREG | 0755U);
 }
 
 TEST_F(Outcomes, DirectoriesThatMustNotUniteStayApart) {

@@ -12,8 +12,6 @@
 namespace kvfs::fs::derive {
 namespace {
 
-bool IsAnnotation(Kind kind) { return kind >= pb::Fact::PIN; }
-
 Bytes TargetKey(const pb::Fact& target) {
   Bytes key(1, static_cast<char>(target.kind()));
   PutFixed64(&key, target.stamp().actor());
@@ -82,6 +80,8 @@ bool IsValidValue(InodeRef ref, const pb::Fact& fact) {
 }
 
 }  // namespace
+
+bool IsAnnotation(Kind kind) { return kind >= pb::Fact::PIN && kind <= pb::Fact::FINISHED; }
 
 VersionStamp FromProto(const pb::Stamp& stamp) {
   return {.time = stamp.time(), .dot = {stamp.actor(), stamp.counter()}};

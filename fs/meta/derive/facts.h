@@ -33,6 +33,8 @@ inline constexpr Ino kLostAndFoundIno = kCopyInoBit;
 
 inline InodeRef DirectoryRef(Ino ino) { return {.ino = ino, .home = ino}; }
 
+bool IsAnnotation(Kind kind);
+
 VersionStamp FromProto(const pb::Stamp& stamp);
 pb::Stamp ToProto(const VersionStamp& stamp);
 inline VersionStamp StampOf(const pb::Fact& value) { return FromProto(value.stamp()); }

@@ -85,6 +85,11 @@ void RecordDraft::PutAttributes(Node* node, const pb::Inode& record) {
       suppressed.push_back(xattr.key());
     }
   }
+  if (shown.has_value() && shown->record.mode() != record.mode()) {
+    pb::Fact mode = Register(pb::Fact::MODE);
+    mode.mutable_record()->set_mode(record.mode());
+    Put(node, std::move(mode));
+  }
   for (const Bytes& name : suppressed) {
     Clear(node, Register(pb::Fact::XATTR, 0, name));
   }

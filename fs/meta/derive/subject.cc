@@ -89,6 +89,12 @@ std::optional<Subject> JoinAttributes(const InodeFacts& inode,
   for (const pb::Fact& xattr : inode.xattrs) {
     subject.xattrs.try_emplace(xattr.key(), xattr.value());  // the latest comes first
   }
+  // Neither side knew what the other has put behind its mode, so the narrower one holds.
+  if (const auto modes = ValuesOf(inode.own, pb::Fact::MODE); modes.size() > 1) {
+    for (const pb::Fact* mode : modes) {
+      record.set_mode(record.mode() & (mode->record().mode() | ~uint32_t{S_IRWXG | S_IRWXO}));
+    }
+  }
   // A privilege that one side has granted was not meant for the other side's owner or content.
   if (owners_differ && !inode.is_directory()) {
     record.set_mode(record.mode() & ~uint32_t{S_ISUID | S_ISGID});

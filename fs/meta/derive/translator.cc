@@ -471,8 +471,8 @@ class Translator {
     RemoveLinks(node);
     std::vector<pb::Fact> values(node->facts.xattrs.begin(), node->facts.xattrs.end());
     std::ranges::copy_if(node->facts.own, std::back_inserter(values), [node](const pb::Fact& fact) {
-      return fact.kind() < pb::Fact::PIN && (fact.kind() != pb::Fact::CONTENT ||
-                                             !FindAnnotation(node->facts.own, pb::Fact::PIN, fact));
+      return !IsAnnotation(fact.kind()) && (fact.kind() != pb::Fact::CONTENT ||
+                                            !FindAnnotation(node->facts.own, pb::Fact::PIN, fact));
     });
     for (pb::Fact& value : values) {
       draft_->Remove(node, std::move(value));
