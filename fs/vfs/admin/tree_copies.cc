@@ -8,12 +8,39 @@
 #include "fs/meta/model/posix.h"
 #include "fs/meta/namespace/paths.h"
 #include "fs/vfs/tree/quotas.h"
+#include "fs/vfs/tree/trash_hour.h"
 #include "fs/vfs/tree/tree_sum.h"
 
 namespace kvfs::fs {
 namespace {
 
 constexpr uint64_t kNodeCacheBytes = 1u << 20;  // of the trees of large files
+
+// Returns the directories with which kvfs keeps deleted files. Note programs have a .trash of their
+// own, whose files belong in a snapshot like any others.
+Task<FsResult<std::vector<Ino>>> TrashOfKvfs(Namespace* names, InodeRef trash) {
+  constexpr uint32_t kEntriesAtOnce = 1000;
+  std::vector<Ino> hours;
+  bool has_other_entries = false;
+  uint64_t cookie = 0;
+  for (bool is_more = trash.ino == trash.home; is_more;) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto page,
+                             co_await names->ReadDirectory(trash, cookie, kEntriesAtOnce, false));
+    for (const DirEntry& entry : page.entries) {
+      if (entry.ref.ino == entry.ref.home && IsTrashHour(entry.name)) {
+        hours.push_back(entry.ref.ino);
+      } else {
+        has_other_entries = true;
+      }
+    }
+    cookie = page.next_cookie;
+    is_more = page.more;
+  }
+  if (!has_other_entries) {
+    hours.push_back(trash.ino);
+  }
+  co_return hours;
+}
 
 Geometry GeometryOf(client::Client* client) {
   Geometry geometry;
@@ -101,7 +128,8 @@ Task<FsResult<CopyOutcome>> TreeCopies::Copy(InodeRef source, InodeRef directory
     options.left_out.push_back(snapshots->ino);
   }
   if (auto trash = co_await names_.Lookup(names_.Root(), Bytes(kTrashName)); trash.ok()) {
-    options.left_out.push_back(trash->ref.ino);
+    KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Ino> kept, co_await TrashOfKvfs(&names_, trash->ref));
+    options.left_out.insert(options.left_out.end(), kept.begin(), kept.end());
   }
   const auto progress = std::make_shared<CloneProgress>();
   {
