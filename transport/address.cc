@@ -2,15 +2,20 @@
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
+#include <linux/ethtool.h>
+#include <linux/sockios.h>
 #include <net/if.h>
 #include <netdb.h>
 #include <strings.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <climits>
 #include <memory>
+
+#include "kvcore/env/posix/unique_fd.h"
 
 namespace kvfs::transport {
 namespace {
@@ -59,6 +64,17 @@ void AddOnce(std::string address, std::vector<std::string>* addresses) {
   if (!address.empty() && std::ranges::count(*addresses, address) == 0) {
     addresses->push_back(std::move(address));
   }
+}
+
+// Asks the driver, because /sys may show another network namespace.
+bool IsBridge(std::string_view interface) {
+  ethtool_drvinfo driver{.cmd = ETHTOOL_GDRVINFO};
+  ifreq request{};
+  interface.copy(request.ifr_name, IFNAMSIZ - 1);
+  request.ifr_data = reinterpret_cast<char*>(&driver);
+  const env::posix::UniqueFd asker(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  return ioctl(asker.get(), SIOCETHTOOL, &request) == 0 &&
+         std::string_view(driver.driver) == "bridge";
 }
 
 }  // namespace
@@ -114,10 +130,16 @@ std::vector<std::string> OwnAddresses(const std::string& port) {
   AddOnce(SourceFor("2001:db8::1", port), &addresses);
   ifaddrs* interfaces = nullptr;
   if (getifaddrs(&interfaces) == 0) {
+    // Only the first addresses are told to others, who can seldom reach a bridge of containers.
+    std::vector<std::string> bridged;
     for (const ifaddrs* entry = interfaces; entry != nullptr; entry = entry->ifa_next) {
       if (entry->ifa_addr != nullptr && (entry->ifa_flags & IFF_UP) != 0) {
-        AddOnce(ToText(entry->ifa_addr, port), &addresses);
+        const std::string address = ToText(entry->ifa_addr, port);
+        AddOnce(address, !address.empty() && IsBridge(entry->ifa_name) ? &bridged : &addresses);
       }
+    }
+    for (const std::string& address : bridged) {
+      AddOnce(address, &addresses);
     }
     freeifaddrs(interfaces);
   }
