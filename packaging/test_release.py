@@ -102,6 +102,7 @@ class Release(unittest.TestCase):
             libraries = re.findall(r" (/.*\.so.*)", Path(f"/proc/{pids[0]}/maps").read_text())
             self.assertTrue(libraries)
             self.assertEqual([path for path in libraries if PLACE not in path], [])
+            self.shell(1, f"cd '{PLACE}'/share/doc/kvfs/libraries; test -s LGPL-2.1 -a -s libc.so.6.source")
         self.shell(2, "kvfs leave ~/Documents; read a < ~/Documents/from1")
         self.shell(1, "kvfs umount ~/Documents")
 
