@@ -171,7 +171,8 @@ class Tunnel(TwoOfThree):
         self.server = SshServer(self, Path(directory), self.network.on(3),
                                 self.network.address(3))
         key = Path(directory, "user.pub")
-        key.write_text(f'restrict,port-forwarding,command="false" {key.read_text()}')
+        key.write_text('restrict,port-forwarding,permitlisten="127.0.0.1:*",permitopen="127.0.0.1:*",'
+                       f'command="false" {key.read_text()}')
         return self.network
 
     def tunnel(self, machine, destination, code=0):
@@ -215,6 +216,23 @@ class Tunnel(TwoOfThree):
         wrapper.write_text(wrapper.read_text().replace("exec ", "sleep 7; exec "))
         self.exchange()
         self.assertIn("has left", self.machines.run(2, "kvfs", "leave", self.machines.path(2)).stdout)
+
+    def test_forwardings_of_the_users_configuration_are_left_out(self):
+        with open(self.server.bin.parent / "ssh_config", "a") as configuration:
+            configuration.write("RemoteForward 127.0.0.1:9999 localhost:9\nExitOnForwardFailure yes\n")
+        for machine in (1, 2):
+            self.tunnel(machine, f"ssh://{self.destination}:22")
+        self.exchange()
+        self.assertNotIn(":9999", harness.run([*self.network.on(3), "ss", "-Hltn"]).stdout)
+
+    def test_status_names_a_refused_direction(self):
+        def status():
+            return self.machines.run(1, "kvfs", "status", self.machines.path(1)).stdout
+        self.assertNotIn("refuses", status())
+        key = self.server.bin.parent / "user.pub"
+        key.write_text(key.read_text().replace('permitopen="127.0.0.1:*"', 'permitopen="127.0.0.1:9"'))
+        self.tunnel(1, self.destination)
+        self.assertIn("refuses local forwardings", status())
 
     def test_gives_way_to_the_lan(self):
         self.exchange()

@@ -8,6 +8,8 @@
 
 #include <algorithm>
 #include <csignal>
+#include <filesystem>
+#include <regex>
 
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
@@ -41,6 +43,7 @@ pid_t StartChild(std::vector<std::string> words, int output) {
     sigemptyset(&none);
     pthread_sigmask(SIG_SETMASK, &none, nullptr);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
+    dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
     dup2(output, STDOUT_FILENO);
     dup2(output, STDERR_FILENO);
     closefrom(STDERR_FILENO + 1);
@@ -50,6 +53,83 @@ pid_t StartChild(std::vector<std::string> words, int output) {
   return pid;
 }
 
+// One run of ssh, which ends with the object.
+class SshProcess {
+ public:
+  // Waiting ends when `stop` is readable.
+  SshProcess(std::vector<std::string> words, int stop) : stop_(stop) {
+    words.insert(words.begin(), "ssh");
+    if (std::array<int, 2> ends{}; pipe2(ends.data(), O_CLOEXEC) == 0) {
+      output_ = UniqueFd(ends[0]);
+      pid_ = StartChild(std::move(words), UniqueFd(ends[1]).get());
+    }
+  }
+  SshProcess(const SshProcess&) = delete;
+  SshProcess& operator=(const SshProcess&) = delete;
+  ~SshProcess() {
+    if (pid_ > 0) {
+      kill(pid_, SIGKILL);
+      waitpid(pid_, nullptr, 0);
+    }
+  }
+
+  // Returns false if the output ends without `mark`.
+  bool AwaitMark(std::string_view mark) {
+    while (said_.find(mark) == std::string::npos) {
+      if (!ReadMore()) {
+        return false;
+      }
+    }
+    said_.erase(0, said_.find(mark) + mark.size());
+    return true;
+  }
+
+  // Waits for the end. Returns whether ssh has succeeded.
+  bool AwaitSuccess() {
+    while (ReadMore()) {
+    }
+    int status = -1;
+    if (has_ended_ && waitpid(std::exchange(pid_, -1), &status, 0) < 0) {
+      return false;
+    }
+    return status == 0;
+  }
+
+  std::string Complaint() const {
+    const std::string said(Trim(said_));
+    return said.empty() ? "ssh has ended; is it installed?" : said.substr(said.rfind('\n') + 1);
+  }
+
+ private:
+  bool ReadMore() {
+    constexpr size_t kKeptBytes = 1024;
+    std::array sources{pollfd{.fd = output_.get(), .events = POLLIN, .revents = 0},
+                       pollfd{.fd = stop_, .events = POLLIN, .revents = 0}};
+    if (pid_ < 0 || poll(sources.data(), sources.size(), -1) < 0 || sources[1].revents != 0) {
+      return false;
+    }
+    std::array<char, kKeptBytes> buffer{};
+    const ssize_t size = read(output_.get(), buffer.data(), buffer.size());
+    has_ended_ = size <= 0;
+    said_.erase(0, said_.size() - std::min(said_.size(), kKeptBytes));
+    said_.append(buffer.data(), std::max<ssize_t>(size, 0));
+    return !has_ended_;
+  }
+
+  const int stop_;
+  UniqueFd output_;
+  pid_t pid_ = -1;
+  bool has_ended_ = false;
+  std::string said_;  // the end of the output
+};
+
+// Returns the words of an ssh that only talks to the one behind the socket `control`.
+std::vector<std::string> ControlWords(const std::string& control, std::vector<std::string> words) {
+  // Without the socket, ssh would connect by itself.
+  words.insert(words.end(), {"-Fnone", "-oProxyCommand=false", "-S" + control, "tunnel"});
+  return words;
+}
+
 }  // namespace
 
 Result<std::string> ParseTunnel(std::string_view text) {
@@ -57,9 +137,10 @@ Result<std::string> ParseTunnel(std::string_view text) {
   if (EqualsIgnoringCase(destination, "off")) {
     return std::string();
   }
-  const bool is_plain = std::ranges::all_of(destination, [](unsigned char c) {
-    return std::isalnum(c) != 0 ||
-           std::string_view("@.-_:[]").find(static_cast<char>(c)) != std::string::npos;
+  // ssh passes the name to the shell of a ProxyCommand.
+  const bool is_plain = std::ranges::none_of(destination, [](unsigned char c) {
+    return c <= ' ' ||
+           std::string_view("'`\"$;&<>|(){}").find(static_cast<char>(c)) != std::string::npos;
   });
   if (destination.empty() || destination.starts_with('-') || !is_plain) {
     return Status::InvalidArgument("'" + destination +
@@ -67,6 +148,16 @@ Result<std::string> ParseTunnel(std::string_view text) {
                                    "of your ssh_config, or off");
   }
   return destination;
+}
+
+std::vector<std::string> SshDestination(const std::string& destination) {
+  static const std::regex kWithPort(R"((.*@)?(?:\[(.*)\]|([^:@]*))(?::(\d+))?)");
+  std::smatch parts;
+  if (destination.starts_with("ssh://") || !std::regex_match(destination, parts, kWithPort)) {
+    return {destination};
+  }
+  const std::string login = parts.str(1) + parts.str(2) + parts.str(3);
+  return parts[4].matched ? std::vector{"-p" + parts.str(4), login} : std::vector{login};
 }
 
 std::vector<std::string> TunnelEndpoints(const transport::PublicKey& key) {
@@ -87,8 +178,7 @@ std::vector<std::string> DialOptions(const transport::PublicKey& key) {
 
 std::vector<std::string> ListenOptions(const transport::PublicKey& key, size_t attempt,
                                        const std::string& local_address) {
-  return {"-oExitOnForwardFailure=yes",
-          "-R127.0.0.1:" + SlotPort(key, attempt % kTunnelSlots) + ":" + local_address};
+  return {"-R127.0.0.1:" + SlotPort(key, attempt % kTunnelSlots) + ":" + local_address};
 }
 
 SshForwarder::SshForwarder(std::string destination,
@@ -108,6 +198,9 @@ Status SshForwarder::AwaitUp() {
   std::unique_lock lock(mutex_);
   const bool has_ended = changed_.wait_for(lock, std::chrono::seconds(25),
                                            [this] { return is_up_ || !failure_.ok(); });
+  if (is_up_) {
+    return Status::Ok();
+  }
   return has_ended ? failure_ : Status::Unavailable(destination_ + " does not answer");
 }
 
@@ -137,62 +230,67 @@ void SshForwarder::Run() {
   }
 }
 
+// Only ClearAllForwardings leaves out the forwardings of the user's ssh_config, and it also clears
+// those of the command line. So ours are added after the login.
 std::string SshForwarder::RunSsh(size_t attempt) {
-  std::vector<std::string> words{"ssh",
-                                 "-nNT",
+  std::string directory = "/tmp/kvfs-ssh-XXXXXX";  // the path of a socket has to be short
+  if (mkdtemp(directory.data()) == nullptr) {
+    return "cannot create a directory in /tmp";
+  }
+  const std::string control = directory + "/control";
+  std::vector<std::string> words{"-NT",
                                  "-oBatchMode=yes",
-                                 "-oControlPath=none",
+                                 "-oClearAllForwardings=yes",
+                                 "-oControlMaster=yes",
+                                 "-oControlPersist=no",
+                                 "-oControlPath=" + control,
                                  "-oLogLevel=ERROR",
                                  "-oConnectTimeout=15",
                                  "-oServerAliveInterval=60",
                                  "-oServerAliveCountMax=2",
                                  "-oPermitLocalCommand=yes",
                                  "-oLocalCommand=echo " + std::string(kLoginMark)};
-  std::ranges::move(options_(attempt), std::back_inserter(words));
-  words.push_back("ssh://" + destination_);
-  std::array<int, 2> ends{-1, -1};
-  const bool has_pipe = pipe2(ends.data(), O_CLOEXEC) == 0;
-  const UniqueFd output(ends[0]);
-  const pid_t pid = has_pipe ? StartChild(std::move(words), UniqueFd(ends[1]).get()) : -1;
-  if (pid < 0) {
-    return "cannot start a process";
+  std::ranges::move(SshDestination(destination_), std::back_inserter(words));
+  SshProcess ssh(std::move(words), stop_.get());
+  const std::string complaint =
+      ssh.AwaitMark(kLoginMark) ? Forward(control, options_(attempt)) : ssh.Complaint();
+  std::error_code error;
+  std::filesystem::remove_all(directory, error);
+  if (!complaint.empty()) {
+    return complaint;
   }
-  const std::string said(Trim(Follow(output.get())));
-  kill(pid, SIGKILL);
-  waitpid(pid, nullptr, 0);
-  return said.empty() ? "ssh has ended; is it installed?" : said.substr(said.rfind('\n') + 1);
+  ssh.AwaitSuccess();
+  return ssh.Complaint();
 }
 
-// Returns the end of ssh's output, when that has ended or the forwarder stops.
-std::string SshForwarder::Follow(int output) {
-  constexpr int kRefusalMillis = 1'000;  // the server refuses a port only after the login
-  constexpr size_t kKeptBytes = 1024;
-  std::string said;
-  for (int wait = -1;;) {
-    std::array sources{pollfd{.fd = output, .events = POLLIN, .revents = 0},
-                       pollfd{.fd = stop_.get(), .events = POLLIN, .revents = 0}};
-    if (poll(sources.data(), sources.size(), wait) == 0) {
-      wait = -1;
-      on_up_();
-      const std::lock_guard lock(mutex_);
-      is_up_ = true;
-      failures_ = 0;
-      failure_ = Status::Ok();
-      changed_.notify_all();
-      continue;
-    }
-    std::array<char, kKeptBytes> buffer{};
-    const ssize_t size = sources[1].revents == 0 ? read(output, buffer.data(), buffer.size()) : 0;
-    if (size <= 0) {
-      return said;
-    }
-    said.erase(0, said.size() - std::min(said.size(), kKeptBytes));
-    said.append(buffer.data(), static_cast<size_t>(size));
-    if (const size_t mark = said.find(kLoginMark); mark != std::string::npos) {
-      said.erase(0, mark + kLoginMark.size());
-      wait = kRefusalMillis;
+std::string SshForwarder::Forward(const std::string& control,
+                                  const std::vector<std::string>& options) {
+  const bool listens = options.front().starts_with("-R");
+  std::vector<std::string> words = options;
+  words.emplace_back("-Oforward");
+  // Another program may have one of the near ends, which leaves the other ones.
+  if (SshProcess request(ControlWords(control, words), stop_.get());
+      !request.AwaitSuccess() && listens) {
+    return "the server refuses the remote forwarding: " + request.Complaint();
+  }
+  Status direction;
+  if (listens) {  // the node dials itself, as it will dial the others
+    const std::string& forwarding = options.front();
+    const std::string port =
+        forwarding.substr(2, forwarding.find(':', forwarding.find(':') + 1) - 2);
+    if (!SshProcess(ControlWords(control, {"-W" + port}), stop_.get()).AwaitSuccess()) {
+      direction = Status::Unavailable(destination_ +
+                                      " refuses local forwardings, so this machine cannot dial the "
+                                      "others through its SSH tunnel");
     }
   }
+  on_up_();
+  const std::lock_guard lock(mutex_);
+  is_up_ = true;
+  failures_ = 0;
+  failure_ = direction;
+  changed_.notify_all();
+  return "";
 }
 
 }  // namespace kvfs::tools

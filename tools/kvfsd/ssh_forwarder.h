@@ -17,8 +17,10 @@
 
 namespace kvfs::tools {
 
-// Returns `text` if it is [USER@]HOST[:PORT], or "" for "off".
+// Returns `text` if it is a destination of ssh or [USER@]HOST:PORT, or "" for "off".
 Result<std::string> ParseTunnel(std::string_view text);
+// Returns the last words of an ssh command for such a destination.
+std::vector<std::string> SshDestination(const std::string& destination);
 
 // Returns the near ends of the tunnels to the node with this key. Each machine derives them, so
 // machines meet without having exchanged anything.
@@ -39,14 +41,15 @@ class SshForwarder {
 
   // Waits until ssh forwards, or has failed several times. Returns its complaint then.
   Status AwaitUp();
-  // Returns that complaint, without waiting.
+  // Returns that complaint without waiting, or that the server forwards in one direction only.
   Status failure() const;
 
  private:
   void Run();
   // Returns why ssh has ended.
   std::string RunSsh(size_t attempt);
-  std::string Follow(int output);
+  // Has the ssh behind the socket `control` open the ports. Returns its complaint, or "".
+  std::string Forward(const std::string& control, const std::vector<std::string>& options);
   bool IsStopped(std::chrono::milliseconds wait) const;
 
   const std::string destination_;

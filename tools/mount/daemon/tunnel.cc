@@ -5,6 +5,7 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/os/process.h"
 #include "tools/kvfsd/ssh_forwarder.h"
 #include "tools/mount/options/settings.h"
 
@@ -25,7 +26,11 @@ Task<ops::AdminResponse> TunnelAdmin::Handle(ops::AdminRequest request) {
 }
 
 std::string TunnelAdvice(const std::string& destination) {
-  return "\nCheck that `ssh -oBatchMode=yes ssh://" + destination +
+  std::string command = "ssh -oBatchMode=yes";
+  for (const std::string& word : SshDestination(destination)) {
+    command += " " + ShellWord(word);
+  }
+  return "\nCheck that `" + command +
          "` logs in without a question, and that the server allows TCP forwarding.";
 }
 
