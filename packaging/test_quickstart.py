@@ -60,7 +60,7 @@ class Quickstart(unittest.TestCase):
         self.shell(f"kvfs enable {path}; systemctl restart {unit}")
         self.assertEqual(self.shell(f"cat {path}/file"), "kept\n")
         self.assertEqual(self.shell("kvfs-admin config get trash"), "24 hours\n")
-        self.shell(f"{QUICKSTART} --down; test ! -e {path}; test -e /var/lib/kvfs/FORMAT")
+        self.shell(f"{QUICKSTART} --down; ! mountpoint {path}; test -e /var/lib/kvfs/FORMAT")
         self.assertEqual(self.shell("find /usr/local/{bin,lib/systemd,share} /usr/sbin /etc/systemd "
                                     "-name '*kvfs*'"), "")
 

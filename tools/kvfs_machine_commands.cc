@@ -3,8 +3,13 @@
 #include "tools/admin/commands/cluster/cluster_commands.h"
 #include "tools/admin/commands/files/conflicts_command.h"
 #include "tools/admin/commands/monitoring/events_command.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
 #include "tools/common/cli/exit_code.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/common/os/process.h"
 #include "tools/mount/daemon/tunnel.h"
+#include "tools/mount/every_folder.h"
 #include "tools/remove_options.h"
 
 namespace kvfs::tools {
@@ -42,6 +47,26 @@ machine can open it.)";
 
 constexpr char kConflictsFooter[] = "To compare and resolve them, see `kvfs-admin conflicts`.";
 
+// Does not remove it there, because another person's machine may have the same name.
+void NameOtherFoldersOf(const RemoveFlags& removed, const std::string& own_store) {
+  ops::AdminRequest request;
+  request.mutable_keys();
+  for (const std::string& folder : OwnMountPoints()) {
+    const Result<std::string> store = StoreOfFile(folder);
+    if (!store.ok() || *store == own_store) {
+      continue;
+    }
+    const auto answer = Ask(*store, request);
+    if (answer.ok() &&
+        std::ranges::count(answer->keys().keys(), removed.machine, &admin::Key::name) > 0) {
+      PrintError("kvfs remove", folder + " also has a machine named " + removed.machine +
+                                    "; if that is the same one, run `kvfs remove " +
+                                    (removed.force ? "--force " : "") + removed.machine + " " +
+                                    ShellWord(folder) + "`");
+    }
+  }
+}
+
 }  // namespace
 
 MachineCommands::MachineCommands(CLI::App* app) {
@@ -51,17 +76,27 @@ MachineCommands::MachineCommands(CLI::App* app) {
 
   CLI::App* const remove = app->add_subcommand("remove", "Lock out a lost or stolen machine");
   AddRemoveOptions(remove->footer(kRemoveFooter), &remove_);
-  actions_[remove] = [this] { return RemoveCommand(flags_, remove_); };
+  actions_[remove] = [this]() -> Result<int> {
+    KVFS_ASSIGN_OR_RETURN(const int code, RemoveCommand(flags_, remove_));
+    if (const auto store = LocateStore(flags_.store); store.ok() && !remove_.undo) {
+      NameOtherFoldersOf(remove_, *store);
+    }
+    return code;
+  };
 
   CLI::App* const conflicts = app->add_subcommand("conflicts", "List the open conflicts");
   conflicts->footer(kConflictsFooter)
-      ->add_option("PATH", path_, "Only those at and below it (default: the only kvfs mount)");
-  actions_[conflicts] = [this] { return ListConflictsCommand(flags_, path_); };
+      ->add_option("PATH", path_,
+                   "Only those at and below it (default: the current kvfs mount, or else all)");
+  actions_[conflicts] = [this] {
+    const FolderCommand list = std::bind_front(ListConflictsCommand, flags_);
+    return flags_.json ? list(path_) : OnEveryFolder("conflicts", path_, Folders::kAll, list);
+  };
 
   CLI::App* const tunnel =
       app->add_subcommand("tunnel", "Meet the other machines at an SSH server");
   tunnel->footer(kTunnelFooter)
-      ->add_option("SERVER", server_, "USER@HOST, USER@HOST:PORT, or off")
+      ->add_option("SERVER", server_, "A destination as for ssh, USER@HOST:PORT, or off")
       ->required();
   actions_[tunnel] = [this]() -> Result<int> {
     KVFS_RETURN_IF_ERROR(TunnelCommand(server_, flags_.store));

@@ -22,6 +22,7 @@
 #include "tools/mount/adopt_command.h"
 #include "tools/mount/daemon/pause.h"
 #include "tools/mount/enable_command.h"
+#include "tools/mount/every_folder.h"
 #include "tools/mount/invite_command.h"
 #include "tools/mount/join_command.h"
 #include "tools/mount/leave_command.h"
@@ -37,6 +38,9 @@ namespace {
 
 constexpr char kAnyPathHelp[] =
     "Any path on the mount (default: the current or the only kvfs mount)";
+
+constexpr char kEveryFolderHelp[] =
+    "Any path on the mount (default: the current kvfs mount, or else all)";
 
 constexpr char kFooter[] = R"(Examples:
   kvfs mount ~/kvfs                           # standalone filesystem
@@ -109,8 +113,8 @@ constexpr char kJoinFooter[] =
     R"(The command mounts the filesystem, local-first and with encrypted
 connections, and shows progress until this machine has its copy. Ctrl-C ends
 only the waiting. Afterwards `kvfs mount MOUNTPOINT` is enough: options given
-with -o are remembered, except the encryption key. `kvfs enable` mounts the
-filesystem at boot.
+with -o are remembered, except the encryption key. Where systemd runs, the
+command also does what `kvfs enable` does.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -121,7 +125,8 @@ constexpr char kAdoptFooter[] = R"(Examples:
 The command imports the folder into a new store, verifies the copy, renames
 the folder to FOLDER.before-kvfs, and mounts in its place. Until then the
 folder is only read. After an interruption, run the command again.
-A .stignore becomes .kvfsignore. `kvfs leave` is the way back.
+A .stignore becomes .kvfsignore. Where systemd runs, the command also does
+what `kvfs enable` does. `kvfs leave` is the way back.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -131,7 +136,8 @@ constexpr char kLeaveFooter[] = R"(Example:
 The command sends this machine's changes, copies all files out of the mount,
 removes the machine from the others' lists, and puts the files in the mount's
 place. The other machines keep theirs. The store is kept until you delete it.
-After an interruption, run the command again.
+After an interruption, run the command again. With --force, a thin machine
+that reaches no other keeps the files that it has, and lists the rest.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -217,7 +223,8 @@ constexpr char kImportFooter[] = R"(Examples:
 Copies what is in SOURCE into DESTINATION, with owners, modes, times, links
 and extended attributes. SOURCE is only read. Equal files are left alone, so
 an interrupted import can be run again. A file that differs is kept beside
-the other as a conflict copy.
+the other as a conflict copy. Where both sides have an entry, group and
+others keep only the permissions that both gave them.
 
 Exit codes: 0 success, also with conflicts; 1 failure; 2 some files were
 left out.)";
@@ -233,6 +240,7 @@ struct MountFlags {
   FlagValues words;  // the flags that stand for options of -o
   std::vector<std::string> lists;
   MountMode mode;
+  Caller caller = Caller::kUser;
 };
 
 Status ParseFlags(const MountFlags& flags, MountOptions* options) {
@@ -266,7 +274,7 @@ Status ParseFlags(const MountFlags& flags, MountOptions* options) {
 }
 
 Result<int> RunMount(const MountFlags& flags) {
-  MountOptions options;
+  MountOptions options{.caller = flags.caller};
   KVFS_RETURN_IF_ERROR(ParseFlags(flags, &options));
   return ExitCodeOf(Mount(flags.mountpoint, options, flags.mode));
 }
@@ -281,6 +289,11 @@ CLI::App* AddMountCommand(CLI::App* app, MountFlags* flags) {
                   "Stay in the foreground, log to standard error, and unmount on Ctrl-C");
   mount->add_flag("--replace", flags->mode.replace,
                   "If this filesystem is mounted there already, unmount it first");
+  // Hidden: for mount.kvfs and for other commands.
+  const auto set_caller = [flags](const std::string& caller) {
+    flags->caller = caller == "fstab" ? Caller::kFstab : Caller::kCommand;
+  };
+  mount->add_option_function<std::string>("--caller", set_caller)->group("");
   MountOptions unused;
   for (const OptionGroup& group : MountFlagTable(&unused)) {
     AddFlags(group, mount, &flags->words);
@@ -316,7 +329,7 @@ void AddMachineOptions(CLI::App* command, std::string* name, std::string* listen
 
 CLI::App* AddStatusCommand(CLI::App* app, AdminFlags* flags, bool* watch) {
   CLI::App* status = app->add_subcommand("status", "Show whether the machines are up to date");
-  status->add_option("MOUNTPOINT", flags->store, kAnyPathHelp);
+  status->add_option("MOUNTPOINT", flags->store, kEveryFolderHelp);
   status->add_flag("--watch", *watch, "Refresh every two seconds");
   status->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
   return status->footer(kStatusFooter);
@@ -341,14 +354,15 @@ CLI::App* AddPauseCommand(CLI::App* app, const char* name, const char* summary,
       ->add_option("--reason", *reason,
                    "For programs: leave alone a pause that has another reason, or none")
       ->type_name("WORD");
-  command->add_option("MOUNTPOINT", *mountpoint, kAnyPathHelp);
+  command->add_option("MOUNTPOINT", *mountpoint, kEveryFolderHelp);
   return command->footer(kPauseFooter);
 }
 
 CLI::App* AddInviteCommand(CLI::App* app, InviteFlags* flags) {
   CLI::App* invite =
       app->add_subcommand("invite", "Print a token with which another machine can join");
-  invite->add_option("MOUNTPOINT", flags->mountpoint, kAnyPathHelp);
+  invite->add_option("MOUNTPOINT", flags->mountpoint,
+                     "Mount point of the filesystem (default: the current or the only kvfs mount)");
   invite
       ->add_option("--expires", flags->lifetime_seconds,
                    "Time for which the token is valid, such as 90s, 10m or 2d (default: 1h)")
@@ -362,6 +376,30 @@ CLI::App* AddInviteCommand(CLI::App* app, InviteFlags* flags) {
   return invite;
 }
 
+void AddFolderOptions(CLI::App* command, JoinFlags* flags) {
+  command
+      ->add_option("--data", flags->data,
+                   "Data directory (default: a new one on the folder's own filesystem)")
+      ->type_name("DIR");
+  const auto set_key = [flags](const std::string& file) {
+    flags->option_lists.push_back(JoinOptionList({"encryption_key=" + file}));
+  };
+  command
+      ->add_option_function<std::string>("--encryption-key", set_key,
+                                         "Encrypt the data directory with the key in this file")
+      ->type_name("FILE");
+  command->add_flag_callback(
+      "--no-enable", [flags] { flags->enables = false; }, "Do not mount the folder at boot");
+  const auto add_lists = [flags](const std::vector<std::string>& lists) {
+    flags->option_lists.insert(flags->option_lists.end(), lists.begin(), lists.end());
+  };
+  command
+      ->add_option_function<std::vector<std::string>>("-o", add_lists,
+                                                      "Mount options; see `kvfs mount --help`")
+      ->allow_extra_args(false)
+      ->type_name("OPTION,...");
+}
+
 CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags, bool* adopts) {
   CLI::App* join = app->add_subcommand("join", "Join another machine's filesystem with its token");
   join->add_option("TOKEN", flags->token,
@@ -369,8 +407,6 @@ CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags, bool* adopts) {
       ->required();
   join->add_option("MOUNTPOINT", flags->mountpoint, "Empty directory; created if missing");
   join->add_flag("--adopt", *adopts, "MOUNTPOINT has files; merge them in, as `kvfs adopt` does");
-  join->add_option("--data", flags->data, "Data directory (default: as for `kvfs mount`)")
-      ->type_name("DIR");
   join->add_option_function<std::string>(
           "--cache", [flags](const std::string& size) { flags->cache = size; },
           "Keep all names but only this much content, and fetch the rest when it is read (default: "
@@ -380,9 +416,7 @@ CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags, bool* adopts) {
   join->add_option("--tunnel", flags->tunnel,
                    "Reach the others through this SSH server, as `kvfs tunnel` does")
       ->type_name("USER@HOST");
-  join->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
-      ->allow_extra_args(false)
-      ->type_name("OPTION,...");
+  AddFolderOptions(join, flags);
   join->footer(kJoinFooter);
   return join;
 }
@@ -390,11 +424,7 @@ CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags, bool* adopts) {
 CLI::App* AddAdoptCommand(CLI::App* app, JoinFlags* flags) {
   CLI::App* adopt = app->add_subcommand("adopt", "Turn an existing folder into a mount");
   adopt->add_option("FOLDER", flags->mountpoint, "Directory with your files")->required();
-  adopt->add_option("--data", flags->data, "Data directory (default: a new one for this folder)")
-      ->type_name("DIR");
-  adopt->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
-      ->allow_extra_args(false)
-      ->type_name("OPTION,...");
+  AddFolderOptions(adopt, flags);
   return adopt->footer(kAdoptFooter);
 }
 
@@ -477,7 +507,7 @@ CLI::App* AddRewindCommand(CLI::App* app, HistoryFlags* flags) {
 CLI::App* AddSyncCommand(CLI::App* app, SyncFlags* flags) {
   CLI::App* sync =
       app->add_subcommand("sync", "Wait until other machines have a local_first mount's changes");
-  sync->add_option("MOUNTPOINT", flags->mountpoint, kAnyPathHelp);
+  sync->add_option("MOUNTPOINT", flags->mountpoint, kEveryFolderHelp);
   sync->add_option("--timeout", flags->timeout_seconds,
                    "Give up after this many seconds (default: no limit)")
       ->check(CLI::Range(0.001, 1e9).description(""))
@@ -532,6 +562,31 @@ Result<int> RunJoin(JoinFlags flags, bool adopts) {
   return ExitCodeOf(adopts ? Adopt(flags) : Join(flags));
 }
 
+// One JSON document, and one screen, describe one folder.
+Result<int> RunStatus(AdminFlags flags, bool watch) {
+  const std::string named = flags.store;
+  const FolderCommand status = [&](const std::string& folder) {
+    flags.store = folder;
+    return StatusCommand(flags, watch, StatusView::kOverview);
+  };
+  return flags.json || watch ? status(named) : OnEveryFolder("status", named, Folders::kAll, status);
+}
+
+Result<int> RunSync(SyncFlags flags) {
+  const std::string named = flags.mountpoint;
+  const FolderCommand sync = [&flags](const std::string& folder) {
+    flags.mountpoint = folder;
+    return SyncCommand(flags);
+  };
+  return flags.json ? sync(named) : OnEveryFolder("sync", named, Folders::kLocalFirst, sync);
+}
+
+Result<int> RunPause(const std::string& named, bool is_paused, const std::string& reason) {
+  return OnEveryFolder(
+      is_paused ? "pause" : "resume", named, Folders::kLocalFirst,
+      [&](const std::string& folder) { return ExitCodeOf(PauseCommand(folder, is_paused, reason)); });
+}
+
 int Main(int argc, char** argv) {
   CLI::App app("kvfs: mount a filesystem backed by a replicated key-value store", "kvfs");
   app.formatter(std::make_shared<HelpFormatter>());
@@ -569,13 +624,11 @@ int Main(int argc, char** argv) {
   AdminFlags status;
   bool watch = false;
   std::string reason;
-  actions[AddStatusCommand(&app, &status, &watch)] = [&] {
-    return StatusCommand(status, watch, StatusView::kOverview);
-  };
+  actions[AddStatusCommand(&app, &status, &watch)] = [&] { return RunStatus(status, watch); };
   actions[AddPauseCommand(&app, "pause", "Stop all traffic with the other machines", &path,
-                          &reason)] = [&] { return ExitCodeOf(PauseCommand(path, true, reason)); };
+                          &reason)] = [&] { return RunPause(path, true, reason); };
   actions[AddPauseCommand(&app, "resume", "Sync again after `pause`", &path, &reason)] = [&] {
-    return ExitCodeOf(PauseCommand(path, false, reason));
+    return RunPause(path, false, reason);
   };
 
   HistoryFlags history;
@@ -585,7 +638,7 @@ int Main(int argc, char** argv) {
   ImportFlags importing;
   actions[AddImportCommand(&app, &importing)] = [&] { return ImportCommand(importing); };
   SyncFlags sync;
-  actions[AddSyncCommand(&app, &sync)] = [&] { return SyncCommand(sync); };
+  actions[AddSyncCommand(&app, &sync)] = [&] { return RunSync(sync); };
   CloneFlags clone;
   actions[AddCloneCommand(&app, &clone)] = [&] {
     return CloneCommand(clone.from, clone.to, clone.json);

@@ -1,82 +1,17 @@
 """`kvfs adopt`, `kvfs join --adopt` and `kvfs leave`."""
 
+import contextlib
 import json
 import os
 import shutil
-import subprocess
-import unittest
+import sqlite3
 from pathlib import Path
 
-import cluster_harness
+from folders import Folders  # first, because it makes the next one importable
 import harness
-import network
-import private_machine
-from joined_machines import ENVIRONMENT, eventually
+from joined_machines import eventually
 
 MIB = 1 << 20
-TREE = """
-mkdir -p sub/empty; head -c 9M /dev/urandom > large; echo small > sub/small; ln -s sub/small symlink
-for i in $(seq 40); do head -c 100K /dev/urandom > sub/$i; done; printf odd > "$(printf 'odd\nname')"
-ln large sub/link; truncate -s 5M holes; mkfifo fifo; setfattr -n user.a -v b sub/small; chmod 750 . sub
-"""
-
-
-class Folders(unittest.TestCase):
-    maxDiff = None
-
-    def setUp(self):
-        private_machine.enter()
-        self.base = Path(cluster_harness.make_base())
-        self.network = network.Network(2)
-        self.addCleanup(self.network.close)
-        self.addCleanup(harness.tear_down, str(self.base))
-        self.folders = {machine: self.base / f"m{machine}" / "My files" for machine in (1, 2)}
-        for folder in self.folders.values():
-            folder.mkdir(parents=True)
-        self.shell(1, TREE)
-        self.original = self.describe(1)
-
-    def start(self, machine, *command):
-        return subprocess.Popen([*self.network.on(machine), *command], env={**os.environ, **ENVIRONMENT},
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd="/")
-
-    def run_on(self, machine, *command, code=0):
-        process = self.start(machine, *command)
-        said = process.communicate(timeout=200)[0]
-        self.assertEqual(process.returncode, code, said)
-        return said
-
-    def kvfs(self, machine, *words, code=0):
-        return self.run_on(machine, "kvfs", *words, self.folders[machine], code=code)
-
-    def shell(self, machine, script):
-        return self.run_on(machine, "env", "-C", self.folders[machine], "sh", "-ec", script)
-
-    def describe(self, machine):
-        return harness.describe_tree(self.folders[machine], times=False)
-
-    def token(self):
-        return self.kvfs(1, "invite").split()[-1]
-
-    def join(self, *words):
-        return self.kvfs(2, "join", "--adopt", "--name=second", *words, self.token())
-
-    def beside(self, machine):
-        return sorted(os.listdir(self.folders[machine].parent))
-
-    def kill_while_copying(self, machine, command, hidden):
-        self.shell(machine, "mkdir many; cd many; seq 3000 | xargs touch")
-        expected = self.describe(machine)
-        process = self.start(machine, "kvfs", command, self.folders[machine])
-        harness.wait_for("the copy", (self.folders[machine].parent / hidden / "many").exists, 90)
-        process.kill()
-        process.communicate()
-        return expected
-
-    def kill_daemon_of(self, hidden):
-        """Returns when the kernel has also stopped answering from its cache."""
-        harness.kill_all(str(self.base))
-        eventually(lambda: self.assertRaises(OSError, os.stat, self.folders[1].parent / hidden))
 
 
 class Adopt(Folders):
@@ -145,6 +80,28 @@ class Adopt(Folders):
         eventually(lambda: self.assertIn("stranded", self.kvfs(2, "local", "list")))
         self.assertIn("exist nowhere else", self.kvfs(2, "leave", code=1))
 
+    def test_what_goes_in_comes_out(self):
+        self.shell(1, """mkdir .trash .snapshots; echo note > .trash/note; echo '*.tmp' > .stignore
+                         for i in $(seq 0 19); do echo x | dd of=sparse bs=1M seek=$i status=none; done""")
+        self.assertIn("rename the one", self.kvfs(1, "adopt", code=1))
+        self.shell(1, "rmdir .snapshots")
+        self.kvfs(1, "adopt", "-o", "trash=7")
+        self.shell(1, "echo deleted > deleted; rm deleted; kvfs snapshot . s; echo own > .snapshots/own")
+        self.assertEqual(self.shell(1, "cd .snapshots/s; find .trash"), ".trash\n.trash/note\n")
+        self.kvfs(1, "leave")
+        self.assertEqual(self.shell(1, "find .trash .snapshots -type f; cat .stignore"),
+                         ".trash/note\n.snapshots/own\n*.tmp\n")
+        self.assertLess((self.folders[1] / "sparse").stat().st_blocks * 512, MIB)
+
+    def test_failed_leave_mounts_the_folder_as_before(self):
+        self.kvfs(1, "adopt")
+        (self.folders[1].parent / ".My files.kvfs-plain").touch()
+        self.assertIn("is mounted as before", self.kvfs(1, "leave", code=1))
+        self.kvfs(1, "umount")
+        self.assertEqual(os.listdir(self.folders[1]), [".kvfs-store"])
+        self.kvfs(1, "mount")
+        self.assertEqual(self.describe(1), self.original)
+
     def test_what_is_written_to_the_bare_mount_point_is_set_aside(self):
         self.kvfs(1, "adopt")
         self.kill_while_copying(1, "leave", ".My files.kvfs-plain")
@@ -176,9 +133,6 @@ class Join(Folders):
         harness.run(["cp", "-aT", self.folders[1], self.folders[2]])
         self.kvfs(1, "adopt")
 
-    def cache(self, machine):
-        return json.loads(self.kvfs(machine, "cache", "--json"))
-
     def names(self, machine):
         return [one["name"] for one in json.loads(self.kvfs(machine, "status", "--json"))["machines"]]
 
@@ -195,6 +149,53 @@ class Join(Folders):
         self.network.partition([1], [2])
         self.assertEqual(self.describe(2), self.describe(1))
 
+    def test_later_file_has_the_name_and_an_empty_one_never(self):
+        self.shell(1, "for f in older newer emptied; do echo one > $f; done; touch -d 2020-01-01 *er emptied")
+        self.shell(2, "echo two | tee older newer; touch -d 2019-01-01 older; touch emptied")
+        self.join()
+        self.kvfs(2, "sync")
+        for machine in (1, 2):
+            self.assertEqual(self.shell(machine, "cat older older.* newer newer.* emptied").split(),
+                             ["one", "two", "two", "one", "one"])
+        self.assertEqual(len(json.loads(self.kvfs(1, "conflicts", "--json"))["conflicts"]), 3)
+
+    def test_group_and_others_get_only_what_both_gave(self):
+        self.shell(1, "chmod 700 sub; chmod 644 large; chmod 600 holes")
+        self.shell(2, "chmod 755 . sub; chmod 640 large; setfacl -m u:7:r holes")
+        self.join()
+        self.kvfs(2, "sync")
+        self.assertEqual(self.shell(1, "stat -c %a . sub large holes").split(), ["750", "700", "640", "600"])
+
+    def test_databases_stay_whole(self):
+        for machine in (1, 2):
+            self.shell(machine, f"""mkdir level same project project/data; touch project/README project/config
+                for d in level same; do touch $d/LOCK $d/0.log; echo x > $d/CURRENT; done
+                echo {machine} | tee level/CURRENT level/{machine}.ldb project/{machine}""")
+            live = sqlite3.connect(self.base / f"{machine}.db", isolation_level=None)
+            live.executescript(f"pragma journal_mode=wal; create table t(x); insert into t values({machine})")
+            for suffix in ("", "-wal"):
+                shutil.copy(self.base / f"{machine}.db{suffix}", self.folders[machine] / f"a.db{suffix}")
+            live.close()
+        self.assertIn("kept both versions of 2 files", self.join())
+        self.assertEqual(self.shell(2, "cat level/CURRENT level/*.ldb level.*/CURRENT level.*/*.ldb").split(),
+                         ["1", "1", "2", "2"])
+        self.shell(2, "test -e project/1 -a -e project/2")
+        rows = []
+        for path in self.folders[2].glob("a*.db"):
+            with contextlib.closing(sqlite3.connect(path)) as database:
+                rows += database.execute("select x from t")
+        self.assertEqual(sorted(rows), [(1,), (2,)])
+
+    def test_thin_machine_that_is_alone_leaves_with_what_it_has(self):
+        self.join("--cache=32M")
+        self.shell(1, "head -c 1M /dev/urandom > film; kvfs sync .")
+        self.kvfs(2, "pause")
+        self.shell(2, "head -c 1M /dev/urandom > mine")
+        expected = self.shell(2, "md5sum mine large")
+        self.assertIn("is not on this machine: film", self.kvfs(2, "leave", "--force"))
+        self.assertEqual(self.shell(2, "md5sum mine large"), expected)
+        self.assertFalse((self.folders[2] / "film").exists())
+
     def test_thin_machine_leaves_with_everything_and_is_removed(self):
         self.join("--cache=32M")
         self.assertEqual(self.cache(2)["limit_bytes"], 32 * MIB)
@@ -203,7 +204,6 @@ class Join(Folders):
         self.kvfs(2, "pause")
         self.shell(2, "echo last > last")
         self.assertIn("kvfs resume", self.kvfs(2, "leave", code=1))
-        self.assertIn("is mounted as before", self.kvfs(2, "leave", "--force", code=1))
         self.kvfs(2, "resume")
         eventually(lambda: self.kvfs(2, "sync"))
         self.assertIn("second has left", self.kvfs(2, "leave"))

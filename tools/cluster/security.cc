@@ -1,15 +1,23 @@
 #include "tools/cluster/security.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <charconv>
+#include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <span>
 #include <vector>
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/hash.h"
+#include "kvcore/engine/db/store_key.h"
+#include "kvcore/engine/util/cipher.h"
+#include "kvcore/env/posix/posix_env.h"
+#include "kvcore/env/posix/unique_fd.h"
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/secrets.h"
@@ -20,15 +28,57 @@ namespace {
 
 constexpr char kPublic[] = "public";
 constexpr char kSecret[] = "secret";
+constexpr char kSealed[] = "sealed";
 constexpr char kClient[] = "client";
 constexpr char kAdmin[] = "admin";
 
+using SealedSecret = std::array<uint8_t, 32 + engine::Cipher::kOverheadBytes>;
+// The store's own key is at position 0.
+constexpr engine::SealedPlace kSecretPlace{.kind = engine::SealedKind::kStoreKey, .position = 1};
+
+ByteView BytesOf(const SealedSecret& sealed) {
+  return {reinterpret_cast<const char*>(sealed.data()), sealed.size()};
+}
+
+bool ParseHex(std::string_view text, std::span<uint8_t> bytes) {
+  if (text.size() != 2 * bytes.size()) {
+    return false;
+  }
+  for (size_t i = 0; i < bytes.size(); ++i) {
+    const char* const digits = text.data() + 2 * i;
+    const auto [end, error] = std::from_chars(digits, digits + 2, bytes[i], 16);
+    if (error != std::errc() || end != digits + 2) {
+      return false;
+    }
+  }
+  return true;
+}
+
+Result<std::shared_ptr<const engine::Cipher>> CipherBeside(const std::string& path,
+                                                           const SecretKey* owner_key) {
+  if (owner_key == nullptr) {
+    return Status::InvalidArgument(path +
+                                   " is encrypted with its store, and no encryption key was given");
+  }
+  env::posix::PosixFileSystem files;
+  return engine::OpenCipher(&files, std::filesystem::path(path).parent_path(), owner_key);
+}
+
+Status Unseal(const std::string& path, const SecretKey* owner_key, const SealedSecret& sealed,
+              transport::KeyPair* keys) {
+  KVFS_ASSIGN_OR_RETURN(const auto cipher, CipherBeside(path, owner_key));
+  return cipher->Open(kSecretPlace, BytesOf(sealed),
+                      reinterpret_cast<char*>(keys->secret_key.data()))
+             ? Status::Ok()
+             : Status::InvalidArgument(path + " is damaged, or was encrypted with another store");
+}
+
 // Parses the key on the line that begins with `label`.
 bool ParseLabelledKey(const std::vector<TextLine>& lines, std::string_view label,
-                      std::array<uint8_t, 32>* key) {
+                      std::span<uint8_t> key) {
   return std::ranges::any_of(lines, [&](const TextLine& line) {
     return line.words.size() == 2 && EqualsIgnoringCase(line.words[0], label) &&
-           ParseKeyText(line.words[1], key);
+           ParseHex(line.words[1], key);
   });
 }
 
@@ -75,17 +125,7 @@ Status AddLine(const std::vector<std::string_view>& words, Security* security) {
 std::string KeyText(const std::array<uint8_t, 32>& key) { return ToHex(AsBytes(key)); }
 
 bool ParseKeyText(std::string_view text, std::array<uint8_t, 32>* key) {
-  if (text.size() != 2 * key->size()) {
-    return false;
-  }
-  for (size_t i = 0; i < key->size(); ++i) {
-    const char* const digits = text.data() + 2 * i;
-    const auto [end, error] = std::from_chars(digits, digits + 2, (*key)[i], 16);
-    if (error != std::errc() || end != digits + 2) {
-      return false;
-    }
-  }
-  return true;
+  return ParseHex(text, *key);
 }
 
 Status WriteKeyFile(const std::string& path, const transport::KeyPair& keys) {
@@ -103,12 +143,14 @@ Result<std::string> MakeKeyFile(const std::string& path) {
   return KeyText(keys.public_key);
 }
 
-Result<transport::KeyPair> LoadKeyFile(const std::string& path) {
+Result<transport::KeyPair> LoadKeyFile(const std::string& path, const SecretKey* owner_key) {
   KVFS_ASSIGN_OR_RETURN(std::string text, ReadSecretFile(path));
   transport::KeyPair keys;
+  SealedSecret sealed{};
   const auto lines = SplitLines(text);
-  const bool good = lines.ok() && ParseLabelledKey(*lines, kPublic, &keys.public_key) &&
-                    ParseLabelledKey(*lines, kSecret, &keys.secret_key);
+  const bool is_sealed = lines.ok() && ParseLabelledKey(*lines, kSealed, sealed);
+  const bool good = lines.ok() && ParseLabelledKey(*lines, kPublic, keys.public_key) &&
+                    (is_sealed || ParseLabelledKey(*lines, kSecret, keys.secret_key));
   Wipe(&text);
   if (!lines.ok()) {
     return Status::InvalidArgument(path + " " + lines.status().message());
@@ -117,7 +159,31 @@ Result<transport::KeyPair> LoadKeyFile(const std::string& path) {
     return Status::InvalidArgument(
         path + " is not a key pair file; create one with `kvfs-admin keygen FILE`");
   }
+  if (is_sealed) {
+    KVFS_RETURN_IF_ERROR(Unseal(path, owner_key, sealed, &keys));
+  }
   return keys;
+}
+
+Status SealKeyFile(const std::string& path, const SecretKey& owner_key) {
+  const Result<transport::KeyPair> keys = LoadKeyFile(path);
+  if (!keys.ok()) {
+    return LoadKeyFile(path, &owner_key).status();
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto cipher, CipherBeside(path, &owner_key));
+  SealedSecret sealed{};
+  std::ranges::copy(keys->secret_key, sealed.begin() + engine::Cipher::kFrontBytes);
+  cipher->Seal(kSecretPlace, keys->secret_key.size(), reinterpret_cast<char*>(sealed.data()));
+  std::string text = "# A kvfs key pair. Its secret is encrypted with the store beside it.\n";
+  text += kPublic + (" " + KeyText(keys->public_key)) + "\n";
+  text += kSealed + (" " + ToHex(BytesOf(sealed))) + "\n";
+  // The block of the replaced file would keep the secret on the disk.
+  const env::posix::UniqueFd plain(open(path.c_str(), O_WRONLY | O_DSYNC | O_CLOEXEC));
+  KVFS_RETURN_IF_ERROR(ReplaceFile(path, text, 0600));
+  const std::string zeros(text.size(), '\0');
+  return write(plain.get(), zeros.data(), zeros.size()) >= 0
+             ? Status::Ok()
+             : ErrnoStatus("cannot erase the unencrypted " + path, errno);
 }
 
 Result<Security> ParseAllowList(std::string_view text) {
@@ -131,14 +197,15 @@ Result<Security> ParseAllowList(std::string_view text) {
   return security;
 }
 
-Result<Security> LoadSecurity(const std::string& key_file, const std::string& allow_file) {
+Result<Security> LoadSecurity(const std::string& key_file, const std::string& allow_file,
+                              const SecretKey* owner_key) {
   if (key_file.empty() && allow_file.empty()) {
     return Security{};
   }
   if (key_file.empty() || allow_file.empty()) {
     return Status::InvalidArgument("--key and --allow must be given together");
   }
-  KVFS_ASSIGN_OR_RETURN(const transport::KeyPair keys, LoadKeyFile(key_file));
+  KVFS_ASSIGN_OR_RETURN(const transport::KeyPair keys, LoadKeyFile(key_file, owner_key));
   KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(ExpandHome(allow_file)));
   Result<Security> security = ParseAllowList(text);
   if (!security.ok()) {

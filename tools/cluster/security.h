@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "kvcore/base/secret_key.h"
 #include "kvcore/base/status.h"
 #include "kvcore/node/access/access_list.h"
 #include "transport/zmq_message_bus.h"
@@ -25,7 +26,12 @@ struct Security {
 Result<std::string> MakeKeyFile(const std::string& path);
 Status WriteKeyFile(const std::string& path, const transport::KeyPair& keys);
 // kInvalidArgument: others can read it, or it is not as MakeKeyFile leaves it.
-Result<transport::KeyPair> LoadKeyFile(const std::string& path);
+// A sealed file needs `owner_key`.
+Result<transport::KeyPair> LoadKeyFile(const std::string& path,
+                                       const SecretKey* owner_key = nullptr);
+// Encrypts the secret of a key file with the key of the store in the same directory, which
+// `owner_key` opens. Does nothing if it is sealed already.
+Status SealKeyFile(const std::string& path, const SecretKey& owner_key);
 // 64 hexadecimal digits. False: something else.
 bool ParseKeyText(std::string_view text, std::array<uint8_t, 32>* key);
 std::string KeyText(const std::array<uint8_t, 32>& key);
@@ -36,6 +42,7 @@ Result<Security> ParseAllowList(std::string_view text);
 
 // Both files or, where both names are empty, nothing. kInvalidArgument: only one is named, or they
 // are not what they should be.
-Result<Security> LoadSecurity(const std::string& key_file, const std::string& allow_file);
+Result<Security> LoadSecurity(const std::string& key_file, const std::string& allow_file,
+                              const SecretKey* owner_key = nullptr);
 
 }  // namespace kvfs::tools

@@ -2,12 +2,14 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
 
 #include "fs/vfs/tree/trash.h"
+#include "fs/vfs/tree/trash_hour.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
@@ -39,6 +41,33 @@ std::string MachineId(const std::string& data_directory) {
   std::array<char, 256> host{};
   gethostname(host.data(), host.size() - 1);
   return std::to_string(std::hash<std::string>()(machine + host.data() + data_directory));
+}
+
+Result<std::string> StoreOfDestination(const std::string& destination) {
+  std::error_code error;
+  return StoreOfFile(stdfs::exists(destination, error)
+                         ? destination
+                         : stdfs::path(destination).parent_path().string());
+}
+
+// Adds the directory `name`, or only kvfs's entries in it if the user has some there too.
+void AddOwnEntries(const std::string& mountpoint, std::string_view name,
+                   const std::function<bool(std::string_view)>& is_own,
+                   std::set<std::string>* paths) {
+  const std::string directory = "/" + std::string(name);
+  bool has_others = false;
+  std::error_code error;
+  for (stdfs::directory_iterator entry(mountpoint + directory, error), end; !error && entry != end;
+       entry.increment(error)) {
+    if (const stdfs::path found = entry->path().filename(); is_own(found.native())) {
+      paths->insert(directory / found);
+    } else {
+      has_others = true;
+    }
+  }
+  if (!has_others && error != std::errc::not_a_directory) {
+    paths->insert(directory);
+  }
 }
 
 void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTotals& totals) {
@@ -74,36 +103,28 @@ void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTot
 
 }  // namespace
 
-Result<ImportJob> PlanImport(const ImportFlags& flags) {
-  ImportJob job{.is_dry_run = flags.dry_run};
-  KVFS_ASSIGN_OR_RETURN(job.source, ResolvedPath(flags.source));
-  KVFS_ASSIGN_OR_RETURN(job.destination, ResolvedPath(flags.destination));
-  std::error_code error;
-  if (!stdfs::is_directory(job.source, error)) {
-    return error
-               ? ErrnoStatus("cannot read " + flags.source, error.value())
-               : Status::InvalidArgument(flags.source + " is not a directory; copy it with cp -a");
-  }
-  const bool exists = stdfs::exists(job.destination, error);
-  if (exists && !stdfs::is_directory(job.destination, error)) {
-    return Status::InvalidArgument(flags.destination + " is not a directory");
-  }
-  const std::string parent = stdfs::path(job.destination).parent_path();
-  KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfFile(exists ? job.destination : parent));
-  const std::string mountpoint = MountPointOf(job.destination);
-  const bool holds_mount = !PathBelow(job.source, mountpoint).empty();
-  if (job.source == job.destination || !PathBelow(job.destination, job.source).empty() ||
-      (!holds_mount && !PathBelow(job.source, job.destination).empty())) {
-    return Status::InvalidArgument(flags.source + " and " + flags.destination +
-                                   " overlap; choose a destination outside the source");
-  }
-  // As in `kvfs import ~ ~/kvfs`.
-  job.excluded = {PathBelow(job.source, mountpoint), PathBelow(job.source, data)};
-  if (const auto mount = MountAt(ReadMounts(), job.source); mount && mount->is_kvfs()) {
-    job.excluded.insert({"/" + Bytes(fs::kSnapshotsName), "/" + Bytes(fs::kTrashName)});
-  }
+std::set<std::string> EntriesOfKvfs(const std::string& mountpoint) {
+  ops::AdminRequest request;
+  request.mutable_snapshots();
+  const Result<std::string> data = StoreOfFile(mountpoint);
+  const auto listed = data.ok() ? Ask(*data, request) : data.status();
+  const auto is_snapshot = [&listed](std::string_view name) {
+    // Only the owner of the mount may ask, and nobody else may read them.
+    return !listed.ok() || std::ranges::any_of(listed->snapshots().snapshots(), [name](auto& one) {
+      return one.name() == name && one.is_whole();
+    });
+  };
+  std::set<std::string> paths;
+  AddOwnEntries(mountpoint, fs::kTrashName, fs::IsTrashHour, &paths);
+  AddOwnEntries(mountpoint, fs::kSnapshotsName, is_snapshot, &paths);
+  return paths;
+}
+
+Result<ImportJob> PlanImportInto(const std::string& destination) {
+  ImportJob job{.destination = destination};
+  KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfDestination(destination));
   job.machine_id = MachineId(data);
-  const std::string inside = job.destination.substr(mountpoint.size());
+  const std::string inside = destination.substr(MountPointOf(destination).size());
   job.record_conflict = [data, inside](const std::string& path,
                                        const std::string& rival) -> Result<std::string> {
     ops::AdminRequest request;
@@ -113,6 +134,37 @@ Result<ImportJob> PlanImport(const ImportFlags& flags) {
     return response.conflicts().rival_name();
   };
   job.report_failure = [](const std::string& message) { PrintError("kvfs import", message); };
+  return job;
+}
+
+Result<ImportJob> PlanImport(const ImportFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const std::string source, ResolvedPath(flags.source));
+  KVFS_ASSIGN_OR_RETURN(const std::string destination, ResolvedPath(flags.destination));
+  std::error_code error;
+  if (!stdfs::is_directory(source, error)) {
+    return error
+               ? ErrnoStatus("cannot read " + flags.source, error.value())
+               : Status::InvalidArgument(flags.source + " is not a directory; copy it with cp -a");
+  }
+  if (stdfs::exists(destination, error) && !stdfs::is_directory(destination, error)) {
+    return Status::InvalidArgument(flags.destination + " is not a directory");
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfDestination(destination));
+  const std::string mountpoint = MountPointOf(destination);
+  const bool holds_mount = !PathBelow(source, mountpoint).empty();
+  if (source == destination || !PathBelow(destination, source).empty() ||
+      (!holds_mount && !PathBelow(source, destination).empty())) {
+    return Status::InvalidArgument(flags.source + " and " + flags.destination +
+                                   " overlap; choose a destination outside the source");
+  }
+  KVFS_ASSIGN_OR_RETURN(ImportJob job, PlanImportInto(destination));
+  job.source = source;
+  job.is_dry_run = flags.dry_run;
+  // As in `kvfs import ~ ~/kvfs`.
+  job.excluded = {PathBelow(source, mountpoint), PathBelow(source, data)};
+  if (const auto mount = MountAt(ReadMounts(), source); mount && mount->is_kvfs()) {
+    job.excluded.merge(EntriesOfKvfs(source));
+  }
   return job;
 }
 

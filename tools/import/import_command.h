@@ -15,6 +15,10 @@ struct ImportFlags {
   bool json = false;
 };
 
+// Returns the paths below a mount point that hold kvfs's own trash and snapshots.
+std::set<std::string> EntriesOfKvfs(const std::string& mountpoint);
+// Returns a job without a source and `progress`. The destination is resolved.
+Result<ImportJob> PlanImportInto(const std::string& destination);
 // Checks the two directories, and returns the job without its `progress`.
 Result<ImportJob> PlanImport(const ImportFlags& flags);
 // Runs a job until Ctrl-C, with a line of progress. `expected_bytes` is 0 if it is not known.

@@ -16,12 +16,15 @@ namespace {
 using env::posix::UniqueFd;
 
 constexpr off_t kBlockBytes = 1 << 20;
+constexpr char kAccessAclName[] = "system.posix_acl_access";
 
 int ErrorUnless(bool has_succeeded) { return has_succeeded ? 0 : errno; }
 
 // For the calls that have no variant relative to a directory.
 std::string PathOf(const DirectoryEntry& entry) {
-  return "/proc/self/fd/" + std::to_string(entry.directory) + "/" + entry.name;
+  return entry.directory == AT_FDCWD
+             ? entry.name
+             : "/proc/self/fd/" + std::to_string(entry.directory) + "/" + entry.name;
 }
 
 int ReadLink(const DirectoryEntry& link, std::string* target) {
@@ -64,6 +67,23 @@ int WriteBlock(int fd, off_t offset, std::string_view block) {
     offset += written;
   }
   return 0;
+}
+
+// kvfs knows holes only as large as its chunks, so the smaller ones are found by their zeros.
+int WriteSparsely(int fd, off_t offset, std::string_view block) {
+  static constexpr std::array<char, 4096> kZeroPage{};
+  const auto is_zero = [block](size_t at) {
+    return block.substr(at).starts_with(std::string_view(kZeroPage.data(), kZeroPage.size()));
+  };
+  int error = 0;
+  for (size_t start = 0, end = 0; error == 0 && start < block.size();
+       start = end + kZeroPage.size()) {
+    for (end = start; end < block.size() && !is_zero(end);) {
+      end += kZeroPage.size();
+    }
+    error = WriteBlock(fd, offset + static_cast<off_t>(start), block.substr(start, end - start));
+  }
+  return error;
 }
 
 int CompareBytes(const DirectoryEntry& a, const DirectoryEntry& b, const ByteCounter& counter,
@@ -110,14 +130,15 @@ int CopyBytes(const DirectoryEntry& source, int directory, const std::string& na
   off_t end = 0;
   for (off_t offset = 0; (offset = NextData(in.get(), end, size)) < size;) {
     int error = ReadBlock(in.get(), offset, size, &block);
-    error = error != 0 ? error : WriteBlock(out.get(), offset, block);
+    error = error != 0 ? error : WriteSparsely(out.get(), offset, block);
     if (error != 0 || !counter(block.size())) {
       return error != 0 ? error : EINTR;
     }
     end = offset + static_cast<off_t>(block.size());
   }
   struct stat now {};
-  if ((end < size && ftruncate(out.get(), size) != 0) || fstat(in.get(), &now) != 0) {
+  if (fstat(out.get(), &now) != 0 || (now.st_size < size && ftruncate(out.get(), size) != 0) ||
+      fstat(in.get(), &now) != 0) {
     return errno;
   }
   if (now.st_size != size || now.st_mtim.tv_sec != source.attr.st_mtim.tv_sec ||
@@ -135,8 +156,10 @@ int MakeDirectory(const DirectoryEntry& source, int directory, const std::string
     return errno;
   }
   const struct stat& wanted = source.attr;
-  if (lgetxattr(PathOf(source).c_str(), "system.posix_acl_access", nullptr, 0) < 0 &&
-      fchownat(directory, name.c_str(), wanted.st_uid, wanted.st_gid, AT_SYMLINK_NOFOLLOW) == 0) {
+  const std::string acl = AccessAclOf(source);
+  if (fchownat(directory, name.c_str(), wanted.st_uid, wanted.st_gid, AT_SYMLINK_NOFOLLOW) == 0 &&
+      (acl.empty() || lsetxattr(PathOf({directory, name}).c_str(), kAccessAclName, acl.data(),
+                                acl.size(), 0) == 0)) {
     fchmodat(directory, name.c_str(), (wanted.st_mode & ALLPERMS) | S_IRWXU, AT_SYMLINK_NOFOLLOW);
   }
   return 0;
@@ -214,7 +237,18 @@ int CopyContent(const DirectoryEntry& source, int directory, const std::string& 
   }
 }
 
-int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, bool* is_incomplete) {
+std::string AccessAclOf(const DirectoryEntry& entry) {
+  const std::string path = PathOf(entry);
+  std::string acl(std::max<ssize_t>(lgetxattr(path.c_str(), kAccessAclName, nullptr, 0), 0), '\0');
+  if (!acl.empty()) {
+    acl.resize(
+        std::max<ssize_t>(lgetxattr(path.c_str(), kAccessAclName, acl.data(), acl.size()), 0));
+  }
+  return acl;
+}
+
+int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, AccessAcl acl,
+               bool* is_incomplete) {
   const std::string from = PathOf(source);
   const std::string to = PathOf(target);
   ssize_t size = llistxattr(from.c_str(), nullptr, 0);
@@ -228,7 +262,7 @@ int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, bool*
     const std::string name = names.c_str() + at;
     at += static_cast<ssize_t>(name.size()) + 1;
     const ssize_t length = lgetxattr(from.c_str(), name.c_str(), value.data(), value.size());
-    if (name.starts_with("user.kvfs.") ||
+    if (name.starts_with("user.kvfs.") || (acl == AccessAcl::kKeep && name == kAccessAclName) ||
         (length >= 0 &&
          lsetxattr(to.c_str(), name.c_str(), value.data(), length, XATTR_CREATE) == 0)) {
       continue;
@@ -242,7 +276,8 @@ int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, bool*
   return ErrorUnless(size >= 0);
 }
 
-int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, bool* is_incomplete) {
+int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, AccessAcl acl,
+                   bool* is_incomplete) {
   if (const int error = Stat(&target); error != 0) {
     return error;
   }
@@ -261,7 +296,7 @@ int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, bool* is
     }
     mode &= S_ISDIR(wanted.st_mode) ? ALLPERMS : ~(S_ISUID | S_ISGID);
   }
-  int error = CopyXattrs(source, target, is_incomplete);
+  int error = CopyXattrs(source, target, acl, is_incomplete);
   if (error == 0 && !S_ISLNK(wanted.st_mode) && mode != (target.attr.st_mode & ALLPERMS)) {
     error = tolerate(fchmodat(target.directory, name, mode, AT_SYMLINK_NOFOLLOW));
   }

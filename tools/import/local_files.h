@@ -37,14 +37,22 @@ int Stat(DirectoryEntry* entry);
 // Compares type and content. Any two directories are equal.
 int Compare(const DirectoryEntry& a, const DirectoryEntry& b, const ByteCounter& counter,
             bool* is_equal);
-// Creates `name` with the type and content of `source`; a directory stays empty. Keeps holes.
+// Creates `name` with the type and content of `source`; a directory stays empty. Pages of zeros
+// become holes.
 int CopyContent(const DirectoryEntry& source, int directory, const std::string& name,
                 const ByteCounter& counter);
 
+// Returns the value of the attribute that holds the access ACL, or "" if there is none.
+std::string AccessAclOf(const DirectoryEntry& entry);
+
+// An entry that others have made keeps its access ACL, or its lack of one.
+enum class AccessAcl : uint8_t { kCopy, kKeep };
 // Gives `target` the extended attributes that it lacks. Sets `is_incomplete` if the caller's
 // privileges do not allow all.
-int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, bool* is_incomplete);
+int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, AccessAcl acl,
+               bool* is_incomplete);
 // The same, and also the owner, mode and times where they differ.
-int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, bool* is_incomplete);
+int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, AccessAcl acl,
+                   bool* is_incomplete);
 
 }  // namespace kvfs::tools

@@ -11,8 +11,10 @@
 #include <thread>
 #include <utility>
 
+#include "fs/meta/model/sqlite_format.h"
 #include "tools/common/os/paths.h"
 #include "tools/import/local_files.h"
+#include "tools/import/meeting_rules.h"
 
 namespace kvfs::tools {
 namespace {
@@ -39,7 +41,9 @@ struct Target {
   Target* parent = nullptr;
   std::string name;  // of the topmost: its whole path
   std::string path;  // below the destination
+  bool is_new = false;
   UniqueFd fd;
+  std::map<std::string, std::string> renamed_databases;     // the names of their conflict copies
   std::multimap<std::string, std::string> conflict_copies;  // by the start of their stems
 
   int parent_fd() const { return parent == nullptr ? AT_FDCWD : parent->fd.get(); }
@@ -58,6 +62,9 @@ struct Target {
   }
 };
 
+// The different entry that has the name of an imported one.
+enum class Rival : uint8_t { kNone, kStays, kYields };
+
 class Importer {
  public:
   Importer(const ImportJob& job, ImportTotals* totals)
@@ -68,10 +75,8 @@ class Importer {
     if (const int error = Stat(&source); error != 0) {
       return ErrnoStatus("cannot read " + job_.source, error);
     }
-    if (!job_.is_dry_run && mkdir(job_.destination.c_str(), S_IRWXU) != 0 && errno != EEXIST) {
-      return ErrnoStatus("cannot create " + job_.destination, errno);
-    }
     Target root{.name = job_.destination};
+    KVFS_RETURN_IF_ERROR(PrepareTop(source, &root));
     root_ = &root;
     int error = Fill(source, "", &root);
     if (error == 0 && !job_.is_dry_run && fsync(root.fd.get()) != 0) {
@@ -86,26 +91,54 @@ class Importer {
   }
 
  private:
+  bool merges() const { return job_.meeting != Meeting::kMirror; }
+
+  Status PrepareTop(const DirectoryEntry& source, Target* root) const {
+    DirectoryEntry there{.directory = AT_FDCWD, .name = job_.destination};
+    if (Stat(&there) != 0) {
+      const int error = job_.is_dry_run ? 0 : CopyContent(source, AT_FDCWD, there.name, counter_);
+      root->is_new = error == 0;
+      return error == 0 || error == EEXIST ? Status::Ok()
+                                           : ErrnoStatus("cannot create " + there.name, error);
+    }
+    bool are_rivals = false;
+    if (const int error = merges() ? AreRivalUnits(source, there, counter_, &are_rivals) : 0;
+        error != 0) {
+      return ErrnoStatus("cannot compare " + job_.source + " with " + there.name, error);
+    }
+    return are_rivals ? Status::InvalidArgument(
+                            job_.source + " and its destination differ, and one of them is a " +
+                            "database that a merge would damage; move it into a subdirectory")
+                      : Status::Ok();
+  }
+
   // Imports the entries and then the attributes of a directory at `path` below the source.
   int Fill(const DirectoryEntry& source, const std::string& path, Target* target) {
     const UniqueFd from = OpenQuietly(source.directory, source.name, O_DIRECTORY);
     std::vector<std::string> names;
     int error = from.get() < 0 ? errno : ListNames(from.get(), &names);
     error = error != 0 ? error : Prepare(target);
+    DirectoryEntry wanted{.directory = from.get(), .name = ".", .attr = source.attr};
+    const auto there = [target] { return DirectoryEntry{target->fd.get(), "."}; };
+    const bool takes_attributes =
+        !job_.is_dry_run && (job_.takes_top_attributes || target != root_);
+    const bool is_union = merges() && !target->is_new;
+    if (error == 0 && takes_attributes && is_union) {  // before it has the source's entries
+      error = Retrying(target, [&] { return NarrowToShared(&wanted, there()); });
+    }
     for (size_t i = 0; error == 0 && i < names.size(); ++i) {
       const std::string below = path + "/" + names[i];
       if (!job_.excluded.contains(below)) {
         error = Report(below, Import({.directory = from.get(), .name = names[i]}, below, target));
       }
     }
-    if (error != 0 || job_.is_dry_run) {
+    if (error != 0 || !takes_attributes) {
       return error;
     }
     return Retrying(target, [&] {
       bool is_incomplete = false;
-      const int failure =
-          CopyAttributes({.directory = from.get(), .name = ".", .attr = source.attr},
-                         {.directory = target->fd.get(), .name = "."}, &is_incomplete);
+      const int failure = CopyAttributes(
+          wanted, there(), is_union ? AccessAcl::kKeep : AccessAcl::kCopy, &is_incomplete);
       totals_->incomplete += is_incomplete ? 1 : 0;
       return failure;
     });
@@ -159,15 +192,21 @@ class Importer {
       return error;
     }
     importing_ = path;
+    const std::string wanted = WantedName(source.name, *target);
     std::string name;
-    if (const int error = Retrying(target, [&] { return Place(source, target, &name); });
+    bool is_new = false;
+    if (const int error =
+            Retrying(target, [&] { return Place(source, target, &(name = wanted), &is_new); });
         error != 0) {
       return error;
     }
     const std::string placed = target->path + "/" + name;
     if (S_ISDIR(source.attr.st_mode)) {
-      Target below{.parent = target, .name = name, .path = placed};
+      Target below{.parent = target, .name = name, .path = placed, .is_new = is_new};
       return Fill(source, path, &below);
+    }
+    if (name != source.name && IsSqliteDatabase(source)) {
+      target->renamed_databases[source.name] = name;
     }
     if (source.attr.st_nlink > 1) {
       links_.try_emplace({source.attr.st_dev, source.attr.st_ino}, placed.substr(1));
@@ -175,20 +214,29 @@ class Importer {
     return 0;
   }
 
-  // Finds an entry equal to `source`, or makes one. Sets `name` to that entry's.
-  int Place(const DirectoryEntry& source, Target* target, std::string* name) {
+  // A database's log follows it. Beside another database, it would be applied to that.
+  static std::string WantedName(const std::string& name, const Target& target) {
+    const auto companion = fs::sqlite::ParseCompanion(name);
+    return companion.has_value() && target.renamed_databases.contains(companion->database)
+               ? fs::sqlite::NameOfCompanion(target.renamed_databases.at(companion->database),
+                                             companion->kind)
+               : name;
+  }
+
+  // Finds an entry equal to `source`, or makes one. Changes `name` to that entry's.
+  int Place(const DirectoryEntry& source, Target* target, std::string* name, bool* is_new) {
     const bool is_directory = S_ISDIR(source.attr.st_mode);
-    DirectoryEntry there{.directory = target->fd.get(), .name = source.name};
+    DirectoryEntry there{.directory = target->fd.get(), .name = *name};
     int error = target->fd.get() < 0 ? ENOENT : Stat(&there);
     const bool is_taken = error == 0;
     if (is_taken) {
+      DirectoryEntry equal = there;
       bool is_found = false;
-      error = FindEqual(source, *target, &there, &is_found);
+      error = FindEqual(source, *target, &equal, &is_found);
       if (error != 0 || is_found) {
-        *name = there.name;
-        bool is_incomplete = false;
+        *name = equal.name;
         if (error == 0 && !is_directory && !job_.is_dry_run) {
-          error = CopyXattrs(source, there, &is_incomplete);
+          error = JoinAttributes(source, equal);
         }
         totals_->unchanged += error == 0 && !is_directory ? 1 : 0;
         return error;
@@ -196,10 +244,14 @@ class Importer {
     } else if (error != ENOENT) {
       return error;
     }
-    *name = source.name;
-    error = job_.is_dry_run ? 0 : Create(source, target, is_taken, name);
+    *is_new = true;
+    Rival rival = is_taken ? Rival::kStays : Rival::kNone;
+    if (is_taken && job_.meeting == Meeting::kLaterHasName && TakesName(source, there)) {
+      rival = Rival::kYields;
+    }
+    error = job_.is_dry_run ? 0 : Create(source, target, rival, name);
     if (error == 0 && is_taken) {
-      totals_->conflicts.push_back(target->path + "/" + source.name);
+      totals_->conflicts.push_back(target->path + "/" + there.name);
     }
     if (error == 0 && !is_directory) {
       ++totals_->copied;
@@ -208,22 +260,61 @@ class Importer {
     return error;
   }
 
+  int JoinAttributes(DirectoryEntry source, const DirectoryEntry& equal) const {
+    bool is_incomplete = false;
+    if (!merges()) {
+      return CopyAttributes(source, equal, AccessAcl::kCopy, &is_incomplete);
+    }
+    const int error = NarrowToShared(&source, equal);
+    return error != 0 ? error : CopyXattrs(source, equal, AccessAcl::kKeep, &is_incomplete);
+  }
+
   // Compares `source` with `there`, and then with its conflict copies.
   int FindEqual(const DirectoryEntry& source, const Target& target, DirectoryEntry* there,
                 bool* is_found) {
-    int error = Compare(source, *there, counter_, is_found);
-    for (const size_t end : {source.name.size(), source.name.rfind('.')}) {
+    const auto compare = merges() ? CanUnite : Compare;
+    const std::string name = there->name;
+    int error = compare(source, *there, counter_, is_found);
+    for (const size_t end : {name.size(), name.rfind('.')}) {
       const auto [first, last] =
-          target.conflict_copies.equal_range(source.name.substr(0, std::min(end, kStemBytes)));
+          target.conflict_copies.equal_range(name.substr(0, std::min(end, kStemBytes)));
       for (auto copy = first; copy != last && error == 0 && !*is_found; ++copy) {
         there->name = copy->second;
-        error = Stat(there) == 0 ? Compare(source, *there, counter_, is_found) : 0;
+        error = Stat(there) == 0 ? compare(source, *there, counter_, is_found) : 0;
       }
     }
     return error;
   }
 
-  int Create(const DirectoryEntry& source, Target* target, bool is_taken, std::string* name) {
+  // Records that `loser` is in conflict with `name`, and changes `name` to that of the copy.
+  int RecordConflict(const Target& target, const std::string& loser, std::string* name) const {
+    const Result<std::string> copy = job_.record_conflict(target.path + "/" + *name, loser);
+    if (!copy.ok()) {
+      return copy.status().code() == Code::kNotFound ? ENOENT : EIO;
+    }
+    *name = *copy;
+    return 0;
+  }
+
+  // Gives the temporary file the name. Its holder never has a temporary one, which the next run
+  // would remove.
+  int Displace(const Target& target, const std::string& name) const {
+    const std::string beside = name.substr(0, kStemBytes) + std::string(kConflictMark) +
+                               temporary_.substr(temporary_prefix_.size());
+    std::string copy = name;
+    int error = Rename(target, temporary_, beside, RENAME_NOREPLACE);
+    error = error != 0 ? error : Rename(target, beside, name, RENAME_EXCHANGE);
+    error = error != 0 ? error : RecordConflict(target, beside, &copy);
+    return error != 0 ? error : Rename(target, beside, copy, RENAME_NOREPLACE);
+  }
+
+  static int Rename(const Target& target, const std::string& from, const std::string& to,
+                    unsigned flags) {
+    const int directory = target.fd.get();
+    return renameat2(directory, from.c_str(), directory, to.c_str(), flags) == 0 ? 0 : errno;
+  }
+
+  int Create(const DirectoryEntry& source, Target* target, Rival rival, std::string* name) {
     const int directory = target->fd.get();
     AllowWriting(directory);
     const auto announce = [&] {
@@ -231,7 +322,7 @@ class Importer {
         job_.on_create(importing_, target->path + "/" + *name, source.attr);
       }
     };
-    if (S_ISDIR(source.attr.st_mode) && !is_taken) {
+    if (S_ISDIR(source.attr.st_mode) && rival == Rival::kNone) {
       announce();
       return CopyContent(source, directory, *name, counter_);
     }
@@ -239,20 +330,13 @@ class Importer {
     temporary_ = temporary_prefix_ + std::to_string(getpid()) + "-" + std::to_string(++staged_);
     bool is_staged = false;
     int error = Stage(source, directory, &is_staged);
-    if (error == 0 && is_taken) {
-      const Result<std::string> copy = job_.record_conflict(target->path + "/" + *name, temporary_);
-      if (copy.ok()) {
-        *name = *copy;
-      } else {
-        error = copy.status().code() == Code::kNotFound ? ENOENT : EIO;
-      }
+    if (error == 0 && rival == Rival::kStays) {
+      error = RecordConflict(*target, temporary_, name);
     }
     if (error == 0) {
       announce();
-    }
-    if (error == 0 &&
-        renameat2(directory, temporary_.c_str(), directory, name->c_str(), RENAME_NOREPLACE) != 0) {
-      error = errno;
+      error = rival == Rival::kYields ? Displace(*target, *name)
+                                      : Rename(*target, temporary_, *name, RENAME_NOREPLACE);
     }
     if (error != 0 && IsRace(Remove(*target, temporary_))) {
       RemoveMoved(target, /*must_exist=*/is_staged);
@@ -283,7 +367,8 @@ class Importer {
     *is_staged = error == 0;
     if (error == 0 && !S_ISDIR(source.attr.st_mode)) {
       bool is_incomplete = false;
-      error = CopyAttributes(source, {.directory = directory, .name = temporary_}, &is_incomplete);
+      error = CopyAttributes(source, {.directory = directory, .name = temporary_}, AccessAcl::kCopy,
+                             &is_incomplete);
       totals_->incomplete += is_incomplete ? 1 : 0;
     }
     return error;

@@ -22,10 +22,19 @@ struct ImportTotals {
   std::vector<std::string> conflicts;  // paths below the destination
 };
 
+// What happens where the destination has an entry already.
+enum class Meeting : uint8_t {
+  kPresentHasName,  // a merge, in which the imported file becomes the conflict copy
+  kLaterHasName,    // a merge, in which the file with the older mtime does
+  kMirror,          // the entry is from an earlier run, and gets the source's attributes
+};
+
 struct ImportJob {
   std::string source;  // both resolved; the destination's parent exists
   std::string destination;
   std::set<std::string> excluded;  // paths below the source, such as "/a/b"
+  Meeting meeting = Meeting::kPresentHasName;
+  bool takes_top_attributes = true;
   bool is_dry_run = false;
   // Tells this machine's temporary files from those of others.
   std::string machine_id;

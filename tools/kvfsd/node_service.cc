@@ -239,8 +239,13 @@ class NodeServiceImpl final : public NodeService {
 
   Status Start() {
     KVFS_ASSIGN_OR_RETURN(const Bytes cluster, ClusterIdOf(options_.cluster));
-    KVFS_ASSIGN_OR_RETURN(const Security security,
-                          LoadSecurity(options_.key_file, options_.allow_file));
+    std::shared_ptr<const SecretKey> encryption_key = options_.encryption_key;
+    if (encryption_key == nullptr) {
+      KVFS_ASSIGN_OR_RETURN(encryption_key, LoadEncryptionKey(options_.encryption));
+    }
+    KVFS_ASSIGN_OR_RETURN(
+        const Security security,
+        LoadSecurity(options_.key_file, options_.allow_file, encryption_key.get()));
     if (options_.node != 0) {
       KVFS_RETURN_IF_ERROR(CheckKey(options_, security, options_.node));
     }
@@ -258,10 +263,7 @@ class NodeServiceImpl final : public NodeService {
         options_.node == 0 || !options_.has_admin_socket
             ? "pid " + std::to_string(getpid()) + ", a node of cluster " + options_.cluster
             : "kvfsd, node " + std::to_string(options_.node);
-    store.encryption_key = options_.encryption_key;
-    if (store.encryption_key == nullptr) {
-      KVFS_ASSIGN_OR_RETURN(store.encryption_key, LoadEncryptionKey(options_.encryption));
-    }
+    store.encryption_key = encryption_key;
     node::ClusterNodeOptions node;
     node.pk_tag = fs::keys::kDirectoryPkTag;
     node.mover.file_tag = static_cast<char>(fs::keys::Tag::kInode);
@@ -776,14 +778,14 @@ Status CheckNodeServiceOptions(const NodeServiceOptions& options) {
 }
 
 Status CheckNodeFiles(const NodeServiceOptions& options) {
+  KVFS_ASSIGN_OR_RETURN(const auto encryption_key, LoadEncryptionKey(options.encryption));
   KVFS_ASSIGN_OR_RETURN(const Security security,
-                        LoadSecurity(options.key_file, options.allow_file));
+                        LoadSecurity(options.key_file, options.allow_file, encryption_key.get()));
   KVFS_ASSIGN_OR_RETURN(const env::NodeId node, NodeIdOf(options, security));
   KVFS_RETURN_IF_ERROR(CheckKey(options, security, node));
   KVFS_RETURN_IF_ERROR(CheckPeerKeys(options.join, security));
   KVFS_RETURN_IF_ERROR(transport::CheckExposure(ListenAddressOf(options), security.keys != nullptr,
                                                 options.insecure));
-  KVFS_RETURN_IF_ERROR(LoadEncryptionKey(options.encryption).status());
   return CheckCanMakeDirectory(options.data);
 }
 

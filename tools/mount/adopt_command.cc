@@ -8,11 +8,13 @@
 #include <sstream>
 
 #include "fs/vfs/local/ignore_list.h"
+#include "fs/vfs/tree/trash.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/durable_files.h"
+#include "tools/common/os/holders.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -22,8 +24,10 @@
 #include "tools/mount/folder/stignore.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/invite_command.h"
+#include "tools/mount/options/folder_mark.h"
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/remembered_options.h"
+#include "tools/mount/options/store_places.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {
@@ -80,9 +84,10 @@ class Adoption {
   explicit Adoption(const JoinFlags& flags) : flags_(flags) {}
 
   Status Run() {
-    KVFS_RETURN_IF_ERROR(Locate());
+    KVFS_RETURN_IF_ERROR(ReadFlags());
     KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder_));
     KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(staging_.mountpoint));  // of a run that was killed
+    KVFS_RETURN_IF_ERROR(Locate());
     const bool is_moved = PathExists(aside_) && PathExists(Verified());
     if (!is_moved) {
       KVFS_RETURN_IF_ERROR(Check());
@@ -90,20 +95,14 @@ class Adoption {
       KVFS_RETURN_IF_ERROR(ReplaceFile(Verified(), "", 0600));
       KVFS_RETURN_IF_ERROR(MoveFolder(folder_, aside_));
     }
-    KVFS_RETURN_IF_ERROR(ClearPlace(folder_));
-    KVFS_RETURN_IF_ERROR(MakeDirectories(folder_));
-    rmdir(staging_.mountpoint.c_str());
-    KVFS_RETURN_IF_ERROR(RememberDataDirectory(folder_, staging_.data_directory));
-    if (const Status mounted = RunMountCommand({folder_, staging_.data_directory}, words_);
-        !mounted.ok()) {
+    if (const Status mounted = MountInPlace(); !mounted.ok()) {
       return Status::IoError(mounted.message() + "\nYour files are in " + aside_ +
                              " and in kvfs. Fix the cause, and run the command again.");
     }
     KVFS_RETURN_IF_ERROR(RemoveFile(Log()));
     KVFS_RETURN_IF_ERROR(RemoveFile(Verified()));
-    PrintLine(folder_ + " is now a kvfs mount; a shell that is in it needs `cd` again");
-    PrintLine("the original is in " + aside_ + "; delete it when you no longer need it");
-    PrintLine(EnableAdvice(folder_));
+    PrintOutcome();
+    EnableIfPossible(folder_, flags_.enables);
     return Status::Ok();
   }
 
@@ -112,10 +111,10 @@ class Adoption {
   std::string Log() const { return staging_.data_directory + "/adopt.log"; }
   // This file exists from the end of the copying until the folder is mounted.
   std::string Verified() const { return staging_.data_directory + "/adopt.verified"; }
-  bool HasStore() const { return PathExists(staging_.data_directory + "/FORMAT"); }
+  bool HasStore() const { return HoldsStore(staging_.data_directory); }
   bool HasSettings() const { return PathExists(staging_.data_directory + "/mount.conf"); }
 
-  Status Locate() {
+  Status ReadFlags() {
     for (const std::string& list : flags_.option_lists) {
       KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options_));
     }
@@ -126,27 +125,94 @@ class Adoption {
     std::erase_if(words_, [this](const std::string& word) {
       return OptionName(word) == "data" || (joins() && IsRememberable(word));
     });
+    KVFS_RETURN_IF_ERROR(AnchorPaths(&words_));  // each unmount changes the working directory
     KVFS_ASSIGN_OR_RETURN(folder_, ResolvedPath(flags_.mountpoint));
     if (const auto mount = MountOf(ReadMounts(), folder_); mount.has_value() && mount->is_kvfs()) {
       return Status::AlreadyExists(folder_ + " is on a kvfs mount already");
     }
     aside_ = folder_ + ".before-kvfs";
     staging_.mountpoint = HiddenBeside(folder_, "adopt");
-    const std::string data = flags_.data.empty() ? options_.data : flags_.data;
-    KVFS_ASSIGN_OR_RETURN(staging_.data_directory,
-                          data.empty() ? OwnDataDirectory(folder_) : ResolvedPath(data));
+    return Status::Ok();
+  }
+
+  // Finds the store of an interrupted run, or the place for a new one.
+  Status Locate() {
+    KVFS_ASSIGN_OR_RETURN(const auto mark, BareFolder(folder_).ReadMark());
+    if (mark.has_value()) {
+      staging_.data_directory = mark->path;
+      return PathExists(aside_) && PathExists(Verified())
+                 ? Status::Ok()
+                 : Status::AlreadyExists(folder_ + " is a kvfs folder already, with its store in " +
+                                         mark->path + "; run `kvfs mount " + ShellWord(folder_) +
+                                         "`, which also brings in what was saved there meanwhile");
+    }
+    KVFS_ASSIGN_OR_RETURN(const std::string begun, StoreOfHidden(staging_.mountpoint));
+    if (const std::string data = flags_.data.empty() ? options_.data : flags_.data; !data.empty()) {
+      KVFS_ASSIGN_OR_RETURN(staging_.data_directory, ResolvedPath(data));
+    } else if (!begun.empty()) {
+      staging_.data_directory = begun;
+    } else {
+      KVFS_ASSIGN_OR_RETURN(staging_.data_directory, PlaceNewStore(folder_, false));
+    }
+    goes_on_ = staging_.data_directory == begun && HasStore();
     return CheckApart({folder_, staging_.data_directory});
   }
 
+  // The hidden mount point becomes the folder, which is thus never open and empty.
+  Status MountInPlace() const {
+    if (PathExists(staging_.mountpoint)) {
+      KVFS_RETURN_IF_ERROR(ClearPlace(folder_));
+      KVFS_RETURN_IF_ERROR(RememberStore(folder_, staging_.data_directory));
+      KVFS_RETURN_IF_ERROR(MoveFolder(staging_.mountpoint, folder_));
+    }
+    KVFS_RETURN_IF_ERROR(MakeDirectories(folder_));
+    KVFS_RETURN_IF_ERROR(TieToStore(folder_, staging_.data_directory));
+    return RunMountCommand({folder_, staging_.data_directory}, words_);
+  }
+
+  void PrintOutcome() const {
+    PrintLine(folder_ + " is now a kvfs mount; its store is in " + staging_.data_directory);
+    PrintLine("the original is in " + aside_ + "; delete it when you no longer need it");
+    if (PathExists(aside_ + "/.stversions")) {
+      PrintLine("only the original has Syncthing's old versions, in .stversions");
+    }
+    if (geteuid() != 0 && !options_.allow_other) {
+      PrintLine(
+          "root cannot enter the mount, so a backup that root runs will skip it; see "
+          "allow_other in `kvfs mount --help`");
+    }
+  }
+
   Status CheckUnused() const {
-    for (const Holder& holder : FindHolders(folder_, SIZE_MAX)) {
-      if (!holder.is_working_directory) {
+    for (const Holder& holder : FindHolders(folder_)) {
+      if (holder.pid != getpid()) {
         return Status::Busy(holder.command + " (pid " + std::to_string(holder.pid) +
                             ") is using the " + holder.what + " in " + folder_ +
-                            ", and would go on with the original; stop it first");
+                            ", and would go on with the original; " +
+                            (holder.is_working_directory ? "leave the folder with `cd`, or stop it"
+                                                         : "stop it first"));
       }
     }
     return Status::Ok();
+  }
+
+  // A store would give its key and its files to the other machines.
+  Status CheckHoldsNothingOfKvfs() const {
+    if (PathExists(folder_ + "/" + Bytes(fs::kSnapshotsName))) {
+      return Status::InvalidArgument(
+          "kvfs keeps its snapshots in .snapshots, and leaves that out "
+          "of backups; rename the one in " +
+          folder_ + " first");
+    }
+    return ForEachFile(folder_, [this](const std::string& path, uint64_t /*size*/) {
+      const std::filesystem::path file = folder_ + path;
+      const std::string directory = file.parent_path();
+      const bool is_of_kvfs = file.filename() == kMarkName ||
+                              (file.filename() == "FORMAT" && PathExists(directory + "/kvfs.log"));
+      return is_of_kvfs ? Status::InvalidArgument(directory + " is a folder or a store of kvfs, " +
+                                                  "which must not be synced; move it out first")
+                        : Status::Ok();
+    });
   }
 
   Status Check() {
@@ -163,15 +229,15 @@ class Adoption {
       return Status::AlreadyExists("the original is to be kept as " + aside_ +
                                    ", which exists; rename that first");
     }
-    const bool goes_on = PathExists(staging_.mountpoint) && HasStore();
-    if (!goes_on && !IsEmptyOrAbsent(staging_.data_directory)) {
+    if (!goes_on_ && !IsEmptyOrAbsent(staging_.data_directory)) {
       return Status::AlreadyExists("the data directory " + staging_.data_directory +
                                    " is not empty; pass --data with a new one");
     }
     KVFS_RETURN_IF_ERROR(CheckUnused());
+    KVFS_RETURN_IF_ERROR(CheckHoldsNothingOfKvfs());
     KVFS_ASSIGN_OR_RETURN(ignore_list_, IgnoreListOf(folder_));
     const Result<uint64_t> bytes = CheckRoomFor(folder_, staging_.data_directory);
-    if (!bytes.ok() && !(goes_on && bytes.status().code() == Code::kNoSpace)) {  // a part is there
+    if (!bytes.ok() && !(goes_on_ && bytes.status().code() == Code::kNoSpace)) {  // a part is there
       return bytes.status();
     }
     bytes_ = bytes.ok() ? *bytes : 0;
@@ -180,7 +246,10 @@ class Adoption {
 
   // Fills and verifies the store, and leaves it unmounted.
   Status Prepare() {
-    KVFS_RETURN_IF_ERROR(MakeDirectories(staging_.mountpoint));
+    if (IsMounted(staging_.mountpoint)) {
+      KVFS_RETURN_IF_ERROR(Umount(staging_.mountpoint, {.force = true, .is_remount = true}));
+    }
+    KVFS_RETURN_IF_ERROR(MakeHidden(staging_));
     Status status = Fill();
     if (IsMounted(staging_.mountpoint)) {
       const Status unmounted = Umount(staging_.mountpoint, {.is_remount = true});
@@ -191,7 +260,7 @@ class Adoption {
       return status;
     }
     if (!HasStore()) {
-      rmdir(staging_.mountpoint.c_str());
+      KVFS_RETURN_IF_ERROR(ClearPlace(staging_.mountpoint).Annotate(status.message()));
       return status;
     }
     return {status.code(),
@@ -218,7 +287,12 @@ class Adoption {
     }
     KVFS_ASSIGN_OR_RETURN(ImportJob job,
                           PlanImport({.source = folder_, .destination = staging_.mountpoint}));
-    job.excluded = {"/.stignore", "/.stfolder", "/.stversions",
+    job.meeting = joins() ? Meeting::kLaterHasName : Meeting::kMirror;
+    if (PathExists(folder_ + kStignorePath)) {
+      KVFS_ASSIGN_OR_RETURN(const std::string list, ReadWholeFile(folder_ + kStignorePath));
+      KVFS_RETURN_IF_ERROR(ReplaceFile(staging_.data_directory + kStignorePath, list, 0600));
+    }
+    job.excluded = {kStignorePath, "/.stfolder", "/.stversions",
                     "/" + std::string(fs::kIgnoreFileName)};
     KVFS_RETURN_IF_ERROR(ExcludeIgnoredButShared(&job));
     // A new mount reads from the store, and not from the kernel's cache.
@@ -348,6 +422,7 @@ class Adoption {
   MountPlaces staging_;
   std::string ignore_list_;
   uint64_t bytes_ = 0;
+  bool goes_on_ = false;  // with the store of an interrupted run
 };
 
 }  // namespace

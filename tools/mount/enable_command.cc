@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <fstream>
 #include <functional>
 #include <vector>
 
@@ -176,6 +177,24 @@ bool IsEnabled(const ServiceUnit& unit) {
   return access(unit.DropIn().c_str(), F_OK) == 0 || Systemctl({"is-enabled", unit.name}).ok();
 }
 
+bool IsInFstab(const std::string& mountpoint) {
+  return RunCommand({"findmnt", "--fstab", "-t", "kvfs,fuse.kvfs", "-M", mountpoint}).exit_code ==
+         0;
+}
+
+// The unit would mount in systemd's namespaces. Only root may read their names, so this compares
+// what differs between any two: the ids of mounts, and the inodes in /proc/net.
+bool SharesNamespacesWithSystemd() {
+  const auto identity = [](const std::string& process) {
+    std::string first_mount;
+    std::ifstream("/proc/" + process + "/mountinfo") >> first_mount;
+    struct stat network {};
+    stat(("/proc/" + process + "/net/dev").c_str(), &network);
+    return std::pair(first_mount, network.st_ino);
+  };
+  return identity("1") == identity("self");
+}
+
 // Says when the unit will mount the filesystem.
 Result<std::string> EnabledText(const ServiceUnit& unit, const std::string& mountpoint) {
   if (unit.encryption.empty()) {
@@ -199,7 +218,7 @@ Status Enable(const std::string& mountpoint) {
   const std::string path = access(given.c_str(), F_OK) == 0 ? EnclosingMountPoint(given) : given;
   KVFS_ASSIGN_OR_RETURN(const MountRecipe recipe, RecipeOf(path));
   KVFS_ASSIGN_OR_RETURN(const std::string text, FormatDropIn(recipe));
-  if (RunCommand({"findmnt", "--fstab", "-t", "kvfs,fuse.kvfs", "-M", path}).exit_code == 0) {
+  if (IsInFstab(path)) {
     return Status::AlreadyExists("/etc/fstab has a line for " + path +
                                  "; let that line mount it, or remove the line first");
   }
@@ -246,6 +265,26 @@ Status Disable(const std::string& mountpoint) {
     PrintLine("if nothing else of yours has to run after logout: loginctl disable-linger");
   }
   return Status::Ok();
+}
+
+bool IsStartedAtBoot(const std::string& mountpoint) {
+  const Result<ServiceUnit> unit = FindUnit(mountpoint);
+  return IsInFstab(mountpoint) || (unit.ok() && IsEnabled(*unit));
+}
+
+void EnableIfPossible(const std::string& mountpoint, bool is_wanted) {
+  if (IsStartedAtBoot(mountpoint)) {
+    return;
+  }
+  if (is_wanted && access("/run/systemd/system", F_OK) == 0 && SharesNamespacesWithSystemd()) {
+    const Status enabled = Enable(mountpoint);
+    if (enabled.ok()) {
+      return;
+    }
+    PrintError("kvfs enable", enabled.message());
+  }
+  PrintLine("after a reboot, run `kvfs mount " + ShellWord(mountpoint) + "`; " +
+            EnableAdvice(mountpoint));
 }
 
 std::string EnableAdvice(const std::string& mountpoint) {

@@ -14,6 +14,11 @@ Status Enable(const std::string& mountpoint);
 // Disables the unit. A filesystem that is mounted stays so. Fails with kNotFound if there is none.
 Status Disable(const std::string& mountpoint);
 
+// Returns whether fstab or a unit names the mount point.
+bool IsStartedAtBoot(const std::string& mountpoint);
+// Enables a new mount where systemd can take it over, and otherwise says what to do after a reboot.
+void EnableIfPossible(const std::string& mountpoint, bool is_wanted);
+
 // Returns the line with which other commands point to `kvfs enable`.
 std::string EnableAdvice(const std::string& mountpoint);
 

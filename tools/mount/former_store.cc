@@ -36,8 +36,9 @@ Result<std::string> PlaceForFormerStore(const std::string& data_directory) {
 }
 
 Status RunMountCommand(const MountPlaces& places, const std::vector<std::string>& words) {
-  std::vector<std::string> command{OwnProgram(), "mount", "--data", places.data_directory,
-                                   places.mountpoint};
+  std::vector<std::string> command{OwnProgram(),          "mount",
+                                   "--caller=command",    "--data",
+                                   places.data_directory, places.mountpoint};
   if (!words.empty()) {
     command.insert(command.end(), {"-o", JoinOptionList(words)});
   }

@@ -9,11 +9,14 @@
 #include "tools/cluster/token.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/time_input.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/options/daemon_options.h"
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/run_record.h"
 #include "tools/mount/options/settings.h"
+#include "tools/mount/options/store_places.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {
@@ -52,6 +55,7 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
     RemoveSettings(data_directory);
     return detached.Annotate("the first invitation has to remount the filesystem");
   }
+  TellDetached(*daemon);
   KVFS_ASSIGN_OR_RETURN(options, AwaitRemount(data_directory, *daemon));
   if (!options.contains("cluster")) {
     RemoveSettings(data_directory);
@@ -59,7 +63,7 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
         "the daemon could not start to listen, and is standalone again; see its log, by default " +
         data_directory + "/kvfs.log");
   }
-  if (const Status kept = RememberDataDirectory(daemon->mountpoint, data_directory); !kept.ok()) {
+  if (const Status kept = RememberStore(daemon->mountpoint, data_directory); !kept.ok()) {
     PrintError("kvfs invite", kept.message() + "; pass --data to later mounts");
   }
   PrintError("kvfs invite", daemon->mountpoint + " is now local-first, and listens on port " +
@@ -69,8 +73,27 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
   PrintError("kvfs invite",
              (history.ok() ? *history : "history is off (" + history.status().message() + ")") +
                  "; see `kvfs history --help`");
-  PrintError("kvfs invite", EnableAdvice(daemon->mountpoint));
+  if (!IsStartedAtBoot(daemon->mountpoint)) {
+    PrintError("kvfs invite", EnableAdvice(daemon->mountpoint));
+  }
   return Status::Ok();
+}
+
+// A token gives the whole filesystem, so the user has to name that.
+Status CheckIsWholeFolder(const std::string& named) {
+  if (named.empty()) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string path, ResolvedPath(named));
+  const std::string mountpoint = MountPointOf(path);
+  if (path == mountpoint || !IsMounted(mountpoint)) {
+    return Status::Ok();
+  }
+  return Status::InvalidArgument(
+      path + " is inside " + mountpoint +
+      ", and a token would share all of that. To share only this part, move it out of the mount, "
+      "and run `kvfs adopt` and `kvfs invite` on it. To share everything, run `kvfs invite " +
+      ShellWord(mountpoint) + "`");
 }
 
 }  // namespace
@@ -109,6 +132,7 @@ Result<std::string> TurnHistoryOn(const std::string& data_directory) {
 
 Result<std::string> Invite(const InviteFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const std::string data_directory, LocateStore(flags.mountpoint));
+  KVFS_RETURN_IF_ERROR(CheckIsWholeFolder(flags.mountpoint));
   KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(data_directory));
   if (!options["peers"].empty()) {
     return Status::InvalidArgument(

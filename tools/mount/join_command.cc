@@ -33,6 +33,7 @@
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/remembered_options.h"
 #include "tools/mount/options/settings.h"
+#include "tools/mount/options/store_places.h"
 
 namespace kvfs::tools {
 namespace {
@@ -79,6 +80,19 @@ Result<admin::Invitation> ReadInvitation(const std::string& argument) {
   std::cin.read(text.data(), kMaxTokenInput);
   text.resize(static_cast<size_t>(std::cin.gcount()));
   return DecodeToken(text);
+}
+
+// Returns the folder's own store, or a place for a new one. Any other store would bring its files.
+Result<std::string> StoreToJoinWith(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(const std::string folder, ResolvedPath(mountpoint));
+  const auto own = StoreOfFolder(folder);
+  if (own.ok() && own->has_value()) {
+    return **own;
+  }
+  if (const Code code = own.status().code(); code != Code::kNotFound && code != Code::kConflict) {
+    KVFS_RETURN_IF_ERROR(own.status());
+  }
+  return PlaceNewStore(folder, /*may_be_default=*/true);
 }
 
 // What the data directory held before.
@@ -371,10 +385,6 @@ Status Join(const JoinFlags& flags) {
     KVFS_RETURN_IF_ERROR(ParseMountOption("cache=" + *flags.cache, &options));
   }
   options.data = flags.data.empty() ? options.data : flags.data;
-  if (options.data.empty()) {  // not a remembered one, which may have been lost
-    KVFS_ASSIGN_OR_RETURN(const std::string path, CanonicalPath(flags.mountpoint));
-    KVFS_ASSIGN_OR_RETURN(options.data, FreeDataDirectory(path));
-  }
   const std::string listen = flags.listen.empty() ? options.listen : flags.listen;
   UseOwnNode("[::]:1", &options);  // so that the other options are checked as for such a mount
   options.local_first = true;
@@ -386,6 +396,7 @@ Status Join(const JoinFlags& flags) {
   }
   KVFS_ASSIGN_OR_RETURN(options.encryption_key, LoadEncryptionKey(options.encryption));
   KVFS_ASSIGN_OR_RETURN(const std::string wanted, CanonicalPath(flags.mountpoint));
+  KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(wanted));
   if (const auto mount = MountAt(ReadMounts(), wanted);
       mount && mount->is_kvfs() && access(wanted.c_str(), F_OK) == 0) {
     return Status::Busy(wanted + " is mounted; run `kvfs umount " + wanted +
@@ -393,6 +404,10 @@ Status Join(const JoinFlags& flags) {
   }
   NewDirectory mountpoint(wanted);
   KVFS_RETURN_IF_ERROR(mountpoint.Make());
+  const bool is_placed = options.data.empty();
+  if (is_placed) {
+    KVFS_ASSIGN_OR_RETURN(options.data, StoreToJoinWith(wanted));
+  }
   KVFS_ASSIGN_OR_RETURN(const MountPlaces places, PrepareMount(wanted, options));
   FormerStore former;
   KVFS_ASSIGN_OR_RETURN(const node::Grant self,
@@ -402,8 +417,9 @@ Status Join(const JoinFlags& flags) {
     PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + ")");
     return Status::Ok();
   }
-  if (const Status kept = RememberDataDirectory(places.mountpoint, places.data_directory);
-      !kept.ok()) {
+  // What the user hides with -o nonempty must not be brought in.
+  const auto tie = CheckMountpoint(places, false).ok() ? TieToStore : RememberStore;
+  if (const Status kept = tie(places.mountpoint, places.data_directory); !kept.ok()) {
     PrintError("kvfs join", kept.message() + "; pass --data to later mounts");
   }
   const std::string how_to_merge = "\nTo import the earlier files, run `kvfs mount --data " +
@@ -411,6 +427,7 @@ Status Join(const JoinFlags& flags) {
                                    places.mountpoint + "`.";
   std::vector<std::string> unsaved = options.words;
   std::erase_if(unsaved, IsRememberable);
+  KVFS_RETURN_IF_ERROR(AnchorPaths(&unsaved));
   if (const Status mounted = RunMountCommand(places, unsaved); !mounted.ok()) {
     return Status::IoError(
         mounted.message() +
@@ -419,6 +436,10 @@ Status Join(const JoinFlags& flags) {
   }
   PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + "); " +
             places.mountpoint + " is mounted");
+  if (is_placed) {
+    PrintLine("its store is in " + places.data_directory);
+  }
+  EnableIfPossible(places.mountpoint, flags.enables);
   std::fflush(stdout);
   FollowCopy(places.data_directory, self.node);
   if (access(places.mountpoint.c_str(), W_OK) != 0 && errno == EACCES) {
@@ -427,7 +448,6 @@ Status Join(const JoinFlags& flags) {
                    ". If its owner is your account on the other machine, add the option "
                    "idmap to mount.conf; see doc/guides/user-ids.md");
   }
-  PrintLine(EnableAdvice(places.mountpoint));
   if (former.place.empty()) {
     return Status::Ok();
   }

@@ -20,7 +20,8 @@ struct JoinFlags {
   std::string tunnel;
   std::optional<std::string> cache;
   std::vector<std::string> option_lists;  // as for `kvfs mount -o`
-  bool only_enrols = false;               // the caller mounts
+  bool enables = true;
+  bool only_enrols = false;  // the caller mounts
 };
 
 // Waits for the first copy of the node `self`. Returns false if that has stalled.

@@ -1,10 +1,12 @@
 #include "tools/mount/leave_command.h"
 
 #include <fcntl.h>
+#include <sys/xattr.h>
 
+#include <array>
 #include <filesystem>
 
-#include "fs/vfs/tree/trash.h"
+#include "fs/meta/model/xattr_names.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/commands/files/sync_command.h"
 #include "tools/admin/connect/ask.h"
@@ -13,12 +15,14 @@
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
+#include "tools/import/import_command.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/folder/folder_swap.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/options/daemon_options.h"
+#include "tools/mount/options/folder_mark.h"
 #include "tools/mount/options/option_words.h"
-#include "tools/mount/options/settings.h"
+#include "tools/mount/options/store_places.h"
 #include "tools/mount/umount.h"
 
 namespace kvfs::tools {
@@ -91,9 +95,48 @@ Status HandOver(const std::string& data_directory) {
                         "one's changes; connect one, or add --force");
 }
 
-Status CopyOut(const MountPlaces& hidden, const std::string& copy, uint64_t bytes) {
-  ImportJob job{.source = hidden.mountpoint, .destination = copy, .machine_id = "leave"};
-  job.excluded = {"/" + Bytes(fs::kSnapshotsName), "/" + Bytes(fs::kTrashName)};
+// Returns the files of which this machine has not all content.
+Result<std::set<std::string>> FindUncached(const std::string& mountpoint) {
+  std::set<std::string> paths;
+  const std::string name(fs::kCachedName);
+  KVFS_RETURN_IF_ERROR(ForEachFile(mountpoint, [&](const std::string& path, uint64_t /*size*/) {
+    std::array<char, 64> value{};
+    lgetxattr((mountpoint + path).c_str(), name.c_str(), value.data(), value.size() - 1);
+    if (const std::string_view here = value.data();
+        here.starts_with("part") || here.starts_with("none")) {
+      paths.insert(path);
+    }
+    return Status::Ok();
+  }));
+  return paths;
+}
+
+struct Departure {
+  MountPlaces hidden;
+  std::string copy;  // where the plain files are gathered
+  std::vector<std::string> words{};
+  uint64_t bytes = 0;
+  bool force = false;
+  bool was_connected = true;
+  bool can_fetch = true;
+
+  // This file exists from the end of the copying until the files are in place.
+  std::string Verified() const { return hidden.data_directory + "/leave.verified"; }
+};
+
+Status CopyOut(const Departure& departure) {
+  const MountPlaces& hidden = departure.hidden;
+  const std::string& copy = departure.copy;
+  ImportJob job{.source = hidden.mountpoint,
+                .destination = copy,
+                .excluded = EntriesOfKvfs(hidden.mountpoint),
+                .meeting = Meeting::kMirror,
+                .machine_id = "leave"};
+  std::set<std::string> lacking;
+  if (!departure.can_fetch) {
+    KVFS_ASSIGN_OR_RETURN(lacking, FindUncached(hidden.mountpoint));
+    job.excluded.insert(lacking.begin(), lacking.end());
+  }
   // Another machine has changed the file since it was copied.
   job.record_conflict = [&copy](const std::string& path,
                                 const std::string& /*rival*/) -> Result<std::string> {
@@ -106,38 +149,47 @@ Status CopyOut(const MountPlaces& hidden, const std::string& copy, uint64_t byte
     const env::posix::UniqueFd directory(open(copy.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     return syncfs(directory.get()) == 0 ? Status::Ok() : ErrnoStatus("cannot sync " + copy, errno);
   };
-  KVFS_ASSIGN_OR_RETURN(const ImportTotals totals,
-                        CopyAndVerify(job, hidden.data_directory + "/leave.log", bytes, sync));
+  KVFS_ASSIGN_OR_RETURN(
+      const ImportTotals totals,
+      CopyAndVerify(job, hidden.data_directory + "/leave.log", departure.bytes, sync));
   PrintLine("copied and verified " + Plural(totals.copied + totals.unchanged, "file"));
-  return Status::Ok();
+  for (const std::string& path : lacking) {
+    PrintLine("left out, because its content is not on this machine: " + path.substr(1));
+  }
+  const std::string stignore = hidden.data_directory + kStignorePath;
+  if (!PathExists(stignore) || PathExists(copy + kStignorePath)) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string list, ReadWholeFile(stignore));
+  return ReplaceFile(copy + kStignorePath, list, 0600);
 }
 
 // Needs the filesystem at a place where no program can change it.
-Status CopyAndResign(const MountPlaces& hidden, const std::string& copy, uint64_t bytes, bool force,
-                     bool was_connected) {
+Status CopyAndResign(const Departure& departure) {
+  const MountPlaces& hidden = departure.hidden;
   KVFS_ASSIGN_OR_RETURN(const auto key, OwnKeyAmongOthers(hidden.data_directory));
   if (!key.has_value()) {
-    return CopyOut(hidden, copy, bytes);
+    return CopyOut(departure);
   }
   // The others may keep writing. A machine that needs none of their content shuts that out.
   KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AskForRoles(hidden.data_directory));
   const bool is_paused =
       !cache.is_thin() && !cache.is_filling() && PauseForCopy(hidden.data_directory, true).ok();
-  if (was_connected && !is_paused) {
+  if (departure.can_fetch && !is_paused) {
     AwaitFullMachine(hidden.data_directory);
   }
-  const Status copied = CopyOut(hidden, copy, bytes);
+  const Status copied = CopyOut(departure);
   KVFS_RETURN_IF_ERROR(PauseForCopy(hidden.data_directory, false));
   KVFS_RETURN_IF_ERROR(copied);
-  if (was_connected) {
+  if (departure.was_connected) {
     AwaitFullMachine(hidden.data_directory);
   }
   const Status handed = HandOver(hidden.data_directory);
-  KVFS_RETURN_IF_ERROR(force ? Status::Ok() : handed);
+  KVFS_RETURN_IF_ERROR(departure.force ? Status::Ok() : handed);
   ops::AdminRequest request;
   request.mutable_keys()->set_action(admin::KeysRequest::REMOVE);
   request.mutable_keys()->set_is_leaving(true);
-  request.mutable_keys()->set_force(force);
+  request.mutable_keys()->set_force(departure.force);
   *request.mutable_keys()->mutable_key() = *key;
   KVFS_RETURN_IF_ERROR(Ask(hidden.data_directory, request).status());
   PrintLine(handed.ok()
@@ -148,92 +200,128 @@ Status CopyAndResign(const MountPlaces& hidden, const std::string& copy, uint64_
 }
 
 // Puts the plain files in the mount point's place, and the store out of the way of later mounts.
-Status PutInPlace(const std::string& folder, const std::string& copy,
-                  const std::string& data_directory) {
+Status PutInPlace(const std::string& folder, const Departure& departure) {
   if (const Status disabled = Disable(folder); !disabled.ok() &&
                                                disabled.code() != Code::kNotFound &&
                                                disabled.code() != Code::kUnavailable) {
     PrintError("kvfs leave", disabled.message() + "; run `kvfs disable " + folder + "`");
   }
-  KVFS_RETURN_IF_ERROR(ClearPlace(folder).Annotate("your files are in " + copy));
-  KVFS_RETURN_IF_ERROR(MoveFolder(copy, folder));
-  KVFS_RETURN_IF_ERROR(ForgetDataDirectory(folder));
-  const std::string left = data_directory + ".left";
+  if (PathExists(departure.copy)) {
+    KVFS_RETURN_IF_ERROR(ClearPlace(folder).Annotate("your files are in " + departure.copy));
+    KVFS_RETURN_IF_ERROR(MoveFolder(departure.copy, folder));
+  }
+  KVFS_RETURN_IF_ERROR(ForgetStore(folder));
+  KVFS_RETURN_IF_ERROR(ClearPlace(departure.hidden.mountpoint));
+  KVFS_RETURN_IF_ERROR(RemoveFile(departure.Verified()));
+  const std::string& store = departure.hidden.data_directory;
+  const std::string left = UnusedPath(store + ".left");
   PrintLine(folder + " now holds plain files");
   PrintLine("the store, with its history and snapshots, is in " +
-            (MoveFolder(data_directory, left).ok() ? left : data_directory) +
+            (MoveFolder(store, left).ok() ? left : store) +
             "; delete it when you no longer need it");
   return Status::Ok();
+}
+
+// Checks that the machine may leave, and unmounts the folder.
+Status BeginDeparture(const std::string& folder, Departure* departure) {
+  KVFS_ASSIGN_OR_RETURN(departure->hidden.data_directory, LocateStore(folder));
+  const std::string& store = departure->hidden.data_directory;
+  KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(store));
+  if (options.contains("cluster") && (options["local_first"] != "true" || options["key"].empty())) {
+    return Status::InvalidArgument(folder +
+                                   " belongs to a cluster of servers; copy the files with `cp -a`, "
+                                   "and see `kvfs-admin leave --help`");
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto key, OwnKeyAmongOthers(store));
+  const Status handed = key.has_value() ? HandOver(store) : Status::Ok();
+  if (!departure->force) {
+    KVFS_RETURN_IF_ERROR(handed);
+    KVFS_RETURN_IF_ERROR(CheckNothingStranded(store));
+  }
+  departure->was_connected = handed.ok();
+  if (departure->force && !(key.has_value() && handed.ok())) {
+    const Result<bool> reaches = ReachesFullMachine(store);
+    departure->can_fetch = reaches.ok() && *reaches;
+  }
+  KVFS_ASSIGN_OR_RETURN(departure->bytes, CheckRoomFor(folder, departure->copy));
+  departure->words = SplitOptionList(options[kGivenOptions]);
+  KVFS_RETURN_IF_ERROR(RemoveFile(departure->Verified()));
+  KVFS_RETURN_IF_ERROR(RememberStore(folder, store));
+  KVFS_RETURN_IF_ERROR(MakeHidden(departure->hidden));
+  const Status unmounted = Umount(folder, {.is_remount = true});
+  if (!unmounted.ok()) {
+    KVFS_RETURN_IF_ERROR(ClearPlace(departure->hidden.mountpoint).Annotate(unmounted.message()));
+  }
+  return unmounted;
+}
+
+// Finds the store of an interrupted run. The folder may have got another one since.
+Status ResumeDeparture(const std::string& folder, Departure* departure) {
+  std::string& store = departure->hidden.data_directory;
+  KVFS_ASSIGN_OR_RETURN(store, StoreOfHidden(departure->hidden.mountpoint));
+  KVFS_ASSIGN_OR_RETURN(const auto mark, BareFolder(folder).ReadMark());
+  if (store.empty() || !HoldsStore(store) || (mark.has_value() && mark->path != store)) {
+    return Status::NotFound(folder +
+                            " is not the mount point of a kvfs filesystem; mount it first");
+  }
+  // A marked folder has been mounted after the copy was made.
+  return mark.has_value() ? RemoveFile(departure->Verified()) : Status::Ok();
+}
+
+Status MakePlainCopy(const std::string& folder, const Departure& departure) {
+  const MountPlaces& hidden = departure.hidden;
+  // Without the mount point, a program that writes by path gets an error, and not a bare directory.
+  Status status = ClearPlace(folder);
+  if (status.ok() && !IsMounted(hidden.mountpoint)) {
+    status = RunMountCommand(hidden, departure.words);
+  }
+  status = status.ok() ? CopyAndResign(departure) : status;
+  if (IsMounted(hidden.mountpoint)) {
+    KVFS_RETURN_IF_ERROR(Umount(hidden.mountpoint, {.force = true, .is_remount = true}));
+  }
+  return status.ok() ? ReplaceFile(departure.Verified(), "", 0600) : status;
+}
+
+Status MountAsBefore(const std::string& folder, const Departure& departure) {
+  const std::string& store = departure.hidden.data_directory;
+  std::error_code error;
+  std::filesystem::remove_all(departure.copy, error);  // the next run uses what stays
+  KVFS_RETURN_IF_ERROR(ClearPlace(folder));
+  KVFS_RETURN_IF_ERROR(MakeDirectories(folder));
+  if (IsTied(store)) {
+    KVFS_RETURN_IF_ERROR(TieToStore(folder, store));
+  }
+  KVFS_RETURN_IF_ERROR(ClearPlace(departure.hidden.mountpoint));
+  return RunMountCommand({folder, store}, departure.words);
 }
 
 }  // namespace
 
 Status Leave(const LeaveFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const std::string folder, ResolvedPath(flags.mountpoint));
-  MountPlaces hidden{.mountpoint = HiddenBeside(folder, "leave"), .data_directory = {}};
-  const std::string copy = HiddenBeside(folder, "plain");
-  if (!IsMounted(folder) && !PathExists(hidden.mountpoint)) {
+  Departure departure{.hidden = {.mountpoint = HiddenBeside(folder, "leave")},
+                      .copy = HiddenBeside(folder, "plain"),
+                      .force = flags.force};
+  if (!IsMounted(folder) && !PathExists(departure.hidden.mountpoint)) {
     return Status::NotFound(folder +
                             " is not the mount point of a kvfs filesystem; mount it first");
   }
   KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder));
-  KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(hidden.mountpoint));  // of a run that was killed
-  std::vector<std::string> words;
-  uint64_t bytes = 0;
-  bool was_connected = true;
-  if (IsMounted(folder)) {
-    KVFS_ASSIGN_OR_RETURN(hidden.data_directory, LocateStore(folder));
-    KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(hidden.data_directory));
-    if (options.contains("cluster") &&
-        (options["local_first"] != "true" || options["key"].empty())) {
-      return Status::InvalidArgument(folder +
-                                     " belongs to a cluster of servers; copy the files with `cp "
-                                     "-a`, and see `kvfs-admin leave --help`");
-    }
-    KVFS_ASSIGN_OR_RETURN(const auto key, OwnKeyAmongOthers(hidden.data_directory));
-    const Status handed = key.has_value() ? HandOver(hidden.data_directory) : Status::Ok();
-    was_connected = handed.ok();
-    if (!flags.force) {
-      KVFS_RETURN_IF_ERROR(handed);
-      KVFS_RETURN_IF_ERROR(CheckNothingStranded(hidden.data_directory));
-    }
-    KVFS_ASSIGN_OR_RETURN(bytes, CheckRoomFor(folder, copy));
-    words = SplitOptionList(options[kGivenOptions]);
-    KVFS_RETURN_IF_ERROR(RememberDataDirectory(folder, hidden.data_directory));
-    KVFS_RETURN_IF_ERROR(MakeDirectories(hidden.mountpoint));
-    if (Status unmounted = Umount(folder, {.is_remount = true}); !unmounted.ok()) {
-      rmdir(hidden.mountpoint.c_str());
-      return unmounted;
-    }
-  } else {
-    KVFS_ASSIGN_OR_RETURN(hidden.data_directory, IsMounted(hidden.mountpoint)
-                                                     ? LocateStore(hidden.mountpoint)
-                                                     : RecallDataDirectory(folder));
+  KVFS_RETURN_IF_ERROR(
+      TakeAwayDeadMounts(departure.hidden.mountpoint));  // of a run that was killed
+  const auto start = IsMounted(folder) ? BeginDeparture : ResumeDeparture;
+  KVFS_RETURN_IF_ERROR(start(folder, &departure));
+  const Status copied =
+      PathExists(departure.Verified()) ? Status::Ok() : MakePlainCopy(folder, departure);
+  if (copied.ok()) {
+    return PutInPlace(folder, departure);
   }
-  // Without the mount point, a program that writes by path gets an error, and not a bare directory.
-  Status status = ClearPlace(folder);
-  if (status.ok() && !IsMounted(hidden.mountpoint)) {
-    status = RunMountCommand(hidden, words);
-  }
-  status = status.ok() ? CopyAndResign(hidden, copy, bytes, flags.force, was_connected) : status;
-  if (IsMounted(hidden.mountpoint)) {
-    KVFS_RETURN_IF_ERROR(Umount(hidden.mountpoint, {.force = true, .is_remount = true}));
-  }
-  if (status.ok()) {
-    status = PutInPlace(folder, copy, hidden.data_directory);
-  } else {
-    std::error_code error;
-    std::filesystem::remove_all(copy, error);  // the next run uses what stays
-    Status again = ClearPlace(folder);
-    again = again.ok() ? MakeDirectories(folder) : again;
-    again = again.ok() ? RunMountCommand({folder, hidden.data_directory}, words) : again;
-    status = {status.code(), status.message() + "\n" +
-                                 (again.ok() ? folder + " is mounted as before."
-                                             : "Your files are in the store. Empty " + folder +
-                                                   ", and run `kvfs mount` on it.")};
-  }
-  rmdir(hidden.mountpoint.c_str());
-  return status;
+  const Status again = MountAsBefore(folder, departure);
+  return {copied.code(),
+          copied.message() + "\n" +
+              (again.ok() ? folder + " is mounted as before."
+                          : "Your files are in the store " + departure.hidden.data_directory +
+                                ", which could not be mounted again: " + again.message())};
 }
 
 }  // namespace kvfs::tools

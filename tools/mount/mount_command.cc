@@ -2,6 +2,7 @@
 
 #include <signal.h>
 #include <spdlog/spdlog.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -20,8 +21,10 @@
 #include "tools/mount/daemon/mount_service.h"
 #include "tools/mount/daemon/own_node.h"
 #include "tools/mount/daemon/restart_policy.h"
+#include "tools/mount/folder/strays.h"
 #include "tools/mount/options/mount_checks.h"
 #include "tools/mount/options/option_words.h"
+#include "tools/mount/options/run_record.h"
 #include "tools/mount/options/settings.h"
 #include "tools/mount/umount.h"
 
@@ -34,7 +37,7 @@ void PrepareProcess() {
   signal(SIGPIPE, SIG_IGN);
   sigset_t signals;
   sigemptyset(&signals);
-  for (int number : {SIGTERM, SIGINT, SIGHUP}) {
+  for (int number : {SIGTERM, SIGINT, SIGHUP, kDetachedSignal}) {
     sigaddset(&signals, number);
   }
   sigprocmask(SIG_BLOCK, &signals, nullptr);
@@ -55,7 +58,10 @@ Status SettleOptions(const MountPlaces& places, MountOptions* options) {
     }
     KVFS_RETURN_IF_ERROR(ClusterIdOf(options->cluster).status());
     // Read anew by the daemon, which has another working directory; what is wrong is said here.
-    KVFS_RETURN_IF_ERROR(LoadSecurity(options->key_file, options->allow_file).status());
+    // A key file of an encrypted store may be sealed, and the user has not been asked yet.
+    if (!options->encryption.IsGiven()) {
+      KVFS_RETURN_IF_ERROR(LoadSecurity(options->key_file, options->allow_file).status());
+    }
   }
   if (!options->key_file.empty()) {
     KVFS_ASSIGN_OR_RETURN(options->key_file, CanonicalPath(options->key_file));
@@ -106,7 +112,7 @@ Result<std::unique_ptr<MountService>> StartService(const MountPlaces& places,
                                                    const MountOptions& options, bool again) {
   // Where a daemon has died, its mount is still there, and kept until the new one is ready.
   KVFS_RETURN_IF_ERROR(again ? CheckLeftByDeadDaemon(places)
-                             : CheckMountpoint(places.mountpoint, options.nonempty));
+                             : CheckMountpoint(places, options.nonempty));
   return MountService::Start(places, options,
                              MountService::Circumstances{.log_to_file = true, .again = again});
 }
@@ -161,25 +167,37 @@ Status LaunchDaemon(const MountPlaces& places, const MountOptions& options) {
   }
 }
 
-// Makes the words mean the same in any working directory. The data directory is reported apart.
-Status AnchorPaths(std::vector<std::string>* words) {
-  std::erase_if(*words, [](const std::string& word) { return OptionName(word) == "data"; });
-  for (std::string& word : *words) {
-    const std::string name(OptionName(word));
-    if (name == "key" || name == "allow" || name == "encryption_key") {
-      KVFS_ASSIGN_OR_RETURN(const std::string path, CanonicalPath(word.substr(name.size() + 1)));
-      word = name + "=" + path;
-    }
-  }
-  return Status::Ok();
-}
-
 Result<bool> IsMountedAlready(const MountPlaces& places) {
   if (!IsMounted(places.mountpoint)) {
     return false;
   }
   KVFS_ASSIGN_OR_RETURN(const std::string mounted, LocateStore(places.mountpoint));
   return mounted == places.data_directory;
+}
+
+void WarnOfStrays(const MountPlaces& places, const Status& failure) {
+  if (!failure.ok()) {
+    PrintError("kvfs mount", "what was saved into " + places.mountpoint +
+                                 " while it was not mounted stays hidden until the next mount: " +
+                                 failure.message());
+  }
+}
+
+// A daemon that is killed while it uses its own mount can never exit.
+void BringInFromChild(const MountPlaces& places, const Strays& strays) {
+  const pid_t daemon = getpid();
+  const pid_t child = fork();
+  if (child != 0) {
+    WarnOfStrays(places, child < 0 ? ErrnoStatus("cannot start a process", errno) : Status::Ok());
+    return;
+  }
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  while (ReadRunRecord(places.data_directory).value_or(RunRecord()).pid != daemon &&
+         getppid() == daemon) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+  WarnOfStrays(places, strays.BringIn());
+  _exit(kExitOk);
 }
 
 }  // namespace
@@ -193,25 +211,35 @@ Status Mount(const std::string& mountpoint, const MountOptions& options, MountMo
     KVFS_ASSIGN_OR_RETURN(mode.replace, IsMountedAlready(places));
   }
   if (!mode.replace) {
-    KVFS_RETURN_IF_ERROR(CheckMountpoint(places.mountpoint, settled.nonempty));
+    KVFS_RETURN_IF_ERROR(CheckMountpoint(places, settled.nonempty));
   }
   settled.data = places.data_directory;
   settled.supervised = !mode.foreground;
   // Here, where a command may ask the user; a daemon that is started again has the key from us.
   KVFS_ASSIGN_OR_RETURN(settled.encryption_key, LoadEncryptionKey(options.encryption));
   KVFS_RETURN_IF_ERROR(MakeDirectories(places.data_directory));
-  if (const auto own = OwnDataDirectory(places.mountpoint);
-      options.data.empty() && own.ok() && *own == places.data_directory &&
-      access((*own + "/FORMAT").c_str(), F_OK) != 0) {
-    KVFS_RETURN_IF_ERROR(RememberDataDirectory(places.mountpoint, *own));
-    PrintError("kvfs mount",
-               "the default store is mounted elsewhere, so this is a new filesystem in " + *own);
+  if (places.is_further_store) {
+    PrintError("kvfs mount", "the default store belongs to another folder, so this is a new "
+                             "filesystem in " + places.data_directory);
   }
   if (mode.replace) {
     KVFS_RETURN_IF_ERROR(Umount(places.mountpoint, {.is_remount = true}));
     settled.nonempty = true;  // whatever lies there was hidden before
   }
-  return mode.foreground ? ServeInForeground(places, settled) : LaunchDaemon(places, settled);
+  const Result<std::optional<Strays>> strays = Strays::Find(places);
+  WarnOfStrays(places, strays.status());
+  const bool has_strays = strays.ok() && strays->has_value();
+  if (mode.foreground) {
+    if (has_strays) {
+      BringInFromChild(places, **strays);
+    }
+    return ServeInForeground(places, settled);
+  }
+  KVFS_RETURN_IF_ERROR(LaunchDaemon(places, settled));
+  if (has_strays) {
+    WarnOfStrays(places, (*strays)->BringIn());
+  }
+  return Status::Ok();
 }
 
 }  // namespace kvfs::tools

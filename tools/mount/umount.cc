@@ -18,6 +18,7 @@
 #include "fs/fuse/kernel/mount_api.h"
 #include "tools/admin/commands/files/sync_command.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/os/holders.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -32,9 +33,16 @@ using std::chrono::steady_clock;
 
 constexpr size_t kNamedHolders = 10;
 
+std::vector<Holder> HoldersAt(const std::string& mountpoint, Namespaces searched) {
+  const auto mount = MountAt(ReadMounts(), mountpoint);
+  auto holders = mount.has_value() ? FindHolders(*mount, searched) : std::vector<Holder>();
+  holders.resize(std::min(holders.size(), kNamedHolders));
+  return holders;
+}
+
 std::string Busy(const std::string& mountpoint) {
   std::string text = mountpoint + " is in use";
-  const auto holders = FindHolders(mountpoint, kNamedHolders);
+  const auto holders = HoldersAt(mountpoint, Namespaces::kAll);
   if (holders.empty()) {
     return text + " by another user's processes or by a mount inside it";
   }
@@ -49,7 +57,7 @@ std::string Busy(const std::string& mountpoint) {
 
 // Adds --force to the advice, unless leaving the directory is enough.
 Status WithForceAdvice(const Status& busy, const std::string& mountpoint) {
-  const auto holders = FindHolders(mountpoint, kNamedHolders);
+  const auto holders = HoldersAt(mountpoint, Namespaces::kAll);
   if (!holders.empty() && std::ranges::all_of(holders, &Holder::is_working_directory)) {
     return busy;
   }
@@ -58,6 +66,10 @@ Status WithForceAdvice(const Status& busy, const std::string& mountpoint) {
 }
 
 Status UnmountOnce(const std::string& mountpoint) {
+  // The kernel minds only this namespace, but the daemon's end would hit the others too.
+  if (!HoldersAt(mountpoint, Namespaces::kOthers).empty()) {
+    return Status::Busy(Busy(mountpoint));
+  }
   if (geteuid() == 0) {
     if (umount2(mountpoint.c_str(), UMOUNT_NOFOLLOW) == 0) {
       return Status::Ok();
@@ -120,6 +132,12 @@ Status UmountGently(const MountEntry& mount, const std::optional<RunRecord>& rec
   if (!record->DaemonLives() && record->SupervisorLives()) {
     kill(record->supervisor, SIGTERM);  // it would start another
   }
+  const auto original = MountAt(ReadMountsOf(record->pid), record->mountpoint);
+  if (record->DaemonLives() && original.has_value() && original->device() == mount.device()) {
+    PrintError("kvfs umount", "this was a copy of the mount at " + record->mountpoint + ", which stays");
+    return Status::Ok();
+  }
+  TellDetached(*record);
   const auto gone = [&] { return !record->DaemonLives(); };
   if (WaitUntil(3000, gone)) {
     return CheckCleanEnd(mount, *record);
@@ -228,6 +246,12 @@ Status Detach(const std::string& mountpoint) {
     return unmounted.code() != Code::kBusy;
   });
   return unmounted;
+}
+
+void TellDetached(const RunRecord& daemon) {
+  if (daemon.DaemonLives()) {
+    kill(daemon.pid, kDetachedSignal);
+  }
 }
 
 bool IsMounted(const std::string& mountpoint) {

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "kvcore/base/status.h"
+#include "tools/mount/options/run_record.h"
 
 namespace kvfs::tools {
 
@@ -20,6 +21,8 @@ struct UmountOptions {
 // Unmounts without waiting for the daemon, and moves this process to the root directory.
 // Fails like Umount().
 Status Detach(const std::string& mountpoint);
+// Follows Detach().
+void TellDetached(const RunRecord& daemon);
 bool IsMounted(const std::string& mountpoint);
 
 // kBusy names the processes that use the mount.

@@ -10,6 +10,7 @@
 
 #include "fs/meta/model/sqlite_format.h"
 #include "fs/vfs/util/program_files.h"
+#include "tools/common/os/holders.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 
@@ -117,7 +118,7 @@ Status DatabaseLocks::Add(const std::string& path) {
     return Status::Ok();
   }
   // With a rollback journal, a connection holds no lock between transactions.
-  if (const std::vector<Holder> holders = FindHolders(path, 1); !holders.empty()) {
+  if (const std::vector<Holder> holders = FindHolders(path); !holders.empty()) {
     return InUse(path, holders[0].command + " (process " + std::to_string(holders[0].pid) + ")");
   }
   const bool is_writable = access(path.c_str(), W_OK) == 0;

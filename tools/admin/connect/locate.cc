@@ -145,6 +145,21 @@ Result<std::string> LocateStore(const std::string& named) {
   return DefaultDataDirectory(geteuid());
 }
 
+bool IsOutsideOfSeveralMounts() {
+  const std::vector<MountEntry> mounts = ReadMounts();
+  return !KvfsMountOf(mounts, ".").has_value() && VisibleFilesystems(mounts).size() > 1;
+}
+
+std::vector<std::string> OwnMountPoints() {
+  std::vector<std::string> mountpoints;
+  for (const MountEntry& mount : VisibleFilesystems(ReadMounts())) {
+    if (mount.user == geteuid()) {
+      mountpoints.push_back(mount.mountpoint);
+    }
+  }
+  return mountpoints;
+}
+
 Result<MountedPath> LocatePath(const std::string& given, bool follows_link) {
   if (given.empty()) {
     return Status::InvalidArgument("the path is empty");

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "kvcore/base/status.h"
 
@@ -11,6 +12,11 @@ namespace kvfs::tools {
 // itself. Nothing named: the mount of the working directory, else the only kvfs mount there is,
 // else the default directory.
 Result<std::string> LocateStore(const std::string& named);
+
+// Whether naming nothing would leave a choice.
+bool IsOutsideOfSeveralMounts();
+// The mount points of the filesystems that this user has mounted, each once.
+std::vector<std::string> OwnMountPoints();
 
 // The data directory behind a file of a mount. InvalidArgument if the path is in no kvfs mount.
 Result<std::string> StoreOfFile(const std::string& path);

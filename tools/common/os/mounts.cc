@@ -47,7 +47,19 @@ std::optional<MountEntry> ParseLine(std::string_view line) {
   entry.mountpoint = Unescape(mountpoint);
   entry.type = type;
   entry.source = Unescape(source);
+  constexpr std::string_view kUser = "user_id=";
+  if (const size_t user = in >> options ? options.find(kUser) : std::string::npos;
+      user != std::string::npos) {
+    std::from_chars(&options[user + kUser.size()], options.data() + options.size(), entry.user);
+  }
   return entry;
+}
+
+std::vector<MountEntry> ReadMountInfo(const std::string& process) {
+  std::ifstream in("/proc/" + process + "/mountinfo");
+  std::ostringstream text;
+  text << in.rdbuf();
+  return ParseMountInfo(text.str());
 }
 
 }  // namespace
@@ -64,11 +76,10 @@ std::vector<MountEntry> ParseMountInfo(std::string_view text) {
   return mounts;
 }
 
-std::vector<MountEntry> ReadMounts() {
-  std::ifstream in("/proc/self/mountinfo");
-  std::ostringstream text;
-  text << in.rdbuf();
-  return ParseMountInfo(text.str());
+std::vector<MountEntry> ReadMounts() { return ReadMountInfo("self"); }
+
+std::vector<MountEntry> ReadMountsOf(pid_t process) {
+  return ReadMountInfo(std::to_string(process));
 }
 
 std::optional<MountEntry> MountAt(const std::vector<MountEntry>& mounts, std::string_view path) {

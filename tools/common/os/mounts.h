@@ -2,6 +2,9 @@
 // works while one of them hangs.
 #pragma once
 
+#include <sys/sysmacros.h>
+#include <sys/types.h>
+
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -18,13 +21,16 @@ struct MountEntry {
   std::string mountpoint;
   std::string type;
   std::string source;  // of a kvfs mount: its data directory
+  uid_t user = 0;      // of a FUSE mount: who has mounted it
 
   bool is_kvfs() const { return type == kFsType; }
+  dev_t device() const { return makedev(device_major, device_minor); }
 };
 
 // Lines of mountinfo; what cannot be read is left out. In the order of mounting.
 std::vector<MountEntry> ParseMountInfo(std::string_view text);
 std::vector<MountEntry> ReadMounts();
+std::vector<MountEntry> ReadMountsOf(pid_t process);
 
 // What is seen at canonical `path` itself: the last mount there.
 std::optional<MountEntry> MountAt(const std::vector<MountEntry>& mounts, std::string_view path);

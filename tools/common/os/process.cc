@@ -9,10 +9,8 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <filesystem>
 #include <fstream>
-#include <optional>
 #include <sstream>
 
 #include "tools/common/os/paths.h"
@@ -37,36 +35,6 @@ std::string LinkText(const stdfs::path& path) {
   return stdfs::read_symlink(path, error).string();
 }
 
-std::string Below(const std::string& path, const std::string& mountpoint) {
-  return path.size() > mountpoint.size() ? path.substr(mountpoint.size() + 1) : ".";
-}
-
-// What of `process` (a directory of /proc) lies below the mount point; nothing if nothing does.
-std::optional<std::string> HeldBy(const stdfs::path& process, const std::string& mountpoint) {
-  for (const auto& [link, what] :
-       {std::pair{"cwd", "working directory "}, {"root", "root directory "}, {"exe", "program "}}) {
-    const std::string target = LinkText(process / link);
-    if (IsWithin(target, mountpoint)) {
-      return what + Below(target, mountpoint);
-    }
-  }
-  std::error_code error;
-  for (const auto& entry : stdfs::directory_iterator(process / "fd", error)) {
-    const std::string target = LinkText(entry.path());
-    if (IsWithin(target, mountpoint)) {
-      return "file " + Below(target, mountpoint);
-    }
-  }
-  std::ifstream maps(process / "maps");
-  for (std::string line; std::getline(maps, line);) {
-    const size_t start = line.find('/');
-    if (start != std::string::npos && IsWithin(line.substr(start), mountpoint)) {
-      return "mapped file " + Below(line.substr(start), mountpoint);
-    }
-  }
-  return std::nullopt;
-}
-
 }  // namespace
 
 uint64_t StartTicks(pid_t pid) {
@@ -86,29 +54,6 @@ uint64_t StartTicks(pid_t pid) {
   }
   in >> start;
   return state == "Z" || state == "X" ? 0 : start;
-}
-
-std::vector<Holder> FindHolders(const std::string& mountpoint, size_t limit) {
-  std::vector<Holder> holders;
-  std::error_code error;
-  for (const auto& entry : stdfs::directory_iterator("/proc", error)) {
-    if (holders.size() >= limit) {
-      break;
-    }
-    const std::string name = entry.path().filename().string();
-    pid_t pid = 0;
-    const auto [end, bad] = std::from_chars(name.data(), name.data() + name.size(), pid);
-    if (bad != std::errc() || end != name.data() + name.size()) {
-      continue;
-    }
-    if (auto what = HeldBy(entry.path(), mountpoint)) {
-      std::string command = ReadAll(entry.path() / "comm");
-      command.erase(std::find(command.begin(), command.end(), '\n'), command.end());
-      holders.push_back(
-          {pid, command, std::move(*what), IsWithin(LinkText(entry.path() / "cwd"), mountpoint)});
-    }
-  }
-  return holders;
 }
 
 Outcome RunCommand(const std::vector<std::string>& argv) {

@@ -60,9 +60,11 @@
 #include "tools/mount/daemon/status_parts.h"
 #include "tools/mount/daemon/tunnel.h"
 #include "tools/mount/options/daemon_options.h"
+#include "tools/mount/options/folder_mark.h"
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/run_record.h"
 #include "tools/mount/options/settings.h"
+#include "tools/mount/options/store_places.h"
 #include "tools/observe/pages.h"
 #include "tools/observe/process_admin.h"
 
@@ -267,6 +269,9 @@ class MountServiceImpl final : public MountService {
       KVFS_ASSIGN_OR_RETURN(own_node_, OpenStoreOf(places_, circumstances_.again,
                                                    [&] { return NodeService::Start(own); }));
       peers.push_back({own_node_->node(), own_node_->local_address()});
+      if (const Status sealed = SealMachineKey(places_.data_directory, options_); !sealed.ok()) {
+        spdlog::warn("{}; the next mount tries again", sealed.message());
+      }
     }
     if (!options_.is_shared()) {
       KVFS_ASSIGN_OR_RETURN(
@@ -293,7 +298,8 @@ class MountServiceImpl final : public MountService {
       }
       connection.local_bus = own_node_ == nullptr ? nullptr : own_node_->bus();
       KVFS_ASSIGN_OR_RETURN(connection.security,
-                            LoadSecurity(options_.key_file, options_.allow_file));
+                            LoadSecurity(options_.key_file, options_.allow_file,
+                                         options_.encryption_key.get()));
       if (own_node_ == nullptr) {
         outage_.emplace(connection, env_.env());
       }
@@ -327,12 +333,17 @@ class MountServiceImpl final : public MountService {
   }
 
   Status Run() override {
-    std::array<pollfd, 2> sources{pollfd{.fd = signals_, .events = POLLIN, .revents = 0},
-                                  pollfd{.fd = mount_->ended_fd(), .events = POLLIN, .revents = 0}};
+    std::array sources{pollfd{.fd = signals_, .events = POLLIN, .revents = 0},
+                       pollfd{.fd = mount_->ended_fd(), .events = POLLIN, .revents = 0},
+                       pollfd{.fd = detach_signal_.get(), .events = POLLIN, .revents = 0}};
+    const auto has_ended = [&] {
+      const int wait = env::IsIdle(jobs()) ? kIdleLookMillis : kLookMillis;
+      return poll(sources.data(), sources.size(), wait) > 0 &&
+             (sources[0].revents != 0 || sources[1].revents != 0 || IsDetached());
+    };
     Status node_failure;
     TroubleLog trouble;  // a node has its own
-    while (poll(sources.data(), sources.size(),
-                env::IsIdle(jobs()) ? kIdleLookMillis : kLookMillis) <= 0) {
+    while (!has_ended()) {
       LimitMemory();
       if (own_node_ == nullptr) {
         trouble.Look(Health());
@@ -477,9 +488,23 @@ class MountServiceImpl final : public MountService {
       KVFS_RETURN_IF_ERROR(CheckHttpCanListen(options_.http, false));
     }
     fs::FuseOptions fuse = BaseFuseOptions();
+    return Attach(fuse, nullptr).status();
+  }
+
+  Result<std::unique_ptr<fs::FuseMount>> Attach(fs::FuseOptions fuse, fs::Vfs* vfs) {
     KVFS_ASSIGN_OR_RETURN(auto kernel_mount, MakeKernelMount(&fuse));
-    return fs::FuseMount::Create(fuse, nullptr, places_.mountpoint, std::move(kernel_mount))
-        .status();
+    const BareFolder folder(places_.mountpoint);
+    const BareFolder::Entry entry(folder);  // fusermount3 has to enter it
+    return fs::FuseMount::Create(fuse, vfs, places_.mountpoint, std::move(kernel_mount));
+  }
+
+  // A full or read-only disk must not keep the files from their user.
+  void TieFolder() {
+    const bool is_due = options_.peers.empty() && options_.caller != Caller::kCommand;
+    const Status tied = is_due ? TieIfMeant(places_.mountpoint, places_.data_directory) : Status();
+    if (!tied.ok()) {
+      spdlog::warn("{}", tied.message());
+    }
   }
 
   Status StartMount() {
@@ -494,9 +519,8 @@ class MountServiceImpl final : public MountService {
     fuse.tell_ended = [this](const fs::OperationMeters::Operation& operation) {
       LogIfSlow(operation, &slow_log_);
     };
-    KVFS_ASSIGN_OR_RETURN(auto kernel_mount, MakeKernelMount(&fuse));
-    KVFS_ASSIGN_OR_RETURN(mount_, fs::FuseMount::Create(fuse, vfs_.get(), places_.mountpoint,
-                                                        std::move(kernel_mount)));
+    TieFolder();
+    KVFS_ASSIGN_OR_RETURN(mount_, Attach(fuse, vfs_.get()));
     alarm(kAnswerSeconds);  // if it never answers, the process ends
     const Status started = mount_->Start();
     alarm(0);
@@ -582,7 +606,16 @@ class MountServiceImpl final : public MountService {
       sigaddset(&signals, number);
     }
     signals_ = signalfd(-1, &signals, SFD_CLOEXEC);
-    return signals_ >= 0 ? Status::Ok() : ErrnoStatus("cannot watch signals", errno);
+    sigemptyset(&signals);
+    sigaddset(&signals, kDetachedSignal);
+    detach_signal_ = env::posix::UniqueFd(signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK));
+    return signals_ >= 0 && detach_signal_.valid() ? Status::Ok()
+                                                   : ErrnoStatus("cannot watch signals", errno);
+  }
+
+  bool IsDetached() const {
+    signalfd_siginfo signal{};
+    return read(detach_signal_.get(), &signal, sizeof(signal)) > 0 && !IsStillMounted();
   }
 
   // Null if libfuse has to mount. What a dead daemon left at the mount point stays as a cover where
@@ -758,6 +791,7 @@ class MountServiceImpl final : public MountService {
   std::unique_ptr<AdminServer> admin_server_;
   std::unique_ptr<HttpServer> http_;  // null: not asked for
   int signals_ = -1;
+  env::posix::UniqueFd detach_signal_;
 };
 
 }  // namespace

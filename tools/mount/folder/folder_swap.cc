@@ -10,11 +10,14 @@
 
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/durable_files.h"
+#include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/import/import_command.h"
+#include "tools/mount/options/folder_mark.h"
 
 namespace kvfs::tools {
 
@@ -60,11 +63,6 @@ bool PathExists(const std::string& path) {
   return lstat(path.c_str(), &attr) == 0 || errno == ENOTCONN;
 }
 
-std::string HiddenBeside(const std::string& folder, const std::string& purpose) {
-  const stdfs::path path(folder);
-  return path.parent_path() / ("." + path.filename().string() + ".kvfs-" + purpose);
-}
-
 Status MoveFolder(const std::string& from, const std::string& to) {
   if (renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) != 0 &&
       (errno != EINVAL || PathExists(to) || rename(from.c_str(), to.c_str()) != 0)) {
@@ -84,6 +82,19 @@ Result<env::posix::UniqueFd> LockBeside(const std::string& folder) {
                         "; wait for it");
   }
   return lock;
+}
+
+Status MakeHidden(const MountPlaces& hidden) {
+  KVFS_RETURN_IF_ERROR(MakeDirectories(hidden.mountpoint));
+  return BareFolder(hidden.mountpoint).WriteMark({.id = "0", .path = hidden.data_directory});
+}
+
+Result<std::string> StoreOfHidden(const std::string& mountpoint) {
+  if (MountAt(ReadMounts(), mountpoint).has_value()) {
+    return StoreOfFile(mountpoint);
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto mark, BareFolder(mountpoint).ReadMark());
+  return mark.has_value() ? mark->path : "";
 }
 
 Status ForEachFile(const std::string& folder,
@@ -154,34 +165,45 @@ Result<ImportTotals> CopyAndVerify(ImportJob job, const std::string& log, uint64
   return Status::Busy("the files keep changing; stop the programs that write them");
 }
 
+std::string UnusedPath(std::string wanted) {
+  while (PathExists(wanted)) {
+    wanted += "+";
+  }
+  return wanted;
+}
+
 Status ClearPlace(const std::string& folder) {
+  KVFS_RETURN_IF_ERROR(BareFolder(folder).RemoveMark());
   if (rmdir(folder.c_str()) == 0 || errno == ENOENT) {
     return Status::Ok();
   }
-  std::string aside = folder + ".written-meanwhile";
-  while (PathExists(aside)) {
-    aside += "+";
-  }
+  const std::string aside = UnusedPath(folder + ".written-meanwhile");
   KVFS_RETURN_IF_ERROR(MoveFolder(folder, aside));
   PrintLine("a program wrote to " + folder + " while nothing was mounted there; that is now in " +
             aside);
   return Status::Ok();
 }
 
+Result<bool> ReachesFullMachine(const std::string& data_directory) {
+  ops::AdminRequest request;
+  request.mutable_journal();
+  KVFS_ASSIGN_OR_RETURN(const auto peers, Ask(data_directory, request));
+  request.mutable_cache()->set_action(admin::CacheRequest::PROGRESS);
+  KVFS_ASSIGN_OR_RETURN(const auto roles, Ask(data_directory, request));
+  if (peers.journal().is_paused()) {
+    return Status::Unavailable("sync is paused");
+  }
+  return std::ranges::any_of(peers.journal().peers(), [&roles](const admin::JournalPeer& peer) {
+    return peer.is_reachable() &&
+           std::ranges::count(roles.cache().thin_nodes(), peer.node_id()) == 0;
+  });
+}
+
 void AwaitFullMachine(const std::string& data_directory) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(40);  // of a tunnel
-  ops::AdminRequest journal;
-  journal.mutable_journal();
-  ops::AdminRequest cache;
-  cache.mutable_cache()->set_action(admin::CacheRequest::PROGRESS);
   while (std::chrono::steady_clock::now() < deadline) {
-    const auto peers = Ask(data_directory, journal);
-    const auto roles = Ask(data_directory, cache);
-    if (!peers.ok() || !roles.ok() || peers->journal().is_paused() ||
-        std::ranges::any_of(peers->journal().peers(), [&roles](const admin::JournalPeer& peer) {
-          return peer.is_reachable() &&
-                 std::ranges::count(roles->cache().thin_nodes(), peer.node_id()) == 0;
-        })) {
+    if (const Result<bool> reaches = ReachesFullMachine(data_directory);
+        !reaches.ok() || *reaches) {
       return;
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(50));

@@ -7,16 +7,25 @@
 #include "kvcore/base/status.h"
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/import/tree_import.h"
+#include "tools/mount/options/mount_checks.h"
 
 namespace kvfs::tools {
 
+// Syncthing's list has no place in the mount. The data directory keeps it for `kvfs leave`.
+inline constexpr char kStignorePath[] = "/.stignore";
+
 bool PathExists(const std::string& path);
-// Returns the hidden path beside `folder` that has this purpose.
-std::string HiddenBeside(const std::string& folder, const std::string& purpose);
+// Returns `wanted`, or a longer name if that exists.
+std::string UnusedPath(std::string wanted);
 // Renames durably, and never replaces anything.
 Status MoveFolder(const std::string& from, const std::string& to);
 // Keeps other commands of this kind out of the folder's parent while the result lives.
 Result<env::posix::UniqueFd> LockBeside(const std::string& folder);
+
+// Creates a hidden mount point, with a mark by which a later run finds the store.
+Status MakeHidden(const MountPlaces& hidden);
+// Returns that store, or "" if no run was interrupted.
+Result<std::string> StoreOfHidden(const std::string& mountpoint);
 
 // Calls `visit` for each regular file, with its path below the folder and its size.
 Status ForEachFile(const std::string& folder,
@@ -33,6 +42,8 @@ Result<ImportTotals> CopyAndVerify(ImportJob job, const std::string& log, uint64
 // Removes `folder`, which was a bare mount point. What a program has put there is moved aside.
 Status ClearPlace(const std::string& folder);
 
+// Fails if the mount is paused, or is not local-first.
+Result<bool> ReachesFullMachine(const std::string& data_directory);
 // Waits until a mount that has just started reaches a machine with all content, or gives up.
 void AwaitFullMachine(const std::string& data_directory);
 

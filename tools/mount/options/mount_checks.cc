@@ -12,7 +12,9 @@
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
-#include "tools/mount/options/settings.h"
+#include "tools/mount/options/folder_mark.h"
+#include "tools/mount/options/option_words.h"
+#include "tools/mount/options/store_places.h"
 
 namespace kvfs::tools {
 namespace {
@@ -74,7 +76,8 @@ Status KeepOneDeadMount(const MountPlaces& places) {
   return Status::Ok();
 }
 
-Status CheckMountpoint(const std::string& mountpoint, bool may_be_nonempty) {
+Status CheckMountpoint(const MountPlaces& places, bool may_be_nonempty) {
+  const std::string& mountpoint = places.mountpoint;
   struct stat attr {};
   if (stat(mountpoint.c_str(), &attr) != 0) {
     if (errno == ENOENT) {
@@ -90,13 +93,9 @@ Status CheckMountpoint(const std::string& mountpoint, bool may_be_nonempty) {
     return Status::Busy(mountpoint + " is already in use: " + entry->source +
                         " is mounted there; unmount it first: kvfs umount " + mountpoint);
   }
-  if (!may_be_nonempty) {
-    std::error_code error;
-    std::filesystem::directory_iterator entries(mountpoint, error);
-    if (error) {
-      return Status::IoError("cannot read the mount point " + mountpoint + ": " + error.message());
-    }
-    if (entries != std::filesystem::directory_iterator()) {
+  if (!may_be_nonempty && !IsMarkedFor(mountpoint, places.data_directory)) {
+    KVFS_ASSIGN_OR_RETURN(const auto names, BareFolder(mountpoint).Strays());
+    if (!names.empty()) {
       return Status::InvalidArgument(
           "the mount point " + mountpoint +
           " is not empty, and the mount would hide its files. To bring them into kvfs, use `kvfs "
@@ -117,6 +116,18 @@ Status UnmountLazily(const std::string& mountpoint) {
   return outcome.exit_code == 0
              ? Status::Ok()
              : Status::IoError("cannot unmount " + mountpoint + ": " + outcome.output);
+}
+
+Status AnchorPaths(std::vector<std::string>* words) {
+  std::erase_if(*words, [](const std::string& word) { return OptionName(word) == "data"; });
+  for (std::string& word : *words) {
+    const std::string name(OptionName(word));
+    if (name == "key" || name == "allow" || name == "encryption_key") {
+      KVFS_ASSIGN_OR_RETURN(const std::string path, CanonicalPath(word.substr(name.size() + 1)));
+      word = name + "=" + path;
+    }
+  }
+  return Status::Ok();
 }
 
 Status CheckApart(const MountPlaces& places) {
@@ -154,7 +165,10 @@ Result<MountPlaces> LocateMount(const std::string& mountpoint, const MountOption
   KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(places.mountpoint));
   std::string data = options.data;
   if (data.empty() && options.peers.empty()) {
-    KVFS_ASSIGN_OR_RETURN(data, RecallDataDirectory(places.mountpoint));
+    KVFS_ASSIGN_OR_RETURN(const ChosenStore chosen,
+                          ChooseStore(places.mountpoint, options.caller == Caller::kFstab));
+    data = chosen.path;
+    places.is_further_store = chosen.is_further;
   } else if (data.empty()) {
     KVFS_ASSIGN_OR_RETURN(data, DefaultDataDirectory(geteuid()));
     data += "-mounts/" + EscapedPath(places.mountpoint);
@@ -169,7 +183,7 @@ Result<MountPlaces> LocateMount(const std::string& mountpoint, const MountOption
 
 Result<MountPlaces> PrepareMount(const std::string& mountpoint, const MountOptions& options) {
   KVFS_ASSIGN_OR_RETURN(MountPlaces places, LocateMount(mountpoint, options));
-  KVFS_RETURN_IF_ERROR(CheckMountpoint(places.mountpoint, options.nonempty));
+  KVFS_RETURN_IF_ERROR(CheckMountpoint(places, options.nonempty));
   return places;
 }
 

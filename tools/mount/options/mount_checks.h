@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "kvcore/base/status.h"
 #include "tools/mount/options/mount_options.h"
@@ -11,6 +12,7 @@ namespace kvfs::tools {
 struct MountPlaces {
   std::string mountpoint;      // canonical
   std::string data_directory;  // canonical; may not exist yet
+  bool is_further_store = false;  // a new one, because the default store has its folder
 };
 
 // Finds the two places of a mount, heals a mount point left behind by a dead daemon, and refuses:
@@ -20,8 +22,9 @@ Result<MountPlaces> PrepareMount(const std::string& mountpoint, const MountOptio
 // Does the same without CheckMountpoint.
 Result<MountPlaces> LocateMount(const std::string& mountpoint, const MountOptions& options);
 
-// The mount point is a directory, no kvfs mount, and empty (unless it need not be).
-Status CheckMountpoint(const std::string& mountpoint, bool may_be_nonempty);
+// The mount point is a directory, no kvfs mount, and empty (unless it need not be, or is marked
+// for this store).
+Status CheckMountpoint(const MountPlaces& places, bool may_be_nonempty);
 
 // What a daemon that died leaves at its mount point, everything answering ENOTCONN, is still there.
 // kConflict: somebody took it away, or mounted something upon it.
@@ -30,6 +33,9 @@ Status CheckLeftByDeadDaemon(const MountPlaces& places);
 Status TakeAwayDeadMounts(const std::string& mountpoint);
 // The same, but for one, which keeps the directory below covered until a new mount lies on it.
 Status KeepOneDeadMount(const MountPlaces& places);
+
+// Makes the words mean the same in any working directory. The data directory is reported apart.
+Status AnchorPaths(std::vector<std::string>* words);
 
 // The two may not contain each other.
 Status CheckApart(const MountPlaces& places);

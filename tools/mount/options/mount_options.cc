@@ -215,7 +215,11 @@ std::vector<std::string> LibfuseOptions(const MountOptions& options, bool is_roo
   if (options.allow_other || is_root) {
     words.emplace_back("allow_other");
   }
-  if (is_root) {  // as on any local file system; the options below may take them away again
+  // As on any local file system, unless other machines write to it unasked. The options below may
+  // change that.
+  if (is_root && options.local_first) {
+    words.insert(words.end(), {"nosuid", "nodev"});
+  } else if (is_root) {
     words.emplace_back("suid");
     words.emplace_back("dev");
   }

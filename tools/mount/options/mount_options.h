@@ -20,7 +20,11 @@
 
 namespace kvfs::tools {
 
+// kCommand is a command of kvfs, which ties the folder to its store by itself.
+enum class Caller : uint8_t { kUser, kFstab, kCommand };
+
 struct MountOptions {
+  Caller caller = Caller::kUser;
   std::string data;                // empty: the default directory
   std::vector<NodeAddress> peers;  // of a cluster that this machine is no node of
   std::string listen;              // HOST:PORT; empty: this machine is no node of a cluster

@@ -4,6 +4,7 @@
 
 #include <sys/types.h>
 
+#include <csignal>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -11,6 +12,10 @@
 #include "kvcore/base/status.h"
 
 namespace kvfs::tools {
+
+// Tells a daemon that its mount was taken away. The kernel does not while another mount namespace
+// has a copy. A process that does not expect this signal ignores it.
+inline constexpr int kDetachedSignal = SIGURG;
 
 struct RunRecord {
   pid_t pid = 0;

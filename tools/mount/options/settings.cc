@@ -8,9 +8,9 @@
 
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/common/os/durable_files.h"
-#include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/options/remembered_options.h"
+#include "tools/mount/options/store_places.h"
 
 namespace kvfs::tools {
 namespace {
@@ -57,33 +57,16 @@ Status WriteSettingsFiles(const std::string& directory, const Settings& settings
   return ReplaceFile(directory + kOptionsFile, OptionsText(settings), 0600);
 }
 
-// The link lies beside the directories of mounts with --peers.
-Result<std::string> DataLinkOf(const std::string& mountpoint) {
-  KVFS_ASSIGN_OR_RETURN(const std::string standard, DefaultDataDirectory(geteuid()));
-  return standard + "-mounts/" + EscapedPath(mountpoint) + ".data";
-}
-
 // The lock is on the directory, which the engine leaves alone.
 UniqueFd OpenForLock(const std::string& data_directory) {
   return UniqueFd(open(data_directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
 }
 
-constexpr char kOwnStoresSuffix[] = "-stores";
-
 // Returns the remembered options of the user's stores other than `except`, in one text.
 std::string OtherSettings(const std::string& except) {
-  const Result<std::string> standard = DefaultDataDirectory(geteuid());
-  if (!standard.ok()) {
-    return "";
-  }
-  std::vector<std::string> stores{*standard};
-  std::error_code error;
-  for (std::filesystem::directory_iterator store(*standard + kOwnStoresSuffix, error), end;
-       !error && store != end; store.increment(error)) {
-    stores.push_back(store->path());
-  }
   std::string all;
-  for (const std::string& store : stores) {
+  std::error_code error;
+  for (const std::string& store : PlacedStores()) {
     const Result<std::string> text = ReadWholeFile(store + kOptionsFile);
     all += text.ok() && !std::filesystem::equivalent(store, except, error) ? *text : "";
   }
@@ -130,7 +113,8 @@ Result<std::string> ChooseMachineName(const std::string& wanted) {
 }
 
 std::string MachineName(const MountOptions& options) {
-  const Result<Security> security = LoadSecurity(options.key_file, options.allow_file);
+  const Result<Security> security =
+      LoadSecurity(options.key_file, options.allow_file, options.encryption_key.get());
   if (security.ok() && security->keys != nullptr) {
     for (const node::Grant& grant : security->allowed) {
       if (grant.key == security->keys->public_key && !grant.name.empty()) {
@@ -202,54 +186,10 @@ bool IsRemountRequested(const std::string& data_directory) {
          RequestRemount(data_directory).status().code() == Code::kBusy;
 }
 
-Status RememberDataDirectory(const std::string& mountpoint, const std::string& data_directory) {
-  KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
-  KVFS_ASSIGN_OR_RETURN(std::string standard, DefaultDataDirectory(geteuid()));
-  KVFS_ASSIGN_OR_RETURN(standard, ResolvedPath(standard));
-  if (data_directory == standard) {
-    return RemoveFile(link);
-  }
-  KVFS_RETURN_IF_ERROR(MakeDirectories(link.substr(0, link.rfind('/'))));
-  return ReplaceSymlink(link, data_directory);
-}
-
-Status ForgetDataDirectory(const std::string& mountpoint) {
-  KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
-  return RemoveFile(link);
-}
-
-Result<std::string> OwnDataDirectory(const std::string& mountpoint) {
-  KVFS_ASSIGN_OR_RETURN(const std::string standard, DefaultDataDirectory(geteuid()));
-  return ResolvedPath(standard + kOwnStoresSuffix + "/" + EscapedPath(mountpoint));
-}
-
-Result<std::string> FreeDataDirectory(const std::string& mountpoint) {
-  KVFS_ASSIGN_OR_RETURN(std::string standard, DefaultDataDirectory(geteuid()));
-  const Result<std::string> resolved = ResolvedPath(standard);
-  const auto mount = MountOfData(ReadMounts(), resolved.ok() ? *resolved : standard);
-  return mount.has_value() && mount->mountpoint != mountpoint ? OwnDataDirectory(mountpoint)
-                                                              : standard;
-}
-
-Result<std::string> RecallDataDirectory(const std::string& mountpoint) {
-  KVFS_ASSIGN_OR_RETURN(const std::string link, DataLinkOf(mountpoint));
-  std::error_code error;
-  const std::string remembered = std::filesystem::read_symlink(link, error);
-  if (error == std::errc::no_such_file_or_directory || error == std::errc::not_a_directory ||
-      error == std::errc::filename_too_long) {
-    return FreeDataDirectory(mountpoint);
-  }
-  if (error) {
-    return Status::IoError("cannot read the link " + link + ", which names the data directory of " +
-                           mountpoint + ": " + error.message() + "; pass --data DIR");
-  }
-  if (access((remembered + "/FORMAT").c_str(), F_OK) != 0) {
-    return Status::NotFound(mountpoint + " belongs to the data directory " + remembered +
-                            ", which is missing or empty; attach its disk, pass --data DIR, or "
-                            "delete " +
-                            link);
-  }
-  return remembered;
+Status SealMachineKey(const std::string& data_directory, const MountOptions& options) {
+  return options.encryption_key != nullptr && options.key_file == data_directory + kKeyFile
+             ? SealKeyFile(options.key_file, *options.encryption_key)
+             : Status::Ok();
 }
 
 }  // namespace kvfs::tools

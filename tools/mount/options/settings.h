@@ -1,6 +1,5 @@
 // What `kvfs invite` and `kvfs join` remember, so that a plain `kvfs mount` is enough afterwards:
-// the machine's keys and mount options in its data directory, and that directory for the mount
-// point (doc/reference/options.md).
+// the machine's keys and mount options in its data directory (doc/reference/options.md).
 #pragma once
 
 #include <string>
@@ -47,15 +46,7 @@ Status ApplySettings(const std::string& data_directory, MountOptions* options);
 Result<env::posix::UniqueFd> RequestRemount(const std::string& data_directory);
 bool IsRemountRequested(const std::string& data_directory);
 
-// Durably makes `data_directory` the default for the mount point.
-Status RememberDataDirectory(const std::string& mountpoint, const std::string& data_directory);
-Status ForgetDataDirectory(const std::string& mountpoint);
-// Returns the data directory that is reserved for the mount point.
-Result<std::string> OwnDataDirectory(const std::string& mountpoint);
-// Returns the user's default data directory, or the reserved one if that is mounted elsewhere.
-Result<std::string> FreeDataDirectory(const std::string& mountpoint);
-// Returns the remembered data directory of a mount point, or else the free one. Fails if a
-// remembered one is missing.
-Result<std::string> RecallDataDirectory(const std::string& mountpoint);
+// Puts the machine's key under the encryption of its store, if that has any.
+Status SealMachineKey(const std::string& data_directory, const MountOptions& options);
 
 }  // namespace kvfs::tools

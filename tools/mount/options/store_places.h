@@ -1,0 +1,45 @@
+// Which store belongs to a folder, and where a new one goes (doc/design/joining.md). All paths are
+// resolved.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "kvcore/base/status.h"
+
+namespace kvfs::tools {
+
+// Returns the hidden path beside `folder` that has this purpose.
+std::string HiddenBeside(const std::string& folder, const std::string& purpose);
+bool HoldsStore(const std::string& directory);
+// Returns whether a folder's mark has named the store.
+bool IsTied(const std::string& store);
+// Returns the user's stores whose place kvfs has chosen.
+std::vector<std::string> PlacedStores();
+
+// Returns the store that the folder's mark names, or that was remembered for its path. Fails with
+// kNotFound if that is missing, and with kConflict if it belongs to a folder that was here before.
+Result<std::optional<std::string>> StoreOfFolder(const std::string& folder);
+// Returns whether the folder's mark names this store.
+bool IsMarkedFor(const std::string& folder, const std::string& store);
+
+struct ChosenStore {
+  std::string path;
+  bool is_further = false;  // it is new, because the default store belongs to another folder
+};
+// Chooses for a mount without --data. A line in fstab names the default store, whoever has it.
+Result<ChosenStore> ChooseStore(const std::string& folder, bool is_from_fstab);
+// Returns an unused place on the folder's own filesystem.
+Result<std::string> PlaceNewStore(const std::string& folder, bool may_be_default);
+
+// Ties the two together, and closes the folder. The store exists, and the folder is not mounted.
+Status TieToStore(const std::string& folder, const std::string& store);
+// Does the same before a mount, if the two belong together or kvfs has placed a store that is free.
+Status TieIfMeant(const std::string& folder, const std::string& store);
+
+// Durably makes `store` the default for the path, without a mark.
+Status RememberStore(const std::string& folder, const std::string& store);
+Status ForgetStore(const std::string& folder);
+
+}  // namespace kvfs::tools
