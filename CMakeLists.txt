@@ -9,13 +9,13 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
 # The defaults are for people who install kvfs; the presets other than "install" are for developers.
 option(BUILD_TESTING "Build the tests (needs GoogleTest and Python)" OFF)
-# Only the compiler that kvfs is developed with is known to give no warning.
-set(is_reference_compiler OFF)
-if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION} ${CMAKE_SYSTEM_PROCESSOR}"
-   MATCHES "^GNU 12\\.2\\.0 x86_64$")
-  set(is_reference_compiler ON)
+option(KVFS_WERROR "Treat compiler warnings as errors" OFF)
+# The quickstart shares its build with the check, and must work with compilers that warn of more.
+option(KVFS_WERROR_IF_KNOWN "The same, only with the compiler that kvfs is developed with" OFF)
+if(KVFS_WERROR_IF_KNOWN AND "${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION} ${CMAKE_SYSTEM_PROCESSOR}"
+   STREQUAL "GNU 12.2.0 x86_64")
+  set(KVFS_WERROR ON)
 endif()
-option(KVFS_WERROR "Treat compiler warnings as errors" ${is_reference_compiler})
 option(CMAKE_UNITY_BUILD "Compile the sources of each folder together, which is faster" ON)
 option(KVFS_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 set(KVFS_SANITIZE "" CACHE STRING "Value for -fsanitize=, empty for none")
