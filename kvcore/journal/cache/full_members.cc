@@ -13,6 +13,20 @@ constexpr int64_t kContentCallMicros = 30'000'000;
 // A member is busy while it and this node differ in their layouts, or at its bandwidth limit.
 constexpr int64_t kRetryCallMicros = 50'000;
 
+// A link that is dialled again loses messages although the member stays reachable. A put can be
+// repeated, and each attempt gets twice the time of the one before.
+Task<Result<Bytes>> PutAt(const Shared* shared, env::NodeId node, Bytes request) {
+  for (int64_t timeout = kContentCallMicros / 8;; timeout *= 2) {
+    Bytes body = request;
+    Result<Bytes> answer = co_await shared->peers->Call(node, replication::Method::kPutChunk,
+                                                        std::move(body), timeout);
+    if (!env::IsUnanswered(answer.status()) || timeout >= kContentCallMicros ||
+        !shared->progress->IsReachable(node)) {
+      co_return answer;
+    }
+  }
+}
+
 }  // namespace
 
 replication::pb::PutChunkRequest BarePut(const replication::ChunkId& id,
@@ -136,8 +150,7 @@ Task<Status> FullMembers::ConfirmAt(env::NodeId node, const Puts* puts) {
       *request.add_more() = (*puts)[i];
     }
     Bytes body = request.SerializeAsString();
-    const Result<Bytes> answer = co_await shared_.peers->Call(node, replication::Method::kPutChunk,
-                                                              std::move(body), kContentCallMicros);
+    const Result<Bytes> answer = co_await PutAt(&shared_, node, std::move(body));
     KVFS_CO_ASSIGN_OR_RETURN(const auto reply,
                              ParseMessage<replication::pb::PutChunkReply>(answer));
     std::vector<size_t> lacked;

@@ -1,5 +1,6 @@
 // Thin members: what they fetch, what they may evict, and what the full ones keep for them.
 #include "fs/vfs/cache/on_demand.h"
+#include "kvcore/proto/rpc.pb.h"
 #include "tests/sim/local_first/machines_test_support.h"
 #include "tests/sim/thin_members.h"
 
@@ -162,6 +163,20 @@ TEST_F(Thin, EvictionSendsWhatTheServerHasLost) {
   ASSERT_TRUE(EvictAll(kB));
   EXPECT_FALSE(Has(kB, 'a'));
   EXPECT_TRUE(Has(kA, 'a'));
+}
+
+TEST_F(Thin, EvictionOutlastsALostMessage) {
+  Publish(kB, "file", "ab");
+  bool is_lost = false;
+  bus().SetFilter([&is_lost](const env::Message& message) {
+    node::pb::RpcHeader header;
+    (void)header.ParseFromString(message.header);
+    return static_cast<replication::Method>(header.method()) != replication::Method::kPutChunk ||
+           std::exchange(is_lost, true);
+  });
+  EXPECT_TRUE(EvictAll(kB));
+  EXPECT_TRUE(is_lost);
+  Heal();
 }
 
 TEST_F(Thin, PinnedVersionNeverShowsWithoutItsChunks) {
