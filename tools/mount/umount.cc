@@ -16,6 +16,7 @@
 
 #include "fs/fuse/kernel/fuse_options.h"
 #include "fs/fuse/kernel/mount_api.h"
+#include "kvcore/env/posix/unique_fd.h"
 #include "tools/admin/commands/files/sync_command.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/holders.h"
@@ -176,25 +177,25 @@ int OpenAbortFile(uint32_t connection) {
 }
 
 // Ends the connection of a mount that was taken away: what still waits in it gets an error. Not if
-// its number has gone to another mount meanwhile.
-void Abort(const MountEntry& mount) {
+// it is still mounted elsewhere.
+void Abort(const MountEntry& mount, const env::posix::UniqueFd& file) {
   for (const MountEntry& other : ReadMounts()) {
     if (other.device_major == mount.device_major && other.device_minor == mount.device_minor) {
       return;
     }
   }
-  const int file = OpenAbortFile(mount.device_minor);
-  if (file >= 0) {
-    [[maybe_unused]] ssize_t written = write(file, "1", 1);
-    close(file);
+  if (file.valid()) {
+    [[maybe_unused]] ssize_t written = write(file.get(), "1", 1);
   }
 }
 
 Status UmountForcibly(const MountEntry& mount, const std::optional<RunRecord>& record,
                       const UmountOptions& options) {
+  // Opened first, because a mount in any namespace may get the connection's number afterwards.
+  const env::posix::UniqueFd connection(OpenAbortFile(mount.device_minor));
   Status status = UnmountLazily(mount.mountpoint);
   if (!record.has_value()) {
-    Abort(mount);
+    Abort(mount, connection);
     return status;
   }
   const auto gone = [&] { return !record->DaemonLives(); };
@@ -208,7 +209,7 @@ Status UmountForcibly(const MountEntry& mount, const std::optional<RunRecord>& r
   if (!WaitUntil(options.force_deadline_millis, gone)) {
     std::fprintf(stderr, "kvfs umount: the daemon (pid %d) did not exit in time; killing it\n",
                  record->pid);
-    Abort(mount);
+    Abort(mount, connection);
     if (record->SupervisorLives()) {
       kill(record->supervisor, SIGKILL);
     }
