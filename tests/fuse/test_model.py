@@ -2,6 +2,7 @@
 
 import os
 import sys
+import tempfile
 
 import harness
 
@@ -11,9 +12,20 @@ DIVISOR = harness.size(4, long=10 if harness.ON_CLUSTER else 1, cluster=40)
 
 
 class Model(harness.MountedTest):
+    def make_reference(self):
+        """Returns a local directory that opens devices only if the mount does."""
+        if not os.statvfs(self.dir).f_flag & os.ST_NODEV:
+            return self.mount.base
+        reference = tempfile.mkdtemp(dir=self.mount.base)
+        os.chmod(reference, 0o755)
+        harness.run(["mount", "--bind", "-o", "nodev", reference, reference])
+        self.addCleanup(harness.run, ["umount", "-l", reference])
+        return reference
+
     def model(self, operations, *arguments):
+        reference = self.make_reference()
         for seed in SEEDS:
-            command = [harness.binary("fs_model_test"), self.dir, "--reference", self.mount.base,
+            command = [harness.binary("fs_model_test"), self.dir, "--reference", reference,
                        "--seed", str(seed), "--ops", str(operations // DIVISOR), *arguments]
             output = harness.run(command, check=False, timeout=900, cwd="/")
             harness.log(output.stdout)
