@@ -37,12 +37,12 @@ def copy_programs(root, *names):
 
 class Release(unittest.TestCase):
     def setUp(self):
-        private_machine.enter()
         self.base = Path(cluster_harness.make_base())
         self.addCleanup(harness.tear_down, str(self.base))
+        self.tarball = os.environ.get("KVFS_TARBALL") or self.make_tarball()
+        private_machine.enter()  # which hides the list of packages
         self.network = network.Network(2)
         self.addCleanup(self.network.close)
-        self.tarball = os.environ.get("KVFS_TARBALL") or self.make_tarball()
         given = os.environ.get("KVFS_ROOTS", "").split()
         self.roots = {machine: self.make_root(machine, given and given[machine - 1]) for machine in (1, 2)}
 

@@ -67,14 +67,21 @@ class Folders(unittest.TestCase):
         """Returns the names in the folder's parent, except those of stores."""
         return sorted(name for name in os.listdir(self.folders[machine].parent) if ".kvfs-data" not in name)
 
-    def kill_while_copying(self, machine, command, hidden):
+    def kill_while_copying(self, machine, command, hidden, *words):
         self.shell(machine, "mkdir many; cd many; seq 3000 | xargs touch")
         expected = self.describe(machine)
-        process = self.start(machine, "kvfs", command, self.folders[machine])
+        process = self.start(machine, "kvfs", command, *words, self.folders[machine])
         harness.wait_for("the copy", (self.folders[machine].parent / hidden / "many").exists, 90)
         process.kill()
         process.communicate()
         return expected
+
+    def kill_at_rename(self, command, count):
+        """Ends the command on machine 1 just before its count-th rename from or to the folder."""
+        process = self.start(1, "strace", "-o", os.devnull, "-P", self.folders[1], "-e",
+                             f"inject=renameat2:signal=KILL:when={count}", "kvfs", command, self.folders[1])
+        said = process.communicate(timeout=200)[0]
+        self.assertFalse(self.folders[1].exists(), said)
 
     def kill_daemon_of(self, hidden):
         """Returns when the kernel has also stopped answering from its cache."""

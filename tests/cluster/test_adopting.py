@@ -93,10 +93,44 @@ class Adopt(Folders):
                          ".trash/note\n.snapshots/own\n*.tmp\n")
         self.assertLess((self.folders[1] / "sparse").stat().st_blocks * 512, MIB)
 
+    def test_no_acl_is_inherited_or_outlives_its_removal(self):
+        self.shell(1, "setfacl -d -m u:7:rwX ..; setfacl -m u:7:r large")
+        self.kill_while_copying(1, "adopt", ".My files.kvfs-adopt")
+        self.shell(1, "setfacl -b large")
+        for command in ("adopt", "leave"):
+            self.kvfs(1, command)
+            self.assertEqual(self.shell(1, "getfacl -Rs ."), "")
+
+    def test_interrupted_run_does_not_go_on_with_another_ignore_list(self):
+        self.kill_while_copying(1, "adopt", ".My files.kvfs-adopt")
+        self.shell(1, "echo large > .kvfsignore")
+        self.assertIn("another ignore list", self.kvfs(1, "adopt", code=1))
+        shutil.rmtree(self.folders[1].parent / ".My files.kvfs-data")
+        self.kvfs(1, "adopt")
+        self.assertTrue(self.kvfs(1, "local", "list").count("large"))
+
+    def test_work_between_an_interrupted_run_and_the_next_is_kept(self):
+        self.kill_at_rename("adopt", 2)
+        Path(f"{self.folders[1]}.before-kvfs/first").touch()
+        self.kvfs(1, "adopt")
+        self.kill_at_rename("leave", 1)
+        self.run_on(1, "kvfs", "mount", "--data", self.base / "m1/.My files.kvfs-data", self.folders[2])
+        self.shell(2, "mv first second")
+        self.assertIn("is now mounted at", self.kvfs(1, "leave", code=1))
+        self.kvfs(2, "umount")
+        self.kvfs(1, "leave")
+        self.assertEqual(self.describe(1).keys() - self.original.keys(), {b"second"})
+
     def test_failed_leave_mounts_the_folder_as_before(self):
         self.kvfs(1, "adopt")
-        (self.folders[1].parent / ".My files.kvfs-plain").touch()
+        self.kill_while_copying(1, "leave", ".My files.kvfs-plain")
+        self.assertIn("has not finished", self.kvfs(1, "mount", code=1))
+        log = self.folders[1].parent / ".My files.kvfs-data/leave.log"
+        log.unlink()
+        log.mkdir()
         self.assertIn("is mounted as before", self.kvfs(1, "leave", code=1))
+        self.assertEqual(self.beside(1), ["My files", "My files.before-kvfs"])
+        self.shell(1, "rm -r many")
         self.kvfs(1, "umount")
         self.assertEqual(os.listdir(self.folders[1]), [".kvfs-store"])
         self.kvfs(1, "mount")
@@ -165,6 +199,15 @@ class Join(Folders):
         self.join()
         self.kvfs(2, "sync")
         self.assertEqual(self.shell(1, "stat -c %a . sub large holes").split(), ["750", "700", "640", "600"])
+
+    def test_interrupted_join_goes_on_only_with_the_same_filesystem(self):
+        self.kill_while_copying(2, "join", ".My files.kvfs-adopt", "--adopt", self.token())
+        other = self.base / "other"
+        other.mkdir()
+        self.run_on(1, "kvfs", "mount", other)
+        for words in (["adopt"], ["join", "--adopt", self.run_on(1, "kvfs", "invite", other).split()[-1]]):
+            self.assertIn("into another filesystem", self.kvfs(2, *words, code=1))
+        self.join()
 
     def test_databases_stay_whole(self):
         for machine in (1, 2):

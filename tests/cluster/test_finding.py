@@ -39,7 +39,7 @@ class TwoMounts(unittest.TestCase):
                 self.assertEqual(status["mountpoint"], str(self.machines.path(machine)))
         for place in ("", "."):
             self.machines.shell(1, "a/b", f"""
-                for name in sync tokens cache invite 'local list' pause resume; do kvfs $name {place}; done
+                for name in sync tokens cache 'local list' pause resume; do kvfs $name {place}; done
                 for name in 'config list' metrics 'conflicts list'; do kvfs-admin $name {place}; done""")
             self.machines.converge()
         self.assertIn("No such file", self.said("kvfs", "status", self.machines.path(1, "typo"), code=1))
@@ -49,7 +49,7 @@ class TwoMounts(unittest.TestCase):
                       self.said("kvfs", "umount", self.machines.path(1, "a"), code=1))
 
     def test_each_program_advises_its_own_way_to_choose_a_mount(self):
-        for command in ("status", "sync", "tokens", "cache", "invite", "pause", "local list"):
+        for command in ("status --json", "sync --json", "tokens", "cache", "invite", "local list"):
             self.assertIn("inside one, or pass its mount point:", self.said("kvfs", *command.split(), code=1))
         self.assertIn("or pass --data MOUNTPOINT:", self.said("kvfs-admin", "config", "list", code=1))
 

@@ -36,6 +36,33 @@ class Stores(Folders):
         self.kvfs(1, "mount")
         self.assertEqual(self.describe(1), self.original)
 
+    def test_copy_of_a_store_or_of_a_folder_takes_nothing_over(self):
+        folder = self.mount_with("a")
+        harness.run(["cp", "-a", "/var/lib/kvfs", self.base])
+        harness.run(["cp", "-a", folder, self.base / "copy"])
+        self.assertIn("is a copy of", self.run_on(1, "kvfs", "mount", self.base / "copy", code=1))
+        self.run_on(1, "kvfs", "mount", "--data", self.base / "kvfs", folder)
+        self.run_on(1, "kvfs", "umount", folder)
+        self.run_on(1, "kvfs", "mount", folder)
+        self.assertEqual(os.getxattr(folder, "user.kvfs.data"), b"/var/lib/kvfs")
+
+    def test_copy_of_a_folder_with_its_store_has_that_copy(self):
+        self.kvfs(1, "adopt")
+        self.kvfs(1, "umount")
+        harness.run(["cp", "-a", self.base / "m1", self.base / "copy"])
+        self.run_on(1, "kvfs", "mount", self.base / "copy/My files")
+        (self.base / "copy/My files/large").unlink()
+        self.kvfs(1, "mount")
+        self.assertEqual(self.describe(1), self.original)
+
+    def test_unmarked_folder_with_a_remembered_store_is_not_adopted(self):
+        self.kvfs(2, "mount", "--data", self.base / "data")
+        self.kvfs(2, "invite")
+        self.kvfs(2, "umount")
+        self.shell(2, "touch stray")
+        for command in ("mount", "adopt"):
+            self.assertIn(f"mount point of the store {self.base}/data", self.kvfs(2, command, code=1))
+
     def test_store_of_the_usual_place_is_on_the_same_filesystem(self):
         self.folders[1] = Path("/var/lib/mine")
         self.folders[1].mkdir(exist_ok=True)
@@ -102,7 +129,10 @@ class Stores(Folders):
                          "new\nsmall\nother\n750\n750\n")
         self.kvfs(1, "umount")
         self.assertEqual(os.listdir(self.folders[1]), [".kvfs-store"])
-        self.shell(1, "echo later > later")
+        self.shell(1, "mkdir store; touch store/FORMAT store/kvfs.log")
+        self.assertIn("must not be synced", self.kvfs(1, "mount"))
+        self.kvfs(1, "umount")
+        self.shell(1, "rm -r store; echo later > later")
         daemon = self.start(1, "kvfs", "mount", "--foreground", self.folders[1])
         self.assertTrue(any("brought in 1 file" in line for line in daemon.stdout))
         self.assertEqual(self.shell(1, "cat later"), "later\n")
@@ -130,6 +160,9 @@ class Stores(Folders):
         self.assertIn("Permission denied", as_user("ls 'My files'", code=2))
         self.assertIn("Permission denied", as_user("touch 'My files/new'", code=1))
         self.assertIn("as that user", self.kvfs(1, "mount", code=1))
+        self.shell(1, "mkdir roots; touch roots/file")
+        as_user("./kvfs mount My*es; rm My*es/roots/file; ./kvfs mount --replace My*es; "
+                "rmdir My*es/roots; ./kvfs umount My*es")
         self.assertEqual(as_user("mkdir d; mv 'My files' d/f; ./kvfs mount d/f; cat d/f/sub/small; "
                                  "./kvfs umount d/f; ! ls d/f 2>/dev/null"), "small\n")
         as_user("./kvfs mount d/f; ./kvfs leave d/f; test -f d/f/large")

@@ -133,7 +133,6 @@ Result<ImportJob> PlanImportInto(const std::string& destination) {
     KVFS_ASSIGN_OR_RETURN(const auto response, Ask(data, request));
     return response.conflicts().rival_name();
   };
-  job.report_failure = [](const std::string& message) { PrintError("kvfs import", message); };
   return job;
 }
 
@@ -160,6 +159,9 @@ Result<ImportJob> PlanImport(const ImportFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(ImportJob job, PlanImportInto(destination));
   job.source = source;
   job.is_dry_run = flags.dry_run;
+  job.report_failure = [source](const std::string& path, const std::string& cause) {
+    PrintError("kvfs import", source + path + ": " + cause);
+  };
   // As in `kvfs import ~ ~/kvfs`.
   job.excluded = {PathBelow(source, mountpoint), PathBelow(source, data)};
   if (const auto mount = MountAt(ReadMounts(), source); mount && mount->is_kvfs()) {

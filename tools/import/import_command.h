@@ -17,7 +17,7 @@ struct ImportFlags {
 
 // Returns the paths below a mount point that hold kvfs's own trash and snapshots.
 std::set<std::string> EntriesOfKvfs(const std::string& mountpoint);
-// Returns a job without a source and `progress`. The destination is resolved.
+// Returns a job without a source, `progress` and `report_failure`. The destination is resolved.
 Result<ImportJob> PlanImportInto(const std::string& destination);
 // Checks the two directories, and returns the job without its `progress`.
 Result<ImportJob> PlanImport(const ImportFlags& flags);

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <string_view>
 
 namespace kvfs::tools {
@@ -149,6 +150,36 @@ int CopyBytes(const DirectoryEntry& source, int directory, const std::string& na
   return ErrorUnless(close(dup(out.get())) == 0);
 }
 
+using XattrValues = std::map<std::string, std::string>;
+
+// Leaves out those that kvfs computes.
+int ReadXattrs(const DirectoryEntry& entry, XattrValues* values, bool* is_incomplete) {
+  const std::string path = PathOf(entry);
+  ssize_t size = llistxattr(path.c_str(), nullptr, 0);
+  if (size <= 0) {
+    return size == 0 || errno == ENOTSUP ? 0 : errno;
+  }
+  std::string names(XATTR_LIST_MAX, '\0');
+  std::string value(XATTR_SIZE_MAX, '\0');
+  size = llistxattr(path.c_str(), names.data(), names.size());
+  for (ssize_t at = 0; at < size;) {
+    const std::string name = names.c_str() + at;
+    at += static_cast<ssize_t>(name.size()) + 1;
+    if (name.starts_with("user.kvfs.")) {
+      continue;
+    }
+    if (const ssize_t length = lgetxattr(path.c_str(), name.c_str(), value.data(), value.size());
+        length >= 0) {
+      values->emplace(name, value.substr(0, length));
+    } else if (errno == EPERM || errno == EACCES || errno == ENOTSUP) {
+      *is_incomplete = true;
+    } else if (errno != ENODATA) {
+      return errno;
+    }
+  }
+  return ErrorUnless(size >= 0);
+}
+
 // The mode is set early where that is safe. Another machine may import the same tree, and a merged
 // directory gets only the permissions that both had. CopyAttributes reports what fails here.
 int MakeDirectory(const DirectoryEntry& source, int directory, const std::string& name) {
@@ -157,9 +188,14 @@ int MakeDirectory(const DirectoryEntry& source, int directory, const std::string
   }
   const struct stat& wanted = source.attr;
   const std::string acl = AccessAclOf(source);
-  if (fchownat(directory, name.c_str(), wanted.st_uid, wanted.st_gid, AT_SYMLINK_NOFOLLOW) == 0 &&
-      (acl.empty() || lsetxattr(PathOf({directory, name}).c_str(), kAccessAclName, acl.data(),
-                                acl.size(), 0) == 0)) {
+  const DirectoryEntry made{directory, name};
+  // The mode would bring the entries of an inherited ACL into force.
+  const bool has_own_acl =
+      acl.empty()
+          ? AccessAclOf(made).empty() || lremovexattr(PathOf(made).c_str(), kAccessAclName) == 0
+          : lsetxattr(PathOf(made).c_str(), kAccessAclName, acl.data(), acl.size(), 0) == 0;
+  if (has_own_acl &&
+      fchownat(directory, name.c_str(), wanted.st_uid, wanted.st_gid, AT_SYMLINK_NOFOLLOW) == 0) {
     fchmodat(directory, name.c_str(), (wanted.st_mode & ALLPERMS) | S_IRWXU, AT_SYMLINK_NOFOLLOW);
   }
   return 0;
@@ -247,36 +283,41 @@ std::string AccessAclOf(const DirectoryEntry& entry) {
   return acl;
 }
 
-int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, AccessAcl acl,
+int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, Xattrs how,
                bool* is_incomplete) {
-  const std::string from = PathOf(source);
   const std::string to = PathOf(target);
-  ssize_t size = llistxattr(from.c_str(), nullptr, 0);
-  if (size <= 0) {
-    return size == 0 || errno == ENOTSUP ? 0 : errno;
+  XattrValues wanted;
+  XattrValues present;
+  int error = ReadXattrs(source, &wanted, is_incomplete);
+  if (error == 0 && (how == Xattrs::kExact || !wanted.empty())) {
+    error = ReadXattrs(target, &present, is_incomplete);
   }
-  std::string names(XATTR_LIST_MAX, '\0');
-  std::string value(XATTR_SIZE_MAX, '\0');
-  size = llistxattr(from.c_str(), names.data(), names.size());
-  for (ssize_t at = 0; at < size;) {
-    const std::string name = names.c_str() + at;
-    at += static_cast<ssize_t>(name.size()) + 1;
-    const ssize_t length = lgetxattr(from.c_str(), name.c_str(), value.data(), value.size());
-    if (name.starts_with("user.kvfs.") || (acl == AccessAcl::kKeep && name == kAccessAclName) ||
-        (length >= 0 &&
-         lsetxattr(to.c_str(), name.c_str(), value.data(), length, XATTR_CREATE) == 0)) {
-      continue;
-    }
-    if (errno == EPERM || errno == EACCES || errno == ENOTSUP) {
+  const auto note = [&](int result) {
+    if (result != 0 && (errno == EPERM || errno == EACCES || errno == ENOTSUP)) {
       *is_incomplete = true;
-    } else if (errno != EEXIST && errno != ENODATA) {
-      return errno;
+    } else if (result != 0 && errno != ENODATA && error == 0) {
+      error = errno;
+    }
+  };
+  for (const auto& [name, value] : present) {
+    // The system gives a new file its security label.
+    if (error == 0 && how == Xattrs::kExact && !wanted.contains(name) &&
+        !name.starts_with("security.")) {
+      note(lremovexattr(to.c_str(), name.c_str()));
     }
   }
-  return ErrorUnless(size >= 0);
+  for (const auto& [name, value] : wanted) {
+    const auto there = present.find(name);
+    const bool is_due = how == Xattrs::kAdded ? there == present.end() && name != kAccessAclName
+                                              : there == present.end() || there->second != value;
+    if (error == 0 && is_due) {
+      note(lsetxattr(to.c_str(), name.c_str(), value.data(), value.size(), 0));
+    }
+  }
+  return error;
 }
 
-int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, AccessAcl acl,
+int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, Xattrs how,
                    bool* is_incomplete) {
   if (const int error = Stat(&target); error != 0) {
     return error;
@@ -296,7 +337,7 @@ int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, AccessAc
     }
     mode &= S_ISDIR(wanted.st_mode) ? ALLPERMS : ~(S_ISUID | S_ISGID);
   }
-  int error = CopyXattrs(source, target, acl, is_incomplete);
+  int error = CopyXattrs(source, target, how, is_incomplete);
   if (error == 0 && !S_ISLNK(wanted.st_mode) && mode != (target.attr.st_mode & ALLPERMS)) {
     error = tolerate(fchmodat(target.directory, name, mode, AT_SYMLINK_NOFOLLOW));
   }

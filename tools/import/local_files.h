@@ -45,14 +45,16 @@ int CopyContent(const DirectoryEntry& source, int directory, const std::string& 
 // Returns the value of the attribute that holds the access ACL, or "" if there is none.
 std::string AccessAclOf(const DirectoryEntry& entry);
 
-// An entry that others have made keeps its access ACL, or its lack of one.
-enum class AccessAcl : uint8_t { kCopy, kKeep };
-// Gives `target` the extended attributes that it lacks. Sets `is_incomplete` if the caller's
+enum class Xattrs : uint8_t {
+  kExact,  // also takes away others, such as an inherited ACL
+  kAdded,  // to an entry that others have made: those that it lacks, except the access ACL
+};
+// Gives `target` the extended attributes of `source`. Sets `is_incomplete` if the caller's
 // privileges do not allow all.
-int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, AccessAcl acl,
+int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, Xattrs how,
                bool* is_incomplete);
 // The same, and also the owner, mode and times where they differ.
-int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, AccessAcl acl,
+int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, Xattrs how,
                    bool* is_incomplete);
 
 }  // namespace kvfs::tools

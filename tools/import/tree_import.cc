@@ -138,7 +138,7 @@ class Importer {
     return Retrying(target, [&] {
       bool is_incomplete = false;
       const int failure = CopyAttributes(
-          wanted, there(), is_union ? AccessAcl::kKeep : AccessAcl::kCopy, &is_incomplete);
+          wanted, there(), is_union ? Xattrs::kAdded : Xattrs::kExact, &is_incomplete);
       totals_->incomplete += is_incomplete ? 1 : 0;
       return failure;
     });
@@ -170,9 +170,8 @@ class Importer {
     }
     if (error != 0) {
       ++totals_->failed;
-      job_.report_failure(job_.source + path + ": " +
-                          (error == kSourceChanged ? "it changed while it was read"
-                                                   : std::string(std::strerror(error))));
+      job_.report_failure(
+          path, error == kSourceChanged ? "it changed while it was read" : std::strerror(error));
     }
     return Count(0) ? 0 : EINTR;
   }
@@ -263,10 +262,10 @@ class Importer {
   int JoinAttributes(DirectoryEntry source, const DirectoryEntry& equal) const {
     bool is_incomplete = false;
     if (!merges()) {
-      return CopyAttributes(source, equal, AccessAcl::kCopy, &is_incomplete);
+      return CopyAttributes(source, equal, Xattrs::kExact, &is_incomplete);
     }
     const int error = NarrowToShared(&source, equal);
-    return error != 0 ? error : CopyXattrs(source, equal, AccessAcl::kKeep, &is_incomplete);
+    return error != 0 ? error : CopyXattrs(source, equal, Xattrs::kAdded, &is_incomplete);
   }
 
   // Compares `source` with `there`, and then with its conflict copies.
@@ -367,7 +366,7 @@ class Importer {
     *is_staged = error == 0;
     if (error == 0 && !S_ISDIR(source.attr.st_mode)) {
       bool is_incomplete = false;
-      error = CopyAttributes(source, {.directory = directory, .name = temporary_}, AccessAcl::kCopy,
+      error = CopyAttributes(source, {.directory = directory, .name = temporary_}, Xattrs::kExact,
                              &is_incomplete);
       totals_->incomplete += is_incomplete ? 1 : 0;
     }

@@ -48,7 +48,8 @@ struct ImportJob {
       on_create{};
   // Is called often, with the bytes read so far. Returns false to stop the import.
   std::function<bool(const ImportTotals& totals, uint64_t bytes_read)> progress;
-  std::function<void(const std::string& message)> report_failure;
+  // `path` is below the source.
+  std::function<void(const std::string& path, const std::string& cause)> report_failure;
 };
 
 // An entry that fails is reported and left out. Returns an error only if the import cannot go on;

@@ -9,6 +9,7 @@
 
 #include "fs/vfs/local/ignore_list.h"
 #include "fs/vfs/tree/trash.h"
+#include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/common/cli/size.h"
@@ -81,15 +82,16 @@ Status MergeIgnoreList(const std::string& list, const std::string& mountpoint) {
 
 class Adoption {
  public:
-  explicit Adoption(const JoinFlags& flags) : flags_(flags) {}
+  explicit Adoption(JoinFlags flags) : flags_(std::move(flags)) {}
 
   Status Run() {
     KVFS_RETURN_IF_ERROR(ReadFlags());
     KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder_));
     KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(staging_.mountpoint));  // of a run that was killed
     KVFS_RETURN_IF_ERROR(Locate());
-    const bool is_moved = PathExists(aside_) && PathExists(Verified());
-    if (!is_moved) {
+    if (!is_in_place_) {
+      KVFS_RETURN_IF_ERROR(UmountStaging());
+      KVFS_RETURN_IF_ERROR(TakeBackMove());
       KVFS_RETURN_IF_ERROR(Check());
       KVFS_RETURN_IF_ERROR(Prepare());
       KVFS_RETURN_IF_ERROR(ReplaceFile(Verified(), "", 0600));
@@ -100,6 +102,7 @@ class Adoption {
                              " and in kvfs. Fix the cause, and run the command again.");
     }
     KVFS_RETURN_IF_ERROR(RemoveFile(Log()));
+    KVFS_RETURN_IF_ERROR(RemoveFile(ListInUse()));
     KVFS_RETURN_IF_ERROR(RemoveFile(Verified()));
     PrintOutcome();
     EnableIfPossible(folder_, flags_.enables);
@@ -111,10 +114,17 @@ class Adoption {
   std::string Log() const { return staging_.data_directory + "/adopt.log"; }
   // This file exists from the end of the copying until the folder is mounted.
   std::string Verified() const { return staging_.data_directory + "/adopt.verified"; }
+  // This one has a hash of the ignore list with which the copying has begun.
+  std::string ListInUse() const { return staging_.data_directory + "/adopt.list"; }
+  std::string HashOfList() const { return ToHex(AsBytes(Sha256(ignore_list_))); }
   bool HasStore() const { return HoldsStore(staging_.data_directory); }
   bool HasSettings() const { return PathExists(staging_.data_directory + "/mount.conf"); }
 
   Status ReadFlags() {
+    if (joins()) {
+      KVFS_ASSIGN_OR_RETURN(invitation_, ReadInvitation(flags_.token));
+      flags_.token = EncodeToken(invitation_);
+    }
     for (const std::string& list : flags_.option_lists) {
       KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options_));
     }
@@ -140,7 +150,8 @@ class Adoption {
     KVFS_ASSIGN_OR_RETURN(const auto mark, BareFolder(folder_).ReadMark());
     if (mark.has_value()) {
       staging_.data_directory = mark->path;
-      return PathExists(aside_) && PathExists(Verified())
+      is_in_place_ = PathExists(aside_) && PathExists(Verified());
+      return is_in_place_
                  ? Status::Ok()
                  : Status::AlreadyExists(folder_ + " is a kvfs folder already, with its store in " +
                                          mark->path + "; run `kvfs mount " + ShellWord(folder_) +
@@ -152,10 +163,42 @@ class Adoption {
     } else if (!begun.empty()) {
       staging_.data_directory = begun;
     } else {
+      KVFS_RETURN_IF_ERROR(CheckIsNotRemembered(folder_));
       KVFS_ASSIGN_OR_RETURN(staging_.data_directory, PlaceNewStore(folder_, false));
     }
     goes_on_ = staging_.data_directory == begun && HasStore();
     return CheckApart({folder_, staging_.data_directory});
+  }
+
+  // The user may have worked in the original since a run was interrupted.
+  Status TakeBackMove() const {
+    if (!goes_on_) {
+      return Status::Ok();
+    }
+    if (PathExists(aside_) && PathExists(Verified())) {
+      KVFS_RETURN_IF_ERROR(ClearPlace(folder_));
+      KVFS_RETURN_IF_ERROR(MoveFolder(aside_, folder_));
+    }
+    return RemoveFile(Verified());
+  }
+
+  // The begun store must neither lead to other machines than the user now means, nor share what the
+  // list now keeps at home.
+  Status CheckMayGoOn() const {
+    KVFS_ASSIGN_OR_RETURN(const auto nodes, SavedNodes(staging_.data_directory));
+    const bool knows_inviter = std::ranges::any_of(nodes, [this](const node::Grant& node) {
+      return AsBytes(node.key) == invitation_.public_key();
+    });
+    const Result<std::string> list = ReadWholeFile(ListInUse());
+    const bool is_other_filesystem = joins() ? !nodes.empty() && !knows_inviter : nodes.size() > 1;
+    const bool has_other_list = !joins() && list.ok() && *list != HashOfList();
+    if (!is_other_filesystem && !has_other_list) {
+      return Status::Ok();
+    }
+    return Status::InvalidArgument(
+        "an interrupted run has begun to copy " + folder_ +
+        (is_other_filesystem ? " into another filesystem" : " with another ignore list") +
+        ". To start anew, delete its store " + staging_.data_directory + " first");
   }
 
   // The hidden mount point becomes the folder, which is thus never open and empty.
@@ -171,8 +214,12 @@ class Adoption {
   }
 
   void PrintOutcome() const {
-    PrintLine(folder_ + " is now a kvfs mount; its store is in " + staging_.data_directory);
+    PrintLine(folder_ + " is now a kvfs mount");
+    PrintLine("its store is in " + staging_.data_directory);
     PrintLine("the original is in " + aside_ + "; delete it when you no longer need it");
+    if (is_in_place_) {
+      PrintLine("what you have changed there since the interrupted run is only there");
+    }
     if (PathExists(aside_ + "/.stversions")) {
       PrintLine("only the original has Syncthing's old versions, in .stversions");
     }
@@ -196,25 +243,6 @@ class Adoption {
     return Status::Ok();
   }
 
-  // A store would give its key and its files to the other machines.
-  Status CheckHoldsNothingOfKvfs() const {
-    if (PathExists(folder_ + "/" + Bytes(fs::kSnapshotsName))) {
-      return Status::InvalidArgument(
-          "kvfs keeps its snapshots in .snapshots, and leaves that out "
-          "of backups; rename the one in " +
-          folder_ + " first");
-    }
-    return ForEachFile(folder_, [this](const std::string& path, uint64_t /*size*/) {
-      const std::filesystem::path file = folder_ + path;
-      const std::string directory = file.parent_path();
-      const bool is_of_kvfs = file.filename() == kMarkName ||
-                              (file.filename() == "FORMAT" && PathExists(directory + "/kvfs.log"));
-      return is_of_kvfs ? Status::InvalidArgument(directory + " is a folder or a store of kvfs, " +
-                                                  "which must not be synced; move it out first")
-                        : Status::Ok();
-    });
-  }
-
   Status Check() {
     if (std::error_code error; !std::filesystem::is_directory(folder_, error)) {
       return Status::NotFound(folder_ + " is not a directory");
@@ -234,8 +262,16 @@ class Adoption {
                                    " is not empty; pass --data with a new one");
     }
     KVFS_RETURN_IF_ERROR(CheckUnused());
-    KVFS_RETURN_IF_ERROR(CheckHoldsNothingOfKvfs());
+    KVFS_RETURN_IF_ERROR(CheckHoldsNothingOfKvfs(folder_));
+    if (PathExists(folder_ + "/" + Bytes(fs::kSnapshotsName))) {
+      return Status::InvalidArgument(
+          "backups leave out .snapshots, where kvfs keeps its own; rename the one in " + folder_ +
+          " first");
+    }
     KVFS_ASSIGN_OR_RETURN(ignore_list_, IgnoreListOf(folder_));
+    if (goes_on_) {
+      KVFS_RETURN_IF_ERROR(CheckMayGoOn());
+    }
     const Result<uint64_t> bytes = CheckRoomFor(folder_, staging_.data_directory);
     if (!bytes.ok() && !(goes_on_ && bytes.status().code() == Code::kNoSpace)) {  // a part is there
       return bytes.status();
@@ -246,9 +282,6 @@ class Adoption {
 
   // Fills and verifies the store, and leaves it unmounted.
   Status Prepare() {
-    if (IsMounted(staging_.mountpoint)) {
-      KVFS_RETURN_IF_ERROR(Umount(staging_.mountpoint, {.force = true, .is_remount = true}));
-    }
     KVFS_RETURN_IF_ERROR(MakeHidden(staging_));
     Status status = Fill();
     if (IsMounted(staging_.mountpoint)) {
@@ -267,10 +300,14 @@ class Adoption {
             status.message() + "\n" + folder_ + " is unchanged. Run the command again to go on."};
   }
 
+  Status UmountStaging() const {
+    return IsMounted(staging_.mountpoint)
+               ? Umount(staging_.mountpoint, {.force = true, .is_remount = true})
+               : Status::Ok();
+  }
+
   Status Remount() const {
-    if (IsMounted(staging_.mountpoint)) {
-      KVFS_RETURN_IF_ERROR(Umount(staging_.mountpoint, {.force = true, .is_remount = true}));
-    }
+    KVFS_RETURN_IF_ERROR(UmountStaging());
     KVFS_RETURN_IF_ERROR(RunMountCommand(staging_, words_));
     if (joins()) {
       AwaitFullMachine(staging_.data_directory);
@@ -280,6 +317,7 @@ class Adoption {
 
   Status Fill() {
     KVFS_RETURN_IF_ERROR(joins() ? Enter() : Found());
+    KVFS_RETURN_IF_ERROR(ReplaceFile(ListInUse(), HashOfList(), 0600));
     if (!ignore_list_.empty()) {
       KVFS_RETURN_IF_ERROR(MergeIgnoreList(ignore_list_, staging_.mountpoint));
       KVFS_RETURN_IF_ERROR(Remount());  // so that the list holds for the first file
@@ -414,7 +452,8 @@ class Adoption {
     return set.code() == Code::kNoSpace ? set.Annotate("pass --cache SIZE") : set;
   }
 
-  const JoinFlags& flags_;
+  JoinFlags flags_;
+  admin::Invitation invitation_;  // if it joins
   MountOptions options_;
   std::vector<std::string> words_;  // that each mount needs
   std::string folder_;
@@ -422,7 +461,8 @@ class Adoption {
   MountPlaces staging_;
   std::string ignore_list_;
   uint64_t bytes_ = 0;
-  bool goes_on_ = false;  // with the store of an interrupted run
+  bool is_in_place_ = false;  // an interrupted run has only not mounted it
+  bool goes_on_ = false;      // with the store of an interrupted run
 };
 
 }  // namespace

@@ -67,21 +67,6 @@ class NewDirectory {
   bool is_kept_ = false;
 };
 
-Result<admin::Invitation> ReadInvitation(const std::string& argument) {
-  if (argument != "-") {
-    return DecodeToken(argument);
-  }
-  std::string text(kMaxTokenInput, '\0');
-  if (isatty(STDIN_FILENO) != 0) {
-    std::cerr << "token: ";
-    std::cin.getline(text.data(), kMaxTokenInput);
-    return DecodeToken(text.c_str());
-  }
-  std::cin.read(text.data(), kMaxTokenInput);
-  text.resize(static_cast<size_t>(std::cin.gcount()));
-  return DecodeToken(text);
-}
-
 // Returns the folder's own store, or a place for a new one. Any other store would bring its files.
 Result<std::string> StoreToJoinWith(const std::string& mountpoint) {
   KVFS_ASSIGN_OR_RETURN(const std::string folder, ResolvedPath(mountpoint));
@@ -358,6 +343,21 @@ void FollowCopy(const std::string& data_directory, uint64_t self) {
 }
 
 }  // namespace
+
+Result<admin::Invitation> ReadInvitation(const std::string& argument) {
+  if (argument != "-") {
+    return DecodeToken(argument);
+  }
+  std::string text(kMaxTokenInput, '\0');
+  if (isatty(STDIN_FILENO) != 0) {
+    std::cerr << "token: ";
+    std::cin.getline(text.data(), kMaxTokenInput);
+    return DecodeToken(text.c_str());
+  }
+  std::cin.read(text.data(), kMaxTokenInput);
+  text.resize(static_cast<size_t>(std::cin.gcount()));
+  return DecodeToken(text);
+}
 
 bool AwaitFirstCopy(const std::string& data_directory, uint64_t self) {
   ops::AdminRequest request;

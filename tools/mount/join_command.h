@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "kvcore/base/status.h"
+#include "tools/cluster/token.h"
 
 namespace kvfs::tools {
 
@@ -23,6 +24,9 @@ struct JoinFlags {
   bool enables = true;
   bool only_enrols = false;  // the caller mounts
 };
+
+// Decodes a token, or for "-" the one on standard input.
+Result<admin::Invitation> ReadInvitation(const std::string& argument);
 
 // Waits for the first copy of the node `self`. Returns false if that has stalled.
 bool AwaitFirstCopy(const std::string& data_directory, uint64_t self);

@@ -14,6 +14,7 @@
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/durable_files.h"
+#include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/import/import_command.h"
 #include "tools/mount/enable_command.h"
@@ -122,6 +123,15 @@ struct Departure {
 
   // This file exists from the end of the copying until the files are in place.
   std::string Verified() const { return hidden.data_directory + "/leave.verified"; }
+  std::string Log() const { return hidden.data_directory + "/leave.log"; }
+  bool IsInPlace() const { return PathExists(Verified()) && !PathExists(copy); }
+
+  // The log has the names of the files, and is not encrypted.
+  Status RemoveTraces() const {
+    KVFS_RETURN_IF_ERROR(RemoveFile(Verified()));
+    KVFS_RETURN_IF_ERROR(RemoveTree(copy));
+    return RemoveTree(Log());
+  }
 };
 
 Status CopyOut(const Departure& departure) {
@@ -144,14 +154,15 @@ Status CopyOut(const Departure& departure) {
     std::filesystem::remove_all(copy + path, error);  // if it stays, the rename reports that
     return path.substr(path.rfind('/') + 1);
   };
-  job.report_failure = [](const std::string& message) { PrintError("kvfs leave", message); };
+  job.report_failure = [](const std::string& path, const std::string& cause) {
+    PrintError("kvfs leave", path.substr(1) + ": " + cause);
+  };
   const auto sync = [&copy] {
     const env::posix::UniqueFd directory(open(copy.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     return syncfs(directory.get()) == 0 ? Status::Ok() : ErrnoStatus("cannot sync " + copy, errno);
   };
-  KVFS_ASSIGN_OR_RETURN(
-      const ImportTotals totals,
-      CopyAndVerify(job, hidden.data_directory + "/leave.log", departure.bytes, sync));
+  KVFS_ASSIGN_OR_RETURN(const ImportTotals totals,
+                        CopyAndVerify(job, departure.Log(), departure.bytes, sync));
   PrintLine("copied and verified " + Plural(totals.copied + totals.unchanged, "file"));
   for (const std::string& path : lacking) {
     PrintLine("left out, because its content is not on this machine: " + path.substr(1));
@@ -212,7 +223,7 @@ Status PutInPlace(const std::string& folder, const Departure& departure) {
   }
   KVFS_RETURN_IF_ERROR(ForgetStore(folder));
   KVFS_RETURN_IF_ERROR(ClearPlace(departure.hidden.mountpoint));
-  KVFS_RETURN_IF_ERROR(RemoveFile(departure.Verified()));
+  KVFS_RETURN_IF_ERROR(departure.RemoveTraces());
   const std::string& store = departure.hidden.data_directory;
   const std::string left = UnusedPath(store + ".left");
   PrintLine(folder + " now holds plain files");
@@ -245,7 +256,7 @@ Status BeginDeparture(const std::string& folder, Departure* departure) {
   }
   KVFS_ASSIGN_OR_RETURN(departure->bytes, CheckRoomFor(folder, departure->copy));
   departure->words = SplitOptionList(options[kGivenOptions]);
-  KVFS_RETURN_IF_ERROR(RemoveFile(departure->Verified()));
+  KVFS_RETURN_IF_ERROR(departure->RemoveTraces());
   KVFS_RETURN_IF_ERROR(RememberStore(folder, store));
   KVFS_RETURN_IF_ERROR(MakeHidden(departure->hidden));
   const Status unmounted = Umount(folder, {.is_remount = true});
@@ -264,12 +275,18 @@ Status ResumeDeparture(const std::string& folder, Departure* departure) {
     return Status::NotFound(folder +
                             " is not the mount point of a kvfs filesystem; mount it first");
   }
+  if (const auto mount = MountOfData(ReadMounts(), store);
+      mount.has_value() && mount->mountpoint != departure->hidden.mountpoint) {
+    return Status::Busy("the store of " + folder + " is now mounted at " + mount->mountpoint +
+                        "; run `kvfs leave` on that");
+  }
   // A marked folder has been mounted after the copy was made.
   return mark.has_value() ? RemoveFile(departure->Verified()) : Status::Ok();
 }
 
 Status MakePlainCopy(const std::string& folder, const Departure& departure) {
   const MountPlaces& hidden = departure.hidden;
+  KVFS_RETURN_IF_ERROR(RemoveFile(departure.Verified()));
   // Without the mount point, a program that writes by path gets an error, and not a bare directory.
   Status status = ClearPlace(folder);
   if (status.ok() && !IsMounted(hidden.mountpoint)) {
@@ -284,8 +301,9 @@ Status MakePlainCopy(const std::string& folder, const Departure& departure) {
 
 Status MountAsBefore(const std::string& folder, const Departure& departure) {
   const std::string& store = departure.hidden.data_directory;
-  std::error_code error;
-  std::filesystem::remove_all(departure.copy, error);  // the next run uses what stays
+  if (const Status removed = departure.RemoveTraces(); !removed.ok()) {
+    PrintError("kvfs leave", removed.message());
+  }
   KVFS_RETURN_IF_ERROR(ClearPlace(folder));
   KVFS_RETURN_IF_ERROR(MakeDirectories(folder));
   if (IsTied(store)) {
@@ -311,8 +329,8 @@ Status Leave(const LeaveFlags& flags) {
       TakeAwayDeadMounts(departure.hidden.mountpoint));  // of a run that was killed
   const auto start = IsMounted(folder) ? BeginDeparture : ResumeDeparture;
   KVFS_RETURN_IF_ERROR(start(folder, &departure));
-  const Status copied =
-      PathExists(departure.Verified()) ? Status::Ok() : MakePlainCopy(folder, departure);
+  // A copy that is not in place yet is verified again, because the store may have been used since.
+  const Status copied = departure.IsInPlace() ? Status::Ok() : MakePlainCopy(folder, departure);
   if (copied.ok()) {
     return PutInPlace(folder, departure);
   }

@@ -218,9 +218,9 @@ Status Mount(const std::string& mountpoint, const MountOptions& options, MountMo
   // Here, where a command may ask the user; a daemon that is started again has the key from us.
   KVFS_ASSIGN_OR_RETURN(settled.encryption_key, LoadEncryptionKey(options.encryption));
   KVFS_RETURN_IF_ERROR(MakeDirectories(places.data_directory));
-  if (places.is_further_store) {
-    PrintError("kvfs mount", "the default store belongs to another folder, so this is a new "
-                             "filesystem in " + places.data_directory);
+  if (!places.default_owner.empty()) {
+    PrintError("kvfs mount", "the default store belongs to " + places.default_owner +
+                                 ", so this is a new filesystem in " + places.data_directory);
   }
   if (mode.replace) {
     KVFS_RETURN_IF_ERROR(Umount(places.mountpoint, {.is_remount = true}));

@@ -113,6 +113,36 @@ Status ForEachFile(const std::string& folder,
   return error ? ErrnoStatus("cannot list " + path, error.value()) : Status::Ok();
 }
 
+Status CheckHoldsNothingOfKvfs(const std::string& folder) {
+  return ForEachFile(folder, [&folder](const std::string& path, uint64_t /*size*/) {
+    const stdfs::path file = folder + path;
+    const std::string directory = file.parent_path();
+    const bool is_of_kvfs = (file.filename() == kMarkName && directory != folder) ||
+                            (file.filename() == "FORMAT" && PathExists(directory + "/kvfs.log"));
+    return is_of_kvfs ? Status::InvalidArgument(directory + " is a folder or a store of kvfs, " +
+                                                "which must not be synced; move it out first")
+                      : Status::Ok();
+  });
+}
+
+Status RemoveTree(const std::string& path) {
+  std::error_code error;
+  const auto open_up = [](const stdfs::path& entry) {
+    if (std::error_code refused; is_directory(symlink_status(entry, refused))) {
+      permissions(entry, stdfs::perms::owner_all, stdfs::perm_options::add, refused);
+    }
+  };
+  open_up(path);
+  if (is_directory(stdfs::symlink_status(path, error))) {
+    for (stdfs::recursive_directory_iterator entry(path, error), end; !error && entry != end;
+         entry.increment(error)) {
+      open_up(entry->path());
+    }
+  }
+  stdfs::remove_all(path, error);
+  return error ? ErrnoStatus("cannot remove " + path, error.value()) : Status::Ok();
+}
+
 Result<uint64_t> CheckRoomFor(const std::string& folder, const std::string& target) {
   constexpr uint64_t kBytesPerFile = 2048;
   constexpr uint64_t kSpareBytes = 128U << 20;  // a store's reserve and logs

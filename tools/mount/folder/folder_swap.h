@@ -30,6 +30,11 @@ Result<std::string> StoreOfHidden(const std::string& mountpoint);
 // Calls `visit` for each regular file, with its path below the folder and its size.
 Status ForEachFile(const std::string& folder,
                    const std::function<Status(const std::string& path, uint64_t size)>& visit);
+// Fails if there is a store or a marked folder below `folder`. That would give its key and its
+// files to the other machines.
+Status CheckHoldsNothingOfKvfs(const std::string& folder);
+// Removes a file or tree, if it exists, also from read-only directories.
+Status RemoveTree(const std::string& path);
 // Returns the bytes in the folder's files. Fails with kNoSpace if they would not fit at `target`.
 Result<uint64_t> CheckRoomFor(const std::string& folder, const std::string& target);
 

@@ -16,7 +16,7 @@ class Strays {
   // this time.
   static Result<std::optional<Strays>> Find(const MountPlaces& places);
 
-  // Moves them into the mount, where they replace nothing. After a failure, they all stay.
+  // Moves them into the mount, where they replace nothing. One that fails stays where it is.
   Status BringIn() const;
 
  private:
@@ -25,7 +25,7 @@ class Strays {
 
   std::string folder_;
   BareFolder bare_;
-  std::vector<std::string> names_;
+  std::vector<std::string> names_;  // sorted
 };
 
 }  // namespace kvfs::tools

@@ -120,7 +120,7 @@ Result<std::vector<std::string>> BareFolder::Strays() const {
   for (std::filesystem::directory_iterator found(Handle(), error), end; !error && found != end;
        found.increment(error)) {
     const std::string name = found->path().filename();
-    if (name != kMarkName && name != std::string(kMarkName) + ".tmp") {
+    if (!name.starts_with(kMarkName)) {
       names.push_back(name);
     }
   }

@@ -54,7 +54,7 @@ class BareFolder {
   Status WriteMark(const Tie& mark) const;
   // Also opens it.
   Status RemoveMark() const;
-  // Returns the names other than the mark.
+  // Returns the names that do not begin with the mark's.
   Result<std::vector<std::string>> Strays() const;
 
  private:

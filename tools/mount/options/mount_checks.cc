@@ -96,6 +96,7 @@ Status CheckMountpoint(const MountPlaces& places, bool may_be_nonempty) {
   if (!may_be_nonempty && !IsMarkedFor(mountpoint, places.data_directory)) {
     KVFS_ASSIGN_OR_RETURN(const auto names, BareFolder(mountpoint).Strays());
     if (!names.empty()) {
+      KVFS_RETURN_IF_ERROR(CheckIsNotRemembered(mountpoint).Annotate("the mount point is not empty"));
       return Status::InvalidArgument(
           "the mount point " + mountpoint +
           " is not empty, and the mount would hide its files. To bring them into kvfs, use `kvfs "
@@ -168,7 +169,7 @@ Result<MountPlaces> LocateMount(const std::string& mountpoint, const MountOption
     KVFS_ASSIGN_OR_RETURN(const ChosenStore chosen,
                           ChooseStore(places.mountpoint, options.caller == Caller::kFstab));
     data = chosen.path;
-    places.is_further_store = chosen.is_further;
+    places.default_owner = chosen.default_owner;
   } else if (data.empty()) {
     KVFS_ASSIGN_OR_RETURN(data, DefaultDataDirectory(geteuid()));
     data += "-mounts/" + EscapedPath(places.mountpoint);

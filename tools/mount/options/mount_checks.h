@@ -12,7 +12,7 @@ namespace kvfs::tools {
 struct MountPlaces {
   std::string mountpoint;      // canonical
   std::string data_directory;  // canonical; may not exist yet
-  bool is_further_store = false;  // a new one, because the default store has its folder
+  std::string default_owner{};  // as in ChosenStore
 };
 
 // Finds the two places of a mount, heals a mount point left behind by a dead daemon, and refuses:

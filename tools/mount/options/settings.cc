@@ -134,6 +134,15 @@ Status SaveSettings(const std::string& data_directory, const Settings& settings)
   return written;
 }
 
+Result<std::vector<node::Grant>> SavedNodes(const std::string& data_directory) {
+  if (access((data_directory + kOptionsFile).c_str(), F_OK) != 0) {
+    return std::vector<node::Grant>();
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(data_directory + kAllowFile));
+  KVFS_ASSIGN_OR_RETURN(const Security security, ParseAllowList(text));
+  return security.allowed;
+}
+
 void RemoveSettings(const std::string& data_directory) {
   for (const char* const name :
        {kOptionsFile, "/mount.conf.tmp", "/paused", "/addresses", kKeyFile, kAllowFile}) {

@@ -93,12 +93,16 @@ std::optional<Tie> TieOfStore(const std::string& store) {
   return tie.ok() ? *tie : std::nullopt;
 }
 
+bool IsBesideFolder(const stdfs::path& store) {
+  return store.extension().string().starts_with(std::string(".kvfs-") + kBesidePurpose);
+}
+
 bool IsPlaced(const std::string& store) {
   const Result<std::string> standard = DefaultStore();
   const Result<std::string> others = BesideDefault(kOwnStoresSuffix);
   const stdfs::path path(store);
   return (standard.ok() && store == *standard) || (others.ok() && path.parent_path() == *others) ||
-         path.extension().string().starts_with(std::string(".kvfs-") + kBesidePurpose);
+         IsBesideFolder(path);
 }
 
 // A store without its half of the tie was restored from a copy, or the tying was interrupted.
@@ -107,18 +111,55 @@ bool Matches(const std::string& folder, const Tie& mark, const std::string& stor
   return tie.has_value() ? tie->id == mark.id : store == mark.path && IsRemembered(folder, store);
 }
 
+// Returns the folder that still has the store, if `folder` is only a copy of that one.
+std::optional<std::string> OriginalOf(const std::string& folder, const std::string& store) {
+  const std::optional<Tie> tie = TieOfStore(store);
+  std::error_code error;
+  if (!tie.has_value() || tie->path == folder || stdfs::equivalent(tie->path, folder, error)) {
+    return std::nullopt;
+  }
+  const auto mark = BareFolder(tie->path).ReadMark();
+  const auto mount = MountOfData(ReadMounts(), store);
+  const bool is_there = (mark.ok() && *mark == Tie{tie->id, store}) ||
+                        (mount.has_value() && mount->mountpoint == tie->path);
+  return is_there ? std::optional(tie->path) : std::nullopt;
+}
+
 Result<std::string> StoreOfMark(const std::string& folder, const Tie& mark) {
-  // A store beside its folder moves with their parent, as on a disk that is mounted elsewhere.
-  const std::string beside = stdfs::path(folder).parent_path() / stdfs::path(mark.path).filename();
-  for (const std::string& store : {beside, mark.path}) {
+  std::vector<std::string> candidates{mark.path};
+  if (IsBesideFolder(mark.path)) {  // it moves with their parent, and is copied with it
+    candidates.push_back(stdfs::path(folder).parent_path() / stdfs::path(mark.path).filename());
+  }
+  std::optional<std::string> original;
+  for (const std::string& store : candidates) {
     if (HoldsStore(store) && Matches(folder, mark, store)) {
-      return store;
+      original = OriginalOf(folder, store);
+      if (!original.has_value()) {
+        return store;
+      }
     }
+  }
+  if (original.has_value()) {
+    return Status(Code::kConflict, folder + " is a copy of the kvfs folder " + *original +
+                                       ", and has none of its files. If you have a copy of its " +
+                                       "store too, pass that with --data");
   }
   const std::string cause =
       HoldsStore(mark.path) ? "which now holds another filesystem" : "which is missing or empty";
   return Status::NotFound(folder + " belongs to the data directory " + mark.path + ", " + cause +
-                          "; attach its disk, or pass --data DIR");
+                          "; attach its disk, or pass its new place with --data. To go on with " +
+                          "whatever is there, pass --data " + ShellWord(mark.path));
+}
+
+// A store that is named with --data takes the place of a missing one, if it is the same one or lies
+// at the same path. A copy of a store that is there does not.
+bool IsMeantByMark(const std::string& folder, const Tie& mark, const std::string& store) {
+  const Result<std::string> found = StoreOfMark(folder, mark);
+  if (found.status().code() != Code::kNotFound) {
+    return found.ok() && *found == store;
+  }
+  const std::optional<Tie> tie = TieOfStore(store);
+  return tie.has_value() ? tie->id == mark.id : store == mark.path;
 }
 
 Result<std::optional<std::string>> StoreOfPath(const std::string& folder) {
@@ -167,9 +208,10 @@ dev_t DeviceAt(stdfs::path path) {
 bool LiesInSyncedFolder(const std::string& place) {
   for (stdfs::path above = place; above.has_relative_path();) {
     above = above.parent_path();
-    if (access((above / ".stfolder").c_str(), F_OK) == 0 ||
-        access((above / ".dropbox.cache").c_str(), F_OK) == 0) {
-      return true;
+    for (const char* const sign : {kMarkName, ".stfolder", ".dropbox.cache"}) {
+      if (access((above / sign).c_str(), F_OK) == 0) {
+        return true;
+      }
     }
   }
   const auto mount = MountOf(ReadMounts(), place);
@@ -190,6 +232,16 @@ std::string HiddenBeside(const std::string& folder, const std::string& purpose) 
 
 bool HoldsStore(const std::string& directory) {
   return access((directory + "/FORMAT").c_str(), F_OK) == 0;
+}
+
+Status CheckIsNotRemembered(const std::string& folder) {
+  const Result<std::string> store = RememberedStore(folder);
+  if (!store.ok() || store->empty() || !HoldsStore(*store) || IsTied(*store)) {
+    return Status::Ok();
+  }
+  return Status::AlreadyExists(folder + " is the mount point of the store " + *store +
+                               ". Move out what was saved there meanwhile, run `kvfs mount " +
+                               ShellWord(folder) + "`, and bring that in with `kvfs import`");
 }
 
 bool IsTied(const std::string& store) { return access((store + kTieFile).c_str(), F_OK) == 0; }
@@ -216,6 +268,11 @@ Result<std::optional<std::string>> StoreOfFolder(const std::string& folder) {
     KVFS_ASSIGN_OR_RETURN(const std::string store, StoreOfMark(folder, *mark));
     return std::optional(store);
   }
+  const std::string leaving = HiddenBeside(folder, "leave");
+  if (const auto left = BareFolder(leaving).ReadMark();
+      (left.ok() && left->has_value()) || MountAt(ReadMounts(), leaving).has_value()) {
+    return Status::Busy("`kvfs leave " + ShellWord(folder) + "` has not finished; run it again");
+  }
   KVFS_ASSIGN_OR_RETURN(const auto store, StoreOfPath(folder));
   if (store.has_value() && bare.is_there() && IsTied(*store)) {
     KVFS_ASSIGN_OR_RETURN(const std::string link, LinkOf(folder));
@@ -229,7 +286,7 @@ Result<std::optional<std::string>> StoreOfFolder(const std::string& folder) {
 
 bool IsMarkedFor(const std::string& folder, const std::string& store) {
   const auto mark = BareFolder(folder).ReadMark();
-  return mark.ok() && mark->has_value() && Matches(folder, **mark, store);
+  return mark.ok() && mark->has_value() && IsMeantByMark(folder, **mark, store);
 }
 
 Result<ChosenStore> ChooseStore(const std::string& folder, bool is_from_fstab) {
@@ -249,7 +306,8 @@ Result<ChosenStore> ChooseStore(const std::string& folder, bool is_from_fstab) {
     return ChosenStore{.path = standard};
   }
   KVFS_ASSIGN_OR_RETURN(const std::string own, NewOwnStore(folder));
-  return ChosenStore{.path = own, .is_further = true};
+  std::string owner = TieOfStore(standard).value_or(Tie{.path = "another folder"}).path;
+  return ChosenStore{.path = own, .default_owner = std::move(owner)};
 }
 
 Result<std::string> PlaceNewStore(const std::string& folder, bool may_be_default) {
@@ -289,8 +347,7 @@ Status TieIfMeant(const std::string& folder, const std::string& store) {
   KVFS_ASSIGN_OR_RETURN(const auto mark, bare.ReadMark());
   const std::optional<Tie> tie = TieOfStore(store);
   if (mark.has_value()) {
-    const bool is_meant = tie.has_value() ? tie->id == mark->id : store == mark->path;
-    return is_meant ? TieToStore(folder, store) : Status::Ok();
+    return IsMeantByMark(folder, *mark, store) ? TieToStore(folder, store) : Status::Ok();
   }
   if (tie.has_value() ? tie->path != folder
                       : !IsPlaced(store) || IsRememberedElsewhere(folder, store)) {

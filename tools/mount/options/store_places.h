@@ -15,18 +15,20 @@ std::string HiddenBeside(const std::string& folder, const std::string& purpose);
 bool HoldsStore(const std::string& directory);
 // Returns whether a folder's mark has named the store.
 bool IsTied(const std::string& store);
+// Fails if the folder has no mark yet, but a store was mounted there.
+Status CheckIsNotRemembered(const std::string& folder);
 // Returns the user's stores whose place kvfs has chosen.
 std::vector<std::string> PlacedStores();
 
 // Returns the store that the folder's mark names, or that was remembered for its path. Fails with
-// kNotFound if that is missing, and with kConflict if it belongs to a folder that was here before.
+// kNotFound if that is missing, and with kConflict if it belongs to another folder.
 Result<std::optional<std::string>> StoreOfFolder(const std::string& folder);
 // Returns whether the folder's mark names this store.
 bool IsMarkedFor(const std::string& folder, const std::string& store);
 
 struct ChosenStore {
   std::string path;
-  bool is_further = false;  // it is new, because the default store belongs to another folder
+  std::string default_owner{};  // if not empty, the store is new because this has the default one
 };
 // Chooses for a mount without --data. A line in fstab names the default store, whoever has it.
 Result<ChosenStore> ChooseStore(const std::string& folder, bool is_from_fstab);
