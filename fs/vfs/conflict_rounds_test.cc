@@ -74,7 +74,8 @@ class RandomRounds {
     if (choice < 5) {
       return side->Rename(path, to) == 0 ? "mv " + path + " " + to : "";
     }
-    return side->RemoveTree(path) == 0 ? "rm -r " + path : "";
+    // A later lookup of the listing may have resolved a conflict, and moved the directory.
+    return side->vfs.Walk(path) != 0 && side->RemoveTree(path) == 0 ? "rm -r " + path : "";
   }
   std::string ChangeFile(const std::vector<std::string>& files, const std::string& to,
                          ConflictSide* side) {

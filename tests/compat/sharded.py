@@ -32,7 +32,8 @@ def make_directories(cluster: Cluster, top: str) -> dict[str, int]:
         path = f"{top}/{number}"
         os.makedirs(path)
         write(f"{path}/file", "old\n")
-        on_left[str(number)] = sum(one["node_id"] in LEFT for one in replicas_of(cluster, os.stat(path).st_ino))
+        replicas = replicas_of(cluster, os.stat(path).st_ino)
+        on_left[str(number)] = sum(one["node_id"] in LEFT for one in replicas)
     return on_left
 
 
@@ -54,7 +55,8 @@ def move_until_it_fails(one: int, other: int) -> None:
 def work_apart(cluster: Cluster, left: Any, right: Any) -> dict[str, Any]:
     """Leaves unmerged branches on both halves and open intents, and ends both mounts."""
     on_left = make_directories(cluster, left.path + "/shards")
-    in_conflict = [name for count in (1, 2) for name in [name for name in on_left if on_left[name] == count][:3]]
+    in_conflict = [name for count in (1, 2)
+                   for name in [name for name in on_left if on_left[name] == count][:3]]
     spare = [name for name in on_left if on_left[name] >= 2 and name not in in_conflict]
     pairs = list(zip(spare[:MOVES], spare[MOVES:]))
     for source, _ in pairs:

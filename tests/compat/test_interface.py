@@ -40,8 +40,8 @@ class Interface(unittest.TestCase):
             self.assertIn(words, steps, fact)
 
     def test_only_the_last_release_has_a_list(self):
-        self.assertEqual([release for release in fixtures.releases() if os.path.exists(release + "/interface.txt")],
-                         [str(self.release)])
+        listed = [release for release in fixtures.releases() if os.path.exists(release + "/interface.txt")]
+        self.assertEqual(listed, [str(self.release)])
 
 
 if __name__ == "__main__":

@@ -218,7 +218,8 @@ class Stores(StoreChecks):
                 for side in ("left", "right"):
                     self.assertEqual(read(f"{directory}/{side}"), side * 9999)
             for pair in state["moves"]:
-                (moved,) = [path for name in pair for path in glob.glob(f"{mount.path}/shards/{name}/moving*")]
+                (moved,) = [path for name in pair
+                            for path in glob.glob(f"{mount.path}/shards/{name}/moving*")]
                 self.assertEqual(read(moved), pair[0])
                 for name in pair:  # an intent that stays would block this
                     write(f"{mount.path}/shards/{name}/later", "")

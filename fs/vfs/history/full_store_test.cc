@@ -129,7 +129,7 @@ class FullStore : public ::testing::Test {
 
   env::sim::SimWorld world_{{.seed = 1}};
   BusyScheduler scheduler_{world_.env().scheduler};
-  const FilesystemRules rules_;
+  const FilesystemRules rules_{};
   std::unique_ptr<node::Node> node_;
   std::unique_ptr<Vfs> vfs_;
 };
