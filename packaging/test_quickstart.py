@@ -64,6 +64,16 @@ class Quickstart(unittest.TestCase):
         self.assertEqual(self.shell("find /usr/local/{bin,lib/systemd,share} /usr/sbin /etc/systemd "
                                     "-name '*kvfs*'"), "")
 
+    def test_adopt_enables_the_folder_and_leave_undoes_that(self):
+        self.start_machine()
+        self.shell(f"{QUICKSTART} /srv/files; mkdir /srv/a /srv/b /srv/c; echo kept > /srv/a/file")
+        self.assertIn("is mounted at boot", self.shell("kvfs adopt /srv/a"))
+        self.shell("systemctl is-enabled kvfs@srv-a; systemctl restart kvfs@srv-a; test -s /srv/a/file")
+        self.shell("kvfs leave /srv/a; ! systemctl is-enabled kvfs@srv-a && test -s /srv/a/file")
+        self.assertIn("after a reboot", self.shell("kvfs adopt --no-enable /srv/b"))
+        self.assertIn("after a reboot", self.shell("unshare --net kvfs adopt /srv/c"))
+        self.shell("! systemctl is-enabled kvfs@srv-b kvfs@srv-c")
+
     def test_tarball_beside_the_sources_is_used_in_place_of_a_build(self):
         shutil.copy(f"{HERE}/../CMakeLists.txt", self.sources)
         os.unlink(f"{self.sources}/build/release")

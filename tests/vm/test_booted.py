@@ -89,7 +89,7 @@ class Booted(unittest.TestCase):
         self.assertIn("node 2 was not checked", self.user(third, "kvfs-admin fsck"))
 
         second.boot()
-        self.user(second, "kvfs mount ~/kvfs")
+        self.eventually(second, "findmnt /home/alice/kvfs")  # `kvfs join` has enabled it
         self.await_file(second, "only-here", 3)
         self.eventually(third, "runuser -l bob -c 'kvfs-admin fsck' | grep 'no problems'")
 
@@ -97,7 +97,8 @@ class Booted(unittest.TestCase):
         guest = self.start("desktop")
         self.user(guest, "mkdir a; kvfs mount --data a.data a; mkdir a/d; echo 1 > a/d/old; "
                          "kvfs invite a --listen 127.0.0.1:7101 | "
-                         "kvfs join - b --data b.data --name b --listen 127.0.0.1:7102; cat b/d/old; "
+                         "kvfs join - b --no-enable --data b.data --name b --listen 127.0.0.1:7102; "
+                         "cat b/d/old; "
                          "setsid -f env -C b inotifywait -mr --format '%e %w%f' d >> events 2>&1 < /dev/null")
         self.eventually(guest, "grep established /home/alice/events")
         for script, events in CHANGES:
@@ -109,7 +110,7 @@ class Booted(unittest.TestCase):
         guest = self.start("desktop")
         guest.write("/race.py", Path(racing_readers.__file__).read_text())
         self.user(guest, "mkdir a; kvfs mount --data a.data a; kvfs invite a --listen 127.0.0.1:7101 | "
-                         "kvfs join - b --data b.data --name b --listen 127.0.0.1:7102; "
+                         "kvfs join - b --no-enable --data b.data --name b --listen 127.0.0.1:7102; "
                          "python3 /race.py write a 30 & python3 /race.py read b 30; wait $!")
         self.user(guest, "sleep 3; find b; find b; kvfs-admin metrics --data b.data | grep -Fx "
                          "'kvfs_fuse_operation_seconds_count{operation=\"opendir\"} 1'")
