@@ -115,10 +115,15 @@ Task<Result<uint64_t>> Evictor::EvictBatch(std::vector<CacheEntry> entries, Held
   const Status confirmed = co_await Confirm(&entries);
   KVFS_CO_RETURN_IF_ERROR(confirmed);
   uint64_t evicted = 0;
+  std::vector<CacheEntry> unconfirmed;
   for (const CacheEntry& entry : entries) {
     const auto guard = co_await shared_.journal->LockWrites();
-    if (!members->Caches(shared_.self()) || shared_.members->Get() != members) {
+    if (!members->Caches(shared_.self())) {
       co_return Status::Busy("the layout has changed");  // the others may rely on this node now
+    }
+    if (shared_.members->Get() != members) {
+      unconfirmed.push_back(entry);  // other members may have to have it now
+      continue;
     }
     // A later record may need the bytes: its receiver can have dropped what it just confirmed.
     KVFS_CO_ASSIGN_OR_RETURN(const auto now, parts_.index->Find(entry.id, entry.ref));
@@ -141,6 +146,11 @@ Task<Result<uint64_t>> Evictor::EvictBatch(std::vector<CacheEntry> entries, Held
     const Status dropped = co_await shared_.chunks->Drop(std::move(drop));
     KVFS_CO_RETURN_IF_ERROR(dropped);
     evicted += entry.bytes;
+  }
+  if (!unconfirmed.empty()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const uint64_t rest,
+                             co_await EvictBatch(std::move(unconfirmed), held));
+    evicted += rest;
   }
   co_return evicted;
 }
