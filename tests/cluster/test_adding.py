@@ -115,6 +115,8 @@ class DeadServer(test_joining.Household):
     def expect_all_content(self):
         wait_for("the content", lambda: self.kvfs(4, "missing", self.path(4), code=None).returncode == 0, 60)
         wait_for("a clean status", lambda: "WARNING" not in self.status(4), 60)
+        for name in self.files:  # `missing` is empty as soon as any reachable machine has the content
+            wait_for(name, lambda: os.getxattr(self.path(4, name), "user.kvfs.cached").startswith(b"all"), 60)
         self.network.partition([4], [1, 2, 3])
         self.assertEqual({name: read(self.path(4, name)) for name in self.files}, self.files)
 
