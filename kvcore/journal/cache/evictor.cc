@@ -6,6 +6,7 @@
 
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
