@@ -196,7 +196,9 @@ Status CopyAndResign(const Departure& departure) {
     AwaitFullMachine(hidden.data_directory);
   }
   const Status handed = HandOver(hidden.data_directory);
-  KVFS_RETURN_IF_ERROR(departure.force ? Status::Ok() : handed);
+  if (!departure.force) {
+    KVFS_RETURN_IF_ERROR(handed);
+  }
   ops::AdminRequest request;
   request.mutable_keys()->set_action(admin::KeysRequest::REMOVE);
   request.mutable_keys()->set_is_leaving(true);
