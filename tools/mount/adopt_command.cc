@@ -166,7 +166,8 @@ class Adoption {
       KVFS_RETURN_IF_ERROR(CheckIsNotRemembered(folder_));
       KVFS_ASSIGN_OR_RETURN(staging_.data_directory, PlaceNewStore(folder_, false));
     }
-    goes_on_ = staging_.data_directory == begun && HasStore();
+    // A run that was killed while it created the store has left files, but no store yet.
+    goes_on_ = staging_.data_directory == begun && !IsEmptyOrAbsent(begun);
     return CheckApart({folder_, staging_.data_directory});
   }
 
