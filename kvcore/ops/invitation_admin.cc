@@ -38,7 +38,8 @@ Status EraseOldInvitations(replication::LocalStore* store, int64_t now_millis) {
   for (; rows->Valid(); rows->Next()) {
     IssuedInvitation issued;
     if (!issued.ParseFromString(Bytes(rows->value())) ||
-        issued.expires_millis() < now_millis - kKeepExpiredMillis) {
+        std::max(issued.expires_millis(), issued.ended_millis()) <
+            now_millis - kKeepExpiredMillis) {
       writes.push_back(replication::WriteOf(Bytes(rows->key()), std::nullopt));
     }
   }
@@ -78,6 +79,21 @@ Status CheckUsable(const IssuedInvitation& issued, const Bytes& key, int64_t now
     return Status::InvalidArgument("the token has expired or was revoked");
   }
   return Status::Ok();
+}
+
+// Returns the machine that has this key, or nullopt if the key is new. Fails with kConflict for any
+// other key, since a token must not bring back one that was removed.
+Result<std::optional<Grant>> PlaceOfKey(node::ClusterNode* node, const node::AccessKey& key) {
+  const std::vector<Grant> allowed = node->access()->Allowed();
+  const auto found = std::ranges::find(allowed, key, &Grant::key);
+  if (found != allowed.end() && found->node != 0) {
+    return std::optional(*found);
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::vector<Grant> known, node::LoadGrants(node->store()));
+  if (found != allowed.end() || std::ranges::count(known, key, &Grant::key) > 0) {
+    return Status(Code::kConflict, "the new machine's key was removed, or has another use");
+  }
+  return std::optional<Grant>();
 }
 
 int64_t GuestUntilMillis(const IssuedInvitation& issued) {
@@ -289,22 +305,32 @@ Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
     co_return Status::NotFound("the inviting machine does not know the token");
   }
   KVFS_CO_RETURN_IF_ERROR(CheckUsable(issued, request.public_key(), NowMillis()));
-  // Its first use is its only one: a key that was removed since must not come back.
-  if (issued.used_by().empty()) {
-    std::ranges::copy(request.public_key(), grant.key.begin());
-    grant.role = node::Role::kNode;
-    grant.name = request.name();
-    grant.storage = request.is_thin() ? journal::Storage::kThin : journal::Storage::kFilling;
-    KVFS_CO_ASSIGN_OR_RETURN(const Placed placed, co_await Place(grant));
-    issued.set_used_by(request.public_key());
-    issued.set_name(placed.grant.name);
+  std::ranges::copy(request.public_key(), grant.key.begin());
+  grant.role = node::Role::kNode;
+  grant.name = request.name();
+  grant.storage = request.is_thin() ? journal::Storage::kThin : journal::Storage::kFilling;
+  // A join that was interrupted presents its key again, also with another token.
+  KVFS_CO_ASSIGN_OR_RETURN(const std::optional<Grant> admitted, PlaceOfKey(node_, grant.key));
+  Placed placed{.grant = admitted.value_or(grant), .replaced = std::nullopt};
+  if (!admitted.has_value()) {
+    KVFS_CO_ASSIGN_OR_RETURN(placed, co_await Place(grant));
     issued.set_has_replaced(placed.replaced.has_value() &&
                             node_->members()->Includes(placed.replaced->node));
+  }
+  if (issued.used_by().empty()) {
+    issued.set_used_by(request.public_key());
+    issued.set_name(placed.grant.name);
     issued.set_ended_millis(NowMillis());
-    Status status = co_await Save(WritesOf(key, issued));
-    KVFS_CO_RETURN_IF_ERROR(status);
-    status = co_await Allow(placed);
-    KVFS_CO_RETURN_IF_ERROR(status);
+    const Status saved = co_await Save(WritesOf(key, issued));
+    KVFS_CO_RETURN_IF_ERROR(saved);
+  }
+  if (!admitted.has_value()) {
+    const Status allowed = co_await Allow(placed);
+    KVFS_CO_RETURN_IF_ERROR(allowed);
+  } else if (admitted->storage == journal::Storage::kThin && !request.is_thin()) {
+    // A machine makes itself thin when it starts, but not full.
+    const Status set = co_await node_->access()->SetStorage(admitted->node, grant.storage);
+    KVFS_CO_RETURN_IF_ERROR(set);
   }
   admin::RedeemResponse response;
   response.set_has_replaced(issued.has_replaced());

@@ -75,15 +75,20 @@ class Life(Folders):
         process = self.start(machine, "kvfs", *command, self.folders[machine])
         try:
             process.wait(self.random.choice((0.05, 0.2, 0.5, 1, 2)) * self.random.uniform(0.5, 1.5))
-        except subprocess.TimeoutExpired:
+            self.assertEqual(process.returncode, 0, process.stdout.read())
+        except subprocess.TimeoutExpired:  # it may succeed all the same, but its daemon dies
             process.kill()
             process.wait()
-            harness.kill_all(str(self.folders[machine].parent))
-        process.stdout.close()
-        if process.returncode != 0:
+            self.kill_daemons(machine)
             self.recover(machine, words, wants_mount)
+        finally:
+            process.stdout.close()
         self.assertEqual(harness.is_mounted(str(self.folders[machine])), wants_mount)
         self.check(machine)
+
+    def kill_daemons(self, machine):
+        # More than once, because a process may start another between the look and the kill.
+        harness.wait_for("the daemons to end", lambda: not harness.kill_all(str(self.folders[machine].parent)))
 
     def recover(self, machine, words, wants_mount):
         """Repeats the command. Where that sends the user to `kvfs mount`, or has nothing to do, it fails."""

@@ -18,8 +18,12 @@ namespace kvfs::tools {
 
 namespace stdfs = std::filesystem;
 
+std::string FormerStoreOf(const std::string& data_directory) {
+  return data_directory + ".before-join";
+}
+
 Result<std::string> PlaceForFormerStore(const std::string& data_directory) {
-  const std::string place = data_directory + ".before-join";
+  const std::string place = FormerStoreOf(data_directory);
   std::error_code error;
   if (stdfs::exists(stdfs::symlink_status(place, error))) {
     return Status::InvalidArgument(data_directory + " holds files and must be moved to " + place +

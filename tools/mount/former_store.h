@@ -10,7 +10,9 @@
 
 namespace kvfs::tools {
 
-// Returns where the data directory can be moved. Changes nothing.
+// Returns the path to which the data directory is moved.
+std::string FormerStoreOf(const std::string& data_directory);
+// Returns the same, and fails if it cannot be moved there. Changes nothing.
 Result<std::string> PlaceForFormerStore(const std::string& data_directory);
 
 // Runs `kvfs mount` in a process of its own, because a daemon cannot be forked from one that has

@@ -29,6 +29,7 @@
 #include "tools/mount/daemon/tunnel.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/former_store.h"
+#include "tools/mount/join_key.h"
 #include "tools/mount/options/mount_checks.h"
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/remembered_options.h"
@@ -70,6 +71,14 @@ class NewDirectory {
 // Returns the folder's own store, or a place for a new one. Any other store would bring its files.
 Result<std::string> StoreToJoinWith(const std::string& mountpoint) {
   KVFS_ASSIGN_OR_RETURN(const std::string folder, ResolvedPath(mountpoint));
+  // A store that is tied may belong to a folder that has been moved away from this path.
+  if (const auto begun = RememberedStore(folder); begun.ok() && !begun->empty()) {
+    const bool is_new = JoinKey::IsIn(*begun) && !IsTied(*begun);
+    const bool was_moved = JoinKey::IsIn(FormerStoreOf(*begun)) && IsMarkedFor(folder, *begun);
+    if (is_new || was_moved) {
+      return *begun;
+    }
+  }
   const auto own = StoreOfFolder(folder);
   if (own.ok() && own->has_value()) {
     return **own;
@@ -97,7 +106,11 @@ Result<FormerStore> InspectStore(const std::string& directory, const MountOption
       env::posix::BlockingWait(node::OpenStore(node::EngineOptions(store), env, directory)));
   node::EngineLocalStore local(opened.db.get());
   KVFS_ASSIGN_OR_RETURN(const bool is_used, HoldsUserData(&local));
-  if (opened.layouts.has_value() && opened.layouts->view.newest().id().number > 1) {
+  // A machine that has only just joined may still have its inviter's first layout.
+  const auto saved = SavedNodes(directory);
+  const bool was_invited = saved.ok() && saved->size() > 1;
+  if (opened.layouts.has_value() &&
+      (opened.layouts->view.newest().id().number > 1 || was_invited)) {
     return Status::InvalidArgument(directory +
                                    " already belongs to a cluster; mount it with `kvfs mount`, or "
                                    "join with --data and a new directory");
@@ -109,8 +122,41 @@ Result<FormerStore> InspectStore(const std::string& directory, const MountOption
   return former;
 }
 
-Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const std::string& name,
-                                     bool is_thin, Settings* settings, env::Env env) {
+// Asks the inviting machine to admit `keys`. Fails with kOutcomeUnknown if it may have done so.
+Result<Bytes> Present(ClusterConnection* connection, env::NodeId inviter,
+                      admin::RedeemRequest request, const transport::KeyPair& keys) {
+  request.set_public_key(Bytes(AsBytes(keys.public_key)));
+  const auto call = [&] {
+    return env::posix::BlockingWait(connection->peers()->Call(
+        inviter, replication::Method::kRedeem, request.SerializeAsString(), kRedeemMicros));
+  };
+  Result<Bytes> answer = call();
+  if (answer.status().code() != Code::kOutcomeUnknown) {
+    return answer;
+  }
+  for (int i = 1; i < kRedeemAttempts && answer.status().code() == Code::kOutcomeUnknown; ++i) {
+    answer = call();
+  }
+  return answer.ok() ? answer : Status(Code::kOutcomeUnknown, answer.status().message());
+}
+
+// Sets `keys` to the pair that the inviting machine has admitted.
+Result<Bytes> PresentJoinKey(ClusterConnection* connection, env::NodeId inviter,
+                             const admin::RedeemRequest& request, JoinKey* key,
+                             transport::KeyPair* keys) {
+  KVFS_ASSIGN_OR_RETURN(*keys, key->Obtain());
+  Result<Bytes> answer = Present(connection, inviter, request, *keys);
+  if (answer.status().code() != Code::kConflict) {
+    return answer;
+  }
+  // The member that an interrupted run has made was removed since.
+  KVFS_ASSIGN_OR_RETURN(*keys, key->Draw());
+  return Present(connection, inviter, request, *keys);
+}
+
+Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation,
+                                     const admin::RedeemRequest& request, JoinKey* key,
+                                     Settings* settings, env::Env env) {
   ConnectionOptions guest;
   guest.cluster = invitation.cluster();
   guest.find_millis = kFindInviterMillis;
@@ -136,19 +182,15 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
   std::stable_partition(settings->join.begin(), settings->join.end(), [&](const NodeAddress& seed) {
     return seed.address == (*connection)->found().begin()->second;
   });
-  admin::RedeemRequest request;
-  request.set_code(invitation.code());
-  request.set_public_key(Bytes(AsBytes(settings->keys.public_key)));
-  request.set_name(name);
-  request.set_is_thin(is_thin);
-  Result<Bytes> answer = Status(Code::kOutcomeUnknown, "");
-  for (int i = 0; i < kRedeemAttempts && answer.status().code() == Code::kOutcomeUnknown; ++i) {
-    answer = env::posix::BlockingWait((*connection)
-                                          ->peers()
-                                          ->Call(invitation.node_id(), replication::Method::kRedeem,
-                                                 request.SerializeAsString(), kRedeemMicros));
-  }
+  const Result<Bytes> answer =
+      PresentJoinKey(connection->get(), invitation.node_id(), request, key, &settings->keys);
   const Status status = answer.status();
+  if (status.code() == Code::kOutcomeUnknown) {
+    return Status::Unavailable(status.message() + "; run the command again, which goes on");
+  }
+  if (!status.ok()) {
+    KVFS_RETURN_IF_ERROR(key->TakeBack().Annotate(status.message()));
+  }
   if (status.code() == Code::kUnavailable) {
     return status;
   }
@@ -164,22 +206,22 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation, const 
 // As Redeem(), also through the tunnel if there is one.
 Result<admin::RedeemResponse> RedeemThrough(const std::string& tunnel,
                                             const admin::Invitation& invitation,
-                                            const std::string& name, bool is_thin,
+                                            const admin::RedeemRequest& request, JoinKey* key,
                                             Settings* settings, env::Env env) {
   if (tunnel.empty()) {
-    return Redeem(invitation, name, is_thin, settings, env);
+    return Redeem(invitation, request, key, settings, env);
   }
-  transport::PublicKey key{};
-  std::ranges::copy(invitation.public_key(), key.begin());
+  transport::PublicKey inviter{};
+  std::ranges::copy(invitation.public_key(), inviter.begin());
   SshForwarder forwarder(
-      tunnel, [key](size_t /*attempt*/) { return DialOptions(key); }, [] {});
+      tunnel, [inviter](size_t /*attempt*/) { return DialOptions(inviter); }, [] {});
   if (const Status up = forwarder.AwaitUp(); !up.ok()) {
     return Status::Unavailable(up.message() + TunnelAdvice(tunnel));
   }
-  for (const std::string& endpoint : TunnelEndpoints(key)) {
+  for (const std::string& endpoint : TunnelEndpoints(inviter)) {
     settings->join.push_back({.node = invitation.node_id(), .address = endpoint});
   }
-  auto response = Redeem(invitation, name, is_thin, settings, env);
+  auto response = Redeem(invitation, request, key, settings, env);
   // The first start needs the one that has answered. Later the node tries them all by itself.
   std::erase_if(settings->join, [first = settings->join.front().address](const NodeAddress& seed) {
     return seed.address != first && transport::HostOf(seed.address) == transport::kTunnelHost;
@@ -187,13 +229,17 @@ Result<admin::RedeemResponse> RedeemThrough(const std::string& tunnel,
   return response;
 }
 
+std::string ImportAdvice(const std::string& former, const std::string& mountpoint) {
+  return "\nTo import the earlier files, run `kvfs mount --data " + former +
+         " DIR` and `kvfs import DIR " + mountpoint + "`.";
+}
+
 // Obtains this machine's place in the cluster, and saves it in the data directory.
 Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invitation,
                           const std::string& data_directory, const MountOptions& options,
-                          FormerStore* former) {
+                          JoinKey* join_key, FormerStore* former) {
   KVFS_ASSIGN_OR_RETURN(const std::string name, ChooseMachineName(flags.name));
   Settings settings;
-  settings.keys = transport::NewKeyPair();
   settings.cluster = invitation.cluster();
   settings.advertise = options.advertise;
   settings.options = options.words;
@@ -218,9 +264,12 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
     KVFS_RETURN_IF_ERROR(CheckCanMakeDirectory(data_directory));
   }
   KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(options.listen, data_directory));
-  KVFS_ASSIGN_OR_RETURN(const auto response,
-                        RedeemThrough(options.tunnel, invitation, name, options.cache_bytes != 0,
-                                      &settings, env.env()));
+  admin::RedeemRequest request;
+  request.set_code(invitation.code());
+  request.set_name(name);
+  request.set_is_thin(options.cache_bytes != 0);
+  KVFS_ASSIGN_OR_RETURN(const auto response, RedeemThrough(options.tunnel, invitation, request,
+                                                           join_key, &settings, env.env()));
   node::Grant self;
   for (const admin::Key& key : response.nodes()) {
     node::Grant& grant = settings.nodes.emplace_back();
@@ -233,7 +282,8 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
   if (response.has_replaced()) {
     PrintError("kvfs join",
                "this machine replaces the unreachable " + self.name + ", whose key is revoked");
-  } else if (self.name != name) {
+  } else if (self.name != name &&
+             std::ranges::count(settings.nodes, name, &node::Grant::name) > 0) {
     PrintError("kvfs join", "the name " + name +
                                 " is taken; if that machine is gone for good, run `kvfs remove " +
                                 name + "`");
@@ -243,6 +293,9 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
       return ErrnoStatus("cannot move " + data_directory + " to " + former->place, errno);
     }
     PrintLine("moved this machine's store to " + former->place + "; its files will be imported");
+  } else if (const std::string moved = FormerStoreOf(data_directory); JoinKey::IsIn(moved)) {
+    PrintError("kvfs join", "an interrupted run has moved this machine's store to " + moved + "." +
+                                ImportAdvice(moved, flags.mountpoint));
   }
   // The engine creates a store only in an empty directory.
   KVFS_RETURN_IF_ERROR(MakeDirectories(data_directory));
@@ -409,22 +462,27 @@ Status Join(const JoinFlags& flags) {
     KVFS_ASSIGN_OR_RETURN(options.data, StoreToJoinWith(wanted));
   }
   KVFS_ASSIGN_OR_RETURN(const MountPlaces places, PrepareMount(wanted, options));
+  JoinKey key({.data_directory = places.data_directory,
+               .folder = is_placed ? places.mountpoint : "",
+               .encryption_key = options.encryption_key,
+               .open_store = [&] {
+                 env::posix::PosixEnv env(2);
+                 return InspectStore(places.data_directory, options, env.env()).status();
+               }});
   FormerStore former;
   KVFS_ASSIGN_OR_RETURN(const node::Grant self,
-                        Enrol(flags, invitation, places.data_directory, options, &former));
+                        Enrol(flags, invitation, places.data_directory, options, &key, &former));
   mountpoint.Keep();
   if (flags.only_enrols) {
     PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + ")");
-    return Status::Ok();
+    return key.Forget();
   }
   // What the user hides with -o nonempty must not be brought in.
   const auto tie = CheckMountpoint(places, false).ok() ? TieToStore : RememberStore;
   if (const Status kept = tie(places.mountpoint, places.data_directory); !kept.ok()) {
     PrintError("kvfs join", kept.message() + "; pass --data to later mounts");
   }
-  const std::string how_to_merge = "\nTo import the earlier files, run `kvfs mount --data " +
-                                   former.place + " DIR` and `kvfs import DIR " +
-                                   places.mountpoint + "`.";
+  const std::string how_to_merge = ImportAdvice(former.place, places.mountpoint);
   std::vector<std::string> unsaved = options.words;
   std::erase_if(unsaved, IsRememberable);
   KVFS_RETURN_IF_ERROR(AnchorPaths(&unsaved));
@@ -434,6 +492,8 @@ Status Join(const JoinFlags& flags) {
         "\nThis machine was admitted and needs no new token. Fix the cause, then run `kvfs mount " +
         places.mountpoint + "`." + (former.place.empty() ? "" : how_to_merge));
   }
+  // From here on a second run finds the store in the cluster, and does not ask for a place.
+  KVFS_RETURN_IF_ERROR(key.Forget());
   PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + "); " +
             places.mountpoint + " is mounted");
   if (is_placed) {

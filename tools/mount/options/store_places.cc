@@ -64,19 +64,6 @@ std::map<std::string, std::string> ReadLinks() {
   return links;
 }
 
-// Returns "" if there is none.
-Result<std::string> RememberedStore(const std::string& folder) {
-  KVFS_ASSIGN_OR_RETURN(const std::string link, LinkOf(folder));
-  std::error_code error;
-  const std::string store = stdfs::read_symlink(link, error);
-  if (error && error != std::errc::no_such_file_or_directory &&
-      error != std::errc::not_a_directory && error != std::errc::filename_too_long) {
-    return Status::IoError("cannot read the link " + link + ", which names the data directory of " +
-                           folder + ": " + error.message() + "; pass --data DIR");
-  }
-  return store;
-}
-
 bool IsRemembered(const std::string& folder, const std::string& store) {
   const Result<std::string> remembered = RememberedStore(folder);
   return remembered.ok() && *remembered == store;
@@ -357,6 +344,18 @@ Status TieIfMeant(const std::string& folder, const std::string& store) {
   // Files that the user has chosen to hide with -o nonempty must not be taken for strays.
   const auto hidden = bare.Strays();
   return hidden.ok() && hidden->empty() ? TieToStore(folder, store) : RememberStore(folder, store);
+}
+
+Result<std::string> RememberedStore(const std::string& folder) {
+  KVFS_ASSIGN_OR_RETURN(const std::string link, LinkOf(folder));
+  std::error_code error;
+  const std::string store = stdfs::read_symlink(link, error);
+  if (error && error != std::errc::no_such_file_or_directory &&
+      error != std::errc::not_a_directory && error != std::errc::filename_too_long) {
+    return Status::IoError("cannot read the link " + link + ", which names the data directory of " +
+                           folder + ": " + error.message() + "; pass --data DIR");
+  }
+  return store;
 }
 
 Status RememberStore(const std::string& folder, const std::string& store) {

@@ -42,6 +42,8 @@ Status TieIfMeant(const std::string& folder, const std::string& store);
 
 // Durably makes `store` the default for the path, without a mark.
 Status RememberStore(const std::string& folder, const std::string& store);
+// Returns that store, or "" if there is none.
+Result<std::string> RememberedStore(const std::string& folder);
 Status ForgetStore(const std::string& folder);
 
 }  // namespace kvfs::tools
