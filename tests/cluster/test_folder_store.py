@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import unittest
 from pathlib import Path
 
 from folders import NOBODY, Folders  # first, because it makes the next one importable
@@ -146,7 +147,12 @@ class Stores(Folders):
             self.kvfs(1, "umount")
         self.assertEqual(self.describe(1), self.original)
 
-    def test_unmounted_folder_gives_its_owner_errors_and_can_be_mounted(self):
+    def hand_to_a_user(self, fuse_conf):
+        """Returns a function that runs a script as the folder's new owner, in its parent."""
+        (self.base / "fuse.conf").write_text(fuse_conf)
+        if os.path.exists("/etc/fuse.conf"):
+            harness.run(["mount", "--bind", self.base / "fuse.conf", "/etc/fuse.conf"])
+            self.addCleanup(harness.run, ["umount", "/etc/fuse.conf"])
         home = self.folders[1].parent
         self.base.chmod(0o755)
         harness.run(["cp", harness.binary("kvfs"), home])
@@ -156,6 +162,23 @@ class Stores(Folders):
             return self.run_on(1, "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups",
                                "env", "-C", home, f"HOME={home}", "XDG_DATA_HOME=", "sh", "-ec", script,
                                code=code)
+        return as_user
+
+    @unittest.skipUnless(os.path.exists("/etc/fuse.conf"), "the system has no /etc/fuse.conf to cover")
+    def test_root_and_no_other_user_enters_where_the_system_allows_it(self):
+        self.folders[1].chmod(0o755)
+        as_user = self.hand_to_a_user("  user_allow_other  # for backups\n")
+        self.assertNotIn("root cannot enter", as_user("./kvfs adopt 'My files'; ls -lR 'My files'"))
+        self.assertEqual(self.shell(1, "cat sub/small; ls -d sub/e*"), "small\nsub/empty\n")
+        for command, name in (("ls", "."), ("cat", "large")):
+            self.assertIn("Permission denied", self.run_on(
+                1, "setpriv", "--reuid=4001", "--regid=4001", "--clear-groups", "sh", "-c",
+                f'! {command} "$0"', self.folders[1] / name))
+        as_user("./kvfs mount --replace -o noallow_root 'My files'")
+        self.assertRaises(PermissionError, os.listdir, self.folders[1])
+
+    def test_unmounted_folder_gives_its_owner_errors_and_can_be_mounted(self):
+        as_user = self.hand_to_a_user("#user_allow_other\n")
         self.assertIn("root cannot enter", as_user("./kvfs adopt 'My files'; ./kvfs umount 'My files'"))
         self.assertIn("Permission denied", as_user("ls 'My files'", code=2))
         self.assertIn("Permission denied", as_user("touch 'My files/new'", code=1))

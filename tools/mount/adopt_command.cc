@@ -28,6 +28,7 @@
 #include "tools/mount/options/folder_mark.h"
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/remembered_options.h"
+#include "tools/mount/options/root_access.h"
 #include "tools/mount/options/store_places.h"
 #include "tools/mount/umount.h"
 
@@ -224,10 +225,10 @@ class Adoption {
     if (PathExists(aside_ + "/.stversions")) {
       PrintLine("only the original has Syncthing's old versions, in .stversions");
     }
-    if (geteuid() != 0 && !options_.allow_other) {
+    if (geteuid() != 0 && !options_.keeps_root_out && !SystemAllowsOthers()) {
       PrintLine(
-          "root cannot enter the mount, so a backup that root runs will skip it; see "
-          "allow_other in `kvfs mount --help`");
+          "root cannot enter the mount, so a backup that root runs will skip it; to change that, "
+          "add the line user_allow_other to /etc/fuse.conf, and mount again");
     }
   }
 

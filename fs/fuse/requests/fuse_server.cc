@@ -40,7 +40,9 @@ void OnInit(void* userdata, fuse_conn_info* conn) {
   // cannot be found by number alone; and dropping pages when a file's time changes, since nobody
   // else writes.
   conn->want = conn->capable & wanted;
-  server->can_skip_opendir() = (conn->capable & FUSE_CAP_NO_OPENDIR_SUPPORT) != 0;
+  // With allow_root the kernel admits everyone, and libfuse turns the others away at OPENDIR.
+  const bool admits_root = std::ranges::count(server->options().mount_options, "allow_root") > 0;
+  server->can_skip_opendir() = (conn->capable & FUSE_CAP_NO_OPENDIR_SUPPORT) != 0 && !admits_root;
   conn->max_write = options.max_write_bytes;
   conn->max_readahead = std::min(conn->max_readahead, options.max_readahead_bytes);
   conn->max_background = 64;

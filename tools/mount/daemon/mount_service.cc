@@ -62,6 +62,7 @@
 #include "tools/mount/options/daemon_options.h"
 #include "tools/mount/options/folder_mark.h"
 #include "tools/mount/options/option_words.h"
+#include "tools/mount/options/root_access.h"
 #include "tools/mount/options/run_record.h"
 #include "tools/mount/options/settings.h"
 #include "tools/mount/options/store_places.h"
@@ -476,6 +477,9 @@ class MountServiceImpl final : public MountService {
       fuse.source = SourceOf(places_.data_directory);
     }
     fuse.mount_options = LibfuseOptions(options_, geteuid() == 0);
+    if (GetsAllowRoot(options_)) {
+      fuse.mount_options.emplace_back("allow_root");
+    }
     return fuse;
   }
 

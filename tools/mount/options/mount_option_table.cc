@@ -128,6 +128,9 @@ OptionGroup GeneralWords(MountOptions* o) {
               {"nonempty", "", SetSwitch(&o->nonempty), "Allow a mount point that is not empty"},
               {"allow_other", "", SetSwitch(&o->allow_other),
                "Allow access by other users (always on for root)"},
+              {"noallow_root", "", SetSwitch(&o->keeps_root_out),
+               "Keep root out of a user's mount (default: root may enter if /etc/fuse.conf has "
+               "user_allow_other)"},
               {"idmap", "UID:GID/UID:GID", SetParsed(&o->fuse.ids, ParseIds),
                "Store this machine's user and group (first) under other ids; `kvfs join` sets it "
                "(default: none)"},

@@ -60,6 +60,7 @@ struct MountOptions {
   int64_t slow_log_millis = SlowLog::kDefaultMillis;  // slower operations are logged; 0: none
   bool supervised = false;                            // a supervisor is the parent of this process
   bool allow_other = false;
+  bool keeps_root_out = false;
   bool default_permissions = false;
   std::vector<std::string> kernel;  // passed on to mount(2) as they are
   // Patterns for the programs that may not fetch content on a thin machine.
