@@ -20,6 +20,7 @@
 #include "fs/fuse/kernel/init_reply.h"
 #include "fs/fuse/kernel/kill_flags.h"
 #include "fs/fuse/kernel/libfuse.h"
+#include "fs/fuse/kernel/own_call.h"
 #include "fs/fuse/kernel/steady_clock.h"
 #include "fs/fuse/requests/dispatch.h"
 #include "fs/fuse/requests/fuse_server.h"
@@ -222,8 +223,10 @@ Status FuseMount::Appear() {
     return kernel_mount_->Attach(mountpoint_);
   }
   struct stat attr {};
-  if (stat(mountpoint_.c_str(), &attr) != 0) {
-    return Status::IoError(mountpoint_ + " does not answer: " + std::strerror(errno));
+  const int error =
+      CallOwnMount(-1, [&] { return stat(mountpoint_.c_str(), &attr) == 0 ? 0 : errno; });
+  if (error != 0) {
+    return Status::IoError(mountpoint_ + " does not answer: " + std::strerror(error));
   }
   device_number_ = attr.st_dev;
   return Status::Ok();

@@ -140,6 +140,19 @@ class Stores(Folders):
         self.kvfs(1, "umount")
         daemon.communicate()
 
+    def test_daemon_that_is_killed_while_it_mounts_ends_and_frees_its_store(self):
+        self.hand_to_a_user("")
+        home = self.folders[1].parent
+        for user, number in (("root", 0), ("nobody", NOBODY)):
+            (home / user).mkdir()
+            shutil.chown(home / user, user)
+            mount = ["env", f"HOME={home}", "XDG_DATA_HOME=", home / "kvfs", "mount",
+                     "--data", home / f"{user}.data", home / user]
+            # The first writev is the reply to its own first call.
+            self.run_on(1, "strace", "-u", user, "-fo", os.devnull, "-e", "inject=writev:signal=KILL",
+                        *mount, "-f", code=-9)
+            self.run_on(1, "setpriv", f"--reuid={number}", f"--regid={number}", "--clear-groups", *mount)
+
     def test_files_below_a_nonempty_mount_stay_hidden(self):
         for _ in range(2):
             self.kvfs(1, "mount", "-o", "nonempty")

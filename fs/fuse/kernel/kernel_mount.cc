@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "fs/fuse/kernel/mount_api.h"
+#include "fs/fuse/kernel/own_call.h"
 
 namespace kvfs::fs {
 namespace {
@@ -141,8 +142,12 @@ int KernelMount::TakeDevice() { return std::exchange(device_, -1); }
 Status KernelMount::AwaitAnswer() {
   struct statx facts {};
   // The root is not known to the kernel yet, so this asks the daemon.
-  if (statx(mount_, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS | STATX_MNT_ID,
-            &facts) != 0) {
+  const int error = CallOwnMount(mount_, [&] {
+    constexpr int kFlags = AT_EMPTY_PATH | AT_STATX_FORCE_SYNC;
+    return statx(mount_, "", kFlags, STATX_BASIC_STATS | STATX_MNT_ID, &facts) == 0 ? 0 : errno;
+  });
+  if (error != 0) {
+    errno = error;
     return Failed("the mount does not respond");
   }
   device_number_ = makedev(facts.stx_dev_major, facts.stx_dev_minor);

@@ -161,11 +161,10 @@ auto OpenStoreOf(const MountPlaces& places, bool again, const Open& open) -> dec
 }
 
 // The kernel reads ahead 128 KiB on FUSE unless told otherwise, which only root can.
-void RaiseReadAhead(const std::string& mountpoint) {
-  struct stat attr {};
-  if (geteuid() == 0 && stat(mountpoint.c_str(), &attr) == 0) {
-    std::ofstream("/sys/class/bdi/" + std::to_string(major(attr.st_dev)) + ":" +
-                  std::to_string(minor(attr.st_dev)) + "/read_ahead_kb")
+void RaiseReadAhead(dev_t device) {
+  if (geteuid() == 0) {
+    std::ofstream("/sys/class/bdi/" + std::to_string(major(device)) + ":" +
+                  std::to_string(minor(device)) + "/read_ahead_kb")
         << kReadAheadKib;
   }
 }
@@ -529,7 +528,7 @@ class MountServiceImpl final : public MountService {
     const Status started = mount_->Start();
     alarm(0);
     KVFS_RETURN_IF_ERROR(started);
-    RaiseReadAhead(places_.mountpoint);
+    RaiseReadAhead(mount_->device_number());
 
     status_.emplace(places_, options_, vfs_.get(), mount_->events_error());
     admin_.RegisterStatus(&*status_);
