@@ -30,10 +30,14 @@ class Folders(unittest.TestCase):
         self.addCleanup(self.network.close)
         self.addCleanup(harness.tear_down, str(self.base))
         self.folders = {machine: self.base / f"m{machine}" / "My files" for machine in (1, 2)}
+        self.make_disks()
         for folder in self.folders.values():
             folder.mkdir(parents=True)
         self.shell(1, TREE)
         self.original = self.describe(1)
+
+    def make_disks(self):
+        """Lets a test mount something at the parent of each folder."""
 
     def start(self, machine, *command):
         return subprocess.Popen([*self.network.on(machine), *command], env={**os.environ, **ENVIRONMENT},

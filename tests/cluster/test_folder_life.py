@@ -1,7 +1,8 @@
 """A black-box model of a folder's life on two machines, with a private folder beside it.
 
 The model knows only which contents were saved where, and the widest mode that each private directory may
-have. Commands are killed at random moments, with their daemons, and then repeated."""
+have. Commands are killed at random moments, with their daemons, and then repeated. The power
+fails at such moments too, or just after a command has succeeded, or while the folder is mounted."""
 
 import os
 import random
@@ -12,6 +13,7 @@ from pathlib import Path
 from folders import Folders  # first, because it makes the next one importable
 import harness
 from joined_machines import eventually
+from volatile_disk import VolatileDisk
 
 NAMES = ("a", "b.txt", "with space", "line\nbreak", ".hidden", "-dash")
 DIRECTORIES = ("", "notes", "notes/old", ".trash", "private")
@@ -22,6 +24,9 @@ def contents_of(folder):
 
 
 class Life(Folders):
+    def make_disks(self):
+        self.disks = {machine: VolatileDisk(self, folder.parent) for machine, folder in self.folders.items()}
+
     def live(self, seed):
         self.random = random.Random(seed)
         self.saved = {1: set(), 2: set()}
@@ -33,6 +38,8 @@ class Life(Folders):
         for machine in (1, 2):
             self.save(machine, 12)
         (self.folders[self.random.choice((1, 2))] / "private").chmod(0o700)
+        for disk in self.disks.values():
+            disk.sync()
 
         self.despite_a_kill(1, lambda: ["adopt"])
         self.wander([1])
@@ -72,6 +79,7 @@ class Life(Folders):
     def despite_a_kill(self, machine, words):
         command = words()
         wants_mount = command[0] != "leave"
+        loses_power = self.random.random() < 0.5
         process = self.start(machine, "kvfs", *command, self.folders[machine])
         try:
             process.wait(self.random.choice((0.05, 0.2, 0.5, 1, 2)) * self.random.uniform(0.5, 1.5))
@@ -79,16 +87,26 @@ class Life(Folders):
         except subprocess.TimeoutExpired:  # it may succeed all the same, but its daemon dies
             process.kill()
             process.wait()
-            self.kill_daemons(machine)
+            (self.cut_power if loses_power else self.kill_daemons)(machine)
             self.recover(machine, words, wants_mount)
         finally:
             process.stdout.close()
+        if self.random.random() < 0.5:  # what the command has said must hold without another run
+            self.cut_power(machine)
+            if wants_mount:
+                self.kvfs(machine, "mount")
         self.assertEqual(harness.is_mounted(str(self.folders[machine])), wants_mount)
         self.check(machine)
 
     def kill_daemons(self, machine):
         # More than once, because a process may start another between the look and the kill.
-        harness.wait_for("the daemons to end", lambda: not harness.kill_all(str(self.folders[machine].parent)))
+        home = str(self.folders[machine].parent)
+        harness.wait_for("the daemons to end", lambda: not harness.kill_all(home))
+
+    def cut_power(self, machine):
+        harness.log(f"the power fails on {machine}")
+        self.kill_daemons(machine)
+        self.disks[machine].cut_power()
 
     def recover(self, machine, words, wants_mount):
         """Repeats the command. Where that sends the user to `kvfs mount`, or has nothing to do, it fails."""
@@ -109,10 +127,15 @@ class Life(Folders):
         for _ in range(4):
             machine = self.random.choice(machines)
             self.save(machine, 3)
-            self.kvfs(machine, "umount")
+            ending = self.random.choice(("umount", "umount", "power", "umount and power"))
+            if "umount" in ending:
+                self.kvfs(machine, "umount")
+            if "power" in ending:
+                self.cut_power(machine)
             if self.random.random() < 0.5:
                 folder = self.folders[machine]
                 self.folders[machine] = folder.rename(f"{folder}+")
+                self.disks[machine].sync()
             if self.random.random() < 0.5:
                 self.save(machine, 2)
             self.kvfs(machine, "mount")
