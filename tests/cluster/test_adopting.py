@@ -83,15 +83,30 @@ class Adopt(Folders):
     def test_what_goes_in_comes_out(self):
         self.shell(1, """mkdir .trash .snapshots; echo note > .trash/note; echo '*.tmp' > .stignore
                          for i in $(seq 0 19); do echo x | dd of=sparse bs=1M seek=$i status=none; done""")
-        self.assertIn("rename the one", self.kvfs(1, "adopt", code=1))
-        self.shell(1, "rmdir .snapshots")
+        self.shell(1, "mkdir .snapshots/1 .snapshots/empty; echo old > .snapshots/1/old")
         self.kvfs(1, "adopt", "-o", "trash=7")
         self.shell(1, "echo deleted > deleted; rm deleted; kvfs snapshot . s; echo own > .snapshots/own")
         self.assertEqual(self.shell(1, "cd .snapshots/s; find .trash"), ".trash\n.trash/note\n")
+        own = ".snapshots\n.snapshots/1\n.snapshots/1/old\n.snapshots/empty\n.snapshots/own\n"
+        self.shell(1, "kvfs snapshot . t")
+        self.assertEqual(self.shell(1, "cd .snapshots/t; find .snapshots | sort"), own)
+        listed = json.loads(self.kvfs(1, "snapshot", "--list", "--json"))["snapshots"]
+        self.assertEqual([snapshot["name"] for snapshot in listed], ["s", "t"])
+        self.run_on(1, "kvfs-admin", "backup", self.folders[1], self.base / "backups")
+        self.run_on(1, "kvfs-admin", "restore", self.base / "backups", self.base / "restored")
+        self.assertEqual(self.shell(1, f"cd {self.base}/restored; find .snapshots | sort"), own)
         self.kvfs(1, "leave")
-        self.assertEqual(self.shell(1, "find .trash .snapshots -type f; cat .stignore"),
-                         ".trash/note\n.snapshots/own\n*.tmp\n")
+        self.assertEqual(self.shell(1, "find .trash -type f; find .snapshots | sort; cat .stignore"),
+                         f".trash/note\n{own}*.tmp\n")
         self.assertLess((self.folders[1] / "sparse").stat().st_blocks * 512, MIB)
+
+    def test_snapshot_in_the_users_open_directory_exposes_nothing(self):
+        self.shell(1, "mkdir -m755 .snapshots open sub/hidden; echo own > .snapshots/own")
+        self.kvfs(1, "adopt")
+        self.token()  # a shared mount also checks that no other one has changed the tree meanwhile
+        self.shell(1, "chmod 700 sub; kvfs snapshot . all; kvfs snapshot open a; kvfs snapshot sub/hidden b")
+        self.assertEqual(self.shell(1, "cd .snapshots; stat -c %a a b; cat all/.snapshots/own"),
+                         "755\n700\nown\n")
 
     def test_no_acl_is_inherited_or_outlives_its_removal(self):
         self.shell(1, "setfacl -d -m u:7:rwX ..; setfacl -m u:7:r large")

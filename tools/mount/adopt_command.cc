@@ -8,7 +8,6 @@
 #include <sstream>
 
 #include "fs/vfs/local/ignore_list.h"
-#include "fs/vfs/tree/trash.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
@@ -265,11 +264,6 @@ class Adoption {
     }
     KVFS_RETURN_IF_ERROR(CheckUnused());
     KVFS_RETURN_IF_ERROR(CheckHoldsNothingOfKvfs(folder_));
-    if (PathExists(folder_ + "/" + Bytes(fs::kSnapshotsName))) {
-      return Status::InvalidArgument(
-          "backups leave out .snapshots, where kvfs keeps its own; rename the one in " + folder_ +
-          " first");
-    }
     KVFS_ASSIGN_OR_RETURN(ignore_list_, IgnoreListOf(folder_));
     if (goes_on_) {
       KVFS_RETURN_IF_ERROR(CheckMayGoOn());

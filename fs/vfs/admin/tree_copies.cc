@@ -57,7 +57,7 @@ CopyOutcome OutcomeOf(const CloneProgress& progress) {
 
 // Fails with EINVAL for ordinary files that the owner has put into .snapshots. The top directory of
 // an unfinished snapshot is not frozen yet, but everything in it is.
-Task<Errno> CheckIsSnapshot(client::Client* client, Namespace* names, InodeRef top) {
+Task<Errno> CheckIsSnapshot(client::Client* client, Namespace* names, InodeRef top, Bytes name) {
   constexpr uint32_t kPageEntries = 256;
   const auto directory = co_await LoadInode(client, top);
   if (!directory.ok()) {
@@ -66,6 +66,7 @@ Task<Errno> CheckIsSnapshot(client::Client* client, Namespace* names, InodeRef t
   if (top.ino != top.home) {
     co_return Errno(EINVAL);
   }
+  bool has_sign = directory->record.is_frozen() || name.starts_with(kUnfinishedCopyPrefix);
   uint64_t cookie = 0;
   for (bool is_more = !directory->record.is_frozen(); is_more;) {
     const auto page = co_await names->ReadDirectory(top, cookie, kPageEntries, false);
@@ -80,11 +81,70 @@ Task<Errno> CheckIsSnapshot(client::Client* client, Namespace* names, InodeRef t
       if (inode.ok() && !inode->record.is_frozen()) {
         co_return Errno(EINVAL);
       }
+      has_sign = true;
     }
     is_more = page->more;
     cookie = page->next_cookie;
   }
-  co_return Errno();
+  co_return has_sign ? Errno() : Errno(EINVAL);
+}
+
+struct SnapshotEntries {
+  std::vector<DirEntry> snapshots;
+  std::vector<InodeRef> others;  // other programs use the name .snapshots too
+};
+
+Task<FsResult<SnapshotEntries>> ReadSnapshotEntries(client::Client* client, Namespace* names,
+                                                    InodeRef directory) {
+  constexpr uint32_t kPageEntries = 256;
+  SnapshotEntries entries;
+  uint64_t cookie = 0;
+  for (bool is_more = true; is_more;) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto page,
+                             co_await names->ReadDirectory(directory, cookie, kPageEntries, false));
+    for (const DirEntry& entry : page.entries) {
+      const Errno checked = co_await CheckIsSnapshot(client, names, entry.ref, entry.name);
+      if (checked.ok()) {
+        entries.snapshots.push_back(entry);
+      } else if (checked == Errno(EINVAL)) {
+        entries.others.push_back(entry.ref);
+      } else if (checked != Errno(ENOENT)) {  // which means that it was removed meanwhile
+        co_return checked;
+      }
+    }
+    is_more = page.more;
+    cookie = page.next_cookie;
+  }
+  co_return entries;
+}
+
+// Returns whether a snapshot would show `source` to users that a directory above it keeps out.
+Task<FsResult<bool>> WouldExpose(Namespace* names, InodeRef source, InodeRef snapshots) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto place, co_await names->GetAttr(snapshots));
+  const uint32_t admitted = place.mode & (S_IXGRP | S_IXOTH);
+  while (admitted != 0 && source != names->Root()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto parent, co_await names->LookupParent(source));
+    source = parent.ref;
+    const bool is_other_group = (admitted & S_IXGRP) != 0 && parent.attr.gid != place.gid;
+    const uint32_t needed = admitted | (is_other_group ? S_IXOTH : 0);
+    if (source != names->Root() && (parent.attr.mode & needed) != needed) {
+      co_return true;
+    }
+  }
+  co_return false;
+}
+
+Task<FsResult<uint64_t>> SumTrees(client::Client* client, std::vector<InodeRef> tops,
+                                  std::vector<Ino> left_out) {
+  uint64_t total = 0;
+  for (const InodeRef& top : tops) {
+    const FsResult<uint64_t> sum = co_await SumTree(client, top, left_out);
+    if (!sum.ok() && sum.error() != Errno(ENOENT)) {
+      co_return sum.error();
+    }
+    total += sum.ok() ? *sum : 0;
+  }
+  co_return total;
 }
 
 }  // namespace
@@ -118,18 +178,34 @@ Task<FsResult<CopyOutcome>> TreeCopies::Copy(InodeRef source, InodeRef directory
                                              bool is_snapshot) {
   auto guard = co_await copying_.Lock();
   auto snapshots = co_await SnapshotsDirectory(false);
-  if (!snapshots.ok() && snapshots.error() != Errno(ENOENT)) {
+  if (!snapshots.ok() && snapshots.error() != Errno(ENOENT) &&
+      snapshots.error() != Errno(ENOTDIR)) {
     co_return snapshots.error();
   }
   CloneOptions options;
   options.is_snapshot = is_snapshot;
   options.policy = policy_;
-  if (snapshots.ok()) {
-    options.left_out.push_back(snapshots->ino);
+  Watched watched{.tops = {source}, .left_out = {}};
+  if (snapshots.ok() && source == names_.Root()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const SnapshotEntries entries,
+                             co_await ReadSnapshotEntries(client_, &names_, *snapshots));
+    if (entries.others.empty()) {
+      options.left_out.push_back(snapshots->ino);
+    }
+    for (const DirEntry& entry : entries.snapshots) {
+      options.left_out.push_back(entry.ref.ino);
+    }
+    // The new snapshot changes the directory itself.
+    watched.left_out.push_back(snapshots->ino);
+    watched.tops.insert(watched.tops.end(), entries.others.begin(), entries.others.end());
+  }
+  if (is_snapshot) {
+    KVFS_CO_ASSIGN_OR_RETURN(options.closes_top, co_await WouldExpose(&names_, source, directory));
   }
   if (auto trash = co_await names_.Lookup(names_.Root(), Bytes(kTrashName)); trash.ok()) {
     KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Ino> kept, co_await TrashOfKvfs(&names_, trash->ref));
     options.left_out.insert(options.left_out.end(), kept.begin(), kept.end());
+    watched.left_out.insert(watched.left_out.end(), kept.begin(), kept.end());
   }
   const auto progress = std::make_shared<CloneProgress>();
   {
@@ -138,7 +214,7 @@ Task<FsResult<CopyOutcome>> TreeCopies::Copy(InodeRef source, InodeRef directory
   }
   bool is_torn = false;
   const Errno done = co_await vfs_->WhileStill(
-      [&] { return CopyMoment(options, source, directory, &name, progress.get(), &is_torn); });
+      [&] { return CopyMoment(options, &watched, directory, &name, progress.get(), &is_torn); });
   {
     std::lock_guard lock(mutex_);
     progress_.reset();
@@ -154,13 +230,14 @@ Task<FsResult<CopyOutcome>> TreeCopies::Copy(InodeRef source, InodeRef directory
 
 // This mount holds still, others need not: then what they have changed is looked for, and the copy
 // made again.
-Task<Errno> TreeCopies::CopyMoment(CloneOptions options, InodeRef source, InodeRef directory,
+Task<Errno> TreeCopies::CopyMoment(CloneOptions options, const Watched* watched, InodeRef directory,
                                    const Bytes* name, CloneProgress* progress, bool* is_torn) {
   constexpr int kMaxAttempts = 3;
+  const InodeRef source = watched->tops.front();
   for (int attempt = 1;; ++attempt) {
     FsResult<uint64_t> before = uint64_t{0};
     if (policy_.has_other_writers) {
-      before = co_await SumTree(client_, source, options.left_out);
+      before = co_await SumTrees(client_, watched->tops, watched->left_out);
       if (!before.ok()) {
         co_return before.error();
       }
@@ -174,7 +251,7 @@ Task<Errno> TreeCopies::CopyMoment(CloneOptions options, InodeRef source, InodeR
     if (!done.ok() || !policy_.has_other_writers) {
       co_return done;
     }
-    const auto after = co_await SumTree(client_, source, options.left_out);
+    const auto after = co_await SumTrees(client_, watched->tops, watched->left_out);
     *is_torn = !after.ok() || *after != *before;
     if (!*is_torn || attempt == kMaxAttempts || source.ino != source.home) {
       co_return Errno();
@@ -250,46 +327,34 @@ Task<FsResult<CopyOutcome>> TreeCopies::TakeSnapshot(Bytes of, Bytes name) {
 }
 
 Task<FsResult<std::vector<SnapshotInfo>>> TreeCopies::ListSnapshots() {
-  constexpr uint32_t kPageEntries = 256;
   std::vector<SnapshotInfo> found;
   auto directory = co_await SnapshotsDirectory(false);
   if (!directory.ok()) {
-    if (directory.error() == Errno(ENOENT)) {
+    if (directory.error() == Errno(ENOENT) || directory.error() == Errno(ENOTDIR)) {
       co_return found;
     }
     co_return directory.error();
   }
-  uint64_t cookie = 0;
-  bool is_more = true;
-  while (is_more) {
-    auto page = co_await names_.ReadDirectory(*directory, cookie, kPageEntries, false);
-    if (!page.ok()) {
-      co_return page.error();
+  KVFS_CO_ASSIGN_OR_RETURN(const SnapshotEntries entries,
+                           co_await ReadSnapshotEntries(client_, &names_, *directory));
+  for (const DirEntry& entry : entries.snapshots) {
+    auto top = co_await LoadInode(client_, entry.ref);
+    if (!top.ok()) {
+      continue;  // removed meanwhile
     }
-    for (const DirEntry& entry : page->entries) {
-      if (entry.ref.ino != entry.ref.home) {
-        continue;
+    SnapshotInfo info;
+    info.name = entry.name;
+    info.taken = GetTime(top->record.btime());
+    info.is_whole = top->record.is_frozen();
+    const Ino of = top->record.snapshot_of();
+    if (of != 0) {
+      auto path = co_await PathOfDirectory(client_, of);
+      if (!path.ok()) {
+        co_return path.error();
       }
-      auto top = co_await LoadInode(client_, entry.ref);
-      if (!top.ok()) {
-        continue;  // removed meanwhile
-      }
-      SnapshotInfo info;
-      info.name = entry.name;
-      info.taken = GetTime(top->record.btime());
-      info.is_whole = top->record.is_frozen();
-      const Ino of = top->record.snapshot_of();
-      if (of != 0) {
-        auto path = co_await PathOfDirectory(client_, of);
-        if (!path.ok()) {
-          co_return path.error();
-        }
-        info.of = path->empty() ? "/" : path->front() == '?' ? "" : *path;
-      }
-      found.push_back(std::move(info));
+      info.of = path->empty() ? "/" : path->front() == '?' ? "" : *path;
     }
-    is_more = page->more;
-    cookie = page->next_cookie;
+    found.push_back(std::move(info));
   }
   std::sort(found.begin(), found.end(), [](const SnapshotInfo& a, const SnapshotInfo& b) {
     return std::tie(a.taken, a.name) < std::tie(b.taken, b.name);
@@ -307,7 +372,7 @@ Task<Errno> TreeCopies::RemoveSnapshot(Bytes name) {
   if (!found.ok()) {
     co_return found.error();
   }
-  const Errno is_snapshot = co_await CheckIsSnapshot(client_, &names_, found->ref);
+  const Errno is_snapshot = co_await CheckIsSnapshot(client_, &names_, found->ref, name);
   if (!is_snapshot.ok()) {
     co_return is_snapshot;
   }

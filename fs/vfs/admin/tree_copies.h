@@ -1,8 +1,8 @@
 // TreeCopies: clones and snapshots of a mounted filesystem, by path. Both are copies by reference
 // (TreeCloner), made while the mount holds its writers back, so that a copy shows one moment.
 //
-// A snapshot is a copy in /.snapshots that nothing can change; that directory itself and the trash
-// are in no copy.
+// A snapshot is a copy in /.snapshots that nothing can change; the snapshots and the trash are in no
+// copy. What the user keeps in those two directories is.
 // Owned by whoever serves commands, borrows the rest; thread-safe; one copy is made at a time.
 #pragma once
 
@@ -55,9 +55,15 @@ class TreeCopies {
   void Cancel();
 
  private:
+  // The trees in which another mount's change tears a copy. The first one is the source.
+  struct Watched {
+    std::vector<InodeRef> tops;
+    std::vector<Ino> left_out;
+  };
+
   Task<FsResult<CopyOutcome>> Copy(InodeRef source, InodeRef directory, Bytes name,
                                    bool is_snapshot);
-  Task<Errno> CopyMoment(CloneOptions options, InodeRef source, InodeRef directory,
+  Task<Errno> CopyMoment(CloneOptions options, const Watched* watched, InodeRef directory,
                          const Bytes* name, CloneProgress* progress, bool* is_torn);
   // ENOENT if there is none and it is not to be made.
   Task<FsResult<InodeRef>> SnapshotsDirectory(bool make);

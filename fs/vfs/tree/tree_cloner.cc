@@ -26,8 +26,7 @@ TreeCloner::TreeCloner(const CloneOptions& options, client::Client* client, env:
       names_({.policy = options.policy, .may_remove_frozen = true}, client, env, nullptr) {}
 
 bool TreeCloner::IsLeftOut(Ino directory) const {
-  return std::find(options_.left_out.begin(), options_.left_out.end(), directory) !=
-         options_.left_out.end();
+  return directory == top_ || std::ranges::count(options_.left_out, directory) > 0;
 }
 
 void TreeCloner::Adopt(pb::Inode* copy) const {
@@ -98,15 +97,19 @@ Task<Errno> TreeCloner::CloneTree(LoadedInode source, InodeRef directory, Bytes 
     }
     above = parent->ref;
   }
-  if (source.ref == names_.Root() && !IsLeftOut(directory.ino)) {
+  if (source.ref == names_.Root() && !options_.is_snapshot && !IsLeftOut(directory.ino)) {
     co_return EINVAL;
   }
   is_tree_ = true;
-  Bytes present_name = ".kvfs-copy-" + std::to_string(env_.random->Next());
+  if (options_.closes_top) {
+    source.record.set_mode(source.record.mode() & ~uint32_t{S_IRWXG | S_IRWXO});
+  }
+  Bytes present_name = Bytes(kUnfinishedCopyPrefix) + std::to_string(env_.random->Next());
   auto made = co_await CloneDirectory(source, directory.ino, present_name, /*is_top=*/true);
   if (!made.ok()) {
     co_return made.error();
   }
+  top_ = *made;
   to_fill_.push_back(
       {.from = source.ref.ino, .to = *made, .subdirectories = source.record.subdirectories()});
   Errno done = co_await Fill();

@@ -33,8 +33,12 @@ struct CloneProgress {
   std::atomic<bool> is_cancelled{false};
 };
 
+// The name of a copy that is not whole yet begins with this.
+inline constexpr ByteView kUnfinishedCopyPrefix = ".kvfs-copy-";
+
 struct CloneOptions {
   bool is_snapshot = false;  // nothing of the copy can be changed
+  bool closes_top = false;   // the top directory gives nothing to group and others
   MountPolicy policy{};
   std::vector<Ino> left_out;  // directories that are not copied
 };
@@ -84,6 +88,7 @@ class TreeCloner {
   CloneProgress* const progress_;
   Namespace names_;
   bool is_tree_ = false;
+  Ino top_ = 0;  // of the copy, which lies inside its source in a snapshot of the root
   Ino project_ = 0;
   Ino realm_ = 0;  // of the directory that it comes into
   int64_t charge_ = 0;

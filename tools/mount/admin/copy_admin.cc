@@ -79,6 +79,11 @@ Task<AdminResponse> CopyAdmin::Snapshots(admin::SnapshotsRequest request) {
   admin::SnapshotsResponse* const answer = response.mutable_snapshots();
   if (request.action() == admin::SnapshotsRequest::TAKE) {
     const auto copied = co_await copies_.TakeSnapshot(request.of(), request.name());
+    if (!copied.ok() && copied.error() == fs::Errno(ENOTDIR)) {
+      co_return ops::ErrorResponse(Status::InvalidArgument(
+          "cannot take a snapshot of " + request.of() +
+          ": both that and .snapshots must be directories; rename a .snapshots that is a file"));
+    }
     if (!copied.ok()) {
       co_return ops::ErrorResponse(
           Explained(copied.error(), request.of(), "the snapshot " + request.name()));
