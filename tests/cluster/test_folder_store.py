@@ -37,6 +37,15 @@ class Stores(Folders):
         self.kvfs(1, "mount")
         self.assertEqual(self.describe(1), self.original)
 
+    def test_first_invitation_follows_a_parent_that_was_renamed_meanwhile(self):
+        self.kvfs(1, "adopt", "--data", self.base / "data")
+        self.folders[1] = (self.base / "m1").rename(self.base / "moved") / "My files"
+        self.kvfs(2, "join", self.token())
+        self.assertEqual([self.describe(1), self.describe(2)], [self.original] * 2)
+        self.kvfs(1, "umount")
+        self.kvfs(1, "mount")
+        self.assertEqual(self.describe(1), self.original)
+
     def test_copy_of_a_store_or_of_a_folder_takes_nothing_over(self):
         folder = self.mount_with("a")
         harness.run(["cp", "-a", "/var/lib/kvfs", self.base])
@@ -242,6 +251,16 @@ class OtherNamespaces(Folders):
             self.contain(":")
             self.kvfs(1, command)
             self.assertEqual(self.describe(1), self.original)
+
+    def test_umount_finds_its_daemon_after_a_rename_and_ends_only_the_original(self):
+        self.kvfs(1, "adopt")
+        self.contain(":")
+        self.folders[1] = (self.base / "m1").rename(self.base / "moved") / "My files"
+        self.assertIn("was a copy", self.run_on(1, "unshare", "--mount", "kvfs", "umount", self.folders[1]))
+        self.assertIn(b".kvfs-data", os.getxattr(self.folders[1], "user.kvfs.data"))  # the daemon answers
+        self.assertIn("was moved while it was in use", self.kvfs(1, "umount"))
+        self.kvfs(1, "mount")
+        self.assertEqual(self.describe(1), self.original)
 
 
 class NoMoreThanMeant(Folders):

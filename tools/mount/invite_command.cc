@@ -1,5 +1,6 @@
 #include "tools/mount/invite_command.h"
 
+#include <algorithm>
 #include <chrono>
 #include <thread>
 
@@ -41,17 +42,36 @@ Result<DaemonOptions> AwaitRemount(const std::string& data_directory, const RunR
       data_directory + " " + daemon.mountpoint + "`, and then repeat this command");
 }
 
+// The record has the path of the mount's start, and a directory above it may have been renamed.
+std::string PresentMountPoint(const std::string& data_directory, const RunRecord& daemon) {
+  const auto has_store = [&data_directory](const std::string& mountpoint) {
+    const Result<std::string> store = StoreOfFile(mountpoint);
+    return store.ok() && *store == data_directory;
+  };
+  if (has_store(daemon.mountpoint)) {
+    return daemon.mountpoint;
+  }
+  const std::vector<std::string> own = OwnMountPoints();
+  const auto found = std::ranges::find_if(own, has_store);
+  return found == own.end() ? daemon.mountpoint : *found;
+}
+
 Status StartListening(const InviteFlags& flags, const std::string& data_directory) {
   KVFS_ASSIGN_OR_RETURN(const auto lock, RequestRemount(data_directory));
-  const std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
+  std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
   KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(data_directory));
   if (!daemon.has_value() || options.contains("cluster")) {
     return Status::Busy("the mount of " + data_directory + " is changing; try again");
   }
   KVFS_ASSIGN_OR_RETURN(Settings settings, FounderSettings(flags, data_directory));
   settings.options = SplitOptionList(options[kGivenOptions]);
+  daemon->mountpoint = PresentMountPoint(data_directory, *daemon);
   KVFS_RETURN_IF_ERROR(SaveSettings(data_directory, settings));
-  if (const Status detached = Detach(daemon->mountpoint); !detached.ok()) {
+  Status detached = SetRemountPlace(data_directory, daemon->mountpoint);
+  if (detached.ok()) {
+    detached = Detach(daemon->mountpoint);
+  }
+  if (!detached.ok()) {
     RemoveSettings(data_directory);
     return detached.Annotate("the first invitation has to remount the filesystem");
   }

@@ -81,7 +81,7 @@ MountOptions AfterInvitation(const MountPlaces& places, const MountOptions& opti
 }
 
 // Serves until the end, and mounts again when `kvfs invite` asks for that.
-Status RunService(std::unique_ptr<MountService> service, const MountPlaces& places,
+Status RunService(std::unique_ptr<MountService> service, MountPlaces places,
                   const MountOptions& options, const MountService::Circumstances& circumstances) {
   for (bool is_standalone = !options.is_shared();;) {
     Status status = service->Run();
@@ -89,6 +89,9 @@ Status RunService(std::unique_ptr<MountService> service, const MountPlaces& plac
       return status;
     }
     service.reset();
+    if (const Result<std::string> place = TakeRemountPlace(places.data_directory); place.ok()) {
+      places.mountpoint = *place;
+    }
     spdlog::info("mounting again as a cluster node, for `kvfs invite`");
     const MountOptions invited = AfterInvitation(places, options);
     auto started = MountService::Start(places, invited, circumstances);

@@ -11,6 +11,7 @@
 #include <chrono>
 #include <climits>
 #include <cstdio>
+#include <filesystem>
 #include <optional>
 #include <thread>
 
@@ -108,10 +109,23 @@ std::string DaemonLog(const MountEntry& mount, const RunRecord& record) {
   return record.supervisor > 0 ? mount.source + "/kvfs.log" : "the daemon's standard error";
 }
 
+// Then the daemon can reach neither its store's directory nor its record.
+bool HasMovedWithParent(const MountEntry& mount, const RunRecord& record) {
+  return mount.mountpoint != record.mountpoint &&
+         std::filesystem::path(mount.source).parent_path() ==
+             std::filesystem::path(mount.mountpoint).parent_path();
+}
+
 // A daemon takes its record away once everything is written back.
 Status CheckCleanEnd(const MountEntry& mount, const RunRecord& before) {
   const auto after = ReadRunRecord(mount.source);
   if (after.has_value() && after->pid == before.pid && after->start_ticks == before.start_ticks) {
+    if (HasMovedWithParent(mount, before)) {
+      PrintError("kvfs umount",
+                 "the data directory was moved while it was in use, so changes that were not "
+                 "synced before may be missing; see " + DaemonLog(mount, before));
+      return Status::Ok();
+    }
     return Status::IoError(
         mount.mountpoint +
         " is unmounted, but its daemon exited before it had flushed all data; see " +
@@ -133,10 +147,13 @@ Status UmountGently(const MountEntry& mount, const std::optional<RunRecord>& rec
   if (!record->DaemonLives() && record->SupervisorLives()) {
     kill(record->supervisor, SIGTERM);  // it would start another
   }
-  const auto original = MountAt(ReadMountsOf(record->pid), record->mountpoint);
-  if (record->DaemonLives() && original.has_value() && original->device() == mount.device()) {
-    PrintError("kvfs umount", "this was a copy of the mount at " + record->mountpoint + ", which stays");
-    return Status::Ok();
+  // The record has the path of the mount's start, and a directory above it may have been renamed.
+  for (const std::string& place : {record->mountpoint, mount.mountpoint}) {
+    const auto original = MountAt(ReadMountsOf(record->pid), place);
+    if (record->DaemonLives() && original.has_value() && original->device() == mount.device()) {
+      PrintError("kvfs umount", "this was a copy of the mount at " + place + ", which stays");
+      return Status::Ok();
+    }
   }
   TellDetached(*record);
   const auto gone = [&] { return !record->DaemonLives(); };
@@ -229,6 +246,14 @@ Status UmountForcibly(const MountEntry& mount, const std::optional<RunRecord>& r
 std::string DataDirectoryOf(const MountEntry& mount) {
   if (ReadRunRecord(mount.source).has_value()) {
     return mount.source;
+  }
+  // A store beside its folder moves when a directory above both is renamed.
+  const std::string beside = std::filesystem::path(mount.mountpoint).parent_path() /
+                             std::filesystem::path(mount.source).filename();
+  if (const auto record = ReadRunRecord(beside);
+      record.has_value() && std::filesystem::path(record->mountpoint).parent_path() ==
+                                std::filesystem::path(mount.source).parent_path()) {
+    return beside;
   }
   std::array<char, PATH_MAX> value{};
   const ssize_t size =

@@ -20,6 +20,7 @@ using env::posix::UniqueFd;
 constexpr char kOptionsFile[] = "/mount.conf";
 constexpr char kKeyFile[] = "/machine.key";
 constexpr char kAllowFile[] = "/machine.allow";
+constexpr char kRemountFile[] = "/kvfs.remount";
 constexpr int kFirstPort = 7101;
 constexpr int kPortsToTry = 100;
 
@@ -144,8 +145,8 @@ Result<std::vector<node::Grant>> SavedNodes(const std::string& data_directory) {
 }
 
 void RemoveSettings(const std::string& data_directory) {
-  for (const char* const name :
-       {kOptionsFile, "/mount.conf.tmp", "/paused", "/addresses", kKeyFile, kAllowFile}) {
+  for (const char* const name : {kOptionsFile, "/mount.conf.tmp", "/paused", "/addresses", kKeyFile,
+                                 kAllowFile, kRemountFile}) {
     unlink((data_directory + name).c_str());
   }
 }
@@ -193,6 +194,16 @@ Result<UniqueFd> RequestRemount(const std::string& data_directory) {
 bool IsRemountRequested(const std::string& data_directory) {
   return access((data_directory + kOptionsFile).c_str(), F_OK) == 0 &&
          RequestRemount(data_directory).status().code() == Code::kBusy;
+}
+
+Status SetRemountPlace(const std::string& data_directory, const std::string& mountpoint) {
+  return ReplaceFile(data_directory + kRemountFile, mountpoint, 0600);
+}
+
+Result<std::string> TakeRemountPlace(const std::string& data_directory) {
+  Result<std::string> place = ReadWholeFile(data_directory + kRemountFile);
+  unlink((data_directory + kRemountFile).c_str());
+  return place;
 }
 
 Status SealMachineKey(const std::string& data_directory, const MountOptions& options) {

@@ -47,6 +47,10 @@ Status ApplySettings(const std::string& data_directory, MountOptions* options);
 // settings. Fails with kBusy if another process holds it.
 Result<env::posix::UniqueFd> RequestRemount(const std::string& data_directory);
 bool IsRemountRequested(const std::string& data_directory);
+// Tells that daemon where to mount, since a directory above its mount point may have been renamed.
+Status SetRemountPlace(const std::string& data_directory, const std::string& mountpoint);
+// Returns that place and forgets it.
+Result<std::string> TakeRemountPlace(const std::string& data_directory);
 
 // Puts the machine's key under the encryption of its store, if that has any.
 Status SealMachineKey(const std::string& data_directory, const MountOptions& options);
