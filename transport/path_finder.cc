@@ -73,6 +73,12 @@ void PathFinder::SetTunnels(AddressesByNode tunnels) {
   Wake();
 }
 
+void PathFinder::NoteNewSlot() {
+  const std::lock_guard lock(mutex_);
+  input_.has_new_slot = true;
+  Wake();
+}
+
 void PathFinder::TakeMessage(env::NodeId from, ByteView body) {
   AddressNews news = DecodeAddresses(body);
   const std::lock_guard lock(mutex_);
@@ -125,6 +131,7 @@ int64_t PathFinder::Step() {
 void PathFinder::Hurry() {
   round_micros_ = 0;
   pause_micros_ = kFirstRoundMicros;
+  rounds_ = 0;
 }
 
 void PathFinder::Tell(env::NodeId node, bool wants_reply) const {
@@ -169,6 +176,14 @@ void PathFinder::TakeInput(const std::vector<LinkState>& links) {
     tunnels_ = std::move(*input.tunnels);
     probes_.clear();
     Hurry();
+  }
+  if (input.has_new_slot) {  // the peers may have stopped looking, and the request restarts that
+    Hurry();
+    for (const LinkState& link : links) {
+      if (KindOfLink(link, lans_) != PathKind::kNone) {
+        Tell(link.node, /*wants_reply=*/true);
+      }
+    }
   }
   for (auto& [node, news] : input.news) {
     if (news.wants_reply) {
@@ -276,7 +291,11 @@ void PathFinder::RunRound(const std::map<Target, const LinkState*>& targets, boo
                                        static_cast<uint16_t>(std::stoi(parts_.port))));
     }
   }
+  const bool tries_tunnel = TriesTunnelIn(rounds_++);
   for (const auto& [target, link] : targets) {
+    if (!tries_tunnel && KindOfEndpoint(target.second, lans_) == PathKind::kTunnel) {
+      continue;
+    }
     try {
       if (!probes_.contains(target)) {
         probes_[target] = {parts_.probe(target.second, link->key), Now() + kProbeLifeMicros};

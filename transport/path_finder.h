@@ -42,6 +42,7 @@ class PathFinder {
   // As in ZmqMessageBus.
   void NoteNetworkChange();
   void SetTunnels(AddressesByNode tunnels);
+  void NoteNewSlot();
   void TakeMessage(env::NodeId from, ByteView body);
 
  private:
@@ -53,6 +54,7 @@ class PathFinder {
   // What other threads hand over.
   struct Input {
     bool has_network_changed = false;
+    bool has_new_slot = false;
     std::optional<AddressesByNode> tunnels;
     std::map<env::NodeId, AddressNews> news;
   };
@@ -94,6 +96,7 @@ class PathFinder {
   int64_t doubtful_until_micros_ = 0;
   int64_t round_micros_ = 0;  // when the next one is due
   int64_t pause_micros_ = 0;  // after that one
+  uint64_t rounds_ = 0;       // since the latest change
 };
 
 }  // namespace kvfs::transport

@@ -68,6 +68,13 @@ bool IsBetter(const std::string& candidate, const LinkState& link, const std::ve
          (!link.is_visiting || is_doubtful || kind == PathKind::kLan);
 }
 
+bool TriesTunnelIn(uint64_t round) {
+  constexpr uint64_t kFirstRounds = 7;  // their pauses add up to a minute
+  // A machine that comes or moves dials by itself, unless the server refuses it that direction.
+  constexpr uint64_t kRoundsPerLateTry = 60;  // an hour
+  return round < kFirstRounds || round % kRoundsPerLateTry == 0;
+}
+
 Bytes EncodeAddresses(const AddressNews& news) {
   Bytes body(1, news.wants_reply ? '?' : '.');
   for (const std::string& address : news.addresses) {

@@ -47,6 +47,10 @@ PathKind KindOfLink(const LinkState& link, const std::vector<Lan>& lans);
 bool IsBetter(const std::string& candidate, const LinkState& link, const std::vector<Lan>& lans,
               bool is_doubtful);
 
+// Returns whether the finder also tries the tunnel in this round, counted from the latest change.
+// The SSH server logs each try at an empty slot.
+bool TriesTunnelIn(uint64_t round);
+
 // ---- Telling a peer ----
 
 inline constexpr uint16_t kAddressesType = 259;

@@ -34,6 +34,16 @@ TEST(Paths, LinkInATunnelMovesToAnotherSlotThatAnswers) {
   EXPECT_FALSE(Moves(kThrough, {.endpoint = kThrough}));
 }
 
+TEST(Paths, TunnelIsTriedAfterAChangeAndThenOnceAnHour) {
+  constexpr uint64_t kRoundsPerDay = uint64_t{24} * 60;
+  int tries = 0;
+  for (uint64_t round = 0; round < kRoundsPerDay; ++round) {
+    EXPECT_TRUE(round >= 7 || TriesTunnelIn(round));
+    tries += TriesTunnelIn(round) ? 1 : 0;
+  }
+  EXPECT_EQ(tries, 7 + 23);
+}
+
 TEST(Paths, LinkThatIsDownTriesWhatItDoesNotDialItself) {
   EXPECT_TRUE(Moves(kThrough, {.dialled = {kFar}}));
   EXPECT_FALSE(Moves(kFar, {.dialled = {kFar}}));

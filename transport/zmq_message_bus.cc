@@ -229,6 +229,12 @@ void ZmqMessageBus::NoteNetworkChange() {
   }
 }
 
+void ZmqMessageBus::NoteNewSlot() {
+  if (PathFinder* const finder = core_->sockets()->path_finder()) {
+    finder->NoteNewSlot();
+  }
+}
+
 void ZmqMessageBus::SetTunnels(AddressesByNode tunnels) {
   if (PathFinder* const finder = core_->sockets()->path_finder()) {
     finder->SetTunnels(std::move(tunnels));

@@ -156,6 +156,8 @@ class ZmqMessageBus final : public env::MessageBus {
   void NoteNetworkChange();
   // Sets the near ends of the tunnels through which each node may be reachable.
   void SetTunnels(AddressesByNode tunnels);
+  // Says that this node has begun to listen at the tunnel's server.
+  void NoteNewSlot();
   std::vector<LinkState> Links() const;
   // These keys are told that they are refused; other unknown keys just get no answer.
   void SetRemoved(const std::vector<PublicKey>& keys);

@@ -64,7 +64,8 @@ void PathKeeper::RestartListener() {
     const auto options = [key = own_key_, address = bus_->local_address()](size_t attempt) {
       return ListenOptions(key, attempt, address);
     };
-    listener_ = std::make_shared<SshForwarder>(destination_, options, [] {});
+    listener_ =
+        std::make_shared<SshForwarder>(destination_, options, [bus = bus_] { bus->NoteNewSlot(); });
   }
 }
 
