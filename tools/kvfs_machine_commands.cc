@@ -10,6 +10,7 @@
 #include "tools/common/os/process.h"
 #include "tools/mount/daemon/tunnel.h"
 #include "tools/mount/every_folder.h"
+#include "tools/mount/tunnel_key_options.h"
 #include "tools/remove_options.h"
 
 namespace kvfs::tools {
@@ -26,6 +27,7 @@ has heard of the removal reaches the removed one. It keeps what it has.)";
 
 constexpr char kTunnelFooter[] = R"(Examples:
   kvfs tunnel me@vps.example.org
+  kvfs tunnel --key-options
   kvfs tunnel off
 
 Machines that cannot connect to each other meet at the server. Run the command
@@ -95,10 +97,20 @@ MachineCommands::MachineCommands(CLI::App* app) {
 
   CLI::App* const tunnel =
       app->add_subcommand("tunnel", "Meet the other machines at an SSH server");
-  tunnel->footer(kTunnelFooter)
-      ->add_option("SERVER", server_, "A destination as for ssh, USER@HOST:PORT, or off")
-      ->required();
+  CLI::Option* const server =
+      tunnel->footer(kTunnelFooter)
+          ->add_option("SERVER", server_, "A destination as for ssh, USER@HOST:PORT, or off");
+  tunnel
+      ->add_flag("--key-options", prints_key_options_,
+                 "Only print options for authorized_keys that limit this machine's SSH key to the "
+                 "tunnels of your mounted folders")
+      ->excludes(server);
   actions_[tunnel] = [this]() -> Result<int> {
+    if (prints_key_options_) {
+      KVFS_ASSIGN_OR_RETURN(const std::string options, TunnelKeyOptions());
+      PrintLine(options);
+      return kExitOk;
+    }
     KVFS_RETURN_IF_ERROR(TunnelCommand(server_, flags_.store));
     return kExitOk;
   };

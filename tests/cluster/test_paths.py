@@ -170,10 +170,15 @@ class Tunnel(TwoOfThree):
         self.addCleanup(harness.tear_down, directory)
         self.server = SshServer(self, Path(directory), self.network.on(3),
                                 self.network.address(3))
-        key = Path(directory, "user.pub")
-        key.write_text('restrict,port-forwarding,permitlisten="127.0.0.1:*",permitopen="127.0.0.1:*",'
-                       f'command="false" {key.read_text()}')
+        self.key = Path(directory, "user.pub")
+        self.key.write_text(f'restrict,port-forwarding,command="false" {self.key.read_text()}')
         return self.network
+
+    def limit_key(self, options):
+        self.key.write_text(f"{options} {self.key.read_text().split(' ', 1)[1]}")
+
+    def server_log(self):
+        return (self.key.parent / "sshd.log").read_text()
 
     def tunnel(self, machine, destination, code=0):
         done = self.machines.run(machine, "kvfs", "tunnel", "--", destination, self.machines.path(machine),
@@ -229,10 +234,47 @@ class Tunnel(TwoOfThree):
         def status():
             return self.machines.run(1, "kvfs", "status", self.machines.path(1)).stdout
         self.assertNotIn("refuses", status())
-        key = self.server.bin.parent / "user.pub"
-        key.write_text(key.read_text().replace('permitopen="127.0.0.1:*"', 'permitopen="127.0.0.1:9"'))
+        self.limit_key('restrict,port-forwarding,permitopen="127.0.0.1:9"')
         self.tunnel(1, self.destination)
         self.assertIn("refuses local forwardings", status())
+
+    def test_advised_key_options_allow_the_tunnel_and_nothing_else(self):
+        # Both machines share one key and one table of mounts here, as two folders of one user do.
+        options = self.machines.run(1, "kvfs", "tunnel", "--key-options").stdout.strip()
+        self.assertEqual((options.count("permitlisten"), options.count("permitopen")), (8, 8))
+        self.limit_key(options)
+        for machine in (1, 2):
+            self.tunnel(machine, self.destination)
+        self.exchange()
+        for machine in (1, 2):
+            self.change_address(machine)
+        self.exchange()
+        self.assertNotIn("denied", self.server_log())
+
+        def ssh(*words):
+            return self.machines.run(1, "ssh", "-oExitOnForwardFailure=yes", *words, code=None)
+        self.assertIn("administratively prohibited", ssh("-W127.0.0.1:22", self.destination).stderr)
+        self.assertIn("forwarding failed", ssh("-NR127.0.0.1:9999:127.0.0.1:9", self.destination).stderr)
+        self.assertEqual(ssh(self.destination, "echo shell").stdout, "")
+
+        self.machines.run(2, "kvfs", "umount", self.machines.path(2))
+        options = self.machines.run(1, "kvfs", "tunnel", "--key-options").stdout
+        self.assertEqual((options.count("permitlisten"), options.count("permitopen")), (4, 8))
+
+    @unittest.skipUnless(harness.LONG, "it waits for minutes")
+    def test_idle_tunnel_leaves_the_servers_log_alone_and_meets_a_machine_that_returns(self):
+        def await_silence():
+            def check():
+                before = self.server_log()
+                time.sleep(70)  # longer than the pause between two rounds
+                self.assertEqual(self.server_log(), before)
+            eventually(check, 240)
+        self.exchange()
+        await_silence()
+        self.machines.run(2, "kvfs", "umount", self.machines.path(2))
+        await_silence()
+        self.machines.mount(2)
+        self.exchange()
 
     def test_gives_way_to_the_lan(self):
         self.exchange()

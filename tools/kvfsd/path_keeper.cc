@@ -150,7 +150,9 @@ Task<Status> PathKeeper::Contribute(admin::StatusResponse* status) {
     warning->set_is_note(true);  // a laptop is often offline
     warning->set_message("No tunnel: " + failure.message() +
                          (failure.message().ends_with('.') ? "" : "."));
-    warning->set_advice("It is tried again each minute; `kvfs tunnel off` ends that.");
+    warning->set_advice(
+        "It is tried again each minute; `kvfs tunnel off` ends that. If the server limits the key, "
+        "update that from `kvfs tunnel --key-options`.");
   }
   co_return Status::Ok();
 }

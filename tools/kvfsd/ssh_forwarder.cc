@@ -168,17 +168,27 @@ std::vector<std::string> TunnelEndpoints(const transport::PublicKey& key) {
   return endpoints;
 }
 
+std::vector<std::string> ServerEndpoints(const transport::PublicKey& key) {
+  std::vector<std::string> endpoints;
+  for (size_t slot = 0; slot < kTunnelSlots; ++slot) {
+    endpoints.push_back("127.0.0.1:" + SlotPort(key, slot));
+  }
+  return endpoints;
+}
+
 std::vector<std::string> DialOptions(const transport::PublicKey& key) {
+  const std::vector<std::string> near_ends = TunnelEndpoints(key);
+  const std::vector<std::string> far_ends = ServerEndpoints(key);
   std::vector<std::string> options;
-  for (const std::string& endpoint : TunnelEndpoints(key)) {
-    options.push_back("-L" + endpoint + ":127.0.0.1" + endpoint.substr(endpoint.rfind(':')));
+  for (size_t slot = 0; slot < kTunnelSlots; ++slot) {
+    options.push_back("-L" + near_ends[slot] + ":" + far_ends[slot]);
   }
   return options;
 }
 
 std::vector<std::string> ListenOptions(const transport::PublicKey& key, size_t attempt,
                                        const std::string& local_address) {
-  return {"-R127.0.0.1:" + SlotPort(key, attempt % kTunnelSlots) + ":" + local_address};
+  return {"-R" + ServerEndpoints(key)[attempt % kTunnelSlots] + ":" + local_address};
 }
 
 SshForwarder::SshForwarder(std::string destination,

@@ -25,6 +25,8 @@ std::vector<std::string> SshDestination(const std::string& destination);
 // Returns the near ends of the tunnels to the node with this key. Each machine derives them, so
 // machines meet without having exchanged anything.
 std::vector<std::string> TunnelEndpoints(const transport::PublicKey& key);
+// Returns their far ends, on the server.
+std::vector<std::string> ServerEndpoints(const transport::PublicKey& key);
 // Return ssh's options with which a node reaches another, and with which it is reachable.
 std::vector<std::string> DialOptions(const transport::PublicKey& key);
 std::vector<std::string> ListenOptions(const transport::PublicKey& key, size_t attempt,

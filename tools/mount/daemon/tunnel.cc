@@ -31,7 +31,8 @@ std::string TunnelAdvice(const std::string& destination) {
     command += " " + ShellWord(word);
   }
   return "\nCheck that `" + command +
-         "` logs in without a question, and that the server allows TCP forwarding.";
+         "` logs in without a question, and that the server allows TCP forwarding. If "
+         "authorized_keys limits the key, update it from `kvfs tunnel --key-options`.";
 }
 
 Status TunnelCommand(const std::string& destination, const std::string& mountpoint) {
