@@ -92,7 +92,7 @@ MachineCommands::MachineCommands(CLI::App* app) {
                    "Only those at and below it (default: the current kvfs mount, or else all)");
   actions_[conflicts] = [this] {
     const FolderCommand list = std::bind_front(ListConflictsCommand, flags_);
-    return flags_.json ? list(path_) : OnEveryFolder("conflicts", path_, Folders::kAll, list);
+    return OnEveryFolder({.name = "conflicts", .named = path_, .json = flags_.json}, list);
   };
 
   CLI::App* const tunnel =

@@ -9,6 +9,7 @@
 #include "tools/admin/commands/files/history_commands.h"
 #include "tools/admin/commands/files/sync_command.h"
 #include "tools/admin/commands/monitoring/status_command.h"
+#include "tools/admin/connect/locate.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/help.h"
@@ -562,29 +563,33 @@ Result<int> RunJoin(JoinFlags flags, bool adopts) {
   return ExitCodeOf(adopts ? Adopt(flags) : Join(flags));
 }
 
-// One JSON document, and one screen, describe one folder.
 Result<int> RunStatus(AdminFlags flags, bool watch) {
-  const std::string named = flags.store;
-  const FolderCommand status = [&](const std::string& folder) {
-    flags.store = folder;
-    return StatusCommand(flags, watch, StatusView::kOverview);
+  const FolderRun run{.name = "status", .named = flags.store, .json = flags.json};
+  if (watch && !(run.named.empty() && IsOutsideOfSeveralMounts())) {
+    return StatusCommand(flags, /*watch=*/true, StatusView::kOverview);
+  }
+  const auto show = [&] {
+    return OnEveryFolder(run, [&flags](const std::string& folder) {
+      flags.store = folder;
+      return StatusCommand(flags, /*watch=*/false, StatusView::kOverview);
+    });
   };
-  return flags.json || watch ? status(named) : OnEveryFolder("status", named, Folders::kAll, status);
+  return watch ? WatchStatus(run.json, StatusView::kOverview, show) : show();
 }
 
 Result<int> RunSync(SyncFlags flags) {
-  const std::string named = flags.mountpoint;
-  const FolderCommand sync = [&flags](const std::string& folder) {
+  const FolderRun run{"sync", flags.mountpoint, Folders::kLocalFirst, flags.json};
+  return OnEveryFolder(run, [&flags](const std::string& folder) {
     flags.mountpoint = folder;
     return SyncCommand(flags);
-  };
-  return flags.json ? sync(named) : OnEveryFolder("sync", named, Folders::kLocalFirst, sync);
+  });
 }
 
 Result<int> RunPause(const std::string& named, bool is_paused, const std::string& reason) {
-  return OnEveryFolder(
-      is_paused ? "pause" : "resume", named, Folders::kLocalFirst,
-      [&](const std::string& folder) { return ExitCodeOf(PauseCommand(folder, is_paused, reason)); });
+  const FolderRun run{is_paused ? "pause" : "resume", named, Folders::kLocalFirst};
+  return OnEveryFolder(run, [&](const std::string& folder) {
+    return ExitCodeOf(PauseCommand(folder, is_paused, reason));
+  });
 }
 
 int Main(int argc, char** argv) {

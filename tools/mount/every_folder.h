@@ -12,9 +12,15 @@ using FolderCommand = std::function<Result<int>(const std::string& folder)>;
 
 enum class Folders { kAll, kLocalFirst };
 
-// Runs `command` on `named` alone, unless that is empty and there are several mounts, none of which
-// has the working directory. Returns the worst exit code. `name` is for messages.
-Result<int> OnEveryFolder(const std::string& name, const std::string& named, Folders wanted,
-                          const FolderCommand& command);
+struct FolderRun {
+  std::string name;   // of the command, for messages
+  std::string named;  // the user's path; may be empty
+  Folders wanted = Folders::kAll;
+  bool json = false;  // the command prints one object
+};
+
+// Runs `command` on `run.named` alone, unless that is empty and there are several mounts, none of
+// which has the working directory. Returns the worst exit code.
+Result<int> OnEveryFolder(const FolderRun& run, const FolderCommand& command);
 
 }  // namespace kvfs::tools

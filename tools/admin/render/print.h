@@ -13,10 +13,25 @@
 
 namespace kvfs::tools {
 
-inline void PrintJson(const nlohmann::json& value) {
-  using nlohmann::json;
-  std::printf("%s\n", value.dump(2, ' ', false, json::error_handler_t::replace).c_str());
-}
+void PrintJson(const nlohmann::json& value);
+
+// While it lives, it gets what this thread passes to PrintJson(), and nothing is printed. A command
+// that runs others can thus print one object.
+class JsonCollector {
+ public:
+  JsonCollector();
+  JsonCollector(const JsonCollector&) = delete;
+  JsonCollector& operator=(const JsonCollector&) = delete;
+  ~JsonCollector();
+
+  const nlohmann::json& value() const { return value_; }  // null if there was none
+
+ private:
+  friend void PrintJson(const nlohmann::json& value);
+
+  JsonCollector* const outer_;
+  nlohmann::json value_;
+};
 
 template <typename Answer>
 int Print(const AdminFlags& flags, const Answer& answer) {

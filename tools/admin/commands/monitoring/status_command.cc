@@ -144,29 +144,30 @@ Result<Overview> AskForOverview(const AdminFlags& flags) {
   return OverviewOf(status);
 }
 
-Result<int> StatusCommand(const AdminFlags& flags, bool watch, StatusView view) {
+int WatchStatus(bool is_json, StatusView view, const std::function<Result<int>()>& show) {
   constexpr char kClearScreen[] = "\033[H\033[2J";
   constexpr auto kPause = std::chrono::seconds(2);
-  KVFS_ASSIGN_OR_RETURN(const auto source, StatusSource::Open(flags));
   while (true) {
-    const auto status = source->Ask();
-    if (!watch) {
-      KVFS_RETURN_IF_ERROR(status.status());
-      return ShowStatus(flags, view, *status);
-    }
-    std::fputs(flags.json ? "" : kClearScreen, stdout);
+    std::fputs(is_json ? "" : kClearScreen, stdout);
     // Keep watching after an error, so that the user sees the recovery.
-    if (status.ok()) {
-      ShowStatus(flags, view, *status);
-    } else {
+    if (const Result<int> shown = show(); !shown.ok()) {
       PrintLine(stdout, "%s status: %s", view == StatusView::kFull ? "kvfs-admin" : "kvfs",
-                status.error().message().c_str());
+                shown.error().message().c_str());
     }
     if (std::fflush(stdout) != 0) {
       return kExitFailed;  // the reader has gone
     }
     std::this_thread::sleep_for(kPause);
   }
+}
+
+Result<int> StatusCommand(const AdminFlags& flags, bool watch, StatusView view) {
+  KVFS_ASSIGN_OR_RETURN(const auto source, StatusSource::Open(flags));
+  const auto show = [&]() -> Result<int> {
+    KVFS_ASSIGN_OR_RETURN(const auto status, source->Ask());
+    return ShowStatus(flags, view, status);
+  };
+  return watch ? WatchStatus(flags.json, view, show) : show();
 }
 
 }  // namespace kvfs::tools
