@@ -3,13 +3,11 @@
 #include "tools/admin/commands/cluster/cluster_commands.h"
 #include "tools/admin/commands/files/conflicts_command.h"
 #include "tools/admin/commands/monitoring/events_command.h"
-#include "tools/admin/connect/ask.h"
-#include "tools/admin/connect/locate.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
-#include "tools/common/os/process.h"
 #include "tools/mount/daemon/tunnel.h"
 #include "tools/mount/every_folder.h"
+#include "tools/mount/remove_everywhere.h"
 #include "tools/mount/tunnel_key_options.h"
 #include "tools/remove_options.h"
 
@@ -20,10 +18,17 @@ constexpr char kPathHelp[] = "Any path on the mount (default: the current or the
 
 constexpr char kRemoveFooter[] = R"(Examples:
   kvfs remove laptop
+  kvfs remove --force --all laptop   # it was stolen
   kvfs remove --undo laptop
 
 Any one machine can remove another. Nothing that is written on a machine which
-has heard of the removal reaches the removed one. It keeps what it has.)";
+has heard of the removal reaches the removed one. It keeps what it has.
+
+The command also finds the machine in your other mounted folders, under any
+name. On a terminal it asks whether to remove it there; otherwise it names
+them. A member that only has the same name is never removed.
+
+Exit codes: 0 success, 1 failure, 2 it failed for another folder.)";
 
 constexpr char kTunnelFooter[] = R"(Examples:
   kvfs tunnel me@vps.example.org
@@ -49,26 +54,6 @@ machine can open it.)";
 
 constexpr char kConflictsFooter[] = "To compare and resolve them, see `kvfs-admin conflicts`.";
 
-// Does not remove it there, because another person's machine may have the same name.
-void NameOtherFoldersOf(const RemoveFlags& removed, const std::string& own_store) {
-  ops::AdminRequest request;
-  request.mutable_keys();
-  for (const std::string& folder : OwnMountPoints()) {
-    const Result<std::string> store = StoreOfFile(folder);
-    if (!store.ok() || *store == own_store) {
-      continue;
-    }
-    const auto answer = Ask(*store, request);
-    if (answer.ok() &&
-        std::ranges::count(answer->keys().keys(), removed.machine, &admin::Key::name) > 0) {
-      PrintError("kvfs remove", folder + " also has a machine named " + removed.machine +
-                                    "; if that is the same one, run `kvfs remove " +
-                                    (removed.force ? "--force " : "") + removed.machine + " " +
-                                    ShellWord(folder) + "`");
-    }
-  }
-}
-
 }  // namespace
 
 MachineCommands::MachineCommands(CLI::App* app) {
@@ -78,13 +63,9 @@ MachineCommands::MachineCommands(CLI::App* app) {
 
   CLI::App* const remove = app->add_subcommand("remove", "Lock out a lost or stolen machine");
   AddRemoveOptions(remove->footer(kRemoveFooter), &remove_);
-  actions_[remove] = [this]() -> Result<int> {
-    KVFS_ASSIGN_OR_RETURN(const int code, RemoveCommand(flags_, remove_));
-    if (const auto store = LocateStore(flags_.store); store.ok() && !remove_.undo) {
-      NameOtherFoldersOf(remove_, *store);
-    }
-    return code;
-  };
+  remove->add_flag("--all", removes_everywhere_, "Also from your other mounted folders")
+      ->excludes("--undo");
+  actions_[remove] = [this] { return RemoveEverywhere(flags_, remove_, removes_everywhere_); };
 
   CLI::App* const conflicts = app->add_subcommand("conflicts", "List the open conflicts");
   conflicts->footer(kConflictsFooter)

@@ -22,6 +22,7 @@ class MachineCommands {
   AdminFlags flags_;
   RemoveFlags remove_;
   std::string path_;
+  bool removes_everywhere_ = false;
   bool prints_key_options_ = false;
   std::string server_;
   UiFlags ui_;

@@ -45,6 +45,7 @@ void Describe(const Grant& grant, admin::Key* key) {
   key->set_from_file(grant.stamp <= 1);
   key->set_is_listed(grant.storage != journal::Storage::kUnlisted);
   key->set_added_by(grant.added_by);
+  key->set_machine(grant.machine);
 }
 
 Status CheckContentStays(node::ClusterNode* node, const Grant& machine) {

@@ -303,6 +303,7 @@ class NodeServiceImpl final : public NodeService {
     node.access.is_on = security.keys != nullptr;
     node.access.warn = [](const std::string& line) { spdlog::warn("{}", line); };
     node.access.own = security.allowed;
+    node.access.machine = options_.machine;
     node.access.client_number = [](const node::AccessKey& key) {
       return transport::ClientNumber(key, 0);
     };
@@ -400,6 +401,7 @@ class NodeServiceImpl final : public NodeService {
     if (const Status read = BlockingWait(invitation_admin_->Start()); !read.ok()) {
       spdlog::warn("this node's earlier tokens do not work: {}", read.message());
     }
+    RecordMachine();
     if (guard.uid == client::kUnknownCluster) {
       learning_uid_.emplace(LearnUid());
     }
@@ -594,6 +596,16 @@ class NodeServiceImpl final : public NodeService {
     guard_->SetUid(uid);
     if (uid != client::kUnknownCluster) {
       spdlog::info("this node belongs to the cluster with uid {:016x}", uid);
+    }
+  }
+
+  // A full disk must not keep the node from starting.
+  void RecordMachine() {
+    if (options_.machine == 0 || node_->access() == nullptr) {
+      return;
+    }
+    if (const Status recorded = BlockingWait(node_->access()->RecordMachine()); !recorded.ok()) {
+      spdlog::warn("`kvfs remove` will know this machine only by its name: {}", recorded.message());
     }
   }
 

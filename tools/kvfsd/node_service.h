@@ -64,6 +64,7 @@ struct NodeServiceOptions {
   uint64_t client_bytes = 64u << 20;     // of these; 1 MiB .. 2^40
   uint64_t client_bytes_per_second = 0;  // 64 KiB .. 2^40; 0: no bound
   uint64_t bandwidth_limit = 0;  // of background transfers, in bytes per second; as the last
+  uint64_t machine = 0;          // see node::Grant
   uint64_t cache_bytes = 0;      // if not 0, the node is to be a thin member
   bool insecure = false;
   bool is_paused = false;  // see ZmqMessageBus::SetPaused()

@@ -238,8 +238,11 @@ Task<Result<std::vector<env::NodeId>>> AccessKeeper::Change(
 Task<Result<std::vector<env::NodeId>>> AccessKeeper::Add(Grant grant) {
   const int64_t now = parts_.clock->WallNanos() / kNanosPerMilli;
   grant.added_by = parts_.self;
-  auto silent =
-      co_await Change([&grant, now](AccessList* list) { return list->Add(grant, now).status(); });
+  const std::function<Status(AccessList*)> add = [this, &grant, now](AccessList* list) {
+    KVFS_RETURN_IF_ERROR(list->Add(grant, now).status());
+    return list->SetOwnMachine(options_.machine);
+  };
+  auto silent = co_await Change(add);
   co_return silent;
 }
 
@@ -253,6 +256,13 @@ Task<Result<std::vector<env::NodeId>>> AccessKeeper::Remove(AccessKey key, bool 
 Task<Status> AccessKeeper::SetStorage(env::NodeId node, journal::Storage storage) {
   const std::function<Status(AccessList*)> set = [node, storage](AccessList* list) {
     return list->SetStorage(node, storage);
+  };
+  co_return co_await ChangeHere(set);
+}
+
+Task<Status> AccessKeeper::RecordMachine() {
+  const std::function<Status(AccessList*)> set = [this](AccessList* list) {
+    return list->SetOwnMachine(options_.machine);
   };
   co_return co_await ChangeHere(set);
 }

@@ -32,6 +32,7 @@ struct AccessOptions {
   // Whether there are keys at all; without them everybody may do everything.
   bool is_on = false;
   std::vector<Grant> own;  // from this node's file
+  uint64_t machine = 0;    // see Grant::machine
   // The upper half of the numbers that the client with this key has.
   std::function<env::NodeId(const AccessKey&)> client_number{};
   // Told who is let in: at the start, and when that has changed. Must not wait. May be empty.
@@ -78,6 +79,8 @@ class AccessKeeper final : public Rpc::Inspector {
   Task<Result<std::vector<env::NodeId>>> Remove(AccessKey key, bool is_leaving = false);
   // Durable here and in force when it is done. The next messages tell the others.
   Task<Status> SetStorage(env::NodeId node, journal::Storage storage);
+  // The same for AccessOptions::machine. Add() does it too, for a node that has been alone.
+  Task<Status> RecordMachine();
 
   // Puts these guests in force in place of the earlier ones. They are neither stored nor shared.
   Task<void> SetGuests(std::vector<Grant> guests);

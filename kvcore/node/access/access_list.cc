@@ -26,6 +26,8 @@ Grant Joined(const Grant& a, const Grant& b) {
   Grant joined = IsLater(a, b) ? a : b;
   std::tie(joined.storage_version, joined.storage) =
       std::max(std::pair(a.storage_version, a.storage), std::pair(b.storage_version, b.storage));
+  std::tie(joined.machine_version, joined.machine) =
+      std::max(std::pair(a.machine_version, a.machine), std::pair(b.machine_version, b.machine));
   return joined;
 }
 
@@ -139,6 +141,8 @@ Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
     const bool is_same = known->second.node == grant.node;
     grant.storage = is_same ? known->second.storage : journal::Storage::kUnlisted;
     grant.storage_version = known->second.storage_version + (is_same ? 0 : 1);
+    grant.machine = known->second.machine;
+    grant.machine_version = known->second.machine_version;
   } else if (grant.storage != journal::Storage::kUnlisted) {
     grant.storage_version = 1;
   }
@@ -207,6 +211,20 @@ Status AccessList::SetStorage(env::NodeId node, journal::Storage storage) {
   grant.stamp = std::max<uint64_t>(grant.stamp, 1);  // a key from a file precedes all changes
   grant.storage = storage;
   ++grant.storage_version;
+  return Put(grant);
+}
+
+Status AccessList::SetOwnMachine(uint64_t machine) {
+  const std::vector<Grant> allowed = Allowed();
+  const auto own = std::ranges::find(allowed, self_, &Grant::node);
+  const bool is_alone = std::ranges::count(allowed, Role::kNode, &Grant::role) < 2;
+  if (machine == 0 || is_alone || own == allowed.end() || own->machine == machine) {
+    return Status::Ok();
+  }
+  Grant grant = shared_.contains(own->key) ? shared_.at(own->key) : *own;
+  grant.stamp = std::max<uint64_t>(grant.stamp, 1);  // a key from a file precedes all changes
+  grant.machine = machine;
+  ++grant.machine_version;
   return Put(grant);
 }
 
@@ -282,7 +300,9 @@ std::vector<Grant> AccessList::Leaving() const {
 std::vector<Grant> AccessList::RosterKeys() const {
   std::set<env::NodeId> nodes;
   for (const auto& [key, grant] : shared_) {
-    if (grant.node != 0 && (grant.is_removed || grant.storage_version > 0)) {
+    // A machine may be stolen before the next comparison, so its identity travels with the roster.
+    if (grant.node != 0 &&
+        (grant.is_removed || grant.storage_version > 0 || grant.machine_version > 0)) {
       nodes.insert(grant.node);
     }
   }
@@ -334,6 +354,8 @@ Bytes EncodeGrants(uint64_t digest, const std::vector<Grant>& grants) {
     out->set_trusted_until(grant.trusted_until);
     out->set_storage(static_cast<uint32_t>(grant.storage));
     out->set_storage_version(grant.storage_version);
+    out->set_machine(grant.machine);
+    out->set_machine_version(grant.machine_version);
   }
   return access.SerializeAsString();
 }
@@ -351,7 +373,8 @@ Result<ToldGrants> DecodeGrants(ByteView bytes) {
     Grant grant;
     if (in.key().size() != grant.key.size() || in.role() > static_cast<uint32_t>(Role::kAdmin) ||
         in.stamp() == 0 || in.stamp() > kMaxStamp || in.storage_version() > kMaxStamp ||
- in.storage() > static_cast<uint32_t>(journal::Storage::kFull)) {
+        in.machine_version() > kMaxStamp ||
+        in.storage() > static_cast<uint32_t>(journal::Storage::kFull)) {
       return bad;
     }
     std::copy(in.key().begin(), in.key().end(), grant.key.begin());
@@ -367,6 +390,8 @@ Result<ToldGrants> DecodeGrants(ByteView bytes) {
     grant.trusted_until = in.trusted_until();
     grant.storage = static_cast<journal::Storage>(in.storage());
     grant.storage_version = in.storage_version();
+    grant.machine = in.machine();
+    grant.machine_version = in.machine_version();
     if (!IsSound(grant)) {
       return bad;
     }

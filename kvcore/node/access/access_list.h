@@ -51,6 +51,10 @@ struct Grant {
   // Of a kNode. These two merge by themselves, so that a change of them never undoes a removal.
   journal::Storage storage = journal::Storage::kUnlisted;
   uint64_t storage_version = 0;
+  // Of a kNode: a number that its machine has in every cluster, or 0. These two also merge by
+  // themselves. Only the node sets them, so they are its claim and give it no rights.
+  uint64_t machine = 0;
+  uint64_t machine_version = 0;
 
   bool operator==(const Grant&) const = default;
 };
@@ -82,6 +86,9 @@ class AccessList {
   Result<Grant> Remove(const AccessKey& key, int64_t now_millis, bool is_leaving = false);
   // kNotFound: the node has no key that is let in.
   Status SetStorage(env::NodeId node, journal::Storage storage);
+  // Records the machine on which this node runs. Does nothing if `machine` is 0, or while the node
+  // is alone: its store may yet join another cluster, which must not get its old key.
+  Status SetOwnMachine(uint64_t machine);
 
   // Everybody who is let in, by key. Of listed machines with one name, the later get a suffix.
   std::vector<Grant> Allowed() const;
@@ -89,7 +96,8 @@ class AccessList {
   std::vector<Grant> Suspended() const;
   // The last key of each removed or suspended machine that has not got a key again.
   std::vector<Grant> Leaving() const;
-  // The keys of listed and of removed nodes, from which the roster follows.
+  // The keys of listed and of removed nodes, from which the roster follows, and of those that have
+  // named their machine.
   std::vector<Grant> RosterKeys() const;
   journal::Roster ToRoster() const;
   uint64_t Digest() const;  // of the shared part

@@ -154,6 +154,22 @@ TEST(AccessListTest, AllComeToTheSame) {
   }
 }
 
+TEST(AccessListTest, MachineIdentityMergesApartFromTheKeyAndOutlastsAnUndo) {
+  AccessList alone({Node(1, 1)}, 1);
+  ASSERT_TRUE(alone.SetOwnMachine(7).ok());
+  EXPECT_TRUE(alone.Shared().empty());
+
+  AccessList remover({Node(1, 1), Node(2, 2)}, 1);
+  AccessList laptop({Node(1, 1), Node(2, 2)}, 2);
+  ASSERT_TRUE(remover.Remove(Key(2), 100, true).ok());
+  ASSERT_TRUE(laptop.SetOwnMachine(9).ok());
+  ASSERT_TRUE(laptop.SetOwnMachine(8).ok());  // its disk has moved
+  remover.Merge(DecodeGrants(EncodeGrants(0, laptop.RosterKeys()))->grants);
+  EXPECT_EQ(Keys(remover), Numbers{1});
+  EXPECT_EQ(remover.Leaving().at(0).machine, 8u);
+  EXPECT_EQ(remover.Add(Node(2, 2), 200)->machine, 8u);
+}
+
 TEST(AccessListTest, WhatOthersSayIsChecked) {
   AccessList list;
   ASSERT_TRUE(list.Add(Node(1, 4), 77).ok());

@@ -4,6 +4,9 @@
 
 #include <algorithm>
 
+#include "tools/mount/daemon/machine_identity.h"
+#include "tools/mount/options/settings.h"
+
 namespace kvfs::tools {
 
 fs::Credentials StoredOwner(const MountOptions& options) {
@@ -32,6 +35,8 @@ NodeServiceOptions OwnNodeOptions(const MountPlaces& places, const MountOptions&
   node.bandwidth_limit = options.bandwidth_limit;
   node.cache_bytes = options.cache_bytes;
   node.finds_paths = options.local_first;
+  // Recording it shares the node's key, which an operator's own file could then no longer revoke.
+  node.machine = UsesSavedKeys(places.data_directory, options) ? MachineIdentity() : 0;
   node.uses_beacons = options.uses_beacons;
   node.tunnel = options.tunnel;
   node.insecure = options.insecure;

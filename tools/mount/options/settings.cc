@@ -144,6 +144,10 @@ Result<std::vector<node::Grant>> SavedNodes(const std::string& data_directory) {
   return security.allowed;
 }
 
+bool UsesSavedKeys(const std::string& data_directory, const MountOptions& options) {
+  return options.allow_file == data_directory + kAllowFile;
+}
+
 void RemoveSettings(const std::string& data_directory) {
   for (const char* const name : {kOptionsFile, "/mount.conf.tmp", "/paused", "/addresses", kKeyFile,
                                  kAllowFile, kRemountFile}) {

@@ -36,6 +36,8 @@ std::string MachineName(const MountOptions& options);
 Status SaveSettings(const std::string& data_directory, const Settings& settings);
 // Returns the nodes that the settings list, or none if there are no settings.
 Result<std::vector<node::Grant>> SavedNodes(const std::string& data_directory);
+// Returns whether the mount's list of keys is the one in the settings.
+bool UsesSavedKeys(const std::string& data_directory, const MountOptions& options);
 void RemoveSettings(const std::string& data_directory);
 // Replaces the option `name` in the settings, if the directory has any. An empty value removes it.
 Status ChangeSetting(const std::string& data_directory, std::string_view name,

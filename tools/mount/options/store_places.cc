@@ -249,6 +249,11 @@ std::vector<std::string> PlacedStores() {
   return stores;
 }
 
+std::optional<std::string> FolderOfStore(const std::string& store) {
+  const std::optional<Tie> tie = TieOfStore(store);
+  return tie.has_value() && IsMarkedFor(tie->path, store) ? std::optional(tie->path) : std::nullopt;
+}
+
 Result<std::optional<std::string>> StoreOfFolder(const std::string& folder) {
   const BareFolder bare(folder);
   KVFS_ASSIGN_OR_RETURN(const auto mark, bare.ReadMark());

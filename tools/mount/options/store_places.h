@@ -19,6 +19,8 @@ bool IsTied(const std::string& store);
 Status CheckIsNotRemembered(const std::string& folder);
 // Returns the user's stores whose place kvfs has chosen.
 std::vector<std::string> PlacedStores();
+// Returns the unmounted folder whose mark names the store, if that is where it was last seen.
+std::optional<std::string> FolderOfStore(const std::string& store);
 
 // Returns the store that the folder's mark names, or that was remembered for its path. Fails with
 // kNotFound if that is missing, and with kConflict if it belongs to another folder.
