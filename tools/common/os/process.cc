@@ -48,12 +48,14 @@ uint64_t StartTicks(pid_t pid) {
   std::istringstream in(text.substr(name_end + 1));
   std::string state, skipped;
   uint64_t start = 0;
+  uint64_t threads = 0;
   in >> state;
-  for (int field = 4; field < 22; ++field) {
+  for (int field = 4; field < 20; ++field) {
     in >> skipped;
   }
-  in >> start;
-  return state == "Z" || state == "X" ? 0 : start;
+  in >> threads >> skipped >> start;
+  // The main thread may end before one that waits for a disk, which still holds files and locks.
+  return (state == "Z" || state == "X") && threads <= 1 ? 0 : start;
 }
 
 Outcome RunCommand(const std::vector<std::string>& argv) {
