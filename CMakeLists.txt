@@ -51,6 +51,7 @@ pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(TOMLPLUSPLUS REQUIRED IMPORTED_TARGET tomlplusplus)
 find_library(SNAPPY_LIBRARY snappy REQUIRED)
+find_library(UTF8PROC_LIBRARY utf8proc REQUIRED)
 
 # Installing takes what is built, and builds nothing.
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)

@@ -7,7 +7,7 @@ KVFS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 KVFS_BUILD_PACKAGES=(
   g++ cmake ninja-build pkg-config ccache
   protobuf-compiler libprotobuf-dev libfuse3-dev fuse3 libsnappy-dev libssl-dev libxxhash-dev
-  libzstd-dev
+  libzstd-dev libutf8proc-dev
   libcli11-dev libspdlog-dev libfmt-dev nlohmann-json3-dev libzmq3-dev cppzmq-dev
   libtomlplusplus-dev libgoogle-perftools-dev
 )
@@ -17,7 +17,7 @@ KVFS_TEST_PACKAGES=(
   python3 tar rsync git sqlite3 fio attr acl libacl1-dev e2fsprogs xfsprogs util-linux procps psmisc
   strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools nodejs
   vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime borgbackup rocksdb-tools
-  openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock
+  openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock syncthing
 )
 KVFS_LINT_PACKAGES=(
   libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev

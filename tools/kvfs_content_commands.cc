@@ -45,8 +45,9 @@ constexpr char kLocalFooter[] = R"(Example:
 New names that match a line of .kvfsignore stay on their machine, without
 history or backup. The syntax is that of .gitignore. An existing file keeps
 its side, also when it is saved again, until take or share moves it.
+A .stignore, in the syntax of Syncthing, keeps more on this machine alone.
 
-Exit codes: 0 success, 1 failure, 2 list found errors in .kvfsignore.)";
+Exit codes: 0 success, 1 failure, 2 list found errors in an ignore list.)";
 
 }  // namespace
 
@@ -62,7 +63,7 @@ ContentCommands::ContentCommands(CLI::App* app) {
 
 void ContentCommands::AddLocal(CLI::App* app) {
   CLI::App* const local =
-      app->add_subcommand("local", "List, move or delete the files that .kvfsignore keeps here");
+      app->add_subcommand("local", "List, move or delete the files that ignore lists keep here");
   local->require_subcommand(1)->footer(kLocalFooter);
   CLI::App* const list =
       local->add_subcommand("list", "List the machine-local names, with their sizes");
@@ -81,6 +82,7 @@ void ContentCommands::AddLocal(CLI::App* app) {
   CLI::App* const take =
       local->add_subcommand("take", "Keep a shared path here only; the other machines lose it");
   CLI::App* const share = local->add_subcommand("share", "Share a machine-local path");
+  take->add_flag("--yes", local_.yes, "Do not ask for confirmation on a terminal");
   for (CLI::App* const command : {take, share}) {
     command->add_option("PATH", local_.path, "File or directory on a local-first mount")
         ->required();

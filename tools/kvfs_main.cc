@@ -126,8 +126,9 @@ constexpr char kAdoptFooter[] = R"(Examples:
 The command imports the folder into a new store, verifies the copy, renames
 the folder to FOLDER.before-kvfs, and mounts in its place. Until then the
 folder is only read. After an interruption, run the command again.
-A .stignore becomes .kvfsignore. Where systemd runs, the command also does
-what `kvfs enable` does. `kvfs leave` is the way back.
+What a .stignore or .kvfsignore matches stays on this machine. Where systemd
+runs, the command also does what `kvfs enable` does. `kvfs leave` is the way
+back.
 
 Exit codes: 0 success, 1 failure.)";
 

@@ -62,19 +62,10 @@ class Adopt(Folders):
         self.assertEqual((self.beside(1), self.describe(1)), (["My files"], self.original))
         self.assertEqual(os.listdir(small), [])
 
-    def test_what_syncthing_has_ignored_stays_here(self):
-        self.shell(1, r"""mkdir .stfolder build; echo secret > a.KEY; echo x > build/x; echo kept > public.key
-                          printf '!public.key\r\n(?i)*.key\r\n#include more\r\n' > .stignore
-                          echo /build > more""")
-        self.shell(1, "echo theirs > shared.bak")
-        self.shell(2, "echo own | tee own.tmp shared.bak; echo '*.{tmp,bak}' > .stignore")
+    def test_stranded_files_stop_leave(self):
+        self.shell(2, "echo '*.tmp' > .stignore")
         self.kvfs(1, "adopt")
-        self.assertRegex(self.join(), "not imported.*/shared.bak")
-        self.assertEqual(self.shell(2, "cat shared.*"), "theirs\n")
-        eventually(lambda: self.assertIn("*.tmp", (self.folders[1] / ".kvfsignore").read_text()))
-        first, second = (set(os.listdir(self.folders[machine])) for machine in (1, 2))
-        self.assertEqual((first - second, second - first), ({"a.KEY", "build"}, {"own.tmp"}))
-        self.assertEqual(first & {"public.key", ".stfolder", ".stignore"}, {"public.key"})
+        self.join()
         self.shell(2, "echo stranded > sub/empty/x.tmp")
         self.shell(1, "rmdir sub/empty; kvfs sync .")
         eventually(lambda: self.assertIn("stranded", self.kvfs(2, "local", "list")))

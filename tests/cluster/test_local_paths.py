@@ -128,9 +128,11 @@ class LocalPaths(unittest.TestCase):
         self.assertEqual(sorted(self.on(2, "ls -A").split()), sorted([*shared, "r"]))
         self.assertEqual(self.on(2, "cat *.log r/d/*"), "2\n" * len(SAVES) + "other\n")
         self.assertEqual(self.on(1, "cat *.swp"), "2\n" * len(SAVES))
-        self.assertEqual(set(self.local(1)), {"r/out", "r/d/new.log", *(f"{way}.swp" for way in SAVES)})
+        self.assertEqual(set(self.local(1)), {"r/d/new.log", *(f"{way}.swp" for way in SAVES)})
         for machine in (1, 2):
-            self.assertEqual(self.shared_matches(machine), sorted([*shared, "r/d/a.log"]))
+            self.assertEqual(self.shared_matches(machine), sorted([*shared, "r/d/a.log", "r/out"]))
+        self.on(1, "rm -r r/out; mkdir r/out")
+        self.assertIn("r/out", self.local(1))
         self.on(1, "rm *.log; mv r/d r/e")
         self.machines.converge()
         for machine in (1, 2):
@@ -154,6 +156,8 @@ class LocalPaths(unittest.TestCase):
                   for _ in range(15)]
         for number, lines in enumerate(lists):
             text = ("\ufeff" + "\r\n".join(lines) if number % 2 else "\n".join(lines) + "\n").encode()
+            (top / ".kvfsignore").write_bytes(b"")
+            self.local(1)  # or the previous list would stay in force beside a line with an error
             (top / ".kvfsignore").write_bytes(text)
             (oracle / ".gitignore").write_bytes(text)
             make_tree(top)

@@ -3,6 +3,7 @@
 #include "fs/meta/model/git_format.h"
 #include "fs/meta/model/sqlite_format.h"
 #include "fs/vfs/local/ignore_list.h"
+#include "fs/vfs/local/own_list.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 
@@ -19,6 +20,11 @@ void FuzzContent(const uint8_t* data, size_t size) {
   const fs::IgnoreList list = fs::ParseIgnoreList(content);
   const fs::IgnorePattern* const match = list.Match("node_modules", /*is_directory=*/false);
   FUZZ_CHECK(match == nullptr || (!match->is_negated && !match->is_for_directories));
+  if (const auto own = fs::OwnList::Parse({{".stignore", Bytes(content)}}); own.ok()) {
+    // The text that is kept as the last good list means the same.
+    const auto again = fs::OwnList::Parse({{".stignore", own->text()}});
+    FUZZ_CHECK(!again.ok() || (again->Match("/a/b") == nullptr) == (own->Match("/a/b") == nullptr));
+  }
   if (const auto start = fs::sqlite::FrameEndingAt(content, size)) {
     FUZZ_CHECK(*start >= fs::sqlite::kWalHeaderBytes &&
                *start <= size - fs::sqlite::kFrameHeaderBytes);

@@ -1,1 +1,1 @@
-kvfs_module(kvfs_tools_import COLD DEPS kvfs_tools_common kvfs_tools_admin)
+kvfs_module(kvfs_tools_import COLD DEPS kvfs_tools_common kvfs_tools_admin kvfs_fs_vfs)

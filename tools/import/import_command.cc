@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "fs/vfs/local/local_numbers.h"
 #include "fs/vfs/tree/trash.h"
 #include "fs/vfs/tree/trash_hour.h"
 #include "kvcore/base/plural.h"
@@ -19,6 +20,7 @@
 #include "tools/common/os/interrupts.h"
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
+#include "tools/import/home_survey.h"
 #include "tools/import/tree_import.h"
 
 namespace kvfs::tools {
@@ -70,6 +72,36 @@ void AddOwnEntries(const std::string& mountpoint, std::string_view name,
   }
 }
 
+// The list of conflicts is shared, so it must not name such a copy.
+std::string LocalConflictName(const stdfs::path& holder) {
+  constexpr size_t kMaxStemBytes = 200;
+  const std::string stem = holder.filename().string().substr(0, kMaxStemBytes) + ".conflict-local-";
+  for (int number = 1;; ++number) {
+    std::string name = stem + std::to_string(number);
+    if (struct stat attr{}; lstat((holder.parent_path() / name).c_str(), &attr) != 0) {
+      return name;
+    }
+  }
+}
+
+// The lists of a folder hold for the root of the mount, so only there they are the source's too.
+Status ObeyListsOfSource(const std::string& data, ImportJob* job) {
+  if (job->destination != MountPointOf(job->destination)) {
+    return Status::Ok();
+  }
+  const Result<bool> is_local_first = IsLocalFirst(data);  // only the mount's owner may ask
+  if (is_local_first.ok() && !*is_local_first) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const FolderLists lists, ReadFolderLists(job->source));
+  if (!lists.is_empty()) {
+    for (const HomeSurvey::Item& item : SurveyHome(job->source, lists.rules).items) {
+      job->home.insert(item.paths.begin(), item.paths.end());
+    }
+  }
+  return Status::Ok();
+}
+
 void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTotals& totals) {
   std::vector<std::string> conflicts;
   conflicts.reserve(totals.conflicts.size());
@@ -103,6 +135,11 @@ void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTot
 
 }  // namespace
 
+bool IsMachineLocal(const std::string& path) {
+  struct stat attr {};
+  return lstat(path.c_str(), &attr) == 0 && fs::IsLocalIno(attr.st_ino);
+}
+
 std::set<std::string> EntriesOfKvfs(const std::string& mountpoint) {
   ops::AdminRequest request;
   request.mutable_snapshots();
@@ -125,8 +162,13 @@ Result<ImportJob> PlanImportInto(const std::string& destination) {
   KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfDestination(destination));
   job.machine_id = MachineId(data);
   const std::string inside = destination.substr(MountPointOf(destination).size());
-  job.record_conflict = [data, inside](const std::string& path,
-                                       const std::string& rival) -> Result<std::string> {
+  job.record_conflict = [data, destination, inside](
+                            const std::string& path,
+                            const std::string& rival) -> Result<std::string> {
+    const stdfs::path holder = destination + path;
+    if (IsMachineLocal(holder.parent_path() / rival)) {
+      return LocalConflictName(holder);
+    }
     ops::AdminRequest request;
     request.mutable_conflicts()->set_path(inside + path);
     request.mutable_conflicts()->set_rival(rival);
@@ -193,7 +235,9 @@ Status ImportWithProgress(ImportJob job, const std::string& label, uint64_t expe
 }
 
 Result<int> ImportCommand(const ImportFlags& flags) {
-  KVFS_ASSIGN_OR_RETURN(const ImportJob job, PlanImport(flags));
+  KVFS_ASSIGN_OR_RETURN(ImportJob job, PlanImport(flags));
+  KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfDestination(job.destination));
+  KVFS_RETURN_IF_ERROR(ObeyListsOfSource(data, &job));
   ImportTotals totals;
   const Status status = ImportWithProgress(job, "", 0, &totals);
   if (status.ok() || totals.copied > 0) {

@@ -15,6 +15,8 @@ struct ImportFlags {
   bool json = false;
 };
 
+// Takes a path on a kvfs mount.
+bool IsMachineLocal(const std::string& path);
 // Returns the paths below a mount point that hold kvfs's own trash and snapshots.
 std::set<std::string> EntriesOfKvfs(const std::string& mountpoint);
 // Returns a job without a source, `progress` and `report_failure`. The destination is resolved.

@@ -6,11 +6,11 @@
 #include <algorithm>
 #include <tuple>
 
+#include "fs/meta/model/groups.h"
 #include "fs/meta/model/own_names.h"
 #include "fs/meta/model/program_names.h"
 #include "fs/meta/model/sqlite_format.h"
 #include "fs/meta/model/union_rules.h"
-#include "fs/meta/model/units.h"
 
 namespace kvfs::tools {
 namespace {
@@ -35,26 +35,16 @@ struct Access {
 
 bool Exists(DirectoryEntry* entry) { return Stat(entry) == 0; }
 
-// Nobody has opened the database here, so its work file has to confirm the markers.
-bool IsUnitOfKind(int directory, const fs::units::Kind& kind) {
-  const bool has_markers = std::ranges::all_of(kind.markers, [directory](ByteView marker) {
-    DirectoryEntry entry{.directory = directory, .name = std::string(marker)};
-    return marker.empty() || Exists(&entry);
-  });
-  if (!has_markers || kind.work == kind.lock) {
-    return has_markers;
-  }
-  std::vector<std::string> names;
-  return ListNames(directory, &names) == 0 && std::ranges::any_of(names, [&](const auto& name) {
-           return fs::MatchesPattern(kind.work, name);
-         });
-}
-
+// Two git directories are merged like any others.
 bool IsUnit(const DirectoryEntry& entry) {
   const env::posix::UniqueFd directory = OpenQuietly(entry.directory, entry.name, O_DIRECTORY);
-  return std::ranges::any_of(fs::units::kKinds, [&directory](const fs::units::Kind& kind) {
-    return IsUnitOfKind(directory.get(), kind);
-  });
+  std::vector<std::string> names;
+  if (ListNames(directory.get(), &names) != 0) {
+    return false;
+  }
+  const fs::groups::DirectoryKind* const kind =
+      fs::groups::KindOfDirectory({}, {names.begin(), names.end()});
+  return kind != nullptr && !kind->is_git;
 }
 
 // Finds out whether `whole` has everything that the directory `part` has.

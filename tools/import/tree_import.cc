@@ -11,7 +11,9 @@
 #include <thread>
 #include <utility>
 
+#include "fs/meta/model/own_names.h"
 #include "fs/meta/model/sqlite_format.h"
+#include "fs/vfs/local/staged_name.h"
 #include "tools/common/os/paths.h"
 #include "tools/import/local_files.h"
 #include "tools/import/meeting_rules.h"
@@ -68,7 +70,9 @@ enum class Rival : uint8_t { kNone, kStays, kYields };
 class Importer {
  public:
   Importer(const ImportJob& job, ImportTotals* totals)
-      : job_(job), totals_(totals), temporary_prefix_(".kvfs-import-" + job.machine_id + "-") {}
+      : job_(job),
+        totals_(totals),
+        temporary_prefix_(std::string(fs::kImportPrefix) + job.machine_id + "-") {}
 
   Status Run() {
     DirectoryEntry source{.directory = AT_FDCWD, .name = job_.source};
@@ -298,8 +302,8 @@ class Importer {
   // Gives the temporary file the name. Its holder never has a temporary one, which the next run
   // would remove.
   int Displace(const Target& target, const std::string& name) const {
-    const std::string beside = name.substr(0, kStemBytes) + std::string(kConflictMark) +
-                               temporary_.substr(temporary_prefix_.size());
+    const std::string beside =
+        name.substr(0, kStemBytes) + std::string(kConflictMark) + StagingNumber();
     std::string copy = name;
     int error = Rename(target, temporary_, beside, RENAME_NOREPLACE);
     error = error != 0 ? error : Rename(target, beside, name, RENAME_EXCHANGE);
@@ -321,12 +325,14 @@ class Importer {
         job_.on_create(importing_, target->path + "/" + *name, source.attr);
       }
     };
-    if (S_ISDIR(source.attr.st_mode) && rival == Rival::kNone) {
+    const bool stays_home = rival == Rival::kNone && job_.home.contains(importing_);
+    if (S_ISDIR(source.attr.st_mode) && rival == Rival::kNone && !stays_home) {
       announce();
       return CopyContent(source, directory, *name, counter_);
     }
     // A merge may still be moving an earlier temporary file, so each gets a name of its own.
-    temporary_ = temporary_prefix_ + std::to_string(getpid()) + "-" + std::to_string(++staged_);
+    ++staged_;
+    temporary_ = fs::FormatStagedName(temporary_prefix_ + StagingNumber(), {*name, stays_home});
     bool is_staged = false;
     int error = Stage(source, directory, &is_staged);
     if (error == 0 && rival == Rival::kStays) {
@@ -386,6 +392,10 @@ class Importer {
         unlinkat(target.fd.get(), name.c_str(), 0) == 0 ||
         (errno == EISDIR && unlinkat(target.fd.get(), name.c_str(), AT_REMOVEDIR) == 0);
     return is_removed ? 0 : errno;
+  }
+
+  std::string StagingNumber() const {
+    return std::to_string(getpid()) + "-" + std::to_string(staged_);
   }
 
   bool Count(uint64_t bytes) { return job_.progress(*totals_, bytes_read_ += bytes); }

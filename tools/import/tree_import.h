@@ -33,6 +33,7 @@ struct ImportJob {
   std::string source;  // both resolved; the destination's parent exists
   std::string destination;
   std::set<std::string> excluded;  // paths below the source, such as "/a/b"
+  std::set<std::string> home{};    // those that become machine-local, unless their name is taken
   Meeting meeting = Meeting::kPresentHasName;
   bool takes_top_attributes = true;
   bool is_dry_run = false;

@@ -4,13 +4,13 @@
 
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 #include <sstream>
 
 #include "fs/vfs/local/ignore_list.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
+#include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/durable_files.h"
@@ -20,8 +20,8 @@
 #include "tools/common/os/process.h"
 #include "tools/import/import_command.h"
 #include "tools/mount/enable_command.h"
+#include "tools/mount/folder/adopted_lists.h"
 #include "tools/mount/folder/folder_swap.h"
-#include "tools/mount/folder/stignore.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/invite_command.h"
 #include "tools/mount/options/folder_mark.h"
@@ -42,44 +42,6 @@ bool IsEmptyOrAbsent(const std::string& directory) {
   return !PathExists(directory) || std::filesystem::is_empty(directory, error);
 }
 
-// Returns the folder's own ignore list, followed by the translation of Syncthing's.
-Result<std::string> IgnoreListOf(const std::string& folder) {
-  const ReadInFolder read = [&folder](const std::string& path) {
-    return ReadWholeFile(folder + "/" + path);
-  };
-  std::string list;
-  if (const std::string own(fs::kIgnoreFileName); PathExists(folder + "/" + own)) {
-    KVFS_ASSIGN_OR_RETURN(list, read(own));
-    list += list.ends_with('\n') ? "" : "\n";
-  }
-  if (PathExists(folder + "/.stignore")) {
-    KVFS_ASSIGN_OR_RETURN(const std::vector<std::string> lines, TranslateStignore(read));
-    for (const std::string& line : lines) {
-      list += line + "\n";
-    }
-  }
-  return list;
-}
-
-// Appends the lines that the mount's list lacks.
-Status MergeIgnoreList(const std::string& list, const std::string& mountpoint) {
-  const std::string path = mountpoint + "/" + std::string(fs::kIgnoreFileName);
-  KVFS_ASSIGN_OR_RETURN(const std::string old,
-                        PathExists(path) ? ReadWholeFile(path) : std::string());
-  std::string added;
-  std::istringstream lines(list);
-  for (std::string line; std::getline(lines, line);) {
-    added += ("\n" + old + "\n").find("\n" + line + "\n") == std::string::npos ? line + "\n" : "";
-  }
-  if (added.empty()) {
-    return Status::Ok();
-  }
-  std::ofstream file(path, std::ios::app);
-  file << (old.empty() || old.ends_with('\n') ? "" : "\n") << added;
-  file.close();
-  return file.fail() ? ErrnoStatus("cannot write " + path, errno) : Status::Ok();
-}
-
 class Adoption {
  public:
   explicit Adoption(JoinFlags flags) : flags_(std::move(flags)) {}
@@ -94,9 +56,10 @@ class Adoption {
       KVFS_RETURN_IF_ERROR(TakeBackMove());
       KVFS_RETURN_IF_ERROR(Check());
       KVFS_RETURN_IF_ERROR(Prepare());
-      KVFS_RETURN_IF_ERROR(ReplaceFile(Verified(), "", 0600));
+      KVFS_RETURN_IF_ERROR(ReplaceFile(Verified(), left_out_, 0600));
       KVFS_RETURN_IF_ERROR(MoveFolder(folder_, aside_));
     }
+    KVFS_ASSIGN_OR_RETURN(left_out_, ReadWholeFile(Verified()));
     if (const Status mounted = MountInPlace(); !mounted.ok()) {
       return Status::IoError(mounted.message() + "\nYour files are in " + aside_ +
                              " and in kvfs. Fix the cause, and run the command again.");
@@ -112,11 +75,13 @@ class Adoption {
  private:
   bool joins() const { return !flags_.token.empty(); }
   std::string Log() const { return staging_.data_directory + "/adopt.log"; }
-  // This file exists from the end of the copying until the folder is mounted.
+  // This file exists from the end of the copying until the folder is mounted, and has left_out_.
   std::string Verified() const { return staging_.data_directory + "/adopt.verified"; }
   // This one has a hash of the ignore list with which the copying has begun.
   std::string ListInUse() const { return staging_.data_directory + "/adopt.list"; }
-  std::string HashOfList() const { return ToHex(AsBytes(Sha256(ignore_list_))); }
+  std::string HashOfList() const {
+    return ToHex(AsBytes(Sha256(lists_.shared_text + '\0' + lists_.rules.own.text())));
+  }
   bool HasStore() const { return HoldsStore(staging_.data_directory); }
   bool HasSettings() const { return PathExists(staging_.data_directory + "/mount.conf"); }
 
@@ -217,7 +182,13 @@ class Adoption {
   void PrintOutcome() const {
     PrintLine(folder_ + " is now a kvfs mount");
     PrintLine("its store is in " + staging_.data_directory);
-    PrintLine("the original is in " + aside_ + "; delete it when you no longer need it");
+    std::istringstream lines(left_out_);
+    for (std::string line; std::getline(lines, line);) {
+      PrintLine(line);
+    }
+    PrintLine("the original is in " + aside_ +
+              (left_out_.empty() ? "; delete it when you no longer need it"
+                                 : "; keep it, since only it has what was not imported"));
     if (is_in_place_) {
       PrintLine("what you have changed there since the interrupted run is only there");
     }
@@ -264,7 +235,7 @@ class Adoption {
     }
     KVFS_RETURN_IF_ERROR(CheckUnused());
     KVFS_RETURN_IF_ERROR(CheckHoldsNothingOfKvfs(folder_));
-    KVFS_ASSIGN_OR_RETURN(ignore_list_, IgnoreListOf(folder_));
+    KVFS_ASSIGN_OR_RETURN(lists_, ReadFolderLists(folder_));
     if (goes_on_) {
       KVFS_RETURN_IF_ERROR(CheckMayGoOn());
     }
@@ -314,21 +285,26 @@ class Adoption {
   Status Fill() {
     KVFS_RETURN_IF_ERROR(joins() ? Enter() : Found());
     KVFS_RETURN_IF_ERROR(ReplaceFile(ListInUse(), HashOfList(), 0600));
-    if (!ignore_list_.empty()) {
-      KVFS_RETURN_IF_ERROR(MergeIgnoreList(ignore_list_, staging_.mountpoint));
-      KVFS_RETURN_IF_ERROR(Remount());  // so that the list holds for the first file
-      PrintLine("what .kvfsignore matches stays on this machine; `kvfs local list` shows it");
-    }
+    KVFS_RETURN_IF_ERROR(MergeSharedList(lists_.shared_text, staging_.mountpoint));
     KVFS_ASSIGN_OR_RETURN(ImportJob job,
                           PlanImport({.source = folder_, .destination = staging_.mountpoint}));
     job.meeting = joins() ? Meeting::kLaterHasName : Meeting::kMirror;
-    if (PathExists(folder_ + kStignorePath)) {
-      KVFS_ASSIGN_OR_RETURN(const std::string list, ReadWholeFile(folder_ + kStignorePath));
-      KVFS_RETURN_IF_ERROR(ReplaceFile(staging_.data_directory + kStignorePath, list, 0600));
+    job.excluded = {"/.stfolder", "/.stversions"};
+    if (const std::string list = "/" + Bytes(fs::kIgnoreFileName);
+        PathExists(staging_.mountpoint + list)) {
+      job.excluded.insert(list);
     }
-    job.excluded = {kStignorePath, "/.stfolder", "/.stversions",
-                    "/" + std::string(fs::kIgnoreFileName)};
-    KVFS_RETURN_IF_ERROR(ExcludeIgnoredButShared(&job));
+    if (!lists_.is_empty()) {
+      KVFS_ASSIGN_OR_RETURN(const KeptBack kept,
+                            KeepAtHome(SurveyHome(folder_, lists_.rules), &job));
+      PrintLine("what is ignored stays on this machine; `kvfs local list` shows it");
+      for (const std::string& line : kept.groups) {
+        PrintLine(Printable(line));
+      }
+      for (const std::string& line : kept.left_out) {
+        left_out_ += "not imported: " + Printable(aside_ + line) + "\n";
+      }
+    }
     // A new mount reads from the store, and not from the kernel's cache.
     KVFS_ASSIGN_OR_RETURN(const ImportTotals totals,
                           CopyAndVerify(job, Log(), bytes_, [this] { return Remount(); }));
@@ -346,40 +322,10 @@ class Adoption {
     return joins() ? SetCache() : Status::Ok();
   }
 
-  // A name that the other machines share stays shared, so its ignored namesake would reach them.
-  Status ExcludeIgnoredButShared(ImportJob* job) const {
-    const fs::IgnoreList list = fs::ParseIgnoreList(ignore_list_);
-    std::error_code error;
-    for (std::filesystem::recursive_directory_iterator entry(folder_, error), end;
-         joins() && !list.patterns.empty() && !error && entry != end; entry.increment(error)) {
-      const std::string path = entry->path().string().substr(folder_.size());
-      std::error_code unknown;
-      const bool is_there = PathExists(staging_.mountpoint + path);
-      const bool is_ignored =
-          list.Match(path, is_directory(entry->symlink_status(unknown))) != nullptr;
-      if (is_ignored || !is_there) {
-        entry.disable_recursion_pending();
-      }
-      if (!is_ignored || !is_there || job->excluded.contains(path)) {
-        continue;
-      }
-      ops::AdminRequest request;
-      request.mutable_local()->set_action(admin::LocalRequest::LIST);
-      request.mutable_local()->set_path(path);
-      KVFS_ASSIGN_OR_RETURN(const auto local, Ask(staging_.data_directory, request));
-      if (std::ranges::count(local.local().entries(), path, &admin::LocalEntry::path) == 0) {
-        job->excluded.insert(path);
-        PrintLine("not imported, because it is ignored here but shared by the others: " + aside_ +
-                  path);
-      }
-    }
-    return error ? ErrnoStatus("cannot list " + folder_, error.value()) : Status::Ok();
-  }
-
   // Only a local-first mount obeys an ignore list, and what is imported before stays shared.
   Status Found() const {
     KVFS_RETURN_IF_ERROR(Remount());
-    if (ignore_list_.empty()) {
+    if (lists_.is_empty()) {
       return Status::Ok();
     }
     if (!HasSettings()) {
@@ -455,7 +401,8 @@ class Adoption {
   std::string folder_;
   std::string aside_;
   MountPlaces staging_;
-  std::string ignore_list_;
+  FolderLists lists_;
+  std::string left_out_;  // lines on what only the original has
   uint64_t bytes_ = 0;
   bool is_in_place_ = false;  // an interrupted run has only not mounted it
   bool goes_on_ = false;      // with the store of an interrupted run

@@ -167,12 +167,7 @@ Status CopyOut(const Departure& departure) {
   for (const std::string& path : lacking) {
     PrintLine("left out, because its content is not on this machine: " + path.substr(1));
   }
-  const std::string stignore = hidden.data_directory + kStignorePath;
-  if (!PathExists(stignore) || PathExists(copy + kStignorePath)) {
-    return Status::Ok();
-  }
-  KVFS_ASSIGN_OR_RETURN(const std::string list, ReadWholeFile(stignore));
-  return ReplaceFile(copy + kStignorePath, list, 0600);
+  return Status::Ok();
 }
 
 // Needs the filesystem at a place where no program can change it.

@@ -1,6 +1,7 @@
 #include "fs/vfs/history/rewinder.h"
 
 #include <algorithm>
+#include "fs/meta/model/groups.h"
 #include "fs/meta/model/own_names.h"
 #include "fs/meta/model/posix.h"
 #include "fs/meta/model/sqlite_format.h"
@@ -28,10 +29,13 @@ bool HasAllXattrs(const PastFile& directory) {
 }
 
 std::set<Bytes> CompanionsOf(ByteView database) {
-  using sqlite::Companion;
-  return {sqlite::NameOfCompanion(database, Companion::kJournal),
-          sqlite::NameOfCompanion(database, Companion::kWal),
-          sqlite::NameOfCompanion(database, Companion::kWalIndex)};
+  std::set<Bytes> names;
+  for (Bytes& name : groups::CompanionsOf(database)) {
+    if (sqlite::ParseCompanion(name).has_value()) {  // LMDB makes its lock file anew
+      names.insert(std::move(name));
+    }
+  }
+  return names;
 }
 
 }  // namespace

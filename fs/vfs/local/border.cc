@@ -3,11 +3,23 @@
 #include <algorithm>
 
 #include "fs/meta/model/posix.h"
+#include "fs/meta/model/program_names.h"
 #include "fs/meta/model/xattr_names.h"
 #include "fs/meta/namespace/paths.h"
-#include "fs/vfs/util/program_files.h"
+#include "fs/vfs/local/group_sides.h"
+#include "fs/vfs/local/staged_name.h"
 
 namespace kvfs::fs {
+namespace {
+
+Border::Found FoundOn(Side side, const Attr& attr, Ino ino) {
+  return {side, S_ISDIR(attr.mode), ino, groups::MayBeDatabase(attr.mode, attr.size)};
+}
+
+// A file and a directory of one name have separate records.
+Bytes KeptNameOf(const Bytes& name, bool is_directory) { return is_directory ? name + "/" : name; }
+
+}  // namespace
 
 Ino Border::LocalParent(Ino parent) const {
   return IsLocalIno(parent) ? StoredLocalIno(parent) : parts_.shadows->Find(parent);
@@ -21,14 +33,14 @@ Task<FsResult<Border::Found>> Border::FindLocal(Ino parent, Bytes name) {
   Vfs* const local = parts_.shadows->vfs();
   const auto node = co_await HoldNode(local, local->Lookup(directory, std::move(name)));
   KVFS_CO_RETURN_IF_ERROR(node.ok() || node.error() == Errno(ENOENT) ? Errno() : node.error());
-  co_return node.ok() ? Found{Side::kLocal, S_ISDIR((*node)->mode), (*node)->ino} : Found();
+  co_return node.ok() ? FoundOn(Side::kLocal, **node, (*node)->ino) : Found();
 }
 
 Task<FsResult<Border::Found>> Border::FindShared(Ino parent, Bytes name) {
   const InodeRef directory{parent, parent};
   const auto node = co_await parts_.names->Lookup(directory, std::move(name));
   KVFS_CO_RETURN_IF_ERROR(node.ok() || node.error() == Errno(ENOENT) ? Errno() : node.error());
-  co_return node.ok() ? Found{Side::kShared, S_ISDIR(node->attr.mode), node->ref.ino} : Found();
+  co_return node.ok() ? FoundOn(Side::kShared, node->attr, node->ref.ino) : Found();
 }
 
 Task<FsResult<Border::Found>> Border::Find(Ino parent, Bytes name) {
@@ -39,88 +51,143 @@ Task<FsResult<Border::Found>> Border::Find(Ino parent, Bytes name) {
   co_return co_await FindShared(parent, std::move(name));
 }
 
-bool Border::IsGitMarker(ByteView name) {
-  return std::ranges::find(kGitDirectoryEntries, name) != kGitDirectoryEntries.end();
-}
-
-Task<FsResult<bool>> Border::MustBeShared(EntryName entry) {
-  KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
-                           co_await PathOfDirectory(parts_.client, entry.parent));
-  if ((path + "/").find(".git/") != std::string::npos) {
+Task<FsResult<bool>> Border::IsListed(EntryName entry, bool is_directory) {
+  if (entry.parent == kRootIno && IsAlwaysLocal(entry.name)) {
     co_return true;
   }
-  InodeRef directory{entry.parent, entry.parent};
-  KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode parent,
-                           co_await LoadInode(parts_.client, directory, Freshness::kRecent));
-  if (parent.record.has_unit()) {
-    co_return true;  // LevelDB's latest rows are in a `*.log`
-  }
-  for (auto above = std::ranges::count(path, '/');; --above) {
-    bool has_all = true;
-    for (size_t i = 0; has_all && i < kGitDirectoryEntries.size(); ++i) {
-      const Bytes marker = kGitDirectoryEntries[i];
-      KVFS_CO_ASSIGN_OR_RETURN(const Found found, co_await Find(directory.ino, marker));
-      has_all =
-          found.side != Side::kNone || (directory.ino == entry.parent && marker == entry.name);
-    }
-    if (has_all || above == 0) {
-      co_return has_all;
-    }
-    KVFS_CO_ASSIGN_OR_RETURN(directory,
-                             co_await parts_.names->ParentOf(directory, Freshness::kRecent));
-  }
-}
-
-Task<FsResult<bool>> Border::IsListed(EntryName entry, bool is_directory) {
-  if (parts_.list->is_known_absent()) {
+  if (parts_.lists->is_known_absent()) {
     co_return false;
   }
-  const auto list = co_await parts_.list->Get();
-  if (!list->MayMatch(entry.name, is_directory)) {
+  const auto rules = co_await parts_.lists->Get();
+  if (!rules->MayList(entry.name, is_directory)) {
     co_return false;
   }
   KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
                            co_await PathOfDirectory(parts_.client, entry.parent));
-  co_return list->Match(path + "/" + entry.name, is_directory) != nullptr;
+  co_return rules->Lists(path + "/" + entry.name, is_directory);
+}
+
+Task<FsResult<Side>> Border::SideOfDatabase(EntryName entry) {
+  const std::optional<Bytes> name = groups::MainFileOf(entry.name);
+  if (!name.has_value()) {
+    co_return Side::kNone;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Found main, co_await Find(entry.parent, *name));
+  co_return main.may_be_database ? main.side : Side::kNone;
+}
+
+Task<FsResult<Side>> Border::SideOfGroup(EntryName entry, bool is_directory) {
+  KVFS_CO_ASSIGN_OR_RETURN(const Side enclosing, co_await SideOfEnclosingGroup(this, entry));
+  if (enclosing != Side::kNone || is_directory) {
+    co_return enclosing;
+  }
+  co_return co_await SideOfDatabase(std::move(entry));
+}
+
+Task<FsResult<Side>> Border::NewSide(EntryName entry, bool is_directory, Side wanted) {
+  if (entry.parent == kRootIno && entry.name == kIgnoreFileName) {
+    co_return Side::kShared;
+  }
+  if (entry.parent == kRootIno && IsAlwaysLocal(entry.name)) {
+    co_return wanted == Side::kNone ? Side::kLocal : wanted;
+  }
+  if (wanted == Side::kNone) {
+    KVFS_CO_ASSIGN_OR_RETURN(bool is_listed, co_await IsListed(entry, is_directory));
+    const auto main = is_directory || is_listed ? std::nullopt : groups::MainFileOf(entry.name);
+    if (main.has_value() && !parts_.lists->is_known_absent()) {
+      // The companion may be copied in before its database, and could not be taken back.
+      const EntryName database{entry.parent, *main};
+      KVFS_CO_ASSIGN_OR_RETURN(const Found found, co_await Find(database.parent, database.name));
+      if (found.side == Side::kNone) {
+        KVFS_CO_ASSIGN_OR_RETURN(is_listed, co_await IsListed(database, /*is_directory=*/false));
+      }
+    }
+    wanted = is_listed ? Side::kLocal : Side::kShared;
+  }
+  if (wanted == Side::kLocal) {
+    KVFS_CO_ASSIGN_OR_RETURN(const Side group, co_await SideOfGroup(entry, is_directory));
+    co_return group == Side::kNone ? wanted : group;
+  }
+  // Most names end here: only a directory with local entries has a group that stays at home.
+  if (LocalParent(entry.parent) == 0) {
+    co_return wanted;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(Side group, co_await SideOfGroupAtHome(this, entry));
+  if (group == Side::kNone && !is_directory) {
+    KVFS_CO_ASSIGN_OR_RETURN(group, co_await SideOfDatabase(entry));
+  }
+  co_return group == Side::kNone ? wanted : group;
 }
 
 Task<FsResult<bool>> Border::Matches(EntryName entry, bool is_directory) {
   if (IsLocalIno(entry.parent)) {
     co_return true;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_listed, co_await IsListed(entry, is_directory));
-  if (!is_listed) {
-    co_return false;
-  }
-  // As for git itself. Otherwise `logs/` or `*.lock` would tear a repository apart.
-  KVFS_CO_ASSIGN_OR_RETURN(const bool must_be_shared, co_await MustBeShared(entry));
-  co_return !must_be_shared;
+  KVFS_CO_ASSIGN_OR_RETURN(const Side side,
+                           co_await NewSide(std::move(entry), is_directory, Side::kNone));
+  co_return side == Side::kLocal;
 }
 
 Task<FsResult<Side>> Border::ExceptionOf(EntryName entry, Found found) {
+  if (ParseStagedName(entry.name).has_value()) {
+    co_return Side::kNone;  // the name is never used again
+  }
   KVFS_CO_ASSIGN_OR_RETURN(const bool matches, co_await Matches(entry, found.is_directory));
   co_return matches == (found.side == Side::kLocal) ? Side::kNone : found.side;
+}
+
+// git holds the lock of its index while it writes the working tree.
+Task<FsResult<bool>> Border::IsInCheckout(Ino directory) {
+  for (InodeRef above{directory, directory};;) {
+    KVFS_CO_ASSIGN_OR_RETURN(const Found repository,
+                             co_await Find(above.ino, Bytes(git::kDirectoryName)));
+    if (repository.is_directory) {
+      // A Vfs serves only what has been looked up; git has done that if it is running.
+      Vfs* const store = repository.side == Side::kLocal ? parts_.shadows->vfs() : parts_.shared;
+      const auto lock =
+          co_await HoldNode(store, store->Lookup(repository.ino, Bytes(git::kIndexLockName)));
+      co_return lock.ok();
+    }
+    if (above.ino == kRootIno) {
+      co_return false;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(above, co_await parts_.names->ParentOf(above, Freshness::kRecent));
+  }
+}
+
+Task<FsResult<Side>> Border::KeptSide(EntryName entry, bool is_directory) {
+  const Bytes name = KeptNameOf(entry.name, is_directory);
+  if (!parts_.kept->MayHave(name)) {
+    co_return Side::kNone;
+  }
+  if (is_directory) {
+    // A build tool that makes its directory anew fills it with what the list is to keep at home.
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_in_checkout, co_await IsInCheckout(entry.parent));
+    if (!is_in_checkout) {
+      co_return Side::kNone;
+    }
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
+                           co_await PathOfDirectory(parts_.client, entry.parent));
+  co_return parts_.kept->Find(path, name);
 }
 
 Task<FsResult<Side>> Border::SideFor(EntryName entry, bool is_directory, Side exception) {
   if (IsLocalIno(entry.parent)) {
     co_return Side::kLocal;
   }
-  Side side = Side::kNone;
-  if (!is_directory && parts_.kept->MayHave(entry.name)) {
-    KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
-                             co_await PathOfDirectory(parts_.client, entry.parent));
-    side = parts_.kept->Find(path, entry.name);
+  if (const std::optional<StagedName> staged = ParseStagedName(entry.name)) {
+    if (staged->final_name.empty()) {
+      // From the local side, the rename can still go to either.
+      co_return staged->stays_home || !parts_.lists->is_known_absent() ? Side::kLocal
+                                                                       : Side::kShared;
+    }
+    entry.name = staged->final_name;
   }
-  side = side == Side::kNone ? exception : side;
-  if (side == Side::kNone) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_listed, co_await IsListed(entry, is_directory));
-    side = is_listed ? Side::kLocal : Side::kShared;
-  }
-  if (side == Side::kLocal) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool must_be_shared, co_await MustBeShared(entry));
-    side = must_be_shared ? Side::kShared : side;
-  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Side kept, co_await KeptSide(entry, is_directory));
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const Side side,
+      co_await NewSide(entry, is_directory, kept == Side::kNone ? exception : kept));
   auto finding =
       side == Side::kLocal ? Find(entry.parent, entry.name) : FindLocal(entry.parent, entry.name);
   KVFS_CO_ASSIGN_OR_RETURN(const Found found, co_await finding);
@@ -128,49 +195,57 @@ Task<FsResult<Side>> Border::SideFor(EntryName entry, bool is_directory, Side ex
 }
 
 Task<FsResult<std::vector<Side>>> Border::SidesFor(const std::vector<TreeEntry>* tree, EntryName to,
-                                                   Side side) {
+                                                   Side side, bool has_chosen) {
   std::vector<Side> sides(tree->size(), side);
   if (side == Side::kLocal || tree->size() == 1) {
     co_return sides;
   }
-  struct Directory {
-    std::string path;
-    bool is_local = false;
-    bool is_git = false;  // or in one
-    size_t markers = 0;
-  };
-  Directory above;
-  KVFS_CO_ASSIGN_OR_RETURN(above.path, co_await PathOfDirectory(parts_.client, to.parent));
-  KVFS_CO_ASSIGN_OR_RETURN(above.is_git, co_await MustBeShared(to));
-  const auto list = co_await parts_.list->Get();
-  std::map<Ino, Directory> directories;
-  for (const TreeEntry& entry : *tree) {
-    directories[entry.parent].markers += IsGitMarker(entry.name) ? 1 : 0;
+  KVFS_CO_ASSIGN_OR_RETURN(const Side enclosing, co_await SideOfEnclosingGroup(this, to));
+  if (enclosing != Side::kNone) {
+    co_return sides;
   }
+  KVFS_CO_ASSIGN_OR_RETURN(const std::string above,
+                           co_await PathOfDirectory(parts_.client, to.parent));
+  const auto rules = co_await parts_.lists->Get();
+  const size_t top = tree->size() - 1;
+  std::map<Ino, std::vector<size_t>> children;
+  for (size_t i = 0; i < top; ++i) {
+    children[(*tree)[i].parent].push_back(i);
+  }
+  // The directories whose entries the lists decide. Elsewhere an entry follows its directory.
+  std::map<size_t, std::string> open{{top, above + "/" + to.name}};
   for (size_t i = tree->size(); i-- > 0;) {
-    const TreeEntry& entry = (*tree)[i];
-    const bool is_top = i + 1 == tree->size();
-    const Directory& parent = is_top ? above : directories.at(entry.parent);
-    const std::string path = parent.path + "/" + (is_top ? to.name : entry.name);
-    const bool is_directory = S_ISDIR(entry.node->mode);
-    if (parent.is_local ||
-        (!is_top && !parent.is_git && list->Match(path, is_directory) != nullptr)) {
-      sides[i] = Side::kLocal;
+    const std::vector<size_t>& below = children[(*tree)[i].node->ino];
+    const auto path = open.find(i);
+    std::vector<IgnoreRules::Entry> entries;
+    for (const size_t child : below) {
+      const TreeEntry& entry = (*tree)[child];
+      entries.push_back({entry.name, entry.node->mode, entry.node->size});
+      sides[child] = sides[i];
     }
-    if (is_directory) {
-      Directory& own = directories[entry.node->ino];
-      own = {path, sides[i] == Side::kLocal,
-             parent.is_git || path.ends_with(".git") || own.markers == kGitDirectoryEntries.size()};
+    if (path == open.end()) {
+      continue;
+    }
+    const IgnoreRules::Choice choice = rules->Choose(path->second, entries);
+    if (choice.group != nullptr && i == top && has_chosen) {
+      continue;
+    }
+    for (size_t k = 0; k < below.size(); ++k) {
+      sides[below[k]] = choice.is_local[k] ? Side::kLocal : Side::kShared;
+      if (S_ISDIR(entries[k].mode) && !choice.is_local[k] && choice.group == nullptr) {
+        open[below[k]] = path->second + "/" + entries[k].name;
+      }
     }
   }
   co_return sides;
 }
 
-Task<Errno> Border::KeepSide(EntryName entry, Side side) {
-  if (!IsLocalIno(entry.parent) && (side != Side::kNone || parts_.kept->MayHave(entry.name))) {
+Task<Errno> Border::KeepSide(EntryName entry, bool is_directory, Side side) {
+  const Bytes name = KeptNameOf(entry.name, is_directory);
+  if (!IsLocalIno(entry.parent) && (side != Side::kNone || parts_.kept->MayHave(name))) {
     KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
                              co_await PathOfDirectory(parts_.client, entry.parent));
-    co_await parts_.kept->Set(path, entry.name, side);
+    co_await parts_.kept->Set(path, name, side);
   }
   co_return Errno();
 }

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "fs/meta/model/entry_name.h"
-#include "fs/vfs/local/ignore_file.h"
 #include "fs/vfs/local/kept_sides.h"
+#include "fs/vfs/local/list_loader.h"
 #include "fs/vfs/local/local_numbers.h"
 
 namespace kvfs::fs {
@@ -19,7 +19,7 @@ class Border {
     Vfs* shared = nullptr;
     client::Client* client = nullptr;  // the shared store's
     Namespace* names = nullptr;        // on that client, so that a lookup tells the kernel nothing
-    IgnoreFile* list = nullptr;
+    ListLoader* lists = nullptr;
     ShadowStore* shadows = nullptr;
     KeptSides* kept = nullptr;
   };
@@ -27,6 +27,7 @@ class Border {
     Side side = Side::kNone;
     bool is_directory = false;
     Ino ino = 0;  // in the store of its side
+    bool may_be_database = false;
   };
 
   explicit Border(const Parts& parts) : parts_(parts) {}
@@ -36,22 +37,21 @@ class Border {
   Task<FsResult<Found>> Find(Ino parent, Bytes name);
   Task<FsResult<Found>> FindLocal(Ino parent, Bytes name);
   Task<FsResult<Found>> FindShared(Ino parent, Bytes name);
-  // Whether the list makes a new name local.
+  // Whether a new name is local, by its group or else by the lists.
   Task<FsResult<bool>> Matches(EntryName entry, bool is_directory);
-  // Returns the side of an existing name if the list would choose the other one, and else kNone.
+  // Returns the side of the group that the name belongs to, unless it is its main file, or kNone.
+  Task<FsResult<Side>> SideOfGroup(EntryName entry, bool is_directory);
+  // Returns the side of an existing name if a new one would get the other, and else kNone.
   Task<FsResult<Side>> ExceptionOf(EntryName entry, Found found);
   // Returns the side of an existing name, and else that for a new one. `exception` is that of a
   // rename's source.
   Task<FsResult<Side>> SideFor(EntryName entry, bool is_directory, Side exception = Side::kNone);
-  // Returns the sides for a copy of `tree`, as WalkTree gives it, whose top is `to` on `side`.
+  // Returns the sides for a copy of `tree`, as WalkTree gives it, whose top is `to` on `side`. If
+  // the user `has_chosen` that side, it holds for a whole group.
   Task<FsResult<std::vector<Side>>> SidesFor(const std::vector<TreeEntry>* tree, EntryName to,
-                                             Side side);
-  // Gives the next file of this name the side, or with kNone leaves the choice to the list.
-  Task<Errno> KeepSide(EntryName entry, Side side);
-  // Whether the name, once it exists, lies in a git directory at any depth, or in a unit.
-  Task<FsResult<bool>> MustBeShared(EntryName entry);
-  // Whether the name is one of those by which a git directory is known.
-  static bool IsGitMarker(ByteView name);
+                                             Side side, bool has_chosen);
+  // Gives the next entry of this name and type the side, or with kNone leaves it to the lists.
+  Task<Errno> KeepSide(EntryName entry, bool is_directory, Side side);
   // Returns the directory of the local store for new children of `parent`. For a shared one this
   // requires the store's lock.
   Task<FsResult<Ino>> PrepareParent(Ino parent);
@@ -59,8 +59,14 @@ class Border {
   Ino LocalParent(Ino parent) const;
 
  private:
-  // As Matches(), but also inside a git directory.
+  // Goes by the lists alone.
   Task<FsResult<bool>> IsListed(EntryName entry, bool is_directory);
+  // Returns the side of the database that the name would be a companion of, or kNone.
+  Task<FsResult<Side>> SideOfDatabase(EntryName entry);
+  Task<FsResult<Side>> KeptSide(EntryName entry, bool is_directory);
+  Task<FsResult<bool>> IsInCheckout(Ino directory);
+  // `wanted` is the side of a name that no group claims. kNone leaves that to the lists.
+  Task<FsResult<Side>> NewSide(EntryName entry, bool is_directory, Side wanted);
 
   const Parts parts_;
 };

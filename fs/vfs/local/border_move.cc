@@ -2,6 +2,7 @@
 
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/local/node_copy.h"
+#include "fs/vfs/local/staged_name.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/env/task_set.h"
 
@@ -56,16 +57,19 @@ Task<Errno> BorderMover::ReadSource(Plan* plan, HeldNode top) {
     if (plan->tree.size() > kMaxCrossingEntries || stop_) {
       co_return stop_ ? EINTR : E2BIG;
     }
+    // An import has no other way to give the file its name.
+    const bool fits = bytes <= kMaxRenamedBytes || ParseStagedName(plan->from.name).has_value();
     const bool is_small =
-        plan->tree.size() <= kMaxRenamedEntries && bytes <= kMaxRenamedBytes &&
+        plan->tree.size() <= kMaxRenamedEntries && fits &&
         (S_ISDIR(attr.mode) || (attr.nlink == 1 && (S_ISREG(attr.mode) || S_ISLNK(attr.mode))));
     const bool is_movable = !is_in_use() && (is_small || plan->is_crossing());
     co_return attr.is_frozen ? EROFS : is_movable ? 0 : EXDEV;
   };
   const Errno walked = co_await WalkTree(vfs_, plan->from.parent, plan->from.name, &add, top);
   KVFS_CO_RETURN_IF_ERROR(walked);
-  KVFS_CO_ASSIGN_OR_RETURN(plan->sides,
-                           co_await border_->SidesFor(&plan->tree, plan->to, plan->target));
+  KVFS_CO_ASSIGN_OR_RETURN(
+      plan->sides,
+      co_await border_->SidesFor(&plan->tree, plan->to, plan->target, plan->is_crossing()));
   co_return Errno();
 }
 

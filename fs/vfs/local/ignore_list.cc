@@ -3,6 +3,8 @@
 #include <fnmatch.h>
 #include <algorithm>
 
+#include "fs/vfs/local/unicode.h"
+
 namespace kvfs::fs {
 namespace {
 
@@ -83,12 +85,6 @@ const char* SyncthingAdviceFor(ByteView line) {
   return has_braces ? "write one line for each alternative, or \\{ for a brace" : nullptr;
 }
 
-std::string QuoteIgnoreLine(size_t number, ByteView line) {
-  constexpr size_t kMaxQuotedBytes = 80;
-  return "line " + std::to_string(number) + " (" + std::string(line.substr(0, kMaxQuotedBytes)) +
-         ")";
-}
-
 void AddIgnoreLine(size_t number, ByteView line, IgnoreList* list) {
   ByteView text = PatternOf(line);
   const std::string quoted = QuoteIgnoreLine(number, line);
@@ -101,13 +97,16 @@ void AddIgnoreLine(size_t number, ByteView line, IgnoreList* list) {
   if (text.empty()) {
     return;
   }
+  if (!unicode::IsUtf8(text)) {
+    list->errors.push_back(quoted + " is not UTF-8; save the file in that encoding");
+  }
   IgnorePattern pattern{.line = number,
                         .text = std::string(text),
                         .is_for_directories = text.ends_with('/'),
                         .is_negated = text.starts_with('!')};
   text.remove_prefix(pattern.is_negated ? 1 : 0);
   text.remove_suffix(pattern.is_for_directories ? 1 : 0);
-  if (const char* const reason = SplitIntoGlobs(text, &pattern.globs)) {
+  if (const char* const reason = SplitIntoGlobs(unicode::Composed(text), &pattern.globs)) {
     list->errors.push_back(quoted + " is not used: " + reason);
   } else {
     list->patterns.push_back(std::move(pattern));
@@ -151,6 +150,7 @@ const IgnorePattern* IgnoreList::Match(ByteView path, bool is_directory) const {
       names.back() += byte;
     }
   }
+  std::ranges::transform(names, names.begin(), unicode::Composed);
   const auto last =
       std::find_if(patterns.rbegin(), patterns.rend(), [&](const IgnorePattern& pattern) {
         return (is_directory || !pattern.is_for_directories) &&
@@ -162,9 +162,10 @@ const IgnorePattern* IgnoreList::Match(ByteView path, bool is_directory) const {
 }
 
 bool IgnoreList::MayMatch(const Bytes& name, bool is_directory) const {
+  const Bytes composed = unicode::Composed(name);
   return std::ranges::any_of(patterns, [&](const IgnorePattern& pattern) {
     return !pattern.is_negated && (is_directory || !pattern.is_for_directories) &&
-           MatchesGlob(pattern.globs.back(), name);
+           MatchesGlob(pattern.globs.back(), composed);
   });
 }
 
@@ -175,15 +176,29 @@ IgnoreList ParseIgnoreList(ByteView text) {
   if (text.find('\0') != ByteView::npos) {
     return {.errors = {"it is not used, because it is UTF-16 or binary; save it as UTF-8"}};
   }
-  text.remove_prefix(text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
   IgnoreList list;
-  for (size_t number = 1; !text.empty(); ++number) {
-    ByteView line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
-    line.remove_suffix(line.ends_with('\r') ? 1 : 0);
-    AddIgnoreLine(number, line, &list);
+  size_t number = 0;
+  for (const ByteView line : LinesOfList(text)) {
+    AddIgnoreLine(++number, line, &list);
   }
   return list;
+}
+
+std::vector<ByteView> LinesOfList(ByteView text) {
+  text.remove_prefix(text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
+  std::vector<ByteView> lines;
+  while (!text.empty()) {
+    ByteView& line = lines.emplace_back(text.substr(0, text.find('\n')));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    line.remove_suffix(line.ends_with('\r') ? 1 : 0);
+  }
+  return lines;
+}
+
+std::string QuoteIgnoreLine(size_t number, ByteView line) {
+  constexpr size_t kMaxQuotedBytes = 80;
+  const ByteView shown = line.substr(0, std::min(kMaxQuotedBytes, line.find('\0')));
+  return "line " + std::to_string(number) + " (" + std::string(shown) + ")";
 }
 
 }  // namespace kvfs::fs

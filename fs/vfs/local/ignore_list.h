@@ -36,4 +36,9 @@ struct IgnoreList {
 
 IgnoreList ParseIgnoreList(ByteView text);
 
+// Splits a list of either kind, and leaves out a byte order mark and the line ends.
+std::vector<ByteView> LinesOfList(ByteView text);
+// Returns "line 3 (TEXT)".
+std::string QuoteIgnoreLine(size_t number, ByteView line);
+
 }  // namespace kvfs::fs

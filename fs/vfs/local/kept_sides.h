@@ -1,5 +1,5 @@
-// KeptSides: the paths from which a file has gone whose side was not the one that `.kvfsignore`
-// chooses. Editors and git save a file by removing or renaming it and making a new one, which gets
+// KeptSides: the paths from which a file has gone whose side was not the one that the lists
+// choose. Editors and git save a file by removing or renaming it and making a new one, which gets
 // the same side. The records do not expire. They are empty directories in the root of the local
 // store, so that no reader of the store takes them for a user's files. Borrows its arguments.
 // Thread-safe.

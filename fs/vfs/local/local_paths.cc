@@ -158,73 +158,23 @@ Task<Errno> LocalPaths::Remove(Entry* entry) {
   co_return removed.ok() ? refreshed : removed;
 }
 
-Task<FsResult<BorderMover::Crossing>> LocalPaths::Move(std::string path, Side target,
-                                                       bool is_dry_run) {
-  EntryName entry;
-  Border::Found found{Side::kShared, true, kRootIno};
-  Vfs* const shared = border_->parts().shared;
-  HeldNode parent;  // the Vfs serves only inodes that have been looked up
-  for (size_t end = 0; end + 1 < path.size();) {
-    KVFS_CO_RETURN_IF_ERROR(Errno(found.is_directory ? 0 : ENOTDIR));
-    if (found.side == Side::kLocal) {
-      KVFS_CO_ASSIGN_OR_RETURN(const auto explanation, co_await Explain(path));
-      KVFS_CO_RETURN_IF_ERROR(
-          Errno(explanation.has_value() && target == Side::kLocal ? 0 : EINVAL));
-      co_return BorderMover::Crossing();
-    }
-    if (end > 0) {
-      KVFS_CO_ASSIGN_OR_RETURN(parent,
-                               co_await HoldNode(shared, shared->Lookup(entry.parent, entry.name)));
-    }
-    const size_t begin = end + 1;
-    end = std::min(path.find('/', begin), path.size());
-    entry = {found.ino, path.substr(begin, end - begin)};
-    KVFS_CO_ASSIGN_OR_RETURN(found, co_await border_->Find(entry.parent, entry.name));
-    KVFS_CO_RETURN_IF_ERROR(Errno(found.side == Side::kNone ? ENOENT : 0));
-  }
-  if (entry.name.empty() || (entry.parent == kRootIno && entry.name == kIgnoreFileName)) {
-    KVFS_CO_RETURN_IF_ERROR(Errno(target == Side::kLocal ? EPERM : 0));
-    co_return BorderMover::Crossing();
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool must_be_shared, co_await border_->MustBeShared(entry));
-  KVFS_CO_RETURN_IF_ERROR(Errno(must_be_shared && target == Side::kLocal ? EPERM : 0));
-  const auto crossing = co_await mover_->Cross(entry, target, is_dry_run);
-  FollowSoon();  // shadows below it still have the path of the temporary copy
-  co_return crossing;
-}
-
-Task<Errno> LocalPaths::ShareGitDirectory(EntryName made) {
-  KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
-                           co_await PathOfDirectory(border_->parts().client, made.parent));
-  const auto is_below = [&](const auto& one) {
-    return (one.second.path + "/").starts_with(path + "/");
+Task<FsResult<uint64_t>> LocalPaths::CountFiles(const std::vector<Entry>* entries, uint64_t limit) {
+  uint64_t files = 0;
+  const TreeVisitor count = [&](const TreeEntry* one) -> Task<Errno> {
+    files += S_ISDIR(one->node->mode) ? 0 : 1;
+    co_return files > limit ? E2BIG : 0;
   };
-  if (std::ranges::none_of(shadows_->shadows(), is_below)) {
-    co_return Errno();
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_git, co_await border_->MustBeShared(made));
-  if (!is_git) {
-    co_return Errno();
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Entry> entries, co_await List(path));
-  Errno failure;
-  for (const Entry& entry : entries) {
-    if (!entry.is_stranded && entry.path != path) {
-      const auto moved = co_await Move(entry.path, Side::kShared, /*is_dry_run=*/false);
-      failure = moved.ok() ? failure : moved.error();
+  for (auto entry = entries->begin(); entry != entries->end() && files <= limit; ++entry) {
+    const Errno walked =
+        co_await WalkTree(shadows_->vfs(), shadows_->Find(entry->directory), entry->name, &count);
+    // A program may have removed a directory meanwhile.
+    const bool is_harmless =
+        walked == Errno(E2BIG) || walked == Errno(ENOENT) || walked == Errno(ESTALE);
+    if (!walked.ok() && !is_harmless) {
+      co_return walked;
     }
   }
-  co_return failure;
-}
-
-Task<void> LocalPaths::ShareIfGitDirectory(EntryName made) {
-  if (shadows_->vfs() != nullptr && !IsLocalIno(made.parent) && Border::IsGitMarker(made.name)) {
-    const Errno shared = co_await ShareGitDirectory(std::move(made));
-    if (!shared.ok()) {
-      warn_("cannot share the machine-local files in a git directory: " +
-            ToJobStatus(shared).message() + "; see `kvfs local list`");
-    }
-  }
+  co_return files;
 }
 
 Task<FsResult<std::optional<LocalPaths::Explanation>>> LocalPaths::Explain(std::string path) {
@@ -245,13 +195,13 @@ Task<FsResult<std::optional<LocalPaths::Explanation>>> LocalPaths::Explain(std::
     KVFS_CO_ASSIGN_OR_RETURN(
         node, co_await HoldNode(local, local->Lookup(border_->LocalParent(parent), name)));
     if (!explanation.has_value()) {
-      const auto list = co_await GetList();
-      const IgnorePattern* const pattern = list->Match(path.substr(0, end), found.is_directory);
+      const auto rules = co_await GetRules();
+      const auto line = rules->ReasonFor(path.substr(0, end), found.is_directory);
       explanation.emplace().reason =
-          path.substr(0, end) + (pattern == nullptr
-                                     ? " matched .kvfsignore when it was made, or was taken"
-                                     : " matches line " + std::to_string(pattern->line) +
-                                           " of .kvfsignore (" + pattern->text + ")");
+          path.substr(0, end) +
+          (line.has_value() ? " matches " + *line
+                            : " matched a list when it was made, was taken, or belongs to a "
+                              "database or repository that stays here");
     }
     explanation->attr = *node;
     explanation->attr.ino = parent = ShownLocalIno(node->ino);

@@ -1,4 +1,4 @@
-// LocalPaths: lists, explains, moves and removes the machine-local names in shared directories.
+// LocalPaths: lists, counts, explains and removes the machine-local names in shared directories.
 // Names whose directory another machine has removed are *stranded*; they return when their path
 // exists again. Borrows its arguments. Thread-safe.
 #pragma once
@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "fs/vfs/local/border_move.h"
+#include "fs/vfs/local/path_mover.h"
 #include "fs/vfs/local/shared_matches.h"
 #include "kvcore/env/background_job.h"
 
@@ -31,7 +32,7 @@ class LocalPaths {
   };
 
   LocalPaths(Border* border, BorderMover* mover, KernelRelay* kernel, env::Env env,
-             env::JobBoard* jobs, IgnoreFile::Warn warn)
+             env::JobBoard* jobs, ListLoader::Warn warn)
       : border_(border),
         mover_(mover),
         kernel_(kernel),
@@ -42,7 +43,8 @@ class LocalPaths {
              {.kind = {"local-paths", "move local files with their directories"},
               .pass = [this] { return FollowInBackground(); },
               .begin = env::BackgroundJob::Begin::kOnRequest}),
-        shared_matches_(border, env) {}
+        shared_matches_(border, env),
+        path_mover_(border, mover, [this] { FollowSoon(); }) {}
 
   // Brings the shadows in line with the shared directories that have moved, gone or returned.
   Task<Errno> Follow();
@@ -59,18 +61,14 @@ class LocalPaths {
   // Returns the names at and below `path`, sorted.
   Task<FsResult<std::vector<Entry>>> List(std::string path);
   Task<Errno> Measure(Entry* entry) { return Visit(entry, /*removes=*/false); }
+  // Counts the files at and below the entries, but stops above `limit`.
+  Task<FsResult<uint64_t>> CountFiles(const std::vector<Entry>* entries, uint64_t limit);
   Task<Errno> Remove(Entry* entry);
   // Returns nullopt if the path is not local.
   Task<FsResult<std::optional<Explanation>>> Explain(std::string path);
-  Task<std::shared_ptr<const IgnoreList>> GetList() { return border_->parts().list->Get(); }
+  Task<std::shared_ptr<const IgnoreRules>> GetRules() { return border_->parts().lists->Get(); }
   SharedMatches* shared_matches() { return &shared_matches_; }
-
-  // Moves `path` to the side `target`. Fails as BorderMover::Cross(), with EPERM if the path must
-  // stay shared, and with EINVAL if it must stay local because its directory is.
-  Task<FsResult<BorderMover::Crossing>> Move(std::string path, Side target, bool is_dry_run);
-  // Follows the making of a name. If that has completed a git directory, shares the local names
-  // that were made in it before it could be recognised.
-  Task<void> ShareIfGitDirectory(EntryName made);
+  PathMover* path_mover() { return &path_mover_; }
 
  private:
   Task<env::PassResult> FollowInBackground();
@@ -78,16 +76,16 @@ class LocalPaths {
   Task<FsResult<bool>> FollowOne(Ino directory, const ShadowStore::Shadow* shadow);
   Task<Errno> MoveEntries(Ino shadow, Ino to_directory);
   Task<Errno> Visit(Entry* entry, bool removes);
-  Task<Errno> ShareGitDirectory(EntryName made);
 
   Border* const border_;
   BorderMover* const mover_;
   KernelRelay* const kernel_;
   ShadowStore* const shadows_;
   const env::Env env_;
-  const IgnoreFile::Warn warn_;
+  const ListLoader::Warn warn_;
   env::BackgroundJob job_;
   SharedMatches shared_matches_;
+  PathMover path_mover_;
   std::atomic<int64_t> pause_micros_{0};
 
   mutable std::mutex mutex_;       // changing the next requires it and the store's lock

@@ -45,6 +45,18 @@ Task<FsResult<HeldNode>> CommitBuffered(Vfs* vfs, HeldNode file) {
   co_return std::make_shared<const Attr>(now);
 }
 
+Task<FsResult<Bytes>> ReadStart(Vfs* vfs, Ino file, uint64_t size) {
+  Bytes start;
+  const HandleUser read = [&](uint64_t handle) -> Task<Errno> {
+    KVFS_CO_ASSIGN_OR_RETURN(const ReadPieces pieces, co_await vfs->Read(file, handle, 0, size));
+    start = JoinPieces(pieces);
+    co_return Errno();
+  };
+  const Errno done = co_await WithOpenNode(vfs, file, O_RDONLY, &read);
+  KVFS_CO_RETURN_IF_ERROR(done);
+  co_return start;
+}
+
 Task<Errno> CopyContent(Vfs* vfs, const Attr* source, Ino copy, const env::StopFlag* stop) {
   const HandleUser fill = [&](uint64_t handle) -> Task<Errno> {
     const BlockUser write = [&](uint64_t offset, Bytes block) -> Task<Errno> {

@@ -9,6 +9,8 @@ namespace kvfs::fs {
 // Commits what programs have written to an open file, and returns its attributes after that. The
 // result holds no lookup of its own.
 Task<FsResult<HeldNode>> CommitBuffered(Vfs* vfs, HeldNode file);
+// Returns the first `size` bytes of a file, or all if it has fewer.
+Task<FsResult<Bytes>> ReadStart(Vfs* vfs, Ino file, uint64_t size);
 Task<Errno> CopyContent(Vfs* vfs, const Attr* source, Ino copy, const env::StopFlag* stop);
 // Copies extended attributes, mode, group and times.
 Task<Errno> CopyAttributes(Vfs* vfs, const Attr* source, Ino copy);

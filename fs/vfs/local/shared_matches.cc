@@ -39,18 +39,28 @@ void SharedMatches::NoteDirectory(Ino directory) {
   }
 }
 
+// A machine's own list does not count, since it often names what the others share.
+Task<FsResult<bool>> SharedMatches::Matches(EntryName entry, bool is_directory) {
+  if (!rules_->shared.MayMatch(entry.name, is_directory)) {
+    co_return false;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
+                           co_await PathOfDirectory(border_->parts().client, entry.parent));
+  if (rules_->shared.Match(path + "/" + entry.name, is_directory) == nullptr) {
+    co_return false;
+  }
+  co_return co_await border_->Matches(std::move(entry), is_directory);
+}
+
 Task<Errno> SharedMatches::Consider(EntryName entry, Border::Found found) {
   if (found.side == Side::kNone ||
       (entry.parent == kRootIno && IsOutsideLiveTree("/" + entry.name))) {
     co_return Errno();
   }
-  if (list_->MayMatch(entry.name, found.is_directory)) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool matches,
-                             co_await border_->Matches(entry, found.is_directory));
-    if (matches) {
-      found_.insert(std::move(entry));
-      co_return Errno();
-    }
+  KVFS_CO_ASSIGN_OR_RETURN(const bool matches, co_await Matches(entry, found.is_directory));
+  if (matches) {
+    found_.insert(std::move(entry));
+    co_return Errno();
   }
   if (found.is_directory) {
     work_.directories[found.ino] = 0;
@@ -120,15 +130,16 @@ Task<void> SharedMatches::SearchInBackground() {
 
 Task<FsResult<SharedMatches::Report>> SharedMatches::Get(std::string path, size_t limit) {
   const auto guard = co_await searching_.Lock();
-  const auto list = co_await border_->parts().list->Get();
+  const auto rules = co_await border_->parts().lists->Get();
   {
     const std::lock_guard lock(mutex_);
-    if (needs_walk_ || list->patterns != list_->patterns || work_.names.size() > kMaxChangedNames) {
-      list_ = list;
+    if (needs_walk_ || rules->shared.patterns != rules_->shared.patterns ||
+        work_.names.size() > kMaxChangedNames) {
+      rules_ = rules;
       found_.clear();
       work_ = {};
       changed_ = {};
-      needs_walk_ = list->patterns.empty();
+      needs_walk_ = rules->shared.patterns.empty();
       if (!needs_walk_) {
         changed_.directories[kRootIno] = 0;
       }
@@ -144,8 +155,7 @@ Task<FsResult<SharedMatches::Report>> SharedMatches::Get(std::string path, size_
   for (auto next = found_.begin(); next != found_.end() && report.paths.size() <= limit;) {
     KVFS_CO_ASSIGN_OR_RETURN(const Border::Found found,
                              co_await border_->Find(next->parent, next->name));
-    KVFS_CO_ASSIGN_OR_RETURN(const bool matches,
-                             co_await border_->Matches(*next, found.is_directory));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool matches, co_await Matches(*next, found.is_directory));
     KVFS_CO_ASSIGN_OR_RETURN(std::string its_path,
                              co_await PathOfDirectory(border_->parts().client, next->parent));
     its_path += "/" + next->name;

@@ -42,6 +42,7 @@ class SharedMatches {
   bool CanSearch() const;
   Task<Errno> Search(int64_t micros);
   Task<Errno> Step();
+  Task<FsResult<bool>> Matches(EntryName entry, bool is_directory);
   Task<Errno> Consider(EntryName entry, Border::Found found);
 
   Border* const border_;
@@ -53,8 +54,8 @@ class SharedMatches {
   Work changed_;
   bool needs_walk_ = true;  // then changed_ stays empty
 
-  env::AsyncMutex searching_;               // guards the rest
-  std::shared_ptr<const IgnoreList> list_;  // null only while needs_walk_
+  env::AsyncMutex searching_;                 // guards the rest
+  std::shared_ptr<const IgnoreRules> rules_;  // null only while needs_walk_
   Work work_;
   std::set<EntryName> found_;  // they may have gone since
 };

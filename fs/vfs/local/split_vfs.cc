@@ -5,6 +5,7 @@
 #include "fs/vfs/local/border_move.h"
 #include "fs/vfs/local/local_locks.h"
 #include "fs/vfs/local/mixed_listing.h"
+#include "fs/vfs/local/staged_name.h"
 
 namespace kvfs::fs {
 namespace {
@@ -14,6 +15,21 @@ using MovedFile = std::shared_ptr<MovedInodes::OpenFile>;
 constexpr uint64_t kLocalHandleBit = uint64_t{1} << 60;
 
 uint64_t Plain(uint64_t handle) { return handle & ~kLocalHandleBit; }
+
+// Returns the side that a rename gives the new name, or kNone if the lists choose. `exception` is
+// the source's side if the lists would not have given it that.
+Side SidePassedOn(ByteView from, ByteView to, Side side, Side exception) {
+  if (const std::optional<StagedName> staged = ParseStagedName(from)) {
+    const bool is_chosen = staged->stays_home || !staged->final_name.empty();
+    return is_chosen ? side : Side::kNone;
+  }
+  // An editor's backup has the content of the file.
+  if (side == Side::kLocal && to.starts_with(from) && to.substr(from.size()) == "~") {
+    return side;
+  }
+  // Otherwise a temporary name that was local once would keep all files made through it local.
+  return exception == Side::kShared || to.starts_with(from) ? exception : Side::kNone;
+}
 
 template <typename T>
 Task<T> Ready(T value) {
@@ -25,10 +41,11 @@ class SplitVfsImpl final : public SplitVfs {
   SplitVfsImpl(const SplitOptions& options, client::Client* client, env::Env env)
       : shared_(Vfs::Create(Listening(options.shared), client, env)),
         names_({}, client, env, nullptr),
-        list_(client, env, &names_, options.warn),
+        warn_(options.warn),
+        lists_({this, client, &names_, &shadows_, options.warn}, env),
         shadows_(options.local, options.open_local, env, &kernel_),
         kept_(&shadows_, options.shared.jobs),
-        border_({shared_.get(), client, &names_, &list_, &shadows_, &kept_}),
+        border_({shared_.get(), client, &names_, &lists_, &shadows_, &kept_}),
         moved_(this, env, &kernel_),
         mover_(this, &border_, &moved_, env, &kernel_),
         paths_(&border_, &mover_, &kernel_, env, options.shared.jobs, options.warn),
@@ -137,10 +154,9 @@ class SplitVfsImpl final : public SplitVfs {
   }
   Task<FsResult<OpenReply>> Open(Ino ino, int flags, PathAttempt attempt,
                                  Credentials who) override {
-    auto moved = moved_.FindOpen(ino);
-    return moved != nullptr
-               ? OpenMoved(std::move(moved), flags, attempt, who)
-               : Shown(IsLocalIno(ino), Of(ino)->Open(Stored(ino), flags, attempt, who));
+    return (flags & O_TRUNC) != 0 && !lists_.is_known_absent()
+               ? OpenAfterLists(ino, flags, attempt, who)
+               : OpenFile(ino, flags, attempt, who);
   }
   Task<FsResult<ReadPieces>> Read(Ino ino, uint64_t handle, uint64_t offset,
                                   uint64_t size) override {
@@ -315,6 +331,18 @@ class SplitVfsImpl final : public SplitVfs {
       return (Of(file)->*method)(Stored(file), Plain(open), rest...);
     });
   }
+  Task<FsResult<OpenReply>> OpenFile(Ino ino, int flags, PathAttempt attempt, Credentials who) {
+    auto moved = moved_.FindOpen(ino);
+    return moved != nullptr
+               ? OpenMoved(std::move(moved), flags, attempt, who)
+               : Shown(IsLocalIno(ino), Of(ino)->Open(Stored(ino), flags, attempt, who));
+  }
+  // The file may be a list that no name has needed yet, and that is about to be spoilt.
+  Task<FsResult<OpenReply>> OpenAfterLists(Ino ino, int flags, PathAttempt attempt,
+                                           Credentials who) {
+    (void)co_await lists_.Get();
+    co_return co_await OpenFile(ino, flags, attempt, who);
+  }
   Task<FsResult<OpenReply>> OpenMoved(MovedFile file, int flags, PathAttempt attempt,
                                       Credentials who);
   Task<Errno> ReleaseMoved(MovedFile file, uint64_t handle);
@@ -372,7 +400,7 @@ class SplitVfsImpl final : public SplitVfs {
   template <typename Reply, typename Call>
   Task<FsResult<Reply>> MakeAt(Side side, EntryName entry, Call make);
   // Follows a program's making of a name, or its rename to it.
-  Task<void> NoteMade(EntryName entry);
+  Task<void> NoteMade(EntryName entry, bool is_directory);
   Task<Errno> Remove(Ino parent, Bytes name, bool is_directory, PathAttempt attempt);
   // Precedes the removal of a shared directory. Fails with ENOTEMPTY if it has local children.
   Task<Errno> RemoveShadowAt(Ino parent, Bytes name);
@@ -380,7 +408,8 @@ class SplitVfsImpl final : public SplitVfs {
   KernelRelay kernel_;
   const std::unique_ptr<Vfs> shared_;
   Namespace names_;
-  IgnoreFile list_;
+  const ListLoader::Warn warn_;
+  ListLoader lists_;
   ShadowStore shadows_;
   KeptSides kept_;
   Border border_;
@@ -395,7 +424,7 @@ VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
   options.on_changes = [this](const ForeignChanges& changes) {
     if (changes.everything || changes.homes.contains(kRootIno) ||
         changes.names.contains({kRootIno, Bytes(kIgnoreFileName)})) {
-      list_.NoteRenamed();
+      lists_.NoteRenamed();
     }
     if (changes.everything ||
         std::ranges::any_of(changes.records, [](InodeRef ref) { return ref.ino == ref.home; })) {
@@ -417,7 +446,7 @@ VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
 
 void SplitVfsImpl::NoteName(Ino parent, ByteView name) {
   if (parent == kRootIno && name == kIgnoreFileName) {
-    list_.NoteRenamed();
+    lists_.NoteRenamed();
   }
   paths_.shared_matches()->NoteName({parent, Bytes(name)});
 }
@@ -538,14 +567,19 @@ Task<FsResult<Reply>> SplitVfsImpl::Make(Ino parent, Bytes name, bool is_directo
     paths_.FollowSoon();
   }
   if (made.ok()) {
-    co_await NoteMade(entry);
+    co_await NoteMade(entry, is_directory);
   }
   co_return made;
 }
 
-Task<void> SplitVfsImpl::NoteMade(EntryName entry) {
-  (void)co_await border_.KeepSide(entry, Side::kNone);  // an existing name overrides the record
-  co_await paths_.ShareIfGitDirectory(entry);
+Task<void> SplitVfsImpl::NoteMade(EntryName entry, bool is_directory) {
+  // An existing name overrides the record.
+  (void)co_await border_.KeepSide(entry, is_directory, Side::kNone);
+  const Errno united = co_await paths_.path_mover()->UniteGroup(entry);
+  if (!united.ok()) {
+    warn_("cannot share the machine-local files of a database or git directory: " +
+          ToJobStatus(united).message() + "; see `kvfs local list`");
+  }
 }
 
 Task<Errno> SplitVfsImpl::RemoveShadowAt(Ino parent, Bytes name) {
@@ -593,15 +627,14 @@ Task<Errno> SplitVfsImpl::Remove(Ino parent, Bytes name, bool is_directory, Path
                              co_await border_.FindLocal(parent, entry.name));
     found = local.side == Side::kLocal ? local : found;
   }
-  if (!is_directory) {
+  found.is_directory = is_directory;
+  if (!is_directory || found.side == Side::kShared) {
     KVFS_CO_ASSIGN_OR_RETURN(exception, co_await border_.ExceptionOf(entry, found));
   }
   const Errno removed = co_await RemoveOn(found.side, entry, is_directory, attempt);
-  if (!removed.ok() || is_directory) {
-    co_return removed;
-  }
+  KVFS_CO_RETURN_IF_ERROR(removed);
   // The kernel holds the directory's lock, so no program makes the name before this.
-  co_return co_await border_.KeepSide(entry, exception);
+  co_return co_await border_.KeepSide(entry, is_directory, exception);
 }
 
 Task<Errno> SplitVfsImpl::RenameOn(Side side, EntryName from, EntryName to, RenameMode mode,
@@ -638,16 +671,13 @@ Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes n
   }
   const EntryName from{parent, std::move(name)};
   const EntryName to{new_parent, std::move(new_name)};
-  if (shadows_.vfs() == nullptr && list_.is_known_absent()) {
+  if (shadows_.vfs() == nullptr && lists_.is_known_absent() && !IsAlwaysLocal(to.name)) {
     co_return co_await RenameOn(Side::kShared, from, to, mode, attempt);
   }
   KVFS_CO_ASSIGN_OR_RETURN(const Border::Found source,
                            co_await border_.Find(from.parent, from.name));
   KVFS_CO_ASSIGN_OR_RETURN(const Side exception, co_await border_.ExceptionOf(from, source));
-  // A local file that the list does not match passes its side on only to a name like `NAME~`.
-  // Otherwise a temporary name that was local once would keep all files made through it local.
-  const Side passed =
-      exception == Side::kShared || to.name.starts_with(from.name) ? exception : Side::kNone;
+  const Side passed = SidePassedOn(from.name, to.name, source.side, exception);
   KVFS_CO_ASSIGN_OR_RETURN(const Side target,
                            co_await border_.SideFor(to, source.is_directory, passed));
   const bool crosses = (source.side == Side::kNone ? SideOf(parent) : source.side) != target;
@@ -661,8 +691,9 @@ Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes n
   if (!renamed.ok() || mode == RenameMode::kExchange) {
     co_return renamed;
   }
-  co_await NoteMade(to);
-  co_return co_await border_.KeepSide(from, source.is_directory ? Side::kNone : exception);
+  co_await NoteMade(to, source.is_directory);
+  co_return co_await border_.KeepSide(from, /*is_directory=*/false,
+                                      source.is_directory ? Side::kNone : exception);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// A Vfs over two: the shared one, and a standalone one for the names that match `.kvfsignore`
+// A Vfs over two: the shared one, and a standalone one for the names that an ignore list matches
 // (doc/design/local-paths.md). Inode and handle numbers say which of them a call is for.
 #pragma once
 
@@ -12,7 +12,7 @@ struct SplitOptions {
   VfsOptions shared;
   VfsOptions local;
   ShadowStore::Opener open_local;
-  IgnoreFile::Warn warn;
+  ListLoader::Warn warn;
 };
 
 class SplitVfs : public SidedVfs {

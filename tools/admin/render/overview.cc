@@ -145,6 +145,10 @@ void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
   for (const std::string& error : local.list_errors()) {
     AddProblem("ignore-list", ".kvfsignore: " + error + ".", "See `kvfs local --help`.", overview);
   }
+  if (!local.own_list_error().empty()) {
+    AddProblem("ignore-list", local.own_list_error() + ".",
+               "The last good list stays in force until you correct it.", overview);
+  }
   if (local.stranded() > 0) {
     AddProblem(
         "local-stranded",
@@ -200,6 +204,8 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
                        [&](const admin::Warning& warning) {
                          return NeedsUser(warning, filesystem.is_local_first());
                        });
+  overview.local_files = filesystem.local().files();
+  overview.has_more_local_files = filesystem.local().has_more_files();
   AddLocalProblems(filesystem.local(), &overview);
   if (!filesystem.events_off_reason().empty()) {
     AddProblem("events-off", "File events are off: " + filesystem.events_off_reason() + ".",
@@ -263,6 +269,11 @@ std::string ToText(const Overview& overview) {
   if (overview.history.has_value()) {
     text += "History: " + HistoryText(*overview.history) + "\n";
   }
+  if (overview.local_files > 0) {
+    text += (overview.has_more_local_files ? "More than " : "") +
+            Plural(overview.local_files, "file is", "files are") +
+            " only on this machine; see `kvfs local list`.\n";
+  }
   if (const uint32_t count = overview.conflicts.value_or(0); count > 0) {
     text += (overview.has_more_conflicts ? "More than " : "") + Plural(count, "conflict") +
             "; `kvfs-admin conflicts list PATH` shows the versions.\n";
@@ -284,6 +295,8 @@ nlohmann::json ToJson(const Overview& overview) {
            {"available_bytes", overview.used_bytes ? json(overview.available_bytes) : json()},
            {"history", overview.history ? HistoryJson(*overview.history) : json()},
            {"cache", overview.cache ? CacheJson(*overview.cache) : json()},
+           {"local_files", overview.local_files},
+           {"has_more_local_files", overview.has_more_local_files},
            {"crashes", CrashesJson(overview.crashes)},
            {"problems", json::array()}};
   for (const Overview::Machine& machine : overview.machines) {

@@ -27,6 +27,8 @@ struct Overview {
   uint64_t available_bytes = 0;
   std::optional<admin::HistoryStatus> history{};
   std::optional<admin::CacheStatus> cache{};
+  uint64_t local_files = 0;
+  bool has_more_local_files = false;
   std::vector<Crash> crashes{};
   std::vector<admin::Warning> problems{};
 };

@@ -252,15 +252,49 @@ void HistoryAdmin::Count(const RewindStep& step) {
   counts_.set_count(counts_.restored() + counts_.removed() + counts_.failed());
 }
 
+// The copy is made in the shared store, where a local name would hide it.
+Task<Status> HistoryAdmin::CheckTargetIsShared(std::string to) const {
+  const auto is_local = co_await parts_.path_mover->IsLocal(std::move(to));
+  if (!is_local.ok()) {
+    co_return Status(FromErrno(is_local.error()).code(), WhyNotRestored(is_local.error()));
+  }
+  co_return *is_local ? Status::InvalidArgument(
+                            "--to: that path is machine-local, or lies in a machine-local "
+                            "directory; choose a new name outside of it, and move the copy")
+                      : Status::Ok();
+}
+
+// The content comes from shared history, so the other machines learn nothing meanwhile.
+Task<Status> HistoryAdmin::ObeyLists(const std::vector<std::string>* copies) const {
+  for (const std::string& path : *copies) {
+    const fs::Errno obeyed = co_await parts_.path_mover->ObeyLists(path);
+    if (!obeyed.ok()) {
+      co_return FromErrno(obeyed).Annotate(
+          Printable(path.substr(1)) + " is restored, but shared although it is ignored; `kvfs " +
+          "local take` keeps it here. The cause");
+    }
+  }
+  co_return Status::Ok();
+}
+
 Task<Status> HistoryAdmin::Rewind(fs::history::RewindRequest rewind, Response* response) {
+  const bool obeys_lists = rewind.to.has_value() && parts_.path_mover != nullptr;
+  if (obeys_lists) {
+    const Status checked = co_await CheckTargetIsShared(*rewind.to);
+    KVFS_CO_RETURN_IF_ERROR(checked);
+  }
   if (is_rewinding_.exchange(true)) {
     co_return Status::Busy("another rewind is running on this mount; wait for it to end");
   }
   is_cancelled_ = false;
   rewind.is_cancelled = &is_cancelled_;
   std::array<size_t, 2> listed_bytes{};  // ordinary steps must not crowd out the others
+  std::vector<std::string> copies;
   rewind.report = [&](const RewindStep& step) {
     Count(step);
+    if (obeys_lists && !rewind.is_dry_run && step.kind == RewindStep::Kind::kRestored) {
+      copies.push_back(step.path);
+    }
     admin::HistoryItem item = ItemOf(step);
     size_t& bytes = listed_bytes[step.error.ok() && !item.is_inexact() ? 0 : 1];
     if (step.kind != RewindStep::Kind::kUnchanged && bytes < kMaxListedBytes) {
@@ -274,7 +308,9 @@ Task<Status> HistoryAdmin::Rewind(fs::history::RewindRequest rewind, Response* r
     const std::lock_guard lock(mutex_);
     response->MergeFrom(std::exchange(counts_, {}));
   }
+  const Status obeyed = co_await ObeyLists(&copies);
   is_rewinding_ = false;
+  KVFS_CO_RETURN_IF_ERROR(obeyed);
   KVFS_CO_RETURN_IF_ERROR(outcome.in_use.has_value() ? InUse(*outcome.in_use) : Status::Ok());
   response->set_began(outcome.began);
   response->set_undo_path(outcome.undo_path);

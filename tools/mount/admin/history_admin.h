@@ -6,6 +6,7 @@
 #include <map>
 #include <mutex>
 #include "fs/vfs/history/history.h"
+#include "fs/vfs/local/path_mover.h"
 #include "kvcore/ops/admin_service.h"
 
 namespace kvfs::tools {
@@ -19,6 +20,7 @@ class HistoryAdmin final : public ops::AdminHandler {
     std::function<std::map<uint64_t, std::string>()> machines;
     fs::Credentials user;  // of the daemon, in stored ids
     bool is_read_only = false;
+    fs::PathMover* path_mover = nullptr;  // only of a local-first mount
   };
   explicit HistoryAdmin(Parts parts) : parts_(std::move(parts)) {}
 
@@ -37,6 +39,8 @@ class HistoryAdmin final : public ops::AdminHandler {
   Task<fs::Errno> Query(const Request* request, const fs::history::RewindRequest* parsed,
                         Response* response);
   Task<Status> Rewind(fs::history::RewindRequest rewind, Response* response);
+  Task<Status> CheckTargetIsShared(std::string to) const;
+  Task<Status> ObeyLists(const std::vector<std::string>* copies) const;
   void Count(const fs::history::RewindStep& step);
 
   const Parts parts_;

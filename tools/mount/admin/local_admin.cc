@@ -16,10 +16,12 @@ Status LocalMoveError(fs::Errno error) {
           "a machine-local and a shared version differ; rename the local one to see the other");
     case EPERM:
       return Status::InvalidArgument(
-          "the mount point, .kvfsignore and the files in a git directory are always shared");
+          "the mount point and .kvfsignore are always shared, and so is each part of a shared git "
+          "directory or database; take the whole of that");
     case EINVAL:
       return Status::InvalidArgument(
-          "it lies in a machine-local directory; share that, or move this out of it");
+          "it is this machine's .stignore, or part of a machine-local directory or database; share "
+          "the whole of that, or move this out of it");
     case ETIMEDOUT:
       return Status::Unavailable(
           "it needs a machine that is unreachable, which may have its content; connect the "
@@ -45,7 +47,8 @@ Task<ops::AdminResponse> LocalAdmin::Handle(ops::AdminRequest request) {
 Task<Status> LocalAdmin::Move(const admin::LocalRequest* request, admin::LocalMove* move) {
   const fs::Side target =
       request->action() == admin::LocalRequest::TAKE ? fs::Side::kLocal : fs::Side::kShared;
-  const auto crossing = co_await paths_->Move(request->path(), target, request->is_dry_run());
+  const auto crossing =
+      co_await paths_->path_mover()->Move(request->path(), target, request->is_dry_run());
   if (!crossing.ok()) {
     co_return LocalMoveError(crossing.error());
   }
@@ -59,10 +62,11 @@ Task<Status> LocalAdmin::Move(const admin::LocalRequest* request, admin::LocalMo
 Task<void> LocalAdmin::DescribeList(const admin::LocalRequest* request,
                                     admin::LocalStatus* status) {
   constexpr size_t kMaxListedLines = 100;
-  const auto list = co_await paths_->GetList();
-  for (size_t i = 0; i < std::min(list->errors.size(), kMaxListedLines); ++i) {
-    status->add_list_errors(list->errors[i]);
+  const auto rules = co_await paths_->GetRules();
+  for (size_t i = 0; i < std::min(rules->shared.errors.size(), kMaxListedLines); ++i) {
+    status->add_list_errors(rules->shared.errors[i]);
   }
+  status->set_own_list_error(rules->own_error);
   if (request->action() == admin::LocalRequest::CLEAN || request->only_stranded()) {
     co_return;
   }
@@ -94,6 +98,13 @@ Task<Status> LocalAdmin::Serve(const admin::LocalRequest* request, admin::LocalS
   status->set_stranded(std::ranges::count_if(*entries, &fs::LocalPaths::Entry::is_stranded));
   status->set_hiding(std::ranges::count_if(*entries, &fs::LocalPaths::Entry::hides_shared));
   if (request->action() == admin::LocalRequest::COUNT) {
+    constexpr uint64_t kMaxCountedFiles = 10'000;  // `status` must stay quick
+    const auto files = co_await paths_->CountFiles(&*entries, kMaxCountedFiles);
+    if (!files.ok()) {
+      co_return FromErrno(files.error()).Annotate("cannot count the machine-local files");
+    }
+    status->set_files(std::min(*files, kMaxCountedFiles));
+    status->set_has_more_files(*files > kMaxCountedFiles);
     co_return Status::Ok();
   }
   size_t bytes = 0;

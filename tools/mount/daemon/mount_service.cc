@@ -568,7 +568,8 @@ class MountServiceImpl final : public MountService {
         .machines = [this] { return MachineNames(); },
         .user = {.uid = geteuid() == 0 ? 0 : options_.fuse.ids.user.ToStored(geteuid()),
                  .gid = options_.fuse.ids.group.ToStored(getegid())},
-        .is_read_only = options_.read_only};
+        .is_read_only = options_.read_only,
+        .path_mover = local_paths_ != nullptr ? local_paths_->path_mover() : nullptr};
     admin_.Register(ops::AdminCommand::kHistory, &history_admin_.emplace(history));
     observation_.emplace(mount_.get(), vfs_.get());
     observation_->RegisterWith(&admin_);

@@ -101,8 +101,10 @@ Status ForEachFile(const std::string& folder,
                    const std::function<Status(const std::string&, uint64_t)>& visit) {
   std::error_code error;
   std::string path = folder;
-  for (stdfs::recursive_directory_iterator entry(folder, error), end; !error && entry != end;
-       entry.increment(error)) {
+  // The import reports such a directory, unless it is ignored.
+  const auto options = stdfs::directory_options::skip_permission_denied;
+  for (stdfs::recursive_directory_iterator entry(folder, options, error), end;
+       !error && entry != end; entry.increment(error)) {
     path = entry->path();
     if (struct stat attr{}; lstat(path.c_str(), &attr) == 0 && S_ISREG(attr.st_mode)) {
       constexpr uint64_t kBlockBytes = 512;  // holes take no space

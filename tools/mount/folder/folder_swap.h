@@ -11,9 +11,6 @@
 
 namespace kvfs::tools {
 
-// Syncthing's list has no place in the mount. The data directory keeps it for `kvfs leave`.
-inline constexpr char kStignorePath[] = "/.stignore";
-
 bool PathExists(const std::string& path);
 // Returns `wanted`, or a longer name if that exists.
 std::string UnusedPath(std::string wanted);

@@ -8,6 +8,7 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/cli/confirm.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
@@ -61,6 +62,7 @@ nlohmann::json LocalJson(const admin::LocalStatus& local, const std::string& mou
           {"shared_matches", matches},
           {"has_more_shared_matches", local.has_more_shared_matches() || local.is_searching()},
           {"count", local.count()},
+          {"own_list_error", local.own_list_error()},
           {"list_errors",
            std::vector<std::string>(local.list_errors().begin(), local.list_errors().end())}};
 }
@@ -83,10 +85,22 @@ void PrintLocalMove(const std::string& path, const admin::LocalMove& move, bool 
   }
   PrintLine("The other machines " + verb + " get it, and lose nothing: " + amount + ".");
   if (move.kept_files() > 0) {
-    PrintLine(Plural(move.kept_files(), "file in it matches .kvfsignore and stays",
-                     "files in it match .kvfsignore and stay") +
+    PrintLine(Plural(move.kept_files(), "file in it matches an ignore list and stays",
+                     "files in it match an ignore list and stay") +
               " local.");
   }
+}
+
+Status ConfirmTake(const MountedPath& place) {
+  KVFS_ASSIGN_OR_RETURN(const admin::LocalStatus trial,
+                        AskLocal(place, admin::LocalRequest::TAKE, {.path = {}, .dry_run = true}));
+  const admin::LocalMove& move = trial.move();
+  const std::string question = "Delete " + Printable(place.path) + " (" +
+                               Plural(move.files(), "file") + ", " + FormatSize(move.bytes()) +
+                               ") on the other machines, and keep it only here?";
+  return !move.is_needed() || Confirm(question, /*default_answer=*/false)
+             ? Status::Ok()
+             : Status::InvalidArgument("you have declined; nothing was changed");
 }
 
 }  // namespace
@@ -98,6 +112,9 @@ Result<int> LocalMoveCommand(const LocalFlags& flags, bool takes) {
   const std::string parent = place.path.substr(0, place.path.rfind('/') + 1);
   if (place.path != place.mountpoint && access(parent.c_str(), W_OK) != 0) {
     return Status::InvalidArgument(what + ": " + std::strerror(errno));
+  }
+  if (takes && !flags.dry_run && !flags.yes && CanAsk()) {
+    KVFS_RETURN_IF_ERROR(ConfirmTake(place).Annotate(what));
   }
   const auto local =
       AskLocal(place, takes ? admin::LocalRequest::TAKE : admin::LocalRequest::SHARE, flags);
@@ -125,7 +142,8 @@ Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
   KVFS_ASSIGN_OR_RETURN(
       const admin::LocalStatus local,
       AskLocal(place, removes ? admin::LocalRequest::CLEAN : admin::LocalRequest::LIST, flags));
-  const int code = removes || local.list_errors().empty() ? kExitOk : kExitProblems;
+  const bool are_lists_good = local.list_errors().empty() && local.own_list_error().empty();
+  const int code = removes || are_lists_good ? kExitOk : kExitProblems;
   if (flags.json) {
     PrintJson(LocalJson(local, place.mountpoint));
     return code;
@@ -151,6 +169,9 @@ Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
   }
   for (const std::string& error : local.list_errors()) {
     PrintError("kvfs local", ".kvfsignore: " + error);
+  }
+  if (!local.own_list_error().empty()) {
+    PrintError("kvfs local", local.own_list_error());
   }
   return code;
 }

@@ -12,6 +12,7 @@ struct LocalFlags {
   bool only_stranded = false;
   bool dry_run = false;
   bool json = false;
+  bool yes = false;
 };
 
 // Lists the machine-local names, and if `removes` deletes them. Returns the exit code.

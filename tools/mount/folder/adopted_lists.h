@@ -1,0 +1,23 @@
+// What `kvfs adopt` does with a folder's ignore lists (doc/design/local-paths.md).
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "tools/import/home_survey.h"
+#include "tools/import/tree_import.h"
+
+namespace kvfs::tools {
+
+// Appends to the mount's .kvfsignore the lines of `list` that it lacks.
+Status MergeSharedList(const std::string& list, const std::string& mountpoint);
+
+struct KeptBack {
+  std::vector<std::string> groups;    // sentences on those that stay at home as a whole
+  std::vector<std::string> left_out;  // "PATH: REASON", for what only the original will have
+};
+
+// Makes the job keep at home what the survey has found, and leave out what cannot be kept there.
+Result<KeptBack> KeepAtHome(const HomeSurvey& survey, ImportJob* job);
+
+}  // namespace kvfs::tools
