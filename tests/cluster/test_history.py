@@ -43,6 +43,14 @@ class OnAMount:
         self.assertEqual(done.returncode, code, done.stdout)
         return done.stdout
 
+    def test_longest_names_are_restored_and_removed(self):
+        old, new = "o" * 255, "n" * 255
+        self.shell(f"mkdir d; echo 1 | tee d/thesis d/{old}")
+        then = moment()
+        self.shell(f"rm d/thesis; echo 2 | tee d/{old} d/{new}; kvfs rewind d --at {then}")
+        self.shell(f"rm d/{old}; kvfs rewind d/{old} --at {then}")
+        self.assertEqual(self.shell("ls d; cat d/*"), f"{old}\nthesis\n1\n1\n")
+
     def test_tree_returns_and_the_rewind_is_undone(self):
         self.shell(TREE)
         then, original = moment(), harness.describe_tree(self.top / "d")

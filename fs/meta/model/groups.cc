@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <climits>
 #include <iterator>
 
 #include "fs/meta/model/posix.h"
@@ -43,6 +44,7 @@ std::vector<Bytes> CompanionsOf(ByteView database) {
   for (const FileRole role : kCompanionRoles) {
     std::ranges::move(NamesBeside(database, role), std::back_inserter(names));
   }
+  std::erase_if(names, [](const Bytes& name) { return name.size() > NAME_MAX; });
   return names;
 }
 

@@ -69,7 +69,8 @@ Task<FsResult<std::optional<LoadedInode>>> FindPresent(client::Client* client, N
   if (node.ok()) {
     co_return co_await LoadIntact(client, node->ref);
   }
-  if (node.error() != Errno(ENOENT)) {
+  // The name of a long file's companion may be too long to exist.
+  if (node.error() != Errno(ENOENT) && node.error() != Errno(ENAMETOOLONG)) {
     co_return node.error();
   }
   co_return std::optional<LoadedInode>();
