@@ -3,6 +3,7 @@
 #include <sys/sysmacros.h>
 
 #include <cstdio>
+#include <algorithm>
 
 #include "fs/fuse/kernel/libfuse.h"
 
@@ -32,7 +33,9 @@ struct stat ToStat(const Attr& attr, const IdMap& ids) {
   out.st_gid = ids.group.ToLocal(attr.gid);
   out.st_rdev = attr.rdev;
   out.st_size = static_cast<off_t>(attr.size);
-  out.st_blocks = static_cast<blkcnt_t>(attr.blocks_512);
+  // tar takes a file without blocks for one hole, although a mapping may have filled it.
+  const uint64_t least_blocks = S_ISREG(attr.mode) && attr.size > 0 ? 1 : 0;
+  out.st_blocks = static_cast<blkcnt_t>(std::max(attr.blocks_512, least_blocks));
   out.st_blksize = 4096;
   out.st_atim = ToTimespec(attr.atime);
   out.st_mtim = ToTimespec(attr.mtime);

@@ -11,6 +11,7 @@ namespace kvfs::fs {
 fuse_entry_param FuseServer::EntryOf(const Attr& attr, Ino parent) const {
   fuse_entry_param entry{};
   entry.ino = attr.ino;
+  entry.generation = attr.generation;
   entry.attr = ToStat(attr, ids());
   entry.attr_timeout = AttrSeconds(attr);
   entry.entry_timeout =

@@ -55,6 +55,7 @@ struct Attr {
   // times; or it may change elsewhere, and that must be seen at once. Whoever is told must not keep
   // it.
   bool is_settled = true;
+  uint32_t generation = 0;  // of a directory: how often it has come back while the kernel knew it
 };
 
 // What a FUSE request does not say about its caller.

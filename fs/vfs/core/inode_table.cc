@@ -31,6 +31,7 @@ bool InodeTable::Forget(Ino ino, uint64_t count) {
   shard.entries.erase(it);
   shard.gone.erase(ino);
   shard.heirs.erase(ino);
+  shard.generations.erase(ino);
   return true;
 }
 
@@ -80,6 +81,21 @@ std::optional<Attr> InodeTable::FindGone(Ino ino) const {
     return std::nullopt;
   }
   return it->second;
+}
+
+void InodeTable::NoteAlive(InodeRef ref) {
+  Shard& shard = ShardOf(ref.ino);
+  const std::lock_guard lock(shard.mutex);
+  if (shard.gone.erase(ref.ino) > 0 && ref.ino == ref.home) {
+    ++shard.generations[ref.ino];
+  }
+}
+
+uint32_t InodeTable::GenerationOf(Ino directory) const {
+  const Shard& shard = ShardOf(directory);
+  const std::lock_guard lock(shard.mutex);
+  const auto found = shard.generations.find(directory);
+  return found == shard.generations.end() ? 0 : found->second;
 }
 
 std::vector<InodeRef> InodeTable::All() const {

@@ -36,6 +36,10 @@ class InodeTable {
   // Keeps the attributes of an inode without a record until it is forgotten.
   void SetGone(const Attr& attr);
   std::optional<Attr> FindGone(Ino ino) const;
+  // Follows a lookup that has found the inode. If it was gone, a merge has brought it back.
+  void NoteAlive(InodeRef ref);
+  // The kernel marks a removed directory dead, and needs a new generation to use its number again.
+  uint32_t GenerationOf(Ino directory) const;
 
   uint64_t size() const;
   // Includes the root.
@@ -53,6 +57,7 @@ class InodeTable {
     std::unordered_map<Ino, Entry> entries;
     std::unordered_map<Ino, Attr> gone;
     std::unordered_map<Ino, Ino> heirs;
+    std::unordered_map<Ino, uint32_t> generations;
   };
   static constexpr size_t kShards = 16;
 

@@ -35,6 +35,7 @@ bool KernelView::NoteEntry(const EntryName& entry, InodeRef target) {
   if (!parts_.inodes->Remember(target)) {
     return false;
   }
+  parts_.inodes->NoteAlive(target);
   names_.Add(entry, target);
   return true;
 }

@@ -419,6 +419,9 @@ void VfsImpl::OverlayBuffered(Attr* attr, ReadMark mark, bool for_kernel) {
   }
   files_->Overlay(attr, mark.released);
   atimes_.Overlay(attr);
+  if (policy_.has_other_writers && S_ISDIR(attr->mode)) {
+    attr->generation = inodes_.GenerationOf(attr->ino);
+  }
   const auto ref = inodes_.Find(attr->ino);
   if (ref.has_value() && strong_.Has(ref->home)) {
     attr->is_settled = false;

@@ -1,5 +1,6 @@
 // VfsImpl: open files.
 
+#include <algorithm>
 #include <utility>
 
 #include "fs/meta/model/names.h"
@@ -397,6 +398,11 @@ Task<FsResult<uint64_t>> VfsImpl::Seek(Ino, uint64_t handle, uint64_t offset, in
   }
   if (IsStale(handle)) {
     co_return Errno(ESTALE);
+  }
+  // What a program has stored through a mapping is no hole, but only the kernel has it so far.
+  const auto may_be_mapped = [](const auto& open) { return (open->flags & O_ACCMODE) == O_RDWR; };
+  if (std::ranges::any_of(handles_.AllOf(file->ref.ino), may_be_mapped)) {
+    co_await kernel_.DropPages(file->ref.ino);
   }
   auto found = co_await files_->Seek(file->ref, offset, whence);
   co_return found;

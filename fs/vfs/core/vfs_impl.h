@@ -170,6 +170,7 @@ class VfsImpl final : public Vfs {
   Task<Errno> KeepInTrash(InodeRef file, bool is_deleted);
   // The same for the file that a name leads to, if it does.
   Task<Errno> KeepNamed(InodeRef dir, Bytes name);
+  Task<Errno> PublishNamed(InodeRef dir, Bytes name);
   // Has an orphan taken apart once nobody can reach it any more.
   void ReclaimIfDue(Ino ino);
   // Opens by place; ENOENT if the inode is gone.

@@ -193,6 +193,8 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
                                  .to = CachedInode({to_dir->ino, new_name}, attempt)};
   const Bytes from = co_await git_.StoredName(*from_dir, name);
   const Bytes to = co_await git_.StoredName(*to_dir, new_name);
+  const Errno published = co_await PublishNamed(*from_dir, from);
+  KVFS_CO_RETURN_IF_ERROR(published);
   const bool updates_index = co_await git_.IsUpdate(*to_dir, name, new_name);
   const auto announcement = AnnounceRemoval({to_dir->ino, new_name});
   const auto from_union = GuardUnion(parent, *from_dir, name);
@@ -222,6 +224,20 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
     }
   }
   co_return 0;
+}
+
+// A program may rename its new version into place before it closes it. A crash must then leave one
+// of the two versions, and not an empty file.
+Task<Errno> VfsImpl::PublishNamed(InodeRef dir, Bytes name) {
+  if (!files_->HasDirtyBytes()) {
+    co_return Errno();
+  }
+  const auto node = co_await namespace_.Lookup(dir, std::move(name));
+  if (!node.ok() || files_->DirtyBytes(node->ref.ino) == 0) {
+    co_return Errno();  // the rename reports a failed lookup
+  }
+  const Errno published = co_await files_->FinishDraft(node->ref, /*handle=*/0);
+  co_return published == Errno(ESTALE) ? Errno() : published;  // its writer hears of that
 }
 
 Task<Errno> VfsImpl::KeepInTrash(InodeRef file, bool is_deleted) {

@@ -191,6 +191,7 @@ class FileManager {
   virtual void DropCachedChunks() = 0;
   // Of one inode: bytes buffered and not yet published.
   virtual uint64_t DirtyBytes(Ino ino) const = 0;
+  virtual bool HasDirtyBytes() const = 0;  // of any inode
 };
 
 }  // namespace kvfs::fs

@@ -85,6 +85,7 @@ class FileManagerImpl final : public FileManager {
   Stats GetStats() const override;
   void DropCachedChunks() override { chunks_.EvictAll(); }
   uint64_t DirtyBytes(Ino ino) const override;
+  bool HasDirtyBytes() const override { return files_.dirty_bytes.load() > 0; }
 
  private:
   using Pin = FileTable::Pin;

@@ -1,0 +1,69 @@
+"""Programs read what was written, also through mappings, after a crash and after a merge."""
+
+import contextlib
+import json
+import mmap
+import os
+import shutil
+import signal
+import unittest
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from joined_machines import JoinedMachines, eventually
+
+
+class OnAMount:
+    """A subclass sets the number of machines."""
+
+    def setUp(self):
+        self.machines = JoinedMachines(self.count)
+        self.addCleanup(self.machines.close)
+        self.top = self.machines.path(1)
+
+    def on(self, machine, script):
+        return self.machines.shell(machine, "", script)
+
+    def test_copy_has_what_was_stored_through_a_mapping(self):
+        content = bytes(1 << 20) + b"x" * (1 << 20)
+        for script in ("cp f ../f", "tar -cS f | tar -xC ..", "cp --sparse=always --reflink=never f ../f"):
+            with open(self.top / "f", "w+b") as file:
+                file.truncate(len(content))
+                with mmap.mmap(file.fileno(), 0) as mapping:
+                    mapping[1 << 20:] = content[1 << 20:]
+                    self.on(1, script)
+            self.assertEqual((self.top.parent / "f").read_bytes().count(b"x"), 1 << 20, script)
+            self.on(1, "rm f ../f")
+
+    def test_file_that_is_renamed_before_its_close_survives_a_crash(self):
+        self.on(1, "echo old > f; sync f")
+        daemon = json.loads((self.machines.data(1) / "kvfs.run").read_text())["pid"]
+        with contextlib.suppress(OSError), open(self.top / "new", "wb", buffering=0) as file:
+            file.write(b"new\n")
+            os.rename(self.top / "new", self.top / "f")
+            os.kill(daemon, signal.SIGKILL)
+            harness.wait_for("the daemon to end", lambda: harness.has_ended(daemon))
+        eventually(lambda: self.assertEqual(self.on(1, "stat -f . > /dev/null; cat f"), "new\n"))
+
+
+class Standalone(OnAMount, unittest.TestCase):
+    count = 1
+
+
+class LocalFirst(OnAMount, unittest.TestCase):
+    count = 2
+
+    def test_directory_that_a_merge_brings_back_is_usable(self):
+        self.on(1, "mkdir d; echo 1 > d/old")
+        self.machines.converge()
+        with open(self.top / "d/old"):  # so that the kernel keeps the directory
+            with self.machines.apart():
+                shutil.rmtree(self.top / "d")
+                self.on(2, "echo work > d/new")
+            eventually(lambda: self.on(1, "test -d d"))
+        eventually(lambda: self.assertEqual(self.on(1, "ls d; cat d/new"), "new\nwork\n"))
+        self.assertEqual(self.on(1, "chmod 700 d; touch d/more; stat -c %a d; rm -r d"), "700\n")
+
+
+if __name__ == "__main__":
+    harness.main()
