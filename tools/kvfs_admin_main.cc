@@ -230,11 +230,12 @@ class Commands {
           ->required();
       sub->add_option("--name", backup_.name, "Backup name (default: the current time in UTC)")
           ->type_name("NAME");
+      sub->add_flag("--unencrypted", backup_.plain, "Also back up an encrypted store");
       sub->footer(
           "The backup is made from a snapshot. It reads only files that changed\nsince the last "
           "backup, and writes only data that the repository lacks.\nAfter Ctrl-C or a crash, run "
           "the same command again to resume."
-          "\n\nThe backup is not encrypted, even if the store is.");
+          "\n\nThe backup is not encrypted, so an encrypted store needs --unencrypted.");
       return Run([this] { return BackupCommand(flags_, backup_); });
     });
     Add(app, "restore", "Restore a backup into a directory", [this](CLI::App* sub) {

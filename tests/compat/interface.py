@@ -203,7 +203,7 @@ encryption-key-command = "cat {key}"
                 ("checkpoint", self.path("checkpoint"), "--data", mount.data),
                 ("support-bundle", self.path("bundle.tar.gz"), "--data", mount.data),
                 ("trash list", mount.path), ("trash restore", files), ("trash empty", mount.path),
-                ("backup", files, repository, "--name", "one"),
+                ("backup", files, repository, "--name", "one", "--unencrypted"),
                 ("restore", repository, os.path.join(mount.path, "restored")),
                 ("backups", repository)):
             self.ask(label, *label.split(), *words)

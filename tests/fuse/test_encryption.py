@@ -61,10 +61,14 @@ class Encryption(unittest.TestCase):
         with open(path, "rb") as file:
             return file.read()
 
-    def test_backup_warns_that_it_is_not_encrypted(self):
+    def test_backup_is_plain_text_only_on_request(self):
         self.mount("--encryption-key", self.key("key"))
-        done = run([binary("kvfs-admin"), "backup", self.mnt, os.path.join(self.base, "backups")])
-        self.assertIn("the store is encrypted, but the backup is not", done.stdout)
+        backup = [binary("kvfs-admin"), "backup", self.mnt, os.path.join(self.base, "backups")]
+        refused = run(backup, check=False)
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("the store is encrypted, but the backup would not be", refused.stdout)
+        self.assertFalse(os.path.exists(backup[-1]))
+        run([*backup, "--unencrypted"])
         self.umount()
 
     def test_nothing_is_readable_and_only_the_key_opens(self):

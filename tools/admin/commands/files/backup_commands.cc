@@ -140,13 +140,12 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
         "the repository " + target +
         " is inside the filesystem to back up; choose a directory outside " + mountpoint);
   }
+  if (!backup.plain && IsEncryptedMount(data)) {
+    return Status::InvalidArgument("the store is encrypted, but the backup would not be; if " +
+                                   target + " is on an encrypted disk, add --unencrypted");
+  }
   Progress progress;
   KVFS_ASSIGN_OR_RETURN(const auto repository, Repository::Open(target, /*write=*/true));
-  if (IsEncryptedMount(data)) {
-    PrintToStderr(
-        "kvfs-admin backup: warning: the store is encrypted, but the backup is not; keep " +
-        target + " on an encrypted disk");
-  }
   const uint64_t local_names = WarnOfLocalNames("kvfs-admin backup", path);
   KVFS_ASSIGN_OR_RETURN(const auto snapshot, PassingSnapshot::Take(data, path));
   SaveRequest request;

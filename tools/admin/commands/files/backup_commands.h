@@ -13,6 +13,7 @@ struct BackupFlags {
   std::string path;        // a directory of a mount; of `restore`: where to
   std::string repository;  // the directory with the backups
   std::string name;        // of `backup`: empty: the time; of `restore`: the latest
+  bool plain = false;      // of `backup`: also if the store is encrypted
   bool verify = false;     // of `backups`
   std::string remove;
 };
