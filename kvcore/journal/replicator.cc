@@ -49,7 +49,8 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
                 .history = history_.get(),
                 .on_items = std::bind_front(&Replicator::OnItems, this)}),
       progress_(
-          parts_.self, journal_.actor(), &members_, [this] { OnProgress(); }, parts_.clock),
+          parts_.self, journal_.actor(), &members_, [this] { OnProgress(); },
+          [this] { return LacksContent(); }, parts_.clock),
       shared_{.journal = &journal_,
               .base = &base_,
               .progress = &progress_,
@@ -147,9 +148,9 @@ void Replicator::StartSync() {
   tasks_.Post(env::Priority::kForeground, [this] { return TrackMajority(); });
   pruner_.job()->Start();
   upkeep_.Start();
-  if (stash_.is_applying()) {  // the journal cannot be read until that is finished
-    upkeep_.RunNow();
-  }
+  // Until its first pass, this node must report that it may lack content. And the journal cannot be
+  // read while a stash is half applied.
+  upkeep_.RunNow();
   OnProgress();
 }
 
@@ -245,6 +246,7 @@ Task<env::PassResult> Replicator::RunUpkeep() {
   env::Job(parts_.jobs, kFetchJob).ReportPass(fetched, kMaintainMicros);
   const Result<bool> kept = co_await keeper_.Process();
   env::Job(parts_.jobs, kKeepJob).ReportPass(kept, kMaintainMicros);
+  progress_.CheckContent();
   const Result<bool> dropped = co_await drops_.Process();
   env::Job(parts_.jobs, kDropJob).ReportPass(dropped, kMaintainMicros);
   if (CanCatchUp()) {  // the next pass would begin without a pause
@@ -511,6 +513,10 @@ Fill Replicator::fill() const {
   return mode() != Mode::kLocal || cache_.has_index() || !chunk_fetcher_.is_complete()
              ? Fill::kFetching
              : keeper_.fill();
+}
+
+bool Replicator::LacksContent() const {
+  return !IsAbsent() && !shared_.caches() && fill() != Fill::kDone;
 }
 
 Mode Replicator::mode() const {

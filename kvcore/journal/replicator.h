@@ -150,6 +150,7 @@ class Replicator {
   env::BackgroundJob::Spec ConnectorSpec();
   Task<env::PassResult> KeepConnected();
   void OnProgress();
+  bool LacksContent() const;
   // Catches up with the stash and a majority, fetches missing chunks and carries out drops.
   Task<env::PassResult> RunUpkeep();
   env::BackgroundJob::Spec UpkeepSpec();

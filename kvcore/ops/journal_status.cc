@@ -45,6 +45,7 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
     peer->set_bytes_per_second(lag.bytes_per_second);
     peer->set_last_seen_millis(lag.last_seen_millis);
     peer->set_held_bytes(lag.held_bytes);
+    peer->set_lacks_content(journal.shared().progress->LacksContent(lag.node));
     if (lag.is_reachable) {
       *peer->mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->StuckOn(lag.node));
     }

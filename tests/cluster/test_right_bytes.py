@@ -64,6 +64,22 @@ class LocalFirst(OnAMount, unittest.TestCase):
         eventually(lambda: self.assertEqual(self.on(1, "ls d; cat d/new"), "new\nwork\n"))
         self.assertEqual(self.on(1, "chmod 700 d; touch d/more; stat -c %a d; rm -r d"), "700\n")
 
+    def test_sync_waits_until_the_other_machine_can_read_the_change(self):
+        for machine in (1, 2):
+            self.on(machine, "kvfs history --keep off .")
+        self.on(1, "head -c 3M /dev/urandom > f")
+        self.machines.converge()
+        self.machines.remount(2, "-o", "bwlimit=500K")
+        self.machines.separate()
+        self.on(2, "echo more >> f")
+        self.on(1, "echo short > f")
+        eventually(lambda: self.assertLess(json.loads(self.on(1, "kvfs-admin status --data ../data --json || :"))
+                                           ["store"]["live_bytes"], 1 << 20))
+        self.machines.network.heal()
+        eventually(lambda: self.on(2, "kvfs sync ."))
+        self.machines.network.partition([1], [2])
+        self.assertEqual(self.on(1, "cat f* | wc -c"), f"{(3 << 20) + 11}\n")
+
 
 if __name__ == "__main__":
     harness.main()

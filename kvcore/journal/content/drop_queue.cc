@@ -32,7 +32,10 @@ void DropQueue::UpdateMembers() {
     barrier_.reset();  // a member that has returned may have records that name the chunks
   }
   std::optional<Frontier> settled;
-  if (members->has_partial_copies() && !absent_.empty() && !shared_.caches()) {
+  const auto may_lack_content = [&](env::NodeId member) {
+    return members->has_partial_copies() || shared_.progress->LacksContent(member);
+  };
+  if (std::ranges::any_of(absent_, may_lack_content) && !shared_.caches()) {
     settled = Meet(shared_.progress->Own(Stage::kFloor), shared_.progress->Own(Stage::kDurable));
   }
   if (std::exchange(settled_, settled) != settled || shared_.awaits_bases()) {

@@ -14,7 +14,8 @@ struct DropView {
   Frontier applied;
   Frontier settled;             // by all members
   std::vector<Frontier> peers;  // the durable records of each reachable member
-  // An absent member may name chunks that it does not hold, because some member is thin or filling.
+  // An absent member may name chunks that it does not hold, because it has said that it lacks
+  // some, or because some member is thin or filling.
   bool awaits_absent = false;
 };
 

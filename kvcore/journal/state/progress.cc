@@ -35,6 +35,9 @@ void Progress::ShareBase(Stages* stages) const {
 }
 
 void Progress::Advance(Stage stage, const Frontier& frontier, uint64_t order) {
+  if (stage == Stage::kDurable) {
+    CheckContent();  // first, so that no report has the records without what they lack
+  }
   bool has_changed = false;
   {
     const std::lock_guard lock(mutex_);
@@ -53,6 +56,19 @@ void Progress::Advance(Stage stage, const Frontier& frontier, uint64_t order) {
   if (has_changed) {
     on_change_();
   }
+}
+
+void Progress::CheckContent() {
+  {
+    const std::lock_guard checking(checking_);
+    const bool lacks_content = check_content_();
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(lacks_content_, lacks_content) == lacks_content) {
+      return;
+    }
+    ++version_;
+  }
+  on_change_();
 }
 
 // ---- Exchange ----
@@ -76,6 +92,7 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
                                                                           : known.acknowledged);
   report.set_version(version_);
   report.set_order(order_);
+  report.set_lacks_content(lacks_content_);
   if (known.acknowledged == 0) {
     report.set_store_id(store_id_);
   }
@@ -121,6 +138,7 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
     is_whole = report.base() <= known.version;
     if (is_whole && report.version() > known.version) {
       known.version = report.version();
+      known.lacks_content = report.lacks_content();
       has_changed = true;
       for (const pb::ActorProgress& row : report.actors()) {
         Raise(&known.stages[kDurableStage], row.actor(), row.durable());
@@ -188,6 +206,12 @@ Frontier Progress::OfPeer(env::NodeId peer, Stage stage) const {
   const std::lock_guard lock(mutex_);
   const auto found = peers_.find(peer);
   return found == peers_.end() ? Frontier() : found->second.stages[static_cast<size_t>(stage)];
+}
+
+bool Progress::LacksContent(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = peers_.find(peer);
+  return found != peers_.end() && found->second.lacks_content;
 }
 
 void Progress::SetReachable(env::NodeId peer, bool is_reachable) {

@@ -32,13 +32,15 @@ using Acknowledgements = std::map<env::NodeId, Frontier>;
 
 class Progress {
  public:
-  // `on_change` is called after every change; it must not wait.
+  // `on_change` is called after every change; it must not wait. `lacks_content` tells what
+  // pb::ProgressReport says by that name.
   Progress(env::NodeId self, uint64_t session, const Members* members,
-           std::function<void()> on_change, env::Clock* clock)
+           std::function<void()> on_change, std::function<bool()> lacks_content, env::Clock* clock)
       : self_(self),
         session_(session),
         members_(members),
         on_change_(std::move(on_change)),
+        check_content_(std::move(lacks_content)),
         clock_(clock),
         contact_micros_(clock->MonotonicMicros()) {}
 
@@ -50,6 +52,8 @@ class Progress {
   void set_store_id(uint64_t id) { store_id_ = id; }
   Frontier Own(Stage stage) const;
   void Advance(Stage stage, const Frontier& frontier, uint64_t order = 0);
+  // Follows the fetching of content.
+  void CheckContent();
   // Notes that a program waits for peers to have this node's records, and is likely to do so again.
   void NoteUrgency() { urgent_until_ = clock_->MonotonicMicros() + 1'000'000; }
   bool is_urgent() const { return clock_->MonotonicMicros() < urgent_until_; }
@@ -73,6 +77,7 @@ class Progress {
   // Returns what the peer has passed on. Read its durable records afterwards.
   Acknowledgements PassedOnBy(env::NodeId peer) const;
   Frontier OfPeer(env::NodeId peer, Stage stage) const;
+  bool LacksContent(env::NodeId peer) const;
   void SetReachable(env::NodeId peer, bool is_reachable);
   // A peer is stalled while it answers but its records do not arrive.
   void SetStalled(env::NodeId peer, bool is_stalled);
@@ -131,6 +136,7 @@ class Progress {
     bool is_reachable = false;
     bool is_stalled = false;
     bool may_forward = false;
+    bool lacks_content = false;
     env::NodeId forwarder = 0;
     Stages stages;
     Acknowledgements passed_on;
@@ -146,6 +152,8 @@ class Progress {
   const uint64_t session_;
   const Members* const members_;
   const std::function<void()> on_change_;
+  const std::function<bool()> check_content_;
+  std::mutex checking_;  // held while that is called, so that no older answer follows a newer one
   env::Clock* const clock_;
   uint64_t store_id_ = 0;
   std::atomic<int64_t> urgent_until_{0};
@@ -153,6 +161,7 @@ class Progress {
   mutable std::mutex mutex_;  // guards the rest
   Stages own_;
   uint64_t order_ = 0;
+  bool lacks_content_ = false;
   uint64_t version_ = 1;
   std::map<uint64_t, uint64_t> changed_in_;  // actor -> version of its latest change
   std::map<uint64_t, uint64_t> changes_;     // the reverse

@@ -29,19 +29,22 @@ std::string RoughDuration(int64_t seconds) {
 }
 
 std::string StateOfPeer(const admin::JournalPeer& peer, int64_t now_millis) {
-  const std::string lacked =
-      Plural(peer.behind_changes(), "change") + " (" + FormatSize(peer.behind_bytes()) + ")";
+  std::string lacks = peer.lacks_content() ? "lacks the content of some files" : "";
+  if (peer.behind_changes() > 0) {
+    lacks = "lacks " + Plural(peer.behind_changes(), "change") + " (" +
+            FormatSize(peer.behind_bytes()) + ")";
+  }
   if (!peer.is_reachable()) {
     const std::string seen =
         peer.last_seen_millis() == 0
             ? ""
             : ", last seen " + RoughDuration((now_millis - peer.last_seen_millis()) / 1000) +
                   " ago";
-    return "offline" + seen + (peer.behind_changes() > 0 ? "; lacks " + lacked : "") +
+    return "offline" + seen + (lacks.empty() ? "" : "; " + lacks) +
            (peer.held_bytes() >= kNotableBytes ? ", holds back " + FormatSize(peer.held_bytes())
                                                : "");
   }
-  std::string text = peer.behind_changes() > 0 ? "lacks " + lacked : "";
+  std::string text = lacks;
   if (peer.behind_changes() > 0 && peer.bytes_per_second() > 0) {
     text += ", " + FormatSize(peer.bytes_per_second()) + "/s, " +
             RoughDuration(static_cast<int64_t>(peer.behind_bytes() / peer.bytes_per_second())) +

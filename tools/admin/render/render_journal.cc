@@ -17,6 +17,7 @@ nlohmann::json PeerJson(const admin::JournalPeer& peer) {
           {"ahead_changes", peer.ahead_changes()},
           {"bytes_per_second", peer.bytes_per_second()},
           {"last_seen_millis", peer.last_seen_millis()},
+          {"lacks_content", peer.lacks_content()},
           {"held_bytes", peer.held_bytes()},
           {"stuck_jobs", JobsJson(peer.stuck_jobs())}};
 }
@@ -37,7 +38,7 @@ std::string PeerLagText(const admin::JournalPeer& peer) {
   std::string text = NodeLabel(peer.node_id(), peer.name()) + ": ";
   text += peer.is_reachable() ? "" : "unreachable; ";
   if (peer.behind_changes() == 0) {
-    text += "up to date";
+    text += peer.lacks_content() ? "lacks the content of some files" : "up to date";
   } else {
     text += "lacks " + Plural(peer.behind_changes(), "change") + " (" +
             FormatSize(peer.behind_bytes()) + ")";

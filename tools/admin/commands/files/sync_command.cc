@@ -46,6 +46,7 @@ struct SyncOutcome {
   int64_t began_millis = 0;
   int64_t flushed_millis = 0;
   std::optional<std::set<uint64_t>> thin_members;  // if this machine has to fetch its content
+  std::set<uint64_t> done{};                       // the peers that have the changes
 
   // A thin machine knows which versions to fetch only after a full one has reported.
   bool LacksNews() const {
@@ -56,17 +57,31 @@ struct SyncOutcome {
            });
   }
 
-  // Later changes do not count, or a program that keeps writing would prevent an end.
-  bool IsBehind(const admin::JournalPeer& peer) const {
-    return peer.behind_changes() > 0 && peer.behind_since_millis() <= flushed_millis;
+  // Later changes do not count, or a program that keeps writing would prevent an end. So a machine
+  // that could once read all of the earlier ones is done.
+  void NoteDone() {
+    for (const admin::JournalPeer& peer : journal.peers()) {
+      const bool lacks_records =
+          peer.behind_changes() > 0 && peer.behind_since_millis() <= flushed_millis;
+      if (!lacks_records && !peer.lacks_content()) {
+        done.insert(peer.node_id());
+      } else if (lacks_records) {
+        done.erase(peer.node_id());  // it has restarted, and lost some
+      }
+    }
   }
+  bool IsBehind(const admin::JournalPeer& peer) const { return !done.contains(peer.node_id()); }
 };
 
 bool CanReceive(const admin::JournalPeer& peer) {
+  const auto stops_it = [&peer](const env::JobState& job) {
+    const bool fetches = job.name == journal::kFetchJob.name || job.name == journal::kKeepJob.name;
+    return fetches
+               ? peer.behind_changes() == 0
+               : job.name == journal::kReceiveJob.name && job.health == env::JobHealth::kFailing;
+  };
   return peer.is_reachable() &&
-         std::ranges::none_of(ops::FailingJobs(peer.stuck_jobs()), [](const env::JobState& job) {
-           return job.name == journal::kReceiveJob.name;
-         });
+         std::ranges::none_of(replication::DecodeJobs(peer.stuck_jobs()), stops_it);
 }
 
 // Gives up on a peer once it has been unreachable, or unable to store changes, for `patience`.
@@ -82,6 +97,7 @@ Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout
   std::map<uint64_t, steady_clock::time_point> last_receiving;
   bool has_explained = false;
   for (uint64_t total = 0;;) {
+    outcome.NoteDone();
     const auto now = steady_clock::now();
     bool is_waiting = now - began <= patience && outcome.LacksNews();
     uint64_t left = 0;
