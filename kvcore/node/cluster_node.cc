@@ -56,7 +56,9 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
                  .clock = env.clock,
                  .scheduler = env.scheduler,
                  .mend = [this](replication::ChunkId id) { return chunk_repair_->MendChunk(id); },
-                 .jobs = &jobs_}) {}
+                 .jobs = &jobs_}) {
+  engine_store_.ReportDamageTo(&jobs_);
+}
 
 Task<Result<std::unique_ptr<ClusterNode>>> ClusterNode::Open(ClusterNodeOptions options,
                                                              env::Env env, std::string directory) {

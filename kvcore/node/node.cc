@@ -127,6 +127,7 @@ Task<Status> Node::Checkpoint(std::string directory) {
 }
 
 Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs) {
+  store_.ReportDamageTo(jobs);
   history_ = rules.NewHistory(
       {.store = &store_,
        .clock = env_.clock,

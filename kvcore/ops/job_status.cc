@@ -1,4 +1,5 @@
 #include "kvcore/ops/job_status.h"
+#include "kvcore/node/store/engine_local_store.h"
 
 namespace kvfs::ops {
 
@@ -48,6 +49,10 @@ const char* AdviceFor(const env::JobState& job) {
   if (job.name == "content-check" && job.last_error.code() == Code::kCorruption) {
     return "Start a machine that has them, restore them from a backup, or delete them; see "
            "doc/guides/lost-machines.md.";
+  }
+  if (job.name == node::kStoreDamageJob.name) {
+    return "Check the disk, and replace that store; see doc/operations/recovery.md, \"Data is "
+           "damaged\".";
   }
   switch (job.last_error.code()) {
     case Code::kNoSpace:

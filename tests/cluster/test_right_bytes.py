@@ -45,6 +45,22 @@ class OnAMount:
             harness.wait_for("the daemon to end", lambda: harness.has_ended(daemon))
         eventually(lambda: self.assertEqual(self.on(1, "stat -f . > /dev/null; cat f"), "new\n"))
 
+    def test_status_names_a_damaged_table(self):
+        self.on(1, "for i in $(seq 300); do head -c 3000 /dev/urandom > f$i; done")
+        self.machines.remount(1)
+        self.machines.run(1, "kvfs", "umount", self.top)
+        table = max(self.machines.data(1).glob("*.sst"), key=lambda path: path.stat().st_size)
+        with open(table, "r+b") as file:
+            file.seek(table.stat().st_size // 2)
+            file.write(b"rot!")
+        # The place of the damage decides whether the mount meets it as it starts.
+        mounted = self.machines.run(1, "kvfs", "mount", "--data", self.machines.data(1), self.top, code=None)
+        said = mounted.stderr
+        if mounted.returncode == 0:
+            self.on(1, "kvfs-admin scrub --data ../data || cat * > /dev/null || :")
+            said = self.machines.shell(1, "", "kvfs status .", code=2)
+        self.assertIn(table.name, said)
+
 
 class Standalone(OnAMount, unittest.TestCase):
     count = 1
@@ -64,17 +80,21 @@ class LocalFirst(OnAMount, unittest.TestCase):
         eventually(lambda: self.assertEqual(self.on(1, "ls d; cat d/new"), "new\nwork\n"))
         self.assertEqual(self.on(1, "chmod 700 d; touch d/more; stat -c %a d; rm -r d"), "700\n")
 
+    def chunks_on_first(self):
+        checked = self.machines.run(1, "kvfs-admin", "fsck", self.top, "--json", code=None)
+        return json.loads(checked.stdout or "{}").get("chunks")
+
     def test_sync_waits_until_the_other_machine_can_read_the_change(self):
         for machine in (1, 2):
             self.on(machine, "kvfs history --keep off .")
         self.on(1, "head -c 3M /dev/urandom > f")
         self.machines.converge()
         self.machines.remount(2, "-o", "bwlimit=500K")
+        self.machines.converge()
         self.machines.separate()
         self.on(2, "echo more >> f")
         self.on(1, "echo short > f")
-        eventually(lambda: self.assertLess(json.loads(self.on(1, "kvfs-admin status --data ../data --json || :"))
-                                           ["store"]["live_bytes"], 1 << 20))
+        eventually(lambda: self.assertEqual(self.chunks_on_first(), 0))
         self.machines.network.heal()
         eventually(lambda: self.on(2, "kvfs sync ."))
         self.machines.network.partition([1], [2])

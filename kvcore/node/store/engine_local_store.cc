@@ -84,7 +84,18 @@ Status EngineLocalStore::key_damage() const {
 void EngineLocalStore::RecordIfDamage(const Status& status) {
   if (status.code() == Code::kCorruption) {
     const std::lock_guard lock(mutex_);
-    key_damage_ = key_damage_.ok() ? status : key_damage_;
+    if (key_damage_.ok()) {
+      key_damage_ = status;
+      env::Job(jobs_, kStoreDamageJob).Report(key_damage_, 0);
+    }
+  }
+}
+
+void EngineLocalStore::ReportDamageTo(env::JobBoard* jobs) {
+  const std::lock_guard lock(mutex_);
+  jobs_ = jobs;
+  if (!key_damage_.ok()) {
+    env::Job(jobs_, kStoreDamageJob).Report(key_damage_, 0);
   }
 }
 

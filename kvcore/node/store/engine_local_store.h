@@ -8,8 +8,11 @@
 
 #include "kvcore/engine/db/db.h"
 #include "kvcore/model/local_store.h"
+#include "kvcore/env/job_board.h"
 
 namespace kvfs::node {
+
+inline constexpr env::JobKind kStoreDamageJob{"store-damage", "read a part of its store"};
 
 class EngineLocalStore final : public replication::LocalStore {
  public:
@@ -36,6 +39,8 @@ class EngineLocalStore final : public replication::LocalStore {
   // Returns the first damage that a read has met in the engine's tables. Damaged large values do
   // not count.
   Status key_damage() const;
+  // From now on, that damage shows as a failing job. `jobs` is borrowed.
+  void ReportDamageTo(env::JobBoard* jobs);
 
  private:
   class Scanner;
@@ -45,8 +50,9 @@ class EngineLocalStore final : public replication::LocalStore {
   void RecordIfDamage(const Status& status);
 
   engine::Db* const db_;
-  mutable std::mutex mutex_;  // guards key_damage_
+  mutable std::mutex mutex_;  // guards the next two
   Status key_damage_;
+  env::JobBoard* jobs_ = nullptr;
 };
 
 }  // namespace kvfs::node
