@@ -64,7 +64,7 @@ class LocalClient final : public Client {
   void KeepWatching(Bytes /*pk*/) override {}
   bool has_tree_history() const override { return parts_.primary->history() != nullptr; }
   Task<Result<Bytes>> AskHistory(uint64_t /*node*/, Bytes request) override {
-    return parts_.primary->history()->Serve(std::move(request));
+    return parts_.primary->history()->Serve(std::move(request), /*joined_wall_micros=*/0);
   }
   LocalReplica* local_replica() override { return nullptr; }
 

@@ -229,7 +229,7 @@ Task<Result<client::SpaceInfo>> LocalFirstClient::Space() {
 
 Task<Result<Bytes>> LocalFirstClient::AskHistory(uint64_t node, Bytes request) {
   return node == 0 || node == shared_.self()
-             ? shared_.journal->history()->Serve(std::move(request))
+             ? shared_.journal->history()->Serve(std::move(request), /*joined_wall_micros=*/0)
              : trunk_->server()->AskHistory(node, std::move(request));
 }
 

@@ -137,10 +137,17 @@ bool TreeServer::Serves(Method method) {
 
 int64_t TreeServer::Deadline() const { return shared_.Now() + kServeMicros; }
 
-Task<Result<Bytes>> TreeServer::Handle(Method method, Bytes body, replication::Realm realm) {
+Task<Result<Bytes>> TreeServer::Handle(Method method, Bytes body, replication::Realm realm,
+                                       int64_t joined_millis) {
   const Result<Bytes> message = std::move(body);
   if (method == Method::kTreeRead) {
     KVFS_CO_ASSIGN_OR_RETURN(auto request, ParseMessage<TreeReadRequest>(message));
+    if (request.has_history()) {
+      TreeReadReply reply;
+      KVFS_CO_ASSIGN_OR_RETURN(*reply.mutable_history(),
+                               co_await AskHistory(&request, realm, joined_millis));
+      co_return reply.SerializeAsString();
+    }
     KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await Read(std::move(request), realm));
     co_return reply.SerializeAsString();
   }
@@ -306,8 +313,8 @@ Task<Status> TreeServer::ListJobs(LocalFirstClient* client, const TreeReadReques
 }
 
 // It needs no majority, because the history is this node's own.
-Task<Result<Bytes>> TreeServer::AskHistory(const TreeReadRequest* request,
-                                           replication::Realm realm) {
+Task<Result<Bytes>> TreeServer::AskHistory(const TreeReadRequest* request, replication::Realm realm,
+                                           int64_t joined_millis) {
   if (!realm.is_everything()) {
     co_return Status::ReadOnly("the client's key is restricted to a subtree, and history is not");
   }
@@ -319,15 +326,11 @@ Task<Result<Bytes>> TreeServer::AskHistory(const TreeReadRequest* request,
   if (!can_serve) {
     co_return Status::Unavailable("this replica lacks changes that the client has seen");
   }
-  co_return co_await shared_.journal->history()->Serve(request->history());
+  co_return co_await shared_.journal->history()->Serve(request->history(), joined_millis * 1000);
 }
 
 Task<Result<TreeReadReply>> TreeServer::Read(TreeReadRequest request, replication::Realm realm) {
   TreeReadReply reply;
-  if (request.has_history()) {
-    KVFS_CO_ASSIGN_OR_RETURN(*reply.mutable_history(), co_await AskHistory(&request, realm));
-    co_return reply;
-  }
   TreeService* const served = reply.mutable_served();
   KVFS_CO_ASSIGN_OR_RETURN(LocalFirstClient* const client,
                            co_await Admit(&request.terms(), served));

@@ -25,8 +25,9 @@ class TreeServer {
         open_lock_(shared_.scheduler) {}
 
   static bool Serves(replication::Method method);
-  // `realm` is what the sender is restricted to.
-  Task<Result<Bytes>> Handle(replication::Method method, Bytes body, replication::Realm realm);
+  // `realm` is what the sender is restricted to. It gets no history from before `joined_millis`.
+  Task<Result<Bytes>> Handle(replication::Method method, Bytes body, replication::Realm realm,
+                             int64_t joined_millis);
   // Call it when no request runs any more.
   Task<void> Close();
 
@@ -47,7 +48,7 @@ class TreeServer {
   Task<Status> BringUpToDate(LocalFirstClient* client,
                              const replication::pb::TreeReadRequest* request, bool is_degraded);
   Task<Result<Bytes>> AskHistory(const replication::pb::TreeReadRequest* request,
-                                 replication::Realm realm);
+                                 replication::Realm realm, int64_t joined_millis);
   Task<Status> ListJobs(LocalFirstClient* client,
                         const replication::pb::TreeReadRequest::Jobs* wanted,
                         replication::Realm realm, replication::pb::TreeReadReply* reply);

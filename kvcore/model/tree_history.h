@@ -18,6 +18,7 @@ struct TreeChange {
   std::vector<ChunkDrop> new_chunks{};  // the references to chunks that no file had before
   std::vector<ChunkDrop> drops{};       // whether the batch carries them out or a later one
   uint64_t author = 0;                  // the other node that has made the change, or 0
+  bool is_foreign = false;              // also if that node has not named itself
   int64_t age_micros = 0;               // as in Commit
   bool follows_at_once = false;         // the state before it was never shown
 };
@@ -37,6 +38,7 @@ class TreeHistory {
     std::function<Task<env::AsyncMutex::Guard>(ChunkId)> lock_chunk{};
     // Returns how much content history may keep here.
     std::function<uint64_t()> max_content_bytes{};
+    uint64_t max_bytes = UINT64_MAX;  // with the items
   };
 
   virtual ~TreeHistory() = default;
@@ -58,8 +60,8 @@ class TreeHistory {
   // Says that other machines' changes do not fit on the disk.
   virtual void NoteFullDisk() = 0;
 
-  // Answers Client::AskHistory().
-  virtual Task<Result<Bytes>> Serve(Bytes request) = 0;
+  // Answers Client::AskHistory(). It gives nothing that had gone by `joined_wall_micros`.
+  virtual Task<Result<Bytes>> Serve(Bytes request, int64_t joined_wall_micros) = 0;
 };
 
 }  // namespace kvfs::replication

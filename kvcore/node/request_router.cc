@@ -116,7 +116,8 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
     return services_.journal->Handle(from, method, std::move(body));
   }
   if (journal::TreeServer::Serves(method)) {
-    return services_.tree->Handle(method, std::move(body), realm);
+    const int64_t joined = services_.access != nullptr ? services_.access->JoinedAt(from) : 0;
+    return services_.tree->Handle(method, std::move(body), realm, joined);
   }
   if (method == Method::kSubmit || (method == Method::kRead && services_.peers->derives_tree())) {
     return UseTrunk(from, method, std::move(body), realm);

@@ -59,7 +59,8 @@ class FeaturedMachines(JoinedMachines):
         self.features = features
         super().__init__(features.count, thin=features.thin, options=features.mount_options())
         if not features.history:
-            self.shell(1, "", "kvfs history --keep off .")
+            for machine in self.all:
+                self.shell(machine, "", "kvfs history --keep off .")
         if features.ignore_list:
             self.path(1, ".kvfsignore").write_text(IGNORE_LIST)
         self.converge()

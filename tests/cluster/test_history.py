@@ -195,6 +195,27 @@ class LocalFirst(OnAMount, unittest.TestCase):
             self.machines.shell(2, "", f"kvfs rewind d --at {then}")
         eventually(lambda: self.assertEqual(harness.describe_tree(self.top / "d"), original))
 
+    def test_what_another_machine_erases_waits_until_it_is_repeated(self):
+        self.shell("echo 1 > f; echo 2 > g")
+        then = moment()
+        self.machines.converge()
+        self.machines.shell(2, "", "rm f g; kvfs history --purge f; kvfs history --keep off .")
+        self.machines.converge()
+        self.machines.remount(1)
+
+        def advice():
+            problems = json.loads(self.shell("kvfs status . --json"))["problems"]
+            return [one["advice"].split("`")[1] for one in problems if one["kind"] == "history-held"]
+
+        self.assertEqual(self.shell(f"kvfs history f --print --at {then}"), "1\n")
+        turn_off, purge = advice()
+        self.assertIn("1 version purged", self.shell(purge))
+        self.assertEqual(advice(), [turn_off])
+        self.assertEqual(self.shell(f"kvfs history g --print --at {then}"), "2\n")
+        self.shell(turn_off)
+        self.assertEqual(advice(), [])
+        self.assertIn("keeps no history", self.shell("kvfs history g", code=1))
+
     def test_version_that_resolve_removed_returns(self):
         self.shell("echo base > f")
         with self.machines.apart():
@@ -205,6 +226,26 @@ class LocalFirst(OnAMount, unittest.TestCase):
         self.machines.shell(1, "", "kvfs-admin conflicts resolve --newest .; test ! -e f.conflict*")
         self.shell(f"kvfs rewind . --at {then}")
         self.assertEqual(self.shell("cat f.conflict* f"), "1\n2\n")
+
+
+class Newcomer(unittest.TestCase):
+    def test_gets_no_history_from_before_it_joined(self):
+        machines = JoinedMachines(2)
+        self.addCleanup(machines.close)
+        machines.shell(1, "", "mkdir d; echo secret > d/private; echo 1 > d/open")
+        before = moment()
+        machines.shell(1, "", "rm d/private")
+        moment()
+        token = machines.run(1, "kvfs", "invite", machines.path(1)).stdout.strip()
+        folder = machines.base / "m2" / "other"
+        machines.run(2, "kvfs", "join", token, folder, "--data", f"{folder}.data", "--name", "newcomer")
+        after = moment()
+        machines.shell(1, "", "rm d/open")
+        first = json.loads(machines.shell(1, "", "kvfs status . --json || :"))["machines"][0]["name"]
+        rewind = f"kvfs rewind d --as {first} --to old --at "
+        eventually(lambda: machines.shell(2, "../other", rewind + after))
+        self.assertIn("reaches back only", machines.shell(2, "../other", rewind + before, code=1))
+        self.assertEqual(os.listdir(folder / "old"), ["open"])
 
 
 class OrdinaryUser(test_id_mapping.Person):

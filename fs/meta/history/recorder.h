@@ -21,7 +21,9 @@ class Recorder {
   Task<FsResult<std::optional<pb::HistorySetting>>> LoadSetting();
   // Whether changes get entries, and whether history is on and consists of moments.
   bool is_on() const { return is_on_; }
-  bool uses_moments() const { return uses_moments_; }
+  bool uses_moments() const { return uses_moments_ || holds_moments_; }
+  // Says whether this machine still takes moments although another has turned history off.
+  void set_holds_moments(bool holds) { holds_moments_ = holds; }
   // Returns the wall clock, but never the same time twice.
   int64_t Now();
 
@@ -62,6 +64,7 @@ class Recorder {
   const std::string machine_;
   std::atomic<bool> is_on_{false};
   std::atomic<bool> uses_moments_{false};
+  std::atomic<bool> holds_moments_{false};
   std::mutex mutex_;  // guards the rest
   int64_t last_time_ = 0;
   Replacements replacements_;

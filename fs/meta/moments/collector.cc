@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "fs/meta/history/thinning.h"
+#include "fs/meta/moments/purge_orders.h"
 #include "fs/meta/moments/schedule.h"
 #include "fs/meta/moments/sweep.h"
 #include "fs/meta/moments/version_walk.h"
@@ -93,6 +94,7 @@ int64_t Collector::TimeUntilNextPass() const {
 }
 
 Task<Result<int64_t>> Collector::Pass() {
+  KVFS_CO_RETURN_IF_ERROR(log_->ReadSetting());  // a shorter period may have become due
   Status status = co_await RunPurges();
   KVFS_CO_RETURN_IF_ERROR(status);
   const int64_t now = log_->clock().Now();
@@ -191,22 +193,21 @@ Task<Result<env::AsyncMutex::Guard>> Collector::Settle() {
 }
 
 Task<Status> Collector::RunPurges() {
-  for (bool has_purged = false;; has_purged = true) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto order, FirstIn(host_->store, Table::kPurge, {}));
-    if (!order.has_value() && has_purged) {
-      log_->NoteErased();
-      co_return co_await RunSweep();  // which counts again
+  KVFS_CO_ASSIGN_OR_RETURN(const auto orders, ReadPurgeOrders(host_->store, log_->clock().Now()));
+  Writes done;
+  for (const PurgeOrder& order : orders) {
+    if (order.is_due) {
+      ++sweep_;
+      KVFS_CO_RETURN_IF_ERROR(Purge(rows_, order.path));
+      done.push_back(replication::WriteOf(order.key, std::nullopt));
     }
-    if (!order.has_value()) {
-      co_return Status::Ok();
-    }
-    ++sweep_;
-    if (pb::MomentPath path; path.ParseFromString(order->second)) {
-      KVFS_CO_RETURN_IF_ERROR(Purge(rows_, path));
-    }
-    Writes done(1, replication::WriteOf(order->first, std::nullopt));
-    KVFS_CO_RETURN_IF_ERROR(host_->store->Apply(std::move(done), {}).status());
   }
+  if (done.empty()) {
+    co_return Status::Ok();
+  }
+  KVFS_CO_RETURN_IF_ERROR(host_->store->Apply(std::move(done), {}).status());
+  log_->NoteErased();
+  co_return co_await RunSweep();  // which counts again
 }
 
 Task<Status> Collector::RunSweep() {

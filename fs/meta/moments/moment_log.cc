@@ -94,7 +94,7 @@ Status MomentLog::ReadSetting() {
   return ReadSettingLocked(/*is_switch=*/false);
 }
 
-Status MomentLog::ReadSettingLocked(bool is_switch) {
+Status MomentLog::ReadSettingLocked(bool is_switch, bool is_own) {
   const client::ItemKey key = history::SettingItem();
   KVFS_ASSIGN_OR_RETURN(const auto value, rows_->Present(key.pk, key.ck));
   pb::HistorySetting setting;
@@ -102,8 +102,20 @@ Status MomentLog::ReadSettingLocked(bool is_switch) {
     return Status::Ok();  // the store may be about to be converted; the mount reports damage
   }
   const int64_t keep_micros = setting.uses_moments() ? setting.keep_micros() : 0;
+  // Otherwise a stolen laptop could delete the files and then their history.
+  if (keep_micros < keep_micros_ && !is_own) {
+    if (state_.held_until() == 0) {
+      state_.set_held_until(clock_.Now() + keep_micros_);
+      return SaveLocked();
+    }
+    if (clock_.Now() < state_.held_until()) {
+      return Status::Ok();
+    }
+  }
+  const bool was_held = state_.held_until() != 0;
+  state_.clear_held_until();
   if (keep_micros == keep_micros_) {
-    return Status::Ok();
+    return was_held ? SaveLocked() : Status::Ok();
   }
   if (keep_micros == 0 || keep_micros_ == 0) {
     BeginAnew();
@@ -171,7 +183,7 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
     AddUsage(added, moments_.rbegin()->second.mutable_usage());
     applied->has_grown |= added.content_bytes() > 0;
   }
-  KVFS_RETURN_IF_ERROR(NoteOtherItems(&writes, is_foreign, applied));
+  KVFS_RETURN_IF_ERROR(NoteOtherItems(&writes, change, applied));
   if (!unsaved_.empty() || (is_visible && now - state_.now() >= kSaveStateMicros)) {
     AddUnsaved(&writes);
   }
@@ -180,7 +192,9 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
   return Status::Ok();
 }
 
-Status MomentLog::NoteOtherItems(Writes* writes, bool is_foreign, Applied* applied) {
+Status MomentLog::NoteOtherItems(Writes* writes, const replication::TreeChange& change,
+                                 Applied* applied) {
+  const bool is_foreign = change.author != 0;
   Writes purges;
   for (const replication::StoreWrite& write : *writes) {
     const auto [pk, ck] = replication::SplitItemKey(write.key);
@@ -194,6 +208,7 @@ Status MomentLog::NoteOtherItems(Writes* writes, bool is_foreign, Applied* appli
          item.has_value() ? item->siblings : std::vector<client::Sibling>()) {
       if (pb::MomentPath path; is_purge && path.ParseFromString(one.value)) {
         path.set_until_tag(moments_.rbegin()->first);
+        path.set_held_until(change.is_foreign ? clock_.Now() + keep_micros_ : 0);
         purges.push_back(replication::WriteOf(RowKey(NumberKey(Table::kPurge, one.dot.epoch),
                                                      static_cast<int64_t>(one.dot.counter) + 1),
                                               path.SerializeAsString()));
@@ -239,7 +254,8 @@ Result<MomentLog::Applied> MomentLog::Apply(Writes writes, const replication::Ap
     return done;
   }
   if (writes_setting) {  // the batch has happened, so its author must not get this error
-    env::Job(host_->jobs, kMomentsJob).Report(ReadSettingLocked(/*is_switch=*/true), 0);
+    const Status read = ReadSettingLocked(/*is_switch=*/true, /*is_own=*/!change.is_foreign);
+    env::Job(host_->jobs, kMomentsJob).Report(read, 0);
   }
   return applied;
 }

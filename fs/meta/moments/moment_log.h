@@ -20,7 +20,8 @@ class MomentLog {
   Status Load();
   // Writes what Apply() has only counted.
   Status Save();
-  // Follows the setting. Turning history off drops all moments.
+  // Follows the setting, but keeps the old period for as long again if another machine has
+  // shortened it. Turning history off drops all moments.
   Status ReadSetting();
   bool is_on() const { return keep_micros_ > 0; }
   int64_t keep_micros() const { return keep_micros_; }
@@ -64,12 +65,13 @@ class MomentLog {
   Status ApplyOn(Writes writes, const replication::ApplyOptions& options,
                  const replication::TreeChange& change, Applied* applied);
   // Adds what purges and conflicts among the writes call for.
-  Status NoteOtherItems(Writes* writes, bool is_foreign, Applied* applied);
+  Status NoteOtherItems(Writes* writes, const replication::TreeChange& change, Applied* applied);
   void ProtectSides(const pb::ConflictNote& note);
   void AddUnsaved(Writes* writes);
   Status SaveLocked();
   // `is_switch`: the setting has only just changed, so the entries lead up to the present.
-  Status ReadSettingLocked(bool is_switch);
+  // `is_own`: this machine has changed it.
+  Status ReadSettingLocked(bool is_switch, bool is_own = false);
   void DropLocked(const std::vector<int64_t>& tags);
   void BeginAnew();
   std::vector<pb::Moment> ListLocked() const;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "fs/meta/moments/purge_orders.h"
 #include "fs/meta/moments/schedule.h"
 #include "fs/meta/moments/versions.h"
 
@@ -45,13 +46,33 @@ Status MomentStore::Reset() {
   return Reload();
 }
 
-void MomentStore::Describe(pb::MomentReply* reply) const {
+Status MomentStore::Describe(int64_t joined, pb::MomentReply* reply) const {
+  constexpr int kMaxListedPurges = 10;
   const int64_t now = log_.clock().Now();
   const pb::Moment oldest = log_.List().front();
   const int64_t expired = std::max<int64_t>(now - log_.keep_micros() - oldest.since(), 0);
-  reply->set_wall_reach(WallSince(oldest, now, log_.clock().Wall()) + expired);
-  reply->set_has_first(oldest.is_first() && expired == 0);
+  reply->set_wall_reach(std::max(WallSince(oldest, now, log_.clock().Wall()) + expired, joined));
+  reply->set_has_first(oldest.is_first() && expired == 0 && reply->wall_reach() > joined);
   *reply->mutable_usage() = log_.Usage();
+  reply->set_keep_micros(log_.keep_micros());
+  KVFS_ASSIGN_OR_RETURN(const auto orders, ReadPurgeOrders(host_.store, now));
+  for (const PurgeOrder& order : orders) {
+    if (!order.is_due && log_.is_on() && reply->held_purges_size() < kMaxListedPurges) {
+      reply->add_held_purges(PathText(order.path));
+    }
+  }
+  return Status::Ok();
+}
+
+bool MomentStore::WasShownSince(int64_t tag, int64_t joined) const {
+  const std::vector<pb::Moment> moments = log_.List();
+  const int64_t now = log_.clock().Now();
+  const size_t first = ChooseMoment(moments, joined, now, log_.clock().Wall());
+  // Thinning may have dropped the moment of the join, and the one before it ended too early.
+  const pb::Moment& moment = moments[first];
+  const int64_t ended =
+      WallSince(moment, now, log_.clock().Wall()) + moment.until() - moment.since();
+  return tag > moment.tag() || (tag == moment.tag() && (ended >= joined || tag == kPresent));
 }
 
 Status MomentStore::Read(const pb::MomentRequest::Read& request, pb::MomentReply* reply) const {
@@ -79,9 +100,13 @@ Status MomentStore::Read(const pb::MomentRequest::Read& request, pb::MomentReply
              : Status::Unavailable("that moment has just left the history");
 }
 
-Task<Status> MomentStore::Answer(const pb::MomentRequest* request, pb::MomentReply* reply) {
+Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joined,
+                                 pb::MomentReply* reply) {
   using Request = pb::MomentRequest;
   if (request->has_read()) {
+    if (joined != 0 && !WasShownSince(request->read().view().tag(), joined)) {
+      co_return Status::NotFound("that moment is from before the asking machine joined");
+    }
     co_return Read(request->read(), reply);
   }
   if (request->request_case() == Request::kMark) {
@@ -98,21 +123,23 @@ Task<Status> MomentStore::Answer(const pb::MomentRequest* request, pb::MomentRep
   if (request->has_list() || request->has_choose()) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto guard, co_await collector_.Settle());
     const Versions versions(&rows_, &log_, collector_.sweep() + 1);
-    KVFS_CO_RETURN_IF_ERROR(request->has_list() ? versions.List(request->list(), reply)
+    KVFS_CO_RETURN_IF_ERROR(request->has_list() ? versions.List(request->list(), joined, reply)
                                                 : versions.Choose(request->choose(), reply));
   }
-  Describe(reply);
-  co_return Status::Ok();
+  co_return Describe(joined, reply);
 }
 
-Task<Result<Bytes>> MomentStore::Serve(Bytes request) {
+Task<Result<Bytes>> MomentStore::Serve(Bytes request, int64_t joined_wall_micros) {
   pb::MomentRequest parsed;
   if (!parsed.ParseFromString(request)) {
     co_return Status::InvalidArgument("invalid request for history: cannot be parsed");
   }
+  if (parsed.has_choose()) {
+    parsed.mutable_choose()->set_wall_at(std::max(parsed.choose().wall_at(), joined_wall_micros));
+  }
   pb::MomentReply reply;
   reply.set_node(host_.node);
-  const Status answered = co_await Answer(&parsed, &reply);
+  const Status answered = co_await Answer(&parsed, joined_wall_micros, &reply);
   KVFS_CO_RETURN_IF_ERROR(answered);
   co_return reply.SerializeAsString();
 }

@@ -18,11 +18,13 @@ class MomentStore final : public replication::TreeHistory {
   Status Reload() override;
   Status Reset() override;
   void NoteFullDisk() override { collector_.NoteFullDisk(); }
-  Task<Result<Bytes>> Serve(Bytes request) override;
+  Task<Result<Bytes>> Serve(Bytes request, int64_t joined_wall_micros) override;
 
  private:
-  Task<Status> Answer(const pb::MomentRequest* request, pb::MomentReply* reply);
-  void Describe(pb::MomentReply* reply) const;
+  // `joined` is as in Serve().
+  Task<Status> Answer(const pb::MomentRequest* request, int64_t joined, pb::MomentReply* reply);
+  Status Describe(int64_t joined, pb::MomentReply* reply) const;
+  bool WasShownSince(int64_t tag, int64_t joined) const;
   Status Read(const pb::MomentRequest::Read& request, pb::MomentReply* reply) const;
 
   const Host host_;

@@ -69,10 +69,14 @@ Result<bool> Versions::Find(const pb::MomentPath& path, bool descends,
   return VersionWalk(rows_, &path, descends, visit).Run();
 }
 
-Status Versions::List(const pb::MomentRequest::List& request, pb::MomentReply* reply) const {
+Status Versions::List(const pb::MomentRequest::List& request, int64_t wall_since,
+                      pb::MomentReply* reply) const {
   std::multimap<int64_t, pb::MomentReply::Version> newest;
   const auto take = [&](Version version) {
     const int64_t until = version.listed.entry().until();
+    if (until < wall_since) {
+      return;
+    }
     newest.emplace(until, std::move(version.listed));
     reply->set_count(reply->count() + 1);
     if (newest.size() > request.limit()) {

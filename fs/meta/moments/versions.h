@@ -12,7 +12,9 @@ class Versions {
   Versions(const Rows* rows, MomentLog* log, uint64_t sweep)
       : rows_(rows), log_(log), sweep_(sweep), moments_(log->List()) {}
 
-  Status List(const pb::MomentRequest::List& request, pb::MomentReply* reply) const;
+  // Leaves out the versions that ended before `wall_since`.
+  Status List(const pb::MomentRequest::List& request, int64_t wall_since,
+              pb::MomentReply* reply) const;
   Status Choose(const pb::MomentRequest::Choose& request, pb::MomentReply* reply) const;
 
  private:

@@ -73,18 +73,31 @@ Task<void> History::Flush() {
 
 // ---- The setting ----
 
+Task<FsResult<std::optional<pb::HistorySetting>>> History::LoadSetting() {
+  KVFS_CO_ASSIGN_OR_RETURN(auto setting, co_await parts_.recorder->LoadSetting());
+  bool holds_moments = false;
+  if (setting.has_value() && setting->keep_micros() == 0 && setting->uses_moments() &&
+      parts_.client->has_tree_history()) {
+    const pb::MomentRequest request;
+    KVFS_CO_ASSIGN_OR_RETURN(const auto status, co_await AskMoments(parts_.client, 0, &request));
+    holds_moments = status.keep_micros() > 0;
+  }
+  parts_.recorder->set_holds_moments(holds_moments);
+  co_return setting;
+}
+
 Task<Errno> History::WriteSetting(pb::HistorySetting setting) {
   ChangeSet changes;
   changes.AllowReserve();
   changes.Put(kRootIno, SettingItem().ck, setting.SerializeAsString());
   const Errno committed = co_await changes.Commit(parts_.client);
   KVFS_CO_RETURN_IF_ERROR(committed);
-  const auto loaded = co_await parts_.recorder->LoadSetting();
+  const auto loaded = co_await LoadSetting();
   co_return loaded.ok() ? Errno() : loaded.error();
 }
 
 Task<Errno> History::FollowStore() {
-  KVFS_CO_ASSIGN_OR_RETURN(auto setting, co_await parts_.recorder->LoadSetting());
+  KVFS_CO_ASSIGN_OR_RETURN(auto setting, co_await LoadSetting());
   if (!parts_.is_writable) {
     co_return Errno();
   }
@@ -103,7 +116,7 @@ Task<Errno> History::FollowStore() {
 }
 
 Task<Errno> History::SetPeriod(int64_t keep_micros) {
-  KVFS_CO_ASSIGN_OR_RETURN(const auto before, co_await parts_.recorder->LoadSetting());
+  KVFS_CO_ASSIGN_OR_RETURN(const auto before, co_await LoadSetting());
   pb::HistorySetting setting = before.value_or(pb::HistorySetting());
   int64_t since = WallMicros(parts_.env.clock);
   if (setting.keep_micros() > 0) {
@@ -126,8 +139,8 @@ Task<FsResult<int64_t>> History::ReachOfEntries(const pb::HistorySetting* settin
       {setting->since(), horizon, WallMicros(parts_.env.clock) - setting->keep_micros()});
 }
 
-Task<FsResult<std::optional<pb::HistorySetting>>> History::Reach(uint64_t node) {
-  KVFS_CO_ASSIGN_OR_RETURN(auto setting, co_await parts_.recorder->LoadSetting());
+Task<FsResult<std::optional<pb::HistorySetting>>> History::Reach(uint64_t node, Held* held) {
+  KVFS_CO_ASSIGN_OR_RETURN(auto setting, co_await LoadSetting());
   if (!setting.has_value()) {
     co_return setting;
   }
@@ -135,6 +148,13 @@ Task<FsResult<std::optional<pb::HistorySetting>>> History::Reach(uint64_t node) 
   if (parts_.recorder->uses_moments()) {
     const pb::MomentRequest request;
     KVFS_CO_ASSIGN_OR_RETURN(const auto status, co_await AskMoments(parts_.client, node, &request));
+    if (held != nullptr) {
+      held->purges.assign(status.held_purges().begin(), status.held_purges().end());
+      if (status.keep_micros() > setting->keep_micros()) {
+        held->keep_micros = setting->keep_micros();
+      }
+    }
+    setting->set_keep_micros(std::max(setting->keep_micros(), status.keep_micros()));
     since = status.has_first() ? std::min(since, status.wall_reach()) : status.wall_reach();
   }
   setting->set_since(since);

@@ -25,9 +25,14 @@ class History {
   Task<void> Flush();
 
   // ---- For commands
-  // Returns the period, and in `since` the earliest time that can be restored now. Returns nullopt
-  // if history was never on. `node` is as in RewindRequest.
-  Task<FsResult<std::optional<pb::HistorySetting>>> Reach(uint64_t node = 0);
+  // What other machines have asked for, and this one holds back.
+  struct Held {
+    std::optional<int64_t> keep_micros{};
+    std::vector<Bytes> purges{};
+  };
+  // Returns the period that is in force, and in `since` the earliest time that can be restored now.
+  // Returns nullopt if history was never on. `node` is as in RewindRequest. `held` may be null.
+  Task<FsResult<std::optional<pb::HistorySetting>>> Reach(uint64_t node = 0, Held* held = nullptr);
   Task<FsResult<Usage>> Measure();
   // 0 turns history off.
   Task<Errno> SetPeriod(int64_t keep_micros);
@@ -70,6 +75,8 @@ class History {
   };
 
   void Report(Errno outcome) const;
+  // Also asks the node whether it still keeps a history that is turned off.
+  Task<FsResult<std::optional<pb::HistorySetting>>> LoadSetting();
   Task<Errno> WriteSetting(pb::HistorySetting setting);
   // Makes the setting say how this store keeps history, once that has changed.
   Task<Errno> FollowStore();

@@ -295,6 +295,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
       WriteOf(NumberKey(Table::kHead, dot.epoch), EncodePair(dot.counter, record.order())));
   if (parts_.history->is_on()) {
     change.author = record.node() == parts_.self ? 0 : record.node();
+    change.is_foreign = dot.epoch != actor_ && record.node() != parts_.self;
     AddChunksOf(record, &change);
   }
   const std::unique_lock tree_lock(tree_mutex_);

@@ -329,6 +329,19 @@ Status AccessKeeper::Refuse(const Grant& grant, Status refusal) const {
   return refusal;
 }
 
+int64_t AccessKeeper::JoinedAt(env::NodeId node) const {
+  if (IsClient(node)) {
+    return 0;
+  }
+  const std::lock_guard lock(mutex_);
+  for (const Grant& grant : list_.Allowed()) {
+    if (grant.role == Role::kNode && grant.node == node) {
+      return static_cast<int64_t>(grant.stamp);
+    }
+  }
+  return 0;
+}
+
 Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method) const {
   if (!IsClient(from)) {
     return replication::Realm();  // the bus has seen the node's key

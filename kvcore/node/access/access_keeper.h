@@ -94,6 +94,9 @@ class AccessKeeper final : public Rpc::Inspector {
   // Whether `from` may have this carried out, and what it may be about. kInvalidArgument;
   // kReadOnly: it may only read.
   Result<replication::Realm> Check(env::NodeId from, replication::Method method) const;
+  // Returns when a node got its key, in milliseconds since 1970. Returns 0 for a client, and for a
+  // key from a file.
+  int64_t JoinedAt(env::NodeId node) const;
 
  private:
   using Clients = std::map<env::NodeId, Grant>;

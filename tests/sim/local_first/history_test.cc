@@ -41,6 +41,7 @@ TEST_F(WithHistory, OfflineRewindOutlivesAPurgeElsewhere) {
   Mark();
   Isolate(kB);
   EXPECT_EQ(*nodes_.Run(HistoryOf(kA).Purge("/f", {})), 1U);
+  EXPECT_EQ(*nodes_.Run(HistoryOf(kC).Purge("/f", {})), 1U);
   Sleep(kHour / 6);
   EXPECT_EQ(CopiesOf('a'), 1U);
   EXPECT_THAT(Rewind(kB, "/f", then), IsEmpty());
@@ -48,6 +49,24 @@ TEST_F(WithHistory, OfflineRewindOutlivesAPurgeElsewhere) {
   Sleep(kHour / 6);
   Isolate(kA);
   EXPECT_TRUE(Read(kA, "f") == Chunks("ab"));
+}
+
+TEST_F(WithHistory, AnotherMachineErasesItOnlyWhenThePeriodIsOver) {
+  Write(kA, "f", Chunks("a"));
+  const int64_t then = Mark();
+  Remove(kB, "f");
+  EXPECT_EQ(*nodes_.Run(HistoryOf(kB).Purge("/", {})), 1U);
+  EXPECT_TRUE(nodes_.Run(HistoryOf(kB).SetPeriod(0)).ok());
+  Sleep(kHour);
+  Write(kA, "g", Chunks("b"));
+  const int64_t later = Mark();
+  Remove(kB, "g");
+  Sleep(kHour);
+  EXPECT_TRUE(ReadPast(kA, "/f", then) == Chunks("a"));
+  EXPECT_TRUE(ReadPast(kA, "/g", later) == Chunks("b"));
+  Sleep(2 * kHour);
+  EXPECT_EQ(CopiesOf('a') + CopiesOf('b'), 0U);
+  EXPECT_EQ((*nodes_.Run(HistoryOf(kA).Reach()))->keep_micros(), 0);
 }
 
 TEST_F(WithHistory, PurgeOfAFormerNameSparesWhatHappenedSince) {
@@ -59,7 +78,10 @@ TEST_F(WithHistory, PurgeOfAFormerNameSparesWhatHappenedSince) {
   const int64_t then = Mark();
   Remove(kA, "thesis/f");
   EXPECT_EQ(CountVersions("/"), 3U);
-  EXPECT_EQ(*nodes_.Run(HistoryOf(kA).Purge("/draft", {})), 2U);
+  for (const size_t machine : {kA, kB, kC}) {
+    Sleep(kSecond);
+    EXPECT_EQ(*nodes_.Run(HistoryOf(machine).Purge("/draft", {})), 2U);
+  }
   Sleep(kHour / 6);
   EXPECT_EQ(CopiesOf('a'), 0U);
   EXPECT_THAT(Rewind(kA, "/thesis", then), IsEmpty());

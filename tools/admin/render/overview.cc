@@ -12,6 +12,7 @@
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
+#include "tools/common/cli/time_input.h"
 #include "tools/common/os/process.h"
 
 namespace kvfs::tools {
@@ -167,6 +168,30 @@ void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
   }
 }
 
+void AddHistoryNotes(const admin::HistoryStatus& history, Overview* overview) {
+  const std::string delay =
+      " That takes effect here within " + FormatPeriod(history.keep_micros()) + ".";
+  if (history.has_held_keep_micros()) {
+    const int64_t period = history.held_keep_micros();
+    const std::string word = period == 0 ? "off" : std::to_string(period / 1'000'000) + "s";
+    AddProblem(
+        "history-held",
+        (period == 0 ? "Another machine has turned history off."
+                     : "Another machine has shortened history to " + FormatPeriod(period) + ".") +
+            delay,
+        "To do it now, run `kvfs history --keep " + word + " " + ShellWord(overview->mountpoint) +
+            "`.",
+        overview)
+        ->set_is_note(true);
+  }
+  for (const std::string& purged : history.held_purges()) {
+    const std::string path = overview->mountpoint + purged;
+    AddProblem("history-held", "Another machine has purged the history of " + path + "." + delay,
+               "To do it now, run `kvfs history --purge " + ShellWord(path) + "`.", overview)
+        ->set_is_note(true);
+  }
+}
+
 bool NeedsUser(const admin::Warning& warning, bool is_local_first) {
   static const std::set<std::string> kPassing{"no-majority", "node-down", "silent", "rebuilding",
                                               "unmerged"};
@@ -193,6 +218,7 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
   }
   if (filesystem.has_history()) {
     overview.history = filesystem.history();
+    AddHistoryNotes(filesystem.history(), &overview);
   }
   if (filesystem.has_unresolved_conflicts()) {
     overview.conflicts = filesystem.unresolved_conflicts();

@@ -123,7 +123,8 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
     KVFS_CO_RETURN_IF_ERROR(set);
   }
   KVFS_CO_ASSIGN_OR_RETURN(const fs::history::RewindRequest parsed, Parse(*request));
-  const auto reach = co_await parts_.history->Reach(parsed.node);
+  fs::history::History::Held held;
+  const auto reach = co_await parts_.history->Reach(parsed.node, &held);
   if (!reach.ok() && parsed.node != 0) {
     co_return Status::Unavailable(Printable(request->machine()) +
                                   " does not answer, and only it has the trees that it showed. It "
@@ -136,6 +137,10 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
     response->mutable_status()->set_keep_micros((*reach)->keep_micros());
     response->mutable_status()->set_uses_moments((*reach)->uses_moments());
     response->mutable_status()->set_since((*reach)->since());
+    response->mutable_status()->mutable_held_purges()->Add(held.purges.begin(), held.purges.end());
+    if (held.keep_micros.has_value()) {
+      response->mutable_status()->set_held_keep_micros(*held.keep_micros);
+    }
   }
   if (response->status().keep_micros() == 0 || action == Request::KEEP) {
     co_return Status::Ok();
