@@ -89,7 +89,8 @@ class Standalone(OnAMount, unittest.TestCase):
         self.machines = JoinedMachines(1)
         self.addCleanup(self.machines.close)
         self.top = self.machines.path(1)
-        self.assertIn("--keep 7d", self.shell("kvfs history .", code=1))
+        self.assertIn("for 7 days", self.shell("kvfs status ."))
+        self.assertIn("--keep 7d", self.shell("kvfs history --keep off .; kvfs history .", code=1))
         self.assertIn("for 30 days", self.shell("kvfs history --keep 30d ."))
 
     def check_store(self):

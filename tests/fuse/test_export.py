@@ -112,6 +112,8 @@ class Export(unittest.TestCase):
 
     def test_files_of_a_damaged_directory_are_rescued(self):
         self.mount.start()
+        # The damage is aimed by the names, which the history would repeat.
+        run([binary("kvfs"), "history", "--keep", "off", self.root])
         (self.root / "many").mkdir()
         names = [os.urandom(100).hex() for _ in range(300)]
         for name in names:

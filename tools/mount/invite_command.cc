@@ -4,6 +4,7 @@
 #include <chrono>
 #include <thread>
 
+#include "fs/vfs/history/history.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/cluster/connection.h"
@@ -136,13 +137,12 @@ Result<Settings> FounderSettings(const InviteFlags& flags, const std::string& da
 
 // Sync carries a mistake to every machine.
 Result<std::string> TurnHistoryOn(const std::string& data_directory) {
-  constexpr int64_t kDefaultKeepMicros = int64_t{7} * 86'400'000'000;
   ops::AdminRequest request;
   admin::HistoryRequest* const history = request.mutable_history();
   KVFS_ASSIGN_OR_RETURN(ops::AdminResponse response, Ask(data_directory, request));
   if (!response.history().has_status()) {
     history->set_action(admin::HistoryRequest::KEEP);
-    history->set_keep_micros(kDefaultKeepMicros);
+    history->set_keep_micros(fs::history::kDefaultPeriodMicros);
     KVFS_ASSIGN_OR_RETURN(response, Ask(data_directory, request));
   }
   const int64_t period = response.history().status().keep_micros();

@@ -151,6 +151,9 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     co_return ready;
   }
   co_await history_.Reload();
+  if (options_.default_history_micros > 0) {
+    co_await history_.BeginIfNew(options_.default_history_micros);
+  }
   const Errno closed = co_await files_->CloseAbandoned();
   env::Job(options_.jobs, kAbandonedJob).Report(ToJobStatus(closed), 0);
   if (on_demand_ != nullptr) {

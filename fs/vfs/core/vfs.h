@@ -54,6 +54,7 @@ struct VfsOptions {
   int64_t sweep_micros = 0;
   // How long deleted and overwritten files are kept in /.trash; 0: not at all.
   int64_t trash_micros = 0;
+  int64_t default_history_micros = 0;  // the period that a new filesystem gets
   bool expires_history = true;  // false on a read-only mount
   // Whether reads move access times (as with relatime).
   bool keeps_atime = true;

@@ -35,6 +35,11 @@ Task<void> History::Reload() {
   Report(followed);
 }
 
+Task<void> History::BeginIfNew(int64_t keep_micros) {
+  const Errno set = co_await SetPeriodIfNew(keep_micros);
+  Report(set);
+}
+
 Task<void> History::BeforeChange(InodeRef ref, Entry::Cause cause) {
   Errno kept;
   if (parts_.recorder->is_on()) {
@@ -113,6 +118,17 @@ Task<Errno> History::FollowStore() {
     co_return Errno();
   }
   co_return co_await WriteSetting(*setting);
+}
+
+Task<Errno> History::SetPeriodIfNew(int64_t keep_micros) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto setting, co_await LoadSetting());
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const auto page,
+      co_await parts_.names->ReadDirectory(parts_.names->Root(), 0, 1, false, Freshness::kRecent));
+  if (setting.has_value() || !page.entries.empty()) {
+    co_return Errno();
+  }
+  co_return co_await SetPeriod(keep_micros);
 }
 
 Task<Errno> History::SetPeriod(int64_t keep_micros) {

@@ -10,12 +10,16 @@
 
 namespace kvfs::fs::history {
 
+inline constexpr int64_t kDefaultPeriodMicros = int64_t{7} * 86'400'000'000;
+
 class History {
  public:
   explicit History(Parts parts) : parts_(std::move(parts)), retention_(&parts_) {}
 
   // ---- For the mount. These report their errors as a job's, because they must fail no call.
   Task<void> Reload();
+  // Turns history on, if it was never set and the filesystem is empty.
+  Task<void> BeginIfNew(int64_t keep_micros);
   Task<void> BeforeChange(InodeRef ref, Entry::Cause cause);
   // Returns whether the buffered writes and `bytes` fit, as Retention::MakeRoom().
   Task<bool> MakeRoom(uint64_t bytes);
@@ -80,6 +84,7 @@ class History {
   Task<Errno> WriteSetting(pb::HistorySetting setting);
   // Makes the setting say how this store keeps history, once that has changed.
   Task<Errno> FollowStore();
+  Task<Errno> SetPeriodIfNew(int64_t keep_micros);
   // Returns the earliest time that the entries can restore.
   Task<FsResult<int64_t>> ReachOfEntries(const pb::HistorySetting* setting);
   Task<Errno> ListEntries(Bytes path, Credentials reader, size_t limit, Listing* listing);

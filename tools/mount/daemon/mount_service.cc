@@ -110,6 +110,9 @@ fs::VfsOptions ToVfsOptions(const MountOptions& options) {
   vfs.files.chunk_cache_bytes = memory.chunk_cache;
   vfs.trash_micros = options.read_only ? 0 : options.trash_micros;
   vfs.expires_history = !options.read_only;
+  if (!options.read_only && !options.is_shared()) {
+    vfs.default_history_micros = fs::history::kDefaultPeriodMicros;
+  }
   vfs.keeps_atime = !options.read_only && !options.no_atime;
   if (options.is_shared()) {
     vfs.is_shared = true;
