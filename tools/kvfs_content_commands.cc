@@ -42,8 +42,8 @@ constexpr char kLocalFooter[] = R"(Example:
   kvfs local take ~/kvfs/project/target
   kvfs local clean ~/kvfs/project
 
-New names that match a line of .kvfsignore stay on their machine, without
-history or backup. The syntax is that of .gitignore. An existing file keeps
+New names that match a line of .kvfsignore stay on their machine, and out of
+its backups. The syntax is that of .gitignore. An existing file keeps
 its side, also when it is saved again, until take or share moves it.
 A .stignore, in the syntax of Syncthing, keeps more on this machine alone.
 

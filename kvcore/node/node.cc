@@ -126,7 +126,8 @@ Task<Status> Node::Checkpoint(std::string directory) {
   co_return copied;
 }
 
-Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs) {
+Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs,
+                          uint64_t max_bytes) {
   store_.ReportDamageTo(jobs);
   history_ = rules.NewHistory(
       {.store = &store_,
@@ -135,7 +136,8 @@ Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs) {
        .jobs = jobs,
        .prefix_of = [](ByteView pk) { return replication::PkPrefix(pk); },
        .lock_chunk = [this](replication::ChunkId id) { return primary_->LockChunk(id); },
-       .max_content_bytes = [] { return UINT64_MAX; }});
+       .max_content_bytes = [max_bytes] { return max_bytes / 2; },
+       .max_bytes = max_bytes});
   primary_->SetHistory(history_.get());
   return history_->Start();
 }

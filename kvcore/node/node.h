@@ -55,8 +55,9 @@ class Node {
   // A copy of this moment in `directory` (must not exist), ready to be opened by another process.
   Task<Status> Checkpoint(std::string directory);
   // Passes all later commits through a history. Call it before the first one, and Close() at the
-  // end. `jobs` is borrowed, and may be null.
-  Status StartHistory(const client::TreeRules& rules, env::JobBoard* jobs);
+  // end. `jobs` is borrowed, and may be null. Content may take half of `max_bytes`.
+  Status StartHistory(const client::TreeRules& rules, env::JobBoard* jobs,
+                      uint64_t max_bytes = UINT64_MAX);
 
   // Before a clean end: gives unused numbers back and makes everything durable. No user may be
   // left.

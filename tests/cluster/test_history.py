@@ -196,6 +196,29 @@ class LocalFirst(OnAMount, unittest.TestCase):
             self.machines.shell(2, "", f"kvfs rewind d --at {then}")
         eventually(lambda: self.assertEqual(harness.describe_tree(self.top / "d"), original))
 
+    def test_machine_local_files_return_and_stay_here(self):
+        self.shell("printf '.env\\ntarget/\\n' > .kvfsignore; mkdir -p p/target q; echo code > p/code\n"
+                   "echo secret | tee p/.env q/.env; seq 100000 > p/target/large")
+        then, original = moment(), harness.describe_tree(self.top / "p", times=False)
+        self.shell("rm -r p; echo spoilt > q/.env; mkdir q/target")
+        self.machines.remount(1)
+        self.assertRegex(self.shell("kvfs history p"), "deleted .*/p/.env")
+        self.assertEqual(self.shell(f"kvfs history p/.env --print --at {then}"), "secret\n")
+        self.assertIn("/p/.env", self.shell(f"kvfs rewind . --at {then} --dry-run; test ! -e p"))
+        self.shell(f"kvfs rewind . --at {then}")
+        self.assertEqual(harness.describe_tree(self.top / "p", times=False), original)
+        self.assertEqual(self.shell("cat q/.env; ls q"), "secret\ntarget\n")
+        again = moment()
+        self.shell(f"rm p/.env; kvfs rewind p/.env --at {again}; kvfs rewind p --at {again} --to copy")
+        self.assertEqual(self.shell("cat p/.env copy/.env"), "secret\nsecret\n")
+
+        first = json.loads(self.shell("kvfs status . --json"))["machines"][0]["name"]
+        self.machines.converge()
+        self.machines.shell(2, "", f"kvfs rewind p --at {again} --as {first} --to theirs")
+        self.assertEqual(self.machines.shell(2, "", "find . -name .env -o -name target"), "")
+        self.shell("kvfs local clean q")
+        self.assertNotIn(".env", self.shell("kvfs history q"))
+
     def test_what_another_machine_erases_waits_until_it_is_repeated(self):
         self.shell("echo 1 > f; echo 2 > g")
         then = moment()

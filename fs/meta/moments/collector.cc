@@ -108,6 +108,10 @@ Task<Result<int64_t>> Collector::Pass() {
     status = co_await RunSweep();
     KVFS_CO_RETURN_IF_ERROR(status);
   }
+  if (log_->Usage().bytes() > host_->max_bytes) {
+    status = co_await Shrink();
+    KVFS_CO_RETURN_IF_ERROR(status);
+  }
   status = co_await ReleaseChunks();
   KVFS_CO_RETURN_IF_ERROR(status);
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_freeing, co_await FreeSpace(0));
@@ -172,6 +176,22 @@ Task<Result<bool>> Collector::FreeSpace(uint64_t needed_bytes) {
   }
   freeing_until_ = log_->clock().Now() + kFreeingMicros;
   co_return true;
+}
+
+// The latest moment stays, since it has what the last mistake has removed.
+Task<Status> Collector::Shrink() {
+  const std::vector<pb::Moment> moments = log_->List();
+  uint64_t bytes = log_->Usage().bytes();
+  std::vector<int64_t> oldest;
+  for (size_t i = 0; i + 2 < moments.size() && bytes > host_->max_bytes; ++i) {
+    bytes -= std::min(bytes, moments[i].usage().bytes());
+    oldest.push_back(moments[i].tag());
+  }
+  if (oldest.empty()) {
+    co_return Status::Ok();
+  }
+  KVFS_CO_RETURN_IF_ERROR(log_->Drop(oldest));
+  co_return co_await RunSweep();
 }
 
 Task<Result<bool>> Collector::MakeRoom(uint64_t bytes) {

@@ -37,6 +37,7 @@ class Collector {
   // These require mutex_. The first returns the time until the next pass.
   Task<Result<int64_t>> Pass();
   Task<Result<bool>> FreeSpace(uint64_t needed_bytes);
+  Task<Status> Shrink();
   Task<Status> RunPurges();
   Task<Status> RunSweep();
   Task<Status> ReleaseChunks();

@@ -230,7 +230,8 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
       (past != nullptr && std::ranges::count(ancestors_, origin) > 0)) {
     co_return ELOOP;
   }
-  const bool is_in_place = !target->is_new && !request_.to.has_value();
+  const bool only_brings_back = request_.only_brings_back && ancestors_.empty();
+  const bool is_in_place = !target->is_new && !request_.to.has_value() && !only_brings_back;
   if (is_in_place && past != nullptr && ancestors_.empty() && !source_.at.has_value()) {
     top_ = target->inode->ref.ino;
     const Errno moved = co_await MoveBack(past, target);
@@ -242,6 +243,9 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
     KVFS_CO_ASSIGN_OR_RETURN(mtime, co_await past_.AddNames(past, &names));
   }
   Errno done;
+  if (only_brings_back && !target->is_new) {  // for the companions that a database has got since
+    done = co_await AddPresentNames(parts_->client, target->inode->ref.ino, &names);
+  }
   if (is_in_place && past != nullptr) {  // first, so that no file shows under wider permissions
     done = co_await RewindAttributes(past, target);
   }
@@ -257,6 +261,9 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
   while (!names.empty() && done.ok()) {
     const Bytes name = std::move(names.extract(names.begin()).value());
     FsResult<Slot> slot = co_await ReadSlot(past, target, name);
+    if (slot.ok() && only_brings_back && (!slot->past.has_value() || IsDirectory(slot->present))) {
+      continue;
+    }
     if (slot.ok()) {
       done = co_await RewindFamily(past, target, std::move(*slot), &names);
     }
@@ -265,7 +272,7 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
   ancestors_.pop_back();
   const Errno flushed = co_await restorer_.Flush();
   KVFS_CO_RETURN_IF_ERROR(flushed.ok() ? done : Errno(ECANCELED));  // Run() returns the cause
-  if (past == nullptr || request_.is_dry_run) {
+  if (past == nullptr || request_.is_dry_run || only_brings_back) {
     co_return Errno();
   }
   co_return co_await restorer_.SetMtime(target->inode->ref, mtime);

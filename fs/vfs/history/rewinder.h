@@ -28,6 +28,8 @@ struct RewindRequest {
   bool before_merge = false;  // go on from `at` to the last state before another machine's change
   // A directory for the file, or for what was in the directory. Nothing there is replaced.
   std::optional<Bytes> to{};
+  // Of the entries directly in `path`, it removes none, and leaves the directories as they are.
+  bool only_brings_back = false;
   bool is_dry_run = false;
   Credentials reader{};
   std::function<void(const RewindStep&)> report{};

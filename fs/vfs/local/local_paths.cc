@@ -31,10 +31,15 @@ void LocalPaths::FollowSoon() {
   }
 }
 
+void LocalPaths::FollowPeriodSoon() { job_.RunIn(0); }
+
 Task<env::PassResult> LocalPaths::FollowInBackground() {
   constexpr int64_t kPausePerPass = 50;
   const int64_t began = env_.clock->MonotonicMicros();
-  const Errno followed = co_await Follow();
+  Errno followed = co_await Follow();
+  if (followed.ok()) {
+    followed = co_await history_.FollowPeriod();
+  }
   pause_micros_ =
       std::min<int64_t>(kPausePerPass * (env_.clock->MonotonicMicros() - began), 10'000'000);
   co_return env::CheckedUnless(ToJobStatus(followed));
@@ -155,7 +160,10 @@ Task<Errno> LocalPaths::Remove(Entry* entry) {
   const Errno refreshed = co_await shadows_->Refresh(entry->directory);
   guard.Release();
   co_await border_->parts().shared->ForgetName(entry->directory, entry->name);
-  co_return removed.ok() ? refreshed : removed;
+  KVFS_CO_RETURN_IF_ERROR(removed);
+  KVFS_CO_RETURN_IF_ERROR(refreshed);
+  const auto purged = co_await history_.Purge(entry->path);
+  co_return purged.ok() || purged.error() == Errno(ENOENT) ? Errno() : purged.error();
 }
 
 Task<FsResult<uint64_t>> LocalPaths::CountFiles(const std::vector<Entry>* entries, uint64_t limit) {

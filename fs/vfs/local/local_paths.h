@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "fs/vfs/local/border_move.h"
+#include "fs/vfs/local/local_history.h"
 #include "fs/vfs/local/path_mover.h"
 #include "fs/vfs/local/shared_matches.h"
 #include "kvcore/env/background_job.h"
@@ -49,6 +50,8 @@ class LocalPaths {
   // Brings the shadows in line with the shared directories that have moved, gone or returned.
   Task<Errno> Follow();
   void FollowSoon();
+  // Has the local files' history take over the period of the shared one.
+  void FollowPeriodSoon();
   // Whether a new directory of this name may be the place of stranded names.
   bool Awaits(const Bytes& name) const;
   // Ends the running walks. Stop() follows.
@@ -68,6 +71,7 @@ class LocalPaths {
   Task<FsResult<std::optional<Explanation>>> Explain(std::string path);
   Task<std::shared_ptr<const IgnoreRules>> GetRules() { return border_->parts().lists->Get(); }
   SharedMatches* shared_matches() { return &shared_matches_; }
+  LocalHistory* history() { return &history_; }
   PathMover* path_mover() { return &path_mover_; }
 
  private:
@@ -86,6 +90,7 @@ class LocalPaths {
   env::BackgroundJob job_;
   SharedMatches shared_matches_;
   PathMover path_mover_;
+  LocalHistory history_{border_};
   std::atomic<int64_t> pause_micros_{0};
 
   mutable std::mutex mutex_;       // changing the next requires it and the store's lock

@@ -1,14 +1,21 @@
 #include "fs/vfs/local/shadow_store.h"
 
 #include <charconv>
+#include <sstream>
 
 #include "fs/meta/model/posix.h"
 #include "fs/meta/model/xattr_names.h"
+#include "fs/vfs/history/history.h"
 
 namespace kvfs::fs {
 namespace {
 
 constexpr ByteView kShadowPathName = "trusted.path";
+constexpr ByteView kRetiredPrefix = "gone ";
+
+Bytes RetiredName(std::pair<int64_t, Ino> key) {
+  return Bytes(kRetiredPrefix) + std::to_string(key.first) + " " + std::to_string(key.second);
+}
 
 }  // namespace
 
@@ -31,6 +38,15 @@ Task<Errno> ShadowStore::Open(bool may_create) {
       KVFS_CO_ASSIGN_OR_RETURN(const NodeReply node, co_await vfs_->Lookup(kRootIno, entry.name));
       const auto path = co_await vfs_->GetXattr(node.attr.ino, Bytes(kShadowPathName));
       Add(directory, {node.attr, path.ok() ? *path : "?"});
+    } else if (std::pair<int64_t, Ino> key;
+               entry.name.starts_with(kRetiredPrefix) &&
+               std::istringstream(entry.name.substr(kRetiredPrefix.size())) >> key.first >>
+                   key.second) {
+      KVFS_CO_ASSIGN_OR_RETURN(const HeldNode node,
+                               co_await HoldNode(vfs_.get(), vfs_->Lookup(kRootIno, entry.name)));
+      const auto path = co_await vfs_->GetXattr(node->ino, Bytes(kShadowPathName));
+      const std::lock_guard lock(mutex_);
+      retired_[key] = path.ok() ? *path : "?";
     }
   }
   co_return Errno();
@@ -47,6 +63,8 @@ Task<FsResult<Vfs*>> ShadowStore::Require() {
   if (vfs() == nullptr) {
     const Errno opened = co_await Open(/*may_create=*/true);
     KVFS_CO_RETURN_IF_ERROR(opened);
+    const Errno applied = co_await ApplyHistoryPeriod();
+    KVFS_CO_RETURN_IF_ERROR(applied);
   }
   co_return vfs();
 }
@@ -149,7 +167,9 @@ Task<Errno> ShadowStore::SetPath(Ino directory, std::string path) {
 
 Task<Errno> ShadowStore::Remove(Ino directory) {
   if (const Ino shadow = Find(directory); shadow != 0) {
-    const Errno removed = co_await vfs_->RemoveDirectory(kRootIno, std::to_string(directory));
+    auto removing = keep_micros_ > 0 ? Retire(directory)
+                                     : vfs_->RemoveDirectory(kRootIno, std::to_string(directory));
+    const Errno removed = co_await removing;
     KVFS_CO_RETURN_IF_ERROR(removed);
     vfs_->Forget(shadow, 1);
     const std::lock_guard lock(mutex_);
@@ -157,6 +177,67 @@ Task<Errno> ShadowStore::Remove(Ino directory) {
     directories_.erase(shadow);
   }
   co_return Errno();
+}
+
+// ---- For the history ----
+
+Task<Errno> ShadowStore::Retire(Ino directory) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto entries,
+                           co_await ListEntries(vfs_.get(), Find(directory), /*limit=*/1));
+  if (!entries.empty()) {
+    co_return ENOTEMPTY;
+  }
+  const Errno expired = co_await ExpireRetired();
+  KVFS_CO_RETURN_IF_ERROR(expired);
+  const std::pair key{history::WallMicros(env_.clock), directory};
+  const Errno renamed = co_await vfs_->Rename(kRootIno, std::to_string(directory), kRootIno,
+                                              RetiredName(key), RenameMode::kReplace);
+  KVFS_CO_RETURN_IF_ERROR(renamed);
+  const std::lock_guard lock(mutex_);
+  retired_[key] = shadows_.at(directory).path;
+  co_return Errno();
+}
+
+Task<Errno> ShadowStore::ExpireRetired() {
+  const int64_t oldest = history::WallMicros(env_.clock) - keep_micros_;
+  // The caller's lock excludes other writers.
+  while (!retired_.empty() && retired_.begin()->first.first <= oldest) {
+    const Errno removed =
+        co_await vfs_->RemoveDirectory(kRootIno, RetiredName(retired_.begin()->first));
+    KVFS_CO_RETURN_IF_ERROR(removed);
+    const std::lock_guard lock(mutex_);
+    retired_.erase(retired_.begin());
+  }
+  co_return Errno();
+}
+
+std::set<ShadowStore::Place> ShadowStore::places() const {
+  const std::lock_guard lock(mutex_);
+  std::set<Place> places;
+  for (const auto& [directory, shadow] : shadows_) {
+    places.emplace(directory, shadow.path);
+  }
+  for (const auto& [key, path] : retired_) {
+    places.emplace(key.second, path);
+  }
+  return places;
+}
+
+Task<Errno> ShadowStore::SetHistoryPeriod(int64_t keep_micros) {
+  keep_micros_ = keep_micros;
+  if (vfs() == nullptr || !options_.expires_history) {
+    co_return Errno();
+  }
+  co_return co_await ApplyHistoryPeriod();
+}
+
+Task<Errno> ShadowStore::ApplyHistoryPeriod() {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto setting, co_await vfs_->history()->Reach());
+  if ((setting.has_value() ? setting->keep_micros() : 0) != keep_micros_) {
+    const Errno set = co_await vfs_->history()->SetPeriod(keep_micros_);
+    KVFS_CO_RETURN_IF_ERROR(set);
+  }
+  co_return co_await ExpireRetired();
 }
 
 }  // namespace kvfs::fs

@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <set>
 
 #include "fs/vfs/local/vfs_tree.h"
 #include "kvcore/env/async_mutex.h"
@@ -56,9 +57,21 @@ class ShadowStore {
   // Removes the shadow, if there is one. Fails with ENOTEMPTY.
   Task<Errno> Remove(Ino directory);
 
+  // A shadow that history may know, and the last path of its directory.
+  using Place = std::pair<Ino, std::string>;
+  // Returns those of the present shadows and of the removed ones.
+  std::set<Place> places() const;
+  // Sets the period of the local files' history, also for a store that is yet to be made. Requires
+  // Lock().
+  Task<Errno> SetHistoryPeriod(int64_t keep_micros);
+
  private:
   Task<Errno> Open(bool may_create);
   void Add(Ino directory, Shadow shadow);
+  Task<Errno> ApplyHistoryPeriod();
+  // Keeps an empty shadow under another name, so that its path stays known.
+  Task<Errno> Retire(Ino directory);
+  Task<Errno> ExpireRetired();
 
   const VfsOptions options_;
   const Opener open_;
@@ -68,10 +81,12 @@ class ShadowStore {
   std::unique_ptr<Vfs> vfs_;
   std::atomic<Vfs*> started_{nullptr};
   std::atomic<uint64_t> version_{0};
+  int64_t keep_micros_ = 0;  // guarded by changing_
 
   mutable std::mutex mutex_;        // guards the rest
   std::map<Ino, Shadow> shadows_;   // by shared directory; each counts one lookup
   std::map<Ino, Ino> directories_;  // the reverse
+  std::map<std::pair<int64_t, Ino>, std::string> retired_;  // paths, by wall time and directory
 };
 
 }  // namespace kvfs::fs

@@ -430,6 +430,9 @@ VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
         std::ranges::any_of(changes.records, [](InodeRef ref) { return ref.ino == ref.home; })) {
       paths_.FollowSoon();
     }
+    if (changes.everything || changes.history_setting) {
+      paths_.FollowPeriodSoon();
+    }
     SharedMatches* const matches = paths_.shared_matches();
     for (const auto& [directory, name] : changes.names) {
       matches->NoteName({directory, name});
@@ -460,6 +463,10 @@ Task<Errno> SplitVfsImpl::Start(Credentials owner) {
     started = co_await shared_->Start(owner);
   }
   if (started.ok()) {
+    // A machine that has no tree yet cannot read the period. The job tries again, and reports it.
+    if (const Errno followed = co_await paths_.history()->FollowPeriod(); !followed.ok()) {
+      paths_.FollowPeriodSoon();
+    }
     paths_.FollowSoon();
   } else {
     (void)co_await shadows_.Stop();  // nothing was written

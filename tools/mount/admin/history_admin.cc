@@ -12,6 +12,7 @@
 namespace kvfs::tools {
 namespace {
 
+using fs::history::History;
 using fs::history::RewindStep;
 
 constexpr size_t kMaxListedBytes = ops::kMaxAdminResponseBytes / 3;
@@ -29,6 +30,8 @@ std::string WhyNotRestored(fs::Errno error) {
     case ESTALE:
     case ENOTEMPTY:
       return "it changed during the rewind";
+    case ETXTBSY:
+      return "a program has it open";
     case EINTR:
       return "the rewind was interrupted";
     case ENOENT:
@@ -83,6 +86,12 @@ Status InUse(const fs::history::FileInUse& file) {
   return Status::Busy(Printable(file.path.substr(1)) + " is " + user +
                       ", and the rewind would replace what that program uses. Nothing was changed. "
                       "Close the program, name a longer path, or use --to");
+}
+
+// A path that one of the two stores does not know is no failure.
+template <typename T>
+bool IsFailure(const fs::FsResult<T>& result) {
+  return !result.ok() && result.error() != fs::Errno(ENOENT);
 }
 
 bool ChangesStore(const admin::HistoryRequest& request) {
@@ -173,7 +182,10 @@ Task<Status> HistoryAdmin::SetPeriod(int64_t keep_micros) {
   if (keep_micros < 0) {
     co_return Status::InvalidArgument("the period is negative");
   }
-  const fs::Errno set = co_await parts_.history->SetPeriod(keep_micros);
+  fs::Errno set = co_await parts_.history->SetPeriod(keep_micros);
+  if (set.ok() && parts_.local != nullptr) {
+    set = co_await parts_.local->FollowPeriod();
+  }
   co_return set.ok() ? Status::Ok() : FromErrno(set).Annotate("cannot set the period");
 }
 
@@ -209,8 +221,7 @@ Task<fs::Errno> HistoryAdmin::Query(const Request* request,
   fs::history::History* const history = parts_.history;
   if (request->action() == Request::LIST) {
     const uint32_t limit = std::min(request->limit(), kMaxListedVersions);
-    KVFS_CO_ASSIGN_OR_RETURN(const auto listing,
-                             co_await history->List(request->path(), parts_.user, limit));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto listing, co_await ListBoth(request->path(), limit));
     response->set_count(listing.count);
     const MachineNames names = parts_.machines();
     size_t bytes = 0;
@@ -220,21 +231,73 @@ Task<fs::Errno> HistoryAdmin::Query(const Request* request,
     }
     std::reverse(response->mutable_items()->begin(), response->mutable_items()->end());
   } else if (request->action() == Request::PURGE) {
-    KVFS_CO_ASSIGN_OR_RETURN(const uint64_t count,
-                             co_await history->Purge(request->path(), parts_.user));
+    KVFS_CO_ASSIGN_OR_RETURN(const uint64_t count, co_await PurgeBoth(request->path()));
     response->set_count(count);
   } else if (request->action() == Request::READ) {
-    KVFS_CO_ASSIGN_OR_RETURN(auto piece, co_await history->Read(parsed, request->offset()));
+    KVFS_CO_ASSIGN_OR_RETURN(auto piece, co_await ReadEither(parsed, request->offset()));
     response->set_data(std::move(piece.bytes));
     admin::HistoryItem* const version = response->add_items();
     version->set_since(piece.since);
     version->set_is_inexact(!piece.is_exact);
   } else {
     KVFS_CO_ASSIGN_OR_RETURN(const fs::history::Usage usage, co_await history->Measure());
-    response->mutable_status()->set_entries(usage.entries);
-    response->mutable_status()->set_bytes(usage.bytes);
+    fs::history::Usage local;
+    if (parts_.local != nullptr) {
+      KVFS_CO_ASSIGN_OR_RETURN(local, co_await parts_.local->Measure());
+    }
+    response->mutable_status()->set_entries(usage.entries + local.entries);
+    response->mutable_status()->set_bytes(usage.bytes + local.bytes);
   }
   co_return fs::Errno();
+}
+
+Task<fs::FsResult<History::Listing>> HistoryAdmin::ListBoth(Bytes path, size_t limit) const {
+  auto shared = co_await parts_.history->List(path, parts_.user, limit);
+  if (parts_.local == nullptr || IsFailure(shared)) {
+    co_return shared;
+  }
+  History::Listing listing = shared.ok() ? *shared : History::Listing();
+  const fs::Errno listed = co_await parts_.local->List(path, limit, &listing);
+  if (!listed.ok() && (listed != fs::Errno(ENOENT) || !shared.ok())) {
+    co_return listed;
+  }
+  co_return listing;
+}
+
+Task<fs::FsResult<uint64_t>> HistoryAdmin::PurgeBoth(Bytes path) const {
+  const auto shared = co_await parts_.history->Purge(path, parts_.user);
+  if (parts_.local == nullptr || IsFailure(shared)) {
+    co_return shared;
+  }
+  const auto local = co_await parts_.local->Purge(path);
+  if (!local.ok()) {
+    co_return IsFailure(local) ? local : shared;
+  }
+  co_return *local + (shared.ok() ? *shared : 0);
+}
+
+Task<fs::FsResult<History::Piece>> HistoryAdmin::ReadEither(
+    const fs::history::RewindRequest* request, uint64_t offset) const {
+  if (parts_.local != nullptr && request->node == 0) {  // a local name hides a shared one
+    auto local = co_await parts_.local->Read(*request, offset);
+    if (local.ok() || IsFailure(local)) {
+      co_return local;
+    }
+  }
+  co_return co_await parts_.history->Read(request, offset);
+}
+
+Task<fs::Errno> HistoryAdmin::RewindBoth(const fs::history::RewindRequest* request,
+                                         History::Rewound* outcome) const {
+  const fs::Errno shared = co_await parts_.history->Rewind(request, outcome);
+  if (parts_.local == nullptr || request->node != 0) {
+    co_return shared;
+  }
+  if (shared == fs::Errno(ENOENT) && !request->to.has_value()) {
+    co_return co_await parts_.local->Rewind(request, outcome);
+  }
+  KVFS_CO_RETURN_IF_ERROR(shared);
+  co_return co_await parts_.local->RewindBelow(request);
 }
 
 void HistoryAdmin::Count(const RewindStep& step) {
@@ -308,7 +371,7 @@ Task<Status> HistoryAdmin::Rewind(fs::history::RewindRequest rewind, Response* r
     }
   };
   fs::history::History::Rewound outcome;
-  const fs::Errno done = co_await parts_.history->Rewind(&rewind, &outcome);
+  const fs::Errno done = co_await RewindBoth(&rewind, &outcome);
   {
     const std::lock_guard lock(mutex_);
     response->MergeFrom(std::exchange(counts_, {}));

@@ -6,6 +6,7 @@
 #include <map>
 #include <mutex>
 #include "fs/vfs/history/history.h"
+#include "fs/vfs/local/local_history.h"
 #include "fs/vfs/local/path_mover.h"
 #include "kvcore/ops/admin_service.h"
 
@@ -20,7 +21,9 @@ class HistoryAdmin final : public ops::AdminHandler {
     std::function<std::map<uint64_t, std::string>()> machines;
     fs::Credentials user;  // of the daemon, in stored ids
     bool is_read_only = false;
-    fs::PathMover* path_mover = nullptr;  // only of a local-first mount
+    // Only a local-first mount has these two.
+    fs::PathMover* path_mover = nullptr;
+    fs::LocalHistory* local = nullptr;
   };
   explicit HistoryAdmin(Parts parts) : parts_(std::move(parts)) {}
 
@@ -39,6 +42,13 @@ class HistoryAdmin final : public ops::AdminHandler {
   Task<fs::Errno> Query(const Request* request, const fs::history::RewindRequest* parsed,
                         Response* response);
   Task<Status> Rewind(fs::history::RewindRequest rewind, Response* response);
+  // These cover the shared and the machine-local files.
+  Task<fs::FsResult<fs::history::History::Listing>> ListBoth(Bytes path, size_t limit) const;
+  Task<fs::FsResult<uint64_t>> PurgeBoth(Bytes path) const;
+  Task<fs::FsResult<fs::history::History::Piece>> ReadEither(
+      const fs::history::RewindRequest* request, uint64_t offset) const;
+  Task<fs::Errno> RewindBoth(const fs::history::RewindRequest* request,
+                             fs::history::History::Rewound* outcome) const;
   Task<Status> CheckTargetIsShared(std::string to) const;
   Task<Status> ObeyLists(const std::vector<std::string>* copies) const;
   void Count(const fs::history::RewindStep& step);

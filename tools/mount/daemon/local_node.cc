@@ -2,6 +2,8 @@
 
 #include <spdlog/spdlog.h>
 
+#include "fs/meta/derive/filesystem_rules.h"
+
 namespace kvfs::tools {
 
 Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
@@ -16,6 +18,9 @@ Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
     }
     node_ = std::move(*opened);
     db_ = node_->db();
+    // Build results must not crowd out the history of the shared files.
+    constexpr uint64_t kMaxHistoryBytes = uint64_t{2} << 30;
+    KVFS_CO_RETURN_IF_ERROR(node_->StartHistory(fs::FilesystemRules(), jobs_, kMaxHistoryBytes));
   }
   co_return node_ == nullptr ? nullptr : node_->client();
 }

@@ -11,8 +11,8 @@ namespace kvfs::tools {
 
 class LocalNode {
  public:
-  LocalNode(node::NodeOptions options, env::Env env, std::string directory)
-      : options_(std::move(options)), env_(env), directory_(std::move(directory)) {}
+  LocalNode(node::NodeOptions options, env::Env env, std::string directory, env::JobBoard* jobs)
+      : options_(std::move(options)), env_(env), directory_(std::move(directory)), jobs_(jobs) {}
 
   // As fs::ShadowStore::Opener.
   Task<Result<client::Client*>> Open(bool may_create);
@@ -24,6 +24,7 @@ class LocalNode {
   const node::NodeOptions options_;
   const env::Env env_;
   const std::string directory_;
+  env::JobBoard* const jobs_;
   std::unique_ptr<node::Node> node_;
   std::atomic<engine::Db*> db_{nullptr};
 };

@@ -432,13 +432,13 @@ class MountServiceImpl final : public MountService {
 
   Status CreateSplitVfs(const fs::VfsOptions& shared) {
     LocalNode* const node = &local_node_.emplace(ToNodeOptions(places_, options_), env_.env(),
-                                                 LocalStoreIn(places_.data_directory));
+                                                 LocalStoreIn(places_.data_directory), &own_jobs_);
     KVFS_RETURN_IF_ERROR(BlockingWait(node->Open(/*may_create=*/false)).status());
     // On a board of their own, local files wake none of the jobs that cause traffic.
     own_jobs_.scheduler()->AllowIdle();
     const fs::SplitOptions split{
         .shared = shared,
-        .local = {.files = shared.files, .keeps_atime = false, .jobs = &own_jobs_},
+        .local = {.files = shared.files, .expires_history = shared.expires_history, .keeps_atime = false, .jobs = &own_jobs_},
         .open_local = std::bind_front(&LocalNode::Open, node),
         .warn = shared.locks.warn};
     auto vfs = fs::SplitVfs::Create(split, store_client(), env_.env());
@@ -572,7 +572,8 @@ class MountServiceImpl final : public MountService {
         .user = {.uid = geteuid() == 0 ? 0 : options_.fuse.ids.user.ToStored(geteuid()),
                  .gid = options_.fuse.ids.group.ToStored(getegid())},
         .is_read_only = options_.read_only,
-        .path_mover = local_paths_ != nullptr ? local_paths_->path_mover() : nullptr};
+        .path_mover = local_paths_ != nullptr ? local_paths_->path_mover() : nullptr,
+        .local = local_paths_ != nullptr ? local_paths_->history() : nullptr};
     admin_.Register(ops::AdminCommand::kHistory, &history_admin_.emplace(history));
     observation_.emplace(mount_.get(), vfs_.get());
     observation_->RegisterWith(&admin_);
