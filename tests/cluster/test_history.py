@@ -219,6 +219,17 @@ class LocalFirst(OnAMount, unittest.TestCase):
         self.shell("kvfs local clean q")
         self.assertNotIn(".env", self.shell("kvfs history q"))
 
+    def test_versions_between_two_moments_take_no_space(self):
+        self.shell("for i in $(seq 40); do head -c 1M /dev/urandom > f; done")
+        self.machines.converge()
+        for machine in (1, 2):
+            def check():
+                kept = json.loads(self.machines.shell(machine, "", "kvfs status . --json"))["history"]
+                self.assertLess(kept["bytes"], (kept["entries"] + 3) << 20)
+
+            time.sleep(2)  # for the jobs that release the former contents
+            eventually(check)
+
     def test_what_another_machine_erases_waits_until_it_is_repeated(self):
         self.shell("echo 1 > f; echo 2 > g")
         then = moment()

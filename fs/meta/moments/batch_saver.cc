@@ -255,8 +255,10 @@ Status BatchSaver::SaveDrop(const client::ChunkDrop& chunk, int64_t tag) {
   pb::SavedItem saved = Saved();
   saved.set_chunk_bytes(size->raw_bytes);
   saved.set_chunk_level(chunk.ref.level);
-  KVFS_ASSIGN_OR_RETURN(const bool is_saved,
-                        SaveOnce(ChunkSubject(chunk.id, file.ino), tag, saved, true));
+  // The row of a new chunk stays, because one drop can be noted twice: by its record, and when the
+  // file's content job releases the chunk.
+  KVFS_ASSIGN_OR_RETURN(const bool is_saved, SaveOnce(ChunkSubject(chunk.id, file.ino), tag, saved,
+                                                      /*is_erased=*/false));
   if (is_saved) {
     added_[replication::ChunkHoldKey(chunk.id)] = Bytes();
     chunk_data_[key] = true;
