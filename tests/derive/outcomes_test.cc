@@ -69,6 +69,91 @@ TEST_F(Outcomes, UndoingAnEditThatTheOtherSideHasSeenIsAChange) {
   ExpectFiles({{"/f", "first"}, {"/f~", "third"}});
 }
 
+TEST_F(Outcomes, LaterSaveKeepsTheNameHoweverEachWasMade) {
+  for (const char* path : {"/in-place", "/renamed", "/recreated", "/backup", "/restored"}) {
+    base()->Write(path, Bytes("base of ") + path);
+  }
+  early()->Save("/in-place", "early");
+  early()->Write("/renamed", "early");
+  early()->Unlink("/recreated");
+  early()->Write("/recreated", "early");
+  early()->Write("/restored", "early");
+  late()->Write("/in-place", "late");
+  late()->Save("/renamed", "late");
+  late()->Write("/recreated", "late");
+  late()->Rename("/backup", "/restored");
+  Listing expected{{"/restored", "base of /backup"}, {"/restored~", "early"}};
+  for (const std::string path : {"/in-place", "/renamed", "/recreated"}) {
+    expected.insert({{path, "late"}, {path + "~", "early"}});
+  }
+  ExpectFiles(expected);
+  EXPECT_EQ(OpenKinds(), (Kinds{"name", "name", "name", "name"}));
+  for (const ListedConflict& conflict : Conflicts()) {
+    EXPECT_GT(conflict.versions.at(0).time, conflict.versions.at(1).time);
+    EXPECT_GT(conflict.versions.at(1).time, base().log().back().time());
+  }
+}
+
+TEST_F(Outcomes, ConflictThatASaveInPlaceHasWonEndsWithItsCopy) {
+  base()->Write("/f", "base");
+  for (const Bytes round : {"1", "2"}) {
+    late()->Write("/f", "first " + round);
+    early().vfs().Advance(10'000'000);
+    early()->Save("/f", "renamed " + round);
+    late().vfs().Advance(10'000'000);
+    late()->Write("/f", "last " + round);
+    ExpectFiles({{"/f", "last " + round}, {"/f~", "renamed " + round}});
+    early()->Unlink(Copy());
+    EXPECT_EQ(OpenKinds(), Kinds{});
+    early()->Write("/f", "edited " + round);
+    ExpectFiles({{"/f", "edited " + round}});
+    EXPECT_EQ(OpenKinds(), Kinds{});
+  }
+  late()->Write("/f", "in place");
+  early().vfs().Advance(10'000'000);
+  early()->Save("/f", "renamed later");
+  ExpectFiles({{"/f", "renamed later"}, {"/f~", "in place"}});
+}
+
+TEST_F(Outcomes, SameEditInPlaceAndByRenameIsNoConflict) {
+  base()->Write("/f", "base");
+  early()->Save("/f", "same");
+  late()->Write("/f", "same");
+  ExpectFiles({{"/f", "same"}});
+  EXPECT_EQ(OpenKinds(), Kinds{});
+}
+
+TEST_F(Outcomes, ChmodIsNoSave) {
+  base()->Write("/f", "base");
+  early()->Save("/f", "saved");
+  late()->Chmod("/f", 0600);
+  ExpectFiles({{"/f", "saved"}, {"/f~", "base"}});
+}
+
+TEST_F(Outcomes, ConflictFromRelease05KeepsItsWinner) {
+  base()->Write("/f", "base");
+  early()->Save("/f", "early");
+  late()->Write("/f", "late");
+  Machine upgraded(4, &early());
+  for (Record record : late().log()) {
+    pb::FactChanges facts;
+    ASSERT_TRUE(facts.ParseFromString(record.facts()));
+    for (pb::FactChanges::OfInode& inode : *facts.mutable_inodes()) {
+      for (pb::FactChange& change : *inode.mutable_changes()) {
+        change.mutable_fact()->clear_competes();
+      }
+    }
+    record.set_facts(facts.SerializeAsString());
+    if (!upgraded.Has(record)) {
+      upgraded.Receive(record);
+    }
+  }
+  EXPECT_EQ(ListingOf(upgraded), (Listing{{"/f", "early"}, {"/f~", "late"}}));
+  const std::string copy = upgraded->WholeTree().rbegin()->first;
+  upgraded->Write(copy, "edited copy");
+  EXPECT_EQ(ListingOf(upgraded), (Listing{{"/f", "early"}, {"/f~", "edited copy"}}));
+}
+
 TEST_F(Outcomes, ImportCountsAsWrittenAtItsMtime) {
   early()->Write("/f", "written");
   const std::string staged = "/" + Bytes(kImportPrefix) + "1";
@@ -246,10 +331,10 @@ TEST_F(Outcomes, AnyChangeWinsOverADeletion) {
 
 TEST_F(Outcomes, ChangedFileThatWasReplacedGetsAConflictName) {
   base()->Write("/f", "base");
-  early()->Rename("/f", "/f~backup");  // as vim saves
-  early()->Write("/f", "saved");
-  early()->Unlink("/f~backup");
-  late()->Write("/f", "work");
+  early()->Write("/f", "work");
+  late()->Rename("/f", "/f~backup");  // as vim saves
+  late()->Write("/f", "saved");
+  late()->Unlink("/f~backup");
   ExpectFiles({{"/f", "saved"}, {"/f~", "work"}});
 }
 

@@ -47,6 +47,21 @@ std::optional<Bytes> PrincipalOf(ByteView name) {
   return is_numbered ? std::optional(Bytes(name.substr(0, tilde))) : std::nullopt;
 }
 
+// Of the claims to one name, the smallest keeps it.
+struct Rank {
+  bool is_file = false;          // A directory wins, so that the paths below it stay.
+  bool is_beside = false;        // A conflict copy never takes the name.
+  bool has_no_database = false;  // A WAL stays beside the database that it belongs to.
+  bool is_unpinned = false;      // What an operation has seen in place stays there.
+  bool yields = false;           // A deleted file that has come back and does not compete.
+  bool is_empty = false;         // An empty save never displaces content.
+  uint64_t age = 0;              // The latest save wins, and the unit with the latest work.
+  Ino ino = 0;                   // These two make the order the same on every machine.
+  Bytes seat;
+
+  auto operator<=>(const Rank&) const = default;
+};
+
 // The steps of Contest(). Rivals are given by their index.
 class Referee {
  public:
@@ -85,6 +100,7 @@ class Referee {
   const pb::Inode& record(size_t i) const { return subject(i).record; }
   pb::Outcome& outcome(size_t i) { return verdict_.outcomes[i]; }
   bool IsDirectory(size_t i) const { return claim(i).kind() == pb::Claim::DIRECTORY; }
+  bool IsRevived(size_t i) const { return claim(i).kind() == pb::Claim::REVIVED; }
 
   // Moves a companion to the name that follows from its database's. Returns whether it did.
   bool LeavesWithDatabase(size_t i, const Bytes& name) {
@@ -109,17 +125,24 @@ class Referee {
     return false;
   }
 
-  // The better claim is the smaller one.
-  auto PriorityOf(size_t i) const {
-    auto [has_bytes, time] = RankOf(record(i));
-    if (IsDirectory(i) || arena_.is_in_trash) {  // versions are numbered as they were deleted
-      has_bytes = true;
-      time = IsDirectory(i) ? record(i).unit().worked_at() : ~record(i).btime().set_at();
+  Rank RankOfRival(size_t i) const {
+    Rank rank{.is_file = !IsDirectory(i),
+              .is_beside = is_beside_[i],
+              .has_no_database = claim(i).leader() == 0,
+              .is_unpinned = !IsDirectory(i) && !claim(i).is_pinned(),
+              .yields = IsRevived(i) && (!claim(i).competes() || arena_.is_in_trash),
+              .ino = claim(i).ino(),
+              .seat = SeatId(claim(i))};
+    if (IsDirectory(i)) {
+      rank.age = ~record(i).unit().worked_at();
+    } else if (arena_.is_in_trash) {  // versions are numbered as they were deleted
+      rank.age = record(i).btime().set_at();
+    } else {
+      const auto [has_bytes, saved_at] = RankOf(record(i));
+      rank.is_empty = !has_bytes;
+      rank.age = ~saved_at;
     }
-    return std::tuple(!IsDirectory(i), bool{is_beside_[i]}, claim(i).leader() == 0,
-                      !IsDirectory(i) && !claim(i).is_pinned(),
-                      claim(i).kind() == pb::Claim::REVIVED, !has_bytes, ~time, claim(i).ino(),
-                      SeatId(claim(i)));
+    return rank;
   }
 
   void Decide(const Bytes& name, Group group) {
@@ -127,7 +150,7 @@ class Referee {
       return;
     }
     if (group.size() > 1) {
-      std::ranges::sort(group, {}, [this](size_t i) { return PriorityOf(i); });
+      std::ranges::sort(group, {}, [this](size_t i) { return RankOfRival(i); });
     }
     const Reduction reduction = Reduce(group.size(), [&](size_t heir, size_t other) {
       return IsDirectory(group[other]) ? heir == 0 && Unites(group[heir], group[other])
@@ -150,6 +173,10 @@ class Referee {
         outcome(group[one]).set_heir(claim(heir).ino());
         outcome(group[one]).set_name(IsDirectory(heir) ? outcome(heir).name() : Bytes());
       }
+    }
+    if (const size_t winner = kept.front(); claim(winner).competes()) {
+      outcome(winner).set_displaces(
+          std::ranges::any_of(group, [this](size_t i) { return !IsRevived(i) && !is_beside_[i]; }));
     }
     if (kept.size() > 1) {
       WriteNotes(kept);
@@ -221,8 +248,9 @@ class Referee {
     const bool has_same_readers = own.uid() == rival.uid() && own.gid() == rival.gid() &&
                                   (own.mode() & ~rival.mode() & (S_IRGRP | S_IROTH)) == 0;
     // A log that was deleted with lines in it is not the one that has its name now.
-    const bool is_same_log = claim(other).kind() != pb::Claim::REVIVED ||
-                             appended_lines::ShareWriter(own.appends(), rival.appends());
+    const bool was_deleted = IsRevived(other) || claim(log).competes();
+    const bool is_same_log =
+        !was_deleted || appended_lines::ShareWriter(own.appends(), rival.appends());
     return has_same_readers && is_same_log && IsAlike(log, other) &&
            appended_lines::PlanJoin(own, rival).has_value();
   }

@@ -28,6 +28,7 @@ pb::Claim ClaimOf(pb::Claim::Kind kind, Ino ino, const pb::Fact& value, const pb
     *wanted.mutable_named_by() = value.stamp();
   }
   claim.set_is_pinned(pin != nullptr);
+  claim.set_competes(value.competes());
   if (pin != nullptr && pin->record().has_conflict()) {
     *claim.mutable_origin() = pin->record().conflict();
   }

@@ -116,6 +116,11 @@ class Confiner {
   void CheckShown(Node* node, const pb::Seat& before, const pb::Seat* now) {
     if (now != nullptr && now->outcome().directory() == before.outcome().directory() &&
         now->outcome().name() == before.outcome().name()) {
+      // Without its rival, a file that lives by its mark would be listed as a new conflict.
+      if (before.outcome().displaces() && !now->outcome().displaces() &&
+          !now->claim().is_pinned()) {
+        Propose(Fix::kPinHolder, node, before);
+      }
       return;
     }
     if (now != nullptr && before.outcome().is_to_be_joined() && now->outcome().is_to_be_joined()) {

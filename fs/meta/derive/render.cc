@@ -196,7 +196,8 @@ void RenderFile(const InodeFacts& facts, const InodeView& view, std::vector<cons
       RenderXattrNotes(facts, *view.self, first.outcome(), items);
     }
     if (names > 0 && first.claim().kind() == pb::Claim::REVIVED && !first.claim().is_pinned() &&
-        !first.outcome().has_origin() && first.claim().leader() == 0) {
+        !first.outcome().has_origin() && !first.outcome().displaces() &&
+        first.claim().leader() == 0) {
       pb::Fact mark;
       *mark.mutable_stamp() = first.claim().value();
       RenderNoteOn(pb::ConflictNote::EDIT_AND_DELETE, {&mark}, *view.self, first.outcome(), items);

@@ -168,12 +168,19 @@ class Translator {
     if (operation.before.has_value() && !ViewOf(file).self.has_value()) {
       MaterialiseCopy(file, operation);
     } else if (const auto seat = file->seats.find(Bytes(1, pb::Claim::REVIVED));
-               seat != file->seats.end() && IsShown(seat->second) && operation.renames()) {
+               seat != file->seats.end() && IsShown(seat->second) &&
+               (operation.renames() || LosesWinnersPin(seat->second, operation))) {
       GivePlace(file, pb::Seat(seat->second), /*is_beside=*/false);
     } else {
       return false;
     }
     return true;
+  }
+
+  // A pin goes with the mark that the operation renews, and would leave an edit against a deletion.
+  static bool LosesWinnersPin(const pb::Seat& revived, const Operation& operation) {
+    return operation.is_by_program() && revived.claim().competes() && revived.claim().is_pinned() &&
+           !revived.outcome().has_origin();
   }
 
   void GivePlace(Node* file, const pb::Seat& seat, bool is_beside) {
@@ -463,7 +470,9 @@ class Translator {
     } else {
       return;  // its names come in later commits
     }
-    draft_->Put(file, FactWith(pb::Fact::MARK, std::move(place)));
+    pb::Fact mark = FactWith(pb::Fact::MARK, std::move(place));
+    mark.set_competes(true);
+    draft_->Put(file, std::move(mark));
   }
 
   // Leaves only the contents that are pinned, which are copies and belong to no file any more.

@@ -134,6 +134,11 @@ std::optional<pb::Inode> Namespace::Succeed(InodeRef dir, ByteView name, const p
     return std::nullopt;
   }
   fs::Succeed(static_cast<uint32_t>(client_->info().storage_epoch), *predecessor, file);
+  // The file may be much older than this save, as in `mv report.bak report`. One that is being
+  // created has no content yet, and git's index comes with its time.
+  if (client_->derives_tree() && file->size() > 0 && file->edition().digest().empty()) {
+    file->mutable_edition()->set_time(client_->Now());
+  }
   return predecessor;
 }
 

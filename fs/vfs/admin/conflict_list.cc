@@ -178,6 +178,12 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
     if (!group.ok() && group.error() != Errno(ENOENT)) {
       co_return group.error();
     }
+    // A derived note has the time at which the file got its name.
+    if (group.ok() && one.is_there && note.kind() == pb::ConflictNote::NAME &&
+        client->derives_tree() && !S_ISDIR(group->attr.mode)) {
+      one.time = std::max(one.time, group->content_time);
+      listed.time = std::max(listed.time, one.time);
+    }
     if (!group.ok()) {  // it has just been deleted
       one.keep_reason = index == 0 ? KeepReason::kNone : KeepReason::kEdited;
     } else if (index == 0) {
