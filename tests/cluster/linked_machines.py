@@ -68,7 +68,8 @@ class LinkedMachines(unittest.TestCase):
 
     def assert_one_tree(self):
         for machine in (2, 3):
-            harness.compare_trees(self, self.path(1), self.path(machine))
+            # A directory can show the time at which a change arrived.
+            harness.compare_trees(self, self.path(1), self.path(machine), directory_times=False)
         conflicts = json.loads(run([binary("kvfs-admin"), "conflicts", "list", self.path(1), "--json"],
                                    check=False).stdout)
         self.assertEqual(conflicts["conflicts"], [])

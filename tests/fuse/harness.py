@@ -501,7 +501,7 @@ class Holder:
 
 # ---- comparison of trees ----------------------------------------------------
 
-def describe_tree(root, content=True, times=True):
+def describe_tree(root, content=True, times=True, directory_times=True):
     """{relative path: description} of everything below root."""
     described = {}
     first = {}
@@ -512,7 +512,7 @@ def describe_tree(root, content=True, times=True):
         path = os.path.join(root, relative) if relative else root
         st = os.lstat(path)
         facts = [oct(st.st_mode), st.st_uid, st.st_gid]
-        if times:
+        if times and (directory_times or not stat.S_ISDIR(st.st_mode)):
             facts.append(st.st_mtime_ns)
         names = sorted(os.listxattr(path, follow_symlinks=False))
         facts.append([(name, os.getxattr(path, name, follow_symlinks=False)) for name in names])

@@ -316,7 +316,7 @@ class NodeServiceImpl final : public NodeService {
     node.access.leaving_changed = [this](const std::vector<node::AccessKey>& keys) {
       bus_->SetRemoved(keys);
     };
-    node.journal.rules = std::make_shared<fs::FilesystemRules>();
+    node.journal.rules = std::make_shared<fs::FilesystemRules>(env_.env().clock);
     node.journal.log = [show = options_.show_progress](const std::string& line) {
       spdlog::info("{}", line);
       if (show) {

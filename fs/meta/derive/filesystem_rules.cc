@@ -2,12 +2,14 @@
 
 #include <algorithm>
 
+#include "fs/meta/derive/arrival_times.h"
 #include "fs/meta/derive/file_chunks.h"
 #include "fs/meta/derive/old_facts.h"
 #include "fs/meta/derive/translator.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/lineage.h"
+#include "fs/meta/model/names.h"
 #include "fs/meta/moments/moment_store.h"
 
 namespace kvfs::fs {
@@ -27,6 +29,10 @@ Result<client::Translation> FilesystemRules::Translate(const std::vector<client:
   KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
   derive::RecordDraft draft(tree, name_key, derive::ToProto({record.time, record.dot}));
   derive::Translate(commit, &draft);
+  if (clock_ != nullptr) {
+    draft.deriver().Render();
+    derive::ShowArrivalTimes(std::nullopt, &draft.workspace());
+  }
   return draft.Finish();
 }
 
@@ -47,6 +53,9 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
     }
   }
   deriver.Render();
+  if (clock_ != nullptr) {
+    derive::ShowArrivalTimes(WallTime(clock_), &workspace);
+  }
   return workspace.Finish();
 }
 

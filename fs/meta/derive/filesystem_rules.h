@@ -2,11 +2,16 @@
 #pragma once
 
 #include "kvcore/client/api/tree_rules.h"
+#include "kvcore/env/env.h"
 
 namespace kvfs::fs {
 
 class FilesystemRules : public client::TreeRules {
  public:
+  // Borrows `clock`, for the times of arrivals (arrival_times.h). Without one, all items follow
+  // from the facts alone.
+  explicit FilesystemRules(env::Clock* clock = nullptr) : clock_(clock) {}
+
   bool IsDerived(ByteView pk, ByteView ck) const override;
   bool IsExact(ByteView pk, ByteView ck) const override;
   Result<client::Translation> Translate(const std::vector<client::Txn>& txns,
@@ -27,6 +32,9 @@ class FilesystemRules : public client::TreeRules {
                                              ByteView bytes) const override;
   bool IsAbove(const client::ChunkRef& upper, const client::ChunkRef& lower) const override;
   std::vector<client::ChunkRef> FilesWithChunks(ByteView key, ByteView value) const override;
+
+ private:
+  env::Clock* const clock_;
 };
 
 }  // namespace kvfs::fs
