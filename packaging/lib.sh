@@ -17,7 +17,7 @@ KVFS_TEST_PACKAGES=(
   python3 tar rsync git sqlite3 fio attr acl libacl1-dev e2fsprogs xfsprogs util-linux procps psmisc
   strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools nodejs
   vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime borgbackup rocksdb-tools
-  openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock syncthing
+  openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock syncthing notmuch
 )
 KVFS_LINT_PACKAGES=(
   libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev

@@ -1,6 +1,7 @@
 """A directory that is one database stays whole on each side, with the real programs."""
 
 import contextlib
+import fcntl
 import os
 import subprocess
 import tempfile
@@ -168,6 +169,14 @@ class LevelDb(OpeningWrites, unittest.TestCase):
         self.assertEqual(self.use(2, "db"), {"base", "one", "more"})
         self.assertEqual(self.settle(), [])
 
+    def test_flock_keeps_a_connected_machine_out(self):
+        self.machines.converge()
+        with open(self.machines.path(1, "db", "LOCK"), "r+") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            self.machines.shell(2, "", "flock --nonblock --conflict-exit-code 7 3 3<> db/LOCK", code=7)
+        eventually(lambda: self.machines.shell(2, "", "flock --nonblock 3 3<> db/LOCK"))
+        self.assertEqual(self.settle(), [])
+
     def test_databases_that_were_made_apart_do_not_unite(self):
         with self.machines.apart():
             for machine in self.machines.all:
@@ -188,6 +197,25 @@ class Borg(OpeningWrites, unittest.TestCase):
         [ -e $1 ] || borg init -e none $1
         [ -z "$2" ] || echo $2 | borg create $1::$2 -
         borg list --short $1; rm -r $BORG_BASE_DIR; } 2> /dev/null"""
+
+
+class Xapian(AnyUnit, unittest.TestCase):
+    """notmuch indexes a mail for each word. The mails lie outside of the mount."""
+
+    USE = """use() {
+        export NOTMUCH_CONFIG=$PWD/../../notmuch
+        mkdir -p $1 ../../mail
+        printf '[database]\\npath=%s\\nmail_root=%s\\n' $PWD/$1 $PWD/../../mail > $NOTMUCH_CONFIG
+        [ -e $1/xapian ] || [ -e $1/.notmuch ] || {
+            printf 'From: a@example.org\\nMessage-ID: <a@example.org>\\n\\ntext\\n' > ../../mail/one
+            notmuch new > /dev/null; }
+        [ -z "$2" ] || notmuch tag +w$2 '*'
+        notmuch search --output=tags '*' | sed -n 's/^w//p'; }"""
+    UNIT = "db/xapian"
+
+    def use_copy(self, machine, path):
+        self.machines.shell(machine, "", f"rm -r {self.UNIT}; mv {path} {self.UNIT}")
+        return self.use(machine, "db")
 
 
 def has_reftables() -> bool:

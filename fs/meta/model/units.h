@@ -13,7 +13,7 @@ struct Kind {
   std::array<ByteView, 3> markers;  // a directory with all of these entries is such a unit
   std::array<ByteView, 3> openers;  // patterns; the program writes one as it opens or makes it
   ByteView lock;                    // exists while the program runs
-  bool keeps_lock_file;             // and also afterwards, so the lock is that of fcntl(2)
+  bool keeps_lock_file;             // and also afterwards, so the program locks it
   ByteView work;                    // the pattern of a file that merely opening leaves empty
 };
 
@@ -26,6 +26,11 @@ inline constexpr auto kKinds = std::to_array<Kind>({
      "lock.exclusive",
      false,
      "index.*"},  // borg
+    {{"iamglass", "flintlock"},
+     {"flintlock", "iamglass"},
+     "flintlock",
+     true,
+     "postlist.glass"},  // Xapian
 });
 
 // Returns the kind that has this name among its openers, or null.

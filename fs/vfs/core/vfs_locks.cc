@@ -185,12 +185,20 @@ Task<Errno> VfsImpl::CatchUpWithLocks(InodeRef ref) {
   if (locks_ == nullptr) {
     co_return Errno();
   }
-  const FileLock all{.owner = locks_->Owner(0, LockKind::kPosix), .exclusive = true};
-  Errno done = co_await locks_->Set(ref, all, nullptr);
-  KVFS_CO_RETURN_IF_ERROR(done);
-  done = co_await locks_->CatchUp(ref.ino);
-  co_await locks_->Drop(ref, all.owner);
-  co_return done;
+  // The two kinds do not exclude each other, and programs use either.
+  for (const LockKind kind : {LockKind::kPosix, LockKind::kFlock}) {
+    const FileLock all{.owner = locks_->Owner(0, kind), .exclusive = true};
+    Errno done = co_await locks_->Set(ref, all, nullptr);
+    // flock(2) needs no open for writing, so the holder can be the very program that asks.
+    if (done == Errno(EAGAIN) && kind == LockKind::kFlock && locks_->HoldsAny(ref.ino)) {
+      continue;
+    }
+    KVFS_CO_RETURN_IF_ERROR(done);
+    done = co_await locks_->CatchUp(ref.ino);
+    co_await locks_->Drop(ref, all.owner);
+    KVFS_CO_RETURN_IF_ERROR(done);
+  }
+  co_return Errno();
 }
 
 env::BackgroundJob::Spec VfsImpl::RenewalSpec() {
