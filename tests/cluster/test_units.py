@@ -77,13 +77,21 @@ class AnyUnit:
             self.use(2, "db", "two")
         self.assert_sides({"two"}, {"one"})
 
+    def test_later_work_wins_on_the_machine_that_worked_before(self):
+        with self.machines.apart():
+            self.use(1, "db", "first")
+            self.use(2, "db", "two")
+            self.use(1, "db", "last")
+            self.use(1, "db")
+        self.assert_sides({"first", "last"}, {"two"})
+
     def test_rewind_on_a_machine_that_is_apart_is_a_side_of_its_own(self):
         self.machines.converge()
         then = pause()
         self.use(1, "db", "undone")
         with self.machines.apart():
-            self.machines.shell(2, "", f"kvfs rewind {self.UNIT} --at {then}")
             self.use(1, "db", "later")
+            self.machines.shell(2, "", f"kvfs rewind {self.UNIT} --at {then}")
         self.assert_sides(set(), {"undone", "later"})
 
 
@@ -156,6 +164,13 @@ class LevelDb(OpeningWrites, unittest.TestCase):
         eventually(lambda: self.assertEqual(os.stat(self.machines.path(1, "db")).st_ino,
                                             os.stat(self.machines.path(2, "db")).st_ino))
         self.assert_sides({"two"}, {"before", "after", "later"})
+
+    def test_latest_write_of_a_long_run_counts(self):
+        with self.machines.apart(), self.running(1) as add:
+            add("before")
+            self.use(2, "db", "two")
+            add("after")
+        self.assert_sides({"before", "after"}, {"two"})
 
     def settle_while_running(self):
         self.machines.converge()

@@ -62,7 +62,7 @@ void DatabaseAccess::NoteCompanion(Ino ino, uint64_t handle) {
   const auto file = parts_.handles->Find(handle);
   for (const EntryName& entry : parts_.kernel->names().NamesOf(ino)) {
     NoteLmdbData(entry, file->ref);
-    file->begins_work = file->begins_work || units::IsWorkName(entry.name);
+    file->holds_work = file->holds_work || units::IsWorkName(entry.name);
     const auto name = sqlite::ParseCompanion(entry.name);
     if (!name.has_value()) {
       continue;

@@ -38,7 +38,8 @@ struct OpenFile {
   std::atomic<bool> is_wal = false;        // its `-wal` file
   // It is LMDB's lock file, and the process has asked in vain for the write lock (lmdb_locks.h).
   std::atomic<bool> lacks_lmdb_write_lock = false;
-  std::atomic<bool> begins_work = false;  // its next write does, if it lies in a unit
+  std::atomic<bool> holds_work = false;  // a write to it is work, if it lies in a unit
+  std::atomic<client::HybridTime> worked_at = 0;  // the latest such write
   history::WriteBursts bursts;
 };
 

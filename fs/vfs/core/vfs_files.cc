@@ -277,10 +277,13 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
       file->bursts.Begins(offset, size, env_.clock->MonotonicMicros())) {
     co_await history_.BeforeChange(file->ref, history::Entry::WRITTEN);
   }
-  if (file->begins_work) {
-    const Errno noted = co_await units_.NoteWork(file->ref.home);
-    KVFS_CO_RETURN_IF_ERROR(noted);
-    file->begins_work = false;
+  if (file->holds_work) {
+    const client::HybridTime now = client_->Now();
+    if (file->worked_at == 0) {
+      const Errno noted = co_await units_.NoteWork(file->ref.home, now);
+      KVFS_CO_RETURN_IF_ERROR(noted);
+    }
+    file->worked_at = now;
   }
   const bool append = options.append || (file->flags & O_APPEND) != 0;
   FsResult<uint64_t> end = Errno(ESTALE);
@@ -356,11 +359,15 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   if (locks_ != nullptr) {
     co_await DropLocksOf(file->ref, handle);
   }
+  Errno noted;
+  if (file->worked_at != 0) {  // the next opening may delete the file, and its time with it
+    noted = co_await units_.NoteWork(file->ref.home, file->worked_at);
+  }
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
   kernel_.NoteClosed(file->ref.ino, is_stale);
   const Errno done = co_await files_->Release(file->ref, file->file, file->is_for_writing());
   ReclaimIfDue(file->ref.ino);
-  co_return done;
+  co_return done.ok() ? noted : done;
 }
 
 Task<Errno> VfsImpl::Fsync(Ino, uint64_t handle, bool) {

@@ -127,13 +127,14 @@ Task<FsResult<uint64_t>> UnitKeeper::DigestOf(InodeRef top) {
 Task<Errno> UnitKeeper::SetUnit(InodeRef directory, pb::Unit unit) {
   const auto attempt = [&]() -> Task<Errno> {
     KVFS_CO_ASSIGN_OR_RETURN(LoadedInode self, co_await LoadInode(parts_.client, directory));
-    *self.record.mutable_unit() = unit;
     ChangeSet changes;
-    changes.Update(self);
     // Only durable records are announced, and the former owner decides on what is announced.
-    if (unit.has_worked()) {
+    if (unit.has_worked() && !self.record.unit().has_worked()) {
       changes.MakeDurable();
     }
+    unit.set_worked_at(std::max(unit.worked_at(), self.record.unit().worked_at()));
+    *self.record.mutable_unit() = unit;
+    changes.Update(self);
     co_return co_await changes.Commit(parts_.client);
   };
   co_return co_await RetryOnConflict(attempt);
@@ -211,7 +212,7 @@ Task<Errno> UnitKeeper::BeforeRewinding(InodeRef directory) {
   if (found.record.unit().owner() != self()) {
     KVFS_CO_ASSIGN_OR_RETURN(directory, co_await TakeOver(directory));
   }
-  co_return co_await MarkWorked(directory);
+  co_return co_await MarkWorked(directory, parts_.client->Now());
 }
 
 Task<FsResult<InodeRef>> UnitKeeper::TakeOver(InodeRef directory) {
@@ -219,14 +220,15 @@ Task<FsResult<InodeRef>> UnitKeeper::TakeOver(InodeRef directory) {
   KVFS_CO_RETURN_IF_ERROR(Errno(IsFormer(old.record) ? ESTALE : 0));
   pb::FormerUnit former;
   former.set_name(old.record.sole_link().name());
-  former.set_worked_at(old.record.unit().worked_at());
+  KVFS_CO_ASSIGN_OR_RETURN(const client::HybridTime worked_at, co_await LatestWork(&old));
+  former.set_worked_at(worked_at);
   former.set_machine(parts_.machine);
   // First, so that a change during the copy makes a conflict too.
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t digest, co_await DigestOf(directory));
   former.set_digest(digest);
 
   const Bytes aside = Bytes(kFormerPrefix) + std::to_string(parts_.env.random->Next());
-  KVFS_CO_ASSIGN_OR_RETURN(const InodeRef copy, co_await PutCopyInPlace(&old, aside));
+  KVFS_CO_ASSIGN_OR_RETURN(const InodeRef copy, co_await PutCopyInPlace(&old, aside, worked_at));
   client::Write write{client::Write::Kind::kPut,
                       units::FormerKey(old.record.unit().owner(), directory.ino),
                       former.SerializeAsString()};
@@ -235,7 +237,8 @@ Task<FsResult<InodeRef>> UnitKeeper::TakeOver(InodeRef directory) {
   co_return copy;
 }
 
-Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Bytes aside) {
+Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Bytes aside,
+ client::HybridTime worked_at) {
   const pb::Link& place = old->record.sole_link();
   const InodeRef parent = RefOfDirectory(place.parent());
   KVFS_CO_ASSIGN_OR_RETURN(const std::vector<DirEntry> inner, co_await InnerUnits(old->ref));
@@ -251,7 +254,7 @@ Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Byte
   pb::Unit unit;
   unit.set_id(copy.ref.ino);
   unit.set_owner(self());
-  unit.set_worked_at(old->record.unit().worked_at());
+  unit.set_worked_at(worked_at);
   done = co_await SetUnit(copy.ref, unit);
   KVFS_CO_RETURN_IF_ERROR(done);
   done = co_await MoveInnerUnits(old->ref, copy.ref);
@@ -269,25 +272,47 @@ Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Byte
   co_return exchanged.error();
 }
 
-Task<Errno> UnitKeeper::NoteWork(Ino directory) {
+Task<Errno> UnitKeeper::NoteWork(Ino directory, client::HybridTime time) {
   if (!has_opened_) {
     co_return Errno();
   }
-  co_return co_await MarkWorked(RefOfDirectory(directory));
+  co_return co_await MarkWorked(RefOfDirectory(directory), time);
 }
 
-Task<Errno> UnitKeeper::MarkWorked(InodeRef directory) {
+Task<Errno> UnitKeeper::MarkWorked(InodeRef directory, client::HybridTime time) {
   const auto found = co_await LoadInode(parts_.client, directory);
   if (!found.ok()) {
     co_return found.error() == Errno(ENOENT) ? Errno() : found.error();
   }
   pb::Unit unit = found->record.unit();
-  if (unit.owner() != self() || unit.has_worked()) {
+  if (unit.owner() != self() || (unit.has_worked() && unit.worked_at() >= time)) {
     co_return Errno();
   }
   unit.set_has_worked(true);
-  unit.set_worked_at(parts_.client->Now());
+  unit.set_worked_at(time);
   co_return co_await SetUnit(found->ref, unit);
+}
+
+Task<FsResult<client::HybridTime>> UnitKeeper::LatestWork(const LoadedInode* unit) {
+  client::HybridTime latest = unit->record.unit().worked_at();
+  // Until its owner has worked, the files are those that were cloned.
+  for (DirPage page{.more = unit->record.unit().has_worked()}; page.more;) {
+    KVFS_CO_ASSIGN_OR_RETURN(
+        page, co_await parts_.names->ReadDirectory(unit->ref, page.next_cookie, kPageItems, false));
+    for (const DirEntry& entry : page.entries) {
+      if (entry.ref.ino == entry.ref.home || !units::IsWorkName(entry.name)) {
+        continue;
+      }
+      const FsResult<LoadedInode> file = co_await LoadInode(parts_.client, entry.ref);
+      if (!file.ok() && file.error() != Errno(ENOENT)) {
+        co_return file.error();
+      }
+      if (file.ok() && file->record.size() > 0) {
+        latest = std::max(latest, file->record.mtime().set_at());
+      }
+    }
+  }
+  co_return latest;
 }
 
 Ino UnitKeeper::OpenedAt(const EntryName& entry) const {
@@ -400,7 +425,12 @@ Task<Errno> UnitKeeper::ShowBeside(const LoadedInode* own, const pb::FormerUnit*
   bool wins = false;
   if (other.has_value()) {
     KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode copy, co_await LoadInode(parts_.client, other->ref));
-    wins = copy.record.has_unit() && copy.record.unit().worked_at() <= former->worked_at();
+    if (copy.record.has_unit()) {
+      KVFS_CO_ASSIGN_OR_RETURN(const client::HybridTime own_work, co_await LatestWork(own));
+      KVFS_CO_ASSIGN_OR_RETURN(const client::HybridTime other_work, co_await LatestWork(&copy));
+      // A copy without work has the time of what was copied.
+      wins = std::max(own_work, former->worked_at()) >= other_work;
+    }
   }
   if (wins) {
     renamed = co_await parts_.names->Rename(parent, beside.name, parent, named.name,

@@ -35,8 +35,9 @@ class UnitKeeper {
   // Call it before a program creates, renames or opens such a name for writing. ESTALE: another
   // directory has taken this one's place, so the path must be looked up again.
   Task<Errno> BeforeWriting(InodeRef directory, Bytes name);
-  // Call it before the first write to a file of `directory` for which units::IsWorkName() holds.
-  Task<Errno> NoteWork(Ino directory);
+  // Records a write to a file of `directory` for which units::IsWorkName() holds. Call it before an
+  // open file's first write, and for its last one when it is closed.
+  Task<Errno> NoteWork(Ino directory, client::HybridTime time);
 
   // Call it before a rewind changes anything in or below the directory. If that is another
   // machine's unit, a copy takes its place.
@@ -77,8 +78,11 @@ class UnitKeeper {
   Task<Errno> TakeOverUnlessLocked(InodeRef directory, const units::Kind* kind, uint64_t owner);
   // These two return the copy.
   Task<FsResult<InodeRef>> TakeOver(InodeRef directory);
-  Task<FsResult<InodeRef>> PutCopyInPlace(const LoadedInode* old, Bytes aside);
-  Task<Errno> MarkWorked(InodeRef directory);
+  Task<FsResult<InodeRef>> PutCopyInPlace(const LoadedInode* old, Bytes aside,
+                                          client::HybridTime worked_at);
+  Task<Errno> MarkWorked(InodeRef directory, client::HybridTime time);
+  // Also counts the writes of a program that still runs, or was never able to close its files.
+  Task<FsResult<client::HybridTime>> LatestWork(const LoadedInode* unit);
   Task<Errno> SettleFormer(InodeRef directory, const pb::FormerUnit* former);
   Task<Errno> ShowBeside(const LoadedInode* own, const pb::FormerUnit* former);
 
