@@ -2,7 +2,9 @@
 
 import contextlib
 import fcntl
+import json
 import os
+import signal
 import subprocess
 import tempfile
 import unittest
@@ -191,6 +193,19 @@ class LevelDb(OpeningWrites, unittest.TestCase):
             self.machines.shell(2, "", "flock --nonblock --conflict-exit-code 7 3 3<> db/LOCK", code=7)
         eventually(lambda: self.machines.shell(2, "", "flock --nonblock 3 3<> db/LOCK"))
         self.assertEqual(self.settle(), [])
+
+    def test_kill_during_the_clone_leaves_nothing(self):
+        self.machines.shell(1, "db", "mkdir $(seq -f extra%g 400)")
+        self.machines.converge()
+        pid = json.loads(self.machines.shell(2, "", "kvfs-admin status --json"))["process"]["pid"]
+        with subprocess.Popen(["sh", "-c", ": >> db/LOCK"], cwd=self.machines.path(2),
+                              stderr=subprocess.DEVNULL) as opening:
+            while opening.poll() is None and os.listdir(self.machines.path(2)) == ["db"]:
+                pass
+            os.kill(pid, signal.SIGKILL)
+        eventually(lambda: self.machines.remount(2))
+        self.assertEqual(self.settle(), [])
+        self.assertEqual(self.use(2, "db"), {"base"})
 
     def test_databases_that_were_made_apart_do_not_unite(self):
         with self.machines.apart():

@@ -41,4 +41,32 @@ Ino DirectoryOfFormer(ByteView ck) {
   return GetBigEndian64(&ck, &directory) ? directory : 0;
 }
 
+Bytes TakeoverPrefix(uint64_t node) {
+  constexpr char kTakeoverTag = '\x54';
+  Bytes prefix(1, kTakeoverTag);
+  PutBigEndian64(&prefix, node);
+  return prefix;
+}
+
+Bytes TakeoverKey(const Takeover& takeover) {
+  Bytes key = TakeoverPrefix(takeover.node);
+  for (const uint64_t part :
+       {takeover.owner, takeover.directory, takeover.parent, takeover.number}) {
+    PutBigEndian64(&key, part);
+  }
+  return key;
+}
+
+std::optional<Takeover> ParseTakeover(ByteView ck) {
+  ck.remove_prefix(std::min<size_t>(ck.size(), 1));
+  Takeover takeover;
+  for (uint64_t* const part :
+       {&takeover.node, &takeover.owner, &takeover.directory, &takeover.parent, &takeover.number}) {
+    if (!GetBigEndian64(&ck, part)) {
+      return std::nullopt;
+    }
+  }
+  return takeover;
+}
+
 }  // namespace kvfs::fs::units

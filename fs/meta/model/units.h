@@ -3,6 +3,7 @@
 #pragma once
 
 #include <array>
+#include <optional>
 
 #include "fs/meta/model/types.h"
 
@@ -43,5 +44,18 @@ Bytes FormerPrefix(uint64_t owner);
 Bytes FormerKey(uint64_t owner, Ino directory);
 // Returns 0 if the key is malformed.
 Ino DirectoryOfFormer(ByteView ck);
+
+// The items of the same partition key that say that a node has begun to put a copy in place of a
+// directory. Each holds the pb::FormerUnit that the owner is to get.
+struct Takeover {
+  uint64_t node = 0;
+  uint64_t owner = 0;
+  Ino directory = 0;
+  Ino parent = 0;
+  uint64_t number = 0;  // in the name beside the unit's, which first the copy has, then the former
+};
+Bytes TakeoverPrefix(uint64_t node);
+Bytes TakeoverKey(const Takeover& takeover);
+std::optional<Takeover> ParseTakeover(ByteView ck);
 
 }  // namespace kvfs::fs::units

@@ -104,7 +104,9 @@ Task<Errno> TreeCloner::CloneTree(LoadedInode source, InodeRef directory, Bytes 
   if (options_.closes_top) {
     source.record.set_mode(source.record.mode() & ~uint32_t{S_IRWXG | S_IRWXO});
   }
-  Bytes present_name = Bytes(kUnfinishedCopyPrefix) + std::to_string(env_.random->Next());
+  Bytes present_name = options_.is_name_temporary
+                           ? name
+                           : Bytes(kUnfinishedCopyPrefix) + std::to_string(env_.random->Next());
   auto made = co_await CloneDirectory(source, directory.ino, present_name, /*is_top=*/true);
   if (!made.ok()) {
     co_return made.error();
@@ -113,7 +115,7 @@ Task<Errno> TreeCloner::CloneTree(LoadedInode source, InodeRef directory, Bytes 
   to_fill_.push_back(
       {.from = source.ref.ino, .to = *made, .subdirectories = source.record.subdirectories()});
   Errno done = co_await Fill();
-  if (done.ok()) {
+  if (done.ok() && present_name != name) {
     auto renamed =
         co_await names_.Rename(directory, present_name, directory, name, RenameMode::kNoReplace);
     done = renamed.ok() ? Errno() : renamed.error();

@@ -41,6 +41,8 @@ struct CloneOptions {
   bool closes_top = false;   // the top directory gives nothing to group and others
   MountPolicy policy{};
   std::vector<Ino> left_out;  // directories that are not copied
+  // The name is itself a temporary one, and the caller removes what a crash leaves under it.
+  bool is_name_temporary = false;
 };
 
 class TreeCloner {

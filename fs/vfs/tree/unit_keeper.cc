@@ -22,6 +22,10 @@ bool IsFormer(const pb::Inode& record) {
   return record.sole_link().name().starts_with(kFormerPrefix);
 }
 
+Bytes AsideName(const units::Takeover& takeover) {
+  return Bytes(kFormerPrefix) + std::to_string(takeover.number);
+}
+
 // A strong directory has no conflicts, and a copy would lose a quota or a subtree's keys.
 bool CanBeUnit(const pb::Inode& record) {
   return record.ino() != kRootIno && !record.is_frozen() && !IsStrong(record) &&
@@ -140,11 +144,11 @@ Task<Errno> UnitKeeper::SetUnit(InodeRef directory, pb::Unit unit) {
   co_return co_await RetryOnConflict(attempt);
 }
 
-Task<Errno> UnitKeeper::WriteFormer(client::Write write) {
+Task<Errno> UnitKeeper::WriteItems(std::vector<client::Write> writes) {
   client::Commit commit;
   commit.may_use_reserve = true;
   commit.txns.emplace_back().pk = units::FormerPk();
-  commit.txns.back().writes.push_back(std::move(write));
+  commit.txns.back().writes = std::move(writes);
   const client::CommitResult result = co_await parts_.client->Submit(std::move(commit));
   co_return ToErrno(result.status);
 }
@@ -227,14 +231,59 @@ Task<FsResult<InodeRef>> UnitKeeper::TakeOver(InodeRef directory) {
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t digest, co_await DigestOf(directory));
   former.set_digest(digest);
 
-  const Bytes aside = Bytes(kFormerPrefix) + std::to_string(parts_.env.random->Next());
-  KVFS_CO_ASSIGN_OR_RETURN(const InodeRef copy, co_await PutCopyInPlace(&old, aside, worked_at));
-  client::Write write{client::Write::Kind::kPut,
-                      units::FormerKey(old.record.unit().owner(), directory.ino),
-                      former.SerializeAsString()};
-  const Errno told = co_await WriteFormer(std::move(write));
-  KVFS_CO_RETURN_IF_ERROR(told);
+  const units::Takeover takeover{.node = self(),
+                                 .owner = old.record.unit().owner(),
+                                 .directory = directory.ino,
+                                 .parent = old.record.sole_link().parent(),
+                                 .number = parts_.env.random->Next()};
+  std::vector<client::Write> writes(
+      1, {client::Write::Kind::kPut, units::TakeoverKey(takeover), former.SerializeAsString()});
+  const Errno begun = co_await WriteItems(std::move(writes));
+  KVFS_CO_RETURN_IF_ERROR(begun);
+  const FsResult<InodeRef> copy = co_await PutCopyInPlace(&old, AsideName(takeover), worked_at);
+  const Errno ended = co_await EndTakeover(takeover, former.SerializeAsString());
+  if (copy.ok() && !ended.ok()) {
+    co_return ended;
+  }
   co_return copy;
+}
+
+Task<Errno> UnitKeeper::EndTakeover(units::Takeover takeover, Bytes former) {
+  const InodeRef parent = RefOfDirectory(takeover.parent);
+  const Bytes name = AsideName(takeover);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto aside, co_await Find(parent, name));
+  std::vector<client::Write> writes(
+      1, {client::Write::Kind::kErase, units::TakeoverKey(takeover), {}});
+  if (aside.has_value() && aside->ref.ino == takeover.directory) {
+    writes.push_back({client::Write::Kind::kPut,
+                      units::FormerKey(takeover.owner, takeover.directory), std::move(former)});
+  } else if (aside.has_value()) {
+    // If the unit has been deleted meanwhile, so are those that were in it.
+    Errno done = co_await MoveInnerUnits(aside->ref, RefOfDirectory(takeover.directory));
+    if (done.ok() || done == Errno(ENOENT)) {
+      done = co_await RemoveTree(parts_.names, parent, name);
+    }
+    KVFS_CO_RETURN_IF_ERROR(done);
+  }
+  co_return co_await WriteItems(std::move(writes));
+}
+
+Task<Errno> UnitKeeper::EndTakeovers() {
+  const auto guard = co_await mutex_.Lock();  // so none of them is under way
+  const Bytes prefix = units::TakeoverPrefix(self());
+  ItemPages pages(parts_.client, units::FormerPk(), prefix, keys::PrefixEnd(prefix), kPageItems);
+  while (pages.HasMore()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const std::vector<client::Item> items, co_await pages.Next());
+    for (const client::Item& item : items) {
+      const std::optional<units::Takeover> takeover = units::ParseTakeover(item.ck);
+      if (!takeover.has_value()) {
+        co_return Errno(EIO);
+      }
+      const Errno ended = co_await EndTakeover(*takeover, Bytes(item.value()));
+      KVFS_CO_RETURN_IF_ERROR(ended);
+    }
+  }
+  co_return Errno();
 }
 
 Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Bytes aside,
@@ -242,7 +291,7 @@ Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Byte
   const pb::Link& place = old->record.sole_link();
   const InodeRef parent = RefOfDirectory(place.parent());
   KVFS_CO_ASSIGN_OR_RETURN(const std::vector<DirEntry> inner, co_await InnerUnits(old->ref));
-  CloneOptions options{.policy = PolicyOf(true, parts_.client), .left_out = {}};
+  CloneOptions options{.policy = PolicyOf(true, parts_.client), .left_out = {}, .is_name_temporary = true};
   for (const DirEntry& entry : inner) {
     options.left_out.push_back(entry.ref.ino);
   }
@@ -262,14 +311,10 @@ Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Byte
   const ExpectedEntries expected{.from = copy.ref.ino, .to = old->ref.ino};
   const auto exchanged = co_await parts_.names->Rename(parent, aside, parent, place.name(),
                                                        RenameMode::kExchange, expected);
-  if (exchanged.ok()) {
-    co_return copy.ref;
+  if (!exchanged.ok()) {
+    co_return exchanged.error();
   }
-  done = co_await MoveInnerUnits(copy.ref, old->ref);
-  if (done.ok()) {
-    (void)co_await RemoveTree(parts_.names, parent, aside);  // the first error says more
-  }
-  co_return exchanged.error();
+  co_return copy.ref;
 }
 
 Task<Errno> UnitKeeper::NoteWork(Ino directory, client::HybridTime time) {
@@ -367,14 +412,14 @@ Task<Errno> UnitKeeper::Settle() {
   }
   const Bytes prefix = units::FormerPrefix(self());
   ItemPages pages(parts_.client, units::FormerPk(), prefix, keys::PrefixEnd(prefix), kPageItems);
-  Errno first;
+  Errno first = co_await EndTakeovers();
   while (pages.HasMore()) {
     KVFS_CO_ASSIGN_OR_RETURN(const std::vector<client::Item> items, co_await pages.Next());
     // The commits that follow the item say whether the copy has seen work.
     if (!items.empty()) {
       const bool has_all = co_await parts_.client->local_replica()->AwaitIncoming(kIncomingMicros);
       if (!has_all) {
-        co_return Errno();  // while they arrive, the job runs again
+        co_return first;  // while they arrive, the job runs again
       }
     }
     for (const client::Item& item : items) {
@@ -385,8 +430,8 @@ Task<Errno> UnitKeeper::Settle() {
         done = co_await SettleFormer(RefOfDirectory(directory), &former);
       }
       if (done.ok()) {
-        client::Write write{client::Write::Kind::kErase, item.ck, {}};
-        done = co_await WriteFormer(std::move(write));
+        std::vector<client::Write> writes(1, {client::Write::Kind::kErase, item.ck, {}});
+        done = co_await WriteItems(std::move(writes));
       }
       first = first.ok() ? done : first;
     }

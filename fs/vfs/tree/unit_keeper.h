@@ -50,7 +50,8 @@ class UnitKeeper {
   Task<std::optional<NodeInfo>> InUseAt(EntryName entry);
   void Forget(const EntryName& entry);
 
-  // Deletes this machine's former units, or shows those that have changed as conflicts.
+  // Deletes this machine's former units, or shows those that have changed as conflicts. Also clears
+  // up after a crash.
   Task<Errno> Settle();
 
  private:
@@ -72,7 +73,7 @@ class UnitKeeper {
   // Of the unit's files. Two machines get the same if they show the same.
   Task<FsResult<uint64_t>> DigestOf(InodeRef top);
   Task<Errno> SetUnit(InodeRef directory, pb::Unit unit);
-  Task<Errno> WriteFormer(client::Write write);
+  Task<Errno> WriteItems(std::vector<client::Write> writes);
 
   // Does nothing while the owner's program runs, whose lock then keeps this one out.
   Task<Errno> TakeOverUnlessLocked(InodeRef directory, const units::Kind* kind, uint64_t owner);
@@ -80,6 +81,10 @@ class UnitKeeper {
   Task<FsResult<InodeRef>> TakeOver(InodeRef directory);
   Task<FsResult<InodeRef>> PutCopyInPlace(const LoadedInode* old, Bytes aside,
                                           client::HybridTime worked_at);
+  // Tells the owner if the copy has taken the directory's place, and else removes the copy.
+  Task<Errno> EndTakeover(units::Takeover takeover, Bytes former);
+  // Ends those that a crash or an error has interrupted.
+  Task<Errno> EndTakeovers();
   Task<Errno> MarkWorked(InodeRef directory, client::HybridTime time);
   // Also counts the writes of a program that still runs, or was never able to close its files.
   Task<FsResult<client::HybridTime>> LatestWork(const LoadedInode* unit);
