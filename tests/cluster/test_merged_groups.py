@@ -33,5 +33,44 @@ class DirectoryTimes(SharedPartition):
         self.assertEqual([self.second(1), self.second(2)], [1000, 1000])
 
 
+class Checkouts(SharedPartition):
+    def assert_next_commit_has_only(self, name, subjects, where="."):
+        self.assertEqual(self.on(1, f"cd {where}; git log --format=%s").split(), subjects)
+        shown = self.on(1, f"cd {where}; git commit -qm next; git show --name-only --format=")
+        self.assertEqual(shown.split(), [name])
+        self.assertIn("two", self.on(1, "git log --branches --format=%s").split())
+
+    @across_partition
+    def test_staging_after_both_have_committed(self):
+        self.on(1, "repository")
+        yield
+        self.on(1, "commit one")
+        self.on(2, "commit two")
+        self.on(1, "touch staged; git add staged")
+        self.on(2, "git status")
+        yield
+        self.assert_next_commit_has_only("staged", ["one", "base"])
+
+    @across_partition
+    def test_commit_of_what_was_staged_earlier(self):
+        self.on(1, "repository")
+        yield
+        self.on(1, "touch one; git add one")
+        self.on(2, "commit two")
+        self.on(1, "git commit -qm one")
+        yield
+        self.on(1, "touch staged; git add staged")
+        self.assert_next_commit_has_only("staged", ["one", "base"])
+
+    @across_partition
+    def test_branch_of_a_linked_worktree(self):
+        self.on(1, "repository; git worktree add -q -b topic/x w; echo gitdir: ../.git/worktrees/w > w/.git")
+        yield
+        self.on(2, "cd w; commit two")
+        self.on(1, "cd w; touch staged; git add staged")
+        yield
+        self.assert_next_commit_has_only("staged", ["base"], where="w")
+
+
 if __name__ == "__main__":
     harness.main()

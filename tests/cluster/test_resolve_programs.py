@@ -79,7 +79,8 @@ class Git(SharedPartition):
         self.on(2, "echo staged > new; git add new")
         yield
         self.assertEqual(json.loads(self.resolve("--git . --json"))["reset"], [f"{self.path(1)}/.git/index"])
-        self.assertEqual(self.on(1, "git status --porcelain"), "?? new\n")
+        self.assertEqual(self.on(1, "git status --porcelain"), "?? new\n?? one\n")
+        self.assertEqual(self.on(1, "git log --format=%s --branches --not main"), "one\n")
 
     @across_partition
     def test_stashes(self):

@@ -250,5 +250,76 @@ TEST_F(GitIndexes, IndexesWithStagedWorkAreBothKept) {
       {{"/HEAD", ""}, {"/index", git::TestIndex('c', '2')}, {"/index~", git::TestIndex('b', '1')}});
 }
 
+class GitCheckout : public Apart {
+ protected:
+  void SetUp() override {
+    base()->Mkdir("/refs");
+    base()->Mkdir("/refs/heads");
+    base()->Write("/HEAD", kOnMain);
+    base()->Write(kMain, "base");
+    base()->Save("/index", git::TestIndex('a', '0'));
+  }
+  static void Commit(Machine& machine, char staged, const Bytes& commit) {
+    machine->Save("/index", git::TestIndex(staged, '0'));
+    machine->Save(kMain, commit);
+  }
+  void ExpectWinners(const Bytes& head, const Bytes& main, char staged) {
+    Meet();
+    EXPECT_EQ(early()->Read("/HEAD"), head);
+    EXPECT_EQ(early()->Read(kMain), main);
+    EXPECT_EQ(early()->Read("/index"), git::TestIndex(staged, '0'));
+  }
+
+  static constexpr const char* kMain = "/refs/heads/main";
+  static constexpr const char* kOnMain = "ref: refs/heads/main\n";
+};
+
+TEST_F(GitCheckout, LaterStagingTakesItsBranchAlong) {
+  Commit(early(), 'b', "early");
+  late()->Save("/index", git::TestIndex('c', '0'));
+  ExpectWinners(kOnMain, "base", 'c');
+  EXPECT_EQ(ListingOf(early()).find("/refs/heads/main~")->second, "early");
+}
+
+TEST_F(GitCheckout, EarlierStagingLeavesNoCopyOfTheBranch) {
+  early()->Save("/index", git::TestIndex('b', '0'));
+  Commit(late(), 'c', "late");
+  ExpectWinners(kOnMain, "late", 'c');
+  EXPECT_EQ(Conflicts().size(), 1U);
+}
+
+TEST_F(GitCheckout, EarlierStagingDoesNotHideAPackedBranch) {
+  early()->Save("/index", git::TestIndex('b', '0'));
+  Commit(late(), 'c', "late");
+  late()->Unlink(kMain);
+  Meet();
+  early().Work(/*days=*/2);
+  Meet();
+  EXPECT_EQ(early().vfs().Walk(kMain), 0U);
+}
+
+TEST_F(GitCheckout, LaterCommitTakesHeadBack) {
+  early()->Save("/index", git::TestIndex('b', '0'));
+  early()->Save("/HEAD", "ref: refs/heads/other\n");
+  Commit(late(), 'c', "late");
+  ExpectWinners(kOnMain, "late", 'c');
+}
+
+TEST_F(GitCheckout, StagingOnAPackedBranchLosesToACommit) {
+  base()->Unlink(kMain);
+  Commit(early(), 'b', "early");
+  late()->Save("/index", git::TestIndex('c', '0'));
+  ExpectWinners(kOnMain, "early", 'b');
+}
+
+TEST_F(GitCheckout, StatusAndUnchangedSavesAreNoWork) {
+  Commit(early(), 'b', "early");
+  late()->Save("/index", git::TestIndex('a', '1'));
+  late()->Save("/HEAD", kOnMain);
+  late()->Save(kMain, "base");
+  ExpectWinners(kOnMain, "early", 'b');
+  EXPECT_TRUE(Conflicts().empty());
+}
+
 }  // namespace
 }  // namespace kvfs::fs::derive

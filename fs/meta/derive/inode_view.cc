@@ -89,11 +89,22 @@ class FileViewer {
         view_.claims.push_back(std::move(claim));
       }
     }
-    const pb::Fact* const mark = Latest(file_.own, pb::Fact::MARK);
-    if (view_.claims.empty() && mark != nullptr) {
+    const auto revives = [this](const pb::Fact* mark) { return Revives(*mark); };
+    if (view_.claims.empty() && std::ranges::any_of(ValuesOf(file_.own, pb::Fact::MARK), revives)) {
+      const pb::Fact* const mark = Latest(file_.own, pb::Fact::MARK);
       view_.claims.push_back(ClaimOf(pb::Claim::REVIVED, ino, *mark, mark->place(),
                                      FindAnnotation(file_.own, pb::Fact::PIN, *mark)));
     }
+  }
+
+  // A deletion makes all contents spare that it has seen.
+  bool Revives(const pb::Fact& mark) const {
+    const auto is_deleted_later = [&](const pb::Fact* content) {
+      const pb::Fact* const spare = FindAnnotation(file_.own, pb::Fact::SPARE, *content);
+      return spare != nullptr && StampOf(mark) < StampOf(*spare);
+    };
+    return !mark.is_for_group() ||
+           !std::ranges::all_of(ValuesOf(file_.own, pb::Fact::CONTENT), is_deleted_later);
   }
 
   // The writer of a draft shows that, and the other machines what it is to replace.

@@ -27,6 +27,7 @@ struct Operation {
   std::optional<pb::Inode> before;      // as it was shown
   std::optional<writers::Stage> stage;  // if this machine's writer enters another
   bool is_draft = false;                // the content that it writes
+  bool is_for_group = false;            // it only gives the content another time
 
   const pb::Inode* after() const {
     return writes != nullptr && writes->record.has_value() ? &*writes->record : nullptr;
@@ -276,7 +277,7 @@ class Translator {
       operation->is_draft = operation->writes->content.has_value() &&
                             operation->before.has_value() &&
                             WritesDraft(file, operation->stage, draft_);
-      WriteContent(file, *operation);
+      WriteContent(file, operation);
       WriteAttributes(file, *operation);
     }
     WriteXattrs(file, *operation);
@@ -289,7 +290,7 @@ class Translator {
       RemoveLinks(file);  // the hidden ones
     } else if (operation->is_by_program() && after->nlink() > 0 &&
                operation->leaving.size() <= operation->arriving.size()) {
-      WriteMark(file, *after);
+      WriteMark(file, *after, operation->is_for_group);
     }
   }
 
@@ -322,19 +323,19 @@ class Translator {
     draft_->Replace(file, std::move(content), replaced);
   }
 
-  void WriteContent(Node* file, const Operation& operation) {
-    const pb::Inode& after = *operation.after();
-    const std::optional<Bytes>& item = operation.writes->content;
+  void WriteContent(Node* file, Operation* operation) {
+    const pb::Inode& after = *operation->after();
+    const std::optional<Bytes>& item = operation->writes->content;
     const InodeView& view = ViewOf(file);
     const Subject shown = view.self.value_or(Subject());
-    if (item.has_value() || !operation.before.has_value() || after.size() != shown.record.size()) {
+    if (item.has_value() || !operation->before.has_value() || after.size() != shown.record.size()) {
       const Bytes mark = ContentMark(after);
       const Bytes value = item.value_or(mark + shown.bytes);
       PutContent(file, after,
                  HasInlineBytes(after) ? value.substr(std::min(mark.size(), value.size())) : "",
-                 operation.is_draft);
-      intent_.written.insert(operation.ref.ino);
-      if (after.nlink() == 0 && operation.before.has_value()) {
+                 operation->is_draft);
+      intent_.written.insert(operation->ref.ino);
+      if (after.nlink() == 0 && operation->before.has_value()) {
         draft_->Spare(file, FromProto(draft_->stamp()));
       }
       if (after.family().has_database()) {
@@ -342,6 +343,7 @@ class Translator {
       }
     } else if (LineagePart(after).SerializeAsString() !=
                LineagePart(shown.record).SerializeAsString()) {
+      operation->is_for_group = !operation->renames();
       // A new value would conflict with a concurrent write, which a rename must not.
       for (const VersionStamp& absorbed : std::vector(view.absorbed)) {
         draft_->Spare(file, absorbed);
@@ -455,7 +457,7 @@ class Translator {
   }
 
   // The mark says where the file is to come back if another machine has deleted it.
-  void WriteMark(Node* file, const pb::Inode& record) {
+  void WriteMark(Node* file, const pb::Inode& record, bool is_for_group) {
     const InodeView& view = ViewOf(file);
     pb::Place place;
     if (view.is_alive) {
@@ -472,6 +474,7 @@ class Translator {
     }
     pb::Fact mark = FactWith(pb::Fact::MARK, std::move(place));
     mark.set_competes(true);
+    mark.set_is_for_group(is_for_group);
     draft_->Put(file, std::move(mark));
   }
 

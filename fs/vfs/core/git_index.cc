@@ -18,11 +18,13 @@ Bytes OwnLockName(const client::LocalReplica* replica) {
 
 }  // namespace
 
-GitIndex::GitIndex(MountPolicy policy, client::Client* client, Namespace* names, FileManager* files)
+GitIndex::GitIndex(MountPolicy policy, client::Client* client, Namespace* names, FileManager* files,
+                   const GitCheckouts* checkouts)
     : policy_(policy),
       client_(client),
       names_(names),
       files_(files),
+      checkouts_(checkouts),
       own_lock_(OwnLockName(client->local_replica())) {}
 
 Task<bool> GitIndex::IsRepository(InodeRef dir) {
@@ -140,6 +142,13 @@ Task<FsResult<RenameOutcome>> GitIndex::TryReplace(InodeRef dir, Bytes stored_lo
     edition->set_is_refresh(is_refresh);
     edition->set_time(is_refresh ? ContentTime(present.inode.record) : client_->Now());
     ChangeSet changes;
+    if (!is_refresh) {
+      KVFS_CO_ASSIGN_OR_RETURN(const bool takes_branch_along,
+                               co_await checkouts_->AddStaging(dir, edition->time(), &changes));
+      if (!takes_branch_along) {  // so it must lose to another side's commit
+        edition->set_time(ContentTime(present.inode.record) + 1);
+      }
+    }
     changes.Update(next.inode);
     const Errno marked = co_await changes.Commit(client_);
     KVFS_CO_RETURN_IF_ERROR(marked);

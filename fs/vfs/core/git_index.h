@@ -12,12 +12,14 @@
 #include "fs/meta/model/mount_policy.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/file/file_manager.h"
+#include "fs/vfs/tree/git_checkouts.h"
 
 namespace kvfs::fs {
 
 class GitIndex {
  public:
-  GitIndex(MountPolicy policy, client::Client* client, Namespace* names, FileManager* files);
+  GitIndex(MountPolicy policy, client::Client* client, Namespace* names, FileManager* files,
+           const GitCheckouts* checkouts);
 
   // These two translate between the names that programs use and those in the store.
   Task<Bytes> StoredName(InodeRef dir, Bytes name);
@@ -50,6 +52,7 @@ class GitIndex {
   client::Client* const client_;
   Namespace* const names_;
   FileManager* const files_;
+  const GitCheckouts* const checkouts_;
   const Bytes own_lock_;                 // empty unless the mount is local-first
   std::mutex mutex_;                     // guards the next
   std::map<Ino, Bytes> locked_digests_;  // by directory: of the index when the lock was created

@@ -250,7 +250,9 @@ class VfsImpl final : public Vfs {
   Namespace rewind_names_;
   ConflictResolver conflicts_;  // that somebody comes upon
   DerivedConflicts derived_conflicts_{&announcing_, files_->contents(), &conflicts_};
-  GitIndex git_{policy_, client_, &namespace_, files_.get()};
+  GitFiles git_files_{client_, &namespace_, files_.get()};
+  GitCheckouts checkouts_{client_, &git_files_};
+  GitIndex git_{policy_, client_, &namespace_, files_.get(), &checkouts_};
   QuotaRecounter recounter_{&majority_, &quotas_, env_.clock};
   JobRunner conflict_jobs_;
   ConflictWatch conflict_watch_;

@@ -196,6 +196,11 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   const Errno published = co_await PublishNamed(*from_dir, from);
   KVFS_CO_RETURN_IF_ERROR(published);
   const bool updates_index = co_await git_.IsUpdate(*to_dir, name, new_name);
+  const bool commits_lock = parent == new_parent && !updates_index && name == new_name + ".lock";
+  if (commits_lock) {
+    const Errno prepared = co_await checkouts_.BeforeUpdate(*to_dir, name, new_name);
+    KVFS_CO_RETURN_IF_ERROR(prepared);
+  }
   const auto announcement = AnnounceRemoval({to_dir->ino, new_name});
   const auto from_union = GuardUnion(parent, *from_dir, name);
   const auto to_union = GuardUnion(new_parent, *to_dir, new_name);
