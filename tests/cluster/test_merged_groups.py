@@ -4,6 +4,7 @@ import os
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
+from joined_machines import eventually
 from shared_partition import SharedPartition, across_partition
 
 
@@ -70,6 +71,64 @@ class Checkouts(SharedPartition):
         self.on(1, "cd w; touch staged; git add staged")
         yield
         self.assert_next_commit_has_only("staged", ["base"], where="w")
+
+
+class Pushes(SharedPartition):
+    def prepare(self):
+        self.on(1, "mkdir w1; cd w1; repository; git branch topic/x; cd ..; "
+                   "git clone -q --bare --no-local w1 r.git; cp -r w1 w2")
+
+    def push(self, machine, branch, then="true"):
+        self.on(machine, f"cd w$M; commit c$M; git push -q ../r.git main:{branch}; cd ../r.git; {then}")
+
+    def assert_both_are_kept(self):
+        def check():
+            self.machines.converge()
+            self.assertCountEqual(self.on(2, "git -C r.git log --branches --format=%s").split(),
+                                  ["base", "c1", "c2"])
+            self.assertEqual(len(self.on(2, "git -C r.git branch --list '*.conflict-*'").split()), 1)
+            self.assertTrue([one for one in self.conflicts() if "/refs/heads/" in one["versions"][0]["path"]])
+
+        eventually(check)
+        self.on(2, "git -C r.git gc -q --prune=now; git -C r.git fsck")
+        self.assertCountEqual(self.on(2, "git -C r.git log --branches --format=%s").split(),
+                              ["base", "c1", "c2"])
+
+    @across_partition
+    def test_packed_on_one_side(self):
+        self.prepare()
+        yield
+        self.push(1, "main", then="git gc -q")
+        self.push(2, "main")
+        yield
+        self.assert_both_are_kept()
+
+    @across_partition
+    def test_packed_on_both_sides(self):
+        self.prepare()
+        yield
+        for machine in (1, 2):
+            self.push(machine, "topic/x", then="git gc -q")
+        yield
+        self.assert_both_are_kept()
+
+    @across_partition
+    def test_different_branches_packed_on_both_sides(self):
+        self.prepare()
+        yield
+        self.push(1, "main", then="git gc -q")
+        self.push(2, "topic/x", then="git gc -q")
+        yield
+        self.assert_both_are_kept()
+
+    @across_partition
+    def test_not_packed(self):
+        self.prepare()
+        yield
+        for machine in (1, 2):
+            self.push(machine, "main")
+        yield
+        self.assert_both_are_kept()
 
 
 if __name__ == "__main__":

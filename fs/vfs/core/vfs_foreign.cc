@@ -43,6 +43,9 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
     worker_.RunNow();
   }
   if (client_->local_replica() != nullptr) {
+    if (pushes_.Note(changes)) {
+      worker_.RunNow();
+    }
     on_demand_->OnChanges(changes);
   }
   if (options_.on_changes) {

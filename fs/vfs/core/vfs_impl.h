@@ -35,6 +35,7 @@
 #include "fs/vfs/gc/scheduled_sweep.h"
 #include "fs/vfs/history/history.h"
 #include "fs/vfs/history/room_making_client.h"
+#include "fs/vfs/tree/push_keeper.h"
 #include "fs/vfs/tree/quota_recounter.h"
 #include "fs/vfs/tree/quotas.h"
 #include "fs/vfs/tree/trash.h"
@@ -259,6 +260,7 @@ class VfsImpl final : public Vfs {
   Trash trash_;
   history::History history_{HistoryParts()};
   UnitKeeper units_{UnitParts()};
+  PushKeeper pushes_{{RewindClient(), env_.scheduler, &rewind_names_, files_.get(), &git_files_}};
   std::unique_ptr<OnDemand> on_demand_;
   HandleTable handles_;
   AtimeQueue atimes_;

@@ -6,6 +6,11 @@
 #include "fs/vfs/core/vfs_impl.h"
 
 namespace kvfs::fs {
+namespace {
+
+constexpr env::JobKind kPushJob{"git-push", "record a push into a git repository"};
+
+}  // namespace
 
 Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt attempt) {
   auto dir = Ref(parent);
@@ -211,6 +216,10 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
   auto outcome = co_await renaming;
   if (!outcome.ok()) {
     co_return outcome.error();
+  }
+  if (commits_lock) {  // the rename has happened, so this must not fail it
+    const Errno noted = co_await pushes_.AfterUpdate(*to_dir, new_name);
+    env::Job(options_.jobs, kPushJob).Report(ToJobStatus(noted), 0);
   }
   const EntryName old_entry{from_dir->ino, std::move(name)};
   const EntryName new_entry{to_dir->ino, std::move(new_name)};

@@ -15,7 +15,6 @@ namespace kvfs::fs {
 namespace {
 
 constexpr uint32_t kPageItems = 256;
-constexpr int64_t kIncomingMicros = 1'000'000;
 
 InodeRef RefOfDirectory(Ino ino) { return {.ino = ino, .home = ino}; }
 bool IsFormer(const pb::Inode& record) {

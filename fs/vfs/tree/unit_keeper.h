@@ -15,6 +15,9 @@
 
 namespace kvfs::fs {
 
+// How long a job waits for the changes that are arriving, before it leaves them to its next run.
+inline constexpr int64_t kIncomingMicros = 1'000'000;
+
 class UnitKeeper {
  public:
   struct Parts {
