@@ -6,6 +6,7 @@ import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 from joined_machines import eventually
 from shared_partition import SharedPartition, across_partition
+from test_moments import LEVELDB
 
 
 class DirectoryTimes(SharedPartition):
@@ -129,6 +130,55 @@ class Pushes(SharedPartition):
             self.push(machine, "main")
         yield
         self.assert_both_are_kept()
+
+
+class RemovedWhileUsed(SharedPartition):
+    compares_trees = False
+
+    def assert_prints(self, script, words):
+        def check():
+            self.machines.converge()
+            self.machines.check_one_tree(self.directory)
+            self.assertEqual(self.on(1, script).split(), words)
+
+        eventually(check)
+
+    @across_partition
+    def test_repository(self):
+        self.on(1, "mkdir r; cd r; repository; git gc -q; commit loose")
+        yield
+        self.on(1, "rm -rf r")
+        self.on(2, "cd r; commit work")
+        yield
+        self.assert_prints("cd r; git fsck; git log --format=%s", ["work", "loose", "base"])
+
+    @across_partition
+    def test_bare_repository_that_is_removed_after_the_push(self):
+        self.on(1, "mkdir w; cd w; repository; git clone -q --bare --no-local . ../r")
+        yield
+        self.on(2, "cd w; commit work; git push -q ../r main")
+        self.on(1, "rm -rf r")
+        yield
+        self.assert_prints("cd r; git fsck; git log --format=%s", ["work", "base"])
+
+    @across_partition
+    def test_database_of_the_machine_that_uses_it(self):
+        self.on(2, LEVELDB + "leveldb db one; leveldb db two")
+        yield
+        self.on(1, "rm -r db")
+        self.on(2, LEVELDB + "leveldb db work")
+        yield
+        read_copy = 'copy=$(mktemp -d); trap "rm -r $copy" EXIT; cp -r db $copy; leveldb $copy/db'
+        self.assert_prints(LEVELDB + read_copy, ["one", "two", "work"])
+
+    @across_partition
+    def test_ordinary_directory_gets_only_its_changed_files_back(self):
+        self.on(1, "mkdir d; echo 1 | tee d/config d/other")
+        yield
+        self.on(1, "rm -r d")
+        self.on(2, "echo 2 > d/config")
+        yield
+        self.assert_prints("ls d", ["config"])
 
 
 if __name__ == "__main__":

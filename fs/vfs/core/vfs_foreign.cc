@@ -43,7 +43,8 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
     worker_.RunNow();
   }
   if (client_->local_replica() != nullptr) {
-    if (pushes_.Note(changes)) {
+    const bool has_removed_groups = groups_.Note(changes);
+    if (pushes_.Note(changes) || has_removed_groups) {
       worker_.RunNow();
     }
     on_demand_->OnChanges(changes);

@@ -33,6 +33,7 @@
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/file/file_manager.h"
 #include "fs/vfs/gc/scheduled_sweep.h"
+#include "fs/vfs/history/group_restorer.h"
 #include "fs/vfs/history/history.h"
 #include "fs/vfs/history/room_making_client.h"
 #include "fs/vfs/tree/push_keeper.h"
@@ -259,6 +260,9 @@ class VfsImpl final : public Vfs {
   ConflictWatch conflict_watch_;
   Trash trash_;
   history::History history_{HistoryParts()};
+  history::GroupRestorer groups_{{client_, &namespace_, &history_, &recorder_,
+                                  options_.files.machine.substr(0, kMaxWriterBytes),
+                                  options_.locks.warn}};
   UnitKeeper units_{UnitParts()};
   PushKeeper pushes_{{RewindClient(), env_.scheduler, &rewind_names_, files_.get(), &git_files_}};
   std::unique_ptr<OnDemand> on_demand_;
