@@ -156,7 +156,8 @@ Status FuseMount::Start() {
                                 .company_turns = half_of_processors,
                                 .poll_micros = server_->options().poll_micros};
   KVFS_ASSIGN_OR_RETURN(loop_, RequestLoop::Create(loop, fuse_session_fd(session_), ended_fd_));
-  notifier_ = std::make_unique<Notifier>(session_, server_->options(), mountpoint_);
+  notifier_ = std::make_unique<Notifier>(session_, server_->options(), mountpoint_,
+                                         &server_->node_ids());
   server_->vfs().SetKernelCache(notifier_.get());
   if (server_->options().is_shared) {
     StartInterruptMonitor();
@@ -264,6 +265,7 @@ void FuseMount::Serve() {
       return size == -EAGAIN || size == -EINTR ? Found::kNothing : Found::kEnd;
     }
     request = {static_cast<const char*>(buffer.mem), static_cast<size_t>(size)};
+    server_->node_ids().Translate({static_cast<char*>(buffer.mem), request.size()});
     server_->operations().Began(request.data(), request.size(), NowMicros());
     CarryKillFlags(static_cast<char*>(buffer.mem), request.size());
     return lengths_.IsLong(request) ? Found::kLong : Found::kBrief;

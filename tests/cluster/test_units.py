@@ -98,6 +98,20 @@ class AnyUnit:
 
 
 class OpeningWrites(AnyUnit):
+    def test_working_directory_follows_the_turns(self):
+        """A bind mount, such as a container's volume, holds the directory in the same way."""
+        self.machines.converge()
+        held = {machine: os.open(self.machines.path(machine, "db"), os.O_PATH) for machine in (1, 2)}
+        for descriptor in held.values():
+            self.addCleanup(os.close, descriptor)
+        words = {"base"}
+        for turn, machine in enumerate((2, 1, 2)):
+            words.add(f"w{turn}")
+            script = (f"cd -P /proc/{os.getpid()}/fd/{held[machine]}\n{self.USE}\n"
+                      f"use . w{turn}; basename $(pwd -P)")
+            self.assertEqual(set(self.machines.shell(machine, "", script).split()), words | {"db"})
+            self.assertEqual(self.settle(), [])
+
     def test_machine_that_only_opened_it_loses(self):
         with self.machines.apart():
             self.use(1, "db", "work")

@@ -71,8 +71,10 @@ bool IsInode(int fd, Ino ino) {
 
 }  // namespace
 
-Notifier::Notifier(fuse_session* session, const FuseOptions& options, std::string mountpoint)
+Notifier::Notifier(fuse_session* session, const FuseOptions& options, std::string mountpoint,
+                   NodeIds* node_ids)
     : session_(session),
+      node_ids_(node_ids),
       max_queued_(options.max_notifications),
       is_shared_(options.is_shared),
       keeps_listings_(options.keeps_listings()),
@@ -102,7 +104,7 @@ bool Notifier::AfterQueued(const std::function<void()>& done) {
 
 // Here and below, an error only means that the kernel has nothing cached.
 void Notifier::ForgetAttributes(Ino ino) {
-  (void)fuse_lowlevel_notify_inval_inode(session_, ino, -1, 0);
+  (void)fuse_lowlevel_notify_inval_inode(session_, node_ids_->IdOf(ino), -1, 0);
 }
 
 void Notifier::ForgetPages(Ino ino, std::function<void()> done) {
@@ -115,7 +117,16 @@ void Notifier::ForgetPages(Ino ino, std::function<void()> done) {
 }
 
 bool Notifier::Prune(std::span<const Ino> inodes) {
-  return PruneInodes(fuse_session_fd(session_), inodes).ok();
+  std::vector<Ino> ids;
+  for (const Ino ino : inodes) {
+    ids.push_back(node_ids_->IdOf(ino));
+  }
+  return PruneInodes(fuse_session_fd(session_), ids).ok();
+}
+
+bool Notifier::SwapDirectories(Ino a, Ino b) {
+  node_ids_->Swap(a, b);
+  return true;
 }
 
 bool Notifier::VerifyGrowFile() {
@@ -229,7 +240,8 @@ void Notifier::Post(uint64_t key, std::function<void()> action, std::function<vo
 }
 
 void Notifier::Invalidate(const Target& target) {
-  const auto& [ino, name] = target;
+  const Ino ino = node_ids_->IdOf(target.first);
+  const Bytes& name = target.second;
   if (name.empty()) {
     (void)fuse_lowlevel_notify_inval_inode(session_, ino, 0, 0);
     return;

@@ -4,7 +4,7 @@
 // those pages. A request that holds either may wait for the network, so these notifications run on
 // worker threads, in order per inode and independently across inodes.
 //
-// Owned by the FuseMount; the session is borrowed. Thread-safe. Call Stop while requests are still
+// Owned by the FuseMount; the session and the ids are borrowed. Thread-safe. Call Stop while requests are still
 // served.
 #pragma once
 
@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "fs/fuse/kernel/fuse_options.h"
+#include "fs/fuse/kernel/node_ids.h"
 #include "fs/fuse/notify/keyed_workers.h"
 #include "fs/vfs/core/kernel_cache.h"
 
@@ -27,7 +28,8 @@ namespace kvfs::fs {
 
 class Notifier final : public KernelCache {
  public:
-  Notifier(fuse_session* session, const FuseOptions& options, std::string mountpoint);
+  Notifier(fuse_session* session, const FuseOptions& options, std::string mountpoint,
+           NodeIds* node_ids);
 
   // Drops what is queued, calls the pending `done` callbacks and joins the workers.
   void Stop();
@@ -46,6 +48,7 @@ class Notifier final : public KernelCache {
   bool VerifySize(Ino ino, const std::vector<std::string>& paths,
                   const std::function<void(bool)>& done) override;
   void ResolvePath(std::string path, Ino directory, std::function<void(bool)> done) override;
+  bool SwapDirectories(Ino a, Ino b) override;
 
  private:
   // An entry of a directory, or with an empty name the pages of an inode.
@@ -59,6 +62,7 @@ class Notifier final : public KernelCache {
   void Finish(uint64_t number);
 
   fuse_session* const session_;
+  NodeIds* const node_ids_;
   const size_t max_queued_;
   const bool is_shared_;
   const bool keeps_listings_;

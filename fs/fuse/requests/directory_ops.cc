@@ -34,8 +34,8 @@ class Listing {
                                      static_cast<off_t>(entry.cookie)))) {
       return false;
     }
-    if (param.ino != 0) {
-      looked_up_.push_back(param.ino);
+    if (attr != nullptr) {
+      looked_up_.push_back(attr->ino);
     }
     return true;
   }

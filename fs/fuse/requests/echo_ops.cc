@@ -52,7 +52,7 @@ Task<void> ShowName(Request request, FuseServer* server, std::shared_ptr<EchoRun
     request.Entry(PhantomEntry(run->first_phantom + i, run->echo.is_directory));
   } else {
     fuse_entry_param entry{};
-    entry.ino = attr->ino;
+    entry.ino = server->node_ids().IdOf(attr->ino);
     entry.attr = ToStat(*attr, server->ids());
     if (request.Entry(entry) != 0) {
       server->vfs().Forget(attr->ino, 1);

@@ -10,8 +10,8 @@ namespace kvfs::fs {
 
 fuse_entry_param FuseServer::EntryOf(const Attr& attr, Ino parent) const {
   fuse_entry_param entry{};
-  entry.ino = attr.ino;
   entry.generation = attr.generation;
+  entry.ino = node_ids_.IdOf(attr.ino);
   entry.attr = ToStat(attr, ids());
   entry.attr_timeout = AttrSeconds(attr);
   entry.entry_timeout =

@@ -10,6 +10,7 @@
 
 #include "fs/fuse/kernel/fuse_options.h"
 #include "fs/fuse/kernel/libfuse.h"
+#include "fs/fuse/kernel/node_ids.h"
 #include "fs/fuse/kernel/operation_meters.h"
 #include "fs/fuse/notify/suspend_watch.h"
 #include "fs/fuse/requests/fuse_request.h"
@@ -39,6 +40,7 @@ class FuseServer {
   Vfs& vfs() { return *vfs_; }
   const FuseOptions& options() const { return options_; }
   const IdMap& ids() const { return options_.ids; }
+  NodeIds& node_ids() { return node_ids_; }
   InFlight& in_flight() { return in_flight_; }
   OperationMeters& operations() { return operations_; }
   // Null on a standalone mount. Set once, before anything is served.
@@ -55,7 +57,7 @@ class FuseServer {
   // Has the kernel ask for the inode's attributes before it uses them again. The one notification
   // that may be sent while a request about the inode is being served.
   void InvalidateAttributes(Ino ino) {
-    (void)fuse_lowlevel_notify_inval_inode(session_, ino, -1, 0);  // unknown there: nothing to do
+    (void)fuse_lowlevel_notify_inval_inode(session_, node_ids_.IdOf(ino), -1, 0);  // may be unknown
   }
 
   // FUSE_* bits to be added to the answer to INIT; set by the init operation.
@@ -87,6 +89,7 @@ class FuseServer {
   const FuseOptions options_;
   Vfs* const vfs_;
   fuse_session* session_ = nullptr;
+  NodeIds node_ids_;
   InFlight in_flight_;
   InterruptMonitor* interrupts_ = nullptr;
   EchoCaller* echoes_ = nullptr;

@@ -1,5 +1,6 @@
 #include "fs/vfs/core/foreign_changes.h"
 
+#include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
 
 namespace kvfs::fs {
@@ -84,6 +85,22 @@ ForeignChanges Understand(const std::vector<client::Change>& changes) {
     meaning.attributes.erase(ino);
   }
   return meaning;
+}
+
+std::map<Ino, EntryName> PlacesOfUnits(const std::vector<client::Change>& changes) {
+  std::map<Ino, EntryName> places;
+  for (const client::Change& change : changes) {
+    for (size_t i = 0; i < change.values.size(); ++i) {
+      if (change.cks[i] != keys::Self() || !change.values[i].has_value()) {
+        continue;
+      }
+      const Result<pb::Inode> record = DecodeInode(*change.values[i]);
+      if (record.ok() && record->has_unit()) {
+        places[record->ino()] = {record->sole_link().parent(), record->sole_link().name()};
+      }
+    }
+  }
+  return places;
 }
 
 }  // namespace kvfs::fs

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "fs/meta/model/entry_name.h"
 #include "fs/meta/model/types.h"
 #include "kvcore/client/api/types.h"
 
@@ -34,5 +35,8 @@ struct ForeignChanges {
 
 // Keys that are none of the filesystem's, and those that nobody remembers, are left out.
 ForeignChanges Understand(const std::vector<client::Change>& changes);
+
+// Returns the names of the units whose records a local replica reports as written.
+std::map<Ino, EntryName> PlacesOfUnits(const std::vector<client::Change>& changes);
 
 }  // namespace kvfs::fs

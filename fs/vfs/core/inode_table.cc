@@ -65,6 +65,19 @@ void InodeTable::SetHeir(Ino directory, std::optional<Ino> heir) {
   }
 }
 
+void InodeTable::SwapDirectories(Ino a, Ino b) {
+  const auto replace = [this](Ino directory, uint64_t lookups) {
+    Shard& shard = ShardOf(directory);
+    const std::lock_guard lock(shard.mutex);
+    const auto former = shard.entries.extract(directory);
+    if (lookups > 0) {
+      shard.entries[directory] = {.home = directory, .lookups = lookups};
+    }
+    return former.empty() ? 0 : former.mapped().lookups;
+  };
+  replace(a, replace(b, replace(a, 0)));
+}
+
 void InodeTable::SetGone(const Attr& attr) {
   Shard& shard = ShardOf(attr.ino);
   std::lock_guard lock(shard.mutex);

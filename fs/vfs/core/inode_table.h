@@ -30,6 +30,8 @@ class InodeTable {
   // Returns the union that a merge has made a known directory part of, or else `ref`.
   InodeRef HeirOf(InodeRef ref) const;
   void SetHeir(Ino directory, std::optional<Ino> heir);
+  // Gives each of two directories the lookups of the other.
+  void SwapDirectories(Ino a, Ino b);
   // The number by which the kernel knows it: the topmost directory is always its first inode.
   Ino ToKernel(Ino ino) const { return ino == root_.ino ? kRootIno : ino; }
 

@@ -45,6 +45,9 @@ class KernelCache {
   // the directory there in its cache. Calls `done` as ForgetPages does, with false if the path led
   // the kernel elsewhere or nowhere, so that a later attempt may succeed. EACCES gives true.
   virtual void ResolvePath(std::string path, Ino directory, std::function<void(bool)> done) = 0;
+  // Makes what the kernel holds of directory `a` stand for `b` from now on, and the reverse. All
+  // calls and requests then name them so. Returns false if it cannot.
+  virtual bool SwapDirectories(Ino /*a*/, Ino /*b*/) { return false; }
 };
 
 }  // namespace kvfs::fs

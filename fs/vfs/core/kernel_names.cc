@@ -58,6 +58,36 @@ void KernelNames::Rename(const EntryName& from, const EntryName& to, RenameMode 
   }
 }
 
+void KernelNames::SwapDirectories(Ino a, Ino b) {
+  const auto swapped = [a, b](Ino ino) { return ino == a ? b : ino == b ? a : ino; };
+  const std::lock_guard lock(mutex_);
+  Entries entries;
+  std::vector<EntryName> absent;
+  for (const Ino directory : {a, b}) {
+    ForgetMoveLocked(directory);
+    const auto children = RangeOfParent(&entries_, directory);
+    entries.insert(children.begin(), children.end());
+    if (const auto names = by_inode_.find(directory); names != by_inode_.end()) {
+      entries.insert(*names->second.front());
+    }
+    for (std::set<EntryName>* const table : {&absent_, &older_absent_}) {
+      const auto names = RangeOfParent(table, directory);
+      absent.insert(absent.end(), names.begin(), names.end());
+      table->erase(names.begin(), names.end());
+    }
+  }
+  for (const auto& [entry, target] : entries) {
+    RemoveLocked(entry);
+  }
+  for (const auto& [entry, target] : entries) {
+    const Ino ino = swapped(target.ino);
+    AddLocked({swapped(entry.parent), entry.name}, {ino, ino == target.ino ? target.home : ino});
+  }
+  for (const EntryName& entry : absent) {
+    absent_.insert({swapped(entry.parent), entry.name});
+  }
+}
+
 void KernelNames::Forget(Ino ino) {
   const std::lock_guard lock(mutex_);
   ForgetMoveLocked(ino);

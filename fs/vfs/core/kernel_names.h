@@ -27,6 +27,8 @@ class KernelNames {
   void Remove(const EntryName& entry);
   // Mirrors a rename that the kernel has applied to its own cache.
   void Rename(const EntryName& from, const EntryName& to, RenameMode mode);
+  // Mirrors KernelCache::SwapDirectories: each gets the name and the entries of the other.
+  void SwapDirectories(Ino a, Ino b);
   // Removes all names of an inode that the kernel has evicted.
   void Forget(Ino ino);
 

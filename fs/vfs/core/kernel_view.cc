@@ -180,6 +180,34 @@ Task<void> KernelView::AwaitNamesBriefly() {
   }
 }
 
+void KernelView::SwapDirectories(Ino a, Ino b) {
+  {
+    const std::scoped_lock lock(lookups_mutex_, kernel_mutex_);
+    if (kernel_ == nullptr || !kernel_->SwapDirectories(a, b)) {
+      return;
+    }
+    ++unfinished_swaps_;
+    parts_.inodes->SwapDirectories(a, b);
+    names_.SwapDirectories(a, b);
+  }
+  for (const Ino directory : {a, b}) {
+    for (const auto& [name, ino] : names_.NamesIn(directory)) {
+      ForgetNameSoon(directory, name);
+    }
+    ForgetAttributes(directory);
+    ForgetListingSoon(directory);
+  }
+  if (!AfterQueued([this] { --unfinished_swaps_; })) {
+    --unfinished_swaps_;
+  }
+}
+
+Task<void> KernelView::AwaitSwaps() {
+  if (unfinished_swaps_ > 0) {
+    co_await AwaitNames();
+  }
+}
+
 Task<void> KernelView::DropPages(Ino ino) {
   env::Completion<bool> dropped(parts_.scheduler);
   ForgetPages(ino, [dropped] { dropped.Set(true); });

@@ -85,6 +85,10 @@ class KernelView {
   Task<void> AwaitNames();
   // The same, but only until 50 ms after the last of them, so it is safe in any handler.
   Task<void> AwaitNamesBriefly();
+  // See KernelCache::SwapDirectories. Also invalidates all that the kernel has in the two.
+  void SwapDirectories(Ino a, Ino b);
+  // As AwaitNames(), but only while the kernel may have names from before a swap.
+  Task<void> AwaitSwaps();
   Task<void> DropPages(Ino ino);
   // See KernelCache::ResolvePath.
   Task<bool> ResolvePath(std::string path, Ino directory);
@@ -122,6 +126,7 @@ class KernelView {
   std::mutex lookups_mutex_;
   KernelNames names_;
   std::atomic<int64_t> names_due_micros_{INT64_MIN};  // when AwaitNamesBriefly() gives up
+  std::atomic<int> unfinished_swaps_{0};
   KernelAttributes attributes_;
   SizeChecks size_checks_{&attributes_};
   KeptPages pages_{kMaxKeptPages};

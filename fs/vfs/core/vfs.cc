@@ -143,6 +143,7 @@ UnitKeeper::Parts VfsImpl::UnitParts() {
           .files = files_.get(),
           .machine = options_.files.machine.substr(0, kMaxWriterBytes),
           .is_open = [this](Ino ino) { return open_set_.IsOpen(ino); },
+          .cached_at = [this](const EntryName& entry) { return kernel_.names().InodeAt(entry); },
           .catch_up = [this](InodeRef ref) { return CatchUpWithLocks(ref); }};
 }
 

@@ -110,6 +110,7 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
   if (!ref.ok()) {
     co_return ref.error();
   }
+  co_await kernel_.AwaitSwaps();  // else the program could go on in a former unit's subdirectory
   if (on_demand_ != nullptr) {
     const Errno allowed = co_await on_demand_->BeforeOpen(*ref, flags, who.pid);
     KVFS_CO_RETURN_IF_ERROR(allowed);

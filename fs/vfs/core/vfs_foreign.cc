@@ -29,7 +29,21 @@ LateReplies::Parts VfsImpl::LateReplyParts() {
           .check_name = [this](EntryName entry) { return moves_.CheckEntry(std::move(entry)); }};
 }
 
+void VfsImpl::FollowUnits(const std::vector<client::Change>& changes) {
+  const std::map<Ino, EntryName> places = PlacesOfUnits(changes);
+  std::set<Ino> swapped;
+  for (const auto& [unit, place] : places) {
+    const Ino cached = kernel_.names().InodeAt(place);
+    if (cached != unit && places.contains(cached) && !swapped.contains(unit) &&
+        !swapped.contains(cached) && !units_.MayBeInUse(cached) && !units_.MayBeInUse(unit)) {
+      kernel_.SwapDirectories(cached, unit);
+      swapped.insert({cached, unit});
+    }
+  }
+}
+
 void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
+  FollowUnits(changes);  // first, or the kernel would move the former directory away
   const ForeignChanges meaning = Understand(changes);
   for (const auto& [directory, heir] : meaning.heirs) {
     inodes_.SetHeir(directory, heir);

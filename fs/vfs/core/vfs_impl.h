@@ -195,6 +195,9 @@ class VfsImpl final : public Vfs {
   FileEvents::Parts EventParts();
   LateReplies::Parts LateReplyParts();
   void OnChanges(const std::vector<client::Change>& changes);
+  // If the commit has put another unit in the place of one, lets the kernel take it for the same
+  // directory. A working directory or bind mount then follows the name.
+  void FollowUnits(const std::vector<client::Change>& changes);
   // The kernel applies a change in a union's hidden member `parent` only to that member. Returns a
   // guard that invalidates the name in the union `dir`; null for any other directory.
   std::shared_ptr<void> GuardUnion(Ino parent, InodeRef dir, const Bytes& name);

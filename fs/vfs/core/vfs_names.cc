@@ -166,7 +166,7 @@ Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt
   if (!removed.ok()) {
     co_return removed.error();
   }
-  units_.Forget({dir->ino, name});
+  units_.NoteRemovedDirectory({dir->ino, name});
   kernel_.names().Remove({dir->ino, std::move(name)});
   NoteRemoved(*removed);
   co_return 0;

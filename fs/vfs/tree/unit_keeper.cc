@@ -286,11 +286,12 @@ Task<Errno> UnitKeeper::EndTakeovers() {
 }
 
 Task<FsResult<InodeRef>> UnitKeeper::PutCopyInPlace(const LoadedInode* old, Bytes aside,
- client::HybridTime worked_at) {
+                                                    client::HybridTime worked_at) {
   const pb::Link& place = old->record.sole_link();
   const InodeRef parent = RefOfDirectory(place.parent());
   KVFS_CO_ASSIGN_OR_RETURN(const std::vector<DirEntry> inner, co_await InnerUnits(old->ref));
-  CloneOptions options{.policy = PolicyOf(true, parts_.client), .left_out = {}, .is_name_temporary = true};
+  CloneOptions options{
+      .policy = PolicyOf(true, parts_.client), .left_out = {}, .is_name_temporary = true};
   for (const DirEntry& entry : inner) {
     options.left_out.push_back(entry.ref.ino);
   }
@@ -375,14 +376,35 @@ void UnitKeeper::Forget(const EntryName& entry) {
   }
 }
 
-Task<bool> UnitKeeper::IsInUse(InodeRef directory) {
-  const units::Kind* kind = nullptr;
-  {
+void UnitKeeper::NoteRemovedDirectory(const EntryName& entry) {
+  if (has_opened_) {
     const std::lock_guard lock(opened_mutex_);
-    for (const auto& [entry, opened] : opened_) {
-      kind = opened.directory == directory ? opened.kind : kind;
+    std::erase_if(opened_, [&entry](const auto& one) {
+      return one.first == entry ||
+             (one.second.directory.ino == entry.parent && one.second.kind->lock == entry.name);
+    });
+  }
+}
+
+bool UnitKeeper::MayBeInUse(Ino directory) const {
+  const units::Kind* const kind = KindOpenedIn(directory);
+  // The kernel keeps the name of an open file.
+  return kind != nullptr && (!kind->keeps_lock_file ||
+                             parts_.is_open(parts_.cached_at({directory, Bytes(kind->lock)})));
+}
+
+const units::Kind* UnitKeeper::KindOpenedIn(Ino directory) const {
+  const std::lock_guard lock(opened_mutex_);
+  for (const auto& [entry, opened] : opened_) {
+    if (opened.directory.ino == directory) {
+      return opened.kind;
     }
   }
+  return nullptr;
+}
+
+Task<bool> UnitKeeper::IsInUse(InodeRef directory) {
+  const units::Kind* const kind = KindOpenedIn(directory.ino);
   if (kind == nullptr) {
     co_return false;
   }

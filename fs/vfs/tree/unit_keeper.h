@@ -27,6 +27,7 @@ class UnitKeeper {
     FileManager* files = nullptr;
     std::string machine{};
     std::function<bool(Ino)> is_open{};
+    std::function<Ino(const EntryName&)> cached_at{};  // as KernelNames::InodeAt()
     // Waits for what was written under the file's locks. EAGAIN: it is still locked.
     std::function<Task<Errno>(InodeRef)> catch_up{};
   };
@@ -52,6 +53,10 @@ class UnitKeeper {
   // Returns that directory if the program still runs, and else forgets it.
   Task<std::optional<NodeInfo>> InUseAt(EntryName entry);
   void Forget(const EntryName& entry);
+  // Call it after a program has removed a directory, which may have been its lock.
+  void NoteRemovedDirectory(const EntryName& entry);
+  // Whether a program may still run in the directory. Reads nothing.
+  bool MayBeInUse(Ino directory) const;
 
   // Deletes this machine's former units, or shows those that have changed as conflicts. Also clears
   // up after a crash.
@@ -68,6 +73,8 @@ class UnitKeeper {
   Task<FsResult<std::optional<NodeInfo>>> Find(InodeRef directory, ByteView name);
   // `coming` counts as present.
   Task<FsResult<bool>> HasMarkers(InodeRef directory, const units::Kind* kind, Bytes coming);
+  // Returns null unless a program on this machine has opened the directory.
+  const units::Kind* KindOpenedIn(Ino directory) const;
   Task<bool> IsInUse(InodeRef directory);
   // Returns the subdirectories that are units themselves, and so no part of this one.
   Task<FsResult<std::vector<DirEntry>>> InnerUnits(InodeRef directory);
