@@ -46,6 +46,15 @@ class Stores(Folders):
         self.kvfs(1, "mount")
         self.assertEqual(self.describe(1), self.original)
 
+    def test_store_goes_on_writing_when_its_parent_is_renamed(self):
+        self.kvfs(1, "adopt")
+        self.folders[1] = (self.base / "m1").rename(self.base / "moved") / "My files"
+        self.shell(1, "head -c 100M /dev/urandom > more; sync more; seq 3000 | xargs touch")
+        expected = self.describe(1)
+        self.kvfs(1, "umount")
+        self.kvfs(1, "mount")
+        self.assertEqual(self.describe(1), expected)
+
     def test_copy_of_a_store_or_of_a_folder_takes_nothing_over(self):
         folder = self.mount_with("a")
         harness.run(["cp", "-a", "/var/lib/kvfs", self.base])

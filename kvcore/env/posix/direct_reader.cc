@@ -7,6 +7,7 @@
 #include <cassert>
 #include <string>
 
+#include "kvcore/env/posix/held_directory.h"
 #include "kvcore/env/posix/posix_memory.h"
 #include "kvcore/env/posix/unique_fd.h"
 
@@ -18,7 +19,8 @@ bool ReadThrough(char* buffer, int fd, uint64_t offset, size_t size, char* out) 
   // Anew each time: that is little beside the disk, and an open file stays one descriptor. Not by
   // its name, which may be gone.
   const std::string path = "/proc/self/fd/" + std::to_string(fd);
-  const UniqueFd direct(::open(path.c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC));
+  const UniqueFd direct(
+      ::open(HeldDirectory::Follow(path).c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC));
   const size_t before = offset % kAlignment;
   const size_t aligned_size = (before + size + kAlignment - 1) / kAlignment * kAlignment;
   if (!direct.valid() ||

@@ -9,6 +9,7 @@
 #include <sys/statvfs.h>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/env/posix/held_directory.h"
 #include "kvcore/env/posix/posix_error.h"
 #include "kvcore/env/posix/posix_file.h"
 #include "kvcore/env/posix/unique_fd.h"
@@ -22,7 +23,7 @@ constexpr size_t kMaxHolderBytes = 4096;
 
 Result<UniqueFd> Open(const std::string& path, int flags) {
   while (true) {
-    const int fd = ::open(path.c_str(), flags | O_CLOEXEC, kFileMode);
+    const int fd = ::open(HeldDirectory::Follow(path).c_str(), flags | O_CLOEXEC, kFileMode);
     if (fd >= 0) {
       return UniqueFd(fd);
     }
@@ -40,10 +41,12 @@ Status Check(int result, std::string_view call, const std::string& path) {
 // the same process, and it ends with the process however that ends.
 class PosixFileLock final : public FileLock {
  public:
-  explicit PosixFileLock(UniqueFd fd) : fd_(std::move(fd)) {}
+  PosixFileLock(UniqueFd fd, const std::string& directory, UniqueFd directory_fd)
+      : fd_(std::move(fd)), directory_(directory, std::move(directory_fd)) {}
 
  private:
   UniqueFd fd_;
+  HeldDirectory directory_;
 };
 
 }  // namespace
@@ -73,12 +76,13 @@ Result<std::unique_ptr<RandomAccessFile>> PosixFileSystem::OpenRandomAccess(
 }
 
 Status PosixFileSystem::CreateDirectory(const std::string& path) {
-  if (::mkdir(path.c_str(), kDirectoryMode) == 0) {
+  if (::mkdir(HeldDirectory::Follow(path).c_str(), kDirectoryMode) == 0) {
     return {};
   }
   const int error = errno;
   struct stat info {};
-  if (error == EEXIST && ::stat(path.c_str(), &info) == 0 && S_ISDIR(info.st_mode)) {
+  if (error == EEXIST && ::stat(HeldDirectory::Follow(path).c_str(), &info) == 0 &&
+      S_ISDIR(info.st_mode)) {
     return {};
   }
   return ErrnoToStatus(error, "mkdir", path);
@@ -100,7 +104,7 @@ Status PosixFileSystem::SyncDirectory(const std::string& path) {
 }
 
 Result<std::vector<std::string>> PosixFileSystem::List(const std::string& path) {
-  DIR* directory = ::opendir(path.c_str());
+  DIR* directory = ::opendir(HeldDirectory::Follow(path).c_str());
   if (directory == nullptr) {
     return ErrnoToStatus(errno, "opendir", path);
   }
@@ -122,24 +126,26 @@ Result<std::vector<std::string>> PosixFileSystem::List(const std::string& path) 
 }
 
 Status PosixFileSystem::Rename(const std::string& from, const std::string& to) {
-  return Check(::rename(from.c_str(), to.c_str()), "rename", from + " to " + to);
+  return Check(::rename(HeldDirectory::Follow(from).c_str(), HeldDirectory::Follow(to).c_str()),
+               "rename", from + " to " + to);
 }
 
 Status PosixFileSystem::Link(const std::string& from, const std::string& to) {
-  return Check(::link(from.c_str(), to.c_str()), "link", from + " to " + to);
+  return Check(::link(HeldDirectory::Follow(from).c_str(), HeldDirectory::Follow(to).c_str()),
+               "link", from + " to " + to);
 }
 
 Status PosixFileSystem::Unlink(const std::string& path) {
-  return Check(::unlink(path.c_str()), "unlink", path);
+  return Check(::unlink(HeldDirectory::Follow(path).c_str()), "unlink", path);
 }
 
 Status PosixFileSystem::RemoveDirectory(const std::string& path) {
-  return Check(::rmdir(path.c_str()), "rmdir", path);
+  return Check(::rmdir(HeldDirectory::Follow(path).c_str()), "rmdir", path);
 }
 
 Result<bool> PosixFileSystem::Exists(const std::string& path) {
   struct stat info {};
-  if (::lstat(path.c_str(), &info) == 0) {
+  if (::lstat(HeldDirectory::Follow(path).c_str(), &info) == 0) {
     return true;
   }
   if (errno == ENOENT || errno == ENOTDIR) {
@@ -150,7 +156,7 @@ Result<bool> PosixFileSystem::Exists(const std::string& path) {
 
 Result<uint64_t> PosixFileSystem::FileSize(const std::string& path) {
   struct stat info {};
-  KVFS_RETURN_IF_ERROR(Check(::stat(path.c_str(), &info), "stat", path));
+  KVFS_RETURN_IF_ERROR(Check(::stat(HeldDirectory::Follow(path).c_str(), &info), "stat", path));
   return static_cast<uint64_t>(info.st_size);
 }
 
@@ -158,8 +164,9 @@ Result<uint64_t> PosixFileSystem::FileSize(const std::string& path) {
 // the number of the device, which is not the same after each boot.
 Result<Bytes> PosixFileSystem::FileIdentity(const std::string& path) {
   struct statx info {};
-  KVFS_RETURN_IF_ERROR(
-      Check(::statx(AT_FDCWD, path.c_str(), 0, STATX_INO | STATX_BTIME, &info), "statx", path));
+  KVFS_RETURN_IF_ERROR(Check(
+      ::statx(AT_FDCWD, HeldDirectory::Follow(path).c_str(), 0, STATX_INO | STATX_BTIME, &info),
+      "statx", path));
   Bytes identity;
   PutFixed64(&identity, info.stx_ino);
   // Zero where the file system does not keep it.
@@ -170,7 +177,8 @@ Result<Bytes> PosixFileSystem::FileIdentity(const std::string& path) {
 
 Result<SpaceInfo> PosixFileSystem::Space(const std::string& path) {
   struct statvfs info {};
-  KVFS_RETURN_IF_ERROR(Check(::statvfs(path.c_str(), &info), "statvfs", path));
+  KVFS_RETURN_IF_ERROR(
+      Check(::statvfs(HeldDirectory::Follow(path).c_str(), &info), "statvfs", path));
   return SpaceInfo{.total_bytes = uint64_t{info.f_blocks} * info.f_frsize,
                    .available_bytes = uint64_t{info.f_bavail} * info.f_frsize};
 }
@@ -196,7 +204,11 @@ Result<std::unique_ptr<FileLock>> PosixFileSystem::LockFile(const std::string& p
       return ErrnoToStatus(errno, "pwrite", path);
     }
   }
-  return std::unique_ptr<FileLock>(std::make_unique<PosixFileLock>(std::move(fd)));
+  const std::string directory =
+      path.find('/') == std::string::npos ? "." : path.substr(0, path.rfind('/'));
+  KVFS_ASSIGN_OR_RETURN(UniqueFd directory_fd, Open(directory + "/", O_PATH | O_DIRECTORY));
+  return std::unique_ptr<FileLock>(
+      std::make_unique<PosixFileLock>(std::move(fd), directory, std::move(directory_fd)));
 }
 
 }  // namespace kvfs::env::posix
