@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "fs/meta/model/groups.h"
 #include "fs/meta/model/own_names.h"
 #include "fs/meta/model/sqlite_format.h"
 #include "fs/vfs/local/staged_name.h"
@@ -44,6 +45,8 @@ struct Target {
   std::string name;  // of the topmost: its whole path
   std::string path;  // below the destination
   bool is_new = false;
+  // If it is or lies in a group that the mount can recognise only later, the main file of that.
+  std::string main_file;
   UniqueFd fd;
   std::map<std::string, std::string> renamed_databases;     // the names of their conflict copies
   std::multimap<std::string, std::string> conflict_copies;  // by the start of their stems
@@ -122,6 +125,10 @@ class Importer {
     std::vector<std::string> names;
     int error = from.get() < 0 ? errno : ListNames(from.get(), &names);
     error = error != 0 ? error : Prepare(target);
+    const auto* const group = fs::groups::KindOfDirectory({}, {names.begin(), names.end()});
+    if (group != nullptr && !fs::groups::IsGitDirectoryName(target->name)) {
+      target->main_file = group->markers.front();
+    }
     DirectoryEntry wanted{.directory = from.get(), .name = ".", .attr = source.attr};
     const auto there = [target] { return DirectoryEntry{target->fd.get(), "."}; };
     const bool takes_attributes =
@@ -205,7 +212,11 @@ class Importer {
     }
     const std::string placed = target->path + "/" + name;
     if (S_ISDIR(source.attr.st_mode)) {
-      Target below{.parent = target, .name = name, .path = placed, .is_new = is_new};
+      Target below{.parent = target,
+                   .name = name,
+                   .path = placed,
+                   .is_new = is_new,
+                   .main_file = target->main_file};
       return Fill(source, path, &below);
     }
     if (name != source.name && IsSqliteDatabase(source)) {
@@ -326,13 +337,15 @@ class Importer {
       }
     };
     const bool stays_home = rival == Rival::kNone && job_.home.contains(importing_);
-    if (S_ISDIR(source.attr.st_mode) && rival == Rival::kNone && !stays_home) {
+    if (S_ISDIR(source.attr.st_mode) && rival == Rival::kNone && !stays_home &&
+        target->main_file.empty()) {
       announce();
       return CopyContent(source, directory, *name, counter_);
     }
     // A merge may still be moving an earlier temporary file, so each gets a name of its own.
     ++staged_;
-    temporary_ = fs::FormatStagedName(temporary_prefix_ + StagingNumber(), {*name, stays_home});
+    const std::string& follows = target->main_file.empty() ? *name : target->main_file;
+    temporary_ = fs::FormatStagedName(temporary_prefix_ + StagingNumber(), {follows, stays_home});
     bool is_staged = false;
     int error = Stage(source, directory, &is_staged);
     if (error == 0 && rival == Rival::kStays) {
