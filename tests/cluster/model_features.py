@@ -10,7 +10,7 @@ import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 from joined_machines import JoinedMachines, eventually
 
-IGNORE_LIST = "*.tmp\n*~\nbuild/\n"
+IGNORE_LIST = "*.tmp\n*~\nbuild/\n*-wal\n*-shm\n*-journal\nlogs/\n"  # the last four must part no group
 
 
 @dataclasses.dataclass(frozen=True)

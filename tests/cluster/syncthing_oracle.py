@@ -2,7 +2,6 @@
 
 import http.client
 import json
-import os
 import socket
 import subprocess
 import urllib.parse
@@ -51,8 +50,9 @@ def synced_files(home, folders):
         return status["state"] if has_scanned or status["state"] == "error" else None
 
     # In a namespace without any network, it can announce itself to nobody.
-    command = ["unshare", "--net", "--pid", "--kill-child", "syncthing", "serve", "--no-restart", "--home", home]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, env={**os.environ, "HOME": str(home)}) as process:
+    command = ["unshare", "--net", "--pid", "--kill-child", "env", f"HOME={home}",
+               "syncthing", "serve", "--no-restart", "--home", home]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
         try:
             answers = []
             for number, folder in enumerate(folders):

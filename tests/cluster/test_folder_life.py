@@ -2,7 +2,8 @@
 
 The model knows only which contents were saved where, and the widest mode that each private directory may
 have. Commands are killed at random moments, with their daemons, and then repeated. The power
-fails at such moments too, or just after a command has succeeded, or while the folder is mounted."""
+fails at such moments too, or just after a command has succeeded, or while the folder is mounted. One machine
+has a `.kvfsignore` and the other a `.stignore`, and both match parts of real databases and repositories."""
 
 import os
 import random
@@ -13,14 +14,17 @@ from pathlib import Path
 from folders import Folders  # first, because it makes the next one importable
 import harness
 from joined_machines import eventually
+from real_programs import COUNT, PROGRAMS, holds
 from volatile_disk import VolatileDisk
 
 NAMES = ("a", "b.txt", "with space", "line\nbreak", ".hidden", "-dash")
 DIRECTORIES = ("", "notes", "notes/old", ".trash", "private")
+LISTS = {1: ".kvfsignore", 2: ".stignore"}
 
 
 def contents_of(folder):
-    return {path.read_text() for path in folder.rglob("*") if path.is_file() and path.stat().st_size < 100}
+    return {path.read_text(errors="replace") for path in folder.rglob("*")
+            if path.is_file() and path.stat().st_size < 100}
 
 
 class Life(Folders):
@@ -30,6 +34,7 @@ class Life(Folders):
     def live(self, seed):
         self.random = random.Random(seed)
         self.saved = {1: set(), 2: set()}
+        self.ignored = {}
         self.private = self.base / "own"
         self.private.mkdir()
         self.run_on(2, "kvfs", "mount", self.private)
@@ -37,6 +42,7 @@ class Life(Folders):
         self.run_on(2, "kvfs", "umount", self.private)
         for machine in (1, 2):
             self.save(machine, 12)
+            self.make_groups(machine)
         (self.folders[self.random.choice((1, 2))] / "private").chmod(0o700)
         for disk in self.disks.values():
             disk.sync()
@@ -45,12 +51,14 @@ class Life(Folders):
         self.wander([1])
         self.despite_a_kill(2, lambda: ["join", "--adopt", "--name=second", self.token()])
         self.meet()
+        self.check_groups()
         self.wander([1, 2])
         self.meet()
         for machine in self.random.sample((1, 2), 2):
             self.despite_a_kill(machine, lambda: ["leave", "--force"])
             self.kvfs(machine, "leave", code=1)
             self.assertEqual(stat.S_IMODE((self.folders[machine] / "private").stat().st_mode), 0o700)
+        self.check_groups()
         self.run_on(2, "kvfs", "mount", self.private)
         self.assertEqual(contents_of(self.private), {"secret"})
 
@@ -70,6 +78,26 @@ class Life(Folders):
             except FileExistsError:
                 continue
             self.saved[machine].add(text)
+
+    def make_groups(self, machine):
+        self.ignored[machine] = self.random.randbytes(16).hex()
+        self.shell(machine, PROGRAMS + f"""
+            printf '%s\\n' '*-wal' '*.log' tags '*.key' > {LISTS[machine]}
+            mkdir of{machine}; cd of{machine}; echo {self.ignored[machine]} > own.key
+            crash a.db; level db row
+            git init -q --bare --template= r; git -C r tag v1 $(git -C r hash-object -w /dev/null)""")
+
+    def check_groups(self):
+        """Opens copies, so that the folders stay as they are."""
+        for machine, maker in ((1, 1), (2, 1), (2, 2)):
+            said = self.shell(machine, PROGRAMS + f"""
+                rm -rf ../../copy; cp -r of{maker} ../../copy; cd ../../copy
+                {COUNT.format("a.db")}; level db; git -C r cat-file -t v1""")
+            self.assertEqual(said, "1\nrow\nblob\n")
+        self.assertEqual(os.listdir(self.folders[1] / "of2"), [])
+        for machine, other in ((1, 2), (2, 1)):
+            self.assertIn(self.ignored[machine], (self.folders[machine] / f"of{machine}/own.key").read_text())
+            self.assertFalse(holds(self.folders[other].parent, self.ignored[machine]))
 
     def check(self, machine):
         found = contents_of(self.folders[machine])

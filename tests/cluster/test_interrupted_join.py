@@ -58,7 +58,8 @@ class InterruptedJoin(Folders):
         self.kill_at("machine.allow", self.token(), *key)
         former = f"{self.store}.before-join"
         self.assertNotRegex(harness.run(["cat", f"{former}/join.key"]).stdout, "(?m)^secret")
-        self.assertIn(f"kvfs mount --data {former}", self.kvfs(2, "join", "--name=second", self.token(), *key))
+        said = self.kvfs(2, "join", "--name=second", self.token(), *key)
+        self.assertIn(f"kvfs mount --data {former}", said)
         self.assert_has_joined_as(2)
 
     def test_removed_key_does_not_come_back(self):

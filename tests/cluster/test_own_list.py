@@ -3,7 +3,6 @@
 import json
 import os
 import random
-import subprocess
 import unittest
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
@@ -11,6 +10,7 @@ import harness
 import syncthing_oracle
 from folders import Folders
 from joined_machines import JoinedMachines, eventually
+from real_programs import holds
 
 PARTS = ["a", "b", "c", "A", "*", "**", "?", "*.o", "a*", "*b", "[ab]", "[!a]", "[a-c]", "{a,b}", "{c,*.o}",
          "ä", "Ä", "?.o", "x y", "#x", "\\*", "a**", "**.o"]
@@ -19,7 +19,8 @@ FIRST_LOCAL_INODE = 1 << 53
 
 
 def random_line(choose):
-    prefixes = [prefix for prefix, share in (("!", 0.4), ("(?i)", 0.2), ("(?d)", 0.1)) if choose.random() < share]
+    shares = {"!": 0.4, "(?i)": 0.2, "(?d)": 0.1}
+    prefixes = [prefix for prefix, share in shares.items() if choose.random() < share]
     choose.shuffle(prefixes)
     path = "/".join(choose.choices(PARTS, k=choose.choice([1, 1, 2, 3])))
     return "".join(prefixes) + choose.choice(["", "", "/"]) + path + choose.choice(["", "", "", "/"])
@@ -39,10 +40,6 @@ def fill(top, lines, files):
     for path in files:
         (top / path).parent.mkdir(parents=True, exist_ok=True)
         (top / path).touch()
-
-
-def holds(directory, text):
-    return subprocess.run(["grep", "-rqsaF", text, directory]).returncode == 0
 
 
 class Mounted(unittest.TestCase):
@@ -68,7 +65,8 @@ class Mounted(unittest.TestCase):
         folders = [top.parent / f"oracle{seed}" for seed, _, _ in cases]
         for folder, (_, lines, files) in zip(folders, cases):
             fill(folder, lines, files)
-        for (seed, lines, files), synced in zip(cases, syncthing_oracle.synced_files(top.parent / "st", folders)):
+        answers = syncthing_oracle.synced_files(top.parent / "syncthing", folders)
+        for (seed, lines, files), synced in zip(cases, answers):
             with self.subTest(seed=seed, lines=lines):
                 fill(top, lines, files)
                 shared = {path for path in files if (top / path).stat().st_ino < FIRST_LOCAL_INODE}
@@ -81,7 +79,8 @@ class Mounted(unittest.TestCase):
         self.on(2, "printf '!*.key\\n!/work\\n*\\n' > .stignore; mkdir work; touch work/a work/a.key own")
         self.on(1, "touch theirs")
         self.machines.converge()
-        self.assertEqual(self.on(1, "ls -A . work").split(), [".:", ".kvfsignore", "theirs", "work", "work:", "a"])
+        self.assertEqual(self.on(1, "ls -A . work").split(),
+                         [".:", ".kvfsignore", "theirs", "work", "work:", "a"])
         self.on(2, "echo edited > new; mv new theirs")
         self.machines.converge()
         eventually(lambda: self.assertEqual(self.on(1, "cat theirs"), "edited\n"))
@@ -101,7 +100,8 @@ class Mounted(unittest.TestCase):
 
     def test_accents_match_in_either_form(self):
         for name in (".stignore", ".kvfsignore"):
-            self.on(1, f"printf '\u00e4*\\no\u0308*\\n' > {name}; touch a\u0308{name} \u00f6{name}; rm {name}")
+            self.on(1, f"printf '\u00e4*\\no\u0308*\\n' > {name}\n"
+                       f"touch a\u0308{name} \u00f6{name}; rm {name}")
         self.machines.converge()
         self.assertEqual(self.on(2, "ls -A"), "")
 
@@ -126,7 +126,8 @@ class Adopted(Folders):
 
     def test_each_machine_keeps_its_own_list(self):
         secret = os.urandom(16).hex()
-        self.shell(1, rf"""mkdir .stfolder build; echo {secret} > a.KEY; echo x > build/x; echo kept > public.key
+        self.shell(1, rf"""mkdir .stfolder build; echo {secret} > a.KEY; echo x > build/x
+                           echo kept > public.key
                            printf '#include more\r\n!public.key\r\n(?i)*.key\r\n' > .stignore
                            echo /build > more; echo theirs > shared.bak; truncate -s 1200M image.key""")
         self.shell(2, "echo own | tee own.tmp shared.bak; echo '*.{tmp,bak}' > .stignore")
@@ -154,7 +155,8 @@ class Adopted(Folders):
 
     def test_ignored_entry_that_cannot_be_read_stays_in_the_original(self):
         self.shell(1, """printf '/db\\n/cache\\n' > .stignore; mkdir -m 700 db; mkdir cache
-                         touch db/table cache/own cache/foreign; chmod 600 cache/*; chown 999 db cache/foreign""")
+                         touch db/table cache/own cache/foreign
+                         chmod 600 cache/*; chown 999 db cache/foreign""")
         as_user = ["setpriv", "--bounding-set", "-dac_override,-dac_read_search"]
         said = self.run_on(1, *as_user, "kvfs", "adopt", self.folders[1])
         self.assertRegex(said, "not imported.*/db:")

@@ -10,19 +10,7 @@ import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 from folders import Folders
 from joined_machines import JoinedMachines, eventually
-
-# Both make the database $1 if need be. The first leaves its row in the WAL, as a crash does.
-PROGRAMS = """
-crash() { /usr/bin/python3 -c 'import os, sqlite3, sys
-sqlite3.connect(sys.argv[1]).executescript(
-    "pragma journal_mode=wal; create table if not exists t(v); insert into t values(1)")
-os._exit(0)' $1; }
-level() { /usr/bin/python3 -c 'import plyvel, sys
-db = plyvel.DB(sys.argv[1], create_if_missing=True, paranoid_checks=True)
-for key in sys.argv[2:]: db.put(key.encode(), b"")
-print(*(key.decode() for key, _ in db))' "$@"; }
-"""
-COUNT = "sqlite3 {} 'select count(*) from t'"
+from real_programs import COUNT, PROGRAMS
 
 
 class Mounted(unittest.TestCase):
@@ -52,7 +40,8 @@ class Mounted(unittest.TestCase):
         for name, order in (("up", "sort"), ("down", "sort -r")):
             self.on(1, f"mkdir -p {name}/db; for file in $(cd ../source; find -type f | {order}); do\n"
                        f"cp ../source/$file {name}/$file; done")
-        self.on(1, "rsync -a ../source/ rsync; kvfs import ../source import; cp -r ../source x.own; mv x.own mv")
+        self.on(1, "rsync -a ../source/ rsync; kvfs import ../source import\n"
+                   "cp -r ../source x.own; mv x.own mv")
         self.assertEqual(self.local(), [])
         self.machines.converge()
         for name in ("up", "down", "rsync", "import", "mv"):
