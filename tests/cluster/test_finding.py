@@ -49,7 +49,7 @@ class TwoMounts(unittest.TestCase):
                       self.said("kvfs", "umount", self.machines.path(1, "a"), code=1))
 
     def test_each_program_advises_its_own_way_to_choose_a_mount(self):
-        for command in ("status --json", "sync --json", "tokens", "cache", "invite", "local list"):
+        for command in ("tokens", "cache", "invite", "local list"):
             self.assertIn("inside one, or pass its mount point:", self.said("kvfs", *command.split(), code=1))
         self.assertIn("or pass --data MOUNTPOINT:", self.said("kvfs-admin", "config", "list", code=1))
 

@@ -69,11 +69,11 @@ class TwoMachines(unittest.TestCase):
 
 
 class Standalone(unittest.TestCase):
-    def test_one_line_and_no_tokens(self):
+    def test_two_lines_and_no_tokens(self):
         machines = JoinedMachines(1)
         self.addCleanup(machines.close)
         self.assertRegex(machines.run(1, "kvfs", "status", machines.path(1)).stdout,
-                         r"^.*: standalone, .* used, .* free\n$")
+                         r"^.*: standalone, .* used, .* free\nHistory: .* for 7 days\n$")
         self.assertIn("no unused tokens", machines.run(1, "kvfs", "tokens", machines.path(1)).stdout)
 
 
