@@ -211,6 +211,14 @@ Task<Result<bool>> ChunkFetcher::FetchMissing() {
     complete_at_ = count;
     co_return false;
   }
+  // Right after a start no other member is connected yet, so "not found" would say nothing.
+  const auto members = shared_.members->Get();
+  const auto is_connected = [this](env::NodeId member) {
+    return member != shared_.self() && shared_.progress->IsConnected(member);
+  };
+  if (members->nodes.size() > 1 && std::ranges::none_of(members->nodes, is_connected)) {
+    co_return Status::Unavailable("the machines that have the rest of the content are unreachable");
+  }
   std::vector<Status> outcomes(missing.size());
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
     outcomes[i] = co_await FetchFromAny(missing[i].second);
